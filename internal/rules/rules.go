@@ -1,0 +1,47 @@
+// Package rules lists every way in which applying the log differs between apply versions.
+//
+// Replicas agree only if they apply an entry by the same rules, so the rules are selected by the version in a group's
+// replicated state, never by the binary. Apply code asks for a rule by name and does not compare numbers. The rules of
+// a released version never change, bugs included; the newest version may change until it is released.
+package rules
+
+// Version is the apply version of one Raft group. Zero, as read from a state that stores none, means Oldest.
+type Version uint32
+
+const (
+	// Oldest is the version of the first release, and of every group that was never raised.
+	Oldest Version = 7
+	// Newest is the highest version that this build can apply.
+	Newest Version = 8
+)
+
+// Rule is one difference in what apply computes. Its value is the first version that has it.
+type Rule Version
+
+// Rules of version 8.
+const (
+	// OptionalFields lets a shard record end in tagged fields, so that a new field needs no new record format.
+	OptionalFields Rule = 8
+	// EvidenceDetails stores an adapter's key-value details, such as request IDs, with the evidence of an attempt.
+	EvidenceDetails Rule = 8
+	// ReplayKeepsKeyOrder replays messages that are named by ID in their original order within each ordering key.
+	ReplayKeepsKeyOrder Rule = 8
+	// OrderMarkSurvivesCancel keeps order_after_unknown for a key's next message when its holder ends unsent.
+	OrderMarkSurvivesCancel Rule = 8
+	// LanesDropUnusedTargets removes a target from its lane's record once nothing refers to it.
+	LanesDropUnusedTargets Rule = 8
+	// CancellationsStayInNamespace counts cancelled operations against their namespace's history, not the cluster's.
+	CancellationsStayInNamespace Rule = 8
+	// MembersSupportVersion refuses to register a node that cannot apply the cluster's version.
+	MembersSupportVersion Rule = 8
+	// MaintenanceOperations adds the cluster operations that upgrade a cluster and repair a replica.
+	MaintenanceOperations Rule = 8
+	// AdapterTargets lets a destination name any adapter kind with an opaque specification.
+	AdapterTargets Rule = 8
+)
+
+// Has reports whether a group at this version follows the rule.
+func (v Version) Has(r Rule) bool { return v >= Version(r) }
+
+// Stored returns the version that a stored number stands for.
+func Stored(n uint32) Version { return max(Version(n), Oldest) }
