@@ -17,7 +17,10 @@ var ErrCorrupt = errors.New("shard: corrupt state")
 const recordVersion = 1
 
 // encoder appends fields of a record. Numbers are varints; times are zig-zag varints.
-type encoder struct{ b []byte }
+type encoder struct {
+	b       []byte
+	listEnd int // where the list of optional fields ends in b; 0 if there is none
+}
 
 func newRecord(sizeHint int) encoder { return recordIn(nil, sizeHint) }
 
@@ -53,11 +56,15 @@ type decoder struct {
 	b    []byte
 	what string
 	err  error
+	list []byte // optional fields that were not read yet
+	size int    // length of the positional part, if there are optional fields
 }
 
 func openRecord(what string, b []byte) decoder {
 	d := decoder{b: b, what: what}
-	if v := d.byte(); d.err == nil && v != recordVersion {
+	if v := d.byte(); v == recordVersion|hasOptional {
+		d.splitOptional()
+	} else if d.err == nil && v != recordVersion {
 		d.fail("version %d, this build knows %d", v, recordVersion)
 	}
 	return d
@@ -159,6 +166,10 @@ func (d *decoder) count() int {
 func (d *decoder) finish() error {
 	if d.err == nil && len(d.b) != 0 {
 		d.fail("%d bytes too many", len(d.b))
+	}
+	if d.err == nil && len(d.list) != 0 {
+		f, _ := cutField(d.list)
+		d.fail("optional field %d at offset %d is not known to this build", f.tag, f.offset)
 	}
 	return d.err
 }

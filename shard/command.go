@@ -25,6 +25,7 @@ const (
 	KindControlStep        Kind = 12
 	KindTrim               Kind = 13
 	KindTick               Kind = 14
+	KindRaiseVersion       Kind = 15
 )
 
 // Command is one item of an entry's vector. The set is closed: the machine stops at a kind it does not know.
@@ -215,6 +216,11 @@ type Trim struct {
 // Tick moves the shard clock and nothing else.
 type Tick struct{}
 
+// RaiseVersion makes the shard apply every later command, also those of the same entry, by the rules of version To. If
+// the shard is at that version or a higher one, nothing changes and the result is Deduplicated. Propose it only once
+// every replica supports To: one that does not stops.
+type RaiseVersion struct{ To uint32 }
+
 func (*Submit) Kind() Kind             { return KindSubmit }
 func (*Cancel) Kind() Kind             { return KindCancel }
 func (*Reschedule) Kind() Kind         { return KindReschedule }
@@ -229,3 +235,4 @@ func (*ExportOutcome) Kind() Kind      { return KindExportOutcome }
 func (*ControlStep) Kind() Kind        { return KindControlStep }
 func (*Trim) Kind() Kind               { return KindTrim }
 func (*Tick) Kind() Kind               { return KindTick }
+func (*RaiseVersion) Kind() Kind       { return KindRaiseVersion }

@@ -126,6 +126,8 @@ func (t *tx) apply(c Command) (Result, error) {
 		return t.trim(c)
 	case *Tick:
 		return Result{}, nil
+	case *RaiseVersion:
+		return t.raiseVersion(c)
 	case *ExportAdmit:
 		return t.exportAdmit(c)
 	case *ExportOutcome:

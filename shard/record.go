@@ -273,6 +273,7 @@ type DeadLetter struct {
 type ShardMeta struct {
 	Clock     policy.Time // shard clock
 	NextLane  LaneID
+	version   uint32 // apply version; 0 until it is first raised
 	Submitted uint64 // messages ever accepted
 	// Contradictions counts evidence that contradicted an earlier decision.
 	Contradictions uint64

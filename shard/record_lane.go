@@ -193,6 +193,7 @@ func (d *decoder) retry() policy.Retry {
 
 func encodeMeta(space []byte, m *ShardMeta) []byte {
 	e := recordIn(space, 48)
+	e.optionalU32(tagApplyVersion, m.version)
 	e.time(m.Clock)
 	e.u32(uint32(m.NextLane))
 	e.uint(m.Submitted)
@@ -202,6 +203,12 @@ func encodeMeta(space []byte, m *ShardMeta) []byte {
 
 func decodeMeta(b []byte) (ShardMeta, error) {
 	d := openRecord("meta", b)
+	// The version comes first, so that a state of a newer build is reported as such and not as corrupt.
+	version := d.optionalU32(tagApplyVersion)
+	if err := checkSupported(version); err != nil {
+		return ShardMeta{}, err
+	}
 	m := ShardMeta{Clock: d.time(), NextLane: LaneID(d.u32()), Submitted: d.uint(), Contradictions: d.uint()}
+	m.version = version
 	return m, d.finish()
 }

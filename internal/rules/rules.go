@@ -20,7 +20,7 @@ type Rule Version
 
 // Rules of version 8.
 const (
-	// OptionalFields lets a shard record end in tagged fields, so that a new field needs no new record format.
+	// OptionalFields lets a shard record carry tagged fields, so that a new field needs no new record format.
 	OptionalFields Rule = 8
 	// EvidenceDetails stores an adapter's key-value details, such as request IDs, with the evidence of an attempt.
 	EvidenceDetails Rule = 8

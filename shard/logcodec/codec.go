@@ -96,6 +96,8 @@ func toLog(c shard.Command) (*logv1.Command, error) {
 		return &logv1.Command{Kind: &logv1.Command_Trim{Trim: &logv1.Trim{
 			Lane: uint32(c.Lane), State: logv1.GenerationState(c.State), Before: int64(c.Before), Max: c.Max, After: c.After,
 		}}}, nil
+	case *shard.RaiseVersion:
+		return &logv1.Command{Kind: &logv1.Command_RaiseVersion{RaiseVersion: &logv1.RaiseShardVersion{To: c.To}}}, nil
 	case *shard.Tick:
 		return &logv1.Command{Kind: &logv1.Command_Tick{Tick: &logv1.Tick{}}}, nil
 	}
@@ -138,6 +140,8 @@ func fromLog(m *logv1.Command) (shard.Command, error) {
 		return &shard.Trim{
 			Lane: shard.LaneID(v.Lane), State: shard.GenerationState(v.State), Before: stamp(v.Before), Max: v.Max, After: v.After,
 		}, known(v, v.State)
+	case *logv1.Command_RaiseVersion:
+		return &shard.RaiseVersion{To: k.RaiseVersion.To}, known(k.RaiseVersion)
 	case *logv1.Command_Tick:
 		return &shard.Tick{}, known(k.Tick)
 	}

@@ -42,6 +42,7 @@ type Command struct {
 	//	*Command_ControlStep
 	//	*Command_Trim
 	//	*Command_Tick
+	//	*Command_RaiseVersion
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -210,6 +211,15 @@ func (x *Command) GetTick() *Tick {
 	return nil
 }
 
+func (x *Command) GetRaiseVersion() *RaiseShardVersion {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_RaiseVersion); ok {
+			return x.RaiseVersion
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -284,6 +294,11 @@ type Command_Tick struct {
 	Tick *Tick `protobuf:"bytes,14,opt,name=tick,proto3,oneof"`
 }
 
+type Command_RaiseVersion struct {
+	// Raises the apply version of the shard.
+	RaiseVersion *RaiseShardVersion `protobuf:"bytes,15,opt,name=raise_version,json=raiseVersion,proto3,oneof"`
+}
+
 func (*Command_Submit) isCommand_Kind() {}
 
 func (*Command_Cancel) isCommand_Kind() {}
@@ -311,6 +326,8 @@ func (*Command_ControlStep) isCommand_Kind() {}
 func (*Command_Trim) isCommand_Kind() {}
 
 func (*Command_Tick) isCommand_Kind() {}
+
+func (*Command_RaiseVersion) isCommand_Kind() {}
 
 // Moves the shard clock and nothing else.
 type Tick struct {
@@ -349,11 +366,57 @@ func (*Tick) Descriptor() ([]byte, []int) {
 	return file_sealane_log_v1_command_proto_rawDescGZIP(), []int{1}
 }
 
+// Raises the apply version of a shard for every later command. It never lowers it.
+type RaiseShardVersion struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The new version. A replica that does not support it stops.
+	To            uint32 `protobuf:"varint,1,opt,name=to,proto3" json:"to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RaiseShardVersion) Reset() {
+	*x = RaiseShardVersion{}
+	mi := &file_sealane_log_v1_command_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RaiseShardVersion) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RaiseShardVersion) ProtoMessage() {}
+
+func (x *RaiseShardVersion) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_log_v1_command_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RaiseShardVersion.ProtoReflect.Descriptor instead.
+func (*RaiseShardVersion) Descriptor() ([]byte, []int) {
+	return file_sealane_log_v1_command_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *RaiseShardVersion) GetTo() uint32 {
+	if x != nil {
+		return x.To
+	}
+	return 0
+}
+
 var File_sealane_log_v1_command_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1csealane/log/v1/command.proto\x12\x0esealane.log.v1\x1a\x1csealane/log/v1/attempt.proto\x1a\x1csealane/log/v1/control.proto\x1a sealane/log/v1/destination.proto\x1a\x19sealane/log/v1/lane.proto\x1a\x1csealane/log/v1/message.proto\"\xde\x06\n" +
+	"\x1csealane/log/v1/command.proto\x12\x0esealane.log.v1\x1a\x1csealane/log/v1/attempt.proto\x1a\x1csealane/log/v1/control.proto\x1a sealane/log/v1/destination.proto\x1a\x19sealane/log/v1/lane.proto\x1a\x1csealane/log/v1/message.proto\"\xa8\a\n" +
 	"\aCommand\x120\n" +
 	"\x06submit\x18\x01 \x01(\v2\x16.sealane.log.v1.SubmitH\x00R\x06submit\x120\n" +
 	"\x06cancel\x18\x02 \x01(\v2\x16.sealane.log.v1.CancelH\x00R\x06cancel\x12<\n" +
@@ -372,9 +435,12 @@ const file_sealane_log_v1_command_proto_rawDesc = "" +
 	"\x0eexport_outcome\x18\v \x01(\v2\x1d.sealane.log.v1.ExportOutcomeH\x00R\rexportOutcome\x12@\n" +
 	"\fcontrol_step\x18\f \x01(\v2\x1b.sealane.log.v1.ControlStepH\x00R\vcontrolStep\x12*\n" +
 	"\x04trim\x18\r \x01(\v2\x14.sealane.log.v1.TrimH\x00R\x04trim\x12*\n" +
-	"\x04tick\x18\x0e \x01(\v2\x14.sealane.log.v1.TickH\x00R\x04tickB\x06\n" +
+	"\x04tick\x18\x0e \x01(\v2\x14.sealane.log.v1.TickH\x00R\x04tick\x12H\n" +
+	"\rraise_version\x18\x0f \x01(\v2!.sealane.log.v1.RaiseShardVersionH\x00R\fraiseVersionB\x06\n" +
 	"\x04kind\"\x06\n" +
-	"\x04TickB9Z7github.com/sealane/sealane/api/gen/sealane/log/v1;logv1b\x06proto3"
+	"\x04Tick\"#\n" +
+	"\x11RaiseShardVersion\x12\x0e\n" +
+	"\x02to\x18\x01 \x01(\rR\x02toB9Z7github.com/sealane/sealane/api/gen/sealane/log/v1;logv1b\x06proto3"
 
 var (
 	file_sealane_log_v1_command_proto_rawDescOnce sync.Once
@@ -388,44 +454,46 @@ func file_sealane_log_v1_command_proto_rawDescGZIP() []byte {
 	return file_sealane_log_v1_command_proto_rawDescData
 }
 
-var file_sealane_log_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_sealane_log_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
 var file_sealane_log_v1_command_proto_goTypes = []any{
 	(*Command)(nil),            // 0: sealane.log.v1.Command
 	(*Tick)(nil),               // 1: sealane.log.v1.Tick
-	(*Submit)(nil),             // 2: sealane.log.v1.Submit
-	(*Cancel)(nil),             // 3: sealane.log.v1.Cancel
-	(*Reschedule)(nil),         // 4: sealane.log.v1.Reschedule
-	(*InstallDestination)(nil), // 5: sealane.log.v1.InstallDestination
-	(*Admit)(nil),              // 6: sealane.log.v1.Admit
-	(*RecordOutcome)(nil),      // 7: sealane.log.v1.RecordOutcome
-	(*AttachEvidence)(nil),     // 8: sealane.log.v1.AttachEvidence
-	(*Expire)(nil),             // 9: sealane.log.v1.Expire
-	(*LaneEvent)(nil),          // 10: sealane.log.v1.LaneEvent
-	(*ExportAdmit)(nil),        // 11: sealane.log.v1.ExportAdmit
-	(*ExportOutcome)(nil),      // 12: sealane.log.v1.ExportOutcome
-	(*ControlStep)(nil),        // 13: sealane.log.v1.ControlStep
-	(*Trim)(nil),               // 14: sealane.log.v1.Trim
+	(*RaiseShardVersion)(nil),  // 2: sealane.log.v1.RaiseShardVersion
+	(*Submit)(nil),             // 3: sealane.log.v1.Submit
+	(*Cancel)(nil),             // 4: sealane.log.v1.Cancel
+	(*Reschedule)(nil),         // 5: sealane.log.v1.Reschedule
+	(*InstallDestination)(nil), // 6: sealane.log.v1.InstallDestination
+	(*Admit)(nil),              // 7: sealane.log.v1.Admit
+	(*RecordOutcome)(nil),      // 8: sealane.log.v1.RecordOutcome
+	(*AttachEvidence)(nil),     // 9: sealane.log.v1.AttachEvidence
+	(*Expire)(nil),             // 10: sealane.log.v1.Expire
+	(*LaneEvent)(nil),          // 11: sealane.log.v1.LaneEvent
+	(*ExportAdmit)(nil),        // 12: sealane.log.v1.ExportAdmit
+	(*ExportOutcome)(nil),      // 13: sealane.log.v1.ExportOutcome
+	(*ControlStep)(nil),        // 14: sealane.log.v1.ControlStep
+	(*Trim)(nil),               // 15: sealane.log.v1.Trim
 }
 var file_sealane_log_v1_command_proto_depIdxs = []int32{
-	2,  // 0: sealane.log.v1.Command.submit:type_name -> sealane.log.v1.Submit
-	3,  // 1: sealane.log.v1.Command.cancel:type_name -> sealane.log.v1.Cancel
-	4,  // 2: sealane.log.v1.Command.reschedule:type_name -> sealane.log.v1.Reschedule
-	5,  // 3: sealane.log.v1.Command.install_destination:type_name -> sealane.log.v1.InstallDestination
-	6,  // 4: sealane.log.v1.Command.admit:type_name -> sealane.log.v1.Admit
-	7,  // 5: sealane.log.v1.Command.record_outcome:type_name -> sealane.log.v1.RecordOutcome
-	8,  // 6: sealane.log.v1.Command.attach_evidence:type_name -> sealane.log.v1.AttachEvidence
-	9,  // 7: sealane.log.v1.Command.expire:type_name -> sealane.log.v1.Expire
-	10, // 8: sealane.log.v1.Command.lane_event:type_name -> sealane.log.v1.LaneEvent
-	11, // 9: sealane.log.v1.Command.export_admit:type_name -> sealane.log.v1.ExportAdmit
-	12, // 10: sealane.log.v1.Command.export_outcome:type_name -> sealane.log.v1.ExportOutcome
-	13, // 11: sealane.log.v1.Command.control_step:type_name -> sealane.log.v1.ControlStep
-	14, // 12: sealane.log.v1.Command.trim:type_name -> sealane.log.v1.Trim
+	3,  // 0: sealane.log.v1.Command.submit:type_name -> sealane.log.v1.Submit
+	4,  // 1: sealane.log.v1.Command.cancel:type_name -> sealane.log.v1.Cancel
+	5,  // 2: sealane.log.v1.Command.reschedule:type_name -> sealane.log.v1.Reschedule
+	6,  // 3: sealane.log.v1.Command.install_destination:type_name -> sealane.log.v1.InstallDestination
+	7,  // 4: sealane.log.v1.Command.admit:type_name -> sealane.log.v1.Admit
+	8,  // 5: sealane.log.v1.Command.record_outcome:type_name -> sealane.log.v1.RecordOutcome
+	9,  // 6: sealane.log.v1.Command.attach_evidence:type_name -> sealane.log.v1.AttachEvidence
+	10, // 7: sealane.log.v1.Command.expire:type_name -> sealane.log.v1.Expire
+	11, // 8: sealane.log.v1.Command.lane_event:type_name -> sealane.log.v1.LaneEvent
+	12, // 9: sealane.log.v1.Command.export_admit:type_name -> sealane.log.v1.ExportAdmit
+	13, // 10: sealane.log.v1.Command.export_outcome:type_name -> sealane.log.v1.ExportOutcome
+	14, // 11: sealane.log.v1.Command.control_step:type_name -> sealane.log.v1.ControlStep
+	15, // 12: sealane.log.v1.Command.trim:type_name -> sealane.log.v1.Trim
 	1,  // 13: sealane.log.v1.Command.tick:type_name -> sealane.log.v1.Tick
-	14, // [14:14] is the sub-list for method output_type
-	14, // [14:14] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	2,  // 14: sealane.log.v1.Command.raise_version:type_name -> sealane.log.v1.RaiseShardVersion
+	15, // [15:15] is the sub-list for method output_type
+	15, // [15:15] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_sealane_log_v1_command_proto_init() }
@@ -453,6 +521,7 @@ func file_sealane_log_v1_command_proto_init() {
 		(*Command_ControlStep)(nil),
 		(*Command_Trim)(nil),
 		(*Command_Tick)(nil),
+		(*Command_RaiseVersion)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -460,7 +529,7 @@ func file_sealane_log_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_log_v1_command_proto_rawDesc), len(file_sealane_log_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   2,
+			NumMessages:   3,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

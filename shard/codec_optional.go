@@ -1,0 +1,130 @@
+package shard
+
+import (
+	"encoding/binary"
+	"slices"
+)
+
+// Optional fields extend any record without a new record version. A record that has none is its version byte followed
+// by its positional fields. A record that has some sets a flag in that byte and lists them first:
+//
+//	record = 0x81 field+ 0x00 positional
+//	field  = tag offset length value
+//
+// Tag, offset and length are minimal unsigned varints. The offset is the number of positional bytes that were written
+// before the field. It ties the field to one nested or repeated part, such as the evidence of the third resolution.
+// Fields are stored in the order in which they are written and a zero value is left out, so a record has one encoding.
+//
+// A reader fails on a field that it does not ask for. Skipping it would drop it at the next rewrite, and replicas would
+// diverge. A correct log never causes this: a tag is written only at an apply version that every replica supports.
+//
+// To add a field, take the next tag, add a rule to internal/rules, set the field only under that rule, and call
+// optional (or optionalU32) at the same point of the record's encoder and decoder.
+
+// hasOptional is the flag in a record's first byte.
+const hasOptional = 0x80
+
+// fieldTag names an optional field. Numbers are part of the state format and are never reused.
+type fieldTag uint64
+
+const (
+	tagApplyVersion fieldTag = 1 // ShardMeta
+)
+
+// optional adds a field at the current position, unless its value is empty.
+func (e *encoder) optional(tag fieldTag, value []byte) {
+	if len(value) == 0 {
+		return
+	}
+	if e.listEnd == 0 {
+		e.b[0] |= hasOptional
+		e.b, e.listEnd = slices.Insert(e.b, 1, 0), 1
+	}
+	var space [3 * binary.MaxVarintLen64]byte
+	head := binary.AppendUvarint(space[:0], uint64(tag))
+	head = binary.AppendUvarint(head, uint64(len(e.b)-e.listEnd-1))
+	head = binary.AppendUvarint(head, uint64(len(value)))
+	e.b = slices.Insert(e.b, e.listEnd, head...)
+	e.b = slices.Insert(e.b, e.listEnd+len(head), value...)
+	e.listEnd += len(head) + len(value)
+}
+
+func (e *encoder) optionalU32(tag fieldTag, v uint32) {
+	if v != 0 {
+		var space [binary.MaxVarintLen32]byte
+		e.optional(tag, binary.AppendUvarint(space[:0], uint64(v)))
+	}
+}
+
+// optionalField is one item of a record's list.
+type optionalField struct {
+	tag    fieldTag
+	offset uint64
+	value  []byte
+}
+
+// cutField parses the first field of a list. The value of a malformed field is nil.
+func cutField(list []byte) (f optionalField, rest []byte) {
+	var head [3]uint64
+	for i := range head {
+		v, n := minimalUvarint(list)
+		if n == 0 {
+			return f, nil
+		}
+		head[i], list = v, list[n:]
+	}
+	length := head[2]
+	if length == 0 || length > uint64(len(list)) {
+		return f, nil
+	}
+	return optionalField{fieldTag(head[0]), head[1], list[:length]}, list[length:]
+}
+
+// minimalUvarint returns a number and its size, which is 0 unless b begins with the number's shortest encoding.
+func minimalUvarint(b []byte) (uint64, int) {
+	v, n := binary.Uvarint(b)
+	if n <= 0 || n > 1 && b[n-1] == 0 {
+		return 0, 0
+	}
+	return v, n
+}
+
+// splitOptional sets the list of optional fields aside, so that the positional fields come next.
+func (d *decoder) splitOptional() {
+	rest := d.b
+	for len(rest) > 0 && rest[0] != 0 {
+		_, rest = cutField(rest)
+	}
+	if len(rest) == 0 || len(rest) == len(d.b) {
+		d.fail("malformed list of optional fields")
+		return
+	}
+	d.list, d.b = d.b[:len(d.b)-len(rest)], rest[1:]
+	d.size = len(d.b)
+}
+
+// optional returns the value of the field at the current position, not a copy; nil if the record has none.
+func (d *decoder) optional(tag fieldTag) []byte {
+	if len(d.list) == 0 {
+		return nil
+	}
+	f, rest := cutField(d.list)
+	if f.tag != tag || f.offset != uint64(d.size-len(d.b)) {
+		return nil
+	}
+	d.list = rest
+	return f.value
+}
+
+func (d *decoder) optionalU32(tag fieldTag) uint32 {
+	b := d.optional(tag)
+	if b == nil {
+		return 0
+	}
+	v, n := minimalUvarint(b)
+	if n != len(b) || v == 0 || v > 1<<32-1 {
+		d.fail("optional field %d is not a positive 32-bit number", tag)
+		return 0
+	}
+	return uint32(v)
+}
