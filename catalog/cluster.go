@@ -58,6 +58,10 @@ type Cluster struct {
 	Restores []Restored `json:"restores,omitempty"`
 	// Paused: the cluster was restored and nothing was sent since. It ends with the first operation resume_cluster, for ever.
 	Paused bool `json:"paused,omitempty"`
+	// ApplyVersion selects the rules by which the control group applies its log. Zero means 7.
+	ApplyVersion uint32 `json:"apply_version,omitempty"`
+	// FeatureVersion is the apply version that every group has reached, whose features calls may use. Zero means 7.
+	FeatureVersion uint32 `json:"feature_version,omitempty"`
 }
 
 // GetCluster reads what the cluster is; ok is false before it was founded.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 )
 
@@ -97,6 +98,8 @@ type meta struct {
 	Removed uint32 `json:"removed,omitempty"`
 	// index is that of the entry being applied; not stored.
 	index uint64
+	// version selects the rules of the command being applied. It is stored as Cluster.ApplyVersion.
+	version rules.Version
 }
 
 // Key kinds; numbers are part of the format and are never reused.
@@ -164,6 +167,10 @@ func apply(st State, m *meta, c Command) (Result, error) {
 		return recordTargets(st, m, c)
 	case *FinishOperation:
 		return finishOperation(st, m, c)
+	case *RaiseVersion:
+		return raiseVersion(st, m, c)
+	case *OpenFeatures:
+		return openFeatures(st, m, c)
 	}
 	return Result{}, fmt.Errorf("%w: %T", ErrUnknownCommand, c)
 }

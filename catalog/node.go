@@ -189,6 +189,9 @@ func registerNode(st State, m *meta, c *RegisterNode) (Result, error) {
 	if removed, err := WasRemoved(st, c.Node.Replica); err != nil || removed {
 		return Result{Err: fmt.Errorf("%w: %s", ErrNodeRemoved, c.Node.Replica)}, err
 	}
+	if err := c.Node.checkSupports(m.version); err != nil {
+		return Result{Err: err}, nil
+	}
 	have, ok, err := GetNode(st, c.Node.ID)
 	if err != nil {
 		return Result{}, err

@@ -65,6 +65,11 @@ const (
 	ResumeCluster      OperationKind = 9 // ends the pause of a restored cluster
 	// CancelOperation ends another operation, and is done when that is.
 	CancelOperation OperationKind = 19
+	// UpgradeCluster records who ordered an upgrade. It is done once the features of the apply version are open.
+	UpgradeCluster OperationKind = 20
+	// RepairReplicas replaces the state of replicas that have diverged. It works on Params.Group, which may be the
+	// control group, or with Params.AllShards on every group. Params.From names the node to trust without a majority.
+	RepairReplicas OperationKind = 21
 )
 
 var kindNames = [...]string{
@@ -76,6 +81,10 @@ func (k OperationKind) String() string {
 	switch {
 	case k == CancelOperation:
 		return "cancel_operation"
+	case k == UpgradeCluster:
+		return "upgrade_cluster"
+	case k == RepairReplicas:
+		return "repair_replicas"
 	case k.control():
 		return controlops.Kind(k).String()
 	}
@@ -86,8 +95,10 @@ func (k OperationKind) String() string {
 }
 
 func (k OperationKind) known() bool {
-	return k >= AddNode && k <= ResumeCluster || k == CancelOperation || k.control()
+	return k >= AddNode && k <= ResumeCluster || k == CancelOperation || k.maintenance() || k.control()
 }
+
+func (k OperationKind) maintenance() bool { return k == UpgradeCluster || k == RepairReplicas }
 
 // control says whether the kind works on lanes or messages, in the shards' own logs.
 func (k OperationKind) control() bool { return controlops.Kind(k).Known() }
@@ -207,6 +218,9 @@ type Operation struct {
 	Stopping bool `json:"stopping,omitempty"`
 	// StoppedBy is the id of the cancellation that waits for that.
 	StoppedBy string `json:"stopped_by,omitempty"`
+	// Owner is the namespace in whose history a cancellation is kept. It is empty for all other kinds, for the
+	// cancellation of a cluster operation, and for one that was registered at apply version 7.
+	Owner string `json:"owner,omitempty"`
 }
 
 // Target gives the stage in one group; nil where the group is no target.

@@ -1,6 +1,10 @@
 package catalog
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/sealane/sealane/internal/rules"
+)
 
 // A cancellation is an operation of its own, so that it has an id, an actor and a reason like every other. An operation on the cluster ends in the same
 // command. One on lanes or messages ends when each of its shards has been told, since a page may be on its way there until then; the cancellation is
@@ -21,6 +25,16 @@ func checkCancel(r Reader, id string) (verdict, err error) {
 		return fmt.Errorf("%w: operation %q is being cancelled already, by operation %q", ErrIllegalTransition, id, o.StoppedBy), nil
 	}
 	return nil, nil
+}
+
+// cancellationOwner returns Operation.Owner for a new operation. The owner is stored rather than derived, so that a
+// cancellation from before the rule is still found under the key that it was indexed by.
+func cancellationOwner(r Reader, m *meta, c *RegisterOperation) (string, error) {
+	if c.Kind != CancelOperation || !m.version.Has(rules.CancellationsStayInNamespace) {
+		return "", nil
+	}
+	meant, _, err := GetOperation(r, c.Params.Operation)
+	return meant.owner(), err
 }
 
 // cancelOperation ends the operation that a cancellation means, or begins to.

@@ -67,6 +67,9 @@ func registerOperation(st State, m *meta, c *RegisterOperation) (Result, error) 
 	if err := c.check(); err != nil {
 		return Result{Err: err}, nil
 	}
+	if err := c.Kind.checkAvailable(m.version); err != nil {
+		return Result{Err: err}, nil
+	}
 	targets, work, verdict, err := c.targets(st)
 	if err != nil || verdict != nil {
 		return Result{Err: verdict}, err
@@ -78,7 +81,11 @@ func registerOperation(st State, m *meta, c *RegisterOperation) (Result, error) 
 	if err := c.mayOpen(open); err != nil {
 		return Result{Err: err}, nil
 	}
-	if err := forgetOperation(st, m, open, (&Operation{Work: work}).owner()); err != nil {
+	owner, err := cancellationOwner(st, m, c)
+	if err != nil {
+		return Result{}, err
+	}
+	if err := forgetOperation(st, m, open, (&Operation{Work: work, Owner: owner}).owner()); err != nil {
 		return Result{}, err
 	}
 	var cancelled *Operation
@@ -93,7 +100,7 @@ func registerOperation(st State, m *meta, c *RegisterOperation) (Result, error) 
 	m.Operations++
 	next := Operation{
 		ID: c.ID, Hash: hash, Kind: c.Kind, Params: c.Params, Work: work, Actor: c.Actor, Reason: c.Reason, State: OperationRegistered,
-		Sequence: m.LastOperation, RegisteredIndex: m.index, RegisteredAt: m.Clock, Targets: targets,
+		Sequence: m.LastOperation, RegisteredIndex: m.index, RegisteredAt: m.Clock, Targets: targets, Owner: owner,
 	}
 	if cancelled != nil {
 		next.cancels(cancelled)
@@ -161,6 +168,10 @@ func targetsOf(r Reader, kind OperationKind, p *OperationParams) (targets []Oper
 	case ResumeCluster:
 		verdict, err = checkPaused(r)
 		return []OperationTarget{{Group: ControlGroup, State: TargetPending}}, verdict, err
+	case UpgradeCluster:
+		return []OperationTarget{{Group: ControlGroup, State: TargetPending}}, nil, nil
+	case RepairReplicas:
+		return repairTargets(r, p)
 	case Snapshot, VerifyDigests:
 		if p.AllShards {
 			return allShards(r)
@@ -296,4 +307,28 @@ func allShards(r Reader) (targets []OperationTarget, verdict, err error) {
 		verdict = fmt.Errorf("%w: the cluster has no shards", ErrNoSuchGroup)
 	}
 	return targets, verdict, err
+}
+
+// repairTargets are the groups of a repair. Unlike other operations on groups, it covers the control group.
+func repairTargets(r Reader, p *OperationParams) (targets []OperationTarget, verdict, err error) {
+	if p.AllShards {
+		if p.From != "" {
+			return nil, fmt.Errorf("%w: from_node_id needs one shard or the control group", ErrInvalid), nil
+		}
+		targets, verdict, err = allShards(r)
+		return append([]OperationTarget{{Group: ControlGroup, State: TargetPending}}, targets...), verdict, err
+	}
+	placement, ok, err := GetPlacement(r, p.Group)
+	if err != nil || !ok {
+		return nil, fmt.Errorf("%w: %s", ErrNoSuchGroup, GroupName(p.Group)), err
+	}
+	if p.From != "" {
+		if verdict, err := known(r, "from_node_id", p.From); verdict != nil || err != nil {
+			return nil, verdict, err
+		}
+		if held, err := stateOn(r, &placement, p.From); err != nil || !held.Live() {
+			return nil, fmt.Errorf("%w: node %s holds no replica of %s", ErrIllegalStep, p.From, GroupName(p.Group)), err
+		}
+	}
+	return []OperationTarget{{Group: p.Group, State: TargetPending}}, nil, nil
 }

@@ -10,7 +10,7 @@ import (
 // owner is the namespace that an operation counts for; empty for those on the cluster.
 func (o *Operation) owner() string {
 	if o.Work == nil {
-		return ""
+		return o.Owner
 	}
 	return o.Work.Namespace
 }

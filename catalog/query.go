@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+
+	"github.com/sealane/sealane/internal/rules"
 )
 
 func get[T any](r Reader, key []byte) (v T, ok bool, err error) {
@@ -19,7 +21,15 @@ func get[T any](r Reader, key []byte) (v T, ok bool, err error) {
 
 func readMeta(r Reader) (meta, error) {
 	m, _, err := get[meta](r, []byte{keyMeta})
-	return m, err
+	if err != nil {
+		return m, err
+	}
+	c, _, err := GetCluster(r)
+	if err != nil {
+		return m, err
+	}
+	m.version = rules.Stored(c.ApplyVersion)
+	return m, supported(m.version)
 }
 
 // Newest reads the newest version of a destination, deleted ones included.

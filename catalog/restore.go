@@ -92,6 +92,7 @@ func Restore(st State, e *Entry, c *RestoreCluster) error {
 	}
 	next := have
 	next.Incarnation, next.FoundedAt, next.Paused = c.Incarnation, m.Clock, true
+	next.FeatureVersion = 0 // a shard may have been backed up before it was raised
 	next.Restores = append(next.Restores, Restored{From: c.From, Backup: c.Backup, Began: c.Began, RestoredAt: m.Clock, Last: c.Last, First: c.First})
 	if next.ReplicationFactor == 0 {
 		next.ReplicationFactor = DefaultReplicationFactor

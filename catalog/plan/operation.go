@@ -44,6 +44,8 @@ func (c *cluster) operation(o *catalog.Operation) {
 		if t := o.Targets[0]; !t.State.Done() {
 			c.advance(o, done(t), "the record of it is its effect")
 		}
+	case catalog.UpgradeCluster:
+		c.upgradeCluster(o)
 	}
 	c.finish(o)
 }
@@ -125,6 +127,17 @@ func (c *cluster) end(o *catalog.Operation, state catalog.OperationState, detail
 		Kind: Finish, Group: o.Targets[0].Group, Operation: o.ID, Why: why,
 		Command: &catalog.FinishOperation{ID: o.ID, ExpectVersion: o.Version, State: state, Detail: detail},
 	})
+}
+
+// upgradeCluster follows an upgrade, which the server's upgrade controller carries out.
+func (c *cluster) upgradeCluster(o *catalog.Operation) {
+	switch t, to := o.Targets[0], c.v.Cluster.ApplyVersion; {
+	case t.State.Done():
+	case c.v.Cluster.FeatureVersion == to:
+		c.advance(o, done(t), "every group is upgraded")
+	default:
+		c.advance(o, working(t, fmt.Sprintf("raising the shards to apply version %d", to)), "the upgrade goes on")
+	}
 }
 
 // moveReplica follows a move, which the group's own rules make.

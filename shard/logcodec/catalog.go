@@ -65,6 +65,10 @@ func DecodeCatalog(b []byte) (catalog.Command, error) {
 	case *logv1.CatalogCommand_PreferLeader:
 		v := k.PreferLeader
 		return &catalog.PreferLeader{Group: v.Group, ExpectVersion: v.ExpectVersion, Node: v.Node}, known(v)
+	case *logv1.CatalogCommand_RaiseVersion:
+		return &catalog.RaiseVersion{To: k.RaiseVersion.To, Confirmed: k.RaiseVersion.Confirmed}, known(k.RaiseVersion)
+	case *logv1.CatalogCommand_OpenFeatures:
+		return &catalog.OpenFeatures{Version: k.OpenFeatures.Version}, known(k.OpenFeatures)
 	case *logv1.CatalogCommand_RegisterOperation:
 		return registerOperationFromLog(k.RegisterOperation)
 	case *logv1.CatalogCommand_AdvanceOperation:

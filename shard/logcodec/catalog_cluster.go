@@ -26,6 +26,10 @@ func clusterToLog(m *logv1.CatalogCommand, c catalog.Command) bool {
 		m.Kind = &logv1.CatalogCommand_PreferLeader{PreferLeader: &logv1.PreferLeader{
 			Group: c.Group, ExpectVersion: c.ExpectVersion, Node: c.Node,
 		}}
+	case *catalog.RaiseVersion:
+		m.Kind = &logv1.CatalogCommand_RaiseVersion{RaiseVersion: &logv1.RaiseClusterVersion{To: c.To, Confirmed: c.Confirmed}}
+	case *catalog.OpenFeatures:
+		m.Kind = &logv1.CatalogCommand_OpenFeatures{OpenFeatures: &logv1.OpenFeatures{Version: c.Version}}
 	default:
 		return false
 	}

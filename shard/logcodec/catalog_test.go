@@ -96,10 +96,25 @@ func mustAppendCatalog(t testing.TB, c catalog.Command) []byte {
 	return b
 }
 
+// catalogUpgradeSamples are the control group's upgrade commands, by their bytes in the log.
+var catalogUpgradeSamples = map[string]catalog.Command{
+	"\x6a\x06\x08\x08\x12\x02n1": &catalog.RaiseVersion{To: 8, Confirmed: []string{"n1"}},
+	"\x72\x02\x08\x08":           &catalog.OpenFeatures{Version: 8},
+}
+
+func TestCatalogUpgradeCommands(t *testing.T) {
+	for want, c := range catalogUpgradeSamples {
+		b := mustAppendCatalog(t, c)
+		if got, err := logcodec.DecodeCatalog(b); string(b) != want || err != nil || !reflect.DeepEqual(got, c) {
+			t.Errorf("%+v is written as %x and read as %+v (%v)", c, b, got, err)
+		}
+	}
+}
+
 func TestCatalogSamplesAreFull(t *testing.T) {
 	kinds := (&logv1.CatalogCommand{}).ProtoReflect().Descriptor().Oneofs().ByName("kind").Fields().Len()
-	if len(catalogSamples()) != kinds {
-		t.Errorf("%d samples of %d kinds", len(catalogSamples()), kinds)
+	if n := len(catalogSamples()) + len(catalogUpgradeSamples); n != kinds {
+		t.Errorf("%d samples of %d kinds", n, kinds)
 	}
 	for _, c := range catalogSamples() {
 		v := reflect.ValueOf(c).Elem()

@@ -508,6 +508,107 @@ func (x *PreferLeader) GetNode() string {
 	return ""
 }
 
+// Raises the control group's apply version. Proposed only after every member has confirmed that it supports it.
+type RaiseClusterVersion struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The new apply version.
+	To uint32 `protobuf:"varint,1,opt,name=to,proto3" json:"to,omitempty"`
+	// Replica IDs of the members that confirmed.
+	Confirmed     []string `protobuf:"bytes,2,rep,name=confirmed,proto3" json:"confirmed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RaiseClusterVersion) Reset() {
+	*x = RaiseClusterVersion{}
+	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RaiseClusterVersion) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RaiseClusterVersion) ProtoMessage() {}
+
+func (x *RaiseClusterVersion) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RaiseClusterVersion.ProtoReflect.Descriptor instead.
+func (*RaiseClusterVersion) Descriptor() ([]byte, []int) {
+	return file_sealane_log_v1_catalog_cluster_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *RaiseClusterVersion) GetTo() uint32 {
+	if x != nil {
+		return x.To
+	}
+	return 0
+}
+
+func (x *RaiseClusterVersion) GetConfirmed() []string {
+	if x != nil {
+		return x.Confirmed
+	}
+	return nil
+}
+
+// Records that every shard has reached an apply version, so that calls may use its features.
+type OpenFeatures struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At most the control group's apply version.
+	Version       uint32 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OpenFeatures) Reset() {
+	*x = OpenFeatures{}
+	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OpenFeatures) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OpenFeatures) ProtoMessage() {}
+
+func (x *OpenFeatures) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OpenFeatures.ProtoReflect.Descriptor instead.
+func (*OpenFeatures) Descriptor() ([]byte, []int) {
+	return file_sealane_log_v1_catalog_cluster_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *OpenFeatures) GetVersion() uint32 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
 var File_sealane_log_v1_catalog_cluster_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_catalog_cluster_proto_rawDesc = "" +
@@ -538,7 +639,12 @@ const file_sealane_log_v1_catalog_cluster_proto_rawDesc = "" +
 	"\fPreferLeader\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12%\n" +
 	"\x0eexpect_version\x18\x02 \x01(\x04R\rexpectVersion\x12\x12\n" +
-	"\x04node\x18\x03 \x01(\tR\x04node*o\n" +
+	"\x04node\x18\x03 \x01(\tR\x04node\"C\n" +
+	"\x13RaiseClusterVersion\x12\x0e\n" +
+	"\x02to\x18\x01 \x01(\rR\x02to\x12\x1c\n" +
+	"\tconfirmed\x18\x02 \x03(\tR\tconfirmed\"(\n" +
+	"\fOpenFeatures\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\rR\aversion*o\n" +
 	"\tNodeState\x12\x1a\n" +
 	"\x16NODE_STATE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11NODE_STATE_ACTIVE\x10\x01\x12\x17\n" +
@@ -565,15 +671,17 @@ func file_sealane_log_v1_catalog_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_sealane_log_v1_catalog_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_sealane_log_v1_catalog_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_sealane_log_v1_catalog_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_sealane_log_v1_catalog_cluster_proto_goTypes = []any{
-	(NodeState)(0),          // 0: sealane.log.v1.NodeState
-	(ReplicaState)(0),       // 1: sealane.log.v1.ReplicaState
-	(*ClusterNode)(nil),     // 2: sealane.log.v1.ClusterNode
-	(*RegisterNode)(nil),    // 3: sealane.log.v1.RegisterNode
-	(*SetNodeState)(nil),    // 4: sealane.log.v1.SetNodeState
-	(*ChangePlacement)(nil), // 5: sealane.log.v1.ChangePlacement
-	(*PreferLeader)(nil),    // 6: sealane.log.v1.PreferLeader
+	(NodeState)(0),              // 0: sealane.log.v1.NodeState
+	(ReplicaState)(0),           // 1: sealane.log.v1.ReplicaState
+	(*ClusterNode)(nil),         // 2: sealane.log.v1.ClusterNode
+	(*RegisterNode)(nil),        // 3: sealane.log.v1.RegisterNode
+	(*SetNodeState)(nil),        // 4: sealane.log.v1.SetNodeState
+	(*ChangePlacement)(nil),     // 5: sealane.log.v1.ChangePlacement
+	(*PreferLeader)(nil),        // 6: sealane.log.v1.PreferLeader
+	(*RaiseClusterVersion)(nil), // 7: sealane.log.v1.RaiseClusterVersion
+	(*OpenFeatures)(nil),        // 8: sealane.log.v1.OpenFeatures
 }
 var file_sealane_log_v1_catalog_cluster_proto_depIdxs = []int32{
 	2, // 0: sealane.log.v1.RegisterNode.node:type_name -> sealane.log.v1.ClusterNode
@@ -597,7 +705,7 @@ func file_sealane_log_v1_catalog_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_log_v1_catalog_cluster_proto_rawDesc), len(file_sealane_log_v1_catalog_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   5,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -40,6 +40,8 @@ type CatalogCommand struct {
 	//	*CatalogCommand_AdvanceOperation
 	//	*CatalogCommand_FinishOperation
 	//	*CatalogCommand_RecordTargets
+	//	*CatalogCommand_RaiseVersion
+	//	*CatalogCommand_OpenFeatures
 	Kind          isCatalogCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -190,6 +192,24 @@ func (x *CatalogCommand) GetRecordTargets() *RecordTargets {
 	return nil
 }
 
+func (x *CatalogCommand) GetRaiseVersion() *RaiseClusterVersion {
+	if x != nil {
+		if x, ok := x.Kind.(*CatalogCommand_RaiseVersion); ok {
+			return x.RaiseVersion
+		}
+	}
+	return nil
+}
+
+func (x *CatalogCommand) GetOpenFeatures() *OpenFeatures {
+	if x != nil {
+		if x, ok := x.Kind.(*CatalogCommand_OpenFeatures); ok {
+			return x.OpenFeatures
+		}
+	}
+	return nil
+}
+
 type isCatalogCommand_Kind interface {
 	isCatalogCommand_Kind()
 }
@@ -254,6 +274,16 @@ type CatalogCommand_RecordTargets struct {
 	RecordTargets *RecordTargets `protobuf:"bytes,12,opt,name=record_targets,json=recordTargets,proto3,oneof"`
 }
 
+type CatalogCommand_RaiseVersion struct {
+	// Raises the control group's apply version.
+	RaiseVersion *RaiseClusterVersion `protobuf:"bytes,13,opt,name=raise_version,json=raiseVersion,proto3,oneof"`
+}
+
+type CatalogCommand_OpenFeatures struct {
+	// Records that every shard has reached an apply version.
+	OpenFeatures *OpenFeatures `protobuf:"bytes,14,opt,name=open_features,json=openFeatures,proto3,oneof"`
+}
+
 func (*CatalogCommand_FoundCluster) isCatalogCommand_Kind() {}
 
 func (*CatalogCommand_ApplyDestination) isCatalogCommand_Kind() {}
@@ -277,6 +307,10 @@ func (*CatalogCommand_AdvanceOperation) isCatalogCommand_Kind() {}
 func (*CatalogCommand_FinishOperation) isCatalogCommand_Kind() {}
 
 func (*CatalogCommand_RecordTargets) isCatalogCommand_Kind() {}
+
+func (*CatalogCommand_RaiseVersion) isCatalogCommand_Kind() {}
+
+func (*CatalogCommand_OpenFeatures) isCatalogCommand_Kind() {}
 
 // Fixes what the cluster is. The first command of the log.
 type FoundCluster struct {
@@ -1121,7 +1155,7 @@ var File_sealane_log_v1_catalog_command_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_catalog_command_proto_rawDesc = "" +
 	"\n" +
-	"$sealane/log/v1/catalog_command.proto\x12\x0esealane.log.v1\x1a$sealane/log/v1/catalog_cluster.proto\x1a&sealane/log/v1/catalog_operation.proto\x1a\x1bsealane/log/v1/policy.proto\"\xa9\a\n" +
+	"$sealane/log/v1/catalog_command.proto\x12\x0esealane.log.v1\x1a$sealane/log/v1/catalog_cluster.proto\x1a&sealane/log/v1/catalog_operation.proto\x1a\x1bsealane/log/v1/policy.proto\"\xba\b\n" +
 	"\x0eCatalogCommand\x12C\n" +
 	"\rfound_cluster\x18\x01 \x01(\v2\x1c.sealane.log.v1.FoundClusterH\x00R\ffoundCluster\x12O\n" +
 	"\x11apply_destination\x18\x02 \x01(\v2 .sealane.log.v1.ApplyDestinationH\x00R\x10applyDestination\x12R\n" +
@@ -1135,7 +1169,9 @@ const file_sealane_log_v1_catalog_command_proto_rawDesc = "" +
 	"\x11advance_operation\x18\n" +
 	" \x01(\v2 .sealane.log.v1.AdvanceOperationH\x00R\x10advanceOperation\x12L\n" +
 	"\x10finish_operation\x18\v \x01(\v2\x1f.sealane.log.v1.FinishOperationH\x00R\x0ffinishOperation\x12F\n" +
-	"\x0erecord_targets\x18\f \x01(\v2\x1d.sealane.log.v1.RecordTargetsH\x00R\rrecordTargetsB\x06\n" +
+	"\x0erecord_targets\x18\f \x01(\v2\x1d.sealane.log.v1.RecordTargetsH\x00R\rrecordTargets\x12J\n" +
+	"\rraise_version\x18\r \x01(\v2#.sealane.log.v1.RaiseClusterVersionH\x00R\fraiseVersion\x12C\n" +
+	"\ropen_features\x18\x0e \x01(\v2\x1c.sealane.log.v1.OpenFeaturesH\x00R\fopenFeaturesB\x06\n" +
 	"\x04kind\"\xb0\x01\n" +
 	"\fFoundCluster\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x06R\vincarnation\x12\x16\n" +
@@ -1214,30 +1250,32 @@ func file_sealane_log_v1_catalog_command_proto_rawDescGZIP() []byte {
 
 var file_sealane_log_v1_catalog_command_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_sealane_log_v1_catalog_command_proto_goTypes = []any{
-	(*CatalogCommand)(nil),    // 0: sealane.log.v1.CatalogCommand
-	(*FoundCluster)(nil),      // 1: sealane.log.v1.FoundCluster
-	(*CreateNamespace)(nil),   // 2: sealane.log.v1.CreateNamespace
-	(*ApplyDestination)(nil),  // 3: sealane.log.v1.ApplyDestination
-	(*DeleteDestination)(nil), // 4: sealane.log.v1.DeleteDestination
-	(*DestinationSpec)(nil),   // 5: sealane.log.v1.DestinationSpec
-	(*HttpTarget)(nil),        // 6: sealane.log.v1.HttpTarget
-	(*SecretHeader)(nil),      // 7: sealane.log.v1.SecretHeader
-	(*Header)(nil),            // 8: sealane.log.v1.Header
-	(*SecretRef)(nil),         // 9: sealane.log.v1.SecretRef
-	(*Probe)(nil),             // 10: sealane.log.v1.Probe
-	(*DestinationLimits)(nil), // 11: sealane.log.v1.DestinationLimits
-	(*RegisterNode)(nil),      // 12: sealane.log.v1.RegisterNode
-	(*SetNodeState)(nil),      // 13: sealane.log.v1.SetNodeState
-	(*ChangePlacement)(nil),   // 14: sealane.log.v1.ChangePlacement
-	(*PreferLeader)(nil),      // 15: sealane.log.v1.PreferLeader
-	(*RegisterOperation)(nil), // 16: sealane.log.v1.RegisterOperation
-	(*AdvanceOperation)(nil),  // 17: sealane.log.v1.AdvanceOperation
-	(*FinishOperation)(nil),   // 18: sealane.log.v1.FinishOperation
-	(*RecordTargets)(nil),     // 19: sealane.log.v1.RecordTargets
-	(*ClusterNode)(nil),       // 20: sealane.log.v1.ClusterNode
-	(*Retry)(nil),             // 21: sealane.log.v1.Retry
-	(*Uncertainty)(nil),       // 22: sealane.log.v1.Uncertainty
-	(*Circuit)(nil),           // 23: sealane.log.v1.Circuit
+	(*CatalogCommand)(nil),      // 0: sealane.log.v1.CatalogCommand
+	(*FoundCluster)(nil),        // 1: sealane.log.v1.FoundCluster
+	(*CreateNamespace)(nil),     // 2: sealane.log.v1.CreateNamespace
+	(*ApplyDestination)(nil),    // 3: sealane.log.v1.ApplyDestination
+	(*DeleteDestination)(nil),   // 4: sealane.log.v1.DeleteDestination
+	(*DestinationSpec)(nil),     // 5: sealane.log.v1.DestinationSpec
+	(*HttpTarget)(nil),          // 6: sealane.log.v1.HttpTarget
+	(*SecretHeader)(nil),        // 7: sealane.log.v1.SecretHeader
+	(*Header)(nil),              // 8: sealane.log.v1.Header
+	(*SecretRef)(nil),           // 9: sealane.log.v1.SecretRef
+	(*Probe)(nil),               // 10: sealane.log.v1.Probe
+	(*DestinationLimits)(nil),   // 11: sealane.log.v1.DestinationLimits
+	(*RegisterNode)(nil),        // 12: sealane.log.v1.RegisterNode
+	(*SetNodeState)(nil),        // 13: sealane.log.v1.SetNodeState
+	(*ChangePlacement)(nil),     // 14: sealane.log.v1.ChangePlacement
+	(*PreferLeader)(nil),        // 15: sealane.log.v1.PreferLeader
+	(*RegisterOperation)(nil),   // 16: sealane.log.v1.RegisterOperation
+	(*AdvanceOperation)(nil),    // 17: sealane.log.v1.AdvanceOperation
+	(*FinishOperation)(nil),     // 18: sealane.log.v1.FinishOperation
+	(*RecordTargets)(nil),       // 19: sealane.log.v1.RecordTargets
+	(*RaiseClusterVersion)(nil), // 20: sealane.log.v1.RaiseClusterVersion
+	(*OpenFeatures)(nil),        // 21: sealane.log.v1.OpenFeatures
+	(*ClusterNode)(nil),         // 22: sealane.log.v1.ClusterNode
+	(*Retry)(nil),               // 23: sealane.log.v1.Retry
+	(*Uncertainty)(nil),         // 24: sealane.log.v1.Uncertainty
+	(*Circuit)(nil),             // 25: sealane.log.v1.Circuit
 }
 var file_sealane_log_v1_catalog_command_proto_depIdxs = []int32{
 	1,  // 0: sealane.log.v1.CatalogCommand.found_cluster:type_name -> sealane.log.v1.FoundCluster
@@ -1252,23 +1290,25 @@ var file_sealane_log_v1_catalog_command_proto_depIdxs = []int32{
 	17, // 9: sealane.log.v1.CatalogCommand.advance_operation:type_name -> sealane.log.v1.AdvanceOperation
 	18, // 10: sealane.log.v1.CatalogCommand.finish_operation:type_name -> sealane.log.v1.FinishOperation
 	19, // 11: sealane.log.v1.CatalogCommand.record_targets:type_name -> sealane.log.v1.RecordTargets
-	20, // 12: sealane.log.v1.FoundCluster.founders:type_name -> sealane.log.v1.ClusterNode
-	5,  // 13: sealane.log.v1.ApplyDestination.spec:type_name -> sealane.log.v1.DestinationSpec
-	6,  // 14: sealane.log.v1.DestinationSpec.http:type_name -> sealane.log.v1.HttpTarget
-	21, // 15: sealane.log.v1.DestinationSpec.retry:type_name -> sealane.log.v1.Retry
-	22, // 16: sealane.log.v1.DestinationSpec.uncertainty:type_name -> sealane.log.v1.Uncertainty
-	10, // 17: sealane.log.v1.DestinationSpec.probe:type_name -> sealane.log.v1.Probe
-	11, // 18: sealane.log.v1.DestinationSpec.lane:type_name -> sealane.log.v1.DestinationLimits
-	23, // 19: sealane.log.v1.DestinationSpec.circuit:type_name -> sealane.log.v1.Circuit
-	8,  // 20: sealane.log.v1.HttpTarget.headers:type_name -> sealane.log.v1.Header
-	9,  // 21: sealane.log.v1.HttpTarget.signing_secrets:type_name -> sealane.log.v1.SecretRef
-	7,  // 22: sealane.log.v1.HttpTarget.secret_headers:type_name -> sealane.log.v1.SecretHeader
-	9,  // 23: sealane.log.v1.SecretHeader.value:type_name -> sealane.log.v1.SecretRef
-	24, // [24:24] is the sub-list for method output_type
-	24, // [24:24] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	20, // 12: sealane.log.v1.CatalogCommand.raise_version:type_name -> sealane.log.v1.RaiseClusterVersion
+	21, // 13: sealane.log.v1.CatalogCommand.open_features:type_name -> sealane.log.v1.OpenFeatures
+	22, // 14: sealane.log.v1.FoundCluster.founders:type_name -> sealane.log.v1.ClusterNode
+	5,  // 15: sealane.log.v1.ApplyDestination.spec:type_name -> sealane.log.v1.DestinationSpec
+	6,  // 16: sealane.log.v1.DestinationSpec.http:type_name -> sealane.log.v1.HttpTarget
+	23, // 17: sealane.log.v1.DestinationSpec.retry:type_name -> sealane.log.v1.Retry
+	24, // 18: sealane.log.v1.DestinationSpec.uncertainty:type_name -> sealane.log.v1.Uncertainty
+	10, // 19: sealane.log.v1.DestinationSpec.probe:type_name -> sealane.log.v1.Probe
+	11, // 20: sealane.log.v1.DestinationSpec.lane:type_name -> sealane.log.v1.DestinationLimits
+	25, // 21: sealane.log.v1.DestinationSpec.circuit:type_name -> sealane.log.v1.Circuit
+	8,  // 22: sealane.log.v1.HttpTarget.headers:type_name -> sealane.log.v1.Header
+	9,  // 23: sealane.log.v1.HttpTarget.signing_secrets:type_name -> sealane.log.v1.SecretRef
+	7,  // 24: sealane.log.v1.HttpTarget.secret_headers:type_name -> sealane.log.v1.SecretHeader
+	9,  // 25: sealane.log.v1.SecretHeader.value:type_name -> sealane.log.v1.SecretRef
+	26, // [26:26] is the sub-list for method output_type
+	26, // [26:26] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_sealane_log_v1_catalog_command_proto_init() }
@@ -1292,6 +1332,8 @@ func file_sealane_log_v1_catalog_command_proto_init() {
 		(*CatalogCommand_AdvanceOperation)(nil),
 		(*CatalogCommand_FinishOperation)(nil),
 		(*CatalogCommand_RecordTargets)(nil),
+		(*CatalogCommand_RaiseVersion)(nil),
+		(*CatalogCommand_OpenFeatures)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -65,6 +65,10 @@ const (
 	OperationKind_OPERATION_KIND_CANCEL_OPERATION OperationKind = 19
 	// Lets a restored cluster send.
 	OperationKind_OPERATION_KIND_RESUME_CLUSTER OperationKind = 9
+	// Records who ordered an upgrade. From apply version 8.
+	OperationKind_OPERATION_KIND_UPGRADE_CLUSTER OperationKind = 20
+	// Replaces the state of replicas that have diverged. From apply version 8.
+	OperationKind_OPERATION_KIND_REPAIR_REPLICAS OperationKind = 21
 )
 
 // Enum value maps for OperationKind.
@@ -90,6 +94,8 @@ var (
 		18: "OPERATION_KIND_REPIN_MESSAGES",
 		19: "OPERATION_KIND_CANCEL_OPERATION",
 		9:  "OPERATION_KIND_RESUME_CLUSTER",
+		20: "OPERATION_KIND_UPGRADE_CLUSTER",
+		21: "OPERATION_KIND_REPAIR_REPLICAS",
 	}
 	OperationKind_value = map[string]int32{
 		"OPERATION_KIND_UNSPECIFIED":         0,
@@ -112,6 +118,8 @@ var (
 		"OPERATION_KIND_REPIN_MESSAGES":      18,
 		"OPERATION_KIND_CANCEL_OPERATION":    19,
 		"OPERATION_KIND_RESUME_CLUSTER":      9,
+		"OPERATION_KIND_UPGRADE_CLUSTER":     20,
+		"OPERATION_KIND_REPAIR_REPLICAS":     21,
 	}
 )
 
@@ -1232,7 +1240,7 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12%\n" +
 	"\x0eexpect_version\x18\x02 \x01(\x04R\rexpectVersion\x122\n" +
 	"\x05state\x18\x03 \x01(\x0e2\x1c.sealane.log.v1.OperationEndR\x05state\x12\x16\n" +
-	"\x06detail\x18\x04 \x01(\tR\x06detail*\x95\x05\n" +
+	"\x06detail\x18\x04 \x01(\tR\x06detail*\xdd\x05\n" +
 	"\rOperationKind\x12\x1e\n" +
 	"\x1aOPERATION_KIND_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17OPERATION_KIND_ADD_NODE\x10\x01\x12\x1e\n" +
@@ -1254,7 +1262,9 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x1cOPERATION_KIND_RESET_CIRCUIT\x10\x11\x12!\n" +
 	"\x1dOPERATION_KIND_REPIN_MESSAGES\x10\x12\x12#\n" +
 	"\x1fOPERATION_KIND_CANCEL_OPERATION\x10\x13\x12!\n" +
-	"\x1dOPERATION_KIND_RESUME_CLUSTER\x10\t*\xf8\x01\n" +
+	"\x1dOPERATION_KIND_RESUME_CLUSTER\x10\t\x12\"\n" +
+	"\x1eOPERATION_KIND_UPGRADE_CLUSTER\x10\x14\x12\"\n" +
+	"\x1eOPERATION_KIND_REPAIR_REPLICAS\x10\x15*\xf8\x01\n" +
 	"\x14OperationTargetState\x12&\n" +
 	"\"OPERATION_TARGET_STATE_UNSPECIFIED\x10\x00\x12\"\n" +
 	"\x1eOPERATION_TARGET_STATE_PENDING\x10\x01\x12#\n" +

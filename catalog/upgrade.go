@@ -1,0 +1,97 @@
+package catalog
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/sealane/sealane/internal/rules"
+)
+
+// ErrUpgradeRequired means that a command needs a newer apply version than the cluster has, or that a node runs a
+// binary that is too old for the cluster. The text says which.
+var ErrUpgradeRequired = errors.New("catalog: upgrade required")
+
+// minLogVersion is the first Node.LogVersion that stands for support of rules.MembersSupportVersion.
+const minLogVersion = 4
+
+// RaiseVersion raises the control group's apply version, from the next command on. It never lowers it.
+// A binary that does not know this command stops at it, so propose it only after every member has confirmed support.
+type RaiseVersion struct {
+	To uint32
+	// Confirmed are the replica IDs that confirmed support for To. If a member that is not REMOVED is missing, for
+	// example because it joined in the meantime, the verdict is ErrStale.
+	Confirmed []string
+}
+
+// OpenFeatures records that every shard has reached an apply version, so that calls may use its features. It never
+// lowers the feature version. A version that the control group has not reached yet is refused with ErrStale.
+type OpenFeatures struct{ Version uint32 }
+
+func (*RaiseVersion) command() {}
+func (*OpenFeatures) command() {}
+
+// supported returns an error, which stops the group, for a version whose rules this build does not have.
+func supported(v rules.Version) error {
+	if v > rules.Newest {
+		return fmt.Errorf("%w: apply version %d, this build supports up to %d", ErrUnknownCommand, v, rules.Newest)
+	}
+	return nil
+}
+
+func raiseVersion(st State, m *meta, c *RaiseVersion) (Result, error) {
+	to := rules.Version(c.To)
+	if err := supported(to); err != nil {
+		return Result{}, err
+	}
+	cluster, ok, err := GetCluster(st)
+	if err != nil || !ok {
+		return Result{Err: ErrNotFounded}, err
+	}
+	if to <= m.version {
+		return Result{}, nil
+	}
+	nodes, err := Nodes(st)
+	if err != nil {
+		return Result{}, err
+	}
+	for _, n := range nodes {
+		if n.State != NodeRemoved && !slices.Contains(c.Confirmed, n.Replica) {
+			return Result{Err: fmt.Errorf("%w: node %s has not confirmed apply version %d", ErrStale, n.ID, to)}, nil
+		}
+	}
+	cluster.ApplyVersion, m.version = c.To, to
+	return Result{Changed: true}, put(st, []byte{keyCluster}, cluster)
+}
+
+func openFeatures(st State, m *meta, c *OpenFeatures) (Result, error) {
+	cluster, ok, err := GetCluster(st)
+	switch v := rules.Version(c.Version); {
+	case err != nil || !ok:
+		return Result{Err: ErrNotFounded}, err
+	case v > m.version:
+		return Result{Err: fmt.Errorf("%w: feature version %d is above apply version %d", ErrStale, v, m.version)}, nil
+	case v <= rules.Stored(cluster.FeatureVersion):
+		return Result{}, nil
+	}
+	cluster.FeatureVersion = c.Version
+	return Result{Changed: true}, put(st, []byte{keyCluster}, cluster)
+}
+
+// checkSupports refuses a node that cannot apply the cluster's log.
+func (n *Node) checkSupports(v rules.Version) error {
+	if v.Has(rules.MembersSupportVersion) && n.LogVersion < minLogVersion {
+		return fmt.Errorf("%w: the cluster is at apply version %d, which the binary of node %s does not support",
+			ErrUpgradeRequired, v, n.ID)
+	}
+	return nil
+}
+
+// checkAvailable refuses a kind of operation that the apply version does not have.
+func (k OperationKind) checkAvailable(v rules.Version) error {
+	if k.maintenance() && !v.Has(rules.MaintenanceOperations) {
+		return fmt.Errorf("%w: %s needs apply version %d, the cluster is at %d",
+			ErrUpgradeRequired, k, rules.MaintenanceOperations, v)
+	}
+	return nil
+}
