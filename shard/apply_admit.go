@@ -178,11 +178,13 @@ func decodeOpenAttempt(key, value []byte) (OpenAttempt, error) {
 	if len(key) != plain && !export || len(value) < 11 {
 		return o, fmt.Errorf("%w: open attempt entry of %d and %d bytes", ErrCorrupt, len(key), len(value))
 	}
-	id, err := idFromTail(key[1:17], value)
+	d := openRecord("open attempt", value)
+	tail := [11]byte{recordVersion}
+	d.fixed(tail[1:])
+	id, err := idFromTail(key[1:17], tail[:])
 	if err != nil {
 		return o, err
 	}
-	d := decoder{b: value[11:], what: "open attempt"}
 	o = OpenAttempt{
 		Ref: Ref{id, be32(key[17:])}, Export: export, Attempt: be32(key[21:]), Lane: LaneID(d.u32()), Target: TargetID(d.u32()), Owner: d.epoch(),
 		Deadline: d.time(), Trial: d.bool(), Cursor: OpenCursor(append([]byte(nil), key...)),

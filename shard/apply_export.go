@@ -84,6 +84,9 @@ func (t *tx) checkExport(c *ExportAdmit, x *Export, l *LaneRecord, circuit *lane
 
 // exportOutcome settles an export attempt, exactly once. What comes for one that is settled already is evidence.
 func (t *tx) exportOutcome(c *ExportOutcome) (Result, error) {
+	if err := t.checkDetails(&c.Outcome.Evidence); err != nil {
+		return Result{}, err
+	}
 	ref := Ref{c.ID, c.Generation}
 	x, err := t.export(ref)
 	if err != nil {

@@ -9,6 +9,9 @@ import (
 
 // recordOutcome settles an attempt, exactly once. What comes for an attempt that is settled already is evidence (DESIGN 4).
 func (t *tx) recordOutcome(c *RecordOutcome) (Result, error) {
+	if err := t.checkDetails(&c.Outcome.Evidence); err != nil {
+		return Result{}, err
+	}
 	ref := Ref{c.ID, c.Generation}
 	g, a, rej, err := t.find(ref, c.Attempt)
 	if err != nil || rej != nil {

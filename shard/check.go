@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"sort"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 )
 
@@ -34,7 +35,7 @@ func Check(r Reader) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &checker{r: r, now: meta.Clock, lanes: map[LaneID]*LaneCounts{}}
+	c := &checker{r: r, now: meta.Clock, version: meta.applyVersion(), lanes: map[LaneID]*LaneCounts{}}
 	steps := []func() error{c.generations, c.messages, c.dueIndex, c.deadlineIndex, c.openIndex, c.uncertainIndex, c.terminalIndex, c.deadLetters, c.exports, c.orderIndex, c.dedup, c.leftovers, c.compareLanes}
 	for _, step := range steps {
 		if err := step(); err != nil {
@@ -50,6 +51,7 @@ const maxProblems = 1000
 type checker struct {
 	r        Reader
 	now      policy.Time
+	version  rules.Version
 	problems []string
 	lanes    map[LaneID]*LaneCounts
 }
@@ -68,7 +70,12 @@ func (c *checker) counts(l LaneID) *LaneCounts {
 }
 
 func (c *checker) each(kind byte, fn func(k, v []byte) error) error {
-	return c.r.Scan(newKey(kind), newKey(kind+1), false, func(k, v []byte) (bool, error) { return true, fn(k, v) })
+	return c.r.Scan(newKey(kind), newKey(kind+1), false, func(k, v []byte) (bool, error) {
+		if err := checkFormat(c.version, k, v); err != nil {
+			c.report("%v", err)
+		}
+		return true, fn(k, v)
+	})
 }
 
 func (c *checker) has(what string, ref Ref, key []byte, want bool) error {

@@ -28,7 +28,9 @@ const hasOptional = 0x80
 type fieldTag uint64
 
 const (
-	tagApplyVersion fieldTag = 1 // ShardMeta
+	tagApplyVersion    fieldTag = 1 // ShardMeta
+	tagEvidenceDetails fieldTag = 2 // Evidence
+	tagEmbedded        fieldTag = 3 // a record within a record; see embed
 )
 
 // optional adds a field at the current position, unless its value is empty.
@@ -127,4 +129,28 @@ func (d *decoder) optionalU32(tag fieldTag) uint32 {
 		return 0
 	}
 	return uint32(v)
+}
+
+// embed appends another record as a length-prefixed field. If it has optional fields it is stored as one itself, so
+// that the first byte of the outer record always tells whether version 7 can read it.
+func (e *encoder) embed(record []byte) {
+	if len(record) > 0 && record[0]&hasOptional != 0 {
+		e.optional(tagEmbedded, record)
+		record = nil
+	}
+	e.bytes(record)
+}
+
+// embedded returns what embed was given, not a copy.
+func (d *decoder) embedded() []byte {
+	extended := d.optional(tagEmbedded)
+	plain := d.take(d.uint())
+	switch {
+	case extended == nil && (len(plain) == 0 || plain[0]&hasOptional == 0):
+		return plain
+	case extended != nil && len(plain) == 0 && extended[0]&hasOptional != 0:
+		return extended
+	}
+	d.fail("embedded record is in the wrong place for its format")
+	return nil
 }

@@ -124,6 +124,7 @@ type Evidence struct {
 	RemoteAddr   string
 	BytesWritten uint64
 	At           policy.Time // the sender's clock when it was observed; informational
+	Details      Details     // must be empty while the shard is at apply version 7
 }
 
 // Outcome is what is known about one attempt: two closed dimensions and their evidence (DESIGN 4).

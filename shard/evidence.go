@@ -33,6 +33,9 @@ func (t *tx) lateOutcome(ref Ref, g *Generation, a *Attempt, o *Outcome) (Result
 
 // attachEvidence is evidence that some other party brought: a probe, a receipt, an operator.
 func (t *tx) attachEvidence(c *AttachEvidence) (Result, error) {
+	if err := t.checkDetails(&c.Evidence); err != nil {
+		return Result{}, err
+	}
 	ref := Ref{c.ID, c.Generation}
 	g, a, rej, err := t.find(ref, c.Attempt)
 	if err != nil || rej != nil {

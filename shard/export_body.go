@@ -173,6 +173,17 @@ func (w *jsonText) evidence(e *Evidence) {
 	w.text("detail", e.Detail)
 	w.text("remote_address", e.RemoteAddr)
 	w.number("bytes_written", e.BytesWritten)
+	if !e.Details.IsZero() {
+		w.name("details")
+		w.open('[')
+		for key, value := range e.Details.All() {
+			w.open('{')
+			w.text("key", key)
+			w.text("value", value)
+			w.close('}')
+		}
+		w.close(']')
+	}
 	w.close('}')
 }
 

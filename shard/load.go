@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -39,6 +40,16 @@ func (t *tx) peek(id LaneID) (*LaneRecord, error) {
 		err = fmt.Errorf("%w: lane %d is named but has no record", ErrCorrupt, id)
 	}
 	return &l, err
+}
+
+// Target returns the lane's target with this ID, or nil. From apply version 8 on, a lane drops targets that are no
+// longer in use: an ID is not a position in Targets, and a terminal generation may name a target that is gone.
+func (l *LaneRecord) Target(id TargetID) *TargetRecord {
+	i, ok := slices.BinarySearchFunc(l.Targets, id, func(t TargetRecord, id TargetID) int { return cmp.Compare(t.ID, id) })
+	if !ok {
+		return nil
+	}
+	return &l.Targets[i]
 }
 
 // targetRecord returns a target that a generation was given.

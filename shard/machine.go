@@ -139,7 +139,8 @@ func (t *tx) apply(c Command) (Result, error) {
 // tx is the application of one entry: the state, the entry's clamped time, and what was read or is yet to be written.
 type tx struct {
 	m       *Machine
-	st      State
+	st      State // points to gated
+	gated   gatedState
 	e       *Entry
 	ordinal uint32
 	now     policy.Time
@@ -155,7 +156,9 @@ type tx struct {
 }
 
 func (m *Machine) begin(st State, e *Entry) (*tx, error) {
-	t := &tx{m: m, st: st, e: e, lanes: make(map[LaneID]*LaneRecord, 8), effects: make([]Effect, 0, 2*len(e.Commands))}
+	t := &tx{m: m, e: e, lanes: make(map[LaneID]*LaneRecord, 8), effects: make([]Effect, 0, 2*len(e.Commands))}
+	t.gated = gatedState{st, &t.meta}
+	t.st = &t.gated
 	if err := m.bind(st); err != nil {
 		return nil, err
 	}

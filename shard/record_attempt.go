@@ -21,13 +21,22 @@ func (e *encoder) evidence(v *Evidence) {
 	e.text(v.RemoteAddr)
 	e.uint(v.BytesWritten)
 	e.time(v.At)
+	e.optional(tagEvidenceDetails, []byte(v.Details.encoded))
 }
 
 func (d *decoder) evidence() Evidence {
 	return Evidence{
 		Rule: d.text(), Statement: d.text(), ErrorClass: d.text(), Detail: d.text(), Status: d.u32(),
-		RemoteAddr: d.text(), BytesWritten: d.uint(), At: d.time(),
+		RemoteAddr: d.text(), BytesWritten: d.uint(), At: d.time(), Details: d.details(),
 	}
+}
+
+func (d *decoder) details() Details {
+	v, err := ParseDetails(string(d.optional(tagEvidenceDetails)))
+	if err != nil {
+		d.fail("%v", err)
+	}
+	return v
 }
 
 func (e *encoder) outcome(o *Outcome) {

@@ -71,15 +71,15 @@ func decodeExport(b []byte) (*Export, error) {
 // exportAttempt appends an attempt's own record as a field, or an empty field.
 func (e *encoder) exportAttempt(a *ExportAttempt) {
 	if a == nil {
-		e.bytes(nil)
+		e.embed(nil)
 		return
 	}
-	e.bytes(encodeAttempt(nil, &a.Attempt))
+	e.embed(encodeAttempt(nil, &a.Attempt))
 	e.uint(a.Version)
 }
 
 func (d *decoder) exportAttempt() *ExportAttempt {
-	b := d.take(d.uint())
+	b := d.embedded()
 	if len(b) == 0 {
 		return nil
 	}

@@ -42,3 +42,35 @@ func checkSupported(version uint32) error {
 	}
 	return nil
 }
+
+// checkDetails stops at details in a version 7 log, as a released replica does, even if they would not be stored.
+func (t *tx) checkDetails(e *Evidence) error {
+	if !e.Details.IsZero() && !t.follows(rules.EvidenceDetails) {
+		return fmt.Errorf("%w: evidence details at apply version %d", ErrUnknownCommand, t.meta.applyVersion())
+	}
+	return nil
+}
+
+// errUngatedField is a bug in apply: an optional field was set without asking for its rule.
+var errUngatedField = errors.New("shard: optional record field below the apply version that allows it")
+
+// gatedState is the State through which apply writes. It refuses a record that another replica may be unable to read.
+type gatedState struct {
+	State
+	meta *ShardMeta
+}
+
+// Set stores a value if the apply version allows its format.
+func (s *gatedState) Set(key, value []byte) error {
+	if err := checkFormat(s.meta.applyVersion(), key, value); err != nil {
+		return err
+	}
+	return s.State.Set(key, value)
+}
+
+func checkFormat(v rules.Version, key, value []byte) error {
+	if v.Has(rules.OptionalFields) || key[0] == keyPayload || len(value) == 0 || value[0] != recordVersion|hasOptional {
+		return nil
+	}
+	return fmt.Errorf("%w: key %x at version %d", errUngatedField, key, v)
+}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
@@ -51,7 +52,8 @@ type Host struct {
 	leading    uint64 // term, 0 when not leading
 	draining   bool
 	failed     error
-	shardClock policy.Time // as last seen in results
+	shardClock policy.Time   // as last seen in results
+	version    rules.Version // the apply version as last read
 
 	lanes    map[shard.LaneID]*laneState
 	byName   map[destinationName][]*laneState

@@ -3,6 +3,7 @@ package host
 import (
 	"fmt"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
@@ -26,6 +27,9 @@ func (s *settlement) command() shard.Command {
 
 // enqueue has an outcome of c proposed in this turn.
 func (h *Host) enqueue(c *claim, o shard.Outcome) {
+	if !o.Evidence.Details.IsZero() && !h.follows(rules.EvidenceDetails) {
+		o.Evidence.Details = shard.Details{} // a replica of the first release would stop at them
+	}
 	s := &c.settle
 	if s.claim != nil {
 		s = &settlement{} // the first one, recorded as overdue, is in the log
@@ -33,6 +37,18 @@ func (h *Host) enqueue(c *claim, o shard.Outcome) {
 	s.claim, s.export, s.awaited = c, c.export, c.awaited(&o)
 	s.cmd = shard.RecordOutcome{ID: c.admit.ID, Generation: c.admit.Generation, Attempt: c.admit.Attempt, Outcome: o}
 	h.outbox = append(h.outbox, s)
+}
+
+// follows reports whether the rule is certain to hold for what is proposed now. A raise that this replica has applied
+// precedes any new proposal in the log, whoever leads, and is never undone. If the state cannot be read the answer is
+// no, which is always safe; the reads that delivery depends on report the error.
+func (h *Host) follows(r rules.Rule) bool {
+	if !h.version.Has(r) {
+		if v, err := shard.ApplyVersion(h.opt.Store.Reader()); err == nil {
+			h.version = rules.Version(v)
+		}
+	}
+	return h.version.Has(r)
 }
 
 // awaited tells whether something stands still until the log has this outcome of c: the next message of its key, a lane at its limit or with a

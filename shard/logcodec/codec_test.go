@@ -63,6 +63,7 @@ func samples() []shard.Command {
 		},
 		&shard.Trim{Lane: 1, State: shard.StateExpired, Before: 2, Max: 3, After: []byte{4, 5}},
 		&shard.Tick{},
+		&shard.RaiseVersion{To: 8},
 	}
 }
 
@@ -103,7 +104,7 @@ func TestSamplesAreFull(t *testing.T) {
 			}
 		}
 	}
-	for k := shard.KindSubmit; k <= shard.KindTick; k++ {
+	for k := shard.KindSubmit; k <= shard.KindRaiseVersion; k++ {
 		if !seen[k] {
 			t.Errorf("there is no sample of kind %d", k)
 		}
@@ -122,7 +123,7 @@ func TestKindNumbers(t *testing.T) {
 			t.Errorf("kind %d is %T in package shard and %q in the log", c.Kind(), c, got)
 		}
 	}
-	if len(names) != int(shard.KindTick) {
+	if len(names) != int(shard.KindRaiseVersion) {
 		t.Errorf("the log has %d kinds", len(names))
 	}
 }
@@ -276,7 +277,8 @@ func generators() map[string]func(t *rapid.T) shard.Command {
 			}
 			return &c
 		},
-		"tick": func(*rapid.T) shard.Command { return &shard.Tick{} },
+		"raise": func(t *rapid.T) shard.Command { return &shard.RaiseVersion{To: rapid.Uint32().Draw(t, "to")} },
+		"tick":  func(*rapid.T) shard.Command { return &shard.Tick{} },
 	}
 }
 

@@ -301,6 +301,9 @@ func (r *reader) evidence() (e shard.Evidence) {
 			e.BytesWritten = r.varint(kind, 1<<64-1)
 		case 8:
 			e.At = stamp(r.fixed(kind))
+		case 9:
+			details, err := shard.ParseDetails(r.text(kind))
+			e.Details, r.ok = details, r.ok && err == nil
 		default:
 			r.ok = false
 		}

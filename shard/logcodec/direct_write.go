@@ -177,4 +177,5 @@ func (w *writer) evidence(e *shard.Evidence) {
 	w.text(6, e.RemoteAddr)
 	w.varint(7, e.BytesWritten)
 	w.fixed(8, int64(e.At))
+	w.text(9, e.Details.Encoded())
 }

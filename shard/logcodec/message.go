@@ -1,6 +1,8 @@
 package logcodec
 
 import (
+	"fmt"
+
 	logv1 "github.com/sealane/sealane/api/gen/sealane/log/v1"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
@@ -120,7 +122,7 @@ func outcomeFromLog(m *logv1.Outcome) (shard.Outcome, error) {
 func evidenceToLog(e *shard.Evidence) *logv1.Evidence {
 	return &logv1.Evidence{
 		Rule: e.Rule, Statement: e.Statement, ErrorClass: e.ErrorClass, Detail: e.Detail, Status: e.Status, RemoteAddr: e.RemoteAddr,
-		BytesWritten: e.BytesWritten, At: int64(e.At),
+		BytesWritten: e.BytesWritten, At: int64(e.At), Details: e.Details.Encoded(),
 	}
 }
 
@@ -128,9 +130,13 @@ func evidenceFromLog(m *logv1.Evidence) (shard.Evidence, error) {
 	if m == nil {
 		return shard.Evidence{}, nil
 	}
+	details, err := shard.ParseDetails(m.Details)
+	if err != nil {
+		return shard.Evidence{}, fmt.Errorf("%w: %w", ErrMalformed, err)
+	}
 	return shard.Evidence{
 		Rule: m.Rule, Statement: m.Statement, ErrorClass: m.ErrorClass, Detail: m.Detail, Status: m.Status, RemoteAddr: m.RemoteAddr,
-		BytesWritten: m.BytesWritten, At: stamp(m.At),
+		BytesWritten: m.BytesWritten, At: stamp(m.At), Details: details,
 	}, known(m)
 }
 

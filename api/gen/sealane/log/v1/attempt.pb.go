@@ -515,7 +515,9 @@ type Evidence struct {
 	// Bytes of the request handed to the operating system.
 	BytesWritten uint64 `protobuf:"varint,7,opt,name=bytes_written,json=bytesWritten,proto3" json:"bytes_written,omitempty"`
 	// When the sender observed it, on its own clock.
-	At            int64 `protobuf:"fixed64,8,opt,name=at,proto3" json:"at,omitempty"`
+	At int64 `protobuf:"fixed64,8,opt,name=at,proto3" json:"at,omitempty"`
+	// The adapter's key-value pairs: key, NUL, value, NUL for each, sorted by key. Empty at apply version 7.
+	Details       string `protobuf:"bytes,9,opt,name=details,proto3" json:"details,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -604,6 +606,13 @@ func (x *Evidence) GetAt() int64 {
 		return x.At
 	}
 	return 0
+}
+
+func (x *Evidence) GetDetails() string {
+	if x != nil {
+		return x.Details
+	}
+	return ""
 }
 
 // The point of no return of one attempt to export a dead letter.
@@ -800,7 +809,7 @@ const file_sealane_log_v1_attempt_proto_rawDesc = "" +
 	"\vretry_after\x18\x03 \x01(\x03R\n" +
 	"retryAfter\x12&\n" +
 	"\x0fhas_retry_after\x18\x04 \x01(\bR\rhasRetryAfter\x124\n" +
-	"\bevidence\x18\x05 \x01(\v2\x18.sealane.log.v1.EvidenceR\bevidence\"\xe3\x01\n" +
+	"\bevidence\x18\x05 \x01(\v2\x18.sealane.log.v1.EvidenceR\bevidence\"\xfd\x01\n" +
 	"\bEvidence\x12\x12\n" +
 	"\x04rule\x18\x01 \x01(\tR\x04rule\x12\x1c\n" +
 	"\tstatement\x18\x02 \x01(\tR\tstatement\x12\x1f\n" +
@@ -811,7 +820,8 @@ const file_sealane_log_v1_attempt_proto_rawDesc = "" +
 	"\vremote_addr\x18\x06 \x01(\tR\n" +
 	"remoteAddr\x12#\n" +
 	"\rbytes_written\x18\a \x01(\x04R\fbytesWritten\x12\x0e\n" +
-	"\x02at\x18\b \x01(\x10R\x02at\"\xab\x01\n" +
+	"\x02at\x18\b \x01(\x10R\x02at\x12\x18\n" +
+	"\adetails\x18\t \x01(\tR\adetails\"\xab\x01\n" +
 	"\vExportAdmit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x1e\n" +
 	"\n" +
