@@ -44,6 +44,7 @@ type fsm struct {
 	term     atomic.Uint64 // term of the newest command entry applied; 0 before the first of this process
 	onTerm   func()        // called after term has changed
 	onFail   func(error)   // called once, when stopped is set
+	onCommit func()        // called when Raft hands over committed entries; may be nil
 	onGrow   func()        // called when the log has grown enough for a snapshot
 
 	applied  uint64 // in the state, committed
@@ -70,6 +71,9 @@ type run struct {
 
 // ApplyBatch applies committed entries in order, in as few storage batches as their size allows.
 func (m *fsm) ApplyBatch(logs []*raft.Log) []any {
+	if m.onCommit != nil {
+		m.onCommit()
+	}
 	out := make([]any, len(logs))
 	answers := make([]applied, len(logs))
 	for i := range logs {

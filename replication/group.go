@@ -111,7 +111,7 @@ func (g *Group) open() error {
 	g.index.index.Store(applied)
 	g.fsm = &fsm{
 		machine: o.Machine, state: g.state, store: o.Store, snaps: g.snaps, ctx: flushing, watch: o.Observer, index: &g.index,
-		onTerm: g.wakeSupervisor, onFail: g.fail, onGrow: g.wakeSnapshotter,
+		onTerm: g.wakeSupervisor, onFail: g.fail, onGrow: g.wakeSnapshotter, onCommit: g.announceCommit,
 		applied: applied, maxBytes: o.SnapshotBytes, maxCount: o.SnapshotEntries,
 	}
 	g.fsm.digests.open()

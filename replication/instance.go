@@ -12,6 +12,7 @@ import (
 type instance struct {
 	*raft.Raft
 	transport Transport
+	notifier  *commitNotifier
 	once      sync.Once
 	ended     chan struct{} // closed when Raft's own goroutines have ended
 }
@@ -29,6 +30,7 @@ func (i *instance) shutdown() <-chan struct{} {
 		}
 		go func() {
 			defer close(i.ended)
+			i.notifier.stop()
 			if err := ended.Error(); err != nil {
 				panic(fmt.Sprintf("raft shutdown: %v", err)) // it has no way to fail: the transport is shielded
 			}
@@ -89,11 +91,12 @@ func (g *Group) finishBootstrap(c raft.Configuration) error {
 
 // startInstance begins a run of Raft.
 func (g *Group) startInstance() error {
-	r, err := raft.NewRaft(g.raftConfig(), g.fsm, g.log, g.log, g.snaps, shield{g.opts.Transport, g.opts.Store.LogStalled})
+	notifier := newCommitNotifier(shield{g.opts.Transport, g.opts.Store.LogStalled}, g.committedIn)
+	r, err := raft.NewRaft(g.raftConfig(), g.fsm, g.log, g.log, g.snaps, notifier)
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
-	g.instance.Store(&instance{Raft: r, transport: g.opts.Transport, ended: make(chan struct{})})
+	g.instance.Store(&instance{Raft: r, transport: g.opts.Transport, notifier: notifier, ended: make(chan struct{})})
 	g.events.watch(r)
 	if g.soleVoter() {
 		return lookNow(r)
