@@ -1,0 +1,114 @@
+package applylog
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"slices"
+	"strings"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard"
+	"github.com/sealane/sealane/shard/logcodec"
+	"github.com/sealane/sealane/shard/shardtest"
+)
+
+// Replica applies the entries of one log to a state in memory.
+type Replica struct {
+	state   summedState
+	machine *shard.Machine // nil in the control group
+}
+
+// NewReplica returns a replica in the log's initial state.
+func NewReplica(l *Log) (*Replica, error) {
+	r := &Replica{state: summedState{Mem: shardtest.NewMem()}}
+	if !l.Control {
+		r.machine = shard.NewMachine(l.Shard, l.Incarnation)
+	}
+	for _, p := range l.Initial {
+		if err := r.state.Set(p.Key, p.Value); err != nil {
+			return nil, err
+		}
+	}
+	return r, nil
+}
+
+// Holds reports whether the replica's state equals another.
+func (r *Replica) Holds(other *shardtest.Mem) bool { return r.state.Equal(other) }
+
+// Apply applies an entry. It also returns the verdicts as text, one command a line. They name their fields one by one
+// and omit explanations, so that a new field or better wording is no difference.
+func (r *Replica) Apply(e *Entry) (d Digest, verdicts string, err error) {
+	if r.machine == nil {
+		verdicts, err = r.applyControl(e)
+	} else {
+		verdicts, err = r.applyShard(e)
+	}
+	return Digest{State: r.state.sum, Verdicts: crc32.ChecksumIEEE([]byte(verdicts))}, verdicts, err
+}
+
+func (r *Replica) applyShard(e *Entry) (string, error) {
+	commands, err := decode(e.Commands, logcodec.Decode, logcodec.Append)
+	if err != nil {
+		return "", err
+	}
+	results, _, err := r.machine.ApplyEntry(&r.state, &shard.Entry{
+		Index: e.Index, Stamp: policy.Time(e.Stamp), Commands: commands,
+		Owner: shard.Epoch{Node: e.Node, Boot: e.Boot, Term: e.Term},
+	})
+	var b strings.Builder
+	for i, v := range results {
+		fmt.Fprintf(&b, "%T", commands[i])
+		if v.Rejected != nil {
+			fmt.Fprintf(&b, " rejected=%s(%s)", v.Rejected.Reason, v.Rejected.Field)
+		}
+		fmt.Fprintf(&b, " %s-%d attempt=%d state=%d index=%d deduplicated=%t removed=%d more=%x held=%d",
+			v.Ref.ID, v.Ref.Generation, v.Attempt, v.State, v.Index, v.Deduplicated, v.Removed, v.More, v.Held)
+		for _, p := range v.Page {
+			fmt.Fprintf(&b, " [%s-%d attempt=%d lane=%d state=%d %s]",
+				p.Ref.ID, p.Ref.Generation, p.Attempt, p.Lane, p.State, p.Refused)
+		}
+		b.WriteByte('\n')
+	}
+	return b.String(), err
+}
+
+func (r *Replica) applyControl(e *Entry) (string, error) {
+	commands, err := decode(e.Commands, logcodec.DecodeCatalog, logcodec.AppendCatalog)
+	if err != nil {
+		return "", err
+	}
+	results, err := catalog.Apply(&r.state, &catalog.Entry{Index: e.Index, Stamp: policy.Time(e.Stamp), Commands: commands})
+	known := catalog.Errors()
+	var b strings.Builder
+	for i, v := range results {
+		fmt.Fprintf(&b, "%T changed=%t version=%d rejected=%t", commands[i], v.Changed, v.Version.Version, v.Err != nil)
+		if at := slices.IndexFunc(known, func(k error) bool { return errors.Is(v.Err, k) }); at >= 0 {
+			fmt.Fprintf(&b, " (%v)", known[at]) // nodes pass a rejection to each other by this name
+		}
+		b.WriteByte('\n')
+	}
+	return b.String(), err
+}
+
+// decode also encodes each command again: a released replica must be able to read what this build would propose.
+func decode[C any](encoded [][]byte, read func([]byte) (C, error), write func([]byte, C) ([]byte, error)) ([]C, error) {
+	commands := make([]C, len(encoded))
+	for i, b := range encoded {
+		c, err := read(b)
+		if err != nil {
+			return nil, fmt.Errorf("decode command %d: %w", i, err)
+		}
+		again, err := write(nil, c)
+		if err != nil {
+			return nil, fmt.Errorf("encode command %d: %w", i, err)
+		}
+		if !bytes.Equal(again, b) {
+			return nil, fmt.Errorf("command %d (%T) is encoded as %.256x, recorded as %.256x", i, c, again, b)
+		}
+		commands[i] = c
+	}
+	return commands, nil
+}

@@ -1,0 +1,52 @@
+package compat
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/sealane/sealane/test/compat/internal/applylog"
+)
+
+// TestRecordedLogs applies logs that never raise the apply version. After every entry, state and verdicts must be what
+// the released build computed.
+func TestRecordedLogs(t *testing.T) {
+	files, err := filepath.Glob("testdata/logs/*" + applylog.Extension)
+	if err != nil || len(files) == 0 {
+		t.Fatalf("no recorded logs: %v", err)
+	}
+	for _, file := range files {
+		t.Run(strings.TrimSuffix(filepath.Base(file), applylog.Extension), func(t *testing.T) {
+			logs, err := applylog.Read(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for i := range logs {
+				if err := replay(&logs[i]); err != nil {
+					t.Fatalf("%s, log %d: %v\nPut the change behind a rule in internal/rules.", file, i, err)
+				}
+			}
+		})
+	}
+}
+
+// replay stops at the first entry that differs.
+func replay(l *applylog.Log) error {
+	r, err := applylog.NewReplica(l)
+	if err != nil {
+		return err
+	}
+	for i, e := range l.Entries {
+		got, verdicts, err := r.Apply(&e)
+		switch want := l.Digests[i]; {
+		case err != nil:
+			return fmt.Errorf("index %d: %w", e.Index, err)
+		case got.State != want.State:
+			return fmt.Errorf("index %d: the state differs from the released build's after\n%.2000s", e.Index, verdicts)
+		case got.Verdicts != want.Verdicts:
+			return fmt.Errorf("index %d: these verdicts differ from the released build's:\n%.2000s", e.Index, verdicts)
+		}
+	}
+	return nil
+}
