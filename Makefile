@@ -19,7 +19,7 @@ LDFLAGS := -X github.com/sealane/sealane/server.Version=$(VERSION)
 
 .PHONY: help
 help: ## what can be done here
-	@awk 'BEGIN {FS = ":.*## "} /^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk 'BEGIN {FS = ":.*## "} /^[a-z-]+:.*## / {printf "  make %-20s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: build
 build: ## build bin/sealane
@@ -38,7 +38,7 @@ race: ## the tests of the concurrent packages under the race detector
 	$(GO) test -race -timeout 20m ./storage/... ./replication/... ./shard/... ./delivery/... ./server/... ./sink/...
 
 .PHONY: check
-check: verify-format verify-vet verify-lint verify-proto verify-generated verify-bench test ## all that CI runs
+check: verify-format verify-vet verify-lint verify-proto verify-proto-compat verify-go-compat verify-generated verify-bench test ## all that CI runs
 
 .PHONY: verify-format
 verify-format: ## is the code formatted? (fix: make fix-format)
@@ -57,9 +57,27 @@ verify-lint: $(TOOLS)/staticcheck ## staticcheck; the house's own rules are in t
 	$(TOOLS)/staticcheck ./...
 
 .PHONY: verify-proto
-verify-proto: $(TOOLS)/buf ## lint the protos, and check that they do not break what was committed before
+verify-proto: $(TOOLS)/buf ## lint the protos
 	$(TOOLS)/buf lint
-	@if git rev-parse --verify --quiet HEAD~1 >/dev/null && git cat-file -e HEAD~1:buf.yaml 2>/dev/null; then $(TOOLS)/buf breaking --against '.git#ref=HEAD~1'; else echo "buf breaking: nothing earlier to compare with"; fi
+
+# Begins a recipe line that needs the released source in $$released. test/compat/release says when there is none.
+WITH_RELEASE = released="$$(test/compat/release source)"; if [ -z "$$released" ]; then echo "SKIPPED: $@"; exit 0; fi
+
+.PHONY: verify-proto-compat
+verify-proto-compat: $(TOOLS)/buf ## buf breaking against the release
+	@$(WITH_RELEASE); set -x; $(TOOLS)/buf breaking --against "$$released"
+
+.PHONY: verify-go-compat
+verify-go-compat: ## apidiff against the release
+	@$(WITH_RELEASE); set -x; $(GO) run ./test/compat/internal/apicheck "$$released" .
+
+.PHONY: compat
+compat: verify-proto-compat verify-go-compat ## only the checks against the release; see test/compat/README.md
+	$(GO) test -timeout 20m ./test/compat/...
+
+.PHONY: compat-logs
+compat-logs: ## record the logs of test/compat again, with the released source
+	test/compat/record
 
 .PHONY: proto
 proto: $(TOOLS)/buf proto-plugins ## generate api/gen from api/proto

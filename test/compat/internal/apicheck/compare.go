@@ -1,0 +1,88 @@
+package main
+
+import (
+	"fmt"
+	"go/types"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"golang.org/x/exp/apidiff"
+	"golang.org/x/tools/go/packages"
+)
+
+// allowed matches the changes that apidiff calls incompatible and the compatibility promise permits.
+var allowed = regexp.MustCompile(`^(` + strings.Join([]string{
+	// Constants that state which version this build writes. They are listed because others, such as
+	// shard.NewestVersion, only have a similar name.
+	`(storage: FormatVersion|shard/logcodec: Version|replication: StateVersion): value changed .*`,
+	// A new RPC. Servers embed the generated Unimplemented type, so they still compile.
+	`api/gen/\S+: \w+Service(Client|Server)\.\w+: added`,
+}, "|") + `)$`)
+
+// compare returns one line for each incompatible change that is not allowed.
+func compare(releasedDir, currentDir string) ([]string, error) {
+	released, err := load(releasedDir)
+	if err != nil {
+		return nil, err
+	}
+	current, err := load(currentDir)
+	if err != nil {
+		return nil, err
+	}
+	var breaks, shared []string
+	for _, path := range slices.Sorted(maps.Keys(released)) {
+		if current[path] == nil {
+			breaks = append(breaks, path+": package removed")
+			continue
+		}
+		shared = append(shared, path)
+		moveTypesBack(released[path], current[path])
+	}
+	for _, path := range shared {
+		for _, c := range apidiff.Changes(released[path], current[path]).Changes {
+			if line := path + ": " + c.Message; !c.Compatible && !allowed.MatchString(line) {
+				breaks = append(breaks, line)
+			}
+		}
+	}
+	return breaks, nil
+}
+
+// load returns the packages that another module can import, by their path inside the module.
+func load(dir string) (map[string]*types.Package, error) {
+	mode := packages.NeedName | packages.NeedTypes | packages.NeedModule
+	all, err := packages.Load(&packages.Config{Dir: dir, Mode: mode}, "./...")
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", dir, err)
+	}
+	public := map[string]*types.Package{}
+	for _, p := range all {
+		if len(p.Errors) > 0 {
+			return nil, fmt.Errorf("%s: %w", dir, p.Errors[0])
+		}
+		if p.Name != "main" && !slices.Contains(strings.Split(p.PkgPath, "/"), "internal") {
+			public[strings.TrimPrefix(p.PkgPath, p.Module.Path+"/")] = p.Types
+		}
+	}
+	if len(public) == 0 {
+		return nil, fmt.Errorf("%s has no importable package", dir)
+	}
+	return public, nil
+}
+
+// moveTypesBack gives a type that moved to another package, and left an alias behind, its released package and name.
+// apidiff compares types of other packages by name alone: it would report the move and overlook a removed field.
+func moveTypesBack(released, current *types.Package) {
+	for _, name := range released.Scope().Names() {
+		was, _ := released.Scope().Lookup(name).(*types.TypeName)
+		is, _ := current.Scope().Lookup(name).(*types.TypeName)
+		if was == nil || is == nil || was.IsAlias() || !is.IsAlias() {
+			continue
+		}
+		if moved, ok := types.Unalias(is.Type()).(*types.Named); ok && moved.Obj().Pkg() != nil {
+			*moved.Obj() = *types.NewTypeName(is.Pos(), current, name, moved)
+		}
+	}
+}
