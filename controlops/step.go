@@ -55,6 +55,8 @@ func Stage(r *shard.OperationRecord) (state TargetState, detail string, refused 
 		return TargetCancelled, "", ""
 	case !r.Done && r.Waiting != "":
 		return TargetApplying, "waits: " + string(r.Waiting), ""
+	case r.Sorting() > 0:
+		return TargetApplying, fmt.Sprintf("sorting messages with an ordering key: %d found so far", r.Sorting()), ""
 	case !r.Done:
 		return TargetApplying, "", ""
 	case r.Applied == 0 && len(r.Refusals) > 0:

@@ -27,6 +27,9 @@ func (t *tx) admit(c *Admit) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+	if g.State.Terminal() { // its target may have been dropped
+		return Result{Ref: ref, Attempt: c.Attempt, Rejected: ErrStale.with("state", "%s", g.State), State: g.State}, nil
+	}
 	target, err := l.targetRecord(g.Target)
 	if err != nil {
 		return Result{}, err
@@ -48,8 +51,6 @@ func (t *tx) admit(c *Admit) (Result, error) {
 // checkAdmit reads only replicated state and stamped time.
 func (t *tx) checkAdmit(c *Admit, g *Generation, l *LaneRecord, circuit *lane.CircuitState) *Rejection {
 	switch {
-	case g.State.Terminal():
-		return ErrStale.with("state", "%s", g.State)
 	case g.Work == WorkNone:
 		return ErrStale.with("work", "none")
 	case c.Version != 0 && c.Version != g.DestinationVersion:
@@ -134,6 +135,9 @@ func (t *tx) admitNow(c *Admit, ref Ref, g *Generation, d *Destination, circuit 
 		g.FirstAdmittedAt = t.now
 	}
 	l.Counts.OpenAttempts++
+	if err := t.useTarget(l, g.Target, 1); err != nil {
+		return Result{}, err
+	}
 	if err := t.settleState(g); err != nil {
 		return Result{}, err
 	}

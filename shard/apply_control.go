@@ -46,7 +46,7 @@ func (t *tx) controlStep(c *ControlStep) (Result, error) {
 	} else if rej, err := t.controlPage(p); err != nil || rej != nil {
 		return Result{Rejected: rej}, err
 	}
-	t.controlled += len(p.items)
+	t.controlled += max(len(p.items), p.queued)
 	key := operationKey(op.Namespace, op.ID)
 	if op.Done {
 		op.Cursor, op.Waiting = nil, ""
@@ -65,6 +65,7 @@ type page struct {
 	items []OperationItem
 	// listed is the generation that the filter selected; 0 for messages that are named.
 	listed uint32
+	queued int // messages that this page put into the replay queue
 }
 
 // controlPage executes the next page. A rejection here says that the operation can do nothing in this version, and has done nothing.
@@ -77,7 +78,7 @@ func (t *tx) controlPage(p *page) (*Rejection, error) {
 	case ActionResolve:
 		return nil, t.resolveStep(p)
 	case ActionReplay:
-		return nil, t.failedStep(p, t.replay)
+		return nil, t.replayStep(p)
 	case ActionPurge:
 		return nil, t.failedStep(p, t.purge)
 	case ActionAbandonExport:

@@ -90,7 +90,13 @@ func (t *tx) repinNow(ref Ref, g *Generation, d *Destination) error {
 	if err := t.clearWork(ref.ID, g); err != nil {
 		return err
 	}
+	if err := t.useTarget(l, g.Target, -1); err != nil {
+		return err
+	}
 	g.DestinationVersion, g.Target = d.Version, t.target(l, d.TargetKey)
+	if err := t.useTarget(l, g.Target, 1); err != nil {
+		return err
+	}
 	g.Work, g.NextAt, g.NextReason = work, at, why
 	if g.waiting() {
 		if err := t.setDue(ref.ID, g, nil); err != nil {

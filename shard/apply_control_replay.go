@@ -3,6 +3,7 @@ package shard
 import (
 	"slices"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
 )
@@ -136,12 +137,17 @@ func (t *tx) replayNow(p *page, m *Message, g *Generation, d *Destination) (*Gen
 	if g.State == StateCancelled {
 		next.Repeats = g.Repeats
 	}
-	next.CreatedOrdinal += uint32(len(p.items)) << 16 // one command makes many: they keep the order in which they failed
+	next.CreatedOrdinal += t.replayRank(p, l.ID) << 16 // one command makes many: they keep the order in which it takes them
 	next.DeliverAt, next.ExpireAt = t.now, 0
 	next.Deadline, next.DeadlineByLifetime = policy.GenerationDeadline(t.now, t.now, 0, d.Retry.Lifetime)
 	next.PossibleDuplicate = risk
 	if err := t.deadLetterReplayed(Ref{m.ID, next.Repeats}, next.Number); err != nil {
 		return nil, err
+	}
+	if g.Ordered && t.follows(rules.ReplayKeepsKeyOrder) {
+		if m.place, err = t.originalPlace(m); err != nil {
+			return nil, err
+		}
 	}
 	m.Current = next.Number
 	m.Kept++

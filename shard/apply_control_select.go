@@ -15,17 +15,27 @@ func (p *page) take() int {
 	return int(min(p.Max, uint32(p.room)))
 }
 
+// look is how many selected messages this page may look at. Max limits the rate at the receiver, so messages that are
+// only queued do not count against it: the more of them a replay has found, the further it looks.
+func (p *page) look() int { return int(min(uint64(p.take())+p.op.queued, uint64(p.room))) }
+
+// full tells whether a page that looks further than it may take must end.
+func (p *page) full() bool { return p.op.queued > 0 && len(p.items) >= p.take() }
+
 // failedStep runs one page over the messages that an operation names, or else over the failed ones that its filter selects, oldest first. The
 // action may ask the page to wait: the next one then begins with the same message.
 func (t *tx) failedStep(p *page, action func(p *page, id MessageID) (wait *Rejection, err error)) error {
 	if len(p.Selection.Messages) > 0 {
 		return t.namedStep(p, action)
 	}
-	items, more, err := listFailed(t.st, p.filter(), failedWalk{cursor: p.op.Cursor, limit: p.take(), scan: MaxControlScan})
+	items, more, err := listFailed(t.st, p.filter(), failedWalk{cursor: p.op.Cursor, limit: p.look(), scan: MaxControlScan})
 	if err != nil {
 		return err
 	}
 	for _, it := range items {
+		if p.full() {
+			return nil
+		}
 		g, err := t.generation(it.Ref)
 		if err != nil {
 			return err
@@ -69,7 +79,7 @@ func (t *tx) namedStep(p *page, action func(p *page, id MessageID) (wait *Reject
 	if len(p.op.Cursor) == 4 {
 		done = int(min(binary.BigEndian.Uint32(p.op.Cursor), uint32(len(ids))))
 	}
-	for last := min(done+p.take(), len(ids)); done < last; done++ {
+	for first := done; done < min(first+p.look(), len(ids)) && !p.full(); done++ {
 		if slices.Contains(ids[:done], ids[done]) {
 			continue // named twice
 		}

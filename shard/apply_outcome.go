@@ -30,6 +30,9 @@ func (t *tx) recordOutcome(c *RecordOutcome) (Result, error) {
 		return Result{}, err
 	}
 	l.Counts.OpenAttempts--
+	if err := t.useTarget(l, g.Target, -1); err != nil {
+		return Result{}, err
+	}
 	g.OpenInFlight--
 	g.Reached = g.Reached || o.SideEffect == policy.Published
 	_, effect := policy.EffectOf(o.SideEffect, o.Disposition)

@@ -119,17 +119,6 @@ func (t *tx) createLane(n laneName) (*LaneRecord, error) {
 	return l, nil
 }
 
-// target finds or numbers the target that a destination version points at.
-func (t *tx) target(l *LaneRecord, key string) TargetID {
-	if id := l.TargetOf(key); id != 0 {
-		return id
-	}
-	id := TargetID(len(l.Targets) + 1)
-	l.Targets = append(l.Targets, TargetRecord{ID: id, Key: key, ChangedAt: t.now})
-	t.emit(Effect{Kind: EffectLane, Lane: l.ID, Target: id})
-	return id
-}
-
 // accept writes the message, its payload, its first generation and what finds them.
 func (t *tx) accept(c *Submit, d *Destination, l *LaneRecord) (Result, error) {
 	id := c.ID.Local()

@@ -274,10 +274,8 @@ func (t *tx) removeGeneration(m *Message, g *Generation) error {
 			return err
 		}
 	}
-	if g.givenUp() {
-		if err := t.forgetGivenUp(Ref{m.ID, g.Number}, g); err != nil {
-			return err
-		}
+	if err := t.markRemoved(m, g); err != nil {
+		return err
 	}
 	if err := t.st.Delete(terminalKey(nil, g, id)); err != nil {
 		return err
@@ -324,12 +322,21 @@ func (t *tx) trimLeftovers(c *Trim) (Result, error) {
 	if err != nil || c.Max == 0 {
 		return Result{}, err
 	}
+	most, removed := int(min(c.Max, MaxTrim)), 0
 	for _, k := range keys {
+		n, err := t.trimReplayQueue(k[min(9, len(k)):], most-removed)
+		if err != nil {
+			return Result{}, err
+		}
+		if removed += n; removed == most {
+			break // a record stays until its queue is empty
+		}
 		if err := t.removeLeftover(k); err != nil {
 			return Result{}, err
 		}
+		removed++
 	}
-	return Result{Removed: uint32(len(keys))}, nil
+	return Result{Removed: uint32(removed)}, nil
 }
 
 func (t *tx) removeLeftover(k []byte) error {

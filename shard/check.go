@@ -36,7 +36,8 @@ func Check(r Reader) ([]string, error) {
 		return nil, err
 	}
 	c := &checker{r: r, now: meta.Clock, version: meta.applyVersion(), lanes: map[LaneID]*LaneCounts{}}
-	steps := []func() error{c.generations, c.messages, c.dueIndex, c.deadlineIndex, c.openIndex, c.uncertainIndex, c.terminalIndex, c.deadLetters, c.exports, c.orderIndex, c.dedup, c.leftovers, c.compareLanes}
+	c.uses = map[laneTarget]uint64{}
+	steps := []func() error{c.generations, c.messages, c.dueIndex, c.deadlineIndex, c.openIndex, c.uncertainIndex, c.terminalIndex, c.deadLetters, c.exports, c.orderIndex, c.dedup, c.leftovers, c.replayQueues, c.compareLanes}
 	for _, step := range steps {
 		if err := step(); err != nil {
 			return c.problems, err
@@ -54,6 +55,12 @@ type checker struct {
 	version  rules.Version
 	problems []string
 	lanes    map[LaneID]*LaneCounts
+	uses     map[laneTarget]uint64
+}
+
+type laneTarget struct {
+	lane   LaneID
+	target TargetID
 }
 
 func (c *checker) report(format string, args ...any) {
@@ -120,6 +127,7 @@ func (c *checker) generation(m *Message, g *Generation) error {
 	n.enter(g.State)
 	if !g.State.Terminal() {
 		n.PendingBytes += g.PayloadBytes
+		c.uses[laneTarget{g.Lane, g.Target}]++
 		if g.Number != m.Current {
 			c.report("%s-%d is %s but generation %d is current", m.ID, g.Number, g.State, m.Current)
 		}
@@ -169,6 +177,7 @@ func (c *checker) attempts(ref Ref, g *Generation, n *LaneCounts) error {
 		}
 		if !a.Settled {
 			open++
+			c.uses[laneTarget{g.Lane, g.Target}]++
 		}
 		inbox := a.Settled && a.SideEffect == policy.Unknown
 		if inbox {
@@ -269,6 +278,7 @@ func (c *checker) compareLanes() error {
 		if l.Counts != *want {
 			c.report("lane %d (%s/%s slot %d): counts %+v, recount %+v", l.ID, l.Namespace, l.Destination, l.Slot, l.Counts, *want)
 		}
+		c.targets(l, want)
 		delete(c.lanes, l.ID)
 		return c.has("lane name", Ref{}, laneNameKey(l.Namespace, l.Destination, l.Slot), true)
 	})
@@ -298,4 +308,22 @@ func (c *checker) compareLanes() error {
 		}
 	}
 	return err
+}
+
+// targets checks that a lane has every target that is in use, and that the counted uses are right.
+func (c *checker) targets(l *LaneRecord, recount *LaneCounts) {
+	if _, exports := ExportShard(l.Slot); exports {
+		return // it has one target for ever
+	}
+	missing := recount.Pending() + recount.OpenAttempts
+	for _, rec := range l.Targets {
+		uses := c.uses[laneTarget{l.ID, rec.ID}]
+		if rec.counted && rec.uses != uses {
+			c.report("lane %d: target %d counts %d uses, recount %d", l.ID, rec.ID, rec.uses, uses)
+		}
+		missing -= uses
+	}
+	if missing != 0 {
+		c.report("lane %d: %d generations or attempts use a target that it does not have", l.ID, missing)
+	}
 }

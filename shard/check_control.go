@@ -143,3 +143,28 @@ func (c *checker) leftovers() error {
 	}
 	return nil
 }
+
+// replayQueues recounts the queue of each operation. That of a cancelled one shrinks as retention removes it.
+func (c *checker) replayQueues() error {
+	var all, owned uint64
+	if err := c.each(keyReplayQueue, func(_, _ []byte) error { all++; return nil }); err != nil {
+		return err
+	}
+	err := c.each(keyOperation, func(k, v []byte) error {
+		o, err := decodeOperation(v)
+		if err != nil || o.queued == 0 {
+			return err
+		}
+		prefix, n := replayQueuePrefix(k), uint64(0)
+		err = c.r.Scan(prefix, after(prefix), false, func(_, _ []byte) (bool, error) { n++; return true, nil })
+		if n > o.queued || n < o.queued && !o.Cancelled {
+			c.report("operation %q: %d messages are queued, recount %d", o.ID, o.queued, n)
+		}
+		owned += n
+		return err
+	})
+	if err == nil && all != owned {
+		c.report("%d queued messages belong to no replay", all-owned)
+	}
+	return err
+}

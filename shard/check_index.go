@@ -1,6 +1,9 @@
 package shard
 
-import "github.com/sealane/sealane/policy"
+import (
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/policy"
+)
 
 // The other direction of check.go: every index entry must have the record that explains it.
 
@@ -136,8 +139,16 @@ func (c *checker) orderIndex() error {
 		if err != nil {
 			return err
 		}
+		anchors := func(g *Generation) bool {
+			return h.afterUnknown && g.Ordered && (g.givenUp() || c.version.Has(rules.OrderMarkSurvivesCancel) && g.passesMarkOn())
+		}
+		if h.causeState == causeOpen {
+			if err := c.explained("order mark", h.cause, anchors); err != nil {
+				return err
+			}
+		}
 		return c.explained("order head", h.ref, func(g *Generation) bool {
-			return g.OrderHead && !g.State.Terminal() || h.afterUnknown && g.Ordered && g.givenUp()
+			return g.OrderHead && !g.State.Terminal() || anchors(g)
 		})
 	})
 }

@@ -86,10 +86,10 @@ func (t *tx) laneEvent(c *LaneEvent) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	if c.Target == 0 || int(c.Target) > len(l.Targets) {
+	rec := l.Target(c.Target)
+	if rec == nil {
 		return Result{Rejected: ErrLaneNotFound.with("target", "%d of lane %d", c.Target, c.Lane)}, nil
 	}
-	rec := &l.Targets[c.Target-1]
 	switch c.Event {
 	case LaneConnectFailed:
 		rec.LastError, rec.LastDetail = cut(c.ErrorClass), cut(c.Detail)

@@ -19,7 +19,7 @@ import (
 // diverge. A correct log never causes this: a tag is written only at an apply version that every replica supports.
 //
 // To add a field, take the next tag, add a rule to internal/rules, set the field only under that rule, and call
-// optional (or optionalU32) at the same point of the record's encoder and decoder.
+// optional (or optionalUint) at the same point of the record's encoder and decoder.
 
 // hasOptional is the flag in a record's first byte.
 const hasOptional = 0x80
@@ -28,9 +28,16 @@ const hasOptional = 0x80
 type fieldTag uint64
 
 const (
-	tagApplyVersion    fieldTag = 1 // ShardMeta
-	tagEvidenceDetails fieldTag = 2 // Evidence
-	tagEmbedded        fieldTag = 3 // a record within a record; see embed
+	tagApplyVersion    fieldTag = 1  // ShardMeta
+	tagEvidenceDetails fieldTag = 2  // Evidence
+	tagEmbedded        fieldTag = 3  // a record within a record; see embed
+	tagTargetUses      fieldTag = 4  // TargetRecord: uses plus one, if they are counted
+	tagLastDropped     fieldTag = 5  // LaneRecord
+	tagCauseState      fieldTag = 6  // orderHead
+	tagCause           fieldTag = 7  // orderHead
+	tagOriginalPlace   fieldTag = 8  // Message
+	tagQueued          fieldTag = 9  // OperationRecord
+	tagSelected        fieldTag = 10 // OperationRecord
 )
 
 // optional adds a field at the current position, unless its value is empty.
@@ -51,10 +58,10 @@ func (e *encoder) optional(tag fieldTag, value []byte) {
 	e.listEnd += len(head) + len(value)
 }
 
-func (e *encoder) optionalU32(tag fieldTag, v uint32) {
+func (e *encoder) optionalUint(tag fieldTag, v uint64) {
 	if v != 0 {
-		var space [binary.MaxVarintLen32]byte
-		e.optional(tag, binary.AppendUvarint(space[:0], uint64(v)))
+		var space [binary.MaxVarintLen64]byte
+		e.optional(tag, binary.AppendUvarint(space[:0], v))
 	}
 }
 
@@ -118,17 +125,17 @@ func (d *decoder) optional(tag fieldTag) []byte {
 	return f.value
 }
 
-func (d *decoder) optionalU32(tag fieldTag) uint32 {
+func (d *decoder) optionalUint(tag fieldTag, most uint64) uint64 {
 	b := d.optional(tag)
 	if b == nil {
 		return 0
 	}
 	v, n := minimalUvarint(b)
-	if n != len(b) || v == 0 || v > 1<<32-1 {
-		d.fail("optional field %d is not a positive 32-bit number", tag)
+	if n != len(b) || v == 0 || v > most {
+		d.fail("optional field %d is not a number from 1 to %d", tag, most)
 		return 0
 	}
-	return uint32(v)
+	return v
 }
 
 // embed appends another record as a length-prefixed field. If it has optional fields it is stored as one itself, so

@@ -120,7 +120,7 @@ func (t *tx) closeUnknown(ref Ref, g *Generation, a *Attempt, to policy.SideEffe
 		if g.OpenUnknown > 0 {
 			return nil
 		}
-		return t.forgetGivenUp(ref, g)
+		return t.markResolved(ref, g)
 	}
 	return t.st.Delete(uncertainKey(a.OutcomeAt, ref.ID.Local(), g.Number, a.Number))
 }

@@ -20,6 +20,9 @@ func (t *tx) beginGeneration(m *Message, g *Generation, sub *Submit) error {
 	if err != nil {
 		return err
 	}
+	if err := t.useTarget(l, g.Target, 1); err != nil {
+		return err
+	}
 	l.Counts.Scheduled++
 	l.Counts.PendingBytes += g.PayloadBytes
 	g.State = StateScheduled
@@ -196,6 +199,9 @@ func (t *tx) terminate(id MessageID, g *Generation, to GenerationState, why Term
 	}
 	l.Counts.enter(to)
 	l.Counts.PendingBytes -= g.PayloadBytes
+	if err := t.useTarget(l, g.Target, -1); err != nil {
+		return err
+	}
 	if g.OpenUnknown > 0 {
 		if err := t.clearInbox(id, g); err != nil {
 			return err

@@ -63,7 +63,7 @@ func TestClockNeverFallsBack(t *testing.T) {
 // TestUnknownStays is invariant 18: no time, restart, leader or command but evidence moves an attempt out of UNKNOWN.
 func TestUnknownStays(t *testing.T) {
 	histories(t, 100, func(t fataler, src shardtest.Source) {
-		traffic, s := shardtest.NewTraffic(src), shardtest.NewShard()
+		traffic, s := anyVersion(src), shardtest.NewShard()
 		for range 5 + src.IntN(20) {
 			step(t, traffic, s)
 		}
@@ -358,7 +358,7 @@ func TestRetriesStayInBudget(t *testing.T) {
 // TestLanesAreIndependent is invariant 39: leaving out everything that one destination met changes nothing that another one met.
 func TestLanesAreIndependent(t *testing.T) {
 	histories(t, 100, func(t fataler, src shardtest.Source) {
-		traffic, whole, part := shardtest.NewTraffic(src), shardtest.NewShard(), shardtest.NewShard()
+		traffic, whole, part := anyVersion(src), shardtest.NewShard(), shardtest.NewShard()
 		gone := []string{"hold", "dedup", "twice", "brief"}[src.IntN(4)]
 		operations := map[string]bool{}
 		for range 1 + src.IntN(40) {

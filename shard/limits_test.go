@@ -145,6 +145,11 @@ func TestFullEntryFits(t *testing.T) {
 		Rule: strings.Repeat("R", 64), Statement: strings.Repeat("S", 64), ErrorClass: strings.Repeat("E", 64), Detail: strings.Repeat("d", shard.MaxDetailBytes),
 		RemoteAddr: strings.Repeat("1", 64),
 	}
+	value := strings.Repeat("v", shard.MaxDetailsBytes/4-1)
+	worst.Details = shard.NewDetails(pairs("a", value, "b", value, "c", value, "d", value)...)
+	if _, _, err := s.Apply(&shard.RaiseVersion{To: 8}); err != nil {
+		t.Fatal(err)
+	}
 	for range shard.MaxEntryCommands {
 		c := s.Submit("d", "x")
 		submits = append(submits, c)

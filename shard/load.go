@@ -1,7 +1,6 @@
 package shard
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -42,22 +41,13 @@ func (t *tx) peek(id LaneID) (*LaneRecord, error) {
 	return &l, err
 }
 
-// Target returns the lane's target with this ID, or nil. From apply version 8 on, a lane drops targets that are no
-// longer in use: an ID is not a position in Targets, and a terminal generation may name a target that is gone.
-func (l *LaneRecord) Target(id TargetID) *TargetRecord {
-	i, ok := slices.BinarySearchFunc(l.Targets, id, func(t TargetRecord, id TargetID) int { return cmp.Compare(t.ID, id) })
-	if !ok {
-		return nil
-	}
-	return &l.Targets[i]
-}
-
 // targetRecord returns a target that a generation was given.
 func (l *LaneRecord) targetRecord(id TargetID) (*TargetRecord, error) {
-	if id == 0 || int64(id) > int64(len(l.Targets)) {
+	rec := l.Target(id)
+	if rec == nil {
 		return nil, fmt.Errorf("%w: target %d of lane %d is named but has no record", ErrCorrupt, id, l.ID)
 	}
-	return &l.Targets[id-1], nil
+	return rec, nil
 }
 
 // TargetOf is the target with this key, the newest of several, or 0 if the lane has none.

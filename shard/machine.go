@@ -96,6 +96,9 @@ func (t *tx) command(i int, c Command) (Result, error) {
 	if err == nil {
 		err = t.freezeExports()
 	}
+	if err == nil {
+		err = t.dropUnusedTargets()
+	}
 	return r, err
 }
 
@@ -153,6 +156,9 @@ type tx struct {
 	claimed    claimed
 	trims      trims
 	begun      []Ref // dead letters whose export began in this command
+
+	usesChanged []*LaneRecord     // lanes with several targets whose uses changed in this command
+	nextRank    map[LaneID]uint32 // see replayRank
 }
 
 func (m *Machine) begin(st State, e *Entry) (*tx, error) {

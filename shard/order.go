@@ -16,10 +16,12 @@ func orderHash(key string) (h [16]byte) {
 }
 
 // orderHead is who holds an ordering key. afterUnknown says that an earlier holder was given up while it might still take effect. Where nobody
-// waited when that happened, the record names the one that was given up, until somebody follows, or it can take effect no more, or it is removed.
+// waits, the record names the anchor of that mark (order_mark.go).
 type orderHead struct {
 	ref          Ref
 	afterUnknown bool
+	causeState   causeState
+	cause        Ref
 }
 
 func (t *tx) loadOrderHead(m *Message) (*orderHead, error) {
@@ -36,15 +38,31 @@ func decodeOrderHead(b []byte) (*orderHead, error) {
 	d.fixed(h.ref.ID[:])
 	h.ref.Generation = d.u32()
 	h.afterUnknown = d.bool()
+	h.causeState = causeState(d.optionalUint(tagCauseState, uint64(causeClosed)))
+	if h.causeState == causeOpen {
+		if b, n := d.optional(tagCause), len(h.cause.ID); len(b) == n+4 {
+			h.cause = Ref{MessageID(b[:n]), be32(b[n:])}
+		} else {
+			d.fail("cause of %d bytes", len(b))
+		}
+	}
 	return h, d.finish()
 }
 
 func (t *tx) saveOrderHead(m *Message, h *orderHead) error {
+	return t.st.Set(orderHeadKey(m), encodeOrderHead(h))
+}
+
+func encodeOrderHead(h *orderHead) []byte {
 	e := newRecord(40)
 	e.raw(h.ref.ID[:])
 	e.u32(h.ref.Generation)
 	e.bool(h.afterUnknown)
-	return t.st.Set(orderHeadKey(m), e.b)
+	e.optionalUint(tagCauseState, uint64(h.causeState))
+	if h.causeState == causeOpen {
+		e.optional(tagCause, keyBuilder(h.cause.ID[:]).u32(h.cause.Generation))
+	}
+	return e.b
 }
 
 // enterOrder queues a new generation under its key and tells whether it is the head. It takes the place of a head that comes later
@@ -67,6 +85,7 @@ func (t *tx) enterOrder(m *Message, g *Generation) (head bool, err error) {
 		if old == nil {
 			return false, fmt.Errorf("%w: order head %s-%d is missing", ErrCorrupt, h.ref.ID, h.ref.Generation)
 		}
+		t.noteCause(h, old)
 		if !old.State.Terminal() {
 			if old.Attempts > 0 || !g.before(old) {
 				return false, nil
@@ -124,34 +143,16 @@ func (t *tx) leaveOrder(id MessageID, g *Generation) error {
 	if err != nil {
 		return err
 	}
-	left := orderHead{ref: Ref{id, g.Number}, afterUnknown: g.givenUp()}
-	return t.promote(m, &left, h != nil && h.afterUnknown)
+	if h == nil {
+		h = &orderHead{}
+	}
+	h.ref = Ref{id, g.Number}
+	t.noteCause(h, g)
+	return t.promote(m, h, g)
 }
 
-// givenUp tells whether the generation ended while it might still take effect.
-func (g *Generation) givenUp() bool { return g.OpenUnknown > 0 && g.State == StateDeadLettered }
-
-// forgetGivenUp drops the record of an ordering key that still names a generation which can take effect no more, or is removed.
-func (t *tx) forgetGivenUp(ref Ref, g *Generation) error {
-	if !g.Ordered || g.State != StateDeadLettered {
-		return nil
-	}
-	m, err := t.message(ref.ID)
-	if err != nil {
-		return err
-	}
-	if m == nil {
-		return fmt.Errorf("%w: message %s is missing", ErrCorrupt, ref.ID)
-	}
-	h, err := t.loadOrderHead(m)
-	if err != nil || h == nil || h.ref != ref {
-		return err
-	}
-	return t.st.Delete(orderHeadKey(m))
-}
-
-// promote makes the first of the queue the head. When nobody waits the key is forgotten, unless whoever left it last was given up.
-func (t *tx) promote(m *Message, left *orderHead, afterUnknown bool) error {
+// promote makes the first of the queue the head in place of the generation that left, or releases the key.
+func (t *tx) promote(m *Message, h *orderHead, left *Generation) error {
 	var next MessageID
 	var number uint32
 	prefix := orderPrefix(m)
@@ -169,12 +170,8 @@ func (t *tx) promote(m *Message, left *orderHead, afterUnknown bool) error {
 		return err
 	}
 	if next.IsZero() {
-		if left.afterUnknown {
-			return t.saveOrderHead(m, left)
-		}
-		return t.st.Delete(orderHeadKey(m))
+		return t.releaseKey(m, h, left)
 	}
-	afterUnknown = afterUnknown || left.afterUnknown
 	ref := Ref{next, number}
 	g, err := t.generation(ref)
 	if err != nil {
@@ -183,14 +180,14 @@ func (t *tx) promote(m *Message, left *orderHead, afterUnknown bool) error {
 	if g == nil || g.State.Terminal() {
 		return fmt.Errorf("%w: %s-%d waits in order but is not pending", ErrCorrupt, next, number)
 	}
-	afterUnknown = afterUnknown || g.OrderAfterUnknown
+	h.ref, h.afterUnknown = ref, h.afterUnknown || left.givenUp() || g.OrderAfterUnknown
 	g.OrderHead = true
-	g.OrderAfterUnknown = afterUnknown
+	g.OrderAfterUnknown = h.afterUnknown
 	if err := t.setDue(next, g, nil); err != nil {
 		return err
 	}
 	if err := t.saveGeneration(next, g); err != nil {
 		return err
 	}
-	return t.saveOrderHead(m, &orderHead{ref: ref, afterUnknown: afterUnknown})
+	return t.saveOrderHead(m, h)
 }

@@ -31,6 +31,13 @@ func histories(t *testing.T, seeds uint64, run func(t fataler, src shardtest.Sou
 	})
 }
 
+// anyVersion makes traffic at version 7, at the newest version, or with a raise on the way, each as likely.
+func anyVersion(src shardtest.Source) *shardtest.Traffic {
+	traffic := shardtest.NewTraffic(src)
+	traffic.RaiseAt = []uint64{0, 1, uint64(2 + src.IntN(25))}[src.IntN(3)]
+	return traffic
+}
+
 // seeded names the seed of a history that fails.
 type seeded struct {
 	*testing.T
@@ -50,8 +57,8 @@ type fataler interface {
 
 // TestModel runs random histories and lets the model judge every step; the books are recounted after each.
 func TestModel(t *testing.T) {
-	histories(t, 500, func(t fataler, src shardtest.Source) {
-		traffic, model, s := shardtest.NewTraffic(src), shardtest.NewModel(), shardtest.NewShard()
+	histories(t, 750, func(t fataler, src shardtest.Source) {
+		traffic, model, s := anyVersion(src), shardtest.NewModel(), shardtest.NewShard()
 		for range 1 + src.IntN(60) {
 			e, results, _ := step(t, traffic, s)
 			if err := model.Step(e, results, s.State); err != nil {
@@ -103,7 +110,7 @@ func digest(t fataler, r shard.Reader) [32]byte {
 // two where that may not show. States, verdicts and effects must be the same. At the end the whole log is replayed into an empty state.
 func TestReplicasAgree(t *testing.T) {
 	histories(t, 100, func(t fataler, src shardtest.Source) {
-		traffic, a := shardtest.NewTraffic(src), shardtest.NewShard()
+		traffic, a := anyVersion(src), shardtest.NewShard()
 		forgetful, cutter := shardtest.NewShard(), shardtest.NewShard()
 		var log []*shard.Entry
 		for range 1 + src.IntN(40) {
@@ -152,7 +159,7 @@ func applyCut(t fataler, s *shardtest.Shard, e *shard.Entry, at int) ([]shard.Re
 // TestRepeated proposes the last command of an entry once more, as a leader that heard nothing would: nothing changes (invariant 3).
 func TestRepeated(t *testing.T) {
 	histories(t, 300, func(t fataler, src shardtest.Source) {
-		traffic, s := shardtest.NewTraffic(src), shardtest.NewShard()
+		traffic, s := anyVersion(src), shardtest.NewShard()
 		for range 1 + src.IntN(30) {
 			e, results, _ := step(t, traffic, s)
 			last := e.Commands[len(e.Commands)-1]
@@ -185,7 +192,7 @@ func repeatable(c shard.Command) bool {
 func TestGarbage(t *testing.T) {
 	stamps := []policy.Time{0, -1, 1, shardtest.Start, policy.MaxTime, -1 << 63}
 	histories(t, 200, func(t fataler, src shardtest.Source) {
-		traffic, s := shardtest.NewTraffic(src), shardtest.NewShard()
+		traffic, s := anyVersion(src), shardtest.NewShard()
 		for range 1 + src.IntN(20) {
 			e, _, _ := step(t, traffic, s)
 			trial := s.Clone()
@@ -195,6 +202,9 @@ func TestGarbage(t *testing.T) {
 				bad.Commands = append(bad.Commands, traffic.Garbage())
 			}
 			if stop {
+				if traffic.RaiseAt > e.Index {
+					traffic.RaiseAt = 0 // the raise might be dropped with this entry
+				}
 				// Sensible commands first: they make lanes and versions known to the machine, and are dropped with the entry.
 				e, err := traffic.Next(trial.State)
 				if err != nil {

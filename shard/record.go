@@ -104,6 +104,8 @@ type Message struct {
 	Kept           uint32 // generations not yet trimmed
 	TrimmedUnknown uint32 // attempts that were still UNKNOWN when their generation was trimmed
 	MayBeDelivered bool   // a generation that was trimmed since may have been delivered
+
+	place string // see originalPlace; stored by the first replay, since retention may remove the original generation
 }
 
 // Generation is one delivery of a message.
@@ -205,8 +207,10 @@ type LaneRecord struct {
 	GateActor      string
 	ControlVersion uint64
 	CreatedAt      policy.Time
-	Targets        []TargetRecord // by TargetID, from 1
+	Targets        []TargetRecord // in the order of their IDs, which may have gaps; see Target
 	Counts         LaneCounts
+
+	lastDropped TargetID // the highest ID of a target that was dropped
 }
 
 // TargetRecord is one target that messages of a lane are pinned to.
@@ -217,6 +221,9 @@ type TargetRecord struct {
 	LastError  string // error class of the last lane-level failure
 	LastDetail string
 	ChangedAt  policy.Time
+
+	counted bool
+	uses    uint64 // pending generations and open attempts, if counted
 }
 
 // LaneCounts are kept with every command and proved by a recount (I8). An export lane counts exports where others count generations; it keeps

@@ -47,7 +47,11 @@ func encodeLane(space []byte, l *LaneRecord) []byte {
 		e.text(t.LastError)
 		e.text(t.LastDetail)
 		e.time(t.ChangedAt)
+		if t.counted {
+			e.optionalUint(tagTargetUses, t.uses+1)
+		}
 	}
+	e.optionalUint(tagLastDropped, uint64(l.lastDropped))
 	c := &l.Counts
 	e.uint(c.Scheduled)
 	e.uint(c.InFlight)
@@ -83,8 +87,12 @@ func decodeLane(b []byte) (*LaneRecord, error) {
 			l.Targets[i] = TargetRecord{
 				ID: TargetID(d.u32()), Key: d.text(), Circuit: d.circuit(), LastError: d.text(), LastDetail: d.text(), ChangedAt: d.time(),
 			}
+			if n := d.optionalUint(tagTargetUses, 1<<64-1); n > 0 {
+				l.Targets[i].counted, l.Targets[i].uses = true, n-1
+			}
 		}
 	}
+	l.lastDropped = TargetID(d.optionalUint(tagLastDropped, 1<<32-1))
 	c := &l.Counts
 	c.Scheduled = d.uint()
 	c.InFlight = d.uint()
@@ -193,7 +201,7 @@ func (d *decoder) retry() policy.Retry {
 
 func encodeMeta(space []byte, m *ShardMeta) []byte {
 	e := recordIn(space, 48)
-	e.optionalU32(tagApplyVersion, m.version)
+	e.optionalUint(tagApplyVersion, uint64(m.version))
 	e.time(m.Clock)
 	e.u32(uint32(m.NextLane))
 	e.uint(m.Submitted)
@@ -204,7 +212,7 @@ func encodeMeta(space []byte, m *ShardMeta) []byte {
 func decodeMeta(b []byte) (ShardMeta, error) {
 	d := openRecord("meta", b)
 	// The version comes first, so that a state of a newer build is reported as such and not as corrupt.
-	version := d.optionalU32(tagApplyVersion)
+	version := uint32(d.optionalUint(tagApplyVersion, 1<<32-1))
 	if err := checkSupported(version); err != nil {
 		return ShardMeta{}, err
 	}

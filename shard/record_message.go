@@ -27,6 +27,7 @@ func encodeMessage(space []byte, m *Message) []byte {
 	e.u32(m.TrimmedUnknown)
 	e.bool(m.MayBeDelivered)
 	e.bytes(m.Small)
+	e.optional(tagOriginalPlace, []byte(m.place))
 	return e.b
 }
 
@@ -61,6 +62,7 @@ func decodeMessage(b []byte) (*Message, error) {
 	if n := d.uint(); n > 0 {
 		m.Small = d.take(n)
 	}
+	m.place = string(d.optional(tagOriginalPlace))
 	return m, d.finish()
 }
 

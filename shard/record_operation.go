@@ -35,6 +35,9 @@ type OperationRecord struct {
 	Done      bool   // no page changes anything any more
 	Cancelled bool   // it was ended before everything was looked at
 	Cursor    []byte // where the next page begins
+
+	queued   uint64 // Replay: messages in its queue
+	selected bool   // Replay: the whole selection was seen, and Cursor is a place in the queue
 }
 
 // ReasonCount counts terminal reasons.
@@ -111,6 +114,10 @@ func encodeOperation(o *OperationRecord) []byte {
 	e.bool(o.Done)
 	e.bool(o.Cancelled)
 	e.bytes(o.Cursor)
+	e.optionalUint(tagQueued, o.queued)
+	if o.selected {
+		e.optionalUint(tagSelected, 1)
+	}
 	return e.b
 }
 
@@ -144,6 +151,7 @@ func decodeOperation(b []byte) (*OperationRecord, error) {
 	o.Waiting = Reason(d.text())
 	o.Done, o.Cancelled = d.bool(), d.bool()
 	o.Cursor = d.bytes()
+	o.queued, o.selected = d.optionalUint(tagQueued, 1<<64-1), d.optionalUint(tagSelected, 1) == 1
 	return o, d.finish()
 }
 

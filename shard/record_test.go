@@ -65,7 +65,9 @@ func hashFrom(first byte) (h [32]byte) {
 	return h
 }
 
-var recordCodecs = []recordCodec{
+var recordCodecs = append(plainCodecs, extendedCodecs()...)
+
+var plainCodecs = []recordCodec{
 	codecOf("message", fullMessage(), fixMessage, own(encodeMessage), decodeMessage),
 	codecOf("generation", fullGeneration(), fixGeneration, own(encodeGeneration), decodeGeneration),
 	codecOf("attempt", fullAttempt(), fixAttempt, own(encodeAttempt), decodeAttempt),
@@ -262,7 +264,7 @@ func TestGoldenSamplesAreFull(t *testing.T) {
 	for _, c := range recordCodecs {
 		v := reflect.ValueOf(c.full).Elem()
 		for i := range v.NumField() {
-			if v.Field(i).IsZero() {
+			if v.Field(i).IsZero() && v.Type().Field(i).IsExported() { // the others are optional: see extendedCodecs
 				t.Errorf("the sample of %q leaves out %s", c.name, v.Type().Field(i).Name)
 			}
 		}
@@ -352,7 +354,7 @@ func FuzzRecord(f *testing.F) {
 		c := recordCodecs[int(kind)%len(recordCodecs)]
 		v, err := c.decode(b)
 		if err != nil {
-			if !errors.Is(err, ErrCorrupt) {
+			if !errors.Is(err, ErrCorrupt) && !errors.Is(err, ErrUnsupportedVersion) {
 				t.Fatalf("%s: %v", c.name, err)
 			}
 			return
@@ -400,7 +402,7 @@ func TestGoldenRecords(t *testing.T) {
 		}
 		kinds[k[0]] = true
 	}
-	for kind := keyMeta; kind <= keyExportBody; kind++ {
+	for kind := keyMeta; kind <= keyReplayQueue; kind++ {
 		if !kinds[kind] {
 			t.Errorf("no golden bytes of key kind %#x", kind)
 		}
@@ -420,6 +422,7 @@ func goldenKeys() map[string][]byte {
 		"order": orderKey(m, g), "order head": orderHeadKey(m), "operation": operationKey("ns", "op-1"),
 		"tombstone": tombstoneKey(id), "lane message": laneMessageKey(nil, 3, id), "incarnation": incarnationKey(),
 		"export": exportKey(id, 5), "export body": exportBodyKey(id, 5), "open export": openExportKey(id, 5, 6),
+		"replay queue": replayQueueKey(operationKey("ns", "op-1"), "place", id, 5),
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 // and the rehearsal itself changes nothing. So a preflight cannot disagree with the log.
 func TestRehearsal(t *testing.T) {
 	histories(t, 300, func(t fataler, src shardtest.Source) {
-		traffic, s := shardtest.NewTraffic(src), shardtest.NewShard()
+		traffic, s := anyVersion(src), shardtest.NewShard()
 		for range 1 + src.IntN(60) {
 			e, err := traffic.Next(s.State)
 			if err != nil {
@@ -42,7 +42,7 @@ func TestRehearsal(t *testing.T) {
 func TestJudge(t *testing.T) {
 	judged := map[string]bool{}
 	histories(t, 200, func(t fataler, src shardtest.Source) {
-		traffic, s := shardtest.NewTraffic(src), shardtest.NewShard()
+		traffic, s := anyVersion(src), shardtest.NewShard()
 		for range 1 + src.IntN(60) {
 			e, _, _ := step(t, traffic, s)
 			open, err := shard.ScanUncertain(s.State, nil, 10)

@@ -31,7 +31,7 @@ func restored(t fataler, s *shardtest.Shard, from, incarnation, last uint64) (*s
 // ended that it may have been delivered since. The old ids name what they named.
 func TestRestore(t *testing.T) {
 	histories(t, 200, func(t fataler, src shardtest.Source) {
-		traffic, s := shardtest.NewTraffic(src), shardtest.NewShard()
+		traffic, s := anyVersion(src), shardtest.NewShard()
 		ids := map[shard.MessageID]bool{}
 		for range 1 + src.IntN(60) {
 			e, results, _ := step(t, traffic, s)

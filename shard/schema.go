@@ -35,6 +35,7 @@ const (
 	keyLeftover         byte = 0x19 // kept since, key of an operation or a tombstone -> nothing
 	keyExport           byte = 0x1a // local id, generation -> Export
 	keyExportBody       byte = 0x1b // local id, generation -> the frozen part of what is exported
+	keyReplayQueue      byte = 0x1c // namespace, operation id, deliver at, index, ordinal, local id, generation -> nothing
 )
 
 // NewKinds are the first bytes of the keys that are nearly always asked for before they are first written: an idempotency key and a message id that nobody
@@ -223,4 +224,13 @@ func exportBodyKey(id LocalID, generation uint32) []byte {
 // openExportKey is beside the key of the message's attempt of the same number, and never equal to it.
 func openExportKey(id LocalID, generation, attempt uint32) []byte {
 	return append(openAttemptKey(nil, id, generation, attempt), 1)
+}
+
+// replayQueuePrefix begins the queue of the operation whose record has this key.
+func replayQueuePrefix(operation []byte) keyBuilder {
+	return append(newKey(keyReplayQueue), operation[1:]...)
+}
+
+func replayQueueKey(operation []byte, place string, id LocalID, generation uint32) []byte {
+	return append(replayQueuePrefix(operation), place...).local(id).u32(generation)
 }

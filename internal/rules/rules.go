@@ -24,7 +24,7 @@ const (
 	OptionalFields Rule = 8
 	// EvidenceDetails stores an adapter's key-value details, such as request IDs, with the evidence of an attempt.
 	EvidenceDetails Rule = 8
-	// ReplayKeepsKeyOrder replays messages that are named by ID in their original order within each ordering key.
+	// ReplayKeepsKeyOrder replays messages in their original order within each ordering key, however they are selected.
 	ReplayKeepsKeyOrder Rule = 8
 	// OrderMarkSurvivesCancel keeps order_after_unknown for a key's next message when its holder ends unsent.
 	OrderMarkSurvivesCancel Rule = 8

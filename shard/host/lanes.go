@@ -1,7 +1,9 @@
 package host
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/sealane/sealane/lane"
@@ -15,7 +17,7 @@ type laneState struct {
 	name    LaneName
 	gate    lane.Gate
 	control uint64    // control steps that took effect on it
-	targets []*target // by TargetID-1; nil where this Host has seen no work
+	targets []*target // those for which this Host has seen work, in the order of their IDs
 
 	newest   uint64         // version of the destination, 0 if none is installed
 	newestTo shard.TargetID // where it points, 0 if no message went there yet
@@ -46,6 +48,7 @@ type target struct {
 	fairID  lane.ID
 	circuit lane.CircuitState
 	win     window
+	dropped bool // no longer in the lane's record; forgotten by the next sweep that finds it idle
 
 	active  bool // in the fair schedule
 	poked   bool // to be looked at in this turn
@@ -94,17 +97,16 @@ func (h *Host) addLane(rec *shard.LaneRecord) *laneState {
 func (h *Host) update(l *laneState, rec *shard.LaneRecord) {
 	told := l.control != rec.ControlVersion
 	l.gate, l.control = rec.Gate, rec.ControlVersion
-	for len(l.targets) < len(rec.Targets) {
-		l.targets = append(l.targets, nil)
-	}
-	for i, t := range l.targets {
-		if t != nil {
-			t.circuit = rec.Targets[i].Circuit
-			if told {
-				t.pause, t.notBefore = 0, 0 // an operator who resets or resumes a lane wants to see at once whether it works
-			}
-			h.poke(t)
+	for _, t := range l.targets {
+		if stored := rec.Target(t.id); stored != nil {
+			t.circuit = stored.Circuit
+		} else {
+			t.circuit, t.dropped = lane.CircuitState{}, true // so that nothing keeps it from finding its window empty
 		}
+		if told {
+			t.pause, t.notBefore = 0, 0 // an operator who resets or resumes a lane wants to see at once whether it works
+		}
+		h.poke(t)
 	}
 	d, ok, err := shard.NewestDestination(h.opt.Store.Reader(), l.name.Namespace, l.name.Destination)
 	if err != nil {
@@ -124,34 +126,41 @@ func (h *Host) update(l *laneState, rec *shard.LaneRecord) {
 	l.circuit = d.Circuit
 }
 
-// target returns the runtime state of a target; nil when the Host has failed.
+// find returns the position that a target has in l.targets, or would have.
+func (l *laneState) find(id shard.TargetID) (int, bool) {
+	return slices.BinarySearchFunc(l.targets, id, func(t *target, id shard.TargetID) int { return cmp.Compare(t.id, id) })
+}
+
+// target returns the runtime state of a target; nil when the Host has failed or the lane has dropped the target.
 func (h *Host) target(id shard.LaneID, n shard.TargetID) *target {
 	l := h.lane(id)
 	if l == nil {
 		return nil
 	}
-	if n == 0 || int(n) > len(l.targets) || l.targets[n-1] == nil {
-		return h.addTarget(l, n)
+	i, known := l.find(n)
+	if !known {
+		return h.addTarget(l, n, i)
 	}
-	return l.targets[n-1]
+	return l.targets[i]
 }
 
-func (h *Host) addTarget(l *laneState, n shard.TargetID) *target {
+func (h *Host) addTarget(l *laneState, n shard.TargetID, position int) *target {
 	rec, ok, err := shard.GetLane(h.opt.Store.Reader(), l.id)
-	if err == nil && (!ok || n == 0 || int(n) > len(rec.Targets)) {
+	if err == nil && (!ok || n == 0 || n > rec.LastTarget()) {
 		err = fmt.Errorf("%w: lane %d has work for target %d, which it does not have", shard.ErrCorrupt, l.id, n)
 	}
 	if err != nil {
 		h.fail(err)
 		return nil
 	}
-	for len(l.targets) < len(rec.Targets) {
-		l.targets = append(l.targets, nil)
+	stored := rec.Target(n)
+	if stored == nil {
+		return nil // the state is ahead of the effect that named it, and its work is gone
 	}
 	h.nextFair++
-	t := &target{lane: l, id: n, fairID: h.nextFair, circuit: rec.Targets[n-1].Circuit, wakePos: -1}
+	t := &target{lane: l, id: n, fairID: h.nextFair, circuit: stored.Circuit, wakePos: -1}
 	t.readiness = lane.Recovering
-	l.targets[n-1] = t
+	l.targets = slices.Insert(l.targets, position, t)
 	h.fairIDs[t.fairID] = t
 	return t
 }
@@ -201,8 +210,9 @@ func (h *Host) poke(t *target) {
 // pokeLane looks at every target of a lane, for example because a permit is free. The one served last comes last: else the first would take every permit, and
 // the backlog of an old target would hold up a new one.
 func (h *Host) pokeLane(l *laneState) {
+	first, _ := l.find(l.served + 1)
 	for i := range l.targets {
-		if t := l.targets[(int(l.served)+i)%len(l.targets)]; t != nil && !t.active {
+		if t := l.targets[(first+i)%len(l.targets)]; !t.active {
 			h.poke(t)
 		}
 	}
@@ -221,6 +231,7 @@ func (h *Host) sweep() {
 
 func (h *Host) sweepLanes() (gone int) {
 	for id, l := range h.lanes {
+		h.forgetDropped(l)
 		if l.busy() {
 			l.usedAt = h.mono
 		} else if h.mono-l.usedAt >= laneIdle {
@@ -250,24 +261,36 @@ func (l *laneState) busy() bool {
 	if l.inFlight+l.unsettled+l.open > 0 || l.reloading {
 		return true
 	}
-	for _, t := range l.targets {
-		if t != nil && (t.win.next() != policy.MaxTime || t.dialing > 0 || t.event || t.poked || t.waits != [2]bool{} || t.failing+t.throttle > 0) {
-			return true
+	return slices.ContainsFunc(l.targets, (*target).busy)
+}
+
+func (t *target) busy() bool {
+	return t.win.next() != policy.MaxTime || t.inFlight+t.dialing+t.failing+t.throttle > 0 || t.event || t.poked ||
+		t.waits != [2]bool{}
+}
+
+// forgetDropped lets go of the targets that the lane's record no longer has, once nothing here refers to them.
+func (h *Host) forgetDropped(l *laneState) {
+	l.targets = slices.DeleteFunc(l.targets, func(t *target) bool {
+		if !t.dropped || t.busy() {
+			return false
 		}
-	}
-	return false
+		h.releaseTarget(t)
+		return true
+	})
+}
+
+func (h *Host) releaseTarget(t *target) {
+	h.wakes.clear(t)
+	h.deactivate(t)
+	h.endOffer(t)
+	t.releaseReady()
+	delete(h.fairIDs, t.fairID)
 }
 
 func (h *Host) dropLane(id shard.LaneID, l *laneState) {
 	for _, t := range l.targets {
-		if t == nil {
-			continue
-		}
-		h.wakes.clear(t)
-		h.deactivate(t)
-		h.endOffer(t)
-		t.releaseReady()
-		delete(h.fairIDs, t.fairID)
+		h.releaseTarget(t)
 	}
 	delete(h.lanes, id)
 	n := destinationName{l.name.Namespace, l.name.Destination}

@@ -184,9 +184,7 @@ func (h *Host) depose() {
 	}
 	for _, l := range h.lanes {
 		for _, t := range l.targets {
-			if t != nil {
-				t.releaseReady()
-			}
+			t.releaseReady()
 		}
 	}
 	h.leading = 0

@@ -67,7 +67,7 @@ func (h *Host) laneStatus(id shard.LaneID) (LaneStatus, error) {
 	st.InFlight, st.Unsettled, st.OpenElsewhere = l.inFlight, l.unsettled, l.open
 	st.Why = idleWhy(l.gate, false)
 	for _, t := range l.targets {
-		if t == nil {
+		if t.dropped {
 			continue
 		}
 		ts := h.targetStatus(t, rec.Counts.Scheduled)

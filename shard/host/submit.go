@@ -107,13 +107,17 @@ func (h *Host) claimNew(s *shard.Submit) *claim {
 		return nil
 	}
 	l := h.laneOf(s)
-	if l == nil || l.newestTo == 0 || l.targets[l.newestTo-1] == nil || l.gate != lane.GateOpen || l.reloading {
+	if l == nil || l.gate != lane.GateOpen || l.reloading {
 		return nil
 	}
 	if h.work[job{ref: shard.Ref{ID: s.ID, Generation: 1}}] != nil {
 		return nil // the same message once more
 	}
-	t := l.targets[l.newestTo-1]
+	i, known := l.find(l.newestTo)
+	if !known {
+		return nil
+	}
+	t := l.targets[i]
 	if t.active || t.win.next() <= h.stamp || t.blocked(h.mono) || t.circuit.Phase != lane.CircuitClosed || t.closedObstacle() != WhySending {
 		return nil
 	}

@@ -2,6 +2,7 @@ package logcodec_test
 
 import (
 	"bytes"
+	"errors"
 	"reflect"
 	"strings"
 	"testing"
@@ -134,6 +135,25 @@ func BenchmarkCodec(b *testing.B) {
 					}
 				}
 			})
+		}
+	}
+}
+
+// TestDetails: each command with evidence carries its details, and refuses them in any but their canonical form.
+func TestDetails(t *testing.T) {
+	e := shard.Evidence{Details: shard.NewDetails(shard.Attribute{Name: "key1"}, shard.Attribute{Name: "key2", Value: "v"})}
+	for _, c := range []shard.Command{
+		&shard.RecordOutcome{ID: sampleID, Outcome: shard.Outcome{Evidence: e}},
+		&shard.ExportOutcome{ID: sampleID, Outcome: shard.Outcome{Evidence: e}},
+		&shard.AttachEvidence{ID: sampleID, Evidence: e},
+	} {
+		b := mustAppend(t, c)
+		if got, err := logcodec.Decode(b); err != nil || !reflect.DeepEqual(got, c) {
+			t.Errorf("%T: %+v, %v", c, got, err)
+		}
+		unsorted := bytes.Replace(b, []byte("key1"), []byte("key3"), 1)
+		if _, err := logcodec.Decode(unsorted); !errors.Is(err, logcodec.ErrMalformed) {
+			t.Errorf("%T with unsorted details: %v", c, err)
 		}
 	}
 }

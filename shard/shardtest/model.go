@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 )
@@ -26,6 +27,10 @@ type Model struct {
 	trims        bool         // the entry at hand holds a Trim
 	state        shard.Reader // after the entry at hand
 	broken       []error
+
+	version  rules.Version
+	nextRank map[modelLane]uint32             // of the next generation that the entry at hand replays
+	replayed map[modelReplay]*modelGeneration // the original generation of the message that was replayed last
 }
 
 type modelLane struct {
@@ -34,6 +39,14 @@ type modelLane struct {
 }
 
 type modelKey struct{ namespace, destination, ordering, idempotency string }
+
+// modelReplay is one ordering key within one replay.
+type modelReplay struct {
+	operation string
+	first     uint64 // index of its first page, since an ID can be used again
+	lane      modelLane
+	key       string
+}
 
 // modelOperation is an operation as its record was after its last page.
 type modelOperation struct {
@@ -76,6 +89,7 @@ type modelGeneration struct {
 type modelAttempt struct {
 	at      policy.Time
 	settled bool
+	details shard.Details // of its first outcome
 	effect  policy.SideEffect
 	beside  []policy.SideEffect // what was known of the earlier attempts when it was admitted
 	used    uint32              // what of the budget was gone then: settlements that count, and unknown attempts
@@ -86,12 +100,14 @@ func NewModel() *Model {
 	return &Model{
 		destinations: map[string][]*shard.Destination{}, messages: map[shard.MessageID]*modelMessage{}, keys: map[modelKey]shard.MessageID{},
 		paused: map[modelLane]bool{}, closed: map[modelLane]bool{}, operations: map[string]modelOperation{},
+		version: rules.Oldest, nextRank: map[modelLane]uint32{}, replayed: map[modelReplay]*modelGeneration{},
 	}
 }
 
 // Step takes one applied entry, its verdicts and the state after it. The error lists every rule that the step broke.
 func (m *Model) Step(e *shard.Entry, results []shard.Result, r shard.Reader) error {
 	m.broken, m.trims, m.state, m.entry = nil, false, r, e
+	clear(m.nextRank)
 	m.clock = max(m.clock, e.Stamp)
 	if len(results) != len(e.Commands) {
 		return fmt.Errorf("%d results for %d commands", len(results), len(e.Commands))
@@ -137,6 +153,8 @@ func (m *Model) command(e *shard.Entry, ordinal uint32, c shard.Command, r shard
 		m.exportAdmit(c, r)
 	case *shard.ExportOutcome:
 		m.exportOutcome(c, r)
+	case *shard.RaiseVersion:
+		m.version = max(m.version, rules.Version(c.To))
 	case *shard.Trim:
 		m.trims = true
 	}

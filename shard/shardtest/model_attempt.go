@@ -102,7 +102,7 @@ func (m *Model) outcome(c *shard.RecordOutcome, r shard.Result) {
 	if !g.state.Terminal() && effect == policy.NotPublished {
 		g.charge(disposition)
 	}
-	a.settled, a.effect = true, effect
+	a.settled, a.effect, a.details = true, effect, c.Outcome.Evidence.Details
 	g.state, g.touched = r.State, true
 }
 

@@ -10,6 +10,9 @@ import (
 // What must be true of the state after every entry.
 
 func (m *Model) compare(r shard.Reader) error {
+	if v, err := shard.ApplyVersion(r); err != nil || v != uint32(m.version) {
+		m.fail("apply version %d (%v), want %d", v, err, m.version)
+	}
 	if m.trims {
 		if err := m.forgottenOperations(r); err != nil {
 			return err
@@ -162,6 +165,9 @@ func (m *Model) attempt(msg *modelMessage, g *modelGeneration, want *modelAttemp
 	}
 	if a.Settled != want.settled || a.SideEffect != want.effect {
 		m.fail("%s-%d attempt %d is settled=%v %s, want %v %s (18, 19, 20)", id, g.number, a.Number, a.Settled, a.SideEffect, want.settled, want.effect)
+	}
+	if got := a.Outcome.Evidence.Details; got != want.details {
+		m.fail("%s-%d attempt %d has details %q, want %q", id, g.number, a.Number, got, want.details)
 	}
 	if len(a.Resolutions) > shard.MaxResolutions+3 {
 		m.fail("%s-%d attempt %d keeps %d resolutions", id, g.number, a.Number, len(a.Resolutions))

@@ -3,6 +3,7 @@ package shardtest
 import (
 	"reflect"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 )
@@ -35,6 +36,7 @@ func (m *Model) control(c *shard.ControlStep, r shard.Result) {
 	if o.Matched != o.Applied+o.Skipped+o.Failed || o.Matched != was.record.Matched+uint64(len(r.Page)) || c.End != o.Cancelled {
 		m.fail("operation %q does not add up: %+v after %+v and %d items", c.OperationID, o, was.record, len(r.Page))
 	}
+	m.operations[c.OperationID] = modelOperation{c.Hash, *o}
 	if !c.DryRun {
 		if c.Action == shard.ActionCloseLane && !c.End {
 			for _, slot := range c.Selection.Slots {
@@ -45,7 +47,6 @@ func (m *Model) control(c *shard.ControlStep, r shard.Result) {
 			m.item(c, it, uint32(i))
 		}
 	}
-	m.operations[c.OperationID] = modelOperation{c.Hash, *o}
 }
 
 // item judges one thing that an operation looked at.
@@ -93,8 +94,31 @@ func (m *Model) replay(c *shard.ControlStep, it shard.OperationItem, i uint32) {
 			pinned = d
 		}
 	}
+	if m.version.Has(rules.ReplayKeepsKeyOrder) {
+		m.replayOrder(c, msg)
+		i = max(i, m.nextRank[msg.lane])
+	}
+	m.nextRank[msg.lane] = max(m.nextRank[msg.lane], i+1)
 	next := m.addGeneration(msg, pinned, 0, 0, m.entry.Index, m.ordinal+i<<16)
 	next.replay, next.risk = true, risk
+}
+
+// replayOrder checks that an operation replays the messages of one ordering key in their original order.
+func (m *Model) replayOrder(c *shard.ControlStep, msg *modelMessage) {
+	var original *modelGeneration
+	for _, g := range msg.gens {
+		if !g.replay {
+			original = g
+		}
+	}
+	if msg.submit.OrderingKey == "" || original.removed { // version 7 kept no place beyond retention
+		return
+	}
+	key := modelReplay{c.OperationID, m.operations[c.OperationID].record.FirstIndex, msg.lane, msg.submit.OrderingKey}
+	if last := m.replayed[key]; last != nil && original.before(last) {
+		m.fail("operation %q replayed %s after a later message of its ordering key (42)", c.OperationID, msg.submit.ID)
+	}
+	m.replayed[key] = original
 }
 
 func (msg *modelMessage) mayBeDelivered() bool {

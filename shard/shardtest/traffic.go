@@ -5,8 +5,10 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 )
@@ -19,6 +21,9 @@ type Source interface{ IntN(n int) int }
 type Traffic struct {
 	// MaxMessages bounds the messages it makes; more submits then repeat old ones.
 	MaxMessages int
+	// RaiseAt is the index of the entry that raises the shard to the newest apply version. With 0 the whole history is
+	// at version 7, and with 1 at the newest.
+	RaiseAt uint64
 
 	src        Source
 	now        policy.Time
@@ -49,7 +54,7 @@ func (t *Traffic) Next(r shard.Reader) (*shard.Entry, error) {
 			t.versions[d.Name] = 1
 			e.Commands = append(e.Commands, &shard.InstallDestination{Destination: d})
 		}
-		return e, nil
+		return t.withRaise(e), nil
 	}
 	t.moveClock()
 	e.Stamp = t.now
@@ -69,8 +74,21 @@ func (t *Traffic) Next(r shard.Reader) (*shard.Entry, error) {
 			break // what was trimmed shows only after the entry, so nothing follows in it
 		}
 	}
-	return e, nil
+	return t.withRaise(e), nil
 }
+
+// withRaise puts the raise before any one command of its entry.
+func (t *Traffic) withRaise(e *shard.Entry) *shard.Entry {
+	if e.Index == t.RaiseAt {
+		var raise shard.Command = &shard.RaiseVersion{To: uint32(rules.Newest)}
+		e.Commands = slices.Insert(e.Commands, t.pick(len(e.Commands)), raise)
+	}
+	return e
+}
+
+// raised tells whether an earlier entry has raised the version. Until then, equal numbers make the traffic that they
+// made in the first release.
+func (t *Traffic) raised() bool { return t.RaiseAt != 0 && t.index > t.RaiseAt }
 
 // Destinations are the ones traffic is for: one of each policy the design knows.
 func Destinations() []shard.Destination {
@@ -154,6 +172,9 @@ func (t *Traffic) submit() *shard.Submit {
 		ID: shard.NewMessageID(Incarnation, ShardNumber, int64(t.now)/1_000_000, random), Namespace: "default",
 		Destination: []string{"hold", "dedup", "twice", "brief"}[t.pick(4)], Slot: uint32(t.pick(2)),
 		OrderingKey: []string{"", "", "k1", "k2"}[t.pick(4)], IdempotencyKey: []string{"", "", "i1", "i2"}[t.pick(4)],
+	}
+	if t.raised() && t.one(2) {
+		c.Destination, c.Slot, c.OrderingKey = "brief", 0, "k1" // long queues, for the rules about order
 	}
 	t.content(c)
 	if t.one(4) {

@@ -25,7 +25,7 @@ func (t *Traffic) admit(r shard.Reader) (shard.Command, error) {
 	if len(l.Targets) == 0 {
 		return c, nil // paused before its first message
 	}
-	items, err := shard.ScanDue(r, l.ID, shard.TargetID(1+t.pick(len(l.Targets))), nil, 4)
+	items, err := shard.ScanDue(r, l.ID, l.Targets[t.pick(len(l.Targets))].ID, nil, 4)
 	if err != nil || len(items) == 0 {
 		return c, err
 	}
@@ -79,7 +79,15 @@ func (t *Traffic) anyOutcome() shard.Outcome {
 	if t.one(3) {
 		o.HasRetryAfter, o.RetryAfter = true, time.Duration(t.pick(200)-20)*time.Second
 	}
+	o.Evidence.Details = t.details()
 	return o
+}
+
+func (t *Traffic) details() shard.Details {
+	if !t.raised() || t.one(2) {
+		return shard.Details{}
+	}
+	return shard.NewDetails(shard.Attribute{Name: "request_id", Value: fmt.Sprint("req-", t.pick(3))})
 }
 
 // resolution is evidence or an operator's decision, mostly about an attempt that is UNKNOWN.
@@ -96,7 +104,7 @@ func (t *Traffic) resolution(r shard.Reader) (shard.Command, error) {
 	if t.one(2) {
 		return &shard.AttachEvidence{
 			ID: ref.ID, Generation: ref.Generation, Attempt: attempt, SideEffect: policy.SideEffect(1 + t.pick(3)),
-			Evidence: shard.Evidence{Rule: "PROBE", Statement: "RECEIVER_STATEMENT"}, Override: t.one(2),
+			Evidence: shard.Evidence{Rule: "PROBE", Statement: "RECEIVER_STATEMENT", Details: t.details()}, Override: t.one(2),
 		}, nil
 	}
 	decisions := []shard.ResolveVerdict{shard.ResolvePublished, shard.ResolveNotPublished, shard.ResolveRetry, shard.ResolveRetry, shard.ResolveDeadLetter}
@@ -161,6 +169,9 @@ func (t *Traffic) install() shard.Command {
 	d.Version++
 	t.versions[d.Name]++
 	d.TargetKey = []string{d.TargetKey, "https://elsewhere"}[t.pick(2)]
+	if t.raised() && t.one(2) {
+		d.TargetKey = fmt.Sprint("https://version", d.Version)
+	}
 	d.Retry.MaxAttempts = uint32(1 + t.pick(4))
 	d.Deleted = t.one(8)
 	return &shard.InstallDestination{Destination: d}

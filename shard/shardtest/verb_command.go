@@ -3,6 +3,7 @@ package shardtest
 import (
 	"fmt"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 )
@@ -34,6 +35,8 @@ func (s *Script) command(verb string, a args) (shard.Command, error) {
 	case "exported":
 		o, err := outcome(a)
 		return &shard.ExportOutcome{ID: id, Generation: gen, Attempt: attempt, Outcome: o}, err
+	case "raise":
+		return &shard.RaiseVersion{To: uint32(a.num("to", uint64(rules.Newest)))}, nil
 	case "tick":
 		return &shard.Tick{}, nil
 	case "trim":
@@ -104,6 +107,9 @@ func (s *Script) submitCommand(a args) *shard.Submit {
 
 func outcome(a args) (shard.Outcome, error) {
 	o := shard.Outcome{Evidence: shard.Evidence{Rule: a.text("rule", "TEST"), ErrorClass: a.text("class", ""), Status: uint32(a.num("status", 0))}}
+	if a.has("request_id") {
+		o.Evidence.Details = shard.NewDetails(shard.Attribute{Name: "request_id", Value: a.text("request_id", "")})
+	}
 	if a.has("retry_after") {
 		o.HasRetryAfter, o.RetryAfter = true, a.dur("retry_after", 0)
 	}

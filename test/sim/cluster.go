@@ -143,6 +143,9 @@ func (c *Cluster) once() {
 	switch n := c.rng.IntN(100); {
 	case n < 40:
 		c.append()
+		if uint64(len(c.log)) == c.traffic.RaiseAt {
+			c.raiseBySnapshot()
+		}
 	case n < 75:
 		m.apply(1 + c.rng.IntN(12))
 	case n < 80:
@@ -162,6 +165,17 @@ func (c *Cluster) once() {
 	}
 }
 
+// raiseBySnapshot has one member learn of the raise from another's snapshot, which random steps rarely do.
+func (c *Cluster) raiseBySnapshot() {
+	c.t.Helper()
+	source := c.members[0]
+	for source.applied() < c.traffic.RaiseAt {
+		source.apply(16)
+	}
+	c.take(source)
+	c.install(c.members[len(c.members)-1])
+}
+
 // take opens a snapshot of a member. It is installed later, when the member has gone on.
 func (c *Cluster) take(m *member) {
 	c.t.Helper()
@@ -179,6 +193,9 @@ func (c *Cluster) install(m *member) {
 	for i := len(c.snapshots) - 1; i >= 0; i-- {
 		s := c.snapshots[i]
 		if s.of != m && s.applied > m.applied() {
+			if at := c.traffic.RaiseAt; m.applied() < at && at <= s.applied {
+				c.did["snapshot installed across a raise"]++
+			}
 			m.install(s)
 			return
 		}

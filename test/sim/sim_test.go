@@ -29,6 +29,9 @@ func TestSimulation(t *testing.T) {
 	for seed := first; seed <= last; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			c := NewCluster(t, seed, replicas)
+			// A third of the seeds each: version 7, the newest version, and a raise while members lag, crash and
+			// install snapshots.
+			c.traffic.RaiseAt = []uint64{0, 1, 2 + c.rng.Uint64N(uint64(*stepsFlag/3+1))}[seed%3]
 			t.Cleanup(func() {
 				if t.Failed() {
 					t.Logf("to repeat: go test ./test/sim -count=1 -run '^TestSimulation$' -seed=%d -steps=%d", seed, *stepsFlag)
@@ -45,6 +48,7 @@ func TestSimulation(t *testing.T) {
 	}
 	for _, must := range []string{
 		"batch applied", "flush", "caches forgotten", "restart", "crash", "crash with loss", "snapshot taken", "snapshot installed", "disk wiped",
+		"snapshot installed across a raise",
 	} {
 		if did[must] == 0 {
 			t.Errorf("no seed ever made this step: %s", must)
