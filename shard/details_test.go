@@ -57,11 +57,11 @@ func FuzzDetails(f *testing.F) {
 	})
 }
 
-func TestDetailsAreStoredAndExported(t *testing.T) {
+func TestDetailsAreStored(t *testing.T) {
 	s := story(t, `install x; install d export=x; submit a; admit a; raise; outcome a is=unknown request_id=r1;
 		evidence a is=retriable request_id=r2; wait for=1m; admit a attempt=2; outcome a attempt=2 is=permanent`)
-	if body := play(t, s, "body a"); !strings.Contains(body, "\"details\":[{\"key\":\"request_id\",\n\"value\":\"r1\"}]") {
-		t.Errorf("the export has no details: %s", body)
+	if body := play(t, s, "body a"); strings.Contains(body, "request_id") {
+		t.Errorf("the export has details: %s", body)
 	}
 	play(t, s, "export a; exported a is=published request_id=r3")
 	g := newest(t, s, "a")

@@ -163,6 +163,7 @@ func (w *jsonText) attempt(a *Attempt) {
 	w.close('}')
 }
 
+// evidence leaves out Details: one entry may freeze many attempts of many dead letters, and must fit one storage batch.
 func (w *jsonText) evidence(e *Evidence) {
 	w.name("evidence")
 	w.open('{')
@@ -173,17 +174,6 @@ func (w *jsonText) evidence(e *Evidence) {
 	w.text("detail", e.Detail)
 	w.text("remote_address", e.RemoteAddr)
 	w.number("bytes_written", e.BytesWritten)
-	if !e.Details.IsZero() {
-		w.name("details")
-		w.open('[')
-		for key, value := range e.Details.All() {
-			w.open('{')
-			w.text("key", key)
-			w.text("value", value)
-			w.close('}')
-		}
-		w.close(']')
-	}
 	w.close('}')
 }
 

@@ -147,9 +147,7 @@ func TestFullEntryFits(t *testing.T) {
 	}
 	value := strings.Repeat("v", shard.MaxDetailsBytes/4-1)
 	worst.Details = shard.NewDetails(pairs("a", value, "b", value, "c", value, "d", value)...)
-	if _, _, err := s.Apply(&shard.RaiseVersion{To: 8}); err != nil {
-		t.Fatal(err)
-	}
+	run([]shard.Command{&shard.RaiseVersion{To: 8}})
 	for range shard.MaxEntryCommands {
 		c := s.Submit("d", "x")
 		submits = append(submits, c)
