@@ -142,12 +142,22 @@ func (c *cluster) dropVote(g *group) bool {
 	if _, votes := c.wanted(g); adding == 0 || voters+adding <= votes || c.replacing(g) {
 		return false
 	}
+	worst := ""
 	for i := range g.Replicas {
-		if r := &g.Replicas[i]; r.State == catalog.ReplicaAdding && c.stays(r) {
-			return c.record(g, r.ID, catalog.ReplicaLearner, "its vote is not wanted any more")
+		r := &g.Replicas[i]
+		if r.State == catalog.ReplicaAdding && c.stays(r) && (worst == "" || c.worth(g, r.ID) < c.worth(g, worst)) {
+			worst = r.ID
 		}
 	}
-	return false
+	return c.record(g, worst, catalog.ReplicaLearner, "its vote is not wanted any more")
+}
+
+// worth ranks replicas where one of them must give up its copy or its vote: the lowest does.
+func (c *cluster) worth(g *group, replica string) int {
+	if !c.alive(g, replica) {
+		return 0
+	}
+	return 1
 }
 
 // replaced takes a voter of a leaving node out once those that stay are enough. In the control group its node goes on learning, so that it
@@ -191,14 +201,18 @@ func (c *cluster) dropCopy(g *group) bool {
 	switch {
 	case victim == "" || adding > 0 || g.Count(catalog.ReplicaRemoving) > 0:
 		return false
-	case g.State(victim) == catalog.ReplicaVoter && (voters <= votes || !c.quorum(g, "", victim)):
+	case g.State(victim) == catalog.ReplicaVoter && voters <= votes:
+		id := c.learner(g)
+		return id != "" && c.record(g, id, catalog.ReplicaAdding, "it takes the vote of a replica that goes")
+	case g.State(victim) == catalog.ReplicaVoter && !c.quorum(g, "", victim):
 		return false
 	}
 	return c.record(g, victim, catalog.ReplicaRemoving, "the group has more replicas than it needs")
 }
 
 // surplus gives the replica of a shard that goes because there are too many; empty where there are not. It is the one that an operation
-// moves away, else a learner beside enough voters, else one on a draining node, else the one whose node has most.
+// moves away (none while its successor is down), else the one of least worth,
+// else a learner beside enough voters, else one on a draining node, else the one whose node has most.
 func (c *cluster) surplus(g *group) (victim string) {
 	copies, _, _ := c.tally(g)
 	if wanted, _ := c.wanted(g); g.Group == catalog.ControlGroup || copies <= wanted {
@@ -207,11 +221,17 @@ func (c *cluster) surplus(g *group) (victim string) {
 	if g.move != nil {
 		from, to := c.move(g)
 		if n := c.node(g.move.Params.From); from.Live() && !n.leaving && to != nil && g.State(to.Replica).Live() {
+			if c.worth(g, to.Replica) < c.worth(g, n.Replica) {
+				return ""
+			}
 			return n.Replica
 		}
 	}
 	better := func(a, b *catalog.PlacedReplica) bool {
 		x, y := c.holder(a.ID), c.holder(b.ID)
+		if wa, wb := c.worth(g, a.ID), c.worth(g, b.ID); wa != wb {
+			return wa < wb
+		}
 		if learns := a.State == catalog.ReplicaLearner; learns != (b.State == catalog.ReplicaLearner) {
 			return learns
 		}
@@ -244,6 +264,9 @@ func (c *cluster) tooManyVotes(g *group) bool {
 	}
 	heir := c.heir(g)
 	worse := func(a, b *catalog.PlacedReplica) bool {
+		if wa, wb := c.worth(g, a.ID), c.worth(g, b.ID); wa != wb {
+			return wa < wb
+		}
 		if heir != "" {
 			return b.ID == heir
 		}

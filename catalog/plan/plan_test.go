@@ -217,6 +217,8 @@ func TestRules(t *testing.T) {
 
 		// Dead and removed nodes.
 		{"a dead voter is kept", scene{nodes: []string{"n1", "n2", "n3 dead", "n4"}, replicas: voters, raft: raft, leader: "n1", prefers: "n1"}, nil},
+		{"unless there is one too many", scene{nodes: []string{"n1", "n2", "n3 dead", "n4"}, replicas: append(slices.Clone(voters), "n4 VOTER"), raft: append(slices.Clone(raft), "n4 voter"), leader: "n1", prefers: "n1"}, []string{"record n3 REMOVING"}},
+		{"whose vote a learner takes first", scene{nodes: []string{"n1", "n2", "n3 dead", "n4"}, replicas: append(slices.Clone(voters), "n4 LEARNER"), raft: append(slices.Clone(raft), "n4 learner"), leader: "n1", prefers: "n1"}, []string{"record n4 ADDING"}},
 		{"a removed one is replaced first", scene{nodes: []string{"n1", "n2", "n3 removed", "n4"}, replicas: voters, raft: raft, leader: "n1", prefers: "n1"}, []string{"record n4 ADDING"}},
 		{"and stays until that votes", scene{nodes: []string{"n1", "n2", "n3 removed", "n4"}, replicas: append(slices.Clone(voters), "n4 ADDING"), raft: append(slices.Clone(raft), "n4 learner behind"), leader: "n1", prefers: "n1"}, nil},
 		{"by a voter", scene{nodes: []string{"n1", "n2", "n3 removed", "n4"}, replicas: append(slices.Clone(voters), "n4 ADDING"), raft: append(slices.Clone(raft), "n4 learner"), leader: "n1", prefers: "n1"}, []string{"promote n4"}},

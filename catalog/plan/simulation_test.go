@@ -46,6 +46,27 @@ func TestSimulation(t *testing.T) {
 	}
 }
 
+// TestDeathDuringJoin kills each founder at each moment of a join. The world checks which replicas are dropped.
+func TestDeathDuringJoin(t *testing.T) {
+	for dead := range 3 {
+		for rounds := range 16 {
+			w := newWorld(t, 1, 3, 4)
+			c := &chaos{world: w, joined: 3}
+			w.quiet = true
+			c.join()
+			for range rounds {
+				w.tick()
+				w.round()
+			}
+			c.kill(w.nodes[dead])
+			w.settle()
+			c.reviveAll()
+			w.settle()
+			w.good()
+		}
+	}
+}
+
 // event makes one random thing happen, if it can.
 func (c *chaos) event() {
 	w := c.world

@@ -390,6 +390,7 @@ func (w *world) check(v *plan.View, steps []plan.Step) {
 		if s.Why == "" {
 			w.fatalf("%s has no reason", s)
 		}
+		w.checkKeepsLiving(v, s)
 		if s.Kind == plan.TransferTo {
 			moving[s.Leader]++
 			moving[s.Node]++
@@ -409,6 +410,36 @@ func (w *world) check(v *plan.View, steps []plan.Step) {
 			w.fatalf("the same view gives %s, then %s", &steps[i], &again[i])
 		}
 	}
+}
+
+// checkKeepsLiving fails if a step takes a copy or a vote from a working replica while one that does not work keeps
+// its own. Only an operator may ask for that: by removing the node, or by moving the replica to one that works.
+func (w *world) checkKeepsLiving(v *plan.View, s *plan.Step) {
+	c, ok := s.Command.(*catalog.ChangePlacement)
+	p, r := &v.Placements[s.Group], w.raft[s.Group]
+	if !ok || !p.State(c.Replica).Live() || !w.works(r, c.Replica) || leaves(v, c.Replica) {
+		return
+	}
+	for _, o := range v.Operations {
+		moved := o.Kind == catalog.MoveReplica && o.Params.Group == s.Group && o.Params.From == s.Node
+		if moved && w.works(r, w.node(o.Params.To).replica) {
+			return
+		}
+	}
+	for _, other := range p.Replicas {
+		instead := c.State == catalog.ReplicaRemoving && other.State.Live() ||
+			c.State == catalog.ReplicaLearner && other.State == p.State(c.Replica)
+		if instead && !w.works(r, other.ID) && !leaves(v, other.ID) {
+			w.fatalf("%s, and keeps the dead %s", s, other.ID)
+		}
+	}
+}
+
+// leaves reports whether a replica's node was or is being removed.
+func leaves(v *plan.View, replica string) bool {
+	member := func(n catalog.Node) bool { return n.Replica == replica && n.State != catalog.NodeRemoved }
+	removal := func(o catalog.Operation) bool { return o.Kind == catalog.RemoveNode && o.Targets[0].Node == replica }
+	return !slices.ContainsFunc(v.Nodes, member) || slices.ContainsFunc(v.Operations, removal)
 }
 
 // settle lets everything calm down without faults and says after how many rounds nothing was planned for a while.
