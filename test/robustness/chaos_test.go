@@ -143,17 +143,8 @@ func finish(ctx context.Context, t *testing.T, r *Run, events []Event, random *r
 	if err != nil {
 		t.Fatalf("the run did not come to its end: %v", err)
 	}
-	if e.Audit.Failed() {
-		t.Error("the audit failed")
-	}
-	if e.WorstWait > moveWithin {
-		t.Errorf("something due did not move for %s although the faults had stopped: %s", e.WorstWait, e.WorstLane)
-	}
-	for _, v := range slices.Concat(r.Registers.Violations(), r.Readers.Violations(), r.Load.conflict, r.Problems()) {
-		t.Errorf("%s", v)
-	}
-	if e.Audit.Acknowledged == 0 || e.Audit.Requests == 0 {
-		t.Error("nothing was sent: the run proves nothing")
+	for _, f := range r.Findings(e) {
+		t.Error(f)
 	}
 	return e
 }

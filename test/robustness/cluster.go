@@ -42,6 +42,8 @@ type Cluster struct {
 	dead []string  // ends that nothing explains: findings
 	logs []io.Closer
 	seq  atomic.Uint64
+
+	flags []string // see Use
 }
 
 // Member is one node of a cluster.
@@ -191,11 +193,15 @@ func (c *Cluster) Start(ctx context.Context) error {
 	return c.AwaitReady(ctx)
 }
 
+// Use selects the binary, and additional flags of `serve`, for every node that is launched from now on. It must not be
+// called while another goroutine launches nodes.
+func (c *Cluster) Use(binary string, flags ...string) { c.o.Binary, c.flags = binary, flags }
+
 // Launch runs one node with nothing wrong, and watches for its end.
 func (c *Cluster) Launch(m *Member) error {
 	m.Faults.Forget()
 	m.MayEnd.Store(false)
-	if err := m.Process.Launch(); err != nil {
+	if err := m.launch(c.o.Binary, c.flags); err != nil {
 		return err
 	}
 	ended := m.Ended()

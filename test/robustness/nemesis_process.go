@@ -118,23 +118,27 @@ func freeze(ctx context.Context, r *Run, random *rand.Rand) (string, func(contex
 // RollingRestart stops each member softly and starts it again, and waits each time until every shard takes writes.
 func (r *Run) RollingRestart(ctx context.Context) error {
 	for _, m := range r.Members() {
-		stopping, cancel := context.WithTimeout(ctx, time.Minute)
-		err := r.Terminate(stopping, m)
-		cancel()
-		if err != nil {
-			return fmt.Errorf("%s: %w\n%s", m.ID, err, lastLines(m.Output(), 10))
-		}
-		if err := r.Launch(m); err != nil {
-			return err
-		}
-		if err := m.Ready(ctx); err != nil {
-			return fmt.Errorf("%s: %w\n%s", m.ID, err, lastLines(m.Output(), 10))
-		}
-		if err := r.AwaitCaughtUp(ctx, m); err != nil {
+		if err := r.Restart(ctx, m); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// Restart stops a node with SIGTERM, starts it again and waits until it has caught up.
+func (c *Cluster) Restart(ctx context.Context, m *Member) error {
+	stopping, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	if err := c.Terminate(stopping, m); err != nil {
+		return fmt.Errorf("%s: %w\n%s", m.ID, err, lastLines(m.Output(), 10))
+	}
+	if err := c.Launch(m); err != nil {
+		return err
+	}
+	if err := m.Ready(ctx); err != nil {
+		return fmt.Errorf("%s: %w\n%s", m.ID, err, lastLines(m.Output(), 10))
+	}
+	return c.AwaitCaughtUp(ctx, m)
 }
 
 // AwaitCaughtUp waits until a member's own view says that it has applied what the leaders had when it was asked first.

@@ -37,11 +37,8 @@ func startScenario(t *testing.T, change func(*RunOptions)) (context.Context, *Ru
 // mustPlan checks what operator's acts may never cost.
 func mustPlan(t *testing.T, r *Run, e *Ending) {
 	t.Helper()
-	if n := e.Audit.UnknownBy["RECOVERY"]; n != 0 {
-		t.Errorf("%d attempts became UNKNOWN by RECOVERY although no process died", n)
-	}
-	if n := r.Load.failed.Load(); n != 0 {
-		t.Errorf("%d calls of the client failed: %v", n, r.Load.Failures())
+	for _, d := range r.Disruptions(e) {
+		t.Error(d)
 	}
 }
 

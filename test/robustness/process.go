@@ -122,10 +122,12 @@ func (p *Process) Start(ctx context.Context) error {
 }
 
 // Launch runs the node and does not wait for it.
-func (p *Process) Launch() error {
-	cmd := exec.Command(p.spec.Binary, append([]string{"serve"}, p.spec.Args...)...)
+func (p *Process) Launch() error { return p.launch(p.spec.Binary, nil) }
+
+func (p *Process) launch(binary string, flags []string) error {
+	cmd := exec.Command(binary, slices.Concat([]string{"serve"}, p.spec.Args, flags)...)
 	cmd.Stdout, cmd.Stderr = p.out, p.out
-	cmd.Env = append(environment(), p.spec.Env...)
+	cmd.Env = append(Environment(), p.spec.Env...)
 	start := p.spec.Launch
 	if start == nil {
 		start = (*exec.Cmd).Start
@@ -150,8 +152,8 @@ func (p *Process) Launch() error {
 	return nil
 }
 
-// environment leaves out the variables that steer these tests: a node takes SEALANE_… as its own and refuses what it does not know.
-func environment() []string {
+// Environment leaves out the variables that steer these tests: a node takes SEALANE_… as its own and refuses what it does not know.
+func Environment() []string {
 	return slices.DeleteFunc(os.Environ(), func(kv string) bool { return strings.HasPrefix(kv, "SEALANE_") })
 }
 

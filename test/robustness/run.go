@@ -37,6 +37,7 @@ type Run struct {
 	Admin     *client.Client // of the whole cluster
 
 	o       RunOptions
+	nowhere *refusingPort
 	started time.Time
 	loading time.Time
 	loaded  time.Duration // how long there was load
@@ -73,6 +74,9 @@ func (r *Run) start(ctx context.Context) error {
 		return err
 	}
 	var err error
+	if r.nowhere, err = newRefusingPort(); err != nil {
+		return err
+	}
 	if r.Admin, err = r.Client(client.Options{RetryFor: 10 * time.Second}); err != nil {
 		return err
 	}
@@ -93,9 +97,6 @@ func streams() []Stream {
 		{Destination: "hold"}, {Destination: "retry"}, {Destination: "late"}, {Destination: "nowhere", Expire: 4 * time.Second},
 	}
 }
-
-// nowhere is a port at which nobody listens.
-const nowhere = "http://127.0.0.1:9/nowhere"
 
 // destinations are those of the load, of the registers and of the probes.
 func (r *Run) destinations() []*sealanev1.Destination {
@@ -119,7 +120,7 @@ func (r *Run) destinations() []*sealanev1.Destination {
 	hold, retry, ordered, later, flaky, late, lost := base("hold", n), base("retry", n), base("ordered", n), base("later", n), base("flaky", n), base("late", n), base("nowhere", 1)
 	retry.Uncertainty, later.Uncertainty, flaky.Uncertainty, ordered.Uncertainty, late.Uncertainty = accept, accept, accept, dedup, giveUp
 	late.GetHttp().Timeout = seconds(0.3)
-	lost.GetHttp().Url = nowhere
+	lost.GetHttp().Url = "http://" + r.nowhere.address + "/nowhere"
 	out := []*sealanev1.Destination{hold, retry, ordered, later, flaky, late, lost, base("register", n)}
 	for s := range n {
 		p := base(ProbeName(s, n), 1)
@@ -258,6 +259,10 @@ func (r *Run) Close() error {
 		errs = append(errs, r.Admin.Close())
 	}
 	errs = append(errs, r.Cluster.Close())
+	if r.nowhere != nil {
+		errs = append(errs, r.nowhere.socket.Close())
+		r.nowhere = nil
+	}
 	r.Receiver.Close()
 	return errors.Join(errs...)
 }
