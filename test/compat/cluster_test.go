@@ -1,0 +1,98 @@
+package compat
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/sealane/sealane/server"
+	"github.com/sealane/sealane/test/robustness"
+)
+
+const shards = 3
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// step bounds one step of a test. The bound ends a hang and is no assertion about speed.
+func step(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+// eventually polls until the check passes, or fails the test with its last error.
+func eventually(t *testing.T, check func() error) {
+	t.Helper()
+	ctx := step(t)
+	for err := check(); err != nil; err = check() {
+		select {
+		case <-ctx.Done():
+			t.Fatal(err)
+		case <-time.After(50 * time.Millisecond):
+		}
+	}
+}
+
+func clusterOptions(t *testing.T, binary program, nodes int) robustness.ClusterOptions {
+	return robustness.ClusterOptions{
+		Binary: string(binary), Dir: t.TempDir(), Nodes: nodes, Shards: shards, Net: robustness.NewLoopback(nil), Log: t.Logf,
+	}
+}
+
+// logOnFailure prints the end of each node's log if the test fails.
+func logOnFailure(t *testing.T, c *robustness.Cluster) {
+	t.Cleanup(func() {
+		for _, m := range c.Members() {
+			if out := m.Output(); t.Failed() {
+				t.Logf("end of the log of %s:\n%s", m.ID, out[max(0, len(out)-4000):])
+			}
+		}
+	})
+}
+
+// newSingleNode prepares a cluster of one node and does not start it.
+func newSingleNode(t *testing.T, binary program, flags ...string) (*robustness.Cluster, *robustness.Member) {
+	t.Helper()
+	c, err := robustness.NewCluster(clusterOptions(t, binary, 1))
+	must(t, err)
+	t.Cleanup(func() { must(t, c.Close()) })
+	logOnFailure(t, c)
+	c.Use(string(binary), flags...)
+	return c, c.Members()[0]
+}
+
+// call runs a command of the CLI against a node.
+func (p program) call(t *testing.T, m *robustness.Member, args ...string) string {
+	t.Helper()
+	out, err := p.output(step(t), "", append(args, "--addr", m.Site.GRPC, "--timeout", "1m")...)
+	must(t, err)
+	return out
+}
+
+// verify checks the directory of a stopped node.
+func (p program) verify(t *testing.T, dir string) (report server.VerifyReport) {
+	t.Helper()
+	must(t, json.Unmarshal([]byte(p.run(t, "verify", "--data-dir", dir, "--output", "json")), &report))
+	return report
+}
+
+func httpGet(m *robustness.Member, path string) ([]byte, error) {
+	response, err := (&http.Client{Timeout: time.Minute}).Get("http://" + m.Site.HTTP + path)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("GET %s on %s: %s", path, m.ID, response.Status)
+	}
+	return io.ReadAll(response.Body)
+}

@@ -1,0 +1,77 @@
+package compat
+
+import (
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// missing returns an error that names each released item that is not among the current ones. The example must be a
+// released item, which shows that the lists were parsed.
+func missing(released, current []string, example string) error {
+	if !slices.Contains(released, example) {
+		return fmt.Errorf("%q is not among the released items %q", example, released)
+	}
+	gone := slices.DeleteFunc(slices.Clone(released), func(s string) bool { return slices.Contains(current, s) })
+	if len(gone) > 0 {
+		return fmt.Errorf("the release has these, and this build does not:\n%s", strings.Join(gone, "\n"))
+	}
+	return nil
+}
+
+var (
+	commandsSection = regexp.MustCompile(`(?s)\nAvailable Commands:\n(.*?)\n\n`)
+	flagLine        = regexp.MustCompile(`(?m)^  (?:(-\w),|   ) (--[\w-]+(?: \w+)?)  `)
+)
+
+// commandsAndFlags lists a command, its flags with their types and short forms, and the same of its subcommands.
+func commandsAndFlags(t *testing.T, p program, path ...string) []string {
+	help, name := p.run(t, append(path, "--help")...), strings.Join(path, " ")
+	items := []string{name}
+	for _, flag := range flagLine.FindAllStringSubmatch(help, -1) {
+		items = append(items, name+" "+flag[2])
+		if flag[1] != "" {
+			items = append(items, name+" "+flag[2]+" as "+flag[1])
+		}
+	}
+	if section := commandsSection.FindStringSubmatch(help); section != nil {
+		for line := range strings.Lines(section[1]) {
+			items = append(items, commandsAndFlags(t, p, append(path, strings.Fields(line)[0])...)...)
+		}
+	}
+	return items
+}
+
+func TestCommandsAndFlagsRemain(t *testing.T) {
+	released, current := binaries(t, "")
+	must(t, missing(commandsAndFlags(t, released), commandsAndFlags(t, current), "message submit --file string as -f"))
+}
+
+// TestMetricNamesRemain compares what is registered, since a scrape omits a metric that has no series yet.
+func TestMetricNamesRemain(t *testing.T) {
+	must(t, dependOnSources())
+	lister, err := filepath.Abs("internal/listmetrics/main.go")
+	must(t, err)
+	list := func(tree string) []string {
+		return strings.Split(program("go").run(t, "run", "-C", tree, lister), "\n")
+	}
+	must(t, missing(list(release(t, "source")), list(root), "sealane_claims_dropped_total{check}"))
+}
+
+// TestMetricsAreServed checks that an idle node still serves the metrics that a released one does, with their types.
+func TestMetricsAreServed(t *testing.T) {
+	released, current := binaries(t, "")
+	// These two depend on whether the node happened to need a step or a retry while it started.
+	incidental := regexp.MustCompile(`membership_steps|proposal_errors`)
+	scrape := func(p program) []string {
+		c, node := newSingleNode(t, p)
+		must(t, c.Start(step(t)))
+		page, err := httpGet(node, "/metrics")
+		must(t, err)
+		return slices.DeleteFunc(regexp.MustCompile(`# TYPE .*`).FindAllString(string(page), -1), incidental.MatchString)
+	}
+	must(t, missing(scrape(released), scrape(current), "# TYPE sealane_submits_total counter"))
+}
