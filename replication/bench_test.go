@@ -228,7 +228,7 @@ func BenchmarkDigest(b *testing.B) {
 	b.SetBytes(64 << 20)
 	var progress atomic.Uint64
 	for b.Loop() {
-		if _, err := hashState(b.Context(), snapshot, &progress); err != nil {
+		if _, err := hashState(b.Context(), snapshot, &progress, func(time.Duration) {}); err != nil {
 			b.Fatal(err)
 		}
 	}

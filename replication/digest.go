@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/sealane/sealane/storage"
 )
@@ -19,6 +20,13 @@ const (
 	digestsQueued = 4  // marks whose state is held open at once; it cannot be compacted away meanwhile
 	jumpsKept     = 64
 	digestStep    = 1 << 20 // bytes hashed between two looks at the context
+)
+
+// While nobody waits in DigestAt, hashing rests digestRest times as long as it worked, so that it takes a quarter of
+// a core and of the disk's time. maxDigestRest keeps one rest from holding up Close or a waiter.
+const (
+	digestRest    = 3
+	maxDigestRest = 100 * time.Millisecond
 )
 
 // DigestState tells what a replica knows about the digest at one mark.
@@ -62,6 +70,13 @@ func (g *Group) Digest(ctx context.Context) (index uint64, err error) {
 // DigestAt gives this replica's digest at a mark, waiting while it is pending. On replicas that are the same, every DONE digest of one mark is
 // equal. Errors: the context's, with DigestPending; ErrStopped and ErrFailed; one of reading the state, with DigestSkipped.
 func (g *Group) DigestAt(ctx context.Context, index uint64) (sum [32]byte, state DigestState, err error) {
+	g.fsm.digests.urgent.Add(1)
+	defer g.fsm.digests.urgent.Add(-1)
+	return g.BackgroundDigestAt(ctx, index)
+}
+
+// BackgroundDigestAt is DigestAt for a caller that has time: the hashing stays throttled.
+func (g *Group) BackgroundDigestAt(ctx context.Context, index uint64) (sum [32]byte, state DigestState, err error) {
 	if g.fsm.digests.jumpedOver(index) {
 		return sum, DigestSkipped, nil
 	}
@@ -101,6 +116,7 @@ type digests struct {
 	jumps  []jump    // the newest jumpsKept
 	queued int       // marks whose snapshot is open
 	work   chan markedState
+	urgent atomic.Int64  // callers of DigestAt
 	hashed atomic.Uint64 // bytes, since the start of the process
 }
 
@@ -203,7 +219,7 @@ var cancelled = func() context.Context {
 }()
 
 func (d *digests) finish(ctx context.Context, m markedState) {
-	sum, err := hashState(ctx, m.state, &d.hashed)
+	sum, err := hashState(ctx, m.state, &d.hashed, d.rest)
 	if cerr := m.state.Close(); err == nil && cerr != nil {
 		err = fmt.Errorf("digest at index %d: %w", m.digest.index, cerr)
 	}
@@ -217,18 +233,26 @@ func (d *digests) finish(ctx context.Context, m markedState) {
 	close(m.digest.done)
 }
 
+func (d *digests) rest(worked time.Duration) {
+	if d.urgent.Load() == 0 {
+		time.Sleep(min(digestRest*worked, maxDigestRest))
+	}
+}
+
 // hashState computes the digest of a group's state, in which nothing is that a replica writes for itself. progress counts the bytes.
-func hashState(ctx context.Context, state *storage.Snapshot, progress *atomic.Uint64) (sum [32]byte, err error) {
+func hashState(ctx context.Context, state *storage.Snapshot, progress *atomic.Uint64,
+	rest func(worked time.Duration)) (sum [32]byte, err error) {
 	if err := ctx.Err(); err != nil {
 		return sum, err
 	}
 	d := storage.NewDigester()
-	var pending int
+	pending, began := 0, time.Now()
 	err = state.Scan(nil, nil, false, func(k, v []byte) (bool, error) {
 		d.Add(k, v)
 		if pending += len(k) + len(v); pending >= digestStep {
 			progress.Add(uint64(pending))
-			pending = 0
+			rest(time.Since(began))
+			pending, began = 0, time.Now()
 			return true, ctx.Err()
 		}
 		return true, nil

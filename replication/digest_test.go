@@ -310,11 +310,11 @@ func TestDigestIsCancelled(t *testing.T) {
 	snapshot := s.State(1).NewSnapshot()
 	defer func() { must(t, "close", snapshot.Close()) }()
 	var whole, partial atomic.Uint64
-	if _, err := hashState(ctx, snapshot, &whole); err != nil || whole.Load() < 16<<20 {
+	if _, err := hashState(ctx, snapshot, &whole, func(time.Duration) {}); err != nil || whole.Load() < 16<<20 {
 		t.Fatalf("%d bytes, %v", whole.Load(), err)
 	}
 	cancel()
-	if _, err := hashState(&lateCancel{Context: ctx, looks: 3}, snapshot, &partial); !errors.Is(err, context.Canceled) {
+	if _, err := hashState(&lateCancel{Context: ctx, looks: 3}, snapshot, &partial, func(time.Duration) {}); !errors.Is(err, context.Canceled) {
 		t.Fatalf("got %v", err)
 	}
 	if n := partial.Load(); n == 0 || n > 5*digestStep {

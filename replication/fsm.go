@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -29,7 +30,7 @@ func resultsOf(response any) ([]any, error) {
 	return a.results, nil
 }
 
-// fsm joins Raft to the StateMachine. Raft calls ApplyBatch, Snapshot and Restore on one goroutine; that goroutine owns all plain fields.
+// fsm joins Raft to the StateMachine. Raft calls ApplyBatch, Snapshot and Restore on one goroutine.
 type fsm struct {
 	machine  StateMachine
 	state    *storage.State
@@ -47,10 +48,12 @@ type fsm struct {
 	onCommit func()        // called when Raft hands over committed entries; may be nil
 	onGrow   func()        // called when the log has grown enough for a snapshot
 
-	applied  uint64 // in the state, committed
-	stopped  error  // set for ever at the first entry that could not be applied
-	entry    Entry  // decoding target, reused
-	logBytes uint64 // since the last snapshot, replayed entries included
+	mu       sync.Mutex // guards the fields below; only a refill contends for it
+	paused   *backlog   // set during a refill
+	applied  uint64     // in the state, committed
+	stopped  error      // set for ever at the first entry that could not be applied
+	entry    Entry      // decoding target, reused
+	logBytes uint64     // since the last snapshot, replayed entries included
 	logCount uint64
 	maxBytes uint64
 	maxCount uint64
@@ -74,6 +77,15 @@ func (m *fsm) ApplyBatch(logs []*raft.Log) []any {
 	if m.onCommit != nil {
 		m.onCommit()
 	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.paused != nil {
+		return m.paused.add(logs)
+	}
+	return m.applyLogs(logs)
+}
+
+func (m *fsm) applyLogs(logs []*raft.Log) []any {
 	out := make([]any, len(logs))
 	answers := make([]applied, len(logs))
 	for i := range logs {
@@ -223,6 +235,11 @@ func (m *fsm) Apply(l *raft.Log) any { return m.ApplyBatch([]*raft.Log{l})[0] }
 
 // Snapshot captures only how far the state is: the state itself is on disk already.
 func (m *fsm) Snapshot() (raft.FSMSnapshot, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.paused != nil {
+		return nil, errReplacing // the backlog must stay in the log
+	}
 	if m.stopped != nil {
 		return nil, m.stopped // Raft believes that the failed entry was applied; its log must stay
 	}
@@ -235,6 +252,8 @@ func (m *fsm) Restore(source io.ReadCloser) error {
 	if err := source.Close(); err != nil {
 		return err
 	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	if m.stopped != nil {
 		return m.stopped
 	}

@@ -46,6 +46,9 @@ type Group struct {
 		at      int64
 	}
 
+	check    atomic.Pointer[Check]
+	stepDown stepDown
+
 	changing sync.Mutex // held by the one who changes the configuration
 
 	gate         sync.Mutex // makes transferring and the queue's refusal one
@@ -105,6 +108,10 @@ func (g *Group) open() error {
 	if g.snaps, err = openSnapshots(o.Store, o.Group, g.state); err != nil {
 		return err
 	}
+	if err := g.loadCheck(); err != nil {
+		return err
+	}
+	g.snaps.quarantined = g.Quarantined
 	flushing, cancel := context.WithCancel(context.Background())
 	g.stopFlush = cancel
 	g.snaps.ctx = flushing

@@ -122,7 +122,7 @@ type Transport interface {
 }
 
 // StateMachine gives entries their meaning. All methods are called by the group. Apply and Committed share one goroutine; Led and Deposed
-// share another.
+// share another. During Group.Refill its caller takes the place of the first.
 type StateMachine interface {
 	// Apply applies e over b and returns one result per command. It must be deterministic, may read b (which shows the state as of
 	// e.Index-1), and must not call SetApplied or Commit. An error means that the entry is not understood or the state is not what it must

@@ -58,6 +58,9 @@ type snapshots struct {
 	own   atomic.Bool     // the token is that of a snapshot
 	taken sync.Mutex      // one takeSnapshot at a time
 	stale atomic.Bool     // Raft remembers an end of the log that an install has replaced; the supervisor restarts it
+
+	receiving   sync.Mutex // held by a refill, or to record a state from Raft: the store keeps one pending install
+	quarantined func() bool
 }
 
 // markerIndex reads the index of the stored marker, 0 without one.
@@ -172,6 +175,9 @@ func (s *snapshots) outdated(id string) error {
 // send begins a stream of the state, and holds the log that follows a marker. Exports wait for each other, so the log may have grown beyond what is
 // held by the time that the state is there: then it would be sent in vain.
 func (s *snapshots) send(m storage.SnapshotMarker) (*sending, error) {
+	if s.quarantined() {
+		return nil, errQuarantined
+	}
 	waited, ok := s.index.log.Hold(m.Index, maxHeldBytes)
 	if !ok {
 		return nil, s.outdated(markerID(m))
@@ -275,6 +281,11 @@ func (k *markerSink) Close() error {
 	k.ended = true
 	switch {
 	case k.receiver != nil:
+		if !k.owner.receiving.TryLock() {
+			k.receiver.Abort()
+			return errReplacing
+		}
+		defer k.owner.receiving.Unlock()
 		return k.receiver.Complete(k.marker)
 	case !k.own:
 		return fmt.Errorf("%w: nothing was received for the snapshot at index %d", ErrSnapshotStreaming, k.marker.Index)

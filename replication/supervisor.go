@@ -62,6 +62,11 @@ func (g *Group) reconcile() (again bool) {
 		g.proposer.stuckSince.Store(0)
 		return false
 	}
+	if g.Quarantined() {
+		g.depose()
+		g.passLeadership(term)
+		return true
+	}
 	if g.led.Load() == nil {
 		if g.fsm.term.Load() == term {
 			g.lead(term)

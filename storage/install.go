@@ -188,7 +188,7 @@ func (l *RaftLog) follow(m SnapshotMarker) error {
 	have := l.marker
 	l.mu.RUnlock()
 	to := edge{m.Index, m.Term}
-	if to.before(have) {
+	if m.Index == 0 || to.before(have) {
 		return l.store.commitLog(l.group, b, true)
 	}
 	if err := b.Set(groupKey(kindMarker, l.group), encodeMarker(l.group, m), nil); err != nil {

@@ -10,9 +10,9 @@ import (
 // pendingInstall is a state that was received whole and is to replace the group's. Written durably before anything of the group changes,
 // removed together with the last change: whatever happens in between can be repeated from it and its spool.
 type pendingInstall struct {
-	spool   uint64 // number of its directory
-	applied uint64 // applied index of the state in it
-	marker  SnapshotMarker
+	spool   uint64         // number of its directory
+	applied uint64         // applied index of the state in it
+	marker  SnapshotMarker // zero: only the state is replaced
 }
 
 // Its value, version 1: version byte, CRC32C (little endian) of the group as u32be and of what follows, then the spool's number and the

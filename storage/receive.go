@@ -197,10 +197,31 @@ func (r *Receiver) whole() error {
 // carries the intent out, or else the next Open. The group has not changed yet. An older intent is dropped. Errors: ErrStream,
 // ErrSnapshotOlder, ErrTooLarge, ErrDiskFull, ErrFailed; then what was received is dropped.
 func (r *Receiver) Complete(m SnapshotMarker) error {
+	return r.commit(m, func() error { return r.fitsMarker(m) })
+}
+
+// ReplaceState installs a state that came whole and returns its applied index, which must be above the group's.
+// It is as crash-safe as Complete and Install, but leaves log and snapshot marker alone, so the log may be in use.
+// The group's batches must not be, nor may another state be completed meanwhile. Errors: those of both.
+func (r *Receiver) ReplaceState() (applied uint64, err error) {
+	err = r.commit(SnapshotMarker{}, func() error {
+		if have := r.store.State(r.group).visible.Load(); r.header.applied <= have {
+			return fmt.Errorf("%w: state is at applied index %d, want above %d", ErrSnapshotOlder, r.header.applied, have)
+		}
+		return nil
+	})
+	if err != nil {
+		return 0, err
+	}
+	return r.store.Install(r.group)
+}
+
+// commit ends the receiver, and records the intent to install if the state is whole and fits.
+func (r *Receiver) commit(m SnapshotMarker, fits func() error) error {
 	if r.ended {
 		return ErrClosed
 	}
-	if err := r.complete(m); err != nil {
+	if err := r.complete(m, fits); err != nil {
 		r.drop()
 		return fmt.Errorf("receive state of group %d: %w", r.group, r.store.annotate(err))
 	}
@@ -210,10 +231,7 @@ func (r *Receiver) Complete(m SnapshotMarker) error {
 	return nil
 }
 
-func (r *Receiver) complete(m SnapshotMarker) error {
-	if err := r.whole(); err != nil {
-		return err
-	}
+func (r *Receiver) fitsMarker(m SnapshotMarker) error {
 	if err := checkMarker(r.group, m); err != nil {
 		return err
 	}
@@ -224,7 +242,14 @@ func (r *Receiver) complete(m SnapshotMarker) error {
 	if err != nil {
 		return err
 	}
-	if err := l.refuseOlder(m); err != nil {
+	return l.refuseOlder(m)
+}
+
+func (r *Receiver) complete(m SnapshotMarker, fits func() error) error {
+	if err := r.whole(); err != nil {
+		return err
+	}
+	if err := fits(); err != nil {
 		return err
 	}
 	fs := r.store.opts.fs()

@@ -1,0 +1,125 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/hashicorp/raft"
+)
+
+var (
+	errNotQuarantined = errors.New("replication: only a quarantined replica is refilled")
+	errReplacing      = errors.New("replication: the state is being replaced already")
+)
+
+// Refill replaces the state of a quarantined replica with the stream of a storage.Export that fetch writes.
+// The state must be newer than all that was committed when fetch was called: the source takes a ReadIndex first.
+//
+// Log and vote stay, and the replica keeps storing entries, so the group's durability never drops. Only applying
+// pauses. After an error or a crash the state is wholly the old or the new one. The quarantine stays until a check
+// ends it.
+func (g *Group) Refill(ctx context.Context, fetch func(context.Context, io.Writer) error) error {
+	if !g.Quarantined() {
+		return errNotQuarantined
+	}
+	g.instanceGate.Lock()
+	if g.stopping() {
+		g.instanceGate.Unlock()
+		return ErrStopped
+	}
+	g.goroutines.Add(1)
+	g.instanceGate.Unlock()
+	defer g.goroutines.Done()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(g.fsm.ctx, cancel)()
+
+	if !g.snaps.receiving.TryLock() {
+		return errReplacing
+	}
+	defer g.snaps.receiving.Unlock()
+	if _, _, pending := g.opts.Store.PendingInstall(g.opts.Group); pending {
+		return errReplacing
+	}
+	g.fsm.pause()
+	err := g.replaceState(ctx, fetch)
+	return errors.Join(err, g.fsm.resume(g.log))
+}
+
+func (g *Group) replaceState(ctx context.Context, fetch func(context.Context, io.Writer) error) error {
+	r, err := g.opts.Store.Receive(ctx, g.opts.Group)
+	if err != nil {
+		return err
+	}
+	defer r.Abort()
+	if err := fetch(ctx, r); err != nil {
+		return err
+	}
+	applied, err := r.ReplaceState()
+	if err != nil {
+		return err
+	}
+	g.fsm.mu.Lock()
+	defer g.fsm.mu.Unlock()
+	servers, at := g.fsm.members.get() // the log, which stays, tells of later configurations
+	g.fsm.jumped(applied, raft.Configuration{Servers: servers}, at)
+	return nil
+}
+
+// backlog is the range of committed entries that Raft handed over while applying was paused. They stay in the log,
+// since no snapshot is taken meanwhile. Blocking in ApplyBatch instead would soon stop Raft from storing and voting.
+type backlog struct{ next, last uint64 } // next is 0 before the first entry
+
+func (b *backlog) add(logs []*raft.Log) []any {
+	out := make([]any, len(logs))
+	for i, l := range logs {
+		if b.next == 0 {
+			b.next = l.Index
+		}
+		b.last = max(b.last, l.Index)
+		out[i] = &applied{err: errReplacing}
+	}
+	return out
+}
+
+func (m *fsm) pause() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.paused = &backlog{}
+}
+
+// resume applies the backlog from the log and ends the pause. If the group stops first, its next start does that.
+func (m *fsm) resume(log raft.LogStore) error {
+	for m.ctx.Err() == nil {
+		if done, err := m.applyBacklog(log); done {
+			return err
+		}
+	}
+	return ErrStopped
+}
+
+// applyBacklog applies one batch of the backlog, or ends the pause if none is left.
+func (m *fsm) applyBacklog(log raft.LogStore) (done bool, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	b := m.paused
+	if b.next == 0 || b.next > b.last || m.stopped != nil {
+		m.paused = nil
+		return true, m.stopped
+	}
+	var logs []*raft.Log
+	for size := 0; b.next <= b.last && len(logs) < maxAppendEntries && size < applyBatchBytes; b.next++ {
+		l := new(raft.Log)
+		if err := log.GetLog(b.next, l); err != nil {
+			m.halt(&run{}, nil, fmt.Errorf("read index %d after a refill: %w", b.next, err))
+			return false, nil
+		}
+		if l.Type == raft.LogCommand || l.Type == raft.LogConfiguration { // as Raft itself chooses
+			logs, size = append(logs, l), size+len(l.Data)
+		}
+	}
+	m.applyLogs(logs)
+	return false, nil
+}
