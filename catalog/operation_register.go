@@ -326,8 +326,8 @@ func repairTargets(r Reader, p *OperationParams) (targets []OperationTarget, ver
 		if verdict, err := known(r, "from_node_id", p.From); verdict != nil || err != nil {
 			return nil, verdict, err
 		}
-		if held, err := stateOn(r, &placement, p.From); err != nil || !held.Live() {
-			return nil, fmt.Errorf("%w: node %s holds no replica of %s", ErrIllegalStep, p.From, GroupName(p.Group)), err
+		if verdict, err := checkLeader(r, &placement, p.From); verdict != nil || err != nil {
+			return nil, verdict, err // it must lead while the others are quarantined
 		}
 	}
 	return []OperationTarget{{Group: p.Group, State: TargetPending}}, nil, nil

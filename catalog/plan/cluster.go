@@ -59,6 +59,7 @@ type group struct {
 	replica string     // the leader's replica id
 	victim  string     // the replica that goes because there are too many, decided once: its node does not count it any more
 	move    *catalog.Operation
+	check   Check
 }
 
 func newCluster(v *View) *cluster {
@@ -74,7 +75,7 @@ func newCluster(v *View) *cluster {
 		c.nodes = append(c.nodes, n)
 	}
 	for i := range v.Placements {
-		g := &group{Placement: v.Placements[i]}
+		g := &group{Placement: v.Placements[i], check: v.LastCheck(v.Placements[i].Group)}
 		g.Replicas = slices.Clone(g.Replicas)
 		c.groups = append(c.groups, g)
 	}
@@ -118,7 +119,7 @@ func (c *cluster) readRunning() {
 		switch s.Kind {
 		case TransferTo:
 			c.moving[s.Leader], c.moving[s.Node] = true, true
-		case TakeSnapshot, CompareDigests:
+		case TakeSnapshot, CompareDigests, Repair:
 			c.long++
 		case Advance, Finish:
 			c.noted[s.Operation] = true
@@ -292,9 +293,10 @@ func (c *cluster) alive(g *group, replica string) bool {
 }
 
 // caughtUp says whether a replica has applied what its leader had committed when the leader was asked the time before. Comparing it with
-// what the leader has committed by now would never be true under load.
+// what the leader has committed by now would never be true under load. A quarantined replica never has, so it is
+// given neither a vote nor a leadership.
 func (c *cluster) caughtUp(g *group, replica string) bool {
-	if g.leader == nil || g.leader.CommitAsked == 0 || !c.alive(g, replica) {
+	if g.leader == nil || g.leader.CommitAsked == 0 || !c.alive(g, replica) || g.quarantined(replica) {
 		return false
 	}
 	return c.holder(replica).viewOf(g.Group).Applied >= g.leader.CommitAsked

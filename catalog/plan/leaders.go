@@ -5,6 +5,10 @@ import "github.com/sealane/sealane/catalog"
 // lead keeps leaders where they should be. Each shard has a preferred leader, and the preferences are what is balanced; leadership follows
 // them where it can. While a preferred node does not answer, its shards' leaders are spread over the nodes that do, and go back later.
 func (c *cluster) lead(g *group) {
+	if g.quarantined(g.replica) { // one of the first release does not step down by itself
+		c.handOver(g, true, "its leader is quarantined")
+		return
+	}
 	if !fit(g.at) {
 		c.handOver(g, false, "its leader's node is draining")
 		return

@@ -36,6 +36,8 @@ func (c *cluster) operation(o *catalog.Operation) {
 		c.each(o, TakeSnapshot)
 	case catalog.VerifyDigests:
 		c.each(o, CompareDigests)
+	case catalog.RepairReplicas:
+		c.each(o, Repair)
 	case catalog.DrainNode:
 		c.drainNode(o)
 	case catalog.ActivateNode:
@@ -228,7 +230,7 @@ func (c *cluster) mostAdvanced(g *group) (best *node) {
 
 // each does one long step in every target, a few at a time. Whoever executes it records the target's end.
 func (c *cluster) each(o *catalog.Operation, kind StepKind) {
-	late := c.v.Now.Sub(o.RegisteredAt) > longWithin
+	late := c.v.Now.Sub(o.RegisteredAt) > longWithin && kind != Repair // a refill takes as long as it takes
 	for i := range o.Targets {
 		t := o.Targets[i]
 		g := c.group(t.Group)
@@ -236,13 +238,10 @@ func (c *cluster) each(o *catalog.Operation, kind StepKind) {
 		case t.State.Done():
 		case g == nil || late:
 			c.advance(o, failed(t, "no leader could do it in time"), "it takes too long")
+		case kind == Repair && !c.mayRepair(o, g):
 		case g.leader != nil && c.long < maxLong && !c.taken[t.Group]:
-			s := Step{Kind: kind, Group: t.Group, Leader: g.at.ID, Node: g.at.ID, Operation: o.ID, Why: "operation " + o.ID, Members: g.leader.Members}
-			for _, m := range g.leader.Members {
-				if c.alive(g, m.Replica) {
-					s.Alive = append(s.Alive, m.Replica)
-				}
-			}
+			s := c.longStep(g, kind)
+			s.Operation, s.Why = o.ID, "operation "+o.ID
 			c.emit(s)
 			c.long++
 		}

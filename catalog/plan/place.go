@@ -102,7 +102,7 @@ func (c *cluster) learner(g *group) (best string) {
 	}
 	for i := range g.Replicas {
 		r := &g.Replicas[i]
-		if r.State != catalog.ReplicaLearner || !c.stays(r) || !c.alive(g, r.ID) {
+		if r.State != catalog.ReplicaLearner || !c.stays(r) || !c.alive(g, r.ID) || g.quarantined(r.ID) {
 			continue
 		}
 		if best == "" || better(c.holder(r.ID), c.holder(best)) {
@@ -154,10 +154,13 @@ func (c *cluster) dropVote(g *group) bool {
 
 // worth ranks replicas where one of them must give up its copy or its vote: the lowest does.
 func (c *cluster) worth(g *group, replica string) int {
-	if !c.alive(g, replica) {
+	switch {
+	case !c.alive(g, replica):
 		return 0
+	case g.quarantined(replica):
+		return 1
 	}
-	return 1
+	return 2
 }
 
 // replaced takes a voter of a leaving node out once those that stay are enough. In the control group its node goes on learning, so that it

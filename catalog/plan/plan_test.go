@@ -154,6 +154,10 @@ func observe(v *plan.View, node string, group uint32, change func(*plan.GroupVie
 	}
 }
 
+func quarantineN3(v *plan.View) {
+	observe(v, "n2", 1, func(g *plan.GroupView) { g.Check = plan.Check{Index: 9, Quarantined: []string{replicaID("n3", 1)}} })
+}
+
 // TestRules has one scene for each sentence of the rules.
 func TestRules(t *testing.T) {
 	three := []string{"n1", "n2", "n3"}
@@ -247,6 +251,11 @@ func TestRules(t *testing.T) {
 		}}, nil},
 		{"or does not answer", scene{nodes: []string{"n1", "n2", "n3", "n4 dead"}, replicas: append(slices.Clone(voters), "n4 TOMBSTONE"), raft: raft, leader: "n1", prefers: "n1"}, nil},
 		{"then it is forgotten, without a leader too", scene{nodes: []string{"n1", "n2", "n3", "n4"}, replicas: append(slices.Clone(voters), "n4 TOMBSTONE"), raft: raft, prefers: "n1"}, []string{"record n4 NONE"}},
+
+		// Quarantine.
+		{"a quarantined leader hands over", scene{nodes: three, replicas: voters, raft: raft, leader: "n3", prefers: "n3", edit: quarantineN3}, []string{"transfer n1"}},
+		{"and does not get the leadership back", scene{nodes: three, replicas: voters, raft: raft, leader: "n1", prefers: "n3", edit: quarantineN3}, nil},
+		{"it goes first where there are too many", scene{nodes: []string{"n1", "n2", "n3", "n4"}, replicas: append(slices.Clone(voters), "n4 VOTER"), raft: append(slices.Clone(raft), "n4 voter"), leader: "n1", prefers: "n1", edit: quarantineN3}, []string{"record n3 REMOVING"}},
 
 		// Leaders.
 		{"leadership leaves a draining node", scene{nodes: []string{"n1 draining", "n2", "n3"}, replicas: voters, raft: raft, leader: "n1", prefers: "n1"}, []string{"transfer n2"}},

@@ -38,11 +38,13 @@ const (
 	TakeSnapshot
 	// CompareDigests compares the digests of all members and records the result in Operation's target.
 	CompareDigests
+	// Repair compares like CompareDigests, and refills the replicas that differ.
+	Repair
 )
 
 var stepNames = [...]string{
 	"none", "record", "prefer", "set_node", "advance", "finish", "add_learner", "promote", "demote", "remove_member", "transfer", "snapshot",
-	"verify_digests",
+	"verify_digests", "repair",
 }
 
 func (k StepKind) String() string {
@@ -67,6 +69,9 @@ type Step struct {
 	// Members are all members of the group by replica id, and Alive those of them that answer, for CompareDigests.
 	Members []Member
 	Alive   []string
+	// LastCheck is the group's newest check and FeatureVersion the cluster's, for CompareDigests and Repair.
+	LastCheck      Check
+	FeatureVersion uint32
 	// Operation is the id of the cluster operation that wants the step; empty: the plan itself does.
 	Operation string
 	// Why is for people: the reason of the step in a few words.

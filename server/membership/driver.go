@@ -20,6 +20,10 @@ type Options struct {
 	Control Control
 	Nodes   Nodes
 	Groups  Groups
+	// Checks enables background comparisons, quarantine and repair. Without it verify_digests only reports.
+	Checks Checks
+	// VerifyInterval is the time between two background comparisons of a group. 0 or less: only after an upgrade.
+	VerifyInterval time.Duration
 	// Now is the time, on the scale of the control group's clock: unix nanoseconds. It must not go back while the driver lives. Required.
 	Now func() policy.Time
 	// Interval is the time between two rounds, 10 ms to 1 min. 0: DefaultInterval.
@@ -90,11 +94,12 @@ type Driver struct {
 	poke chan struct{}
 	done chan outcome // finished steps
 
-	busy      map[uint32]plan.Step // being executed, by group
+	busy      map[uint32]runningStep // being executed, by group
 	transfers map[uint32]plan.Transfer
 	seen      map[string]seenNode
 	commits   map[uint32]seenCommit
 	failures  map[uint32]failure
+	schedule  schedule
 }
 
 // New makes a driver; Run runs it.
@@ -103,8 +108,9 @@ func New(o Options) (*Driver, error) {
 		return nil, err
 	}
 	return &Driver{
-		opts: o.withDefaults(), poke: make(chan struct{}, 1), done: make(chan outcome, maxRunning), busy: map[uint32]plan.Step{},
+		opts: o.withDefaults(), poke: make(chan struct{}, 1), done: make(chan outcome, maxRunning), busy: map[uint32]runningStep{},
 		transfers: map[uint32]plan.Transfer{}, seen: map[string]seenNode{}, commits: map[uint32]seenCommit{}, failures: map[uint32]failure{},
+		schedule: schedule{done: make(chan attempt, 1), last: map[uint32]attempt{}},
 	}, nil
 }
 
@@ -129,6 +135,8 @@ func (d *Driver) Run(ctx context.Context) error {
 			return d.stop(ctx)
 		case o := <-d.done:
 			d.finished(ctx, &o, cancel)
+		case a := <-d.schedule.done:
+			d.schedule.running, d.schedule.last[a.group] = false, a
 		case <-d.poke:
 			if !soon {
 				soon = true
@@ -151,6 +159,9 @@ func (d *Driver) stop(ctx context.Context) error {
 	for len(d.busy) > 0 {
 		o := <-d.done
 		delete(d.busy, o.step.Group)
+	}
+	if d.schedule.running {
+		<-d.schedule.done
 	}
 	return context.Cause(ctx)
 }
@@ -178,6 +189,11 @@ func (d *Driver) round(ctx context.Context) error {
 			break
 		}
 		d.start(ctx, &steps[i], v)
+	}
+	if d.opts.Checks != nil {
+		d.interruptRepairs(v)
+		d.republish(ctx, v)
+		d.checkNext(ctx, v)
 	}
 	return nil
 }

@@ -12,6 +12,12 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
+// runningStep is a step that is being executed.
+type runningStep struct {
+	plan.Step
+	cancel context.CancelFunc
+}
+
 // outcome is a finished step.
 type outcome struct {
 	step  plan.Step
@@ -31,7 +37,6 @@ const repeatAfter = time.Minute
 
 // start executes a step on its own goroutine, which ends by itself when the step's time is over.
 func (d *Driver) start(ctx context.Context, s *plan.Step, v *plan.View) {
-	d.busy[s.Group] = *s
 	if s.Kind == plan.TransferTo {
 		d.transfers[s.Group] = plan.Transfer{Group: s.Group, From: s.Leader, To: s.Node, At: v.Now}
 	}
@@ -42,11 +47,15 @@ func (d *Driver) start(ctx context.Context, s *plan.Step, v *plan.View) {
 		}
 	}
 	limit := d.opts.StepTimeout
-	if s.Kind == plan.TakeSnapshot || s.Kind == plan.CompareDigests {
+	switch s.Kind {
+	case plan.TakeSnapshot, plan.CompareDigests:
 		limit = d.opts.LongTimeout
+	case plan.Repair:
+		limit = repairTimeout
 	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	d.busy[s.Group] = runningStep{*s, cancel}
 	go func() {
-		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
 		began := time.Now()
 		o.err = d.execute(ctx, &o.step)
@@ -104,7 +113,9 @@ func (d *Driver) execute(ctx context.Context, s *plan.Step) error {
 	case plan.TakeSnapshot:
 		return d.snapshot(ctx, s)
 	case plan.CompareDigests:
-		return d.compare(ctx, s)
+		return d.verify(ctx, s)
+	case plan.Repair:
+		return d.repair(ctx, s)
 	}
 	return fmt.Errorf("membership: the plan has a step of unknown kind %s", s.Kind)
 }

@@ -42,6 +42,7 @@ type fakeNode struct {
 	replica string
 	dead    bool
 	opened  map[uint32]time.Time
+	checks  map[uint32]plan.Check
 	silent  time.Time // since when the others have noticed that it is dead
 }
 
@@ -218,6 +219,7 @@ func (f *fake) Report(ctx context.Context, node catalog.Node) (plan.NodeView, er
 		}
 		r := f.raft[group]
 		g := plan.GroupView{Group: group, Term: r.term, Leader: r.leader, Leads: r.leader == n.replica, Applied: r.commit}
+		g.Check = n.checks[group]
 		if time.Since(opened) < f.fill {
 			g.Applied = 0
 		}

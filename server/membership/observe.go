@@ -49,7 +49,7 @@ func (d *Driver) gather(ctx context.Context) (*plan.View, error) {
 	v.Now = d.opts.Now()
 	d.remember(v)
 	for group := range d.busy {
-		v.Running = append(v.Running, d.busy[group])
+		v.Running = append(v.Running, d.busy[group].Step)
 	}
 	for group := range d.transfers {
 		v.Transfers = append(v.Transfers, d.transfers[group])

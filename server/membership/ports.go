@@ -68,6 +68,17 @@ type Groups interface {
 	DigestAt(ctx context.Context, node string, group uint32, index uint64) (sum [32]byte, state DigestState, err error)
 }
 
+// Checks acts on comparisons of digests. Its methods are called like those of Groups.
+type Checks interface {
+	// BackgroundDigestAt is Groups.DigestAt with the hashing throttled.
+	BackgroundDigestAt(ctx context.Context, node string, group uint32, index uint64) ([32]byte, DigestState, error)
+	// RecordCheck makes the node's replica keep a check durably, report it, and obey a quarantine that names it,
+	// unless it has a newer check.
+	RecordCheck(ctx context.Context, node string, group uint32, c plan.Check) error
+	// Refill replaces the state of the node's quarantined replica with that of the source node's.
+	Refill(ctx context.Context, node string, group uint32, source string) error
+}
+
 // Observer receives measurements. Its methods are called from several goroutines and must be cheap; any may be left empty by embedding
 // NopObserver.
 type Observer interface {

@@ -1,0 +1,219 @@
+package membership
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/catalog/plan"
+)
+
+// errNoDigest: the leader could not give a digest. The comparison is made again.
+var errNoDigest = errors.New("membership: the leader has no digest at its own mark")
+
+// comparison is what the members of a group computed at one mark, and what follows from it.
+type comparison struct {
+	results []catalog.ReplicaResult // in the order of the step's members
+	check   plan.Check
+	// source is a node whose replica has the right state; empty if none can be called right.
+	source string
+}
+
+// digestReader is Groups.DigestAt or Checks.BackgroundDigestAt.
+type digestReader func(ctx context.Context, node string, group uint32, index uint64) ([32]byte, DigestState, error)
+
+// verify compares a group for verify_digests and records what it found.
+func (d *Driver) verify(ctx context.Context, s *plan.Step) error {
+	c, err := d.compare(ctx, s, d.opts.Groups.DigestAt, d.opts.LongTimeout*9/10, "") // the rest is for recording
+	if err != nil {
+		return err
+	}
+	return d.recordTarget(ctx, s, func(t *catalog.OperationTarget) { c.summarize(t, s) })
+}
+
+// compare puts a mark into the log, waits for every member's digest exactly there, and tells the members the outcome.
+// trusted, if set, is the node whose replica is right where no majority decides.
+func (d *Driver) compare(ctx context.Context, s *plan.Step, read digestReader, wait time.Duration,
+	trusted string) (*comparison, error) {
+	marking, cancel := context.WithTimeout(ctx, d.opts.StepTimeout)
+	defer cancel()
+	at := d.opts.Now()
+	index, err := d.opts.Groups.Digest(marking, s.Leader, s.Group)
+	if err != nil {
+		return nil, err
+	}
+	reading, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	c := &comparison{
+		results: digests(reading, s, read, index),
+		check:   plan.Check{Index: index, At: at, FeatureVersion: s.FeatureVersion},
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	if c.digestOf(s.Leader) == "" {
+		return nil, fmt.Errorf("%w: node %s, index %d", errNoDigest, s.Leader, index)
+	}
+	c.judge(s, trusted)
+	if c.check.Mismatch() {
+		d.opts.Logger.Error("replicas differ", "group", s.Group, "index", index,
+			"quarantined", c.check.Quarantined, "no_majority", c.check.NoMajority)
+	}
+	// Quarantining this node's control replica ends ctx, and the others must still be told.
+	d.publish(context.WithoutCancel(ctx), s.Group, c.check, s.Alive)
+	return c, nil
+}
+
+var missingResults = map[DigestState]string{
+	DigestPending: catalog.ResultPending, DigestSkipped: catalog.ResultSkipped, DigestUnknown: catalog.ResultUnknown,
+}
+
+// digests asks the members. Each result has a digest, or says why not.
+func digests(ctx context.Context, s *plan.Step, read digestReader, index uint64) []catalog.ReplicaResult {
+	results := make([]catalog.ReplicaResult, len(s.Members))
+	var wg sync.WaitGroup
+	for i, m := range s.Members {
+		results[i] = catalog.ReplicaResult{Replica: m.Replica, Result: catalog.ResultUnreachable}
+		if !slices.Contains(s.Alive, m.Replica) {
+			continue
+		}
+		wg.Go(func() {
+			switch sum, state, err := read(ctx, catalog.NodeOf(m.Replica), s.Group, index); {
+			case err != nil:
+			case state == DigestDone:
+				results[i].Digest = hex.EncodeToString(sum[:])
+			default:
+				results[i].Result = missingResults[state]
+			}
+		})
+	}
+	wg.Wait()
+	return results
+}
+
+func (c *comparison) digestOf(node string) string {
+	for _, r := range c.results {
+		if r.Digest != "" && catalog.NodeOf(r.Replica) == node {
+			return r.Digest
+		}
+	}
+	return ""
+}
+
+// findSource returns the node of a voter whose digest a majority shares, or else the trusted node. Members that did
+// not answer count against a majority; quarantined ones do not count at all. Requiring a voter leaves the group a
+// replica that may lead.
+func (c *comparison) findSource(s *plan.Step, trusted string) (source string) {
+	shared, members := map[string]int{}, 0
+	for _, r := range c.results {
+		if !slices.Contains(s.LastCheck.Quarantined, r.Replica) {
+			members++
+			shared[r.Digest]++
+		}
+	}
+	for i, r := range c.results {
+		switch node := catalog.NodeOf(r.Replica); {
+		case r.Digest == "" || !s.Members[i].Voter || slices.Contains(s.LastCheck.Quarantined, r.Replica):
+		case shared[r.Digest] > members/2:
+			return node
+		case node == trusted:
+			source = node
+		}
+	}
+	return source
+}
+
+// judge fills in the results and the check. Without a source the results are relative to the leader's digest, and
+// no quarantine begins or ends.
+func (c *comparison) judge(s *plan.Step, trusted string) {
+	c.source = c.findSource(s, trusted)
+	decided, want := true, c.digestOf(c.source)
+	if c.source == "" {
+		decided, want = false, c.digestOf(s.Leader)
+		c.check.NoMajority = s.LastCheck.NoMajority
+	}
+	for i := range c.results {
+		r := &c.results[i]
+		quarantined := slices.Contains(s.LastCheck.Quarantined, r.Replica)
+		switch r.Digest {
+		case "":
+			c.check.Missed = append(c.check.Missed, r.Replica)
+		case want:
+			r.Result, quarantined = catalog.ResultEqual, quarantined && !decided
+		default:
+			r.Result, quarantined = catalog.ResultDifferent, quarantined || decided
+			c.check.NoMajority = c.check.NoMajority || !quarantined
+		}
+		if quarantined {
+			c.check.Quarantined = append(c.check.Quarantined, r.Replica)
+		}
+	}
+}
+
+// different returns the nodes whose replicas differ.
+func (c *comparison) different() (nodes []string) {
+	for _, r := range c.results {
+		if r.Result == catalog.ResultDifferent {
+			nodes = append(nodes, catalog.NodeOf(r.Replica))
+		}
+	}
+	return nodes
+}
+
+func (c *comparison) summarize(t *catalog.OperationTarget, s *plan.Step) {
+	index, different := c.check.Index, c.different()
+	t.FirstIndex, t.LastIndex, t.Node, t.Replicas = index, index, s.Leader, c.results
+	t.Matched, t.Failed, t.Skipped = uint64(len(c.results)), uint64(len(different)), uint64(len(c.check.Missed))
+	t.Applied, t.Detail = t.Matched-t.Failed-t.Skipped, ""
+	switch {
+	case t.Failed > 0 && c.source == "":
+		t.Detail = fmt.Sprintf("%d of %d replicas differ from the leader's at index %d, and there is no majority: "+
+			"start any node that is down, or name the voter to trust with `sealane cluster repair --from`",
+			t.Failed, t.Matched, index)
+	case t.Failed > 0:
+		t.Detail = fmt.Sprintf("%d of %d replicas differ from the majority at index %d: %s",
+			t.Failed, t.Matched, index, strings.Join(different, ", "))
+	case t.Skipped > 0:
+		t.Detail = fmt.Sprintf("%d of %d replicas could not be compared at index %d", t.Skipped, t.Matched, index)
+	}
+}
+
+// publish tells replicas of a check. One that misses a mismatch is told again in a later round.
+func (d *Driver) publish(ctx context.Context, group uint32, check plan.Check, replicas []string) {
+	if d.opts.Checks == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	for _, id := range replicas {
+		wg.Go(func() {
+			if err := d.opts.Checks.RecordCheck(ctx, catalog.NodeOf(id), group, check); err != nil {
+				d.opts.Logger.Debug("a replica did not record a digest check", "group", group, "replica", id, "err", err)
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// republish tells replicas of a check that they missed, if it found a mismatch or ended one.
+func (d *Driver) republish(ctx context.Context, v *plan.View) {
+	var wg sync.WaitGroup
+	for _, p := range v.Placements {
+		last := v.LastCheck(p.Group)
+		for _, n := range v.Observed {
+			if slices.ContainsFunc(n.Groups, func(g plan.GroupView) bool {
+				return g.Group == p.Group && g.Check.Index < last.Index && (last.Mismatch() || g.Check.Mismatch())
+			}) {
+				wg.Go(func() { d.publish(ctx, p.Group, last, []string{n.Replica}) })
+			}
+		}
+	}
+	wg.Wait()
+}

@@ -1,0 +1,85 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/catalog/plan"
+)
+
+// A repair copies whole states, so its bounds are generous. Cancelling the operation interrupts it.
+const (
+	repairTimeout    = 12 * time.Hour
+	repairDigestWait = 30 * time.Minute
+)
+
+var errNoChecks = errors.New("membership: a repair needs Options.Checks")
+
+// repair takes a group through one of two passes. The first compares and refills what differs; the second compares
+// again, which ends the quarantine. They are separate steps because the first may move the leadership. The target's
+// Node, the source of the refill, tells them apart, also for a later driver.
+func (d *Driver) repair(ctx context.Context, s *plan.Step) error {
+	if d.opts.Checks == nil {
+		return errNoChecks
+	}
+	o, before, err := d.openTarget(ctx, s)
+	if before == nil {
+		return err
+	}
+	trusted := o.Params.From
+	c, err := d.compare(ctx, s, d.opts.Groups.DigestAt, repairDigestWait, trusted)
+	if err != nil {
+		return err
+	}
+	note := ""
+	switch different := c.different(); {
+	case before.Node != "":
+		note = before.Detail
+	case len(different) == 0 || c.source == "":
+	case slices.Contains(different, trusted):
+		note = "nothing was refilled: node " + trusted + " is not in the majority"
+	default:
+		if err = d.refill(ctx, s, different, c.source); err == nil || ctx.Err() != nil {
+			return err
+		}
+		note = err.Error()
+	}
+	return d.recordTarget(ctx, s, func(t *catalog.OperationTarget) {
+		c.summarize(t, s)
+		t.Detail = strings.Trim(note+"; "+t.Detail, "; ")
+	})
+}
+
+// refill replaces the nodes' states one after the other, and records its progress.
+func (d *Driver) refill(ctx context.Context, s *plan.Step, nodes []string, source string) error {
+	for _, node := range nodes {
+		err := d.recordTarget(ctx, s, func(t *catalog.OperationTarget) {
+			t.State, t.Detail = catalog.TargetApplying, fmt.Sprintf("refilling %s from %s", node, source)
+		})
+		if err == nil {
+			err = d.opts.Checks.Refill(ctx, node, s.Group, source)
+		}
+		if err != nil {
+			return fmt.Errorf("cannot refill %s from %s: %w", node, source, err)
+		}
+	}
+	return d.recordTarget(ctx, s, func(t *catalog.OperationTarget) {
+		t.State, t.Node = catalog.TargetApplying, source
+		t.Detail = fmt.Sprintf("refilled %s from %s", strings.Join(nodes, ", "), source)
+	})
+}
+
+// interruptRepairs ends the steps of repairs that were cancelled.
+func (d *Driver) interruptRepairs(v *plan.View) {
+	for _, s := range d.busy {
+		open := func(o catalog.Operation) bool { return o.ID == s.Operation }
+		if s.Kind == plan.Repair && !slices.ContainsFunc(v.Operations, open) {
+			s.cancel()
+		}
+	}
+}

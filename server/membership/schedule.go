@@ -1,0 +1,97 @@
+package membership
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/catalog/plan"
+	"github.com/sealane/sealane/policy"
+)
+
+const (
+	// backgroundDigestWait bounds the wait for throttled digests.
+	backgroundDigestWait = time.Hour
+	// A comparison that failed or missed a member is repeated no sooner than after recheckAfter, plus recheckCost
+	// times as long as it took, so that a group that can never be compared is not read all the time.
+	recheckAfter = 5 * time.Second
+	recheckCost  = 10
+)
+
+// schedule is the state of the comparisons that no operation orders. They run one at a time beside the plan's steps,
+// and leave nothing in the register of operations. When a group is due follows from the checks that its replicas
+// report, so a new driver continues where the last one stopped.
+type schedule struct {
+	running bool
+	done    chan attempt
+	last    map[uint32]attempt // by group
+	// ordered is when an operator last asked to verify everything, which includes the control group.
+	ordered policy.Time
+}
+
+// attempt is a finished background comparison.
+type attempt struct {
+	group uint32
+	check plan.Check  // zero if it failed
+	retry policy.Time // the earliest time to repeat it
+}
+
+// checkNext starts comparing the group that has waited longest among those that are due.
+func (d *Driver) checkNext(ctx context.Context, v *plan.View) {
+	for i := range v.Operations {
+		if o := &v.Operations[i]; o.Kind == catalog.VerifyDigests && o.Params.AllShards {
+			d.schedule.ordered = min(o.RegisteredAt, v.Now)
+		}
+	}
+	if d.schedule.running {
+		return
+	}
+	var next *plan.Step
+	for _, s := range plan.Comparisons(v) {
+		if known := d.schedule.last[s.Group].check; known.Index > s.LastCheck.Index {
+			s.LastCheck = known // replicas of the first release do not keep checks
+		}
+		if _, busy := d.busy[s.Group]; !busy && d.due(v, &s) && (next == nil || s.LastCheck.At < next.LastCheck.At) {
+			next = &s
+		}
+	}
+	if next != nil {
+		d.schedule.running = true
+		go func() { d.schedule.done <- d.checkInBackground(ctx, next) }()
+	}
+}
+
+func (d *Driver) due(v *plan.View, s *plan.Step) bool {
+	last, before := s.LastCheck, d.schedule.last[s.Group]
+	mayRetry := v.Now >= before.retry
+	age := v.Now.Sub(max(last.At, v.Cluster.FoundedAt))
+	returned := func(id string) bool { return slices.Contains(s.Alive, id) }
+	left := func(id string) bool {
+		return !slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Replica == id })
+	}
+	switch {
+	case before.check.Index == 0 && !mayRetry:
+		return false
+	case last.FeatureVersion < s.FeatureVersion, s.Group == catalog.ControlGroup && last.At < d.schedule.ordered:
+		return true
+	case d.opts.VerifyInterval > 0 && age >= d.opts.VerifyInterval:
+		return true
+	}
+	return mayRetry && (slices.ContainsFunc(last.Missed, returned) || slices.ContainsFunc(last.Quarantined, left))
+}
+
+func (d *Driver) checkInBackground(ctx context.Context, s *plan.Step) attempt {
+	began := time.Now()
+	c, err := d.compare(ctx, s, d.opts.Checks.BackgroundDigestAt, backgroundDigestWait, "")
+	took := time.Since(began)
+	d.opts.Observer.Step(s.Kind, err)
+	a := attempt{group: s.Group, retry: d.opts.Now().Add(recheckAfter + recheckCost*took)}
+	if err == nil {
+		a.check = c.check
+		d.opts.Logger.Info("compared digests", "group", s.Group, "index", a.check.Index, "missed", a.check.Missed, "took", took)
+	} else if ctx.Err() == nil {
+		d.opts.Logger.Warn("cannot compare digests", "group", s.Group, "err", err)
+	}
+	return a
+}
