@@ -5,12 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -20,13 +18,15 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/server/internal/wait"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/host"
 	"github.com/sealane/sealane/storage"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
 // open starts a node that may be refused, and gives why it ended: while it started, or within patience after.
@@ -62,11 +62,11 @@ func (c *trio) refusal(cfg Config, disk *vfs.MemFS) error {
 func (c *trio) command(ctx context.Context, through string, cmd catalog.Command) {
 	c.t.Helper()
 	for {
-		r, err := c.nodes[through].control.do(ctx, cmd)
+		r, err := c.nodes[through].groups.Control.Do(ctx, cmd)
 		if err == nil {
 			return
 		}
-		if r.Err != nil || pause(ctx, 100*time.Millisecond) != nil {
+		if r.Err != nil || wait.Pause(ctx, 100*time.Millisecond) != nil {
 			c.t.Fatalf("%T: %v", cmd, err)
 		}
 	}
@@ -85,9 +85,7 @@ func TestRemovedDirectoryReturns(t *testing.T) {
 	}
 	eventually(t, "its connection is given up", func() bool {
 		p := c.nodes["n1"].peers
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		return p.links["n3"] == nil && p.links["n2"] != nil
+		return !p.Linked("n3") && p.Linked("n2")
 	})
 	delete(c.disks, "n3")
 	c.join("n3", "n1")
@@ -133,7 +131,7 @@ func (c *trio) withStore(disk *vfs.MemFS, do func(*storage.Store)) {
 func (c *trio) begin(disk *vfs.MemFS, voters ...string) {
 	c.t.Helper()
 	c.withStore(disk, func(store *storage.Store) {
-		log, err := store.RaftLog(controlGroup)
+		log, err := store.RaftLog(catalog.ControlGroup)
 		if err != nil {
 			c.t.Fatal(err)
 		}
@@ -151,7 +149,7 @@ func (c *trio) begin(disk *vfs.MemFS, voters ...string) {
 func (c *trio) young(ctx context.Context, cfg Config) *vfs.MemFS {
 	c.t.Helper()
 	disk, replica := c.emptyDisk(cfg.NodeID)
-	c.begin(disk, c.nodes["n1"].self)
+	c.begin(disk, c.nodes["n1"].proc.Replica)
 	c.command(ctx, "n1", &catalog.RegisterNode{Node: catalog.Node{ID: cfg.NodeID, Replica: replica, PeerAddress: "127.0.0.1:1", Boot: 7}})
 	return disk
 }
@@ -362,25 +360,6 @@ func TestJoinAtTheWrongPlace(t *testing.T) {
 	}
 }
 
-// A name that nobody has is a mistake; a member that is not up yet is not.
-func TestJudgeJoin(t *testing.T) {
-	for name, c := range map[string]struct {
-		dial     error
-		hopeless bool
-		want     string
-	}{
-		"no such host":                 {&net.OpError{Op: "dial", Err: &net.DNSError{Err: "no such host", Name: "x", IsNotFound: true}}, true, "no host has that name"},
-		"no answer of the name server": {&net.DNSError{Err: "server misbehaving", Name: "x", IsTemporary: true}, false, "server misbehaving"},
-		"not up yet":                   {syscall.ECONNREFUSED, false, "nobody answers there"},
-	} {
-		n := &Node{cfg: Config{Join: "x:7452", Seams: Seams{Dial: func(context.Context, string) (net.Conn, error) { return nil, c.dial }}}}
-		why, hopeless := n.judge(t.Context(), status.Error(codes.Unavailable, "no connection"))
-		if hopeless != c.hopeless || !strings.Contains(why, c.want) {
-			t.Errorf("%s: %q, hopeless %v", name, why, hopeless)
-		}
-	}
-}
-
 func port(address string) string { return address[strings.LastIndexByte(address, ':')+1:] }
 
 // An addition is refused where its address cannot be, or is another's; one that never comes can be cancelled.
@@ -518,7 +497,7 @@ func TestWatchOutlivesTheReplica(t *testing.T) {
 	c.order(ctx, "n1", &sealanev1.CreateOperationRequest{OperationId: "move", Reason: "r", Parameters: &sealanev1.CreateOperationRequest_MoveReplica{
 		MoveReplica: &sealanev1.MoveReplica{Shard: uint32(number.Shard), FromNodeId: from, ToNodeId: to},
 	}})
-	eventually(t, "the replica has left", func() bool { return c.nodes[from].shards()[number.Shard].replica.Load() == nil })
+	eventually(t, "the replica has left", func() bool { return c.nodes[from].groups.Shards()[number.Shard].Replica.Load() == nil })
 	if _, err := delivery.Reschedule(ctx, &sealanev1.RescheduleRequest{Id: m.GetMessageId(), DeliverAt: timestamppb.Now(), RequestId: "now"}); err != nil {
 		t.Fatal(err)
 	}

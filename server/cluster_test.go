@@ -19,9 +19,11 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/replication/peer/peertest"
+	"github.com/sealane/sealane/server/internal/wait"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
 // trio is a cluster in this process, over the production transport on loopback, each node with a disk of its own in memory.
@@ -179,7 +181,7 @@ func TestClusterDelivers(t *testing.T) {
 			if out.GetMessage().GetState() == sealanev1.GenerationState_DELIVERED {
 				break
 			}
-			if err := pause(ctx, 10*time.Millisecond); err != nil {
+			if err := wait.Pause(ctx, 10*time.Millisecond); err != nil {
 				t.Fatalf("%s is %s", a.MessageId, out.GetMessage().GetState())
 			}
 		}
@@ -268,7 +270,7 @@ func (c *trio) until(ctx context.Context, id, what string, ok func(*sealanev1.Cl
 		if ok(now) {
 			return
 		}
-		if err := pause(ctx, 100*time.Millisecond); err != nil {
+		if err := wait.Pause(ctx, 100*time.Millisecond); err != nil {
 			c.t.Fatalf("waiting until %s: %v", what, now)
 		}
 	}
@@ -392,16 +394,16 @@ func TestTransferHandsOutcomesOver(t *testing.T) {
 		if n == messages {
 			break
 		}
-		if err := pause(ctx, 10*time.Millisecond); err != nil {
+		if err := wait.Pause(ctx, 10*time.Millisecond); err != nil {
 			t.Fatalf("%d requests are in flight, want %d", n, messages)
 		}
 	}
 	leader := ""
 	for _, n := range c.nodes {
-		for r := range n.replicas() {
-			if r.leading() && r.shard == n.shardOfSlot("default", "slow", 0).shard {
+		for r := range n.groups.Replicas() {
+			if r.Leading() && r.Shard == n.groups.ShardOfSlot("default", "slow", 0).Number {
 				leader = n.cfg.NodeID
-				if err := r.group.TransferLeadership(ctx); err != nil {
+				if err := r.Group.TransferLeadership(ctx); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -427,7 +429,7 @@ func TestTransferHandsOutcomesOver(t *testing.T) {
 			if m.GetState() == sealanev1.GenerationState_UNCERTAIN {
 				t.Fatalf("%s became UNCERTAIN by a transfer: %v", id, m)
 			}
-			if err := pause(ctx, 10*time.Millisecond); err != nil {
+			if err := wait.Pause(ctx, 10*time.Millisecond); err != nil {
 				t.Fatalf("%s is %s", id, m.GetState())
 			}
 		}
@@ -450,8 +452,8 @@ func TestNodesWithoutReplicas(t *testing.T) {
 	without := 0
 	for id := range c.nodes {
 		n := c.nodes[id]
-		r := n.shardOfSlot("default", "hook", 0)
-		if r.replica.Load() == nil {
+		r := n.groups.ShardOfSlot("default", "hook", 0)
+		if r.Replica.Load() == nil {
 			without++
 		}
 		conn := c.conn(id)

@@ -19,6 +19,10 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/ingest"
+	"github.com/sealane/sealane/server/internal/request"
+
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
@@ -108,7 +112,7 @@ func TestSubmitBatch(t *testing.T) {
 func TestSubmitStream(t *testing.T) {
 	b := startNode(t)
 	b.apply(t, "out", "http://127.0.0.1:1/never")
-	const items, perRequest = 3 * maxStreamInFlight, 100
+	const items, perRequest = 3 * ingest.MaxStreamInFlight, 100
 	stream, err := b.delivery.SubmitStream(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -141,7 +145,7 @@ func TestSubmitStream(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if n := len(resp.GetResults()); n == 0 || n > maxBatch {
+		if n := len(resp.GetResults()); n == 0 || n > request.MaxBatch {
 			t.Fatalf("a response with %d results", n)
 		}
 		for _, r := range resp.GetResults() {
@@ -537,29 +541,9 @@ func TestCutNames(t *testing.T) {
 		t.Errorf("%v", got)
 	}
 	for _, text := range []string{"\xff", "a\xc3", strings.Repeat("é", 40) + "\xe2\x82"} {
-		st := submitStatus(invalid(text, "is %s", text), true)
+		st := apierr.SubmitStatus(apierr.Invalid(text, "is %s", text), true)
 		if _, err := proto.Marshal(st.Proto()); err != nil || len(st.Details()) != 3 {
 			t.Errorf("%q: %v %v", text, st, err)
 		}
-	}
-}
-
-// TestSnapshotOfDefinitions: a node whose definitions came as a snapshot does not answer with those that it remembers from before.
-func TestSnapshotOfDefinitions(t *testing.T) {
-	b := startNode(t)
-	b.apply(t, "out", "http://127.0.0.1:1/old")
-	old, ok := b.n.destinations.get(destinationName{"default", "out"})
-	if !ok {
-		t.Fatal("not remembered")
-	}
-	clears := b.n.destinations.cleared()
-	b.apply(t, "out", "http://127.0.0.1:1/new")
-	b.n.destinations.clear()
-	b.n.destinations.put(old) // as if it had not heard of the new one
-	b.n.control.Installed(0)
-	b.n.destinations.putRead(old, clears) // by somebody who read it before
-	got, err := b.destination.GetDestination(t.Context(), &sealanev1.GetDestinationRequest{Name: "out"})
-	if err != nil || got.GetDestination().GetHttp().GetUrl() != "http://127.0.0.1:1/new" {
-		t.Errorf("%v %v", got, err)
 	}
 }

@@ -18,8 +18,11 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/sealane/sealane/server/internal/request"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -234,7 +237,7 @@ func problemOf(t *testing.T, err error) problem {
 	if !ok {
 		t.Fatalf("%v has no status", err)
 	}
-	b, err := marshalJSON.Marshal(st.Proto())
+	b, err := protojson.MarshalOptions{UseProtoNames: true}.Marshal(st.Proto())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -487,9 +490,9 @@ func TestRefusals(t *testing.T) {
 
 // otherShard is the number of a shard that does not hold a message.
 func otherShard(b *bench, id string) string {
-	m, err := messageID("id", id)
+	m, err := request.MessageID("id", id)
 	if err != nil {
 		return err.Error()
 	}
-	return fmt.Sprint((int(m.Shard()) + 1) % len(b.n.shards()))
+	return fmt.Sprint((int(m.Shard()) + 1) % len(b.n.groups.Shards()))
 }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/controlops"
+	"github.com/sealane/sealane/server/internal/admin"
+	"github.com/sealane/sealane/server/internal/wait"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -40,7 +42,7 @@ func (c *trio) order(ctx context.Context, node string, req *sealanev1.CreateOper
 		if err == nil {
 			return out.GetOperation()
 		}
-		if pause(ctx, 50*time.Millisecond) != nil {
+		if wait.Pause(ctx, 50*time.Millisecond) != nil {
 			c.t.Fatalf("through %s: %v", node, err)
 		}
 	}
@@ -162,9 +164,9 @@ func TestUnreadRecord(t *testing.T) {
 	o := &catalog.Operation{ID: "none", State: catalog.OperationCompleted, Work: &controlops.Work{Namespace: "default"}, Targets: []catalog.OperationTarget{
 		{Group: 1, State: catalog.TargetCompleted, LastIndex: 1, Matched: 3}, {Group: 2, State: catalog.TargetCompleted, LastIndex: 1 << 40, Matched: 4},
 	}}
-	out := operationOf(o)
-	b.n.lookAtShards(t.Context(), o, out)
-	if got := out.GetTargets(); got[0].GetNote() != forgottenRecord || got[1].GetNote() != unreadRecord || out.GetProgress().GetMatched() != 7 {
+	out := admin.OperationOf(o)
+	b.n.services().Control.(*admin.ControlService).LookAtShards(t.Context(), o, out)
+	if got := out.GetTargets(); got[0].GetNote() != admin.ForgottenRecord || got[1].GetNote() != admin.UnreadRecord || out.GetProgress().GetMatched() != 7 {
 		t.Errorf("%v", out)
 	}
 }

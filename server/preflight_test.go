@@ -78,19 +78,28 @@ func (b *bench) commit(t *testing.T, id string, action sealanev1.IntendedAction_
 	if err != nil {
 		t.Fatal(err)
 	}
-	sh, err := b.n.shardFor(parsed)
+	sh, err := b.n.groups.ShardFor(parsed)
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &preflight{intention: intention{action: action, id: parsed}, v: &view{now: b.n.stamper.Stamp()}, namespace: catalog.DefaultNamespace, actor: "test"}
-	cmd, err := p.command(allow)
-	if err != nil {
-		t.Fatal(err)
+	step := &shard.ControlStep{
+		OperationID: id + action.String(), Actor: "test", Reason: "test", Namespace: catalog.DefaultNamespace, Step: 1,
+		Selection: shard.Selection{Messages: []shard.MessageID{parsed}},
 	}
-	if c, ok := cmd.(*shard.ControlStep); ok {
-		c.OperationID = id + action.String()
+	var cmd shard.Command = step
+	switch action {
+	case sealanev1.IntendedAction_cancel:
+		cmd = &shard.Cancel{ID: parsed}
+	case sealanev1.IntendedAction_reschedule:
+		cmd = &shard.Reschedule{ID: parsed, DeliverAt: b.n.proc.Stamper.Stamp()}
+	case sealanev1.IntendedAction_purge:
+		step.Action = shard.ActionPurge
+	case sealanev1.IntendedAction_replay:
+		step.Action, step.AllowDuplicate = shard.ActionReplay, allow
+	default: // the four ways to resolve follow replay, in the order of their verdicts
+		step.Action, step.Verdict = shard.ActionResolve, shard.ResolveVerdict(action-sealanev1.IntendedAction_replay)
 	}
-	res, err := sh.do(t.Context(), replication.Engine, cmd)
+	res, err := sh.Do(t.Context(), replication.Engine, cmd)
 	switch {
 	case err != nil:
 		t.Fatal(err)
@@ -116,7 +125,7 @@ func checkAnswers(t *testing.T, place string, action sealanev1.IntendedAction_Va
 	}
 	want := func(q sealanev1.PreflightQuestion_Value, is bool) {
 		t.Helper()
-		if answer[q] != yes(is) {
+		if want := map[bool]string{true: "YES", false: "NO"}[is]; answer[q].String() != want {
 			t.Errorf("%s: %s", q, answer[q])
 		}
 	}

@@ -14,6 +14,8 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/sealane/sealane/server/internal/read"
+
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
@@ -182,26 +184,26 @@ func TestTimePassesWhileIdle(t *testing.T) {
 	c.until(ctx, "n1", "three voters", replicated(3))
 	followers := 0
 	for id, n := range c.nodes {
-		sh, err := n.shardAt(0)
+		sh, err := n.groups.ShardAt(0)
 		if err != nil {
 			t.Fatal(err)
 		}
-		look := func() *view {
-			v, _, err := n.view(ctx, sh, freshness{consistency: sealanev1.Consistency_local})
+		look := func() *read.View {
+			v, _, err := n.reader.View(ctx, sh, read.Freshness{Consistency: sealanev1.Consistency_local})
 			if err != nil {
 				t.Fatal(err)
 			}
-			v.close()
+			v.Close()
 			return v
 		}
 		before, now := look(), look()
-		for before.applied != now.applied || before.clock != now.clock {
+		for before.Applied != now.Applied || before.Clock != now.Clock {
 			before, now = now, look()
 		}
-		if now.now <= before.now {
-			t.Errorf("%s: at clock %d it was %d, and %d later", id, now.clock, before.now, now.now)
+		if now.Now <= before.Now {
+			t.Errorf("%s: at clock %d it was %d, and %d later", id, now.Clock, before.Now, now.Now)
 		}
-		if !now.leader {
+		if !now.Leader {
 			followers++
 		}
 	}

@@ -6,6 +6,9 @@ import (
 	"net/http"
 	"net/http/pprof"
 	"runtime"
+
+	"github.com/sealane/sealane/server/internal/config"
+	"github.com/sealane/sealane/server/internal/frontend"
 )
 
 // What block and mutex profiles see: every wait that took long, and some of all contentions. Cheap enough to stay on.
@@ -20,7 +23,7 @@ func (n *Node) openProfiles() error {
 	if n.cfg.ProfileAddr == "" {
 		return nil
 	}
-	listener, err := n.listen(n.cfg.ProfileAddr)
+	listener, err := config.Listen(n.cfg, n.cfg.ProfileAddr)
 	if err != nil {
 		return fmt.Errorf("profile-addr: %w", err)
 	}
@@ -31,8 +34,8 @@ func (n *Node) openProfiles() error {
 	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
 	n.log.Info("profiles are served", "url", fmt.Sprintf("http://%s/debug/pprof/", listener.Addr()))
-	n.profiles = &http.Server{Addr: listener.Addr().String(), Handler: mux, ReadHeaderTimeout: readHeaderTimeout, IdleTimeout: idleTimeout}
-	n.background.Go(func() {
+	n.profiles = &http.Server{Addr: listener.Addr().String(), Handler: mux, ReadHeaderTimeout: frontend.ReadHeaderTimeout, IdleTimeout: frontend.IdleTimeout}
+	n.proc.Background.Go(func() {
 		if err := n.profiles.Serve(listener); err != nil && !errors.Is(err, http.ErrServerClosed) {
 			n.log.Warn("profiles are no longer served", "error", err)
 		}

@@ -72,7 +72,7 @@ type cell struct {
 func everyCall(t *testing.T, n *Node) []cell {
 	t.Helper()
 	var out []cell
-	for service, info := range n.doors.grpc.GetServiceInfo() {
+	for service, info := range n.frontend.GRPC.GetServiceInfo() {
 		for _, m := range info.Methods {
 			name := "/" + service + "/" + m.Name
 			out = append(out, cell{name, overGRPC(name, &emptypb.Empty{})})

@@ -30,14 +30,16 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	webhook "github.com/sealane/sealane/delivery/http"
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/certificate"
+	"github.com/sealane/sealane/server/internal/auth"
+	"github.com/sealane/sealane/server/internal/outbound"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/logcodec"
 
 	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	webhook "github.com/sealane/sealane/delivery/http"
 )
 
 // eventually asks until an answer is right.
@@ -305,7 +307,7 @@ func TestSecretsOfOthersAreRefused(t *testing.T) {
 			t.Errorf("%s: %d in default and %d elsewhere", text, a, b)
 		}
 	}
-	read := secretsOf("")
+	read := outbound.SecretsOf("")
 	for _, ref := range []webhook.SecretRef{
 		{Env: "BILLING_WEBHOOK_SECRET", Namespace: "elsewhere"}, {File: "/etc/hostname", Namespace: "elsewhere"}, {Env: "SEALANE_SECRET_ELSEWHERE__KEY", Namespace: "default"},
 	} {
@@ -370,7 +372,7 @@ func TestClientsDoNotReachPeers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		conn, err := grpc.NewClient(s.peerAddr(), grpc.WithTransportCredentials(credentials.NewTLS(&tls.Config{
+		conn, err := grpc.NewClient(s.peers.Address(), grpc.WithTransportCredentials(credentials.NewTLS(&tls.Config{
 			RootCAs: s.roots, ServerName: "localhost", Certificates: []tls.Certificate{own},
 		})))
 		if err != nil {
@@ -533,7 +535,7 @@ func TestDoorsNeedSecurity(t *testing.T) {
 	}
 	missing := set(base(), true, true)
 	missing.GRPCAddr, missing.TLSCert = "127.0.0.1:0", filepath.Join(t.TempDir(), "none")
-	if _, err := openSecurity(&missing); !errors.Is(err, ErrConfig) {
+	if _, err := auth.Open(&missing); !errors.Is(err, ErrConfig) {
 		t.Errorf("missing files: %v", err)
 	}
 }
@@ -549,7 +551,7 @@ func TestPrincipalsTravel(t *testing.T) {
 		return at.as(t, who)
 	}
 	eventually(t, "every node has said which log it reads", func() bool {
-		known, err := c.nodes["n1"].everyNodeReads(logcodec.VersionSecrets)
+		known, err := c.nodes["n1"].groups.EveryNodeReads(logcodec.VersionSecrets)
 		return err == nil && known
 	})
 	on("n1", "admin").apply(t, "hook", r.URL+"/ok")

@@ -23,6 +23,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/sealane/sealane/server/internal/metrics/metricstest"
+
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
@@ -287,7 +289,7 @@ func TestCollectorIsDown(t *testing.T) {
 	id := b.submit(t, &sealanev1.SubmitRequest{Destination: "out", Traceparent: goodTrace}).GetMessageId()
 	b.await(t, id, sealanev1.GenerationState_DELIVERED)
 	closeNode(t, b.n)
-	if got := counterValue(t, b.n.metrics.spans["failed"]); got != 2 {
+	if got := metricstest.Value(t, b.n.metrics.Spans["failed"]); got != 2 {
 		t.Errorf("%v spans counted as failed, want 2", got)
 	}
 }
@@ -312,23 +314,4 @@ func TestSpansOverTLS(t *testing.T) {
 	}
 }
 
-func TestTracingConfig(t *testing.T) {
-	for _, k := range []struct {
-		endpoint string
-		ratio    float64
-		bad      string
-	}{
-		{"", 0, ""}, {"http://127.0.0.1:4317", 0, ""}, {"https://collector.example.com:4317", 1, ""}, {"http://[::1]:4317", 0.5, ""},
-		{"", 0.1, "trace-ratio needs trace-endpoint"}, {"http://a:1", 1.1, "trace-ratio must be"}, {"http://a:1", -1, "trace-ratio must be"},
-		{"collector:4317", 0, "trace-endpoint must be"}, {"http://collector", 0, "trace-endpoint must be"}, {"http://:4317", 0, "trace-endpoint must be"},
-		{"http://a:70000", 0, "trace-endpoint must be"}, {"http://a:1/v1/traces", 0, "trace-endpoint must be"}, {"http://user:hidden@a:1", 0, "trace-endpoint must be"},
-		{"grpc://a:1", 0, "trace-endpoint must be"}, {"http://a:1?key=hidden", 0, "trace-endpoint must be"}, {"://hidden", 0, "trace-endpoint must be"},
-	} {
-		cfg := DefaultConfig()
-		cfg.DataDir, cfg.TraceEndpoint, cfg.TraceRatio = "somewhere", k.endpoint, k.ratio
-		err := cfg.Validate()
-		if (err != nil) != (k.bad != "") || err != nil && (!strings.Contains(err.Error(), k.bad) || strings.Contains(err.Error(), "hidden")) {
-			t.Errorf("%q, %v: got %v, want %q", k.endpoint, k.ratio, err, k.bad)
-		}
-	}
-}
+const goodTrace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"

@@ -11,9 +11,6 @@ import (
 	"github.com/sealane/sealane/storage"
 )
 
-// ErrVerify: an offline check found something that does not agree. The report says what and where.
-var ErrVerify = errors.New("server: the data directory has problems")
-
 // VerifyProgress tells how far an offline check is.
 type VerifyProgress struct {
 	Stage       string // tables, log, state
@@ -89,7 +86,7 @@ func checkGroup(group uint32, state *storage.Snapshot, digests map[uint32]string
 		return []error{err}
 	}
 	digests[group] = hex.EncodeToString(digest[:])
-	if group == controlGroup {
+	if group == catalog.ControlGroup {
 		return checkCatalog(state)
 	}
 	problems, err := shard.Check(state)
@@ -111,7 +108,7 @@ func checkCatalog(state *storage.Snapshot) []error {
 }
 
 func groupName(group uint32) string {
-	if group == controlGroup {
+	if group == catalog.ControlGroup {
 		return "control group"
 	}
 	return fmt.Sprintf("shard %d", group-1)

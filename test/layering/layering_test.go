@@ -50,7 +50,7 @@ func matches(pattern, path string) bool {
 }
 
 func roomOf(path string) (room, bool) {
-	for _, r := range house {
+	for _, r := range slices.Concat(house, serverRules) {
 		if matches(r.path, path) {
 			return r, true
 		}
@@ -85,7 +85,7 @@ func TestHouse(t *testing.T) {
 			}
 		}
 	}
-	for _, must := range []string{"policy", "lane", "shard", "catalog", "storage/...", "replication/...", "server/..."} {
+	for _, must := range []string{"policy", "lane", "shard", "catalog", "storage/...", "replication/...", "server"} {
 		if !seen[must] {
 			t.Errorf("room %q was not checked", must)
 		}

@@ -34,10 +34,6 @@ var house = []room{
 	{path: "api/openapi"},
 	{path: "api/gen/...", may: []string{"api/gen/..."}},
 	{path: "api/...", may: []string{"api/..."}},
-	{path: "server/...", may: []string{
-		"policy", "lane", "shard", "shard/host/...", "shard/logcodec", "controlops", "controlops/...", "catalog", "catalog/plan", "storage", "delivery/...",
-		"internal/rules", "replication", "replication/peer", "api/...", "server/...",
-	}},
 	{path: "cmd/sealane/...", may: []string{"server/...", "client", "sink", "api/...", "cmd/sealane/..."}},
 	{path: "test/...", may: []string{"..."}},
 }
@@ -48,6 +44,7 @@ var otherModules = []string{"test/bench"}
 // testsMay is what test files may import beyond their room's rule.
 var testsMay = []string{
 	"shard/shardtest", "storage/storagetest", "delivery/deliverytest", "replication/peer/peertest", "replication",
+	"server/internal/metrics/metricstest", "shard/host",
 	"sink", "storage", "shard", "policy", "lane", "client", "api/..."}
 
 // impure are the standard packages that no pure room imports.

@@ -1,0 +1,71 @@
+package server
+
+import (
+	"context"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/server/internal/admin"
+	"github.com/sealane/sealane/server/internal/cluster"
+	"github.com/sealane/sealane/server/internal/controller"
+	"github.com/sealane/sealane/server/internal/destinations"
+	"github.com/sealane/sealane/server/internal/frontend"
+	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/ingest"
+	"github.com/sealane/sealane/server/internal/outbound"
+	"github.com/sealane/sealane/server/internal/peers"
+	"github.com/sealane/sealane/server/internal/query"
+	"github.com/sealane/sealane/server/internal/read"
+	"github.com/sealane/sealane/server/internal/scrape"
+	"github.com/sealane/sealane/server/internal/survey"
+	"github.com/sealane/sealane/server/tracing"
+)
+
+// assemble makes the components, lowest first. Nothing runs yet, so the events that go upwards can name later ones.
+func (n *Node) assemble() {
+	carrier := n.cfg.Seams.Carrier
+	if carrier == nil {
+		carrier = outbound.New(n.cfg, n.tracer)
+	}
+	events := group.Events{
+		ControlLed:             func(term uint64) { n.member.LeadControl(term) },
+		ControlLost:            func() { n.controller.Lost() },
+		DestinationChanged:     func(v catalog.Version) { n.installer.NoteVersion(v) },
+		ShardNeedsDestinations: func(number uint16) { n.installer.CompareShard(number) },
+	}
+	addresses := cluster.ClientAddresses{
+		GRPC: frontend.Advertised(n.cfg, n.cfg.GRPCAddr, n.bound.GRPC.Addr()),
+		HTTP: frontend.Advertised(n.cfg, n.cfg.HTTPAddr, n.bound.HTTP.Addr()),
+	}
+	n.peers = peers.New(n.proc, n.store)
+	n.groups = group.NewSet(n.proc, n.store, n.metrics, n.tracer, n.space, carrier, n.peers, events)
+	n.reader = read.New(n.proc, n.store, n.peers, n.groups)
+	n.installer = destinations.New(n.log, n.groups, n.reader)
+	n.controller = controller.New(n.proc, n.metrics, n.peers, n.groups, n.installer)
+	n.member = cluster.NewMember(n.proc, n.store, n.peers, n.groups, n.installer, n.controller, addresses)
+	n.surveyor = survey.New(n.proc, n.peers, n.groups)
+	n.metrics.Registry.MustRegister(scrape.New(n.proc, n.store, n.security, n.peers, n.groups, n.surveyor))
+}
+
+// services makes the public API.
+func (n *Node) services() *frontend.Services {
+	return &frontend.Services{
+		Delivery:    ingest.New(n.cfg, n.metrics, n.groups, n.reader, n.refusing),
+		Query:       query.New(n.groups, n.reader, n.refusing),
+		Destination: admin.NewDestinationService(n.cfg, n.groups, n.installer),
+		Control:     admin.NewControlService(n.proc, n.groups, n.reader, n.controller),
+		Cluster:     admin.NewClusterService(n.groups, n.reader, n.surveyor),
+		Failures:    n.failures,
+		Unready:     n.unready,
+	}
+}
+
+// openTracer makes the node's tracer, or none where no collector is named.
+func (n *Node) openTracer(ctx context.Context) (err error) {
+	if n.cfg.TraceEndpoint == "" {
+		return nil
+	}
+	n.tracer, err = tracing.Open(ctx, tracing.Options{
+		Endpoint: n.cfg.TraceEndpoint, Ratio: n.cfg.TraceRatio, Node: n.cfg.NodeID, Version: Version, Logger: n.log, Count: n.metrics.Traced,
+	})
+	return err
+}

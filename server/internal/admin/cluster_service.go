@@ -1,0 +1,65 @@
+package admin
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/sealane/sealane/server/access"
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/read"
+	"github.com/sealane/sealane/server/internal/survey"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// ClusterService shows the cluster as this node sees it: what the control group's state here says, and what every node that can be reached
+// says of itself.
+type ClusterService struct {
+	sealanev1.UnimplementedClusterServiceServer
+	groups   *group.Set
+	reader   *read.Reader
+	surveyor *survey.Surveyor
+
+	mu   sync.Mutex // held while one looks: those who ask meanwhile get what it finds
+	last *sealanev1.Cluster
+	at   time.Time
+}
+
+// NewClusterService returns the service.
+func NewClusterService(groups *group.Set, reader *read.Reader, surveyor *survey.Surveyor) *ClusterService {
+	return &ClusterService{groups: groups, reader: reader, surveyor: surveyor}
+}
+
+// surveyFor is how long a look at the cluster serves others. Clients look every few seconds to find the leaders, and a look asks every node.
+const surveyFor = 500 * time.Millisecond
+
+// GetCluster reads nodes and shards.
+func (s *ClusterService) GetCluster(ctx context.Context, _ *sealanev1.GetClusterRequest) (*sealanev1.GetClusterResponse, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.last != nil && time.Since(s.at) < surveyFor {
+		return &sealanev1.GetClusterResponse{Cluster: shownTo(ctx, s.last)}, nil
+	}
+	out, err := s.surveyor.Describe(ctx)
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	s.last, s.at = out, time.Now()
+	return &sealanev1.GetClusterResponse{Cluster: shownTo(ctx, out)}, nil
+}
+
+// shownTo leaves out what tells of other namespaces, for those who do not look after the nodes: everybody may ask where the leaders are.
+func shownTo(ctx context.Context, c *sealanev1.Cluster) *sealanev1.Cluster {
+	if access.From(ctx).May(access.Monitor|access.Cluster) == nil {
+		return c
+	}
+	c = proto.CloneOf(c)
+	for _, s := range c.GetShards() {
+		s.Pending, s.UncertainAttempts = 0, 0
+	}
+	return c
+}

@@ -1,0 +1,183 @@
+package admin
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"time"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/request"
+	"github.com/sealane/sealane/shard"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// GetOperation reads one registered operation.
+func (s *ControlService) GetOperation(ctx context.Context, m *sealanev1.GetOperationRequest) (*sealanev1.GetOperationResponse, error) {
+	if !validOperationID(m.GetId()) {
+		return nil, apierr.Response(apierr.Invalid("id", "must be 1 to %d of A-Z, a-z, 0-9, '.', '_', ':' and '-'", shard.MaxKeyBytes))
+	}
+	s.groups.Control.CatchUp(ctx)
+	o, err := s.operation(ctx, m.GetId(), true)
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	return &sealanev1.GetOperationResponse{Operation: o}, nil
+}
+
+// operation reads an operation of the caller's namespace, or one on the cluster. live: with what its shards know by now.
+func (s *ControlService) operation(ctx context.Context, id string, live bool) (*sealanev1.Operation, error) {
+	o, ok, err := s.findOperation(ctx, id)
+	if err == nil && !ok {
+		err = fmt.Errorf("%w: %s", catalog.ErrOperationNotFound, id)
+	}
+	if err != nil {
+		return nil, err
+	}
+	out := OperationOf(&o)
+	if o.Work == nil {
+		return out, nil
+	}
+	w, err := catalog.GetWork(s.groups.ControlState(), o.ID)
+	if err != nil {
+		return nil, err
+	}
+	if w != nil { // it may have been forgotten between the two reads
+		setWorkParameters(out, w)
+	}
+	if live {
+		s.LookAtShards(ctx, &o, out)
+	}
+	return out, nil
+}
+
+// visible tells whether the caller may know of an operation. A cancellation belongs where the operation does that it ends.
+func visible(ctx context.Context, o *catalog.Operation) bool {
+	switch {
+	case o.Work != nil:
+		return seesOperation(ctx, o.Work.Namespace)
+	case o.Kind == catalog.CancelOperation:
+		return seesOperation(ctx, registeredFor(o.Params.Operation))
+	}
+	return seesOperation(ctx, onCluster)
+}
+
+// operationsAtOnce is how many operations a listing reads at a time.
+const operationsAtOnce = 100
+
+// ListOperations lists registered operations, newest first.
+func (s *ControlService) ListOperations(ctx context.Context, m *sealanev1.ListOperationsRequest) (*sealanev1.ListOperationsResponse, error) {
+	limit, err := request.PageSize(m.GetPageSize())
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	token, err := request.ParsePageToken(request.ListOperations, request.FiltersOf(m), m.GetPageToken())
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	before := uint64(0)
+	if len(token) > 0 {
+		if len(token) != 8 {
+			return nil, apierr.Response(apierr.FieldError("page_token", fmt.Errorf("%w: it is damaged", apierr.ErrPageToken)))
+		}
+		before = binary.BigEndian.Uint64(token)
+	}
+	s.groups.Control.CatchUp(ctx)
+	out := &sealanev1.ListOperationsResponse{}
+	for {
+		some, err := catalog.Operations(s.groups.ControlState(), before, operationsAtOnce)
+		if err != nil {
+			return nil, apierr.Response(err)
+		}
+		for i := range some {
+			o := &some[i]
+			if visible(ctx, o) && matches(m, o) {
+				if len(out.Operations) == limit {
+					out.NextPageToken = request.PageToken(request.ListOperations, request.FiltersOf(m), binary.BigEndian.AppendUint64(nil, before))
+					return out, nil
+				}
+				one, err := s.row(o)
+				if err != nil {
+					return nil, apierr.Response(err)
+				}
+				out.Operations = append(out.Operations, one)
+			}
+			before = o.Sequence
+		}
+		if len(some) < operationsAtOnce {
+			return out, nil
+		}
+	}
+}
+
+// row is an operation in a listing: without its targets, and of its message ids with the only one at most.
+func (s *ControlService) row(o *catalog.Operation) (*sealanev1.Operation, error) {
+	out := OperationOf(o)
+	out.Targets = nil
+	if o.Work == nil || o.Work.Named != 1 {
+		return out, nil
+	}
+	w, err := catalog.GetWork(s.groups.ControlState(), o.ID)
+	if w != nil {
+		setWorkParameters(out, w)
+	}
+	return out, err
+}
+
+func matches(m *sealanev1.ListOperationsRequest, o *catalog.Operation) bool {
+	if m.GetState() != 0 && int32(m.GetState()) != int32(o.State) {
+		return false
+	}
+	return (m.GetKind() == "" || m.GetKind() == o.Kind.String()) && (m.GetActor() == "" || m.GetActor() == o.Actor)
+}
+
+const (
+	// watchOperationEvery is how often a watched operation is looked at.
+	watchOperationEvery = 200 * time.Millisecond
+	// lookEvery is how many of those looks ask its shards too.
+	lookEvery = 5
+)
+
+// WatchOperation sends an operation now and after each change, until it is done.
+func (s *ControlService) WatchOperation(m *sealanev1.WatchOperationRequest, stream sealanev1.ControlService_WatchOperationServer) error {
+	ctx := stream.Context()
+	s.groups.Control.CatchUp(ctx)
+	version, last := uint64(0), ""
+	for look := 0; ; look++ {
+		stored, _, err := s.findOperation(ctx, m.GetId())
+		if err != nil {
+			return apierr.Response(err)
+		}
+		if look%lookEvery == 0 || stored.Version != version {
+			o, err := s.operation(ctx, m.GetId(), true)
+			if err != nil {
+				return apierr.Response(err)
+			}
+			if now := o.String(); now != last {
+				if err := stream.Send(&sealanev1.WatchOperationResponse{Operation: o}); err != nil {
+					return err
+				}
+				last = now
+			}
+			if catalog.OperationState(o.GetState()).Done() {
+				return nil
+			}
+			version = stored.Version
+		}
+		if ctx.Err() != nil {
+			return apierr.Response(ctx.Err())
+		}
+		select {
+		case <-s.proc.Running.Done():
+			return apierr.Response(apierr.ErrDraining)
+		case <-ctx.Done():
+			return apierr.Response(ctx.Err())
+		case <-time.After(watchOperationEvery):
+		}
+		if s.proc.Draining.Load() {
+			return apierr.Response(apierr.ErrDraining)
+		}
+	}
+}

@@ -1,0 +1,167 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/controlops"
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/auth"
+	"github.com/sealane/sealane/server/internal/config"
+	"github.com/sealane/sealane/server/internal/controller"
+	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/preflight"
+	"github.com/sealane/sealane/server/internal/process"
+	"github.com/sealane/sealane/server/internal/read"
+	"github.com/sealane/sealane/server/internal/request"
+	"github.com/sealane/sealane/server/internal/wait"
+	"github.com/sealane/sealane/shard"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// ControlService registers control operations in the control group and shows how far they are. Who carries them out is at that group's leader:
+// server/membership those on the cluster, controlops/coordinator those on lanes and messages.
+type ControlService struct {
+	sealanev1.UnimplementedControlServiceServer
+	cfg        *config.Config
+	proc       *process.Process
+	groups     *group.Set
+	reader     *read.Reader
+	controller *controller.Controller
+}
+
+// NewControlService returns the service.
+func NewControlService(proc *process.Process, groups *group.Set, reader *read.Reader, ctl *controller.Controller) *ControlService {
+	return &ControlService{cfg: proc.Config, proc: proc, groups: groups, reader: reader, controller: ctl}
+}
+
+// CreateOperation registers an operation. The answer is its receipt; a quick one is done by then.
+func (s *ControlService) CreateOperation(ctx context.Context, m *sealanev1.CreateOperationRequest) (*sealanev1.CreateOperationResponse, error) {
+	out, err := s.create(ctx, m)
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	return &sealanev1.CreateOperationResponse{Operation: out}, nil
+}
+
+func (s *ControlService) create(ctx context.Context, m *sealanev1.CreateOperationRequest) (*sealanev1.Operation, error) {
+	if err := checkOperation(m); err != nil {
+		return nil, err
+	}
+	reg, ok, err := s.clusterOperation(m)
+	if err != nil {
+		return nil, err
+	}
+	if ok {
+		return s.registerCluster(ctx, reg)
+	}
+	w, err := s.workOf(ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	return s.registerWork(ctx, m, w)
+}
+
+// checkOperation checks what every kind has.
+func checkOperation(m *sealanev1.CreateOperationRequest) error {
+	var c request.Checker
+	if !validOperationID(m.GetOperationId()) {
+		c.Fail("operation_id", "must be 1 to %d of A-Z, a-z, 0-9, '.', '_', ':' and '-'", shard.MaxKeyBytes)
+	}
+	if r := m.GetReason(); r == "" || len(r) > request.MaxReasonBytes || !utf8.ValidString(r) {
+		c.Fail("reason", "must be 1 to %d bytes of UTF-8", request.MaxReasonBytes)
+	}
+	if m.GetParameters() == nil {
+		c.Fail("parameters", "exactly one kind of operation is required, for example pause_lane")
+	}
+	return c.Err()
+}
+
+func validOperationID(s string) bool {
+	if s == "" || len(s) > shard.MaxKeyBytes {
+		return false
+	}
+	for i := range len(s) {
+		c := s[i]
+		if (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') && strings.IndexByte("._:-", c) < 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// registerWork registers an operation on lanes or messages, and waits a moment for its end.
+func (s *ControlService) registerWork(ctx context.Context, m *sealanev1.CreateOperationRequest, w *controlops.Work) (*sealanev1.Operation, error) {
+	stored := registeredID(w.Namespace, m.GetOperationId())
+	if err := s.notTaken(ctx, m.GetOperationId(), stored); err != nil {
+		return nil, err
+	}
+	r, err := s.groups.Control.Do(ctx, &catalog.RegisterOperation{
+		ID: stored, Hash: w.Hash(m.GetReason()), Kind: catalog.OperationKind(w.Kind), Work: w, Actor: auth.ActorOf(ctx), Reason: m.GetReason(),
+	})
+	switch {
+	case errors.Is(err, catalog.ErrNotFound):
+		return nil, apierr.FieldError(w.Kind.String()+"."+destinationField(w), err)
+	case errors.Is(err, catalog.ErrInvalid):
+		return nil, s.beyond(ctx, w)
+	case errors.Is(err, catalog.ErrOperationConflict):
+		return nil, apierr.FieldError("operation_id", err)
+	case err != nil:
+		return nil, err
+	case r.Operation == nil:
+		return nil, fmt.Errorf("%w: no receipt", catalog.ErrCorrupt)
+	}
+	s.controller.Poke()
+	s.settle(ctx, stored)
+	return s.operation(ctx, m.GetOperationId(), true)
+}
+
+// beyond says which parameter is beyond what its destination has: a slot or a version. Everything else was checked before.
+func (s *ControlService) beyond(ctx context.Context, w *controlops.Work) error {
+	d, err := s.groups.Destination(ctx, w.Namespace, w.OnDestination())
+	switch {
+	case err != nil:
+		return err
+	case !w.AllSlots:
+		return apierr.Invalid(w.Kind.String()+".slot", "is %d, the destination has slots 0 to %d", w.Slot, d.Spec.Lane.Spread-1)
+	}
+	return apierr.Invalid(w.Kind.String()+".version", "is %d, the newest is %d", w.Version, d.Version)
+}
+
+func destinationField(w *controlops.Work) string {
+	if w.Destination == "" {
+		return "filter.destination"
+	}
+	return "destination"
+}
+
+const (
+	// settleWait is how long the answer to a creation waits for the operation to be done.
+	settleWait = time.Second
+	// settlePoll is how often it looks.
+	settlePoll = 5 * time.Millisecond
+)
+
+// settle returns when an operation is done, or after a while. What it is like is read afterwards.
+func (s *ControlService) settle(ctx context.Context, id string) {
+	ctx, cancel := context.WithTimeout(ctx, settleWait)
+	defer cancel()
+	for {
+		o, ok, err := catalog.GetOperation(s.groups.ControlState(), id)
+		if err != nil || !ok || o.State.Done() || !wait.Idle(ctx, nil, settlePoll) {
+			return
+		}
+	}
+}
+
+// Preflight says what would happen if an action were taken on a message now. It rehearses the very command on a copy of the state, so that it
+// cannot judge otherwise than the log would (R046).
+func (s *ControlService) Preflight(ctx context.Context, m *sealanev1.PreflightRequest) (*sealanev1.PreflightResponse, error) {
+	return preflight.Run(ctx, s.reader, m)
+}

@@ -1,0 +1,175 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/sealane/sealane/controlops"
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/auth"
+	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/request"
+	"github.com/sealane/sealane/shard"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// workReader turns the parameters of one kind of operation into its work, and gathers what is wrong with them.
+type workReader struct {
+	request.Checker
+	groups *group.Set
+	w      *controlops.Work
+}
+
+// workOf reads the parameters of an operation on lanes or messages.
+func (s *ControlService) workOf(ctx context.Context, m *sealanev1.CreateOperationRequest) (*controlops.Work, error) {
+	r := &workReader{groups: s.groups, w: &controlops.Work{Namespace: auth.NamespaceOf(ctx)}}
+	switch p := m.GetParameters().(type) {
+	case *sealanev1.CreateOperationRequest_Replay:
+		r.replay(p.Replay)
+	case *sealanev1.CreateOperationRequest_Resolve:
+		r.resolve(p.Resolve)
+	case *sealanev1.CreateOperationRequest_Purge:
+		r.selection(controlops.Purge, p.Purge.GetFilter(), p.Purge.GetMessageIds())
+		r.w.Rate, r.w.DryRun = p.Purge.GetRatePerSecond(), p.Purge.GetDryRun()
+	case *sealanev1.CreateOperationRequest_AbandonExport:
+		r.selection(controlops.AbandonExport, p.AbandonExport.GetFilter(), p.AbandonExport.GetMessageIds())
+		r.w.DryRun = p.AbandonExport.GetDryRun()
+	case *sealanev1.CreateOperationRequest_PauseLane:
+		r.lanes(controlops.PauseLane, p.PauseLane.GetDestination(), p.PauseLane.Slot)
+	case *sealanev1.CreateOperationRequest_ResumeLane:
+		r.lanes(controlops.ResumeLane, p.ResumeLane.GetDestination(), p.ResumeLane.Slot)
+	case *sealanev1.CreateOperationRequest_CloseLane:
+		r.lanes(controlops.CloseLane, p.CloseLane.GetDestination(), p.CloseLane.Slot)
+	case *sealanev1.CreateOperationRequest_ResetCircuit:
+		r.lanes(controlops.ResetCircuit, p.ResetCircuit.GetDestination(), p.ResetCircuit.Slot)
+	case *sealanev1.CreateOperationRequest_RepinMessages:
+		r.repin(p.RepinMessages)
+	default:
+		return nil, fmt.Errorf("%w: %s operations are in the contract and will come", apierr.ErrUnimplemented, request.KindOf(m))
+	}
+	if len(r.Violations) == 0 {
+		if v := r.w.Check(); v != nil {
+			r.Fail(r.field(v.Field), "%s", v.Text)
+		}
+	}
+	return r.w, r.Err()
+}
+
+func (r *workReader) field(name string) string { return r.w.Kind.String() + "." + name }
+
+func (r *workReader) lanes(kind controlops.Kind, destination string, slot *uint32) {
+	r.w.Kind, r.w.Destination, r.w.AllSlots = kind, destination, slot == nil
+	if slot != nil {
+		r.w.Slot = *slot
+	}
+	r.Destination(r.field("destination"), destination)
+}
+
+func (r *workReader) replay(p *sealanev1.Replay) {
+	r.selection(controlops.Replay, p.GetFilter(), p.GetMessageIds())
+	r.w.Rate, r.w.AllowDuplicate, r.w.DryRun = p.GetRatePerSecond(), p.GetAllowDuplicate(), p.GetDryRun()
+	if v := p.GetVersion(); v != "" && v != "pinned" {
+		r.version(v, "must be pinned, latest or a number from 1")
+	}
+}
+
+func (r *workReader) repin(p *sealanev1.RepinMessages) {
+	r.w.Kind, r.w.Destination, r.w.AllSlots = controlops.RepinMessages, p.GetDestination(), true
+	r.w.FromVersion, r.w.Rate, r.w.DryRun = uint64(p.GetFromVersion()), p.GetRatePerSecond(), p.GetDryRun()
+	r.Destination(r.field("destination"), p.GetDestination())
+	if p.GetVersion() == "" {
+		r.w.Version = controlops.VersionLatest
+		return
+	}
+	r.version(p.GetVersion(), "must be latest or a number from 1")
+}
+
+// latest is how the newest version of a destination is asked for.
+const latest = "latest"
+
+func (r *workReader) version(text, want string) {
+	if text == latest {
+		r.w.Version = controlops.VersionLatest
+		return
+	}
+	n, err := strconv.ParseUint(text, 10, 32)
+	if err != nil || n == 0 {
+		r.Fail(r.field("version"), "is %q, %s", request.Clipped(text), want)
+	}
+	r.w.Version = n
+}
+
+func (r *workReader) resolve(p *sealanev1.Resolve) {
+	r.w.Kind, r.w.AllSlots = controlops.Resolve, true
+	r.w.Generation, r.w.Attempt, r.w.Evidence = p.GetGeneration(), p.GetAttempt(), p.GetEvidence()
+	r.w.Verdict, r.w.Rate, r.w.DryRun = shard.ResolveVerdict(p.GetVerdict()), p.GetRatePerSecond(), p.GetDryRun()
+	if p.GetFilter() == nil || p.GetMessageId() != "" {
+		r.message("message_id", p.GetMessageId())
+	}
+	if f := p.GetFilter(); f != nil {
+		r.w.Filter = controlops.Filter{Destination: f.GetDestination(), ErrorClass: f.GetErrorClass()}
+		r.times("since", f.GetSinceAfter(), f.GetSinceBefore())
+		if f.GetDestination() != "" {
+			r.Destination(r.field("filter.destination"), f.GetDestination())
+		}
+	}
+}
+
+// selection reads which generations are meant: those of a filter, or of messages. Neither would mean everything, which nobody may ask for by
+// leaving something out.
+func (r *workReader) selection(kind controlops.Kind, f *sealanev1.DeadLetterFilter, ids []string) {
+	r.w.Kind, r.w.AllSlots = kind, true
+	if f == nil && len(ids) == 0 {
+		r.Fail(r.field("filter"), "or message_ids is required; an empty filter means every dead letter")
+		return
+	}
+	if len(ids) > controlops.MaxMessages {
+		r.Fail(r.field("message_ids"), "has %d ids, the limit is %d", len(ids), controlops.MaxMessages)
+		return
+	}
+	for i, id := range ids {
+		r.message(fmt.Sprintf("message_ids[%d]", i), id)
+	}
+	r.w.Messages = controlops.SortIDs(r.w.Messages)
+	if f == nil {
+		return
+	}
+	r.w.Filter = controlops.Filter{
+		Destination: f.GetDestination(), Reason: shard.TerminalReason(f.GetReason()), ErrorClass: f.GetErrorClass(), State: shard.GenerationState(f.GetState()),
+	}
+	r.times("failed", f.GetFailedAfter(), f.GetFailedBefore())
+	if f.GetDestination() != "" {
+		r.Destination(r.field("filter.destination"), f.GetDestination())
+	}
+	if _, ok := sealanev1.TerminalReason_Value_name[int32(f.GetReason())]; !ok {
+		r.Fail(r.field("filter.reason"), "is %d, which is none", f.GetReason())
+	}
+}
+
+func (r *workReader) times(what string, after, before *timestamppb.Timestamp) {
+	r.w.Filter.FailedAfter = r.Time(r.field("filter."+what+"_after"), after, false)
+	r.w.Filter.FailedBefore = r.Time(r.field("filter."+what+"_before"), before, true)
+}
+
+func (r *workReader) message(field, text string) {
+	if text == "" {
+		r.Fail(r.field(field), "is required")
+		return
+	}
+	id, err := shard.ParseID(text)
+	if err == nil {
+		_, err = r.groups.ShardFor(id)
+	}
+	if err != nil {
+		if len(r.Violations) == 0 {
+			r.Kind = err
+		}
+		r.Fail(r.field(field), "is refused: %s", apierr.Plain(err))
+		return
+	}
+	r.w.Messages = append(r.w.Messages, id)
+}

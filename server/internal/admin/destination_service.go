@@ -1,0 +1,197 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/auth"
+	"github.com/sealane/sealane/server/internal/config"
+	"github.com/sealane/sealane/server/internal/convert"
+	"github.com/sealane/sealane/server/internal/destinations"
+	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/request"
+	"github.com/sealane/sealane/server/secret"
+	"github.com/sealane/sealane/shard/logcodec"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// DestinationService registers where messages go.
+type DestinationService struct {
+	sealanev1.UnimplementedDestinationServiceServer
+	cfg       *config.Config
+	groups    *group.Set
+	installer *destinations.Installer
+}
+
+// NewDestinationService returns the service.
+func NewDestinationService(cfg *config.Config, groups *group.Set, installer *destinations.Installer) *DestinationService {
+	return &DestinationService{cfg: cfg, groups: groups, installer: installer}
+}
+
+// ApplyDestination registers a destination or its next version. When it answers, every shard that can hold its lanes knows the version.
+func (s *DestinationService) ApplyDestination(ctx context.Context, m *sealanev1.ApplyDestinationRequest) (*sealanev1.ApplyDestinationResponse, error) {
+	spec, err := s.spec(m)
+	if err == nil {
+		err = s.secrets(auth.NamespaceOf(ctx), spec.HTTP)
+	}
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	if err := s.installer.NotClosed(ctx, auth.NamespaceOf(ctx), spec.Name); err != nil {
+		return nil, apierr.Response(err)
+	}
+	v, changed, err := s.installer.Apply(ctx, auth.NamespaceOf(ctx), spec)
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	return &sealanev1.ApplyDestinationResponse{
+		Name: v.Spec.Name, Version: uint32(v.Version), Unchanged: !changed, CreatedAt: convert.Timestamp(v.CreatedAt),
+	}, nil
+}
+
+// spec reads and checks a definition; every problem is reported, by field.
+func (s *DestinationService) spec(m *sealanev1.ApplyDestinationRequest) (catalog.Destination, error) {
+	d := m.GetDestination()
+	if d == nil {
+		return catalog.Destination{}, apierr.Invalid("destination", "is required")
+	}
+	spec, err := convert.DestinationSpec(d)
+	if err != nil {
+		return spec, err
+	}
+	switch {
+	case spec.Name == "":
+		spec.Name = m.GetName()
+	case m.GetName() != "" && m.GetName() != spec.Name:
+		return spec, apierr.Invalid("name", "is %q in the path and %q in the definition", request.Clipped(m.GetName()), request.Clipped(spec.Name))
+	}
+	spec = spec.WithDefaults()
+	var c request.Checker
+	for _, p := range spec.Validate(s.groups.Cluster.Shards) {
+		c.Fail(p.Field, "%s", p.Reason)
+	}
+	if share := spec.Lane.MaxBytesInFlight / uint64(max(spec.Lane.Spread, 1)); share < uint64(s.cfg.MaxPayloadBytes) {
+		c.Fail("lane.max_bytes_in_flight", "gives each slot %d bytes, must be at least the payload limit of %d", share, s.cfg.MaxPayloadBytes)
+	}
+	return spec, c.Err()
+}
+
+const secretHeaders = "http.secret_headers."
+
+// notYours says what a namespace may name in place of another's secret.
+func notYours(namespace string) string {
+	if own := catalog.SecretVariables(namespace); own != "" {
+		return "must be encrypted, or in namespace " + namespace + " a variable that begins with " + own
+	}
+	return "must be encrypted: namespace " + namespace + " has no variables"
+}
+
+// secrets refuses those of other namespaces, and encrypted ones that would block the destination's lanes: they must open here, for this namespace.
+// Variables and files are not looked at, so that nobody learns what a node has.
+func (s *DestinationService) secrets(namespace string, h *catalog.HTTPTarget) error {
+	var c request.Checker
+	known, err := s.groups.EveryNodeReads(logcodec.VersionSecrets)
+	if err != nil {
+		return err
+	}
+	open := func(field string, ref catalog.SecretRef) {
+		if !ref.BelongsTo(namespace) {
+			c.Fail(field, "%s", notYours(namespace))
+		}
+		if !known && (ref.Encrypted != "" || strings.HasPrefix(field, secretHeaders)) {
+			c.Fail(field, "is not known to every node of the cluster yet: upgrade all of them first")
+		}
+		if ref.Encrypted == "" {
+			return
+		}
+		ring, err := auth.ClusterKeys(s.cfg.ClusterKey)
+		if err == nil {
+			_, err = ring.Open(namespace, ref.Encrypted)
+		}
+		if errors.Is(err, secret.ErrSealed) {
+			c.Fail(field, "cannot be opened: it is damaged, its key is not among the node's cluster keys, or it was made for another namespace")
+		} else if err != nil {
+			c.Fail(field, "cannot be opened: this node has no usable cluster-key")
+		}
+	}
+	if h != nil {
+		for _, ref := range h.SigningSecrets {
+			open("http.signing.standard_webhooks", ref)
+		}
+		for _, one := range h.SecretHeaders {
+			open(secretHeaders+one.Name, one.Value)
+		}
+	}
+	return c.Err()
+}
+
+// GetDestination reads one version, the newest unless a number is given.
+func (s *DestinationService) GetDestination(ctx context.Context, m *sealanev1.GetDestinationRequest) (*sealanev1.GetDestinationResponse, error) {
+	var c request.Checker
+	c.Destination("name", m.GetName())
+	if err := c.Err(); err != nil {
+		return nil, apierr.Response(err)
+	}
+	v, err := s.read(ctx, auth.NamespaceOf(ctx), m.GetName(), uint64(m.GetVersion()))
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	return &sealanev1.GetDestinationResponse{Destination: convert.DestinationOf(&v)}, nil
+}
+
+func (s *DestinationService) read(ctx context.Context, namespace, name string, version uint64) (catalog.Version, error) {
+	s.groups.Control.CatchUp(ctx)
+	if version == 0 {
+		return s.groups.Destination(ctx, namespace, name)
+	}
+	v, ok, err := catalog.GetVersion(s.groups.Control.State, namespace, name, version)
+	if err == nil && !ok {
+		err = fmt.Errorf("%w: %q version %d", apierr.ErrDestinationNotFound, name, version)
+	}
+	return v, err
+}
+
+// ListDestinations lists the newest versions by name.
+func (s *DestinationService) ListDestinations(ctx context.Context, m *sealanev1.ListDestinationsRequest) (*sealanev1.ListDestinationsResponse, error) {
+	limit, err := request.PageSize(m.GetPageSize())
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	after, err := request.ParsePageToken(request.ListDestinations, request.FiltersOf(m), m.GetPageToken())
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	s.groups.Control.CatchUp(ctx)
+	page, err := catalog.List(s.groups.Control.State, auth.NamespaceOf(ctx), string(after), limit+1)
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	out := &sealanev1.ListDestinationsResponse{}
+	if len(page) > limit {
+		page = page[:limit]
+		out.NextPageToken = request.PageToken(request.ListDestinations, request.FiltersOf(m), []byte(page[limit-1].Spec.Name))
+	}
+	for i := range page {
+		out.Destinations = append(out.Destinations, convert.DestinationOf(&page[i]))
+	}
+	return out, nil
+}
+
+// DeleteDestination closes a destination to new messages; refused while anything of it is pending.
+func (s *DestinationService) DeleteDestination(ctx context.Context, m *sealanev1.DeleteDestinationRequest) (*sealanev1.DeleteDestinationResponse, error) {
+	var c request.Checker
+	c.Destination("name", m.GetName())
+	err := c.Err()
+	if err == nil {
+		err = s.installer.Delete(ctx, auth.NamespaceOf(ctx), m.GetName())
+	}
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	return &sealanev1.DeleteDestinationResponse{}, nil
+}

@@ -1,0 +1,68 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/server/access"
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/auth"
+)
+
+// Operation ids are the callers' own, so every namespace has its own, and the cluster too: otherwise the second one to say `op-1` would hear that somebody
+// had said it before, and what that was. In the register, and in the shards, an id stands as <namespace>/<id>; those of the default namespace stand as they
+// are, and those of the cluster as /<id>. No id and no namespace has a slash.
+
+// onCluster stands for the cluster where a namespace is asked for.
+const onCluster = ""
+
+// registeredID is an operation's id in the register.
+func registeredID(namespace, id string) string {
+	if namespace == catalog.DefaultNamespace {
+		return id
+	}
+	return namespace + "/" + id
+}
+
+// registeredFor is the namespace of an id in the register.
+func registeredFor(registered string) string {
+	if i := strings.LastIndexByte(registered, '/'); i >= 0 {
+		return registered[:i]
+	}
+	return catalog.DefaultNamespace
+}
+
+// findOperation reads what the caller calls by an id: an operation of its namespace, or else one on the cluster. Only what the caller may see is found.
+func (s *ControlService) findOperation(ctx context.Context, id string) (catalog.Operation, bool, error) {
+	for _, stored := range []string{registeredID(auth.NamespaceOf(ctx), id), registeredID(onCluster, id)} {
+		o, ok, err := catalog.GetOperation(s.groups.ControlState(), stored)
+		if err != nil || ok && visible(ctx, &o) {
+			return o, err == nil, err
+		}
+	}
+	return catalog.Operation{}, false, nil
+}
+
+// notTaken refuses an id under which the caller knows an operation already, of its namespace or on the cluster: it could not be told from the new one, which
+// stands in the register as stored.
+func (s *ControlService) notTaken(ctx context.Context, id, stored string) error {
+	if _, known, err := catalog.GetOperation(s.groups.ControlState(), stored); err != nil || known {
+		return err // the register tells a repetition from another operation
+	}
+	o, ok, err := s.findOperation(ctx, id)
+	if err != nil || !ok {
+		return err
+	}
+	return apierr.FieldError("operation_id", fmt.Errorf("%w: %q is a %s", catalog.ErrOperationConflict, id, o.Kind))
+}
+
+// seesOperation tells whether a caller may know of an operation of a namespace; "" stands for those on the cluster.
+func seesOperation(ctx context.Context, namespace string) bool {
+	c := access.From(ctx)
+	if namespace == "" {
+		return c.May(access.Monitor|access.Cluster) == nil
+	}
+	return namespace == c.Namespace && c.May(access.Reader|access.Operator|access.Admin) == nil
+}

@@ -1,0 +1,41 @@
+package apierr
+
+import (
+	"errors"
+)
+
+// Package server exports these errors under the same names, and documents them.
+var (
+	ErrBackupRunning       = errors.New("server: another state is being read for a backup")
+	ErrWallClock           = errors.New("server: the wall clock is wrong")
+	ErrConfig              = errors.New("server: invalid configuration")
+	ErrInvalidRequest      = errors.New("server: invalid request")
+	ErrTooLarge            = errors.New("server: too large")
+	ErrInvalidJSON         = errors.New("server: invalid JSON")
+	ErrPageToken           = errors.New("server: invalid page token")
+	ErrDeadLetterNotFound  = errors.New("server: no dead letter")
+	ErrUnimplemented       = errors.New("server: not in this version")
+	ErrDraining            = errors.New("server: node is stopping")
+	ErrWatcherSlow         = errors.New("server: watcher is too slow")
+	ErrTooManyWatchers     = errors.New("server: too many watches")
+	ErrNoRoute             = errors.New("server: no such path")
+	ErrCrossOrigin         = errors.New("server: cross-origin call")
+	ErrDirectoryLost       = errors.New("server: the cluster knows this node with another data directory")
+	ErrAlreadyFounded      = errors.New("server: the initial cluster exists already")
+	ErrFoundersDiffer      = errors.New("server: the nodes of the initial cluster are configured differently")
+	ErrJoin                = errors.New("server: cannot join the cluster")
+	ErrTwoProcesses        = errors.New("server: another process runs or has run as this node, with another copy of its data directory")
+	ErrRemoved             = errors.New("server: this node was removed from the cluster")
+	ErrLeaderUnreachable   = errors.New("server: leader cannot be reached")
+	ErrDestinationInUse    = errors.New("server: destination still has pending messages")
+	ErrPeer                = errors.New("server: another node answered")
+	ErrShardCount          = errors.New("server: number of shards is fixed when a cluster is founded")
+	ErrNoPeers             = errors.New("server: node has no peer port")
+	ErrForeignIncarnation  = errors.New("server: message id belongs to another cluster incarnation")
+	ErrUnknownShard        = errors.New("server: no such shard in this cluster")
+	ErrNotInBackup         = errors.New("server: not in the backup that this cluster was restored from")
+	ErrDestinationNotFound = errors.New("server: destination not found")
+	ErrNoReplica           = errors.New("server: no replica of the shard can be reached")
+	ErrNoSpace             = errors.New("server: disk is nearly full")
+	ErrVerify              = errors.New("server: the data directory has problems")
+)

@@ -1,0 +1,265 @@
+package apierr
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/protoadapt"
+
+	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/shard"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// Domain is the domain of every google.rpc.ErrorInfo that Sealane makes.
+const Domain = "sealane.io"
+
+// RowOf finds an error's row.
+func RowOf(err error) Row {
+	for _, row := range errorTable {
+		if !errors.Is(err, row.err) {
+			continue
+		}
+		var rej *shard.Rejection
+		if row.Reason == "" && errors.As(err, &rej) {
+			row.Reason = string(rej.Reason)
+		}
+		return row
+	}
+	return Row{err: err, code: codes.Internal, Reason: reasonInternal, inside: true}
+}
+
+// Violation is one field of a request and the limit it breaks.
+type Violation struct{ Field, Reason string }
+
+// InvalidRequest is an ErrInvalidRequest (or an ErrTooLarge) with the fields that caused it.
+type InvalidRequest struct {
+	Kind       error
+	Violations []Violation
+}
+
+func (e *InvalidRequest) Error() string {
+	s := ""
+	for i, v := range e.Violations {
+		if i > 0 {
+			s += "; "
+		}
+		s += v.Field + " " + v.Reason
+	}
+	return s
+}
+
+func (e *InvalidRequest) Unwrap() error { return e.Kind }
+
+func Invalid(field, format string, args ...any) error {
+	return &InvalidRequest{Kind: ErrInvalidRequest, Violations: []Violation{{field, fmt.Sprintf(format, args...)}}}
+}
+
+// told is an error that tells programs one thing more, in the metadata of its ErrorInfo.
+type told struct {
+	error
+	name, value string
+}
+
+func (e *told) Unwrap() error { return e.error }
+
+// FieldError is an error about one field of a request that another package found.
+func FieldError(field string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return &InvalidRequest{Kind: err, Violations: []Violation{{field, "is refused: " + Plain(err)}}}
+}
+
+// Plain is an error's text as a client gets it: without the names of our packages, and a rejection as a sentence.
+func Plain(err error) string {
+	var rej *shard.Rejection
+	if errors.As(err, &rej) {
+		s, ok := rejectionTexts[rej.Reason]
+		if !ok {
+			s = string(rej.Reason)
+		}
+		if detail := strings.TrimSpace(rej.Field + " " + rej.Detail); detail != "" {
+			s += ": " + detail
+		}
+		return s
+	}
+	s := err.Error()
+	var peers inside
+	if errors.As(err, &peers) {
+		s = strings.Replace(s, ": "+string(peers), "", 1)
+	}
+	for _, room := range []string{"server: ", "access: ", "shard: ", "catalog: ", "replication: ", "storage: ", "delivery: ", "host: ", "lane: "} {
+		s = strings.TrimPrefix(strings.ReplaceAll(strings.ReplaceAll(s, ": "+room, ": "), "\n"+room, "\n"), room)
+	}
+	return s
+}
+
+// rejectionTexts say in a few words what the shard refused; field and detail follow.
+var rejectionTexts = map[shard.Reason]string{
+	shard.ErrIdempotencyConflict.Reason: "the idempotency key was used for another message",
+	shard.ErrMessageIDConflict.Reason:   "the message id exists already",
+	shard.ErrSubmitByPassed.Reason:      "it is too late for this submit",
+	shard.ErrDestinationUnknown.Reason:  "no such destination",
+	shard.ErrDeliveryWindow.Reason:      "the times of the delivery are out of bounds",
+	shard.ErrOrderingKey.Reason:         "this destination cannot keep an order",
+	shard.ErrLaneClosed.Reason:          "the lane is closed for ever",
+	shard.ErrBacklogFull.Reason:         "the backlog is full",
+	shard.ErrMessageNotFound.Reason:     "no such message",
+	shard.ErrLaneNotFound.Reason:        "no such lane",
+	shard.ErrTooLate.Reason:             "too late",
+	shard.ErrAlreadyTerminal.Reason:     "the generation has ended",
+	shard.ErrVersionConflict.Reason:     "another generation is current",
+	shard.ErrStale.Reason:               "overtaken by an earlier change",
+	shard.ErrAttemptNotUncertain.Reason: "the attempt is not uncertain",
+	shard.ErrBudgetUsed.Reason:          "the attempts that the policy allows are used up",
+	shard.ErrOperationConflict.Reason:   "the operation id was used for another operation",
+	shard.ErrAlreadyOpen.Reason:         "the lane is open already",
+	shard.ErrAlreadyPaused.Reason:       "the lane is paused already",
+	shard.ErrNotReplayable.Reason:       "the message has nothing to replay",
+	shard.ErrAllowDuplicate.Reason:      "the receiver may already have the message",
+	shard.ErrHeld.Reason:                "something still needs the message",
+	shard.ErrNotHeld.Reason:             "no export of it is open",
+	shard.ErrMessageRemoved.Reason:      "the message was purged",
+	shard.ErrNotSupported.Reason:        "not in this version",
+	shard.ErrOutcomeIllegal.Reason:      "an outcome that cannot be",
+	shard.ErrInvalidArgument.Reason:     "a field is out of its limits",
+}
+
+// answer is an error on its way out: the status that the client gets, and the cause that only the node's log gets.
+type answer struct {
+	cause error
+	st    *status.Status
+}
+
+func (a *answer) Error() string { return a.cause.Error() }
+
+func (a *answer) Unwrap() error { return a.cause }
+
+// GRPCStatus is what both doors send.
+func (a *answer) GRPCStatus() *status.Status { return a.st }
+
+// Response is what a service returns for an error.
+func Response(err error) error { return &answer{err, StatusOf(err)} }
+
+// StatusOf turns an error into what a client gets: code, text, ErrorInfo with the stable reason, and the fields concerned.
+func StatusOf(err error) *status.Status {
+	if st, ok := status.FromError(err); ok {
+		return st
+	}
+	return withDetails(err)
+}
+
+func withDetails(err error, more ...protoadapt.MessageV1) *status.Status {
+	row := RowOf(err)
+	code := row.code
+	if row.Reason == reasonMaybe {
+		// The caller's own deadline keeps its code: that is what its library expects. The reason says what it means for the message.
+		switch {
+		case errors.Is(err, context.DeadlineExceeded):
+			code = codes.DeadlineExceeded
+		case errors.Is(err, context.Canceled):
+			code = codes.Canceled
+		}
+	}
+	if errors.Is(row.err, replication.ErrContext) && errors.Is(err, context.Canceled) {
+		code = codes.Canceled
+	}
+	text := valid(Plain(err))
+	if row.inside {
+		text = "the node cannot do this now (" + row.Reason + "); its log says why"
+	}
+	info := &errdetails.ErrorInfo{Reason: row.Reason, Domain: Domain}
+	details := []protoadapt.MessageV1{info}
+	violations := ViolationsOf(err)
+	if len(violations) > 0 {
+		info.Metadata = map[string]string{"field": valid(violations[0].Field)}
+		if code == codes.InvalidArgument {
+			bad := &errdetails.BadRequest{}
+			for _, v := range violations {
+				bad.FieldViolations = append(bad.FieldViolations, &errdetails.BadRequest_FieldViolation{
+					Field: valid(v.Field), Description: valid(v.Reason), Reason: row.Reason,
+				})
+			}
+			details = append(details, bad)
+		}
+	}
+	var also *told
+	if errors.As(err, &also) && info.Metadata != nil {
+		info.Metadata[also.name] = valid(also.value)
+	}
+	st, failed := status.New(code, text).WithDetails(append(details, more...)...)
+	if failed != nil {
+		return status.New(code, text) // only an error without a code can fail here, and no row has OK
+	}
+	return st
+}
+
+// valid is a text as protobuf takes it. One that is not would cost the answer its details, and a batch all of its answers.
+func valid(s string) string { return strings.ToValidUTF8(s, "?") }
+
+// ViolationsOf are the fields an error speaks of.
+func ViolationsOf(err error) []Violation {
+	var bad *InvalidRequest
+	if errors.As(err, &bad) {
+		return bad.Violations
+	}
+	var rej *shard.Rejection
+	if errors.As(err, &rej) && rej.Field != "" {
+		return []Violation{{rej.Field, rej.Detail}}
+	}
+	return nil
+}
+
+// SubmitStatus is statusOf with a SubmitErrorDetail. certain says that the caller knows the message was not proposed; beyond that a
+// verdict of the shard and a refusal before the log are certain, and everything else is maybe (DESIGN 3).
+func SubmitStatus(err error, certain bool) *status.Status {
+	detail := &sealanev1.SubmitErrorDetail{Acceptance: sealanev1.Acceptance_MAYBE_ACCEPTED}
+	if certain || NotAccepted(err) {
+		detail.Acceptance = sealanev1.Acceptance_NOT_ACCEPTED
+	}
+	if v := ViolationsOf(err); len(v) > 0 {
+		detail.Field = valid(v[0].Field)
+	}
+	return withDetails(err, detail)
+}
+
+// NotAccepted tells whether an error proves that a proposed command did not and will not take effect.
+func NotAccepted(err error) bool {
+	if errors.Is(err, replication.ErrMaybeAccepted) {
+		return false
+	}
+	var rej *shard.Rejection
+	return errors.As(err, &rej) || errors.Is(err, ErrNoSpace) || errors.Is(err, ErrLeaderUnreachable) || errors.Is(err, ErrDraining) ||
+		replication.NotAccepted(err)
+}
+
+// WithStatus is an error whose status the caller has made already.
+func WithStatus(cause error, st *status.Status) error { return &answer{cause, st} }
+
+// WithMetadata adds one entry to the ErrorInfo of an error about a field.
+func WithMetadata(err error, name, value string) error { return &told{err, name, value} }
+
+// Violated is an error of the given kind about one field.
+func Violated(kind error, field, reason string) error {
+	return &InvalidRequest{Kind: kind, Violations: []Violation{{field, reason}}}
+}
+
+func ReasonOf(st *status.Status) string {
+	for _, d := range st.Details() {
+		if info, ok := d.(*errdetails.ErrorInfo); ok && info.GetDomain() == Domain {
+			return info.GetReason()
+		}
+	}
+	return ""
+}
+
+func MessageNotFound(id shard.MessageID) error {
+	return &shard.Rejection{Reason: shard.ErrMessageNotFound.Reason, Field: "message_id", Detail: id.String()}
+}

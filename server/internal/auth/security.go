@@ -1,0 +1,164 @@
+package auth
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"log/slog"
+	"net"
+	"time"
+
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/server/access"
+	"github.com/sealane/sealane/server/certificate"
+	"github.com/sealane/sealane/server/files"
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/config"
+	"github.com/sealane/sealane/server/secret"
+)
+
+// Security is how connections are secured and who may call. Both doors for clients are secured exactly when callers are known: keys must not
+// travel in clear, and TLS between nodes alone changes nothing for clients.
+type Security struct {
+	Certificates *certificate.Files // nil: no TLS
+	Callers      *access.Callers    // nil: authentication is off, and the doors are on loopback
+}
+
+// Open reads the files that a configuration names.
+func Open(cfg *config.Config) (*Security, error) {
+	s := &Security{}
+	var err error
+	if cfg.TLSCert != "" {
+		p := certificate.Paths{Cert: cfg.TLSCert, Key: cfg.TLSKey, CA: cfg.TLSCA, ClientCA: cfg.ClientCA}
+		p.Host, _, _ = net.SplitHostPort(cfg.PeerAddr) // Validate has parsed it; a node without peers has none
+		if s.Certificates, err = certificate.Load(p); err != nil {
+			return nil, fmt.Errorf("%w: %w", apierr.ErrConfig, err)
+		}
+	}
+	if cfg.AuthConfig != "" {
+		if s.Callers, err = access.Load(cfg.AuthConfig); err != nil {
+			return nil, fmt.Errorf("%w: auth-config: %w", apierr.ErrConfig, err)
+		}
+	}
+	if cfg.ClusterKey != "" {
+		if _, err := ClusterKeys(cfg.ClusterKey); err != nil {
+			return nil, fmt.Errorf("%w: cluster-key: %w", apierr.ErrConfig, err)
+		}
+	}
+	return s, nil
+}
+
+// Peers are the credentials of the port between nodes, nil without TLS.
+func (s *Security) Peers() credentials.TransportCredentials {
+	if s.Certificates == nil {
+		return nil
+	}
+	return s.Certificates.Peers()
+}
+
+// refreshEvery is how often the files of certificates and principals are looked at.
+const refreshEvery = time.Second
+
+// FollowFiles takes over files that change until the context ends. A bad file changes nothing, and the log says so once.
+func (s *Security) FollowFiles(ctx context.Context, log *slog.Logger) {
+	tick := time.NewTicker(refreshEvery)
+	defer tick.Stop()
+	refresh := func(what string, f func() (bool, error)) {
+		changed, err := f()
+		if err != nil {
+			log.Error("a changed file cannot be used; the node goes on with what it had", "file", what, "error", err)
+		} else if changed {
+			log.Info("a changed file was taken over", "file", what)
+		}
+	}
+	var notices certificate.Notices
+	for {
+		if s.Certificates != nil {
+			refresh("certificates", s.Certificates.Refresh)
+			s.announceEnd(log, &notices)
+		}
+		if s.Callers != nil {
+			refresh("auth-config", s.Callers.Refresh)
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// announceEnd says weeks before that the certificate in use ends, and again and again once it is of no use: connections that are open go on, so nothing else shows it.
+func (s *Security) announceEnd(log *slog.Logger, notices *certificate.Notices) {
+	now := time.Now()
+	from, to := s.Certificates.Span()
+	if !notices.Due(now, from, to) {
+		return
+	}
+	if now.After(from) && now.Before(to) {
+		log.Warn("the node's certificate, or an authority above it, runs out soon: replace the files of tls-cert and tls-key", "end", to)
+		return
+	}
+	log.Error("the node's certificate is not valid now: new connections of clients and nodes fail; replace the files of tls-cert and tls-key", "from", from, "end", to)
+}
+
+// caller finds out who calls, from the Authorization header and the connection.
+func (s *Security) caller(authorization []string, conn *tls.ConnectionState) (*access.Caller, error) {
+	if s.Callers == nil {
+		return access.Local(catalog.DefaultNamespace), nil
+	}
+	var shown *x509.Certificate
+	if conn != nil && len(conn.VerifiedChains) > 0 {
+		shown = conn.VerifiedChains[0][0]
+	}
+	return s.Callers.Caller(authorization, shown)
+}
+
+// Admit decides whether a call with these roles may go on, and as whose.
+func (s *Security) Admit(roles access.Roles, authorization []string, conn *tls.ConnectionState) (*access.Caller, error) {
+	c, err := s.caller(authorization, conn)
+	if roles&access.Everybody != 0 {
+		if err != nil {
+			c = access.Nobody()
+		}
+		return c, nil
+	}
+	if err == nil {
+		err = c.May(roles)
+	}
+	return c, err
+}
+
+// AdmitGRPC is admit for a call of the gRPC door.
+func (s *Security) AdmitGRPC(ctx context.Context, method string) (*access.Caller, error) {
+	var conn *tls.ConnectionState
+	if p, ok := peer.FromContext(ctx); ok {
+		if info, ok := p.AuthInfo.(credentials.TLSInfo); ok {
+			conn = &info.State
+		}
+	}
+	return s.Admit(access.OfCall(method), metadata.ValueFromIncomingContext(ctx, "authorization"), conn)
+}
+
+// NamespaceOf is the caller's tenant. It comes from the credential and never from the request; it is `default` while authentication is off.
+func NamespaceOf(ctx context.Context) string { return access.From(ctx).Namespace }
+
+// ActorOf names the caller in the audit.
+func ActorOf(ctx context.Context) string { return access.From(ctx).Name }
+
+// ClusterKeys reads the file of cluster keys.
+func ClusterKeys(path string) (*secret.Ring, error) {
+	if path == "" {
+		return nil, fmt.Errorf("%w: this node has no cluster-key", secret.ErrRing)
+	}
+	b, err := files.Read(path)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", secret.ErrRing, err)
+	}
+	return secret.Parse(b)
+}

@@ -1,0 +1,115 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/config"
+	"github.com/sealane/sealane/server/internal/peers"
+	"github.com/sealane/sealane/server/internal/wait"
+)
+
+// hopelessFor is how long in a row a join address may look like a mistake before the start ends: a name that nobody has, a port that speaks
+// something else. A member that is merely not there yet is waited for without a bound.
+const hopelessFor = 5 * time.Second
+
+// join asks a member of the cluster to take this node in, until it does or says that it never will, or until the address is clearly wrong.
+func (mb *Member) join(ctx context.Context) error {
+	if why := config.JoinsItself(mb.cfg); why != "" {
+		return fmt.Errorf("%w: join is %q: %s", apierr.ErrJoin, mb.cfg.Join, why)
+	}
+	complain, hopeful := time.Now().Add(complainEvery), time.Now()
+	for {
+		err := mb.registerThrough(ctx, config.JoinName)
+		if err == nil {
+			return nil
+		}
+		if verdict := mb.refusal(err); verdict != nil {
+			return verdict
+		}
+		why, hopeless := mb.judge(ctx, err)
+		switch {
+		case ctx.Err() != nil:
+		case !hopeless:
+			hopeful = time.Now()
+		case time.Since(hopeful) >= hopelessFor:
+			return fmt.Errorf("%w: join is %q: %s", apierr.ErrJoin, mb.cfg.Join, why)
+		}
+		if time.Now().After(complain) {
+			mb.log.Warn("waiting to join the cluster", "at", mb.cfg.Join, "why", why)
+			if err := mb.disowned(ctx); err != nil {
+				return err
+			}
+			complain = time.Now().Add(complainEvery)
+		}
+		if err := wait.Pause(ctx, peers.AskPause); err != nil {
+			return fmt.Errorf("waiting to join at %s: %w", mb.cfg.Join, err)
+		}
+	}
+}
+
+// judge says in words why the node at the join address did not take this one in, and whether the address looks like a mistake.
+func (mb *Member) judge(ctx context.Context, err error) (why string, hopeless bool) {
+	switch status.Code(err) {
+	case codes.Unimplemented, codes.Unauthenticated, codes.PermissionDenied:
+		return "what answers there is no peer port; it may be the port for clients. Give the peer-addr of a member", true
+	case codes.FailedPrecondition: // the transport's: identity, version, cluster
+		return status.Convert(err).Message(), true
+	}
+	speaks, dialled := mb.speaks(ctx)
+	var unknown *net.DNSError
+	switch {
+	case errors.As(dialled, &unknown) && unknown.IsNotFound:
+		return "no host has that name", true
+	case dialled != nil:
+		return "nobody answers there: " + dialled.Error(), false
+	case speaks != "":
+		return "what answers there speaks " + speaks + " and not the protocol between nodes. Give the peer-addr of a member", true
+	}
+	return status.Convert(err).Message(), false
+}
+
+// probeWait bounds the look at who is behind a port.
+const probeWait = time.Second
+
+// http2Preface is what a gRPC client says first, with an empty frame of settings.
+const http2Preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00"
+
+// speaks dials the join address and tells what is spoken there where that is certainly not gRPC; the error is that of dialling.
+func (mb *Member) speaks(ctx context.Context) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, probeWait)
+	defer cancel()
+	dial := mb.cfg.Seams.Dial
+	if dial == nil {
+		dial = func(ctx context.Context, address string) (net.Conn, error) {
+			var d net.Dialer
+			return d.DialContext(ctx, "tcp", address)
+		}
+	}
+	conn, err := dial(ctx, mb.cfg.Join)
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = conn.Close() }() // nothing was to be kept
+	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })
+	defer stop()
+	first := make([]byte, 5)
+	if _, err := conn.Write([]byte(http2Preface)); err != nil {
+		return "", nil // it hung up; the call's own error says more
+	}
+	got, _ := conn.Read(first)
+	switch {
+	case got == len(first) && string(first) == "HTTP/":
+		return "HTTP", nil
+	case got > 0 && first[0] == 0x15 && mb.cfg.TLSCert == "": // an alert
+		return "TLS, which this node is not configured for,", nil
+	}
+	return "", nil
+}

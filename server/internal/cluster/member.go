@@ -1,0 +1,152 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/sealane/sealane/server/internal/config"
+	"github.com/sealane/sealane/server/internal/controller"
+	"github.com/sealane/sealane/server/internal/destinations"
+	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/peers"
+	"github.com/sealane/sealane/server/internal/process"
+	"github.com/sealane/sealane/server/internal/wait"
+	"github.com/sealane/sealane/storage"
+)
+
+// Member is this node as a member of its cluster: it founds or joins it, and then follows the control group.
+type Member struct {
+	cfg        *config.Config
+	log        *slog.Logger
+	proc       *process.Process
+	store      *storage.Store
+	peers      *peers.Peers
+	groups     *group.Set
+	installer  *destinations.Installer
+	controller *controller.Controller
+	addresses  ClientAddresses
+
+	founding    []string          // replica ids of the founders; nil unless this start founds a cluster
+	metBoots    map[string]uint64 // boot ids of the other founders, by node
+	registering sync.Once
+	beginning   sync.Mutex     // one foundCluster at a time
+	Leading     sync.WaitGroup // what leadControl begins, until the control group is closed
+
+	// Used by the goroutine of the greetings alone.
+	gateTold bool      // the log says that the clock gate is closed
+	met      time.Time // when most of the cluster answered for the first time
+}
+
+// NewMember returns a member that has not looked for its cluster yet.
+func NewMember(
+	proc *process.Process, store *storage.Store, others *peers.Peers, groups *group.Set,
+	installer *destinations.Installer, ctl *controller.Controller, addresses ClientAddresses,
+) *Member {
+	return &Member{
+		cfg: proc.Config, log: proc.Log, proc: proc, store: store, peers: others, groups: groups,
+		installer: installer, controller: ctl, addresses: addresses,
+	}
+}
+
+// ClientAddresses are where clients reach a node.
+type ClientAddresses struct{ GRPC, HTTP string }
+
+// Alone tells whether this start depends on no other node.
+func (mb *Member) Alone() bool {
+	return len(mb.cfg.InitialCluster) == 0 && mb.cfg.Join == "" && !mb.proc.HadState
+}
+
+// OpenControl brings up the control group and waits until it says what the cluster is.
+func (mb *Member) OpenControl(ctx context.Context) error {
+	voters, err := mb.founders(ctx)
+	if err != nil {
+		return err
+	}
+	if err := mb.groups.StartControl(voters); err != nil {
+		return err
+	}
+	if voters == nil && mb.founding == nil {
+		mb.stayRegistered() // others may not know where this node is, and it hears nothing until they do
+	}
+	complain := time.Now().Add(complainEvery)
+	for {
+		known, err := mb.clusterKnown()
+		if err != nil || known {
+			return err
+		}
+		if time.Now().After(complain) {
+			text := "waiting for the control group"
+			if mb.proc.Incarnation.Load() != 0 {
+				text += "; if every node has moved since, --join with the new peer address of one helps"
+			}
+			mb.log.Info(text, "leader", mb.groups.Control.Ref.Leader(), "asked", strings.Join(mb.acquaintances(), ","))
+			complain = time.Now().Add(complainEvery)
+		}
+		if err := mb.proc.Await(ctx, mb.groups.Control.Changed, peers.AskPause); err != nil {
+			return fmt.Errorf("control group: %w", err)
+		}
+	}
+}
+
+// LeadControl is told that this node leads the control group. That can happen until the group is closed, when nothing else runs any more.
+func (mb *Member) LeadControl(term uint64) {
+	mb.Leading.Go(func() {
+		if err := mb.foundCluster(mb.proc.Running); err != nil && mb.groups.Control.Ref.Term.Load() == term && mb.proc.Running.Err() == nil {
+			mb.proc.Fail(fmt.Errorf("found the cluster: %w", err))
+			return
+		}
+		mb.controller.Start(term)
+	})
+}
+
+// AwaitLeaders waits until this node knows a leader of every group, and takes proposals where it is the leader itself.
+func (mb *Member) AwaitLeaders(ctx context.Context) error {
+	complain := time.Now().Add(complainEvery)
+	for {
+		var missing []uint32
+		for number, ref := range mb.groups.Refs() {
+			if leader := ref.Leader(); leader == "" || leader == mb.cfg.NodeID && !ref.Leads() {
+				missing = append(missing, number)
+			}
+		}
+		if len(missing) == 0 {
+			return nil
+		}
+		if time.Now().After(complain) {
+			mb.log.Info("waiting for leaders", "groups", fmt.Sprint(missing))
+			complain = time.Now().Add(complainEvery)
+		}
+		if err := mb.proc.Await(ctx, nil, leaderPoll); err != nil {
+			if ctx.Err() == nil {
+				return err // the node has failed, whatever it waited for
+			}
+			return fmt.Errorf("waiting for the leaders of groups %v: %w", missing, err)
+		}
+	}
+}
+
+// leaderPoll is how often a start looks whether every group has a leader.
+const leaderPoll = 10 * time.Millisecond
+
+// Follow makes this node what the control group's state says: with the replicas it shall hold and no other, and with destinations
+// installed in the shards it leads.
+func (mb *Member) Follow(ctx context.Context) {
+	mb.proc.Background.Go(func() { mb.installer.Run(ctx) })
+	mb.stayRegistered()
+	for {
+		if err := errors.Join(mb.groups.FollowPause(), mb.groups.Reconcile(ctx)); err != nil && ctx.Err() == nil {
+			mb.proc.Fail(err)
+			return
+		}
+		mb.controller.Poke()
+		mb.installer.Wake()
+		if !wait.Idle(ctx, mb.groups.Control.Changed, group.FollowEvery) {
+			return
+		}
+	}
+}

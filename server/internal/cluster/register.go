@@ -1,0 +1,221 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/status"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/config"
+	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/peers"
+	"github.com/sealane/sealane/server/internal/wait"
+	"github.com/sealane/sealane/shard/logcodec"
+
+	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
+)
+
+// The control group's record of a node says where it is reached, and by which process. A node that comes back at another address is called by
+// nobody until that record is right, and its own state may be too young or too old to know where the others are. So it registers through anybody
+// that it can reach.
+
+// info is this node as the control group shall record it.
+func (mb *Member) info() catalog.Node {
+	return catalog.Node{
+		ID: mb.cfg.NodeID, Replica: mb.proc.Replica, PeerAddress: mb.peers.Address(), Version: mb.proc.Version, Boot: mb.proc.Boot, LogVersion: logcodec.Version,
+		GRPCAddress: mb.addresses.GRPC, HTTPAddress: mb.addresses.HTTP,
+	}
+}
+
+// Register records a node's process in the control group.
+func (mb *Member) Register(ctx context.Context, node catalog.Node) error {
+	_, err := mb.groups.Control.Do(ctx, &catalog.RegisterNode{Node: node})
+	return err
+}
+
+// stayRegistered begins to keep this process registered. That may have to wait for the control group, and nothing else waits with it.
+func (mb *Member) stayRegistered() {
+	mb.registering.Do(func() {
+		mb.proc.Background.Go(func() {
+			for {
+				mb.keepRegistered(mb.proc.Running)
+				if !wait.Idle(mb.proc.Running, nil, group.FollowEvery) {
+					return
+				}
+			}
+		})
+	})
+}
+
+// keepRegistered makes the control group's record say what this process is, and again whenever it does not.
+func (mb *Member) keepRegistered(ctx context.Context) {
+	self := mb.info()
+	have, ok, err := catalog.GetNode(mb.groups.Control.State, self.ID)
+	removed, unread := catalog.WasRemoved(mb.groups.Control.State, mb.proc.Replica)
+	mine := ok && have.Replica == mb.proc.Replica
+	switch {
+	case err != nil || unread != nil:
+		mb.proc.Fail(errors.Join(err, unread))
+		return
+	case removed:
+		mb.proc.Fail(fmt.Errorf("%w: %s", apierr.ErrRemoved, mb.proc.Replica))
+		return
+	case mine && slices.Contains(have.PastBoots[:], mb.proc.Boot):
+		mb.proc.Fail(fmt.Errorf("%w: process %016x", apierr.ErrTwoProcesses, have.Boot))
+		return
+	case mine && have.Boot == self.Boot && have.PeerAddress == self.PeerAddress && have.GRPCAddress == self.GRPCAddress && have.HTTPAddress == self.HTTPAddress:
+		return
+	}
+	if err := mb.announce(ctx, self); err != nil && ctx.Err() == nil {
+		mb.proc.Fail(err)
+	}
+}
+
+// announce registers this process at the control group's leader, or through another node where none is known or it cannot be reached. It returns
+// only what no later try can change.
+func (mb *Member) announce(ctx context.Context, self catalog.Node) error {
+	if mb.groups.Control.Ref.Leader() != "" {
+		bounded, cancel := context.WithTimeout(ctx, group.RefreshWait)
+		defer cancel()
+		err := mb.Register(bounded, self)
+		if err == nil {
+			return nil
+		}
+		if verdict := mb.refusal(apierr.Response(err)); verdict != nil {
+			return verdict
+		}
+	}
+	for _, node := range mb.acquaintances() {
+		err := mb.registerThrough(ctx, node)
+		if err == nil || ctx.Err() != nil {
+			return nil
+		}
+		if outdated := mb.peers.Outdated(node, err); outdated != nil {
+			return outdated
+		}
+		if verdict := mb.refusal(err); verdict != nil {
+			return fmt.Errorf("%w (as %s says)", verdict, nameOf(node, mb.cfg.Join))
+		}
+		mb.log.Debug("registering through a node failed", "peer", node, "error", err)
+	}
+	return nil
+}
+
+// nameOf names a node whose id may not be known.
+func nameOf(node, join string) string {
+	if node == config.JoinName {
+		return "the node at " + join
+	}
+	return "node " + node
+}
+
+// registerThrough asks another node, which may be joinName, to register this one, and learns from it which cluster that is and where its nodes are.
+func (mb *Member) registerThrough(ctx context.Context, node string) error {
+	ctx, cancel := context.WithTimeout(ctx, group.RefreshWait+askTimeout)
+	defer cancel()
+	l, err := mb.peers.Link(node)
+	if err != nil {
+		return err
+	}
+	self := mb.info()
+	answer, err := l.Peer().Register(ctx, &peerv1.RegisterRequest{Node: NodeToPeer(&self)})
+	if err != nil {
+		return err
+	}
+	for _, recorded := range answer.GetNodes() {
+		if recorded.GetReplica() == mb.proc.Replica && recorded.GetBoot() != mb.proc.Boot {
+			return fmt.Errorf("%w: process %016x", apierr.ErrTwoProcesses, recorded.GetBoot())
+		}
+	}
+	if err := mb.store.SetNode(mb.cfg.NodeID, answer.GetIncarnation()); err != nil {
+		return err
+	}
+	mb.proc.Incarnation.Store(answer.GetIncarnation())
+	mb.peers.Learn(answer.GetNodes())
+	return nil
+}
+
+// refusal is what a refused registration means for this node; nil where another try, or another node, may do.
+func (mb *Member) refusal(err error) error {
+	if errors.Is(err, apierr.ErrTwoProcesses) {
+		return err
+	}
+	st := status.Convert(err)
+	switch apierr.ReasonOf(st) {
+	case apierr.ReasonNodeRemoved:
+		return fmt.Errorf("%w: %s", apierr.ErrRemoved, mb.proc.Replica)
+	case apierr.ReasonNodeConflict:
+		return fmt.Errorf("%w: %s; %s", apierr.ErrDirectoryLost, st.Message(), peers.LostAdvice(mb.cfg.NodeID))
+	case apierr.ReasonTooManyNodes, apierr.ReasonInvalid:
+		return fmt.Errorf("%w: %s", apierr.ErrJoin, st.Message())
+	}
+	return nil
+}
+
+// acquaintances are the nodes that may know the cluster: those that the state here has, those of the configuration and that were heard of, and
+// whoever is at the address to join at. Sorted; this node is not among them.
+func (mb *Member) acquaintances() []string {
+	out := append(mb.peers.Others(), mb.peers.Named()...)
+	slices.Sort(out)
+	return slices.DeleteFunc(slices.Compact(out), func(node string) bool { return node == mb.cfg.NodeID })
+}
+
+// confirmWait bounds a question whose answer the control group has to confirm.
+const confirmWait = group.RefreshWait + askTimeout
+
+// disowned asks the members of a cluster that have called this node, which belongs to none, whom they meant: where their control group has another
+// data directory under this node's id, this one was wiped, and whomever it waits for, it will not be taken in.
+func (mb *Member) disowned(ctx context.Context) error {
+	for _, node := range mb.peers.Callers() {
+		if _, err := mb.hello(ctx, node, confirmWait, &peerv1.HelloRequest{Confirm: true}); errors.Is(err, apierr.ErrDirectoryLost) || errors.Is(err, apierr.ErrRemoved) {
+			return err
+		}
+	}
+	return nil
+}
+
+// hello asks a node who it is and whom it knows under this node's id.
+func (mb *Member) hello(ctx context.Context, node string, within time.Duration, m *peerv1.HelloRequest) (*peerv1.HelloResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	l, err := mb.peers.Link(node)
+	if err != nil {
+		return nil, err
+	}
+	answer, err := l.Peer().Hello(ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	if answer.GetRemoved() {
+		return answer, fmt.Errorf("%w: node %s of cluster %016x says so", apierr.ErrRemoved, node, answer.GetIncarnation())
+	}
+	recorded := answer.GetRecordedReplica()
+	if recorded != "" && recorded != mb.proc.Replica && answer.GetIncarnation() == 0 {
+		return answer, fmt.Errorf("%w: node %s has begun to found the cluster with %s, and this directory is %s; start it with the directory it had, or, if "+
+			"that is lost, start all nodes of the new cluster with empty ones", apierr.ErrDirectoryLost, node, recorded, mb.proc.Replica)
+	}
+	if recorded != "" && recorded != mb.proc.Replica {
+		return answer, fmt.Errorf("%w: node %s of cluster %016x knows %s, and this directory is %s; %s", apierr.ErrDirectoryLost, node,
+			answer.GetIncarnation(), recorded, mb.proc.Replica, peers.LostAdvice(mb.cfg.NodeID))
+	}
+	return answer, nil
+}
+
+func NodeFromPeer(m *peerv1.NodeInfo) catalog.Node {
+	return catalog.Node{
+		ID: m.GetId(), Replica: m.GetReplica(), PeerAddress: m.GetPeerAddress(), GRPCAddress: m.GetGrpcAddress(), HTTPAddress: m.GetHttpAddress(),
+		Version: m.GetVersion(), Boot: m.GetBoot(), LogVersion: m.GetLogVersion(),
+	}
+}
+
+func NodeToPeer(n *catalog.Node) *peerv1.NodeInfo {
+	return &peerv1.NodeInfo{
+		Id: n.ID, Replica: n.Replica, PeerAddress: n.PeerAddress, GrpcAddress: n.GRPCAddress, HttpAddress: n.HTTPAddress, Version: n.Version,
+		Boot: n.Boot, LogVersion: n.LogVersion,
+	}
+}

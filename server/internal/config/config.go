@@ -1,0 +1,132 @@
+package config
+
+import (
+	"strings"
+	"time"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/replication/peer"
+)
+
+// Limits of a node's configuration.
+const (
+	// MaxShards bounds the shards of a cluster for now (REPLICATION).
+	MaxShards = 64
+	// DefaultShards is the number of a new cluster's shards, DevShards that of `dev`.
+	DefaultShards = 16
+	DevShards     = 4
+	// DefaultPayloadBytes and HardPayloadBytes bound a payload: the default and what a configuration may raise it to.
+	DefaultPayloadBytes = 1 << 20
+	HardPayloadBytes    = 16 << 20
+	// DefaultDrain is how long a node waits for requests in flight when it is told to stop.
+	DefaultDrain = 10 * time.Second
+	// DefaultMinFreeBytes is the free space below which a node refuses new messages, so that outcomes can always be written.
+	DefaultMinFreeBytes = 256 << 20
+	// ShardRequests bounds the requests in flight of a shard. One lane can have half of them, and so what a destination may be allowed, with others at
+	// work beside it.
+	ShardRequests = 4 * catalog.MaxInFlight
+)
+
+// Config is everything a node is told. Each field names its key, which is also its flag and, in upper case with SEALANE_ before it, its
+// environment variable.
+type Config struct {
+	// NodeID names this node for ever; it is bound to the data directory. Key node-id.
+	NodeID string `koanf:"node-id"`
+	// DataDir holds log and state. Empty only with InMemory. Key data-dir.
+	DataDir string `koanf:"data-dir"`
+	// InMemory keeps everything in memory: it promises nothing after the process ends. Not a key; `dev` sets it.
+	InMemory bool `koanf:"-"`
+	// GRPCAddr, HTTPAddr and PeerAddr are where the doors listen, host:port; port 0 takes a free one. Keys grpc-addr, http-addr, peer-addr.
+	GRPCAddr string `koanf:"grpc-addr"`
+	HTTPAddr string `koanf:"http-addr"`
+	PeerAddr string `koanf:"peer-addr"`
+	// InitialCluster names every node of a new cluster with its peer address, this one included; the same on each. Empty on a node that is
+	// alone or joins. Ignored once the data directory belongs to a cluster. Key initial-cluster.
+	InitialCluster []string `koanf:"initial-cluster"`
+	// Join is the peer address of any node of the cluster that this one shall join. Ignored once the data directory belongs to a cluster. Key join.
+	Join string `koanf:"join"`
+	// TLSCert, TLSKey and TLSCA are PEM files: this node's certificate and key, and the authority that signed every node's. With them nodes
+	// prove themselves to each other, and the peer port may be beyond loopback. Keys tls-cert, tls-key, tls-ca.
+	TLSCert string `koanf:"tls-cert"`
+	TLSKey  string `koanf:"tls-key"`
+	TLSCA   string `koanf:"tls-ca"`
+	// ClientCA is the authority that signed clients' certificates, PEM. Empty: the same as the nodes'. Key client-ca.
+	ClientCA string `koanf:"client-ca"`
+	// AuthConfig is the YAML file of who may call (docs/security.md). With it the doors for clients have TLS, with the node's certificate, and may
+	// be beyond loopback; it needs TLSCert, TLSKey and TLSCA. Key auth-config.
+	AuthConfig string `koanf:"auth-config"`
+	// ClusterKey is the file of keys that decrypt the secrets of destinations, the same on every node. Key cluster-key.
+	ClusterKey string `koanf:"cluster-key"`
+	// Shards of a new cluster, 1 to 64; fixed when it is founded. 0 takes the default of a new one and what is there of an old one. Key shards.
+	Shards uint32 `koanf:"shards"`
+	// AllowPrivateDestinations permits HTTP destinations on private, loopback and link-local addresses. Key allow-private-destinations.
+	AllowPrivateDestinations bool `koanf:"allow-private-destinations"`
+	// AllowLoopbackDestinations permits only loopback ones; `dev` sets it. Key allow-loopback-destinations.
+	AllowLoopbackDestinations bool `koanf:"allow-loopback-destinations"`
+	// MaxPayloadBytes bounds a payload, 1 to 16 MiB. Key max-payload-bytes.
+	MaxPayloadBytes int `koanf:"max-payload-bytes"`
+	// MinFreeBytes is the free space of the data directory's disk below which new messages are refused: 0 to look at
+	// nothing, or at least MinFreeFloor. Key min-free-bytes.
+	MinFreeBytes int64 `koanf:"min-free-bytes"`
+	// DrainTimeout bounds the wait for requests in flight at the end, 0 to 10 minutes. Key drain-timeout.
+	DrainTimeout time.Duration `koanf:"drain-timeout"`
+	// CacheBytes is the block cache shared by log and state. Key cache-bytes.
+	CacheBytes int64 `koanf:"cache-bytes"`
+	// TraceEndpoint is a collector's OTLP port for gRPC, https://host:port or http://host:port. Empty: nothing is traced. Key trace-endpoint.
+	TraceEndpoint string `koanf:"trace-endpoint"`
+	// TraceRatio is the share of the messages without a trace context that get a trace, 0 to 1. Key trace-ratio.
+	TraceRatio float64 `koanf:"trace-ratio"`
+	// ProfileAddr is where Go's profiles of this process are served, host:port on loopback, port 0 takes a free one. Empty: nowhere. Key profile-addr.
+	ProfileAddr string `koanf:"profile-addr"`
+	// LogFormat is text or json, LogLevel one of debug, info, warn, error. Keys log-format, log-level.
+	LogFormat string `koanf:"log-format"`
+	LogLevel  string `koanf:"log-level"`
+	// Seams replace a node's edges in simulations. Not a key.
+	Seams Seams `koanf:"-"`
+}
+
+// DefaultConfig is what a node runs with when told nothing but a data directory.
+func DefaultConfig() Config {
+	return Config{
+		NodeID: "node-1", GRPCAddr: "127.0.0.1:7450", HTTPAddr: "127.0.0.1:7451", PeerAddr: "127.0.0.1:7452",
+		MaxPayloadBytes: DefaultPayloadBytes, MinFreeBytes: DefaultMinFreeBytes, DrainTimeout: DefaultDrain, CacheBytes: 128 << 20,
+		LogFormat: "text", LogLevel: "info",
+	}
+}
+
+// ShardCount is the number of shards of a cluster that this node founds.
+func ShardCount(c *Config) uint32 {
+	if c.Shards == 0 {
+		return DefaultShards
+	}
+	return c.Shards
+}
+
+// Founders are the peer addresses of initial-cluster by node id.
+func Founders(c *Config) map[string]string {
+	out := make(map[string]string, len(c.InitialCluster))
+	for _, entry := range c.InitialCluster {
+		if node, address, ok := strings.Cut(entry, "="); ok {
+			out[node] = address
+		}
+	}
+	return out
+}
+
+// MinFreeFloor is the lowest min-free-bytes: what has been accepted still has to be flushed, three memtables at worst.
+const MinFreeFloor = 192 << 20
+
+// JoinName is how the transport is asked for the member at an address whose node id is not known yet.
+const JoinName = peer.AnyNode
+
+// JoinsItself says why the join address cannot be a member's: it is this node's own. Only who still has to join needs another; a member starts with
+// whatever the flag says.
+func JoinsItself(c *Config) string {
+	switch c.Join {
+	case c.PeerAddr:
+		return "it is this node's own peer-addr; give that of a member"
+	case c.GRPCAddr, c.HTTPAddr:
+		return "it is this node's own port for clients; give the peer-addr of a member"
+	}
+	return ""
+}

@@ -1,0 +1,37 @@
+package config
+
+import (
+	"context"
+	"net"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/sealane/sealane/shard/host"
+)
+
+// Seams are a node's edges: what a simulation puts its own in place of. A nil one is the real thing.
+type Seams struct {
+	FS      vfs.FS
+	Listen  func(address string) (net.Listener, error)
+	Dial    func(ctx context.Context, address string) (net.Conn, error)
+	Clock   host.Clock
+	Carrier host.Carrier
+	// SnapshotEntries and TrailingEntries make every group take snapshots early and keep a short log; 0 for the node's own rule.
+	SnapshotEntries, TrailingEntries uint64
+}
+
+// Clock is the clock that a node runs on.
+func Clock(s Seams) host.Clock {
+	if s.Clock == nil {
+		return host.NewClock()
+	}
+	return s.Clock
+}
+
+// Listen binds one of a node's ports.
+func Listen(c *Config, address string) (net.Listener, error) {
+	if c.Seams.Listen != nil {
+		return c.Seams.Listen(address)
+	}
+	return net.Listen("tcp", address)
+}

@@ -1,0 +1,153 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/sealane/sealane/server/internal/apierr"
+)
+
+// Validate returns every problem at once, each naming its key, or nil.
+func (c Config) Validate() error {
+	var v configProblems
+	v.check(c.NodeID != JoinName, "node-id", fmt.Sprintf("must not be %q, which stands for a node that is not known yet", JoinName))
+	v.check(ValidNodeID(c.NodeID), "node-id", "must be 1 to 63 of a-z, 0-9, '.', '_' and '-', beginning with a letter or digit")
+	v.check(c.DataDir != "" || c.InMemory, "data-dir", "is required")
+	v.check(c.DataDir == "" || !c.InMemory, "data-dir", "must not be set when everything is kept in memory")
+	v.check(c.AuthConfig == "" || c.TLSCert != "", "auth-config", "needs tls-cert, tls-key and tls-ca: keys must not travel in clear, and without TLS anybody on this machine could act as a node")
+	v.check(c.ClientCA == "" || c.AuthConfig != "", "client-ca", "needs auth-config: without it no caller is known by a certificate")
+	v.address("grpc-addr", c.GRPCAddr, c.AuthConfig != "")
+	v.address("http-addr", c.HTTPAddr, c.AuthConfig != "")
+	c.validatePeers(&v)
+	v.check(c.GRPCAddr != c.HTTPAddr || strings.HasSuffix(c.GRPCAddr, ":0"), "http-addr", "must not be the same as grpc-addr")
+	v.check(c.Shards <= MaxShards, "shards", fmt.Sprintf("must be from 1 to %d", MaxShards))
+	v.check(c.MaxPayloadBytes >= 1 && c.MaxPayloadBytes <= HardPayloadBytes, "max-payload-bytes", fmt.Sprintf("must be from 1 to %d", HardPayloadBytes))
+	v.check(c.MinFreeBytes == 0 || c.MinFreeBytes >= MinFreeFloor, "min-free-bytes", fmt.Sprintf("must be 0 to look at nothing, or at least %d", MinFreeFloor))
+	v.check(c.DrainTimeout >= 0 && c.DrainTimeout <= 10*time.Minute, "drain-timeout", "must be from 0s to 10m")
+	v.check(c.CacheBytes >= 1<<20, "cache-bytes", "must be at least 1048576")
+	c.validateTracing(&v)
+	v.check(c.ProfileAddr == "" || v.hostPort("profile-addr", c.ProfileAddr), "profile-addr", fmt.Sprintf("is %q: profiles are served on loopback only", c.ProfileAddr))
+	v.check(c.LogFormat == "text" || c.LogFormat == "json", "log-format", "must be text or json")
+	v.check(c.LogLevel == "debug" || c.LogLevel == "info" || c.LogLevel == "warn" || c.LogLevel == "error", "log-level", "must be debug, info, warn or error")
+	return errors.Join(v...)
+}
+
+// validateTracing does not quote the endpoint: a URL may hold a credential.
+func (c Config) validateTracing(v *configProblems) {
+	v.check(c.TraceRatio >= 0 && c.TraceRatio <= 1, "trace-ratio", "must be from 0 to 1")
+	if c.TraceEndpoint == "" {
+		v.check(c.TraceRatio == 0, "trace-ratio", "needs trace-endpoint")
+		return
+	}
+	u, err := url.Parse(c.TraceEndpoint)
+	if err == nil {
+		_, err = strconv.ParseUint(u.Port(), 10, 16)
+	}
+	plain := err == nil && (u.Scheme == "http" || u.Scheme == "https") && *u == url.URL{Scheme: u.Scheme, Host: u.Host} && u.Hostname() != ""
+	v.check(plain, "trace-endpoint", "must be https://host:port, or http://host:port without TLS")
+}
+
+type configProblems []error
+
+func (v *configProblems) check(ok bool, key, reason string) {
+	if !ok {
+		*v = append(*v, fmt.Errorf("%w: %s %s", apierr.ErrConfig, key, reason))
+	}
+}
+
+// address accepts host:port on a loopback host. Anything wider needs TLS and authentication (DESIGN 12).
+func (v *configProblems) address(key, addr string, secure bool) {
+	v.check(v.hostPort(key, addr) || secure, key,
+		fmt.Sprintf("is %q: beyond loopback clients need TLS and authentication: set tls-cert, tls-key, tls-ca and auth-config (`sealane certs dev DIR` makes all four to try it)", addr))
+}
+
+// hostPort checks the form and tells whether the host is a loopback one.
+func (v *configProblems) hostPort(key, addr string) (loopback bool) {
+	host, port, err := net.SplitHostPort(addr)
+	if err != nil {
+		v.check(false, key, fmt.Sprintf("is %q, want host:port", addr))
+		return true
+	}
+	n, err := strconv.Atoi(port)
+	v.check(err == nil && n >= 0 && n <= 65535, key, fmt.Sprintf("has port %q, want 0 to 65535", port))
+	ip := net.ParseIP(host)
+	return host == "localhost" || ip != nil && ip.IsLoopback()
+}
+
+// PeerAddressProblem says why other nodes cannot reach a node at an address; empty where they can, as far as its text tells.
+func PeerAddressProblem(address string, secure bool) string {
+	host, port, err := net.SplitHostPort(address)
+	if err != nil || host == "" {
+		return fmt.Sprintf("is %q, want host:port of the node's peer-addr", address)
+	}
+	if n, err := strconv.Atoi(port); err != nil || n < 1 || n > 65535 {
+		return fmt.Sprintf("has port %q, want 1 to 65535", port)
+	}
+	ip := net.ParseIP(host)
+	switch {
+	case ip != nil && ip.IsUnspecified():
+		return fmt.Sprintf("is %q: that stands for every address of a machine, and no other node can reach it", address)
+	case !secure && host != "localhost" && (ip == nil || !ip.IsLoopback()):
+		return fmt.Sprintf("is %q: without tls-cert, tls-key and tls-ca peers are reached on loopback only", address)
+	}
+	return ""
+}
+
+// maxInitialNodes bounds the nodes of a new cluster; more can join.
+const maxInitialNodes = 64
+
+func (c Config) validatePeers(v *configProblems) {
+	secure := c.TLSCert != "" || c.TLSKey != "" || c.TLSCA != ""
+	if secure {
+		v.check(c.TLSCert != "" && c.TLSKey != "" && c.TLSCA != "", "tls-cert", "goes together with tls-key and tls-ca: all three or none")
+	}
+	v.check(len(c.InitialCluster) == 0 || c.Join == "", "join", "must not be set together with initial-cluster: a node founds a cluster or joins one")
+	v.check(c.Shards == 0 || c.Join == "", "shards", "must not be set together with join: the cluster has its number")
+	if c.PeerAddr == "" {
+		v.check(len(c.InitialCluster) == 0 && c.Join == "", "peer-addr", "is required in a cluster")
+		return
+	}
+	const alone = "is %q: without tls-cert, tls-key and tls-ca peers are reached on loopback only"
+	v.check(v.hostPort("peer-addr", c.PeerAddr) || secure, "peer-addr", fmt.Sprintf(alone, c.PeerAddr))
+	host, _, err := net.SplitHostPort(c.PeerAddr)
+	everywhere := err == nil && (host == "" || net.ParseIP(host) != nil && net.ParseIP(host).IsUnspecified())
+	v.check(!everywhere, "peer-addr", fmt.Sprintf("is %q: it must name the one address at which the other nodes reach this one", c.PeerAddr))
+	if c.Join != "" {
+		v.check(v.hostPort("join", c.Join) || secure, "join", fmt.Sprintf(alone, c.Join))
+	}
+	v.check(len(c.InitialCluster) <= maxInitialNodes, "initial-cluster", fmt.Sprintf("has %d nodes, the limit is %d", len(c.InitialCluster), maxInitialNodes))
+	seen := map[string]bool{}
+	for _, entry := range c.InitialCluster {
+		node, address, ok := strings.Cut(entry, "=")
+		if !ok || !ValidNodeID(node) {
+			v.check(false, "initial-cluster", fmt.Sprintf("has %q, want id=host:port", entry))
+			continue
+		}
+		v.check(v.hostPort("initial-cluster", address) || secure, "initial-cluster", fmt.Sprintf(alone, address))
+		v.check(!seen[node] && !seen[address], "initial-cluster", fmt.Sprintf("names %q twice", entry))
+		seen[node], seen[address] = true, true
+	}
+	if len(c.InitialCluster) > 0 {
+		v.check(seen[c.NodeID], "initial-cluster", fmt.Sprintf("does not name this node, node-id %q", c.NodeID))
+		v.check(Founders(&c)[c.NodeID] == "" || Founders(&c)[c.NodeID] == c.PeerAddr, "initial-cluster",
+			fmt.Sprintf("says that this node is at %s, peer-addr says %s", Founders(&c)[c.NodeID], c.PeerAddr))
+	}
+}
+
+func ValidNodeID(s string) bool {
+	if s == "" || len(s) > 63 {
+		return false
+	}
+	for i, c := range s {
+		plain := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9'
+		if !plain && (i == 0 || c != '.' && c != '_' && c != '-') {
+			return false
+		}
+	}
+	return true
+}

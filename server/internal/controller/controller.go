@@ -1,0 +1,114 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+
+	"github.com/sealane/sealane/controlops/coordinator"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/server/internal/config"
+	"github.com/sealane/sealane/server/internal/destinations"
+	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/metrics"
+	"github.com/sealane/sealane/server/internal/peers"
+	"github.com/sealane/sealane/server/internal/process"
+	"github.com/sealane/sealane/server/membership"
+)
+
+// Controller runs the membership driver and the coordinator of operations while this node leads the control group.
+type Controller struct {
+	cfg       *config.Config
+	log       *slog.Logger
+	proc      *process.Process
+	metrics   *metrics.Metrics
+	peers     *peers.Peers
+	groups    *group.Set
+	installer *destinations.Installer
+
+	starting sync.Mutex // one start at a time: a late one must not end the driver of a newer term
+
+	mu       sync.Mutex
+	driver   *membership.Driver
+	operator *coordinator.Coordinator
+	cancel   context.CancelFunc
+	ended    chan struct{}
+}
+
+// New returns a controller that is idle until Start.
+func New(proc *process.Process, m *metrics.Metrics, others *peers.Peers, groups *group.Set, installer *destinations.Installer) *Controller {
+	return &Controller{
+		cfg: proc.Config, log: proc.Log, proc: proc, metrics: m, peers: others, groups: groups,
+		installer: installer,
+	}
+}
+
+// Start runs a driver for one leadership, unless that is over already. The driver of an earlier one has ended before.
+func (s *Controller) Start(term uint64) {
+	s.starting.Lock()
+	defer s.starting.Unlock()
+	if s.groups.Control.Ref.Term.Load() != term {
+		return
+	}
+	s.Stop()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.groups.Control.Ref.Term.Load() != term || s.proc.Running.Err() != nil {
+		return
+	}
+	ports := &driverPorts{Controller: s, term: term}
+	driver, err := membership.New(membership.Options{
+		Node: s.cfg.NodeID, Control: ports, Nodes: ports, Groups: ports, Logger: s.log, Observer: s.metrics.Membership(),
+		Now: func() policy.Time { return s.proc.Stamper.Stamp() },
+	})
+	if err != nil {
+		s.proc.Fail(err) // only a programmer's error can be the cause
+		return
+	}
+	operator, err := coordinator.New(coordinator.Options{Control: operatorPorts{ports}, Shards: operatorPorts{ports}, Logger: s.log})
+	if err != nil {
+		s.proc.Fail(err)
+		return
+	}
+	ctx, cancel := context.WithCancel(s.proc.Running)
+	s.driver, s.operator, s.cancel, s.ended = driver, operator, cancel, make(chan struct{})
+	go func(ended chan struct{}) {
+		defer close(ended)
+		var operating sync.WaitGroup
+		defer operating.Wait()
+		operating.Go(func() { s.runOperator(ctx, operator) })
+		err := driver.Run(ctx)
+		if err != nil && ctx.Err() == nil && !errors.Is(err, membership.ErrNotLeading) {
+			s.log.Warn("the membership driver stopped", "error", err)
+		}
+	}(s.ended)
+}
+
+// Lost ends the driver and does not wait for what it had begun: whoever tells of a lost leadership must not be held up.
+func (s *Controller) Lost() <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.cancel != nil {
+		s.cancel()
+	}
+	s.driver, s.operator = nil, nil
+	return s.ended
+}
+
+// Stop ends the driver and waits.
+func (s *Controller) Stop() {
+	if ended := s.Lost(); ended != nil {
+		<-ended
+	}
+}
+
+// Poke asks for a round at once.
+func (s *Controller) Poke() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.driver != nil {
+		s.driver.Poke()
+		s.operator.Poke()
+	}
+}

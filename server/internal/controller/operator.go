@@ -1,0 +1,57 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/controlops/coordinator"
+	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/server/membership"
+	"github.com/sealane/sealane/shard"
+)
+
+// operatorPorts give the coordinator of operations what it needs: the control group as the membership driver has it, and the ways to the shards.
+type operatorPorts struct{ *driverPorts }
+
+// otherwise gives the coordinator's word for a lost leadership.
+func otherwise(err error) error {
+	if errors.Is(err, membership.ErrNotLeading) {
+		return fmt.Errorf("%w: %w", coordinator.ErrNotLeading, err)
+	}
+	return err
+}
+
+// Read lets fn read a view of the control group's state.
+func (p operatorPorts) Read(ctx context.Context, fn func(catalog.Reader) error) error {
+	return otherwise(p.driverPorts.Read(ctx, fn))
+}
+
+// Propose puts a command into the control group's log.
+func (p operatorPorts) Propose(ctx context.Context, c catalog.Command) (catalog.Result, error) {
+	r, err := p.driverPorts.Propose(ctx, c)
+	return r, otherwise(err)
+}
+
+// Step takes a step to a shard's leader.
+func (p operatorPorts) Step(ctx context.Context, number uint16, c *shard.ControlStep) (shard.Result, error) {
+	sh, err := p.groups.ShardAt(number)
+	if err != nil {
+		return shard.Result{}, err
+	}
+	if c.Step == 1 && !c.End && c.Version != 0 && c.Version != shard.NewestVersion && c.Selection.Destination != "" {
+		if err := p.installer.InstallBefore(ctx, sh, c); err != nil {
+			return shard.Result{}, err
+		}
+	}
+	return sh.Do(ctx, replication.Engine, c)
+}
+
+// runOperator drives operations for one leadership.
+func (s *Controller) runOperator(ctx context.Context, c *coordinator.Coordinator) {
+	err := c.Run(ctx)
+	if err != nil && ctx.Err() == nil && !errors.Is(err, coordinator.ErrNotLeading) {
+		s.log.Warn("the coordinator of operations stopped", "error", err)
+	}
+}

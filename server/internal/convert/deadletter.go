@@ -1,0 +1,26 @@
+package convert
+
+import (
+	"github.com/sealane/sealane/shard"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// DeadLetterOf converts the record of a failed generation with what moves on beside it.
+func DeadLetterOf(m *shard.Message, g *shard.GenerationView, d *shard.DeadLetter, number uint16, withAttempts bool) *sealanev1.DeadLetter {
+	out := &sealanev1.DeadLetter{
+		MessageId: m.ID.String(), Generation: d.Generation, Namespace: m.Namespace, Destination: m.Destination,
+		DestinationVersion: uint32(d.DestinationVersion), Slot: m.Slot, Shard: uint32(number), State: sealanev1.GenerationState_Value(d.State),
+		Reason: sealanev1.TerminalReason_Value(d.Reason), FirstErrorClass: d.FirstErrorClass, LastErrorClass: d.LastErrorClass,
+		FailedAt: Timestamp(d.FailedAt), FailedPosition: PositionText(number, d.FailedIndex), AcceptedAt: Timestamp(m.AcceptedAt),
+		AttemptCount: d.Attempts, RetryCount: d.RetryCount, AttemptsUnknown: g.Generation.OpenUnknown,
+		PossibleDuplicate: d.PossibleDuplicate || g.Generation.PossibleDuplicate, ReplayedAs: d.ReplayedAs, OrderingKey: m.OrderingKey,
+		PayloadSize: uint32(m.PayloadBytes), Held: g.Export != nil && g.Export.State.Held(), Export: exportOf(d, g.Export, number, withAttempts),
+	}
+	if withAttempts {
+		for _, a := range g.Attempts {
+			out.Attempts = append(out.Attempts, AttemptOf(a, number))
+		}
+	}
+	return out
+}

@@ -1,0 +1,2 @@
+// Package convert maps between the public protos and the engine's records. It does no I/O.
+package convert

@@ -1,0 +1,44 @@
+package convert
+
+import (
+	"github.com/sealane/sealane/shard"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// exportOf says where the export of a dead letter stands; x is nil where none was configured when it failed.
+func exportOf(d *shard.DeadLetter, x *shard.Export, number uint16, withAttempts bool) *sealanev1.DeadLetterExport {
+	if x == nil {
+		return &sealanev1.DeadLetterExport{State: sealanev1.ExportState_NOT_CONFIGURED}
+	}
+	out := &sealanev1.DeadLetterExport{
+		State: sealanev1.ExportState_Value(x.State), ExportId: shard.ExportID(shard.Ref{ID: x.ID, Generation: x.Generation}), Destination: d.ExportTo,
+		Attempts: x.Attempts, AttemptsNotPublished: x.NotPublished, AttemptsUnknown: x.Unknown, NextAttemptAt: Timestamp(x.NextAt),
+		SettledAt: Timestamp(x.SettledAt), AbandonedBy: x.Actor, AbandonedReason: x.Reason,
+	}
+	if last := lastOutcome(x); last != nil {
+		out.LastOutcome = outcomeOf(last, number)
+	}
+	if withAttempts {
+		for _, a := range []*shard.ExportAttempt{x.First, x.Last} {
+			if a != nil {
+				out.KeptAttempts = append(out.KeptAttempts, AttemptOf(&a.Attempt, number))
+			}
+		}
+	}
+	return out
+}
+
+// lastOutcome is the outcome that says most about an export now: late evidence that it was published, else that of the newest attempt that
+// has one.
+func lastOutcome(x *shard.Export) *shard.Attempt {
+	switch {
+	case x.Late != nil:
+		return &shard.Attempt{Outcome: x.Late.Outcome, OutcomeAt: x.Late.At, OutcomeIndex: x.Late.Index}
+	case x.Last != nil && x.Last.Settled:
+		return &x.Last.Attempt
+	case x.First != nil && x.First.Settled:
+		return &x.First.Attempt
+	}
+	return nil
+}

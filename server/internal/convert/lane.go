@@ -1,0 +1,159 @@
+package convert
+
+import (
+	"fmt"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/sealane/sealane/lane"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/server/internal/outbound"
+	"github.com/sealane/sealane/shard"
+	"github.com/sealane/sealane/shard/host"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	webhook "github.com/sealane/sealane/delivery/http"
+)
+
+func GateOf(g lane.Gate) sealanev1.Gate_Value {
+	return sealanev1.Gate_Value(sealanev1.Gate_Value_value[g.String()])
+}
+
+func ReadinessOf(r lane.Readiness) sealanev1.Readiness_Value {
+	return sealanev1.Readiness_Value(sealanev1.Readiness_Value_value[r.String()])
+}
+
+// HoldOf maps the runtime's word; a test holds the two lists together.
+func HoldOf(w host.Why) sealanev1.SendHold_Value {
+	return sealanev1.SendHold_Value(sealanev1.SendHold_Value_value[string(w)])
+}
+
+func ShareOf(l shard.LaneLimits) *sealanev1.LaneShare {
+	return &sealanev1.LaneShare{
+		MaxInFlight: l.MaxInFlight, RatePerSecond: l.RatePerSecond, MaxPending: l.MaxPending, MaxPendingBytes: l.MaxPendingBytes,
+		MaxBytesInFlight: l.MaxBytesInFly,
+	}
+}
+
+// BlockedOf says why no connection can be had. The runtime's text begins with the class where the adapter gave one.
+func BlockedOf(t *shard.TargetRecord, why string) *sealanev1.BlockedReason {
+	b := &sealanev1.BlockedReason{Class: t.LastError, Detail: why}
+	if class, detail, ok := strings.Cut(why, ": "); ok && class != "" && class == strings.ToUpper(class) && !strings.Contains(class, " ") {
+		b.Class, b.Detail = class, detail
+	}
+	return b
+}
+
+// DescribeTarget shows what a target is, without credentials and query. Its key is the adapter kind and what the adapter dials.
+func DescribeTarget(key string) string {
+	kind, rest, _ := strings.Cut(key, " ")
+	address, _, _ := strings.Cut(rest, " ")
+	if kind != outbound.AdapterHTTP {
+		return kind
+	}
+	u, err := url.Parse(address)
+	if err != nil {
+		return kind
+	}
+	u.User, u.RawQuery, u.Fragment = nil, "", ""
+	return u.String()
+}
+
+func CircuitOf(t *shard.TargetRecord) *sealanev1.Circuit {
+	c := &t.Circuit
+	return &sealanev1.Circuit{
+		Phase:               sealanev1.CircuitPhase_Value(sealanev1.CircuitPhase_Value_value[c.Phase.String()]),
+		ConsecutiveFailures: c.ConsecutiveFailures, Openings: c.Openings, OpenUntil: Timestamp(c.OpenUntil), TrialSuccesses: c.TrialSuccesses,
+		TrialInFlight: c.TrialInFlight, TrialDeadline: Timestamp(c.TrialDeadline), RampLimit: c.RampLimit, Reason: c.Reason,
+		LastErrorClass: t.LastError, LastErrorDetail: t.LastDetail, ChangedAt: Timestamp(t.ChangedAt),
+	}
+}
+
+// HoldText says in a sentence why nothing is sent, with the numbers that matter.
+func HoldText(l *sealanev1.Lane, clock policy.Time) string {
+	switch l.Hold {
+	case sealanev1.SendHold_SENDING:
+		return fmt.Sprintf("sending: %d in flight of %d", l.InFlight, l.GetLimits().GetMaxInFlight())
+	case sealanev1.SendHold_PAUSED:
+		return "paused by " + orNobody(l.GateActor) + because(l.GateReason)
+	case sealanev1.SendHold_CLOSED:
+		return "closed for ever by " + orNobody(l.GateActor) + because(l.GateReason)
+	case sealanev1.SendHold_NOTHING_DUE:
+		if at := l.OldestDueAt; at != nil {
+			return "nothing is due before " + at.AsTime().UTC().Format(time.RFC3339) + in(at.AsTime(), clock)
+		}
+		return "nothing waits"
+	case sealanev1.SendHold_CIRCUIT_OPEN, sealanev1.SendHold_TRIAL:
+		return circuitText(l, clock)
+	case sealanev1.SendHold_BLOCKED, sealanev1.SendHold_CONNECTING:
+		return connectText(l)
+	case sealanev1.SendHold_AT_MAX_IN_FLIGHT:
+		if most := l.GetLimits().GetMaxInFlight(); l.OpenAttempts >= uint64(most) {
+			return fmt.Sprintf("%d attempts wait for their answers, the limit is %d", l.OpenAttempts, most)
+		}
+		return fmt.Sprintf("%d attempts wait for their answers: they have the lane's bytes in flight, or its share of the node's requests", l.OpenAttempts)
+	case sealanev1.SendHold_RATE_LIMITED:
+		return fmt.Sprintf("the limit of %d per second is reached", l.GetLimits().GetRatePerSecond())
+	}
+	return holdTexts[l.Hold]
+}
+
+// holdTexts are the causes that need no numbers.
+var holdTexts = map[sealanev1.SendHold_Value]string{
+	sealanev1.SendHold_NOT_LEADING: "another node leads the shard",
+	sealanev1.SendHold_FAILED:      "the shard's state could not be read; the node's log says why",
+	sealanev1.SendHold_DRAINING:    "the node is stopping",
+	sealanev1.SendHold_ORDER_WAIT:  "all that waits is behind the heads of its ordering keys",
+	sealanev1.SendHold_RECOVERING:  "attempts of an earlier leader are being settled",
+	sealanev1.SendHold_CLOCK_GATE:  "the wall clock of the node made a step and is not trusted yet",
+	sealanev1.SendHold_LOG_BUSY:    "the log refused admissions for lack of room",
+}
+
+func orNobody(s string) string {
+	if s == "" {
+		return "nobody on record"
+	}
+	return s
+}
+
+func because(s string) string {
+	if s == "" {
+		return ""
+	}
+	return ": " + s
+}
+
+func in(t time.Time, clock policy.Time) string {
+	d := t.Sub(time.Unix(0, int64(clock))).Round(time.Second)
+	if d <= 0 {
+		return ""
+	}
+	return ", in " + d.String()
+}
+
+func circuitText(l *sealanev1.Lane, clock policy.Time) string {
+	for _, t := range l.Targets {
+		c := t.Circuit
+		switch {
+		case c.Phase == sealanev1.CircuitPhase_OPEN && c.OpenUntil != nil:
+			return fmt.Sprintf("the circuit of %s is open (%s, last %s) until %s%s, then it is tried", t.Description, c.Reason, c.LastErrorClass,
+				c.OpenUntil.AsTime().UTC().Format(time.RFC3339), in(c.OpenUntil.AsTime(), clock))
+		case c.Phase == sealanev1.CircuitPhase_HALF_OPEN:
+			return fmt.Sprintf("the circuit of %s is half-open: one message at a time, %d successes so far", t.Description, c.TrialSuccesses)
+		}
+	}
+	return "the circuit is about to open: failures wait to be recorded"
+}
+
+func connectText(l *sealanev1.Lane) string {
+	for _, t := range l.Targets {
+		if t.Blocked != nil && t.Blocked.Class == webhook.ClassFull {
+			return fmt.Sprintf("the node that leads is short of connections, which says nothing about %s: %s", t.Description, t.Blocked.Detail)
+		}
+		if t.Blocked != nil {
+			return fmt.Sprintf("no connection to %s: %s %s", t.Description, t.Blocked.Class, t.Blocked.Detail)
+		}
+	}
+	return "a connection is being made"
+}

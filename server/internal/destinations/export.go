@@ -1,0 +1,108 @@
+package destinations
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/lane"
+	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/read"
+	"github.com/sealane/sealane/shard"
+)
+
+// A destination that dead letters are exported to must be known wherever such dead letters can be: every shard has an export lane of its own.
+
+// wants tells whether a shard must know a version: it holds a lane of the destination, or may export dead letters to it.
+func (ins *Installer) wants(sh *group.Shard, v *catalog.Version) (bool, error) {
+	for slot := range v.Spec.Lane.Spread {
+		if ins.groups.ShardOfSlot(v.Namespace, v.Spec.Name, slot) == sh {
+			return true, nil
+		}
+	}
+	return catalog.ExportedTo(ins.groups.Control.State, v.Namespace, v.Spec.Name)
+}
+
+// installExportTarget brings the destination that a version exports to into all shards, so that the first dead letter finds it there.
+func (ins *Installer) installExportTarget(ctx context.Context, v *catalog.Version) error {
+	if v.Spec.DeadLetter.Export != "" {
+		ins.groups.Control.CatchUp(ctx) // this node may not have seen the target, or that it is one now
+	}
+	target, ok, err := ins.exportTarget(v)
+	if err != nil || !ok {
+		return err
+	}
+	return ins.install(ctx, target)
+}
+
+// pauseExports has the dead letters of a destination wait from the first one on, in a shard that is about to learn where they go, if the lanes of that
+// destination are paused: whoever paused them did so while nobody exported to it, and an operation works on the lanes that there are to be.
+func (ins *Installer) pauseExports(ctx context.Context, sh *group.Shard, exporter *catalog.Version, fresh read.Freshness) error {
+	to, ok, err := ins.exportTarget(exporter)
+	if err != nil || !ok {
+		return err
+	}
+	name := to.Spec.Name
+	if _, begun, err := ins.reader.LaneIn(ctx, sh, to.Namespace, name, shard.ExportSlot(sh.Number), fresh); err != nil || begun {
+		return err // it is paused and resumed with the others
+	}
+	var paused shard.LaneRecord
+	for slot := range to.Spec.Lane.Spread {
+		if paused, ok, err = ins.reader.LaneIn(ctx, ins.groups.ShardOfSlot(to.Namespace, name, slot), to.Namespace, name, slot, fresh); err != nil || !ok || paused.Gate != lane.GatePaused {
+			return err
+		}
+	}
+	r, err := sh.Do(ctx, replication.Engine, &shard.ControlStep{
+		OperationID: "/exports/" + name, Actor: paused.GateActor, Reason: paused.GateReason, Action: shard.ActionPauseLane, Namespace: to.Namespace, Step: 1,
+		Selection: shard.Selection{Destination: name, Slots: []uint32{shard.ExportSlot(sh.Number)}},
+	})
+	if err != nil {
+		return err
+	}
+	return r.Err()
+}
+
+func (ins *Installer) exportTarget(v *catalog.Version) (catalog.Version, bool, error) {
+	if v.Deleted || v.Spec.DeadLetter.Export == "" {
+		return catalog.Version{}, false, nil
+	}
+	return catalog.Newest(ins.groups.Control.State, v.Namespace, v.Spec.DeadLetter.Export)
+}
+
+// installChanged brings versions that were made into one shard, and what they export to.
+func (ins *Installer) installChanged(ctx context.Context, sh *group.Shard, changed []catalog.Version) error {
+	for i := range changed {
+		target, ok, err := ins.exportTarget(&changed[i])
+		if err == nil && ok {
+			err = ins.installIn(ctx, sh, target)
+		}
+		if err == nil {
+			err = ins.installIn(ctx, sh, changed[i])
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// heldByExports says what must be exported, or given up, before a destination can go.
+func heldByExports(format string, args ...any) error {
+	return apierr.Violated(apierr.ErrDestinationInUse, "export", "is not settled: "+fmt.Sprintf(format, args...))
+}
+
+// nothingExported makes sure that no shard holds a dead letter that still has to go to a destination.
+func (ins *Installer) nothingExported(ctx context.Context, v catalog.Version, fresh read.Freshness) error {
+	for _, sh := range ins.groups.Shards() {
+		l, ok, err := ins.reader.LaneIn(ctx, sh, v.Namespace, v.Spec.Name, shard.ExportSlot(sh.Number), fresh)
+		if err != nil {
+			return err
+		}
+		if ok && l.Counts.Pending() > 0 {
+			return heldByExports("%d dead letters are held until they are exported to %q", l.Counts.Pending(), v.Spec.Name)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,313 @@
+package destinations
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/lane"
+	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/auth"
+	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/outbound"
+	"github.com/sealane/sealane/server/internal/read"
+	"github.com/sealane/sealane/server/internal/wait"
+	"github.com/sealane/sealane/shard"
+	"github.com/sealane/sealane/shard/logcodec"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// Installer records versions of destinations and installs them in the shards that need them.
+type Installer struct {
+	log    *slog.Logger
+	groups *group.Set
+	reader *read.Reader
+
+	installs installs
+}
+
+// New returns an installer. Its background work begins with Run.
+func New(log *slog.Logger, groups *group.Set, reader *read.Reader) *Installer {
+	return &Installer{
+		log: log, groups: groups, reader: reader,
+		installs: installs{wake: make(chan struct{}, 1)},
+	}
+}
+
+// Apply records a definition in the control group and brings the version it makes into every shard that can hold its lanes
+// before it answers: whoever got the answer can submit.
+func (ins *Installer) Apply(ctx context.Context, namespace string, spec catalog.Destination) (catalog.Version, bool, error) {
+	actor, err := ins.recordedActor(ctx)
+	if err != nil {
+		return catalog.Version{}, false, err
+	}
+	r, err := ins.groups.Control.Do(ctx, &catalog.ApplyDestination{Namespace: namespace, Spec: spec, Actor: actor})
+	if err != nil {
+		return catalog.Version{}, false, err
+	}
+	if err := ins.installExportTarget(ctx, &r.Version); err != nil {
+		return catalog.Version{}, false, err
+	}
+	if err := ins.install(ctx, r.Version); err != nil {
+		return catalog.Version{}, false, err
+	}
+	return r.Version, r.Changed, nil
+}
+
+// NotClosed refuses to make a deleted destination anew where a lane of its name was closed for ever: it would look well and refuse messages.
+func (ins *Installer) NotClosed(ctx context.Context, namespace, name string) error {
+	ins.groups.Control.CatchUp(ctx)
+	last, known, err := catalog.Newest(ins.groups.Control.State, namespace, name)
+	if err != nil || !known || !last.Deleted {
+		return err
+	}
+	for slot := range last.Spec.Lane.Spread {
+		l, ok, err := ins.reader.LaneIn(ctx, ins.groups.ShardOfSlot(namespace, name, slot), namespace, name, slot, read.Freshness{Consistency: sealanev1.Consistency_linearizable, Wait: read.DefaultWait})
+		if err != nil {
+			return err
+		}
+		if ok && l.Gate == lane.GateClosed {
+			return &shard.Rejection{
+				Reason: shard.ErrLaneClosed.Reason, Field: "name", Detail: fmt.Sprintf("%q was deleted, and its slot %d stays closed; choose another name", name, slot),
+			}
+		}
+	}
+	return nil
+}
+
+// recordedActor is who asks, for the record of a destination; "" while some node does not read that yet.
+func (ins *Installer) recordedActor(ctx context.Context) (string, error) {
+	known, err := ins.groups.EveryNodeReads(logcodec.VersionSecrets)
+	if err != nil || !known {
+		return "", err
+	}
+	return auth.ActorOf(ctx), nil
+}
+
+// Delete closes a destination to new messages, unless something of it is pending.
+func (ins *Installer) Delete(ctx context.Context, namespace, name string) error {
+	last, err := ins.groups.Destination(ctx, namespace, name)
+	if err != nil {
+		return err
+	}
+	if err := ins.nothingPending(ctx, last); err != nil {
+		return err
+	}
+	actor, err := ins.recordedActor(ctx)
+	if err != nil {
+		return err
+	}
+	r, err := ins.groups.Control.Do(ctx, &catalog.DeleteDestination{Namespace: namespace, Name: name, Actor: actor})
+	if errors.Is(err, catalog.ErrExportedTo) {
+		return apierr.FieldError("dead_letter.export.destination", err)
+	}
+	if err != nil {
+		return err
+	}
+	if err := ins.install(ctx, r.Version); err != nil {
+		return err
+	}
+	// A message accepted between the check and the install keeps its pinned version and is delivered; the destination opens again, so that
+	// it is not hidden while it has work.
+	pending := ins.nothingPending(ctx, last)
+	if pending == nil {
+		return nil
+	}
+	if err := ins.groups.Control.Refresh(ctx); err != nil {
+		return err
+	}
+	now, _, err := catalog.Newest(ins.groups.Control.State, namespace, name)
+	if err != nil {
+		return err
+	}
+	if now.Version == r.Version.Version { // else somebody has applied it anew, and theirs counts
+		if _, _, err := ins.Apply(ctx, namespace, last.Spec); err != nil {
+			return err
+		}
+	}
+	return pending
+}
+
+func (ins *Installer) nothingPending(ctx context.Context, v catalog.Version) error {
+	fresh := read.Freshness{Consistency: sealanev1.Consistency_linearizable, Wait: read.DefaultWait}
+	for slot := range v.Spec.Lane.Spread {
+		l, ok, err := ins.reader.LaneIn(ctx, ins.groups.ShardOfSlot(v.Namespace, v.Spec.Name, slot), v.Namespace, v.Spec.Name, slot, fresh)
+		if err != nil {
+			return err
+		}
+		if ok && l.Counts.Pending() > 0 {
+			return fmt.Errorf("%w: %q has %d", apierr.ErrDestinationInUse, v.Spec.Name, l.Counts.Pending())
+		}
+		if ok && l.Counts.Held > 0 {
+			return heldByExports("%d dead letters of %q are held for it", l.Counts.Held, v.Spec.Name)
+		}
+	}
+	return ins.nothingExported(ctx, v, fresh)
+}
+
+// install makes a version known to the shards that want it.
+func (ins *Installer) install(ctx context.Context, v catalog.Version) error {
+	for _, sh := range ins.groups.Shards() {
+		if err := ins.installTo(ctx, sh, v); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// installTo makes a version known to one shard, wherever it is, if the shard wants it.
+func (ins *Installer) installTo(ctx context.Context, sh *group.Shard, v catalog.Version) error {
+	wanted, err := ins.wants(sh, &v)
+	if err != nil || !wanted {
+		return err
+	}
+	d, err := shardDestination(v)
+	if err != nil {
+		return err
+	}
+	if err := ins.pauseExports(ctx, sh, &v, read.Freshness{Consistency: sealanev1.Consistency_linearizable, Wait: read.DefaultWait}); err != nil {
+		return err
+	}
+	if _, err := sh.Do(ctx, replication.Engine, &shard.InstallDestination{Destination: d}); err != nil {
+		return fmt.Errorf("install %q version %d in shard %d: %w", v.Spec.Name, v.Version, sh.Number, err)
+	}
+	return nil
+}
+
+// installs remembers which destinations may not have reached the shards that this node leads.
+type installs struct {
+	wake chan struct{} // holds one
+
+	mu      sync.Mutex
+	shards  map[uint16]bool // all destinations of these
+	changed []catalog.Version
+}
+
+// maxChanged bounds the versions kept one by one; beyond it everything is compared.
+const maxChanged = 4096
+
+// all asks for a comparison of everything in one shard.
+func (i *installs) all(number uint16) {
+	i.mu.Lock()
+	if i.shards == nil {
+		i.shards = make(map[uint16]bool)
+	}
+	i.shards[number] = true
+	i.mu.Unlock()
+	wait.Signal(i.wake)
+}
+
+// one notes a version that was made.
+func (i *installs) one(v catalog.Version) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if len(i.changed) < maxChanged {
+		i.changed = append(i.changed, v)
+	}
+}
+
+func (i *installs) take() (shards map[uint16]bool, changed []catalog.Version) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	shards, changed = i.shards, i.changed
+	i.shards, i.changed = nil, nil
+	return shards, changed
+}
+
+// Run brings into the shards that this node leads what the control group has and they lack: whoever recorded a version may have stopped
+// before its install. Whatever it could not do it tries again.
+func (ins *Installer) Run(ctx context.Context) {
+	for wait.Idle(ctx, ins.installs.wake, group.FollowEvery) {
+		shards, changed := ins.installs.take()
+		full := len(changed) >= maxChanged
+		for _, sh := range ins.groups.Shards() {
+			if !sh.Ref.Leads() {
+				continue // its leader compares when it begins to lead
+			}
+			var err error
+			if full || shards[sh.Number] {
+				err = catalog.All(ins.groups.Control.State, func(v catalog.Version) error { return ins.installIn(ctx, sh, v) })
+			} else {
+				err = ins.installChanged(ctx, sh, changed)
+			}
+			if err != nil && ctx.Err() == nil && sh.Ref.Leads() {
+				ins.log.Warn("destinations could not be installed; trying again", "shard", sh.Number, "error", err)
+				ins.installs.all(sh.Number)
+			}
+		}
+	}
+}
+
+// installIn makes a version known to one shard, if the shard wants it and lacks it.
+func (ins *Installer) installIn(ctx context.Context, sh *group.Shard, v catalog.Version) error {
+	r := sh.Replica.Load()
+	if r == nil {
+		return nil
+	}
+	if wanted, err := ins.wants(sh, &v); err != nil || !wanted {
+		return err
+	}
+	_, ok, err := shard.GetDestination(r.Reader(), v.Namespace, v.Spec.Name, v.Version)
+	if err != nil || ok {
+		return err
+	}
+	if err := ins.pauseExports(ctx, sh, &v, read.Freshness{Consistency: sealanev1.Consistency_local}); err != nil {
+		return err
+	}
+	d, err := shardDestination(v)
+	if err != nil {
+		return err
+	}
+	_, err = sh.Do(ctx, replication.Engine, &shard.InstallDestination{Destination: d})
+	return err
+}
+
+// shardDestination turns a recorded version into what the shards hold. Of its limits, those of what waits are split over the slots here; rate and
+// concurrency are split where a lane is led.
+func shardDestination(v catalog.Version) (shard.Destination, error) {
+	s := v.Spec
+	target, err := json.Marshal(outbound.TargetSpec{HTTPTarget: s.HTTP, Probe: s.Probe})
+	if err != nil {
+		return shard.Destination{}, err
+	}
+	spread := max(s.Lane.Spread, 1)
+	d := shard.Destination{
+		Namespace: v.Namespace, Name: s.Name, Version: v.Version, Adapter: outbound.AdapterHTTP, Target: target, Retry: s.Retry,
+		Uncertainty: s.Uncertainty, Spread: spread, Circuit: s.Circuit, Retention: s.Retention, DeadLetterRetention: s.DeadLetter.Retention,
+		IdempotencyWindow: s.IdempotencyWindow, ExportTo: s.DeadLetter.Export, ExportAttempts: s.DeadLetter.ExportAttempts, Deleted: v.Deleted,
+		Limits: shard.LaneLimits{
+			MaxInFlight: s.Lane.MaxInFlight, RatePerSecond: s.Lane.RatePerSecond, MaxBytesInFly: s.Lane.MaxBytesInFlight,
+			MaxPending: max(s.Lane.MaxPending/uint64(spread), 1), MaxPendingBytes: max(s.Lane.MaxPendingBytes/uint64(spread), 1),
+		},
+	}
+	if s.HTTP != nil {
+		d.Timeout = s.HTTP.Timeout
+		d.TargetKey = "http " + s.HTTP.URL + " " + s.HTTP.TLSPin
+	}
+	return d, nil
+}
+
+// Wake has the versions that were noted installed now.
+func (ins *Installer) Wake() { wait.Signal(ins.installs.wake) }
+
+// CompareShard asks for all destinations to be compared with what one shard has.
+func (ins *Installer) CompareShard(number uint16) { ins.installs.all(number) }
+
+// NoteVersion remembers a new version for the shards that this node leads.
+func (ins *Installer) NoteVersion(v catalog.Version) { ins.installs.one(v) }
+
+// InstallBefore makes sure that a shard knows the version that an operation gives its messages. It may have been without a leader when that was applied, and a step
+// that it refuses is refused for good.
+func (ins *Installer) InstallBefore(ctx context.Context, sh *group.Shard, c *shard.ControlStep) error {
+	v, ok, err := catalog.GetVersion(ins.groups.ControlState(), c.Namespace, c.Selection.Destination, c.Version)
+	if err != nil || !ok {
+		return err // the shard says that there is none
+	}
+	return ins.installTo(ctx, sh, v)
+}

@@ -1,0 +1,216 @@
+package frontend
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"runtime/debug"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/health"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/reflection"
+	"google.golang.org/grpc/status"
+
+	"github.com/sealane/sealane/server/access"
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/auth"
+	"github.com/sealane/sealane/server/internal/metrics"
+	"github.com/sealane/sealane/server/internal/request"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// Limits of the gRPC door.
+const (
+	// maxRequestBytes bounds one request: the largest batch, or one message of the largest payload, with everything around it.
+	maxRequestBytes = request.MaxBatchBytes + 4<<20
+	// maxStreams bounds the calls of one connection that run at the same time.
+	maxStreams = 1024
+	// streamWindow and connWindow let a stream of submits run ahead of its acknowledgements.
+	streamWindow = 1 << 20
+	connWindow   = 8 << 20
+)
+
+// Services are the implementations behind the gRPC and HTTP listeners.
+type Services struct {
+	Delivery    sealanev1.DeliveryServiceServer
+	Query       queryServer
+	Destination sealanev1.DestinationServiceServer
+	Control     sealanev1.ControlServiceServer
+	Cluster     sealanev1.ClusterServiceServer
+
+	// Failures and Unready give the reasons for which /healthz and /readyz fail; none when all is well.
+	Failures, Unready func() []string
+}
+
+// queryServer is the query service with a watch that needs no gRPC stream, which REST cannot supply in process.
+type queryServer interface {
+	sealanev1.QueryServiceServer
+	Watch(ctx context.Context, m *sealanev1.WatchMessageRequest, send func(*sealanev1.WatchMessageResponse) error) error
+}
+
+// served is one service with its implementation.
+type served struct {
+	desc   *grpc.ServiceDesc
+	server any
+}
+
+// all are the services of the contract.
+func (s *Services) all() []served {
+	return []served{
+		{&sealanev1.DeliveryService_ServiceDesc, s.Delivery}, {&sealanev1.QueryService_ServiceDesc, s.Query},
+		{&sealanev1.DestinationService_ServiceDesc, s.Destination}, {&sealanev1.ControlService_ServiceDesc, s.Control},
+		{&sealanev1.ClusterService_ServiceDesc, s.Cluster},
+	}
+}
+
+// newGRPC makes the public gRPC server with health and reflection.
+func newGRPC(guard *guard, s *Services) (*grpc.Server, *health.Server) {
+	options := []grpc.ServerOption{
+		grpc.MaxRecvMsgSize(maxRequestBytes), grpc.MaxConcurrentStreams(maxStreams), grpc.InitialWindowSize(streamWindow),
+		grpc.InitialConnWindowSize(connWindow), grpc.ConnectionTimeout(20 * time.Second), grpc.MaxHeaderListSize(maxHeaderBytes),
+		grpc.KeepaliveParams(keepalive.ServerParameters{Time: time.Minute, Timeout: 20 * time.Second}),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 10 * time.Second, PermitWithoutStream: true}),
+		grpc.UnaryInterceptor(guard.unary), grpc.StreamInterceptor(guard.stream),
+	}
+	if guard.security.Callers != nil {
+		options = append(options, grpc.Creds(guard.security.Certificates.GRPC()))
+	}
+	srv := grpc.NewServer(options...)
+	for _, one := range s.all() {
+		srv.RegisterService(guard.early(one.desc), one.server)
+	}
+	reporter := health.NewServer()
+	for name := range srv.GetServiceInfo() {
+		reporter.SetServingStatus(name, healthpb.HealthCheckResponse_SERVING)
+	}
+	srv.RegisterService(guard.early(&healthpb.Health_ServiceDesc), reporter)
+	reflection.Register(srv)
+	return srv, reporter
+}
+
+// guard stands before every call: it knows who calls and what that caller may do, turns panics into INTERNAL, counts, and logs what an operator
+// must see.
+type guard struct {
+	log      *slog.Logger
+	metrics  *metrics.Metrics
+	security *auth.Security
+}
+
+// early makes a service's plain calls begin before their request is read, as streams do. gRPC would otherwise take in up to maxRequestBytes
+// from whoever asks before it is known who that is.
+func (g *guard) early(desc *grpc.ServiceDesc) *grpc.ServiceDesc {
+	out := *desc
+	out.Methods, out.Streams = nil, append([]grpc.StreamDesc(nil), desc.Streams...)
+	for _, m := range desc.Methods {
+		info := &grpc.StreamServerInfo{FullMethod: "/" + desc.ServiceName + "/" + m.MethodName}
+		out.Streams = append(out.Streams, grpc.StreamDesc{StreamName: m.MethodName, Handler: func(srv any, stream grpc.ServerStream) error {
+			return g.stream(srv, stream, info, g.plain(m)) // gRPC asks its interceptor for calls with streams only
+		}})
+	}
+	return &out
+}
+
+// plain serves a call with one request and one answer, once its caller is known.
+func (g *guard) plain(m grpc.MethodDesc) grpc.StreamHandler {
+	return func(srv any, stream grpc.ServerStream) error {
+		read := stream.RecvMsg
+		if access.From(stream.Context()).Name == "" {
+			read = func(any) error { return nil } // a stranger's question is the empty one: is the node well?
+		}
+		answer, err := m.Handler(srv, stream.Context(), read, g.request)
+		if err != nil {
+			return err
+		}
+		return stream.SendMsg(answer)
+	}
+}
+
+// unary refuses: every plain call is served by early, and one that is not would have gone around the rules.
+func (g *guard) unary(_ context.Context, _ any, info *grpc.UnaryServerInfo, _ grpc.UnaryHandler) (any, error) {
+	return nil, g.done("grpc", info.FullMethod, nil, apierr.Response(fmt.Errorf("%w: %s has no guard", access.ErrRole, info.FullMethod)))
+}
+
+// request judges what only the request shows: an operation is for the roles of its kind.
+func (g *guard) request(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+	if m, ok := req.(*sealanev1.CreateOperationRequest); ok && m.GetParameters() != nil {
+		if err := access.From(ctx).May(access.OfOperation(request.KindOf(m))); err != nil {
+			return nil, apierr.Response(err)
+		}
+	}
+	return handler(ctx, req)
+}
+
+func (g *guard) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
+	defer func() { err = g.done("grpc", info.FullMethod, recover(), err) }()
+	caller, err := g.security.AdmitGRPC(stream.Context(), info.FullMethod)
+	if err != nil {
+		return refused(info.FullMethod, err)
+	}
+	return handler(srv, &admitted{stream, access.With(stream.Context(), caller), caller, info.IsClientStream})
+}
+
+// refused answers a call that its caller may not make. A submit among them was certainly not accepted.
+func refused(method string, err error) error {
+	switch method {
+	case sealanev1.DeliveryService_Submit_FullMethodName, sealanev1.DeliveryService_SubmitBatch_FullMethodName,
+		sealanev1.DeliveryService_SubmitStream_FullMethodName:
+		return apierr.WithStatus(err, apierr.SubmitStatus(err, true))
+	}
+	return apierr.Response(err)
+}
+
+// admitted is a call whose caller is known. It ends when the caller's credential does: with the next message, read where the client sends many,
+// so that what was read before is still answered, and else written.
+type admitted struct {
+	grpc.ServerStream
+	ctx    context.Context
+	caller *access.Caller
+	reads  bool
+}
+
+func (s *admitted) Context() context.Context { return s.ctx }
+
+func (s *admitted) RecvMsg(m any) error {
+	if err := s.ServerStream.RecvMsg(m); err != nil || !s.reads {
+		return err
+	}
+	if err := s.caller.Still(); err != nil {
+		return apierr.Response(err)
+	}
+	return nil
+}
+
+func (s *admitted) SendMsg(m any) error {
+	if !s.reads {
+		if err := s.caller.Still(); err != nil {
+			return apierr.Response(err)
+		}
+	}
+	return s.ServerStream.SendMsg(m)
+}
+
+// done counts a call and logs the ones that are the node's fault. Payloads and headers are never logged.
+func (g *guard) done(door, method string, panicked any, err error) error {
+	if panicked != nil {
+		g.log.Error("a call panicked", "door", door, "method", method, "panic", fmt.Sprint(panicked), "stack", string(debug.Stack()))
+		err = apierr.Response(errors.New("a handler panicked"))
+	}
+	code := status.Code(err)
+	g.metrics.Calls.WithLabelValues(door, method, code.String()).Inc()
+	switch code {
+	case codes.Internal, codes.Unknown, codes.DataLoss:
+		if panicked == nil {
+			g.log.Error("a call failed", "door", door, "method", method, "code", code.String(), "error", err)
+		}
+	case codes.OK:
+	default:
+		g.log.Debug("a call was refused", "door", door, "method", method, "code", code.String(), "error", err)
+	}
+	return err
+}

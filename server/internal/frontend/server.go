@@ -1,0 +1,127 @@
+package frontend
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/health"
+
+	"github.com/sealane/sealane/server/internal/auth"
+	"github.com/sealane/sealane/server/internal/config"
+	"github.com/sealane/sealane/server/internal/metrics"
+	"github.com/sealane/sealane/server/internal/process"
+)
+
+// Server are the listeners of a node and what serves them.
+type Server struct {
+	GRPC    *grpc.Server
+	health  *health.Server
+	http    *http.Server
+	serving sync.WaitGroup
+}
+
+// Listeners are the ports of the doors. They are bound before the node begins, so that a port that is taken is an error at once, and serve
+// once the node knows its cluster.
+type Listeners struct{ GRPC, HTTP net.Listener }
+
+// Listen binds the client ports.
+func Listen(cfg *config.Config) (*Listeners, error) {
+	l := &Listeners{}
+	var err error
+	if l.GRPC, err = config.Listen(cfg, cfg.GRPCAddr); err != nil {
+		return nil, fmt.Errorf("grpc-addr: %w", err)
+	}
+	if l.HTTP, err = config.Listen(cfg, cfg.HTTPAddr); err != nil {
+		return nil, errors.Join(fmt.Errorf("http-addr: %w", err), l.GRPC.Close())
+	}
+	return l, nil
+}
+
+func (l *Listeners) Close() error { return errors.Join(l.GRPC.Close(), l.HTTP.Close()) }
+
+// Limits of the HTTP door.
+const (
+	maxHeaderBytes    = 64 << 10
+	ReadHeaderTimeout = 10 * time.Second
+	// readTimeout bounds reading one request, body included: 16 MiB at a slow 256 KiB/s.
+	readTimeout = 90 * time.Second
+	IdleTimeout = 2 * time.Minute
+)
+
+// Serve begins to serve.
+func Serve(proc *process.Process, sec *auth.Security, m *metrics.Metrics, bound *Listeners, s *Services) (*Server, error) {
+	d := &Server{}
+	guard := &guard{log: proc.Log, metrics: m, security: sec}
+	d.GRPC, d.health = newGRPC(guard, s)
+	handler, err := newGateway(proc.Config, s, guard)
+	if err != nil {
+		return nil, err
+	}
+	d.http = &http.Server{
+		Handler: handler, ReadHeaderTimeout: ReadHeaderTimeout, ReadTimeout: readTimeout, IdleTimeout: IdleTimeout, MaxHeaderBytes: maxHeaderBytes,
+		ErrorLog: slog.NewLogLogger(proc.Log.Handler(), slog.LevelDebug), // what it reports is about clients
+	}
+	d.serving.Go(func() {
+		if err := d.GRPC.Serve(bound.GRPC); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
+			proc.Fail(fmt.Errorf("grpc door: %w", err))
+		}
+	})
+	serve := d.http.Serve
+	if sec.Callers != nil {
+		d.http.TLSConfig = sec.Certificates.HTTP()
+		serve = func(l net.Listener) error { return d.http.ServeTLS(l, "", "") }
+	}
+	d.serving.Go(func() {
+		if err := serve(bound.HTTP); err != nil && !errors.Is(err, http.ErrServerClosed) {
+			proc.Fail(fmt.Errorf("http door: %w", err))
+		}
+	})
+	return d, nil
+}
+
+// Close tells clients that the node is stopping, ends the streams, waits for calls under way until the context ends, and then cuts what is
+// left. What is cut is maybe accepted for its callers.
+func (d *Server) Close(ctx context.Context) error {
+	d.health.Shutdown()
+	stopped := make(chan struct{})
+	go func() {
+		d.GRPC.GracefulStop()
+		close(stopped)
+	}()
+	err := d.http.Shutdown(ctx)
+	if err != nil {
+		err = errors.Join(fmt.Errorf("http door: %w", err), d.http.Close())
+	}
+	select {
+	case <-stopped:
+	case <-ctx.Done():
+		d.GRPC.Stop()
+		<-stopped
+		err = errors.Join(err, fmt.Errorf("grpc door: calls were cut: %w", ctx.Err()))
+	}
+	d.serving.Wait()
+	return err
+}
+
+// Advertised is the address of a door as others are told it: where it is bound, but by the configured name, since certificates hold names, and
+// by the peer address's host for a door on all addresses.
+func Advertised(cfg *config.Config, configured string, bound net.Addr) string {
+	host, _, err := net.SplitHostPort(configured)
+	_, port, errBound := net.SplitHostPort(bound.String())
+	if cfg.AuthConfig == "" || errors.Join(err, errBound) != nil {
+		return bound.String()
+	}
+	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
+		if host, _, err = net.SplitHostPort(cfg.PeerAddr); err != nil || host == "" {
+			return bound.String()
+		}
+	}
+	return net.JoinHostPort(host, port)
+}

@@ -1,0 +1,171 @@
+package group
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/shard"
+
+	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
+)
+
+// outgoing is a proposal on its way through a link.
+type outgoing struct {
+	ref *Ref
+	p   *proposal
+}
+
+func (o *outgoing) Size() int { return o.p.size() }
+
+func (o *outgoing) Fail(err error) { o.ref.answered(o.p, nil, 0, err) }
+
+func (o *outgoing) Encode(id uint64) *peerv1.Proposal {
+	return &peerv1.Proposal{Id: id, Group: o.ref.Number, Engine: o.p.class != replication.Client, Submit: o.p.submit, Commands: o.p.cmds}
+}
+
+// Answer hands an answer to whoever waits for it.
+func (o *outgoing) Answer(a *peerv1.ProposalAnswer) {
+	if e := a.GetError(); e != nil {
+		if e.GetAcceptance() == peerv1.ProposalError_ACCEPTANCE_NOT_LEADER {
+			o.ref.refused(o.p.to)
+		}
+		o.ref.heard(e.GetLeader())
+		o.Fail(proposalError(e))
+		return
+	}
+	results := make([]any, len(a.GetResults()))
+	for i, r := range a.GetResults() {
+		v, err := o.ref.decode(r)
+		if err != nil {
+			o.Fail(fmt.Errorf("%w: the leader's answer: %w", replication.ErrMaybeAccepted, err))
+			return
+		}
+		results[i] = v
+	}
+	if len(results) != len(o.p.cmds) {
+		o.Fail(fmt.Errorf("%w: %d results for %d commands", replication.ErrMaybeAccepted, len(results), len(o.p.cmds)))
+		return
+	}
+	o.ref.answered(o.p, results, a.GetIndex(), nil)
+}
+
+// proposalError turns what the leader said back into the sentinel of the same certainty.
+func proposalError(e *peerv1.ProposalError) error {
+	var kind error
+	switch e.GetAcceptance() {
+	case peerv1.ProposalError_ACCEPTANCE_NOT_LEADER:
+		return replication.ErrNotLeader
+	case peerv1.ProposalError_ACCEPTANCE_TRANSFERRING:
+		return replication.ErrTransferring
+	case peerv1.ProposalError_ACCEPTANCE_QUEUE_FULL:
+		return replication.ErrQueueFull
+	case peerv1.ProposalError_ACCEPTANCE_NO_SPACE:
+		return apierr.ErrNoSpace
+	case peerv1.ProposalError_ACCEPTANCE_STOPPED:
+		kind = replication.ErrStopped
+	case peerv1.ProposalError_ACCEPTANCE_REFUSED:
+		kind = replication.ErrInvalid
+	default:
+		kind = replication.ErrMaybeAccepted
+	}
+	return fmt.Errorf("%w: %w: %s", kind, apierr.ErrPeer, e.GetText())
+}
+
+// ErrorOfProposal is the other direction.
+func ErrorOfProposal(err error, leader string) *peerv1.ProposalError {
+	e := &peerv1.ProposalError{Text: err.Error(), Leader: leader}
+	switch {
+	case errors.Is(err, replication.ErrMaybeAccepted):
+		e.Acceptance = peerv1.ProposalError_ACCEPTANCE_MAYBE
+	case errors.Is(err, replication.ErrNotLeader):
+		e.Acceptance = peerv1.ProposalError_ACCEPTANCE_NOT_LEADER
+	case errors.Is(err, replication.ErrTransferring):
+		e.Acceptance = peerv1.ProposalError_ACCEPTANCE_TRANSFERRING
+	case errors.Is(err, replication.ErrQueueFull):
+		e.Acceptance = peerv1.ProposalError_ACCEPTANCE_QUEUE_FULL
+	case errors.Is(err, apierr.ErrNoSpace):
+		e.Acceptance = peerv1.ProposalError_ACCEPTANCE_NO_SPACE
+	case errors.Is(err, replication.ErrStopped), errors.Is(err, replication.ErrFailed), errors.Is(err, apierr.ErrDraining):
+		e.Acceptance = peerv1.ProposalError_ACCEPTANCE_STOPPED
+	case replication.NotAccepted(err):
+		e.Acceptance = peerv1.ProposalError_ACCEPTANCE_REFUSED
+	default:
+		e.Acceptance = peerv1.ProposalError_ACCEPTANCE_MAYBE
+	}
+	return e
+}
+
+// shardResultOf and its inverse carry a shard's verdict between nodes.
+func shardResultOf(r *shard.Result) (*peerv1.ShardResult, error) {
+	out := &peerv1.ShardResult{
+		Generation: r.Ref.Generation, Attempt: r.Attempt, Index: r.Index, Deduplicated: r.Deduplicated, State: uint32(r.State),
+		Removed: r.Removed, At: int64(r.At),
+	}
+	if !r.Ref.ID.IsZero() {
+		out.MessageId = r.Ref.ID[:]
+	}
+	if r.Rejected != nil {
+		out.Rejected, out.Field, out.Detail = string(r.Rejected.Reason), r.Rejected.Field, r.Rejected.Detail
+	}
+	if r.Operation == nil {
+		return out, nil
+	}
+	var err error
+	out.Operation, err = json.Marshal(r.Operation)
+	return out, err
+}
+
+func shardResult(m *peerv1.CommandResult) (any, error) {
+	in := m.GetShard()
+	if in == nil {
+		return nil, errors.New("no verdict of a shard")
+	}
+	r := &shard.Result{
+		Attempt: in.GetAttempt(), Index: in.GetIndex(), Deduplicated: in.GetDeduplicated(), State: shard.GenerationState(in.GetState()),
+		Removed: in.GetRemoved(), At: policy.Time(in.GetAt()),
+	}
+	r.Ref.Generation = in.GetGeneration()
+	if b := in.GetMessageId(); len(b) > 0 {
+		if len(b) != len(r.Ref.ID) {
+			return nil, fmt.Errorf("message id of %d bytes", len(b))
+		}
+		copy(r.Ref.ID[:], b)
+	}
+	if in.GetRejected() != "" {
+		r.Rejected = &shard.Rejection{Reason: shard.Reason(in.GetRejected()), Field: in.GetField(), Detail: in.GetDetail()}
+	}
+	if b := in.GetOperation(); len(b) > 0 {
+		if err := json.Unmarshal(b, &r.Operation); err != nil {
+			return nil, fmt.Errorf("record of an operation: %w", err)
+		}
+	}
+	return r, nil
+}
+
+func CommandResults(results []any) ([]*peerv1.CommandResult, error) {
+	out := make([]*peerv1.CommandResult, len(results))
+	for i, r := range results {
+		switch r := r.(type) {
+		case *shard.Result:
+			verdict, err := shardResultOf(r)
+			if err != nil {
+				return nil, fmt.Errorf("%w: %w", replication.ErrMaybeAccepted, err)
+			}
+			out[i] = &peerv1.CommandResult{Shard: verdict}
+		case *catalog.Result:
+			b, err := encodeCatalogResult(r)
+			if err != nil {
+				return nil, fmt.Errorf("%w: %w", replication.ErrMaybeAccepted, err)
+			}
+			out[i] = &peerv1.CommandResult{Catalog: b}
+		default:
+			return nil, fmt.Errorf("%w: a verdict of type %T does not travel", replication.ErrMaybeAccepted, r)
+		}
+	}
+	return out, nil
+}

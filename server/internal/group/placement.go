@@ -1,0 +1,165 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/server/internal/config"
+	"github.com/sealane/sealane/server/internal/peers"
+	"github.com/sealane/sealane/server/internal/wait"
+	"github.com/sealane/sealane/shard"
+	"github.com/sealane/sealane/shard/host"
+)
+
+// Reconcile opens the replicas that the control group has placed here and removes those whose removal it has recorded. A replica that it
+// says nothing about is left alone: nothing is ever deleted because a record is missing (I19).
+func (gs *Set) Reconcile(ctx context.Context) error {
+	gs.caring.Lock()
+	defer gs.caring.Unlock()
+	for _, sh := range gs.Shards() {
+		if ctx.Err() != nil {
+			return nil
+		}
+		if err := gs.careFor(sh); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (gs *Set) careFor(sh *Shard) error {
+	sh.unsure.Store(true) // before its record is read: whoever asks must not take it for gone
+	defer sh.unsure.Store(false)
+	p, ok, err := catalog.GetPlacement(gs.Control.State, sh.Ref.Number)
+	if err != nil || !ok {
+		return err
+	}
+	switch mine := p.State(gs.proc.Replica); {
+	case mine == catalog.ReplicaTombstone:
+		if !sh.leaving.Swap(true) {
+			gs.proc.Background.Go(func() { gs.dropReplica(sh) })
+		}
+	case mine.Open() && sh.Replica.Load() == nil && !sh.leaving.Load():
+		if err := gs.openReplica(sh, gs.bootstrapOf(&p)); err != nil {
+			return fmt.Errorf("shard %d: %w", sh.Number, err)
+		}
+	}
+	return nil
+}
+
+// bootstrapOf are the voters that this node's replica of a shard begins with: those of the founding where it is itself of the founding and has
+// been since. Every other replica is filled by the leader.
+func (gs *Set) bootstrapOf(p *catalog.Placement) []string {
+	for _, r := range p.Replicas {
+		if r.ID == gs.proc.Replica && r.Since == 0 && slices.Contains(p.Founding, gs.proc.Replica) {
+			return p.Founding
+		}
+	}
+	return nil
+}
+
+// openReplica brings up this node's replica of a shard.
+func (gs *Set) openReplica(sh *Shard, voters []string) error {
+	state := gs.store.State(sh.Ref.Number)
+	state.KeepRecent(shard.HotKinds()...)
+	if err := state.ExpectAbsent(shard.NewKinds()...); err != nil {
+		return err
+	}
+	meta, err := shard.ReadMeta(state)
+	if err != nil {
+		return err
+	}
+	r := &Replica{
+		Shard: sh.Number, Ref: sh.Ref, state: state, machine: shard.NewMachine(sh.Number, gs.Cluster.Incarnation), Watch: newWatchers(),
+		Stamper: gs.proc.Stamper.ForShard(meta.Clock), metrics: gs.metrics, took: func(*Replica) { gs.events.ShardNeedsDestinations(sh.Number) }, paused: gs.Paused.Load,
+	}
+	r.Host, err = host.New(host.Options{
+		Log: r, Store: r, Carrier: gs.carrier, Stamper: r.Stamper, Observer: gs.metrics.Host(), Node: gs.cfg.NodeID, Boot: gs.proc.Boot,
+		StillLeads: r.stillLeads, ProcessGone: gs.processGone, Failed: gs.proc.Fail, Shards: gs.Cluster.Shards, Probed: gs.metrics.Probed,
+		MaxInFlight: config.ShardRequests,
+	})
+	if err != nil {
+		return err
+	}
+	applied, err := state.Applied()
+	if err != nil {
+		return errors.Join(err, r.Host.Close())
+	}
+	r.filled.Store(applied > 0 || voters != nil)
+	r.Group, r.unplug, err = gs.openGroup(sh.Ref.Number, r, r.Stamper, voters)
+	if err != nil {
+		return errors.Join(err, r.Host.Close())
+	}
+	sh.Ref.Local.Store(r.Group)
+	sh.Replica.Store(r)
+	if !r.filled.Load() {
+		gs.proc.Background.Go(func() { gs.awaitFilled(r) })
+	}
+	return nil
+}
+
+// awaitFilled waits until a new replica has what its leader had at some moment. Until then reads go to other nodes.
+func (gs *Set) awaitFilled(r *Replica) {
+	for index := uint64(0); gs.proc.Running.Err() == nil && !wait.IsClosed(r.Watch.gone); {
+		step, done := context.WithTimeout(gs.proc.Running, LinearizableWait)
+		var err error
+		if index == 0 {
+			index, err = r.Ref.ReadIndex(step)
+		}
+		if err == nil {
+			err = r.Group.WaitApplied(step, index)
+		}
+		done()
+		if err == nil {
+			r.filled.Store(true)
+			return
+		}
+		_ = wait.Pause(gs.proc.Running, peers.AskPause)
+	}
+}
+
+// dropReplica lets the host of a removed replica finish, and then closes and destroys the replica. Until that is done the node reports the
+// replica, so that nobody takes the node for done with it.
+func (gs *Set) dropReplica(sh *Shard) {
+	defer sh.leaving.Store(false)
+	if r := sh.Replica.Load(); r != nil {
+		r.Watch.leave()
+		ctx, cancel := context.WithTimeout(gs.proc.Running, leaveWithin)
+		left, err := r.Host.Drain(ctx)
+		cancel()
+		if gs.proc.Running.Err() != nil {
+			return // the node stops, and closes the replica itself; the next start destroys it
+		}
+		if err != nil {
+			gs.log.Warn("a removed replica had requests in flight", "shard", sh.Number, "left", left, "error", err)
+		}
+		sh.Replica.Store(nil)
+		sh.Ref.Local.Store(nil)
+		ctx, cancel = context.WithTimeout(context.WithoutCancel(gs.proc.Running), CloseGrace)
+		defer cancel()
+		if err := r.close(ctx); err != nil {
+			gs.proc.Fail(fmt.Errorf("shard %d: close a removed replica: %w", sh.Number, err))
+			return
+		}
+	}
+	if err := gs.destroy(sh); err != nil {
+		gs.proc.Fail(fmt.Errorf("shard %d: destroy a removed replica: %w", sh.Number, err))
+	}
+}
+
+func (gs *Set) destroy(sh *Shard) error {
+	groups, err := gs.store.Groups()
+	if err != nil || !slices.Contains(groups, sh.Ref.Number) {
+		return err
+	}
+	gs.log.Info("destroying a removed replica", "shard", sh.Number)
+	return gs.store.DestroyGroup(sh.Ref.Number)
+}
+
+// leaveWithin bounds how long a removed replica waits for its requests in flight and for their outcomes to be taken by the leader. It covers the
+// longest timeouts that are sensible; what is still out after it is recovered as UNKNOWN.
+const leaveWithin = 2 * time.Minute

@@ -1,0 +1,171 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/peers"
+
+	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
+)
+
+// noWay is a group that nobody leads.
+func noWay(err error) *Ref {
+	g := &Ref{Number: 1, self: "n1", links: func(string) (*peers.Link, error) { return nil, err }, decode: shardResult}
+	g.heard("n2")
+	return g
+}
+
+// What certainly was not accepted is tried again until its time is over, and then told as what it is: not accepted.
+func TestProposalsAreHeld(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := noWay(errors.New("no road"))
+		began := time.Now()
+		_, _, err := g.do(t.Context(), replication.Client, []byte("c"))
+		if !errors.Is(err, apierr.ErrLeaderUnreachable) || !apierr.NotAccepted(err) {
+			t.Errorf("%v, want ErrLeaderUnreachable, certain", err)
+		}
+		if waited := time.Since(began); waited < holdFor || waited > holdFor+time.Second {
+			t.Errorf("held for %s, want about %s", waited, holdFor)
+		}
+		// A caller that gives up earlier is told that it may have been accepted: the proposal is still on its way.
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, _, err := g.do(ctx, replication.Client, []byte("c")); err == nil {
+			t.Error("no error from a group without a leader")
+		}
+		synctest.Wait()
+	})
+}
+
+// What its caller has given up is not tried again: the registration of a process that has died meanwhile must not come after its successor's.
+func TestGivenUpIsNotHeld(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := noWay(errors.New("no road"))
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(time.Second, cancel)
+		if _, _, err := g.do(ctx, replication.Engine, []byte("c")); !errors.Is(err, context.Canceled) {
+			t.Error(err)
+		}
+		time.Sleep(2 * holdPause)
+		if g.Waiting() != 0 {
+			t.Errorf("%d proposals are still held", g.Waiting())
+		}
+		time.Sleep(holdFor)
+	})
+}
+
+// What may have been accepted is never tried again by us.
+func TestMaybeIsNotHeld(t *testing.T) {
+	for _, err := range []error{
+		replication.ErrMaybeAccepted, fmt.Errorf("%w: %w", replication.ErrMaybeAccepted, replication.ErrNotLeader), replication.ErrQueueFull,
+		replication.ErrStopped, apierr.ErrNoSpace,
+	} {
+		if worthHolding(err) {
+			t.Errorf("%v would be tried again", err)
+		}
+	}
+	for _, err := range []error{replication.ErrNotLeader, replication.ErrTransferring, apierr.ErrLeaderUnreachable} {
+		if !worthHolding(err) {
+			t.Errorf("%v would not be tried again", err)
+		}
+	}
+}
+
+// Held proposals are bounded in number and bytes; what does not fit is told at once, and closing tells the rest.
+func TestHeldProposalsAreBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := noWay(errors.New("no road"))
+		var refused, ended atomic.Int64
+		propose := func(bytes int) {
+			g.propose(&proposal{cmds: [][]byte{make([]byte, bytes)}, until: time.Now().Add(time.Hour), done: func(_ []any, _ uint64, err error) {
+				if errors.Is(err, apierr.ErrDraining) {
+					ended.Add(1)
+					return
+				}
+				refused.Add(1)
+			}})
+		}
+		for range maxHeld + 10 {
+			propose(1)
+		}
+		if refused.Load() != 10 || g.Waiting() != maxHeld {
+			t.Errorf("%d refused and %d held, want 10 and %d", refused.Load(), g.Waiting(), maxHeld)
+		}
+		g.close()
+		if ended.Load() != maxHeld || g.Waiting() != 0 {
+			t.Errorf("%d were told of the end, want %d", ended.Load(), maxHeld)
+		}
+		synctest.Wait()
+		h := noWay(errors.New("no road"))
+		g = h
+		propose(maxHeldBytes)
+		propose(1)
+		if refused.Load() != 11 {
+			t.Error("bytes held are not bounded")
+		}
+		h.close()
+		time.Sleep(time.Second)
+	})
+}
+
+// The certainty of an answer survives the way between nodes, whatever it is.
+func TestCertaintyTravels(t *testing.T) {
+	for _, err := range []error{
+		replication.ErrNotLeader, replication.ErrTransferring, replication.ErrQueueFull, replication.ErrStopped, replication.ErrFailed,
+		replication.ErrInvalid, apierr.ErrNoSpace, apierr.ErrDraining, replication.ErrMaybeAccepted, errors.New("anything"),
+		fmt.Errorf("%w: %w", replication.ErrMaybeAccepted, replication.ErrNotLeader),
+	} {
+		there := proposalError(ErrorOfProposal(err, "n3"))
+		if apierr.NotAccepted(there) != apierr.NotAccepted(err) {
+			t.Errorf("%v (certain: %v) arrives as %v (certain: %v)", err, apierr.NotAccepted(err), there, apierr.NotAccepted(there))
+		}
+	}
+	if e := ErrorOfProposal(replication.ErrNotLeader, "n3"); e.GetLeader() != "n3" || e.GetAcceptance() != peerv1.ProposalError_ACCEPTANCE_NOT_LEADER {
+		t.Errorf("the leader is not named: %v", e)
+	}
+}
+
+// A replica that is being filled names the leader of before for as long as that takes. Once that one has refused, the others' word counts, and not for ever.
+func TestWhoLeads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := &Ref{self: "n1"}
+		want := func(when, own, leader string) {
+			t.Helper()
+			if got := g.believe(own); got != leader {
+				t.Errorf("%s: asks %q, want %q", when, got, leader)
+			}
+		}
+		want("nobody knows", "", "")
+		g.heard("n3")
+		want("only hearsay", "", "n3")
+		want("the replica here knows better", "n2", "n2")
+		refuse := func(a peerv1.ProposalError_Acceptance, leader string) {
+			p := &proposal{to: "n2", done: func([]any, uint64, error) {}}
+			(&outgoing{ref: g, p: p}).Answer(&peerv1.ProposalAnswer{Error: &peerv1.ProposalError{Acceptance: a, Leader: leader}})
+		}
+		refuse(peerv1.ProposalError_ACCEPTANCE_QUEUE_FULL, "n2")
+		want("n2 leads and is full", "n2", "n2")
+		g.heard("n3")
+		time.Sleep(time.Second)
+		refuse(peerv1.ProposalError_ACCEPTANCE_NOT_LEADER, "")
+		want("n2 has refused, and what was heard is older", "n2", "n2")
+		refuse(peerv1.ProposalError_ACCEPTANCE_NOT_LEADER, "n3")
+		want("n2 has refused and names n3", "n2", "n3")
+		g.refused("n2")
+		want("n2 refuses a read too", "n2", "n3")
+		want("the replica here has news", "n4", "n4")
+		g.heard("n1")
+		want("n2 takes this node for the leader", "n2", "n2")
+		g.heard("n3")
+		time.Sleep(doubtFor)
+		want("a while later", "n2", "n2")
+	})
+}

@@ -1,0 +1,94 @@
+package group
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/replication"
+
+	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
+)
+
+// NotOpen is what is told of a replica that is on the disk, or may be, and does not run.
+const NotOpen = "is not open"
+
+// Report is what this node knows of its groups.
+func (gs *Set) Report() *peerv1.ReportResponse {
+	out := &peerv1.ReportResponse{FreeBytes: gs.space.Free.Load(), Contacts: gs.peers.Contacts()}
+	for number, ref := range gs.Refs() {
+		group := ref.Local.Load()
+		if group == nil {
+			// What is not destroyed yet is told of: else its record would be forgotten, and it would stay for ever. After a start that may be any.
+			if number == catalog.ControlGroup {
+				continue
+			}
+			if sh := gs.Shards()[number-1]; sh.unsure.Load() || sh.leaving.Load() {
+				out.Groups = append(out.Groups, &peerv1.GroupReport{Group: number, Failure: NotOpen})
+			}
+			continue
+		}
+		st := group.Status()
+		r := &peerv1.GroupReport{
+			Group: number, Term: st.Term, Leader: st.LeaderID, Leads: st.Ready && st.Role == replication.RoleLeader, CommitIndex: st.CommitIndex,
+			AppliedIndex: st.AppliedIndex, LastIndex: st.LastIndex, LeaderContactMillis: uint64(SinceContact(st.LastContact, gs.proc.Started).Milliseconds()),
+		}
+		if st.Failure != nil {
+			r.Failure = st.Failure.Error()
+		}
+		members, index := group.Members()
+		r.ConfigurationIndex = index
+		for _, m := range members {
+			r.Members = append(r.Members, &peerv1.GroupMember{Replica: m.ID, Voter: m.Voter})
+		}
+		out.Groups = append(out.Groups, r)
+	}
+	return out
+}
+
+func (gs *Set) ChangeGroup(ctx context.Context, m *peerv1.ChangeGroupRequest) (*peerv1.ChangeGroupResponse, error) {
+	group, err := gs.Group(m.GetGroup())
+	if err != nil {
+		return nil, err
+	}
+	out := &peerv1.ChangeGroupResponse{}
+	switch m.GetKind() {
+	case peerv1.ChangeGroupRequest_KIND_ADD_LEARNER:
+		err = group.AddLearner(ctx, m.GetReplica(), m.GetMembersAt())
+	case peerv1.ChangeGroupRequest_KIND_PROMOTE:
+		err = group.Promote(ctx, m.GetReplica(), m.GetMembersAt())
+	case peerv1.ChangeGroupRequest_KIND_DEMOTE:
+		err = group.Demote(ctx, m.GetReplica(), m.GetMembersAt())
+	case peerv1.ChangeGroupRequest_KIND_REMOVE:
+		err = group.Remove(ctx, m.GetReplica(), m.GetMembersAt())
+	case peerv1.ChangeGroupRequest_KIND_TRANSFER:
+		err = group.TransferLeadershipTo(ctx, m.GetReplica())
+	case peerv1.ChangeGroupRequest_KIND_SNAPSHOT:
+		err = group.Snapshot(ctx)
+		out.Index = group.Status().SnapshotIndex
+	case peerv1.ChangeGroupRequest_KIND_DIGEST:
+		out.Index, err = group.Digest(ctx)
+	case peerv1.ChangeGroupRequest_KIND_DIGEST_AT:
+		var sum [32]byte
+		var state replication.DigestState
+		sum, state, err = group.DigestAt(ctx, m.GetIndex())
+		out.Digest, out.DigestState = sum[:], state.String()
+	default:
+		err = fmt.Errorf("server: unknown change %s", m.GetKind())
+	}
+	return out, err
+}
+
+// ContactOf is how long ago a replica heard from its leader, by its own report.
+func ContactOf(g *peerv1.GroupReport) time.Duration {
+	return time.Duration(g.GetLeaderContactMillis()) * time.Millisecond
+}
+
+// SinceContact is how long ago a replica heard from a leader; since the start of the process where it never did.
+func SinceContact(last, started time.Time) time.Duration {
+	if last.IsZero() {
+		last = started
+	}
+	return max(time.Since(last), 0)
+}

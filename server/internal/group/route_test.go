@@ -1,0 +1,49 @@
+package group
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/server/internal/config"
+	"github.com/sealane/sealane/server/internal/process"
+	"github.com/sealane/sealane/storage"
+)
+
+// A snapshot of the control group brings versions that nobody announced, so no cached one may outlive it.
+func TestSnapshotOfDefinitions(t *testing.T) {
+	store, err := storage.Open(storage.Options{Dir: "memory", FS: vfs.NewMem(), NoSync: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = store.Close() }()
+	gs := NewSet(&process.Process{Config: &config.Config{}}, store, nil, nil, nil, nil, nil, Events{})
+	// apply changes the state behind the cache, as a snapshot does.
+	apply := func(index uint64, url string) {
+		b := gs.Control.State.NewBatch()
+		defer b.Close()
+		spec := catalog.Destination{Name: "out", HTTP: &catalog.HTTPTarget{URL: url}}
+		_, err := catalog.Apply(b, &catalog.Entry{Index: index, Commands: []catalog.Command{&catalog.ApplyDestination{Namespace: "default", Spec: spec}}})
+		b.SetApplied(index)
+		if err := errors.Join(err, b.Commit()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	read := func(want uint64) catalog.Version {
+		t.Helper()
+		v, err := gs.Destination(t.Context(), "default", "out")
+		if err != nil || v.Version != want {
+			t.Fatalf("version %d, want %d: %v", v.Version, want, err)
+		}
+		return v
+	}
+	apply(1, "http://127.0.0.1:1/old")
+	old, clears := read(1), gs.destinations.cleared()
+	apply(2, "http://127.0.0.1:1/new")
+	read(1)
+	gs.Control.Installed(2)
+	gs.destinations.putRead(old, clears) // by somebody who read it before
+	read(2)
+}

@@ -1,0 +1,243 @@
+package group
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/server/fault"
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/config"
+	"github.com/sealane/sealane/server/internal/disk"
+	"github.com/sealane/sealane/server/internal/metrics"
+	"github.com/sealane/sealane/server/internal/peers"
+	"github.com/sealane/sealane/server/internal/process"
+	"github.com/sealane/sealane/server/tracing"
+	"github.com/sealane/sealane/shard/host"
+	"github.com/sealane/sealane/storage"
+
+	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
+)
+
+// Set is every Raft group of the cluster as one node sees it, with the replicas that the node holds.
+type Set struct {
+	cfg     *config.Config
+	log     *slog.Logger
+	proc    *process.Process
+	store   *storage.Store
+	metrics *metrics.Metrics
+	tracer  *tracing.Tracer
+	space   *disk.Monitor
+	carrier host.Carrier
+	peers   *peers.Peers
+	events  Events
+
+	Control      *Control
+	Cluster      catalog.Cluster // set before shardRefs
+	shardRefs    atomic.Pointer[[]*Shard]
+	destinations destinationCache
+	Paused       atomic.Bool // the cluster was restored and not resumed yet
+	caring       sync.Mutex  // one change of the set of replicas here at a time
+}
+
+// Events tell the components above what happens in the groups. They must not block.
+type Events struct {
+	ControlLed             func(term uint64)
+	ControlLost            func()
+	DestinationChanged     func(catalog.Version)
+	ShardNeedsDestinations func(number uint16) // the shard may lack any version
+}
+
+// NewSet makes the control group's place, so that it is there before other nodes ask for it. No replica runs yet.
+func NewSet(
+	proc *process.Process, store *storage.Store, m *metrics.Metrics, tracer *tracing.Tracer,
+	space *disk.Monitor, carrier host.Carrier, others *peers.Peers, events Events,
+) *Set {
+	gs := &Set{
+		cfg: proc.Config, log: proc.Log, proc: proc, store: store, metrics: m, tracer: tracer, space: space,
+		carrier: carrier, peers: others, events: events,
+	}
+	gs.Control = &Control{
+		Ref: gs.newRef(catalog.ControlGroup, catalogResult), State: store.State(catalog.ControlGroup), Changed: make(chan struct{}, 1),
+		took: events.ControlLed, lost: events.ControlLost, replaced: gs.controlReplaced,
+		made: func(v catalog.Version) { gs.destinations.put(v); events.DestinationChanged(v) },
+	}
+	return gs
+}
+
+// newRef makes the way to a group.
+func (gs *Set) newRef(number uint32, decode func(*peerv1.CommandResult) (any, error)) *Ref {
+	return &Ref{Number: number, self: gs.cfg.NodeID, links: gs.peers.Link, decode: decode}
+}
+
+// controlReplaced: the control group's state came as a snapshot, with versions of destinations that this node was not told of one by one.
+func (gs *Set) controlReplaced() {
+	gs.destinations.clear()
+	for _, sh := range gs.Shards() {
+		gs.events.ShardNeedsDestinations(sh.Number)
+	}
+}
+
+// ControlState is the control group's committed state on this node.
+func (gs *Set) ControlState() catalog.Reader { return gs.Control.State }
+
+// openGroup starts this node's replica of one group. It is bootstrapped only where voters are given and it has no state. Unplug the group from the
+// peers once it is closed: it may be opened again.
+func (gs *Set) openGroup(number uint32, machine replication.StateMachine, stamper *host.Stamper, voters []string) (group *replication.Group, unplug func() error, err error) {
+	o := replication.Options{
+		Store: gs.store, Group: number, NodeID: gs.cfg.NodeID, ReplicaID: gs.proc.Replica, BootID: gs.proc.Boot, Machine: machine, Logger: gs.log,
+		Stamp: func() int64 { return int64(stamper.Stamp()) }, Bootstrap: voters, Observer: gs.metrics.Replication(number), OnFailure: gs.proc.Fail, SnapshotEntries: fault.SnapshotEntries(),
+		TrailingEntries: fault.TrailingEntries(),
+	}
+	if gs.cfg.Seams.SnapshotEntries != 0 {
+		o.SnapshotEntries = gs.cfg.Seams.SnapshotEntries
+	}
+	if gs.cfg.Seams.TrailingEntries != 0 {
+		o.TrailingEntries = gs.cfg.Seams.TrailingEntries
+	}
+	unplug = func() error { return nil }
+	if gs.peers.Network != nil {
+		t := gs.peers.Network.Transport(number)
+		o.Transport, unplug = t, t.Close
+	}
+	if group, err = replication.NewGroup(o); err != nil {
+		return nil, nil, errors.Join(err, unplug())
+	}
+	return group, unplug, nil
+}
+
+// processGone tells whether a process is known to have ended. This node's earlier ones have: the data directory is locked. Another node's have
+// once a later process of it has registered, or the node was removed.
+func (gs *Set) processGone(node string, boot uint64) bool {
+	if node == gs.cfg.NodeID {
+		return boot != gs.proc.Boot
+	}
+	known, ok, err := catalog.GetNode(gs.Control.State, node)
+	if err != nil || !ok {
+		return false // nothing is known; the attempt's deadline decides
+	}
+	return known.State == catalog.NodeRemoved || known.Boot != boot && slices.Contains(known.PastBoots[:], boot)
+}
+
+// StartControl starts this node's replica of the control group. It is unplugged with all others, when the peers close.
+func (gs *Set) StartControl(voters []string) (err error) {
+	if gs.Control.Group, _, err = gs.openGroup(catalog.ControlGroup, gs.Control, gs.proc.Stamper, voters); err != nil {
+		return fmt.Errorf("control group: %w", err)
+	}
+	gs.Control.Ref.Local.Store(gs.Control.Group)
+	return nil
+}
+
+// SetCluster makes the shards of the cluster known. It is called once.
+func (gs *Set) SetCluster(cluster catalog.Cluster) {
+	gs.Cluster = cluster
+	gs.Paused.Store(cluster.Paused)
+	refs := make([]*Shard, cluster.Shards)
+	for i := range refs {
+		refs[i] = &Shard{Number: uint16(i), space: gs.space, tracer: gs.tracer, Ref: gs.newRef(Of(uint16(i)), shardResult)}
+		refs[i].unsure.Store(true)
+	}
+	gs.shardRefs.Store(&refs)
+}
+
+// Replicas walks the shards of which this node holds a replica.
+func (gs *Set) Replicas() iter.Seq[*Replica] {
+	return func(yield func(*Replica) bool) {
+		for _, s := range gs.Shards() {
+			if r := s.Replica.Load(); r != nil && !yield(r) {
+				return
+			}
+		}
+	}
+}
+
+// Shards are all shards of the cluster, by number; none before the cluster is known.
+func (gs *Set) Shards() []*Shard {
+	if s := gs.shardRefs.Load(); s != nil {
+		return *s
+	}
+	return nil
+}
+
+// Refs walks the groups by their numbers, the control group first.
+func (gs *Set) Refs() iter.Seq2[uint32, *Ref] {
+	return func(yield func(uint32, *Ref) bool) {
+		if !yield(catalog.ControlGroup, gs.Control.Ref) {
+			return
+		}
+		for _, s := range gs.Shards() {
+			if !yield(s.Ref.Number, s.Ref) {
+				return
+			}
+		}
+	}
+}
+
+// Ref finds a group by its number.
+func (gs *Set) Ref(number uint32) (*Ref, error) {
+	if number == catalog.ControlGroup {
+		return gs.Control.Ref, nil
+	}
+	if shards := gs.Shards(); int(number) <= len(shards) {
+		return shards[number-1].Ref, nil
+	}
+	return nil, fmt.Errorf("%w: %s", apierr.ErrUnknownShard, catalog.GroupName(number))
+}
+
+// Group finds this node's replica of a group.
+func (gs *Set) Group(number uint32) (*replication.Group, error) {
+	ref, err := gs.Ref(number)
+	if err != nil {
+		return nil, err
+	}
+	if g := ref.Local.Load(); g != nil {
+		return g, nil
+	}
+	return nil, fmt.Errorf("%w: %s", ErrNoSuchGroup, catalog.GroupName(number))
+}
+
+// ReplicaOfGroup finds this node's replica of a shard's group.
+func (gs *Set) ReplicaOfGroup(number uint32) (*Replica, error) {
+	if shards := gs.Shards(); number != catalog.ControlGroup && int(number) <= len(shards) {
+		if r := shards[number-1].Here(); r != nil {
+			return r, nil
+		}
+	}
+	return nil, fmt.Errorf("%w: %s", ErrNoSuchGroup, catalog.GroupName(number))
+}
+
+// LeaderOf is the node that leads a group, as far as this one knows; empty where it does not.
+func (gs *Set) LeaderOf(number uint32) string {
+	ref, err := gs.Ref(number)
+	if err != nil {
+		return ""
+	}
+	return ref.Leader()
+}
+
+// NoteLeader records that a node says it leads a group.
+func (gs *Set) NoteLeader(node string, number uint32) {
+	if ref, err := gs.Ref(number); err == nil {
+		ref.heard(node)
+	}
+}
+
+// EveryNodeReads tells whether every node of the cluster reads a version of the log, so that what came with it may be proposed.
+func (gs *Set) EveryNodeReads(version uint32) (bool, error) {
+	nodes, err := catalog.Nodes(gs.ControlState())
+	for i := range nodes {
+		if nodes[i].State != catalog.NodeRemoved && nodes[i].LogVersion < version {
+			return false, err
+		}
+	}
+	return true, err
+}
+
+// ErrNoSuchGroup: this node has no replica of the group.
+var ErrNoSuchGroup = errors.New("server: no replica of the group on this node")

@@ -1,0 +1,120 @@
+package group
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/server/fault"
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/disk"
+	"github.com/sealane/sealane/server/tracing"
+	"github.com/sealane/sealane/shard"
+	"github.com/sealane/sealane/shard/logcodec"
+)
+
+// Shard is one shard as the doors see it, whether this node holds a replica or not.
+type Shard struct {
+	Number  uint16
+	space   *disk.Monitor
+	tracer  *tracing.Tracer
+	Ref     *Ref
+	Replica atomic.Pointer[Replica] // nil without one
+	leaving atomic.Bool             // its removal is under way here
+	unsure  atomic.Bool             // not looked at yet whether it shall be here, or that is being done
+}
+
+// Here is this node's replica for reads; nil without one, while one is being filled, and while one is on its way out: it gets nothing new any more.
+func (s *Shard) Here() *Replica {
+	r := s.Replica.Load()
+	if r == nil || s.leaving.Load() || !r.filled.Load() && !r.Leading() {
+		return nil
+	}
+	return r
+}
+
+// proposeSubmit is submitAsync without its span.
+func (s *Shard) proposeSubmit(c *shard.Submit, done func(shard.Result, error)) error {
+	b, err := logcodec.Append(nil, c)
+	if err != nil {
+		return err
+	}
+	r := s.Replica.Load()
+	if r == nil || !r.Leading() {
+		s.submitElsewhere(b, done)
+		return nil
+	}
+	if s.space.Low.Load() {
+		return apierr.ErrNoSpace
+	}
+	fault.Stall(fault.PointPropose)
+	err = r.Submit(c, b, func(res *shard.Result, err error) {
+		fault.Stall(fault.PointReply)
+		switch {
+		case err == nil:
+			done(*res, nil)
+		case worthHolding(err):
+			s.submitElsewhere(b, done)
+		default:
+			done(shard.Result{}, err)
+		}
+	})
+	if worthHolding(err) {
+		s.submitElsewhere(b, done)
+		return nil
+	}
+	return err
+}
+
+// submitElsewhere takes the way that can wait for a leader.
+func (s *Shard) submitElsewhere(b []byte, done func(shard.Result, error)) {
+	s.Ref.propose(&proposal{
+		class: replication.Client, submit: true, cmds: [][]byte{b}, until: time.Now().Add(holdFor),
+		done: func(results []any, _ uint64, err error) {
+			if err == nil && len(results) != 1 {
+				err = fmt.Errorf("%w: %d results for one submit", replication.ErrMaybeAccepted, len(results))
+			}
+			if err != nil {
+				done(shard.Result{}, err)
+				return
+			}
+			done(*results[0].(*shard.Result), nil)
+		},
+	})
+}
+
+// Do proposes one command and waits for its verdict. A replica here shows the effect once do has returned; others follow the position.
+func (s *Shard) Do(ctx context.Context, class replication.Class, c shard.Command) (shard.Result, error) {
+	b, err := logcodec.Append(nil, c)
+	if err != nil {
+		return shard.Result{}, err
+	}
+	v, _, err := s.Ref.do(ctx, class, b)
+	if err != nil {
+		return shard.Result{}, err
+	}
+	return *v.(*shard.Result), nil
+}
+
+// Submit is do for a submit, which a node with a full disk refuses.
+func (s *Shard) Submit(ctx context.Context, c *shard.Submit) (shard.Result, error) {
+	type verdict struct {
+		res shard.Result
+		err error
+	}
+	if err := ctx.Err(); err != nil {
+		return shard.Result{}, fmt.Errorf("%w: %w", replication.ErrContext, err)
+	}
+	out := make(chan verdict, 1)
+	if err := s.SubmitAsync(c, func(res shard.Result, err error) { out <- verdict{res, err} }); err != nil {
+		return shard.Result{}, err
+	}
+	select {
+	case a := <-out:
+		return a.res, a.err
+	case <-ctx.Done():
+		return shard.Result{}, fmt.Errorf("%w: %w", replication.ErrMaybeAccepted, ctx.Err())
+	}
+}

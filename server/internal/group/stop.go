@@ -1,0 +1,69 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/sealane/sealane/replication"
+)
+
+// Bounds of stopping, beside the drain timeout.
+const (
+	// CloseGrace is what closing the groups and flushing may take beyond the drain.
+	CloseGrace = 20 * time.Second
+	// handOverTimeout bounds handing one group's leadership over; a sound transfer takes a fraction of it.
+	handOverTimeout = 3 * time.Second
+)
+
+// Close ends all groups. After an error some may still use the store, which must then stay open: the end of the process closes it, and what
+// was acknowledged is in the log.
+func (gs *Set) Close(ctx context.Context) error {
+	for _, ref := range gs.Refs() {
+		ref.close()
+	}
+	var errs []error
+	for r := range gs.Replicas() {
+		errs = append(errs, r.close(ctx))
+	}
+	if gs.Control.Group != nil {
+		errs = append(errs, gs.Control.Group.Close(ctx))
+	}
+	return errors.Join(errs...)
+}
+
+// HandOver moves every leadership to another node, all at once. Where there is none to take it, or it fails, the others elect.
+func (gs *Set) HandOver(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	for number, ref := range gs.Refs() {
+		group := ref.Local.Load()
+		if group == nil || !ref.Leads() {
+			continue
+		}
+		wg.Go(func() {
+			err := group.TransferLeadership(ctx)
+			if err != nil && !errors.Is(err, replication.ErrNotLeader) && !errors.Is(err, replication.ErrNoTransferTarget) {
+				gs.log.Warn("leadership was not handed over; the others will elect", "group", number, "error", err)
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// Drain lets requests in flight return and their outcomes be recorded, in all shards at once, by this node or by the leaders it handed over to.
+func (gs *Set) Drain(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, gs.cfg.DrainTimeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	for r := range gs.Replicas() {
+		wg.Go(func() {
+			if left, err := r.Host.Drain(ctx); err != nil {
+				gs.log.Warn("requests were still in flight at the end; they are recovered as UNKNOWN", "shard", r.Shard, "left", left, "error", err)
+			}
+		})
+	}
+	wg.Wait()
+}

@@ -1,0 +1,129 @@
+package group
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/shard"
+)
+
+// Limits of watches.
+const (
+	// maxWatchers bounds the watches of one shard, maxMessageWatchers those of one message.
+	maxWatchers        = 4096
+	maxMessageWatchers = 64
+	// maxUnread is how many changes a watcher may leave unread before it is cut. They are coalesced, so they hold no memory: a client that
+	// is that far behind does not read at all.
+	maxUnread = 1024
+)
+
+// Watchers tell who waits for changes of a message. Changes are not queued: a watcher is poked and reads the state itself, so a slow one
+// costs nothing but its place.
+type Watchers struct {
+	Count atomic.Int64 // so that notifying without watchers takes no lock
+
+	mu   sync.Mutex
+	m    map[shard.MessageID][]*Watcher
+	gone chan struct{} // closed when the replica leaves this node: nothing is told of here any more
+	once sync.Once
+}
+
+// leave sends everybody elsewhere.
+func (w *Watchers) leave() { w.once.Do(func() { close(w.gone) }) }
+
+// Watcher is one subscription. Register, then read, then wait for changed: a change between the two is not lost (R186).
+type Watcher struct {
+	Changed chan struct{}   // holds one
+	Gone    <-chan struct{} // closed when nothing is told here any more; nil for one on another node
+	unread  atomic.Int32
+}
+
+// remoteLook is how often a message is read again whose changes another node tells of: it may be read from a third one, which was behind at that moment.
+const remoteLook = 5 * time.Second
+
+// Remote tells whether another node tells of the changes.
+func (s *Watcher) Remote() bool { return s.Gone == nil }
+
+func (s *Watcher) Again() <-chan time.Time {
+	if !s.Remote() {
+		return nil
+	}
+	return time.After(remoteLook)
+}
+
+func newWatchers() *Watchers {
+	return &Watchers{m: make(map[shard.MessageID][]*Watcher), gone: make(chan struct{})}
+}
+
+// Subscribe registers for one message. The caller calls stop when it is done.
+func (w *Watchers) Subscribe(id shard.MessageID) (s *Watcher, stop func(), err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.Count.Load() >= maxWatchers || len(w.m[id]) >= maxMessageWatchers {
+		return nil, nil, apierr.ErrTooManyWatchers
+	}
+	s = &Watcher{Changed: make(chan struct{}, 1), Gone: w.gone}
+	w.m[id] = append(w.m[id], s)
+	w.Count.Add(1)
+	return s, func() { w.unsubscribe(id, s) }, nil
+}
+
+func (w *Watchers) unsubscribe(id shard.MessageID, s *Watcher) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	list := w.m[id]
+	for i := range list {
+		if list[i] == s {
+			list = append(list[:i:i], list[i+1:]...)
+			w.Count.Add(-1)
+			break
+		}
+	}
+	if len(list) == 0 {
+		delete(w.m, id)
+		return
+	}
+	w.m[id] = list
+}
+
+// notify is called on the apply goroutine after the effects are visible in the state. It never blocks.
+func (w *Watchers) notify(effects []shard.Effect) {
+	if w.Count.Load() == 0 {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for i := range effects {
+		id := effects[i].Ref.ID
+		if id.IsZero() {
+			continue
+		}
+		for _, s := range w.m[id] {
+			s.Poke()
+		}
+	}
+}
+
+// all pokes every watcher: the whole state may have changed.
+func (w *Watchers) all() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, list := range w.m {
+		for _, s := range list {
+			s.Poke()
+		}
+	}
+}
+
+func (s *Watcher) Poke() {
+	s.unread.Add(1)
+	select {
+	case s.Changed <- struct{}{}:
+	default:
+	}
+}
+
+// Seen marks everything up to now as read; false means that the watcher had fallen too far behind.
+func (s *Watcher) Seen() bool { return s.unread.Swap(0) <= maxUnread }

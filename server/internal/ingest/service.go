@@ -1,0 +1,283 @@
+package ingest
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"time"
+
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/auth"
+	"github.com/sealane/sealane/server/internal/config"
+	"github.com/sealane/sealane/server/internal/convert"
+	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/metrics"
+	"github.com/sealane/sealane/server/internal/read"
+	"github.com/sealane/sealane/server/internal/request"
+	"github.com/sealane/sealane/server/internal/wait"
+	"github.com/sealane/sealane/shard"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// Service is the way in: it checks the shape of what clients send, makes ids, and proposes.
+type Service struct {
+	sealanev1.UnimplementedDeliveryServiceServer
+	cfg      *config.Config
+	metrics  *metrics.Metrics
+	groups   *group.Set
+	reader   *read.Reader
+	draining <-chan struct{} // closed when the node begins to stop
+	random   randomPool
+}
+
+// New returns the service.
+func New(
+	cfg *config.Config, m *metrics.Metrics, groups *group.Set, reader *read.Reader,
+	draining <-chan struct{},
+) *Service {
+	return &Service{cfg: cfg, metrics: m, groups: groups, reader: reader, draining: draining}
+}
+
+// prepare turns a request into a command for the shard that will hold the message. Its errors are certain: nothing was proposed.
+func (s *Service) prepare(ctx context.Context, namespace, trace string, m *sealanev1.SubmitRequest) (*shard.Submit, *group.Shard, error) {
+	now := time.Now()
+	if wait.IsClosed(s.draining) {
+		return nil, nil, apierr.ErrDraining
+	}
+	var c request.Checker
+	cmd := c.Submit(m, s.cfg.MaxPayloadBytes)
+	if err := c.Err(); err != nil {
+		return nil, nil, err
+	}
+	d, err := s.groups.Destination(ctx, namespace, cmd.Destination)
+	if err != nil {
+		return nil, nil, apierr.FieldError("destination", err)
+	}
+	if err := checkSubmitBy(cmd, d, now); err != nil {
+		return nil, nil, err
+	}
+	cmd.Namespace = namespace
+	if cmd.TraceParent == "" {
+		cmd.TraceParent = trace
+	}
+	var random [10]byte
+	s.random.read(random[:])
+	cmd.Slot = catalog.SlotOf(cmd.OrderingKey, cmd.IdempotencyKey, random[:], d.Spec.Lane.Spread)
+	r := s.groups.ShardOfSlot(namespace, cmd.Destination, cmd.Slot)
+	cmd.ID = shard.NewMessageID(s.groups.Cluster.Incarnation, r.Number, now.UnixMilli(), random)
+	cmd.PayloadHash = sha256.Sum256(cmd.Payload)
+	return cmd, r, nil
+}
+
+// checkSubmitBy refuses a submit_by that outlives the idempotency key: a retry between the two would make a second message (DESIGN 3).
+func checkSubmitBy(cmd *shard.Submit, d catalog.Version, now time.Time) error {
+	if cmd.SubmitBy == 0 || cmd.IdempotencyKey == "" {
+		return nil
+	}
+	if window := d.Spec.IdempotencyWindow; time.Duration(int64(cmd.SubmitBy)-now.UnixNano()) > window {
+		return apierr.WithMetadata(apierr.Invalid("submit_by", "is more than the destination's idempotency_window, %s, from now", window), "idempotency_window", window.String())
+	}
+	return nil
+}
+
+// Submit submits one message.
+func (s *Service) Submit(ctx context.Context, m *sealanev1.SubmitRequest) (*sealanev1.SubmitResponse, error) {
+	cmd, r, err := s.prepare(ctx, auth.NamespaceOf(ctx), traceOf(ctx), m)
+	if err != nil {
+		s.metrics.InvalidSubmits(1)
+		return nil, apierr.SubmitStatus(err, true).Err()
+	}
+	res, err := r.Submit(ctx, cmd)
+	s.metrics.Submitted(res, err)
+	out, st := submitAnswer(r, res, err)
+	if st != nil {
+		return nil, apierr.WithStatus(cmp.Or(err, res.Err()), st)
+	}
+	return out, nil
+}
+
+// submitAnswer is the answer of one submit: exactly one of the two is not nil (the nil status stands for OK).
+func submitAnswer(r *group.Shard, res shard.Result, err error) (*sealanev1.SubmitResponse, *status.Status) {
+	if err == nil {
+		err = res.Err()
+	}
+	if err != nil {
+		return nil, apierr.SubmitStatus(err, false)
+	}
+	return &sealanev1.SubmitResponse{
+		MessageId: res.Ref.ID.String(), Generation: res.Ref.Generation, Position: convert.PositionText(r.Number, res.Index), Deduplicated: res.Deduplicated,
+	}, nil
+}
+
+// traceOf is the call's own traceparent, if it has a valid one. By the W3C's rules an invalid one is as good as none.
+func traceOf(ctx context.Context) string {
+	md, ok := metadata.FromIncomingContext(ctx)
+	if !ok {
+		return ""
+	}
+	if v := md.Get("traceparent"); len(v) == 1 && request.ValidTraceparent(v[0]) {
+		return v[0]
+	}
+	return ""
+}
+
+// SubmitBatch submits several messages at once; each has its own result, in the order of the request.
+func (s *Service) SubmitBatch(ctx context.Context, b *sealanev1.SubmitBatchRequest) (*sealanev1.SubmitBatchResponse, error) {
+	if err := checkBatch(b.GetMessages()); err != nil {
+		s.metrics.InvalidSubmits(max(len(b.GetMessages()), 1))
+		return nil, apierr.SubmitStatus(err, true).Err()
+	}
+	type verdict struct {
+		i   int
+		r   *group.Shard
+		res shard.Result
+		err error
+	}
+	answers := make(chan verdict, len(b.Messages)) // room for all: a callback never blocks
+	out := &sealanev1.SubmitBatchResponse{Results: make([]*sealanev1.SubmitResult, len(b.Messages))}
+	namespace, trace := auth.NamespaceOf(ctx), traceOf(ctx)
+	waiting := 0
+	for i, m := range b.Messages {
+		cmd, r, err := s.prepare(ctx, namespace, trace, m)
+		if err != nil {
+			s.metrics.InvalidSubmits(1)
+			out.Results[i] = submitResult(nil, apierr.SubmitStatus(err, true))
+			continue
+		}
+		err = r.SubmitAsync(cmd, func(res shard.Result, err error) { answers <- verdict{i, r, res, err} })
+		if err != nil {
+			s.metrics.Submitted(shard.Result{}, err)
+			out.Results[i] = submitResult(submitAnswer(r, shard.Result{}, err))
+			continue
+		}
+		waiting++
+	}
+	for ; waiting > 0; waiting-- {
+		select {
+		case a := <-answers:
+			s.metrics.Submitted(a.res, a.err)
+			out.Results[a.i] = submitResult(submitAnswer(a.r, a.res, a.err))
+		case <-ctx.Done():
+			// Nobody waits for this answer any more; what is still open may be accepted, and the call's own status says so.
+			return nil, apierr.SubmitStatus(fmt.Errorf("%w: %w", replication.ErrMaybeAccepted, ctx.Err()), false).Err()
+		}
+	}
+	return out, nil
+}
+
+func checkBatch(messages []*sealanev1.SubmitRequest) error {
+	if n := len(messages); n == 0 || n > request.MaxBatch {
+		return apierr.Invalid("messages", "has %d entries, want 1 to %d", n, request.MaxBatch)
+	}
+	total := 0
+	for i, m := range messages {
+		if m == nil {
+			return apierr.Invalid(fmt.Sprintf("messages[%d]", i), "is missing")
+		}
+		total += len(m.GetPayload())
+	}
+	if total > request.MaxBatchBytes && len(messages) > 1 {
+		return apierr.Violated(apierr.ErrTooLarge, "messages", fmt.Sprintf("have %d bytes of payload together, the limit is %d", total, request.MaxBatchBytes))
+	}
+	return nil
+}
+
+func submitResult(ok *sealanev1.SubmitResponse, st *status.Status) *sealanev1.SubmitResult {
+	if ok != nil {
+		return &sealanev1.SubmitResult{Result: &sealanev1.SubmitResult_Submitted{Submitted: ok}}
+	}
+	return &sealanev1.SubmitResult{Result: &sealanev1.SubmitResult_Error{Error: st.Proto()}}
+}
+
+// Cancel cancels the current generation of a message.
+func (s *Service) Cancel(ctx context.Context, m *sealanev1.CancelRequest) (*sealanev1.CancelResponse, error) {
+	id, r, err := s.find(ctx, m.GetId())
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	var c request.Checker
+	c.Text("reason", m.GetReason())
+	if err := c.Err(); err != nil {
+		return nil, apierr.Response(err)
+	}
+	res, err := r.Do(ctx, replication.Client, &shard.Cancel{ID: id, Generation: m.GetGeneration(), Reason: m.GetReason()})
+	if err == nil {
+		err = res.Err()
+	}
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	return &sealanev1.CancelResponse{
+		MessageId: id.String(), Generation: res.Ref.Generation, State: sealanev1.GenerationState_Value(res.State),
+		Position: convert.PositionText(r.Number, res.Index),
+	}, nil
+}
+
+// Reschedule replaces the current generation by the next one.
+func (s *Service) Reschedule(ctx context.Context, m *sealanev1.RescheduleRequest) (*sealanev1.RescheduleResponse, error) {
+	id, r, err := s.find(ctx, m.GetId())
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	var c request.Checker
+	cmd := &shard.Reschedule{ID: id, Generation: m.GetGeneration(), RequestID: m.GetRequestId()}
+	cmd.DeliverAt = c.Time("deliver_at", m.GetDeliverAt(), false)
+	cmd.ExpireAt = c.Time("expire_at", m.GetExpireAt(), true)
+	c.Key("request_id", cmd.RequestID)
+	if err := c.Err(); err != nil {
+		return nil, apierr.Response(err)
+	}
+	res, err := r.Do(ctx, replication.Client, cmd)
+	if err == nil {
+		err = res.Err()
+	}
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	return &sealanev1.RescheduleResponse{
+		MessageId: id.String(), Generation: res.Ref.Generation, Position: convert.PositionText(r.Number, res.Index), Deduplicated: res.Deduplicated,
+	}, nil
+}
+
+// find routes an id and makes sure that the message is the caller's. The namespace of a message never changes, so an old read will do.
+func (s *Service) find(ctx context.Context, text string) (shard.MessageID, *group.Shard, error) {
+	id, err := request.MessageID("id", text)
+	if err != nil {
+		return id, nil, err
+	}
+	r, err := s.groups.ShardFor(id)
+	if err != nil {
+		return id, nil, apierr.FieldError("id", err)
+	}
+	namespace, err := s.namespaceOfMessage(ctx, r, id)
+	if err == nil && namespace != auth.NamespaceOf(ctx) {
+		err = apierr.MessageNotFound(id)
+	}
+	if err != nil {
+		return id, nil, s.groups.Restored(id, err)
+	}
+	return id, r, nil
+}
+
+// namespaceOfMessage reads whose a message is. The namespace of a message never changes, so an old read will do where it has the message.
+func (s *Service) namespaceOfMessage(ctx context.Context, sh *group.Shard, id shard.MessageID) (namespace string, err error) {
+	f := read.Freshness{Consistency: sealanev1.Consistency_local, Confirm: true, Wait: read.DefaultWait}
+	_, err = s.reader.Look(ctx, sh, f, func(v *read.View) error {
+		m, err := shard.GetMessage(v.State, id, false)
+		if err == nil && m == nil {
+			err = apierr.MessageNotFound(id)
+		}
+		if err == nil {
+			namespace = m.Message.Namespace
+		}
+		return err
+	})
+	return namespace, err
+}

@@ -1,0 +1,223 @@
+package outbound
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"syscall"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/server/fault"
+	"github.com/sealane/sealane/server/files"
+	"github.com/sealane/sealane/server/internal/auth"
+	"github.com/sealane/sealane/server/internal/config"
+	"github.com/sealane/sealane/server/tracing"
+	"github.com/sealane/sealane/shard"
+	"github.com/sealane/sealane/shard/host"
+
+	webhook "github.com/sealane/sealane/delivery/http"
+)
+
+// Carrier joins the host's idea of a target to the adapters.
+type Carrier struct {
+	http   *webhook.Adapter
+	tracer *tracing.Tracer // nil: attempts are not traced
+}
+
+// New opens the adapters of a node.
+func New(cfg *config.Config, t *tracing.Tracer) *Carrier {
+	return &Carrier{tracer: t, http: webhook.New(webhook.Options{
+		AllowPrivate: cfg.AllowPrivateDestinations, AllowLoopback: cfg.AllowLoopbackDestinations, Secret: SecretsOf(cfg.ClusterKey),
+		MaxConns: connectionRoom(),
+	})}
+}
+
+// errSecret hides why a secret could not be had: the text of the cause may hold a path or a value.
+var errSecret = errors.New("server: secret is not available")
+
+// SecretsOf gives the function that reads a secret where its reference points on this node. It reads anew each time, the file of cluster keys too,
+// so that what was rotated counts; the adapter keeps the result for half a minute.
+func SecretsOf(clusterKey string) func(webhook.SecretRef) (string, error) {
+	return func(ref webhook.SecretRef) (string, error) {
+		switch {
+		case !(catalog.SecretRef{Env: ref.Env, File: ref.File, Encrypted: ref.Encrypted}).BelongsTo(ref.Namespace):
+			return "", errSecret // the definition is older than the rule, or from a backup
+		case ref.Env != "":
+			if v := os.Getenv(ref.Env); v != "" {
+				return v, nil
+			}
+			return "", errSecret
+		case ref.Encrypted != "":
+			ring, err := auth.ClusterKeys(clusterKey)
+			if err != nil {
+				return "", errSecret
+			}
+			return ring.Open(ref.Namespace, ref.Encrypted)
+		}
+		b, err := files.Read(ref.File)
+		if err != nil {
+			return "", errSecret
+		}
+		return strings.TrimSpace(string(b)), nil
+	}
+}
+
+// Target opens the target of a destination version.
+func (c *Carrier) Target(d *shard.Destination) (host.Target, error) {
+	if d.Adapter != AdapterHTTP {
+		return nil, fmt.Errorf("%w: %q", delivery.ErrUnknownAdapter, d.Adapter)
+	}
+	h := TargetSpec{HTTPTarget: &catalog.HTTPTarget{}}
+	if err := json.Unmarshal(d.Target, &h); err != nil {
+		return nil, fmt.Errorf("%w: %w", delivery.ErrSpec, err)
+	}
+	spec := webhook.Spec{URL: h.URL, Strict: h.StatusVerdicts == catalog.VerdictsStrict, TLSPin: h.TLSPin}
+	for _, kv := range h.Headers {
+		spec.Headers = append(spec.Headers, webhook.Header{Name: kv.Name, Value: kv.Value})
+	}
+	for _, ref := range h.SigningSecrets {
+		spec.Secrets = append(spec.Secrets, secretRef(d.Namespace, ref))
+	}
+	for _, s := range h.SecretHeaders {
+		spec.SecretHeaders = append(spec.SecretHeaders, webhook.SecretHeader{Name: s.Name, Value: secretRef(d.Namespace, s.Value)})
+	}
+	if p := h.Probe; p != nil {
+		spec.Probe = &webhook.Probe{
+			URL: p.URL, Found: statuses(p.Found), Absent: statuses(p.Absent),
+			Rules: policy.Probe{AbsentIsAuthoritative: p.AbsentIsAuthoritative, InFlightBound: p.InFlightBound},
+		}
+	}
+	t, err := c.http.Open(spec) // without a bound of its own: the host keeps to the lane's limit, which is live where this version is pinned
+	if err != nil {
+		return nil, err
+	}
+	if c.tracer != nil {
+		return newTracedTarget(carried{t}, c.tracer, d), nil
+	}
+	return carried{t}, nil
+}
+
+func secretRef(namespace string, r catalog.SecretRef) webhook.SecretRef {
+	return webhook.SecretRef{Env: r.Env, File: r.File, Encrypted: r.Encrypted, Namespace: namespace}
+}
+
+func statuses(list []uint32) []int {
+	out := make([]int, len(list))
+	for i, s := range list {
+		out[i] = int(s)
+	}
+	return out
+}
+
+// carried is a delivery target as the host sees it.
+type carried struct{ target delivery.Target }
+
+func (c carried) TryConn() (host.Conn, bool) {
+	conn, ok := c.target.TryConn()
+	if !ok {
+		return nil, false
+	}
+	return carriedConn{conn}, true
+}
+
+func (c carried) Connect(ctx context.Context) (host.Conn, error) {
+	conn, err := c.target.Connect(ctx)
+	if err == nil {
+		return carriedConn{conn}, nil
+	}
+	var failed *delivery.ConnectError
+	if errors.As(err, &failed) {
+		return nil, &host.ConnectFailure{Class: failed.Class, Detail: failed.Detail, Blocked: failed.Blocked, Local: failed.Local}
+	}
+	return nil, &host.ConnectFailure{Class: "CONNECT_FAILED", Detail: delivery.Clean(err.Error())}
+}
+
+func (c carried) RequestHash(d *host.Delivery) [32]byte {
+	r := request(d)
+	return c.target.RequestHash(&r)
+}
+
+func (c carried) Close() { c.target.Close() }
+
+// Probes tells whether the receiver can be asked what became of a message, and how much its answers prove.
+func (c carried) Probes() (policy.Probe, bool) {
+	if p, ok := c.target.(delivery.Prober); ok {
+		return p.Probes()
+	}
+	return policy.Probe{}, false
+}
+
+// Probe asks the receiver.
+func (c carried) Probe(ctx context.Context, messageID string, generation uint32) host.ProbeResult {
+	p, ok := c.target.(delivery.Prober)
+	if !ok {
+		return host.ProbeResult{ErrorClass: "NO_PROBE"} // Probes said so
+	}
+	r := p.Probe(ctx, messageID, generation)
+	return host.ProbeResult{
+		Answer: r.Answer, Status: uint32(r.Status), ErrorClass: r.ErrorClass, Detail: delivery.Clean(r.Detail), RemoteAddr: r.RemoteAddr,
+	}
+}
+
+type carriedConn struct{ conn delivery.Conn }
+
+func (c carriedConn) Send(ctx context.Context, d *host.Delivery, gate func() error) shard.Outcome {
+	r := request(d)
+	if fault.Enabled {
+		asked := gate
+		gate = func() error {
+			err := asked()
+			if err == nil {
+				fault.Stall(fault.PointSend)
+			}
+			return err
+		}
+	}
+	o := c.conn.Send(ctx, &r, gate)
+	return shard.Outcome{
+		SideEffect: o.SideEffect, Disposition: o.Disposition, RetryAfter: o.RetryAfter, HasRetryAfter: o.HasRetryAfter,
+		Evidence: shard.Evidence{
+			Rule: o.Evidence.Rule, Statement: o.Evidence.Statement, ErrorClass: o.Evidence.ErrorClass, Detail: delivery.Clean(o.Evidence.Detail),
+			Status: uint32(o.Evidence.Status), RemoteAddr: o.Evidence.RemoteAddr, BytesWritten: uint64(o.Evidence.BytesWritten),
+			At: policy.Time(o.Evidence.At.UnixNano()),
+		},
+	}
+}
+
+func (c carriedConn) Release() { c.conn.Release() }
+
+func request(d *host.Delivery) delivery.Request {
+	r := delivery.Request{
+		MessageID: d.MessageID, Generation: d.Generation, Attempt: d.Attempt, Payload: d.Payload, ContentType: d.ContentType,
+		TraceParent: d.TraceParent, OrderingKey: d.OrderingKey,
+	}
+	if len(d.Attributes) > 0 {
+		r.Attributes = make([]delivery.Attribute, len(d.Attributes))
+		for i, a := range d.Attributes {
+			r.Attributes[i] = delivery.Attribute{Name: a.Name, Value: a.Value}
+		}
+	}
+	return r
+}
+
+// Files a node keeps for itself: the store's tables and logs, doors and their clients.
+const (
+	filesForNode  = 4096
+	leastForSends = 256
+)
+
+// connectionRoom is how many connections to destinations fit the process's limit of open files. Without a bound, thousands of destinations could
+// take the files that the store needs, and a lane's trouble would stop the node.
+func connectionRoom() int {
+	var l syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l); err != nil {
+		return webhook.DefaultTotalConns
+	}
+	limit := int(min(l.Cur, 1<<20))
+	return max(min(limit-filesForNode, limit/2), leastForSends)
+}

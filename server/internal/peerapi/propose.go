@@ -1,0 +1,141 @@
+package peerapi
+
+import (
+	"fmt"
+	"sync"
+
+	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/wait"
+	"github.com/sealane/sealane/shard"
+	"github.com/sealane/sealane/shard/logcodec"
+
+	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
+)
+
+// Propose takes proposals of another node for groups that this one leads. It holds nothing back: the other node waits, and knows where to go.
+func (s *Service) Propose(stream peerv1.PeerService_ProposeServer) error {
+	a := &answers{wake: make(chan struct{}, 1), leader: s.groups.LeaderOf}
+	ended := make(chan error, 1)
+	go func() {
+		for {
+			m, err := stream.Recv()
+			if err != nil {
+				ended <- err
+				return
+			}
+			for _, p := range m.GetProposals() {
+				s.proposeHere(p, a)
+			}
+		}
+	}()
+	for {
+		for batch := a.take(); batch != nil; batch = a.take() {
+			if err := stream.Send(batch); err != nil {
+				return err
+			}
+		}
+		select {
+		case <-a.wake:
+		case err := <-ended:
+			return err
+		case <-stream.Context().Done():
+			return stream.Context().Err()
+		case <-s.proc.Running.Done():
+			return apierr.ErrDraining
+		}
+	}
+}
+
+func (s *Service) proposeHere(p *peerv1.Proposal, a *answers) {
+	group, err := s.groups.Group(p.GetGroup())
+	if err != nil {
+		a.refuse(p, fmt.Errorf("%w: %w", replication.ErrNotLeader, err)) // it has no replica here: the caller's idea of the leader is old
+		return
+	}
+	if p.GetSubmit() && s.space.Low.Load() {
+		a.refuse(p, apierr.ErrNoSpace)
+		return
+	}
+	if p.GetSubmit() && len(p.GetCommands()) == 1 && s.submitHere(p, a) {
+		return
+	}
+	class := replication.Client
+	if p.GetEngine() {
+		class = replication.Engine
+	}
+	err = group.ProposeVector(s.proc.Running, class, p.GetCommands(), func(results []any, index uint64, err error) {
+		a.answer(p, results, index, err)
+	})
+	if err != nil {
+		a.refuse(p, err)
+	}
+}
+
+// submitHere takes a message that another node's client submitted the way of one that came to this node. False: it is proposed like any command.
+func (s *Service) submitHere(p *peerv1.Proposal, a *answers) bool {
+	r, err := s.groups.ReplicaOfGroup(p.GetGroup())
+	if err != nil {
+		return false
+	}
+	cmd, err := logcodec.Decode(p.GetCommands()[0])
+	c, ok := cmd.(*shard.Submit)
+	if err != nil || !ok {
+		return false
+	}
+	err = r.Submit(c, p.GetCommands()[0], func(res *shard.Result, err error) {
+		if err != nil {
+			a.refuse(p, err)
+			return
+		}
+		a.answer(p, []any{res}, res.Index, nil)
+	})
+	if err != nil {
+		a.refuse(p, err)
+	}
+	return true
+}
+
+// answers gathers what is to be sent back on one stream. Callbacks of the log only add to it.
+type answers struct {
+	wake   chan struct{}
+	leader func(group uint32) string
+
+	mu    sync.Mutex
+	ready []*peerv1.ProposalAnswer
+}
+
+// maxPackedAnswers bounds one message back.
+const maxPackedAnswers = 1024
+
+func (a *answers) refuse(p *peerv1.Proposal, err error) { a.answer(p, nil, 0, err) }
+
+func (a *answers) answer(p *peerv1.Proposal, results []any, index uint64, err error) {
+	out := &peerv1.ProposalAnswer{Id: p.GetId(), Index: index}
+	if err == nil {
+		out.Results, err = group.CommandResults(results)
+	}
+	if err != nil {
+		out.Error = group.ErrorOfProposal(err, a.leader(p.GetGroup()))
+	}
+	a.mu.Lock()
+	a.ready = append(a.ready, out)
+	first := len(a.ready) == 1
+	a.mu.Unlock()
+	if first {
+		wait.Signal(a.wake)
+	}
+}
+
+func (a *answers) take() *peerv1.ProposeResponse {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	n := min(len(a.ready), maxPackedAnswers)
+	if n == 0 {
+		return nil
+	}
+	batch := a.ready[:n:n]
+	a.ready = a.ready[n:]
+	return &peerv1.ProposeResponse{Answers: batch}
+}

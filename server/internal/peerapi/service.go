@@ -1,0 +1,176 @@
+package peerapi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/replication/peer"
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/cluster"
+	"github.com/sealane/sealane/server/internal/config"
+	"github.com/sealane/sealane/server/internal/disk"
+	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/peers"
+	"github.com/sealane/sealane/server/internal/process"
+	"github.com/sealane/sealane/server/internal/read"
+
+	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
+)
+
+// Service answers the other nodes of the cluster. The transport has checked who they are.
+type Service struct {
+	peerv1.UnimplementedPeerServiceServer
+	cfg    *config.Config
+	proc   *process.Process
+	space  *disk.Monitor
+	peers  *peers.Peers
+	groups *group.Set
+	reader *read.Reader
+	member *cluster.Member
+}
+
+// New returns the service.
+func New(
+	proc *process.Process, space *disk.Monitor, others *peers.Peers, groups *group.Set, reader *read.Reader,
+	member *cluster.Member,
+) *Service {
+	return &Service{
+		cfg: proc.Config, proc: proc, space: space, peers: others, groups: groups, reader: reader,
+		member: member,
+	}
+}
+
+// Hello says who this node is. It answers strangers too, since founding and joining begin with it.
+func (s *Service) Hello(ctx context.Context, m *peerv1.HelloRequest) (*peerv1.HelloResponse, error) {
+	if m.GetConfirm() {
+		if err := s.groups.Control.Refresh(ctx); err != nil {
+			return nil, apierr.Response(err)
+		}
+	}
+	out := &peerv1.HelloResponse{
+		Node: s.cfg.NodeID, Replica: s.proc.Replica, Boot: s.proc.Boot, Incarnation: s.proc.Incarnation.Load(), Founded: s.member.Founded(),
+		WallUnixNanos: int64(s.proc.Wall()), ClockGateClosed: s.proc.Stamper.State().GateClosed, Draining: s.proc.MayNotLead(), Founding: s.member.ToFound(),
+	}
+	if from, ok := peer.From(ctx); ok {
+		s.knows(out, from)
+		s.hears(from, m)
+	}
+	for number, g := range s.groups.Refs() {
+		if term := g.Term.Load(); term != 0 {
+			out.Leads = append(out.Leads, &peerv1.LedGroup{Group: number, Term: term})
+		}
+	}
+	return out, nil
+}
+
+// knows adds what the cluster has recorded of the node that asks. While a cluster is being founded, that is with whom its control group has begun:
+// who was named there by another data directory has lost one, and may have voted with it.
+func (s *Service) knows(out *peerv1.HelloResponse, from peer.Peer) {
+	if group := s.groups.Control.Ref.Local.Load(); out.Incarnation == 0 && group != nil {
+		for _, replica := range group.Configured() {
+			if catalog.NodeOf(replica) == from.Node {
+				out.RecordedReplica = replica
+			}
+		}
+		return
+	}
+	if known, ok, err := catalog.GetNode(s.groups.ControlState(), from.Node); err == nil && ok && known.State != catalog.NodeRemoved {
+		out.RecordedReplica = known.Replica
+		out.Superseded = known.Replica == from.Replica && slices.Contains(known.PastBoots[:], from.Boot)
+	}
+	if removed, err := catalog.WasRemoved(s.groups.ControlState(), from.Replica); err == nil {
+		out.Removed = removed
+	}
+}
+
+// hears takes what a question says about the one who asks.
+func (s *Service) hears(from peer.Peer, m *peerv1.HelloRequest) {
+	if s.proc.Incarnation.Load() != 0 {
+		s.hearsWhere(from, m.GetPeerAddress())
+		return
+	}
+	if from.Incarnation != 0 && m.GetPeerAddress() != "" {
+		s.peers.NoteCaller(from.Node, m.GetPeerAddress())
+	}
+	if err := s.member.CompareFounding(from.Node, m.GetFounding()); err != nil {
+		s.peers.Disagree(err)
+	}
+	if m.GetGivesUp() != "" && config.Founders(s.cfg)[from.Node] != "" {
+		s.peers.Disagree(fmt.Errorf("%w: %s", apierr.ErrFoundersDiffer, m.GetGivesUp()))
+	}
+}
+
+// hearsWhere believes a node of the cluster where it is. The record follows when the control group has a leader, which may need this to come about.
+func (s *Service) hearsWhere(from peer.Peer, address string) {
+	known, ok, err := catalog.GetNode(s.groups.ControlState(), from.Node)
+	if err == nil && ok && known.Replica == from.Replica && !slices.Contains(known.PastBoots[:], from.Boot) {
+		s.peers.Learn([]*peerv1.NodeInfo{{Id: from.Node, PeerAddress: address}})
+	}
+}
+
+// Register records a node's process in the control group, on behalf of the node.
+func (s *Service) Register(ctx context.Context, m *peerv1.RegisterRequest) (*peerv1.RegisterResponse, error) {
+	from, ok := peer.From(ctx)
+	if !ok || from.Node != m.GetNode().GetId() || from.Replica != m.GetNode().GetReplica() {
+		return nil, status.Error(codes.PermissionDenied, "a node registers itself, and no other")
+	}
+	if s.proc.Incarnation.Load() == 0 {
+		return nil, status.Error(codes.Unavailable, "this node belongs to no cluster yet")
+	}
+	s.hearsWhere(from, m.GetNode().GetPeerAddress())
+	if err := s.member.Register(ctx, cluster.NodeFromPeer(m.GetNode())); err != nil {
+		return nil, apierr.Response(err)
+	}
+	nodes, err := catalog.Nodes(s.groups.ControlState())
+	if err != nil {
+		return nil, status.Error(codes.Internal, err.Error())
+	}
+	out := &peerv1.RegisterResponse{Incarnation: s.proc.Incarnation.Load()}
+	for i := range nodes {
+		out.Nodes = append(out.Nodes, cluster.NodeToPeer(&nodes[i]))
+	}
+	return out, nil
+}
+
+// ReadIndex confirms leadership for a read on another node.
+func (s *Service) ReadIndex(ctx context.Context, m *peerv1.ReadIndexRequest) (*peerv1.ReadIndexResponse, error) {
+	group, err := s.groups.Group(m.GetGroup())
+	if err != nil {
+		return nil, status.Error(codes.NotFound, err.Error())
+	}
+	index, err := group.ReadIndex(ctx)
+	if err != nil {
+		return nil, status.Error(codes.Unavailable, err.Error())
+	}
+	return &peerv1.ReadIndexResponse{Index: index}, nil
+}
+
+// Report tells the state of every group here.
+func (s *Service) Report(context.Context, *peerv1.ReportRequest) (*peerv1.ReportResponse, error) {
+	return s.groups.Report(), nil
+}
+
+// ChangeGroup makes one step of a change.
+func (s *Service) ChangeGroup(ctx context.Context, m *peerv1.ChangeGroupRequest) (*peerv1.ChangeGroupResponse, error) {
+	out, err := s.groups.ChangeGroup(ctx, m)
+	if err != nil {
+		code := codes.FailedPrecondition
+		switch {
+		case errors.Is(err, replication.ErrNotLeader):
+			code = codes.Unavailable
+		case errors.Is(err, group.ErrNoSuchGroup):
+			code = codes.NotFound
+		case ctx.Err() != nil:
+			code = codes.DeadlineExceeded
+		}
+		return nil, status.Error(code, err.Error())
+	}
+	return out, nil
+}

@@ -1,0 +1,36 @@
+package peers
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/sealane/sealane/replication/peer"
+	"github.com/sealane/sealane/server/internal/process"
+)
+
+// The number of a start is in the boot id, and decides which of two processes is older. Without a number nothing is refused.
+func TestOlder(t *testing.T) {
+	for _, c := range []struct {
+		boot, known uint64
+		want        bool
+	}{
+		{bootOf(2, 7), bootOf(1, 9), false}, {bootOf(2, 7), bootOf(2, 7), false}, {bootOf(2, 7), bootOf(2, 9), true}, {bootOf(1, 7), bootOf(2, 7), true},
+		{bootOf(1, 7), 0, false}, {bootOf(1, 7), 1<<64 - 1, false}, {12345, bootOf(2, 7), false}, {bootOf(1<<startBits, 7), bootOf(1<<startBits-1, 7), false},
+	} {
+		if got := older(c.boot, c.known); got != c.want {
+			t.Errorf("%016x after %016x: %v", c.boot, c.known, got)
+		}
+	}
+	if start := startOf(bootOf(1<<startBits-1, 1<<64-1)); start != 1<<startBits-1 {
+		t.Errorf("the last start is read as %d", start)
+	}
+}
+
+// A node that refuses an older copy of another is not itself refused: both read the same, but for who is named.
+func TestRefusingIsNotBeingRefused(t *testing.T) {
+	n := &Peers{proc: &process.Process{Replica: "n1@0000000000000001"}}
+	refusal := fmt.Errorf("%w: %s: %w", peer.ErrIdentity, "n3@0000000000000003", errOlder)
+	if err := n.Outdated("n3", refusal); err != nil {
+		t.Error(err)
+	}
+}

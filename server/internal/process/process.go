@@ -1,0 +1,95 @@
+package process
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/binary"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/server/fault"
+	"github.com/sealane/sealane/server/internal/config"
+	"github.com/sealane/sealane/shard/host"
+)
+
+// Process is one start of a node: who it is, its clock and its lifetime. It refers to no component.
+type Process struct {
+	Config  *config.Config
+	Log     *slog.Logger
+	Version string // of the build
+	Started time.Time
+	clock   host.Clock
+	Stamper *host.Stamper
+
+	// Set when the store is opened, before any component exists.
+	Boot     uint64
+	Replica  string // its replica id
+	HadState bool   // the directory held a control group when it was opened
+
+	Incarnation   atomic.Uint64 // of its cluster; 0 until that is known
+	ClockDisputed atomic.Bool   // the clock gate is closed, and most of the cluster agrees on another time
+	Draining      atomic.Bool
+
+	Running    context.Context // ends when the node closes
+	Stop       context.CancelFunc
+	Background sync.WaitGroup
+	Failed     chan error
+	failOnce   sync.Once
+}
+
+// New begins the lifetime of a node.
+func New(cfg *config.Config, log *slog.Logger, version string) *Process {
+	p := &Process{Config: cfg, Log: log, Version: version, Started: time.Now(), Failed: make(chan error, 1)}
+	p.Running, p.Stop = context.WithCancel(context.Background())
+	return p
+}
+
+// StartClock anchors the node's time. Injected faults must have been set up before.
+func (p *Process) StartClock() {
+	p.clock = fault.Clock(config.Clock(p.Config.Seams))
+	p.Stamper = host.NewStamper(p.clock, 0)
+}
+
+// MayNotLead tells the cluster to move this node's leaderships away: it stops, or its clock keeps it from sending anything.
+func (p *Process) MayNotLead() bool { return p.Draining.Load() || p.ClockDisputed.Load() }
+
+// Wall is the wall clock as the stamper sees it.
+func (p *Process) Wall() policy.Time {
+	_, wall := p.clock.Read()
+	return wall
+}
+
+// Await waits for a signal or a while, the end of the context, or the failure of the node.
+func (p *Process) Await(ctx context.Context, signal <-chan struct{}, most time.Duration) error {
+	t := time.NewTimer(most)
+	defer t.Stop()
+	select {
+	case <-signal:
+		return nil
+	case <-t.C:
+		return nil
+	case err := <-p.Failed:
+		p.Failed <- err
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// Fail is called when the process must stop: a write to the log failed, or a shard met what it cannot apply. The first reason counts.
+func (p *Process) Fail(err error) {
+	p.failOnce.Do(func() {
+		p.Log.Error("the node must stop", "error", err)
+		p.Failed <- err
+	})
+}
+
+// Draw gives a random number that is not 0.
+func Draw() uint64 {
+	var b [8]byte
+	rand.Read(b[:]) // never fails: the runtime ends the process instead
+	return binary.BigEndian.Uint64(b[:]) | 1
+}

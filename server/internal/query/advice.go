@@ -1,0 +1,112 @@
+package query
+
+import (
+	"fmt"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/convert"
+	"github.com/sealane/sealane/server/internal/read"
+	"github.com/sealane/sealane/shard"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// uncertainOf is one row of the inbox: what is known about an attempt of which nobody can tell whether the receiver has it, and what an
+// operator may do about it.
+func uncertainOf(v *read.View, mv *shard.MessageView, g *shard.GenerationView, a *shard.Attempt) (*sealanev1.UncertainAttempt, error) {
+	m, gen := mv.Message, g.Generation
+	out := &sealanev1.UncertainAttempt{
+		MessageId: m.ID.String(), Generation: gen.Number, Attempt: a.Number, Namespace: m.Namespace, Destination: m.Destination,
+		DestinationVersion: uint32(gen.DestinationVersion), Slot: m.Slot, Shard: uint32(v.Shard.Number), Since: convert.Timestamp(a.OutcomeAt),
+		Age: durationpb.New(max(v.Now.Sub(a.OutcomeAt), 0)), Cause: a.Cause(), Ledger: convert.AttemptOf(a, v.Shard.Number),
+		GenerationState: sealanev1.GenerationState_Value(gen.State), Known: knownAbout(gen, a),
+	}
+	if gen.Work != shard.WorkNone && !gen.State.Terminal() {
+		out.NextAttemptAt = convert.Timestamp(gen.NextAt)
+	}
+	if gen.OrderHead {
+		out.HoldsOrderingKey = m.OrderingKey
+	}
+	actions, err := actionsFor(v, gen, a)
+	out.Actions = actions
+	return out, err
+}
+
+// knownAbout says what the evidence shows, one sentence each.
+func knownAbout(g *shard.Generation, a *shard.Attempt) []string {
+	e := &a.Outcome.Evidence
+	var out []string
+	if e.BytesWritten > 0 {
+		out = append(out, fmt.Sprintf("%d bytes of the request were handed to the network.", e.BytesWritten))
+	}
+	switch {
+	case e.Status != 0:
+		out = append(out, fmt.Sprintf("The answer had status %d, which does not say whether the message was accepted.", e.Status))
+	case e.Rule == "RECOVERY":
+		out = append(out, "The process that sent it ended before it recorded an outcome; the request may or may not have left it.")
+	case e.Rule == shard.RuleRestored:
+		out = append(out, "The cluster was restored from a backup; the one that sent it may know the answer.")
+	default:
+		out = append(out, "No complete answer was received.")
+	}
+	if e.RemoteAddr != "" {
+		out = append(out, "The receiver was "+e.RemoteAddr+".")
+	}
+	if e.Detail != "" {
+		out = append(out, "The sender noted: "+e.Detail)
+	}
+	if g.OpenUnknown > 1 {
+		out = append(out, fmt.Sprintf("%d attempts of this generation are unknown.", g.OpenUnknown))
+	}
+	if g.OpenInFlight > 0 {
+		out = append(out, "Another attempt is in flight.")
+	}
+	if g.Work != shard.WorkNone && !g.State.Terminal() {
+		out = append(out, "It is sent again at "+time.Unix(0, int64(g.NextAt)).UTC().Format(time.RFC3339)+" ("+g.NextReason+").")
+	} else if a.Decision != "" {
+		out = append(out, "Nothing is sent again by itself: "+a.Decision+".")
+	}
+	return out
+}
+
+// actionsFor tells for each verdict whether the shard would take it now, by the checks that it makes at apply, and what it would mean.
+func actionsFor(v *read.View, g *shard.Generation, a *shard.Attempt) ([]*sealanev1.SafeAction, error) {
+	if v.Judge == nil {
+		var err error
+		if v.Judge, err = shard.NewJudge(v.State, v.Shard.Number, v.Cluster().Incarnation, v.Now); err != nil {
+			return nil, err
+		}
+	}
+	actions := []*sealanev1.SafeAction{
+		{Verdict: sealanev1.ResolveVerdict_PUBLISHED, Override: true,
+			Explanation: "Right if the receiver's own records show the message. Ends the generation DELIVERED."},
+		{Verdict: sealanev1.ResolveVerdict_NOT_PUBLISHED, Override: true, DuplicatePossible: true, Explanation: notPublishedText(g, v.Now)},
+		{Verdict: sealanev1.ResolveVerdict_RETRY, DuplicatePossible: true,
+			Explanation: "Sends once more. If the receiver has the message already, it gets it twice, unless it treats a repeated webhook-id as one."},
+		{Verdict: sealanev1.ResolveVerdict_DEAD_LETTER,
+			Explanation: "Ends the generation as a dead letter that is marked as a possible duplicate. The attempt stays unknown in the ledger."},
+	}
+	for _, act := range actions {
+		refused, err := v.Judge.Resolve(g, a, shard.ResolveVerdict(act.Verdict))
+		if err != nil {
+			return nil, err
+		}
+		if act.Allowed = refused == nil; !act.Allowed {
+			act.Explanation = "Refused now: " + apierr.StatusOf(refused).Message() + "."
+		}
+	}
+	return actions, nil
+}
+
+func notPublishedText(g *shard.Generation, clock policy.Time) string {
+	s := "Right if the receiver's own records show that it never arrived. It is then sent again as the retry policy says; if that is wrong, the " +
+		"receiver gets it twice."
+	if g.Deadline <= clock {
+		s = "Right if the receiver's own records show that it never arrived. The admission window has closed, so it expires."
+	}
+	return s
+}

@@ -1,0 +1,173 @@
+package read
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/peers"
+	"github.com/sealane/sealane/server/internal/wait"
+	"github.com/sealane/sealane/storage"
+
+	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
+)
+
+// Reading a state for a backup.
+const (
+	backupChunk = 256 << 10
+	// backupWait bounds how long a replica may take to catch up with what was acknowledged before the call.
+	backupWait = 30 * time.Second
+	// MinBackupRate keeps a backup from holding a place for days.
+	MinBackupRate = 64 << 10
+	// backupProgress is how often the reader hears while nothing can be sent yet.
+	backupProgress = time.Second
+)
+
+// backupOut is where a state goes: to a client, or to the node that the client asked.
+type backupOut interface {
+	Progress(bytes uint64) error
+	Header(node string, h *peerv1.BackupHeader) error
+	Data(p []byte) error
+}
+
+// ReadOut reads the state of this node's replica of a group, as it is once everything that was acknowledged before the call is in it.
+func (rd *Reader) ReadOut(ctx context.Context, number uint32, rate uint64, out backupOut) error {
+	ref, err := rd.groups.Ref(number)
+	if err != nil {
+		return err
+	}
+	grp, err := rd.groups.Group(number)
+	if err != nil {
+		return err
+	}
+	select {
+	case rd.backups <- struct{}{}:
+		defer func() { <-rd.backups }()
+	default:
+		return apierr.ErrBackupRunning
+	}
+	confirming, cancel := context.WithTimeout(ctx, group.LinearizableWait)
+	index, err := ref.ReadIndex(confirming)
+	cancel()
+	bounded, cancel := context.WithTimeout(ctx, backupWait)
+	if err == nil {
+		err = grp.WaitApplied(bounded, index)
+	}
+	cancel()
+	if err != nil {
+		return readError(ctx, err)
+	}
+	if err := out.Progress(0); err != nil { // who asked has waited for a leader and need not fear for one any more
+		return err
+	}
+	p := &pacer{ctx: ctx, rate: rate, began: time.Now()}
+	told := time.Now()
+	e, digest, err := rd.store.ExportWithDigest(ctx, number, func(done storage.ExportProgress) {
+		p.reach(done.Bytes)
+		if time.Since(told) >= backupProgress {
+			told = time.Now()
+			_ = out.Progress(done.Bytes) // a stream that has ended ends the context too
+		}
+	})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = e.Close() }() // what it leaves is removed at the next start
+	if e.Applied() < index {         // the replica has left meanwhile, and came back without its state
+		return fmt.Errorf("%w: the replica here was replaced", apierr.ErrNoReplica)
+	}
+	if err := out.Header(rd.cfg.NodeID, &peerv1.BackupHeader{Index: e.Applied(), Bytes: uint64(e.Size()), Digest: digest[:]}); err != nil {
+		return err
+	}
+	p.began = time.Now()
+	buf, sent := make([]byte, backupChunk), uint64(0)
+	for {
+		k, err := io.ReadFull(e, buf)
+		if k > 0 {
+			if err := out.Data(buf[:k]); err != nil {
+				return err
+			}
+			sent += uint64(k)
+			p.reach(sent)
+		}
+		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// pacer holds back whoever is ahead of a rate.
+type pacer struct {
+	ctx   context.Context
+	rate  uint64 // bytes per second; 0: none
+	began time.Time
+}
+
+// reach waits until so many bytes may have gone since the beginning, or the context ends.
+func (p *pacer) reach(bytes uint64) {
+	if p.rate == 0 {
+		return
+	}
+	due := p.began.Add(time.Duration(float64(bytes) / float64(p.rate) * float64(time.Second)))
+	if d := time.Until(due); d > 0 {
+		_ = wait.Pause(p.ctx, d) // whoever is held back looks at the context next
+	}
+}
+
+// RelayBackup passes on what a node with a replica reads out.
+func (rd *Reader) RelayBackup(ctx context.Context, number uint32, rate uint64, out backupOut) error {
+	ref, err := rd.groups.Ref(number)
+	if err != nil {
+		return err
+	}
+	failed := fmt.Errorf("%w: shard %d", apierr.ErrNoReplica, number-1)
+	for _, node := range rd.holders(ref) {
+		begun := false
+		l, err := rd.peers.Link(node)
+		if err == nil {
+			begun, err = relay(ctx, l, node, &peerv1.BackupRequest{Group: number, BytesPerSecond: rate}, out)
+		}
+		if err == nil || begun || ctx.Err() != nil {
+			return err
+		}
+		failed = errors.Join(failed, fmt.Errorf("node %s: %w", node, err))
+	}
+	return failed
+}
+
+// relay passes on one node's stream. begun: the header was passed on, so no other node can take over.
+func relay(ctx context.Context, l *peers.Link, node string, m *peerv1.BackupRequest, out backupOut) (begun bool, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := l.Peer().Backup(ctx, m)
+	if err != nil {
+		return begun, apierr.PeerError(err)
+	}
+	for {
+		part, err := stream.Recv()
+		if errors.Is(err, io.EOF) {
+			return begun, nil
+		}
+		if err != nil {
+			return begun, apierr.PeerError(err)
+		}
+		switch p := part.GetPart().(type) {
+		case *peerv1.BackupResponse_ReadBytes:
+			err = out.Progress(p.ReadBytes)
+		case *peerv1.BackupResponse_Header:
+			begun, err = true, out.Header(node, p.Header)
+		case *peerv1.BackupResponse_Data:
+			err = out.Data(p.Data)
+		}
+		if err != nil {
+			return begun, err
+		}
+	}
+}

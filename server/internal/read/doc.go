@@ -1,0 +1,3 @@
+// Package read opens views of a shard at a requested freshness, on the local replica or on another node's, and streams
+// states for backups. It changes no state. Start with reader.go.
+package read

@@ -1,0 +1,120 @@
+package read
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/sealane/sealane/shard"
+	"github.com/sealane/sealane/shard/host"
+
+	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
+)
+
+// MaxLaneStatuses bounds one question for the runtime of lanes.
+const MaxLaneStatuses = 1024
+
+// runtimeWait bounds the question for a runtime on another node: without the answer the lane is still shown.
+const runtimeWait = time.Second
+
+// RuntimeOf is what the leader's runtime knows of a lane. Where none could be asked, the lane is shown without.
+func RuntimeOf(ctx context.Context, v *View, id shard.LaneID) (host.LaneStatus, error) {
+	if st, known := v.runtime[id]; known {
+		return st, nil
+	}
+	if err := v.AskRuntime(ctx, []shard.LaneID{id}); err != nil {
+		return host.LaneStatus{}, err
+	}
+	return v.runtime[id], nil
+}
+
+// AskRuntime asks for several lanes at once, here or at the node that leads. Only the end of the caller's context is an error.
+func (v *View) AskRuntime(ctx context.Context, ids []shard.LaneID) error {
+	if v.runtime == nil {
+		v.runtime = make(map[shard.LaneID]host.LaneStatus, len(ids))
+	}
+	if r := v.Shard.Replica.Load(); r != nil && r.Leading() {
+		for _, id := range ids {
+			st, err := r.Host.LaneStatus(ctx, id)
+			switch {
+			case err == nil:
+			case errors.Is(err, host.ErrNotLeading) || errors.Is(err, host.ErrClosed):
+				st = host.LaneStatus{Why: host.WhyNotLeading}
+			default:
+				st = host.LaneStatus{Why: host.WhyFailed}
+			}
+			v.runtime[id] = st
+		}
+		return ctx.Err()
+	}
+	for part := range slices.Chunk(ids, MaxLaneStatuses) {
+		answers := v.askLeader(ctx, part)
+		for i, id := range part {
+			st := host.LaneStatus{Why: host.WhyNotLeading}
+			if i < len(answers) && json.Unmarshal(answers[i], &st) != nil {
+				st = host.LaneStatus{Why: host.WhyFailed}
+			}
+			v.runtime[id] = st
+		}
+	}
+	return ctx.Err()
+}
+
+func (v *View) askLeader(ctx context.Context, ids []shard.LaneID) [][]byte {
+	node := v.Shard.Ref.Leader()
+	if node == "" || node == v.reader.cfg.NodeID {
+		return nil
+	}
+	l, err := v.reader.peers.Link(node)
+	if err != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, runtimeWait)
+	defer cancel()
+	m := &peerv1.LaneStatusRequest{Group: v.Shard.Ref.Number}
+	for _, id := range ids {
+		m.Lanes = append(m.Lanes, uint64(id))
+	}
+	out, err := l.Peer().LaneStatus(ctx, m)
+	if err != nil {
+		return nil
+	}
+	return out.GetStatuses()
+}
+
+// ProbesOf is what the receivers of uncertain generations last said, one report for each. Only the leader knows; where it cannot be asked the
+// inbox is shown without.
+func (v *View) ProbesOf(ctx context.Context, refs []shard.Ref) []host.ProbeReport {
+	if r := v.Shard.Replica.Load(); r != nil && r.Leading() {
+		if reports, err := r.Host.Probes(ctx, refs); err == nil {
+			return reports
+		}
+	}
+	reports := make([]host.ProbeReport, len(refs))
+	node := v.Shard.Ref.Leader()
+	if node == "" || node == v.reader.cfg.NodeID {
+		return reports
+	}
+	l, err := v.reader.peers.Link(node)
+	if err != nil {
+		return reports
+	}
+	ctx, cancel := context.WithTimeout(ctx, runtimeWait)
+	defer cancel()
+	m := &peerv1.ProbesRequest{Group: v.Shard.Ref.Number}
+	for i := range refs {
+		m.Generations = append(m.Generations, &peerv1.GenerationRef{MessageId: refs[i].ID[:], Generation: refs[i].Generation})
+	}
+	out, err := l.Peer().Probes(ctx, m)
+	if err != nil {
+		return reports
+	}
+	for i, b := range out.GetReports() {
+		if i < len(reports) && json.Unmarshal(b, &reports[i]) != nil {
+			reports[i] = host.ProbeReport{}
+		}
+	}
+	return reports
+}

@@ -1,0 +1,78 @@
+package scrape
+
+import (
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/server/internal/config"
+	"github.com/sealane/sealane/server/internal/metrics"
+)
+
+// cluster gives what concerns more than one node.
+func (sh *sheet) cluster() {
+	if sh.s.groups.Control.Group == nil {
+		return
+	}
+	sh.gauge("control_leading", truth(sh.s.groups.Control.Ref.Leads()))
+	sh.gauge("cluster_paused", truth(sh.s.groups.Paused.Load()))
+	sh.gauge("control_applied_index", float64(sh.s.groups.Control.Group.Applied()))
+	nodes, err := catalog.Nodes(sh.s.groups.ControlState())
+	if sh.failed(err) {
+		return
+	}
+	states := map[catalog.NodeState]int{catalog.NodeActive: 0, catalog.NodeDraining: 0, catalog.NodeRemoved: 0}
+	greeted := sh.s.peers.Greetings()
+	for i := range nodes {
+		states[nodes[i].State]++
+		if nodes[i].ID != sh.s.cfg.NodeID && nodes[i].State != catalog.NodeRemoved {
+			g := greeted[nodes[i].ID]
+			sh.gauge("node_reachable", truth(g.Reachable()), nodes[i].ID)
+		}
+	}
+	for state, count := range states {
+		sh.gauge("nodes", float64(count), metrics.Lower(state.String()))
+	}
+	short, err := sh.s.surveyor.ShortOfVoters(nodes)
+	if sh.failed(err) {
+		return
+	}
+	sh.gauge("groups_short_of_voters", float64(short))
+	sh.peers()
+	var elections, changes, transfers, restarts, installs uint64
+	held := 0
+	for _, ref := range sh.s.groups.Refs() {
+		held += ref.Waiting()
+		group := ref.Local.Load()
+		if group == nil {
+			continue
+		}
+		st := group.Status()
+		elections += st.Elections
+		changes += st.LeaderChanges
+		transfers += st.Transfers
+		restarts += st.Restarts
+		installs += st.Installs
+	}
+	sh.counter("elections_total", float64(elections))
+	sh.counter("leader_changes_total", float64(changes))
+	sh.counter("leadership_transfers_total", float64(transfers))
+	sh.counter("raft_restarts_total", float64(restarts))
+	sh.counter("snapshot_installs_total", float64(installs))
+	sh.gauge("proposals_held", float64(held))
+}
+
+// peers gives the numbers of the peer transport.
+func (sh *sheet) peers() {
+	network := sh.s.peers.Network
+	if network == nil {
+		return
+	}
+	for _, p := range network.Status() {
+		if p.Node == config.JoinName {
+			continue
+		}
+		sh.counter("peer_bytes_sent_total", float64(p.BytesSent), p.Node)
+		sh.counter("peer_bytes_received_total", float64(p.BytesReceived), p.Node)
+		sh.counter("peer_queue_full_total", float64(p.QueueFull), p.Node)
+		sh.counter("peer_inbox_full_total", float64(p.InboxFull), p.Node)
+		sh.counter("peer_timed_out_total", float64(p.TimedOut), p.Node)
+	}
+}

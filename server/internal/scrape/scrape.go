@@ -1,0 +1,353 @@
+package scrape
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/sealane/sealane/lane"
+	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/server/internal/auth"
+	"github.com/sealane/sealane/server/internal/config"
+	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/metrics"
+	"github.com/sealane/sealane/server/internal/peers"
+	"github.com/sealane/sealane/server/internal/process"
+	"github.com/sealane/sealane/server/internal/survey"
+	"github.com/sealane/sealane/shard"
+	"github.com/sealane/sealane/storage"
+)
+
+// Limits of a scrape.
+const (
+	// maxMetricDestinations bounds the values of label destination; what comes after them in the order of names is summed up in one series.
+	maxMetricDestinations = 1000
+	otherDestinations     = "_other"
+)
+
+// Collector reads, when it is asked, the numbers that state and storage keep anyway.
+type Collector struct {
+	cfg      *config.Config
+	proc     *process.Process
+	store    *storage.Store
+	security *auth.Security
+	peers    *peers.Peers
+	groups   *group.Set
+	surveyor *survey.Surveyor
+	descs    map[string]*prometheus.Desc
+}
+
+// New returns the collector of a node.
+func New(
+	proc *process.Process, store *storage.Store, sec *auth.Security, others *peers.Peers,
+	groups *group.Set, surveyor *survey.Surveyor,
+) *Collector {
+	return &Collector{
+		cfg: proc.Config, proc: proc, store: store, security: sec, peers: others, groups: groups,
+		surveyor: surveyor,
+		descs:    describeFamilies(),
+	}
+}
+
+// family is one family that scrape gives.
+type family struct {
+	name, help string
+	labels     []string
+}
+
+var families = []family{
+	{"build_info", "Always 1; the labels say which build and node this is.", []string{"version", "node"}},
+	{"start_time_seconds", "When the node was started.", nil},
+	{"certificate_end_time_seconds", "When the node's certificate in use, or an authority above it, runs out; absent without TLS.", nil},
+	{"lane_messages", "Generations in the lanes of a destination, by state; terminal ones as long as they are kept.", []string{"destination", "state"}},
+	{"lane_pending_bytes", "Payload bytes of pending messages.", []string{"destination"}},
+	{"lane_open_attempts", "Admitted attempts without an outcome.", []string{"destination"}},
+	{"dead_letters_held", "Dead letters of a destination that are held until their export is settled.", []string{"destination"}},
+	{"exports_waiting", "Dead letters that still have to be exported to a destination, by what is known: unknown ones may have arrived.", []string{"destination", "state"}},
+	{"lanes_not_open", "Lanes whose gate is not open, by gate.", []string{"gate"}},
+	{"lanes", "Lanes that this node leads. Numbers of lanes and messages are given by the leader of their shard only, so that they can be summed.", nil},
+	{"circuits", "Targets, by the phase of their circuit.", []string{"phase"}},
+	{"uncertain_oldest_seconds", "Age of the oldest attempt whose outcome is unknown; 0 without one.", []string{"shard"}},
+	{"shard_applied_index", "Newest index that is applied.", []string{"shard"}},
+	{"shard_commit_index", "Newest index that is committed.", []string{"shard"}},
+	{"shard_snapshot_index", "Index of the newest snapshot marker.", []string{"shard"}},
+	{"shard_leading", "1 where this node leads the shard.", []string{"shard"}},
+	{"shard_term", "Raft term.", []string{"shard"}},
+	{"shard_queue_commands", "Commands that wait for the log, by class.", []string{"shard", "class"}},
+	{"shard_submitted_total", "Messages ever accepted by the shard.", []string{"shard"}},
+	{"clock_gate_closed", "1 while the wall clock is not trusted: nothing is admitted or expired.", nil},
+	{"clock_steps_total", "Steps of the wall clock seen since the start.", nil},
+	{"clock_ahead_seconds", "How far the stamped time is ahead of the wall clock.", nil},
+	{"watches", "Watches of messages.", nil},
+	{"storage_disk_bytes", "Bytes on disk, by instance.", []string{"instance"}},
+	{"storage_wal_bytes_total", "Bytes written to write-ahead logs, by instance.", []string{"instance"}},
+	{"storage_flushed_bytes_total", "Bytes written by flushes, by instance.", []string{"instance"}},
+	{"storage_compacted_bytes_total", "Bytes written by compactions, by instance.", []string{"instance"}},
+	{"storage_read_amplification", "Tables that a point read may have to look at, by instance.", []string{"instance"}},
+	{"storage_compaction_debt_bytes", "Bytes that compactions should still rewrite, by instance.", []string{"instance"}},
+	{"storage_fsync_seconds", "Time of each sync of the log.", nil},
+	{"storage_background_errors_total", "Failed flushes and compactions.", nil},
+	{"storage_slow_disk_total", "File operations above 5 seconds.", nil},
+	{"storage_cache_hits_total", "Reads that the block cache answered.", nil},
+	{"storage_cache_misses_total", "Reads that it did not.", nil},
+	{"storage_free_bytes", "Room left on the data directory's disk; absent where it cannot be told.", nil},
+	{"nodes", "Nodes of the cluster, by recorded state.", []string{"state"}},
+	{"node_reachable", "1 where this node heard from the other one in the last seconds.", []string{"peer"}},
+	{"control_leading", "1 where this node leads the control group.", nil},
+	{"cluster_paused", "1 while a cluster that was restored from a backup waits to be resumed.", nil},
+	{"control_applied_index", "Newest index of the control group that is applied here.", nil},
+	{"replica_lag_entries", "Entries that are committed, as far as this replica knows, and not applied here.", []string{"shard"}},
+	{"replica_leader_contact_seconds", "Since this replica heard from its leader; 0 where it leads. Nothing is heard where there is none.", []string{"shard"}},
+	{"replica_voter", "1 where this replica votes, 0 where it learns.", []string{"shard"}},
+	{"elections_total", "Times this node's replicas stood for election.", nil},
+	{"leader_changes_total", "Times this node's replicas learned of a leader.", nil},
+	{"leadership_transfers_total", "Leaderships that this node handed over.", nil},
+	{"raft_restarts_total", "Times a replica's Raft had to be begun anew, because a transfer never ended.", nil},
+	{"snapshot_installs_total", "States that this node's replicas received from another node.", nil},
+	{"peer_bytes_sent_total", "Bytes of Raft's messages sent, by peer.", []string{"peer"}},
+	{"peer_bytes_received_total", "Bytes of Raft's messages received, by peer.", []string{"peer"}},
+	{"peer_queue_full_total", "Messages refused because too much waited to be sent, by peer: the line is slow.", []string{"peer"}},
+	{"peer_inbox_full_total", "Requests refused because their group here did not keep up, by peer: its disk is slow.", []string{"peer"}},
+	{"peer_timed_out_total", "Messages without an answer in time, by peer: the group there is blocked, or the line is.", []string{"peer"}},
+	{"groups_short_of_voters", "Groups with fewer recorded voters than the replication factor, the control group included; 0 in a cluster of one node.", nil},
+	{"proposals_held", "Commands of callers that wait for a leader.", nil},
+	{"scrape_errors", "Reads that failed in this scrape; its numbers are then incomplete.", nil},
+}
+
+// describeFamilies makes the description of every family, by name.
+func describeFamilies() map[string]*prometheus.Desc {
+	descs := make(map[string]*prometheus.Desc, len(families))
+	for _, f := range families {
+		descs[f.name] = prometheus.NewDesc("sealane_"+f.name, f.help, f.labels, nil)
+	}
+	return descs
+}
+
+// Describe tells the registry every family.
+func (s *Collector) Describe(ch chan<- *prometheus.Desc) {
+	for _, f := range families {
+		ch <- s.descs[f.name]
+	}
+}
+
+// sheet is one scrape under way.
+type sheet struct {
+	s      *Collector
+	ch     chan<- prometheus.Metric
+	errors int
+}
+
+func (sh *sheet) gauge(name string, v float64, labels ...string) {
+	sh.ch <- prometheus.MustNewConstMetric(sh.s.descs[name], prometheus.GaugeValue, v, labels...)
+}
+
+func (sh *sheet) counter(name string, v float64, labels ...string) {
+	sh.ch <- prometheus.MustNewConstMetric(sh.s.descs[name], prometheus.CounterValue, v, labels...)
+}
+
+func (sh *sheet) failed(err error) bool {
+	if err != nil {
+		sh.errors++
+	}
+	return err != nil
+}
+
+// Collect reads everything once.
+func (s *Collector) Collect(ch chan<- prometheus.Metric) {
+	sh := &sheet{s: s, ch: ch}
+	sh.gauge("build_info", 1, s.proc.Version, s.cfg.NodeID)
+	sh.gauge("start_time_seconds", float64(s.proc.Started.UnixNano())/1e9)
+	if c := s.security.Certificates; c != nil {
+		_, end := c.Span()
+		sh.gauge("certificate_end_time_seconds", float64(end.Unix()))
+	}
+	sh.storage()
+	sh.shards()
+	sh.lanes()
+	sh.cluster()
+	clock := s.proc.Stamper.State()
+	sh.gauge("clock_gate_closed", truth(clock.GateClosed))
+	sh.counter("clock_steps_total", float64(clock.Steps))
+	sh.gauge("clock_ahead_seconds", clock.Ahead.Seconds())
+	sh.gauge("scrape_errors", float64(sh.errors))
+}
+
+func truth(b bool) float64 {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+func (sh *sheet) storage() {
+	m := sh.s.store.Metrics()
+	sh.ch <- prometheus.MustNewConstHistogram(sh.s.descs["storage_fsync_seconds"], m.Fsyncs, m.FsyncSeconds, m.FsyncsWithin)
+	sh.counter("storage_background_errors_total", float64(m.BackgroundErrors))
+	sh.counter("storage_slow_disk_total", float64(m.SlowDiskReports))
+	sh.counter("storage_cache_hits_total", float64(m.CacheHits))
+	sh.counter("storage_cache_misses_total", float64(m.CacheMisses))
+	if free, err := sh.s.store.FreeBytes(); !sh.failed(err) && free != ^uint64(0) {
+		sh.gauge("storage_free_bytes", float64(free))
+	}
+	for _, name := range []string{"log", "state"} {
+		i := m.Log
+		if name == "state" {
+			i = m.State
+		}
+		sh.gauge("storage_disk_bytes", float64(i.DiskBytes), name)
+		sh.counter("storage_wal_bytes_total", float64(i.WALBytes), name)
+		sh.counter("storage_flushed_bytes_total", float64(i.FlushedBytes), name)
+		sh.counter("storage_compacted_bytes_total", float64(i.CompactedBytes), name)
+		sh.gauge("storage_read_amplification", float64(i.ReadAmp), name)
+		sh.gauge("storage_compaction_debt_bytes", float64(i.CompactionDebt), name)
+	}
+}
+
+func (sh *sheet) shards() {
+	watches := int64(0)
+	for r := range sh.s.groups.Replicas() {
+		label := strconv.Itoa(int(r.Shard))
+		st := r.Group.Status()
+		sh.gauge("shard_applied_index", float64(st.AppliedIndex), label)
+		sh.gauge("shard_commit_index", float64(st.CommitIndex), label)
+		sh.gauge("shard_snapshot_index", float64(st.SnapshotIndex), label)
+		sh.gauge("shard_leading", truth(st.Ready && st.Role == replication.RoleLeader), label)
+		sh.gauge("shard_term", float64(st.Term), label)
+		sh.gauge("shard_queue_commands", float64(st.ClientQueue), label, "client")
+		sh.gauge("shard_queue_commands", float64(st.EngineQueue), label, "engine")
+		sh.gauge("replica_lag_entries", float64(sh.s.groups.Cluster.Behind(st.AppliedIndex, st.CommitIndex)), label)
+		sh.gauge("replica_voter", truth(st.Voter), label)
+		contact := 0.0
+		if !r.Leading() {
+			contact = group.SinceContact(st.LastContact, sh.s.proc.Started).Seconds()
+		}
+		sh.gauge("replica_leader_contact_seconds", contact, label)
+		watches += r.Watch.Count.Load()
+		if !r.Leading() {
+			continue
+		}
+		meta, err := shard.ReadMeta(r.Reader())
+		if sh.failed(err) {
+			continue
+		}
+		sh.counter("shard_submitted_total", float64(meta.Submitted), label)
+		oldest, err := shard.ScanUncertain(r.Reader(), nil, 1)
+		if sh.failed(err) {
+			continue
+		}
+		age := 0.0
+		if len(oldest) > 0 {
+			age = max(max(meta.Clock, r.Stamper.Stamp()).Sub(oldest[0].Since), 0).Seconds()
+		}
+		sh.gauge("uncertain_oldest_seconds", age, label)
+	}
+	sh.gauge("watches", float64(watches))
+}
+
+// laneSums are the counters of a destination's lanes together.
+type laneSums struct {
+	counts  shard.LaneCounts
+	exports *shard.LaneCounts // of its export lanes, nil without any
+}
+
+func (s *laneSums) merge(o *laneSums) {
+	s.add(&o.counts)
+	if o.exports != nil {
+		s.export(o.exports)
+	}
+}
+
+func (s *laneSums) export(c *shard.LaneCounts) {
+	if s.exports == nil {
+		s.exports = &shard.LaneCounts{}
+	}
+	s.exports.Scheduled += c.Scheduled
+	s.exports.InFlight += c.InFlight
+	s.exports.Uncertain += c.Uncertain
+}
+
+func (s *laneSums) add(c *shard.LaneCounts) {
+	s.counts.Held += c.Held
+	s.counts.Scheduled += c.Scheduled
+	s.counts.InFlight += c.InFlight
+	s.counts.Uncertain += c.Uncertain
+	s.counts.OpenAttempts += c.OpenAttempts
+	s.counts.PendingBytes += c.PendingBytes
+	for i := range c.Terminal {
+		s.counts.Terminal[i] += c.Terminal[i]
+	}
+}
+
+func (sh *sheet) lanes() {
+	byName := make(map[string]*laneSums)
+	gates, phases := [3]int{}, [3]int{}
+	total := 0
+	for r := range sh.s.groups.Replicas() {
+		if !r.Leading() {
+			continue
+		}
+		sh.failed(group.EachLane(r, func(l *shard.LaneRecord) {
+			total++
+			sums := byName[l.Destination]
+			if sums == nil {
+				sums = &laneSums{}
+				byName[l.Destination] = sums
+			}
+			if _, exports := shard.ExportShard(l.Slot); exports {
+				sums.export(&l.Counts)
+			} else {
+				sums.add(&l.Counts)
+			}
+			gates[min(int(l.Gate), 2)]++
+			for i := range l.Targets {
+				phases[min(int(l.Targets[i].Circuit.Phase), 2)]++
+			}
+		}))
+	}
+	sh.gauge("lanes", float64(total))
+	sh.gauge("lanes_not_open", float64(gates[lane.GatePaused]), "paused")
+	sh.gauge("lanes_not_open", float64(gates[lane.GateClosed]), "closed")
+	for p := lane.CircuitClosed; p <= lane.CircuitHalfOpen; p++ {
+		sh.gauge("circuits", float64(phases[p]), metrics.Lower(p.String()))
+	}
+	for name, sums := range bounded(byName) {
+		sh.destination(name, sums)
+	}
+}
+
+// bounded keeps the first names and sums up the rest.
+func bounded(byName map[string]*laneSums) map[string]*laneSums {
+	if len(byName) <= maxMetricDestinations {
+		return byName
+	}
+	out := make(map[string]*laneSums, maxMetricDestinations+1)
+	rest := &laneSums{}
+	for i, name := range slices.Sorted(maps.Keys(byName)) {
+		if i < maxMetricDestinations {
+			out[name] = byName[name]
+			continue
+		}
+		rest.merge(byName[name])
+	}
+	out[otherDestinations] = rest
+	return out
+}
+
+func (sh *sheet) destination(name string, sums *laneSums) {
+	c := &sums.counts
+	sh.gauge("dead_letters_held", float64(c.Held), name)
+	if x := sums.exports; x != nil {
+		sh.gauge("exports_waiting", float64(x.Scheduled+x.InFlight), name, "pending")
+		sh.gauge("exports_waiting", float64(x.Uncertain), name, "uncertain")
+	}
+	sh.gauge("lane_messages", float64(c.Scheduled), name, "scheduled")
+	sh.gauge("lane_messages", float64(c.InFlight), name, "in_flight")
+	sh.gauge("lane_messages", float64(c.Uncertain), name, "uncertain")
+	for i, v := range c.Terminal {
+		sh.gauge("lane_messages", float64(v), name, metrics.Lower((shard.StateDelivered + shard.GenerationState(i)).String()))
+	}
+	sh.gauge("lane_pending_bytes", float64(c.PendingBytes), name)
+	sh.gauge("lane_open_attempts", float64(c.OpenAttempts), name)
+}

@@ -1,0 +1,287 @@
+package survey
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/server/internal/config"
+	"github.com/sealane/sealane/server/internal/convert"
+	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/peers"
+	"github.com/sealane/sealane/server/internal/process"
+	"github.com/sealane/sealane/shard"
+
+	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// Surveyor describes the cluster from the control group's records and the nodes' own reports.
+type Surveyor struct {
+	cfg    *config.Config
+	proc   *process.Process
+	peers  *peers.Peers
+	groups *group.Set
+}
+
+// New returns the surveyor of a node.
+func New(proc *process.Process, others *peers.Peers, groups *group.Set) *Surveyor {
+	return &Surveyor{cfg: proc.Config, proc: proc, peers: others, groups: groups}
+}
+
+// reportWait bounds the question to the other nodes. A node that does not answer is shown as not reachable.
+const reportWait = time.Second
+
+// Describe asks every node and describes the cluster.
+func (sv *Surveyor) Describe(ctx context.Context) (*sealanev1.Cluster, error) {
+	c, err := sv.survey(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out := &sealanev1.Cluster{Incarnation: fmt.Sprintf("%016x", sv.groups.Cluster.Incarnation), AnsweredBy: sv.cfg.NodeID, ReplicationFactor: sv.groups.Cluster.ReplicationFactor}
+	if r := sv.groups.Cluster.Restores; len(r) > 0 {
+		out.Paused, out.Restored = sv.groups.Paused.Load(), restoredOf(&r[len(r)-1])
+	}
+	for i := range c.nodes {
+		out.Nodes = append(out.Nodes, c.node(&c.nodes[i]))
+	}
+	for i := range c.placements {
+		p := &c.placements[i]
+		sh := c.group(p)
+		if p.Group == catalog.ControlGroup {
+			out.ControlGroup = sh
+			continue
+		}
+		if r, err := sv.groups.ReplicaOfGroup(p.Group); err == nil {
+			if err := describeState(sh, r); err != nil {
+				return nil, err
+			}
+		}
+		out.Shards = append(out.Shards, sh)
+	}
+	return out, nil
+}
+
+// survey is what one look at the cluster found.
+type survey struct {
+	*Surveyor
+	nodes      []catalog.Node
+	placements []catalog.Placement
+	reports    map[string]*peerv1.ReportResponse // of the nodes that answered
+	greetings  map[string]peers.Greeting
+	led        map[string]uint32 // shards by the node that leads them
+}
+
+func (sv *Surveyor) survey(ctx context.Context) (*survey, error) {
+	c := &survey{Surveyor: sv, greetings: sv.peers.Greetings(), led: map[string]uint32{}}
+	var err error
+	if c.nodes, err = catalog.Nodes(sv.groups.ControlState()); err != nil {
+		return nil, err
+	}
+	if c.placements, err = catalog.Placements(sv.groups.ControlState()); err != nil {
+		return nil, err
+	}
+	c.reports = sv.askAll(ctx)
+	for i := range c.placements {
+		if p := &c.placements[i]; p.Group != catalog.ControlGroup {
+			if leader, _ := c.leader(p); leader != "" {
+				c.led[leader]++
+			}
+		}
+	}
+	return c, ctx.Err()
+}
+
+// askAll asks every node for its groups, this one included.
+func (sv *Surveyor) askAll(ctx context.Context) map[string]*peerv1.ReportResponse {
+	ctx, cancel := context.WithTimeout(ctx, reportWait)
+	defer cancel()
+	out := map[string]*peerv1.ReportResponse{sv.cfg.NodeID: sv.groups.Report()}
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for _, node := range sv.peers.Others() {
+		wg.Go(func() {
+			l, err := sv.peers.Link(node)
+			if err != nil {
+				return
+			}
+			report, err := l.Peer().Report(ctx, &peerv1.ReportRequest{})
+			if err != nil {
+				return
+			}
+			mu.Lock()
+			out[node] = report
+			mu.Unlock()
+		})
+	}
+	wg.Wait()
+	return out
+}
+
+func (c *survey) node(n *catalog.Node) *sealanev1.Node {
+	out := &sealanev1.Node{
+		Id: n.ID, GrpcAddress: n.GRPCAddress, HttpAddress: n.HTTPAddress, PeerAddress: n.PeerAddress, Version: n.Version,
+		BootId: fmt.Sprintf("%016x", n.Boot), Reachable: c.reports[n.ID] != nil, Leading: c.led[n.ID], ReplicaId: n.Replica,
+		State: sealanev1.NodeState_Value(sealanev1.NodeState_Value_value[n.State.String()]),
+	}
+	if out.PeerAddress == peers.NoPeerAddress {
+		out.PeerAddress = ""
+	}
+	if n.ID == c.cfg.NodeID {
+		out.StartedAt = timestamppb.New(c.proc.Started)
+		out.ClockGateClosed = c.proc.Stamper.State().GateClosed
+	} else if g := c.greetings[n.ID]; g.Reachable() {
+		out.ClockGateClosed = g.Answer.GetClockGateClosed()
+	}
+	return out
+}
+
+// leader finds the node that leads a group in the newest term that anyone reports.
+func (c *survey) leader(p *catalog.Placement) (node string, at *peerv1.GroupReport) {
+	for _, id := range slices.Sorted(maps.Keys(c.reports)) {
+		if r := reportOf(c.reports[id], p.Group); r != nil && r.GetLeads() && (at == nil || r.GetTerm() > at.GetTerm()) {
+			node, at = id, r
+		}
+	}
+	return node, at
+}
+
+func reportOf(r *peerv1.ReportResponse, grp uint32) *peerv1.GroupReport {
+	for _, g := range r.GetGroups() {
+		if g.GetGroup() == grp && g.GetFailure() != group.NotOpen {
+			return g
+		}
+	}
+	return nil
+}
+
+// group joins what the control group wants of a group with what its replicas say.
+func (c *survey) group(p *catalog.Placement) *sealanev1.Shard {
+	leader, at := c.leader(p)
+	out := &sealanev1.Shard{Leader: leader, Term: at.GetTerm()}
+	if p.Group != catalog.ControlGroup {
+		out.Number = p.Group - 1
+	}
+	voters, alive := 0, 0
+	for _, placed := range p.Replicas {
+		node := catalog.NodeOf(placed.ID)
+		r := reportOf(c.reports[node], p.Group)
+		replica := &sealanev1.Replica{NodeId: node, Placement: placed.State.String(), AppliedIndex: r.GetAppliedIndex()}
+		voter := placed.State == catalog.ReplicaVoter || placed.State == catalog.ReplicaRemoving
+		for _, m := range at.GetMembers() {
+			if m.GetReplica() == placed.ID {
+				voter = m.GetVoter()
+			}
+		}
+		if voter {
+			voters++
+		}
+		if r != nil {
+			if voter {
+				alive++
+			}
+			replica.Role = roleIn(node == leader, voter)
+			replica.LastContact = durationpb.New(group.ContactOf(r))
+			if at != nil {
+				lag := c.groups.Cluster.Behind(r.GetAppliedIndex(), at.GetCommitIndex())
+				replica.Lag = &lag
+			}
+			if r.GetFailure() != "" {
+				out.Trouble = fmt.Sprintf("the replica on node %s has stopped: %s", node, r.GetFailure())
+			}
+		}
+		out.Replicas = append(out.Replicas, replica)
+	}
+	out.Available = leader != "" && 2*alive > voters
+	switch {
+	case leader == "":
+		out.Trouble = "no leader is known"
+	case alive < voters && out.Trouble == "":
+		out.Trouble = fmt.Sprintf("%d of %d voters cannot be reached", voters-alive, voters)
+	case out.Trouble == "":
+		out.Trouble = c.shortage(p.Group, voters)
+	}
+	return out
+}
+
+// shortage says that a group has fewer voters than the replication factor: the failures that it is meant to survive are more than it would. The
+// only node of a cluster has every vote there can be.
+func (c *survey) shortage(group uint32, voters int) string {
+	factor := int(c.groups.Cluster.ReplicationFactor)
+	if group == catalog.ControlGroup {
+		factor = catalog.ControlVoters
+	}
+	active := 0
+	for i := range c.nodes {
+		if c.nodes[i].State == catalog.NodeActive {
+			active++
+		}
+	}
+	switch {
+	case voters >= factor || len(c.present()) < 2:
+		return ""
+	case voters < catalog.Voters(active, factor):
+		return fmt.Sprintf("%d of %d voters, more are being brought up", voters, factor)
+	}
+	return fmt.Sprintf("%d of %d voters, with %d active nodes", voters, factor, active)
+}
+
+// present are the nodes that were not removed.
+func (c *survey) present() (list []*catalog.Node) {
+	for i := range c.nodes {
+		if c.nodes[i].State != catalog.NodeRemoved {
+			list = append(list, &c.nodes[i])
+		}
+	}
+	return list
+}
+
+func roleIn(leads, voter bool) sealanev1.ReplicaRole_Value {
+	switch {
+	case leads:
+		return sealanev1.ReplicaRole_LEADER
+	case voter:
+		return sealanev1.ReplicaRole_FOLLOWER
+	}
+	return sealanev1.ReplicaRole_LEARNER
+}
+
+// describeState adds what this node's replica holds.
+func describeState(out *sealanev1.Shard, r *group.Replica) error {
+	out.AppliedPosition = convert.PositionText(r.Shard, r.Group.Applied())
+	meta, err := shard.ReadMeta(r.Reader())
+	if err != nil {
+		return err
+	}
+	out.ShardClock = convert.Timestamp(meta.Clock)
+	if err := group.EachLane(r, func(l *shard.LaneRecord) { out.Pending += l.Counts.Pending() }); err != nil {
+		return err
+	}
+	out.UncertainAttempts, err = group.CountUncertain(r)
+	return err
+}
+
+func restoredOf(r *catalog.Restored) *sealanev1.RestoredBackup {
+	return &sealanev1.RestoredBackup{
+		BackupId: r.Backup, Incarnation: fmt.Sprintf("%016x", r.From), Began: convert.Timestamp(r.Began), RestoredAt: convert.Timestamp(r.RestoredAt),
+	}
+}
+
+// ShortOfVoters counts the groups that have fewer voters than they are meant to have.
+func (sv *Surveyor) ShortOfVoters(nodes []catalog.Node) (count int, err error) {
+	c := survey{Surveyor: sv, nodes: nodes}
+	placements, err := catalog.Placements(sv.groups.ControlState())
+	for i := range placements {
+		if c.shortage(placements[i].Group, placements[i].Count(catalog.ReplicaVoter)) != "" {
+			count++
+		}
+	}
+	return count, err
+}

@@ -1,0 +1,76 @@
+package layering
+
+import "strings"
+
+// serverRules has one rule for each package of the server, so a new package or dependency is added on purpose.
+// A path that begins with "./" is under server/internal.
+var serverRules = []room{
+	// Libraries that know nothing of a running node.
+	library("server/files"),
+	library("server/secret"),
+	library("server/access", "server/files"),
+	library("server/certificate", "server/files"),
+	library("server/fault", "shard/host"),
+	library("server/tracing"),
+	library("server/membership"),
+	library("server/backup", "replication", "shard/logcodec", "storage"),
+
+	// What every component may import.
+	library("server/internal/wait"),
+	library("server/internal/apierr", "delivery", "replication", "server/access", "server/certificate",
+		"server/secret", "shard/host", "shard/logcodec", "storage"),
+	library("server/internal/config", "./apierr", "replication/peer", "shard/host"),
+	library("server/internal/process", "./config", "server/fault", "shard/host"),
+
+	// Components, lowest first.
+	component("spanattr"),
+	component("auth", "server/access", "server/certificate", "server/files", "server/secret"),
+	component("disk", "storage"),
+	component("metrics", "replication", "server/membership", "server/tracing", "shard/host"),
+	component("outbound", "./auth", "./spanattr", "delivery", "delivery/http", "server/fault", "server/files",
+		"server/tracing", "shard/host"),
+	component("request"),
+	component("convert", "./outbound", "./request", "delivery/http", "server/secret", "shard/host"),
+	component("peers", "replication", "replication/peer", "server/fault", "storage"),
+	component("group", "./disk", "./metrics", "./peers", "./spanattr", "replication", "server/fault",
+		"server/tracing", "shard/host", "shard/logcodec", "storage"),
+	component("read", "./convert", "./group", "./peers", "./request", "replication", "shard/host", "storage"),
+	component("destinations", "./auth", "./group", "./outbound", "./read", "replication", "shard/logcodec"),
+	component("survey", "./convert", "./group", "./peers"),
+	component("controller", "./destinations", "./group", "./metrics", "./peers", "controlops/coordinator",
+		"replication", "server/membership", "storage"),
+	component("cluster", "./controller", "./destinations", "./group", "./peers", "replication", "shard/host",
+		"shard/logcodec", "storage"),
+	component("peerapi", "./cluster", "./disk", "./group", "./peers", "./read", "./request", "replication",
+		"replication/peer", "shard/host", "shard/logcodec"),
+	component("ingest", "./auth", "./convert", "./group", "./metrics", "./read", "./request", "replication"),
+	component("query", "./auth", "./convert", "./group", "./read", "./request", "shard/host"),
+	component("preflight", "./auth", "./convert", "./group", "./query", "./read", "./request"),
+	component("admin", "./auth", "./controller", "./convert", "./destinations", "./group", "./preflight",
+		"./read", "./request", "./survey", "replication", "server/access", "server/secret", "shard/logcodec"),
+	component("frontend", "./auth", "./metrics", "./request", "server/access"),
+	component("scrape", "./auth", "./group", "./metrics", "./peers", "./survey", "replication", "storage"),
+	component("metrics/metricstest"),
+
+	// The root assembles them.
+	library("server", "server/...", "replication", "storage"),
+}
+
+// library is a package that may import the pure core, the generated API and the given paths.
+func library(path string, may ...string) room {
+	r := room{path: path, may: []string{
+		"internal/rules", "policy", "lane", "shard", "catalog", "catalog/plan", "controlops", "api/...",
+	}}
+	for _, p := range may {
+		if name, ok := strings.CutPrefix(p, "./"); ok {
+			p = "server/internal/" + name
+		}
+		r.may = append(r.may, p)
+	}
+	return r
+}
+
+// component is a part of a running node. It may also import the node's errors, settings and lifetime.
+func component(name string, may ...string) room {
+	return library("server/internal/"+name, append(may, "./apierr", "./config", "./process", "./wait")...)
+}
