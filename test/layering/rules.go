@@ -44,7 +44,7 @@ var otherModules = []string{"test/bench"}
 // testsMay is what test files may import beyond their room's rule.
 var testsMay = []string{
 	"shard/shardtest", "storage/storagetest", "delivery/deliverytest", "replication/peer/peertest", "replication",
-	"server/internal/metrics/metricstest", "shard/host",
+	"server/internal/metrics/metricstest", "shard/host", "shard/logcodec", "delivery/http", "server",
 	"sink", "storage", "shard", "policy", "lane", "client", "api/..."}
 
 // impure are the standard packages that no pure room imports.

@@ -51,6 +51,8 @@ const (
 	ReasonNodeConflict = "NODE_CONFLICT"
 	ReasonNodeRemoved  = "NODE_REMOVED"
 	ReasonTooManyNodes = "TOO_MANY_NODES"
+
+	ReasonUpgradeRequired = "UPGRADE_REQUIRED"
 )
 
 // errorTable is the one table from our errors to gRPC codes. The first row that matches counts, so wrapping errors come before what they
@@ -153,6 +155,7 @@ var errorTable = []Row{
 	{err: catalog.ErrIllegalStep, code: codes.FailedPrecondition, Reason: reasonMembership},
 	{err: catalog.ErrLastVoter, code: codes.FailedPrecondition, Reason: reasonMembership},
 	{err: catalog.ErrInvalid, code: codes.InvalidArgument, Reason: ReasonInvalid},
+	{err: catalog.ErrUpgradeRequired, code: codes.FailedPrecondition, Reason: ReasonUpgradeRequired},
 	{err: catalog.ErrStale, code: codes.Aborted, Reason: reasonMembership},
 	{err: catalog.ErrNotPaused, code: codes.FailedPrecondition, Reason: "CLUSTER_NOT_PAUSED"},
 	{err: catalog.ErrUnknownCommand, code: codes.Internal, Reason: reasonFailed, inside: true},
@@ -185,6 +188,8 @@ var errorTable = []Row{
 
 	// A shard's own trouble.
 	{err: shard.ErrCorrupt, code: codes.DataLoss, Reason: reasonCorrupt, inside: true},
+	{err: shard.ErrUnsupportedVersion, code: codes.Internal, Reason: reasonFailed, inside: true},
+	{err: shard.ErrInvalidDetails, code: codes.Internal, Reason: reasonFailed, inside: true},
 	{err: shard.ErrUnknownCommand, code: codes.Internal, Reason: reasonFailed, inside: true},
 	{err: shard.ErrForeignState, code: codes.Internal, Reason: reasonStart, inside: true},
 	{err: logcodec.ErrUnknown, code: codes.Internal, Reason: reasonFailed, inside: true},
