@@ -17,6 +17,7 @@ import (
 	"github.com/sealane/sealane/server/internal/read"
 	"github.com/sealane/sealane/server/internal/scrape"
 	"github.com/sealane/sealane/server/internal/survey"
+	"github.com/sealane/sealane/server/internal/upgrade"
 	"github.com/sealane/sealane/server/tracing"
 )
 
@@ -40,7 +41,8 @@ func (n *Node) assemble() {
 	n.groups = group.NewSet(n.proc, n.store, n.metrics, n.tracer, n.space, carrier, n.peers, events)
 	n.reader = read.New(n.proc, n.store, n.peers, n.groups)
 	n.installer = destinations.New(n.log, n.groups, n.reader)
-	n.controller = controller.New(n.proc, n.metrics, n.peers, n.groups, n.installer)
+	n.upgrader = upgrade.New(n.proc, n.store, n.peers, n.groups)
+	n.controller = controller.New(n.proc, n.metrics, n.peers, n.groups, n.installer, n.upgrader)
 	n.member = cluster.NewMember(n.proc, n.store, n.peers, n.groups, n.installer, n.controller, addresses)
 	n.surveyor = survey.New(n.proc, n.peers, n.groups)
 	n.metrics.Registry.MustRegister(scrape.New(n.proc, n.store, n.security, n.peers, n.groups, n.surveyor))
@@ -51,8 +53,8 @@ func (n *Node) services() *frontend.Services {
 	return &frontend.Services{
 		Delivery:    ingest.New(n.cfg, n.metrics, n.groups, n.reader, n.refusing),
 		Query:       query.New(n.groups, n.reader, n.refusing),
-		Destination: admin.NewDestinationService(n.cfg, n.groups, n.installer),
-		Control:     admin.NewControlService(n.proc, n.groups, n.reader, n.controller),
+		Destination: admin.NewDestinationService(n.cfg, n.groups, n.installer, n.upgrader),
+		Control:     admin.NewControlService(n.proc, n.groups, n.reader, n.controller, n.upgrader),
 		Cluster:     admin.NewClusterService(n.groups, n.reader, n.surveyor),
 		Failures:    n.failures,
 		Unready:     n.unready,

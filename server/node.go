@@ -28,6 +28,7 @@ import (
 	"github.com/sealane/sealane/server/internal/process"
 	"github.com/sealane/sealane/server/internal/read"
 	"github.com/sealane/sealane/server/internal/survey"
+	"github.com/sealane/sealane/server/internal/upgrade"
 	"github.com/sealane/sealane/server/tracing"
 	"github.com/sealane/sealane/storage"
 )
@@ -56,6 +57,7 @@ type Node struct {
 	groups     *group.Set
 	reader     *read.Reader
 	installer  *destinations.Installer
+	upgrader   *upgrade.Upgrader
 	controller *controller.Controller
 	member     *cluster.Member
 	surveyor   *survey.Surveyor
@@ -103,7 +105,8 @@ func (n *Node) open(ctx context.Context) error {
 		return err
 	}
 	n.assemble()
-	if err := n.peers.Listen(n.security.Peers(), peerapi.New(n.proc, n.space, n.peers, n.groups, n.reader, n.member)); err != nil {
+	service := peerapi.New(n.proc, n.space, n.peers, n.groups, n.reader, n.member, n.upgrader)
+	if err := n.peers.Listen(n.security.Peers(), service); err != nil {
 		return err
 	}
 	if n.member.Alone() {
@@ -122,7 +125,11 @@ func (n *Node) open(ctx context.Context) error {
 	if n.frontend, err = frontend.Serve(n.proc, n.security, n.metrics, n.bound, n.services()); err != nil {
 		return err
 	}
-	return n.member.AwaitLeaders(ctx)
+	if err := n.member.AwaitLeaders(ctx); err != nil {
+		return err
+	}
+	_, err = n.upgrader.Settle(ctx)
+	return err
 }
 
 func (n *Node) openStore() error {

@@ -11,11 +11,16 @@ import (
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/sealane/sealane/internal/rules"
 )
 
-// FormatVersion is the version of the directory that this program reads and writes. Raise it also when the same entry changes the state in another way than
-// before: nodes of one cluster have the same version (replication.StateVersion), so that their replicas stay equal.
-const FormatVersion = 7
+const (
+	// FormatVersion is the layout of a new directory and of snapshot streams, and the oldest that this program opens.
+	FormatVersion = 7
+	// NewestFormatVersion is the highest version that a directory can be marked with; see [Store.MarkFormat].
+	NewestFormatVersion = uint32(rules.Newest)
+)
 
 var (
 	// ErrFormatVersion means that the directory was written in another format. The text names both versions. Run a program that knows
@@ -85,8 +90,9 @@ func decodeIdentity(text []byte) (identityFile, error) {
 	if !found || err != nil {
 		return bad("first line %.40q, want %q and a version", first, identityMagic)
 	}
-	if version != FormatVersion {
-		return identityFile{}, fmt.Errorf("%w: directory has version %d, this program knows version %d", ErrFormatVersion, version, FormatVersion)
+	if version < FormatVersion || uint32(version) > NewestFormatVersion {
+		return identityFile{}, fmt.Errorf("%w: directory has version %d, this program knows version %d to %d",
+			ErrFormatVersion, version, FormatVersion, NewestFormatVersion)
 	}
 	f.FormatVersion = uint32(version)
 	if len(text) > maxIdentity {
@@ -225,9 +231,32 @@ func (s *Store) SetNode(node string, incarnation uint64) error {
 	}
 	bound := s.identity
 	bound.node, bound.incarnation = node, incarnation
-	if err := writeIdentity(s.opts.fs(), s.opts.Dir, bound); err != nil {
+	return s.replaceIdentityLocked(bound)
+}
+
+// MarkFormat durably raises the directory's format version, so that programs which cannot apply that version refuse to
+// open it. Mark a directory before it receives data of the version. The version is never lowered.
+func (s *Store) MarkFormat(version uint32) error {
+	if version > NewestFormatVersion {
+		return fmt.Errorf("%w: cannot mark it with %d, this program knows up to %d", ErrFormatVersion, version, NewestFormatVersion)
+	}
+	if err := s.usable(); err != nil {
+		return err
+	}
+	s.identityMu.Lock()
+	defer s.identityMu.Unlock()
+	if version <= s.identity.FormatVersion {
+		return nil
+	}
+	marked := s.identity
+	marked.FormatVersion = version
+	return s.replaceIdentityLocked(marked)
+}
+
+func (s *Store) replaceIdentityLocked(f identityFile) error {
+	if err := writeIdentity(s.opts.fs(), s.opts.Dir, f); err != nil {
 		return s.annotate(err)
 	}
-	s.identity = bound
+	s.identity = f
 	return nil
 }

@@ -215,3 +215,15 @@ func TestFreeBytes(t *testing.T) {
 		t.Fatalf("disk: %d (%v)", free, err)
 	}
 }
+
+func TestFormatMarkLasts(t *testing.T) {
+	fs := vfs.NewCrashableMem()
+	s := storagetest.Open(t, storagetest.Options(t, fs))
+	wantErr(t, s.MarkFormat(storage.NewestFormatVersion+1), storage.ErrFormatVersion)
+	must(t, s.MarkFormat(storage.NewestFormatVersion))
+	must(t, s.MarkFormat(storage.FormatVersion))
+	crashed := storagetest.Open(t, storagetest.Options(t, fs.CrashClone(vfs.CrashCloneCfg{})))
+	if got := crashed.Identity().FormatVersion; got != storage.NewestFormatVersion {
+		t.Errorf("format version %d after a crash, want %d", got, storage.NewestFormatVersion)
+	}
+}

@@ -20,7 +20,7 @@ command with it is safe and changes nothing twice.`
 func (a *app) clusterCommand() *cobra.Command {
 	commands := []*cobra.Command{
 		a.clusterStatus(), a.clusterAdd(), a.clusterRemove(), a.clusterDrain(), a.clusterActivate(), a.clusterMove(), a.clusterTransfer(),
-		a.clusterSnapshot(), a.clusterVerify(), a.clusterResume(),
+		a.clusterSnapshot(), a.clusterVerify(), a.clusterResume(), a.clusterUpgrade(),
 	}
 	a.clientFlags(commands...)
 	c := group("cluster", "Nodes, shards and replicas", commands...)
@@ -164,6 +164,18 @@ func (a *app) clusterResume() *cobra.Command {
 delivered since the backup what is pending here, and may still run. It cannot be paused again; `+"`sealane lane pause`"+` stops single destinations, also before.`, nil,
 		func(_ *cobra.Command, _ []string, req *sealanev1.CreateOperationRequest) error {
 			req.Parameters = &sealanev1.CreateOperationRequest_ResumeCluster{ResumeCluster: &sealanev1.ResumeCluster{}}
+			return nil
+		})
+}
+
+func (a *app) clusterUpgrade() *cobra.Command {
+	const long = `Raises the cluster to the newest apply version, even if nodes run with --hold-upgrade. Without that flag the cluster
+upgrades itself. Every node must be reachable and run a binary that supports the version.
+
+This cannot be undone: afterwards older binaries refuse the data directories and new backups.`
+	return a.ordering("upgrade", "Finish an upgrade that is held by --hold-upgrade", long, nil,
+		func(_ *cobra.Command, _ []string, req *sealanev1.CreateOperationRequest) error {
+			req.Parameters = &sealanev1.CreateOperationRequest_UpgradeCluster{UpgradeCluster: &sealanev1.UpgradeCluster{}}
 			return nil
 		})
 }

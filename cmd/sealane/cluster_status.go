@@ -37,7 +37,11 @@ the cluster as the node that answered sees it.`,
 }
 
 func printCluster(w io.Writer, c *sealanev1.Cluster) {
-	fmt.Fprintf(w, "%s\ncluster %s as node %s sees it\n\n", verdict(c), c.GetIncarnation(), or(c.GetAnsweredBy(), "?"))
+	fmt.Fprintf(w, "%s\ncluster %s as node %s sees it\n", verdict(c), c.GetIncarnation(), or(c.GetAnsweredBy(), "?"))
+	if v := c.GetApplyVersion(); v != 0 {
+		fmt.Fprintf(w, "apply version %d%s\n", v, prefixed("; ", printable(c.GetUpgradeStatus())))
+	}
+	fmt.Fprintln(w)
 	nodes := &table{}
 	nodes.add("NODE", "STATE", "REACHABLE", "LEADS", "VERSION", "BOOT", "GRPC", "PEERS")
 	for _, n := range present(c) {

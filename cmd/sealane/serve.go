@@ -91,6 +91,8 @@ func nodeFlags(f *pflag.FlagSet, cfg *server.Config) {
 	f.StringVar(&cfg.HTTPAddr, "http-addr", cfg.HTTPAddr, "where clients reach REST, metrics and health; port 0 takes a free one")
 	f.Uint32Var(&cfg.Shards, "shards", cfg.Shards, "shards of a new cluster, 1 to 64, fixed for ever; 0: the default")
 	f.IntVar(&cfg.MaxPayloadBytes, "max-payload-bytes", cfg.MaxPayloadBytes, "largest payload, 1 to 16777216")
+	f.BoolVar(&cfg.HoldUpgrade, "hold-upgrade", cfg.HoldUpgrade,
+		"keep the cluster at its apply version until 'sealane cluster upgrade', so that nodes can be rolled back")
 	f.DurationVar(&cfg.DrainTimeout, "drain-timeout", cfg.DrainTimeout, "longest wait for requests in flight at the end, 0s to 10m")
 	f.StringVar(&cfg.TraceEndpoint, "trace-endpoint", "", "collector of OpenTelemetry spans, OTLP over gRPC: https://host:port, or http://host:port without TLS; none: no spans")
 	f.Float64Var(&cfg.TraceRatio, "trace-ratio", 0, "share of the messages without a trace context that get a trace, 0 to 1")

@@ -20,10 +20,10 @@ func (c *calls) Invoke(ctx context.Context, method string, request, answer any, 
 	if err := c.hold(ctx); err != nil {
 		return err
 	}
-	key, value := c.l.n.metadataTo(c.l.node)
+	pairs := c.l.n.metadataTo(c.l.node)
 	var header metadata.MD
 	options = append(options[:len(options):len(options)], grpc.Header(&header))
-	err := c.l.cc.Invoke(metadata.AppendToOutgoingContext(ctx, key, value), method, request, answer, options...)
+	err := c.l.cc.Invoke(metadata.AppendToOutgoingContext(ctx, pairs...), method, request, answer, options...)
 	if err != nil && len(header.Get(identityKey)) == 0 {
 		return err // nobody answered, or it was refused
 	}
@@ -38,8 +38,8 @@ func (c *calls) NewStream(ctx context.Context, desc *grpc.StreamDesc, method str
 	if err := c.hold(ctx); err != nil {
 		return nil, err
 	}
-	key, value := c.l.n.metadataTo(c.l.node)
-	s, err := c.l.cc.NewStream(metadata.AppendToOutgoingContext(ctx, key, value), desc, method, options...)
+	pairs := c.l.n.metadataTo(c.l.node)
+	s, err := c.l.cc.NewStream(metadata.AppendToOutgoingContext(ctx, pairs...), desc, method, options...)
 	if err != nil {
 		return nil, err
 	}

@@ -57,6 +57,8 @@ func TestRefusals(t *testing.T) {
 			func(o *Options) { o.Resolve = func(string) (string, bool) { return at("n2"), true } }, func(o *Options) { o.Node, o.Replica = "n3", rid("n3") }, "n3"},
 		"this node's id": {
 			func(o *Options) { o.Resolve = func(string) (string, bool) { return at("n2"), true } }, func(o *Options) { o.Node, o.Replica = "n1", "n1@other" }, "n1"},
+		"too old for the other": {nil, upgraded, "binary of node n1 does not support"},
+		"too old for this one":  {upgraded, nil, "binary of node n2 does not support"},
 		"refused by the other": {
 			nil, func(o *Options) { o.Admit = func(Peer) error { return errors.New("was removed") } }, "was removed"},
 		"refused by this one": {

@@ -17,6 +17,7 @@ type Peer struct {
 	Boot        uint64 // drawn anew at every start of the process
 	Incarnation uint64 // of its cluster; 0 while it does not know one
 	Version     uint32 // of the peer protocol
+	Apply       ApplyVersions
 }
 
 // identityKey holds the identity in the metadata of requests and answers. The suffix lets gRPC carry any bytes.
@@ -102,7 +103,11 @@ func identityFrom(md metadata.MD) (Peer, string, error) {
 	if len(values) != 1 {
 		return Peer{}, "", fmt.Errorf("%w: %d identities in the metadata, want 1: the other side is not a node", ErrIdentity, len(values))
 	}
-	return decodeIdentity([]byte(values[0]))
+	p, to, err := decodeIdentity([]byte(values[0]))
+	if err == nil {
+		p.Apply, err = decodeApplyVersions(md.Get(applyVersionsKey))
+	}
+	return p, to, err
 }
 
 // self is this process as it is now.
@@ -110,11 +115,12 @@ func (n *Network) self() Peer {
 	return Peer{Node: n.opts.Node, Replica: n.opts.Replica, Boot: n.opts.Boot, Incarnation: n.opts.Incarnation(), Version: ProtocolVersion}
 }
 
-func (n *Network) metadataTo(to string) (key, value string) {
+// metadataTo returns the key-value pairs with which this process introduces itself.
+func (n *Network) metadataTo(to string) []string {
 	if to == AnyNode {
 		to = ""
 	}
-	return identityKey, string(appendIdentity(nil, n.self(), to))
+	return []string{identityKey, string(appendIdentity(nil, n.self(), to)), applyVersionsKey, n.opts.ApplyVersions().encode()}
 }
 
 // check refuses a process that this one must not talk to.
@@ -127,6 +133,9 @@ func (n *Network) check(p Peer) error {
 	}
 	if own := n.opts.Incarnation(); own != 0 && p.Incarnation != 0 && own != p.Incarnation {
 		return fmt.Errorf("%w: %s is of cluster %016x, this node %s of %016x", ErrIncarnation, p.Node, p.Incarnation, n.opts.Node, own)
+	}
+	if err := n.checkApplyVersions(p); err != nil {
+		return err
 	}
 	if n.opts.Admit != nil {
 		if err := n.opts.Admit(p); err != nil {

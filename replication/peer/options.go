@@ -22,6 +22,8 @@ type Options struct {
 	Boot uint64
 	// Incarnation gives the incarnation of the cluster, 0 while it is not known. Asked for every handshake and every call. Default: 0.
 	Incarnation func() uint64
+	// ApplyVersions is asked for every handshake and every call. Default: zero, which requires nothing of peers.
+	ApplyVersions func() ApplyVersions
 	// Listener is the peer port. Required. The network closes it.
 	Listener net.Listener
 	// Dial connects to an address. Default: TCP with keep-alive. It should return when ctx ends; a try has 800 ms.
@@ -68,6 +70,9 @@ func (o Options) Validate() error {
 func (o Options) withDefaults() Options {
 	if o.Incarnation == nil {
 		o.Incarnation = func() uint64 { return 0 }
+	}
+	if o.ApplyVersions == nil {
+		o.ApplyVersions = func() ApplyVersions { return ApplyVersions{} }
 	}
 	if o.Dial == nil {
 		dialer := &net.Dialer{KeepAlive: 5 * time.Second}

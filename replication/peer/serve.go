@@ -58,8 +58,8 @@ func (n *Network) receiveUnary(ctx context.Context, request any, _ *grpc.UnarySe
 	if err != nil {
 		return nil, err
 	}
-	key, value := n.metadataTo("")
-	if err := grpc.SetHeader(ctx, metadata.Pairs(key, value)); err != nil {
+	pairs := n.metadataTo("")
+	if err := grpc.SetHeader(ctx, metadata.Pairs(pairs...)); err != nil {
 		return nil, err
 	}
 	return handler(context.WithValue(ctx, peerKey{}, p), request)
@@ -70,8 +70,8 @@ func (n *Network) receiveStream(server any, s grpc.ServerStream, _ *grpc.StreamS
 	if err != nil {
 		return err
 	}
-	key, value := n.metadataTo("")
-	if err := s.SendHeader(metadata.Pairs(key, value)); err != nil { // at once: the caller waits to learn who answers
+	pairs := n.metadataTo("")
+	if err := s.SendHeader(metadata.Pairs(pairs...)); err != nil { // at once: the caller waits to learn who answers
 		return err
 	}
 	return handler(server, known{s, context.WithValue(s.Context(), peerKey{}, p)})

@@ -145,8 +145,8 @@ func (o opened) send(p *packet) error { return o.SendMsg(p) }
 // open opens a stream of the frames service and learns who answers. On a connection that is up it may take openTimeout; one that is up in name
 // only is ended.
 func (l *link) open(ctx context.Context, cancel context.CancelFunc, desc *grpc.StreamDesc, options ...grpc.CallOption) (opened, Peer, error) {
-	key, value := l.n.metadataTo(l.node)
-	cs, err := l.cc.NewStream(metadata.AppendToOutgoingContext(ctx, key, value), desc, "/"+framesServiceName+"/"+desc.StreamName, options...)
+	pairs := l.n.metadataTo(l.node)
+	cs, err := l.cc.NewStream(metadata.AppendToOutgoingContext(ctx, pairs...), desc, "/"+framesServiceName+"/"+desc.StreamName, options...)
 	if err != nil {
 		return opened{}, Peer{}, err
 	}

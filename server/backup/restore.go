@@ -15,6 +15,7 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/server/internal/stateversion"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/logcodec"
 	"github.com/sealane/sealane/storage"
@@ -119,12 +120,25 @@ func (r *restoring) run(ctx context.Context) error {
 		if err := next(ctx, s); err != nil {
 			return fmt.Errorf("restore %s: %w", catalog.GroupName(s.Group), err)
 		}
+		if err := r.markFormat(s.Group); err != nil {
+			return err
+		}
 		if err := replication.Found(ctx, r.store, s.Group, r.self); err != nil {
 			return err
 		}
 		done += s.Bytes
 	}
 	return r.store.SetNode(r.NodeID, r.incarnation)
+}
+
+// markFormat keeps older binaries out of a directory with an upgraded group. If the backup was taken during an upgrade,
+// the mark also makes the new cluster finish it.
+func (r *restoring) markFormat(group uint32) error {
+	version, err := stateversion.Read(r.store, group)
+	if err != nil {
+		return err
+	}
+	return r.store.MarkFormat(uint32(version))
 }
 
 // fill brings one state into the store, as a replica is filled, and compares it with the manifest.

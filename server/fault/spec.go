@@ -19,6 +19,9 @@ const (
 	PointReply   = "reply"   // a verdict is about to be given to its caller
 	PointGate    = "gate"    // the send gate is about to be asked
 	PointSend    = "send"    // the send gate has said yes, the first byte has not been written
+
+	PointUpgradeMarked = "upgrade-marked" // all data directories are marked, the control group is not raised yet
+	PointUpgradeShard  = "upgrade-shard"  // one more shard has been raised
 )
 
 // Spec is everything that is wrong at one time. Setting a Spec replaces the one before; the zero Spec clears all. Durations are nanoseconds

@@ -24,7 +24,7 @@ var house = []room{
 	{path: "controlops", may: []string{"internal/rules", "shard", "policy"}, pure: true},
 	{path: "catalog/plan", may: []string{"internal/rules", "catalog", "policy"}, pure: true},
 	{path: "catalog", may: []string{"internal/rules", "controlops", "policy"}, pure: true},
-	{path: "storage/...", may: []string{"storage"}},
+	{path: "storage/...", may: []string{"internal/rules", "storage"}},
 	{path: "delivery/...", may: []string{"policy", "delivery/..."}},
 	{path: "replication/peer/peertest"},
 	{path: "replication/peer", may: []string{"replication"}},

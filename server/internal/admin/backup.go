@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/read"
@@ -53,9 +54,13 @@ func (c *clientBackup) Progress(bytes uint64) error {
 }
 
 func (c *clientBackup) Header(node string, h *peerv1.BackupHeader) error {
+	logVersion := uint32(logcodec.Version)
+	if rules.Stored(h.GetApplyVersion()) == rules.Oldest {
+		logVersion = logcodec.VersionSecrets // the newest that the first release restores
+	}
 	return c.stream.Send(&sealanev1.BackupResponse{Part: &sealanev1.BackupResponse_Header{Header: &sealanev1.BackupHeader{
 		Incarnation: fmt.Sprintf("%016x", c.groups.Cluster.Incarnation), Shards: c.groups.Cluster.Shards, NodeId: node, Index: h.GetIndex(), Bytes: h.GetBytes(),
-		Digest: hex.EncodeToString(h.GetDigest()), LogVersion: logcodec.Version, Began: timestamppb.New(c.began),
+		Digest: hex.EncodeToString(h.GetDigest()), LogVersion: logVersion, Began: timestamppb.New(c.began),
 	}}})
 }
 

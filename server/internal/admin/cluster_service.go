@@ -24,9 +24,10 @@ type ClusterService struct {
 	reader   *read.Reader
 	surveyor *survey.Surveyor
 
-	mu   sync.Mutex // held while one looks: those who ask meanwhile get what it finds
-	last *sealanev1.Cluster
-	at   time.Time
+	mu      sync.Mutex // held while one looks: those who ask meanwhile get what it finds
+	last    *sealanev1.Cluster
+	at      time.Time
+	applied uint64 // index of the control group when last was made
 }
 
 // NewClusterService returns the service.
@@ -41,14 +42,16 @@ const surveyFor = 500 * time.Millisecond
 func (s *ClusterService) GetCluster(ctx context.Context, _ *sealanev1.GetClusterRequest) (*sealanev1.GetClusterResponse, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.last != nil && time.Since(s.at) < surveyFor {
+	// A caller that has just seen an operation end must not get the cluster as it was before.
+	applied := s.groups.Control.Group.Applied()
+	if s.last != nil && s.applied == applied && time.Since(s.at) < surveyFor {
 		return &sealanev1.GetClusterResponse{Cluster: shownTo(ctx, s.last)}, nil
 	}
 	out, err := s.surveyor.Describe(ctx)
 	if err != nil {
 		return nil, apierr.Response(err)
 	}
-	s.last, s.at = out, time.Now()
+	s.last, s.at, s.applied = out, time.Now(), applied
 	return &sealanev1.GetClusterResponse{Cluster: shownTo(ctx, out)}, nil
 }
 

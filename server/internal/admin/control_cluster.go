@@ -89,6 +89,8 @@ func (s *ControlService) clusterOperation(m *sealanev1.CreateOperationRequest) (
 		}
 	case *sealanev1.CreateOperationRequest_ResumeCluster:
 		op.Kind = catalog.ResumeCluster
+	case *sealanev1.CreateOperationRequest_UpgradeCluster:
+		op.Kind = catalog.UpgradeCluster
 	default:
 		return nil, false, nil
 	}
@@ -110,6 +112,11 @@ func (s *ControlService) registerCluster(ctx context.Context, op *catalog.Regist
 	if err := s.notTaken(ctx, id, op.ID); err != nil {
 		return nil, err
 	}
+	if op.Kind == catalog.UpgradeCluster {
+		if err := s.beginUpgrade(ctx, op); err != nil {
+			return nil, err
+		}
+	}
 	r, err := s.groups.Control.Do(ctx, op)
 	if err != nil {
 		return nil, err
@@ -118,7 +125,32 @@ func (s *ControlService) registerCluster(ctx context.Context, op *catalog.Regist
 	if r.Operation == nil {
 		return nil, fmt.Errorf("%w: no receipt", catalog.ErrCorrupt)
 	}
+	if op.Kind == catalog.UpgradeCluster {
+		// It takes a moment, and a script's next call may need the new version.
+		if _, err := s.upgrader.Settle(ctx); err != nil {
+			return nil, err
+		}
+		s.settle(ctx, op.ID)
+		return s.operation(ctx, id, false)
+	}
 	return OperationOf(r.Operation), nil
+}
+
+// beginUpgrade raises the control group, which cannot record the operation at its old version. The raise cannot be
+// undone, so an id that would be refused is refused first.
+func (s *ControlService) beginUpgrade(ctx context.Context, op *catalog.RegisterOperation) error {
+	s.groups.Control.CatchUp(ctx)
+	earlier, known, err := catalog.GetOperation(s.groups.ControlState(), op.ID)
+	switch {
+	case err != nil:
+		return err
+	case known && earlier.Kind != op.Kind:
+		return idConflict(&earlier)
+	case known:
+		return nil // the register tells a repetition from a conflict
+	}
+	s.proc.Log.Info("upgrade: ordered", "actor", op.Actor, "reason", op.Reason)
+	return s.upgrader.Begin(ctx)
 }
 
 // mayCancel lets operators and admins cancel what works on their own namespace; the rest is about the cluster. It returns the id in the register.
@@ -235,6 +267,8 @@ func setClusterParameters(out *sealanev1.Operation, o *catalog.Operation) {
 		out.Parameters = &sealanev1.Operation_CancelOperation{CancelOperation: &sealanev1.CancelOperation{OperationId: convert.CallersID(p.Operation)}}
 	case catalog.ActivateNode:
 		out.Parameters = &sealanev1.Operation_ActivateNode{ActivateNode: &sealanev1.ActivateNode{NodeId: p.Node}}
+	case catalog.UpgradeCluster:
+		out.Parameters = &sealanev1.Operation_UpgradeCluster{UpgradeCluster: &sealanev1.UpgradeCluster{}}
 	case catalog.ResumeCluster:
 		out.Parameters = &sealanev1.Operation_ResumeCluster{ResumeCluster: &sealanev1.ResumeCluster{}}
 	}

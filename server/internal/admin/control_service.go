@@ -19,6 +19,7 @@ import (
 	"github.com/sealane/sealane/server/internal/process"
 	"github.com/sealane/sealane/server/internal/read"
 	"github.com/sealane/sealane/server/internal/request"
+	"github.com/sealane/sealane/server/internal/upgrade"
 	"github.com/sealane/sealane/server/internal/wait"
 	"github.com/sealane/sealane/shard"
 
@@ -34,11 +35,17 @@ type ControlService struct {
 	groups     *group.Set
 	reader     *read.Reader
 	controller *controller.Controller
+	upgrader   *upgrade.Upgrader
 }
 
 // NewControlService returns the service.
-func NewControlService(proc *process.Process, groups *group.Set, reader *read.Reader, ctl *controller.Controller) *ControlService {
-	return &ControlService{cfg: proc.Config, proc: proc, groups: groups, reader: reader, controller: ctl}
+func NewControlService(
+	proc *process.Process, groups *group.Set, reader *read.Reader, ctl *controller.Controller,
+	upgrader *upgrade.Upgrader,
+) *ControlService {
+	return &ControlService{
+		cfg: proc.Config, proc: proc, groups: groups, reader: reader, controller: ctl, upgrader: upgrader,
+	}
 }
 
 // CreateOperation registers an operation. The answer is its receipt; a quick one is done by then.

@@ -14,6 +14,7 @@ import (
 	"github.com/sealane/sealane/server/internal/destinations"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/request"
+	"github.com/sealane/sealane/server/internal/upgrade"
 	"github.com/sealane/sealane/server/secret"
 	"github.com/sealane/sealane/shard/logcodec"
 
@@ -26,11 +27,17 @@ type DestinationService struct {
 	cfg       *config.Config
 	groups    *group.Set
 	installer *destinations.Installer
+	upgrader  *upgrade.Upgrader
 }
 
 // NewDestinationService returns the service.
-func NewDestinationService(cfg *config.Config, groups *group.Set, installer *destinations.Installer) *DestinationService {
-	return &DestinationService{cfg: cfg, groups: groups, installer: installer}
+func NewDestinationService(
+	cfg *config.Config, groups *group.Set, installer *destinations.Installer,
+	upgrader *upgrade.Upgrader,
+) *DestinationService {
+	return &DestinationService{
+		cfg: cfg, groups: groups, installer: installer, upgrader: upgrader,
+	}
 }
 
 // ApplyDestination registers a destination or its next version. When it answers, every shard that can hold its lanes knows the version.

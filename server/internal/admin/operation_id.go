@@ -9,6 +9,7 @@ import (
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/auth"
+	"github.com/sealane/sealane/server/internal/convert"
 )
 
 // Operation ids are the callers' own, so every namespace has its own, and the cluster too: otherwise the second one to say `op-1` would hear that somebody
@@ -55,7 +56,11 @@ func (s *ControlService) notTaken(ctx context.Context, id, stored string) error 
 	if err != nil || !ok {
 		return err
 	}
-	return apierr.FieldError("operation_id", fmt.Errorf("%w: %q is a %s", catalog.ErrOperationConflict, id, o.Kind))
+	return idConflict(&o)
+}
+
+func idConflict(o *catalog.Operation) error {
+	return apierr.FieldError("operation_id", fmt.Errorf("%w: %q is a %s", catalog.ErrOperationConflict, convert.CallersID(o.ID), o.Kind))
 }
 
 // seesOperation tells whether a caller may know of an operation of a namespace; "" stands for those on the cluster.

@@ -151,7 +151,7 @@ func (mb *Member) refusal(err error) error {
 		return fmt.Errorf("%w: %s", apierr.ErrRemoved, mb.proc.Replica)
 	case apierr.ReasonNodeConflict:
 		return fmt.Errorf("%w: %s; %s", apierr.ErrDirectoryLost, st.Message(), peers.LostAdvice(mb.cfg.NodeID))
-	case apierr.ReasonTooManyNodes, apierr.ReasonInvalid:
+	case apierr.ReasonTooManyNodes, apierr.ReasonInvalid, apierr.ReasonUpgradeRequired:
 		return fmt.Errorf("%w: %s", apierr.ErrJoin, st.Message())
 	}
 	return nil

@@ -45,6 +45,8 @@ type Config struct {
 	InitialCluster []string `koanf:"initial-cluster"`
 	// Join is the peer address of any node of the cluster that this one shall join. Ignored once the data directory belongs to a cluster. Key join.
 	Join string `koanf:"join"`
+	// HoldUpgrade keeps the cluster at its apply version until an operator upgrades it. Key hold-upgrade.
+	HoldUpgrade bool `koanf:"hold-upgrade"`
 	// TLSCert, TLSKey and TLSCA are PEM files: this node's certificate and key, and the authority that signed every node's. With them nodes
 	// prove themselves to each other, and the peer port may be beyond loopback. Keys tls-cert, tls-key, tls-ca.
 	TLSCert string `koanf:"tls-cert"`

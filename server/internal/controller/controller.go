@@ -14,6 +14,7 @@ import (
 	"github.com/sealane/sealane/server/internal/metrics"
 	"github.com/sealane/sealane/server/internal/peers"
 	"github.com/sealane/sealane/server/internal/process"
+	"github.com/sealane/sealane/server/internal/upgrade"
 	"github.com/sealane/sealane/server/membership"
 )
 
@@ -26,6 +27,7 @@ type Controller struct {
 	peers     *peers.Peers
 	groups    *group.Set
 	installer *destinations.Installer
+	upgrader  *upgrade.Upgrader
 
 	starting sync.Mutex // one start at a time: a late one must not end the driver of a newer term
 
@@ -37,10 +39,13 @@ type Controller struct {
 }
 
 // New returns a controller that is idle until Start.
-func New(proc *process.Process, m *metrics.Metrics, others *peers.Peers, groups *group.Set, installer *destinations.Installer) *Controller {
+func New(
+	proc *process.Process, m *metrics.Metrics, others *peers.Peers, groups *group.Set, installer *destinations.Installer,
+	upgrader *upgrade.Upgrader,
+) *Controller {
 	return &Controller{
 		cfg: proc.Config, log: proc.Log, proc: proc, metrics: m, peers: others, groups: groups,
-		installer: installer,
+		installer: installer, upgrader: upgrader,
 	}
 }
 
@@ -78,6 +83,7 @@ func (s *Controller) Start(term uint64) {
 		var operating sync.WaitGroup
 		defer operating.Wait()
 		operating.Go(func() { s.runOperator(ctx, operator) })
+		operating.Go(func() { s.upgrader.Run(ctx) })
 		err := driver.Run(ctx)
 		if err != nil && ctx.Err() == nil && !errors.Is(err, membership.ErrNotLeading) {
 			s.log.Warn("the membership driver stopped", "error", err)
@@ -110,5 +116,6 @@ func (s *Controller) Poke() {
 	if s.driver != nil {
 		s.driver.Poke()
 		s.operator.Poke()
+		s.upgrader.Poke()
 	}
 }

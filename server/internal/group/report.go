@@ -1,12 +1,16 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/server/internal/stateversion"
 
 	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 )
@@ -17,6 +21,10 @@ const NotOpen = "is not open"
 // Report is what this node knows of its groups.
 func (gs *Set) Report() *peerv1.ReportResponse {
 	out := &peerv1.ReportResponse{FreeBytes: gs.space.Free.Load(), Contacts: gs.peers.Contacts()}
+	out.Upgrade = &peerv1.UpgradeSupport{
+		Replica: gs.proc.Replica, MaxApplyVersion: uint32(rules.Newest), FormatVersion: gs.store.Identity().FormatVersion,
+		Hold: gs.cfg.HoldUpgrade,
+	}
 	for number, ref := range gs.Refs() {
 		group := ref.Local.Load()
 		if group == nil {
@@ -34,8 +42,10 @@ func (gs *Set) Report() *peerv1.ReportResponse {
 			Group: number, Term: st.Term, Leader: st.LeaderID, Leads: st.Ready && st.Role == replication.RoleLeader, CommitIndex: st.CommitIndex,
 			AppliedIndex: st.AppliedIndex, LastIndex: st.LastIndex, LeaderContactMillis: uint64(SinceContact(st.LastContact, gs.proc.Started).Milliseconds()),
 		}
-		if st.Failure != nil {
-			r.Failure = st.Failure.Error()
+		version, err := stateversion.Read(gs.store, number)
+		r.ApplyVersion = uint32(version)
+		if err := cmp.Or(st.Failure, err); err != nil {
+			r.Failure = err.Error()
 		}
 		members, index := group.Members()
 		r.ConfigurationIndex = index
@@ -91,4 +101,33 @@ func SinceContact(last, started time.Time) time.Duration {
 		last = started
 	}
 	return max(time.Since(last), 0)
+}
+
+// reportWait bounds the question to the other nodes. A node that does not answer is shown as not reachable.
+const reportWait = time.Second
+
+// Reports asks every node for its groups, this one included.
+func (gs *Set) Reports(ctx context.Context) map[string]*peerv1.ReportResponse {
+	ctx, cancel := context.WithTimeout(ctx, reportWait)
+	defer cancel()
+	out := map[string]*peerv1.ReportResponse{gs.cfg.NodeID: gs.Report()}
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for _, node := range gs.peers.Others() {
+		wg.Go(func() {
+			l, err := gs.peers.Link(node)
+			if err != nil {
+				return
+			}
+			report, err := l.Peer().Report(ctx, &peerv1.ReportRequest{})
+			if err != nil {
+				return
+			}
+			mu.Lock()
+			out[node] = report
+			mu.Unlock()
+		})
+	}
+	wg.Wait()
+	return out
 }

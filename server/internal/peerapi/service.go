@@ -20,6 +20,7 @@ import (
 	"github.com/sealane/sealane/server/internal/peers"
 	"github.com/sealane/sealane/server/internal/process"
 	"github.com/sealane/sealane/server/internal/read"
+	"github.com/sealane/sealane/server/internal/upgrade"
 
 	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 )
@@ -27,23 +28,25 @@ import (
 // Service answers the other nodes of the cluster. The transport has checked who they are.
 type Service struct {
 	peerv1.UnimplementedPeerServiceServer
-	cfg    *config.Config
-	proc   *process.Process
-	space  *disk.Monitor
-	peers  *peers.Peers
-	groups *group.Set
-	reader *read.Reader
-	member *cluster.Member
+	cfg      *config.Config
+	proc     *process.Process
+	space    *disk.Monitor
+	peers    *peers.Peers
+	groups   *group.Set
+	reader   *read.Reader
+	member   *cluster.Member
+	upgrader *upgrade.Upgrader
 }
 
 // New returns the service.
 func New(
 	proc *process.Process, space *disk.Monitor, others *peers.Peers, groups *group.Set, reader *read.Reader,
 	member *cluster.Member,
+	upgrader *upgrade.Upgrader,
 ) *Service {
 	return &Service{
 		cfg: proc.Config, proc: proc, space: space, peers: others, groups: groups, reader: reader,
-		member: member,
+		member: member, upgrader: upgrader,
 	}
 }
 
@@ -124,6 +127,9 @@ func (s *Service) Register(ctx context.Context, m *peerv1.RegisterRequest) (*pee
 	if s.proc.Incarnation.Load() == 0 {
 		return nil, status.Error(codes.Unavailable, "this node belongs to no cluster yet")
 	}
+	if err := s.upgrader.CheckJoin(from); err != nil {
+		return nil, apierr.Response(err)
+	}
 	s.hearsWhere(from, m.GetNode().GetPeerAddress())
 	if err := s.member.Register(ctx, cluster.NodeFromPeer(m.GetNode())); err != nil {
 		return nil, apierr.Response(err)
@@ -173,4 +179,15 @@ func (s *Service) ChangeGroup(ctx context.Context, m *peerv1.ChangeGroupRequest)
 		return nil, status.Error(code, err.Error())
 	}
 	return out, nil
+}
+
+// MarkFormat marks the data directory for an upgrade.
+func (s *Service) MarkFormat(ctx context.Context, m *peerv1.MarkFormatRequest) (*peerv1.MarkFormatResponse, error) {
+	if from, _ := peer.From(ctx); from.Incarnation == 0 {
+		return nil, status.Error(codes.PermissionDenied, "only a member of the cluster can begin an upgrade")
+	}
+	if err := s.upgrader.Mark(m.GetVersion()); err != nil {
+		return nil, status.Error(codes.FailedPrecondition, err.Error())
+	}
+	return &peerv1.MarkFormatResponse{Replica: s.proc.Replica}, nil
 }

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -32,6 +33,7 @@ type Peers struct {
 
 	Network  *peer.Network
 	listener net.Listener
+	required atomic.Uint32 // apply version of the control group, as last read
 
 	naming sync.Mutex        // of the following alone: the transport resolves names while a link is made
 	flags  map[string]string // addresses from the configuration, by node id or joinName
@@ -75,7 +77,8 @@ func (p *Peers) Listen(creds credentials.TransportCredentials, service peerv1.Pe
 	p.Network, err = peer.New(peer.Options{
 		Node: p.cfg.NodeID, Replica: p.proc.Replica, Boot: p.proc.Boot, Incarnation: p.proc.Incarnation.Load, Listener: listener,
 		Dial: fault.Dial(p.cfg.Seams.Dial), Resolve: p.resolve, Credentials: creds, Logger: p.log, Admit: p.admitPeer,
-		Register: func(r grpc.ServiceRegistrar) { peerv1.RegisterPeerServiceServer(r, service) },
+		ApplyVersions: p.applyVersions,
+		Register:      func(r grpc.ServiceRegistrar) { peerv1.RegisterPeerServiceServer(r, service) },
 	})
 	if err != nil {
 		return errors.Join(err, listener.Close())

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/replication/peer"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/process"
@@ -72,6 +73,10 @@ func (p *Peers) admitPeer(from peer.Peer) error {
 	if own := p.proc.Incarnation.Load(); own == 0 || own != from.Incarnation {
 		return nil // it votes nowhere here
 	}
+	// A node that joins an upgraded cluster was not there when the directories were marked.
+	if err := p.store.MarkFormat(from.Apply.Required); err != nil {
+		return err
+	}
 	s := &p.starts
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -117,4 +122,17 @@ func (p *Peers) Outdated(node string, err error) error {
 func LostAdvice(node string) string {
 	return fmt.Sprintf("start it with the directory it had, or, if that is lost, run `sealane cluster remove %s --gone --reason TEXT` and start it "+
 		"with an empty directory and --join", node)
+}
+
+// applyVersions is what this node announces to its peers, and demands of them.
+func (p *Peers) applyVersions() peer.ApplyVersions {
+	v := peer.ApplyVersions{Supported: uint32(rules.Newest), Required: p.required.Load()}
+	if v.Required < v.Supported {
+		// An unreadable control state stops the node in Others.
+		if c, _, err := catalog.GetCluster(p.state); err == nil && c.ApplyVersion > v.Required {
+			v.Required = c.ApplyVersion
+			p.required.Store(v.Required)
+		}
+	}
+	return v
 }

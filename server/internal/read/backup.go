@@ -10,6 +10,7 @@ import (
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/peers"
+	"github.com/sealane/sealane/server/internal/stateversion"
 	"github.com/sealane/sealane/server/internal/wait"
 	"github.com/sealane/sealane/storage"
 
@@ -80,9 +81,18 @@ func (rd *Reader) ReadOut(ctx context.Context, number uint32, rate uint64, out b
 	if e.Applied() < index {         // the replica has left meanwhile, and came back without its state
 		return fmt.Errorf("%w: the replica here was replaced", apierr.ErrNoReplica)
 	}
-	if err := out.Header(rd.cfg.NodeID, &peerv1.BackupHeader{Index: e.Applied(), Bytes: uint64(e.Size()), Digest: digest[:]}); err != nil {
+	version, err := stateversion.Read(rd.store, number) // after the export, so that it is never too low
+	if err != nil {
 		return err
 	}
+	header := &peerv1.BackupHeader{Index: e.Applied(), Bytes: uint64(e.Size()), Digest: digest[:], ApplyVersion: uint32(version)}
+	if err := out.Header(rd.cfg.NodeID, header); err != nil {
+		return err
+	}
+	return sendState(e, p, out)
+}
+
+func sendState(e io.Reader, p *pacer, out backupOut) error {
 	p.began = time.Now()
 	buf, sent := make([]byte, backupChunk), uint64(0)
 	for {

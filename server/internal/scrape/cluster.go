@@ -2,6 +2,7 @@ package scrape
 
 import (
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/server/internal/config"
 	"github.com/sealane/sealane/server/internal/metrics"
 )
@@ -14,6 +15,10 @@ func (sh *sheet) cluster() {
 	sh.gauge("control_leading", truth(sh.s.groups.Control.Ref.Leads()))
 	sh.gauge("cluster_paused", truth(sh.s.groups.Paused.Load()))
 	sh.gauge("control_applied_index", float64(sh.s.groups.Control.Group.Applied()))
+	sh.gauge("max_apply_version", float64(rules.Newest))
+	if c, _, err := catalog.GetCluster(sh.s.groups.ControlState()); !sh.failed(err) {
+		sh.gauge("apply_version", float64(rules.Stored(c.FeatureVersion)))
+	}
 	nodes, err := catalog.Nodes(sh.s.groups.ControlState())
 	if sh.failed(err) {
 		return

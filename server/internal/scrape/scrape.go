@@ -97,6 +97,8 @@ var families = []family{
 	{"node_reachable", "1 where this node heard from the other one in the last seconds.", []string{"peer"}},
 	{"control_leading", "1 where this node leads the control group.", nil},
 	{"cluster_paused", "1 while a cluster that was restored from a backup waits to be resumed.", nil},
+	{"apply_version", "The apply version whose features are available in the cluster.", nil},
+	{"max_apply_version", "The highest apply version that this binary supports.", nil},
 	{"control_applied_index", "Newest index of the control group that is applied here.", nil},
 	{"replica_lag_entries", "Entries that are committed, as far as this replica knows, and not applied here.", []string{"shard"}},
 	{"replica_leader_contact_seconds", "Since this replica heard from its leader; 0 where it leads. Nothing is heard where there is none.", []string{"shard"}},

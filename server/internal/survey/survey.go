@@ -5,18 +5,18 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
-	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/server/internal/config"
 	"github.com/sealane/sealane/server/internal/convert"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/peers"
 	"github.com/sealane/sealane/server/internal/process"
+	"github.com/sealane/sealane/server/internal/upgrade"
 	"github.com/sealane/sealane/shard"
 
 	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
@@ -36,9 +36,6 @@ func New(proc *process.Process, others *peers.Peers, groups *group.Set) *Surveyo
 	return &Surveyor{cfg: proc.Config, proc: proc, peers: others, groups: groups}
 }
 
-// reportWait bounds the question to the other nodes. A node that does not answer is shown as not reachable.
-const reportWait = time.Second
-
 // Describe asks every node and describes the cluster.
 func (sv *Surveyor) Describe(ctx context.Context) (*sealanev1.Cluster, error) {
 	c, err := sv.survey(ctx)
@@ -46,6 +43,12 @@ func (sv *Surveyor) Describe(ctx context.Context) (*sealanev1.Cluster, error) {
 		return nil, err
 	}
 	out := &sealanev1.Cluster{Incarnation: fmt.Sprintf("%016x", sv.groups.Cluster.Incarnation), AnsweredBy: sv.cfg.NodeID, ReplicationFactor: sv.groups.Cluster.ReplicationFactor}
+	record, _, err := catalog.GetCluster(sv.groups.ControlState())
+	if err != nil {
+		return nil, err
+	}
+	progress := upgrade.Assess(&record, c.nodes, c.reports)
+	out.ApplyVersion, out.UpgradeStatus = uint32(progress.Features), progress.String()
 	if r := sv.groups.Cluster.Restores; len(r) > 0 {
 		out.Paused, out.Restored = sv.groups.Paused.Load(), restoredOf(&r[len(r)-1])
 	}
@@ -88,7 +91,7 @@ func (sv *Surveyor) survey(ctx context.Context) (*survey, error) {
 	if c.placements, err = catalog.Placements(sv.groups.ControlState()); err != nil {
 		return nil, err
 	}
-	c.reports = sv.askAll(ctx)
+	c.reports = sv.groups.Reports(ctx)
 	for i := range c.placements {
 		if p := &c.placements[i]; p.Group != catalog.ControlGroup {
 			if leader, _ := c.leader(p); leader != "" {
@@ -99,37 +102,15 @@ func (sv *Surveyor) survey(ctx context.Context) (*survey, error) {
 	return c, ctx.Err()
 }
 
-// askAll asks every node for its groups, this one included.
-func (sv *Surveyor) askAll(ctx context.Context) map[string]*peerv1.ReportResponse {
-	ctx, cancel := context.WithTimeout(ctx, reportWait)
-	defer cancel()
-	out := map[string]*peerv1.ReportResponse{sv.cfg.NodeID: sv.groups.Report()}
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	for _, node := range sv.peers.Others() {
-		wg.Go(func() {
-			l, err := sv.peers.Link(node)
-			if err != nil {
-				return
-			}
-			report, err := l.Peer().Report(ctx, &peerv1.ReportRequest{})
-			if err != nil {
-				return
-			}
-			mu.Lock()
-			out[node] = report
-			mu.Unlock()
-		})
-	}
-	wg.Wait()
-	return out
-}
-
 func (c *survey) node(n *catalog.Node) *sealanev1.Node {
 	out := &sealanev1.Node{
 		Id: n.ID, GrpcAddress: n.GRPCAddress, HttpAddress: n.HTTPAddress, PeerAddress: n.PeerAddress, Version: n.Version,
 		BootId: fmt.Sprintf("%016x", n.Boot), Reachable: c.reports[n.ID] != nil, Leading: c.led[n.ID], ReplicaId: n.Replica,
 		State: sealanev1.NodeState_Value(sealanev1.NodeState_Value_value[n.State.String()]),
+	}
+	if out.Reachable {
+		support := c.reports[n.ID].GetUpgrade()
+		out.MaxApplyVersion, out.HoldUpgrade = uint32(rules.Stored(support.GetMaxApplyVersion())), support.GetHold()
 	}
 	if out.PeerAddress == peers.NoPeerAddress {
 		out.PeerAddress = ""
@@ -166,6 +147,9 @@ func reportOf(r *peerv1.ReportResponse, grp uint32) *peerv1.GroupReport {
 func (c *survey) group(p *catalog.Placement) *sealanev1.Shard {
 	leader, at := c.leader(p)
 	out := &sealanev1.Shard{Leader: leader, Term: at.GetTerm()}
+	if at != nil {
+		out.ApplyVersion = uint32(rules.Stored(at.GetApplyVersion()))
+	}
 	if p.Group != catalog.ControlGroup {
 		out.Number = p.Group - 1
 	}

@@ -41,7 +41,11 @@ type Cluster struct {
 	// It was restored from a backup, and nothing is sent, expired or removed until an operation resume_cluster.
 	Paused bool `protobuf:"varint,7,opt,name=paused,proto3" json:"paused,omitempty"`
 	// The newest backup that it was restored from; absent where there is none.
-	Restored      *RestoredBackup `protobuf:"bytes,8,opt,name=restored,proto3" json:"restored,omitempty"`
+	Restored *RestoredBackup `protobuf:"bytes,8,opt,name=restored,proto3" json:"restored,omitempty"`
+	// The apply version whose features are available. It rises when every group has been raised.
+	ApplyVersion uint32 `protobuf:"varint,9,opt,name=apply_version,json=applyVersion,proto3" json:"apply_version,omitempty"`
+	// What an upgrade to a newer apply version is doing or waiting for; empty when none is pending.
+	UpgradeStatus string `protobuf:"bytes,10,opt,name=upgrade_status,json=upgradeStatus,proto3" json:"upgrade_status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -130,6 +134,20 @@ func (x *Cluster) GetRestored() *RestoredBackup {
 		return x.Restored
 	}
 	return nil
+}
+
+func (x *Cluster) GetApplyVersion() uint32 {
+	if x != nil {
+		return x.ApplyVersion
+	}
+	return 0
+}
+
+func (x *Cluster) GetUpgradeStatus() string {
+	if x != nil {
+		return x.UpgradeStatus
+	}
+	return ""
 }
 
 // The backup that a cluster was restored from.
@@ -231,7 +249,11 @@ type Node struct {
 	// Whether it takes part, as the control group has it.
 	State NodeState_Value `protobuf:"varint,11,opt,name=state,proto3,enum=sealane.v1.NodeState_Value" json:"state,omitempty"`
 	// Its replica id: node id, '@', the first 16 hexadecimal digits of its store id. A wiped node comes back under another.
-	ReplicaId     string `protobuf:"bytes,12,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
+	ReplicaId string `protobuf:"bytes,12,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
+	// The highest apply version that its binary supports; 0 when it cannot be reached.
+	MaxApplyVersion uint32 `protobuf:"varint,13,opt,name=max_apply_version,json=maxApplyVersion,proto3" json:"max_apply_version,omitempty"`
+	// It runs with --hold-upgrade.
+	HoldUpgrade   bool `protobuf:"varint,14,opt,name=hold_upgrade,json=holdUpgrade,proto3" json:"hold_upgrade,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -350,6 +372,20 @@ func (x *Node) GetReplicaId() string {
 	return ""
 }
 
+func (x *Node) GetMaxApplyVersion() uint32 {
+	if x != nil {
+		return x.MaxApplyVersion
+	}
+	return 0
+}
+
+func (x *Node) GetHoldUpgrade() bool {
+	if x != nil {
+		return x.HoldUpgrade
+	}
+	return false
+}
+
 // A shard's Raft group.
 type Shard struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -372,7 +408,9 @@ type Shard struct {
 	// It has a leader, and most of its voters are reachable, as the answering node knows.
 	Available bool `protobuf:"varint,9,opt,name=available,proto3" json:"available,omitempty"`
 	// What is wrong with it, for people; empty where nothing is.
-	Trouble       string `protobuf:"bytes,10,opt,name=trouble,proto3" json:"trouble,omitempty"`
+	Trouble string `protobuf:"bytes,10,opt,name=trouble,proto3" json:"trouble,omitempty"`
+	// The version of the rules by which its leader applies the log; 0 when no leader is known.
+	ApplyVersion  uint32 `protobuf:"varint,11,opt,name=apply_version,json=applyVersion,proto3" json:"apply_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -477,6 +515,13 @@ func (x *Shard) GetTrouble() string {
 	return ""
 }
 
+func (x *Shard) GetApplyVersion() uint32 {
+	if x != nil {
+		return x.ApplyVersion
+	}
+	return 0
+}
+
 // A replica of a shard.
 type Replica struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -573,7 +618,7 @@ var File_sealane_v1_cluster_proto protoreflect.FileDescriptor
 const file_sealane_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x18sealane/v1/cluster.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17sealane/v1/states.proto\"\xd6\x02\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17sealane/v1/states.proto\"\xa2\x03\n" +
 	"\aCluster\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\tR\vincarnation\x12\x1f\n" +
 	"\vanswered_by\x18\x02 \x01(\tR\n" +
@@ -583,13 +628,16 @@ const file_sealane_v1_cluster_proto_rawDesc = "" +
 	"\rcontrol_group\x18\x05 \x01(\v2\x11.sealane.v1.ShardR\fcontrolGroup\x12-\n" +
 	"\x12replication_factor\x18\x06 \x01(\rR\x11replicationFactor\x12\x16\n" +
 	"\x06paused\x18\a \x01(\bR\x06paused\x126\n" +
-	"\brestored\x18\b \x01(\v2\x1a.sealane.v1.RestoredBackupR\brestored\"\xbe\x01\n" +
+	"\brestored\x18\b \x01(\v2\x1a.sealane.v1.RestoredBackupR\brestored\x12#\n" +
+	"\rapply_version\x18\t \x01(\rR\fapplyVersion\x12%\n" +
+	"\x0eupgrade_status\x18\n" +
+	" \x01(\tR\rupgradeStatus\"\xbe\x01\n" +
 	"\x0eRestoredBackup\x12\x1b\n" +
 	"\tbackup_id\x18\x01 \x01(\tR\bbackupId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x120\n" +
 	"\x05began\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05began\x12;\n" +
 	"\vrestored_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"restoredAt\"\xa3\x03\n" +
+	"restoredAt\"\xf2\x03\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12!\n" +
 	"\fgrpc_address\x18\x02 \x01(\tR\vgrpcAddress\x12!\n" +
@@ -605,7 +653,9 @@ const file_sealane_v1_cluster_proto_rawDesc = "" +
 	" \x01(\rR\aleading\x121\n" +
 	"\x05state\x18\v \x01(\x0e2\x1b.sealane.v1.NodeState.ValueR\x05state\x12\x1d\n" +
 	"\n" +
-	"replica_id\x18\f \x01(\tR\treplicaId\"\xe5\x02\n" +
+	"replica_id\x18\f \x01(\tR\treplicaId\x12*\n" +
+	"\x11max_apply_version\x18\r \x01(\rR\x0fmaxApplyVersion\x12!\n" +
+	"\fhold_upgrade\x18\x0e \x01(\bR\vholdUpgrade\"\x8a\x03\n" +
 	"\x05Shard\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\x12\x12\n" +
@@ -618,7 +668,8 @@ const file_sealane_v1_cluster_proto_rawDesc = "" +
 	"\x12uncertain_attempts\x18\b \x01(\x04R\x11uncertainAttempts\x12\x1c\n" +
 	"\tavailable\x18\t \x01(\bR\tavailable\x12\x18\n" +
 	"\atrouble\x18\n" +
-	" \x01(\tR\atrouble\"\xf5\x01\n" +
+	" \x01(\tR\atrouble\x12#\n" +
+	"\rapply_version\x18\v \x01(\rR\fapplyVersion\"\xf5\x01\n" +
 	"\aReplica\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x121\n" +
 	"\x04role\x18\x02 \x01(\x0e2\x1d.sealane.v1.ReplicaRole.ValueR\x04role\x12#\n" +

@@ -279,7 +279,7 @@ type BackupHeader struct {
 	Bytes uint64 `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	// Digest of the state, 64 lower-case hexadecimal digits, as verify_digests computes it.
 	Digest string `protobuf:"bytes,6,opt,name=digest,proto3" json:"digest,omitempty"`
-	// Newest version of log commands that the node knows: what restores the state must know it too.
+	// Version of the log commands that made the state: what restores it must know them.
 	LogVersion uint32 `protobuf:"varint,7,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
 	// The node's clock when the call came.
 	Began         *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=began,proto3" json:"began,omitempty"`

@@ -53,6 +53,7 @@ type CreateOperationRequest struct {
 	//	*CreateOperationRequest_DrainNode
 	//	*CreateOperationRequest_ActivateNode
 	//	*CreateOperationRequest_ResumeCluster
+	//	*CreateOperationRequest_UpgradeCluster
 	Parameters    isCreateOperationRequest_Parameters `protobuf_oneof:"parameters"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -280,6 +281,15 @@ func (x *CreateOperationRequest) GetResumeCluster() *ResumeCluster {
 	return nil
 }
 
+func (x *CreateOperationRequest) GetUpgradeCluster() *UpgradeCluster {
+	if x != nil {
+		if x, ok := x.Parameters.(*CreateOperationRequest_UpgradeCluster); ok {
+			return x.UpgradeCluster
+		}
+	}
+	return nil
+}
+
 type isCreateOperationRequest_Parameters interface {
 	isCreateOperationRequest_Parameters()
 }
@@ -379,6 +389,11 @@ type CreateOperationRequest_ResumeCluster struct {
 	ResumeCluster *ResumeCluster `protobuf:"bytes,39,opt,name=resume_cluster,json=resumeCluster,proto3,oneof"`
 }
 
+type CreateOperationRequest_UpgradeCluster struct {
+	// Raise the apply version of a cluster whose upgrade is held.
+	UpgradeCluster *UpgradeCluster `protobuf:"bytes,40,opt,name=upgrade_cluster,json=upgradeCluster,proto3,oneof"`
+}
+
 func (*CreateOperationRequest_Replay) isCreateOperationRequest_Parameters() {}
 
 func (*CreateOperationRequest_Resolve) isCreateOperationRequest_Parameters() {}
@@ -416,6 +431,8 @@ func (*CreateOperationRequest_DrainNode) isCreateOperationRequest_Parameters() {
 func (*CreateOperationRequest_ActivateNode) isCreateOperationRequest_Parameters() {}
 
 func (*CreateOperationRequest_ResumeCluster) isCreateOperationRequest_Parameters() {}
+
+func (*CreateOperationRequest_UpgradeCluster) isCreateOperationRequest_Parameters() {}
 
 // The receipt.
 type CreateOperationResponse struct {
@@ -1089,7 +1106,8 @@ var File_sealane_v1_control_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_control_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1esealane/v1/control_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1asealane/v1/operation.proto\x1a\x1csealane/v1/query_calls.proto\x1a\x17sealane/v1/states.proto\x1a\x16sealane/v1/words.proto\"\xea\t\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1asealane/v1/operation.proto\x1a\x1csealane/v1/query_calls.proto\x1a\x17sealane/v1/states.proto\x1a\x16sealane/v1/words.proto\"\xb1\n" +
+	"\n" +
 	"\x16CreateOperationRequest\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12,\n" +
@@ -1117,7 +1135,8 @@ const file_sealane_v1_control_calls_proto_rawDesc = "" +
 	"\n" +
 	"drain_node\x18% \x01(\v2\x15.sealane.v1.DrainNodeH\x00R\tdrainNode\x12?\n" +
 	"\ractivate_node\x18& \x01(\v2\x18.sealane.v1.ActivateNodeH\x00R\factivateNode\x12B\n" +
-	"\x0eresume_cluster\x18' \x01(\v2\x19.sealane.v1.ResumeClusterH\x00R\rresumeClusterB\f\n" +
+	"\x0eresume_cluster\x18' \x01(\v2\x19.sealane.v1.ResumeClusterH\x00R\rresumeCluster\x12E\n" +
+	"\x0fupgrade_cluster\x18( \x01(\v2\x1a.sealane.v1.UpgradeClusterH\x00R\x0eupgradeClusterB\f\n" +
 	"\n" +
 	"parametersJ\x04\b#\x10$R\x06backup\"N\n" +
 	"\x17CreateOperationResponse\x123\n" +
@@ -1215,16 +1234,17 @@ var file_sealane_v1_control_calls_proto_goTypes = []any{
 	(*DrainNode)(nil),               // 27: sealane.v1.DrainNode
 	(*ActivateNode)(nil),            // 28: sealane.v1.ActivateNode
 	(*ResumeCluster)(nil),           // 29: sealane.v1.ResumeCluster
-	(*Operation)(nil),               // 30: sealane.v1.Operation
-	(OperationState_Value)(0),       // 31: sealane.v1.OperationState.Value
-	(IntendedAction_Value)(0),       // 32: sealane.v1.IntendedAction.Value
-	(Consistency_Value)(0),          // 33: sealane.v1.Consistency.Value
-	(*durationpb.Duration)(nil),     // 34: google.protobuf.Duration
-	(GenerationState_Value)(0),      // 35: sealane.v1.GenerationState.Value
-	(*timestamppb.Timestamp)(nil),   // 36: google.protobuf.Timestamp
-	(*ReadMetadata)(nil),            // 37: sealane.v1.ReadMetadata
-	(PreflightQuestion_Value)(0),    // 38: sealane.v1.PreflightQuestion.Value
-	(PreflightVerdict_Value)(0),     // 39: sealane.v1.PreflightVerdict.Value
+	(*UpgradeCluster)(nil),          // 30: sealane.v1.UpgradeCluster
+	(*Operation)(nil),               // 31: sealane.v1.Operation
+	(OperationState_Value)(0),       // 32: sealane.v1.OperationState.Value
+	(IntendedAction_Value)(0),       // 33: sealane.v1.IntendedAction.Value
+	(Consistency_Value)(0),          // 34: sealane.v1.Consistency.Value
+	(*durationpb.Duration)(nil),     // 35: google.protobuf.Duration
+	(GenerationState_Value)(0),      // 36: sealane.v1.GenerationState.Value
+	(*timestamppb.Timestamp)(nil),   // 37: google.protobuf.Timestamp
+	(*ReadMetadata)(nil),            // 38: sealane.v1.ReadMetadata
+	(PreflightQuestion_Value)(0),    // 39: sealane.v1.PreflightQuestion.Value
+	(PreflightVerdict_Value)(0),     // 40: sealane.v1.PreflightVerdict.Value
 }
 var file_sealane_v1_control_calls_proto_depIdxs = []int32{
 	11, // 0: sealane.v1.CreateOperationRequest.replay:type_name -> sealane.v1.Replay
@@ -1246,25 +1266,26 @@ var file_sealane_v1_control_calls_proto_depIdxs = []int32{
 	27, // 16: sealane.v1.CreateOperationRequest.drain_node:type_name -> sealane.v1.DrainNode
 	28, // 17: sealane.v1.CreateOperationRequest.activate_node:type_name -> sealane.v1.ActivateNode
 	29, // 18: sealane.v1.CreateOperationRequest.resume_cluster:type_name -> sealane.v1.ResumeCluster
-	30, // 19: sealane.v1.CreateOperationResponse.operation:type_name -> sealane.v1.Operation
-	30, // 20: sealane.v1.GetOperationResponse.operation:type_name -> sealane.v1.Operation
-	31, // 21: sealane.v1.ListOperationsRequest.state:type_name -> sealane.v1.OperationState.Value
-	30, // 22: sealane.v1.ListOperationsResponse.operations:type_name -> sealane.v1.Operation
-	30, // 23: sealane.v1.WatchOperationResponse.operation:type_name -> sealane.v1.Operation
-	32, // 24: sealane.v1.PreflightRequest.action:type_name -> sealane.v1.IntendedAction.Value
-	33, // 25: sealane.v1.PreflightRequest.consistency:type_name -> sealane.v1.Consistency.Value
-	34, // 26: sealane.v1.PreflightRequest.wait:type_name -> google.protobuf.Duration
-	10, // 27: sealane.v1.PreflightResponse.answers:type_name -> sealane.v1.PreflightAnswer
-	35, // 28: sealane.v1.PreflightResponse.state:type_name -> sealane.v1.GenerationState.Value
-	36, // 29: sealane.v1.PreflightResponse.deadline:type_name -> google.protobuf.Timestamp
-	37, // 30: sealane.v1.PreflightResponse.read:type_name -> sealane.v1.ReadMetadata
-	38, // 31: sealane.v1.PreflightAnswer.question:type_name -> sealane.v1.PreflightQuestion.Value
-	39, // 32: sealane.v1.PreflightAnswer.verdict:type_name -> sealane.v1.PreflightVerdict.Value
-	33, // [33:33] is the sub-list for method output_type
-	33, // [33:33] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	30, // 19: sealane.v1.CreateOperationRequest.upgrade_cluster:type_name -> sealane.v1.UpgradeCluster
+	31, // 20: sealane.v1.CreateOperationResponse.operation:type_name -> sealane.v1.Operation
+	31, // 21: sealane.v1.GetOperationResponse.operation:type_name -> sealane.v1.Operation
+	32, // 22: sealane.v1.ListOperationsRequest.state:type_name -> sealane.v1.OperationState.Value
+	31, // 23: sealane.v1.ListOperationsResponse.operations:type_name -> sealane.v1.Operation
+	31, // 24: sealane.v1.WatchOperationResponse.operation:type_name -> sealane.v1.Operation
+	33, // 25: sealane.v1.PreflightRequest.action:type_name -> sealane.v1.IntendedAction.Value
+	34, // 26: sealane.v1.PreflightRequest.consistency:type_name -> sealane.v1.Consistency.Value
+	35, // 27: sealane.v1.PreflightRequest.wait:type_name -> google.protobuf.Duration
+	10, // 28: sealane.v1.PreflightResponse.answers:type_name -> sealane.v1.PreflightAnswer
+	36, // 29: sealane.v1.PreflightResponse.state:type_name -> sealane.v1.GenerationState.Value
+	37, // 30: sealane.v1.PreflightResponse.deadline:type_name -> google.protobuf.Timestamp
+	38, // 31: sealane.v1.PreflightResponse.read:type_name -> sealane.v1.ReadMetadata
+	39, // 32: sealane.v1.PreflightAnswer.question:type_name -> sealane.v1.PreflightQuestion.Value
+	40, // 33: sealane.v1.PreflightAnswer.verdict:type_name -> sealane.v1.PreflightVerdict.Value
+	34, // [34:34] is the sub-list for method output_type
+	34, // [34:34] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_control_calls_proto_init() }
@@ -1296,6 +1317,7 @@ func file_sealane_v1_control_calls_proto_init() {
 		(*CreateOperationRequest_DrainNode)(nil),
 		(*CreateOperationRequest_ActivateNode)(nil),
 		(*CreateOperationRequest_ResumeCluster)(nil),
+		(*CreateOperationRequest_UpgradeCluster)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

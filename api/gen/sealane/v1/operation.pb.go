@@ -59,6 +59,7 @@ type Operation struct {
 	//	*Operation_DrainNode
 	//	*Operation_ActivateNode
 	//	*Operation_ResumeCluster
+	//	*Operation_UpgradeCluster
 	Parameters isOperation_Parameters `protobuf_oneof:"parameters"`
 	// Canonical hash of kind, scope, parameters and reason, 64 lower-case hexadecimal digits. Equal for equal operations.
 	CanonicalSha256 string `protobuf:"bytes,50,opt,name=canonical_sha256,json=canonicalSha256,proto3" json:"canonical_sha256,omitempty"`
@@ -323,6 +324,15 @@ func (x *Operation) GetResumeCluster() *ResumeCluster {
 	return nil
 }
 
+func (x *Operation) GetUpgradeCluster() *UpgradeCluster {
+	if x != nil {
+		if x, ok := x.Parameters.(*Operation_UpgradeCluster); ok {
+			return x.UpgradeCluster
+		}
+	}
+	return nil
+}
+
 func (x *Operation) GetCanonicalSha256() string {
 	if x != nil {
 		return x.CanonicalSha256
@@ -478,6 +488,11 @@ type Operation_ResumeCluster struct {
 	ResumeCluster *ResumeCluster `protobuf:"bytes,39,opt,name=resume_cluster,json=resumeCluster,proto3,oneof"`
 }
 
+type Operation_UpgradeCluster struct {
+	// Raise the apply version of a cluster whose upgrade is held.
+	UpgradeCluster *UpgradeCluster `protobuf:"bytes,40,opt,name=upgrade_cluster,json=upgradeCluster,proto3,oneof"`
+}
+
 func (*Operation_Replay) isOperation_Parameters() {}
 
 func (*Operation_Resolve) isOperation_Parameters() {}
@@ -515,6 +530,8 @@ func (*Operation_DrainNode) isOperation_Parameters() {}
 func (*Operation_ActivateNode) isOperation_Parameters() {}
 
 func (*Operation_ResumeCluster) isOperation_Parameters() {}
+
+func (*Operation_UpgradeCluster) isOperation_Parameters() {}
 
 // An operation's stage in one shard.
 type OperationTarget struct {
@@ -2264,12 +2281,50 @@ func (*ResumeCluster) Descriptor() ([]byte, []int) {
 	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{26}
 }
 
+// Raises the cluster to the newest apply version, even if nodes run with --hold-upgrade. It cannot be undone. While a
+// member runs an older binary or cannot be reached, it is refused with UPGRADE_REQUIRED.
+type UpgradeCluster struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpgradeCluster) Reset() {
+	*x = UpgradeCluster{}
+	mi := &file_sealane_v1_operation_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpgradeCluster) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpgradeCluster) ProtoMessage() {}
+
+func (x *UpgradeCluster) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_operation_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpgradeCluster.ProtoReflect.Descriptor instead.
+func (*UpgradeCluster) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{27}
+}
+
 var File_sealane_v1_operation_proto protoreflect.FileDescriptor
 
 const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\n" +
 	"\x1asealane/v1/operation.proto\x12\n" +
-	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17sealane/v1/states.proto\"\xfc\r\n" +
+	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17sealane/v1/states.proto\"\xc3\x0e\n" +
 	"\tOperation\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x14\n" +
@@ -2300,7 +2355,8 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\n" +
 	"drain_node\x18% \x01(\v2\x15.sealane.v1.DrainNodeH\x00R\tdrainNode\x12?\n" +
 	"\ractivate_node\x18& \x01(\v2\x18.sealane.v1.ActivateNodeH\x00R\factivateNode\x12B\n" +
-	"\x0eresume_cluster\x18' \x01(\v2\x19.sealane.v1.ResumeClusterH\x00R\rresumeCluster\x12)\n" +
+	"\x0eresume_cluster\x18' \x01(\v2\x19.sealane.v1.ResumeClusterH\x00R\rresumeCluster\x12E\n" +
+	"\x0fupgrade_cluster\x18( \x01(\v2\x1a.sealane.v1.UpgradeClusterH\x00R\x0eupgradeCluster\x12)\n" +
 	"\x10canonical_sha256\x182 \x01(\tR\x0fcanonicalSha256\x12?\n" +
 	"\rregistered_at\x183 \x01(\v2\x1a.google.protobuf.TimestampR\fregisteredAt\x12/\n" +
 	"\x13registered_position\x184 \x01(\tR\x12registeredPosition\x129\n" +
@@ -2448,7 +2504,8 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\"'\n" +
 	"\fActivateNode\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\"\x0f\n" +
-	"\rResumeClusterB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\rResumeCluster\"\x10\n" +
+	"\x0eUpgradeClusterB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_operation_proto_rawDescOnce sync.Once
@@ -2462,7 +2519,7 @@ func file_sealane_v1_operation_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_operation_proto_rawDescData
 }
 
-var file_sealane_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_sealane_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_sealane_v1_operation_proto_goTypes = []any{
 	(*Operation)(nil),             // 0: sealane.v1.Operation
 	(*OperationTarget)(nil),       // 1: sealane.v1.OperationTarget
@@ -2491,16 +2548,17 @@ var file_sealane_v1_operation_proto_goTypes = []any{
 	(*DrainNode)(nil),             // 24: sealane.v1.DrainNode
 	(*ActivateNode)(nil),          // 25: sealane.v1.ActivateNode
 	(*ResumeCluster)(nil),         // 26: sealane.v1.ResumeCluster
-	(OperationState_Value)(0),     // 27: sealane.v1.OperationState.Value
-	(*timestamppb.Timestamp)(nil), // 28: google.protobuf.Timestamp
-	(*status.Status)(nil),         // 29: google.rpc.Status
-	(TargetState_Value)(0),        // 30: sealane.v1.TargetState.Value
-	(GenerationState_Value)(0),    // 31: sealane.v1.GenerationState.Value
-	(TerminalReason_Value)(0),     // 32: sealane.v1.TerminalReason.Value
-	(ResolveVerdict_Value)(0),     // 33: sealane.v1.ResolveVerdict.Value
+	(*UpgradeCluster)(nil),        // 27: sealane.v1.UpgradeCluster
+	(OperationState_Value)(0),     // 28: sealane.v1.OperationState.Value
+	(*timestamppb.Timestamp)(nil), // 29: google.protobuf.Timestamp
+	(*status.Status)(nil),         // 30: google.rpc.Status
+	(TargetState_Value)(0),        // 31: sealane.v1.TargetState.Value
+	(GenerationState_Value)(0),    // 32: sealane.v1.GenerationState.Value
+	(TerminalReason_Value)(0),     // 33: sealane.v1.TerminalReason.Value
+	(ResolveVerdict_Value)(0),     // 34: sealane.v1.ResolveVerdict.Value
 }
 var file_sealane_v1_operation_proto_depIdxs = []int32{
-	27, // 0: sealane.v1.Operation.state:type_name -> sealane.v1.OperationState.Value
+	28, // 0: sealane.v1.Operation.state:type_name -> sealane.v1.OperationState.Value
 	7,  // 1: sealane.v1.Operation.replay:type_name -> sealane.v1.Replay
 	9,  // 2: sealane.v1.Operation.resolve:type_name -> sealane.v1.Resolve
 	10, // 3: sealane.v1.Operation.purge:type_name -> sealane.v1.Purge
@@ -2520,36 +2578,37 @@ var file_sealane_v1_operation_proto_depIdxs = []int32{
 	24, // 17: sealane.v1.Operation.drain_node:type_name -> sealane.v1.DrainNode
 	25, // 18: sealane.v1.Operation.activate_node:type_name -> sealane.v1.ActivateNode
 	26, // 19: sealane.v1.Operation.resume_cluster:type_name -> sealane.v1.ResumeCluster
-	28, // 20: sealane.v1.Operation.registered_at:type_name -> google.protobuf.Timestamp
-	28, // 21: sealane.v1.Operation.updated_at:type_name -> google.protobuf.Timestamp
-	28, // 22: sealane.v1.Operation.completed_at:type_name -> google.protobuf.Timestamp
-	1,  // 23: sealane.v1.Operation.targets:type_name -> sealane.v1.OperationTarget
-	5,  // 24: sealane.v1.Operation.progress:type_name -> sealane.v1.OperationProgress
-	29, // 25: sealane.v1.Operation.error:type_name -> google.rpc.Status
-	30, // 26: sealane.v1.OperationTarget.state:type_name -> sealane.v1.TargetState.Value
-	5,  // 27: sealane.v1.OperationTarget.progress:type_name -> sealane.v1.OperationProgress
-	29, // 28: sealane.v1.OperationTarget.error:type_name -> google.rpc.Status
-	4,  // 29: sealane.v1.OperationTarget.digests:type_name -> sealane.v1.ReplicaDigest
-	2,  // 30: sealane.v1.OperationTarget.matched_reasons:type_name -> sealane.v1.OperationCount
-	2,  // 31: sealane.v1.OperationTarget.refusals:type_name -> sealane.v1.OperationCount
-	3,  // 32: sealane.v1.OperationTarget.sample:type_name -> sealane.v1.OperationSample
-	31, // 33: sealane.v1.OperationSample.state:type_name -> sealane.v1.GenerationState.Value
-	32, // 34: sealane.v1.DeadLetterFilter.reason:type_name -> sealane.v1.TerminalReason.Value
-	28, // 35: sealane.v1.DeadLetterFilter.failed_after:type_name -> google.protobuf.Timestamp
-	28, // 36: sealane.v1.DeadLetterFilter.failed_before:type_name -> google.protobuf.Timestamp
-	31, // 37: sealane.v1.DeadLetterFilter.state:type_name -> sealane.v1.GenerationState.Value
-	6,  // 38: sealane.v1.Replay.filter:type_name -> sealane.v1.DeadLetterFilter
-	28, // 39: sealane.v1.UncertainFilter.since_after:type_name -> google.protobuf.Timestamp
-	28, // 40: sealane.v1.UncertainFilter.since_before:type_name -> google.protobuf.Timestamp
-	33, // 41: sealane.v1.Resolve.verdict:type_name -> sealane.v1.ResolveVerdict.Value
-	8,  // 42: sealane.v1.Resolve.filter:type_name -> sealane.v1.UncertainFilter
-	6,  // 43: sealane.v1.Purge.filter:type_name -> sealane.v1.DeadLetterFilter
-	6,  // 44: sealane.v1.AbandonExport.filter:type_name -> sealane.v1.DeadLetterFilter
-	45, // [45:45] is the sub-list for method output_type
-	45, // [45:45] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	27, // 20: sealane.v1.Operation.upgrade_cluster:type_name -> sealane.v1.UpgradeCluster
+	29, // 21: sealane.v1.Operation.registered_at:type_name -> google.protobuf.Timestamp
+	29, // 22: sealane.v1.Operation.updated_at:type_name -> google.protobuf.Timestamp
+	29, // 23: sealane.v1.Operation.completed_at:type_name -> google.protobuf.Timestamp
+	1,  // 24: sealane.v1.Operation.targets:type_name -> sealane.v1.OperationTarget
+	5,  // 25: sealane.v1.Operation.progress:type_name -> sealane.v1.OperationProgress
+	30, // 26: sealane.v1.Operation.error:type_name -> google.rpc.Status
+	31, // 27: sealane.v1.OperationTarget.state:type_name -> sealane.v1.TargetState.Value
+	5,  // 28: sealane.v1.OperationTarget.progress:type_name -> sealane.v1.OperationProgress
+	30, // 29: sealane.v1.OperationTarget.error:type_name -> google.rpc.Status
+	4,  // 30: sealane.v1.OperationTarget.digests:type_name -> sealane.v1.ReplicaDigest
+	2,  // 31: sealane.v1.OperationTarget.matched_reasons:type_name -> sealane.v1.OperationCount
+	2,  // 32: sealane.v1.OperationTarget.refusals:type_name -> sealane.v1.OperationCount
+	3,  // 33: sealane.v1.OperationTarget.sample:type_name -> sealane.v1.OperationSample
+	32, // 34: sealane.v1.OperationSample.state:type_name -> sealane.v1.GenerationState.Value
+	33, // 35: sealane.v1.DeadLetterFilter.reason:type_name -> sealane.v1.TerminalReason.Value
+	29, // 36: sealane.v1.DeadLetterFilter.failed_after:type_name -> google.protobuf.Timestamp
+	29, // 37: sealane.v1.DeadLetterFilter.failed_before:type_name -> google.protobuf.Timestamp
+	32, // 38: sealane.v1.DeadLetterFilter.state:type_name -> sealane.v1.GenerationState.Value
+	6,  // 39: sealane.v1.Replay.filter:type_name -> sealane.v1.DeadLetterFilter
+	29, // 40: sealane.v1.UncertainFilter.since_after:type_name -> google.protobuf.Timestamp
+	29, // 41: sealane.v1.UncertainFilter.since_before:type_name -> google.protobuf.Timestamp
+	34, // 42: sealane.v1.Resolve.verdict:type_name -> sealane.v1.ResolveVerdict.Value
+	8,  // 43: sealane.v1.Resolve.filter:type_name -> sealane.v1.UncertainFilter
+	6,  // 44: sealane.v1.Purge.filter:type_name -> sealane.v1.DeadLetterFilter
+	6,  // 45: sealane.v1.AbandonExport.filter:type_name -> sealane.v1.DeadLetterFilter
+	46, // [46:46] is the sub-list for method output_type
+	46, // [46:46] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_operation_proto_init() }
@@ -2578,6 +2637,7 @@ func file_sealane_v1_operation_proto_init() {
 		(*Operation_DrainNode)(nil),
 		(*Operation_ActivateNode)(nil),
 		(*Operation_ResumeCluster)(nil),
+		(*Operation_UpgradeCluster)(nil),
 	}
 	file_sealane_v1_operation_proto_msgTypes[12].OneofWrappers = []any{}
 	file_sealane_v1_operation_proto_msgTypes[13].OneofWrappers = []any{}
@@ -2591,7 +2651,7 @@ func file_sealane_v1_operation_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_operation_proto_rawDesc), len(file_sealane_v1_operation_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   27,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

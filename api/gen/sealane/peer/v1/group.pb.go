@@ -95,7 +95,7 @@ func (x ChangeGroupRequest_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeGroupRequest_Kind.Descriptor instead.
 func (ChangeGroupRequest_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{7, 0}
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{10, 0}
 }
 
 // Asks for a read index.
@@ -235,7 +235,9 @@ type ReportResponse struct {
 	// Free bytes of the disk; 0 where not known.
 	FreeBytes uint64 `protobuf:"varint,2,opt,name=free_bytes,json=freeBytes,proto3" json:"free_bytes,omitempty"`
 	// How the node gets on with each other one.
-	Contacts      []*Contact `protobuf:"bytes,3,rep,name=contacts,proto3" json:"contacts,omitempty"`
+	Contacts []*Contact `protobuf:"bytes,3,rep,name=contacts,proto3" json:"contacts,omitempty"`
+	// Absent from a binary that supports only apply version 7.
+	Upgrade       *UpgradeSupport `protobuf:"bytes,4,opt,name=upgrade,proto3" json:"upgrade,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -291,6 +293,178 @@ func (x *ReportResponse) GetContacts() []*Contact {
 	return nil
 }
 
+func (x *ReportResponse) GetUpgrade() *UpgradeSupport {
+	if x != nil {
+		return x.Upgrade
+	}
+	return nil
+}
+
+// What a node says about its part in an upgrade.
+type UpgradeSupport struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its replica id: another data directory under the same node id cannot confirm for a member.
+	Replica string `protobuf:"bytes,1,opt,name=replica,proto3" json:"replica,omitempty"`
+	// The highest apply version of its binary.
+	MaxApplyVersion uint32 `protobuf:"varint,2,opt,name=max_apply_version,json=maxApplyVersion,proto3" json:"max_apply_version,omitempty"`
+	// The version that its data directory is marked with.
+	FormatVersion uint32 `protobuf:"varint,3,opt,name=format_version,json=formatVersion,proto3" json:"format_version,omitempty"`
+	// It was started with --hold-upgrade.
+	Hold          bool `protobuf:"varint,4,opt,name=hold,proto3" json:"hold,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpgradeSupport) Reset() {
+	*x = UpgradeSupport{}
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpgradeSupport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpgradeSupport) ProtoMessage() {}
+
+func (x *UpgradeSupport) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpgradeSupport.ProtoReflect.Descriptor instead.
+func (*UpgradeSupport) Descriptor() ([]byte, []int) {
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *UpgradeSupport) GetReplica() string {
+	if x != nil {
+		return x.Replica
+	}
+	return ""
+}
+
+func (x *UpgradeSupport) GetMaxApplyVersion() uint32 {
+	if x != nil {
+		return x.MaxApplyVersion
+	}
+	return 0
+}
+
+func (x *UpgradeSupport) GetFormatVersion() uint32 {
+	if x != nil {
+		return x.FormatVersion
+	}
+	return 0
+}
+
+func (x *UpgradeSupport) GetHold() bool {
+	if x != nil {
+		return x.Hold
+	}
+	return false
+}
+
+// Asks a node to mark its data directory.
+type MarkFormatRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The apply version that the cluster is about to be raised to.
+	Version       uint32 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MarkFormatRequest) Reset() {
+	*x = MarkFormatRequest{}
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MarkFormatRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MarkFormatRequest) ProtoMessage() {}
+
+func (x *MarkFormatRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MarkFormatRequest.ProtoReflect.Descriptor instead.
+func (*MarkFormatRequest) Descriptor() ([]byte, []int) {
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *MarkFormatRequest) GetVersion() uint32 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+// The mark is durable.
+type MarkFormatResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The replica id of the directory that was marked.
+	Replica       string `protobuf:"bytes,1,opt,name=replica,proto3" json:"replica,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MarkFormatResponse) Reset() {
+	*x = MarkFormatResponse{}
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MarkFormatResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MarkFormatResponse) ProtoMessage() {}
+
+func (x *MarkFormatResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MarkFormatResponse.ProtoReflect.Descriptor instead.
+func (*MarkFormatResponse) Descriptor() ([]byte, []int) {
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *MarkFormatResponse) GetReplica() string {
+	if x != nil {
+		return x.Replica
+	}
+	return ""
+}
+
 // What a node's process knows of another replica by calling it each second.
 type Contact struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -306,7 +480,7 @@ type Contact struct {
 
 func (x *Contact) Reset() {
 	*x = Contact{}
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[4]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -318,7 +492,7 @@ func (x *Contact) String() string {
 func (*Contact) ProtoMessage() {}
 
 func (x *Contact) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[4]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -331,7 +505,7 @@ func (x *Contact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Contact.ProtoReflect.Descriptor instead.
 func (*Contact) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{4}
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Contact) GetReplica() string {
@@ -379,14 +553,16 @@ type GroupReport struct {
 	// Milliseconds since this replica heard from the leader; 0 at the leader.
 	LeaderContactMillis uint64 `protobuf:"varint,10,opt,name=leader_contact_millis,json=leaderContactMillis,proto3" json:"leader_contact_millis,omitempty"`
 	// Why the group stopped by itself; empty where it did not.
-	Failure       string `protobuf:"bytes,11,opt,name=failure,proto3" json:"failure,omitempty"`
+	Failure string `protobuf:"bytes,11,opt,name=failure,proto3" json:"failure,omitempty"`
+	// The apply version of the replica; 0 from a binary that supports only version 7.
+	ApplyVersion  uint32 `protobuf:"varint,12,opt,name=apply_version,json=applyVersion,proto3" json:"apply_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GroupReport) Reset() {
 	*x = GroupReport{}
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[5]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -398,7 +574,7 @@ func (x *GroupReport) String() string {
 func (*GroupReport) ProtoMessage() {}
 
 func (x *GroupReport) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[5]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -411,7 +587,7 @@ func (x *GroupReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupReport.ProtoReflect.Descriptor instead.
 func (*GroupReport) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{5}
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GroupReport) GetGroup() uint32 {
@@ -491,6 +667,13 @@ func (x *GroupReport) GetFailure() string {
 	return ""
 }
 
+func (x *GroupReport) GetApplyVersion() uint32 {
+	if x != nil {
+		return x.ApplyVersion
+	}
+	return 0
+}
+
 // A member of a group.
 type GroupMember struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -504,7 +687,7 @@ type GroupMember struct {
 
 func (x *GroupMember) Reset() {
 	*x = GroupMember{}
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[6]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -516,7 +699,7 @@ func (x *GroupMember) String() string {
 func (*GroupMember) ProtoMessage() {}
 
 func (x *GroupMember) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[6]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -529,7 +712,7 @@ func (x *GroupMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupMember.ProtoReflect.Descriptor instead.
 func (*GroupMember) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{6}
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GroupMember) GetReplica() string {
@@ -565,7 +748,7 @@ type ChangeGroupRequest struct {
 
 func (x *ChangeGroupRequest) Reset() {
 	*x = ChangeGroupRequest{}
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[7]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -577,7 +760,7 @@ func (x *ChangeGroupRequest) String() string {
 func (*ChangeGroupRequest) ProtoMessage() {}
 
 func (x *ChangeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[7]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -590,7 +773,7 @@ func (x *ChangeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeGroupRequest.ProtoReflect.Descriptor instead.
 func (*ChangeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{7}
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ChangeGroupRequest) GetGroup() uint32 {
@@ -643,7 +826,7 @@ type ChangeGroupResponse struct {
 
 func (x *ChangeGroupResponse) Reset() {
 	*x = ChangeGroupResponse{}
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[8]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -655,7 +838,7 @@ func (x *ChangeGroupResponse) String() string {
 func (*ChangeGroupResponse) ProtoMessage() {}
 
 func (x *ChangeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[8]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -668,7 +851,7 @@ func (x *ChangeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeGroupResponse.ProtoReflect.Descriptor instead.
 func (*ChangeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{8}
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ChangeGroupResponse) GetIndex() uint64 {
@@ -701,16 +884,26 @@ const file_sealane_peer_v1_group_proto_rawDesc = "" +
 	"\x05group\x18\x01 \x01(\rR\x05group\")\n" +
 	"\x11ReadIndexResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\"\x0f\n" +
-	"\rReportRequest\"\x9b\x01\n" +
+	"\rReportRequest\"\xd6\x01\n" +
 	"\x0eReportResponse\x124\n" +
 	"\x06groups\x18\x01 \x03(\v2\x1c.sealane.peer.v1.GroupReportR\x06groups\x12\x1d\n" +
 	"\n" +
 	"free_bytes\x18\x02 \x01(\x04R\tfreeBytes\x124\n" +
-	"\bcontacts\x18\x03 \x03(\v2\x18.sealane.peer.v1.ContactR\bcontacts\"d\n" +
+	"\bcontacts\x18\x03 \x03(\v2\x18.sealane.peer.v1.ContactR\bcontacts\x129\n" +
+	"\aupgrade\x18\x04 \x01(\v2\x1f.sealane.peer.v1.UpgradeSupportR\aupgrade\"\x91\x01\n" +
+	"\x0eUpgradeSupport\x12\x18\n" +
+	"\areplica\x18\x01 \x01(\tR\areplica\x12*\n" +
+	"\x11max_apply_version\x18\x02 \x01(\rR\x0fmaxApplyVersion\x12%\n" +
+	"\x0eformat_version\x18\x03 \x01(\rR\rformatVersion\x12\x12\n" +
+	"\x04hold\x18\x04 \x01(\bR\x04hold\"-\n" +
+	"\x11MarkFormatRequest\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\rR\aversion\".\n" +
+	"\x12MarkFormatResponse\x12\x18\n" +
+	"\areplica\x18\x01 \x01(\tR\areplica\"d\n" +
 	"\aContact\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\tR\areplica\x12\x1a\n" +
 	"\banswered\x18\x02 \x01(\bR\banswered\x12#\n" +
-	"\rsilent_millis\x18\x03 \x01(\x04R\fsilentMillis\"\x83\x03\n" +
+	"\rsilent_millis\x18\x03 \x01(\x04R\fsilentMillis\"\xa8\x03\n" +
 	"\vGroupReport\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x16\n" +
@@ -724,7 +917,8 @@ const file_sealane_peer_v1_group_proto_rawDesc = "" +
 	"last_index\x18\t \x01(\x04R\tlastIndex\x122\n" +
 	"\x15leader_contact_millis\x18\n" +
 	" \x01(\x04R\x13leaderContactMillis\x12\x18\n" +
-	"\afailure\x18\v \x01(\tR\afailure\"=\n" +
+	"\afailure\x18\v \x01(\tR\afailure\x12#\n" +
+	"\rapply_version\x18\f \x01(\rR\fapplyVersion\"=\n" +
 	"\vGroupMember\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\tR\areplica\x12\x14\n" +
 	"\x05voter\x18\x02 \x01(\bR\x05voter\"\xeb\x02\n" +
@@ -763,29 +957,33 @@ func file_sealane_peer_v1_group_proto_rawDescGZIP() []byte {
 }
 
 var file_sealane_peer_v1_group_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_sealane_peer_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_sealane_peer_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_sealane_peer_v1_group_proto_goTypes = []any{
 	(ChangeGroupRequest_Kind)(0), // 0: sealane.peer.v1.ChangeGroupRequest.Kind
 	(*ReadIndexRequest)(nil),     // 1: sealane.peer.v1.ReadIndexRequest
 	(*ReadIndexResponse)(nil),    // 2: sealane.peer.v1.ReadIndexResponse
 	(*ReportRequest)(nil),        // 3: sealane.peer.v1.ReportRequest
 	(*ReportResponse)(nil),       // 4: sealane.peer.v1.ReportResponse
-	(*Contact)(nil),              // 5: sealane.peer.v1.Contact
-	(*GroupReport)(nil),          // 6: sealane.peer.v1.GroupReport
-	(*GroupMember)(nil),          // 7: sealane.peer.v1.GroupMember
-	(*ChangeGroupRequest)(nil),   // 8: sealane.peer.v1.ChangeGroupRequest
-	(*ChangeGroupResponse)(nil),  // 9: sealane.peer.v1.ChangeGroupResponse
+	(*UpgradeSupport)(nil),       // 5: sealane.peer.v1.UpgradeSupport
+	(*MarkFormatRequest)(nil),    // 6: sealane.peer.v1.MarkFormatRequest
+	(*MarkFormatResponse)(nil),   // 7: sealane.peer.v1.MarkFormatResponse
+	(*Contact)(nil),              // 8: sealane.peer.v1.Contact
+	(*GroupReport)(nil),          // 9: sealane.peer.v1.GroupReport
+	(*GroupMember)(nil),          // 10: sealane.peer.v1.GroupMember
+	(*ChangeGroupRequest)(nil),   // 11: sealane.peer.v1.ChangeGroupRequest
+	(*ChangeGroupResponse)(nil),  // 12: sealane.peer.v1.ChangeGroupResponse
 }
 var file_sealane_peer_v1_group_proto_depIdxs = []int32{
-	6, // 0: sealane.peer.v1.ReportResponse.groups:type_name -> sealane.peer.v1.GroupReport
-	5, // 1: sealane.peer.v1.ReportResponse.contacts:type_name -> sealane.peer.v1.Contact
-	7, // 2: sealane.peer.v1.GroupReport.members:type_name -> sealane.peer.v1.GroupMember
-	0, // 3: sealane.peer.v1.ChangeGroupRequest.kind:type_name -> sealane.peer.v1.ChangeGroupRequest.Kind
-	4, // [4:4] is the sub-list for method output_type
-	4, // [4:4] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	9,  // 0: sealane.peer.v1.ReportResponse.groups:type_name -> sealane.peer.v1.GroupReport
+	8,  // 1: sealane.peer.v1.ReportResponse.contacts:type_name -> sealane.peer.v1.Contact
+	5,  // 2: sealane.peer.v1.ReportResponse.upgrade:type_name -> sealane.peer.v1.UpgradeSupport
+	10, // 3: sealane.peer.v1.GroupReport.members:type_name -> sealane.peer.v1.GroupMember
+	0,  // 4: sealane.peer.v1.ChangeGroupRequest.kind:type_name -> sealane.peer.v1.ChangeGroupRequest.Kind
+	5,  // [5:5] is the sub-list for method output_type
+	5,  // [5:5] is the sub-list for method input_type
+	5,  // [5:5] is the sub-list for extension type_name
+	5,  // [5:5] is the sub-list for extension extendee
+	0,  // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_sealane_peer_v1_group_proto_init() }
@@ -799,7 +997,7 @@ func file_sealane_peer_v1_group_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_peer_v1_group_proto_rawDesc), len(file_sealane_peer_v1_group_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   9,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

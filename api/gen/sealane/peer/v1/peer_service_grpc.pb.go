@@ -30,6 +30,7 @@ const (
 	PeerService_LaneStatus_FullMethodName  = "/sealane.peer.v1.PeerService/LaneStatus"
 	PeerService_Backup_FullMethodName      = "/sealane.peer.v1.PeerService/Backup"
 	PeerService_Probes_FullMethodName      = "/sealane.peer.v1.PeerService/Probes"
+	PeerService_MarkFormat_FullMethodName  = "/sealane.peer.v1.PeerService/MarkFormat"
 )
 
 // PeerServiceClient is the client API for PeerService service.
@@ -61,6 +62,8 @@ type PeerServiceClient interface {
 	Backup(ctx context.Context, in *BackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupResponse], error)
 	// What receivers last said about generations with UNKNOWN attempts, at the leader.
 	Probes(ctx context.Context, in *ProbesRequest, opts ...grpc.CallOption) (*ProbesResponse, error)
+	// Marks the data directory, so that a binary without support for an apply version refuses to open it.
+	MarkFormat(ctx context.Context, in *MarkFormatRequest, opts ...grpc.CallOption) (*MarkFormatResponse, error)
 }
 
 type peerServiceClient struct {
@@ -205,6 +208,16 @@ func (c *peerServiceClient) Probes(ctx context.Context, in *ProbesRequest, opts 
 	return out, nil
 }
 
+func (c *peerServiceClient) MarkFormat(ctx context.Context, in *MarkFormatRequest, opts ...grpc.CallOption) (*MarkFormatResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(MarkFormatResponse)
+	err := c.cc.Invoke(ctx, PeerService_MarkFormat_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // PeerServiceServer is the server API for PeerService service.
 // All implementations must embed UnimplementedPeerServiceServer
 // for forward compatibility.
@@ -234,6 +247,8 @@ type PeerServiceServer interface {
 	Backup(*BackupRequest, grpc.ServerStreamingServer[BackupResponse]) error
 	// What receivers last said about generations with UNKNOWN attempts, at the leader.
 	Probes(context.Context, *ProbesRequest) (*ProbesResponse, error)
+	// Marks the data directory, so that a binary without support for an apply version refuses to open it.
+	MarkFormat(context.Context, *MarkFormatRequest) (*MarkFormatResponse, error)
 	mustEmbedUnimplementedPeerServiceServer()
 }
 
@@ -276,6 +291,9 @@ func (UnimplementedPeerServiceServer) Backup(*BackupRequest, grpc.ServerStreamin
 }
 func (UnimplementedPeerServiceServer) Probes(context.Context, *ProbesRequest) (*ProbesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Probes not implemented")
+}
+func (UnimplementedPeerServiceServer) MarkFormat(context.Context, *MarkFormatRequest) (*MarkFormatResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method MarkFormat not implemented")
 }
 func (UnimplementedPeerServiceServer) mustEmbedUnimplementedPeerServiceServer() {}
 func (UnimplementedPeerServiceServer) testEmbeddedByValue()                     {}
@@ -460,6 +478,24 @@ func _PeerService_Probes_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _PeerService_MarkFormat_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(MarkFormatRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServiceServer).MarkFormat(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: PeerService_MarkFormat_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServiceServer).MarkFormat(ctx, req.(*MarkFormatRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // PeerService_ServiceDesc is the grpc.ServiceDesc for PeerService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -494,6 +530,10 @@ var PeerService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Probes",
 			Handler:    _PeerService_Probes_Handler,
+		},
+		{
+			MethodName: "MarkFormat",
+			Handler:    _PeerService_MarkFormat_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

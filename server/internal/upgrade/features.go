@@ -1,0 +1,56 @@
+package upgrade
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/server/internal/wait"
+)
+
+const (
+	// settleTimeout bounds the wait for an upgrade that nothing blocks. It covers an election.
+	settleTimeout = 5 * time.Second
+	settlePoll    = 10 * time.Millisecond
+)
+
+// Settle returns the status of the cluster, after a short wait for an upgrade that is in progress. Callers of a new
+// cluster therefore get the newest version, although its groups begin at the oldest like all others.
+func (u *Upgrader) Settle(ctx context.Context) (Status, error) {
+	if u.done.Load() {
+		return Status{Features: rules.Newest, raised: true}, nil
+	}
+	for deadline := time.Now().Add(settleTimeout); ; {
+		s, err := u.status(ctx)
+		if s.done() {
+			u.done.Store(true)
+		}
+		if err != nil || s.done() || s.blocked() || time.Now().After(deadline) {
+			return s, err
+		}
+		if err := wait.Pause(ctx, settlePoll); err != nil {
+			return s, err
+		}
+	}
+}
+
+// Require returns catalog.ErrUpgradeRequired, naming the nodes that are behind, unless every group follows the rule.
+// Call it before proposing anything that an older binary cannot read. what names the field or call that needs the rule.
+func (u *Upgrader) Require(ctx context.Context, rule rules.Rule, what string) error {
+	s, err := u.Settle(ctx)
+	if err != nil {
+		return err
+	}
+	return s.Require(rule, what)
+}
+
+// Require is [Upgrader.Require] for a caller that has several things to check against one status.
+func (s Status) Require(rule rules.Rule, what string) error {
+	if s.Features.Has(rule) {
+		return nil
+	}
+	return fmt.Errorf("%w: %s needs apply version %d and the cluster is at %d; %s",
+		catalog.ErrUpgradeRequired, what, rule, s.Features, s)
+}

@@ -1,0 +1,185 @@
+package upgrade
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/server/fault"
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/peers"
+	"github.com/sealane/sealane/server/internal/process"
+	"github.com/sealane/sealane/server/internal/wait"
+	"github.com/sealane/sealane/shard"
+	"github.com/sealane/sealane/storage"
+)
+
+const (
+	// retryEvery is the longest pause between two tries of an unfinished upgrade.
+	retryEvery = time.Second
+	// stepTimeout bounds one call to a node or a group.
+	stepTimeout = 5 * time.Second
+)
+
+// Upgrader is one node's part in upgrades. It is safe for concurrent use.
+type Upgrader struct {
+	proc   *process.Process
+	store  *storage.Store
+	peers  *peers.Peers
+	groups *group.Set
+
+	wake chan struct{}
+	done atomic.Bool // the newest features are open; they never close again
+}
+
+// New returns the upgrader of a node.
+func New(proc *process.Process, store *storage.Store, others *peers.Peers, groups *group.Set) *Upgrader {
+	return &Upgrader{proc: proc, store: store, peers: others, groups: groups, wake: make(chan struct{}, 1)}
+}
+
+// Poke makes Run try again at once.
+func (u *Upgrader) Poke() { wait.Signal(u.wake) }
+
+// Run upgrades the cluster as soon as its members allow it. It is for the leader of the control group, and returns
+// when the upgrade is done or the context ends.
+func (u *Upgrader) Run(ctx context.Context) {
+	raised := map[uint16]bool{}
+	logged := ""
+	for {
+		// The node can lead the control group before it knows the shards.
+		if len(u.groups.Shards()) > 0 {
+			err := u.advance(ctx, raised)
+			if err == nil || ctx.Err() != nil {
+				return
+			}
+			if why := apierr.Plain(err); why != logged {
+				u.proc.Log.Log(ctx, u.progressLevel(), "upgrade: waiting", "why", why)
+				logged = why
+			}
+		}
+		if !wait.Idle(ctx, u.wake, retryEvery) {
+			return
+		}
+	}
+}
+
+// advance takes the remaining steps. raised holds the shards that earlier tries have finished.
+func (u *Upgrader) advance(ctx context.Context, raised map[uint16]bool) error {
+	s, err := u.status(ctx)
+	if err != nil || s.done() {
+		return err
+	}
+	if err := u.raiseControl(ctx, s); err != nil {
+		return err
+	}
+	for _, sh := range u.groups.Shards() {
+		if !raised[sh.Number] {
+			failed := u.raiseShard(ctx, sh)
+			raised[sh.Number], err = failed == nil, errors.Join(err, failed)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if _, err := u.groups.Control.Do(ctx, &catalog.OpenFeatures{Version: uint32(rules.Newest)}); err != nil {
+		return err
+	}
+	u.proc.Log.Log(ctx, u.progressLevel(), "upgrade: complete", "apply_version", rules.Newest)
+	return nil
+}
+
+// Begin raises the control group in spite of any hold; its leader does the rest. Any node may call it.
+func (u *Upgrader) Begin(ctx context.Context) error {
+	if err := u.groups.Control.Refresh(ctx); err != nil {
+		return err
+	}
+	s, err := u.status(ctx)
+	if err != nil {
+		return err
+	}
+	s.holding = nil
+	return u.raiseControl(ctx, s)
+}
+
+// status asks the other nodes only while their responses matter.
+func (u *Upgrader) status(ctx context.Context) (Status, error) {
+	c, _, err := catalog.GetCluster(u.groups.ControlState())
+	if s := Assess(&c, nil, nil); err != nil || s.raised {
+		return s, err
+	}
+	nodes, err := catalog.Nodes(u.groups.ControlState())
+	if err != nil {
+		return Status{}, err
+	}
+	return Assess(&c, nodes, u.groups.Reports(ctx)), nil
+}
+
+func (u *Upgrader) raiseControl(ctx context.Context, s Status) error {
+	if s.raised {
+		return nil
+	}
+	if s.blocked() {
+		return fmt.Errorf("%w: %s", catalog.ErrUpgradeRequired, s)
+	}
+	raise := &catalog.RaiseVersion{To: uint32(rules.Newest)}
+	for _, n := range s.members {
+		if err := u.markMember(ctx, &n); err != nil {
+			return fmt.Errorf("mark the data directory of node %s: %w", n.ID, err)
+		}
+		raise.Confirmed = append(raise.Confirmed, n.Replica)
+	}
+	u.proc.Log.Log(ctx, u.progressLevel(), "upgrade: data directories marked", "apply_version", raise.To)
+	fault.Stall(fault.PointUpgradeMarked)
+	if err := u.checkNobodyJoined(ctx, raise.Confirmed); err != nil {
+		return err
+	}
+	if _, err := u.groups.Control.Do(ctx, raise); err != nil {
+		return err
+	}
+	u.proc.Log.Log(ctx, u.progressLevel(), "upgrade: control group raised", "apply_version", raise.To)
+	return nil
+}
+
+// checkNobodyJoined finds a member that came before the directories were marked. Apply would refuse the raise too, but
+// by then the command is in the log, where it stops an older binary.
+func (u *Upgrader) checkNobodyJoined(ctx context.Context, confirmed []string) error {
+	if err := u.groups.Control.Refresh(ctx); err != nil {
+		return err
+	}
+	nodes, err := catalog.Nodes(u.groups.ControlState())
+	for _, n := range nodes {
+		if n.State != catalog.NodeRemoved && !slices.Contains(confirmed, n.Replica) {
+			return fmt.Errorf("%w: node %s has just joined and has not confirmed support", catalog.ErrUpgradeRequired, n.ID)
+		}
+	}
+	return err
+}
+
+func (u *Upgrader) raiseShard(ctx context.Context, sh *group.Shard) error {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	res, err := sh.Do(ctx, replication.Engine, &shard.RaiseVersion{To: uint32(rules.Newest)})
+	if err := cmp.Or(err, res.Err()); err != nil {
+		return fmt.Errorf("raise shard %d: %w", sh.Number, err)
+	}
+	u.proc.Log.Log(ctx, u.progressLevel(), "upgrade: shard raised", "shard", sh.Number)
+	fault.Stall(fault.PointUpgradeShard)
+	return nil
+}
+
+// progressLevel keeps the steps out of the log of a first start, where nobody has upgraded anything.
+func (u *Upgrader) progressLevel() slog.Level {
+	if u.proc.HadState || u.proc.Config.Join != "" {
+		return slog.LevelInfo
+	}
+	return slog.LevelDebug
+}

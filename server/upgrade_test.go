@@ -1,0 +1,136 @@
+package server
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/server/backup"
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/shard"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// atVersion tells whether the features and every group are at an apply version.
+func atVersion(want uint32) func(*sealanev1.Cluster) bool {
+	return func(c *sealanev1.Cluster) bool {
+		return c.GetApplyVersion() == want && c.GetControlGroup().GetApplyVersion() == want &&
+			!slices.ContainsFunc(c.GetShards(), func(s *sealanev1.Shard) bool { return s.GetApplyVersion() != want })
+	}
+}
+
+func (c *trio) wantFormat(want uint32) {
+	c.t.Helper()
+	for id, n := range c.nodes {
+		if got := n.store.Identity().FormatVersion; got != want {
+			c.t.Errorf("the directory of %s has format %d, want %d", id, got, want)
+		}
+	}
+}
+
+// follower names a node that does not lead the control group.
+func (c *trio) follower() string {
+	c.t.Helper()
+	for id, n := range c.nodes {
+		if !n.groups.Control.Ref.Leads() {
+			return id
+		}
+	}
+	c.t.Fatal("no follower")
+	return ""
+}
+
+func upgradeRequest(id string) *sealanev1.CreateOperationRequest {
+	return &sealanev1.CreateOperationRequest{
+		OperationId: id, Reason: "test",
+		Parameters: &sealanev1.CreateOperationRequest_UpgradeCluster{UpgradeCluster: &sealanev1.UpgradeCluster{}},
+	}
+}
+
+func TestNewClusterStartsAtTheNewestVersion(t *testing.T) {
+	c := startCluster(t, 1)
+	if got := c.status(t.Context(), "n1"); !atVersion(8)(got) || got.GetUpgradeStatus() != "" {
+		t.Errorf("%v", got)
+	}
+	c.join("n2", "n1")
+	c.wantFormat(8)
+}
+
+func TestHeldUpgrade(t *testing.T) {
+	c := startCluster(t, 3, func(cfg *Config) { cfg.HoldUpgrade = cfg.NodeID == "n2" })
+	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+	defer cancel()
+	c.until(ctx, "n1", "the hold is shown", func(s *sealanev1.Cluster) bool {
+		return atVersion(7)(s) && strings.Contains(s.GetUpgradeStatus(), "--hold-upgrade is set on n2")
+	})
+	control := sealanev1.NewControlServiceClient(c.conn("n1"))
+	c.order(ctx, "n1", &sealanev1.CreateOperationRequest{
+		OperationId: "taken", Reason: "test", Parameters: &sealanev1.CreateOperationRequest_Snapshot{Snapshot: &sealanev1.Snapshot{}},
+	})
+	if _, err := control.CreateOperation(ctx, upgradeRequest("taken")); status.Code(err) != codes.AlreadyExists {
+		t.Errorf("under the id of another operation: %v", err)
+	}
+
+	c.stop("n2") // its hold must not end with its process
+	_, err := control.CreateOperation(ctx, upgradeRequest("up"))
+	if st := status.Convert(err); apierr.ReasonOf(st) != "UPGRADE_REQUIRED" || !strings.Contains(st.Message(), "n2") {
+		t.Errorf("with a node down: %v", err)
+	}
+	c.start("n2")
+	c.wantFormat(7)
+
+	through := c.follower()
+	eventually(t, "the operation is completed", func() bool {
+		return c.order(ctx, through, upgradeRequest("up")).GetState() == sealanev1.OperationState_COMPLETED
+	})
+	if got := c.status(ctx, through).GetApplyVersion(); got != 8 {
+		t.Errorf("apply version %d after the operation", got)
+	}
+	c.until(ctx, through, "all groups are raised", atVersion(8))
+	c.wantFormat(8)
+}
+
+// A backup reads one group after the other, so an upgrade can fall between any two.
+func TestRestoreResumesAnUpgrade(t *testing.T) {
+	for _, c := range []struct {
+		name                 string
+		raise                func(context.Context, *Node) error
+		logVersion, restored uint32
+	}{
+		{"not begun", func(context.Context, *Node) error { return nil }, 3, 7},
+		{"one shard", func(ctx context.Context, n *Node) error {
+			_, err := n.groups.Shards()[1].Do(ctx, replication.Engine, &shard.RaiseVersion{To: 8})
+			return err
+		}, 4, 8},
+		{"control group", func(ctx context.Context, n *Node) error {
+			n.controller.Stop()
+			return n.upgrader.Begin(ctx)
+		}, 4, 8},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			ctx, dir, data := t.Context(), t.TempDir(), t.TempDir()
+			old := startNode(t, func(cfg *Config) { cfg.HoldUpgrade = true })
+			if err := c.raise(ctx, old.n); err != nil {
+				t.Fatal(err)
+			}
+			m, err := backup.Take(ctx, old.cluster, dir, backup.TakeOptions{})
+			if err != nil || m.LogVersion != c.logVersion {
+				t.Fatalf("%+v, %v; want log version %d", m, err, c.logVersion)
+			}
+			if _, err := backup.Restore(ctx, dir, backup.RestoreOptions{DataDir: data, NodeID: "node-1", Logger: testLog("")}); err != nil {
+				t.Fatal(err)
+			}
+			b := startNode(t, func(cfg *Config) { cfg.InMemory, cfg.DataDir, cfg.HoldUpgrade = false, data, true })
+			got, err := b.cluster.GetCluster(ctx, &sealanev1.GetClusterRequest{})
+			if err != nil || !atVersion(c.restored)(got.GetCluster()) || b.n.store.Identity().FormatVersion != c.restored {
+				t.Errorf("%v, %v; want version %d", got, err, c.restored)
+			}
+		})
+	}
+}
