@@ -28,7 +28,7 @@ import (
 
 // trio is a cluster in this process, over the production transport on loopback, each node with a disk of its own in memory.
 type trio struct {
-	t     *testing.T
+	t     testing.TB
 	cfg   map[string]Config
 	disks map[string]*vfs.MemFS
 	mu    sync.Mutex
@@ -36,7 +36,7 @@ type trio struct {
 }
 
 // freePort finds a port that nobody listens on.
-func freePort(t *testing.T) string {
+func freePort(t testing.TB) string {
 	t.Helper()
 	address, err := peertest.FreeAddress()
 	if err != nil {
@@ -53,7 +53,7 @@ func (c *trio) config(id string) Config {
 }
 
 // startCluster founds a cluster of so many nodes.
-func startCluster(t *testing.T, size int, change ...func(*Config)) *trio {
+func startCluster(t testing.TB, size int, change ...func(*Config)) *trio {
 	t.Helper()
 	c := &trio{t: t, cfg: map[string]Config{}, disks: map[string]*vfs.MemFS{}, nodes: map[string]*Node{}}
 	var initial []string
@@ -99,7 +99,9 @@ func (c *trio) start(id string) *Node {
 		c.disks[id] = disk
 	}
 	c.mu.Unlock()
-	cfg.Seams.FS = disk
+	if cfg.InMemory {
+		cfg.Seams.FS = disk
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	n, err := Open(ctx, cfg, testLog(id))

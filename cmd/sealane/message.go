@@ -44,7 +44,7 @@ type reading struct {
 }
 
 func (r *reading) flags(c *cobra.Command) {
-	c.Flags().StringVar(&r.consistency, "consistency", "", "local, position or linearizable; default: position where one is named, else local")
+	c.Flags().StringVar(&r.consistency, "consistency", "", "local, position or linearizable; default: position where one is named, else at least what this node has reported")
 	c.Flags().StringVar(&r.position, "position", "", "shard:index: the answer must be at least as new")
 	c.Flags().DurationVar(&r.wait, "wait", 5*time.Second, "how long to wait for the position, up to 60s")
 }

@@ -36,7 +36,7 @@ func (s *ControlService) operation(ctx context.Context, id string, live bool) (*
 	if err != nil {
 		return nil, err
 	}
-	out := OperationOf(&o)
+	out := s.show(&o)
 	if o.Work == nil {
 		return out, nil
 	}
@@ -51,6 +51,16 @@ func (s *ControlService) operation(ctx context.Context, id string, live bool) (*
 		s.LookAtShards(ctx, &o, out)
 	}
 	return out, nil
+}
+
+// show converts an operation for a caller, whose next reads through this node must include what it has done.
+func (s *ControlService) show(o *catalog.Operation) *sealanev1.Operation {
+	for i := range o.Targets {
+		if ref, err := s.groups.Ref(o.Targets[i].Group); err == nil {
+			ref.NoteReported(o.Targets[i].LastIndex)
+		}
+	}
+	return OperationOf(o)
 }
 
 // visible tells whether the caller may know of an operation. A cancellation belongs where the operation does that it ends.
@@ -114,7 +124,7 @@ func (s *ControlService) ListOperations(ctx context.Context, m *sealanev1.ListOp
 
 // row is an operation in a listing: without its targets, and of its message ids with the only one at most.
 func (s *ControlService) row(o *catalog.Operation) (*sealanev1.Operation, error) {
-	out := OperationOf(o)
+	out := s.show(o)
 	out.Targets = nil
 	if o.Work == nil || o.Work.Named != 1 {
 		return out, nil

@@ -23,8 +23,6 @@ const (
 	lookWithin = time.Second
 	// endWithin is the same for one that is done: what is said of it then is what people keep.
 	endWithin = 3 * time.Second
-	// behindWithin is how long the replica here may take to catch up with a part that is done, before another node is asked.
-	behindWithin = 250 * time.Millisecond
 )
 
 // What a target says whose shard's own record is not in the answer.
@@ -72,7 +70,7 @@ func (s *ControlService) recordIn(ctx context.Context, o *catalog.Operation, t *
 	}
 	f := read.Freshness{Consistency: sealanev1.Consistency_local}
 	if o.State.Done() && t.LastIndex > 0 {
-		f = read.Freshness{Consistency: sealanev1.Consistency_position, Positions: map[uint16]uint64{sh.Number: t.LastIndex}, Wait: behindWithin}
+		f = read.Freshness{Consistency: sealanev1.Consistency_position, Positions: map[uint16]uint64{sh.Number: t.LastIndex}, Wait: read.CatchUpWait}
 	}
 	v, late, err := s.reader.View(ctx, sh, f)
 	if err == nil && late {

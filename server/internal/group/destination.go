@@ -71,13 +71,38 @@ const cachedDestinations = 1 << 16
 // Destination returns the newest version of a destination. A miss is checked against the control group's leader before it is an error, so that
 // apply on one node and submit on another work (DESIGN 12).
 func (gs *Set) Destination(ctx context.Context, namespace, name string) (catalog.Version, error) {
+	l := gs.NewLookup()
+	return l.Destination(ctx, namespace, name)
+}
+
+// Lookup finds the destinations of one request. It asks the leader at most once, however many are unknown: after that
+// this node has everything that was acknowledged before the request arrived.
+type Lookup struct {
+	groups *Set
+	asked  bool
+	err    error // of asking the leader
+}
+
+// NewLookup begins the lookups of a request that has been received completely.
+func (gs *Set) NewLookup() Lookup { return Lookup{groups: gs} }
+
+func (l *Lookup) refresh(ctx context.Context) error {
+	if !l.asked {
+		l.asked, l.err = true, l.groups.Control.Refresh(ctx)
+	}
+	return l.err
+}
+
+// Destination is [Set.Destination] for one item of the request.
+func (l *Lookup) Destination(ctx context.Context, namespace, name string) (catalog.Version, error) {
+	gs := l.groups
 	if v, ok := gs.destinations.get(destinationName{namespace, name}); ok && !v.Deleted {
 		return v, nil
 	}
 	clears := gs.destinations.cleared()
 	v, ok, err := catalog.Newest(gs.Control.State, namespace, name)
 	if err == nil && (!ok || v.Deleted) && !gs.Control.Ref.Leads() {
-		if err = gs.Control.Refresh(ctx); err == nil {
+		if err = l.refresh(ctx); err == nil {
 			v, ok, err = catalog.Newest(gs.Control.State, namespace, name)
 		}
 	}

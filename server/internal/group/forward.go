@@ -51,6 +51,7 @@ func (o *outgoing) Answer(a *peerv1.ProposalAnswer) {
 		o.Fail(fmt.Errorf("%w: %d results for %d commands", replication.ErrMaybeAccepted, len(results), len(o.p.cmds)))
 		return
 	}
+	o.ref.NoteReported(a.GetIndex())
 	o.ref.answered(o.p, results, a.GetIndex(), nil)
 }
 

@@ -90,7 +90,7 @@ func (gs *Set) openReplica(sh *Shard, voters []string) error {
 		return errors.Join(err, r.Host.Close())
 	}
 	r.filled.Store(applied > 0 || voters != nil)
-	r.Group, r.unplug, err = gs.openGroup(sh.Ref.Number, r, r.Stamper, voters)
+	r.Group, r.Unplug, err = gs.openGroup(sh.Ref.Number, r, r.Stamper, voters)
 	if err != nil {
 		return errors.Join(err, r.Host.Close())
 	}

@@ -41,6 +41,8 @@ type Ref struct {
 	hint  atomic.Pointer[leaderHint]        // node that was last said to lead
 	doubt atomic.Pointer[doubt]             // node that said of itself that it does not
 
+	reported atomic.Uint64 // the newest index whose effects this node has told a caller of
+
 	mu     sync.Mutex
 	held   []*proposal
 	bytes  int
@@ -296,3 +298,16 @@ func (g *Ref) readIndexOnce(ctx context.Context) (uint64, error) {
 
 // LinearizableWait is how long a linearizable read waits for a leader to confirm itself when it names no wait of its own.
 const LinearizableWait = 5 * time.Second
+
+// NoteReported records that a caller was told of the effects of an index, which the replica here may not have yet.
+func (g *Ref) NoteReported(index uint64) {
+	for old := g.reported.Load(); old < index && !g.reported.CompareAndSwap(old, index); {
+		old = g.reported.Load()
+	}
+}
+
+// Reported is the index that a read must include so as not to contradict what this node has said.
+func (g *Ref) Reported() uint64 { return g.reported.Load() }
+
+// ForgetReported gives up an index that no reachable replica has, so that later reads do not wait for it again.
+func (g *Ref) ForgetReported(index uint64) { g.reported.CompareAndSwap(index, 0) }

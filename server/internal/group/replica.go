@@ -29,7 +29,7 @@ type Replica struct {
 	Host    *host.Host
 	Stamper *host.Stamper
 	Group   *replication.Group
-	unplug  func() error // takes the closed group off the peers, so that it can be opened again
+	Unplug  func() error // takes the closed group off the peers, so that it can be opened again
 	Watch   *Watchers
 	metrics *metrics.Metrics
 	took    func(*Replica) // a leadership began
@@ -123,7 +123,7 @@ func (r *Replica) stillLeads(term uint64) bool {
 }
 
 func (r *Replica) close(ctx context.Context) error {
-	return errors.Join(r.Host.Close(), r.Group.Close(ctx), r.unplug())
+	return errors.Join(r.Host.Close(), r.Group.Close(ctx), r.Unplug())
 }
 
 // Snapshot is a view of the shard's state that does not move while several keys are read.

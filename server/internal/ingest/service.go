@@ -46,7 +46,7 @@ func New(
 }
 
 // prepare turns a request into a command for the shard that will hold the message. Its errors are certain: nothing was proposed.
-func (s *Service) prepare(ctx context.Context, namespace, trace string, m *sealanev1.SubmitRequest) (*shard.Submit, *group.Shard, error) {
+func (s *Service) prepare(ctx context.Context, lookup *group.Lookup, namespace, trace string, m *sealanev1.SubmitRequest) (*shard.Submit, *group.Shard, error) {
 	now := time.Now()
 	if wait.IsClosed(s.draining) {
 		return nil, nil, apierr.ErrDraining
@@ -56,7 +56,7 @@ func (s *Service) prepare(ctx context.Context, namespace, trace string, m *seala
 	if err := c.Err(); err != nil {
 		return nil, nil, err
 	}
-	d, err := s.groups.Destination(ctx, namespace, cmd.Destination)
+	d, err := lookup.Destination(ctx, namespace, cmd.Destination)
 	if err != nil {
 		return nil, nil, apierr.FieldError("destination", err)
 	}
@@ -89,7 +89,8 @@ func checkSubmitBy(cmd *shard.Submit, d catalog.Version, now time.Time) error {
 
 // Submit submits one message.
 func (s *Service) Submit(ctx context.Context, m *sealanev1.SubmitRequest) (*sealanev1.SubmitResponse, error) {
-	cmd, r, err := s.prepare(ctx, auth.NamespaceOf(ctx), traceOf(ctx), m)
+	lookup := s.groups.NewLookup()
+	cmd, r, err := s.prepare(ctx, &lookup, auth.NamespaceOf(ctx), traceOf(ctx), m)
 	if err != nil {
 		s.metrics.InvalidSubmits(1)
 		return nil, apierr.SubmitStatus(err, true).Err()
@@ -143,9 +144,9 @@ func (s *Service) SubmitBatch(ctx context.Context, b *sealanev1.SubmitBatchReque
 	answers := make(chan verdict, len(b.Messages)) // room for all: a callback never blocks
 	out := &sealanev1.SubmitBatchResponse{Results: make([]*sealanev1.SubmitResult, len(b.Messages))}
 	namespace, trace := auth.NamespaceOf(ctx), traceOf(ctx)
-	waiting := 0
+	waiting, lookup := 0, s.groups.NewLookup()
 	for i, m := range b.Messages {
-		cmd, r, err := s.prepare(ctx, namespace, trace, m)
+		cmd, r, err := s.prepare(ctx, &lookup, namespace, trace, m)
 		if err != nil {
 			s.metrics.InvalidSubmits(1)
 			out.Results[i] = submitResult(nil, apierr.SubmitStatus(err, true))

@@ -67,11 +67,12 @@ func (st *submitStream) take(ctx context.Context, items []*sealanev1.SubmitStrea
 	if len(items) == 0 || len(items) > request.MaxBatch {
 		return apierr.SubmitStatus(apierr.Invalid("items", "has %d entries, want 1 to %d", len(items), request.MaxBatch), true).Err()
 	}
+	lookup := st.s.groups.NewLookup()
 	for _, item := range items {
 		if err := st.enter(ctx); err != nil {
 			return err
 		}
-		st.propose(ctx, item.GetSequence(), item.GetMessage())
+		st.propose(ctx, &lookup, item.GetSequence(), item.GetMessage())
 	}
 	return nil
 }
@@ -98,8 +99,8 @@ func (st *submitStream) enter(ctx context.Context) error {
 	}
 }
 
-func (st *submitStream) propose(ctx context.Context, sequence uint64, m *sealanev1.SubmitRequest) {
-	cmd, r, err := st.s.prepare(ctx, st.namespace, st.trace, m)
+func (st *submitStream) propose(ctx context.Context, lookup *group.Lookup, sequence uint64, m *sealanev1.SubmitRequest) {
+	cmd, r, err := st.s.prepare(ctx, lookup, st.namespace, st.trace, m)
 	if err != nil {
 		st.s.metrics.InvalidSubmits(1)
 		st.answer(streamResult(sequence, nil, apierr.SubmitStatus(err, true)))

@@ -64,11 +64,10 @@ type View struct {
 // View waits until a replica is as new as the read asks and takes a snapshot there: of the replica here, or, where there is none, of one on
 // another node. pending means that the position was not reached in time: the view then has nothing but its metadata.
 func (rd *Reader) View(ctx context.Context, sh *group.Shard, f Freshness) (v *View, pending bool, err error) {
-	w := f.Need(sh.Number)
-	if r := sh.Here(); r != nil {
-		v, pending, err = rd.LocalView(ctx, r, w)
+	if f.Confirm {
+		v, err = rd.defaultView(ctx, sh)
 	} else {
-		v, pending, err = rd.RemoteView(ctx, sh, w)
+		v, pending, err = rd.nearestView(ctx, sh, f.Need(sh.Number))
 	}
 	if err != nil {
 		return nil, false, err
@@ -84,6 +83,50 @@ func (rd *Reader) View(ctx context.Context, sh *group.Shard, f Freshness) (v *Vi
 		v.Read.LeaderContact = durationpb.New(v.Contact)
 	}
 	return v, pending, nil
+}
+
+// nearestView reads the replica here, or another node's if there is none.
+func (rd *Reader) nearestView(ctx context.Context, sh *group.Shard, w Need) (*View, bool, error) {
+	if r := sh.Here(); r != nil {
+		return rd.LocalView(ctx, r, w)
+	}
+	return rd.RemoteView(ctx, sh, w)
+}
+
+// CatchUpWait is how long a replica may take to reach a committed index before another one is asked.
+const CatchUpWait = 250 * time.Millisecond
+
+// defaultView serves a read that names no consistency. It includes everything that this node has reported to a caller.
+// If no replica with that can be reached, it is a local read: such reads must work in a minority too.
+func (rd *Reader) defaultView(ctx context.Context, sh *group.Shard) (*View, error) {
+	w := Need{Index: sh.Ref.Reported(), Wait: CatchUpWait}
+	v, behind, err := rd.nearestView(ctx, sh, w)
+	if err != nil || !behind {
+		return v, err
+	}
+	v.Close()
+	if v := rd.tryRemoteView(ctx, sh, w); v != nil {
+		return v, nil
+	}
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	sh.Ref.ForgetReported(w.Index)
+	v, _, err = rd.nearestView(ctx, sh, Need{})
+	return v, err
+}
+
+// tryRemoteView returns nil unless another node opens the view soon. Reading it may take longer, so no deadline is set.
+func (rd *Reader) tryRemoteView(ctx context.Context, sh *group.Shard, w Need) *View {
+	ctx, cancel := context.WithCancel(ctx)
+	timeout := time.AfterFunc(runtimeWait, cancel)
+	v, behind, err := rd.RemoteView(ctx, sh, w)
+	if !timeout.Stop() || err != nil || behind {
+		cancel()
+		return nil
+	}
+	v.Close = cancel // a remote view ends with its context
+	return v
 }
 
 // LocalView reads the replica here. A linearizable read asks the leader, wherever it is, for the index to wait for.
