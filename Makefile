@@ -31,7 +31,14 @@ demo: build ## see one node deliver, retry, hold, recover and account for everyt
 
 .PHONY: test
 test: ## every test, the crash audit included
-	$(GO) test -timeout 20m ./...
+	$(GO) test -timeout 20m $$($(GO) list ./... | grep -v /test/compat)
+	@$(MAKE) --no-print-directory test-compat
+
+# These run after the others, so that their clusters do not compete with those of test/robustness.
+.PHONY: test-compat
+test-compat:
+	@$(call with-release,the tests of test/compat that need the released binary)
+	$(GO) test -timeout 20m ./test/compat/...
 
 .PHONY: race
 race: ## the tests of the concurrent packages under the race detector
@@ -61,19 +68,18 @@ verify-proto: $(TOOLS)/buf ## lint the protos
 	$(TOOLS)/buf lint
 
 # Begins a recipe line that needs the released source in $$released. test/compat/release says when there is none.
-WITH_RELEASE = released="$$(test/compat/release source)"; if [ -z "$$released" ]; then echo "SKIPPED: $@"; exit 0; fi
+with-release = released="$$(test/compat/release source)"; if [ -z "$$released" ]; then echo "SKIPPED: $(1)"; exit 0; fi
 
 .PHONY: verify-proto-compat
 verify-proto-compat: $(TOOLS)/buf ## buf breaking against the release
-	@$(WITH_RELEASE); set -x; $(TOOLS)/buf breaking --against "$$released"
+	@$(call with-release,buf breaking); set -x; $(TOOLS)/buf breaking --against "$$released"
 
 .PHONY: verify-go-compat
 verify-go-compat: ## apidiff against the release
-	@$(WITH_RELEASE); set -x; $(GO) run ./test/compat/internal/apicheck "$$released" .
+	@$(call with-release,apidiff); set -x; $(GO) run ./test/compat/internal/apicheck "$$released" .
 
 .PHONY: compat
-compat: verify-proto-compat verify-go-compat ## only the checks against the release; see test/compat/README.md
-	$(GO) test -timeout 20m ./test/compat/...
+compat: verify-proto-compat verify-go-compat test-compat ## only the checks against the release; see test/compat/README.md
 
 .PHONY: compat-logs
 compat-logs: ## record the logs of test/compat again, with the released source

@@ -51,7 +51,8 @@ func release(t *testing.T, what string) string {
 	return path
 }
 
-// binaries returns the released binary and one built from the working tree with the given build tags.
+// binaries returns the released binary and one built from the working tree with the given build tags. Call it
+// before t.Parallel, so that no build replaces a binary that is in use.
 func binaries(t *testing.T, tags string) (released, current program) {
 	t.Helper()
 	released = program(release(t, "binary"))

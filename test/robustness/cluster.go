@@ -41,7 +41,6 @@ type Cluster struct {
 	all  []*Member // in the order in which they were made; those that have left too
 	dead []string  // ends that nothing explains: findings
 	logs []io.Closer
-	seq  atomic.Uint64
 
 	flags []string // see Use
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"sync/atomic"
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -66,9 +67,12 @@ func (c *Cluster) Wipe(m *Member) error {
 	return os.RemoveAll(m.Dir)
 }
 
+// operations numbers the operations of all clusters together, since a restored cluster remembers the IDs of its source.
+var operations atomic.Uint64
+
 // Operate registers a cluster operation and waits until it is done. It is repeated under its id while nobody answers.
 func (c *Cluster) Operate(ctx context.Context, reason string, fill func(*sealanev1.CreateOperationRequest)) (*sealanev1.Operation, error) {
-	q := &sealanev1.CreateOperationRequest{OperationId: fmt.Sprintf("test-%d-%d", os.Getpid(), c.seq.Add(1)), Reason: reason}
+	q := &sealanev1.CreateOperationRequest{OperationId: fmt.Sprintf("test-%d-%d", os.Getpid(), operations.Add(1)), Reason: reason}
 	fill(q)
 	registered := false
 	var last error

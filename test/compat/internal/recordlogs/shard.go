@@ -117,6 +117,7 @@ func rareShardBranches() error {
 		play(`install d threshold=1; submit a; submit b; admit a; admit b; outcome a is=lane;
 			outcome b is=throttled retry_after=10m`),
 		play("install d; submit a; control d op=p do=pause exports; control d do=close all dry"),
+		play("install x; install d export=x;"+dead+"control a do=abandon; !control a op=again do=abandon"),
 		play("install d;"+dead+"install d uncertain_retries=1; !control a do=replay version=2"),
 		play("install d;"+dead+"!control a do=purge ns=other; !control all op=r do=replay version=1; !control a op=n do=repin"),
 		play("install d max_pending=1;"+dead+"submit b; control a do=replay; cancel b; control a do=replay step=2"),

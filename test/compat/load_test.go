@@ -1,0 +1,124 @@
+package compat
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/test/robustness"
+)
+
+// loadedCluster is three nodes under load from the Go client.
+type loadedCluster struct {
+	*robustness.Run
+	t *testing.T
+}
+
+func startLoadedCluster(t *testing.T, p program) loadedCluster {
+	run, err := robustness.StartRun(t.Context(), robustness.RunOptions{
+		ClusterOptions: clusterOptions(t, p, 3),
+		Seed:           1, PerSecond: 150, ProbeEvery: 100 * time.Millisecond, Registers: 2, Readers: 2, WholeClient: true,
+	})
+	must(t, err)
+	t.Cleanup(func() { must(t, run.Close()) })
+	logOnFailure(t, run.Cluster)
+	c := loadedCluster{run, t}
+	c.workAndCompare()
+	return c
+}
+
+// replace restarts a node with another binary, lets the cluster work and compares the replicas.
+func (c loadedCluster) replace(m *robustness.Member, p program, flags ...string) {
+	c.t.Helper()
+	c.t.Logf("%s restarting %s as %s %v", time.Now().Format("15:04:05.000"), m.ID, p, flags)
+	c.Use(string(p), flags...)
+	must(c.t, c.Restart(step(c.t), m))
+	// With one shard led by each node, each build applies what the other proposed.
+	for shard, leader := range c.Members() {
+		must(c.t, c.Transfer(step(c.t), uint32(shard), leader.ID))
+	}
+	c.workAndCompare()
+}
+
+func (c loadedCluster) workAndCompare() {
+	c.t.Helper()
+	want := len(c.Load.Submitted()) + 150
+	eventually(c.t, func() error {
+		if n := len(c.Load.Submitted()); n < want {
+			return fmt.Errorf("the load stopped at %d submits, want %d", n, want)
+		}
+		return nil
+	})
+	compareShards(c.t, c.Cluster)
+}
+
+// compareShards requires an equal digest of every shard from every node.
+func compareShards(t *testing.T, c *robustness.Cluster) {
+	t.Helper()
+	op, err := c.VerifyDigests(step(t))
+	must(t, err)
+	equal := 0
+	for _, target := range op.GetTargets() {
+		differs := slices.ContainsFunc(target.GetDigests(), func(d *sealanev1.ReplicaDigest) bool { return d.GetState() != "EQUAL" })
+		if !target.GetControlGroup() && !differs {
+			equal += len(target.GetDigests())
+		}
+	}
+	if want := shards * len(c.Members()); equal != want {
+		t.Fatalf("%d equal digests, want %d: %v", equal, want, op)
+	}
+}
+
+// audit ends the load and compares the ledger with what the client was told and the receiver saw. No call may have
+// failed.
+func (c loadedCluster) audit() *robustness.Ending {
+	c.t.Helper()
+	e, err := c.Finish(c.t.Context(), rand.New(rand.NewPCG(1, 1)))
+	c.t.Log(c.Summary(nil, e))
+	must(c.t, err)
+	for _, finding := range c.Findings(e) {
+		c.t.Error(finding)
+	}
+	if failures := c.Load.Failures(); len(failures) > 0 {
+		c.t.Errorf("calls of the client failed: %q", failures)
+	}
+	return e
+}
+
+// auditPlanned is audit for a run in which no node was killed.
+func (c loadedCluster) auditPlanned() {
+	c.t.Helper()
+	for _, disruption := range c.Disruptions(c.audit()) {
+		c.t.Error(disruption)
+	}
+}
+
+// stopAndCompareControl stops all nodes and compares the control group on disk, since the digest operation covers shards
+// only. If the nodes stopped at different entries, they run once more.
+func (c loadedCluster) stopAndCompareControl(p program) {
+	c.t.Helper()
+	c.Use(string(p))
+	eventually(c.t, func() error {
+		for _, m := range c.Members() {
+			must(c.t, m.Signal(syscall.SIGTERM))
+		}
+		byIndex, distinct := map[uint64]string{}, map[string]bool{}
+		for _, m := range c.Members() {
+			must(c.t, m.AwaitEnd(step(c.t)))
+			control := p.verify(c.t, m.Dir).Groups[0]
+			if other, ok := byIndex[control.DurableApplied]; control.Digest == "" || ok && other != control.Digest {
+				c.t.Fatalf("%s has %+v, another node the digest %s", m.ID, control, other)
+			}
+			byIndex[control.DurableApplied], distinct[control.Digest] = control.Digest, true
+		}
+		if len(distinct) == 1 {
+			return nil
+		}
+		must(c.t, c.Start(step(c.t)))
+		return fmt.Errorf("the digests of the control group differ; by index: %v", byIndex)
+	})
+}

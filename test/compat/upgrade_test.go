@@ -1,0 +1,112 @@
+package compat
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/server/fault"
+	"github.com/sealane/sealane/test/robustness"
+)
+
+// TestRollingUpgrade replaces one node at a time. The version rises by itself after the last, and from then on the
+// released binary is refused.
+func TestRollingUpgrade(t *testing.T) {
+	released, current := binaries(t, "")
+	t.Parallel()
+	c := startLoadedCluster(t, released)
+	for _, m := range c.Members() {
+		must(t, checkVersion(c.Cluster, rules.Oldest))
+		c.replace(m, current)
+	}
+	awaitVersion(t, c.Cluster, rules.Newest)
+	c.workAndCompare()
+	c.auditPlanned()
+
+	c.Use(string(released))
+	late, err := c.Join(step(t), "n4")
+	if !errors.Is(err, robustness.ErrEnded) || late.Why() == nil || !strings.Contains(late.Output(), "version") {
+		t.Fatalf("a released node that joins must exit and name the version; waiting for it gave: %v", err)
+	}
+	t.Logf("the released node said: %s", late.Output())
+	late.Gone.Store(true)
+	view, err := c.Admin.Cluster().GetCluster(step(t), &sealanev1.GetClusterRequest{})
+	must(t, err)
+	if nodes := view.GetCluster().GetNodes(); len(nodes) != 3 {
+		t.Errorf("the released node was registered: %v", nodes)
+	}
+	c.stopAndCompareControl(current)
+	for _, m := range c.Members() {
+		c.checkDirectoryRefused(m, released)
+	}
+}
+
+func (c loadedCluster) checkDirectoryRefused(m *robustness.Member, released program) {
+	c.t.Helper()
+	c.Use(string(released))
+	must(c.t, c.Launch(m))
+	want := fmt.Sprintf("directory has version %d", rules.Newest)
+	if err := m.Ready(step(c.t)); !errors.Is(err, robustness.ErrEnded) || !strings.Contains(m.Output(), want) {
+		c.t.Fatalf("on %s the released binary must exit with %q; waiting for it gave: %v", m.ID, want, err)
+	}
+}
+
+// TestKillDuringUpgrade kills the node that drives the upgrade twice: before any group is raised, and between two shards.
+func TestKillDuringUpgrade(t *testing.T) {
+	released, current := binaries(t, "faults")
+	t.Parallel()
+	c := startLoadedCluster(t, released)
+	c.replace(c.Member("n1"), current)
+	c.replace(c.Member("n2"), current)
+	down := c.Member("n3")
+	must(t, c.Terminate(step(t), down))
+	for _, point := range []string{fault.PointUpgradeMarked, fault.PointUpgradeShard} {
+		c.launchStalled(down, map[string]fault.Pause{point: {For: -1}})
+		down = c.awaitStall(point)
+		if checkVersion(c.Cluster, rules.Newest) == nil {
+			t.Fatalf("the upgrade is already complete at %s", point)
+		}
+		t.Logf("killing %s at %s", down.ID, point)
+		must(t, c.Kill(down))
+	}
+	c.launchStalled(down, nil)
+	awaitVersion(t, c.Cluster, rules.Newest)
+	c.workAndCompare()
+	c.audit()
+	c.stopAndCompareControl(current)
+}
+
+// launchStalled starts a node with the stalls set on all nodes. It gets its own as soon as its fault endpoint listens,
+// which is before it opens its directory.
+func (c loadedCluster) launchStalled(down *robustness.Member, stalls map[string]fault.Pause) {
+	ctx, set := step(c.t), func(s *fault.Spec) { s.Stalls = stalls }
+	for _, m := range c.Members() {
+		if m != down {
+			must(c.t, m.Faults.Set(ctx, set))
+		}
+	}
+	must(c.t, c.Launch(down))
+	eventually(c.t, func() error {
+		_, err := down.Faults.Counts(ctx)
+		return err
+	})
+	must(c.t, down.Faults.Set(ctx, set))
+	must(c.t, down.Ready(ctx))
+	must(c.t, c.AwaitCaughtUp(ctx, down))
+}
+
+// awaitStall returns the node that has reached a stall point.
+func (c loadedCluster) awaitStall(point string) (stalled *robustness.Member) {
+	eventually(c.t, func() error {
+		for _, stalled = range c.Members() {
+			if counts, err := stalled.Faults.Counts(c.t.Context()); err != nil || counts["stall."+point] > 0 {
+				return err
+			}
+		}
+		return fmt.Errorf("no node has reached %s", point)
+	})
+	return stalled
+}

@@ -1,0 +1,40 @@
+package compat
+
+import (
+	"fmt"
+	"testing"
+
+	"google.golang.org/protobuf/encoding/protojson"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/test/robustness"
+)
+
+// checkVersion requires every node to report the version for the cluster and for each group. A released node reports
+// none, which stands for the oldest.
+func checkVersion(c *robustness.Cluster, want rules.Version) error {
+	for _, m := range c.Members() {
+		body, err := httpGet(m, "/v1/cluster")
+		if err != nil {
+			return err
+		}
+		var v sealanev1.Cluster
+		if err := protojson.Unmarshal(body, &v); err != nil {
+			return err
+		}
+		ok := rules.Stored(v.GetApplyVersion()) == want && len(v.GetShards()) == shards
+		for _, g := range append(v.GetShards(), v.GetControlGroup()) {
+			ok = ok && rules.Stored(g.GetApplyVersion()) == want
+		}
+		if !ok || want == rules.Newest && v.GetUpgradeStatus() != "" {
+			return fmt.Errorf("%s reports %v, want version %d throughout", m.ID, &v, want)
+		}
+	}
+	return nil
+}
+
+func awaitVersion(t *testing.T, c *robustness.Cluster, want rules.Version) {
+	t.Helper()
+	eventually(t, func() error { return checkVersion(c, want) })
+}
