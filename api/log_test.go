@@ -68,10 +68,12 @@ func TestLogCommandNumbers(t *testing.T) {
 		{(&logv1.Command{}).ProtoReflect().Descriptor(), map[protoreflect.Name]protoreflect.FieldNumber{
 			"submit": 1, "cancel": 2, "reschedule": 3, "install_destination": 4, "admit": 5, "record_outcome": 6, "attach_evidence": 7,
 			"expire": 8, "lane_event": 9, "export_admit": 10, "export_outcome": 11, "control_step": 12, "trim": 13, "tick": 14,
+			"raise_version": 15,
 		}},
 		{(&logv1.CatalogCommand{}).ProtoReflect().Descriptor(), map[protoreflect.Name]protoreflect.FieldNumber{
 			"found_cluster": 1, "apply_destination": 2, "delete_destination": 3, "create_namespace": 4, "register_node": 5, "set_node_state": 6,
 			"change_placement": 7, "prefer_leader": 8, "register_operation": 9, "advance_operation": 10, "finish_operation": 11, "record_targets": 12,
+			"raise_version": 13, "open_features": 14,
 		}},
 	} {
 		kinds := c.of.Oneofs().ByName("kind")

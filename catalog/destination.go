@@ -19,6 +19,9 @@ type Destination struct {
 	Retention         time.Duration      `json:"retention"`
 	IdempotencyWindow time.Duration      `json:"idempotency_window"`
 	DeadLetter        DeadLetter         `json:"dead_letter"`
+	// Target stands in place of HTTP and Probe, which are how apply version 7 stores a webhook. Read either form with
+	// AdapterTarget.
+	Target *Target `json:"target,omitempty"`
 }
 
 // HTTPTarget is a webhook. Secrets are references, never values.

@@ -186,6 +186,9 @@ func applyDestination(st State, m *meta, c *ApplyDestination) (Result, error) {
 			return Result{Version: last}, err
 		}
 	}
+	if verdict := checkTarget(m.version, &last, &c.Spec); verdict != nil {
+		return Result{Err: verdict}, nil
+	}
 	if ok && last.Spec.Lane.Spread != c.Spec.Lane.Spread {
 		return Result{Err: fmt.Errorf("%w: it is %d", ErrSpreadFixed, last.Spec.Lane.Spread)}, nil
 	}

@@ -32,6 +32,7 @@ const (
 	MinIdempotencyWindow = time.Minute
 	MaxProbeStatuses     = 16
 
+	minTimeout = 10 * time.Millisecond
 	// webhookIDMark stands for the message in a probe's URL.
 	webhookIDMark = "{webhook_id}"
 )
@@ -47,7 +48,10 @@ var reserved = []string{
 func (d Destination) Validate(shards uint32) []policy.Problem {
 	v := validator{}
 	v.check(ValidName(d.Name), "name", "must match [a-z0-9][a-z0-9._-]{0,62}")
-	v.check(d.HTTP != nil, "http", "is required: it is the only adapter of this version")
+	v.check(d.HTTP != nil || d.Target != nil, "http", "is required: it is the only adapter of this version")
+	if d.Target != nil {
+		v.target(&d)
+	}
 	if d.HTTP != nil {
 		v.http(d.HTTP)
 	}
@@ -106,7 +110,7 @@ func (v *validator) url(field, s string) {
 
 func (v *validator) http(h *HTTPTarget) {
 	v.url("http.url", h.URL)
-	v.between("http.timeout", h.Timeout, 10*time.Millisecond, MaxTimeout)
+	v.between("http.timeout", h.Timeout, minTimeout, MaxTimeout)
 	v.check(len(h.Headers) <= MaxHeaders, "http.headers", fmt.Sprintf("must be at most %d", MaxHeaders))
 	total := 0
 	seen := make([]string, 0, len(h.Headers))

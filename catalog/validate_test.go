@@ -281,6 +281,9 @@ func TestValidateReachesEveryField(t *testing.T) {
 	walk = func(ty reflect.Type, under string) {
 		for i := range ty.NumField() {
 			f := ty.Field(i)
+			if f.Name == "Target" {
+				continue // it excludes HTTP, on which these rules build; see TestOpaqueTargets
+			}
 			name := short[f.Name]
 			if name == "" {
 				name = snake(f.Name)

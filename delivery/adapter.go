@@ -113,6 +113,9 @@ type Conn interface {
 	Release()
 }
 
+// ClassNoConnection is the class of a local ConnectError in every adapter: the node has no connection to spare.
+const ClassNoConnection = "CONNECTIONS_EXHAUSTED"
+
 // ConnectError is why no connection could be made. No attempt was used: nothing was admitted.
 type ConnectError struct {
 	Class  string // the adapter's closed set

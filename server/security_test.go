@@ -30,6 +30,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/certificate"
 	"github.com/sealane/sealane/server/internal/auth"
@@ -311,11 +312,11 @@ func TestSecretsOfOthersAreRefused(t *testing.T) {
 	for _, ref := range []webhook.SecretRef{
 		{Env: "BILLING_WEBHOOK_SECRET", Namespace: "elsewhere"}, {File: "/etc/hostname", Namespace: "elsewhere"}, {Env: "SEALANE_SECRET_ELSEWHERE__KEY", Namespace: "default"},
 	} {
-		if v, err := read(ref); err == nil {
+		if v, err := read(ref.Namespace, catalog.SecretRef{Env: ref.Env, File: ref.File}); err == nil {
 			t.Errorf("%s for %s gives %q", ref, ref.Namespace, v)
 		}
 	}
-	if v, err := read(webhook.SecretRef{Env: "SEALANE_SECRET_ELSEWHERE__KEY", Namespace: "elsewhere"}); v != "theirs" || err != nil {
+	if v, err := read("elsewhere", catalog.SecretRef{Env: "SEALANE_SECRET_ELSEWHERE__KEY"}); v != "theirs" || err != nil {
 		t.Errorf("its own: %q, %v", v, err)
 	}
 }

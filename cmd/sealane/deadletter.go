@@ -159,7 +159,7 @@ func printDeadLetter(w io.Writer, d *sealanev1.DeadLetter) {
 	}
 	line("")
 	if mayBeDelivered(d) {
-		line("The receiver may have it although it is listed here: look for webhook-id %s-%d before it is sent again.", d.GetMessageId(), d.GetGeneration())
+		line("The receiver may have it although it is listed here: look for %s before it is sent again.", receiverKey(d.GetMessageId(), d))
 		return
 	}
 	line("The receiver does not have it: every attempt is known not to have been accepted.")

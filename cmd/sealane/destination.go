@@ -102,7 +102,7 @@ func (a *app) destinationList() *cobra.Command {
 				t := &table{}
 				t.add("NAME", "VERSION", "URL", "ATTEMPTS", "ON UNCERTAIN", "CREATED")
 				for _, d := range rows {
-					t.add(d.GetName(), number(d.GetVersion()), d.GetHttp().GetUrl(), number(d.GetRetry().GetMaxAttempts()), holdOr(d), at(d.GetCreatedAt()))
+					t.add(d.GetName(), number(d.GetVersion()), or(d.GetTargetDescription(), d.GetHttp().GetUrl()), number(d.GetRetry().GetMaxAttempts()), holdOr(d), at(d.GetCreatedAt()))
 				}
 				a.printRows(t, len(rows), "no destinations", next)
 				return nil

@@ -28,7 +28,7 @@ const (
 )
 
 // outputOnly are fields that answers have and requests ignore: a printed destination can be applied again.
-var outputOnly = map[string]bool{"version": true, "created_at": true, "namespace": true, "created_by": true}
+var outputOnly = map[string]bool{"version": true, "created_at": true, "namespace": true, "created_by": true, "target_description": true}
 
 // readDestinations reads all documents of a file.
 func readDestinations(name string, r io.Reader) ([]*sealanev1.Destination, error) {

@@ -23,7 +23,9 @@ func writeDestination(w io.Writer, d *sealanev1.Destination) error {
 		by = " by " + printable(d.GetCreatedBy())
 	}
 	fmt.Fprintf(w, "# version %d, applied %s%s, namespace %s\n", d.GetVersion(), at(d.GetCreatedAt()), by, d.GetNamespace())
-	d.Version, d.CreatedAt, d.Namespace, d.CreatedBy = 0, nil, "", ""
+	for name := range outputOnly {
+		d.ProtoReflect().Clear(d.ProtoReflect().Descriptor().Fields().ByName(protoreflect.Name(name)))
+	}
 	enc := yaml.NewEncoder(w)
 	enc.SetIndent(2)
 	if err := enc.Encode(yamlMessage(d.ProtoReflect())); err != nil {

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"time"
 
@@ -65,7 +66,7 @@ func (s *story) removed() {
 		s.line("The receiver has it: nothing needs to be done.")
 		return
 	}
-	s.line("Not safe without looking: submitting it again. The receiver may have it already; look for a webhook-id that begins with %s-.", s.m.GetId())
+	s.line("Not safe without looking: submitting it again. The receiver may have it already; look for an id that begins with %s.", s.m.GetId())
 }
 
 func (s *story) generation(g *sealanev1.Generation) {
@@ -113,6 +114,9 @@ func (s *story) attempt(t *sealanev1.Attempt) {
 	s.line("    evidence %s", evidence(e))
 	if d := printable(e.GetDetail()); d != "" {
 		s.line("    detail   %s", d)
+	}
+	for _, name := range slices.Sorted(maps.Keys(e.GetDetails())) {
+		s.line("    noted    %s: %s", printable(name), printable(e.GetDetails()[name]))
 	}
 	if r := o.GetRetryAfter(); r != nil {
 		s.line("    asked    to wait %s", span(r.AsDuration()))
@@ -212,7 +216,7 @@ func (s *story) safe() {
 	case sealanev1.GenerationState_IN_FLIGHT:
 		s.line("Safe: wait. A cancel comes too late, and submitting it again could deliver it twice.")
 	case sealanev1.GenerationState_UNCERTAIN:
-		s.line("Safe: look for webhook-id %s-%d at the receiver, then tell Sealane what you saw:", id, s.m.GetGeneration())
+		s.line("Safe: look for %s at the receiver, then tell Sealane what you saw:", receiverKey(id, s.m))
 		for _, n := range s.unknown() {
 			s.line("      sealane uncertain resolve %s --attempt %d --verdict published --reason \"...\"%s", id, n, addr)
 		}
@@ -224,7 +228,7 @@ func (s *story) safe() {
 		replay := (state != sealanev1.GenerationState_CANCELLED || s.endedBefore()) && s.m.GetReason() != sealanev1.TerminalReason_LANE_CLOSED
 		switch risk := s.m.GetPossibleDuplicate() || s.mayHaveIt(); {
 		case risk:
-			s.line("Not safe without looking: sending it again. The receiver may have it already; look for webhook-id %s-%d.", id, s.m.GetGeneration())
+			s.line("Not safe without looking: sending it again. The receiver may have it already; look for %s.", receiverKey(id, s.m))
 			if replay {
 				s.line("      If it is not there: sealane deadletter replay %s --allow-duplicate --reason \"...\"%s", id, addr)
 			}

@@ -1,6 +1,10 @@
 package main
 
-import sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+import (
+	"fmt"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
 
 // The words of the story. A test walks the contract's enums and checks that each has its words here.
 
@@ -87,4 +91,18 @@ var deadlineMeans = map[sealanev1.DeadlineReason_Value]string{
 	sealanev1.DeadlineReason_DEADLINE_REASON_UNSPECIFIED: "its deadline",
 	sealanev1.DeadlineReason_EXPIRE_AT:                   "the client's expire_at",
 	sealanev1.DeadlineReason_LIFETIME:                    "the policy's lifetime",
+}
+
+// keyed is a message, a dead letter or an uncertain attempt.
+type keyed interface {
+	GetGeneration() uint32
+	GetReceiverKey() *sealanev1.ReceiverKey
+}
+
+// receiverKey says what to look for at the receiver. Nodes of the first release send no key, and have only webhooks.
+func receiverKey(id string, of keyed) string {
+	if k := of.GetReceiverKey(); k != nil {
+		return printable(k.GetName() + " " + k.GetValue())
+	}
+	return fmt.Sprintf("webhook-id %s-%d", id, of.GetGeneration())
 }

@@ -154,6 +154,8 @@ var unstable = []struct {
 	{regexp.MustCompile(`"(boot_id|incarnation)": "[0-9a-f]{16}"`), `"$1": "HEX"`},
 	{regexp.MustCompile(`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z`), "TIME"},
 	{regexp.MustCompile(`127\.0\.0\.1:\d+`), "ADDR"},
+	{regexp.MustCompile(`Date: .* GMT`), "Date: DATE"},
+	{regexp.MustCompile(`control:\d+`), "control:INDEX"},
 	{regexp.MustCompile(`(^|[^.\d])\d{1,2}:\d+\b`), "${1}POS"},
 	{regexp.MustCompile(`(settled after|\(in|, in|  age) +(\d+h)?(\d+m)?\d+(\.\d+)?(ms|s)\b`), "$1 SPAN"},
 	{regexp.MustCompile(`\d+(\.\d+)?(ms|s) ago`), "SPAN ago"},

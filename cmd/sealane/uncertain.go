@@ -97,7 +97,7 @@ func (a *app) printInbox(all *sealanev1.ListUncertainAttemptsResponse, full bool
 		fmt.Fprintln(a.err, counted(all))
 	}
 	id, attempt, addr := rows[0].GetMessageId(), rows[0].GetAttempt(), a.addrFlag(a.addr)
-	fmt.Fprintf(a.err, "next: look for webhook-id %s-%d at the receiver. If it is there:\n", id, rows[0].GetGeneration())
+	fmt.Fprintf(a.err, "next: look for %s at the receiver. If it is there:\n", receiverKey(id, rows[0]))
 	fmt.Fprintf(a.err, "  sealane uncertain resolve %s --attempt %d --verdict published --reason \"...\"%s\n", id, attempt, addr)
 	fmt.Fprintf(a.err, "if it is not:\n  sealane uncertain resolve %s --attempt %d --verdict not-published --reason \"...\"%s\n", id, attempt, addr)
 	if !full {
@@ -163,7 +163,7 @@ func printUncertain(w io.Writer, u *sealanev1.UncertainAttempt) {
 	line("%s generation %d attempt %d to %s", u.GetMessageId(), u.GetGeneration(), u.GetAttempt(), u.GetDestination())
 	line("  age     %s, since %s", span(u.GetAge().AsDuration()), at(u.GetSince()))
 	line("  cause   %s; its message is %s", or(u.GetCause(), "-"), u.GetGenerationState())
-	line("  at the receiver look for webhook-id %s-%d", u.GetMessageId(), u.GetGeneration())
+	line("  at the receiver look for %s", receiverKey(u.GetMessageId(), u))
 	if k := u.GetHoldsOrderingKey(); k != "" {
 		line("  holds   everything behind it under ordering key %s", printable(k))
 	}

@@ -27,7 +27,7 @@ const (
 	ClassIdentity    = "TLS_IDENTITY_CHANGED"
 	ClassPrivate     = "ADDRESS_NOT_PERMITTED"
 	ClassSecret      = "SECRET_MISSING"
-	ClassFull        = "CONNECTIONS_EXHAUSTED" // of this node
+	ClassFull        = delivery.ClassNoConnection // of this node
 	ClassClosed      = "TARGET_CLOSED"
 	ClassCancelled   = "CANCELLED"
 )

@@ -94,6 +94,9 @@ func specToLog(s *catalog.Destination) *logv1.DestinationSpec {
 		Retention: int64(s.Retention), IdempotencyWindow: int64(s.IdempotencyWindow), DeadLetterRetention: int64(s.DeadLetter.Retention),
 		DeadLetterExport: s.DeadLetter.Export, DeadLetterExportAttempts: s.DeadLetter.ExportAttempts,
 	}
+	if t := s.Target; t != nil {
+		m.Target = &logv1.AdapterTarget{Kind: t.Kind, Spec: t.Spec, Timeout: int64(t.Timeout)}
+	}
 	if h := s.HTTP; h != nil {
 		m.Http = &logv1.HttpTarget{Url: h.URL, Timeout: int64(h.Timeout), StatusVerdicts: h.StatusVerdicts, TlsPin: h.TLSPin}
 		for _, kv := range h.Headers {
@@ -147,7 +150,10 @@ func specFromLog(m *logv1.DestinationSpec) (catalog.Destination, error) {
 			URL: p.Url, Found: p.Found, Absent: p.Absent, AbsentIsAuthoritative: p.AbsentIsAuthoritative, InFlightBound: duration(p.InFlightBound),
 		}
 	}
-	return s, nil
+	if t := m.GetTarget(); t != nil {
+		s.Target = &catalog.Target{Kind: t.Kind, Spec: t.Spec, Timeout: duration(t.Timeout)}
+	}
+	return s, known(m.GetTarget())
 }
 
 func targetFromLog(m *logv1.HttpTarget) (*catalog.HTTPTarget, error) {

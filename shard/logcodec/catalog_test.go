@@ -126,7 +126,7 @@ func TestCatalogSamplesAreFull(t *testing.T) {
 		if a, ok := c.(*catalog.ApplyDestination); ok {
 			spec := reflect.ValueOf(a.Spec)
 			for i := range spec.NumField() {
-				if spec.Field(i).IsZero() {
+				if spec.Field(i).IsZero() && spec.Type().Field(i).Name != "Target" { // the sample is of version 7
 					t.Errorf("the sample leaves out %s", spec.Type().Field(i).Name)
 				}
 			}
@@ -230,6 +230,9 @@ func normalNodes(nodes []*catalog.Node) {
 
 // normal makes empty lists nil and keeps enumerations to what this build knows.
 func normal(d *catalog.Destination) {
+	if t := d.Target; t != nil && len(t.Spec) == 0 {
+		t.Spec = nil
+	}
 	d.Retry.Jitter %= 3
 	d.Uncertainty.OnUncertain %= 2
 	d.Uncertainty.WhenExhausted %= 2

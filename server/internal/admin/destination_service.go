@@ -4,9 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/server/internal/adapter/kinds"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/auth"
 	"github.com/sealane/sealane/server/internal/config"
@@ -16,7 +17,6 @@ import (
 	"github.com/sealane/sealane/server/internal/request"
 	"github.com/sealane/sealane/server/internal/upgrade"
 	"github.com/sealane/sealane/server/secret"
-	"github.com/sealane/sealane/shard/logcodec"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -44,7 +44,10 @@ func NewDestinationService(
 func (s *DestinationService) ApplyDestination(ctx context.Context, m *sealanev1.ApplyDestinationRequest) (*sealanev1.ApplyDestinationResponse, error) {
 	spec, err := s.spec(m)
 	if err == nil {
-		err = s.secrets(auth.NamespaceOf(ctx), spec.HTTP)
+		err = s.secrets(auth.NamespaceOf(ctx), &spec)
+	}
+	if err == nil && spec.Target != nil {
+		err = s.upgrader.Require(ctx, rules.AdapterTargets, "this "+spec.Target.Kind+" target")
 	}
 	if err != nil {
 		return nil, apierr.Response(err)
@@ -88,8 +91,6 @@ func (s *DestinationService) spec(m *sealanev1.ApplyDestinationRequest) (catalog
 	return spec, c.Err()
 }
 
-const secretHeaders = "http.secret_headers."
-
 // notYours says what a namespace may name in place of another's secret.
 func notYours(namespace string) string {
 	if own := catalog.SecretVariables(namespace); own != "" {
@@ -100,18 +101,15 @@ func notYours(namespace string) string {
 
 // secrets refuses those of other namespaces, and encrypted ones that would block the destination's lanes: they must open here, for this namespace.
 // Variables and files are not looked at, so that nobody learns what a node has.
-func (s *DestinationService) secrets(namespace string, h *catalog.HTTPTarget) error {
+func (s *DestinationService) secrets(namespace string, d *catalog.Destination) error {
 	var c request.Checker
-	known, err := s.groups.EveryNodeReads(logcodec.VersionSecrets)
+	target, err := kinds.TargetOf(d)
 	if err != nil {
 		return err
 	}
 	open := func(field string, ref catalog.SecretRef) {
 		if !ref.BelongsTo(namespace) {
 			c.Fail(field, "%s", notYours(namespace))
-		}
-		if !known && (ref.Encrypted != "" || strings.HasPrefix(field, secretHeaders)) {
-			c.Fail(field, "is not known to every node of the cluster yet: upgrade all of them first")
 		}
 		if ref.Encrypted == "" {
 			return
@@ -126,13 +124,8 @@ func (s *DestinationService) secrets(namespace string, h *catalog.HTTPTarget) er
 			c.Fail(field, "cannot be opened: this node has no usable cluster-key")
 		}
 	}
-	if h != nil {
-		for _, ref := range h.SigningSecrets {
-			open("http.signing.standard_webhooks", ref)
-		}
-		for _, one := range h.SecretHeaders {
-			open(secretHeaders+one.Name, one.Value)
-		}
+	for _, one := range target.Secrets() {
+		open(one.Field, one.Ref)
 	}
 	return c.Err()
 }
@@ -148,7 +141,11 @@ func (s *DestinationService) GetDestination(ctx context.Context, m *sealanev1.Ge
 	if err != nil {
 		return nil, apierr.Response(err)
 	}
-	return &sealanev1.GetDestinationResponse{Destination: convert.DestinationOf(&v)}, nil
+	d, err := convert.DestinationOf(&v)
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	return &sealanev1.GetDestinationResponse{Destination: d}, nil
 }
 
 func (s *DestinationService) read(ctx context.Context, namespace, name string, version uint64) (catalog.Version, error) {
@@ -184,7 +181,11 @@ func (s *DestinationService) ListDestinations(ctx context.Context, m *sealanev1.
 		out.NextPageToken = request.PageToken(request.ListDestinations, request.FiltersOf(m), []byte(page[limit-1].Spec.Name))
 	}
 	for i := range page {
-		out.Destinations = append(out.Destinations, convert.DestinationOf(&page[i]))
+		d, err := convert.DestinationOf(&page[i])
+		if err != nil {
+			return nil, apierr.Response(err)
+		}
+		out.Destinations = append(out.Destinations, d)
 	}
 	return out, nil
 }

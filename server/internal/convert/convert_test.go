@@ -165,11 +165,11 @@ func TestDestinationRoundTrip(t *testing.T) {
 	if filled := spec.WithDefaults(); len(filled.Validate(4)) > 0 {
 		t.Fatal(filled.Validate(4))
 	}
-	out := DestinationOf(&catalog.Version{Namespace: "default", Version: 3, Spec: spec.WithDefaults()})
-	if out.Version != 3 || out.Namespace != "default" {
+	out, err := DestinationOf(&catalog.Version{Namespace: "default", Version: 3, Spec: spec.WithDefaults()})
+	if err != nil || out.Version != 3 || out.Namespace != "default" {
 		t.Fatal(out)
 	}
-	out.Version, out.Namespace = 0, ""
+	out.Version, out.Namespace, out.TargetDescription = 0, "", ""
 	if !proto.Equal(in, out) {
 		t.Fatalf("in  %v\nout %v", in, out)
 	}
@@ -257,20 +257,6 @@ func TestHistory(t *testing.T) {
 	last := historyOf(v, 3)[5]
 	if last.GetActor() != "ann" || last.GetOperationId() != "op-1" || !strings.Contains(last.GetDetail(), "override") {
 		t.Fatal(last)
-	}
-}
-
-// Targets are described without what may be secret.
-func TestDescribeTarget(t *testing.T) {
-	for key, want := range map[string]string{
-		"http https://u:p@h.example:8443/a?token=s#f sha256/x": "https://h.example:8443/a",
-		"http http://h ":  "http://h",
-		"kafka something": "kafka",
-		"":                "",
-	} {
-		if got := DescribeTarget(key); got != want {
-			t.Errorf("%q: %q, want %q", key, got, want)
-		}
 	}
 }
 

@@ -2,18 +2,16 @@ package convert
 
 import (
 	"fmt"
-	"net/url"
 	"strings"
 	"time"
 
+	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
-	"github.com/sealane/sealane/server/internal/outbound"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/host"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
-	webhook "github.com/sealane/sealane/delivery/http"
 )
 
 func GateOf(g lane.Gate) sealanev1.Gate_Value {
@@ -43,21 +41,6 @@ func BlockedOf(t *shard.TargetRecord, why string) *sealanev1.BlockedReason {
 		b.Class, b.Detail = class, detail
 	}
 	return b
-}
-
-// DescribeTarget shows what a target is, without credentials and query. Its key is the adapter kind and what the adapter dials.
-func DescribeTarget(key string) string {
-	kind, rest, _ := strings.Cut(key, " ")
-	address, _, _ := strings.Cut(rest, " ")
-	if kind != outbound.AdapterHTTP {
-		return kind
-	}
-	u, err := url.Parse(address)
-	if err != nil {
-		return kind
-	}
-	u.User, u.RawQuery, u.Fragment = nil, "", ""
-	return u.String()
 }
 
 func CircuitOf(t *shard.TargetRecord) *sealanev1.Circuit {
@@ -148,7 +131,7 @@ func circuitText(l *sealanev1.Lane, clock policy.Time) string {
 
 func connectText(l *sealanev1.Lane) string {
 	for _, t := range l.Targets {
-		if t.Blocked != nil && t.Blocked.Class == webhook.ClassFull {
+		if t.Blocked != nil && t.Blocked.Class == delivery.ClassNoConnection {
 			return fmt.Sprintf("the node that leads is short of connections, which says nothing about %s: %s", t.Description, t.Blocked.Detail)
 		}
 		if t.Blocked != nil {

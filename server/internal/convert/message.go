@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/hex"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -128,7 +129,7 @@ func outcomeOf(a *shard.Attempt, number uint16) *sealanev1.Outcome {
 func evidenceOf(e *shard.Evidence) *sealanev1.Evidence {
 	return &sealanev1.Evidence{
 		Rule: e.Rule, Statement: e.Statement, Status: e.Status, ErrorClass: e.ErrorClass, Detail: e.Detail, RemoteAddress: e.RemoteAddr,
-		BytesWritten: e.BytesWritten, ObservedAt: Timestamp(e.At),
+		BytesWritten: e.BytesWritten, ObservedAt: Timestamp(e.At), Details: maps.Collect(e.Details.All()),
 	}
 }
 

@@ -2,7 +2,6 @@ package destinations
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -11,10 +10,10 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/server/internal/adapter/kinds"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/auth"
 	"github.com/sealane/sealane/server/internal/group"
-	"github.com/sealane/sealane/server/internal/outbound"
 	"github.com/sealane/sealane/server/internal/read"
 	"github.com/sealane/sealane/server/internal/wait"
 	"github.com/sealane/sealane/shard"
@@ -272,23 +271,20 @@ func (ins *Installer) installIn(ctx context.Context, sh *group.Shard, v catalog.
 // concurrency are split where a lane is led.
 func shardDestination(v catalog.Version) (shard.Destination, error) {
 	s := v.Spec
-	target, err := json.Marshal(outbound.TargetSpec{HTTPTarget: s.HTTP, Probe: s.Probe})
+	target, err := kinds.TargetOf(&s)
 	if err != nil {
 		return shard.Destination{}, err
 	}
 	spread := max(s.Lane.Spread, 1)
 	d := shard.Destination{
-		Namespace: v.Namespace, Name: s.Name, Version: v.Version, Adapter: outbound.AdapterHTTP, Target: target, Retry: s.Retry,
+		Namespace: v.Namespace, Name: s.Name, Version: v.Version,
+		Adapter: target.Kind, Target: target.Spec, TargetKey: target.LaneKey(), Timeout: target.Timeout, Retry: s.Retry,
 		Uncertainty: s.Uncertainty, Spread: spread, Circuit: s.Circuit, Retention: s.Retention, DeadLetterRetention: s.DeadLetter.Retention,
 		IdempotencyWindow: s.IdempotencyWindow, ExportTo: s.DeadLetter.Export, ExportAttempts: s.DeadLetter.ExportAttempts, Deleted: v.Deleted,
 		Limits: shard.LaneLimits{
 			MaxInFlight: s.Lane.MaxInFlight, RatePerSecond: s.Lane.RatePerSecond, MaxBytesInFly: s.Lane.MaxBytesInFlight,
 			MaxPending: max(s.Lane.MaxPending/uint64(spread), 1), MaxPendingBytes: max(s.Lane.MaxPendingBytes/uint64(spread), 1),
 		},
-	}
-	if s.HTTP != nil {
-		d.Timeout = s.HTTP.Timeout
-		d.TargetKey = "http " + s.HTTP.URL + " " + s.HTTP.TLSPin
 	}
 	return d, nil
 }

@@ -2,9 +2,7 @@ package outbound
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
 	"strings"
 	"syscall"
@@ -14,27 +12,25 @@ import (
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/fault"
 	"github.com/sealane/sealane/server/files"
+	"github.com/sealane/sealane/server/internal/adapter"
+	"github.com/sealane/sealane/server/internal/adapter/kinds"
 	"github.com/sealane/sealane/server/internal/auth"
 	"github.com/sealane/sealane/server/internal/config"
 	"github.com/sealane/sealane/server/tracing"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/host"
-
-	webhook "github.com/sealane/sealane/delivery/http"
 )
 
 // Carrier joins the host's idea of a target to the adapters.
 type Carrier struct {
-	http   *webhook.Adapter
-	tracer *tracing.Tracer // nil: attempts are not traced
+	adapters *delivery.Registry
+	tracer   *tracing.Tracer // nil: attempts are not traced
 }
 
 // New opens the adapters of a node.
 func New(cfg *config.Config, t *tracing.Tracer) *Carrier {
-	return &Carrier{tracer: t, http: webhook.New(webhook.Options{
-		AllowPrivate: cfg.AllowPrivateDestinations, AllowLoopback: cfg.AllowLoopbackDestinations, Secret: SecretsOf(cfg.ClusterKey),
-		MaxConns: connectionRoom(),
-	})}
+	node := adapter.Node{Config: cfg, Secret: SecretsOf(cfg.ClusterKey), MaxConns: connectionRoom()}
+	return &Carrier{adapters: kinds.Registry(node), tracer: t}
 }
 
 // errSecret hides why a secret could not be had: the text of the cause may hold a path or a value.
@@ -42,10 +38,10 @@ var errSecret = errors.New("server: secret is not available")
 
 // SecretsOf gives the function that reads a secret where its reference points on this node. It reads anew each time, the file of cluster keys too,
 // so that what was rotated counts; the adapter keeps the result for half a minute.
-func SecretsOf(clusterKey string) func(webhook.SecretRef) (string, error) {
-	return func(ref webhook.SecretRef) (string, error) {
+func SecretsOf(clusterKey string) func(namespace string, ref catalog.SecretRef) (string, error) {
+	return func(namespace string, ref catalog.SecretRef) (string, error) {
 		switch {
-		case !(catalog.SecretRef{Env: ref.Env, File: ref.File, Encrypted: ref.Encrypted}).BelongsTo(ref.Namespace):
+		case !ref.BelongsTo(namespace):
 			return "", errSecret // the definition is older than the rule, or from a backup
 		case ref.Env != "":
 			if v := os.Getenv(ref.Env); v != "" {
@@ -57,7 +53,7 @@ func SecretsOf(clusterKey string) func(webhook.SecretRef) (string, error) {
 			if err != nil {
 				return "", errSecret
 			}
-			return ring.Open(ref.Namespace, ref.Encrypted)
+			return ring.Open(namespace, ref.Encrypted)
 		}
 		b, err := files.Read(ref.File)
 		if err != nil {
@@ -69,30 +65,7 @@ func SecretsOf(clusterKey string) func(webhook.SecretRef) (string, error) {
 
 // Target opens the target of a destination version.
 func (c *Carrier) Target(d *shard.Destination) (host.Target, error) {
-	if d.Adapter != AdapterHTTP {
-		return nil, fmt.Errorf("%w: %q", delivery.ErrUnknownAdapter, d.Adapter)
-	}
-	h := TargetSpec{HTTPTarget: &catalog.HTTPTarget{}}
-	if err := json.Unmarshal(d.Target, &h); err != nil {
-		return nil, fmt.Errorf("%w: %w", delivery.ErrSpec, err)
-	}
-	spec := webhook.Spec{URL: h.URL, Strict: h.StatusVerdicts == catalog.VerdictsStrict, TLSPin: h.TLSPin}
-	for _, kv := range h.Headers {
-		spec.Headers = append(spec.Headers, webhook.Header{Name: kv.Name, Value: kv.Value})
-	}
-	for _, ref := range h.SigningSecrets {
-		spec.Secrets = append(spec.Secrets, secretRef(d.Namespace, ref))
-	}
-	for _, s := range h.SecretHeaders {
-		spec.SecretHeaders = append(spec.SecretHeaders, webhook.SecretHeader{Name: s.Name, Value: secretRef(d.Namespace, s.Value)})
-	}
-	if p := h.Probe; p != nil {
-		spec.Probe = &webhook.Probe{
-			URL: p.URL, Found: statuses(p.Found), Absent: statuses(p.Absent),
-			Rules: policy.Probe{AbsentIsAuthoritative: p.AbsentIsAuthoritative, InFlightBound: p.InFlightBound},
-		}
-	}
-	t, err := c.http.Open(spec) // without a bound of its own: the host keeps to the lane's limit, which is live where this version is pinned
+	t, err := c.adapters.OpenSource(d.Adapter, delivery.Source{Namespace: d.Namespace, Spec: d.Target})
 	if err != nil {
 		return nil, err
 	}
@@ -100,18 +73,6 @@ func (c *Carrier) Target(d *shard.Destination) (host.Target, error) {
 		return newTracedTarget(carried{t}, c.tracer, d), nil
 	}
 	return carried{t}, nil
-}
-
-func secretRef(namespace string, r catalog.SecretRef) webhook.SecretRef {
-	return webhook.SecretRef{Env: r.Env, File: r.File, Encrypted: r.Encrypted, Namespace: namespace}
-}
-
-func statuses(list []uint32) []int {
-	out := make([]int, len(list))
-	for i, s := range list {
-		out[i] = int(s)
-	}
-	return out
 }
 
 // carried is a delivery target as the host sees it.
@@ -184,9 +145,17 @@ func (c carriedConn) Send(ctx context.Context, d *host.Delivery, gate func() err
 		Evidence: shard.Evidence{
 			Rule: o.Evidence.Rule, Statement: o.Evidence.Statement, ErrorClass: o.Evidence.ErrorClass, Detail: delivery.Clean(o.Evidence.Detail),
 			Status: uint32(o.Evidence.Status), RemoteAddr: o.Evidence.RemoteAddr, BytesWritten: uint64(o.Evidence.BytesWritten),
-			At: policy.Time(o.Evidence.At.UnixNano()),
+			At: policy.Time(o.Evidence.At.UnixNano()), Details: details(o.Evidence.Headers),
 		},
 	}
+}
+
+func details(list []delivery.Attribute) shard.Details {
+	pairs := make([]shard.Attribute, 0, shard.MaxDetails)
+	for _, a := range list {
+		pairs = append(pairs, shard.Attribute(a))
+	}
+	return shard.NewDetails(pairs...)
 }
 
 func (c carriedConn) Release() { c.conn.Release() }
@@ -216,7 +185,7 @@ const (
 func connectionRoom() int {
 	var l syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l); err != nil {
-		return webhook.DefaultTotalConns
+		return 0
 	}
 	limit := int(min(l.Cur, 1<<20))
 	return max(min(limit-filesForNode, limit/2), leastForSends)

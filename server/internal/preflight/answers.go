@@ -2,6 +2,7 @@ package preflight
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -27,7 +28,11 @@ func (p *preflight) answers() ([]*sealanev1.PreflightAnswer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return []*sealanev1.PreflightAnswer{p.outcomesDefinite(), within, ready, p.newGeneration(), p.duplicate(), p.audited()}, nil
+	generation, err := p.newGeneration()
+	if err != nil {
+		return nil, err
+	}
+	return []*sealanev1.PreflightAnswer{p.outcomesDefinite(), within, ready, generation, p.duplicate(), p.audited()}, nil
 }
 
 func (p *preflight) say(q sealanev1.PreflightQuestion_Value, v sealanev1.PreflightVerdict_Value, indexes []uint64, format string, args ...any) *sealanev1.PreflightAnswer {
@@ -147,19 +152,25 @@ func (p *preflight) sends() bool {
 	return false
 }
 
-func (p *preflight) newGeneration() *sealanev1.PreflightAnswer {
+func (p *preflight) newGeneration() (*sealanev1.PreflightAnswer, error) {
 	const q = sealanev1.PreflightQuestion_MAKES_NEW_GENERATION
 	makes := p.action == sealanev1.IntendedAction_reschedule || p.action == sealanev1.IntendedAction_replay
 	next := p.before.Message.Current + 1
 	switch {
 	case makes && p.after == nil:
-		return p.say(q, yes(true), nil, "It would make generation %d.", next)
+		return p.say(q, yes(true), nil, "It would make generation %d.", next), nil
 	case makes:
 		g := p.after.Generations[len(p.after.Generations)-1].Generation
-		return p.say(q, yes(true), nil, "It makes generation %d under version %d of the destination. The webhook-id is new with it: a receiver does not take it for a repetition.",
-			next, g.DestinationVersion)
+		before, errBefore := query.ReceiverKey(p.v, p.before.Message, p.before.Generations[len(p.before.Generations)-1].Generation)
+		key, err := query.ReceiverKey(p.v, p.before.Message, g)
+		effect := "is new with it: a receiver does not take it for a repetition"
+		if key.GetValue() == before.GetValue() {
+			effect = "stays the same: a receiver may take it for a repetition"
+		}
+		return p.say(q, yes(true), nil, "It makes generation %d under version %d of the destination. The %s %s.",
+			next, g.DestinationVersion, key.GetName(), effect), errors.Join(errBefore, err)
 	}
-	return p.say(q, yes(false), nil, "The generations stay as they are.")
+	return p.say(q, yes(false), nil, "The generations stay as they are."), nil
 }
 
 // duplicate says whether the receiver can end up with the message twice because of the action.

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/server/internal/adapter/kinds"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/convert"
 	"github.com/sealane/sealane/server/internal/read"
@@ -31,8 +32,11 @@ func uncertainOf(v *read.View, mv *shard.MessageView, g *shard.GenerationView, a
 	if gen.OrderHead {
 		out.HoldsOrderingKey = m.OrderingKey
 	}
-	actions, err := actionsFor(v, gen, a)
-	out.Actions = actions
+	var err error
+	if out.ReceiverKey, err = ReceiverKey(v, m, gen); err != nil {
+		return nil, err
+	}
+	out.Actions, err = actionsFor(v, gen, a, out.ReceiverKey)
 	return out, err
 }
 
@@ -74,7 +78,7 @@ func knownAbout(g *shard.Generation, a *shard.Attempt) []string {
 }
 
 // actionsFor tells for each verdict whether the shard would take it now, by the checks that it makes at apply, and what it would mean.
-func actionsFor(v *read.View, g *shard.Generation, a *shard.Attempt) ([]*sealanev1.SafeAction, error) {
+func actionsFor(v *read.View, g *shard.Generation, a *shard.Attempt, key *sealanev1.ReceiverKey) ([]*sealanev1.SafeAction, error) {
 	if v.Judge == nil {
 		var err error
 		if v.Judge, err = shard.NewJudge(v.State, v.Shard.Number, v.Cluster().Incarnation, v.Now); err != nil {
@@ -86,7 +90,8 @@ func actionsFor(v *read.View, g *shard.Generation, a *shard.Attempt) ([]*sealane
 			Explanation: "Right if the receiver's own records show the message. Ends the generation DELIVERED."},
 		{Verdict: sealanev1.ResolveVerdict_NOT_PUBLISHED, Override: true, DuplicatePossible: true, Explanation: notPublishedText(g, v.Now)},
 		{Verdict: sealanev1.ResolveVerdict_RETRY, DuplicatePossible: true,
-			Explanation: "Sends once more. If the receiver has the message already, it gets it twice, unless it treats a repeated webhook-id as one."},
+			Explanation: "Sends once more. If the receiver has the message already, it gets it twice, unless it treats a repeated " +
+				key.GetName() + " as one."},
 		{Verdict: sealanev1.ResolveVerdict_DEAD_LETTER,
 			Explanation: "Ends the generation as a dead letter that is marked as a possible duplicate. The attempt stays unknown in the ledger."},
 	}
@@ -109,4 +114,26 @@ func notPublishedText(g *shard.Generation, clock policy.Time) string {
 		s = "Right if the receiver's own records show that it never arrived. The admission window has closed, so it expires."
 	}
 	return s
+}
+
+// ReceiverKey asks the adapter of a generation's pinned version how the receiver knows it. It is nil where the shard
+// does not have that version.
+func ReceiverKey(v *read.View, m *shard.Message, g *shard.Generation) (*sealanev1.ReceiverKey, error) {
+	d, ok, err := shard.GetDestination(v.State, m.Namespace, m.Destination, g.DestinationVersion)
+	if err != nil || !ok {
+		return nil, err
+	}
+	target, err := kinds.Decode(d.Adapter, d.Target)
+	if err != nil {
+		return nil, err
+	}
+	return target.ReceiverKey(m.ID.String(), g.Number), nil
+}
+
+func messageOf(v *read.View, mv *shard.MessageView, withPayload bool) (out *sealanev1.Message, err error) {
+	out = convert.MessageOf(mv, v.Shard.Number, withPayload)
+	if g := GenerationNumber(mv, mv.Message.Current); g != nil {
+		out.ReceiverKey, err = ReceiverKey(v, mv.Message, g.Generation)
+	}
+	return out, err
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/server/internal/adapter/kinds"
 	"github.com/sealane/sealane/server/internal/convert"
 	"github.com/sealane/sealane/server/internal/read"
 	"github.com/sealane/sealane/shard"
@@ -71,7 +72,7 @@ func LaneOf(ctx context.Context, v *read.View, l *shard.LaneRecord) (*sealanev1.
 // targetOf converts one target; due is when its oldest work falls due, MaxTime without any.
 func targetOf(v *read.View, l *shard.LaneRecord, t *shard.TargetRecord, st *host.LaneStatus, newest uint64) (*sealanev1.LaneTarget, policy.Time, error) {
 	out := &sealanev1.LaneTarget{
-		Description: convert.DescribeTarget(t.Key), Circuit: convert.CircuitOf(t), Hold: sealanev1.SendHold_NOTHING_DUE, Readiness: sealanev1.Readiness_RECOVERING,
+		Description: kinds.Describe(t.Key), Circuit: convert.CircuitOf(t), Hold: sealanev1.SendHold_NOTHING_DUE, Readiness: sealanev1.Readiness_RECOVERING,
 	}
 	switch st.Why {
 	case host.WhyNotLeading, host.WhyFailed:

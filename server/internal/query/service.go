@@ -58,7 +58,7 @@ func readMessage(v *read.View, namespace string, id shard.MessageID, withPayload
 		if mv.Message.Namespace != namespace {
 			return nil, apierr.MessageNotFound(id)
 		}
-		return convert.MessageOf(mv, v.Shard.Number, withPayload), nil
+		return messageOf(v, mv, withPayload)
 	}
 	t, err := shard.GetTombstone(v.State, id)
 	if err != nil {
@@ -97,7 +97,9 @@ func readDeadLetter(v *read.View, namespace string, id shard.MessageID, generati
 	for i := len(mv.Generations) - 1; i >= 0; i-- {
 		g := &mv.Generations[i]
 		if g.DeadLetter != nil && (generation == 0 || g.Generation.Number == generation) {
-			return convert.DeadLetterOf(mv.Message, g, g.DeadLetter, v.Shard.Number, true), nil
+			out := convert.DeadLetterOf(mv.Message, g, g.DeadLetter, v.Shard.Number, true)
+			out.ReceiverKey, err = ReceiverKey(v, mv.Message, g.Generation)
+			return out, err
 		}
 	}
 	return nil, fmt.Errorf("%w: message %s, generation %d", apierr.ErrDeadLetterNotFound, id, generation)
@@ -267,7 +269,10 @@ func (s *Service) watched(ctx context.Context, r *group.Shard, f read.Freshness,
 			st.msg, err = readMessage(v, auth.NamespaceOf(ctx), id, false)
 			return err
 		}
-		st.msg, st.changedAt = convert.MessageOf(mv, r.Number, withPayload), lastChange(mv)
+		if st.msg, err = messageOf(v, mv, withPayload); err != nil {
+			return err
+		}
+		st.changedAt = lastChange(mv)
 		for i := range mv.Generations {
 			g := mv.Generations[i].Generation
 			if g.Number == mv.Message.Current {

@@ -74,7 +74,9 @@ type DeadLetter struct {
 	// Size of the payload in bytes.
 	PayloadSize uint32 `protobuf:"varint,23,opt,name=payload_size,json=payloadSize,proto3" json:"payload_size,omitempty"`
 	// The attempts with their evidence, oldest first. Listings leave them out.
-	Attempts      []*Attempt `protobuf:"bytes,24,rep,name=attempts,proto3" json:"attempts,omitempty"`
+	Attempts []*Attempt `protobuf:"bytes,24,rep,name=attempts,proto3" json:"attempts,omitempty"`
+	// How to find this generation at the receiver. Absent in listings.
+	ReceiverKey   *ReceiverKey `protobuf:"bytes,25,opt,name=receiver_key,json=receiverKey,proto3" json:"receiver_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -277,6 +279,13 @@ func (x *DeadLetter) GetAttempts() []*Attempt {
 	return nil
 }
 
+func (x *DeadLetter) GetReceiverKey() *ReceiverKey {
+	if x != nil {
+		return x.ReceiverKey
+	}
+	return nil
+}
+
 // Where a dead letter's export stands.
 type DeadLetterExport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -460,7 +469,9 @@ type UncertainAttempt struct {
 	// What an operator may do, and what it would mean.
 	Actions []*SafeAction `protobuf:"bytes,17,rep,name=actions,proto3" json:"actions,omitempty"`
 	// What the receiver said when the leader last asked it. Absent: nobody asks it, or the leader could not be reached. Kept in the leader's memory, since an answer that settles nothing changes nothing: a new leader asks again.
-	LastProbe     *ProbeReport `protobuf:"bytes,18,opt,name=last_probe,json=lastProbe,proto3" json:"last_probe,omitempty"`
+	LastProbe *ProbeReport `protobuf:"bytes,18,opt,name=last_probe,json=lastProbe,proto3" json:"last_probe,omitempty"`
+	// How to find this generation at the receiver.
+	ReceiverKey   *ReceiverKey `protobuf:"bytes,19,opt,name=receiver_key,json=receiverKey,proto3" json:"receiver_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -617,6 +628,13 @@ func (x *UncertainAttempt) GetActions() []*SafeAction {
 func (x *UncertainAttempt) GetLastProbe() *ProbeReport {
 	if x != nil {
 		return x.LastProbe
+	}
+	return nil
+}
+
+func (x *UncertainAttempt) GetReceiverKey() *ReceiverKey {
+	if x != nil {
+		return x.ReceiverKey
 	}
 	return nil
 }
@@ -899,7 +917,7 @@ var File_sealane_v1_dead_letter_proto protoreflect.FileDescriptor
 const file_sealane_v1_dead_letter_proto_rawDesc = "" +
 	"\n" +
 	"\x1csealane/v1/dead_letter.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/message.proto\x1a\x17sealane/v1/states.proto\"\xd0\a\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/message.proto\x1a\x17sealane/v1/states.proto\"\x8c\b\n" +
 	"\n" +
 	"DeadLetter\x12\x1d\n" +
 	"\n" +
@@ -932,7 +950,8 @@ const file_sealane_v1_dead_letter_proto_rawDesc = "" +
 	"\x04held\x18\x15 \x01(\bR\x04held\x12!\n" +
 	"\fordering_key\x18\x16 \x01(\tR\vorderingKey\x12!\n" +
 	"\fpayload_size\x18\x17 \x01(\rR\vpayloadSize\x12/\n" +
-	"\battempts\x18\x18 \x03(\v2\x13.sealane.v1.AttemptR\battempts\"\xc2\x04\n" +
+	"\battempts\x18\x18 \x03(\v2\x13.sealane.v1.AttemptR\battempts\x12:\n" +
+	"\freceiver_key\x18\x19 \x01(\v2\x17.sealane.v1.ReceiverKeyR\vreceiverKey\"\xc2\x04\n" +
 	"\x10DeadLetterExport\x123\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1d.sealane.v1.ExportState.ValueR\x05state\x12\x1b\n" +
 	"\texport_id\x18\x02 \x01(\tR\bexportId\x12 \n" +
@@ -947,7 +966,7 @@ const file_sealane_v1_dead_letter_proto_rawDesc = "" +
 	"settled_at\x18\n" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\tsettledAt\x12!\n" +
 	"\fabandoned_by\x18\v \x01(\tR\vabandonedBy\x12)\n" +
-	"\x10abandoned_reason\x18\f \x01(\tR\x0fabandonedReason\"\xe8\x05\n" +
+	"\x10abandoned_reason\x18\f \x01(\tR\x0fabandonedReason\"\xa4\x06\n" +
 	"\x10UncertainAttempt\x12\x1d\n" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x1e\n" +
@@ -971,7 +990,8 @@ const file_sealane_v1_dead_letter_proto_rawDesc = "" +
 	"\x05known\x18\x10 \x03(\tR\x05known\x120\n" +
 	"\aactions\x18\x11 \x03(\v2\x16.sealane.v1.SafeActionR\aactions\x126\n" +
 	"\n" +
-	"last_probe\x18\x12 \x01(\v2\x17.sealane.v1.ProbeReportR\tlastProbe\"\xff\x02\n" +
+	"last_probe\x18\x12 \x01(\v2\x17.sealane.v1.ProbeReportR\tlastProbe\x12:\n" +
+	"\freceiver_key\x18\x13 \x01(\v2\x17.sealane.v1.ReceiverKeyR\vreceiverKey\"\xff\x02\n" +
 	"\vProbeReport\x125\n" +
 	"\basked_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\aaskedAt\x125\n" +
 	"\x06answer\x18\x02 \x01(\x0e2\x1d.sealane.v1.ProbeAnswer.ValueR\x06answer\x12\x16\n" +
@@ -1021,11 +1041,12 @@ var file_sealane_v1_dead_letter_proto_goTypes = []any{
 	(TerminalReason_Value)(0),     // 7: sealane.v1.TerminalReason.Value
 	(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
 	(*Attempt)(nil),               // 9: sealane.v1.Attempt
-	(ExportState_Value)(0),        // 10: sealane.v1.ExportState.Value
-	(*Outcome)(nil),               // 11: sealane.v1.Outcome
-	(*durationpb.Duration)(nil),   // 12: google.protobuf.Duration
-	(ProbeAnswer_Value)(0),        // 13: sealane.v1.ProbeAnswer.Value
-	(ResolveVerdict_Value)(0),     // 14: sealane.v1.ResolveVerdict.Value
+	(*ReceiverKey)(nil),           // 10: sealane.v1.ReceiverKey
+	(ExportState_Value)(0),        // 11: sealane.v1.ExportState.Value
+	(*Outcome)(nil),               // 12: sealane.v1.Outcome
+	(*durationpb.Duration)(nil),   // 13: google.protobuf.Duration
+	(ProbeAnswer_Value)(0),        // 14: sealane.v1.ProbeAnswer.Value
+	(ResolveVerdict_Value)(0),     // 15: sealane.v1.ResolveVerdict.Value
 }
 var file_sealane_v1_dead_letter_proto_depIdxs = []int32{
 	6,  // 0: sealane.v1.DeadLetter.state:type_name -> sealane.v1.GenerationState.Value
@@ -1034,29 +1055,31 @@ var file_sealane_v1_dead_letter_proto_depIdxs = []int32{
 	8,  // 3: sealane.v1.DeadLetter.accepted_at:type_name -> google.protobuf.Timestamp
 	1,  // 4: sealane.v1.DeadLetter.export:type_name -> sealane.v1.DeadLetterExport
 	9,  // 5: sealane.v1.DeadLetter.attempts:type_name -> sealane.v1.Attempt
-	10, // 6: sealane.v1.DeadLetterExport.state:type_name -> sealane.v1.ExportState.Value
-	8,  // 7: sealane.v1.DeadLetterExport.next_attempt_at:type_name -> google.protobuf.Timestamp
-	11, // 8: sealane.v1.DeadLetterExport.last_outcome:type_name -> sealane.v1.Outcome
-	9,  // 9: sealane.v1.DeadLetterExport.kept_attempts:type_name -> sealane.v1.Attempt
-	8,  // 10: sealane.v1.DeadLetterExport.settled_at:type_name -> google.protobuf.Timestamp
-	8,  // 11: sealane.v1.UncertainAttempt.since:type_name -> google.protobuf.Timestamp
-	12, // 12: sealane.v1.UncertainAttempt.age:type_name -> google.protobuf.Duration
-	9,  // 13: sealane.v1.UncertainAttempt.ledger:type_name -> sealane.v1.Attempt
-	6,  // 14: sealane.v1.UncertainAttempt.generation_state:type_name -> sealane.v1.GenerationState.Value
-	8,  // 15: sealane.v1.UncertainAttempt.next_attempt_at:type_name -> google.protobuf.Timestamp
-	5,  // 16: sealane.v1.UncertainAttempt.actions:type_name -> sealane.v1.SafeAction
-	3,  // 17: sealane.v1.UncertainAttempt.last_probe:type_name -> sealane.v1.ProbeReport
-	8,  // 18: sealane.v1.ProbeReport.asked_at:type_name -> google.protobuf.Timestamp
-	13, // 19: sealane.v1.ProbeReport.answer:type_name -> sealane.v1.ProbeAnswer.Value
-	8,  // 20: sealane.v1.ProbeReport.counts_from:type_name -> google.protobuf.Timestamp
-	8,  // 21: sealane.v1.ProbeReport.next_at:type_name -> google.protobuf.Timestamp
-	8,  // 22: sealane.v1.UncertainCount.oldest:type_name -> google.protobuf.Timestamp
-	14, // 23: sealane.v1.SafeAction.verdict:type_name -> sealane.v1.ResolveVerdict.Value
-	24, // [24:24] is the sub-list for method output_type
-	24, // [24:24] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	10, // 6: sealane.v1.DeadLetter.receiver_key:type_name -> sealane.v1.ReceiverKey
+	11, // 7: sealane.v1.DeadLetterExport.state:type_name -> sealane.v1.ExportState.Value
+	8,  // 8: sealane.v1.DeadLetterExport.next_attempt_at:type_name -> google.protobuf.Timestamp
+	12, // 9: sealane.v1.DeadLetterExport.last_outcome:type_name -> sealane.v1.Outcome
+	9,  // 10: sealane.v1.DeadLetterExport.kept_attempts:type_name -> sealane.v1.Attempt
+	8,  // 11: sealane.v1.DeadLetterExport.settled_at:type_name -> google.protobuf.Timestamp
+	8,  // 12: sealane.v1.UncertainAttempt.since:type_name -> google.protobuf.Timestamp
+	13, // 13: sealane.v1.UncertainAttempt.age:type_name -> google.protobuf.Duration
+	9,  // 14: sealane.v1.UncertainAttempt.ledger:type_name -> sealane.v1.Attempt
+	6,  // 15: sealane.v1.UncertainAttempt.generation_state:type_name -> sealane.v1.GenerationState.Value
+	8,  // 16: sealane.v1.UncertainAttempt.next_attempt_at:type_name -> google.protobuf.Timestamp
+	5,  // 17: sealane.v1.UncertainAttempt.actions:type_name -> sealane.v1.SafeAction
+	3,  // 18: sealane.v1.UncertainAttempt.last_probe:type_name -> sealane.v1.ProbeReport
+	10, // 19: sealane.v1.UncertainAttempt.receiver_key:type_name -> sealane.v1.ReceiverKey
+	8,  // 20: sealane.v1.ProbeReport.asked_at:type_name -> google.protobuf.Timestamp
+	14, // 21: sealane.v1.ProbeReport.answer:type_name -> sealane.v1.ProbeAnswer.Value
+	8,  // 22: sealane.v1.ProbeReport.counts_from:type_name -> google.protobuf.Timestamp
+	8,  // 23: sealane.v1.ProbeReport.next_at:type_name -> google.protobuf.Timestamp
+	8,  // 24: sealane.v1.UncertainCount.oldest:type_name -> google.protobuf.Timestamp
+	15, // 25: sealane.v1.SafeAction.verdict:type_name -> sealane.v1.ResolveVerdict.Value
+	26, // [26:26] is the sub-list for method output_type
+	26, // [26:26] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_dead_letter_proto_init() }

@@ -59,9 +59,11 @@ type Destination struct {
 	// Output only, ignored in a request. The tenant, from the caller's credential.
 	Namespace string `protobuf:"bytes,32,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	// Output only, ignored in a request. Who applied this version: the principal, `local` where there was no authentication.
-	CreatedBy     string `protobuf:"bytes,33,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	CreatedBy string `protobuf:"bytes,33,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
+	// Output only, ignored in a request. Where messages go, in the adapter's words and without credentials.
+	TargetDescription string `protobuf:"bytes,34,opt,name=target_description,json=targetDescription,proto3" json:"target_description,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Destination) Reset() {
@@ -190,6 +192,13 @@ func (x *Destination) GetNamespace() string {
 func (x *Destination) GetCreatedBy() string {
 	if x != nil {
 		return x.CreatedBy
+	}
+	return ""
+}
+
+func (x *Destination) GetTargetDescription() string {
+	if x != nil {
+		return x.TargetDescription
 	}
 	return ""
 }
@@ -1146,7 +1155,7 @@ var File_sealane_v1_destination_proto protoreflect.FileDescriptor
 const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\n" +
 	"\x1csealane/v1/destination.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16sealane/v1/words.proto\"\xff\x04\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16sealane/v1/words.proto\"\xae\x05\n" +
 	"\vDestination\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12,\n" +
 	"\x04http\x18\x02 \x01(\v2\x16.sealane.v1.HttpTargetH\x00R\x04http\x12-\n" +
@@ -1164,7 +1173,8 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"created_at\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x1c\n" +
 	"\tnamespace\x18  \x01(\tR\tnamespace\x12\x1d\n" +
 	"\n" +
-	"created_by\x18! \x01(\tR\tcreatedByB\t\n" +
+	"created_by\x18! \x01(\tR\tcreatedBy\x12-\n" +
+	"\x12target_description\x18\" \x01(\tR\x11targetDescriptionB\t\n" +
 	"\aadapter\"\xa4\x04\n" +
 	"\n" +
 	"HttpTarget\x12\x10\n" +

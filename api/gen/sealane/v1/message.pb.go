@@ -77,7 +77,9 @@ type Message struct {
 	// What happened, with positions, oldest first. At most the newest 1 000 lines.
 	History []*HistoryEntry `protobuf:"bytes,24,rep,name=history,proto3" json:"history,omitempty"`
 	// Set once the message has been removed. Fields above that were removed with it are empty.
-	Tombstone     *Tombstone `protobuf:"bytes,25,opt,name=tombstone,proto3" json:"tombstone,omitempty"`
+	Tombstone *Tombstone `protobuf:"bytes,25,opt,name=tombstone,proto3" json:"tombstone,omitempty"`
+	// How to find the current generation at the receiver. Absent from a removed message.
+	ReceiverKey   *ReceiverKey `protobuf:"bytes,26,opt,name=receiver_key,json=receiverKey,proto3" json:"receiver_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -283,6 +285,13 @@ func (x *Message) GetHistory() []*HistoryEntry {
 func (x *Message) GetTombstone() *Tombstone {
 	if x != nil {
 		return x.Tombstone
+	}
+	return nil
+}
+
+func (x *Message) GetReceiverKey() *ReceiverKey {
+	if x != nil {
+		return x.ReceiverKey
 	}
 	return nil
 }
@@ -1111,7 +1120,9 @@ type Evidence struct {
 	// Bytes of the request that were handed to the operating system; 0 means that nothing left the process.
 	BytesWritten uint64 `protobuf:"varint,7,opt,name=bytes_written,json=bytesWritten,proto3" json:"bytes_written,omitempty"`
 	// When the sender observed it, on its own clock; informational.
-	ObservedAt    *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=observed_at,json=observedAt,proto3" json:"observed_at,omitempty"`
+	ObservedAt *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=observed_at,json=observedAt,proto3" json:"observed_at,omitempty"`
+	// What else the adapter noted, such as the receiver's request IDs: up to 16 pairs, 1 KiB together.
+	Details       map[string]string `protobuf:"bytes,9,rep,name=details,proto3" json:"details,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1198,6 +1209,13 @@ func (x *Evidence) GetBytesWritten() uint64 {
 func (x *Evidence) GetObservedAt() *timestamppb.Timestamp {
 	if x != nil {
 		return x.ObservedAt
+	}
+	return nil
+}
+
+func (x *Evidence) GetDetails() map[string]string {
+	if x != nil {
+		return x.Details
 	}
 	return nil
 }
@@ -1502,12 +1520,67 @@ func (x *Tombstone) GetAttemptsUnknown() uint32 {
 	return 0
 }
 
+// What identifies a delivery in the receiver's own records.
+type ReceiverKey struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The header or field, for example `webhook-id`.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Its value, the same in every attempt of a generation.
+	Value         string `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReceiverKey) Reset() {
+	*x = ReceiverKey{}
+	mi := &file_sealane_v1_message_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReceiverKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReceiverKey) ProtoMessage() {}
+
+func (x *ReceiverKey) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_message_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReceiverKey.ProtoReflect.Descriptor instead.
+func (*ReceiverKey) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_message_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ReceiverKey) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ReceiverKey) GetValue() string {
+	if x != nil {
+		return x.Value
+	}
+	return ""
+}
+
 var File_sealane_v1_message_proto protoreflect.FileDescriptor
 
 const file_sealane_v1_message_proto_rawDesc = "" +
 	"\n" +
 	"\x18sealane/v1/message.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17sealane/v1/states.proto\"\x94\t\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17sealane/v1/states.proto\"\xd0\t\n" +
 	"\aMessage\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12 \n" +
@@ -1540,7 +1613,8 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\vgenerations\x18\x16 \x03(\v2\x16.sealane.v1.GenerationR\vgenerations\x128\n" +
 	"\x18trimmed_unknown_attempts\x18\x17 \x01(\rR\x16trimmedUnknownAttempts\x122\n" +
 	"\ahistory\x18\x18 \x03(\v2\x18.sealane.v1.HistoryEntryR\ahistory\x123\n" +
-	"\ttombstone\x18\x19 \x01(\v2\x15.sealane.v1.TombstoneR\ttombstone\x1a=\n" +
+	"\ttombstone\x18\x19 \x01(\v2\x15.sealane.v1.TombstoneR\ttombstone\x12:\n" +
+	"\freceiver_key\x18\x1a \x01(\v2\x17.sealane.v1.ReceiverKeyR\vreceiverKey\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc8\x05\n" +
@@ -1634,7 +1708,7 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\bevidence\x18\x04 \x01(\v2\x14.sealane.v1.EvidenceR\bevidence\x12;\n" +
 	"\vrecorded_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"recordedAt\x12\x1a\n" +
-	"\bposition\x18\x06 \x01(\tR\bposition\"\x96\x02\n" +
+	"\bposition\x18\x06 \x01(\tR\bposition\"\x8f\x03\n" +
 	"\bEvidence\x12\x12\n" +
 	"\x04rule\x18\x01 \x01(\tR\x04rule\x12\x1c\n" +
 	"\tstatement\x18\x02 \x01(\tR\tstatement\x12\x16\n" +
@@ -1645,7 +1719,11 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\x0eremote_address\x18\x06 \x01(\tR\rremoteAddress\x12#\n" +
 	"\rbytes_written\x18\a \x01(\x04R\fbytesWritten\x12;\n" +
 	"\vobserved_at\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"observedAt\"\xdb\x02\n" +
+	"observedAt\x12;\n" +
+	"\adetails\x18\t \x03(\v2!.sealane.v1.Evidence.DetailsEntryR\adetails\x1a:\n" +
+	"\fDetailsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xdb\x02\n" +
 	"\n" +
 	"Resolution\x12=\n" +
 	"\vside_effect\x18\x01 \x01(\x0e2\x1c.sealane.v1.SideEffect.ValueR\n" +
@@ -1675,7 +1753,10 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"removed_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tremovedAt\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05actor\x18\x03 \x01(\tR\x05actor\x12)\n" +
-	"\x10attempts_unknown\x18\x04 \x01(\rR\x0fattemptsUnknownB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\x10attempts_unknown\x18\x04 \x01(\rR\x0fattemptsUnknown\"7\n" +
+	"\vReceiverKey\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05valueB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_message_proto_rawDescOnce sync.Once
@@ -1689,7 +1770,7 @@ func file_sealane_v1_message_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_message_proto_rawDescData
 }
 
-var file_sealane_v1_message_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_sealane_v1_message_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_sealane_v1_message_proto_goTypes = []any{
 	(*Message)(nil),               // 0: sealane.v1.Message
 	(*MessageSummary)(nil),        // 1: sealane.v1.MessageSummary
@@ -1701,74 +1782,78 @@ var file_sealane_v1_message_proto_goTypes = []any{
 	(*Resolution)(nil),            // 7: sealane.v1.Resolution
 	(*HistoryEntry)(nil),          // 8: sealane.v1.HistoryEntry
 	(*Tombstone)(nil),             // 9: sealane.v1.Tombstone
-	nil,                           // 10: sealane.v1.Message.AttributesEntry
-	(*timestamppb.Timestamp)(nil), // 11: google.protobuf.Timestamp
-	(GenerationState_Value)(0),    // 12: sealane.v1.GenerationState.Value
-	(TerminalReason_Value)(0),     // 13: sealane.v1.TerminalReason.Value
-	(GenerationOrigin_Value)(0),   // 14: sealane.v1.GenerationOrigin.Value
-	(DeadlineReason_Value)(0),     // 15: sealane.v1.DeadlineReason.Value
-	(NextAttemptReason_Value)(0),  // 16: sealane.v1.NextAttemptReason.Value
-	(Work_Value)(0),               // 17: sealane.v1.Work.Value
-	(SideEffect_Value)(0),         // 18: sealane.v1.SideEffect.Value
-	(Disposition_Value)(0),        // 19: sealane.v1.Disposition.Value
-	(*durationpb.Duration)(nil),   // 20: google.protobuf.Duration
-	(HistoryEvent_Value)(0),       // 21: sealane.v1.HistoryEvent.Value
+	(*ReceiverKey)(nil),           // 10: sealane.v1.ReceiverKey
+	nil,                           // 11: sealane.v1.Message.AttributesEntry
+	nil,                           // 12: sealane.v1.Evidence.DetailsEntry
+	(*timestamppb.Timestamp)(nil), // 13: google.protobuf.Timestamp
+	(GenerationState_Value)(0),    // 14: sealane.v1.GenerationState.Value
+	(TerminalReason_Value)(0),     // 15: sealane.v1.TerminalReason.Value
+	(GenerationOrigin_Value)(0),   // 16: sealane.v1.GenerationOrigin.Value
+	(DeadlineReason_Value)(0),     // 17: sealane.v1.DeadlineReason.Value
+	(NextAttemptReason_Value)(0),  // 18: sealane.v1.NextAttemptReason.Value
+	(Work_Value)(0),               // 19: sealane.v1.Work.Value
+	(SideEffect_Value)(0),         // 20: sealane.v1.SideEffect.Value
+	(Disposition_Value)(0),        // 21: sealane.v1.Disposition.Value
+	(*durationpb.Duration)(nil),   // 22: google.protobuf.Duration
+	(HistoryEvent_Value)(0),       // 23: sealane.v1.HistoryEvent.Value
 }
 var file_sealane_v1_message_proto_depIdxs = []int32{
-	10, // 0: sealane.v1.Message.attributes:type_name -> sealane.v1.Message.AttributesEntry
-	11, // 1: sealane.v1.Message.deliver_at:type_name -> google.protobuf.Timestamp
-	11, // 2: sealane.v1.Message.expire_at:type_name -> google.protobuf.Timestamp
-	11, // 3: sealane.v1.Message.accepted_at:type_name -> google.protobuf.Timestamp
-	12, // 4: sealane.v1.Message.state:type_name -> sealane.v1.GenerationState.Value
-	13, // 5: sealane.v1.Message.reason:type_name -> sealane.v1.TerminalReason.Value
+	11, // 0: sealane.v1.Message.attributes:type_name -> sealane.v1.Message.AttributesEntry
+	13, // 1: sealane.v1.Message.deliver_at:type_name -> google.protobuf.Timestamp
+	13, // 2: sealane.v1.Message.expire_at:type_name -> google.protobuf.Timestamp
+	13, // 3: sealane.v1.Message.accepted_at:type_name -> google.protobuf.Timestamp
+	14, // 4: sealane.v1.Message.state:type_name -> sealane.v1.GenerationState.Value
+	15, // 5: sealane.v1.Message.reason:type_name -> sealane.v1.TerminalReason.Value
 	2,  // 6: sealane.v1.Message.generations:type_name -> sealane.v1.Generation
 	8,  // 7: sealane.v1.Message.history:type_name -> sealane.v1.HistoryEntry
 	9,  // 8: sealane.v1.Message.tombstone:type_name -> sealane.v1.Tombstone
-	12, // 9: sealane.v1.MessageSummary.state:type_name -> sealane.v1.GenerationState.Value
-	13, // 10: sealane.v1.MessageSummary.reason:type_name -> sealane.v1.TerminalReason.Value
-	11, // 11: sealane.v1.MessageSummary.accepted_at:type_name -> google.protobuf.Timestamp
-	11, // 12: sealane.v1.MessageSummary.deliver_at:type_name -> google.protobuf.Timestamp
-	11, // 13: sealane.v1.MessageSummary.next_attempt_at:type_name -> google.protobuf.Timestamp
-	11, // 14: sealane.v1.MessageSummary.ended_at:type_name -> google.protobuf.Timestamp
-	12, // 15: sealane.v1.Generation.state:type_name -> sealane.v1.GenerationState.Value
-	13, // 16: sealane.v1.Generation.reason:type_name -> sealane.v1.TerminalReason.Value
-	14, // 17: sealane.v1.Generation.origin:type_name -> sealane.v1.GenerationOrigin.Value
-	11, // 18: sealane.v1.Generation.created_at:type_name -> google.protobuf.Timestamp
-	11, // 19: sealane.v1.Generation.deliver_at:type_name -> google.protobuf.Timestamp
-	11, // 20: sealane.v1.Generation.expire_at:type_name -> google.protobuf.Timestamp
-	11, // 21: sealane.v1.Generation.deadline:type_name -> google.protobuf.Timestamp
-	15, // 22: sealane.v1.Generation.deadline_reason:type_name -> sealane.v1.DeadlineReason.Value
-	11, // 23: sealane.v1.Generation.next_attempt_at:type_name -> google.protobuf.Timestamp
-	16, // 24: sealane.v1.Generation.next_attempt_reason:type_name -> sealane.v1.NextAttemptReason.Value
-	17, // 25: sealane.v1.Generation.next_work:type_name -> sealane.v1.Work.Value
-	11, // 26: sealane.v1.Generation.first_admitted_at:type_name -> google.protobuf.Timestamp
-	11, // 27: sealane.v1.Generation.ended_at:type_name -> google.protobuf.Timestamp
-	3,  // 28: sealane.v1.Generation.attempts:type_name -> sealane.v1.Attempt
-	11, // 29: sealane.v1.Attempt.admitted_at:type_name -> google.protobuf.Timestamp
-	4,  // 30: sealane.v1.Attempt.owner:type_name -> sealane.v1.OwnerEpoch
-	11, // 31: sealane.v1.Attempt.deadline:type_name -> google.protobuf.Timestamp
-	17, // 32: sealane.v1.Attempt.work:type_name -> sealane.v1.Work.Value
-	5,  // 33: sealane.v1.Attempt.outcome:type_name -> sealane.v1.Outcome
-	18, // 34: sealane.v1.Attempt.side_effect:type_name -> sealane.v1.SideEffect.Value
-	11, // 35: sealane.v1.Attempt.next_attempt_at:type_name -> google.protobuf.Timestamp
-	7,  // 36: sealane.v1.Attempt.resolutions:type_name -> sealane.v1.Resolution
-	18, // 37: sealane.v1.Outcome.side_effect:type_name -> sealane.v1.SideEffect.Value
-	19, // 38: sealane.v1.Outcome.disposition:type_name -> sealane.v1.Disposition.Value
-	20, // 39: sealane.v1.Outcome.retry_after:type_name -> google.protobuf.Duration
-	6,  // 40: sealane.v1.Outcome.evidence:type_name -> sealane.v1.Evidence
-	11, // 41: sealane.v1.Outcome.recorded_at:type_name -> google.protobuf.Timestamp
-	11, // 42: sealane.v1.Evidence.observed_at:type_name -> google.protobuf.Timestamp
-	18, // 43: sealane.v1.Resolution.side_effect:type_name -> sealane.v1.SideEffect.Value
-	6,  // 44: sealane.v1.Resolution.evidence:type_name -> sealane.v1.Evidence
-	11, // 45: sealane.v1.Resolution.recorded_at:type_name -> google.protobuf.Timestamp
-	11, // 46: sealane.v1.HistoryEntry.at:type_name -> google.protobuf.Timestamp
-	21, // 47: sealane.v1.HistoryEntry.event:type_name -> sealane.v1.HistoryEvent.Value
-	11, // 48: sealane.v1.Tombstone.removed_at:type_name -> google.protobuf.Timestamp
-	49, // [49:49] is the sub-list for method output_type
-	49, // [49:49] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	10, // 9: sealane.v1.Message.receiver_key:type_name -> sealane.v1.ReceiverKey
+	14, // 10: sealane.v1.MessageSummary.state:type_name -> sealane.v1.GenerationState.Value
+	15, // 11: sealane.v1.MessageSummary.reason:type_name -> sealane.v1.TerminalReason.Value
+	13, // 12: sealane.v1.MessageSummary.accepted_at:type_name -> google.protobuf.Timestamp
+	13, // 13: sealane.v1.MessageSummary.deliver_at:type_name -> google.protobuf.Timestamp
+	13, // 14: sealane.v1.MessageSummary.next_attempt_at:type_name -> google.protobuf.Timestamp
+	13, // 15: sealane.v1.MessageSummary.ended_at:type_name -> google.protobuf.Timestamp
+	14, // 16: sealane.v1.Generation.state:type_name -> sealane.v1.GenerationState.Value
+	15, // 17: sealane.v1.Generation.reason:type_name -> sealane.v1.TerminalReason.Value
+	16, // 18: sealane.v1.Generation.origin:type_name -> sealane.v1.GenerationOrigin.Value
+	13, // 19: sealane.v1.Generation.created_at:type_name -> google.protobuf.Timestamp
+	13, // 20: sealane.v1.Generation.deliver_at:type_name -> google.protobuf.Timestamp
+	13, // 21: sealane.v1.Generation.expire_at:type_name -> google.protobuf.Timestamp
+	13, // 22: sealane.v1.Generation.deadline:type_name -> google.protobuf.Timestamp
+	17, // 23: sealane.v1.Generation.deadline_reason:type_name -> sealane.v1.DeadlineReason.Value
+	13, // 24: sealane.v1.Generation.next_attempt_at:type_name -> google.protobuf.Timestamp
+	18, // 25: sealane.v1.Generation.next_attempt_reason:type_name -> sealane.v1.NextAttemptReason.Value
+	19, // 26: sealane.v1.Generation.next_work:type_name -> sealane.v1.Work.Value
+	13, // 27: sealane.v1.Generation.first_admitted_at:type_name -> google.protobuf.Timestamp
+	13, // 28: sealane.v1.Generation.ended_at:type_name -> google.protobuf.Timestamp
+	3,  // 29: sealane.v1.Generation.attempts:type_name -> sealane.v1.Attempt
+	13, // 30: sealane.v1.Attempt.admitted_at:type_name -> google.protobuf.Timestamp
+	4,  // 31: sealane.v1.Attempt.owner:type_name -> sealane.v1.OwnerEpoch
+	13, // 32: sealane.v1.Attempt.deadline:type_name -> google.protobuf.Timestamp
+	19, // 33: sealane.v1.Attempt.work:type_name -> sealane.v1.Work.Value
+	5,  // 34: sealane.v1.Attempt.outcome:type_name -> sealane.v1.Outcome
+	20, // 35: sealane.v1.Attempt.side_effect:type_name -> sealane.v1.SideEffect.Value
+	13, // 36: sealane.v1.Attempt.next_attempt_at:type_name -> google.protobuf.Timestamp
+	7,  // 37: sealane.v1.Attempt.resolutions:type_name -> sealane.v1.Resolution
+	20, // 38: sealane.v1.Outcome.side_effect:type_name -> sealane.v1.SideEffect.Value
+	21, // 39: sealane.v1.Outcome.disposition:type_name -> sealane.v1.Disposition.Value
+	22, // 40: sealane.v1.Outcome.retry_after:type_name -> google.protobuf.Duration
+	6,  // 41: sealane.v1.Outcome.evidence:type_name -> sealane.v1.Evidence
+	13, // 42: sealane.v1.Outcome.recorded_at:type_name -> google.protobuf.Timestamp
+	13, // 43: sealane.v1.Evidence.observed_at:type_name -> google.protobuf.Timestamp
+	12, // 44: sealane.v1.Evidence.details:type_name -> sealane.v1.Evidence.DetailsEntry
+	20, // 45: sealane.v1.Resolution.side_effect:type_name -> sealane.v1.SideEffect.Value
+	6,  // 46: sealane.v1.Resolution.evidence:type_name -> sealane.v1.Evidence
+	13, // 47: sealane.v1.Resolution.recorded_at:type_name -> google.protobuf.Timestamp
+	13, // 48: sealane.v1.HistoryEntry.at:type_name -> google.protobuf.Timestamp
+	23, // 49: sealane.v1.HistoryEntry.event:type_name -> sealane.v1.HistoryEvent.Value
+	13, // 50: sealane.v1.Tombstone.removed_at:type_name -> google.protobuf.Timestamp
+	51, // [51:51] is the sub-list for method output_type
+	51, // [51:51] is the sub-list for method input_type
+	51, // [51:51] is the sub-list for extension type_name
+	51, // [51:51] is the sub-list for extension extendee
+	0,  // [0:51] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_message_proto_init() }
@@ -1783,7 +1868,7 @@ func file_sealane_v1_message_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_message_proto_rawDesc), len(file_sealane_v1_message_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -586,8 +586,10 @@ type DestinationSpec struct {
 	DeadLetterExport string `protobuf:"bytes,11,opt,name=dead_letter_export,json=deadLetterExport,proto3" json:"dead_letter_export,omitempty"`
 	// Settlements that end an export as failed; 0: it is tried without bound.
 	DeadLetterExportAttempts uint32 `protobuf:"varint,12,opt,name=dead_letter_export_attempts,json=deadLetterExportAttempts,proto3" json:"dead_letter_export_attempts,omitempty"`
-	unknownFields            protoimpl.UnknownFields
-	sizeCache                protoimpl.SizeCache
+	// From apply version 8: a target of any kind, in place of http and probe.
+	Target        *AdapterTarget `protobuf:"bytes,13,opt,name=target,proto3" json:"target,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DestinationSpec) Reset() {
@@ -704,6 +706,77 @@ func (x *DestinationSpec) GetDeadLetterExportAttempts() uint32 {
 	return 0
 }
 
+func (x *DestinationSpec) GetTarget() *AdapterTarget {
+	if x != nil {
+		return x.Target
+	}
+	return nil
+}
+
+// A target that only its adapter understands.
+type AdapterTarget struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The adapter's name.
+	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	// The adapter's own encoding, without the values of secrets.
+	Spec []byte `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	// Of one attempt, in nanoseconds.
+	Timeout       int64 `protobuf:"varint,3,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AdapterTarget) Reset() {
+	*x = AdapterTarget{}
+	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AdapterTarget) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AdapterTarget) ProtoMessage() {}
+
+func (x *AdapterTarget) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AdapterTarget.ProtoReflect.Descriptor instead.
+func (*AdapterTarget) Descriptor() ([]byte, []int) {
+	return file_sealane_log_v1_catalog_command_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *AdapterTarget) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *AdapterTarget) GetSpec() []byte {
+	if x != nil {
+		return x.Spec
+	}
+	return nil
+}
+
+func (x *AdapterTarget) GetTimeout() int64 {
+	if x != nil {
+		return x.Timeout
+	}
+	return 0
+}
+
 // A webhook.
 type HttpTarget struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -727,7 +800,7 @@ type HttpTarget struct {
 
 func (x *HttpTarget) Reset() {
 	*x = HttpTarget{}
-	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[6]
+	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -739,7 +812,7 @@ func (x *HttpTarget) String() string {
 func (*HttpTarget) ProtoMessage() {}
 
 func (x *HttpTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[6]
+	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -752,7 +825,7 @@ func (x *HttpTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpTarget.ProtoReflect.Descriptor instead.
 func (*HttpTarget) Descriptor() ([]byte, []int) {
-	return file_sealane_log_v1_catalog_command_proto_rawDescGZIP(), []int{6}
+	return file_sealane_log_v1_catalog_command_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *HttpTarget) GetUrl() string {
@@ -817,7 +890,7 @@ type SecretHeader struct {
 
 func (x *SecretHeader) Reset() {
 	*x = SecretHeader{}
-	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[7]
+	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -829,7 +902,7 @@ func (x *SecretHeader) String() string {
 func (*SecretHeader) ProtoMessage() {}
 
 func (x *SecretHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[7]
+	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -842,7 +915,7 @@ func (x *SecretHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretHeader.ProtoReflect.Descriptor instead.
 func (*SecretHeader) Descriptor() ([]byte, []int) {
-	return file_sealane_log_v1_catalog_command_proto_rawDescGZIP(), []int{7}
+	return file_sealane_log_v1_catalog_command_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SecretHeader) GetName() string {
@@ -872,7 +945,7 @@ type Header struct {
 
 func (x *Header) Reset() {
 	*x = Header{}
-	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[8]
+	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -884,7 +957,7 @@ func (x *Header) String() string {
 func (*Header) ProtoMessage() {}
 
 func (x *Header) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[8]
+	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -897,7 +970,7 @@ func (x *Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Header.ProtoReflect.Descriptor instead.
 func (*Header) Descriptor() ([]byte, []int) {
-	return file_sealane_log_v1_catalog_command_proto_rawDescGZIP(), []int{8}
+	return file_sealane_log_v1_catalog_command_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Header) GetName() string {
@@ -929,7 +1002,7 @@ type SecretRef struct {
 
 func (x *SecretRef) Reset() {
 	*x = SecretRef{}
-	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[9]
+	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -941,7 +1014,7 @@ func (x *SecretRef) String() string {
 func (*SecretRef) ProtoMessage() {}
 
 func (x *SecretRef) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[9]
+	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -954,7 +1027,7 @@ func (x *SecretRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretRef.ProtoReflect.Descriptor instead.
 func (*SecretRef) Descriptor() ([]byte, []int) {
-	return file_sealane_log_v1_catalog_command_proto_rawDescGZIP(), []int{9}
+	return file_sealane_log_v1_catalog_command_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SecretRef) GetEnv() string {
@@ -997,7 +1070,7 @@ type Probe struct {
 
 func (x *Probe) Reset() {
 	*x = Probe{}
-	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[10]
+	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1009,7 +1082,7 @@ func (x *Probe) String() string {
 func (*Probe) ProtoMessage() {}
 
 func (x *Probe) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[10]
+	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1022,7 +1095,7 @@ func (x *Probe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Probe.ProtoReflect.Descriptor instead.
 func (*Probe) Descriptor() ([]byte, []int) {
-	return file_sealane_log_v1_catalog_command_proto_rawDescGZIP(), []int{10}
+	return file_sealane_log_v1_catalog_command_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Probe) GetUrl() string {
@@ -1081,7 +1154,7 @@ type DestinationLimits struct {
 
 func (x *DestinationLimits) Reset() {
 	*x = DestinationLimits{}
-	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[11]
+	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1093,7 +1166,7 @@ func (x *DestinationLimits) String() string {
 func (*DestinationLimits) ProtoMessage() {}
 
 func (x *DestinationLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[11]
+	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1106,7 +1179,7 @@ func (x *DestinationLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestinationLimits.ProtoReflect.Descriptor instead.
 func (*DestinationLimits) Descriptor() ([]byte, []int) {
-	return file_sealane_log_v1_catalog_command_proto_rawDescGZIP(), []int{11}
+	return file_sealane_log_v1_catalog_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DestinationLimits) GetMaxInFlight() uint32 {
@@ -1187,7 +1260,7 @@ const file_sealane_log_v1_catalog_command_proto_rawDesc = "" +
 	"\x11DeleteDestination\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
-	"\x05actor\x18\x03 \x01(\tR\x05actor\"\xc6\x04\n" +
+	"\x05actor\x18\x03 \x01(\tR\x05actor\"\xfd\x04\n" +
 	"\x0fDestinationSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\x04http\x18\x02 \x01(\v2\x1a.sealane.log.v1.HttpTargetR\x04http\x12+\n" +
@@ -1201,7 +1274,12 @@ const file_sealane_log_v1_catalog_command_proto_rawDesc = "" +
 	"\x15dead_letter_retention\x18\n" +
 	" \x01(\x03R\x13deadLetterRetention\x12,\n" +
 	"\x12dead_letter_export\x18\v \x01(\tR\x10deadLetterExport\x12=\n" +
-	"\x1bdead_letter_export_attempts\x18\f \x01(\rR\x18deadLetterExportAttempts\"\xb5\x02\n" +
+	"\x1bdead_letter_export_attempts\x18\f \x01(\rR\x18deadLetterExportAttempts\x125\n" +
+	"\x06target\x18\r \x01(\v2\x1d.sealane.log.v1.AdapterTargetR\x06target\"Q\n" +
+	"\rAdapterTarget\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04spec\x18\x02 \x01(\fR\x04spec\x12\x18\n" +
+	"\atimeout\x18\x03 \x01(\x03R\atimeout\"\xb5\x02\n" +
 	"\n" +
 	"HttpTarget\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x18\n" +
@@ -1248,7 +1326,7 @@ func file_sealane_log_v1_catalog_command_proto_rawDescGZIP() []byte {
 	return file_sealane_log_v1_catalog_command_proto_rawDescData
 }
 
-var file_sealane_log_v1_catalog_command_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_sealane_log_v1_catalog_command_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_sealane_log_v1_catalog_command_proto_goTypes = []any{
 	(*CatalogCommand)(nil),      // 0: sealane.log.v1.CatalogCommand
 	(*FoundCluster)(nil),        // 1: sealane.log.v1.FoundCluster
@@ -1256,59 +1334,61 @@ var file_sealane_log_v1_catalog_command_proto_goTypes = []any{
 	(*ApplyDestination)(nil),    // 3: sealane.log.v1.ApplyDestination
 	(*DeleteDestination)(nil),   // 4: sealane.log.v1.DeleteDestination
 	(*DestinationSpec)(nil),     // 5: sealane.log.v1.DestinationSpec
-	(*HttpTarget)(nil),          // 6: sealane.log.v1.HttpTarget
-	(*SecretHeader)(nil),        // 7: sealane.log.v1.SecretHeader
-	(*Header)(nil),              // 8: sealane.log.v1.Header
-	(*SecretRef)(nil),           // 9: sealane.log.v1.SecretRef
-	(*Probe)(nil),               // 10: sealane.log.v1.Probe
-	(*DestinationLimits)(nil),   // 11: sealane.log.v1.DestinationLimits
-	(*RegisterNode)(nil),        // 12: sealane.log.v1.RegisterNode
-	(*SetNodeState)(nil),        // 13: sealane.log.v1.SetNodeState
-	(*ChangePlacement)(nil),     // 14: sealane.log.v1.ChangePlacement
-	(*PreferLeader)(nil),        // 15: sealane.log.v1.PreferLeader
-	(*RegisterOperation)(nil),   // 16: sealane.log.v1.RegisterOperation
-	(*AdvanceOperation)(nil),    // 17: sealane.log.v1.AdvanceOperation
-	(*FinishOperation)(nil),     // 18: sealane.log.v1.FinishOperation
-	(*RecordTargets)(nil),       // 19: sealane.log.v1.RecordTargets
-	(*RaiseClusterVersion)(nil), // 20: sealane.log.v1.RaiseClusterVersion
-	(*OpenFeatures)(nil),        // 21: sealane.log.v1.OpenFeatures
-	(*ClusterNode)(nil),         // 22: sealane.log.v1.ClusterNode
-	(*Retry)(nil),               // 23: sealane.log.v1.Retry
-	(*Uncertainty)(nil),         // 24: sealane.log.v1.Uncertainty
-	(*Circuit)(nil),             // 25: sealane.log.v1.Circuit
+	(*AdapterTarget)(nil),       // 6: sealane.log.v1.AdapterTarget
+	(*HttpTarget)(nil),          // 7: sealane.log.v1.HttpTarget
+	(*SecretHeader)(nil),        // 8: sealane.log.v1.SecretHeader
+	(*Header)(nil),              // 9: sealane.log.v1.Header
+	(*SecretRef)(nil),           // 10: sealane.log.v1.SecretRef
+	(*Probe)(nil),               // 11: sealane.log.v1.Probe
+	(*DestinationLimits)(nil),   // 12: sealane.log.v1.DestinationLimits
+	(*RegisterNode)(nil),        // 13: sealane.log.v1.RegisterNode
+	(*SetNodeState)(nil),        // 14: sealane.log.v1.SetNodeState
+	(*ChangePlacement)(nil),     // 15: sealane.log.v1.ChangePlacement
+	(*PreferLeader)(nil),        // 16: sealane.log.v1.PreferLeader
+	(*RegisterOperation)(nil),   // 17: sealane.log.v1.RegisterOperation
+	(*AdvanceOperation)(nil),    // 18: sealane.log.v1.AdvanceOperation
+	(*FinishOperation)(nil),     // 19: sealane.log.v1.FinishOperation
+	(*RecordTargets)(nil),       // 20: sealane.log.v1.RecordTargets
+	(*RaiseClusterVersion)(nil), // 21: sealane.log.v1.RaiseClusterVersion
+	(*OpenFeatures)(nil),        // 22: sealane.log.v1.OpenFeatures
+	(*ClusterNode)(nil),         // 23: sealane.log.v1.ClusterNode
+	(*Retry)(nil),               // 24: sealane.log.v1.Retry
+	(*Uncertainty)(nil),         // 25: sealane.log.v1.Uncertainty
+	(*Circuit)(nil),             // 26: sealane.log.v1.Circuit
 }
 var file_sealane_log_v1_catalog_command_proto_depIdxs = []int32{
 	1,  // 0: sealane.log.v1.CatalogCommand.found_cluster:type_name -> sealane.log.v1.FoundCluster
 	3,  // 1: sealane.log.v1.CatalogCommand.apply_destination:type_name -> sealane.log.v1.ApplyDestination
 	4,  // 2: sealane.log.v1.CatalogCommand.delete_destination:type_name -> sealane.log.v1.DeleteDestination
 	2,  // 3: sealane.log.v1.CatalogCommand.create_namespace:type_name -> sealane.log.v1.CreateNamespace
-	12, // 4: sealane.log.v1.CatalogCommand.register_node:type_name -> sealane.log.v1.RegisterNode
-	13, // 5: sealane.log.v1.CatalogCommand.set_node_state:type_name -> sealane.log.v1.SetNodeState
-	14, // 6: sealane.log.v1.CatalogCommand.change_placement:type_name -> sealane.log.v1.ChangePlacement
-	15, // 7: sealane.log.v1.CatalogCommand.prefer_leader:type_name -> sealane.log.v1.PreferLeader
-	16, // 8: sealane.log.v1.CatalogCommand.register_operation:type_name -> sealane.log.v1.RegisterOperation
-	17, // 9: sealane.log.v1.CatalogCommand.advance_operation:type_name -> sealane.log.v1.AdvanceOperation
-	18, // 10: sealane.log.v1.CatalogCommand.finish_operation:type_name -> sealane.log.v1.FinishOperation
-	19, // 11: sealane.log.v1.CatalogCommand.record_targets:type_name -> sealane.log.v1.RecordTargets
-	20, // 12: sealane.log.v1.CatalogCommand.raise_version:type_name -> sealane.log.v1.RaiseClusterVersion
-	21, // 13: sealane.log.v1.CatalogCommand.open_features:type_name -> sealane.log.v1.OpenFeatures
-	22, // 14: sealane.log.v1.FoundCluster.founders:type_name -> sealane.log.v1.ClusterNode
+	13, // 4: sealane.log.v1.CatalogCommand.register_node:type_name -> sealane.log.v1.RegisterNode
+	14, // 5: sealane.log.v1.CatalogCommand.set_node_state:type_name -> sealane.log.v1.SetNodeState
+	15, // 6: sealane.log.v1.CatalogCommand.change_placement:type_name -> sealane.log.v1.ChangePlacement
+	16, // 7: sealane.log.v1.CatalogCommand.prefer_leader:type_name -> sealane.log.v1.PreferLeader
+	17, // 8: sealane.log.v1.CatalogCommand.register_operation:type_name -> sealane.log.v1.RegisterOperation
+	18, // 9: sealane.log.v1.CatalogCommand.advance_operation:type_name -> sealane.log.v1.AdvanceOperation
+	19, // 10: sealane.log.v1.CatalogCommand.finish_operation:type_name -> sealane.log.v1.FinishOperation
+	20, // 11: sealane.log.v1.CatalogCommand.record_targets:type_name -> sealane.log.v1.RecordTargets
+	21, // 12: sealane.log.v1.CatalogCommand.raise_version:type_name -> sealane.log.v1.RaiseClusterVersion
+	22, // 13: sealane.log.v1.CatalogCommand.open_features:type_name -> sealane.log.v1.OpenFeatures
+	23, // 14: sealane.log.v1.FoundCluster.founders:type_name -> sealane.log.v1.ClusterNode
 	5,  // 15: sealane.log.v1.ApplyDestination.spec:type_name -> sealane.log.v1.DestinationSpec
-	6,  // 16: sealane.log.v1.DestinationSpec.http:type_name -> sealane.log.v1.HttpTarget
-	23, // 17: sealane.log.v1.DestinationSpec.retry:type_name -> sealane.log.v1.Retry
-	24, // 18: sealane.log.v1.DestinationSpec.uncertainty:type_name -> sealane.log.v1.Uncertainty
-	10, // 19: sealane.log.v1.DestinationSpec.probe:type_name -> sealane.log.v1.Probe
-	11, // 20: sealane.log.v1.DestinationSpec.lane:type_name -> sealane.log.v1.DestinationLimits
-	25, // 21: sealane.log.v1.DestinationSpec.circuit:type_name -> sealane.log.v1.Circuit
-	8,  // 22: sealane.log.v1.HttpTarget.headers:type_name -> sealane.log.v1.Header
-	9,  // 23: sealane.log.v1.HttpTarget.signing_secrets:type_name -> sealane.log.v1.SecretRef
-	7,  // 24: sealane.log.v1.HttpTarget.secret_headers:type_name -> sealane.log.v1.SecretHeader
-	9,  // 25: sealane.log.v1.SecretHeader.value:type_name -> sealane.log.v1.SecretRef
-	26, // [26:26] is the sub-list for method output_type
-	26, // [26:26] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	7,  // 16: sealane.log.v1.DestinationSpec.http:type_name -> sealane.log.v1.HttpTarget
+	24, // 17: sealane.log.v1.DestinationSpec.retry:type_name -> sealane.log.v1.Retry
+	25, // 18: sealane.log.v1.DestinationSpec.uncertainty:type_name -> sealane.log.v1.Uncertainty
+	11, // 19: sealane.log.v1.DestinationSpec.probe:type_name -> sealane.log.v1.Probe
+	12, // 20: sealane.log.v1.DestinationSpec.lane:type_name -> sealane.log.v1.DestinationLimits
+	26, // 21: sealane.log.v1.DestinationSpec.circuit:type_name -> sealane.log.v1.Circuit
+	6,  // 22: sealane.log.v1.DestinationSpec.target:type_name -> sealane.log.v1.AdapterTarget
+	9,  // 23: sealane.log.v1.HttpTarget.headers:type_name -> sealane.log.v1.Header
+	10, // 24: sealane.log.v1.HttpTarget.signing_secrets:type_name -> sealane.log.v1.SecretRef
+	8,  // 25: sealane.log.v1.HttpTarget.secret_headers:type_name -> sealane.log.v1.SecretHeader
+	10, // 26: sealane.log.v1.SecretHeader.value:type_name -> sealane.log.v1.SecretRef
+	27, // [27:27] is the sub-list for method output_type
+	27, // [27:27] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_sealane_log_v1_catalog_command_proto_init() }
@@ -1341,7 +1421,7 @@ func file_sealane_log_v1_catalog_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_log_v1_catalog_command_proto_rawDesc), len(file_sealane_log_v1_catalog_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,49 @@
+// Package adapter says what the server needs of each kind of destination.
+//
+// Below the API a target is a kind and opaque bytes. Only the kind's package reads those bytes or its part of the public
+// Destination message. Package kinds lists the kinds of this build.
+package adapter
+
+import (
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/server/internal/config"
+	"github.com/sealane/sealane/server/internal/request"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// Kind is one kind of destination. Only the targets that its opener returns do I/O.
+type Kind interface {
+	// Name is the kind in stored destinations, and the name of its field in the public Destination message.
+	Name() string
+	// Parse sets the target of out from the kind's fields of in, and reports each field that is wrong.
+	Parse(c *request.Checker, in *sealanev1.Destination, out *catalog.Destination)
+	// Decode reads a stored specification.
+	Decode(spec []byte) (Definition, error)
+	// Describe names a target for people, without credentials. key is what Definition.Key returned.
+	Describe(key string) string
+	// Opener returns the function that opens this kind's targets on one node.
+	Opener(Node) delivery.SourceOpener
+}
+
+// Definition is a decoded target.
+type Definition interface {
+	// Key is equal for versions that send to the same place. They share readiness and a circuit.
+	Key() string
+	// Show sets the kind's fields of a destination whose other fields are set.
+	Show(*sealanev1.Destination)
+	// Secrets lists every secret that the target refers to.
+	Secrets() []Secret
+	// ReceiverKey is what an operator looks for at the receiver to find a generation of a message.
+	ReceiverKey(messageID string, generation uint32) *sealanev1.ReceiverKey
+}
+
+// Node is what a node gives its adapters.
+type Node struct {
+	Config *config.Config
+	// Secret resolves a reference for a namespace. Its errors hold neither paths nor values.
+	Secret func(namespace string, ref catalog.SecretRef) (string, error)
+	// MaxConns bounds the connections to all destinations; 0 leaves it to the adapter.
+	MaxConns int
+}

@@ -1,0 +1,60 @@
+package httpkind
+
+import (
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/server/internal/adapter"
+
+	webhook "github.com/sealane/sealane/delivery/http"
+)
+
+// Opener returns the function that opens webhooks. They share one bound on connections.
+func (Kind) Opener(n adapter.Node) delivery.SourceOpener {
+	shared := webhook.New(webhook.Options{
+		AllowPrivate: n.Config.AllowPrivateDestinations, AllowLoopback: n.Config.AllowLoopbackDestinations, MaxConns: n.MaxConns,
+		Secret: func(r webhook.SecretRef) (string, error) {
+			return n.Secret(r.Namespace, catalog.SecretRef{Env: r.Env, File: r.File, Encrypted: r.Encrypted})
+		},
+	})
+	return func(s delivery.Source) (delivery.Target, error) {
+		d, err := decode(s.Spec)
+		if err != nil {
+			return nil, err
+		}
+		return shared.Open(d.spec(s.Namespace))
+	}
+}
+
+// spec sets no bound on connections: the host keeps to the lane's limit, which is live while this version is pinned.
+func (d *definition) spec(namespace string) webhook.Spec {
+	spec := webhook.Spec{URL: d.URL, Strict: d.StatusVerdicts == catalog.VerdictsStrict, TLSPin: d.TLSPin}
+	for _, kv := range d.Headers {
+		spec.Headers = append(spec.Headers, webhook.Header{Name: kv.Name, Value: kv.Value})
+	}
+	for _, ref := range d.SigningSecrets {
+		spec.Secrets = append(spec.Secrets, secretRef(namespace, ref))
+	}
+	for _, s := range d.SecretHeaders {
+		spec.SecretHeaders = append(spec.SecretHeaders, webhook.SecretHeader{Name: s.Name, Value: secretRef(namespace, s.Value)})
+	}
+	if p := d.Probe; p != nil {
+		spec.Probe = &webhook.Probe{
+			URL: p.URL, Found: statuses(p.Found), Absent: statuses(p.Absent),
+			Rules: policy.Probe{AbsentIsAuthoritative: p.AbsentIsAuthoritative, InFlightBound: p.InFlightBound},
+		}
+	}
+	return spec
+}
+
+func secretRef(namespace string, r catalog.SecretRef) webhook.SecretRef {
+	return webhook.SecretRef{Env: r.Env, File: r.File, Encrypted: r.Encrypted, Namespace: namespace}
+}
+
+func statuses(list []uint32) []int {
+	out := make([]int, len(list))
+	for i, s := range list {
+		out[i] = int(s)
+	}
+	return out
+}

@@ -1,0 +1,87 @@
+// Package kinds lists the kinds of destination in this build, and finds the one that a request or a record names.
+package kinds
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/server/internal/adapter"
+	"github.com/sealane/sealane/server/internal/adapter/httpkind"
+	"github.com/sealane/sealane/server/internal/request"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// all is the one place where an adapter is added to the server.
+var all = []adapter.Kind{httpkind.Kind{}}
+
+func find(name string) (adapter.Kind, error) {
+	for _, k := range all {
+		if k.Name() == name {
+			return k, nil
+		}
+	}
+	return nil, fmt.Errorf("%w: %q", delivery.ErrUnknownAdapter, name)
+}
+
+// Registry returns the openers of all kinds for one node.
+func Registry(n adapter.Node) *delivery.Registry {
+	r := &delivery.Registry{}
+	for _, k := range all {
+		r.RegisterSource(k.Name(), k.Opener(n))
+	}
+	return r
+}
+
+// Parse sets the target of out. If in has none, out has none either, which the catalog refuses.
+func Parse(c *request.Checker, in *sealanev1.Destination, out *catalog.Destination) {
+	m := in.ProtoReflect()
+	field := m.WhichOneof(m.Descriptor().Oneofs().ByName("adapter"))
+	if field == nil {
+		return
+	}
+	k, err := find(string(field.Name()))
+	if err != nil {
+		c.Fail(string(field.Name()), "is not an adapter of this build")
+		return
+	}
+	k.Parse(c, in, out)
+}
+
+// Decode reads the specification of a target.
+func Decode(kind string, spec []byte) (adapter.Definition, error) {
+	k, err := find(kind)
+	if err != nil {
+		return nil, err
+	}
+	return k.Decode(spec)
+}
+
+// Target is a stored target together with what its adapter reads from it.
+type Target struct {
+	catalog.Target
+	adapter.Definition
+}
+
+// TargetOf decodes the target of a destination.
+func TargetOf(d *catalog.Destination) (t Target, err error) {
+	if t.Target, err = d.AdapterTarget(); err == nil {
+		t.Definition, err = Decode(t.Kind, t.Spec)
+	}
+	return t, err
+}
+
+// LaneKey identifies the target in a lane's record.
+func (t Target) LaneKey() string { return t.Kind + " " + t.Key() }
+
+// Describe names the target that has a LaneKey, without credentials.
+func Describe(laneKey string) string {
+	name, key, _ := strings.Cut(laneKey, " ")
+	k, err := find(name)
+	if err != nil {
+		return name
+	}
+	return k.Describe(key)
+}

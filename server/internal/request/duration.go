@@ -1,0 +1,34 @@
+package request
+
+import (
+	"math"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+)
+
+// Duration reads an optional duration. What is absent takes the default; an explicit zero is refused where it could be taken for absent.
+func (c *Checker) Duration(field string, d *durationpb.Duration) time.Duration {
+	if d == nil {
+		return 0
+	}
+	v := c.AnyDuration(field, d)
+	if v == 0 {
+		c.Fail(field, "must be more than 0s; leave it out for the default")
+	}
+	return v
+}
+
+// AnyDuration reads a duration that may be zero.
+func (c *Checker) AnyDuration(field string, d *durationpb.Duration) time.Duration {
+	if d.CheckValid() != nil {
+		c.Fail(field, "is not a valid duration")
+		return 1
+	}
+	v := d.AsDuration()
+	if v == math.MaxInt64 || v == math.MinInt64 {
+		c.Fail(field, "is out of range")
+		return 1
+	}
+	return v
+}
