@@ -161,3 +161,24 @@ func TestPreflightRefusals(t *testing.T) {
 		t.Errorf("%d %v", code, out)
 	}
 }
+
+// Targets are found by their IDs, which have gaps once a lane has dropped some.
+func TestPreflightAfterTargetsWereDropped(t *testing.T) {
+	b, recv := startNode(t), newReceiver(t)
+	var ids []string
+	for _, path := range []string{"/a", "/b", "/c"} {
+		b.apply(t, "out", recv.URL+path)
+		ids = append(ids, b.submit(t, &sealanev1.SubmitRequest{Destination: "out"}).GetMessageId())
+		b.await(t, ids[len(ids)-1], sealanev1.GenerationState_DELIVERED)
+	}
+	l, err := b.query.GetLane(t.Context(), &sealanev1.GetLaneRequest{Destination: "out"})
+	if err != nil || len(l.GetLane().GetTargets()) != 1 {
+		t.Fatalf("%v, %v; want one target", l, err)
+	}
+	for _, id := range ids {
+		p, err := b.control.Preflight(t.Context(), &sealanev1.PreflightRequest{Id: id, Action: sealanev1.IntendedAction_replay})
+		if err != nil || !p.GetAllowed() {
+			t.Errorf("%v, %v", p, err)
+		}
+	}
+}

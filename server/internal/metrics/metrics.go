@@ -263,8 +263,10 @@ func (c *Circuits) Observe(m *Metrics, r shard.Reader, effects []shard.Effect) {
 			m.readErrors.Inc() // only a number is lost: whoever needs the lane reads it again and meets the error
 			continue
 		}
-		if ok && int(e.Target) <= len(rec.Targets) {
-			c.now(m, circuitKey{e.Lane, e.Target}, rec.Targets[e.Target-1].Circuit.Phase)
+		if key, t := (circuitKey{e.Lane, e.Target}), rec.Target(e.Target); ok && t != nil {
+			c.now(m, key, t.Circuit.Phase)
+		} else {
+			delete(c.phases, key) // the lane has dropped the target
 		}
 	}
 }

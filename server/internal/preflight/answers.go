@@ -116,7 +116,7 @@ func (p *preflight) laneReady() (*sealanev1.PreflightAnswer, error) {
 	const q = sealanev1.PreflightQuestion_LANE_READY
 	g := p.looked.Generation
 	rec, ok, err := shard.GetLane(p.v.State, g.Lane)
-	if err == nil && (!ok || g.Target == 0 || int(g.Target) > len(rec.Targets)) {
+	if err == nil && !ok {
 		err = fmt.Errorf("%w: lane %d of %s", shard.ErrCorrupt, g.Lane, p.ID)
 	}
 	if err != nil {
@@ -126,7 +126,11 @@ func (p *preflight) laneReady() (*sealanev1.PreflightAnswer, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := l.GetTargets()[g.Target-1]
+	// A lane forgets a target that nothing uses. It would begin again with a closed circuit.
+	t := &sealanev1.LaneTarget{Readiness: sealanev1.Readiness_RECOVERING, Circuit: convert.CircuitOf(&shard.TargetRecord{})}
+	if i := slices.IndexFunc(rec.Targets, func(r shard.TargetRecord) bool { return r.ID == g.Target }); i >= 0 {
+		t = l.GetTargets()[i]
+	}
 	no := sealanev1.PreflightVerdict_NO
 	switch {
 	case l.GetGate() != sealanev1.Gate_OPEN:
@@ -134,7 +138,7 @@ func (p *preflight) laneReady() (*sealanev1.PreflightAnswer, error) {
 	case t.GetBlocked() != nil:
 		return p.say(q, no, nil, "The target is not as the destination says: %s %s.", t.GetBlocked().GetClass(), t.GetBlocked().GetDetail()), nil
 	case t.GetCircuit().GetPhase() != sealanev1.CircuitPhase_CLOSED:
-		return p.say(q, no, nil, "The target's circuit is %s after %s.", t.GetCircuit().GetPhase(), cmp.Or(rec.Targets[g.Target-1].LastError, "failures")), nil
+		return p.say(q, no, nil, "The target's circuit is %s after %s.", t.GetCircuit().GetPhase(), cmp.Or(t.GetCircuit().GetLastErrorClass(), "failures")), nil
 	case t.GetReadiness() == sealanev1.Readiness_READY:
 		return p.say(q, sealanev1.PreflightVerdict_YES, nil, "The lane is open, and its target was reached and verified."), nil
 	case t.GetReadiness() == sealanev1.Readiness_RECOVERING:
