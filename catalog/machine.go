@@ -186,6 +186,9 @@ func applyDestination(st State, m *meta, c *ApplyDestination) (Result, error) {
 			return Result{Version: last}, err
 		}
 	}
+	if verdict, err := checkReuse(st, m, &last); verdict != nil || err != nil {
+		return Result{Err: verdict}, err
+	}
 	if verdict := checkTarget(m.version, &last, &c.Spec); verdict != nil {
 		return Result{Err: verdict}, nil
 	}

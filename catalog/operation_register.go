@@ -70,7 +70,7 @@ func registerOperation(st State, m *meta, c *RegisterOperation) (Result, error) 
 	if err := c.Kind.checkAvailable(m.version); err != nil {
 		return Result{Err: err}, nil
 	}
-	targets, work, verdict, err := c.targets(st)
+	targets, work, verdict, err := c.targets(st, c.removes(m))
 	if err != nil || verdict != nil {
 		return Result{Err: verdict}, err
 	}
@@ -88,13 +88,14 @@ func registerOperation(st State, m *meta, c *RegisterOperation) (Result, error) 
 	if err := forgetOperation(st, m, open, (&Operation{Work: work, Owner: owner}).owner()); err != nil {
 		return Result{}, err
 	}
-	var cancelled *Operation
+	var first Result // of what the operation does as it is registered
 	if c.Kind == CancelOperation {
-		r, err := cancelOperation(st, m, c)
-		if err != nil || r.Err != nil {
-			return r, err
-		}
-		cancelled = r.Operation
+		first, err = cancelOperation(st, m, c)
+	} else if c.removes(m) {
+		first, err = deleteFor(st, m, c)
+	}
+	if err != nil || first.Err != nil {
+		return first, err
 	}
 	m.LastOperation++
 	m.Operations++
@@ -102,8 +103,8 @@ func registerOperation(st State, m *meta, c *RegisterOperation) (Result, error) 
 		ID: c.ID, Hash: hash, Kind: c.Kind, Params: c.Params, Work: work, Actor: c.Actor, Reason: c.Reason, State: OperationRegistered,
 		Sequence: m.LastOperation, RegisteredIndex: m.index, RegisteredAt: m.Clock, Targets: targets, Owner: owner,
 	}
-	if cancelled != nil {
-		next.cancels(cancelled)
+	if first.Operation != nil {
+		next.cancels(first.Operation)
 	}
 	if err := st.Set(sequenceKey(keyOperationOrder, next.Sequence), []byte(c.ID)); err != nil {
 		return Result{}, err
@@ -113,7 +114,9 @@ func registerOperation(st State, m *meta, c *RegisterOperation) (Result, error) 
 			return Result{}, err
 		}
 	}
-	return saveOperation(st, m, &next)
+	r, err := saveOperation(st, m, &next)
+	r.Version = first.Version
+	return r, err
 }
 
 func (c *RegisterOperation) check() error {
@@ -143,13 +146,13 @@ func (c *RegisterOperation) check() error {
 }
 
 // targets freezes what the operation works on. work is what the record keeps of c.Work.
-func (c *RegisterOperation) targets(r Reader) (targets []OperationTarget, work *controlops.Work, verdict, err error) {
+func (c *RegisterOperation) targets(r Reader, removes bool) (targets []OperationTarget, work *controlops.Work, verdict, err error) {
 	if c.Work == nil {
 		targets, verdict, err = targetsOf(r, c.Kind, &c.Params)
 		return targets, nil, verdict, err
 	}
 	kept := *c.Work
-	targets, verdict, err = workTargets(r, &kept)
+	targets, verdict, err = workTargets(r, &kept, removes)
 	kept.Messages, kept.Named = nil, uint32(len(c.Work.Messages))
 	return targets, &kept, verdict, err
 }

@@ -38,7 +38,7 @@ func GetWork(r Reader, id string) (*controlops.Work, error) {
 }
 
 // workTargets freezes the shards that an operation works on, and the version that "latest" stands for where one destination is named.
-func workTargets(r Reader, w *controlops.Work) (targets []OperationTarget, verdict, err error) {
+func workTargets(r Reader, w *controlops.Work, removes bool) (targets []OperationTarget, verdict, err error) {
 	cluster, _, err := GetCluster(r)
 	if err != nil {
 		return nil, nil, err
@@ -54,7 +54,7 @@ func workTargets(r Reader, w *controlops.Work) (targets []OperationTarget, verdi
 		if err != nil {
 			return nil, nil, err
 		}
-		if verdict := refuseDestination(w, &last, ok); verdict != nil {
+		if verdict := refuseDestination(w, &last, ok); verdict != nil && !(removes && ok) {
 			return nil, verdict, nil
 		}
 		if w.Version == controlops.VersionLatest {

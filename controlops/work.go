@@ -215,3 +215,9 @@ func (w *Work) Targets(slots []uint16, shards uint32) []uint16 {
 	slices.Sort(out)
 	return slices.Compact(out)
 }
+
+// RemovesDestination reports whether the operation deletes its destination and leaves nothing pending. That is a
+// CloseLane of all slots whose verdict gives up what is UNCERTAIN.
+func (w *Work) RemovesDestination() bool {
+	return w != nil && w.Kind == CloseLane && w.AllSlots && w.Verdict == shard.ResolveDeadLetter && !w.DryRun
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/lane"
 )
 
@@ -24,13 +25,16 @@ func (t *tx) closeStep(p *page) error {
 		t.gate(p, l, lane.GateEventClose) // one that is closed already stays so
 	}
 	left := p.take()
-	if len(p.op.Cursor) > 0 || p.op.Steps == 1 {
+	if len(p.op.Cursor) > 0 && p.op.Cursor[0] == keyOrder || p.op.Steps == 1 {
 		if left, err = t.closeWaiting(p, lanes, left); err != nil || left == 0 {
 			return err
 		}
 	}
 	if left, err = t.closeDue(p, lanes, left); err != nil || left == 0 {
 		return err
+	}
+	if p.Verdict == ResolveDeadLetter && t.follows(rules.DestinationRemoval) {
+		return t.giveUpRest(p, lanes, left)
 	}
 	p.op.Done = true
 	p.outstanding(lanes)

@@ -23,6 +23,9 @@ func (t *tx) installDestination(c *InstallDestination) (Result, error) {
 	if any && newest >= d.Version {
 		return Result{Deduplicated: known}, nil
 	}
+	if err := t.reopenLanes(d); err != nil {
+		return Result{}, err
+	}
 	e := newRecord(10)
 	e.uint(d.Version)
 	if err := t.st.Set(newestKey(t.key(), d.Namespace, d.Name), e.b); err != nil {

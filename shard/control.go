@@ -60,7 +60,7 @@ type ControlStep struct {
 	AllowDuplicate bool   // Replay: also what may have been delivered
 	Version        uint64 // Replay: destination version of the new generations, 0: the one they had, or NewestVersion; Repin: the version to move to
 
-	// for Resolve
+	// for Resolve; CloseLane with ResolveDeadLetter also ends what is in flight or UNCERTAIN
 	Verdict  ResolveVerdict
 	Evidence string // what the operator offers as proof, recorded as an override unless something verifies it
 }

@@ -22,7 +22,7 @@ type Rule Version
 const (
 	// OptionalFields lets a shard record carry tagged fields, so that a new field needs no new record format.
 	OptionalFields Rule = 8
-	// EvidenceDetails stores an adapter's key-value details, such as request IDs, with the evidence of an attempt.
+	// EvidenceDetails stores an attempt's duration, response body and key-value details with its evidence.
 	EvidenceDetails Rule = 8
 	// ReplayKeepsKeyOrder replays messages in their original order within each ordering key, however they are selected.
 	ReplayKeepsKeyOrder Rule = 8
@@ -38,6 +38,10 @@ const (
 	MaintenanceOperations Rule = 8
 	// AdapterTargets lets a destination name any adapter kind with an opaque specification.
 	AdapterTargets Rule = 8
+	// MessageHeaders stores a message's own headers and its tracestate.
+	MessageHeaders Rule = 8
+	// DestinationRemoval lets close_lane delete its destination, and reopens closed lanes when the name is used again.
+	DestinationRemoval Rule = 8
 )
 
 // Has reports whether a group at this version follows the rule.

@@ -169,6 +169,9 @@ func (m *Model) install(d *shard.Destination, r shard.Result) {
 	if slices.ContainsFunc(have, func(v *shard.Destination) bool { return v.Version == d.Version }) {
 		return
 	}
+	if last := m.newest(d.Namespace, d.Name); last != nil && last.Deleted && !d.Deleted && d.Version > last.Version {
+		m.reuseName(d)
+	}
 	c := *d
 	have = append(have, &c)
 	slices.SortFunc(have, func(a, b *shard.Destination) int { return int(int64(a.Version) - int64(b.Version)) })

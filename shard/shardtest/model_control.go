@@ -4,6 +4,7 @@ import (
 	"reflect"
 
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 )
@@ -212,6 +213,19 @@ func (m *Model) resolve(c *shard.ControlStep, it shard.OperationItem) {
 			if r.State != shard.StateDeadLettered {
 				m.fail("giving up on %s-%d made it %s", it.Ref.ID, g.number, r.State)
 			}
+		}
+	}
+}
+
+// reuseName is the only way in which a closed lane may open.
+func (m *Model) reuseName(d *shard.Destination) {
+	for l := range m.closed {
+		if l.namespace != d.Namespace || l.destination != d.Name || !m.version.Has(rules.DestinationRemoval) {
+			continue
+		}
+		if now, _, err := shard.LaneByName(m.state, l.namespace, l.destination, l.slot); err == nil && now.Gate != lane.GateClosed {
+			delete(m.closed, l)
+			delete(m.paused, l)
 		}
 	}
 }

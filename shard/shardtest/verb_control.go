@@ -37,6 +37,9 @@ func (s *Script) control(a args) (shard.Command, error) {
 	do := a.text("do", "")
 	if action, ok := laneActions[do]; ok {
 		c.Action, c.Selection.Destination = action, a.first()
+		if a.has("give_up") {
+			c.Verdict = shard.ResolveDeadLetter
+		}
 		if !a.has("all") {
 			c.Selection.Slots = []uint32{uint32(a.num("slot", uint64(a.slot())))}
 		}

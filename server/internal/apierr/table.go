@@ -136,6 +136,7 @@ var errorTable = []Row{
 	{err: catalog.ErrNotFound, code: codes.NotFound, Reason: reasonNotFound},
 	{err: catalog.ErrSpreadFixed, code: codes.FailedPrecondition, Reason: "SPREAD_FIXED"},
 	{err: catalog.ErrExport, code: codes.FailedPrecondition, Reason: "EXPORT_DESTINATION_INVALID"},
+	{err: catalog.ErrBeingRemoved, code: codes.FailedPrecondition, Reason: reasonInUse},
 	{err: catalog.ErrExportedTo, code: codes.FailedPrecondition, Reason: reasonInUse},
 	{err: catalog.ErrFull, code: codes.ResourceExhausted, Reason: "TOO_MANY_DESTINATIONS"},
 	{err: catalog.ErrNotFounded, code: codes.Unavailable, Reason: "CLUSTER_NOT_FOUNDED"},

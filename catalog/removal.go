@@ -1,0 +1,41 @@
+package catalog
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/sealane/sealane/controlops"
+	"github.com/sealane/sealane/internal/rules"
+)
+
+// ErrBeingRemoved means that the lanes of a deleted destination are still being closed. Try again later.
+var ErrBeingRemoved = errors.New("catalog: destination is still being removed")
+
+// removes reports whether registering the operation also deletes its destination.
+func (c *RegisterOperation) removes(m *meta) bool {
+	return m.version.Has(rules.DestinationRemoval) && c.Work.RemovesDestination()
+}
+
+// deleteFor deletes the destination of a removal. One that is deleted already stays so, and a removal that was
+// cancelled can be finished by another.
+func deleteFor(st State, m *meta, c *RegisterOperation) (Result, error) {
+	r, err := deleteDestination(st, m, &DeleteDestination{Namespace: c.Work.Namespace, Name: c.Work.Destination, Actor: c.Actor})
+	if errors.Is(r.Err, ErrNotFound) {
+		r.Err = nil
+	}
+	return r, err
+}
+
+// checkReuse refuses the name of a deleted destination while an operation may still close its lanes.
+func checkReuse(r Reader, m *meta, last *Version) (verdict, err error) {
+	if !last.Deleted || !m.version.Has(rules.DestinationRemoval) {
+		return nil, nil
+	}
+	open, err := OpenOperations(r)
+	for _, o := range open {
+		if w := o.Work; w != nil && w.Kind == controlops.CloseLane && w.Namespace == last.Namespace && w.Destination == last.Spec.Name {
+			return fmt.Errorf("%w: %q can be used again when its close_lane operation is done", ErrBeingRemoved, w.Destination), nil
+		}
+	}
+	return nil, err
+}
