@@ -35,6 +35,10 @@ type Message struct {
 	Attributes map[string]string
 	// Traceparent is a W3C traceparent, passed on. Empty: none.
 	Traceparent string
+	// Tracestate is the W3C tracestate that goes with Traceparent, up to 512 bytes.
+	Tracestate string
+	// Headers are sent with every attempt. The destination must allow each name in http.forward_headers.
+	Headers map[string]string
 }
 
 // Accepted is the first answer: the message is durable, and Sealane is responsible for it.
@@ -62,6 +66,7 @@ func (c *Client) request(m Message) *sealanev1.SubmitRequest {
 	r := &sealanev1.SubmitRequest{
 		Destination: m.Destination, Payload: m.Payload, ContentType: m.ContentType, IdempotencyKey: m.IdempotencyKey,
 		OrderingKey: m.OrderingKey, SubmitBy: timestamppb.New(m.SubmitBy), Attributes: m.Attributes, Traceparent: m.Traceparent,
+		Tracestate: m.Tracestate, Headers: m.Headers,
 	}
 	if !m.DeliverAt.IsZero() {
 		r.DeliverAt = timestamppb.New(m.DeliverAt)

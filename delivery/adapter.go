@@ -35,6 +35,9 @@ type Request struct {
 	Attributes  []Attribute
 	TraceParent string
 	OrderingKey string
+	TraceState  string
+	// Headers are the message's own, with names in lower case. An adapter sends those that its target allows.
+	Headers []Attribute
 }
 
 // Statements of evidence: what kind of proof it is. The set is closed.
@@ -63,6 +66,8 @@ type Evidence struct {
 	At           time.Time // when the outcome was known
 	// Headers picks what helps to find the request in the receiver's logs: its date and its ids for it. Bounded and cleaned.
 	Headers []Attribute
+	// Body is the beginning of a response that was not a success: valid UTF-8 of at most 2 KiB, without secrets.
+	Body string
 }
 
 // Outcome is what is known about one attempt. It is always a legal pair (policy.LegalOutcome).

@@ -14,6 +14,9 @@ type Source struct {
 	Namespace string
 	// Spec is the adapter's own encoding of the target.
 	Spec []byte
+	// Credentials is the specification of a newer version that sends to the same place. If it is set, the target uses
+	// its credentials in place of those in Spec.
+	Credentials []byte
 }
 
 // SourceOpener is an Opener that is also told whose target it opens.

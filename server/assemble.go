@@ -51,7 +51,7 @@ func (n *Node) assemble() {
 // services makes the public API.
 func (n *Node) services() *frontend.Services {
 	return &frontend.Services{
-		Delivery:    ingest.New(n.cfg, n.metrics, n.groups, n.reader, n.refusing),
+		Delivery:    ingest.New(n.cfg, n.metrics, n.groups, n.reader, n.upgrader, n.refusing),
 		Query:       query.New(n.groups, n.reader, n.refusing),
 		Destination: admin.NewDestinationService(n.cfg, n.groups, n.installer, n.upgrader),
 		Control:     admin.NewControlService(n.proc, n.groups, n.reader, n.controller, n.upgrader),

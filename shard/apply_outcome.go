@@ -84,7 +84,7 @@ func legalised(o Outcome) Outcome {
 		o.SideEffect, o.Disposition = policy.Unknown, policy.AdapterBug
 		o.Evidence.Rule, o.Evidence.Statement = "ADAPTER_ILLEGAL_OUTCOME", "NONE"
 	}
-	o.Evidence.Detail = cut(o.Evidence.Detail)
+	o.Evidence.truncate()
 	return o
 }
 

@@ -1,8 +1,10 @@
 package shard
 
 import (
+	"fmt"
 	"time"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
 )
@@ -10,6 +12,9 @@ import (
 // submit takes responsibility for a message, or says why not. The order is shape, dedup, validation, quota (DESIGN 3): a retry of what was
 // accepted is never refused for a limit that was reached since.
 func (t *tx) submit(c *Submit) (Result, error) {
+	if (len(c.Headers) > 0 || c.TraceState != "") && !t.follows(rules.MessageHeaders) {
+		return Result{}, fmt.Errorf("%w: message headers at apply version %d", ErrUnknownCommand, t.meta.applyVersion())
+	}
 	if rej := c.shape(); rej != nil {
 		return Result{Rejected: rej}, nil
 	}
@@ -125,6 +130,7 @@ func (t *tx) accept(c *Submit, d *Destination, l *LaneRecord) (Result, error) {
 	m := &Message{
 		ID: c.ID, Namespace: c.Namespace, Destination: c.Destination, Slot: c.Slot, Lane: l.ID, OrderingKey: c.OrderingKey,
 		IdempotencyKey: c.IdempotencyKey, ContentType: c.ContentType, TraceParent: c.TraceParent, Attributes: c.Attributes,
+		TraceState: c.TraceState, Headers: c.Headers,
 		PayloadHash: c.PayloadHash, PayloadBytes: uint64(len(c.Payload)), DeliverAt: c.DeliverAt, ExpireAt: c.ExpireAt,
 		AcceptedAt: t.now, AcceptedIndex: t.e.Index, Current: 1, Kept: 1,
 	}

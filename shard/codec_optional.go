@@ -28,16 +28,20 @@ const hasOptional = 0x80
 type fieldTag uint64
 
 const (
-	tagApplyVersion    fieldTag = 1  // ShardMeta
-	tagEvidenceDetails fieldTag = 2  // Evidence
-	tagEmbedded        fieldTag = 3  // a record within a record; see embed
-	tagTargetUses      fieldTag = 4  // TargetRecord: uses plus one, if they are counted
-	tagLastDropped     fieldTag = 5  // LaneRecord
-	tagCauseState      fieldTag = 6  // orderHead
-	tagCause           fieldTag = 7  // orderHead
-	tagOriginalPlace   fieldTag = 8  // Message
-	tagQueued          fieldTag = 9  // OperationRecord
-	tagSelected        fieldTag = 10 // OperationRecord
+	tagApplyVersion     fieldTag = 1  // ShardMeta
+	tagEvidenceDetails  fieldTag = 2  // Evidence
+	tagEmbedded         fieldTag = 3  // a record within a record; see embed
+	tagTargetUses       fieldTag = 4  // TargetRecord: uses plus one, if they are counted
+	tagLastDropped      fieldTag = 5  // LaneRecord
+	tagCauseState       fieldTag = 6  // orderHead
+	tagCause            fieldTag = 7  // orderHead
+	tagOriginalPlace    fieldTag = 8  // Message
+	tagQueued           fieldTag = 9  // OperationRecord
+	tagSelected         fieldTag = 10 // OperationRecord
+	tagTraceState       fieldTag = 11 // Message
+	tagHeaders          fieldTag = 12 // Message
+	tagEvidenceBody     fieldTag = 13 // Evidence
+	tagEvidenceDuration fieldTag = 14 // Evidence
 )
 
 // optional adds a field at the current position, unless its value is empty.

@@ -13,7 +13,8 @@ import (
 func extendedCodecs() []recordCodec {
 	details := func(v string) Details { return NewDetails(Attribute{"id", v}) }
 	m, g, l, x, o := fullMessage(), fullGeneration(), fullLane(), fullExport(), fullOperation()
-	m.place = "place"
+	m.place, m.TraceState, m.Headers = "place", "a=b", []Attribute{{"ce-id", "1"}}
+	g.Newest.Outcome.Evidence.Body, g.Newest.Outcome.Evidence.DurationMicros = "body", 300
 	g.Newest.Resolutions[0].Evidence.Details = details("second evidence only")
 	l.lastDropped, l.Targets[1].counted, l.Targets[1].uses = 3, true, 4
 	x.Last.Outcome.Evidence.Details, x.Late.Outcome.Evidence.Details = details("last"), details("late")

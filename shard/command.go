@@ -44,7 +44,9 @@ type Submit struct {
 	OrderingKey    string
 	IdempotencyKey string // empty: the message is never deduplicated
 	ContentType    string
-	TraceParent    string // carried along, not part of what is compared
+	TraceParent    string      // carried along, not part of what is compared
+	TraceState     string      // as TraceParent; from apply version 8
+	Headers        []Attribute // sorted by name; from apply version 8
 	Attributes     []Attribute
 	Payload        []byte
 	PayloadHash    [32]byte    // SHA-256 of Payload
@@ -124,7 +126,11 @@ type Evidence struct {
 	RemoteAddr   string
 	BytesWritten uint64
 	At           policy.Time // the sender's clock when it was observed; informational
-	Details      Details     // must be empty while the shard is at apply version 7
+
+	// The rest must be zero while the shard is at apply version 7.
+	Details        Details
+	Body           string // the beginning of the response, as text; apply cuts it to MaxBodyBytes
+	DurationMicros uint64 // from the first byte written to the outcome
 }
 
 // Outcome is what is known about one attempt: two closed dimensions and their evidence (DESIGN 4).

@@ -98,6 +98,8 @@ func difference(c *Submit, m *Message) string {
 		return "content_type"
 	case !slices.Equal(c.Attributes, m.Attributes):
 		return "attributes"
+	case !slices.Equal(c.Headers, m.Headers):
+		return "headers"
 	case c.DeliverAt != m.DeliverAt:
 		return "deliver_at"
 	case c.ExpireAt != m.ExpireAt:

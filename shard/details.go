@@ -108,3 +108,19 @@ func (d Details) All() iter.Seq2[string, string] {
 		}
 	}
 }
+
+// HasDetails reports whether the evidence has anything that apply version 7 cannot store.
+func (e *Evidence) HasDetails() bool {
+	return !e.Details.IsZero() || e.Body != "" || e.DurationMicros != 0
+}
+
+// DropDetails removes what apply version 7 cannot store.
+func (e *Evidence) DropDetails() { e.Details, e.Body, e.DurationMicros = Details{}, "", 0 }
+
+// truncate cuts the texts of the evidence to their limits.
+func (e *Evidence) truncate() {
+	e.Detail = cut(e.Detail)
+	if len(e.Body) > MaxBodyBytes {
+		e.Body = strings.ToValidUTF8(e.Body[:MaxBodyBytes], "")
+	}
+}

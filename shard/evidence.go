@@ -48,7 +48,7 @@ func (t *tx) attachEvidence(c *AttachEvidence) (Result, error) {
 		return Result{Ref: ref, Rejected: ErrOutcomeIllegal.with("side_effect", "evidence says PUBLISHED or NOT_PUBLISHED")}, nil
 	}
 	r := Resolution{SideEffect: c.SideEffect, Evidence: c.Evidence, Override: c.Override, Actor: cut(c.Actor), Reason: cut(c.Reason)}
-	r.Evidence.Detail = cut(r.Evidence.Detail)
+	r.Evidence.truncate()
 	if a.has(&r) {
 		return Result{Ref: ref, Attempt: a.Number, State: g.State, Deduplicated: true}, nil
 	}

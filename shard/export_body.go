@@ -116,16 +116,23 @@ func (w *jsonText) deadLetter(m *Message, l *DeadLetter) {
 	w.text("ordering_key", m.OrderingKey)
 	w.text("idempotency_key", m.IdempotencyKey)
 	w.text("content_type", m.ContentType)
-	w.name("attributes")
+	w.pairs("attributes", m.Attributes)
+	if len(m.Headers) > 0 {
+		w.pairs("headers", m.Headers)
+	}
+	w.number("payload_size", m.PayloadBytes)
+}
+
+func (w *jsonText) pairs(name string, list []Attribute) {
+	w.name(name)
 	w.open('[')
-	for _, a := range m.Attributes {
+	for _, a := range list {
 		w.open('{')
 		w.text("name", a.Name)
 		w.text("value", a.Value)
 		w.close('}')
 	}
 	w.close(']')
-	w.number("payload_size", m.PayloadBytes)
 }
 
 func (w *jsonText) attempt(a *Attempt) {

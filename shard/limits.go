@@ -20,6 +20,10 @@ const (
 	// MaxContentTypeBytes and MaxTraceParentBytes bound the two headers that are carried along.
 	MaxContentTypeBytes = 255
 	MaxTraceParentBytes = 255
+	// MaxTraceStateBytes is the length that the W3C asks every system to pass on.
+	MaxTraceStateBytes = 512
+	// MaxBodyBytes bounds what evidence keeps of a response.
+	MaxBodyBytes = 2 << 10
 	// MaxHorizon is how far in the future deliver_at may lie, and MaxExpiry how far expire_at.
 	MaxHorizon = 366 * 24 * time.Hour
 	MaxExpiry  = 2 * MaxHorizon

@@ -92,6 +92,8 @@ type Message struct {
 	IdempotencyKey string
 	ContentType    string
 	TraceParent    string
+	TraceState     string
+	Headers        []Attribute
 	Attributes     []Attribute
 	PayloadHash    [32]byte
 	PayloadBytes   uint64

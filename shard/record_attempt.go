@@ -22,12 +22,15 @@ func (e *encoder) evidence(v *Evidence) {
 	e.uint(v.BytesWritten)
 	e.time(v.At)
 	e.optional(tagEvidenceDetails, []byte(v.Details.encoded))
+	e.optional(tagEvidenceBody, []byte(v.Body))
+	e.optionalUint(tagEvidenceDuration, v.DurationMicros)
 }
 
 func (d *decoder) evidence() Evidence {
 	return Evidence{
 		Rule: d.text(), Statement: d.text(), ErrorClass: d.text(), Detail: d.text(), Status: d.u32(),
 		RemoteAddr: d.text(), BytesWritten: d.uint(), At: d.time(), Details: d.details(),
+		Body: string(d.optional(tagEvidenceBody)), DurationMicros: d.optionalUint(tagEvidenceDuration, 1<<64-1),
 	}
 }
 

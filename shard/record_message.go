@@ -11,11 +11,7 @@ func encodeMessage(space []byte, m *Message) []byte {
 	e.text(m.IdempotencyKey)
 	e.text(m.ContentType)
 	e.text(m.TraceParent)
-	e.uint(uint64(len(m.Attributes)))
-	for _, a := range m.Attributes {
-		e.text(a.Name)
-		e.text(a.Value)
-	}
+	e.pairs(m.Attributes)
 	e.raw(m.PayloadHash[:])
 	e.uint(m.PayloadBytes)
 	e.time(m.DeliverAt)
@@ -28,6 +24,12 @@ func encodeMessage(space []byte, m *Message) []byte {
 	e.bool(m.MayBeDelivered)
 	e.bytes(m.Small)
 	e.optional(tagOriginalPlace, []byte(m.place))
+	e.optional(tagTraceState, []byte(m.TraceState))
+	if len(m.Headers) > 0 {
+		var list encoder
+		list.pairs(m.Headers)
+		e.optional(tagHeaders, list.b)
+	}
 	return e.b
 }
 
@@ -43,12 +45,7 @@ func decodeMessage(b []byte) (*Message, error) {
 	m.IdempotencyKey = d.text()
 	m.ContentType = d.text()
 	m.TraceParent = d.text()
-	if n := d.count(); n > 0 {
-		m.Attributes = make([]Attribute, n)
-		for i := range m.Attributes {
-			m.Attributes[i] = Attribute{Name: d.text(), Value: d.text()}
-		}
-	}
+	m.Attributes = d.pairs()
 	d.fixed(m.PayloadHash[:])
 	m.PayloadBytes = d.uint()
 	m.DeliverAt = d.time()
@@ -63,7 +60,32 @@ func decodeMessage(b []byte) (*Message, error) {
 		m.Small = d.take(n)
 	}
 	m.place = string(d.optional(tagOriginalPlace))
+	m.TraceState = string(d.optional(tagTraceState))
+	if b := d.optional(tagHeaders); b != nil {
+		list := decoder{b: b}
+		if m.Headers = list.pairs(); list.finish() != nil || m.Headers == nil {
+			d.fail("malformed headers")
+		}
+	}
 	return m, d.finish()
+}
+
+func (e *encoder) pairs(list []Attribute) {
+	e.uint(uint64(len(list)))
+	for _, a := range list {
+		e.text(a.Name)
+		e.text(a.Value)
+	}
+}
+
+func (d *decoder) pairs() (list []Attribute) {
+	if n := d.count(); n > 0 {
+		list = make([]Attribute, n)
+		for i := range list {
+			list[i] = Attribute{Name: d.text(), Value: d.text()}
+		}
+	}
+	return list
 }
 
 func encodeGeneration(space []byte, g *Generation) []byte {

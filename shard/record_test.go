@@ -6,14 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/datadriven"
+	"pgregory.net/rapid"
+
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
-	"pgregory.net/rapid"
 )
 
 // recordCodec is one kind of record, for the tests that hold for all of them.
@@ -140,6 +142,9 @@ func fullMessage() *Message {
 }
 
 func fixMessage(m *Message) {
+	if len(m.Headers) == 0 {
+		m.Headers = nil
+	}
 	if len(m.Attributes) == 0 {
 		m.Attributes = nil
 	}
@@ -262,6 +267,9 @@ func fixDestination(d *Destination) {
 // TestGoldenSamplesAreFull: every field of a sample is set, so that the golden bytes show where each one goes.
 func TestGoldenSamplesAreFull(t *testing.T) {
 	for _, c := range recordCodecs {
+		if slices.ContainsFunc(recordCodecs, func(x recordCodec) bool { return x.name == "extended "+c.name }) {
+			continue // that sample has the optional fields too
+		}
 		v := reflect.ValueOf(c.full).Elem()
 		for i := range v.NumField() {
 			if v.Field(i).IsZero() && v.Type().Field(i).IsExported() { // the others are optional: see extendedCodecs

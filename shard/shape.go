@@ -1,5 +1,9 @@
 package shard
 
+import (
+	"cmp"
+)
+
 // Shape is what can be said of a command without any state: sizes. The door refuses such a command with a full answer; here it is refused
 // again, before it becomes a key, because an entry that the store cannot take would stop the shard on every replica.
 
@@ -19,15 +23,22 @@ func (c *Submit) shape() *Rejection {
 		return tooLong("traceparent", MaxTraceParentBytes)
 	case len(c.Payload) > MaxPayloadBytes:
 		return tooLong("payload", MaxPayloadBytes)
-	case len(c.Attributes) > MaxAttributes:
-		return ErrInvalidArgument.with("attributes", "must be at most %d", MaxAttributes)
+	case len(c.TraceState) > MaxTraceStateBytes:
+		return tooLong("tracestate", MaxTraceStateBytes)
+	}
+	return cmp.Or(pairsShape("attributes", c.Attributes), pairsShape("headers", c.Headers))
+}
+
+func pairsShape(field string, pairs []Attribute) *Rejection {
+	if len(pairs) > MaxAttributes {
+		return ErrInvalidArgument.with(field, "must be at most %d", MaxAttributes)
 	}
 	total := 0
-	for _, a := range c.Attributes {
+	for _, a := range pairs {
 		total += len(a.Name) + len(a.Value)
 	}
 	if total > MaxAttributeBytes {
-		return ErrInvalidArgument.with("attributes", "must be at most %d bytes together", MaxAttributeBytes)
+		return ErrInvalidArgument.with(field, "must be at most %d bytes together", MaxAttributeBytes)
 	}
 	return nil
 }

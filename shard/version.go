@@ -45,7 +45,7 @@ func checkSupported(version uint32) error {
 
 // checkDetails stops at details in a version 7 log, as a released replica does, even if they would not be stored.
 func (t *tx) checkDetails(e *Evidence) error {
-	if !e.Details.IsZero() && !t.follows(rules.EvidenceDetails) {
+	if e.HasDetails() && !t.follows(rules.EvidenceDetails) {
 		return fmt.Errorf("%w: evidence details at apply version %d", ErrUnknownCommand, t.meta.applyVersion())
 	}
 	return nil

@@ -23,8 +23,8 @@ A submit without a verdict is tried again with the same idempotency key until --
 been accepted: the command says so, prints the key, and exits with 5.`
 
 type submission struct {
-	payload, file, contentType, key, ordering, deliver, expire, traceparent string
-	attributes                                                              []string
+	payload, file, contentType, key, ordering, deliver, expire, traceparent, tracestate string
+	attributes, headers                                                                 []string
 }
 
 func (a *app) messageSubmit() *cobra.Command {
@@ -55,12 +55,15 @@ func (a *app) messageSubmit() *cobra.Command {
 	f.StringVar(&s.expire, "expire-at", "", "last instant of an attempt: a time, or a duration from now")
 	f.StringArrayVar(&s.attributes, "attribute", nil, "NAME=VALUE, passed on as sealane-attr-NAME; may be repeated, up to 64")
 	f.StringVar(&s.traceparent, "traceparent", "", "W3C traceparent that is passed on")
+	f.StringVar(&s.tracestate, "tracestate", "", "W3C tracestate that goes with --traceparent")
+	f.StringArrayVar(&s.headers, "header", nil, "NAME=VALUE, a header that the destination's http.forward_headers allows; may be repeated")
 	return c
 }
 
 func (a *app) submission(cmd *cobra.Command, destination string, s submission) (client.Message, error) {
 	m := client.Message{
 		Destination: destination, ContentType: s.contentType, IdempotencyKey: s.key, OrderingKey: s.ordering, Traceparent: s.traceparent,
+		Tracestate: s.tracestate,
 	}
 	deliver, err := a.timeFlag("deliver-at", s.deliver)
 	if err != nil {
@@ -76,21 +79,30 @@ func (a *app) submission(cmd *cobra.Command, destination string, s submission) (
 	if expire != nil {
 		m.ExpireAt = expire.AsTime()
 	}
-	for _, pair := range s.attributes {
-		name, value, ok := strings.Cut(pair, "=")
-		if !ok {
-			return m, usagef("attribute is %q, want NAME=VALUE", pair)
-		}
-		if _, twice := m.Attributes[name]; twice {
-			return m, usagef("attribute %q stands twice", name)
-		}
-		if m.Attributes == nil {
-			m.Attributes = make(map[string]string, len(s.attributes))
-		}
-		m.Attributes[name] = value
+	if m.Attributes, err = pairsFlag("attribute", s.attributes); err != nil {
+		return m, err
+	}
+	if m.Headers, err = pairsFlag("header", s.headers); err != nil {
+		return m, err
 	}
 	m.Payload, err = a.payload(cmd, s)
 	return m, err
+}
+
+// pairsFlag reads the values of a repeated NAME=VALUE flag.
+func pairsFlag(flag string, pairs []string) (map[string]string, error) {
+	out := make(map[string]string, len(pairs))
+	for _, pair := range pairs {
+		name, value, ok := strings.Cut(pair, "=")
+		if !ok {
+			return nil, usagef("%s is %q, want NAME=VALUE", flag, pair)
+		}
+		if _, twice := out[name]; twice {
+			return nil, usagef("%s %q stands twice", flag, name)
+		}
+		out[name] = value
+	}
+	return out, nil
 }
 
 // payload reads the payload from where the flags say.

@@ -289,7 +289,8 @@ func (h *Host) fill(c *claim) bool {
 func (c *claim) render(s *shard.Submit) {
 	c.delivery = Delivery{
 		MessageID: s.ID.String(), Generation: c.item.ref.Generation, Attempt: c.item.attempt, Payload: s.Payload, ContentType: s.ContentType,
-		Attributes: s.Attributes, TraceParent: s.TraceParent, OrderingKey: s.OrderingKey,
+		Attributes: s.Attributes, Headers: s.Headers, TraceParent: s.TraceParent, TraceState: s.TraceState,
+		OrderingKey: s.OrderingKey,
 	}
 	c.admitted(c.item)
 }
@@ -313,7 +314,8 @@ func (h *Host) load(c *claim) bool {
 	m := d.Message
 	c.delivery = Delivery{
 		MessageID: m.ID.String(), Generation: it.ref.Generation, Attempt: it.attempt, Payload: d.Payload, ContentType: m.ContentType,
-		Attributes: m.Attributes, TraceParent: m.TraceParent, OrderingKey: m.OrderingKey,
+		Attributes: m.Attributes, Headers: m.Headers, TraceParent: m.TraceParent, TraceState: m.TraceState,
+		OrderingKey: m.OrderingKey,
 	}
 	c.admitted(it)
 	return true

@@ -73,6 +73,8 @@ type Delivery struct {
 	Attributes  []shard.Attribute
 	TraceParent string
 	OrderingKey string
+	TraceState  string
+	Headers     []shard.Attribute
 }
 
 // ConnectFailure is why no connection could be made.

@@ -27,8 +27,8 @@ func (s *settlement) command() shard.Command {
 
 // enqueue has an outcome of c proposed in this turn.
 func (h *Host) enqueue(c *claim, o shard.Outcome) {
-	if !o.Evidence.Details.IsZero() && !h.follows(rules.EvidenceDetails) {
-		o.Evidence.Details = shard.Details{} // a replica of the first release would stop at them
+	if o.Evidence.HasDetails() && !h.follows(rules.EvidenceDetails) {
+		o.Evidence.DropDetails() // a replica of the first release would stop at them
 	}
 	s := &c.settle
 	if s.claim != nil {

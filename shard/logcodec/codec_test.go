@@ -6,18 +6,21 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/datadriven"
-	logv1 "github.com/sealane/sealane/api/gen/sealane/log/v1"
-	"github.com/sealane/sealane/policy"
-	"github.com/sealane/sealane/shard"
-	"github.com/sealane/sealane/shard/logcodec"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"pgregory.net/rapid"
+
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard"
+	"github.com/sealane/sealane/shard/logcodec"
+
+	logv1 "github.com/sealane/sealane/api/gen/sealane/log/v1"
 )
 
 var sampleID = shard.NewMessageID(0x0102030405060708, 0x0a0b, 0x0c0d0e0f1011, [10]byte{1, 2, 3, 4, 5, 6, 7, 8, 9, 10})
@@ -99,7 +102,8 @@ func TestSamplesAreFull(t *testing.T) {
 		seen[c.Kind()] = true
 		v := reflect.ValueOf(c).Elem()
 		for i := range v.NumField() {
-			if v.Field(i).IsZero() {
+			// The samples are of version 7; TestRoundTrip covers the fields that came later.
+			if v.Field(i).IsZero() && !slices.Contains([]string{"TraceState", "Headers"}, v.Type().Field(i).Name) {
 				t.Errorf("the sample of %T leaves out %s", c, v.Type().Field(i).Name)
 			}
 		}
@@ -193,6 +197,9 @@ func generators() map[string]func(t *rapid.T) shard.Command {
 		"submit": func(t *rapid.T) shard.Command {
 			c := rapid.Make[shard.Submit]().Draw(t, "command")
 			c.ID = drawID(t)
+			if len(c.Headers) == 0 {
+				c.Headers = nil
+			}
 			if len(c.Attributes) == 0 {
 				c.Attributes = nil
 			}

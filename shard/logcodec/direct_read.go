@@ -304,6 +304,10 @@ func (r *reader) evidence() (e shard.Evidence) {
 		case 9:
 			details, err := shard.ParseDetails(r.text(kind))
 			e.Details, r.ok = details, r.ok && err == nil
+		case 10:
+			e.Body = r.text(kind)
+		case 11:
+			e.DurationMicros = r.varint(kind, 1<<64-1)
 		default:
 			r.ok = false
 		}

@@ -52,6 +52,7 @@ func frequent(t *rapid.T) shard.Command {
 			Rule: text("rule"), Statement: text("statement"), ErrorClass: text("class"), Detail: text("detail"), Status: u32("status"), RemoteAddr: text("address"),
 			BytesWritten: rapid.Uint64().Draw(t, "written"), At: policy.Time(rapid.Int64().Draw(t, "at")),
 			Details: shard.NewDetails(rapid.SliceOf(rapid.Make[shard.Attribute]()).Draw(t, "details")...),
+			Body:    text("body"), DurationMicros: rapid.Uint64().Draw(t, "duration"),
 		},
 	}}
 }

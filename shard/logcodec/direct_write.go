@@ -126,6 +126,7 @@ func (w *writer) submit(c *shard.Submit) {
 	w.fixed(12, int64(c.DeliverAt))
 	w.fixed(13, int64(c.ExpireAt))
 	w.fixed(14, int64(c.SubmitBy))
+	w.bad = w.bad || len(c.Headers) > 0 || c.TraceState != "" // left to the general codec
 }
 
 func (w *writer) attribute(a *shard.Attribute) {
@@ -178,4 +179,6 @@ func (w *writer) evidence(e *shard.Evidence) {
 	w.varint(7, e.BytesWritten)
 	w.fixed(8, int64(e.At))
 	w.text(9, e.Details.Encoded())
+	w.text(10, e.Body)
+	w.varint(11, e.DurationMicros)
 }

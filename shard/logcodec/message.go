@@ -11,18 +11,29 @@ import (
 func stamp(ns int64) policy.Time { return policy.Time(ns) }
 
 func submitToLog(c *shard.Submit) *logv1.Submit {
-	m := &logv1.Submit{
+	return &logv1.Submit{
 		Id: c.ID[:], Namespace: c.Namespace, Destination: c.Destination, Slot: c.Slot, OrderingKey: c.OrderingKey,
 		IdempotencyKey: c.IdempotencyKey, ContentType: c.ContentType, TraceParent: c.TraceParent, Payload: c.Payload,
 		PayloadHash: c.PayloadHash[:], DeliverAt: int64(c.DeliverAt), ExpireAt: int64(c.ExpireAt), SubmitBy: int64(c.SubmitBy),
+		Attributes: pairsToLog(c.Attributes), Headers: pairsToLog(c.Headers), TraceState: c.TraceState,
 	}
-	if len(c.Attributes) > 0 {
-		m.Attributes = make([]*logv1.Attribute, len(c.Attributes))
-		for i, a := range c.Attributes {
-			m.Attributes[i] = &logv1.Attribute{Name: a.Name, Value: a.Value}
+}
+
+func pairsToLog(list []shard.Attribute) (out []*logv1.Attribute) {
+	for _, a := range list {
+		out = append(out, &logv1.Attribute{Name: a.Name, Value: a.Value})
+	}
+	return out
+}
+
+func pairsFromLog(list []*logv1.Attribute) (out []shard.Attribute, err error) {
+	for _, a := range list {
+		if err := known(a); err != nil {
+			return nil, err
 		}
+		out = append(out, shard.Attribute{Name: a.Name, Value: a.Value})
 	}
-	return m
+	return out, nil
 }
 
 func submitFromLog(m *logv1.Submit) (*shard.Submit, error) {
@@ -38,17 +49,13 @@ func submitFromLog(m *logv1.Submit) (*shard.Submit, error) {
 		ID: id, Namespace: m.Namespace, Destination: m.Destination, Slot: m.Slot, OrderingKey: m.OrderingKey,
 		IdempotencyKey: m.IdempotencyKey, ContentType: m.ContentType, TraceParent: m.TraceParent, Payload: m.Payload,
 		PayloadHash: hash, DeliverAt: stamp(m.DeliverAt), ExpireAt: stamp(m.ExpireAt), SubmitBy: stamp(m.SubmitBy),
+		TraceState: m.TraceState,
 	}
-	if len(m.Attributes) > 0 {
-		c.Attributes = make([]shard.Attribute, len(m.Attributes))
-		for i, a := range m.Attributes {
-			if err := known(a); err != nil {
-				return nil, err
-			}
-			c.Attributes[i] = shard.Attribute{Name: a.Name, Value: a.Value}
-		}
+	if c.Attributes, err = pairsFromLog(m.Attributes); err != nil {
+		return nil, err
 	}
-	return c, nil
+	c.Headers, err = pairsFromLog(m.Headers)
+	return c, err
 }
 
 func rescheduleFromLog(m *logv1.Reschedule) (*shard.Reschedule, error) {
@@ -122,7 +129,7 @@ func outcomeFromLog(m *logv1.Outcome) (shard.Outcome, error) {
 func evidenceToLog(e *shard.Evidence) *logv1.Evidence {
 	return &logv1.Evidence{
 		Rule: e.Rule, Statement: e.Statement, ErrorClass: e.ErrorClass, Detail: e.Detail, Status: e.Status, RemoteAddr: e.RemoteAddr,
-		BytesWritten: e.BytesWritten, At: int64(e.At), Details: e.Details.Encoded(),
+		BytesWritten: e.BytesWritten, At: int64(e.At), Details: e.Details.Encoded(), Body: e.Body, DurationMicros: e.DurationMicros,
 	}
 }
 
@@ -136,7 +143,7 @@ func evidenceFromLog(m *logv1.Evidence) (shard.Evidence, error) {
 	}
 	return shard.Evidence{
 		Rule: m.Rule, Statement: m.Statement, ErrorClass: m.ErrorClass, Detail: m.Detail, Status: m.Status, RemoteAddr: m.RemoteAddr,
-		BytesWritten: m.BytesWritten, At: stamp(m.At), Details: details,
+		BytesWritten: m.BytesWritten, At: stamp(m.At), Details: details, Body: m.Body, DurationMicros: m.DurationMicros,
 	}, known(m)
 }
 

@@ -48,7 +48,7 @@ var serverRules = []room{
 		"shard/logcodec", "storage"),
 	component("peerapi", "./upgrade", "./cluster", "./disk", "./group", "./peers", "./read", "./request", "replication",
 		"replication/peer", "shard/host", "shard/logcodec"),
-	component("ingest", "./auth", "./convert", "./group", "./metrics", "./read", "./request", "replication"),
+	component("ingest", "./adapter/kinds", "./upgrade", "./auth", "./convert", "./group", "./metrics", "./read", "./request", "replication"),
 	component("query", "./adapter/kinds", "./auth", "./convert", "./group", "./read", "./request", "shard/host"),
 	component("preflight", "./auth", "./convert", "./group", "./query", "./read", "./request"),
 	component("admin", "./adapter/kinds", "./upgrade", "./auth", "./controller", "./convert", "./destinations", "./group", "./preflight",

@@ -35,6 +35,11 @@ type Definition interface {
 	Show(*sealanev1.Destination)
 	// Secrets lists every secret that the target refers to.
 	Secrets() []Secret
+	// Warnings lists what is legal and probably not intended, each beginning with its field. secret gives the value of
+	// an encrypted secret; variables and files are not read for a caller, who could learn from it what a node has.
+	Warnings(secret func(catalog.SecretRef) (value string, ok bool)) []string
+	// Forwards reports whether a message may bring its own header of this name, which is in lower case.
+	Forwards(header string) bool
 	// ReceiverKey is what an operator looks for at the receiver to find a generation of a message.
 	ReceiverKey(messageID string, generation uint32) *sealanev1.ReceiverKey
 }

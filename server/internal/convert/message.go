@@ -30,12 +30,7 @@ func MessageOf(v *shard.MessageView, number uint16, withPayload bool) *sealanev1
 		PayloadSha256: hex.EncodeToString(m.PayloadHash[:]), DeliverAt: Timestamp(m.DeliverAt), ExpireAt: Timestamp(m.ExpireAt),
 		AcceptedAt: Timestamp(m.AcceptedAt), AcceptedPosition: PositionText(number, m.AcceptedIndex), Generation: m.Current,
 		TrimmedUnknownAttempts: m.TrimmedUnknown,
-	}
-	if len(m.Attributes) > 0 {
-		out.Attributes = make(map[string]string, len(m.Attributes))
-		for _, a := range m.Attributes {
-			out.Attributes[a.Name] = a.Value
-		}
+		Attributes:             pairsOf(m.Attributes), Headers: pairsOf(m.Headers), Tracestate: m.TraceState,
 	}
 	if withPayload {
 		out.Payload = v.Payload
@@ -127,10 +122,23 @@ func outcomeOf(a *shard.Attempt, number uint16) *sealanev1.Outcome {
 }
 
 func evidenceOf(e *shard.Evidence) *sealanev1.Evidence {
-	return &sealanev1.Evidence{
+	out := &sealanev1.Evidence{
 		Rule: e.Rule, Statement: e.Statement, Status: e.Status, ErrorClass: e.ErrorClass, Detail: e.Detail, RemoteAddress: e.RemoteAddr,
 		BytesWritten: e.BytesWritten, ObservedAt: Timestamp(e.At), Details: maps.Collect(e.Details.All()),
+		ResponseBody: e.Body,
 	}
+	if e.DurationMicros > 0 {
+		out.Duration = durationpb.New(time.Duration(e.DurationMicros) * time.Microsecond)
+	}
+	return out
+}
+
+func pairsOf(list []shard.Attribute) map[string]string {
+	out := make(map[string]string, len(list))
+	for _, a := range list {
+		out[a.Name] = a.Value
+	}
+	return out
 }
 
 // line is one line of a history before it is cut and converted. Lines of one entry keep the order of what they speak of.

@@ -181,12 +181,10 @@ func isRawSubmit(path string) bool {
 	return strings.HasPrefix(path, "/v1/destinations/") && strings.HasSuffix(path, "/messages")
 }
 
-// restHeader passes on the one header of a REST call that services look at.
+// restHeader passes on the headers of a REST call that services look at.
 func restHeader(name string) (string, bool) {
-	if strings.EqualFold(name, "traceparent") {
-		return "traceparent", true
-	}
-	return "", false
+	name = strings.ToLower(name)
+	return name, name == "traceparent" || name == "tracestate"
 }
 
 func static(contentType string, body []byte) http.HandlerFunc {

@@ -35,9 +35,9 @@ func (g *gateway) submitRaw(w http.ResponseWriter, r *http.Request) {
 		g.answerError(w, r, apierr.WithStatus(err, apierr.SubmitStatus(err, true)))
 		return
 	}
-	ctx := r.Context()
+	ctx := request.WithRawHeaders(r.Context(), r.Header)
 	if v := r.Header.Values("Traceparent"); len(v) == 1 {
-		ctx = metadata.NewOutgoingContext(ctx, metadata.Pairs("traceparent", v[0]))
+		ctx = metadata.NewOutgoingContext(ctx, metadata.MD{"traceparent": v, "tracestate": r.Header.Values("Tracestate")})
 	}
 	out, err := g.delivery.Submit(ctx, m)
 	if err != nil {
@@ -152,7 +152,7 @@ func rawSubmitOperation() map[string]any {
 	}
 	return map[string]any{
 		"summary":     "Submits the body of the request as the payload, byte for byte.",
-		"description": "Attributes are given as headers Sealane-Attr-<name>. An error whose details hold a SubmitErrorDetail with NOT_ACCEPTED means that the message was certainly not accepted; after any other error submit again with the same Idempotency-Key.",
+		"description": "Attributes are given as headers Sealane-Attr-<name>. Headers that the destination lists in http.forward_headers are passed on. An error whose details hold a SubmitErrorDetail with NOT_ACCEPTED means that the message was certainly not accepted; after any other error submit again with the same Idempotency-Key.",
 		"operationId": "DeliveryService_SubmitRaw",
 		"tags":        []string{"DeliveryService"},
 		"consumes":    []string{"*/*"},
@@ -166,6 +166,7 @@ func rawSubmitOperation() map[string]any {
 			header(headerExpireAt, "Last instant at which an attempt may be admitted, RFC 3339."),
 			header(headerSubmitBy, "A submit that is stamped later than this is refused, RFC 3339."),
 			header("traceparent", "W3C trace context that is passed on with every attempt."),
+			header("tracestate", "W3C trace state that goes with traceparent."),
 		},
 		"responses": map[string]any{
 			"200":     answer("Durable, and Sealane is responsible for it.", "SubmitResponse"),

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"time"
 
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/sealane/sealane/catalog"
@@ -20,6 +19,7 @@ import (
 	"github.com/sealane/sealane/server/internal/metrics"
 	"github.com/sealane/sealane/server/internal/read"
 	"github.com/sealane/sealane/server/internal/request"
+	"github.com/sealane/sealane/server/internal/upgrade"
 	"github.com/sealane/sealane/server/internal/wait"
 	"github.com/sealane/sealane/shard"
 
@@ -33,6 +33,7 @@ type Service struct {
 	metrics  *metrics.Metrics
 	groups   *group.Set
 	reader   *read.Reader
+	upgrader *upgrade.Upgrader
 	draining <-chan struct{} // closed when the node begins to stop
 	random   randomPool
 }
@@ -40,13 +41,13 @@ type Service struct {
 // New returns the service.
 func New(
 	cfg *config.Config, m *metrics.Metrics, groups *group.Set, reader *read.Reader,
-	draining <-chan struct{},
+	upgrader *upgrade.Upgrader, draining <-chan struct{},
 ) *Service {
-	return &Service{cfg: cfg, metrics: m, groups: groups, reader: reader, draining: draining}
+	return &Service{cfg: cfg, metrics: m, groups: groups, reader: reader, upgrader: upgrader, draining: draining}
 }
 
 // prepare turns a request into a command for the shard that will hold the message. Its errors are certain: nothing was proposed.
-func (s *Service) prepare(ctx context.Context, lookup *group.Lookup, namespace, trace string, m *sealanev1.SubmitRequest) (*shard.Submit, *group.Shard, error) {
+func (s *Service) prepare(ctx context.Context, lookup *group.Lookup, e *envelope, m *sealanev1.SubmitRequest) (*shard.Submit, *group.Shard, error) {
 	now := time.Now()
 	if wait.IsClosed(s.draining) {
 		return nil, nil, apierr.ErrDraining
@@ -56,21 +57,22 @@ func (s *Service) prepare(ctx context.Context, lookup *group.Lookup, namespace, 
 	if err := c.Err(); err != nil {
 		return nil, nil, err
 	}
-	d, err := lookup.Destination(ctx, namespace, cmd.Destination)
+	d, err := lookup.Destination(ctx, e.namespace, cmd.Destination)
 	if err != nil {
 		return nil, nil, apierr.FieldError("destination", err)
 	}
 	if err := checkSubmitBy(cmd, d, now); err != nil {
 		return nil, nil, err
 	}
-	cmd.Namespace = namespace
-	if cmd.TraceParent == "" {
-		cmd.TraceParent = trace
+	if err := setHeaders(cmd, &d.Spec, e.rawHeaders); err != nil {
+		return nil, nil, err
 	}
+	cmd.Namespace = e.namespace
+	s.setTrace(cmd, e)
 	var random [10]byte
 	s.random.read(random[:])
 	cmd.Slot = catalog.SlotOf(cmd.OrderingKey, cmd.IdempotencyKey, random[:], d.Spec.Lane.Spread)
-	r := s.groups.ShardOfSlot(namespace, cmd.Destination, cmd.Slot)
+	r := s.groups.ShardOfSlot(e.namespace, cmd.Destination, cmd.Slot)
 	cmd.ID = shard.NewMessageID(s.groups.Cluster.Incarnation, r.Number, now.UnixMilli(), random)
 	cmd.PayloadHash = sha256.Sum256(cmd.Payload)
 	return cmd, r, nil
@@ -89,8 +91,8 @@ func checkSubmitBy(cmd *shard.Submit, d catalog.Version, now time.Time) error {
 
 // Submit submits one message.
 func (s *Service) Submit(ctx context.Context, m *sealanev1.SubmitRequest) (*sealanev1.SubmitResponse, error) {
-	lookup := s.groups.NewLookup()
-	cmd, r, err := s.prepare(ctx, &lookup, auth.NamespaceOf(ctx), traceOf(ctx), m)
+	lookup, e := s.groups.NewLookup(), envelopeOf(ctx)
+	cmd, r, err := s.prepare(ctx, &lookup, &e, m)
 	if err != nil {
 		s.metrics.InvalidSubmits(1)
 		return nil, apierr.SubmitStatus(err, true).Err()
@@ -117,18 +119,6 @@ func submitAnswer(r *group.Shard, res shard.Result, err error) (*sealanev1.Submi
 	}, nil
 }
 
-// traceOf is the call's own traceparent, if it has a valid one. By the W3C's rules an invalid one is as good as none.
-func traceOf(ctx context.Context) string {
-	md, ok := metadata.FromIncomingContext(ctx)
-	if !ok {
-		return ""
-	}
-	if v := md.Get("traceparent"); len(v) == 1 && request.ValidTraceparent(v[0]) {
-		return v[0]
-	}
-	return ""
-}
-
 // SubmitBatch submits several messages at once; each has its own result, in the order of the request.
 func (s *Service) SubmitBatch(ctx context.Context, b *sealanev1.SubmitBatchRequest) (*sealanev1.SubmitBatchResponse, error) {
 	if err := checkBatch(b.GetMessages()); err != nil {
@@ -143,10 +133,10 @@ func (s *Service) SubmitBatch(ctx context.Context, b *sealanev1.SubmitBatchReque
 	}
 	answers := make(chan verdict, len(b.Messages)) // room for all: a callback never blocks
 	out := &sealanev1.SubmitBatchResponse{Results: make([]*sealanev1.SubmitResult, len(b.Messages))}
-	namespace, trace := auth.NamespaceOf(ctx), traceOf(ctx)
+	e := envelopeOf(ctx)
 	waiting, lookup := 0, s.groups.NewLookup()
 	for i, m := range b.Messages {
-		cmd, r, err := s.prepare(ctx, &lookup, namespace, trace, m)
+		cmd, r, err := s.prepare(ctx, &lookup, &e, m)
 		if err != nil {
 			s.metrics.InvalidSubmits(1)
 			out.Results[i] = submitResult(nil, apierr.SubmitStatus(err, true))

@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/sealane/sealane/server/internal/apierr"
-	"github.com/sealane/sealane/server/internal/auth"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/request"
 	"github.com/sealane/sealane/server/internal/wait"
@@ -27,16 +26,16 @@ const MaxStreamInFlight = 2048
 // costs neither a goroutine nor a channel operation of its own.
 func (s *Service) SubmitStream(stream sealanev1.DeliveryService_SubmitStreamServer) error {
 	ctx := stream.Context()
-	st := &submitStream{s: s, namespace: auth.NamespaceOf(ctx), trace: traceOf(ctx), wake: make(chan struct{}, 1), room: make(chan struct{}, 1)}
+	st := &submitStream{s: s, envelope: envelopeOf(ctx), wake: make(chan struct{}, 1), room: make(chan struct{}, 1)}
 	go st.receive(ctx, stream)
 	return st.send(ctx, stream)
 }
 
 // submitStream is one stream under way.
 type submitStream struct {
-	s                *Service
-	namespace, trace string
-	wake, room       chan struct{} // hold one: results are ready, in flight went down
+	s          *Service
+	envelope   envelope
+	wake, room chan struct{} // hold one: results are ready, in flight went down
 
 	mu       sync.Mutex
 	ready    []*sealanev1.SubmitStreamResult
@@ -100,7 +99,7 @@ func (st *submitStream) enter(ctx context.Context) error {
 }
 
 func (st *submitStream) propose(ctx context.Context, lookup *group.Lookup, sequence uint64, m *sealanev1.SubmitRequest) {
-	cmd, r, err := st.s.prepare(ctx, lookup, st.namespace, st.trace, m)
+	cmd, r, err := st.s.prepare(ctx, lookup, &st.envelope, m)
 	if err != nil {
 		st.s.metrics.InvalidSubmits(1)
 		st.answer(streamResult(sequence, nil, apierr.SubmitStatus(err, true)))

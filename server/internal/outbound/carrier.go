@@ -146,6 +146,7 @@ func (c carriedConn) Send(ctx context.Context, d *host.Delivery, gate func() err
 			Rule: o.Evidence.Rule, Statement: o.Evidence.Statement, ErrorClass: o.Evidence.ErrorClass, Detail: delivery.Clean(o.Evidence.Detail),
 			Status: uint32(o.Evidence.Status), RemoteAddr: o.Evidence.RemoteAddr, BytesWritten: uint64(o.Evidence.BytesWritten),
 			At: policy.Time(o.Evidence.At.UnixNano()), Details: details(o.Evidence.Headers),
+			Body: strings.ToValidUTF8(o.Evidence.Body, "?"), DurationMicros: durationMicros(&o.Evidence),
 		},
 	}
 }
@@ -161,17 +162,27 @@ func details(list []delivery.Attribute) shard.Details {
 func (c carriedConn) Release() { c.conn.Release() }
 
 func request(d *host.Delivery) delivery.Request {
-	r := delivery.Request{
+	return delivery.Request{
 		MessageID: d.MessageID, Generation: d.Generation, Attempt: d.Attempt, Payload: d.Payload, ContentType: d.ContentType,
 		TraceParent: d.TraceParent, OrderingKey: d.OrderingKey,
+		TraceState: d.TraceState, Attributes: attributes(d.Attributes), Headers: attributes(d.Headers),
 	}
-	if len(d.Attributes) > 0 {
-		r.Attributes = make([]delivery.Attribute, len(d.Attributes))
-		for i, a := range d.Attributes {
-			r.Attributes[i] = delivery.Attribute{Name: a.Name, Value: a.Value}
-		}
+}
+
+func attributes(list []shard.Attribute) []delivery.Attribute {
+	out := make([]delivery.Attribute, len(list))
+	for i, a := range list {
+		out[i] = delivery.Attribute(a)
 	}
-	return r
+	return out
+}
+
+// durationMicros is 0 only where nothing was sent.
+func durationMicros(e *delivery.Evidence) uint64 {
+	if e.FirstByteAt.IsZero() {
+		return 0
+	}
+	return uint64(max(e.At.Sub(e.FirstByteAt).Microseconds(), 1))
 }
 
 // Files a node keeps for itself: the store's tables and logs, doors and their clients.

@@ -265,6 +265,10 @@ func (c *Checker) Submit(m *sealanev1.SubmitRequest, limit int) *shard.Submit {
 	cmd.SubmitBy = c.Time("submit_by", m.GetSubmitBy(), true)
 	cmd.Attributes = c.attributes("attributes", m.GetAttributes())
 	c.traceparent("traceparent", cmd.TraceParent)
+	cmd.Headers = c.Headers(m.GetHeaders())
+	if cmd.TraceState = m.GetTracestate(); len(cmd.TraceState) > shard.MaxTraceStateBytes || !printable(cmd.TraceState) {
+		c.Fail("tracestate", "must be at most %d bytes of printable ASCII", shard.MaxTraceStateBytes)
+	}
 	return cmd
 }
 

@@ -36,6 +36,19 @@ func (u *Upgrader) Settle(ctx context.Context) (Status, error) {
 	}
 }
 
+// Available reports whether every group is known to follow the rule. It never waits, and is for what can be left out.
+func (u *Upgrader) Available(rule rules.Rule) bool {
+	if u.done.Load() {
+		return true
+	}
+	c, _, err := catalog.GetCluster(u.groups.ControlState())
+	features := rules.Stored(c.FeatureVersion)
+	if err == nil && features >= rules.Newest {
+		u.done.Store(true)
+	}
+	return err == nil && features.Has(rule)
+}
+
 // Require returns catalog.ErrUpgradeRequired, naming the nodes that are behind, unless every group follows the rule.
 // Call it before proposing anything that an older binary cannot read. what names the field or call that needs the rule.
 func (u *Upgrader) Require(ctx context.Context, rule rules.Rule, what string) error {

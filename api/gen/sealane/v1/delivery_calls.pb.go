@@ -51,7 +51,12 @@ type SubmitRequest struct {
 	// ASCII. Kept sorted by name.
 	Attributes map[string]string `protobuf:"bytes,9,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// W3C traceparent that is passed on with every attempt; a node that traces puts its own spans between. Empty: the one of the call, if any.
-	Traceparent   string `protobuf:"bytes,10,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
+	Traceparent string `protobuf:"bytes,10,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
+	// Headers of this message, sent with every attempt: up to 64, 8 KiB together, with values of printable ASCII. The
+	// destination must allow each name (`http.forward_headers`). Names have no case.
+	Headers map[string]string `protobuf:"bytes,11,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// W3C tracestate that goes with traceparent, up to 512 bytes. Like traceparent it may differ in a repeated submit.
+	Tracestate    string `protobuf:"bytes,12,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -152,6 +157,20 @@ func (x *SubmitRequest) GetAttributes() map[string]string {
 func (x *SubmitRequest) GetTraceparent() string {
 	if x != nil {
 		return x.Traceparent
+	}
+	return ""
+}
+
+func (x *SubmitRequest) GetHeaders() map[string]string {
+	if x != nil {
+		return x.Headers
+	}
+	return nil
+}
+
+func (x *SubmitRequest) GetTracestate() string {
+	if x != nil {
+		return x.Tracestate
 	}
 	return ""
 }
@@ -1003,7 +1022,7 @@ var File_sealane_v1_delivery_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_delivery_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1fsealane/v1/delivery_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17sealane/v1/states.proto\"\x93\x04\n" +
+	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17sealane/v1/states.proto\"\xb1\x05\n" +
 	"\rSubmitRequest\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12!\n" +
@@ -1018,8 +1037,15 @@ const file_sealane_v1_delivery_calls_proto_rawDesc = "" +
 	"attributes\x18\t \x03(\v2).sealane.v1.SubmitRequest.AttributesEntryR\n" +
 	"attributes\x12 \n" +
 	"\vtraceparent\x18\n" +
-	" \x01(\tR\vtraceparent\x1a=\n" +
+	" \x01(\tR\vtraceparent\x12@\n" +
+	"\aheaders\x18\v \x03(\v2&.sealane.v1.SubmitRequest.HeadersEntryR\aheaders\x12\x1e\n" +
+	"\n" +
+	"tracestate\x18\f \x01(\tR\n" +
+	"tracestate\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
+	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8f\x01\n" +
 	"\x0eSubmitResponse\x12\x1d\n" +
@@ -1100,7 +1126,7 @@ func file_sealane_v1_delivery_calls_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_delivery_calls_proto_rawDescData
 }
 
-var file_sealane_v1_delivery_calls_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_sealane_v1_delivery_calls_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_sealane_v1_delivery_calls_proto_goTypes = []any{
 	(*SubmitRequest)(nil),         // 0: sealane.v1.SubmitRequest
 	(*SubmitResponse)(nil),        // 1: sealane.v1.SubmitResponse
@@ -1117,34 +1143,36 @@ var file_sealane_v1_delivery_calls_proto_goTypes = []any{
 	(*RescheduleRequest)(nil),     // 12: sealane.v1.RescheduleRequest
 	(*RescheduleResponse)(nil),    // 13: sealane.v1.RescheduleResponse
 	nil,                           // 14: sealane.v1.SubmitRequest.AttributesEntry
-	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
-	(Acceptance_Value)(0),         // 16: sealane.v1.Acceptance.Value
-	(*status.Status)(nil),         // 17: google.rpc.Status
-	(GenerationState_Value)(0),    // 18: sealane.v1.GenerationState.Value
+	nil,                           // 15: sealane.v1.SubmitRequest.HeadersEntry
+	(*timestamppb.Timestamp)(nil), // 16: google.protobuf.Timestamp
+	(Acceptance_Value)(0),         // 17: sealane.v1.Acceptance.Value
+	(*status.Status)(nil),         // 18: google.rpc.Status
+	(GenerationState_Value)(0),    // 19: sealane.v1.GenerationState.Value
 }
 var file_sealane_v1_delivery_calls_proto_depIdxs = []int32{
-	15, // 0: sealane.v1.SubmitRequest.deliver_at:type_name -> google.protobuf.Timestamp
-	15, // 1: sealane.v1.SubmitRequest.expire_at:type_name -> google.protobuf.Timestamp
-	15, // 2: sealane.v1.SubmitRequest.submit_by:type_name -> google.protobuf.Timestamp
+	16, // 0: sealane.v1.SubmitRequest.deliver_at:type_name -> google.protobuf.Timestamp
+	16, // 1: sealane.v1.SubmitRequest.expire_at:type_name -> google.protobuf.Timestamp
+	16, // 2: sealane.v1.SubmitRequest.submit_by:type_name -> google.protobuf.Timestamp
 	14, // 3: sealane.v1.SubmitRequest.attributes:type_name -> sealane.v1.SubmitRequest.AttributesEntry
-	16, // 4: sealane.v1.SubmitErrorDetail.acceptance:type_name -> sealane.v1.Acceptance.Value
-	0,  // 5: sealane.v1.SubmitBatchRequest.messages:type_name -> sealane.v1.SubmitRequest
-	5,  // 6: sealane.v1.SubmitBatchResponse.results:type_name -> sealane.v1.SubmitResult
-	1,  // 7: sealane.v1.SubmitResult.submitted:type_name -> sealane.v1.SubmitResponse
-	17, // 8: sealane.v1.SubmitResult.error:type_name -> google.rpc.Status
-	7,  // 9: sealane.v1.SubmitStreamRequest.items:type_name -> sealane.v1.SubmitStreamItem
-	0,  // 10: sealane.v1.SubmitStreamItem.message:type_name -> sealane.v1.SubmitRequest
-	9,  // 11: sealane.v1.SubmitStreamResponse.results:type_name -> sealane.v1.SubmitStreamResult
-	1,  // 12: sealane.v1.SubmitStreamResult.submitted:type_name -> sealane.v1.SubmitResponse
-	17, // 13: sealane.v1.SubmitStreamResult.error:type_name -> google.rpc.Status
-	18, // 14: sealane.v1.CancelResponse.state:type_name -> sealane.v1.GenerationState.Value
-	15, // 15: sealane.v1.RescheduleRequest.deliver_at:type_name -> google.protobuf.Timestamp
-	15, // 16: sealane.v1.RescheduleRequest.expire_at:type_name -> google.protobuf.Timestamp
-	17, // [17:17] is the sub-list for method output_type
-	17, // [17:17] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	15, // 4: sealane.v1.SubmitRequest.headers:type_name -> sealane.v1.SubmitRequest.HeadersEntry
+	17, // 5: sealane.v1.SubmitErrorDetail.acceptance:type_name -> sealane.v1.Acceptance.Value
+	0,  // 6: sealane.v1.SubmitBatchRequest.messages:type_name -> sealane.v1.SubmitRequest
+	5,  // 7: sealane.v1.SubmitBatchResponse.results:type_name -> sealane.v1.SubmitResult
+	1,  // 8: sealane.v1.SubmitResult.submitted:type_name -> sealane.v1.SubmitResponse
+	18, // 9: sealane.v1.SubmitResult.error:type_name -> google.rpc.Status
+	7,  // 10: sealane.v1.SubmitStreamRequest.items:type_name -> sealane.v1.SubmitStreamItem
+	0,  // 11: sealane.v1.SubmitStreamItem.message:type_name -> sealane.v1.SubmitRequest
+	9,  // 12: sealane.v1.SubmitStreamResponse.results:type_name -> sealane.v1.SubmitStreamResult
+	1,  // 13: sealane.v1.SubmitStreamResult.submitted:type_name -> sealane.v1.SubmitResponse
+	18, // 14: sealane.v1.SubmitStreamResult.error:type_name -> google.rpc.Status
+	19, // 15: sealane.v1.CancelResponse.state:type_name -> sealane.v1.GenerationState.Value
+	16, // 16: sealane.v1.RescheduleRequest.deliver_at:type_name -> google.protobuf.Timestamp
+	16, // 17: sealane.v1.RescheduleRequest.expire_at:type_name -> google.protobuf.Timestamp
+	18, // [18:18] is the sub-list for method output_type
+	18, // [18:18] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_delivery_calls_proto_init() }
@@ -1167,7 +1195,7 @@ func file_sealane_v1_delivery_calls_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_delivery_calls_proto_rawDesc), len(file_sealane_v1_delivery_calls_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -62,8 +62,10 @@ type Destination struct {
 	CreatedBy string `protobuf:"bytes,33,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
 	// Output only, ignored in a request. Where messages go, in the adapter's words and without credentials.
 	TargetDescription string `protobuf:"bytes,34,opt,name=target_description,json=targetDescription,proto3" json:"target_description,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// Output only, ignored in a request. How long a message that keeps failing is retried.
+	RetrySpan     *durationpb.Duration `protobuf:"bytes,35,opt,name=retry_span,json=retrySpan,proto3" json:"retry_span,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Destination) Reset() {
@@ -201,6 +203,13 @@ func (x *Destination) GetTargetDescription() string {
 		return x.TargetDescription
 	}
 	return ""
+}
+
+func (x *Destination) GetRetrySpan() *durationpb.Duration {
+	if x != nil {
+		return x.RetrySpan
+	}
+	return nil
 }
 
 type isDestination_Adapter interface {
@@ -608,7 +617,10 @@ type RetryPolicy struct {
 	// Explicit delays instead of the backoff: up to 100, each 0 s to 30 days. The last one repeats.
 	Schedule []*durationpb.Duration `protobuf:"bytes,6,rep,name=schedule,proto3" json:"schedule,omitempty"`
 	// From the later of acceptance and deliver_at until the generation is EXPIRED, more than 0 s to 366 days. Absent: 72 h.
-	Lifetime      *durationpb.Duration `protobuf:"bytes,7,opt,name=lifetime,proto3" json:"lifetime,omitempty"`
+	Lifetime *durationpb.Duration `protobuf:"bytes,7,opt,name=lifetime,proto3" json:"lifetime,omitempty"`
+	// A named policy. A destination that sets no retry field gets `standard`; one that sets others without it gets the
+	// defaults that those fields name.
+	Preset        RetryPreset_Value `protobuf:"varint,8,opt,name=preset,proto3,enum=sealane.v1.RetryPreset_Value" json:"preset,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -692,12 +704,20 @@ func (x *RetryPolicy) GetLifetime() *durationpb.Duration {
 	return nil
 }
 
+func (x *RetryPolicy) GetPreset() RetryPreset_Value {
+	if x != nil {
+		return x.Preset
+	}
+	return RetryPreset_RETRY_PRESET_UNSPECIFIED
+}
+
 // What to do about an UNKNOWN attempt.
 type UncertaintyPolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Hold or retry. Unset: hold.
 	OnUncertain OnUncertain_Value `protobuf:"varint,1,opt,name=on_uncertain,json=onUncertain,proto3,enum=sealane.v1.OnUncertain_Value" json:"on_uncertain,omitempty"`
-	// With retry: permitted retries of unknown attempts, at least 1 and less than max_attempts.
+	// With retry: permitted retries of unknown attempts, at least 1 and less than max_attempts. 0 with
+	// accept_duplicates: as many as the retry policy allows.
 	MaxRetries uint32 `protobuf:"varint,2,opt,name=max_retries,json=maxRetries,proto3" json:"max_retries,omitempty"`
 	// With retry: the receiver promises to treat a repeated webhook-id as one for this long, counted from the first admission. The retry must
 	// end inside it and is then no possible duplicate. Excludes accept_duplicates.
@@ -963,16 +983,19 @@ type CircuitPolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Lane-level failures or unknowns in a row that open it, 1 to 10 000. 0: 5.
 	FailureThreshold uint32 `protobuf:"varint,1,opt,name=failure_threshold,json=failureThreshold,proto3" json:"failure_threshold,omitempty"`
-	// First open time, 10 ms to max_open_for; doubles with each opening. Absent: 30 s.
+	// First open time, 10 ms to max_open_for; doubles with each opening. Absent: a fifth of the outage so far, from 1 s;
+	// but 30 s, doubling, where a failed trial would leave a message UNCERTAIN.
 	OpenFor *durationpb.Duration `protobuf:"bytes,2,opt,name=open_for,json=openFor,proto3" json:"open_for,omitempty"`
 	// Longest open time, up to 24 h. Absent: 10 min.
 	MaxOpenFor *durationpb.Duration `protobuf:"bytes,3,opt,name=max_open_for,json=maxOpenFor,proto3" json:"max_open_for,omitempty"`
 	// Half-open successes in a row that close it, 1 to 1 000. 0: 3.
 	HalfOpenSuccesses uint32 `protobuf:"varint,4,opt,name=half_open_successes,json=halfOpenSuccesses,proto3" json:"half_open_successes,omitempty"`
 	// When a half-open trial without an outcome counts as failed, 1 s to 1 h, or the attempt's own timeout if that is later. Absent: 60 s.
-	TrialTimeout  *durationpb.Duration `protobuf:"bytes,5,opt,name=trial_timeout,json=trialTimeout,proto3" json:"trial_timeout,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	TrialTimeout *durationpb.Duration `protobuf:"bytes,5,opt,name=trial_timeout,json=trialTimeout,proto3" json:"trial_timeout,omitempty"`
+	// A retriable 5xx counts as a failure. Unset: true with a retry preset, false without.
+	OnServerErrors *bool `protobuf:"varint,6,opt,name=on_server_errors,json=onServerErrors,proto3,oneof" json:"on_server_errors,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *CircuitPolicy) Reset() {
@@ -1038,6 +1061,13 @@ func (x *CircuitPolicy) GetTrialTimeout() *durationpb.Duration {
 		return x.TrialTimeout
 	}
 	return nil
+}
+
+func (x *CircuitPolicy) GetOnServerErrors() bool {
+	if x != nil && x.OnServerErrors != nil {
+		return *x.OnServerErrors
+	}
+	return false
 }
 
 // Retention and export of dead letters.
@@ -1155,7 +1185,7 @@ var File_sealane_v1_destination_proto protoreflect.FileDescriptor
 const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\n" +
 	"\x1csealane/v1/destination.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16sealane/v1/words.proto\"\xae\x05\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16sealane/v1/words.proto\"\xe8\x05\n" +
 	"\vDestination\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12,\n" +
 	"\x04http\x18\x02 \x01(\v2\x16.sealane.v1.HttpTargetH\x00R\x04http\x12-\n" +
@@ -1174,7 +1204,9 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\tnamespace\x18  \x01(\tR\tnamespace\x12\x1d\n" +
 	"\n" +
 	"created_by\x18! \x01(\tR\tcreatedBy\x12-\n" +
-	"\x12target_description\x18\" \x01(\tR\x11targetDescriptionB\t\n" +
+	"\x12target_description\x18\" \x01(\tR\x11targetDescription\x128\n" +
+	"\n" +
+	"retry_span\x18# \x01(\v2\x19.google.protobuf.DurationR\tretrySpanB\t\n" +
 	"\aadapter\"\xa4\x04\n" +
 	"\n" +
 	"HttpTarget\x12\x10\n" +
@@ -1203,7 +1235,7 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\x03env\x18\x01 \x01(\tH\x00R\x03env\x12\x14\n" +
 	"\x04file\x18\x02 \x01(\tH\x00R\x04file\x12\x1e\n" +
 	"\tencrypted\x18\x03 \x01(\tH\x00R\tencryptedB\b\n" +
-	"\x06source\"\xf0\x02\n" +
+	"\x06source\"\xa7\x03\n" +
 	"\vRetryPolicy\x12!\n" +
 	"\fmax_attempts\x18\x01 \x01(\rR\vmaxAttempts\x12B\n" +
 	"\x0finitial_backoff\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x0einitialBackoff\x12\x1e\n" +
@@ -1214,7 +1246,8 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"maxBackoff\x120\n" +
 	"\x06jitter\x18\x05 \x01(\x0e2\x18.sealane.v1.Jitter.ValueR\x06jitter\x125\n" +
 	"\bschedule\x18\x06 \x03(\v2\x19.google.protobuf.DurationR\bschedule\x125\n" +
-	"\blifetime\x18\a \x01(\v2\x19.google.protobuf.DurationR\blifetime\"\xe7\x02\n" +
+	"\blifetime\x18\a \x01(\v2\x19.google.protobuf.DurationR\blifetime\x125\n" +
+	"\x06preset\x18\b \x01(\x0e2\x1d.sealane.v1.RetryPreset.ValueR\x06preset\"\xe7\x02\n" +
 	"\x11UncertaintyPolicy\x12@\n" +
 	"\fon_uncertain\x18\x01 \x01(\x0e2\x1d.sealane.v1.OnUncertain.ValueR\vonUncertain\x12\x1f\n" +
 	"\vmax_retries\x18\x02 \x01(\rR\n" +
@@ -1237,14 +1270,16 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\vmax_pending\x18\x04 \x01(\x04R\n" +
 	"maxPending\x12*\n" +
 	"\x11max_pending_bytes\x18\x05 \x01(\x04R\x0fmaxPendingBytes\x12-\n" +
-	"\x13max_bytes_in_flight\x18\x06 \x01(\x04R\x10maxBytesInFlight\"\x9f\x02\n" +
+	"\x13max_bytes_in_flight\x18\x06 \x01(\x04R\x10maxBytesInFlight\"\xe3\x02\n" +
 	"\rCircuitPolicy\x12+\n" +
 	"\x11failure_threshold\x18\x01 \x01(\rR\x10failureThreshold\x124\n" +
 	"\bopen_for\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\aopenFor\x12;\n" +
 	"\fmax_open_for\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\n" +
 	"maxOpenFor\x12.\n" +
 	"\x13half_open_successes\x18\x04 \x01(\rR\x11halfOpenSuccesses\x12>\n" +
-	"\rtrial_timeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\ftrialTimeout\"\x87\x01\n" +
+	"\rtrial_timeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\ftrialTimeout\x12-\n" +
+	"\x10on_server_errors\x18\x06 \x01(\bH\x00R\x0eonServerErrors\x88\x01\x01B\x13\n" +
+	"\x11_on_server_errors\"\x87\x01\n" +
 	"\x10DeadLetterPolicy\x127\n" +
 	"\tretention\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\tretention\x12:\n" +
 	"\x06export\x18\x02 \x01(\v2\".sealane.v1.DeadLetterExportPolicyR\x06export\"]\n" +
@@ -1285,8 +1320,9 @@ var file_sealane_v1_destination_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil),  // 16: google.protobuf.Timestamp
 	(StatusVerdicts_Value)(0),      // 17: sealane.v1.StatusVerdicts.Value
 	(Jitter_Value)(0),              // 18: sealane.v1.Jitter.Value
-	(OnUncertain_Value)(0),         // 19: sealane.v1.OnUncertain.Value
-	(WhenExhausted_Value)(0),       // 20: sealane.v1.WhenExhausted.Value
+	(RetryPreset_Value)(0),         // 19: sealane.v1.RetryPreset.Value
+	(OnUncertain_Value)(0),         // 20: sealane.v1.OnUncertain.Value
+	(WhenExhausted_Value)(0),       // 21: sealane.v1.WhenExhausted.Value
 }
 var file_sealane_v1_destination_proto_depIdxs = []int32{
 	1,  // 0: sealane.v1.Destination.http:type_name -> sealane.v1.HttpTarget
@@ -1298,36 +1334,38 @@ var file_sealane_v1_destination_proto_depIdxs = []int32{
 	15, // 6: sealane.v1.Destination.retention:type_name -> google.protobuf.Duration
 	15, // 7: sealane.v1.Destination.idempotency_window:type_name -> google.protobuf.Duration
 	16, // 8: sealane.v1.Destination.created_at:type_name -> google.protobuf.Timestamp
-	15, // 9: sealane.v1.HttpTarget.timeout:type_name -> google.protobuf.Duration
-	13, // 10: sealane.v1.HttpTarget.headers:type_name -> sealane.v1.HttpTarget.HeadersEntry
-	17, // 11: sealane.v1.HttpTarget.status_verdicts:type_name -> sealane.v1.StatusVerdicts.Value
-	2,  // 12: sealane.v1.HttpTarget.tls:type_name -> sealane.v1.HttpTls
-	3,  // 13: sealane.v1.HttpTarget.signing:type_name -> sealane.v1.HttpSigning
-	14, // 14: sealane.v1.HttpTarget.secret_headers:type_name -> sealane.v1.HttpTarget.SecretHeadersEntry
-	4,  // 15: sealane.v1.HttpSigning.standard_webhooks:type_name -> sealane.v1.StandardWebhooks
-	5,  // 16: sealane.v1.StandardWebhooks.secret:type_name -> sealane.v1.SecretReference
-	5,  // 17: sealane.v1.StandardWebhooks.previous_secret:type_name -> sealane.v1.SecretReference
-	15, // 18: sealane.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
-	15, // 19: sealane.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
-	18, // 20: sealane.v1.RetryPolicy.jitter:type_name -> sealane.v1.Jitter.Value
-	15, // 21: sealane.v1.RetryPolicy.schedule:type_name -> google.protobuf.Duration
-	15, // 22: sealane.v1.RetryPolicy.lifetime:type_name -> google.protobuf.Duration
-	19, // 23: sealane.v1.UncertaintyPolicy.on_uncertain:type_name -> sealane.v1.OnUncertain.Value
-	15, // 24: sealane.v1.UncertaintyPolicy.receiver_dedup_window:type_name -> google.protobuf.Duration
-	20, // 25: sealane.v1.UncertaintyPolicy.when_exhausted:type_name -> sealane.v1.WhenExhausted.Value
-	8,  // 26: sealane.v1.UncertaintyPolicy.probe:type_name -> sealane.v1.HttpProbe
-	15, // 27: sealane.v1.HttpProbe.in_flight_bound:type_name -> google.protobuf.Duration
-	15, // 28: sealane.v1.CircuitPolicy.open_for:type_name -> google.protobuf.Duration
-	15, // 29: sealane.v1.CircuitPolicy.max_open_for:type_name -> google.protobuf.Duration
-	15, // 30: sealane.v1.CircuitPolicy.trial_timeout:type_name -> google.protobuf.Duration
-	15, // 31: sealane.v1.DeadLetterPolicy.retention:type_name -> google.protobuf.Duration
-	12, // 32: sealane.v1.DeadLetterPolicy.export:type_name -> sealane.v1.DeadLetterExportPolicy
-	5,  // 33: sealane.v1.HttpTarget.SecretHeadersEntry.value:type_name -> sealane.v1.SecretReference
-	34, // [34:34] is the sub-list for method output_type
-	34, // [34:34] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	15, // 9: sealane.v1.Destination.retry_span:type_name -> google.protobuf.Duration
+	15, // 10: sealane.v1.HttpTarget.timeout:type_name -> google.protobuf.Duration
+	13, // 11: sealane.v1.HttpTarget.headers:type_name -> sealane.v1.HttpTarget.HeadersEntry
+	17, // 12: sealane.v1.HttpTarget.status_verdicts:type_name -> sealane.v1.StatusVerdicts.Value
+	2,  // 13: sealane.v1.HttpTarget.tls:type_name -> sealane.v1.HttpTls
+	3,  // 14: sealane.v1.HttpTarget.signing:type_name -> sealane.v1.HttpSigning
+	14, // 15: sealane.v1.HttpTarget.secret_headers:type_name -> sealane.v1.HttpTarget.SecretHeadersEntry
+	4,  // 16: sealane.v1.HttpSigning.standard_webhooks:type_name -> sealane.v1.StandardWebhooks
+	5,  // 17: sealane.v1.StandardWebhooks.secret:type_name -> sealane.v1.SecretReference
+	5,  // 18: sealane.v1.StandardWebhooks.previous_secret:type_name -> sealane.v1.SecretReference
+	15, // 19: sealane.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
+	15, // 20: sealane.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
+	18, // 21: sealane.v1.RetryPolicy.jitter:type_name -> sealane.v1.Jitter.Value
+	15, // 22: sealane.v1.RetryPolicy.schedule:type_name -> google.protobuf.Duration
+	15, // 23: sealane.v1.RetryPolicy.lifetime:type_name -> google.protobuf.Duration
+	19, // 24: sealane.v1.RetryPolicy.preset:type_name -> sealane.v1.RetryPreset.Value
+	20, // 25: sealane.v1.UncertaintyPolicy.on_uncertain:type_name -> sealane.v1.OnUncertain.Value
+	15, // 26: sealane.v1.UncertaintyPolicy.receiver_dedup_window:type_name -> google.protobuf.Duration
+	21, // 27: sealane.v1.UncertaintyPolicy.when_exhausted:type_name -> sealane.v1.WhenExhausted.Value
+	8,  // 28: sealane.v1.UncertaintyPolicy.probe:type_name -> sealane.v1.HttpProbe
+	15, // 29: sealane.v1.HttpProbe.in_flight_bound:type_name -> google.protobuf.Duration
+	15, // 30: sealane.v1.CircuitPolicy.open_for:type_name -> google.protobuf.Duration
+	15, // 31: sealane.v1.CircuitPolicy.max_open_for:type_name -> google.protobuf.Duration
+	15, // 32: sealane.v1.CircuitPolicy.trial_timeout:type_name -> google.protobuf.Duration
+	15, // 33: sealane.v1.DeadLetterPolicy.retention:type_name -> google.protobuf.Duration
+	12, // 34: sealane.v1.DeadLetterPolicy.export:type_name -> sealane.v1.DeadLetterExportPolicy
+	5,  // 35: sealane.v1.HttpTarget.SecretHeadersEntry.value:type_name -> sealane.v1.SecretReference
+	36, // [36:36] is the sub-list for method output_type
+	36, // [36:36] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_destination_proto_init() }
@@ -1347,6 +1385,7 @@ func file_sealane_v1_destination_proto_init() {
 		(*SecretReference_File)(nil),
 		(*SecretReference_Encrypted)(nil),
 	}
+	file_sealane_v1_destination_proto_msgTypes[10].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -9,6 +9,7 @@ package sealanev1
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
@@ -87,7 +88,11 @@ type ApplyDestinationResponse struct {
 	// The definition was equal to the newest version, so no new version was made.
 	Unchanged bool `protobuf:"varint,3,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
 	// When that version was made.
-	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	// What is legal and probably not intended. Each begins with its field.
+	Warnings []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// How long a message that keeps failing is retried.
+	RetrySpan     *durationpb.Duration `protobuf:"bytes,6,opt,name=retry_span,json=retrySpan,proto3" json:"retry_span,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -146,6 +151,20 @@ func (x *ApplyDestinationResponse) GetUnchanged() bool {
 func (x *ApplyDestinationResponse) GetCreatedAt() *timestamppb.Timestamp {
 	if x != nil {
 		return x.CreatedAt
+	}
+	return nil
+}
+
+func (x *ApplyDestinationResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+func (x *ApplyDestinationResponse) GetRetrySpan() *durationpb.Duration {
+	if x != nil {
+		return x.RetrySpan
 	}
 	return nil
 }
@@ -449,16 +468,19 @@ var File_sealane_v1_destination_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_destination_calls_proto_rawDesc = "" +
 	"\n" +
 	"\"sealane/v1/destination_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1csealane/v1/destination.proto\"h\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1csealane/v1/destination.proto\"h\n" +
 	"\x17ApplyDestinationRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x129\n" +
-	"\vdestination\x18\x02 \x01(\v2\x17.sealane.v1.DestinationR\vdestination\"\xa1\x01\n" +
+	"\vdestination\x18\x02 \x01(\v2\x17.sealane.v1.DestinationR\vdestination\"\xf7\x01\n" +
 	"\x18ApplyDestinationResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12\x1c\n" +
 	"\tunchanged\x18\x03 \x01(\bR\tunchanged\x129\n" +
 	"\n" +
-	"created_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\"E\n" +
+	"created_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x1a\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarnings\x128\n" +
+	"\n" +
+	"retry_span\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\tretrySpan\"E\n" +
 	"\x15GetDestinationRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\"S\n" +
@@ -499,17 +521,19 @@ var file_sealane_v1_destination_calls_proto_goTypes = []any{
 	(*DeleteDestinationResponse)(nil), // 7: sealane.v1.DeleteDestinationResponse
 	(*Destination)(nil),               // 8: sealane.v1.Destination
 	(*timestamppb.Timestamp)(nil),     // 9: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),       // 10: google.protobuf.Duration
 }
 var file_sealane_v1_destination_calls_proto_depIdxs = []int32{
-	8, // 0: sealane.v1.ApplyDestinationRequest.destination:type_name -> sealane.v1.Destination
-	9, // 1: sealane.v1.ApplyDestinationResponse.created_at:type_name -> google.protobuf.Timestamp
-	8, // 2: sealane.v1.GetDestinationResponse.destination:type_name -> sealane.v1.Destination
-	8, // 3: sealane.v1.ListDestinationsResponse.destinations:type_name -> sealane.v1.Destination
-	4, // [4:4] is the sub-list for method output_type
-	4, // [4:4] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	8,  // 0: sealane.v1.ApplyDestinationRequest.destination:type_name -> sealane.v1.Destination
+	9,  // 1: sealane.v1.ApplyDestinationResponse.created_at:type_name -> google.protobuf.Timestamp
+	10, // 2: sealane.v1.ApplyDestinationResponse.retry_span:type_name -> google.protobuf.Duration
+	8,  // 3: sealane.v1.GetDestinationResponse.destination:type_name -> sealane.v1.Destination
+	8,  // 4: sealane.v1.ListDestinationsResponse.destinations:type_name -> sealane.v1.Destination
+	5,  // [5:5] is the sub-list for method output_type
+	5,  // [5:5] is the sub-list for method input_type
+	5,  // [5:5] is the sub-list for extension type_name
+	5,  // [5:5] is the sub-list for extension extendee
+	0,  // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_destination_calls_proto_init() }

@@ -79,7 +79,11 @@ type Message struct {
 	// Set once the message has been removed. Fields above that were removed with it are empty.
 	Tombstone *Tombstone `protobuf:"bytes,25,opt,name=tombstone,proto3" json:"tombstone,omitempty"`
 	// How to find the current generation at the receiver. Absent from a removed message.
-	ReceiverKey   *ReceiverKey `protobuf:"bytes,26,opt,name=receiver_key,json=receiverKey,proto3" json:"receiver_key,omitempty"`
+	ReceiverKey *ReceiverKey `protobuf:"bytes,26,opt,name=receiver_key,json=receiverKey,proto3" json:"receiver_key,omitempty"`
+	// Its own headers, with names in lower case.
+	Headers map[string]string `protobuf:"bytes,27,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// W3C tracestate that is passed on.
+	Tracestate    string `protobuf:"bytes,28,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -294,6 +298,20 @@ func (x *Message) GetReceiverKey() *ReceiverKey {
 		return x.ReceiverKey
 	}
 	return nil
+}
+
+func (x *Message) GetHeaders() map[string]string {
+	if x != nil {
+		return x.Headers
+	}
+	return nil
+}
+
+func (x *Message) GetTracestate() string {
+	if x != nil {
+		return x.Tracestate
+	}
+	return ""
 }
 
 // One line of a listing of messages.
@@ -1122,7 +1140,12 @@ type Evidence struct {
 	// When the sender observed it, on its own clock; informational.
 	ObservedAt *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=observed_at,json=observedAt,proto3" json:"observed_at,omitempty"`
 	// What else the adapter noted, such as the receiver's request IDs: up to 16 pairs, 1 KiB together.
-	Details       map[string]string `protobuf:"bytes,9,rep,name=details,proto3" json:"details,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Details map[string]string `protobuf:"bytes,9,rep,name=details,proto3" json:"details,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The first 2 KiB of a response that was not a success, as text, without the destination's secrets. The receiver
+	// wrote it: show it as text only.
+	ResponseBody string `protobuf:"bytes,10,opt,name=response_body,json=responseBody,proto3" json:"response_body,omitempty"`
+	// From the first byte written to the outcome. Absent where nothing was sent.
+	Duration      *durationpb.Duration `protobuf:"bytes,11,opt,name=duration,proto3" json:"duration,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1216,6 +1239,20 @@ func (x *Evidence) GetObservedAt() *timestamppb.Timestamp {
 func (x *Evidence) GetDetails() map[string]string {
 	if x != nil {
 		return x.Details
+	}
+	return nil
+}
+
+func (x *Evidence) GetResponseBody() string {
+	if x != nil {
+		return x.ResponseBody
+	}
+	return ""
+}
+
+func (x *Evidence) GetDuration() *durationpb.Duration {
+	if x != nil {
+		return x.Duration
 	}
 	return nil
 }
@@ -1580,7 +1617,8 @@ var File_sealane_v1_message_proto protoreflect.FileDescriptor
 const file_sealane_v1_message_proto_rawDesc = "" +
 	"\n" +
 	"\x18sealane/v1/message.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17sealane/v1/states.proto\"\xd0\t\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17sealane/v1/states.proto\"\xe8\n" +
+	"\n" +
 	"\aMessage\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12 \n" +
@@ -1614,8 +1652,15 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\x18trimmed_unknown_attempts\x18\x17 \x01(\rR\x16trimmedUnknownAttempts\x122\n" +
 	"\ahistory\x18\x18 \x03(\v2\x18.sealane.v1.HistoryEntryR\ahistory\x123\n" +
 	"\ttombstone\x18\x19 \x01(\v2\x15.sealane.v1.TombstoneR\ttombstone\x12:\n" +
-	"\freceiver_key\x18\x1a \x01(\v2\x17.sealane.v1.ReceiverKeyR\vreceiverKey\x1a=\n" +
+	"\freceiver_key\x18\x1a \x01(\v2\x17.sealane.v1.ReceiverKeyR\vreceiverKey\x12:\n" +
+	"\aheaders\x18\x1b \x03(\v2 .sealane.v1.Message.HeadersEntryR\aheaders\x12\x1e\n" +
+	"\n" +
+	"tracestate\x18\x1c \x01(\tR\n" +
+	"tracestate\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
+	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc8\x05\n" +
 	"\x0eMessageSummary\x12\x0e\n" +
@@ -1708,7 +1753,7 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\bevidence\x18\x04 \x01(\v2\x14.sealane.v1.EvidenceR\bevidence\x12;\n" +
 	"\vrecorded_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"recordedAt\x12\x1a\n" +
-	"\bposition\x18\x06 \x01(\tR\bposition\"\x8f\x03\n" +
+	"\bposition\x18\x06 \x01(\tR\bposition\"\xeb\x03\n" +
 	"\bEvidence\x12\x12\n" +
 	"\x04rule\x18\x01 \x01(\tR\x04rule\x12\x1c\n" +
 	"\tstatement\x18\x02 \x01(\tR\tstatement\x12\x16\n" +
@@ -1720,7 +1765,10 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\rbytes_written\x18\a \x01(\x04R\fbytesWritten\x12;\n" +
 	"\vobserved_at\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"observedAt\x12;\n" +
-	"\adetails\x18\t \x03(\v2!.sealane.v1.Evidence.DetailsEntryR\adetails\x1a:\n" +
+	"\adetails\x18\t \x03(\v2!.sealane.v1.Evidence.DetailsEntryR\adetails\x12#\n" +
+	"\rresponse_body\x18\n" +
+	" \x01(\tR\fresponseBody\x125\n" +
+	"\bduration\x18\v \x01(\v2\x19.google.protobuf.DurationR\bduration\x1a:\n" +
 	"\fDetailsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xdb\x02\n" +
@@ -1770,7 +1818,7 @@ func file_sealane_v1_message_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_message_proto_rawDescData
 }
 
-var file_sealane_v1_message_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_sealane_v1_message_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_sealane_v1_message_proto_goTypes = []any{
 	(*Message)(nil),               // 0: sealane.v1.Message
 	(*MessageSummary)(nil),        // 1: sealane.v1.MessageSummary
@@ -1784,76 +1832,79 @@ var file_sealane_v1_message_proto_goTypes = []any{
 	(*Tombstone)(nil),             // 9: sealane.v1.Tombstone
 	(*ReceiverKey)(nil),           // 10: sealane.v1.ReceiverKey
 	nil,                           // 11: sealane.v1.Message.AttributesEntry
-	nil,                           // 12: sealane.v1.Evidence.DetailsEntry
-	(*timestamppb.Timestamp)(nil), // 13: google.protobuf.Timestamp
-	(GenerationState_Value)(0),    // 14: sealane.v1.GenerationState.Value
-	(TerminalReason_Value)(0),     // 15: sealane.v1.TerminalReason.Value
-	(GenerationOrigin_Value)(0),   // 16: sealane.v1.GenerationOrigin.Value
-	(DeadlineReason_Value)(0),     // 17: sealane.v1.DeadlineReason.Value
-	(NextAttemptReason_Value)(0),  // 18: sealane.v1.NextAttemptReason.Value
-	(Work_Value)(0),               // 19: sealane.v1.Work.Value
-	(SideEffect_Value)(0),         // 20: sealane.v1.SideEffect.Value
-	(Disposition_Value)(0),        // 21: sealane.v1.Disposition.Value
-	(*durationpb.Duration)(nil),   // 22: google.protobuf.Duration
-	(HistoryEvent_Value)(0),       // 23: sealane.v1.HistoryEvent.Value
+	nil,                           // 12: sealane.v1.Message.HeadersEntry
+	nil,                           // 13: sealane.v1.Evidence.DetailsEntry
+	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
+	(GenerationState_Value)(0),    // 15: sealane.v1.GenerationState.Value
+	(TerminalReason_Value)(0),     // 16: sealane.v1.TerminalReason.Value
+	(GenerationOrigin_Value)(0),   // 17: sealane.v1.GenerationOrigin.Value
+	(DeadlineReason_Value)(0),     // 18: sealane.v1.DeadlineReason.Value
+	(NextAttemptReason_Value)(0),  // 19: sealane.v1.NextAttemptReason.Value
+	(Work_Value)(0),               // 20: sealane.v1.Work.Value
+	(SideEffect_Value)(0),         // 21: sealane.v1.SideEffect.Value
+	(Disposition_Value)(0),        // 22: sealane.v1.Disposition.Value
+	(*durationpb.Duration)(nil),   // 23: google.protobuf.Duration
+	(HistoryEvent_Value)(0),       // 24: sealane.v1.HistoryEvent.Value
 }
 var file_sealane_v1_message_proto_depIdxs = []int32{
 	11, // 0: sealane.v1.Message.attributes:type_name -> sealane.v1.Message.AttributesEntry
-	13, // 1: sealane.v1.Message.deliver_at:type_name -> google.protobuf.Timestamp
-	13, // 2: sealane.v1.Message.expire_at:type_name -> google.protobuf.Timestamp
-	13, // 3: sealane.v1.Message.accepted_at:type_name -> google.protobuf.Timestamp
-	14, // 4: sealane.v1.Message.state:type_name -> sealane.v1.GenerationState.Value
-	15, // 5: sealane.v1.Message.reason:type_name -> sealane.v1.TerminalReason.Value
+	14, // 1: sealane.v1.Message.deliver_at:type_name -> google.protobuf.Timestamp
+	14, // 2: sealane.v1.Message.expire_at:type_name -> google.protobuf.Timestamp
+	14, // 3: sealane.v1.Message.accepted_at:type_name -> google.protobuf.Timestamp
+	15, // 4: sealane.v1.Message.state:type_name -> sealane.v1.GenerationState.Value
+	16, // 5: sealane.v1.Message.reason:type_name -> sealane.v1.TerminalReason.Value
 	2,  // 6: sealane.v1.Message.generations:type_name -> sealane.v1.Generation
 	8,  // 7: sealane.v1.Message.history:type_name -> sealane.v1.HistoryEntry
 	9,  // 8: sealane.v1.Message.tombstone:type_name -> sealane.v1.Tombstone
 	10, // 9: sealane.v1.Message.receiver_key:type_name -> sealane.v1.ReceiverKey
-	14, // 10: sealane.v1.MessageSummary.state:type_name -> sealane.v1.GenerationState.Value
-	15, // 11: sealane.v1.MessageSummary.reason:type_name -> sealane.v1.TerminalReason.Value
-	13, // 12: sealane.v1.MessageSummary.accepted_at:type_name -> google.protobuf.Timestamp
-	13, // 13: sealane.v1.MessageSummary.deliver_at:type_name -> google.protobuf.Timestamp
-	13, // 14: sealane.v1.MessageSummary.next_attempt_at:type_name -> google.protobuf.Timestamp
-	13, // 15: sealane.v1.MessageSummary.ended_at:type_name -> google.protobuf.Timestamp
-	14, // 16: sealane.v1.Generation.state:type_name -> sealane.v1.GenerationState.Value
-	15, // 17: sealane.v1.Generation.reason:type_name -> sealane.v1.TerminalReason.Value
-	16, // 18: sealane.v1.Generation.origin:type_name -> sealane.v1.GenerationOrigin.Value
-	13, // 19: sealane.v1.Generation.created_at:type_name -> google.protobuf.Timestamp
-	13, // 20: sealane.v1.Generation.deliver_at:type_name -> google.protobuf.Timestamp
-	13, // 21: sealane.v1.Generation.expire_at:type_name -> google.protobuf.Timestamp
-	13, // 22: sealane.v1.Generation.deadline:type_name -> google.protobuf.Timestamp
-	17, // 23: sealane.v1.Generation.deadline_reason:type_name -> sealane.v1.DeadlineReason.Value
-	13, // 24: sealane.v1.Generation.next_attempt_at:type_name -> google.protobuf.Timestamp
-	18, // 25: sealane.v1.Generation.next_attempt_reason:type_name -> sealane.v1.NextAttemptReason.Value
-	19, // 26: sealane.v1.Generation.next_work:type_name -> sealane.v1.Work.Value
-	13, // 27: sealane.v1.Generation.first_admitted_at:type_name -> google.protobuf.Timestamp
-	13, // 28: sealane.v1.Generation.ended_at:type_name -> google.protobuf.Timestamp
-	3,  // 29: sealane.v1.Generation.attempts:type_name -> sealane.v1.Attempt
-	13, // 30: sealane.v1.Attempt.admitted_at:type_name -> google.protobuf.Timestamp
-	4,  // 31: sealane.v1.Attempt.owner:type_name -> sealane.v1.OwnerEpoch
-	13, // 32: sealane.v1.Attempt.deadline:type_name -> google.protobuf.Timestamp
-	19, // 33: sealane.v1.Attempt.work:type_name -> sealane.v1.Work.Value
-	5,  // 34: sealane.v1.Attempt.outcome:type_name -> sealane.v1.Outcome
-	20, // 35: sealane.v1.Attempt.side_effect:type_name -> sealane.v1.SideEffect.Value
-	13, // 36: sealane.v1.Attempt.next_attempt_at:type_name -> google.protobuf.Timestamp
-	7,  // 37: sealane.v1.Attempt.resolutions:type_name -> sealane.v1.Resolution
-	20, // 38: sealane.v1.Outcome.side_effect:type_name -> sealane.v1.SideEffect.Value
-	21, // 39: sealane.v1.Outcome.disposition:type_name -> sealane.v1.Disposition.Value
-	22, // 40: sealane.v1.Outcome.retry_after:type_name -> google.protobuf.Duration
-	6,  // 41: sealane.v1.Outcome.evidence:type_name -> sealane.v1.Evidence
-	13, // 42: sealane.v1.Outcome.recorded_at:type_name -> google.protobuf.Timestamp
-	13, // 43: sealane.v1.Evidence.observed_at:type_name -> google.protobuf.Timestamp
-	12, // 44: sealane.v1.Evidence.details:type_name -> sealane.v1.Evidence.DetailsEntry
-	20, // 45: sealane.v1.Resolution.side_effect:type_name -> sealane.v1.SideEffect.Value
-	6,  // 46: sealane.v1.Resolution.evidence:type_name -> sealane.v1.Evidence
-	13, // 47: sealane.v1.Resolution.recorded_at:type_name -> google.protobuf.Timestamp
-	13, // 48: sealane.v1.HistoryEntry.at:type_name -> google.protobuf.Timestamp
-	23, // 49: sealane.v1.HistoryEntry.event:type_name -> sealane.v1.HistoryEvent.Value
-	13, // 50: sealane.v1.Tombstone.removed_at:type_name -> google.protobuf.Timestamp
-	51, // [51:51] is the sub-list for method output_type
-	51, // [51:51] is the sub-list for method input_type
-	51, // [51:51] is the sub-list for extension type_name
-	51, // [51:51] is the sub-list for extension extendee
-	0,  // [0:51] is the sub-list for field type_name
+	12, // 10: sealane.v1.Message.headers:type_name -> sealane.v1.Message.HeadersEntry
+	15, // 11: sealane.v1.MessageSummary.state:type_name -> sealane.v1.GenerationState.Value
+	16, // 12: sealane.v1.MessageSummary.reason:type_name -> sealane.v1.TerminalReason.Value
+	14, // 13: sealane.v1.MessageSummary.accepted_at:type_name -> google.protobuf.Timestamp
+	14, // 14: sealane.v1.MessageSummary.deliver_at:type_name -> google.protobuf.Timestamp
+	14, // 15: sealane.v1.MessageSummary.next_attempt_at:type_name -> google.protobuf.Timestamp
+	14, // 16: sealane.v1.MessageSummary.ended_at:type_name -> google.protobuf.Timestamp
+	15, // 17: sealane.v1.Generation.state:type_name -> sealane.v1.GenerationState.Value
+	16, // 18: sealane.v1.Generation.reason:type_name -> sealane.v1.TerminalReason.Value
+	17, // 19: sealane.v1.Generation.origin:type_name -> sealane.v1.GenerationOrigin.Value
+	14, // 20: sealane.v1.Generation.created_at:type_name -> google.protobuf.Timestamp
+	14, // 21: sealane.v1.Generation.deliver_at:type_name -> google.protobuf.Timestamp
+	14, // 22: sealane.v1.Generation.expire_at:type_name -> google.protobuf.Timestamp
+	14, // 23: sealane.v1.Generation.deadline:type_name -> google.protobuf.Timestamp
+	18, // 24: sealane.v1.Generation.deadline_reason:type_name -> sealane.v1.DeadlineReason.Value
+	14, // 25: sealane.v1.Generation.next_attempt_at:type_name -> google.protobuf.Timestamp
+	19, // 26: sealane.v1.Generation.next_attempt_reason:type_name -> sealane.v1.NextAttemptReason.Value
+	20, // 27: sealane.v1.Generation.next_work:type_name -> sealane.v1.Work.Value
+	14, // 28: sealane.v1.Generation.first_admitted_at:type_name -> google.protobuf.Timestamp
+	14, // 29: sealane.v1.Generation.ended_at:type_name -> google.protobuf.Timestamp
+	3,  // 30: sealane.v1.Generation.attempts:type_name -> sealane.v1.Attempt
+	14, // 31: sealane.v1.Attempt.admitted_at:type_name -> google.protobuf.Timestamp
+	4,  // 32: sealane.v1.Attempt.owner:type_name -> sealane.v1.OwnerEpoch
+	14, // 33: sealane.v1.Attempt.deadline:type_name -> google.protobuf.Timestamp
+	20, // 34: sealane.v1.Attempt.work:type_name -> sealane.v1.Work.Value
+	5,  // 35: sealane.v1.Attempt.outcome:type_name -> sealane.v1.Outcome
+	21, // 36: sealane.v1.Attempt.side_effect:type_name -> sealane.v1.SideEffect.Value
+	14, // 37: sealane.v1.Attempt.next_attempt_at:type_name -> google.protobuf.Timestamp
+	7,  // 38: sealane.v1.Attempt.resolutions:type_name -> sealane.v1.Resolution
+	21, // 39: sealane.v1.Outcome.side_effect:type_name -> sealane.v1.SideEffect.Value
+	22, // 40: sealane.v1.Outcome.disposition:type_name -> sealane.v1.Disposition.Value
+	23, // 41: sealane.v1.Outcome.retry_after:type_name -> google.protobuf.Duration
+	6,  // 42: sealane.v1.Outcome.evidence:type_name -> sealane.v1.Evidence
+	14, // 43: sealane.v1.Outcome.recorded_at:type_name -> google.protobuf.Timestamp
+	14, // 44: sealane.v1.Evidence.observed_at:type_name -> google.protobuf.Timestamp
+	13, // 45: sealane.v1.Evidence.details:type_name -> sealane.v1.Evidence.DetailsEntry
+	23, // 46: sealane.v1.Evidence.duration:type_name -> google.protobuf.Duration
+	21, // 47: sealane.v1.Resolution.side_effect:type_name -> sealane.v1.SideEffect.Value
+	6,  // 48: sealane.v1.Resolution.evidence:type_name -> sealane.v1.Evidence
+	14, // 49: sealane.v1.Resolution.recorded_at:type_name -> google.protobuf.Timestamp
+	14, // 50: sealane.v1.HistoryEntry.at:type_name -> google.protobuf.Timestamp
+	24, // 51: sealane.v1.HistoryEntry.event:type_name -> sealane.v1.HistoryEvent.Value
+	14, // 52: sealane.v1.Tombstone.removed_at:type_name -> google.protobuf.Timestamp
+	53, // [53:53] is the sub-list for method output_type
+	53, // [53:53] is the sub-list for method input_type
+	53, // [53:53] is the sub-list for extension type_name
+	53, // [53:53] is the sub-list for extension extendee
+	0,  // [0:53] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_message_proto_init() }
@@ -1868,7 +1919,7 @@ func file_sealane_v1_message_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_message_proto_rawDesc), len(file_sealane_v1_message_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   13,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -372,6 +372,55 @@ func (IntendedAction_Value) EnumDescriptor() ([]byte, []int) {
 	return file_sealane_v1_words_proto_rawDescGZIP(), []int{5, 0}
 }
 
+// The choices.
+type RetryPreset_Value int32
+
+const (
+	// None, unless no other retry field is set.
+	RetryPreset_RETRY_PRESET_UNSPECIFIED RetryPreset_Value = 0
+	// 12 attempts over two days, after 1s, 5s, 30s, 2m, 10m, 30m, 2h, 5h, 10h, 14h and 20h, each plus up to a fifth.
+	RetryPreset_standard RetryPreset_Value = 1
+)
+
+// Enum value maps for RetryPreset_Value.
+var (
+	RetryPreset_Value_name = map[int32]string{
+		0: "RETRY_PRESET_UNSPECIFIED",
+		1: "standard",
+	}
+	RetryPreset_Value_value = map[string]int32{
+		"RETRY_PRESET_UNSPECIFIED": 0,
+		"standard":                 1,
+	}
+)
+
+func (x RetryPreset_Value) Enum() *RetryPreset_Value {
+	p := new(RetryPreset_Value)
+	*p = x
+	return p
+}
+
+func (x RetryPreset_Value) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (RetryPreset_Value) Descriptor() protoreflect.EnumDescriptor {
+	return file_sealane_v1_words_proto_enumTypes[6].Descriptor()
+}
+
+func (RetryPreset_Value) Type() protoreflect.EnumType {
+	return &file_sealane_v1_words_proto_enumTypes[6]
+}
+
+func (x RetryPreset_Value) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use RetryPreset_Value.Descriptor instead.
+func (RetryPreset_Value) EnumDescriptor() ([]byte, []int) {
+	return file_sealane_v1_words_proto_rawDescGZIP(), []int{6, 0}
+}
+
 // How much of a backoff is random. The "randomness" is a hash of message, generation and attempt, so every replica gets the same delay.
 type Jitter struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -594,6 +643,43 @@ func (*IntendedAction) Descriptor() ([]byte, []int) {
 	return file_sealane_v1_words_proto_rawDescGZIP(), []int{5}
 }
 
+// A named retry policy.
+type RetryPreset struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetryPreset) Reset() {
+	*x = RetryPreset{}
+	mi := &file_sealane_v1_words_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetryPreset) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetryPreset) ProtoMessage() {}
+
+func (x *RetryPreset) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_words_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetryPreset.ProtoReflect.Descriptor instead.
+func (*RetryPreset) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_words_proto_rawDescGZIP(), []int{6}
+}
+
 var File_sealane_v1_words_proto protoreflect.FileDescriptor
 
 const file_sealane_v1_words_proto_rawDesc = "" +
@@ -641,7 +727,11 @@ const file_sealane_v1_words_proto_rawDesc = "" +
 	"\x15resolve_not_published\x10\x05\x12\x11\n" +
 	"\rresolve_retry\x10\x06\x12\x17\n" +
 	"\x13resolve_dead_letter\x10\a\x12\t\n" +
-	"\x05purge\x10\bB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\x05purge\x10\b\"B\n" +
+	"\vRetryPreset\"3\n" +
+	"\x05Value\x12\x1c\n" +
+	"\x18RETRY_PRESET_UNSPECIFIED\x10\x00\x12\f\n" +
+	"\bstandard\x10\x01B9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_words_proto_rawDescOnce sync.Once
@@ -655,8 +745,8 @@ func file_sealane_v1_words_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_words_proto_rawDescData
 }
 
-var file_sealane_v1_words_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_sealane_v1_words_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_sealane_v1_words_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
+var file_sealane_v1_words_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_sealane_v1_words_proto_goTypes = []any{
 	(Jitter_Value)(0),         // 0: sealane.v1.Jitter.Value
 	(StatusVerdicts_Value)(0), // 1: sealane.v1.StatusVerdicts.Value
@@ -664,12 +754,14 @@ var file_sealane_v1_words_proto_goTypes = []any{
 	(WhenExhausted_Value)(0),  // 3: sealane.v1.WhenExhausted.Value
 	(Consistency_Value)(0),    // 4: sealane.v1.Consistency.Value
 	(IntendedAction_Value)(0), // 5: sealane.v1.IntendedAction.Value
-	(*Jitter)(nil),            // 6: sealane.v1.Jitter
-	(*StatusVerdicts)(nil),    // 7: sealane.v1.StatusVerdicts
-	(*OnUncertain)(nil),       // 8: sealane.v1.OnUncertain
-	(*WhenExhausted)(nil),     // 9: sealane.v1.WhenExhausted
-	(*Consistency)(nil),       // 10: sealane.v1.Consistency
-	(*IntendedAction)(nil),    // 11: sealane.v1.IntendedAction
+	(RetryPreset_Value)(0),    // 6: sealane.v1.RetryPreset.Value
+	(*Jitter)(nil),            // 7: sealane.v1.Jitter
+	(*StatusVerdicts)(nil),    // 8: sealane.v1.StatusVerdicts
+	(*OnUncertain)(nil),       // 9: sealane.v1.OnUncertain
+	(*WhenExhausted)(nil),     // 10: sealane.v1.WhenExhausted
+	(*Consistency)(nil),       // 11: sealane.v1.Consistency
+	(*IntendedAction)(nil),    // 12: sealane.v1.IntendedAction
+	(*RetryPreset)(nil),       // 13: sealane.v1.RetryPreset
 }
 var file_sealane_v1_words_proto_depIdxs = []int32{
 	0, // [0:0] is the sub-list for method output_type
@@ -689,8 +781,8 @@ func file_sealane_v1_words_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_words_proto_rawDesc), len(file_sealane_v1_words_proto_rawDesc)),
-			NumEnums:      6,
-			NumMessages:   6,
+			NumEnums:      7,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -64,3 +64,7 @@ func (d *definition) Secrets() (list []adapter.Secret) {
 func (d *definition) ReceiverKey(messageID string, generation uint32) *sealanev1.ReceiverKey {
 	return &sealanev1.ReceiverKey{Name: "webhook-id", Value: fmt.Sprintf("%s-%d", messageID, generation)}
 }
+
+func (d *definition) Warnings(func(catalog.SecretRef) (string, bool)) []string { return nil }
+
+func (d *definition) Forwards(string) bool { return false }

@@ -517,9 +517,13 @@ type Evidence struct {
 	// When the sender observed it, on its own clock.
 	At int64 `protobuf:"fixed64,8,opt,name=at,proto3" json:"at,omitempty"`
 	// The adapter's key-value pairs: key, NUL, value, NUL for each, sorted by key. Empty at apply version 7.
-	Details       string `protobuf:"bytes,9,opt,name=details,proto3" json:"details,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Details string `protobuf:"bytes,9,opt,name=details,proto3" json:"details,omitempty"`
+	// From apply version 8: the beginning of the response, as text of up to 2 KiB.
+	Body string `protobuf:"bytes,10,opt,name=body,proto3" json:"body,omitempty"`
+	// From apply version 8: microseconds from the first byte written to the outcome.
+	DurationMicros uint64 `protobuf:"varint,11,opt,name=duration_micros,json=durationMicros,proto3" json:"duration_micros,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Evidence) Reset() {
@@ -613,6 +617,20 @@ func (x *Evidence) GetDetails() string {
 		return x.Details
 	}
 	return ""
+}
+
+func (x *Evidence) GetBody() string {
+	if x != nil {
+		return x.Body
+	}
+	return ""
+}
+
+func (x *Evidence) GetDurationMicros() uint64 {
+	if x != nil {
+		return x.DurationMicros
+	}
+	return 0
 }
 
 // The point of no return of one attempt to export a dead letter.
@@ -809,7 +827,7 @@ const file_sealane_log_v1_attempt_proto_rawDesc = "" +
 	"\vretry_after\x18\x03 \x01(\x03R\n" +
 	"retryAfter\x12&\n" +
 	"\x0fhas_retry_after\x18\x04 \x01(\bR\rhasRetryAfter\x124\n" +
-	"\bevidence\x18\x05 \x01(\v2\x18.sealane.log.v1.EvidenceR\bevidence\"\xfd\x01\n" +
+	"\bevidence\x18\x05 \x01(\v2\x18.sealane.log.v1.EvidenceR\bevidence\"\xba\x02\n" +
 	"\bEvidence\x12\x12\n" +
 	"\x04rule\x18\x01 \x01(\tR\x04rule\x12\x1c\n" +
 	"\tstatement\x18\x02 \x01(\tR\tstatement\x12\x1f\n" +
@@ -821,7 +839,10 @@ const file_sealane_log_v1_attempt_proto_rawDesc = "" +
 	"remoteAddr\x12#\n" +
 	"\rbytes_written\x18\a \x01(\x04R\fbytesWritten\x12\x0e\n" +
 	"\x02at\x18\b \x01(\x10R\x02at\x12\x18\n" +
-	"\adetails\x18\t \x01(\tR\adetails\"\xab\x01\n" +
+	"\adetails\x18\t \x01(\tR\adetails\x12\x12\n" +
+	"\x04body\x18\n" +
+	" \x01(\tR\x04body\x12'\n" +
+	"\x0fduration_micros\x18\v \x01(\x04R\x0edurationMicros\"\xab\x01\n" +
 	"\vExportAdmit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x1e\n" +
 	"\n" +

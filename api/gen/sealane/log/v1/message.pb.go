@@ -132,7 +132,11 @@ type Submit struct {
 	// End of the admission window; 0: only the lifetime bounds it.
 	ExpireAt int64 `protobuf:"fixed64,13,opt,name=expire_at,json=expireAt,proto3" json:"expire_at,omitempty"`
 	// A later stamp is refused; 0: no bound.
-	SubmitBy      int64 `protobuf:"fixed64,14,opt,name=submit_by,json=submitBy,proto3" json:"submit_by,omitempty"`
+	SubmitBy int64 `protobuf:"fixed64,14,opt,name=submit_by,json=submitBy,proto3" json:"submit_by,omitempty"`
+	// From apply version 8: the message's own headers, sorted by name.
+	Headers []*Attribute `protobuf:"bytes,15,rep,name=headers,proto3" json:"headers,omitempty"`
+	// From apply version 8: W3C tracestate.
+	TraceState    string `protobuf:"bytes,16,opt,name=trace_state,json=traceState,proto3" json:"trace_state,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -263,6 +267,20 @@ func (x *Submit) GetSubmitBy() int64 {
 		return x.SubmitBy
 	}
 	return 0
+}
+
+func (x *Submit) GetHeaders() []*Attribute {
+	if x != nil {
+		return x.Headers
+	}
+	return nil
+}
+
+func (x *Submit) GetTraceState() string {
+	if x != nil {
+		return x.TraceState
+	}
+	return ""
 }
 
 // A name and a value that the client attached.
@@ -525,7 +543,7 @@ var File_sealane_log_v1_message_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_message_proto_rawDesc = "" +
 	"\n" +
-	"\x1csealane/log/v1/message.proto\x12\x0esealane.log.v1\"\xcf\x03\n" +
+	"\x1csealane/log/v1/message.proto\x12\x0esealane.log.v1\"\xa5\x04\n" +
 	"\x06Submit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12 \n" +
@@ -544,7 +562,10 @@ const file_sealane_log_v1_message_proto_rawDesc = "" +
 	"\n" +
 	"deliver_at\x18\f \x01(\x10R\tdeliverAt\x12\x1b\n" +
 	"\texpire_at\x18\r \x01(\x10R\bexpireAt\x12\x1b\n" +
-	"\tsubmit_by\x18\x0e \x01(\x10R\bsubmitBy\"5\n" +
+	"\tsubmit_by\x18\x0e \x01(\x10R\bsubmitBy\x123\n" +
+	"\aheaders\x18\x0f \x03(\v2\x19.sealane.log.v1.AttributeR\aheaders\x12\x1f\n" +
+	"\vtrace_state\x18\x10 \x01(\tR\n" +
+	"traceState\"5\n" +
 	"\tAttribute\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"P\n" +
@@ -606,11 +627,12 @@ var file_sealane_log_v1_message_proto_goTypes = []any{
 }
 var file_sealane_log_v1_message_proto_depIdxs = []int32{
 	2, // 0: sealane.log.v1.Submit.attributes:type_name -> sealane.log.v1.Attribute
-	1, // [1:1] is the sub-list for method output_type
-	1, // [1:1] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	2, // 1: sealane.log.v1.Submit.headers:type_name -> sealane.log.v1.Attribute
+	2, // [2:2] is the sub-list for method output_type
+	2, // [2:2] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_sealane_log_v1_message_proto_init() }

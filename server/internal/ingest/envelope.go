@@ -1,0 +1,72 @@
+package ingest
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"strings"
+
+	"google.golang.org/grpc/metadata"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/server/internal/adapter/kinds"
+	"github.com/sealane/sealane/server/internal/auth"
+	"github.com/sealane/sealane/server/internal/request"
+	"github.com/sealane/sealane/shard"
+)
+
+// envelope is what a call gives to all the messages in it.
+type envelope struct {
+	namespace               string
+	traceParent, traceState string
+	rawHeaders              http.Header // of a raw submit
+}
+
+// envelopeOf treats an invalid traceparent as none, as the W3C's rules say.
+func envelopeOf(ctx context.Context) envelope {
+	e := envelope{namespace: auth.NamespaceOf(ctx), rawHeaders: request.RawHeaders(ctx)}
+	if v := metadata.ValueFromIncomingContext(ctx, "traceparent"); len(v) == 1 && request.ValidTraceparent(v[0]) {
+		e.traceParent, e.traceState = v[0], request.TraceState(metadata.ValueFromIncomingContext(ctx, "tracestate"))
+	}
+	return e
+}
+
+// setTrace gives a message without a trace context that of its call. A tracestate means nothing without its parent, and
+// is dropped until the cluster can store it.
+func (s *Service) setTrace(cmd *shard.Submit, e *envelope) {
+	if cmd.TraceParent == "" {
+		cmd.TraceParent, cmd.TraceState = e.traceParent, cmp.Or(cmd.TraceState, e.traceState)
+	}
+	if cmd.TraceState != "" && (cmd.TraceParent == "" || !s.upgrader.Available(rules.MessageHeaders)) {
+		cmd.TraceState = ""
+	}
+}
+
+// setHeaders applies the destination's allow-list. A header that a client names must be allowed; of a raw submit the
+// others are the call's own and are ignored. Only an upgraded cluster has destinations that allow any.
+func setHeaders(cmd *shard.Submit, d *catalog.Destination, raw http.Header) error {
+	if len(cmd.Headers) == 0 && (raw == nil || d.Target == nil) {
+		return nil
+	}
+	target, err := kinds.TargetOf(d)
+	if err != nil {
+		return err
+	}
+	var c request.Checker
+	for _, h := range cmd.Headers {
+		if !target.Forwards(h.Name) {
+			c.Fail("headers."+request.Clipped(h.Name), "is not allowed by the destination's %s.forward_headers", target.Kind)
+		}
+	}
+	if raw != nil {
+		allowed := map[string]string{}
+		for name, values := range raw {
+			if target.Forwards(strings.ToLower(name)) {
+				allowed[name] = strings.Join(values, ", ")
+			}
+		}
+		cmd.Headers = c.Headers(allowed)
+	}
+	return c.Err()
+}

@@ -1,0 +1,69 @@
+package request
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/sealane/sealane/shard"
+)
+
+// Headers checks a message's own headers and returns them with names in lower case, sorted. Whether the destination
+// allows them is checked later.
+func (c *Checker) Headers(m map[string]string) []shard.Attribute {
+	if len(m) == 0 {
+		return nil
+	}
+	total := 0
+	for name, value := range m {
+		total += len(name) + len(value)
+	}
+	if len(m) > shard.MaxAttributes || total > shard.MaxAttributeBytes {
+		c.Fail("headers", "has %d entries of %d bytes together, the limits are %d and %d",
+			len(m), total, shard.MaxAttributes, shard.MaxAttributeBytes)
+		return nil
+	}
+	out := make([]shard.Attribute, 0, len(m))
+	for name, value := range m {
+		out = append(out, shard.Attribute{Name: strings.ToLower(name), Value: strings.Trim(value, " \t")})
+	}
+	slices.SortFunc(out, func(a, b shard.Attribute) int { return strings.Compare(a.Name, b.Name) })
+	for i, h := range out {
+		switch field := "headers." + Clipped(h.Name); {
+		case !isToken(h.Name):
+			c.Fail(field, "is not a header name")
+		case i > 0 && out[i-1].Name == h.Name:
+			c.Fail(field, "is given twice: header names have no case")
+		case !printable(h.Value):
+			c.Fail(field, "must have a value of printable ASCII; percent-encode other characters")
+		}
+	}
+	return out
+}
+
+type rawHeadersKey struct{}
+
+// WithRawHeaders attaches the headers of a raw submit. Only its destination knows which of them belong to the message.
+func WithRawHeaders(ctx context.Context, h http.Header) context.Context {
+	return context.WithValue(ctx, rawHeadersKey{}, h)
+}
+
+// RawHeaders returns what WithRawHeaders attached, or nil.
+func RawHeaders(ctx context.Context) http.Header {
+	h, _ := ctx.Value(rawHeadersKey{}).(http.Header)
+	return h
+}
+
+// TraceState joins the tracestate headers of a call. Tracing must not fail a submit, so a list that is too long loses
+// its last members, and one that cannot be sent is dropped.
+func TraceState(values []string) string {
+	s := strings.ReplaceAll(strings.Join(values, ","), "\t", " ")
+	if len(s) > shard.MaxTraceStateBytes {
+		s = s[:max(strings.LastIndexByte(s[:shard.MaxTraceStateBytes+1], ','), 0)]
+	}
+	if s = strings.TrimSpace(s); !printable(s) {
+		return ""
+	}
+	return s
+}
