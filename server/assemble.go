@@ -40,6 +40,7 @@ func (n *Node) assemble() {
 	n.peers = peers.New(n.proc, n.store)
 	n.groups = group.NewSet(n.proc, n.store, n.metrics, n.tracer, n.space, carrier, n.peers, events)
 	n.reader = read.New(n.proc, n.store, n.peers, n.groups)
+	n.groups.SetRemote(n.reader)
 	n.installer = destinations.New(n.log, n.groups, n.reader)
 	n.upgrader = upgrade.New(n.proc, n.store, n.peers, n.groups)
 	n.controller = controller.New(n.proc, n.metrics, n.peers, n.groups, n.installer, n.upgrader)

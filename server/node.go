@@ -128,7 +128,9 @@ func (n *Node) open(ctx context.Context) error {
 	if err := n.member.AwaitLeaders(ctx); err != nil {
 		return err
 	}
-	_, err = n.upgrader.Settle(ctx)
+	if _, err = n.upgrader.Settle(ctx); errors.Is(err, ErrNoReplica) {
+		return nil // the control replica is quarantined, and the others need this node's votes all the same
+	}
 	return err
 }
 

@@ -20,7 +20,7 @@ command with it is safe and changes nothing twice.`
 func (a *app) clusterCommand() *cobra.Command {
 	commands := []*cobra.Command{
 		a.clusterStatus(), a.clusterAdd(), a.clusterRemove(), a.clusterDrain(), a.clusterActivate(), a.clusterMove(), a.clusterTransfer(),
-		a.clusterSnapshot(), a.clusterVerify(), a.clusterResume(), a.clusterUpgrade(),
+		a.clusterSnapshot(), a.clusterVerify(), a.clusterRepair(), a.clusterResume(), a.clusterUpgrade(),
 	}
 	a.clientFlags(commands...)
 	c := group("cluster", "Nodes, shards and replicas", commands...)
@@ -146,7 +146,8 @@ func (a *app) clusterSnapshot() *cobra.Command {
 func (a *app) clusterVerify() *cobra.Command {
 	var shard uint32
 	c := a.ordering("verify [--shard N]", "Compare the digests of all replicas of a shard, or of all", `Every replica computes the digest of its state at the same index while it works on; equal digests mean equal states. Exits with 1 if any
-differ, or if a replica has none to compare. `+"`sealane verify`"+` checks the data directory of a stopped node.`, nil,
+differ, or if a replica has none to compare. `+"`sealane verify`"+` checks the data directory of a stopped node.
+A replica that differs from the majority is quarantined until it is repaired.`, nil,
 		func(cmd *cobra.Command, _ []string, req *sealanev1.CreateOperationRequest) error {
 			v := &sealanev1.VerifyDigests{}
 			if cmd.Flags().Changed("shard") {
@@ -156,6 +157,28 @@ differ, or if a replica has none to compare. `+"`sealane verify`"+` checks the d
 			return nil
 		})
 	c.Flags().Uint32Var(&shard, "shard", 0, "only this shard; default: all")
+	return c
+}
+
+const repairHelp = `Compares digests, replaces the state of each replica that differs from the majority, and compares again. Messages keep
+flowing, and the replica keeps its log and its vote. Exits with 1 unless all replicas are equal in the end.
+
+Without a majority nothing is replaced, unless --from names the node to trust. What only the others hold is then lost.`
+
+func (a *app) clusterRepair() *cobra.Command {
+	var shard uint32
+	r := &sealanev1.RepairReplicas{}
+	c := a.ordering("repair [--shard N | --control-group] [--from NODE]", "Refill replicas that differ from the majority",
+		repairHelp, nil, func(cmd *cobra.Command, _ []string, req *sealanev1.CreateOperationRequest) error {
+			if cmd.Flags().Changed("shard") {
+				r.Shard = &shard
+			}
+			req.Parameters = &sealanev1.CreateOperationRequest_RepairReplicas{RepairReplicas: r}
+			return nil
+		})
+	c.Flags().Uint32Var(&shard, "shard", 0, "only this shard; default: all shards and the control group")
+	c.Flags().BoolVar(&r.ControlGroup, "control-group", false, "only the control group")
+	c.Flags().StringVar(&r.FromNodeId, "from", "", "the node to trust without a majority; needs --shard or --control-group")
 	return c
 }
 

@@ -84,6 +84,9 @@ func replicas(s *sealanev1.Shard) string {
 		if p := r.GetPlacement(); p != "" && p != "VOTER" {
 			text += " " + p
 		}
+		if r.GetQuarantined() {
+			text += " QUARANTINED"
+		}
 		if r.GetLag() > 0 {
 			text += fmt.Sprintf(" (%d behind)", r.GetLag())
 		}

@@ -148,7 +148,7 @@ func (a *app) finish(op *sealanev1.Operation) error {
 	if op.GetVerifyDigests() != nil {
 		t, _, _ := digestTable(op.GetTargets())
 		t.print(a.out)
-	} else if len(op.GetTargets()) > 1 || op.GetProgress().GetFailed() > 0 {
+	} else if len(op.GetTargets()) > 1 || op.GetProgress().GetFailed() > 0 || op.GetRepairReplicas() != nil {
 		targetTable(op.GetTargets()).print(a.out)
 	}
 	return failed
@@ -159,7 +159,7 @@ func failureOf(op *sealanev1.Operation) error {
 	if err := rejection(op); err != nil {
 		return err
 	}
-	if op.GetVerifyDigests() != nil {
+	if op.GetVerifyDigests() != nil || op.GetRepairReplicas() != nil {
 		if _, differ, missing := digestTable(op.GetTargets()); differ > 0 {
 			return status.Errorf(codes.DataLoss, "the replicas of %d %s differ", differ, plural(differ, "group"))
 		} else if missing > 0 {

@@ -133,10 +133,10 @@ func digestTable(targets []*sealanev1.OperationTarget) (t *table, differ, missin
 	t = &table{}
 	t.add("TARGET", "POSITION", "NODE", "DIGEST", "RESULT")
 	for _, x := range targets {
-		found := map[string]bool{}
+		found := map[string]int{}
 		for _, d := range x.GetDigests() {
 			if d.GetSha256() != "" {
-				found[d.GetSha256()] = true
+				found[d.GetSha256()]++
 			}
 		}
 		if len(found) > 1 {
@@ -147,7 +147,7 @@ func digestTable(targets []*sealanev1.OperationTarget) (t *table, differ, missin
 			switch {
 			case d.GetSha256() == "":
 				missing++
-			case len(found) > 1:
+			case len(found) > 1 && found[d.GetSha256()] <= len(x.GetDigests())/2:
 				result = "DIFFERS"
 			default:
 				result = "EQUAL"

@@ -107,7 +107,7 @@ func printOperation(w io.Writer, o *sealanev1.Operation) {
 	if len(o.GetTargets()) > 0 {
 		targetTable(o.GetTargets()).print(w)
 	}
-	if o.GetVerifyDigests() != nil {
+	if o.GetVerifyDigests() != nil || o.GetRepairReplicas() != nil {
 		if t, _, _ := digestTable(o.GetTargets()); len(t.rows) > 1 {
 			t.print(w)
 		}

@@ -93,6 +93,8 @@ func nodeFlags(f *pflag.FlagSet, cfg *server.Config) {
 	f.IntVar(&cfg.MaxPayloadBytes, "max-payload-bytes", cfg.MaxPayloadBytes, "largest payload, 1 to 16777216")
 	f.BoolVar(&cfg.HoldUpgrade, "hold-upgrade", cfg.HoldUpgrade,
 		"keep the cluster at its apply version until 'sealane cluster upgrade', so that nodes can be rolled back")
+	f.DurationVar(&cfg.VerifyInterval, "verify-interval", cfg.VerifyInterval,
+		"time between two comparisons of each group's replicas, at least 1s; 0s turns the schedule off")
 	f.DurationVar(&cfg.DrainTimeout, "drain-timeout", cfg.DrainTimeout, "longest wait for requests in flight at the end, 0s to 10m")
 	f.StringVar(&cfg.TraceEndpoint, "trace-endpoint", "", "collector of OpenTelemetry spans, OTLP over gRPC: https://host:port, or http://host:port without TLS; none: no spans")
 	f.Float64Var(&cfg.TraceRatio, "trace-ratio", 0, "share of the messages without a trace context that get a trace, 0 to 1")

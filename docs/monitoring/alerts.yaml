@@ -65,6 +65,18 @@ groups:
         annotations:
           summary: "{{ $value }} groups have fewer copies than the replication factor."
           description: Fewer failures are survived. Add a node; its replicas are filled by themselves.
+      - alert: SealaneReplicaQuarantined
+        expr: max by (group, node) (sealane_replica_quarantined) == 1
+        labels: {severity: page}
+        annotations:
+          summary: The replica of group {{ $labels.group }} on node {{ $labels.node }} differs from the majority.
+          description: It neither leads nor serves reads. Run `sealane cluster repair`, and check that node's binary, memory and disk.
+      - alert: SealaneReplicasDifferWithoutMajority
+        expr: max by (group) (sealane_digests_without_majority) == 1
+        labels: {severity: page}
+        annotations:
+          summary: The replicas of group {{ $labels.group }} differ, and no majority says which is right.
+          description: They keep serving. Start any node that is down, or choose one with `sealane cluster repair --from`, as docs/operations.md says.
       - alert: SealaneReplicaBehind
         expr: max by (instance, shard) (sealane_replica_lag_entries) > 5000
         for: 10m

@@ -89,6 +89,7 @@ var operations = map[string]Roles{
 	"purge": Admin, "abandon_export": Admin, "close_lane": Admin,
 	"add_node": Cluster, "remove_node": Cluster, "move_replica": Cluster, "transfer_leadership": Cluster, "snapshot": Cluster, "resume_cluster": Cluster,
 	"verify_digests": Cluster, "drain_node": Cluster, "activate_node": Cluster, "upgrade_cluster": Cluster,
+	"repair_replicas": Cluster,
 }
 
 // paths are the roles of what HTTP serves beside the calls.

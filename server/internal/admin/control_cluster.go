@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/auth"
@@ -28,19 +29,8 @@ import (
 func (s *ControlService) clusterOperation(m *sealanev1.CreateOperationRequest) (*catalog.RegisterOperation, bool, error) {
 	op := &catalog.RegisterOperation{ID: m.GetOperationId(), Actor: "", Reason: m.GetReason()}
 	var c request.Checker
-	node := func(field, id string) string {
-		if !config.ValidNodeID(id) {
-			c.Fail(field, "must be a node id: 1 to 63 of a-z, A-Z, 0-9, '.', '_' and '-', beginning with a letter or digit")
-		}
-		return id
-	}
-	group := func(field string, number uint32) uint32 {
-		if shards := len(s.groups.Shards()); int64(number) >= int64(shards) {
-			c.Fail(field, "is %d, the cluster has shards 0 to %d", number, shards-1)
-			return 0
-		}
-		return group.Of(uint16(number))
-	}
+	node := func(field, id string) string { return nodeID(&c, field, id) }
+	group := func(field string, number uint32) uint32 { return s.shardGroup(&c, field, number) }
 	some := func(field string, number *uint32) (uint32, bool) {
 		if number == nil {
 			return 0, true
@@ -91,11 +81,28 @@ func (s *ControlService) clusterOperation(m *sealanev1.CreateOperationRequest) (
 		op.Kind = catalog.ResumeCluster
 	case *sealanev1.CreateOperationRequest_UpgradeCluster:
 		op.Kind = catalog.UpgradeCluster
+	case *sealanev1.CreateOperationRequest_RepairReplicas:
+		op.Kind, op.Params = catalog.RepairReplicas, s.repairParams(&c, p.RepairReplicas)
 	default:
 		return nil, false, nil
 	}
 	op.Hash = catalog.OperationHash(op.Kind, op.Params, op.Reason)
 	return op, true, c.Err()
+}
+
+func nodeID(c *request.Checker, field, id string) string {
+	if !config.ValidNodeID(id) {
+		c.Fail(field, "must be a node id: 1 to 63 of a-z, A-Z, 0-9, '.', '_' and '-', beginning with a letter or digit")
+	}
+	return id
+}
+
+func (s *ControlService) shardGroup(c *request.Checker, field string, number uint32) uint32 {
+	if shards := len(s.groups.Shards()); int64(number) >= int64(shards) {
+		c.Fail(field, "is %d, the cluster has shards 0 to %d", number, shards-1)
+		return 0
+	}
+	return group.Of(uint16(number))
 }
 
 // registerCluster registers a cluster operation and answers with its receipt.
@@ -114,6 +121,11 @@ func (s *ControlService) registerCluster(ctx context.Context, op *catalog.Regist
 	}
 	if op.Kind == catalog.UpgradeCluster {
 		if err := s.beginUpgrade(ctx, op); err != nil {
+			return nil, err
+		}
+	}
+	if op.Kind == catalog.RepairReplicas {
+		if err := s.upgrader.Require(ctx, rules.MaintenanceOperations, op.Kind.String()); err != nil {
 			return nil, err
 		}
 	}
@@ -269,6 +281,10 @@ func setClusterParameters(out *sealanev1.Operation, o *catalog.Operation) {
 		out.Parameters = &sealanev1.Operation_ActivateNode{ActivateNode: &sealanev1.ActivateNode{NodeId: p.Node}}
 	case catalog.UpgradeCluster:
 		out.Parameters = &sealanev1.Operation_UpgradeCluster{UpgradeCluster: &sealanev1.UpgradeCluster{}}
+	case catalog.RepairReplicas:
+		out.Parameters = &sealanev1.Operation_RepairReplicas{RepairReplicas: &sealanev1.RepairReplicas{
+			Shard: one, ControlGroup: one == nil && !p.AllShards, FromNodeId: p.From,
+		}}
 	case catalog.ResumeCluster:
 		out.Parameters = &sealanev1.Operation_ResumeCluster{ResumeCluster: &sealanev1.ResumeCluster{}}
 	}

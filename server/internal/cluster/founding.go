@@ -184,7 +184,7 @@ func (mb *Member) CompareFounding(node string, theirs *peerv1.Founding) error {
 func (mb *Member) foundCluster(ctx context.Context) error {
 	mb.beginning.Lock() // the term before may not be done with it
 	defer mb.beginning.Unlock()
-	if _, ok, err := catalog.GetCluster(mb.groups.Control.State); err != nil || ok {
+	if _, ok, err := catalog.GetCluster(mb.groups.Control.Local); err != nil || ok {
 		return err
 	}
 	founding, err := mb.foundingNodes(ctx)
@@ -227,7 +227,7 @@ func (mb *Member) foundingNodes(ctx context.Context) ([]string, error) {
 
 // clusterKnown takes over what the cluster is, once this node's state says it.
 func (mb *Member) clusterKnown() (bool, error) {
-	cluster, ok, err := catalog.GetCluster(mb.groups.Control.State)
+	cluster, ok, err := catalog.GetCluster(mb.groups.Control.Local)
 	if err != nil || !ok {
 		return false, err
 	}

@@ -59,6 +59,8 @@ func (mb *Member) keepRegistered(ctx context.Context) {
 	removed, unread := catalog.WasRemoved(mb.groups.Control.State, mb.proc.Replica)
 	mine := ok && have.Replica == mb.proc.Replica
 	switch {
+	case errors.Is(errors.Join(err, unread), apierr.ErrNoReplica):
+		// The local replica is quarantined and the record is out of reach. Registering again is harmless.
 	case err != nil || unread != nil:
 		mb.proc.Fail(errors.Join(err, unread))
 		return

@@ -20,6 +20,8 @@ const (
 	HardPayloadBytes    = 16 << 20
 	// DefaultDrain is how long a node waits for requests in flight when it is told to stop.
 	DefaultDrain = 10 * time.Second
+	// DefaultVerifyInterval is the time between two comparisons of a group's replicas.
+	DefaultVerifyInterval = 24 * time.Hour
 	// DefaultMinFreeBytes is the free space below which a node refuses new messages, so that outcomes can always be written.
 	DefaultMinFreeBytes = 256 << 20
 	// ShardRequests bounds the requests in flight of a shard. One lane can have half of them, and so what a destination may be allowed, with others at
@@ -47,6 +49,9 @@ type Config struct {
 	Join string `koanf:"join"`
 	// HoldUpgrade keeps the cluster at its apply version until an operator upgrades it. Key hold-upgrade.
 	HoldUpgrade bool `koanf:"hold-upgrade"`
+	// VerifyInterval is the time between two comparisons of each group's replicas while this node leads the control
+	// group, at least a second. 0 turns the schedule off. Key verify-interval.
+	VerifyInterval time.Duration `koanf:"verify-interval"`
 	// TLSCert, TLSKey and TLSCA are PEM files: this node's certificate and key, and the authority that signed every node's. With them nodes
 	// prove themselves to each other, and the peer port may be beyond loopback. Keys tls-cert, tls-key, tls-ca.
 	TLSCert string `koanf:"tls-cert"`
@@ -92,7 +97,8 @@ func DefaultConfig() Config {
 	return Config{
 		NodeID: "node-1", GRPCAddr: "127.0.0.1:7450", HTTPAddr: "127.0.0.1:7451", PeerAddr: "127.0.0.1:7452",
 		MaxPayloadBytes: DefaultPayloadBytes, MinFreeBytes: DefaultMinFreeBytes, DrainTimeout: DefaultDrain, CacheBytes: 128 << 20,
-		LogFormat: "text", LogLevel: "info",
+		VerifyInterval: DefaultVerifyInterval,
+		LogFormat:      "text", LogLevel: "info",
 	}
 }
 

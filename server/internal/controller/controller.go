@@ -65,7 +65,7 @@ func (s *Controller) Start(term uint64) {
 	ports := &driverPorts{Controller: s, term: term}
 	driver, err := membership.New(membership.Options{
 		Node: s.cfg.NodeID, Control: ports, Nodes: ports, Groups: ports, Logger: s.log, Observer: s.metrics.Membership(),
-		Now: func() policy.Time { return s.proc.Stamper.Stamp() },
+		Now: func() policy.Time { return s.proc.Stamper.Stamp() }, Checks: ports, VerifyInterval: s.cfg.VerifyInterval,
 	})
 	if err != nil {
 		s.proc.Fail(err) // only a programmer's error can be the cause

@@ -38,7 +38,7 @@ func (p *driverPorts) Read(_ context.Context, fn func(catalog.Reader) error) err
 	if err := p.leads(); err != nil {
 		return err
 	}
-	s := p.groups.Control.State.NewSnapshot()
+	s := p.groups.Control.Local.NewSnapshot()
 	return errors.Join(fn(s), s.Close())
 }
 
@@ -131,7 +131,10 @@ func (p *driverPorts) Digest(ctx context.Context, node string, group uint32) (ui
 
 // DigestAt reads the digest of one replica.
 func (p *driverPorts) DigestAt(ctx context.Context, node string, group uint32, index uint64) (sum [32]byte, state membership.DigestState, err error) {
-	out, err := p.change(ctx, node, &peerv1.ChangeGroupRequest{Group: group, Kind: peerv1.ChangeGroupRequest_KIND_DIGEST_AT, Index: index})
+	return digestOf(p.change(ctx, node, &peerv1.ChangeGroupRequest{Group: group, Kind: peerv1.ChangeGroupRequest_KIND_DIGEST_AT, Index: index}))
+}
+
+func digestOf(out *peerv1.ChangeGroupResponse, err error) (sum [32]byte, state membership.DigestState, _ error) {
 	if err != nil {
 		return sum, state, err
 	}
@@ -147,6 +150,7 @@ func groupView(g *peerv1.GroupReport) plan.GroupView {
 	v := plan.GroupView{
 		Group: g.GetGroup(), Term: g.GetTerm(), Leads: g.GetLeads(), Leader: g.GetLeader(), MembersAt: g.GetConfigurationIndex(),
 		Commit: g.GetCommitIndex(), Applied: g.GetAppliedIndex(), Last: g.GetLastIndex(), Failure: g.GetFailure(), Contact: group.ContactOf(g),
+		Check: checkOf(g.GetCheck()),
 	}
 	for _, m := range g.GetMembers() {
 		v.Members = append(v.Members, plan.Member{Replica: m.GetReplica(), Voter: m.GetVoter()})

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/sealane/sealane/catalog"
@@ -21,8 +22,12 @@ import (
 // Control is the control group on this node: what the cluster is, its nodes, where replicas belong, destinations. Every node has a replica, so
 // that each reads from its own state; it is the group's state machine.
 type Control struct {
-	Ref      *Ref
-	State    *storage.State
+	Ref *Ref
+	// State reads the local replica, or another node's while that is quarantined. Reads may then block for a few
+	// seconds and fail with apierr.ErrNoReplica.
+	State catalog.Reader
+	// Local is the local replica, right or wrong: for what a node needs in order to reach the others.
+	Local    *storage.State
 	Group    *replication.Group
 	Changed  chan struct{}         // holds one: something was applied
 	made     func(catalog.Version) // a version of a destination was made
@@ -31,6 +36,8 @@ type Control struct {
 	lost     func()                // leadership ended
 
 	pending []catalog.Version // made and not yet committed; apply goroutine only
+	touched bool              // an uncommitted command is about a destination, whatever its verdict here; likewise
+	seen    atomic.Uint64     // the index that reads on other nodes must include
 }
 
 // Apply runs one entry of the control group's log.
@@ -42,6 +49,10 @@ func (c *Control) Apply(b *storage.Batch, e replication.Entry) ([]any, error) {
 			return nil, fmt.Errorf("command %d: %w", i, err)
 		}
 		entry.Commands[i] = cmd
+		switch cmd.(type) {
+		case *catalog.ApplyDestination, *catalog.DeleteDestination:
+			c.touched = true
+		}
 	}
 	results, err := catalog.Apply(b, &entry)
 	if err != nil {
@@ -58,11 +69,20 @@ func (c *Control) Apply(b *storage.Batch, e replication.Entry) ([]any, error) {
 }
 
 // Committed hands on what was made and wakes what follows the state.
-func (c *Control) Committed(uint64) {
-	for _, v := range c.pending {
-		c.made(v)
+func (c *Control) Committed(applied uint64) {
+	trusted := c.trusted()
+	if trusted {
+		for _, v := range c.pending {
+			c.made(v)
+		}
 	}
-	c.pending = c.pending[:0]
+	if c.touched && !(trusted && c.trusted()) { // asked again, since a quarantine may have begun meanwhile
+		if c.Ref.Quarantined() {
+			c.see(applied)
+		}
+		c.replaced()
+	}
+	c.pending, c.touched = c.pending[:0], false
 	wait.Signal(c.Changed)
 }
 
@@ -101,8 +121,11 @@ func (c *Control) Do(ctx context.Context, cmd catalog.Command) (catalog.Result, 
 	}
 	bounded, cancel := context.WithTimeout(ctx, RefreshWait)
 	defer cancel()
-	if err := c.Group.WaitApplied(bounded, index); err != nil {
+	if err := c.await(bounded, index); err != nil {
 		return r, fmt.Errorf("%w: it is recorded, and this node has not seen it yet: %w", replication.ErrMaybeAccepted, err)
+	}
+	if r.Version.Version > 0 && c.Ref.Quarantined() {
+		c.made(r.Version) // the caller's next submit must find it, and the local replica was not waited for
 	}
 	return r, nil
 }
@@ -118,7 +141,7 @@ func (c *Control) Refresh(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return c.Group.WaitApplied(ctx, index)
+	return c.await(ctx, index)
 }
 
 // catchUpWait bounds catchUp.
@@ -133,7 +156,7 @@ func (c *Control) CatchUp(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, catchUpWait)
 	defer cancel()
 	if index, err := c.Ref.readIndexOnce(ctx); err == nil {
-		_ = c.Group.WaitApplied(ctx, index) // an old answer is better than none, and this call makes no promise
+		_ = c.await(ctx, index) // an old answer is better than none, and this call makes no promise
 	}
 }
 

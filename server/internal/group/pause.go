@@ -1,7 +1,10 @@
 package group
 
 import (
+	"errors"
+
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/server/internal/apierr"
 )
 
 // A cluster that was restored from a backup is paused: no host leads, so that nothing is claimed, admitted, probed, exported, expired or removed,
@@ -14,6 +17,9 @@ func (gs *Set) FollowPause() error {
 		return nil
 	}
 	c, _, err := catalog.GetCluster(gs.Control.State)
+	if errors.Is(err, apierr.ErrNoReplica) {
+		return nil // asked again in a moment
+	}
 	if err != nil || c.Paused {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/config"
 	"github.com/sealane/sealane/server/internal/peers"
 	"github.com/sealane/sealane/server/internal/wait"
@@ -20,20 +21,26 @@ import (
 func (gs *Set) Reconcile(ctx context.Context) error {
 	gs.caring.Lock()
 	defer gs.caring.Unlock()
+	care := gs.careFor
 	for _, sh := range gs.Shards() {
 		if ctx.Err() != nil {
 			return nil
 		}
-		if err := gs.careFor(sh); err != nil {
+		err := care(sh)
+		if errors.Is(err, apierr.ErrNoReplica) {
+			care = gs.reopen
+			err = care(sh)
+		}
+		if err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (gs *Set) careFor(sh *Shard) error {
+func (gs *Set) careFor(sh *Shard) (err error) {
 	sh.unsure.Store(true) // before its record is read: whoever asks must not take it for gone
-	defer sh.unsure.Store(false)
+	defer func() { sh.unsure.Store(err != nil) }()
 	p, ok, err := catalog.GetPlacement(gs.Control.State, sh.Ref.Number)
 	if err != nil || !ok {
 		return err

@@ -96,6 +96,7 @@ func (r *Replica) Committed(uint64) {
 
 // Installed drops what was derived from a state that another replica's has replaced.
 func (r *Replica) Installed(uint64) {
+	r.machine.Reset()
 	r.pending = nil
 	r.circuits = metrics.Circuits{}
 	r.Watch.all()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"sync"
 	"time"
 
@@ -44,7 +45,9 @@ func (gs *Set) Report() *peerv1.ReportResponse {
 		}
 		version, err := stateversion.Read(gs.store, number)
 		r.ApplyVersion = uint32(version)
-		if err := cmp.Or(st.Failure, err); err != nil {
+		var unread error
+		r.Check, unread = LastCheck(group)
+		if err := cmp.Or(st.Failure, err, unread); err != nil {
 			r.Failure = err.Error()
 		}
 		members, index := group.Members()
@@ -82,8 +85,18 @@ func (gs *Set) ChangeGroup(ctx context.Context, m *peerv1.ChangeGroupRequest) (*
 	case peerv1.ChangeGroupRequest_KIND_DIGEST_AT:
 		var sum [32]byte
 		var state replication.DigestState
-		sum, state, err = group.DigestAt(ctx, m.GetIndex())
+		digestAt := group.DigestAt
+		if m.GetBackground() {
+			digestAt = group.BackgroundDigestAt
+		}
+		sum, state, err = digestAt(ctx, m.GetIndex())
 		out.Digest, out.DigestState = sum[:], state.String()
+	case peerv1.ChangeGroupRequest_KIND_RECORD_CHECK:
+		err = gs.recordCheck(m.GetGroup(), group, m.GetCheck())
+	case peerv1.ChangeGroupRequest_KIND_REFILL:
+		err = group.Refill(ctx, func(ctx context.Context, w io.Writer) error {
+			return gs.remote.FetchState(ctx, m.GetSourceNode(), m.GetGroup(), w)
+		})
 	default:
 		err = fmt.Errorf("server: unknown change %s", m.GetKind())
 	}

@@ -22,7 +22,7 @@ func TestSnapshotOfDefinitions(t *testing.T) {
 	gs := NewSet(&process.Process{Config: &config.Config{}}, store, nil, nil, nil, nil, nil, Events{})
 	// apply changes the state behind the cache, as a snapshot does.
 	apply := func(index uint64, url string) {
-		b := gs.Control.State.NewBatch()
+		b := gs.Control.Local.NewBatch()
 		defer b.Close()
 		spec := catalog.Destination{Name: "out", HTTP: &catalog.HTTPTarget{URL: url}}
 		_, err := catalog.Apply(b, &catalog.Entry{Index: index, Commands: []catalog.Command{&catalog.ApplyDestination{Namespace: "default", Spec: spec}}})

@@ -37,6 +37,7 @@ type Set struct {
 	carrier host.Carrier
 	peers   *peers.Peers
 	events  Events
+	remote  Remote
 
 	Control      *Control
 	Cluster      catalog.Cluster // set before shardRefs
@@ -44,6 +45,7 @@ type Set struct {
 	destinations destinationCache
 	Paused       atomic.Bool // the cluster was restored and not resumed yet
 	caring       sync.Mutex  // one change of the set of replicas here at a time
+	checking     sync.Mutex  // one digest check is recorded at a time
 }
 
 // Events tell the components above what happens in the groups. They must not block.
@@ -64,8 +66,8 @@ func NewSet(
 		carrier: carrier, peers: others, events: events,
 	}
 	gs.Control = &Control{
-		Ref: gs.newRef(catalog.ControlGroup, catalogResult), State: store.State(catalog.ControlGroup), Changed: make(chan struct{}, 1),
-		took: events.ControlLed, lost: events.ControlLost, replaced: gs.controlReplaced,
+		Ref: gs.newRef(catalog.ControlGroup, catalogResult), Local: store.State(catalog.ControlGroup), Changed: make(chan struct{}, 1),
+		State: trustedControl{gs}, took: events.ControlLed, lost: events.ControlLost, replaced: gs.controlReplaced,
 		made: func(v catalog.Version) { gs.destinations.put(v); events.DestinationChanged(v) },
 	}
 	return gs
@@ -84,7 +86,7 @@ func (gs *Set) controlReplaced() {
 	}
 }
 
-// ControlState is the control group's committed state on this node.
+// ControlState is the control group's committed state: see Control.State.
 func (gs *Set) ControlState() catalog.Reader { return gs.Control.State }
 
 // openGroup starts this node's replica of one group. It is bootstrapped only where voters are given and it has no state. Unplug the group from the
@@ -118,8 +120,8 @@ func (gs *Set) processGone(node string, boot uint64) bool {
 	if node == gs.cfg.NodeID {
 		return boot != gs.proc.Boot
 	}
-	known, ok, err := catalog.GetNode(gs.Control.State, node)
-	if err != nil || !ok {
+	known, ok, err := catalog.GetNode(gs.Control.Local, node) // a host must not wait for another node
+	if err != nil || !ok || gs.Control.Ref.Quarantined() {
 		return false // nothing is known; the attempt's deadline decides
 	}
 	return known.State == catalog.NodeRemoved || known.Boot != boot && slices.Contains(known.PastBoots[:], boot)

@@ -27,9 +27,10 @@ type Shard struct {
 }
 
 // Here is this node's replica for reads; nil without one, while one is being filled, and while one is on its way out: it gets nothing new any more.
+// It is also nil while the replica is quarantined.
 func (s *Shard) Here() *Replica {
 	r := s.Replica.Load()
-	if r == nil || s.leaving.Load() || !r.filled.Load() && !r.Leading() {
+	if r == nil || s.leaving.Load() || r.Group.Quarantined() || !r.filled.Load() && !r.Leading() {
 		return nil
 	}
 	return r

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/wait"
 	"github.com/sealane/sealane/shard"
 )
 
@@ -27,11 +28,27 @@ type Watchers struct {
 	mu   sync.Mutex
 	m    map[shard.MessageID][]*Watcher
 	gone chan struct{} // closed when the replica leaves this node: nothing is told of here any more
+	away chan struct{} // closed then too, and during a quarantine
 	once sync.Once
 }
 
 // leave sends everybody elsewhere.
-func (w *Watchers) leave() { w.once.Do(func() { close(w.gone) }) }
+func (w *Watchers) leave() {
+	w.once.Do(func() { close(w.gone) })
+	w.redirect(true)
+}
+
+// redirect sends present and future watchers to another node, or stops doing so.
+func (w *Watchers) redirect(away bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch closed := wait.IsClosed(w.away); {
+	case away && !closed:
+		close(w.away)
+	case !away && closed && !wait.IsClosed(w.gone):
+		w.away = make(chan struct{})
+	}
+}
 
 // Watcher is one subscription. Register, then read, then wait for changed: a change between the two is not lost (R186).
 type Watcher struct {
@@ -54,7 +71,7 @@ func (s *Watcher) Again() <-chan time.Time {
 }
 
 func newWatchers() *Watchers {
-	return &Watchers{m: make(map[shard.MessageID][]*Watcher), gone: make(chan struct{})}
+	return &Watchers{m: make(map[shard.MessageID][]*Watcher), gone: make(chan struct{}), away: make(chan struct{})}
 }
 
 // Subscribe registers for one message. The caller calls stop when it is done.
@@ -64,7 +81,7 @@ func (w *Watchers) Subscribe(id shard.MessageID) (s *Watcher, stop func(), err e
 	if w.Count.Load() >= maxWatchers || len(w.m[id]) >= maxMessageWatchers {
 		return nil, nil, apierr.ErrTooManyWatchers
 	}
-	s = &Watcher{Changed: make(chan struct{}, 1), Gone: w.gone}
+	s = &Watcher{Changed: make(chan struct{}, 1), Gone: w.away}
 	w.m[id] = append(w.m[id], s)
 	w.Count.Add(1)
 	return s, func() { w.unsubscribe(id, s) }, nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/read"
 	"github.com/sealane/sealane/server/internal/request"
 	"github.com/sealane/sealane/shard"
@@ -27,8 +28,11 @@ func (s *Service) View(stream peerv1.PeerService_ViewServer) error {
 		return err
 	}
 	open := first.GetOpen()
-	if open == nil || open.GetGroup() == catalog.ControlGroup {
-		return status.Error(codes.InvalidArgument, "a view begins with the shard to open")
+	if open == nil {
+		return status.Error(codes.InvalidArgument, "a view begins with the group to open")
+	}
+	if open.GetGroup() == catalog.ControlGroup {
+		return s.viewControl(stream, open.GetIndex())
 	}
 	r, err := s.groups.ReplicaOfGroup(open.GetGroup())
 	if err != nil {
@@ -47,6 +51,27 @@ func (s *Service) View(stream peerv1.PeerService_ViewServer) error {
 		return err
 	}
 	return serveView(stream, v.State, s.proc.Running.Done())
+}
+
+// viewControl serves the control group to a node whose own replica is quarantined.
+func (s *Service) viewControl(stream peerv1.PeerService_ViewServer, index uint64) error {
+	g, err := s.groups.Group(catalog.ControlGroup)
+	if err == nil && g.Quarantined() {
+		err = group.ErrQuarantined
+	}
+	if err == nil {
+		err = g.WaitApplied(stream.Context(), index)
+	}
+	if err != nil {
+		return status.Error(codes.Unavailable, err.Error())
+	}
+	opened := &peerv1.ViewOpened{Applied: g.Applied()}
+	state := s.groups.Control.Local.NewSnapshot()
+	defer func() { _ = state.Close() }()
+	if err := stream.Send(&peerv1.ViewResponse{Opened: opened}); err != nil {
+		return err
+	}
+	return serveView(stream, state, s.proc.Running.Done())
 }
 
 // serveView answers steps until the reader ends the stream, is silent for too long, or the node stops.

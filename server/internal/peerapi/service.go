@@ -53,6 +53,9 @@ func New(
 // Hello says who this node is. It answers strangers too, since founding and joining begin with it.
 func (s *Service) Hello(ctx context.Context, m *peerv1.HelloRequest) (*peerv1.HelloResponse, error) {
 	if m.GetConfirm() {
+		if s.groups.Control.Ref.Quarantined() {
+			return nil, status.Error(codes.Unavailable, group.ErrQuarantined.Error())
+		}
 		if err := s.groups.Control.Refresh(ctx); err != nil {
 			return nil, apierr.Response(err)
 		}
@@ -84,11 +87,14 @@ func (s *Service) knows(out *peerv1.HelloResponse, from peer.Peer) {
 		}
 		return
 	}
-	if known, ok, err := catalog.GetNode(s.groups.ControlState(), from.Node); err == nil && ok && known.State != catalog.NodeRemoved {
+	if s.groups.Control.Ref.Quarantined() {
+		return // a wrong record would make a sound node stop
+	}
+	if known, ok, err := catalog.GetNode(s.groups.Control.Local, from.Node); err == nil && ok && known.State != catalog.NodeRemoved {
 		out.RecordedReplica = known.Replica
 		out.Superseded = known.Replica == from.Replica && slices.Contains(known.PastBoots[:], from.Boot)
 	}
-	if removed, err := catalog.WasRemoved(s.groups.ControlState(), from.Replica); err == nil {
+	if removed, err := catalog.WasRemoved(s.groups.Control.Local, from.Replica); err == nil {
 		out.Removed = removed
 	}
 }
@@ -112,7 +118,7 @@ func (s *Service) hears(from peer.Peer, m *peerv1.HelloRequest) {
 
 // hearsWhere believes a node of the cluster where it is. The record follows when the control group has a leader, which may need this to come about.
 func (s *Service) hearsWhere(from peer.Peer, address string) {
-	known, ok, err := catalog.GetNode(s.groups.ControlState(), from.Node)
+	known, ok, err := catalog.GetNode(s.groups.Control.Local, from.Node)
 	if err == nil && ok && known.Replica == from.Replica && !slices.Contains(known.PastBoots[:], from.Boot) {
 		s.peers.Learn([]*peerv1.NodeInfo{{Id: from.Node, PeerAddress: address}})
 	}

@@ -7,6 +7,10 @@ import (
 	"io"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/peers"
@@ -45,6 +49,9 @@ func (rd *Reader) ReadOut(ctx context.Context, number uint32, rate uint64, out b
 	if err != nil {
 		return err
 	}
+	if grp.Quarantined() {
+		return group.ErrQuarantined
+	}
 	select {
 	case rd.backups <- struct{}{}:
 		defer func() { <-rd.backups }()
@@ -80,6 +87,9 @@ func (rd *Reader) ReadOut(ctx context.Context, number uint32, rate uint64, out b
 	defer func() { _ = e.Close() }() // what it leaves is removed at the next start
 	if e.Applied() < index {         // the replica has left meanwhile, and came back without its state
 		return fmt.Errorf("%w: the replica here was replaced", apierr.ErrNoReplica)
+	}
+	if grp.Quarantined() { // found during the export
+		return group.ErrQuarantined
 	}
 	version, err := stateversion.Read(rd.store, number) // after the export, so that it is never too low
 	if err != nil {
@@ -137,7 +147,7 @@ func (rd *Reader) RelayBackup(ctx context.Context, number uint32, rate uint64, o
 	if err != nil {
 		return err
 	}
-	failed := fmt.Errorf("%w: shard %d", apierr.ErrNoReplica, number-1)
+	failed := fmt.Errorf("%w: %s", apierr.ErrNoReplica, catalog.GroupName(number))
 	for _, node := range rd.holders(ref) {
 		begun := false
 		l, err := rd.peers.Link(node)
@@ -164,6 +174,9 @@ func relay(ctx context.Context, l *peers.Link, node string, m *peerv1.BackupRequ
 		part, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
 			return begun, nil
+		}
+		if status.Code(err) == codes.ResourceExhausted {
+			return begun, fmt.Errorf("%w: %w", errSourceBusy, apierr.PeerError(err))
 		}
 		if err != nil {
 			return begun, apierr.PeerError(err)

@@ -88,7 +88,9 @@ func (rd *Reader) View(ctx context.Context, sh *group.Shard, f Freshness) (v *Vi
 // nearestView reads the replica here, or another node's if there is none.
 func (rd *Reader) nearestView(ctx context.Context, sh *group.Shard, w Need) (*View, bool, error) {
 	if r := sh.Here(); r != nil {
-		return rd.LocalView(ctx, r, w)
+		if v, pending, err := rd.LocalView(ctx, r, w); !errors.Is(err, group.ErrQuarantined) {
+			return v, pending, err
+		}
 	}
 	return rd.RemoteView(ctx, sh, w)
 }
@@ -146,6 +148,9 @@ func (rd *Reader) LocalView(ctx context.Context, r *group.Replica, w Need) (v *V
 		if pending, err = waitApplied(ctx, r, w.Index, w.Wait); err != nil {
 			return nil, false, err
 		}
+	}
+	if r.Group.Quarantined() { // found during the wait
+		return nil, false, group.ErrQuarantined
 	}
 	v = &View{Applied: r.Group.Applied(), Leader: r.Leading(), Read: &sealanev1.ReadMetadata{Node: rd.cfg.NodeID}}
 	if !v.Leader {
@@ -249,7 +254,11 @@ func (v *View) Paused() bool { return v.reader.groups.Paused.Load() }
 
 // holders are the nodes to ask for a read of a group, best first: the leader, then those that can be reached, then the rest.
 func (rd *Reader) holders(ref *group.Ref) []string {
-	p, ok, err := catalog.GetPlacement(rd.groups.ControlState(), ref.Number)
+	state := rd.groups.ControlState()
+	if ref.Number == catalog.ControlGroup {
+		state = rd.groups.Control.Local // any other has yet to be found
+	}
+	p, ok, err := catalog.GetPlacement(state, ref.Number)
 	if err != nil || !ok {
 		return nil
 	}

@@ -1,9 +1,13 @@
 package scrape
 
 import (
+	"strconv"
+	"time"
+
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/server/internal/config"
+	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/metrics"
 )
 
@@ -12,14 +16,15 @@ func (sh *sheet) cluster() {
 	if sh.s.groups.Control.Group == nil {
 		return
 	}
+	sh.checks()
 	sh.gauge("control_leading", truth(sh.s.groups.Control.Ref.Leads()))
 	sh.gauge("cluster_paused", truth(sh.s.groups.Paused.Load()))
 	sh.gauge("control_applied_index", float64(sh.s.groups.Control.Group.Applied()))
 	sh.gauge("max_apply_version", float64(rules.Newest))
-	if c, _, err := catalog.GetCluster(sh.s.groups.ControlState()); !sh.failed(err) {
+	if c, _, err := catalog.GetCluster(sh.s.groups.Control.Local); !sh.failed(err) {
 		sh.gauge("apply_version", float64(rules.Stored(c.FeatureVersion)))
 	}
-	nodes, err := catalog.Nodes(sh.s.groups.ControlState())
+	nodes, err := catalog.Nodes(sh.s.groups.Control.Local)
 	if sh.failed(err) {
 		return
 	}
@@ -62,6 +67,33 @@ func (sh *sheet) cluster() {
 	sh.counter("raft_restarts_total", float64(restarts))
 	sh.counter("snapshot_installs_total", float64(installs))
 	sh.gauge("proposals_held", float64(held))
+}
+
+// checks gives the last comparison of digests of each group that has a replica here.
+func (sh *sheet) checks() {
+	for number, ref := range sh.s.groups.Refs() {
+		g := ref.Local.Load()
+		if g == nil {
+			continue
+		}
+		check, err := group.LastCheck(g)
+		if sh.failed(err) {
+			continue
+		}
+		label := "control"
+		if number != catalog.ControlGroup {
+			label = strconv.Itoa(int(number - 1))
+		}
+		sh.gauge("digests_compared_time_seconds", time.Duration(check.GetUnixNanos()).Seconds(), label)
+		sh.gauge("digests_without_majority", truth(check.GetNoMajority()), label)
+		quarantined := map[string]bool{sh.s.cfg.NodeID: false}
+		for _, replica := range check.GetQuarantined() {
+			quarantined[catalog.NodeOf(replica)] = true
+		}
+		for node, is := range quarantined {
+			sh.gauge("replica_quarantined", truth(is), label, node)
+		}
+	}
 }
 
 // peers gives the numbers of the peer transport.

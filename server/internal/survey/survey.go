@@ -58,6 +58,7 @@ func (sv *Surveyor) Describe(ctx context.Context) (*sealanev1.Cluster, error) {
 	for i := range c.placements {
 		p := &c.placements[i]
 		sh := c.group(p)
+		c.describeCheck(sh, p)
 		if p.Group == catalog.ControlGroup {
 			out.ControlGroup = sh
 			continue
@@ -261,7 +262,7 @@ func restoredOf(r *catalog.Restored) *sealanev1.RestoredBackup {
 // ShortOfVoters counts the groups that have fewer voters than they are meant to have.
 func (sv *Surveyor) ShortOfVoters(nodes []catalog.Node) (count int, err error) {
 	c := survey{Surveyor: sv, nodes: nodes}
-	placements, err := catalog.Placements(sv.groups.ControlState())
+	placements, err := catalog.Placements(sv.groups.Control.Local) // a scrape asks no other node
 	for i := range placements {
 		if c.shortage(placements[i].Group, placements[i].Count(catalog.ReplicaVoter)) != "" {
 			count++

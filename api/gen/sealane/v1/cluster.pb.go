@@ -410,7 +410,11 @@ type Shard struct {
 	// What is wrong with it, for people; empty where nothing is.
 	Trouble string `protobuf:"bytes,10,opt,name=trouble,proto3" json:"trouble,omitempty"`
 	// The version of the rules by which its leader applies the log; 0 when no leader is known.
-	ApplyVersion  uint32 `protobuf:"varint,11,opt,name=apply_version,json=applyVersion,proto3" json:"apply_version,omitempty"`
+	ApplyVersion uint32 `protobuf:"varint,11,opt,name=apply_version,json=applyVersion,proto3" json:"apply_version,omitempty"`
+	// When the digests of its replicas were last compared; absent if never.
+	VerifiedAt *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=verified_at,json=verifiedAt,proto3" json:"verified_at,omitempty"`
+	// Its replicas are known to differ. Trouble says what to do.
+	Diverged      bool `protobuf:"varint,13,opt,name=diverged,proto3" json:"diverged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -522,6 +526,20 @@ func (x *Shard) GetApplyVersion() uint32 {
 	return 0
 }
 
+func (x *Shard) GetVerifiedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.VerifiedAt
+	}
+	return nil
+}
+
+func (x *Shard) GetDiverged() bool {
+	if x != nil {
+		return x.Diverged
+	}
+	return false
+}
+
 // A replica of a shard.
 type Replica struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -536,7 +554,9 @@ type Replica struct {
 	// ADDING, VOTER, REMOVING or TOMBSTONE, as the control group has it.
 	Placement string `protobuf:"bytes,5,opt,name=placement,proto3" json:"placement,omitempty"`
 	// Entries it has yet to apply, compared with the leader's commit index; absent where the answering node does not know.
-	Lag           *uint64 `protobuf:"varint,6,opt,name=lag,proto3,oneof" json:"lag,omitempty"`
+	Lag *uint64 `protobuf:"varint,6,opt,name=lag,proto3,oneof" json:"lag,omitempty"`
+	// Its state differs from the majority's. It still votes, but neither leads nor serves reads until it is repaired.
+	Quarantined   bool `protobuf:"varint,7,opt,name=quarantined,proto3" json:"quarantined,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -613,6 +633,13 @@ func (x *Replica) GetLag() uint64 {
 	return 0
 }
 
+func (x *Replica) GetQuarantined() bool {
+	if x != nil {
+		return x.Quarantined
+	}
+	return false
+}
+
 var File_sealane_v1_cluster_proto protoreflect.FileDescriptor
 
 const file_sealane_v1_cluster_proto_rawDesc = "" +
@@ -655,7 +682,7 @@ const file_sealane_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"replica_id\x18\f \x01(\tR\treplicaId\x12*\n" +
 	"\x11max_apply_version\x18\r \x01(\rR\x0fmaxApplyVersion\x12!\n" +
-	"\fhold_upgrade\x18\x0e \x01(\bR\vholdUpgrade\"\x8a\x03\n" +
+	"\fhold_upgrade\x18\x0e \x01(\bR\vholdUpgrade\"\xe3\x03\n" +
 	"\x05Shard\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\x12\x12\n" +
@@ -669,14 +696,18 @@ const file_sealane_v1_cluster_proto_rawDesc = "" +
 	"\tavailable\x18\t \x01(\bR\tavailable\x12\x18\n" +
 	"\atrouble\x18\n" +
 	" \x01(\tR\atrouble\x12#\n" +
-	"\rapply_version\x18\v \x01(\rR\fapplyVersion\"\xf5\x01\n" +
+	"\rapply_version\x18\v \x01(\rR\fapplyVersion\x12;\n" +
+	"\vverified_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"verifiedAt\x12\x1a\n" +
+	"\bdiverged\x18\r \x01(\bR\bdiverged\"\x97\x02\n" +
 	"\aReplica\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x121\n" +
 	"\x04role\x18\x02 \x01(\x0e2\x1d.sealane.v1.ReplicaRole.ValueR\x04role\x12#\n" +
 	"\rapplied_index\x18\x03 \x01(\x04R\fappliedIndex\x12<\n" +
 	"\flast_contact\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\vlastContact\x12\x1c\n" +
 	"\tplacement\x18\x05 \x01(\tR\tplacement\x12\x15\n" +
-	"\x03lag\x18\x06 \x01(\x04H\x00R\x03lag\x88\x01\x01B\x06\n" +
+	"\x03lag\x18\x06 \x01(\x04H\x00R\x03lag\x88\x01\x01\x12 \n" +
+	"\vquarantined\x18\a \x01(\bR\vquarantinedB\x06\n" +
 	"\x04_lagB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
@@ -714,13 +745,14 @@ var file_sealane_v1_cluster_proto_depIdxs = []int32{
 	6,  // 7: sealane.v1.Node.state:type_name -> sealane.v1.NodeState.Value
 	4,  // 8: sealane.v1.Shard.replicas:type_name -> sealane.v1.Replica
 	5,  // 9: sealane.v1.Shard.shard_clock:type_name -> google.protobuf.Timestamp
-	7,  // 10: sealane.v1.Replica.role:type_name -> sealane.v1.ReplicaRole.Value
-	8,  // 11: sealane.v1.Replica.last_contact:type_name -> google.protobuf.Duration
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	5,  // 10: sealane.v1.Shard.verified_at:type_name -> google.protobuf.Timestamp
+	7,  // 11: sealane.v1.Replica.role:type_name -> sealane.v1.ReplicaRole.Value
+	8,  // 12: sealane.v1.Replica.last_contact:type_name -> google.protobuf.Duration
+	13, // [13:13] is the sub-list for method output_type
+	13, // [13:13] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_cluster_proto_init() }

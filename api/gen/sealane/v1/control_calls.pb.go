@@ -54,6 +54,7 @@ type CreateOperationRequest struct {
 	//	*CreateOperationRequest_ActivateNode
 	//	*CreateOperationRequest_ResumeCluster
 	//	*CreateOperationRequest_UpgradeCluster
+	//	*CreateOperationRequest_RepairReplicas
 	Parameters    isCreateOperationRequest_Parameters `protobuf_oneof:"parameters"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -290,6 +291,15 @@ func (x *CreateOperationRequest) GetUpgradeCluster() *UpgradeCluster {
 	return nil
 }
 
+func (x *CreateOperationRequest) GetRepairReplicas() *RepairReplicas {
+	if x != nil {
+		if x, ok := x.Parameters.(*CreateOperationRequest_RepairReplicas); ok {
+			return x.RepairReplicas
+		}
+	}
+	return nil
+}
+
 type isCreateOperationRequest_Parameters interface {
 	isCreateOperationRequest_Parameters()
 }
@@ -394,6 +404,11 @@ type CreateOperationRequest_UpgradeCluster struct {
 	UpgradeCluster *UpgradeCluster `protobuf:"bytes,40,opt,name=upgrade_cluster,json=upgradeCluster,proto3,oneof"`
 }
 
+type CreateOperationRequest_RepairReplicas struct {
+	// Refill replicas that differ from the majority.
+	RepairReplicas *RepairReplicas `protobuf:"bytes,41,opt,name=repair_replicas,json=repairReplicas,proto3,oneof"`
+}
+
 func (*CreateOperationRequest_Replay) isCreateOperationRequest_Parameters() {}
 
 func (*CreateOperationRequest_Resolve) isCreateOperationRequest_Parameters() {}
@@ -433,6 +448,8 @@ func (*CreateOperationRequest_ActivateNode) isCreateOperationRequest_Parameters(
 func (*CreateOperationRequest_ResumeCluster) isCreateOperationRequest_Parameters() {}
 
 func (*CreateOperationRequest_UpgradeCluster) isCreateOperationRequest_Parameters() {}
+
+func (*CreateOperationRequest_RepairReplicas) isCreateOperationRequest_Parameters() {}
 
 // The receipt.
 type CreateOperationResponse struct {
@@ -1106,7 +1123,7 @@ var File_sealane_v1_control_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_control_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1esealane/v1/control_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1asealane/v1/operation.proto\x1a\x1csealane/v1/query_calls.proto\x1a\x17sealane/v1/states.proto\x1a\x16sealane/v1/words.proto\"\xb1\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1asealane/v1/operation.proto\x1a\x1csealane/v1/query_calls.proto\x1a\x17sealane/v1/states.proto\x1a\x16sealane/v1/words.proto\"\xf8\n" +
 	"\n" +
 	"\x16CreateOperationRequest\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x16\n" +
@@ -1136,7 +1153,8 @@ const file_sealane_v1_control_calls_proto_rawDesc = "" +
 	"drain_node\x18% \x01(\v2\x15.sealane.v1.DrainNodeH\x00R\tdrainNode\x12?\n" +
 	"\ractivate_node\x18& \x01(\v2\x18.sealane.v1.ActivateNodeH\x00R\factivateNode\x12B\n" +
 	"\x0eresume_cluster\x18' \x01(\v2\x19.sealane.v1.ResumeClusterH\x00R\rresumeCluster\x12E\n" +
-	"\x0fupgrade_cluster\x18( \x01(\v2\x1a.sealane.v1.UpgradeClusterH\x00R\x0eupgradeClusterB\f\n" +
+	"\x0fupgrade_cluster\x18( \x01(\v2\x1a.sealane.v1.UpgradeClusterH\x00R\x0eupgradeCluster\x12E\n" +
+	"\x0frepair_replicas\x18) \x01(\v2\x1a.sealane.v1.RepairReplicasH\x00R\x0erepairReplicasB\f\n" +
 	"\n" +
 	"parametersJ\x04\b#\x10$R\x06backup\"N\n" +
 	"\x17CreateOperationResponse\x123\n" +
@@ -1235,16 +1253,17 @@ var file_sealane_v1_control_calls_proto_goTypes = []any{
 	(*ActivateNode)(nil),            // 28: sealane.v1.ActivateNode
 	(*ResumeCluster)(nil),           // 29: sealane.v1.ResumeCluster
 	(*UpgradeCluster)(nil),          // 30: sealane.v1.UpgradeCluster
-	(*Operation)(nil),               // 31: sealane.v1.Operation
-	(OperationState_Value)(0),       // 32: sealane.v1.OperationState.Value
-	(IntendedAction_Value)(0),       // 33: sealane.v1.IntendedAction.Value
-	(Consistency_Value)(0),          // 34: sealane.v1.Consistency.Value
-	(*durationpb.Duration)(nil),     // 35: google.protobuf.Duration
-	(GenerationState_Value)(0),      // 36: sealane.v1.GenerationState.Value
-	(*timestamppb.Timestamp)(nil),   // 37: google.protobuf.Timestamp
-	(*ReadMetadata)(nil),            // 38: sealane.v1.ReadMetadata
-	(PreflightQuestion_Value)(0),    // 39: sealane.v1.PreflightQuestion.Value
-	(PreflightVerdict_Value)(0),     // 40: sealane.v1.PreflightVerdict.Value
+	(*RepairReplicas)(nil),          // 31: sealane.v1.RepairReplicas
+	(*Operation)(nil),               // 32: sealane.v1.Operation
+	(OperationState_Value)(0),       // 33: sealane.v1.OperationState.Value
+	(IntendedAction_Value)(0),       // 34: sealane.v1.IntendedAction.Value
+	(Consistency_Value)(0),          // 35: sealane.v1.Consistency.Value
+	(*durationpb.Duration)(nil),     // 36: google.protobuf.Duration
+	(GenerationState_Value)(0),      // 37: sealane.v1.GenerationState.Value
+	(*timestamppb.Timestamp)(nil),   // 38: google.protobuf.Timestamp
+	(*ReadMetadata)(nil),            // 39: sealane.v1.ReadMetadata
+	(PreflightQuestion_Value)(0),    // 40: sealane.v1.PreflightQuestion.Value
+	(PreflightVerdict_Value)(0),     // 41: sealane.v1.PreflightVerdict.Value
 }
 var file_sealane_v1_control_calls_proto_depIdxs = []int32{
 	11, // 0: sealane.v1.CreateOperationRequest.replay:type_name -> sealane.v1.Replay
@@ -1267,25 +1286,26 @@ var file_sealane_v1_control_calls_proto_depIdxs = []int32{
 	28, // 17: sealane.v1.CreateOperationRequest.activate_node:type_name -> sealane.v1.ActivateNode
 	29, // 18: sealane.v1.CreateOperationRequest.resume_cluster:type_name -> sealane.v1.ResumeCluster
 	30, // 19: sealane.v1.CreateOperationRequest.upgrade_cluster:type_name -> sealane.v1.UpgradeCluster
-	31, // 20: sealane.v1.CreateOperationResponse.operation:type_name -> sealane.v1.Operation
-	31, // 21: sealane.v1.GetOperationResponse.operation:type_name -> sealane.v1.Operation
-	32, // 22: sealane.v1.ListOperationsRequest.state:type_name -> sealane.v1.OperationState.Value
-	31, // 23: sealane.v1.ListOperationsResponse.operations:type_name -> sealane.v1.Operation
-	31, // 24: sealane.v1.WatchOperationResponse.operation:type_name -> sealane.v1.Operation
-	33, // 25: sealane.v1.PreflightRequest.action:type_name -> sealane.v1.IntendedAction.Value
-	34, // 26: sealane.v1.PreflightRequest.consistency:type_name -> sealane.v1.Consistency.Value
-	35, // 27: sealane.v1.PreflightRequest.wait:type_name -> google.protobuf.Duration
-	10, // 28: sealane.v1.PreflightResponse.answers:type_name -> sealane.v1.PreflightAnswer
-	36, // 29: sealane.v1.PreflightResponse.state:type_name -> sealane.v1.GenerationState.Value
-	37, // 30: sealane.v1.PreflightResponse.deadline:type_name -> google.protobuf.Timestamp
-	38, // 31: sealane.v1.PreflightResponse.read:type_name -> sealane.v1.ReadMetadata
-	39, // 32: sealane.v1.PreflightAnswer.question:type_name -> sealane.v1.PreflightQuestion.Value
-	40, // 33: sealane.v1.PreflightAnswer.verdict:type_name -> sealane.v1.PreflightVerdict.Value
-	34, // [34:34] is the sub-list for method output_type
-	34, // [34:34] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	31, // 20: sealane.v1.CreateOperationRequest.repair_replicas:type_name -> sealane.v1.RepairReplicas
+	32, // 21: sealane.v1.CreateOperationResponse.operation:type_name -> sealane.v1.Operation
+	32, // 22: sealane.v1.GetOperationResponse.operation:type_name -> sealane.v1.Operation
+	33, // 23: sealane.v1.ListOperationsRequest.state:type_name -> sealane.v1.OperationState.Value
+	32, // 24: sealane.v1.ListOperationsResponse.operations:type_name -> sealane.v1.Operation
+	32, // 25: sealane.v1.WatchOperationResponse.operation:type_name -> sealane.v1.Operation
+	34, // 26: sealane.v1.PreflightRequest.action:type_name -> sealane.v1.IntendedAction.Value
+	35, // 27: sealane.v1.PreflightRequest.consistency:type_name -> sealane.v1.Consistency.Value
+	36, // 28: sealane.v1.PreflightRequest.wait:type_name -> google.protobuf.Duration
+	10, // 29: sealane.v1.PreflightResponse.answers:type_name -> sealane.v1.PreflightAnswer
+	37, // 30: sealane.v1.PreflightResponse.state:type_name -> sealane.v1.GenerationState.Value
+	38, // 31: sealane.v1.PreflightResponse.deadline:type_name -> google.protobuf.Timestamp
+	39, // 32: sealane.v1.PreflightResponse.read:type_name -> sealane.v1.ReadMetadata
+	40, // 33: sealane.v1.PreflightAnswer.question:type_name -> sealane.v1.PreflightQuestion.Value
+	41, // 34: sealane.v1.PreflightAnswer.verdict:type_name -> sealane.v1.PreflightVerdict.Value
+	35, // [35:35] is the sub-list for method output_type
+	35, // [35:35] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_control_calls_proto_init() }
@@ -1318,6 +1338,7 @@ func file_sealane_v1_control_calls_proto_init() {
 		(*CreateOperationRequest_ActivateNode)(nil),
 		(*CreateOperationRequest_ResumeCluster)(nil),
 		(*CreateOperationRequest_UpgradeCluster)(nil),
+		(*CreateOperationRequest_RepairReplicas)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -60,6 +60,7 @@ type Operation struct {
 	//	*Operation_ActivateNode
 	//	*Operation_ResumeCluster
 	//	*Operation_UpgradeCluster
+	//	*Operation_RepairReplicas
 	Parameters isOperation_Parameters `protobuf_oneof:"parameters"`
 	// Canonical hash of kind, scope, parameters and reason, 64 lower-case hexadecimal digits. Equal for equal operations.
 	CanonicalSha256 string `protobuf:"bytes,50,opt,name=canonical_sha256,json=canonicalSha256,proto3" json:"canonical_sha256,omitempty"`
@@ -333,6 +334,15 @@ func (x *Operation) GetUpgradeCluster() *UpgradeCluster {
 	return nil
 }
 
+func (x *Operation) GetRepairReplicas() *RepairReplicas {
+	if x != nil {
+		if x, ok := x.Parameters.(*Operation_RepairReplicas); ok {
+			return x.RepairReplicas
+		}
+	}
+	return nil
+}
+
 func (x *Operation) GetCanonicalSha256() string {
 	if x != nil {
 		return x.CanonicalSha256
@@ -493,6 +503,11 @@ type Operation_UpgradeCluster struct {
 	UpgradeCluster *UpgradeCluster `protobuf:"bytes,40,opt,name=upgrade_cluster,json=upgradeCluster,proto3,oneof"`
 }
 
+type Operation_RepairReplicas struct {
+	// Refill replicas that differ from the majority.
+	RepairReplicas *RepairReplicas `protobuf:"bytes,41,opt,name=repair_replicas,json=repairReplicas,proto3,oneof"`
+}
+
 func (*Operation_Replay) isOperation_Parameters() {}
 
 func (*Operation_Resolve) isOperation_Parameters() {}
@@ -533,6 +548,8 @@ func (*Operation_ResumeCluster) isOperation_Parameters() {}
 
 func (*Operation_UpgradeCluster) isOperation_Parameters() {}
 
+func (*Operation_RepairReplicas) isOperation_Parameters() {}
+
 // An operation's stage in one shard.
 type OperationTarget struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -552,7 +569,7 @@ type OperationTarget struct {
 	ControlGroup bool `protobuf:"varint,7,opt,name=control_group,json=controlGroup,proto3" json:"control_group,omitempty"`
 	// What the operation waits for there, or found there, for people; empty where there is nothing to say.
 	Note string `protobuf:"bytes,8,opt,name=note,proto3" json:"note,omitempty"`
-	// Digests of verify_digests, one per replica.
+	// Digests of verify_digests and repair_replicas, one per replica.
 	Digests []*ReplicaDigest `protobuf:"bytes,9,rep,name=digests,proto3" json:"digests,omitempty"`
 	// What was matched there, by the reason of its end (EXHAUSTED, …).
 	MatchedReasons []*OperationCount `protobuf:"bytes,10,rep,name=matched_reasons,json=matchedReasons,proto3" json:"matched_reasons,omitempty"`
@@ -824,7 +841,8 @@ type ReplicaDigest struct {
 	Position string `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
 	// 64 lower-case hexadecimal digits; empty where it has none.
 	Sha256 string `protobuf:"bytes,3,opt,name=sha256,proto3" json:"sha256,omitempty"`
-	// EQUAL or DIFFERENT, compared with the leader's, or why there is none: PENDING, SKIPPED (a snapshot jumped over the index), UNKNOWN (its process
+	// EQUAL or DIFFERENT, compared with the majority's (the leader's if there is no majority),
+	// or why there is none: PENDING, SKIPPED (a snapshot jumped over the index), UNKNOWN (its process
 	// began later), UNREACHABLE.
 	State         string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2319,12 +2337,77 @@ func (*UpgradeCluster) Descriptor() ([]byte, []int) {
 	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{27}
 }
 
+// Compares digests, replaces the state of each replica that differs from the majority, and compares again. Without
+// shard and control_group it covers every group. It needs apply version 8.
+type RepairReplicas struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only this shard.
+	Shard *uint32 `protobuf:"varint,1,opt,name=shard,proto3,oneof" json:"shard,omitempty"`
+	// Only the control group.
+	ControlGroup bool `protobuf:"varint,2,opt,name=control_group,json=controlGroup,proto3" json:"control_group,omitempty"`
+	// The node whose voter is right if there is no majority. It needs shard or control_group, and overrules no majority.
+	FromNodeId    string `protobuf:"bytes,3,opt,name=from_node_id,json=fromNodeId,proto3" json:"from_node_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RepairReplicas) Reset() {
+	*x = RepairReplicas{}
+	mi := &file_sealane_v1_operation_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RepairReplicas) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RepairReplicas) ProtoMessage() {}
+
+func (x *RepairReplicas) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_operation_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RepairReplicas.ProtoReflect.Descriptor instead.
+func (*RepairReplicas) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *RepairReplicas) GetShard() uint32 {
+	if x != nil && x.Shard != nil {
+		return *x.Shard
+	}
+	return 0
+}
+
+func (x *RepairReplicas) GetControlGroup() bool {
+	if x != nil {
+		return x.ControlGroup
+	}
+	return false
+}
+
+func (x *RepairReplicas) GetFromNodeId() string {
+	if x != nil {
+		return x.FromNodeId
+	}
+	return ""
+}
+
 var File_sealane_v1_operation_proto protoreflect.FileDescriptor
 
 const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\n" +
 	"\x1asealane/v1/operation.proto\x12\n" +
-	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17sealane/v1/states.proto\"\xc3\x0e\n" +
+	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17sealane/v1/states.proto\"\x8a\x0f\n" +
 	"\tOperation\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x14\n" +
@@ -2356,7 +2439,8 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"drain_node\x18% \x01(\v2\x15.sealane.v1.DrainNodeH\x00R\tdrainNode\x12?\n" +
 	"\ractivate_node\x18& \x01(\v2\x18.sealane.v1.ActivateNodeH\x00R\factivateNode\x12B\n" +
 	"\x0eresume_cluster\x18' \x01(\v2\x19.sealane.v1.ResumeClusterH\x00R\rresumeCluster\x12E\n" +
-	"\x0fupgrade_cluster\x18( \x01(\v2\x1a.sealane.v1.UpgradeClusterH\x00R\x0eupgradeCluster\x12)\n" +
+	"\x0fupgrade_cluster\x18( \x01(\v2\x1a.sealane.v1.UpgradeClusterH\x00R\x0eupgradeCluster\x12E\n" +
+	"\x0frepair_replicas\x18) \x01(\v2\x1a.sealane.v1.RepairReplicasH\x00R\x0erepairReplicas\x12)\n" +
 	"\x10canonical_sha256\x182 \x01(\tR\x0fcanonicalSha256\x12?\n" +
 	"\rregistered_at\x183 \x01(\v2\x1a.google.protobuf.TimestampR\fregisteredAt\x12/\n" +
 	"\x13registered_position\x184 \x01(\tR\x12registeredPosition\x129\n" +
@@ -2505,7 +2589,13 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\fActivateNode\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\"\x0f\n" +
 	"\rResumeCluster\"\x10\n" +
-	"\x0eUpgradeClusterB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\x0eUpgradeCluster\"|\n" +
+	"\x0eRepairReplicas\x12\x19\n" +
+	"\x05shard\x18\x01 \x01(\rH\x00R\x05shard\x88\x01\x01\x12#\n" +
+	"\rcontrol_group\x18\x02 \x01(\bR\fcontrolGroup\x12 \n" +
+	"\ffrom_node_id\x18\x03 \x01(\tR\n" +
+	"fromNodeIdB\b\n" +
+	"\x06_shardB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_operation_proto_rawDescOnce sync.Once
@@ -2519,7 +2609,7 @@ func file_sealane_v1_operation_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_operation_proto_rawDescData
 }
 
-var file_sealane_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_sealane_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_sealane_v1_operation_proto_goTypes = []any{
 	(*Operation)(nil),             // 0: sealane.v1.Operation
 	(*OperationTarget)(nil),       // 1: sealane.v1.OperationTarget
@@ -2549,16 +2639,17 @@ var file_sealane_v1_operation_proto_goTypes = []any{
 	(*ActivateNode)(nil),          // 25: sealane.v1.ActivateNode
 	(*ResumeCluster)(nil),         // 26: sealane.v1.ResumeCluster
 	(*UpgradeCluster)(nil),        // 27: sealane.v1.UpgradeCluster
-	(OperationState_Value)(0),     // 28: sealane.v1.OperationState.Value
-	(*timestamppb.Timestamp)(nil), // 29: google.protobuf.Timestamp
-	(*status.Status)(nil),         // 30: google.rpc.Status
-	(TargetState_Value)(0),        // 31: sealane.v1.TargetState.Value
-	(GenerationState_Value)(0),    // 32: sealane.v1.GenerationState.Value
-	(TerminalReason_Value)(0),     // 33: sealane.v1.TerminalReason.Value
-	(ResolveVerdict_Value)(0),     // 34: sealane.v1.ResolveVerdict.Value
+	(*RepairReplicas)(nil),        // 28: sealane.v1.RepairReplicas
+	(OperationState_Value)(0),     // 29: sealane.v1.OperationState.Value
+	(*timestamppb.Timestamp)(nil), // 30: google.protobuf.Timestamp
+	(*status.Status)(nil),         // 31: google.rpc.Status
+	(TargetState_Value)(0),        // 32: sealane.v1.TargetState.Value
+	(GenerationState_Value)(0),    // 33: sealane.v1.GenerationState.Value
+	(TerminalReason_Value)(0),     // 34: sealane.v1.TerminalReason.Value
+	(ResolveVerdict_Value)(0),     // 35: sealane.v1.ResolveVerdict.Value
 }
 var file_sealane_v1_operation_proto_depIdxs = []int32{
-	28, // 0: sealane.v1.Operation.state:type_name -> sealane.v1.OperationState.Value
+	29, // 0: sealane.v1.Operation.state:type_name -> sealane.v1.OperationState.Value
 	7,  // 1: sealane.v1.Operation.replay:type_name -> sealane.v1.Replay
 	9,  // 2: sealane.v1.Operation.resolve:type_name -> sealane.v1.Resolve
 	10, // 3: sealane.v1.Operation.purge:type_name -> sealane.v1.Purge
@@ -2579,36 +2670,37 @@ var file_sealane_v1_operation_proto_depIdxs = []int32{
 	25, // 18: sealane.v1.Operation.activate_node:type_name -> sealane.v1.ActivateNode
 	26, // 19: sealane.v1.Operation.resume_cluster:type_name -> sealane.v1.ResumeCluster
 	27, // 20: sealane.v1.Operation.upgrade_cluster:type_name -> sealane.v1.UpgradeCluster
-	29, // 21: sealane.v1.Operation.registered_at:type_name -> google.protobuf.Timestamp
-	29, // 22: sealane.v1.Operation.updated_at:type_name -> google.protobuf.Timestamp
-	29, // 23: sealane.v1.Operation.completed_at:type_name -> google.protobuf.Timestamp
-	1,  // 24: sealane.v1.Operation.targets:type_name -> sealane.v1.OperationTarget
-	5,  // 25: sealane.v1.Operation.progress:type_name -> sealane.v1.OperationProgress
-	30, // 26: sealane.v1.Operation.error:type_name -> google.rpc.Status
-	31, // 27: sealane.v1.OperationTarget.state:type_name -> sealane.v1.TargetState.Value
-	5,  // 28: sealane.v1.OperationTarget.progress:type_name -> sealane.v1.OperationProgress
-	30, // 29: sealane.v1.OperationTarget.error:type_name -> google.rpc.Status
-	4,  // 30: sealane.v1.OperationTarget.digests:type_name -> sealane.v1.ReplicaDigest
-	2,  // 31: sealane.v1.OperationTarget.matched_reasons:type_name -> sealane.v1.OperationCount
-	2,  // 32: sealane.v1.OperationTarget.refusals:type_name -> sealane.v1.OperationCount
-	3,  // 33: sealane.v1.OperationTarget.sample:type_name -> sealane.v1.OperationSample
-	32, // 34: sealane.v1.OperationSample.state:type_name -> sealane.v1.GenerationState.Value
-	33, // 35: sealane.v1.DeadLetterFilter.reason:type_name -> sealane.v1.TerminalReason.Value
-	29, // 36: sealane.v1.DeadLetterFilter.failed_after:type_name -> google.protobuf.Timestamp
-	29, // 37: sealane.v1.DeadLetterFilter.failed_before:type_name -> google.protobuf.Timestamp
-	32, // 38: sealane.v1.DeadLetterFilter.state:type_name -> sealane.v1.GenerationState.Value
-	6,  // 39: sealane.v1.Replay.filter:type_name -> sealane.v1.DeadLetterFilter
-	29, // 40: sealane.v1.UncertainFilter.since_after:type_name -> google.protobuf.Timestamp
-	29, // 41: sealane.v1.UncertainFilter.since_before:type_name -> google.protobuf.Timestamp
-	34, // 42: sealane.v1.Resolve.verdict:type_name -> sealane.v1.ResolveVerdict.Value
-	8,  // 43: sealane.v1.Resolve.filter:type_name -> sealane.v1.UncertainFilter
-	6,  // 44: sealane.v1.Purge.filter:type_name -> sealane.v1.DeadLetterFilter
-	6,  // 45: sealane.v1.AbandonExport.filter:type_name -> sealane.v1.DeadLetterFilter
-	46, // [46:46] is the sub-list for method output_type
-	46, // [46:46] is the sub-list for method input_type
-	46, // [46:46] is the sub-list for extension type_name
-	46, // [46:46] is the sub-list for extension extendee
-	0,  // [0:46] is the sub-list for field type_name
+	28, // 21: sealane.v1.Operation.repair_replicas:type_name -> sealane.v1.RepairReplicas
+	30, // 22: sealane.v1.Operation.registered_at:type_name -> google.protobuf.Timestamp
+	30, // 23: sealane.v1.Operation.updated_at:type_name -> google.protobuf.Timestamp
+	30, // 24: sealane.v1.Operation.completed_at:type_name -> google.protobuf.Timestamp
+	1,  // 25: sealane.v1.Operation.targets:type_name -> sealane.v1.OperationTarget
+	5,  // 26: sealane.v1.Operation.progress:type_name -> sealane.v1.OperationProgress
+	31, // 27: sealane.v1.Operation.error:type_name -> google.rpc.Status
+	32, // 28: sealane.v1.OperationTarget.state:type_name -> sealane.v1.TargetState.Value
+	5,  // 29: sealane.v1.OperationTarget.progress:type_name -> sealane.v1.OperationProgress
+	31, // 30: sealane.v1.OperationTarget.error:type_name -> google.rpc.Status
+	4,  // 31: sealane.v1.OperationTarget.digests:type_name -> sealane.v1.ReplicaDigest
+	2,  // 32: sealane.v1.OperationTarget.matched_reasons:type_name -> sealane.v1.OperationCount
+	2,  // 33: sealane.v1.OperationTarget.refusals:type_name -> sealane.v1.OperationCount
+	3,  // 34: sealane.v1.OperationTarget.sample:type_name -> sealane.v1.OperationSample
+	33, // 35: sealane.v1.OperationSample.state:type_name -> sealane.v1.GenerationState.Value
+	34, // 36: sealane.v1.DeadLetterFilter.reason:type_name -> sealane.v1.TerminalReason.Value
+	30, // 37: sealane.v1.DeadLetterFilter.failed_after:type_name -> google.protobuf.Timestamp
+	30, // 38: sealane.v1.DeadLetterFilter.failed_before:type_name -> google.protobuf.Timestamp
+	33, // 39: sealane.v1.DeadLetterFilter.state:type_name -> sealane.v1.GenerationState.Value
+	6,  // 40: sealane.v1.Replay.filter:type_name -> sealane.v1.DeadLetterFilter
+	30, // 41: sealane.v1.UncertainFilter.since_after:type_name -> google.protobuf.Timestamp
+	30, // 42: sealane.v1.UncertainFilter.since_before:type_name -> google.protobuf.Timestamp
+	35, // 43: sealane.v1.Resolve.verdict:type_name -> sealane.v1.ResolveVerdict.Value
+	8,  // 44: sealane.v1.Resolve.filter:type_name -> sealane.v1.UncertainFilter
+	6,  // 45: sealane.v1.Purge.filter:type_name -> sealane.v1.DeadLetterFilter
+	6,  // 46: sealane.v1.AbandonExport.filter:type_name -> sealane.v1.DeadLetterFilter
+	47, // [47:47] is the sub-list for method output_type
+	47, // [47:47] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	47, // [47:47] is the sub-list for extension extendee
+	0,  // [0:47] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_operation_proto_init() }
@@ -2638,6 +2730,7 @@ func file_sealane_v1_operation_proto_init() {
 		(*Operation_ActivateNode)(nil),
 		(*Operation_ResumeCluster)(nil),
 		(*Operation_UpgradeCluster)(nil),
+		(*Operation_RepairReplicas)(nil),
 	}
 	file_sealane_v1_operation_proto_msgTypes[12].OneofWrappers = []any{}
 	file_sealane_v1_operation_proto_msgTypes[13].OneofWrappers = []any{}
@@ -2645,13 +2738,14 @@ func file_sealane_v1_operation_proto_init() {
 	file_sealane_v1_operation_proto_msgTypes[15].OneofWrappers = []any{}
 	file_sealane_v1_operation_proto_msgTypes[22].OneofWrappers = []any{}
 	file_sealane_v1_operation_proto_msgTypes[23].OneofWrappers = []any{}
+	file_sealane_v1_operation_proto_msgTypes[28].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_operation_proto_rawDesc), len(file_sealane_v1_operation_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   28,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -43,31 +43,39 @@ const (
 	ChangeGroupRequest_KIND_DIGEST ChangeGroupRequest_Kind = 7
 	// Read the digest at an index.
 	ChangeGroupRequest_KIND_DIGEST_AT ChangeGroupRequest_Kind = 8
+	// Store the outcome of a comparison of digests, and obey it.
+	ChangeGroupRequest_KIND_RECORD_CHECK ChangeGroupRequest_Kind = 9
+	// Replace the state of a quarantined replica.
+	ChangeGroupRequest_KIND_REFILL ChangeGroupRequest_Kind = 10
 )
 
 // Enum value maps for ChangeGroupRequest_Kind.
 var (
 	ChangeGroupRequest_Kind_name = map[int32]string{
-		0: "KIND_UNSPECIFIED",
-		1: "KIND_ADD_LEARNER",
-		2: "KIND_PROMOTE",
-		3: "KIND_DEMOTE",
-		4: "KIND_REMOVE",
-		5: "KIND_TRANSFER",
-		6: "KIND_SNAPSHOT",
-		7: "KIND_DIGEST",
-		8: "KIND_DIGEST_AT",
+		0:  "KIND_UNSPECIFIED",
+		1:  "KIND_ADD_LEARNER",
+		2:  "KIND_PROMOTE",
+		3:  "KIND_DEMOTE",
+		4:  "KIND_REMOVE",
+		5:  "KIND_TRANSFER",
+		6:  "KIND_SNAPSHOT",
+		7:  "KIND_DIGEST",
+		8:  "KIND_DIGEST_AT",
+		9:  "KIND_RECORD_CHECK",
+		10: "KIND_REFILL",
 	}
 	ChangeGroupRequest_Kind_value = map[string]int32{
-		"KIND_UNSPECIFIED": 0,
-		"KIND_ADD_LEARNER": 1,
-		"KIND_PROMOTE":     2,
-		"KIND_DEMOTE":      3,
-		"KIND_REMOVE":      4,
-		"KIND_TRANSFER":    5,
-		"KIND_SNAPSHOT":    6,
-		"KIND_DIGEST":      7,
-		"KIND_DIGEST_AT":   8,
+		"KIND_UNSPECIFIED":  0,
+		"KIND_ADD_LEARNER":  1,
+		"KIND_PROMOTE":      2,
+		"KIND_DEMOTE":       3,
+		"KIND_REMOVE":       4,
+		"KIND_TRANSFER":     5,
+		"KIND_SNAPSHOT":     6,
+		"KIND_DIGEST":       7,
+		"KIND_DIGEST_AT":    8,
+		"KIND_RECORD_CHECK": 9,
+		"KIND_REFILL":       10,
 	}
 )
 
@@ -555,7 +563,9 @@ type GroupReport struct {
 	// Why the group stopped by itself; empty where it did not.
 	Failure string `protobuf:"bytes,11,opt,name=failure,proto3" json:"failure,omitempty"`
 	// The apply version of the replica; 0 from a binary that supports only version 7.
-	ApplyVersion  uint32 `protobuf:"varint,12,opt,name=apply_version,json=applyVersion,proto3" json:"apply_version,omitempty"`
+	ApplyVersion uint32 `protobuf:"varint,12,opt,name=apply_version,json=applyVersion,proto3" json:"apply_version,omitempty"`
+	// The newest comparison of digests that the replica was told of; absent before the first.
+	Check         *DigestCheck `protobuf:"bytes,13,opt,name=check,proto3" json:"check,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -674,6 +684,13 @@ func (x *GroupReport) GetApplyVersion() uint32 {
 	return 0
 }
 
+func (x *GroupReport) GetCheck() *DigestCheck {
+	if x != nil {
+		return x.Check
+	}
+	return nil
+}
+
 // A member of a group.
 type GroupMember struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -741,7 +758,13 @@ type ChangeGroupRequest struct {
 	// Index, for KIND_DIGEST_AT.
 	Index uint64 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`
 	// Index of the configuration that a change of members was planned from; with another one it is refused. 0: any.
-	MembersAt     uint64 `protobuf:"varint,5,opt,name=members_at,json=membersAt,proto3" json:"members_at,omitempty"`
+	MembersAt uint64 `protobuf:"varint,5,opt,name=members_at,json=membersAt,proto3" json:"members_at,omitempty"`
+	// For KIND_DIGEST_AT: keep the hashing throttled.
+	Background bool `protobuf:"varint,6,opt,name=background,proto3" json:"background,omitempty"`
+	// For KIND_RECORD_CHECK.
+	Check *DigestCheck `protobuf:"bytes,7,opt,name=check,proto3" json:"check,omitempty"`
+	// For KIND_REFILL: the node whose state is copied.
+	SourceNode    string `protobuf:"bytes,8,opt,name=source_node,json=sourceNode,proto3" json:"source_node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -811,6 +834,27 @@ func (x *ChangeGroupRequest) GetMembersAt() uint64 {
 	return 0
 }
 
+func (x *ChangeGroupRequest) GetBackground() bool {
+	if x != nil {
+		return x.Background
+	}
+	return false
+}
+
+func (x *ChangeGroupRequest) GetCheck() *DigestCheck {
+	if x != nil {
+		return x.Check
+	}
+	return nil
+}
+
+func (x *ChangeGroupRequest) GetSourceNode() string {
+	if x != nil {
+		return x.SourceNode
+	}
+	return ""
+}
+
 // The change is made.
 type ChangeGroupResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -875,6 +919,97 @@ func (x *ChangeGroupResponse) GetDigestState() string {
 	return ""
 }
 
+// The outcome of one comparison of a group's digests. Replicas also store it on disk in this form.
+type DigestCheck struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Index of the digest mark. A check replaces those with a lower one.
+	Index uint64 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	// When the comparison began.
+	UnixNanos int64 `protobuf:"varint,2,opt,name=unix_nanos,json=unixNanos,proto3" json:"unix_nanos,omitempty"`
+	// The cluster's feature version then; 0 means 7.
+	FeatureVersion uint32 `protobuf:"varint,3,opt,name=feature_version,json=featureVersion,proto3" json:"feature_version,omitempty"`
+	// Replica IDs that differed from the majority and have not been found equal to it since.
+	Quarantined []string `protobuf:"bytes,4,rep,name=quarantined,proto3" json:"quarantined,omitempty"`
+	// Replicas differ, and none can be called right.
+	NoMajority bool `protobuf:"varint,5,opt,name=no_majority,json=noMajority,proto3" json:"no_majority,omitempty"`
+	// Replica IDs of the members that gave no digest.
+	Missed        []string `protobuf:"bytes,6,rep,name=missed,proto3" json:"missed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DigestCheck) Reset() {
+	*x = DigestCheck{}
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DigestCheck) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DigestCheck) ProtoMessage() {}
+
+func (x *DigestCheck) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DigestCheck.ProtoReflect.Descriptor instead.
+func (*DigestCheck) Descriptor() ([]byte, []int) {
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *DigestCheck) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *DigestCheck) GetUnixNanos() int64 {
+	if x != nil {
+		return x.UnixNanos
+	}
+	return 0
+}
+
+func (x *DigestCheck) GetFeatureVersion() uint32 {
+	if x != nil {
+		return x.FeatureVersion
+	}
+	return 0
+}
+
+func (x *DigestCheck) GetQuarantined() []string {
+	if x != nil {
+		return x.Quarantined
+	}
+	return nil
+}
+
+func (x *DigestCheck) GetNoMajority() bool {
+	if x != nil {
+		return x.NoMajority
+	}
+	return false
+}
+
+func (x *DigestCheck) GetMissed() []string {
+	if x != nil {
+		return x.Missed
+	}
+	return nil
+}
+
 var File_sealane_peer_v1_group_proto protoreflect.FileDescriptor
 
 const file_sealane_peer_v1_group_proto_rawDesc = "" +
@@ -903,7 +1038,7 @@ const file_sealane_peer_v1_group_proto_rawDesc = "" +
 	"\aContact\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\tR\areplica\x12\x1a\n" +
 	"\banswered\x18\x02 \x01(\bR\banswered\x12#\n" +
-	"\rsilent_millis\x18\x03 \x01(\x04R\fsilentMillis\"\xa8\x03\n" +
+	"\rsilent_millis\x18\x03 \x01(\x04R\fsilentMillis\"\xdc\x03\n" +
 	"\vGroupReport\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x16\n" +
@@ -918,17 +1053,24 @@ const file_sealane_peer_v1_group_proto_rawDesc = "" +
 	"\x15leader_contact_millis\x18\n" +
 	" \x01(\x04R\x13leaderContactMillis\x12\x18\n" +
 	"\afailure\x18\v \x01(\tR\afailure\x12#\n" +
-	"\rapply_version\x18\f \x01(\rR\fapplyVersion\"=\n" +
+	"\rapply_version\x18\f \x01(\rR\fapplyVersion\x122\n" +
+	"\x05check\x18\r \x01(\v2\x1c.sealane.peer.v1.DigestCheckR\x05check\"=\n" +
 	"\vGroupMember\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\tR\areplica\x12\x14\n" +
-	"\x05voter\x18\x02 \x01(\bR\x05voter\"\xeb\x02\n" +
+	"\x05voter\x18\x02 \x01(\bR\x05voter\"\x88\x04\n" +
 	"\x12ChangeGroupRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12<\n" +
 	"\x04kind\x18\x02 \x01(\x0e2(.sealane.peer.v1.ChangeGroupRequest.KindR\x04kind\x12\x18\n" +
 	"\areplica\x18\x03 \x01(\tR\areplica\x12\x14\n" +
 	"\x05index\x18\x04 \x01(\x04R\x05index\x12\x1d\n" +
 	"\n" +
-	"members_at\x18\x05 \x01(\x04R\tmembersAt\"\xb1\x01\n" +
+	"members_at\x18\x05 \x01(\x04R\tmembersAt\x12\x1e\n" +
+	"\n" +
+	"background\x18\x06 \x01(\bR\n" +
+	"background\x122\n" +
+	"\x05check\x18\a \x01(\v2\x1c.sealane.peer.v1.DigestCheckR\x05check\x12\x1f\n" +
+	"\vsource_node\x18\b \x01(\tR\n" +
+	"sourceNode\"\xd9\x01\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10KIND_ADD_LEARNER\x10\x01\x12\x10\n" +
@@ -938,11 +1080,23 @@ const file_sealane_peer_v1_group_proto_rawDesc = "" +
 	"\rKIND_TRANSFER\x10\x05\x12\x11\n" +
 	"\rKIND_SNAPSHOT\x10\x06\x12\x0f\n" +
 	"\vKIND_DIGEST\x10\a\x12\x12\n" +
-	"\x0eKIND_DIGEST_AT\x10\b\"f\n" +
+	"\x0eKIND_DIGEST_AT\x10\b\x12\x15\n" +
+	"\x11KIND_RECORD_CHECK\x10\t\x12\x0f\n" +
+	"\vKIND_REFILL\x10\n" +
+	"\"f\n" +
 	"\x13ChangeGroupResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\fR\x06digest\x12!\n" +
-	"\fdigest_state\x18\x03 \x01(\tR\vdigestStateB;Z9github.com/sealane/sealane/api/gen/sealane/peer/v1;peerv1b\x06proto3"
+	"\fdigest_state\x18\x03 \x01(\tR\vdigestState\"\xc6\x01\n" +
+	"\vDigestCheck\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x1d\n" +
+	"\n" +
+	"unix_nanos\x18\x02 \x01(\x03R\tunixNanos\x12'\n" +
+	"\x0ffeature_version\x18\x03 \x01(\rR\x0efeatureVersion\x12 \n" +
+	"\vquarantined\x18\x04 \x03(\tR\vquarantined\x12\x1f\n" +
+	"\vno_majority\x18\x05 \x01(\bR\n" +
+	"noMajority\x12\x16\n" +
+	"\x06missed\x18\x06 \x03(\tR\x06missedB;Z9github.com/sealane/sealane/api/gen/sealane/peer/v1;peerv1b\x06proto3"
 
 var (
 	file_sealane_peer_v1_group_proto_rawDescOnce sync.Once
@@ -957,7 +1111,7 @@ func file_sealane_peer_v1_group_proto_rawDescGZIP() []byte {
 }
 
 var file_sealane_peer_v1_group_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_sealane_peer_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_sealane_peer_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_sealane_peer_v1_group_proto_goTypes = []any{
 	(ChangeGroupRequest_Kind)(0), // 0: sealane.peer.v1.ChangeGroupRequest.Kind
 	(*ReadIndexRequest)(nil),     // 1: sealane.peer.v1.ReadIndexRequest
@@ -972,18 +1126,21 @@ var file_sealane_peer_v1_group_proto_goTypes = []any{
 	(*GroupMember)(nil),          // 10: sealane.peer.v1.GroupMember
 	(*ChangeGroupRequest)(nil),   // 11: sealane.peer.v1.ChangeGroupRequest
 	(*ChangeGroupResponse)(nil),  // 12: sealane.peer.v1.ChangeGroupResponse
+	(*DigestCheck)(nil),          // 13: sealane.peer.v1.DigestCheck
 }
 var file_sealane_peer_v1_group_proto_depIdxs = []int32{
 	9,  // 0: sealane.peer.v1.ReportResponse.groups:type_name -> sealane.peer.v1.GroupReport
 	8,  // 1: sealane.peer.v1.ReportResponse.contacts:type_name -> sealane.peer.v1.Contact
 	5,  // 2: sealane.peer.v1.ReportResponse.upgrade:type_name -> sealane.peer.v1.UpgradeSupport
 	10, // 3: sealane.peer.v1.GroupReport.members:type_name -> sealane.peer.v1.GroupMember
-	0,  // 4: sealane.peer.v1.ChangeGroupRequest.kind:type_name -> sealane.peer.v1.ChangeGroupRequest.Kind
-	5,  // [5:5] is the sub-list for method output_type
-	5,  // [5:5] is the sub-list for method input_type
-	5,  // [5:5] is the sub-list for extension type_name
-	5,  // [5:5] is the sub-list for extension extendee
-	0,  // [0:5] is the sub-list for field type_name
+	13, // 4: sealane.peer.v1.GroupReport.check:type_name -> sealane.peer.v1.DigestCheck
+	0,  // 5: sealane.peer.v1.ChangeGroupRequest.kind:type_name -> sealane.peer.v1.ChangeGroupRequest.Kind
+	13, // 6: sealane.peer.v1.ChangeGroupRequest.check:type_name -> sealane.peer.v1.DigestCheck
+	7,  // [7:7] is the sub-list for method output_type
+	7,  // [7:7] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_sealane_peer_v1_group_proto_init() }
@@ -997,7 +1154,7 @@ func file_sealane_peer_v1_group_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_peer_v1_group_proto_rawDesc), len(file_sealane_peer_v1_group_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   12,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,128 @@
+package group
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/replication"
+
+	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
+)
+
+// ErrQuarantined is ErrNoSuchGroup to a reader, who asks another node.
+var ErrQuarantined = fmt.Errorf("%w that may be read: it is quarantined", ErrNoSuchGroup)
+
+// Remote reads other nodes' replicas in place of a quarantined one.
+type Remote interface {
+	// ControlState reads the control group from a sound replica that has applied index. If none answers, its errors
+	// wrap apierr.ErrNoReplica.
+	ControlState(index uint64) catalog.Reader
+	// FetchState writes a node's state of a group, which is newer than everything committed before the call.
+	FetchState(ctx context.Context, node string, number uint32, w io.Writer) error
+}
+
+// SetRemote must be called before any replica starts.
+func (gs *Set) SetRemote(r Remote) { gs.remote = r }
+
+// Quarantined reports whether this node has a replica of the group whose state is known to be wrong.
+func (g *Ref) Quarantined() bool {
+	local := g.Local.Load()
+	return local != nil && local.Quarantined()
+}
+
+// LastCheck returns the newest comparison of digests that a replica was told of; nil before the first.
+func LastCheck(g *replication.Group) (*peerv1.DigestCheck, error) {
+	stored := g.LastCheck()
+	if stored.Index == 0 {
+		return nil, nil
+	}
+	c := &peerv1.DigestCheck{}
+	if err := proto.Unmarshal(stored.Detail, c); err != nil {
+		return nil, fmt.Errorf("read the last digest check: %w", err)
+	}
+	return c, nil
+}
+
+// recordCheck stores a check. If that starts or ends a quarantine, it redirects whatever follows the local state.
+func (gs *Set) recordCheck(number uint32, g *replication.Group, c *peerv1.DigestCheck) error {
+	detail, err := proto.Marshal(c)
+	if err != nil {
+		return err
+	}
+	gs.checking.Lock()
+	defer gs.checking.Unlock()
+	before, now := g.Quarantined(), slices.Contains(c.GetQuarantined(), gs.proc.Replica)
+	err = g.RecordCheck(replication.Check{Index: c.GetIndex(), Quarantined: now, Detail: detail})
+	if err != nil || g.Quarantined() == before {
+		return err
+	}
+	log := gs.log.With("group", catalog.GroupName(number), "index", c.GetIndex())
+	if now {
+		log.Error("the replica differs from the majority and is quarantined; run `sealane cluster repair`")
+	} else {
+		log.Info("the replica equals the majority and serves again")
+	}
+	if number == catalog.ControlGroup {
+		gs.controlReplaced()
+	} else if r := gs.Shards()[number-1].Replica.Load(); r != nil {
+		r.Watch.redirect(now)
+	}
+	return nil
+}
+
+// reopen opens a shard's replica if it is on the disk. It stands in for careFor while the placement cannot be read,
+// because the shard may need this node's vote.
+func (gs *Set) reopen(sh *Shard) error {
+	if sh.Replica.Load() != nil || sh.leaving.Load() {
+		return nil
+	}
+	stored, err := gs.store.Groups()
+	if err != nil || !slices.Contains(stored, sh.Ref.Number) {
+		return err
+	}
+	return gs.openReplica(sh, nil)
+}
+
+// trustedControl is Control.State.
+type trustedControl struct{ groups *Set }
+
+// source also stays away from a replica that was just released, until it has what was read elsewhere.
+func (t trustedControl) source() catalog.Reader {
+	c := t.groups.Control
+	if g, seen := c.Ref.Local.Load(), c.seen.Load(); g != nil && (g.Quarantined() || g.Applied() < seen) {
+		return t.groups.remote.ControlState(max(seen, g.Applied()))
+	}
+	return c.Local
+}
+
+// Get reads one key.
+func (t trustedControl) Get(key []byte) ([]byte, bool, error) { return t.source().Get(key) }
+
+// Scan reads a range.
+func (t trustedControl) Scan(lower, upper []byte, reverse bool, fn func(key, value []byte) (bool, error)) error {
+	return t.source().Scan(lower, upper, reverse, fn)
+}
+
+// await returns once reads of State include index. A quarantined replica is not waited for: it is not read, and it
+// applies nothing during a refill.
+func (c *Control) await(ctx context.Context, index uint64) error {
+	if !c.Ref.Quarantined() {
+		return c.Group.WaitApplied(ctx, index)
+	}
+	c.see(index)
+	return nil
+}
+
+func (c *Control) see(index uint64) {
+	for seen := c.seen.Load(); seen < index && !c.seen.CompareAndSwap(seen, index); {
+		seen = c.seen.Load()
+	}
+}
+
+// trusted reports whether what the local replica computes may be used. That is not known while it is being opened.
+func (c *Control) trusted() bool { return c.Ref.Local.Load() != nil && !c.Ref.Quarantined() }
