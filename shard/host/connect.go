@@ -23,7 +23,8 @@ type carried struct {
 // there is work for. A pause holds up new connections only: those at hand go on.
 type dialer struct {
 	readiness lane.Readiness
-	version   uint64 // destination version last dialled or claimed under
+	blockedBy *BlockedTarget // outlasts the readiness BLOCKED while the target is verified again
+	version   uint64         // destination version last dialled or claimed under
 	dialing   int
 	ready     []readyConn   // made in this turn and not yet claimed
 	notBefore time.Duration // mono time of the next attempt after a failure
@@ -105,7 +106,7 @@ func (h *Host) idleConn(t *target, c *carried) (Conn, bool) {
 	conn, ok := c.target.TryConn()
 	if ok {
 		c.users++
-		t.readiness = lane.Ready
+		t.readiness, t.blockedBy = lane.Ready, nil
 	}
 	return conn, ok
 }
@@ -284,6 +285,7 @@ func (h *Host) dialled(t *target, c *carried, fresh bool, conn Conn, err error) 
 
 func (h *Host) connected(t *target) {
 	t.readiness, t.pause, t.notBefore, t.detail = lane.Ready, 0, 0, ""
+	t.blockedBy = nil
 }
 
 // connectFailed: no attempt is used up. The circuit counts it, unless the lane is BLOCKED, which no waiting helps (DESIGN 7), or nothing is known
@@ -299,8 +301,9 @@ func (h *Host) connectFailed(t *target, err error) {
 	switch {
 	case f.Blocked:
 		t.readiness = lane.Blocked
+		h.noteBlocked(t, f)
 	case !innocent:
-		t.readiness = lane.Recovering
+		t.readiness, t.blockedBy = lane.Recovering, nil
 	}
 	if t.notBefore <= h.mono { // several attempts that fail together are one failure
 		t.pause = min(max(2*t.pause, connectFirst), connectMost)

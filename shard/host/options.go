@@ -126,6 +126,8 @@ type Options struct {
 	ProcessGone func(node string, boot uint64) bool
 	// Probed is told each answer to a question about UNKNOWN attempts, for metrics. Called from the loop; it must not block. Nil: nobody is.
 	Probed func(policy.ProbeAnswer)
+	// Blocked is told when a target becomes blocked. Called from the loop; it must not block. It may be nil.
+	Blocked func(BlockedTarget)
 	// Failed is called once, from the loop, when the state could not be read; the Host stops claiming and the shard should be stopped. Nil:
 	// the error is kept and returned by Close.
 	Failed func(error)
