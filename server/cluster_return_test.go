@@ -24,6 +24,7 @@ import (
 	"github.com/sealane/sealane/server/internal/wait"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/host"
+	"github.com/sealane/sealane/shard/logcodec"
 	"github.com/sealane/sealane/storage"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -150,7 +151,9 @@ func (c *trio) young(ctx context.Context, cfg Config) *vfs.MemFS {
 	c.t.Helper()
 	disk, replica := c.emptyDisk(cfg.NodeID)
 	c.begin(disk, c.nodes["n1"].proc.Replica)
-	c.command(ctx, "n1", &catalog.RegisterNode{Node: catalog.Node{ID: cfg.NodeID, Replica: replica, PeerAddress: "127.0.0.1:1", Boot: 7}})
+	c.command(ctx, "n1", &catalog.RegisterNode{Node: catalog.Node{
+		ID: cfg.NodeID, Replica: replica, PeerAddress: "127.0.0.1:1", Boot: 7, LogVersion: logcodec.Version,
+	}})
 	return disk
 }
 

@@ -73,6 +73,8 @@ func startCluster(t testing.TB, size int, change ...func(*Config)) *trio {
 			cfg.InitialCluster = initial
 		}
 		c.cfg[id] = cfg
+	}
+	for id := range c.cfg {
 		wg.Go(func() { c.start(id) })
 	}
 	wg.Wait()
