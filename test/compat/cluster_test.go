@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"testing"
 	"time"
 
@@ -43,8 +44,10 @@ func eventually(t *testing.T, check func() error) {
 }
 
 func clusterOptions(t *testing.T, binary program, nodes int) robustness.ClusterOptions {
+	dir, err := os.MkdirTemp(t.ArtifactDir(), "cluster")
+	must(t, err)
 	return robustness.ClusterOptions{
-		Binary: string(binary), Dir: t.TempDir(), Nodes: nodes, Shards: shards, Net: robustness.NewLoopback(nil), Log: t.Logf,
+		Binary: string(binary), Dir: dir, Nodes: nodes, Shards: shards, Net: robustness.NewLoopback(nil), Log: t.Logf,
 	}
 }
 

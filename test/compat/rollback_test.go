@@ -38,7 +38,7 @@ func TestHeldUpgradeAndRollback(t *testing.T) {
 	current.call(t, nodes[1], "cluster", "upgrade", "--reason", "test")
 	awaitVersion(t, c.Cluster, rules.Newest)
 	c.workAndCompare()
-	c.auditPlanned()
+	c.audit()
 	c.stopAndCompareControl(current)
 
 	// A restored node has no log to send, so a node that joins it receives every group as a snapshot.

@@ -24,7 +24,7 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 	awaitVersion(t, c.Cluster, rules.Newest)
 	c.workAndCompare()
-	c.auditPlanned()
+	c.audit()
 
 	c.Use(string(released))
 	late, err := c.Join(step(t), "n4")

@@ -230,6 +230,9 @@ func (a *auditor) attempt(name string, payload [32]byte, earlier []*sealanev1.At
 	switch {
 	case at.GetOutcome().GetSideEffect() == sealanev1.SideEffect_UNKNOWN:
 		r.UnknownBy[evidence.GetRule()]++
+		if evidence.GetRule() == "RECOVERY" && len(r.recovered) < 20 {
+			r.recovered = append(r.recovered, fmt.Sprintf("%s: %v", name, at))
+		}
 	case evidence.GetStatement() == beforeOwnership:
 		r.NotSentBy[evidence.GetErrorClass()]++
 	}

@@ -3,6 +3,7 @@ package robustness
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // Findings lists what a finished run must never show, whichever faults it had.
@@ -21,11 +22,12 @@ func (r *Run) Findings(e *Ending) []string {
 	return found
 }
 
-// Disruptions lists what a finished run must not show if it had planned changes only.
-func (r *Run) Disruptions(e *Ending) []string {
+// disruptions lists what a finished run must not show if it had planned changes only.
+func (r *Run) disruptions(e *Ending) []string {
 	var found []string
 	if n := e.Audit.UnknownBy["RECOVERY"]; n != 0 {
-		found = append(found, fmt.Sprintf("%d attempts became UNKNOWN by RECOVERY although no process died", n))
+		found = append(found, fmt.Sprintf("%d attempts became UNKNOWN by RECOVERY although no process died:\n%s",
+			n, strings.Join(e.Audit.recovered, "\n")))
 	}
 	if n := r.Load.failed.Load(); n != 0 {
 		found = append(found, fmt.Sprintf("%d calls of the client failed: %v", n, r.Load.Failures()))

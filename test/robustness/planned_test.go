@@ -37,7 +37,7 @@ func startScenario(t *testing.T, change func(*RunOptions)) (context.Context, *Ru
 // mustPlan checks what operator's acts may never cost.
 func mustPlan(t *testing.T, r *Run, e *Ending) {
 	t.Helper()
-	for _, d := range r.Disruptions(e) {
+	for _, d := range r.disruptions(e) {
 		t.Error(d)
 	}
 }

@@ -23,6 +23,8 @@ type Report struct {
 	Wrong                       []string       // the ledger contradicts the receiver, the submitter, or itself
 	Disorder                    []string       // messages of one ordering key delivered in another order
 	Early                       int            // requests before deliver_at by the receiver's clock; right only where clocks were moved
+
+	recovered []string // the first attempts that became UNKNOWN by RECOVERY
 }
 
 func newReport() *Report {
