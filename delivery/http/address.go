@@ -3,16 +3,21 @@ package webhook
 import "net/netip"
 
 // notPublic are networks that lead somewhere private, nowhere, or to an address hidden inside another, and for which netip has no word.
-// Source: the IANA special-purpose address registries. The whole of NAT64, 6to4 and Teredo is refused: what they wrap may be private.
+// Source: the IANA special-purpose address registries. The whole of 6to4 and Teredo is refused: what they wrap may be
+// private. So are the blocks of IETF protocol assignments, whose few reachable parts are no receivers.
 var notPublic = []netip.Prefix{
 	netip.MustParsePrefix("0.0.0.0/8"), netip.MustParsePrefix("100.64.0.0/10"), netip.MustParsePrefix("192.0.0.0/24"),
 	netip.MustParsePrefix("192.0.2.0/24"), netip.MustParsePrefix("198.18.0.0/15"), netip.MustParsePrefix("198.51.100.0/24"),
-	netip.MustParsePrefix("203.0.113.0/24"), netip.MustParsePrefix("240.0.0.0/4"), netip.MustParsePrefix("::/96"),
-	netip.MustParsePrefix("::ffff:0:0:0/96"), netip.MustParsePrefix("64:ff9b::/96"), netip.MustParsePrefix("64:ff9b:1::/48"),
-	netip.MustParsePrefix("100::/64"), netip.MustParsePrefix("2001::/32"), netip.MustParsePrefix("2001:db8::/32"),
-	netip.MustParsePrefix("2002::/16"), netip.MustParsePrefix("3fff::/20"), netip.MustParsePrefix("5f00::/16"),
-	netip.MustParsePrefix("fec0::/10"),
+	netip.MustParsePrefix("203.0.113.0/24"), netip.MustParsePrefix("240.0.0.0/4"), netip.MustParsePrefix("192.88.99.0/24"),
+	netip.MustParsePrefix("2001::/23"), netip.MustParsePrefix("2001:db8::/32"), netip.MustParsePrefix("2002::/16"),
+	netip.MustParsePrefix("3fff::/20"),
 }
+
+var (
+	globalIPv6 = netip.MustParsePrefix("2000::/3")
+	// nat64 is how a node with IPv6 alone reaches IPv4 receivers. The address inside decides.
+	nat64 = netip.MustParsePrefix("64:ff9b::/96")
+)
 
 // permitted is the rule of DESIGN 12 for the address that is really dialled.
 func (o *Options) permitted(a netip.Addr) bool {
@@ -24,7 +29,9 @@ func (o *Options) permitted(a netip.Addr) bool {
 		return true
 	case a.IsLoopback():
 		return o.AllowLoopback
-	case !a.IsGlobalUnicast() || a.IsPrivate():
+	case nat64.Contains(a):
+		return new(Options).permitted(netip.AddrFrom4([4]byte(a.AsSlice()[12:])))
+	case !a.IsGlobalUnicast() || a.IsPrivate() || a.Is6() && !globalIPv6.Contains(a):
 		return false
 	}
 	for _, p := range notPublic {

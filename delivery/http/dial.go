@@ -2,16 +2,12 @@ package webhook
 
 import (
 	"context"
-	"crypto/sha256"
-	"crypto/tls"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"os"
 	"syscall"
-	"time"
 
 	"github.com/sealane/sealane/delivery"
 )
@@ -30,6 +26,10 @@ const (
 	ClassFull        = delivery.ClassNoConnection // of this node
 	ClassClosed      = "TARGET_CLOSED"
 	ClassCancelled   = "CANCELLED"
+	ClassClientCert  = "TLS_CLIENT_CERTIFICATE"
+	ClassProxy       = "PROXY"
+	ClassToken       = "OAUTH2_TOKEN"
+	ClassHealth      = "HEALTH_CHECK"
 )
 
 // errPrivate travels through the dialler to be told apart by identity, not by text.
@@ -39,27 +39,6 @@ var errPrivate = errors.New("address is not permitted")
 type pinError struct{ want, got string }
 
 func (e *pinError) Error() string { return "the public key is " + e.got + ", pinned is " + e.want }
-
-// prepareDial sets up what every connection of the target shares.
-func (t *Target) prepareDial(pin []byte) {
-	t.dialer = net.Dialer{Timeout: dialTimeout, KeepAlive: 30 * time.Second, ControlContext: t.a.opt.control}
-	if t.url.Scheme != "https" {
-		return
-	}
-	t.tls = &tls.Config{
-		MinVersion: tls.VersionTLS12, ServerName: t.url.Hostname(), RootCAs: t.a.opt.Roots, NextProtos: []string{"h2", "http/1.1"},
-	}
-	if pin == nil {
-		return
-	}
-	t.tls.VerifyConnection = func(s tls.ConnectionState) error {
-		got := sha256.Sum256(s.PeerCertificates[0].RawSubjectPublicKeyInfo)
-		if string(got[:]) == string(pin) {
-			return nil
-		}
-		return &pinError{want: t.spec.TLSPin, got: "sha256/" + base64.StdEncoding.EncodeToString(got[:])}
-	}
-}
 
 // control refuses addresses by what is really dialled, after name resolution.
 func (o *Options) control(_ context.Context, _, address string, _ syscall.RawConn) error {
@@ -74,18 +53,28 @@ func (o *Options) control(_ context.Context, _, address string, _ syscall.RawCon
 }
 
 // dial makes one connection and reserves it for one request.
-func (t *Target) dial(ctx context.Context) (*conn, error) {
-	raw, err := t.dialer.DialContext(ctx, "tcp", t.address)
-	if err != nil {
-		return nil, dialError(err)
+func (t *Target) dial(ctx context.Context, s *secrets) (*conn, error) {
+	config := t.tlsFor(t.url, s, true)
+	if config != nil {
+		if config.NextProtos = []string{"h2", "http/1.1"}; t.http1Only.Load() {
+			config.NextProtos = []string{"http/1.1"}
+		}
 	}
-	secured, h2, err := t.secure(ctx, raw)
-	if err != nil {
-		raw.Close()
-		return nil, tlsError(err)
+	l, f := t.a.connect(ctx, t.address, config)
+	if f != nil {
+		return nil, f
 	}
-	c := &conn{t: t, wire: newWire(raw, secured, h2), remote: raw.RemoteAddr().String(), born: t.a.opt.Now()}
-	if h2 {
+	raw := l.raw
+	if l.unconfirmed && !t.answering.Load() {
+		if f := l.awaitVerdict(); f != nil {
+			raw.Close()
+			return nil, f
+		}
+	}
+	c := &conn{t: t, link: l, wire: newWire(raw, l.top, l.h2), remote: raw.RemoteAddr().String(), born: t.a.opt.Now()}
+	c.idle.since = c.born
+	var err error
+	if l.h2 {
 		if c.h2, err = t.a.h2.NewClientConn(context.WithValue(ctx, handed{}, c.wire), "http", t.address); err != nil {
 			raw.Close()
 			return nil, dialError(err)
@@ -101,18 +90,14 @@ func (t *Target) dial(ctx context.Context) (*conn, error) {
 	return c, nil
 }
 
-// secure does the TLS handshake where the URL wants it.
-func (t *Target) secure(ctx context.Context, raw net.Conn) (c net.Conn, h2 bool, err error) {
-	if t.tls == nil {
-		return raw, false, nil
+// during names the step in which f happened and gives it that step's class, unless the caller acts on its own.
+func during(step, class string, f *delivery.ConnectError) *delivery.ConnectError {
+	out := *f
+	out.Detail = delivery.Clean(step + ": " + f.Detail)
+	if !f.Blocked && !f.Local && f.Class != ClassCancelled {
+		out.Class = class
 	}
-	limited, cancel := context.WithTimeout(ctx, tlsTimeout)
-	defer cancel()
-	s := tls.Client(&socket{Conn: raw}, t.tls)
-	if err := s.HandshakeContext(limited); err != nil {
-		return nil, false, err
-	}
-	return s, s.ConnectionState().NegotiatedProtocol == "h2", nil
+	return &out
 }
 
 func failure(class, detail string, err error) *delivery.ConnectError {

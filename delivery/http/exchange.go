@@ -23,7 +23,9 @@ type scratch struct {
 	out    []byte
 	in     *bufio.Reader // reads the wire through Read
 	wire   *wire
-	left   int // how many bytes Read may still take
+	left   int    // how many bytes Read may still take
+	head   []byte // a copy of what was read while inHead, for reframe
+	inHead bool
 }
 
 var scratches = sync.Pool{New: func() any {
@@ -36,7 +38,7 @@ func (b *scratch) free() {
 	clear(b.fields)
 	b.fields, b.out, b.wire = b.fields[:0], b.out[:0], nil
 	b.in.Reset(b)
-	if cap(b.out) <= 2*firstWrite { // a head of unusual size is not kept
+	if max(cap(b.out), cap(b.head)) <= 2*firstWrite { // a head of unusual size is not kept
 		scratches.Put(b)
 	}
 }
@@ -48,6 +50,9 @@ func (b *scratch) Read(p []byte) (int, error) {
 	}
 	n, err := b.wire.Read(p[:min(len(p), b.left)])
 	b.left -= n
+	if b.inHead {
+		b.head = append(b.head, p[:n]...)
+	}
 	return n, err
 }
 
@@ -63,6 +68,10 @@ func (h *hand) overHTTP1(ctx context.Context, b *scratch, payload []byte, s *sen
 	} else if out = h.answered(resp, s); rest != nil && out.SideEffect == policy.Published {
 		h.broken = !b.finishEarly(resp, rest, len(payload)) || h.broken
 		rest = nil
+	} else if h.recordsBody(resp, &out) {
+		b.left = math.MaxInt
+		out.Evidence.Body = h.readBody(resp)
+		h.broken = h.broken || !b.reusable(resp)
 	} else {
 		h.broken = h.broken || !b.finish(resp)
 	}
@@ -117,17 +126,11 @@ func (b *scratch) answer(s *sending, unsent error) (*http.Response, error) {
 		}
 		b.wire.hasten()
 	}
-	for {
-		resp, err := http.ReadResponse(b.in, nil)
-		switch {
-		case err != nil && unsent != nil:
-			return nil, unsent
-		case err != nil:
-			return nil, err
-		case resp.StatusCode >= 200 || resp.StatusCode < 100 || resp.StatusCode == http.StatusSwitchingProtocols:
-			return resp, nil
-		}
+	resp, err := b.finalHead()
+	if err != nil && unsent != nil {
+		return nil, unsent
 	}
+	return resp, err
 }
 
 // alongside reads the body of an answer whose head came before its request was written, until both are over: the receiver may read on only when it has got

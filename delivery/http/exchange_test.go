@@ -215,7 +215,7 @@ func TestHeadAsNetHTTP(t *testing.T) {
 		target := open(t, Spec{URL: url, Headers: []Header{{"X-Tenant", " acme "}, {"x-tenant", "b"}, {"Content-Type", "text/csv"}, {"User-Agent", ""}}})
 		m := message()
 		m.Attributes = append(m.Attributes, delivery.Attribute{Name: "COLOR", Value: "\tred"}, delivery.Attribute{Name: "empty"})
-		fields, err := target.fields(nil, m)
+		fields, err := target.fields(nil, m, noSecrets, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -268,7 +268,7 @@ func FuzzHead(f *testing.F) {
 		m := &delivery.Request{
 			MessageID: id, Payload: payload, ContentType: contentType, TraceParent: trace, Attributes: []delivery.Attribute{{Name: name, Value: value}},
 		}
-		fields, err := target.fields(nil, m)
+		fields, err := target.fields(nil, m, noSecrets, time.Now())
 		if err != nil {
 			return
 		}

@@ -13,6 +13,7 @@ const (
 	flagEndStream      = 0x1
 	codeNoError        = 0x0
 	codeRefusedStream  = 0x7
+	codeHTTP11Required = 0xd
 	streamMask         = 1<<31 - 1
 )
 
@@ -28,7 +29,8 @@ type frames struct {
 	last  bool // the frame in progress ends its stream
 }
 
-// seen is what a stretch of bytes contained. Where several frames of a kind were in it, the last counts.
+// seen is what a stretch of bytes contained. Where several frames of a kind were in it, the last counts; but of resets
+// the first on the newest stream, since later ones only answer frames that were still in flight.
 type seen struct {
 	headers   bool // a HEADERS frame begins
 	stream    uint32
@@ -38,6 +40,7 @@ type seen struct {
 	resetCode uint32
 	goAway    bool
 	lastID    uint32
+	http1     bool // a reset or GOAWAY said HTTP_1_1_REQUIRED
 }
 
 // scan takes the next bytes of the direction, however they are cut.
@@ -102,8 +105,13 @@ func (f *frames) stream() uint32 { return binary.BigEndian.Uint32(f.head[5:]) & 
 func (f *frames) payload(out *seen) {
 	switch {
 	case f.head[3] == frameReset && f.want == 4:
-		out.reset, out.resetOn, out.resetCode = true, f.stream(), binary.BigEndian.Uint32(f.part[:])
+		code := binary.BigEndian.Uint32(f.part[:])
+		if !out.reset || f.stream() > out.resetOn {
+			out.reset, out.resetOn, out.resetCode = true, f.stream(), code
+		}
+		out.http1 = out.http1 || code == codeHTTP11Required
 	case f.head[3] == frameGoAway && f.want == 8:
 		out.goAway, out.lastID = true, binary.BigEndian.Uint32(f.part[:])&streamMask
+		out.http1 = out.http1 || binary.BigEndian.Uint32(f.part[4:]) == codeHTTP11Required
 	}
 }

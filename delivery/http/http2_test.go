@@ -285,7 +285,8 @@ func inPieces(p []byte, size int) (all seen) {
 			all.headers, all.stream = true, one.stream
 		}
 		all.ended = all.ended || one.ended
-		if one.reset {
+		all.http1 = all.http1 || one.http1
+		if one.reset && (!all.reset || one.resetOn > all.resetOn) {
 			all.reset, all.resetOn, all.resetCode = true, one.resetOn, one.resetCode
 		}
 		if one.goAway {

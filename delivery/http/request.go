@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/sealane/sealane/delivery"
 	"golang.org/x/net/http/httpguts"
@@ -24,11 +25,14 @@ var errUnbuildable = errors.New("the request cannot be built")
 
 const attributePrefix = "Sealane-Attr-"
 
-// webhookID is stable over the attempts of a generation (DESIGN 12).
-func webhookID(r *delivery.Request) string {
-	b := make([]byte, 0, len(r.MessageID)+11)
-	b = append(append(b, r.MessageID...), '-')
-	return string(strconv.AppendUint(b, uint64(r.Generation), 10))
+// WebhookID is the id that the receiver sees. It is stable over the attempts of a generation.
+func (s *Spec) WebhookID(messageID string, generation uint32) string {
+	if s.IDPerMessage {
+		return messageID
+	}
+	b := make([]byte, 0, len(messageID)+11)
+	b = append(append(b, messageID...), '-')
+	return string(strconv.AppendUint(b, uint64(generation), 10))
 }
 
 // commonFields lists the headers that every request of a target has, by name. Where several sets have a name, the last one's values count.
@@ -47,13 +51,8 @@ func commonFields(sets ...http.Header) []Header {
 }
 
 // fields appends the headers of an attempt to out, names in their canonical form; they are the same over HTTP/1 and 2. Every value has been checked:
-// none can end its line. The error is errUnbuildable, or a *delivery.ConnectError for a missing secret.
-func (t *Target) fields(out []Header, r *delivery.Request) ([]Header, error) {
-	now := t.a.opt.Now()
-	secrets, err := t.resolve(now)
-	if err != nil {
-		return out, err
-	}
+// none can end its line. The error is errUnbuildable.
+func (t *Target) fields(out []Header, r *delivery.Request, secrets *secrets, now time.Time) ([]Header, error) {
 	if err := checkFields(r); err != nil {
 		return out, err
 	}
@@ -66,14 +65,29 @@ func (t *Target) fields(out []Header, r *delivery.Request) ([]Header, error) {
 			out = append(out, f)
 		}
 	}
-	id := webhookID(r)
+	id := t.spec.WebhookID(r.MessageID, r.Generation)
 	out = append(out, Header{"Webhook-Id", id}, Header{"Idempotency-Key", id}, Header{"Webhook-Timestamp", strconv.FormatInt(now.Unix(), 10)},
 		Header{"Sealane-Attempt", strconv.FormatUint(uint64(r.Attempt), 10)})
 	if r.ContentType != "" {
 		out = append(out, Header{"Content-Type", r.ContentType})
+	} else if !hasField(common, "Content-Type") {
+		out = append(out, Header{"Content-Type", "application/octet-stream"})
 	}
 	if r.TraceParent != "" {
 		out = append(out, Header{"Traceparent", r.TraceParent})
+		// A tracestate that cannot be sent is dropped, as W3C Trace Context permits.
+		if r.TraceState != "" && httpguts.ValidHeaderFieldValue(r.TraceState) && !hasField(common, "Tracestate") {
+			out = append(out, Header{"Tracestate", r.TraceState})
+		}
+	}
+	for i, h := range r.Headers {
+		if !t.spec.Forwards(h.Name) {
+			continue // the message may have been accepted under another version
+		}
+		if !httpguts.ValidHeaderFieldValue(h.Value) {
+			return out, fmt.Errorf("%w: header %d has a character that headers may not have", errUnbuildable, i)
+		}
+		out = append(out, Header{http.CanonicalHeaderKey(h.Name), h.Value})
 	}
 	for i := range r.Attributes { // names that differ only in case are one header with several values, in the client's order
 		out = append(out, Header{http.CanonicalHeaderKey(attributePrefix + r.Attributes[i].Name), r.Attributes[i].Value})
@@ -82,6 +96,10 @@ func (t *Target) fields(out []Header, r *delivery.Request) ([]Header, error) {
 		out = append(out, Header{"Webhook-Signature", signature})
 	}
 	return out, nil
+}
+
+func hasField(fields []Header, name string) bool {
+	return slices.ContainsFunc(fields, func(f Header) bool { return f.Name == name })
 }
 
 // checkFields refuses what the client chose and a header cannot hold.
@@ -123,8 +141,7 @@ func (u *upload) Close() error {
 	return nil
 }
 
-// request renders an attempt for HTTP/2. Its body is neither nil nor http.NoBody and has no GetBody, an empty one included: nothing in net/http could
-// send it twice even where it would.
+// request renders an attempt for HTTP/2. It is only for an http.ClientConn, which never sends a request twice.
 func (t *Target) request(ctx context.Context, fields []Header, body *upload) *http.Request {
 	header, values := make(http.Header, len(fields)), make([]string, len(fields)) // one array for nearly all values
 	for i, f := range fields {
@@ -136,17 +153,20 @@ func (t *Target) request(ctx context.Context, fields []Header, body *upload) *ht
 		header[f.Name] = values[i : i+1 : i+1]
 	}
 	req := &http.Request{
-		Method: http.MethodPost, URL: t.url, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Header: header, Body: body,
+		Method: t.spec.Method, URL: t.url, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Header: header, Body: body,
 		ContentLength: int64(body.size), Host: t.url.Host,
+	}
+	if body.size == 0 {
+		req.Body = http.NoBody // with any other body, a length of 0 means unknown and is not sent
 	}
 	return req.WithContext(ctx)
 }
 
 // firstLines are the request line and the Host header of every HTTP/1 request to a URL, as net/http writes them. It is false for a host that no
 // request can name.
-func firstLines(u *url.URL) ([]byte, bool) {
+func firstLines(method string, u *url.URL) ([]byte, bool) {
 	var b bytes.Buffer
-	bare := &http.Request{Method: http.MethodPost, URL: u, Host: u.Host, Header: http.Header{"User-Agent": {""}}}
+	bare := &http.Request{Method: method, URL: u, Host: u.Host, Header: http.Header{"User-Agent": {""}}}
 	if err := bare.Write(&b); err != nil {
 		return nil, false
 	}
@@ -167,7 +187,7 @@ func (t *Target) appendHead(b []byte, fields []Header, length int) []byte {
 }
 
 // RequestHash covers what is the same in every attempt of a generation: method, URL, fixed headers, identity, content type, traceparent,
-// attributes, body. Every part is preceded by its length.
+// attributes, body, tracestate, forwarded headers. Every part is preceded by its length.
 func (t *Target) RequestHash(r *delivery.Request) [32]byte {
 	b := make([]byte, 0, 512)
 	text := func(s string) {
@@ -175,7 +195,7 @@ func (t *Target) RequestHash(r *delivery.Request) [32]byte {
 		b = append(b, s...)
 	}
 	count := func(n int) { b = binary.BigEndian.AppendUint32(b, uint32(n)) }
-	text(http.MethodPost)
+	text(t.spec.Method)
 	text(t.spec.URL)
 	count(len(t.spec.Headers))
 	for _, kv := range t.spec.Headers {
@@ -186,7 +206,7 @@ func (t *Target) RequestHash(r *delivery.Request) [32]byte {
 		text(h.Name)
 		text(h.Value.String())
 	}
-	text(webhookID(r))
+	text(t.spec.WebhookID(r.MessageID, r.Generation))
 	text(r.ContentType)
 	text(r.TraceParent)
 	count(len(r.Attributes))
@@ -196,5 +216,14 @@ func (t *Target) RequestHash(r *delivery.Request) [32]byte {
 	}
 	payload := sha256.Sum256(r.Payload)
 	b = append(b, payload[:]...)
+	if r.TraceState != "" || len(r.Headers) > 0 { // last and optional, so that stored hashes stay right
+		text(r.TraceState)
+		for _, h := range r.Headers {
+			if t.spec.Forwards(h.Name) {
+				text(h.Name)
+				text(h.Value)
+			}
+		}
+	}
 	return sha256.Sum256(b)
 }

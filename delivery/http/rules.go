@@ -27,6 +27,8 @@ const (
 	classRefusedStream = "HTTP2_REFUSED_STREAM"
 	classGoAway        = "HTTP2_GOAWAY"
 	classStreamReset   = "HTTP2_STREAM_RESET"
+
+	classHTTP11Required = "HTTP_1_1_REQUIRED"
 )
 
 // rule is one row of table C.1.
@@ -49,6 +51,9 @@ var (
 	ruleStreamLost    = rule{"HTTP_H18", policy.Unknown, policy.MessageRetriable}
 	ruleGate          = rule{"HTTP_GATE", policy.NotPublished, policy.Fenced}
 	ruleMisuse        = rule{"HTTP_MISUSE", policy.NotPublished, policy.AdapterBug}
+	ruleRejected      = rule{"HTTP_TLS_REJECTED", policy.NotPublished, policy.LaneUnavailable}
+	// The next attempt uses HTTP/1.1, so this one counts against neither the message nor the lane.
+	ruleDowngrade = rule{"HTTP_H17", policy.NotPublished, policy.Fenced}
 )
 
 // statusRule finds the row of a complete final head.
@@ -105,11 +110,15 @@ func serverRule(status int, retryAfter bool) rule {
 }
 
 // classifyHead reads a final head. whole is false when the last byte of the request was not written and never will be.
-func classifyHead(status int, h http.Header, strict, whole bool, now time.Time) delivery.Outcome {
+func classifyHead(status int, h http.Header, spec *Spec, whole bool, now time.Time) delivery.Outcome {
 	after, has := parseRetryAfter(h, now)
-	r := statusRule(status, has, strict)
+	r := statusRule(status, has, spec.Strict)
 	if status == http.StatusRequestTimeout && !whole {
 		r = ruleUnwritten
+	}
+	verdict, overridden := spec.StatusRules[status]
+	if overridden {
+		r = verdictRules[verdict]
 	}
 	o := outcome(r, "")
 	o.Evidence.Status = status
@@ -122,6 +131,9 @@ func classifyHead(status int, h http.Header, strict, whole bool, now time.Time) 
 		o.RetryAfter, o.HasRetryAfter = after, has
 	}
 	o.Evidence.ErrorClass = "HTTP_" + strconv.Itoa(status)
+	if verdict == VerdictLane {
+		o.Evidence.ErrorClass = classRuleLane
+	}
 	return o
 }
 
@@ -169,8 +181,14 @@ func classifyUnsent(err error, proven bool) delivery.Outcome {
 	return before(ruleNotSent, classIdleClosed, err.Error())
 }
 
-func classifyRefused(class string) delivery.Outcome {
-	o := outcome(ruleRefused, class)
+func classifyRejected(f *delivery.ConnectError) delivery.Outcome {
+	o := classifyRefused(ruleRejected, f.Class)
+	o.Evidence.Detail = f.Detail
+	return o
+}
+
+func classifyRefused(r rule, class string) delivery.Outcome {
+	o := outcome(r, class)
 	o.Evidence.Statement = delivery.StatementReceiver
 	return o
 }

@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -20,11 +21,25 @@ func (h *hand) Send(ctx context.Context, r *delivery.Request, gate delivery.Gate
 	if err := ctx.Err(); err != nil {
 		return h.result(classifyUnsent(err, h.proven), nil)
 	}
+	now := h.t.a.opt.Now()
+	if by := h.idle.sendBy; !by.IsZero() && now.After(by) {
+		h.broken = true
+		return h.result(before(ruleOutlived, classIdleClosed, "the receiver was about to close the idle connection"), nil)
+	}
 	b := scratches.Get().(*scratch)
 	defer b.free()
 	var err error
-	if b.fields, err = h.t.fields(b.fields, r); err != nil {
+	if h.secrets, err = h.t.resolve(now); err == nil {
+		b.fields, err = h.t.fields(b.fields, r, h.secrets, now)
+	}
+	if err != nil {
 		return h.result(classifyUnbuildable(err), nil)
+	}
+	if h.token != nil {
+		if newest, ok := h.t.tokens.usable(now); ok {
+			h.token = newest // the one in hand may have been rejected during admission
+		}
+		b.fields = append(b.fields, Header{"Authorization", h.token.header})
 	}
 	s := &sending{gate: gate, now: h.t.a.opt.Now, reused: h.reused}
 	s.body = &s.payload
@@ -37,6 +52,9 @@ func (h *hand) Send(ctx context.Context, r *delivery.Request, gate delivery.Gate
 		out = h.overHTTP2(ctx, b.fields, s)
 	} else {
 		out = h.overHTTP1(ctx, b, r.Payload, s)
+	}
+	if e := &out.Evidence; e.ErrorClass == classIdleClosed || e.ErrorClass == classReset && e.Status == 0 {
+		h.t.noteClosed(h.conn, now)
 	}
 	if !s.whole.Load() {
 		h.broken = true // the rest of the request may still be on its way
@@ -54,7 +72,15 @@ func (h *hand) overHTTP2(ctx context.Context, fields []Header, s *sending) deliv
 	if err != nil {
 		return h.failed(ctx, err, s)
 	}
+	if s.upload.size == 0 {
+		s.upload.Close() // net/http was not given it
+	}
 	out := h.answered(resp, s)
+	if h.recordsBody(resp, &out) {
+		out.Evidence.Body = h.readBody(resp)
+		resp.Body.Close()
+		return out
+	}
 	if out.SideEffect == policy.Published && s.end.Load() != endDone {
 		out = h.awaitUpload(ctx, resp, out, s)
 	}
@@ -100,11 +126,18 @@ const headersTooLarge = "header list larger than peer's advertised limit"
 // failed reads a request without a usable answer. After it, no further byte of the request is written.
 func (h *hand) failed(ctx context.Context, err error, s *sending) delivery.Outcome {
 	hadBegun, ended := s.bar(), h.wire.ended.Load()
+	var rejected *delivery.ConnectError
+	if !h.proven && s.heard.Load() == 0 && s.refused.Load() == nil {
+		h.t.answering.Store(false)
+		rejected = h.link.lateRejection()
+	}
 	h.broken = true
 	h.close()
 	switch p := s.refused.Load(); {
 	case p != nil:
 		return classifyGate(*p)
+	case rejected != nil:
+		return classifyRejected(rejected)
 	case !hadBegun || s.failed.Load():
 		if cause := ctx.Err(); cause != nil {
 			err = cause
@@ -113,18 +146,19 @@ func (h *hand) failed(ctx context.Context, err error, s *sending) delivery.Outco
 		}
 		return classifyUnsent(err, h.proven)
 	}
-	stream := s.stream.Load()
-	if h.wire.h2 && stream != 0 && stream > h.wire.lastStream.Load() {
-		return classifyRefused(classGoAway)
-	}
-	if code := s.reset.Load(); h.wire.h2 && code >= 0 {
-		if code == codeRefusedStream {
-			return classifyRefused(classRefusedStream)
-		}
+	unprocessed := s.stream.Load() > h.wire.lastStream.Load()
+	switch code := s.reset.Load(); { // all of these are HTTP/2's
+	case code == codeHTTP11Required, unprocessed && h.wire.wantsHTTP1.Load():
+		return classifyRefused(ruleDowngrade, classHTTP11Required)
+	case unprocessed:
+		return classifyRefused(ruleRefused, classGoAway)
+	case code == codeRefusedStream:
+		return classifyRefused(ruleRefused, classRefusedStream)
+	case code >= 0:
 		return classifyStreamLost(uint32(code))
 	}
 	out := classifyLost(ctx, err, s.informational())
-	if out.Evidence.ErrorClass == classGarbled && len(h.t.spec.SecretHeaders) > 0 {
+	if out.Evidence.ErrorClass == classGarbled && h.t.spec.sendsSecrets() {
 		out.Evidence.Detail = withheld
 	}
 	if h.wire.h2 && ended && out.Evidence.ErrorClass == classGarbled {
@@ -136,7 +170,12 @@ func (h *hand) failed(ctx context.Context, err error, s *sending) delivery.Outco
 // answered reads the head of an answer. The head decides.
 func (h *hand) answered(resp *http.Response, s *sending) delivery.Outcome {
 	status := resp.StatusCode
+	if !h.proven {
+		h.t.answering.Store(true)
+	}
 	h.proven = true
+	h.idle.announced = cmp.Or(announcedTimeout(resp.Header), h.idle.announced)
+	h.t.tokens.observe(h.token, status)
 	if status < 200 {
 		h.broken = true // 101 is final in HTTP/1 and takes the connection away; it says nothing about the message
 		h.close()
@@ -147,8 +186,8 @@ func (h *hand) answered(resp *http.Response, s *sending) delivery.Outcome {
 		h.broken = true
 		h.close()
 	}
-	out := classifyHead(status, resp.Header, h.t.spec.Strict, uncut, h.t.a.opt.Now())
-	out.Evidence.Headers = picks(resp.Header)
+	out := classifyHead(status, resp.Header, &h.t.spec, uncut, h.t.a.opt.Now())
+	out.Evidence.Headers = h.picks(resp)
 	return out
 }
 
@@ -159,6 +198,9 @@ func (h *hand) result(o delivery.Outcome, s *sending) delivery.Outcome {
 	e.At = h.t.a.opt.Now()
 	if s == nil {
 		return o
+	}
+	if e.Detail != "" {
+		e.Detail = delivery.Clean(h.redact(e.Detail, delivery.MaxDetailBytes, len(e.Detail) >= delivery.MaxDetailBytes))
 	}
 	e.WroteRequest = s.whole.Load()
 	if e.Statement != delivery.StatementBefore {
@@ -184,21 +226,4 @@ func (h *hand) finishBody(resp *http.Response) {
 		h.close()
 	}
 	resp.Body.Close()
-}
-
-// maxPick bounds one picked header in bytes.
-const maxPick = 128
-
-// pickedHeaders are canonical names, so that looking them up needs no conversion.
-var pickedHeaders = [...]string{"Date", "X-Request-Id", "Request-Id", "X-Correlation-Id", "X-Amzn-Requestid", "Cf-Ray"}
-
-// picks takes what helps to find the request in the receiver's logs.
-func picks(h http.Header) []delivery.Attribute {
-	var out []delivery.Attribute
-	for _, name := range pickedHeaders {
-		if v := h[name]; len(v) > 0 && v[0] != "" {
-			out = append(out, delivery.Attribute{Name: name, Value: delivery.CleanTo(v[0], maxPick)})
-		}
-	}
-	return out
 }

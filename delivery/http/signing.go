@@ -6,14 +6,10 @@ import (
 	"encoding/base64"
 	"errors"
 	"hash"
-	"net/http"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/sealane/sealane/delivery"
-	"golang.org/x/net/http/httpguts"
 )
 
 // SecretTime is how long a resolved secret is used before its reference is read again, so that a rotated secret needs no new version of the
@@ -23,16 +19,23 @@ const SecretTime = 30 * time.Second
 const secretPrefix = "whsec_"
 
 // signer makes the v1 signatures of Standard Webhooks with one secret.
-type signer struct{ keyed sync.Pool } // of hash.Hash
+type signer struct {
+	key   []byte
+	keyed sync.Pool // of hash.Hash
+}
 
 var errSecretForm = errors.New("not whsec_ and base64")
 
 func newSigner(secret string) (*signer, error) {
-	key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(secret, secretPrefix))
+	text, prefixed := strings.CutPrefix(strings.TrimRight(strings.TrimSpace(secret), "="), secretPrefix)
+	key, err := base64.RawStdEncoding.DecodeString(text)
+	if err != nil && prefixed { // without the prefix, dashes are more likely a passphrase
+		key, err = base64.RawURLEncoding.DecodeString(text)
+	}
 	if err != nil || len(key) == 0 {
 		return nil, errSecretForm // without the cause: it would quote the secret
 	}
-	s := &signer{}
+	s := &signer{key: key}
 	s.keyed.New = func() any { return hmac.New(sha256.New, key) }
 	return s, nil
 }
@@ -50,16 +53,6 @@ func (s *signer) sign(b []byte, id, timestamp string, payload []byte) []byte {
 	return base64.StdEncoding.AppendEncode(b, sum)
 }
 
-// secrets are a target's resolved secrets.
-type secrets struct {
-	signers []*signer   // in the order of the destination
-	headers http.Header // by canonical name
-	common  []Header    // what every request has, these headers included
-	until   time.Time
-}
-
-var noSecrets = &secrets{}
-
 // signature signs with every secret; "" when there is none.
 func (s *secrets) signature(id string, now time.Time, payload []byte) string {
 	if len(s.signers) == 0 {
@@ -76,53 +69,36 @@ func (s *secrets) signature(id string, now time.Time, payload []byte) string {
 	return string(b)
 }
 
-// resolve reads the target's secrets, again after SecretTime. The error is a *delivery.ConnectError that blocks the lane; it names the
-// reference, never the value nor the cause, which could hold the value.
-func (t *Target) resolve(now time.Time) (*secrets, error) {
-	if len(t.spec.Secrets)+len(t.spec.SecretHeaders) == 0 {
-		return noSecrets, nil
-	}
-	if s := t.secrets.Load(); s != nil && now.Before(s.until) {
-		return s, nil
-	}
-	s := &secrets{until: now.Add(SecretTime), headers: make(http.Header, len(t.spec.SecretHeaders))}
+func (t *Target) resolveSigners(s *secrets) error {
 	for _, ref := range t.spec.Secrets {
 		value, err := t.secret(ref)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		one, err := newSigner(value)
 		if err != nil {
-			return nil, blocked(ClassSecret, "secret ("+ref.String()+") is not a Standard Webhooks secret: "+err.Error())
+			return blocked(ClassSecret, "secret ("+ref.String()+") is not a Standard Webhooks secret: "+err.Error())
 		}
 		s.signers = append(s.signers, one)
-	}
-	for _, h := range t.spec.SecretHeaders {
-		value, err := t.secret(h.Value)
-		if err != nil {
-			return nil, err
+		s.hidden.add(value)
+		s.hidden.add(string(one.key))
+		if warning := SigningSecretWarning(value); warning != "" && t.a.opt.Log != nil && !t.warned.Swap(true) {
+			t.a.opt.Log.Warn("a signing secret "+warning, "namespace", ref.Namespace, "secret", ref.String(), "host", t.url.Host)
 		}
-		if !httpguts.ValidHeaderFieldValue(value) {
-			return nil, blocked(ClassSecret, "secret ("+h.Value.String()+") has a character that headers may not have")
-		}
-		s.headers[http.CanonicalHeaderKey(h.Name)] = []string{value}
 	}
-	s.common = commonFields(t.fixed, s.headers)
-	t.secrets.Store(s)
-	return s, nil
+	return nil
 }
 
-func (t *Target) secret(ref SecretRef) (string, error) {
-	if t.a.opt.Secret == nil {
-		return "", blocked(ClassSecret, "secret ("+ref.String()+") cannot be resolved on this node")
-	}
-	value, err := t.a.opt.Secret(ref)
-	if err != nil {
-		return "", blocked(ClassSecret, "secret ("+ref.String()+") is not available")
-	}
-	return value, nil
-}
+// minKeyBytes is the least that Standard Webhooks asks for.
+const minKeyBytes = 24
 
-func blocked(class, detail string) *delivery.ConnectError {
-	return &delivery.ConnectError{Class: class, Detail: delivery.Clean(detail), Blocked: true}
+// SigningSecretWarning says what is wrong with a signing secret without quoting it, or returns "".
+func SigningSecretWarning(secret string) string {
+	switch s, err := newSigner(secret); {
+	case err != nil:
+		return "is " + err.Error() + ": nothing can be sent with it"
+	case len(s.key) < minKeyBytes:
+		return "is shorter than " + strconv.Itoa(minKeyBytes) + " bytes: signatures are easier to forge"
+	}
+	return ""
 }

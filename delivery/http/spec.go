@@ -1,14 +1,17 @@
 package webhook
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"strings"
 	"sync/atomic"
@@ -30,8 +33,8 @@ const (
 	ResponseBodyTime = time.Second
 	// MaxResponseHeader bounds an answer's heads in bytes, informational ones included.
 	MaxResponseHeader = 64 << 10
-	// IdleTime is how long an unused connection is kept: shorter than what most servers keep, so that a request rarely meets one that is
-	// just being closed. LifeTime is how old a connection becomes before it is not reused, so that a changed name is looked up again.
+	// IdleTime is the longest that an unused connection is kept; keepalive.go decides how long it may be reused.
+	// LifeTime is how old a connection becomes before it is not reused, so that a changed name is looked up again.
 	IdleTime = 30 * time.Second
 	LifeTime = 10 * time.Minute
 	// sweepTime is how often idle connections are looked at, so that one that its peer closed is let go of although nobody asks for it.
@@ -66,6 +69,8 @@ type SecretRef struct {
 	Encrypted string // the secret itself, encrypted
 	Namespace string // whose it is; an encrypted one opens for nobody else
 }
+
+func (r SecretRef) set() bool { return r.Env != "" || r.File != "" || r.Encrypted != "" }
 
 func (r SecretRef) one() bool {
 	set := 0
@@ -107,6 +112,27 @@ type Spec struct {
 	MaxConns int
 	// Probe asks the receiver what it knows of a message; nil: it cannot be asked.
 	Probe *Probe
+
+	Method    string // POST, PUT or PATCH; empty is POST
+	HTTP1Only bool   // do not offer HTTP/2
+	// At most one of BasicAuth, OAuth2 and an Authorization header is set.
+	BasicAuth *BasicAuth
+	OAuth2    *OAuth2
+	// CA replaces the node's roots for the origin of URL, and adds to them for other origins. All three are PEM.
+	CA, ClientCert, ClientKey SecretRef
+	// ForwardHeaders lists the headers that a message may bring: names, or prefixes followed by *. See Forwards.
+	ForwardHeaders []string
+	// IDPerMessage leaves the generation out of the webhook id, so that a replay keeps it.
+	IDPerMessage bool
+	// StatusRules overrides the reading of statuses from 300 to 599.
+	StatusRules map[int]Verdict
+	HealthURL   string // empty: no health check
+	OmitBody    bool   // keep response bodies out of the evidence
+}
+
+// sendsSecrets reports whether requests hold a secret that a response could echo.
+func (s *Spec) sendsSecrets() bool {
+	return len(s.SecretHeaders) > 0 || s.BasicAuth != nil || s.OAuth2 != nil
 }
 
 // Options are the node's rules for all targets.
@@ -122,6 +148,10 @@ type Options struct {
 	MaxConns int
 	// Now is the clock of timestamps, evidence and idle times; nil is time.Now.
 	Now func() time.Time
+	// Proxy is an http or https URL, with credentials if needed. Every connection is then a CONNECT tunnel through it.
+	Proxy *url.URL
+	// Log takes warnings about secrets; nil discards them.
+	Log *slog.Logger
 }
 
 // Adapter opens webhooks.
@@ -130,6 +160,9 @@ type Adapter struct {
 	open atomic.Int64 // connections of all targets
 	idle idleOrder
 	h2   *http.Transport // it only wraps connections that it is handed; it pools, dials and retries nothing
+
+	tokens tokenCaches
+	lookup func(ctx context.Context, network, host string) ([]netip.Addr, error)
 }
 
 // New returns the adapter.
@@ -140,7 +173,10 @@ func New(o Options) *Adapter {
 	if o.MaxConns <= 0 {
 		o.MaxConns = DefaultTotalConns
 	}
-	return &Adapter{opt: o, h2: newTransport()}
+	return &Adapter{
+		opt: o, h2: newTransport(), lookup: net.DefaultResolver.LookupNetIP,
+		tokens: tokenCaches{byKey: map[string]*tokenCache{}},
+	}
 }
 
 // handed is the context key under which dial gives its connection to a transport.
@@ -190,10 +226,14 @@ func (a *Adapter) Open(s Spec) (delivery.Target, error) {
 	if s.Probe != nil {
 		errs = append(errs, checkProbe(s.Probe)...)
 	}
+	for _, p := range s.CheckSettings() {
+		errs = append(errs, fmt.Errorf("%s: %s", p.Field, p.Reason))
+	}
 	if len(errs) > 0 {
 		return nil, fmt.Errorf("%w: %w", delivery.ErrSpec, errors.Join(errs...))
 	}
-	first, ok := firstLines(u)
+	s.Method = cmp.Or(s.Method, http.MethodPost)
+	first, ok := firstLines(s.Method, u)
 	if !ok {
 		return nil, fmt.Errorf("%w: url: its host cannot be written into a request", delivery.ErrSpec)
 	}
@@ -201,9 +241,13 @@ func (a *Adapter) Open(s Spec) (delivery.Target, error) {
 		s.MaxConns = a.opt.MaxConns
 	}
 	t := &Target{a: a, spec: s, url: u, address: address(u), fixed: fixed, first: first, common: commonFields(fixed)}
-	t.prepareDial(pin)
+	t.pin = pin
+	t.http1Only.Store(s.HTTP1Only)
 	if s.Probe != nil {
-		t.prepareProbe(s.Probe)
+		t.spec.Probe = new(*s.Probe)
+	}
+	if s.OAuth2 != nil {
+		t.tokens = a.tokens.acquire(&s)
 	}
 	return t, nil
 }
@@ -229,7 +273,27 @@ func checkURL(text string) (*url.URL, []error) {
 	if !inASCII(u) {
 		errs = append(errs, errors.New("url: its host is not a name"))
 	}
+	u.RawPath, u.RawQuery = percentEncode(u.RawPath), percentEncode(u.RawQuery)
 	return u, errs
+}
+
+// percentEncode escapes the bytes that a request target may not hold, and keeps the escapes that are there. net/url
+// sends a query as it is, and decodes the escapes of a path that has such bytes.
+func percentEncode(s string) string {
+	var b []byte
+	for i, c := range []byte(s) {
+		illegal := c <= ' ' || c > '~' || strings.IndexByte("\"<>\\^`{|}", c) >= 0
+		if c == '%' {
+			_, err := url.PathUnescape(s[i:min(len(s), i+3)])
+			illegal = err != nil
+		}
+		if illegal {
+			b = fmt.Appendf(b, "%%%02X", c)
+		} else {
+			b = append(b, c)
+		}
+	}
+	return string(b)
 }
 
 // inASCII writes an international host name as the network knows it. Everybody then uses the same form: who looks it up, who checks a certificate for it,

@@ -3,9 +3,7 @@ package webhook
 import (
 	"container/ring"
 	"context"
-	"crypto/tls"
 	"fmt"
-	"net"
 	"net/http"
 	"net/url"
 	"slices"
@@ -25,10 +23,13 @@ type Target struct {
 	fixed   http.Header
 	first   []byte   // HTTP/1: the request line and the Host header
 	common  []Header // what every request has, where there are no secret headers
-	dialer  net.Dialer
-	tls     *tls.Config // nil for http
+	pin     []byte   // nil without one
 	secrets atomic.Pointer[secrets]
-	probe   *prober // nil where the receiver cannot be asked
+	tokens  *tokenCache // nil without OAuth2
+
+	http1Only atomic.Bool // by the specification, or since the receiver demanded it
+	answering atomic.Bool // new connections get responses, so the client certificate is accepted
+	warned    atomic.Bool // of a short signing secret
 
 	mu     sync.Mutex
 	idle   []*conn // the last is the most recently used
@@ -36,6 +37,8 @@ type Target struct {
 	closed bool
 	reaper *time.Timer // runs reap; armed is whether it will
 	armed  bool
+
+	keepAlive keepAlive
 }
 
 // conn is one connection to the target's peer.
@@ -50,6 +53,12 @@ type conn struct {
 	reused bool
 	proven bool      // its peer has answered a request on it
 	order  ring.Ring // its place in the adapter's idleOrder
+
+	link *link
+	idle idleState
+	// What the current request is sent with, and its response is cleaned of.
+	token   *token
+	secrets *secrets
 }
 
 // lookAfter is how long an HTTP/2 connection must have been idle for TryConn to look at its socket too. On one used more recently the connection's
@@ -59,6 +68,9 @@ const lookAfter = time.Second
 // close does not block.
 func (c *conn) close() {
 	if c.h2 != nil {
+		if c.wire.wantsHTTP1.Load() {
+			c.t.http1Only.Store(true)
+		}
 		c.h2.Close()
 		return
 	}
@@ -74,10 +86,16 @@ func (c *conn) gone() bool {
 	return c.wire.spoiled()
 }
 
+// expired reports whether an idle connection is to be closed, whatever its peer does.
+func (c *conn) expired(now time.Time) bool {
+	return now.Sub(c.idle.since) >= IdleTime || now.Sub(c.born) >= LifeTime || c.h2 != nil && c.t.http1Only.Load()
+}
+
 // reserve takes an idle connection for one request, unless it is over.
 func (c *conn) reserve(now time.Time) bool {
 	idle := now.Sub(c.used)
-	if idle >= IdleTime || now.Sub(c.born) >= LifeTime || c.gone() {
+	if c.gone() {
+		c.t.noteClosed(c, now)
 		return false
 	}
 	return c.h2 == nil || (idle < lookAfter || !c.wire.spoiled()) && c.h2.Reserve() == nil
@@ -95,32 +113,41 @@ type hand struct {
 // instant, and its outcome is UNKNOWN.
 func (t *Target) TryConn() (delivery.Conn, bool) {
 	now := t.a.opt.Now()
+	bearer, ok := t.tokens.usable(now)
+	if !ok {
+		return nil, false // Connect fetches one
+	}
 	for {
-		c := t.takeIdle()
+		c := t.takeIdle(now)
 		if c == nil {
 			return nil, false
 		}
 		if c.reserve(now) { // outside the lock: it may look at the socket
-			c.reused = true
+			c.reused, c.token = true, bearer
 			return &hand{conn: c}, true
 		}
 		t.drop(c)
 	}
 }
 
-// takeIdle returns the most recently used idle connection, or nil.
-func (t *Target) takeIdle() *conn {
+// takeIdle returns the most recently used idle connection if it may be reused, or nil.
+func (t *Target) takeIdle(now time.Time) *conn {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	last := len(t.idle) - 1
-	if last < 0 {
-		return nil
+	for last := len(t.idle) - 1; last >= 0; last-- {
+		c := t.idle[last]
+		expired, reusable := c.expired(now), t.keepAlive.reusable(c, now)
+		if last == 0 && !expired && !reusable && t.keepAlive.stillOpen(c, now) {
+			break // reap goes on watching it
+		}
+		t.idle = slices.Delete(t.idle, last, last+1)
+		if reusable && !expired {
+			t.a.idle.remove(c)
+			return c
+		}
+		t.dropLocked(c)
 	}
-	c := t.idle[last]
-	t.idle[last] = nil
-	t.idle = t.idle[:last]
-	t.a.idle.remove(c)
-	return c
+	return nil
 }
 
 func (t *Target) drop(c *conn) {
@@ -139,20 +166,27 @@ func (t *Target) dropLocked(c *conn) {
 
 // Connect dials a new connection and reserves it. The error is a *delivery.ConnectError.
 func (t *Target) Connect(ctx context.Context) (delivery.Conn, error) {
-	if _, err := t.resolve(t.a.opt.Now()); err != nil {
+	s, err := t.resolve(t.a.opt.Now())
+	if err != nil {
+		return nil, err
+	}
+	bearer, err := t.token(ctx, s)
+	if err != nil {
 		return nil, err
 	}
 	if err := t.takeSlot(); err != nil {
 		return nil, err
 	}
-	c, err := t.dial(ctx)
+	c, err := t.dial(ctx, s)
 	if err != nil {
+		t.answering.Store(false)
 		t.mu.Lock()
 		t.open--
 		t.mu.Unlock()
 		t.a.open.Add(-1)
 		return nil, err
 	}
+	c.token = bearer
 	return &hand{conn: c}, nil
 }
 
@@ -198,6 +232,9 @@ func (h *hand) Release() {
 		return
 	}
 	c.used = now
+	if h.spent {
+		c.idle.since, c.idle.survived = now, 0
+	}
 	t.idle = append(t.idle, c)
 	t.a.idle.add(c)
 	t.armLocked()
@@ -216,15 +253,21 @@ func (t *Target) armLocked() {
 	t.reaper.Reset(sweepTime)
 }
 
-// reap closes the connections that have been idle for too long or that their peers have closed.
+// reap closes the connections that have been idle for too long or that their peers have closed. Of those that are past
+// reuse the oldest stays open, to show how long the receiver keeps a connection.
 func (t *Target) reap() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.armed = false
 	now := t.a.opt.Now()
-	kept := t.idle[:0]
+	kept, watching := t.idle[:0], false
 	for _, c := range t.idle {
-		if now.Sub(c.used) < IdleTime && now.Sub(c.born) < LifeTime && !c.gone() {
+		keep := t.keepAlive.stillOpen(c, now) && !c.expired(now)
+		if keep && !t.keepAlive.reusable(c, now) {
+			keep = c.proven && !watching
+			watching = watching || keep
+		}
+		if keep {
 			kept = append(kept, c)
 			continue
 		}
@@ -239,6 +282,9 @@ func (t *Target) reap() {
 func (t *Target) Close() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if t.tokens != nil && !t.closed {
+		t.a.tokens.release(t.tokens)
+	}
 	t.closed = true
 	if t.reaper != nil {
 		t.reaper.Stop()

@@ -83,8 +83,9 @@ func TestInternationalHost(t *testing.T) {
 	const name = "xn--bcher-kva.example"
 	target := open(t, Spec{URL: "https://B\u00fccher.example:8443/\u00e9", Probe: &Probe{URL: "https://" + name + ":8443/{webhook_id}", Found: []int{200}}})
 	first := "POST /%C3%A9 HTTP/1.1\r\nHost: " + name + ":8443\r\n"
-	if target.address != name+":8443" || target.tls.ServerName != name || string(target.first) != first || !target.probe.own {
-		t.Errorf("%s, %s, %q, the probe asks the same: %v", target.address, target.tls.ServerName, target.first, target.probe.own)
+	probed, _ := checkURL(target.spec.Probe.URL)
+	if target.address != name+":8443" || target.a.baseTLS(target.url).ServerName != name || string(target.first) != first || !target.sameOrigin(probed) {
+		t.Errorf("%s, %s, %q, the probe asks the same: %v", target.address, target.a.baseTLS(target.url).ServerName, target.first, target.sameOrigin(probed))
 	}
 }
 
@@ -119,14 +120,12 @@ func TestMaxConnsOfNode(t *testing.T) {
 
 // TestIdleAndLifeTime: a connection is not used after either, and the reaper closes what nobody asks for.
 func TestIdleAndLifeTime(t *testing.T) {
-	r := deliverytest.NewReceiver(t, deliverytest.Answer("200 OK"))
+	r := deliverytest.NewReceiver(t, deliverytest.Answer("200 OK", "Keep-Alive: timeout=600"))
 	for name, use := range map[string]func(*Target, *clock){
 		"idle": func(_ *Target, c *clock) { c.add(IdleTime) },
 		"life": func(target *Target, c *clock) { // never idle for long, and over its life only while it is idle
 			for born := c.now().Add(-IdleTime); c.now().Sub(born) < LifeTime-IdleTime/2; c.add(IdleTime / 4) {
-				if conn, ok := target.TryConn(); ok {
-					conn.Release()
-				}
+				send(t, target, message(), time.Minute)
 			}
 			if target.Stats().Idle != 1 {
 				t.Error("dropped before its time")
@@ -137,12 +136,13 @@ func TestIdleAndLifeTime(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := newClock()
 			target := openWith(t, Options{AllowLoopback: true, Now: c.now}, Spec{URL: r.URL()})
-			deliverytest.Claim(t, target).Release()
+			send(t, target, message(), time.Minute)
 			c.add(IdleTime - 1)
 			conn, ok := target.TryConn()
 			if !ok {
 				t.Fatal("not kept for its time")
 			}
+			conn.Send(t.Context(), message(), openGate)
 			conn.Release()
 			use(target, c)
 			if _, ok := target.TryConn(); ok || target.Stats().Open != 0 {
@@ -154,8 +154,10 @@ func TestIdleAndLifeTime(t *testing.T) {
 		c := newClock()
 		target := openWith(t, Options{AllowLoopback: true, Now: c.now}, Spec{URL: r.URL()})
 		a, b := deliverytest.Claim(t, target), deliverytest.Claim(t, target)
+		a.Send(t.Context(), message(), openGate)
 		a.Release()
 		c.add(IdleTime / 2)
+		b.Send(t.Context(), message(), openGate)
 		b.Release()
 		c.add(IdleTime / 2)
 		target.reap()

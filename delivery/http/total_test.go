@@ -7,6 +7,7 @@ import (
 	"slices"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/delivery/deliverytest"
@@ -99,7 +100,7 @@ func TestNoMoreFiles(t *testing.T) {
 
 // TestIdleMakesRoom: connections that many targets left idle give way to those at work, which keep theirs.
 func TestIdleMakesRoom(t *testing.T) {
-	r := deliverytest.NewReceiver(t, deliverytest.Answer("200 OK"))
+	r := deliverytest.NewReceiver(t, deliverytest.Answer("200 OK", "Keep-Alive: timeout=600"))
 	clock := newClock()
 	a := New(Options{AllowLoopback: true, MaxConns: 4, Now: clock.now})
 	var targets []delivery.Target
@@ -109,7 +110,7 @@ func TestIdleMakesRoom(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(target.Close)
-		deliverytest.Claim(t, target).Release()
+		send(t, target.(*Target), message(), time.Minute)
 		targets = append(targets, target)
 		clock.add(restTime)
 	}

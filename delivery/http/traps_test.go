@@ -364,7 +364,7 @@ func TestCancelWhileWaiting(t *testing.T) {
 
 // TestEvidencePicks: what helps to find the request at the receiver is kept, cleaned and bounded.
 func TestEvidencePicks(t *testing.T) {
-	r := deliverytest.NewReceiver(t, deliverytest.Answer("200 OK", "Date: Mon, 06 May 2030 07:08:09 GMT", "X-Request-Id: "+strings.Repeat("é", 500), "Set-Cookie: secret=1"))
+	r := deliverytest.NewReceiver(t, deliverytest.Answer("500 Error", "Date: Mon, 06 May 2030 07:08:09 GMT", "X-Request-Id: "+strings.Repeat("é", 500), "Set-Cookie: secret=1"))
 	o := send(t, open(t, Spec{URL: r.URL()}), message(), 5*time.Second)
 	h := o.Evidence.Headers
 	if len(h) != 2 || h[0] != (delivery.Attribute{Name: "Date", Value: "Mon, 06 May 2030 07:08:09 GMT"}) || h[1].Name != "X-Request-Id" || len(h[1].Value) != maxPick {

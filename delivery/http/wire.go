@@ -23,6 +23,7 @@ type wire struct {
 	current  atomic.Pointer[sending]
 	// lastStream is the smallest last stream id of a GOAWAY, or noStream.
 	lastStream atomic.Uint32
+	wantsHTTP1 atomic.Bool     // HTTP/2: the peer said HTTP_1_1_REQUIRED
 	ended      atomic.Bool     // reading came to an end or failed
 	unasked    atomic.Bool     // HTTP/1: the peer said something while no request had begun
 	syscall    syscall.RawConn // nil where the platform has none
@@ -56,7 +57,7 @@ func newWire(raw, secured net.Conn, h2 bool) *wire {
 	w.out.skip = clientPrefaceBytes
 	w.lastStream.Store(noStream)
 	w.hangUp = func() { w.raw.Close() }
-	if s, ok := secured.(*tls.Conn); ok && !h2 {
+	for s, ok := secured.(*tls.Conn); ok && !h2; s, ok = s.NetConn().(*tls.Conn) { // an https proxy adds a layer
 		w.secured, _ = s.NetConn().(*socket)
 	}
 	if c, ok := raw.(syscall.Conn); ok {
@@ -239,11 +240,14 @@ func (w *wire) Read(p []byte) (int, error) {
 		return n, err
 	}
 	saw := w.in.scan(p[:n])
+	if saw.http1 {
+		w.wantsHTTP1.Store(true)
+	}
 	if saw.goAway && saw.lastID < w.lastStream.Load() {
 		w.lastStream.Store(saw.lastID)
 	}
 	if saw.reset && s != nil && saw.resetOn == s.stream.Load() {
-		s.reset.Store(int64(saw.resetCode))
+		s.reset.CompareAndSwap(-1, int64(saw.resetCode))
 	}
 	return n, err
 }

@@ -1,0 +1,68 @@
+package webhook
+
+import (
+	"io"
+	"net/http"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/policy"
+)
+
+// Bounds, in bytes, of one picked header and of the recorded body.
+const (
+	maxPick      = 128
+	maxBodyShown = 2 << 10
+)
+
+// pickedHeaders are canonical names, so that looking them up needs no conversion.
+var pickedHeaders = [...]string{"Date", "X-Request-Id", "Request-Id", "X-Correlation-Id", "X-Amzn-Requestid", "Cf-Ray"}
+
+// redact removes the secrets of the connection's current request.
+func (c *conn) redact(text string, limit int, broken bool) string {
+	if c.token != nil {
+		return redact(text, limit, broken, c.secrets.hidden, c.token.hidden)
+	}
+	return redact(text, limit, broken, c.secrets.hidden)
+}
+
+// picks takes what helps to find the request in the receiver's logs. The date of a 2xx is not worth its storage.
+func (c *conn) picks(resp *http.Response) (out []delivery.Attribute) {
+	for _, name := range pickedHeaders {
+		if v := resp.Header[name]; len(v) > 0 && v[0] != "" && (name != "Date" || resp.StatusCode/100 != 2) {
+			out = append(out, delivery.Attribute{Name: name, Value: delivery.CleanTo(c.redact(v[0], maxPick, false), maxPick)})
+		}
+	}
+	return out
+}
+
+func (c *conn) recordsBody(resp *http.Response, o *delivery.Outcome) bool {
+	return o.SideEffect != policy.Published && resp.StatusCode >= 300 && resp.ContentLength != 0 && !c.t.spec.OmitBody
+}
+
+// readBody returns the beginning of a body as text. A body that is too long, too slow or broken costs the connection.
+func (c *conn) readBody(resp *http.Response) string {
+	timer := time.AfterFunc(ResponseBodyTime, c.wire.hangUp)
+	body, err := io.ReadAll(io.LimitReader(resp.Body, MaxResponseBody+1))
+	broken := err != nil || len(body) > MaxResponseBody
+	if !timer.Stop() || broken {
+		c.broken = true
+		c.close()
+	}
+	return printable(c.redact(string(body), maxBodyShown, broken))
+}
+
+// printable keeps lines and tabs, and nothing else that a terminal would act on.
+func printable(text string) string {
+	text = strings.Map(func(r rune) rune {
+		if r == '\n' || r == '\t' || r != utf8.RuneError && unicode.IsGraphic(r) {
+			return r
+		}
+		return '?'
+	}, strings.ReplaceAll(text, "\r\n", "\n"))
+	// The copy keeps a stored outcome from holding the whole body in memory.
+	return strings.Clone(strings.ToValidUTF8(text[:min(len(text), maxBodyShown)], ""))
+}

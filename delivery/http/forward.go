@@ -1,0 +1,86 @@
+package webhook
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"golang.org/x/net/http/httpguts"
+)
+
+const maxPatternBytes = 128
+
+// Beyond ownHeader, these describe the submitter's own request or change how the receiver routes and reads ours.
+var (
+	protectedNames = []string{
+		"content-type", "content-encoding", "content-range", "accept-encoding", "tracestate", "user-agent", "via",
+		"forwarded", "http2-settings", "proxy", "x-real-ip", "x-http-method", "x-http-method-override",
+		"x-method-override", "x-original-url", "x-rewrite-url",
+	}
+	protectedPrefixes = []string{"proxy-", "x-forwarded-", "webhook-", "grpc-"}
+)
+
+// A name is a credential's if one of its words is in credentialWords or ends in one of credentialEndings.
+var (
+	credentialWords   = []string{"key", "auth", "oauth", "oidc", "bearer", "dpop", "cert", "otp", "cookie2"}
+	credentialEndings = []string{
+		"authorization", "authentication", "cookie", "apikey", "accesskey", "secretkey", "token", "secret", "password",
+		"passwd", "credential", "credentials", "jwt", "session", "sessionid", "assertion",
+	}
+)
+
+var separators = strings.NewReplacer("_", "-", ".", "-")
+
+// normalName folds the spellings that CGI-style servers read as one header.
+func normalName(name string) string { return separators.Replace(strings.ToLower(name)) }
+
+func credentialName(normal string) bool {
+	for word := range strings.SplitSeq(normal, "-") {
+		if slices.Contains(credentialWords, word) ||
+			slices.ContainsFunc(credentialEndings, func(end string) bool { return strings.HasSuffix(word, end) }) {
+			return true
+		}
+	}
+	return false
+}
+
+func (s *Spec) hasHeader(normal string) bool {
+	return slices.ContainsFunc(s.Headers, func(h Header) bool { return normalName(h.Name) == normal }) ||
+		slices.ContainsFunc(s.SecretHeaders, func(h SecretHeader) bool { return normalName(h.Name) == normal })
+}
+
+// protected reports whether a message may not set the header, whatever the patterns say.
+func (s *Spec) protected(name string) bool {
+	name = normalName(name)
+	return ownHeader(http.CanonicalHeaderKey(name)) || credentialName(name) || s.hasHeader(name) ||
+		slices.Contains(protectedNames, name) ||
+		slices.ContainsFunc(protectedPrefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+}
+
+// Forwards reports whether a message's own header of this name is sent.
+func (s *Spec) Forwards(name string) bool {
+	matches := func(pattern string) bool {
+		if prefix, wild := strings.CutSuffix(pattern, "*"); wild {
+			return len(name) >= len(prefix) && strings.EqualFold(name[:len(prefix)], prefix)
+		}
+		return strings.EqualFold(name, pattern)
+	}
+	return slices.ContainsFunc(s.ForwardHeaders, matches) && httpguts.ValidHeaderFieldName(name) && !s.protected(name)
+}
+
+func (p *problems) forwarding(s *Spec) {
+	if !p.list("forward_headers", len(s.ForwardHeaders)) {
+		return
+	}
+	// The destination's own headers are no error here: newer credentials may add one to an older list.
+	var bare Spec
+	for i, pattern := range s.ForwardHeaders {
+		field := fmt.Sprintf("forward_headers[%d]", i)
+		p.check(len(pattern) <= maxPatternBytes && httpguts.ValidHeaderFieldName(pattern) &&
+			!strings.Contains(strings.TrimSuffix(pattern, "*"), "*"),
+			field, "must be a header name, or a prefix followed by *, of at most %d bytes", maxPatternBytes)
+		p.check(!bare.protected(pattern), field,
+			"is never forwarded: it looks like a credential, describes the connection or is set by Sealane")
+	}
+}

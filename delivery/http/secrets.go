@@ -1,0 +1,103 @@
+package webhook
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/base64"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/sealane/sealane/delivery"
+	"golang.org/x/net/http/httpguts"
+)
+
+// secrets are a target's resolved secrets.
+type secrets struct {
+	signers []*signer   // in the order of the destination
+	headers http.Header // by canonical name
+	common  []Header    // what every request has, these headers included
+	until   time.Time
+
+	clientSecret string
+	certificates []tls.Certificate     // the client's, if any
+	roots        *x509.CertPool        // the destination's own, or nil
+	widerRoots   func() *x509.CertPool // those and the node's
+	hidden       patterns
+}
+
+var noSecrets = &secrets{}
+
+// resolve reads the target's secrets, again after SecretTime. The error is a *delivery.ConnectError that blocks the lane; it names the
+// reference, never the value nor the cause, which could hold the value.
+func (t *Target) resolve(now time.Time) (*secrets, error) {
+	if len(t.spec.Secrets) == 0 && !t.spec.sendsSecrets() && !t.spec.CA.set() && !t.spec.ClientCert.set() {
+		return noSecrets, nil
+	}
+	if s := t.secrets.Load(); s != nil && now.Before(s.until) {
+		return s, nil
+	}
+	s := &secrets{until: now.Add(SecretTime), headers: make(http.Header, len(t.spec.SecretHeaders))}
+	for _, step := range []func(*secrets) error{
+		t.resolveSigners, t.resolveHeaders, t.resolveLogin, t.resolveCA, t.resolveClientCert,
+	} {
+		if err := step(s); err != nil {
+			return nil, err
+		}
+	}
+	s.common = commonFields(t.fixed, s.headers)
+	t.secrets.Store(s)
+	return s, nil
+}
+
+func (t *Target) resolveHeaders(s *secrets) error {
+	for _, h := range t.spec.SecretHeaders {
+		value, err := t.secret(h.Value)
+		if err != nil {
+			return err
+		}
+		if !httpguts.ValidHeaderFieldValue(value) {
+			return blocked(ClassSecret, "secret ("+h.Value.String()+") has a character that headers may not have")
+		}
+		s.headers.Set(h.Name, value)
+		s.hidden.addHeader(value)
+	}
+	return nil
+}
+
+func (t *Target) resolveLogin(s *secrets) (err error) {
+	if b := t.spec.BasicAuth; b != nil {
+		password, err := t.secret(b.Password)
+		if err != nil {
+			return err
+		}
+		s.headers.Set("Authorization", basicHeader(b.Username, password))
+		s.hidden.add(password)
+		s.hidden.add(b.Username + ":" + password)
+	}
+	if o := t.spec.OAuth2; o != nil {
+		s.clientSecret, err = t.secret(o.ClientSecret)
+		s.hidden.add(s.clientSecret)
+		s.hidden.add(url.QueryEscape(s.clientSecret)) // as it stands in the token request's Basic header
+	}
+	return err
+}
+
+func basicHeader(username, password string) string {
+	return "Basic " + base64.StdEncoding.EncodeToString([]byte(username+":"+password))
+}
+
+func (t *Target) secret(ref SecretRef) (string, error) {
+	if t.a.opt.Secret == nil {
+		return "", blocked(ClassSecret, "secret ("+ref.String()+") cannot be resolved on this node")
+	}
+	value, err := t.a.opt.Secret(ref)
+	if err != nil {
+		return "", blocked(ClassSecret, "secret ("+ref.String()+") is not available")
+	}
+	return value, nil
+}
+
+func blocked(class, detail string) *delivery.ConnectError {
+	return &delivery.ConnectError{Class: class, Detail: delivery.Clean(detail), Blocked: true}
+}

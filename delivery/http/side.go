@@ -1,0 +1,112 @@
+package webhook
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"maps"
+	"math"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/sealane/sealane/delivery"
+)
+
+// sideTimeout bounds a token request or a health check.
+const sideTimeout = 10 * time.Second
+
+// sideTransport makes the requests that are not deliveries: probes, health checks and token requests. Each has its own
+// HTTP/1.1 connection, so it takes none that a delivery could use and is never repeated.
+type sideTransport struct {
+	t        *Target
+	secrets  *secrets
+	identify bool   // present the client certificate to other origins too
+	remote   string // of the last connection
+}
+
+// RoundTrip fails with a *delivery.ConnectError. The connection is closed when the request's context ends.
+func (st *sideTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+	ctx := req.Context()
+	l, f := st.t.a.connect(ctx, address(req.URL), st.t.tlsFor(req.URL, st.secrets, st.identify))
+	if f != nil {
+		return nil, f
+	}
+	context.AfterFunc(ctx, func() { l.raw.Close() })
+	st.remote = l.raw.RemoteAddr().String()
+	req = req.Clone(ctx)
+	req.Close = true
+	if _, set := req.Header["User-Agent"]; !set {
+		req.Header.Set("User-Agent", "sealane")
+	}
+	b := &scratch{wire: newWire(l.raw, l.top, false), left: MaxResponseHeader}
+	b.in = bufio.NewReader(b)
+	var resp *http.Response
+	err := req.Write(l.top)
+	if err == nil {
+		resp, err = b.finalHead()
+	}
+	if err != nil {
+		return nil, st.unanswered(ctx, l, err)
+	}
+	b.left = math.MaxInt
+	resp.Body = io.NopCloser(resp.Body) // its own Close would read to the end
+	return resp, nil
+}
+
+func (st *sideTransport) unanswered(ctx context.Context, l *link, err error) *delivery.ConnectError {
+	switch cause := ctx.Err(); {
+	case errors.Is(cause, context.Canceled):
+		return failure(ClassCancelled, cause.Error(), cause)
+	case cause != nil:
+		return failure(classTimeout, cause.Error(), cause)
+	}
+	if f := l.lateRejection(); f != nil {
+		return f
+	}
+	if st.t.spec.sendsSecrets() {
+		return failure(classGarbled, withheld, nil)
+	}
+	return failure(classGarbled, err.Error(), err)
+}
+
+func (t *Target) sameOrigin(u *url.URL) bool {
+	return u.Scheme == t.url.Scheme && strings.EqualFold(address(u), t.address)
+}
+
+// get asks for a status. The destination's headers and credentials go only to the origin of its own URL. The request
+// is not signed: it could be taken for a delivery. The error is a *delivery.ConnectError.
+func (t *Target) get(ctx context.Context, where string) (status int, remote string, err error) {
+	u, errs := checkURL(where)
+	if errs != nil {
+		return 0, "", failure(classBuild, "the URL cannot be used", nil)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	st, own := &sideTransport{t: t, secrets: noSecrets}, t.sameOrigin(u)
+	if own || t.spec.CA.set() {
+		if st.secrets, err = t.resolve(t.a.opt.Now()); err != nil {
+			return 0, "", err
+		}
+	}
+	req := &http.Request{Method: http.MethodGet, URL: u, Header: http.Header{}}
+	var bearer *token
+	if own {
+		maps.Copy(req.Header, t.fixed)
+		maps.Copy(req.Header, st.secrets.headers)
+		if bearer, err = t.token(ctx, st.secrets); err != nil {
+			return 0, "", err
+		}
+		if bearer != nil {
+			req.Header.Set("Authorization", bearer.header)
+		}
+	}
+	resp, err := st.RoundTrip(req.WithContext(ctx))
+	if err != nil {
+		return 0, st.remote, err
+	}
+	t.tokens.observe(bearer, resp.StatusCode)
+	return resp.StatusCode, st.remote, nil
+}

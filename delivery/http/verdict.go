@@ -1,0 +1,29 @@
+package webhook
+
+import "github.com/sealane/sealane/policy"
+
+// Verdict is a destination's own reading of a status.
+type Verdict string
+
+// The verdicts of status rules.
+const (
+	VerdictDelivered  Verdict = "delivered"
+	VerdictRetry      Verdict = "retry"
+	VerdictDeadLetter Verdict = "dead_letter"
+	VerdictLane       Verdict = "lane"
+	VerdictUncertain  Verdict = "uncertain"
+)
+
+const (
+	statusRuleID = "HTTP_STATUS_RULE"
+	// classRuleLane replaces HTTP_<status>, by which the engine could still blame the message.
+	classRuleLane = "STATUS_RULE_LANE"
+)
+
+var verdictRules = map[Verdict]rule{
+	VerdictDelivered:  {statusRuleID, policy.Published, policy.OK},
+	VerdictRetry:      {statusRuleID, policy.NotPublished, policy.MessageRetriable},
+	VerdictDeadLetter: {statusRuleID, policy.NotPublished, policy.MessagePermanent},
+	VerdictLane:       {statusRuleID, policy.NotPublished, policy.LaneUnavailable},
+	VerdictUncertain:  {statusRuleID, policy.Unknown, policy.MessageRetriable},
+}
