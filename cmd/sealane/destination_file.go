@@ -28,7 +28,10 @@ const (
 )
 
 // outputOnly are fields that answers have and requests ignore: a printed destination can be applied again.
-var outputOnly = map[string]bool{"version": true, "created_at": true, "namespace": true, "created_by": true, "target_description": true}
+var outputOnly = map[string]bool{
+	"version": true, "created_at": true, "namespace": true, "created_by": true, "target_description": true,
+	"retry_span": true,
+}
 
 // readDestinations reads all documents of a file.
 func readDestinations(name string, r io.Reader) ([]*sealanev1.Destination, error) {
@@ -154,7 +157,7 @@ func (f *fileReader) field(n *yaml.Node, path string, m protoreflect.Message, fd
 	}
 }
 
-// mapping reads a map from text to text or to messages; the contract has no other.
+// mapping reads a map from text to text, words or messages; the contract has no other.
 func (f *fileReader) mapping(n *yaml.Node, path string, fd protoreflect.FieldDescriptor, m protoreflect.Map) {
 	if n.Kind != yaml.MappingNode {
 		f.problem(n, path, "must be a mapping from names to texts")
@@ -170,12 +173,10 @@ func (f *fileReader) mapping(n *yaml.Node, path string, fd protoreflect.FieldDes
 			f.problem(value, at, "must be a text")
 		case m.Has(k):
 			f.problem(key, at, "stands twice")
-		case messages:
+		default:
 			if v, ok := f.value(value, at, fd, m.NewValue); ok {
 				m.Set(k, v)
 			}
-		default:
-			m.Set(k, protoreflect.ValueOfString(value.Value))
 		}
 	}
 }

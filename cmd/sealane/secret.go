@@ -49,7 +49,7 @@ func (a *app) encrypt(path, namespace string) error {
 	if err != nil {
 		return usagef("cluster-key: %w", err)
 	}
-	plain, err := io.ReadAll(io.LimitReader(a.in, secret.MaxBytes+3))
+	plain, err := io.ReadAll(io.LimitReader(a.in, secret.MaxPEMBytes+3))
 	if err != nil {
 		return err
 	}

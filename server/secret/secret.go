@@ -35,6 +35,9 @@ const (
 	// MaxBytes bounds a secret, MaxSealed its encrypted text.
 	MaxBytes  = 4 << 10
 	MaxSealed = len(sealedPrefix) + 2*idBytes + 1 + (MaxBytes+12+16+2)/3*4
+	// MaxPEMBytes takes the place of MaxBytes for certificates and keys in PEM.
+	MaxPEMBytes  = 16 << 10
+	maxSealedPEM = MaxSealed + (MaxPEMBytes-MaxBytes)/3*4
 )
 
 // A cluster key is sck_, its id, _ and 32 random bytes in hex. An encrypted secret is sealed:, the id of its key, : and nonce and ciphertext.
@@ -111,8 +114,8 @@ func bound(id, namespace string) []byte {
 
 // Seal encrypts a secret of a namespace with the newest key.
 func (r *Ring) Seal(namespace, secret string) (string, error) {
-	if secret == "" || len(secret) > MaxBytes {
-		return "", fmt.Errorf("%w: a secret has 1 to %d bytes", ErrSealed, MaxBytes)
+	if secret == "" || len(secret) > MaxPEMBytes || len(secret) > MaxBytes && !strings.Contains(secret, "-----BEGIN ") {
+		return "", fmt.Errorf("%w: a secret has 1 to %d bytes, or up to %d in PEM", ErrSealed, MaxBytes, MaxPEMBytes)
 	}
 	k := &r.keys[0]
 	sum := k.aead.Seal(nil, nil, []byte(secret), bound(k.id, namespace)) // it draws the nonce and puts it first
@@ -122,7 +125,7 @@ func (r *Ring) Seal(namespace, secret string) (string, error) {
 // Open decrypts a secret of a namespace.
 func (r *Ring) Open(namespace, text string) (string, error) {
 	id, sum, ok := strings.Cut(strings.TrimPrefix(text, sealedPrefix), ":")
-	if !ok || !IsSealed(text) {
+	if !ok || !IsSealedPEM(text) {
 		return "", fmt.Errorf("%w: it has not the form of one", ErrSealed)
 	}
 	k := r.find(id)
@@ -141,9 +144,12 @@ func (r *Ring) Open(namespace, text string) (string, error) {
 }
 
 // IsSealed tells whether a text has the form of an encrypted secret.
-func IsSealed(text string) bool {
+func IsSealed(text string) bool { return len(text) <= MaxSealed && IsSealedPEM(text) }
+
+// IsSealedPEM is IsSealed with the larger bound of certificates and keys.
+func IsSealedPEM(text string) bool {
 	rest, ok := strings.CutPrefix(text, sealedPrefix)
 	id, sum, colon := strings.Cut(rest, ":")
 	_, err := hex.DecodeString(id)
-	return ok && colon && err == nil && len(id) == 2*idBytes && sum != "" && len(text) <= MaxSealed
+	return ok && colon && err == nil && len(id) == 2*idBytes && sum != "" && len(text) <= maxSealedPEM
 }

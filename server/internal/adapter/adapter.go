@@ -5,6 +5,8 @@
 package adapter
 
 import (
+	"log/slog"
+
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/server/internal/config"
@@ -51,4 +53,6 @@ type Node struct {
 	Secret func(namespace string, ref catalog.SecretRef) (string, error)
 	// MaxConns bounds the connections to all destinations; 0 leaves it to the adapter.
 	MaxConns int
+	// Log takes warnings that only the sending node can give. It may be nil.
+	Log *slog.Logger
 }

@@ -25,6 +25,22 @@ type Secret struct {
 
 // ParseSecret reads a reference and checks its form.
 func ParseSecret(c *request.Checker, field string, s *sealanev1.SecretReference) catalog.SecretRef {
+	if text := s.GetEncrypted(); secret.IsSealedPEM(text) && !secret.IsSealed(text) {
+		c.Fail(field+".encrypted", "must hold a secret of at most %d bytes", secret.MaxBytes)
+	}
+	return ParsePEMSecret(c, field, s)
+}
+
+// CheckSendable is for a secret that is sent to a receiver, or proves an identity to it. Whoever defines a destination
+// chooses the receiver, and so may use only what was meant for destinations.
+func CheckSendable(c *request.Checker, s Secret) {
+	if s.Ref.File != "" || s.Ref.Env != "" && !strings.HasPrefix(s.Ref.Env, catalog.HeaderSecretPrefix) {
+		c.Fail(s.Field, "must be encrypted, or env with a variable that begins with %s", catalog.HeaderSecretPrefix)
+	}
+}
+
+// ParsePEMSecret is ParseSecret for certificates and keys, which may be longer.
+func ParsePEMSecret(c *request.Checker, field string, s *sealanev1.SecretReference) catalog.SecretRef {
 	ref := catalog.SecretRef{Env: s.GetEnv(), File: s.GetFile(), Encrypted: s.GetEncrypted()}
 	switch {
 	case ref.Env != "":
@@ -36,7 +52,7 @@ func ParseSecret(c *request.Checker, field string, s *sealanev1.SecretReference)
 			c.Fail(field+".file", "must be an absolute path of at most %d bytes", maxFileBytes)
 		}
 	case ref.Encrypted != "":
-		if !secret.IsSealed(ref.Encrypted) {
+		if !secret.IsSealedPEM(ref.Encrypted) {
 			c.Fail(field+".encrypted", "is not what `sealane secret encrypt` prints")
 		}
 	default:
@@ -56,9 +72,11 @@ func envName(s string) bool {
 	return s != ""
 }
 
-// ShowSecret is the inverse of ParseSecret.
+// ShowSecret is the inverse of ParseSecret. It returns nil for no reference.
 func ShowSecret(s catalog.SecretRef) *sealanev1.SecretReference {
 	switch {
+	case s == catalog.SecretRef{}:
+		return nil
 	case s.Env != "":
 		return &sealanev1.SecretReference{Source: &sealanev1.SecretReference_Env{Env: s.Env}}
 	case s.Encrypted != "":

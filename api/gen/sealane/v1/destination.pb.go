@@ -223,7 +223,7 @@ type Destination_Http struct {
 
 func (*Destination_Http) isDestination_Adapter() {}
 
-// An HTTP receiver: one POST per attempt, with the Standard Webhooks headers.
+// An HTTP receiver: one request per attempt, with the Standard Webhooks headers.
 type HttpTarget struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Absolute `http` or `https` URL without user information and fragment, up to 2 048 bytes.
@@ -242,8 +242,27 @@ type HttpTarget struct {
 	// Headers whose values are secrets, by name, up to 8. Each names its value by `encrypted`, or by `env` with a variable that begins with
 	// SEALANE_SECRET_: any other variable or file of a node could be sent to any receiver.
 	SecretHeaders map[string]*SecretReference `protobuf:"bytes,7,rep,name=secret_headers,json=secretHeaders,proto3" json:"secret_headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// POST, PUT or PATCH. Empty: POST.
+	Method string `protobuf:"bytes,8,opt,name=method,proto3" json:"method,omitempty"`
+	// `1.1` never uses HTTP/2. Empty: HTTP/2 where the receiver offers it over TLS.
+	Version string `protobuf:"bytes,9,opt,name=version,proto3" json:"version,omitempty"`
+	// HTTP Basic authentication. Excludes oauth2 and an Authorization header.
+	BasicAuth *HttpBasicAuth `protobuf:"bytes,10,opt,name=basic_auth,json=basicAuth,proto3" json:"basic_auth,omitempty"`
+	// A bearer token from the OAuth2 client credentials grant. Excludes basic_auth and an Authorization header.
+	Oauth2 *HttpOAuth2 `protobuf:"bytes,11,opt,name=oauth2,proto3" json:"oauth2,omitempty"`
+	// The headers that a message may bring: up to 32 names, or prefixes followed by `*`, such as `ce-*`. Credentials,
+	// headers of the connection and those that Sealane or the destination sets never match.
+	ForwardHeaders []string `protobuf:"bytes,12,rep,name=forward_headers,json=forwardHeaders,proto3" json:"forward_headers,omitempty"`
+	// What webhook-id and Idempotency-Key identify. Unset: generation.
+	WebhookId WebhookId_Value `protobuf:"varint,13,opt,name=webhook_id,json=webhookId,proto3,enum=sealane.v1.WebhookId_Value" json:"webhook_id,omitempty"`
+	// The destination's own reading of statuses from 300 to 599, by status.
+	StatusRules map[string]StatusRule_Value `protobuf:"bytes,14,rep,name=status_rules,json=statusRules,proto3" json:"status_rules,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value,enum=sealane.v1.StatusRule_Value"`
+	// Asked before an open circuit spends a message on a trial. Absent: none.
+	HealthCheck *HttpHealthCheck `protobuf:"bytes,15,opt,name=health_check,json=healthCheck,proto3" json:"health_check,omitempty"`
+	// Keeps response bodies out of the evidence. False: the first 2 KiB of a failure's body are kept, without secrets.
+	OmitResponseBody bool `protobuf:"varint,16,opt,name=omit_response_body,json=omitResponseBody,proto3" json:"omit_response_body,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *HttpTarget) Reset() {
@@ -325,18 +344,272 @@ func (x *HttpTarget) GetSecretHeaders() map[string]*SecretReference {
 	return nil
 }
 
-// Pinned TLS identity of an HTTP receiver.
+func (x *HttpTarget) GetMethod() string {
+	if x != nil {
+		return x.Method
+	}
+	return ""
+}
+
+func (x *HttpTarget) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
+func (x *HttpTarget) GetBasicAuth() *HttpBasicAuth {
+	if x != nil {
+		return x.BasicAuth
+	}
+	return nil
+}
+
+func (x *HttpTarget) GetOauth2() *HttpOAuth2 {
+	if x != nil {
+		return x.Oauth2
+	}
+	return nil
+}
+
+func (x *HttpTarget) GetForwardHeaders() []string {
+	if x != nil {
+		return x.ForwardHeaders
+	}
+	return nil
+}
+
+func (x *HttpTarget) GetWebhookId() WebhookId_Value {
+	if x != nil {
+		return x.WebhookId
+	}
+	return WebhookId_WEBHOOK_ID_UNSPECIFIED
+}
+
+func (x *HttpTarget) GetStatusRules() map[string]StatusRule_Value {
+	if x != nil {
+		return x.StatusRules
+	}
+	return nil
+}
+
+func (x *HttpTarget) GetHealthCheck() *HttpHealthCheck {
+	if x != nil {
+		return x.HealthCheck
+	}
+	return nil
+}
+
+func (x *HttpTarget) GetOmitResponseBody() bool {
+	if x != nil {
+		return x.OmitResponseBody
+	}
+	return false
+}
+
+// HTTP Basic authentication.
+type HttpBasicAuth struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 1 to 512 bytes without a colon. It is stored and shown.
+	Username string `protobuf:"bytes,1,opt,name=username,proto3" json:"username,omitempty"`
+	// Required: `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_.
+	Password      *SecretReference `protobuf:"bytes,2,opt,name=password,proto3" json:"password,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HttpBasicAuth) Reset() {
+	*x = HttpBasicAuth{}
+	mi := &file_sealane_v1_destination_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HttpBasicAuth) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HttpBasicAuth) ProtoMessage() {}
+
+func (x *HttpBasicAuth) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_destination_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HttpBasicAuth.ProtoReflect.Descriptor instead.
+func (*HttpBasicAuth) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *HttpBasicAuth) GetUsername() string {
+	if x != nil {
+		return x.Username
+	}
+	return ""
+}
+
+func (x *HttpBasicAuth) GetPassword() *SecretReference {
+	if x != nil {
+		return x.Password
+	}
+	return nil
+}
+
+// The OAuth2 client credentials grant. The token is fetched before an attempt is admitted, and again before it expires
+// or after a 401.
+type HttpOAuth2 struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Absolute URL of the token endpoint, up to 2 048 bytes.
+	TokenUrl string `protobuf:"bytes,1,opt,name=token_url,json=tokenUrl,proto3" json:"token_url,omitempty"`
+	// 1 to 512 bytes.
+	ClientId string `protobuf:"bytes,2,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
+	// Required: `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_.
+	ClientSecret *SecretReference `protobuf:"bytes,3,opt,name=client_secret,json=clientSecret,proto3" json:"client_secret,omitempty"`
+	// Up to 32, each 1 to 512 bytes.
+	Scopes []string `protobuf:"bytes,4,rep,name=scopes,proto3" json:"scopes,omitempty"`
+	// Further form fields, such as audience: up to 32, names and values of 1 to 512 bytes. They are stored and shown.
+	Params        map[string]string `protobuf:"bytes,5,rep,name=params,proto3" json:"params,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HttpOAuth2) Reset() {
+	*x = HttpOAuth2{}
+	mi := &file_sealane_v1_destination_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HttpOAuth2) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HttpOAuth2) ProtoMessage() {}
+
+func (x *HttpOAuth2) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_destination_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HttpOAuth2.ProtoReflect.Descriptor instead.
+func (*HttpOAuth2) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *HttpOAuth2) GetTokenUrl() string {
+	if x != nil {
+		return x.TokenUrl
+	}
+	return ""
+}
+
+func (x *HttpOAuth2) GetClientId() string {
+	if x != nil {
+		return x.ClientId
+	}
+	return ""
+}
+
+func (x *HttpOAuth2) GetClientSecret() *SecretReference {
+	if x != nil {
+		return x.ClientSecret
+	}
+	return nil
+}
+
+func (x *HttpOAuth2) GetScopes() []string {
+	if x != nil {
+		return x.Scopes
+	}
+	return nil
+}
+
+func (x *HttpOAuth2) GetParams() map[string]string {
+	if x != nil {
+		return x.Params
+	}
+	return nil
+}
+
+// A GET that tells whether the receiver is up.
+type HttpHealthCheck struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Absolute URL, up to 2 048 bytes, that returns a 2xx. It gets the destination's headers and credentials only if it
+	// has the scheme, host and port of the destination's URL.
+	Url           string `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HttpHealthCheck) Reset() {
+	*x = HttpHealthCheck{}
+	mi := &file_sealane_v1_destination_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HttpHealthCheck) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HttpHealthCheck) ProtoMessage() {}
+
+func (x *HttpHealthCheck) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_destination_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HttpHealthCheck.ProtoReflect.Descriptor instead.
+func (*HttpHealthCheck) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *HttpHealthCheck) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+// TLS settings of an HTTP receiver.
 type HttpTls struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// `sha256/` and the base64 SHA-256 of the certificate's subject public key info. Empty: no pin.
-	Pin           string `protobuf:"bytes,1,opt,name=pin,proto3" json:"pin,omitempty"`
+	Pin string `protobuf:"bytes,1,opt,name=pin,proto3" json:"pin,omitempty"`
+	// PEM certificates that are trusted for the receiver in place of the system's roots. Absent: the system's.
+	Ca *SecretReference `protobuf:"bytes,2,opt,name=ca,proto3" json:"ca,omitempty"`
+	// PEM certificate chain for mutual TLS: `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_.
+	ClientCert *SecretReference `protobuf:"bytes,3,opt,name=client_cert,json=clientCert,proto3" json:"client_cert,omitempty"`
+	// The PEM private key of client_cert, without a passphrase, from the same kinds of source.
+	ClientKey     *SecretReference `protobuf:"bytes,4,opt,name=client_key,json=clientKey,proto3" json:"client_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HttpTls) Reset() {
 	*x = HttpTls{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[2]
+	mi := &file_sealane_v1_destination_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -348,7 +621,7 @@ func (x *HttpTls) String() string {
 func (*HttpTls) ProtoMessage() {}
 
 func (x *HttpTls) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[2]
+	mi := &file_sealane_v1_destination_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -361,7 +634,7 @@ func (x *HttpTls) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpTls.ProtoReflect.Descriptor instead.
 func (*HttpTls) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{2}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *HttpTls) GetPin() string {
@@ -369,6 +642,27 @@ func (x *HttpTls) GetPin() string {
 		return x.Pin
 	}
 	return ""
+}
+
+func (x *HttpTls) GetCa() *SecretReference {
+	if x != nil {
+		return x.Ca
+	}
+	return nil
+}
+
+func (x *HttpTls) GetClientCert() *SecretReference {
+	if x != nil {
+		return x.ClientCert
+	}
+	return nil
+}
+
+func (x *HttpTls) GetClientKey() *SecretReference {
+	if x != nil {
+		return x.ClientKey
+	}
+	return nil
 }
 
 // How HTTP requests are signed.
@@ -386,7 +680,7 @@ type HttpSigning struct {
 
 func (x *HttpSigning) Reset() {
 	*x = HttpSigning{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[3]
+	mi := &file_sealane_v1_destination_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -398,7 +692,7 @@ func (x *HttpSigning) String() string {
 func (*HttpSigning) ProtoMessage() {}
 
 func (x *HttpSigning) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[3]
+	mi := &file_sealane_v1_destination_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -411,7 +705,7 @@ func (x *HttpSigning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpSigning.ProtoReflect.Descriptor instead.
 func (*HttpSigning) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{3}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *HttpSigning) GetScheme() isHttpSigning_Scheme {
@@ -454,7 +748,7 @@ type StandardWebhooks struct {
 
 func (x *StandardWebhooks) Reset() {
 	*x = StandardWebhooks{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[4]
+	mi := &file_sealane_v1_destination_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -466,7 +760,7 @@ func (x *StandardWebhooks) String() string {
 func (*StandardWebhooks) ProtoMessage() {}
 
 func (x *StandardWebhooks) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[4]
+	mi := &file_sealane_v1_destination_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -479,7 +773,7 @@ func (x *StandardWebhooks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StandardWebhooks.ProtoReflect.Descriptor instead.
 func (*StandardWebhooks) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{4}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *StandardWebhooks) GetSecret() *SecretReference {
@@ -514,7 +808,7 @@ type SecretReference struct {
 
 func (x *SecretReference) Reset() {
 	*x = SecretReference{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[5]
+	mi := &file_sealane_v1_destination_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -526,7 +820,7 @@ func (x *SecretReference) String() string {
 func (*SecretReference) ProtoMessage() {}
 
 func (x *SecretReference) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[5]
+	mi := &file_sealane_v1_destination_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -539,7 +833,7 @@ func (x *SecretReference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretReference.ProtoReflect.Descriptor instead.
 func (*SecretReference) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{5}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SecretReference) GetSource() isSecretReference_Source {
@@ -627,7 +921,7 @@ type RetryPolicy struct {
 
 func (x *RetryPolicy) Reset() {
 	*x = RetryPolicy{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[6]
+	mi := &file_sealane_v1_destination_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -639,7 +933,7 @@ func (x *RetryPolicy) String() string {
 func (*RetryPolicy) ProtoMessage() {}
 
 func (x *RetryPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[6]
+	mi := &file_sealane_v1_destination_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -652,7 +946,7 @@ func (x *RetryPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryPolicy.ProtoReflect.Descriptor instead.
 func (*RetryPolicy) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{6}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RetryPolicy) GetMaxAttempts() uint32 {
@@ -734,7 +1028,7 @@ type UncertaintyPolicy struct {
 
 func (x *UncertaintyPolicy) Reset() {
 	*x = UncertaintyPolicy{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[7]
+	mi := &file_sealane_v1_destination_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -746,7 +1040,7 @@ func (x *UncertaintyPolicy) String() string {
 func (*UncertaintyPolicy) ProtoMessage() {}
 
 func (x *UncertaintyPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[7]
+	mi := &file_sealane_v1_destination_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -759,7 +1053,7 @@ func (x *UncertaintyPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UncertaintyPolicy.ProtoReflect.Descriptor instead.
 func (*UncertaintyPolicy) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{7}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *UncertaintyPolicy) GetOnUncertain() OnUncertain_Value {
@@ -824,7 +1118,7 @@ type HttpProbe struct {
 
 func (x *HttpProbe) Reset() {
 	*x = HttpProbe{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[8]
+	mi := &file_sealane_v1_destination_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -836,7 +1130,7 @@ func (x *HttpProbe) String() string {
 func (*HttpProbe) ProtoMessage() {}
 
 func (x *HttpProbe) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[8]
+	mi := &file_sealane_v1_destination_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -849,7 +1143,7 @@ func (x *HttpProbe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpProbe.ProtoReflect.Descriptor instead.
 func (*HttpProbe) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{8}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *HttpProbe) GetUrl() string {
@@ -908,7 +1202,7 @@ type LaneLimits struct {
 
 func (x *LaneLimits) Reset() {
 	*x = LaneLimits{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[9]
+	mi := &file_sealane_v1_destination_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -920,7 +1214,7 @@ func (x *LaneLimits) String() string {
 func (*LaneLimits) ProtoMessage() {}
 
 func (x *LaneLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[9]
+	mi := &file_sealane_v1_destination_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -933,7 +1227,7 @@ func (x *LaneLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaneLimits.ProtoReflect.Descriptor instead.
 func (*LaneLimits) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{9}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *LaneLimits) GetMaxInFlight() uint32 {
@@ -1000,7 +1294,7 @@ type CircuitPolicy struct {
 
 func (x *CircuitPolicy) Reset() {
 	*x = CircuitPolicy{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[10]
+	mi := &file_sealane_v1_destination_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1012,7 +1306,7 @@ func (x *CircuitPolicy) String() string {
 func (*CircuitPolicy) ProtoMessage() {}
 
 func (x *CircuitPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[10]
+	mi := &file_sealane_v1_destination_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1025,7 +1319,7 @@ func (x *CircuitPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CircuitPolicy.ProtoReflect.Descriptor instead.
 func (*CircuitPolicy) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{10}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CircuitPolicy) GetFailureThreshold() uint32 {
@@ -1083,7 +1377,7 @@ type DeadLetterPolicy struct {
 
 func (x *DeadLetterPolicy) Reset() {
 	*x = DeadLetterPolicy{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[11]
+	mi := &file_sealane_v1_destination_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1095,7 +1389,7 @@ func (x *DeadLetterPolicy) String() string {
 func (*DeadLetterPolicy) ProtoMessage() {}
 
 func (x *DeadLetterPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[11]
+	mi := &file_sealane_v1_destination_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1108,7 +1402,7 @@ func (x *DeadLetterPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetterPolicy.ProtoReflect.Descriptor instead.
 func (*DeadLetterPolicy) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{11}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DeadLetterPolicy) GetRetention() *durationpb.Duration {
@@ -1138,7 +1432,7 @@ type DeadLetterExportPolicy struct {
 
 func (x *DeadLetterExportPolicy) Reset() {
 	*x = DeadLetterExportPolicy{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[12]
+	mi := &file_sealane_v1_destination_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1150,7 +1444,7 @@ func (x *DeadLetterExportPolicy) String() string {
 func (*DeadLetterExportPolicy) ProtoMessage() {}
 
 func (x *DeadLetterExportPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[12]
+	mi := &file_sealane_v1_destination_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1163,7 +1457,7 @@ func (x *DeadLetterExportPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetterExportPolicy.ProtoReflect.Descriptor instead.
 func (*DeadLetterExportPolicy) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{12}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DeadLetterExportPolicy) GetDestination() string {
@@ -1207,7 +1501,7 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\x12target_description\x18\" \x01(\tR\x11targetDescription\x128\n" +
 	"\n" +
 	"retry_span\x18# \x01(\v2\x19.google.protobuf.DurationR\tretrySpanB\t\n" +
-	"\aadapter\"\xa4\x04\n" +
+	"\aadapter\"\xbd\b\n" +
 	"\n" +
 	"HttpTarget\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x123\n" +
@@ -1216,15 +1510,50 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\x0fstatus_verdicts\x18\x04 \x01(\x0e2 .sealane.v1.StatusVerdicts.ValueR\x0estatusVerdicts\x12%\n" +
 	"\x03tls\x18\x05 \x01(\v2\x13.sealane.v1.HttpTlsR\x03tls\x121\n" +
 	"\asigning\x18\x06 \x01(\v2\x17.sealane.v1.HttpSigningR\asigning\x12P\n" +
-	"\x0esecret_headers\x18\a \x03(\v2).sealane.v1.HttpTarget.SecretHeadersEntryR\rsecretHeaders\x1a:\n" +
+	"\x0esecret_headers\x18\a \x03(\v2).sealane.v1.HttpTarget.SecretHeadersEntryR\rsecretHeaders\x12\x16\n" +
+	"\x06method\x18\b \x01(\tR\x06method\x12\x18\n" +
+	"\aversion\x18\t \x01(\tR\aversion\x128\n" +
+	"\n" +
+	"basic_auth\x18\n" +
+	" \x01(\v2\x19.sealane.v1.HttpBasicAuthR\tbasicAuth\x12.\n" +
+	"\x06oauth2\x18\v \x01(\v2\x16.sealane.v1.HttpOAuth2R\x06oauth2\x12'\n" +
+	"\x0fforward_headers\x18\f \x03(\tR\x0eforwardHeaders\x12:\n" +
+	"\n" +
+	"webhook_id\x18\r \x01(\x0e2\x1b.sealane.v1.WebhookId.ValueR\twebhookId\x12J\n" +
+	"\fstatus_rules\x18\x0e \x03(\v2'.sealane.v1.HttpTarget.StatusRulesEntryR\vstatusRules\x12>\n" +
+	"\fhealth_check\x18\x0f \x01(\v2\x1b.sealane.v1.HttpHealthCheckR\vhealthCheck\x12,\n" +
+	"\x12omit_response_body\x18\x10 \x01(\bR\x10omitResponseBody\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a]\n" +
 	"\x12SecretHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x121\n" +
-	"\x05value\x18\x02 \x01(\v2\x1b.sealane.v1.SecretReferenceR\x05value:\x028\x01\"\x1b\n" +
+	"\x05value\x18\x02 \x01(\v2\x1b.sealane.v1.SecretReferenceR\x05value:\x028\x01\x1a\\\n" +
+	"\x10StatusRulesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
+	"\x05value\x18\x02 \x01(\x0e2\x1c.sealane.v1.StatusRule.ValueR\x05value:\x028\x01\"d\n" +
+	"\rHttpBasicAuth\x12\x1a\n" +
+	"\busername\x18\x01 \x01(\tR\busername\x127\n" +
+	"\bpassword\x18\x02 \x01(\v2\x1b.sealane.v1.SecretReferenceR\bpassword\"\x97\x02\n" +
+	"\n" +
+	"HttpOAuth2\x12\x1b\n" +
+	"\ttoken_url\x18\x01 \x01(\tR\btokenUrl\x12\x1b\n" +
+	"\tclient_id\x18\x02 \x01(\tR\bclientId\x12@\n" +
+	"\rclient_secret\x18\x03 \x01(\v2\x1b.sealane.v1.SecretReferenceR\fclientSecret\x12\x16\n" +
+	"\x06scopes\x18\x04 \x03(\tR\x06scopes\x12:\n" +
+	"\x06params\x18\x05 \x03(\v2\".sealane.v1.HttpOAuth2.ParamsEntryR\x06params\x1a9\n" +
+	"\vParamsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"#\n" +
+	"\x0fHttpHealthCheck\x12\x10\n" +
+	"\x03url\x18\x01 \x01(\tR\x03url\"\xc2\x01\n" +
 	"\aHttpTls\x12\x10\n" +
-	"\x03pin\x18\x01 \x01(\tR\x03pin\"d\n" +
+	"\x03pin\x18\x01 \x01(\tR\x03pin\x12+\n" +
+	"\x02ca\x18\x02 \x01(\v2\x1b.sealane.v1.SecretReferenceR\x02ca\x12<\n" +
+	"\vclient_cert\x18\x03 \x01(\v2\x1b.sealane.v1.SecretReferenceR\n" +
+	"clientCert\x12:\n" +
+	"\n" +
+	"client_key\x18\x04 \x01(\v2\x1b.sealane.v1.SecretReferenceR\tclientKey\"d\n" +
 	"\vHttpSigning\x12K\n" +
 	"\x11standard_webhooks\x18\x01 \x01(\v2\x1c.sealane.v1.StandardWebhooksH\x00R\x10standardWebhooksB\b\n" +
 	"\x06scheme\"\x8d\x01\n" +
@@ -1299,73 +1628,92 @@ func file_sealane_v1_destination_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_destination_proto_rawDescData
 }
 
-var file_sealane_v1_destination_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_sealane_v1_destination_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_sealane_v1_destination_proto_goTypes = []any{
 	(*Destination)(nil),            // 0: sealane.v1.Destination
 	(*HttpTarget)(nil),             // 1: sealane.v1.HttpTarget
-	(*HttpTls)(nil),                // 2: sealane.v1.HttpTls
-	(*HttpSigning)(nil),            // 3: sealane.v1.HttpSigning
-	(*StandardWebhooks)(nil),       // 4: sealane.v1.StandardWebhooks
-	(*SecretReference)(nil),        // 5: sealane.v1.SecretReference
-	(*RetryPolicy)(nil),            // 6: sealane.v1.RetryPolicy
-	(*UncertaintyPolicy)(nil),      // 7: sealane.v1.UncertaintyPolicy
-	(*HttpProbe)(nil),              // 8: sealane.v1.HttpProbe
-	(*LaneLimits)(nil),             // 9: sealane.v1.LaneLimits
-	(*CircuitPolicy)(nil),          // 10: sealane.v1.CircuitPolicy
-	(*DeadLetterPolicy)(nil),       // 11: sealane.v1.DeadLetterPolicy
-	(*DeadLetterExportPolicy)(nil), // 12: sealane.v1.DeadLetterExportPolicy
-	nil,                            // 13: sealane.v1.HttpTarget.HeadersEntry
-	nil,                            // 14: sealane.v1.HttpTarget.SecretHeadersEntry
-	(*durationpb.Duration)(nil),    // 15: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),  // 16: google.protobuf.Timestamp
-	(StatusVerdicts_Value)(0),      // 17: sealane.v1.StatusVerdicts.Value
-	(Jitter_Value)(0),              // 18: sealane.v1.Jitter.Value
-	(RetryPreset_Value)(0),         // 19: sealane.v1.RetryPreset.Value
-	(OnUncertain_Value)(0),         // 20: sealane.v1.OnUncertain.Value
-	(WhenExhausted_Value)(0),       // 21: sealane.v1.WhenExhausted.Value
+	(*HttpBasicAuth)(nil),          // 2: sealane.v1.HttpBasicAuth
+	(*HttpOAuth2)(nil),             // 3: sealane.v1.HttpOAuth2
+	(*HttpHealthCheck)(nil),        // 4: sealane.v1.HttpHealthCheck
+	(*HttpTls)(nil),                // 5: sealane.v1.HttpTls
+	(*HttpSigning)(nil),            // 6: sealane.v1.HttpSigning
+	(*StandardWebhooks)(nil),       // 7: sealane.v1.StandardWebhooks
+	(*SecretReference)(nil),        // 8: sealane.v1.SecretReference
+	(*RetryPolicy)(nil),            // 9: sealane.v1.RetryPolicy
+	(*UncertaintyPolicy)(nil),      // 10: sealane.v1.UncertaintyPolicy
+	(*HttpProbe)(nil),              // 11: sealane.v1.HttpProbe
+	(*LaneLimits)(nil),             // 12: sealane.v1.LaneLimits
+	(*CircuitPolicy)(nil),          // 13: sealane.v1.CircuitPolicy
+	(*DeadLetterPolicy)(nil),       // 14: sealane.v1.DeadLetterPolicy
+	(*DeadLetterExportPolicy)(nil), // 15: sealane.v1.DeadLetterExportPolicy
+	nil,                            // 16: sealane.v1.HttpTarget.HeadersEntry
+	nil,                            // 17: sealane.v1.HttpTarget.SecretHeadersEntry
+	nil,                            // 18: sealane.v1.HttpTarget.StatusRulesEntry
+	nil,                            // 19: sealane.v1.HttpOAuth2.ParamsEntry
+	(*durationpb.Duration)(nil),    // 20: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),  // 21: google.protobuf.Timestamp
+	(StatusVerdicts_Value)(0),      // 22: sealane.v1.StatusVerdicts.Value
+	(WebhookId_Value)(0),           // 23: sealane.v1.WebhookId.Value
+	(Jitter_Value)(0),              // 24: sealane.v1.Jitter.Value
+	(RetryPreset_Value)(0),         // 25: sealane.v1.RetryPreset.Value
+	(OnUncertain_Value)(0),         // 26: sealane.v1.OnUncertain.Value
+	(WhenExhausted_Value)(0),       // 27: sealane.v1.WhenExhausted.Value
+	(StatusRule_Value)(0),          // 28: sealane.v1.StatusRule.Value
 }
 var file_sealane_v1_destination_proto_depIdxs = []int32{
 	1,  // 0: sealane.v1.Destination.http:type_name -> sealane.v1.HttpTarget
-	6,  // 1: sealane.v1.Destination.retry:type_name -> sealane.v1.RetryPolicy
-	7,  // 2: sealane.v1.Destination.uncertainty:type_name -> sealane.v1.UncertaintyPolicy
-	9,  // 3: sealane.v1.Destination.lane:type_name -> sealane.v1.LaneLimits
-	10, // 4: sealane.v1.Destination.circuit:type_name -> sealane.v1.CircuitPolicy
-	11, // 5: sealane.v1.Destination.dead_letter:type_name -> sealane.v1.DeadLetterPolicy
-	15, // 6: sealane.v1.Destination.retention:type_name -> google.protobuf.Duration
-	15, // 7: sealane.v1.Destination.idempotency_window:type_name -> google.protobuf.Duration
-	16, // 8: sealane.v1.Destination.created_at:type_name -> google.protobuf.Timestamp
-	15, // 9: sealane.v1.Destination.retry_span:type_name -> google.protobuf.Duration
-	15, // 10: sealane.v1.HttpTarget.timeout:type_name -> google.protobuf.Duration
-	13, // 11: sealane.v1.HttpTarget.headers:type_name -> sealane.v1.HttpTarget.HeadersEntry
-	17, // 12: sealane.v1.HttpTarget.status_verdicts:type_name -> sealane.v1.StatusVerdicts.Value
-	2,  // 13: sealane.v1.HttpTarget.tls:type_name -> sealane.v1.HttpTls
-	3,  // 14: sealane.v1.HttpTarget.signing:type_name -> sealane.v1.HttpSigning
-	14, // 15: sealane.v1.HttpTarget.secret_headers:type_name -> sealane.v1.HttpTarget.SecretHeadersEntry
-	4,  // 16: sealane.v1.HttpSigning.standard_webhooks:type_name -> sealane.v1.StandardWebhooks
-	5,  // 17: sealane.v1.StandardWebhooks.secret:type_name -> sealane.v1.SecretReference
-	5,  // 18: sealane.v1.StandardWebhooks.previous_secret:type_name -> sealane.v1.SecretReference
-	15, // 19: sealane.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
-	15, // 20: sealane.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
-	18, // 21: sealane.v1.RetryPolicy.jitter:type_name -> sealane.v1.Jitter.Value
-	15, // 22: sealane.v1.RetryPolicy.schedule:type_name -> google.protobuf.Duration
-	15, // 23: sealane.v1.RetryPolicy.lifetime:type_name -> google.protobuf.Duration
-	19, // 24: sealane.v1.RetryPolicy.preset:type_name -> sealane.v1.RetryPreset.Value
-	20, // 25: sealane.v1.UncertaintyPolicy.on_uncertain:type_name -> sealane.v1.OnUncertain.Value
-	15, // 26: sealane.v1.UncertaintyPolicy.receiver_dedup_window:type_name -> google.protobuf.Duration
-	21, // 27: sealane.v1.UncertaintyPolicy.when_exhausted:type_name -> sealane.v1.WhenExhausted.Value
-	8,  // 28: sealane.v1.UncertaintyPolicy.probe:type_name -> sealane.v1.HttpProbe
-	15, // 29: sealane.v1.HttpProbe.in_flight_bound:type_name -> google.protobuf.Duration
-	15, // 30: sealane.v1.CircuitPolicy.open_for:type_name -> google.protobuf.Duration
-	15, // 31: sealane.v1.CircuitPolicy.max_open_for:type_name -> google.protobuf.Duration
-	15, // 32: sealane.v1.CircuitPolicy.trial_timeout:type_name -> google.protobuf.Duration
-	15, // 33: sealane.v1.DeadLetterPolicy.retention:type_name -> google.protobuf.Duration
-	12, // 34: sealane.v1.DeadLetterPolicy.export:type_name -> sealane.v1.DeadLetterExportPolicy
-	5,  // 35: sealane.v1.HttpTarget.SecretHeadersEntry.value:type_name -> sealane.v1.SecretReference
-	36, // [36:36] is the sub-list for method output_type
-	36, // [36:36] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	9,  // 1: sealane.v1.Destination.retry:type_name -> sealane.v1.RetryPolicy
+	10, // 2: sealane.v1.Destination.uncertainty:type_name -> sealane.v1.UncertaintyPolicy
+	12, // 3: sealane.v1.Destination.lane:type_name -> sealane.v1.LaneLimits
+	13, // 4: sealane.v1.Destination.circuit:type_name -> sealane.v1.CircuitPolicy
+	14, // 5: sealane.v1.Destination.dead_letter:type_name -> sealane.v1.DeadLetterPolicy
+	20, // 6: sealane.v1.Destination.retention:type_name -> google.protobuf.Duration
+	20, // 7: sealane.v1.Destination.idempotency_window:type_name -> google.protobuf.Duration
+	21, // 8: sealane.v1.Destination.created_at:type_name -> google.protobuf.Timestamp
+	20, // 9: sealane.v1.Destination.retry_span:type_name -> google.protobuf.Duration
+	20, // 10: sealane.v1.HttpTarget.timeout:type_name -> google.protobuf.Duration
+	16, // 11: sealane.v1.HttpTarget.headers:type_name -> sealane.v1.HttpTarget.HeadersEntry
+	22, // 12: sealane.v1.HttpTarget.status_verdicts:type_name -> sealane.v1.StatusVerdicts.Value
+	5,  // 13: sealane.v1.HttpTarget.tls:type_name -> sealane.v1.HttpTls
+	6,  // 14: sealane.v1.HttpTarget.signing:type_name -> sealane.v1.HttpSigning
+	17, // 15: sealane.v1.HttpTarget.secret_headers:type_name -> sealane.v1.HttpTarget.SecretHeadersEntry
+	2,  // 16: sealane.v1.HttpTarget.basic_auth:type_name -> sealane.v1.HttpBasicAuth
+	3,  // 17: sealane.v1.HttpTarget.oauth2:type_name -> sealane.v1.HttpOAuth2
+	23, // 18: sealane.v1.HttpTarget.webhook_id:type_name -> sealane.v1.WebhookId.Value
+	18, // 19: sealane.v1.HttpTarget.status_rules:type_name -> sealane.v1.HttpTarget.StatusRulesEntry
+	4,  // 20: sealane.v1.HttpTarget.health_check:type_name -> sealane.v1.HttpHealthCheck
+	8,  // 21: sealane.v1.HttpBasicAuth.password:type_name -> sealane.v1.SecretReference
+	8,  // 22: sealane.v1.HttpOAuth2.client_secret:type_name -> sealane.v1.SecretReference
+	19, // 23: sealane.v1.HttpOAuth2.params:type_name -> sealane.v1.HttpOAuth2.ParamsEntry
+	8,  // 24: sealane.v1.HttpTls.ca:type_name -> sealane.v1.SecretReference
+	8,  // 25: sealane.v1.HttpTls.client_cert:type_name -> sealane.v1.SecretReference
+	8,  // 26: sealane.v1.HttpTls.client_key:type_name -> sealane.v1.SecretReference
+	7,  // 27: sealane.v1.HttpSigning.standard_webhooks:type_name -> sealane.v1.StandardWebhooks
+	8,  // 28: sealane.v1.StandardWebhooks.secret:type_name -> sealane.v1.SecretReference
+	8,  // 29: sealane.v1.StandardWebhooks.previous_secret:type_name -> sealane.v1.SecretReference
+	20, // 30: sealane.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
+	20, // 31: sealane.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
+	24, // 32: sealane.v1.RetryPolicy.jitter:type_name -> sealane.v1.Jitter.Value
+	20, // 33: sealane.v1.RetryPolicy.schedule:type_name -> google.protobuf.Duration
+	20, // 34: sealane.v1.RetryPolicy.lifetime:type_name -> google.protobuf.Duration
+	25, // 35: sealane.v1.RetryPolicy.preset:type_name -> sealane.v1.RetryPreset.Value
+	26, // 36: sealane.v1.UncertaintyPolicy.on_uncertain:type_name -> sealane.v1.OnUncertain.Value
+	20, // 37: sealane.v1.UncertaintyPolicy.receiver_dedup_window:type_name -> google.protobuf.Duration
+	27, // 38: sealane.v1.UncertaintyPolicy.when_exhausted:type_name -> sealane.v1.WhenExhausted.Value
+	11, // 39: sealane.v1.UncertaintyPolicy.probe:type_name -> sealane.v1.HttpProbe
+	20, // 40: sealane.v1.HttpProbe.in_flight_bound:type_name -> google.protobuf.Duration
+	20, // 41: sealane.v1.CircuitPolicy.open_for:type_name -> google.protobuf.Duration
+	20, // 42: sealane.v1.CircuitPolicy.max_open_for:type_name -> google.protobuf.Duration
+	20, // 43: sealane.v1.CircuitPolicy.trial_timeout:type_name -> google.protobuf.Duration
+	20, // 44: sealane.v1.DeadLetterPolicy.retention:type_name -> google.protobuf.Duration
+	15, // 45: sealane.v1.DeadLetterPolicy.export:type_name -> sealane.v1.DeadLetterExportPolicy
+	8,  // 46: sealane.v1.HttpTarget.SecretHeadersEntry.value:type_name -> sealane.v1.SecretReference
+	28, // 47: sealane.v1.HttpTarget.StatusRulesEntry.value:type_name -> sealane.v1.StatusRule.Value
+	48, // [48:48] is the sub-list for method output_type
+	48, // [48:48] is the sub-list for method input_type
+	48, // [48:48] is the sub-list for extension type_name
+	48, // [48:48] is the sub-list for extension extendee
+	0,  // [0:48] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_destination_proto_init() }
@@ -1377,22 +1725,22 @@ func file_sealane_v1_destination_proto_init() {
 	file_sealane_v1_destination_proto_msgTypes[0].OneofWrappers = []any{
 		(*Destination_Http)(nil),
 	}
-	file_sealane_v1_destination_proto_msgTypes[3].OneofWrappers = []any{
+	file_sealane_v1_destination_proto_msgTypes[6].OneofWrappers = []any{
 		(*HttpSigning_StandardWebhooks)(nil),
 	}
-	file_sealane_v1_destination_proto_msgTypes[5].OneofWrappers = []any{
+	file_sealane_v1_destination_proto_msgTypes[8].OneofWrappers = []any{
 		(*SecretReference_Env)(nil),
 		(*SecretReference_File)(nil),
 		(*SecretReference_Encrypted)(nil),
 	}
-	file_sealane_v1_destination_proto_msgTypes[10].OneofWrappers = []any{}
+	file_sealane_v1_destination_proto_msgTypes[13].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_destination_proto_rawDesc), len(file_sealane_v1_destination_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

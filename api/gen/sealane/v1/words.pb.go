@@ -421,6 +421,124 @@ func (RetryPreset_Value) EnumDescriptor() ([]byte, []int) {
 	return file_sealane_v1_words_proto_rawDescGZIP(), []int{6, 0}
 }
 
+// The choices.
+type WebhookId_Value int32
+
+const (
+	// The default, generation.
+	WebhookId_WEBHOOK_ID_UNSPECIFIED WebhookId_Value = 0
+	// Retries keep the id and a replay gets a new one.
+	WebhookId_generation WebhookId_Value = 1
+	// Replays keep the id too.
+	WebhookId_message WebhookId_Value = 2
+)
+
+// Enum value maps for WebhookId_Value.
+var (
+	WebhookId_Value_name = map[int32]string{
+		0: "WEBHOOK_ID_UNSPECIFIED",
+		1: "generation",
+		2: "message",
+	}
+	WebhookId_Value_value = map[string]int32{
+		"WEBHOOK_ID_UNSPECIFIED": 0,
+		"generation":             1,
+		"message":                2,
+	}
+)
+
+func (x WebhookId_Value) Enum() *WebhookId_Value {
+	p := new(WebhookId_Value)
+	*p = x
+	return p
+}
+
+func (x WebhookId_Value) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (WebhookId_Value) Descriptor() protoreflect.EnumDescriptor {
+	return file_sealane_v1_words_proto_enumTypes[7].Descriptor()
+}
+
+func (WebhookId_Value) Type() protoreflect.EnumType {
+	return &file_sealane_v1_words_proto_enumTypes[7]
+}
+
+func (x WebhookId_Value) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use WebhookId_Value.Descriptor instead.
+func (WebhookId_Value) EnumDescriptor() ([]byte, []int) {
+	return file_sealane_v1_words_proto_rawDescGZIP(), []int{7, 0}
+}
+
+// The choices.
+type StatusRule_Value int32
+
+const (
+	// Not stated; refused.
+	StatusRule_STATUS_RULE_UNSPECIFIED StatusRule_Value = 0
+	// The receiver has the message.
+	StatusRule_delivered StatusRule_Value = 1
+	// The receiver did not take the message; it is retried within its budget.
+	StatusRule_retry StatusRule_Value = 2
+	// The receiver will never take the message.
+	StatusRule_dead_letter StatusRule_Value = 3
+	// The receiver is unavailable, and the message is not at fault.
+	StatusRule_lane StatusRule_Value = 4
+	// The receiver may have taken the message.
+	StatusRule_uncertain StatusRule_Value = 5
+)
+
+// Enum value maps for StatusRule_Value.
+var (
+	StatusRule_Value_name = map[int32]string{
+		0: "STATUS_RULE_UNSPECIFIED",
+		1: "delivered",
+		2: "retry",
+		3: "dead_letter",
+		4: "lane",
+		5: "uncertain",
+	}
+	StatusRule_Value_value = map[string]int32{
+		"STATUS_RULE_UNSPECIFIED": 0,
+		"delivered":               1,
+		"retry":                   2,
+		"dead_letter":             3,
+		"lane":                    4,
+		"uncertain":               5,
+	}
+)
+
+func (x StatusRule_Value) Enum() *StatusRule_Value {
+	p := new(StatusRule_Value)
+	*p = x
+	return p
+}
+
+func (x StatusRule_Value) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (StatusRule_Value) Descriptor() protoreflect.EnumDescriptor {
+	return file_sealane_v1_words_proto_enumTypes[8].Descriptor()
+}
+
+func (StatusRule_Value) Type() protoreflect.EnumType {
+	return &file_sealane_v1_words_proto_enumTypes[8]
+}
+
+func (x StatusRule_Value) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use StatusRule_Value.Descriptor instead.
+func (StatusRule_Value) EnumDescriptor() ([]byte, []int) {
+	return file_sealane_v1_words_proto_rawDescGZIP(), []int{8, 0}
+}
+
 // How much of a backoff is random. The "randomness" is a hash of message, generation and attempt, so every replica gets the same delay.
 type Jitter struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -680,6 +798,80 @@ func (*RetryPreset) Descriptor() ([]byte, []int) {
 	return file_sealane_v1_words_proto_rawDescGZIP(), []int{6}
 }
 
+// What the id that an HTTP receiver sees identifies.
+type WebhookId struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WebhookId) Reset() {
+	*x = WebhookId{}
+	mi := &file_sealane_v1_words_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WebhookId) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WebhookId) ProtoMessage() {}
+
+func (x *WebhookId) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_words_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WebhookId.ProtoReflect.Descriptor instead.
+func (*WebhookId) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_words_proto_rawDescGZIP(), []int{7}
+}
+
+// What an HTTP status means for one destination.
+type StatusRule struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StatusRule) Reset() {
+	*x = StatusRule{}
+	mi := &file_sealane_v1_words_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StatusRule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StatusRule) ProtoMessage() {}
+
+func (x *StatusRule) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_words_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StatusRule.ProtoReflect.Descriptor instead.
+func (*StatusRule) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_words_proto_rawDescGZIP(), []int{8}
+}
+
 var File_sealane_v1_words_proto protoreflect.FileDescriptor
 
 const file_sealane_v1_words_proto_rawDesc = "" +
@@ -731,7 +923,22 @@ const file_sealane_v1_words_proto_rawDesc = "" +
 	"\vRetryPreset\"3\n" +
 	"\x05Value\x12\x1c\n" +
 	"\x18RETRY_PRESET_UNSPECIFIED\x10\x00\x12\f\n" +
-	"\bstandard\x10\x01B9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\bstandard\x10\x01\"M\n" +
+	"\tWebhookId\"@\n" +
+	"\x05Value\x12\x1a\n" +
+	"\x16WEBHOOK_ID_UNSPECIFIED\x10\x00\x12\x0e\n" +
+	"\n" +
+	"generation\x10\x01\x12\v\n" +
+	"\amessage\x10\x02\"v\n" +
+	"\n" +
+	"StatusRule\"h\n" +
+	"\x05Value\x12\x1b\n" +
+	"\x17STATUS_RULE_UNSPECIFIED\x10\x00\x12\r\n" +
+	"\tdelivered\x10\x01\x12\t\n" +
+	"\x05retry\x10\x02\x12\x0f\n" +
+	"\vdead_letter\x10\x03\x12\b\n" +
+	"\x04lane\x10\x04\x12\r\n" +
+	"\tuncertain\x10\x05B9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_words_proto_rawDescOnce sync.Once
@@ -745,8 +952,8 @@ func file_sealane_v1_words_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_words_proto_rawDescData
 }
 
-var file_sealane_v1_words_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_sealane_v1_words_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_sealane_v1_words_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
+var file_sealane_v1_words_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_sealane_v1_words_proto_goTypes = []any{
 	(Jitter_Value)(0),         // 0: sealane.v1.Jitter.Value
 	(StatusVerdicts_Value)(0), // 1: sealane.v1.StatusVerdicts.Value
@@ -755,13 +962,17 @@ var file_sealane_v1_words_proto_goTypes = []any{
 	(Consistency_Value)(0),    // 4: sealane.v1.Consistency.Value
 	(IntendedAction_Value)(0), // 5: sealane.v1.IntendedAction.Value
 	(RetryPreset_Value)(0),    // 6: sealane.v1.RetryPreset.Value
-	(*Jitter)(nil),            // 7: sealane.v1.Jitter
-	(*StatusVerdicts)(nil),    // 8: sealane.v1.StatusVerdicts
-	(*OnUncertain)(nil),       // 9: sealane.v1.OnUncertain
-	(*WhenExhausted)(nil),     // 10: sealane.v1.WhenExhausted
-	(*Consistency)(nil),       // 11: sealane.v1.Consistency
-	(*IntendedAction)(nil),    // 12: sealane.v1.IntendedAction
-	(*RetryPreset)(nil),       // 13: sealane.v1.RetryPreset
+	(WebhookId_Value)(0),      // 7: sealane.v1.WebhookId.Value
+	(StatusRule_Value)(0),     // 8: sealane.v1.StatusRule.Value
+	(*Jitter)(nil),            // 9: sealane.v1.Jitter
+	(*StatusVerdicts)(nil),    // 10: sealane.v1.StatusVerdicts
+	(*OnUncertain)(nil),       // 11: sealane.v1.OnUncertain
+	(*WhenExhausted)(nil),     // 12: sealane.v1.WhenExhausted
+	(*Consistency)(nil),       // 13: sealane.v1.Consistency
+	(*IntendedAction)(nil),    // 14: sealane.v1.IntendedAction
+	(*RetryPreset)(nil),       // 15: sealane.v1.RetryPreset
+	(*WebhookId)(nil),         // 16: sealane.v1.WebhookId
+	(*StatusRule)(nil),        // 17: sealane.v1.StatusRule
 }
 var file_sealane_v1_words_proto_depIdxs = []int32{
 	0, // [0:0] is the sub-list for method output_type
@@ -781,8 +992,8 @@ func file_sealane_v1_words_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_words_proto_rawDesc), len(file_sealane_v1_words_proto_rawDesc)),
-			NumEnums:      7,
-			NumMessages:   7,
+			NumEnums:      9,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -22,6 +22,7 @@ type Kind struct{}
 type definition struct {
 	catalog.HTTPTarget
 	Probe *catalog.Probe `json:"probe,omitempty"`
+	settings
 }
 
 // Name returns "http".
@@ -58,13 +59,21 @@ func (d *definition) Secrets() (list []adapter.Secret) {
 	for _, h := range d.SecretHeaders {
 		list = append(list, adapter.Secret{Field: "http.secret_headers." + h.Name, Ref: h.Value})
 	}
-	return list
+	if d.CA.One() {
+		list = append(list, adapter.Secret{Field: "http.tls.ca", Ref: d.CA})
+	}
+	return append(list, d.credentials()...)
 }
 
 func (d *definition) ReceiverKey(messageID string, generation uint32) *sealanev1.ReceiverKey {
-	return &sealanev1.ReceiverKey{Name: "webhook-id", Value: fmt.Sprintf("%s-%d", messageID, generation)}
+	spec := d.spec("")
+	return &sealanev1.ReceiverKey{Name: "webhook-id", Value: spec.WebhookID(messageID, generation)}
 }
 
-func (d *definition) Warnings(func(catalog.SecretRef) (string, bool)) []string { return nil }
-
-func (d *definition) Forwards(string) bool { return false }
+func (d *definition) Forwards(header string) bool {
+	if len(d.ForwardHeaders) == 0 {
+		return false
+	}
+	spec := d.spec("")
+	return spec.Forwards(header)
+}

@@ -13,6 +13,7 @@ import (
 func (Kind) Opener(n adapter.Node) delivery.SourceOpener {
 	shared := webhook.New(webhook.Options{
 		AllowPrivate: n.Config.AllowPrivateDestinations, AllowLoopback: n.Config.AllowLoopbackDestinations, MaxConns: n.MaxConns,
+		Log: n.Log,
 		Secret: func(r webhook.SecretRef) (string, error) {
 			return n.Secret(r.Namespace, catalog.SecretRef{Env: r.Env, File: r.File, Encrypted: r.Encrypted})
 		},
@@ -22,8 +23,26 @@ func (Kind) Opener(n adapter.Node) delivery.SourceOpener {
 		if err != nil {
 			return nil, err
 		}
+		if len(s.Credentials) > 0 {
+			newer, err := decode(s.Credentials)
+			if err != nil {
+				return nil, err
+			}
+			d.takeCredentials(newer)
+		}
 		return shared.Open(d.spec(s.Namespace))
 	}
+}
+
+// takeCredentials replaces all credentials with those of a newer version that has the same URL. The trusted
+// authorities come with them, so that a new credential does not go to a server that is no longer trusted.
+func (d *definition) takeCredentials(newer *definition) {
+	if newer.URL != d.URL {
+		return
+	}
+	d.SigningSecrets, d.SecretHeaders = newer.SigningSecrets, newer.SecretHeaders
+	d.BasicAuth, d.OAuth2 = newer.BasicAuth, newer.OAuth2
+	d.CA, d.ClientCert, d.ClientKey = newer.CA, newer.ClientCert, newer.ClientKey
 }
 
 // spec sets no bound on connections: the host keeps to the lane's limit, which is live while this version is pinned.
@@ -44,6 +63,7 @@ func (d *definition) spec(namespace string) webhook.Spec {
 			Rules: policy.Probe{AbsentIsAuthoritative: p.AbsentIsAuthoritative, InFlightBound: p.InFlightBound},
 		}
 	}
+	d.settings.fill(&spec, namespace)
 	return spec
 }
 

@@ -1,7 +1,9 @@
 package httpkind
 
 import (
+	"encoding/json"
 	"maps"
+	"reflect"
 	"slices"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -13,8 +15,9 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// Parse stores a webhook in the form of apply version 7, whose values the catalog checks.
-func (Kind) Parse(c *request.Checker, in *sealanev1.Destination, out *catalog.Destination) {
+// Parse stores a webhook in the form of apply version 7, whose values the catalog checks, unless it has a setting that
+// this form cannot hold.
+func (k Kind) Parse(c *request.Checker, in *sealanev1.Destination, out *catalog.Destination) {
 	out.HTTP = parseTarget(c, in.GetHttp())
 	if p := in.GetUncertainty().GetProbe(); p != nil {
 		out.Probe = &catalog.Probe{
@@ -22,6 +25,18 @@ func (Kind) Parse(c *request.Checker, in *sealanev1.Destination, out *catalog.De
 			InFlightBound: c.Duration("uncertainty.probe.in_flight_bound", p.GetInFlightBound()),
 		}
 	}
+	s := parseSettings(c, in.GetHttp())
+	if reflect.ValueOf(s).IsZero() {
+		return
+	}
+	filled := out.WithDefaults()
+	d := definition{HTTPTarget: *filled.HTTP, Probe: filled.Probe, settings: s}
+	d.validate(c)
+	spec, err := json.Marshal(d)
+	if err != nil {
+		c.Fail("http", "cannot be stored: %v", err)
+	}
+	out.HTTP, out.Probe, out.Target = nil, nil, &catalog.Target{Kind: k.Name(), Spec: spec, Timeout: d.Timeout}
 }
 
 func parseTarget(c *request.Checker, h *sealanev1.HttpTarget) *catalog.HTTPTarget {
@@ -56,6 +71,7 @@ func parseTarget(c *request.Checker, h *sealanev1.HttpTarget) *catalog.HTTPTarge
 
 func (d *definition) Show(out *sealanev1.Destination) {
 	out.Adapter = &sealanev1.Destination_Http{Http: showTarget(&d.HTTPTarget)}
+	d.settings.show(out.GetHttp())
 	if p := d.Probe; p != nil {
 		out.Uncertainty.Probe = &sealanev1.HttpProbe{
 			Url: p.URL, Found: p.Found, Absent: p.Absent, AbsentIsAuthoritative: p.AbsentIsAuthoritative,
