@@ -95,6 +95,8 @@ func nodeFlags(f *pflag.FlagSet, cfg *server.Config) {
 		"keep the cluster at its apply version until 'sealane cluster upgrade', so that nodes can be rolled back")
 	f.DurationVar(&cfg.VerifyInterval, "verify-interval", cfg.VerifyInterval,
 		"time between two comparisons of each group's replicas, at least 1s; 0s turns the schedule off")
+	f.StringVar(&cfg.EgressProxy, "egress-proxy", cfg.EgressProxy,
+		"reach destinations through this proxy by CONNECT: http(s)://[user:password@]host[:port]")
 	f.DurationVar(&cfg.DrainTimeout, "drain-timeout", cfg.DrainTimeout, "longest wait for requests in flight at the end, 0s to 10m")
 	f.StringVar(&cfg.TraceEndpoint, "trace-endpoint", "", "collector of OpenTelemetry spans, OTLP over gRPC: https://host:port, or http://host:port without TLS; none: no spans")
 	f.Float64Var(&cfg.TraceRatio, "trace-ratio", 0, "share of the messages without a trace context that get a trace, 0 to 1")

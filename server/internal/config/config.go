@@ -70,6 +70,9 @@ type Config struct {
 	AllowPrivateDestinations bool `koanf:"allow-private-destinations"`
 	// AllowLoopbackDestinations permits only loopback ones; `dev` sets it. Key allow-loopback-destinations.
 	AllowLoopbackDestinations bool `koanf:"allow-loopback-destinations"`
+	// EgressProxy is an HTTP proxy through which destinations are reached by CONNECT: http(s)://[user:password@]host[:port].
+	// Empty: they are dialled directly. Key egress-proxy.
+	EgressProxy string `koanf:"egress-proxy"`
 	// MaxPayloadBytes bounds a payload, 1 to 16 MiB. Key max-payload-bytes.
 	MaxPayloadBytes int `koanf:"max-payload-bytes"`
 	// MinFreeBytes is the free space of the data directory's disk below which new messages are refused: 0 to look at

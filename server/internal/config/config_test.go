@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -63,6 +64,21 @@ func TestTracingConfig(t *testing.T) {
 		err := cfg.Validate()
 		if (err != nil) != (k.bad != "") || err != nil && (!strings.Contains(err.Error(), k.bad) || strings.Contains(err.Error(), "hidden")) {
 			t.Errorf("%q, %v: got %v, want %q", k.endpoint, k.ratio, err, k.bad)
+		}
+	}
+}
+
+func TestEgressProxy(t *testing.T) {
+	for text, valid := range map[string]bool{
+		"": true, "http://proxy": true, "HTTPS://ann:hunter2@[::1]:3128/": true, "proxy:3128": false, "http://": false,
+		"socks5://ann:hunter2@proxy": false, "http://ann:hunter2@proxy:70000": false, "http://ann:hunter2#@proxy": false,
+		"http://proxy/path": false,
+	} {
+		c := DefaultConfig()
+		c.DataDir, c.EgressProxy = "data", text
+		said := fmt.Sprint(c.Validate())
+		if strings.Contains(said, "egress-proxy") == valid || strings.Contains(said, "hunter2") {
+			t.Errorf("%q: %s", text, said)
 		}
 	}
 }

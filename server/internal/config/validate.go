@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -32,6 +33,9 @@ func (c Config) Validate() error {
 	v.check(c.DrainTimeout >= 0 && c.DrainTimeout <= 10*time.Minute, "drain-timeout", "must be from 0s to 10m")
 	v.check(c.CacheBytes >= 1<<20, "cache-bytes", "must be at least 1048576")
 	c.validateTracing(&v)
+	// The URL is not quoted, since it may hold a password.
+	v.check(c.EgressProxy == "" || validProxy(c.EgressProxy), "egress-proxy",
+		"must be http:// or https://, then [user:password@]host[:port]; percent-encode special characters in the password")
 	v.check(c.ProfileAddr == "" || v.hostPort("profile-addr", c.ProfileAddr), "profile-addr", fmt.Sprintf("is %q: profiles are served on loopback only", c.ProfileAddr))
 	v.check(c.LogFormat == "text" || c.LogFormat == "json", "log-format", "must be text or json")
 	v.check(c.LogLevel == "debug" || c.LogLevel == "info" || c.LogLevel == "warn" || c.LogLevel == "error", "log-level", "must be debug, info, warn or error")
@@ -151,4 +155,13 @@ func ValidNodeID(s string) bool {
 		}
 	}
 	return true
+}
+
+func validProxy(text string) bool {
+	u, err := url.Parse(text)
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
+		return false
+	}
+	port, err := strconv.ParseUint(cmp.Or(u.Port(), "80"), 10, 16)
+	return err == nil && port > 0 && (u.Path == "" || u.Path == "/") && u.RawQuery == "" && u.Fragment == ""
 }
