@@ -1,0 +1,111 @@
+package webhook
+
+import (
+	"encoding/base64"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"html"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+	"unicode/utf8"
+
+	"github.com/sealane/sealane/delivery/deliverytest"
+)
+
+func TestResponseBody(t *testing.T) {
+	s := serveTLS(t, func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		w.Header().Set("X-Request-Id", strings.Repeat(".", maxPick-10)+r.Header.Get("X-Key")[6:])
+		if string(body) != "fine" {
+			w.WriteHeader(http.StatusBadRequest)
+		}
+		_, _ = w.Write(body)
+	})
+	dots := strings.Repeat(".", maxBodyShown-3)
+	for _, http1 := range []bool{false, true} {
+		spec := Spec{
+			URL: s.URL, HTTP1Only: http1, BasicAuth: &BasicAuth{"u", SecretRef{Env: "hunter2"}},
+			Secrets:       []SecretRef{{Env: "whsec_c2lnbmluZy1rZXkh"}},
+			SecretHeaders: []SecretHeader{{"X-Key", SecretRef{Env: "Token 0123456789abcdef"}}},
+		}
+		for _, c := range [][2]string{
+			{"fine", ""}, {"a\r\n\tü\x1b[0m\xff\x00\u202e", "a\n\tü?[0m???"}, {dots + "..ü", dots + "..?"},
+			{dots + "hunter2", dots + "[re"}, {strings.Repeat(".", 2*MaxResponseBody), dots + "..."},
+			{"dTpodW50ZXIy 0123456789abcdef c2lnbmluZy1rZXkh signing-key! ", strings.Repeat("[redacted] ", 4)},
+		} {
+			target, m := openWith(t, trusting(s), spec), message()
+			m.Payload = []byte(c[0])
+			e := send(t, target, m, time.Minute).Evidence
+			if e.Body != c[1] || (target.Stats().Idle == 1) != (len(c[0]) <= MaxResponseBody) {
+				t.Errorf("got %q, want %q; %+v", e.Body, c[1], target.Stats())
+			}
+			picked := fmt.Sprint(e.Headers)
+			if !strings.Contains(picked, ".[redacted]") || strings.Contains(picked, "Date") == (e.Status == 200) {
+				t.Errorf("%d: %s", e.Status, picked)
+			}
+		}
+		spec.OmitBody = true
+		if e := send(t, openWith(t, trusting(s), spec), message(), time.Minute).Evidence; e.Body != "" || e.Status != 400 {
+			t.Errorf("%+v", e)
+		}
+	}
+}
+
+func TestBodyThatStopsInASecret(t *testing.T) {
+	const response = "HTTP/1.1 500 X\r\nContent-Length: 99\r\n\r\ngot hunte"
+	for _, step := range []deliverytest.Step{deliverytest.Say(response), deliverytest.SayAndClose(response)} {
+		target := open(t, Spec{URL: deliverytest.NewReceiver(t, step).URL(), BasicAuth: &BasicAuth{"u", SecretRef{Env: "hunter2"}}})
+		o := send(t, target, message(), time.Minute)
+		if resultWord(o) != "retry" || o.Evidence.Body != "got [redacted]" || target.Stats().Open != 0 {
+			t.Errorf("%+v", o)
+		}
+	}
+}
+
+func TestRedactEncodings(t *testing.T) {
+	const secret = `s3/cr+t "<ü>&'=?~~`
+	var p patterns
+	p.add(secret)
+	inJSON := func(s string) string { b, _ := json.Marshal(s); return string(b[1 : len(b)-1]) }
+	b64 := base64.RawStdEncoding.EncodeToString([]byte(secret))
+	for _, form := range []string{
+		secret, url.QueryEscape(secret), strings.ToLower(url.PathEscape(secret)), html.EscapeString(secret),
+		inJSON(secret), inJSON(inJSON(secret)), inJSON(html.EscapeString(secret)), hex.EncodeToString([]byte(secret)),
+		strings.NewReplacer("/", `\/`, "ü", `\u00FC`).Replace(inJSON(secret)), b64, url.QueryEscape(b64),
+		b64[:9] + "\r\n" + b64[9:], base64.RawURLEncoding.EncodeToString([]byte(secret)),
+	} {
+		if got := redact("%41 "+form+" &lt;", 999, false, p); got != "%41 [redacted] &lt;" {
+			t.Errorf("%s: %s", form, got)
+		}
+		for n := 1; n < len(form); n++ {
+			if got := redact(form, n, false, p); got != redacted {
+				t.Errorf("%s, limit %d: %s", form, n, got)
+			}
+		}
+	}
+	for _, before := range []string{"", "a", "ab"} {
+		got := redact(base64.RawStdEncoding.EncodeToString([]byte(before+secret+"z")), 999, false, p)
+		if len(strings.Replace(got, redacted, "", 1)) > 6 {
+			t.Errorf("inside base64: %s", got)
+		}
+	}
+}
+
+func FuzzRedact(f *testing.F) {
+	f.Add("a%4", `\ud83d\ude00&#x41;&`, uint16(9), false)
+	f.Add("\x00\\", "\xff%", uint16(3000), true)
+	const secret = "ZQ/hunter2"
+	var p patterns
+	p.add(secret)
+	f.Fuzz(func(t *testing.T, before, after string, limit uint16, broken bool) {
+		got := printable(redact(before+secret+after, int(limit), broken, p))
+		if strings.Count(got, "Z") > strings.Count(before+after, "Z") || !utf8.ValidString(got) || len(got) > maxBodyShown {
+			t.Errorf("%q", got)
+		}
+	})
+}

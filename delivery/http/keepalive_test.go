@@ -1,0 +1,115 @@
+package webhook
+
+import (
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/sealane/sealane/delivery/deliverytest"
+	"github.com/sealane/sealane/policy"
+)
+
+// distantServer closes idle connections on simulated time. A request that is sent in the last round trip before the
+// client sees the close is lost.
+type distantServer struct {
+	clock   *clock
+	timeout time.Duration
+	header  string
+	last    sync.Map // net.Conn to the time of its last response
+}
+
+func (s *distantServer) respond(c net.Conn) bool {
+	const roundTrip = 160 * time.Millisecond
+	if last, ok := s.last.Swap(c, s.clock.now()); ok && s.clock.now().Sub(last.(time.Time)) >= s.timeout-roundTrip {
+		return false
+	}
+	return deliverytest.Answer("200 OK", s.header)(c)
+}
+
+func (s *distantServer) pass(t *testing.T, d time.Duration, target *Target) {
+	for ; d > 0; d -= sweepTime {
+		s.clock.add(min(d, sweepTime))
+		for c, last := range s.last.Range {
+			if s.clock.now().Sub(last.(time.Time)) >= s.timeout {
+				c.(net.Conn).Close()
+				s.last.Delete(c)
+			}
+		}
+		eventually(t, "a close does not arrive", func() bool {
+			target.mu.Lock()
+			defer target.mu.Unlock()
+			for _, c := range target.idle {
+				if s.clock.now().Sub(c.idle.since) >= s.timeout && !c.gone() {
+					return false
+				}
+			}
+			return true
+		})
+		if d >= sweepTime {
+			target.reap()
+		}
+	}
+}
+
+func TestIdleCloseMakesNoUncertainty(t *testing.T) {
+	const second = time.Second
+	for name, c := range map[string]struct {
+		header                        string
+		timeout, every                time.Duration
+		messages, mostLost, mostConns int
+	}{
+		"Node's default":     {"Keep-Alive: timeout=5", 5 * second, 5 * second, 2388, 0, 2388},
+		"not announced":      {"A: b", 5 * second, 5 * second, 200, 0, 200},
+		"short, announced":   {"Keep-Alive: max=9, Timeout=1", second, second, 200, 0, 200},
+		"short, learned":     {"A: b", 800 * time.Millisecond, 800 * time.Millisecond, 200, 1, 200},
+		"announced too long": {"Keep-Alive: timeout=60", 5 * second, 5 * second, 200, 1, 200},
+		"long, announced":    {"Keep-Alive: timeout=75", 75 * second, 5 * second, 100, 0, 1},
+		"long, learned":      {"A: b", 75 * second, 5 * second, 100, 0, 4},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := &distantServer{clock: newClock(), timeout: c.timeout, header: c.header}
+			r := deliverytest.NewReceiver(t, s.respond)
+			target := openWith(t, Options{AllowLoopback: true, Now: s.clock.now}, Spec{URL: r.URL()})
+			target.reaper = time.AfterFunc(time.Hour, func() {}) // pass sweeps, on simulated time
+			random, lost := rand.New(rand.NewPCG(1, 2)), 0
+			for range c.messages {
+				if send(t, target, message(), time.Minute).SideEffect != policy.Published {
+					lost++
+				}
+				s.pass(t, c.every*9/10+time.Duration(random.Int64N(int64(c.every/5))), target)
+			}
+			if lost > c.mostLost || r.Conns() > c.mostConns {
+				t.Errorf("%d of %d lost, over %d connections", lost, c.messages, r.Conns())
+			}
+		})
+	}
+}
+
+func TestConnectionAgesInHand(t *testing.T) {
+	c := newClock()
+	r := deliverytest.NewReceiver(t, deliverytest.Answer("200 OK", "Keep-Alive: timeout=5"))
+	target := openWith(t, Options{AllowLoopback: true, Now: c.now}, Spec{URL: r.URL()})
+	wantPublished(t, target)
+	c.add(2 * time.Second)
+	deliverytest.Claim(t, target).Release() // the receiver's timer runs on
+	conn := deliverytest.Claim(t, target)
+	defer conn.Release()
+	c.add(2 * time.Second)
+	if o := conn.Send(t.Context(), message(), openGate); resultWord(o) != "resend" || len(r.Requests()) != 1 {
+		t.Errorf("%+v", o)
+	}
+}
+
+func FuzzKeepAlive(f *testing.F) {
+	for _, seed := range []string{"timeout=0", `timeout = "3"; max=1`, "timeout=-1", "timeout=99999999999999999999", ""} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, value string) {
+		if d := announcedTimeout(http.Header{"Keep-Alive": {value + ",timeout=5"}}); d <= 0 || d > 5*time.Second {
+			t.Error(d)
+		}
+	})
+}
