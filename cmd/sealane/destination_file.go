@@ -3,12 +3,15 @@ package main
 import (
 	"bytes"
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -43,7 +46,7 @@ func readDestinations(name string, r io.Reader) ([]*sealanev1.Destination, error
 		return nil, usagef("%s: has more than %d bytes", name, maxFileBytes)
 	}
 	var all []*sealanev1.Destination
-	dec := yaml.NewDecoder(bytes.NewReader(data))
+	dec := yaml.NewDecoder(bytes.NewReader(jsonAsYAML(data)))
 	for {
 		var doc yaml.Node
 		if err := dec.Decode(&doc); errors.Is(err, io.EOF) {
@@ -72,6 +75,21 @@ func readDestinations(name string, r io.Reader) ([]*sealanev1.Destination, error
 		return nil, usagef("%s: holds no destination", name)
 	}
 	return all, nil
+}
+
+var jsonString = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
+
+// jsonAsYAML rewrites the strings of a JSON file, some of whose escapes (surrogate pairs) the YAML parser refuses. Lines
+// keep their numbers, and any other file is returned as it is.
+func jsonAsYAML(data []byte) []byte {
+	if !json.Valid(data) || !utf8.Valid(data) {
+		return data
+	}
+	return jsonString.ReplaceAllFunc(data, func(quoted []byte) []byte {
+		var text string
+		_ = json.Unmarshal(quoted, &text) // the file is valid
+		return strconv.AppendQuote(nil, text)
+	})
 }
 
 // fileReader walks over a document beside the message's descriptor and gathers every problem.
@@ -207,8 +225,8 @@ func scalar(n *yaml.Node, fd protoreflect.FieldDescriptor) (v protoreflect.Value
 	case protoreflect.StringKind:
 		return protoreflect.ValueOfString(n.Value), ""
 	case protoreflect.BoolKind:
-		if n.Tag == "!!bool" && (n.Value == "true" || n.Value == "false") {
-			return protoreflect.ValueOfBool(n.Value == "true"), ""
+		if word := strings.ToLower(n.Value); n.Tag == "!!bool" && (word == "true" || word == "false") {
+			return protoreflect.ValueOfBool(word == "true"), ""
 		}
 		return v, "true or false"
 	case protoreflect.Uint32Kind:
@@ -230,7 +248,7 @@ func scalar(n *yaml.Node, fd protoreflect.FieldDescriptor) (v protoreflect.Value
 		}
 		return protoreflect.ValueOfBytes(b), ""
 	case protoreflect.EnumKind:
-		if e := fd.Enum().Values().ByName(protoreflect.Name(n.Value)); e != nil && e.Number() != 0 {
+		if e := fd.Enum().Values().ByName(protoreflect.Name(n.Value)); e != nil { // JSON output spells out the unset value too
 			return protoreflect.ValueOfEnum(e.Number()), ""
 		}
 		return v, words(fd.Enum())

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -39,5 +40,20 @@ func TestWebhookSettingsInFiles(t *testing.T) {
 	_, err = readDestinations("file", strings.NewReader("name: a\nhttp: {status_rules: {404: drop}}"))
 	if err == nil || !strings.Contains(err.Error(), `line 2: http.status_rules.404 is "drop", want delivered or`) {
 		t.Errorf("an unknown word: %v", err)
+	}
+}
+
+func TestOtherSpellingsInFiles(t *testing.T) {
+	want := &sealanev1.Destination{Name: "a", Adapter: &sealanev1.Destination_Http{
+		Http: &sealanev1.HttpTarget{Url: "/\U0001F600\"", OmitResponseBody: true},
+	}}
+	for _, text := range []string{
+		protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true}.Format(want),
+		`{"name":"a","http":{"url":"\/\ud83d\ude00\"","omit_response_body":true}}`,
+		"name: a\nhttp: {url: '/\U0001F600\"', omit_response_body: True}",
+	} {
+		if got, err := readDestinations("file", strings.NewReader(text)); err != nil || !proto.Equal(got[0], want) {
+			t.Errorf("%s: %v, %v", text, got, err)
+		}
 	}
 }
