@@ -151,6 +151,32 @@ func (d Destination) WithDefaults() Destination {
 	return d
 }
 
+// Given tells what a client set explicitly, where a zero value cannot.
+type Given struct {
+	Retry          bool // any field of the retry policy
+	OnServerErrors bool
+}
+
+// WithOutageDefaults is WithDefaults from apply version 8 on. It takes a definition as the client gave it.
+func (d Destination) WithOutageDefaults(given Given) Destination {
+	if !given.Retry {
+		d.Retry.Preset = policy.PresetStandard
+	}
+	c := &d.Circuit
+	if !given.OnServerErrors {
+		c.OnServerErrors = d.Retry.Preset != policy.PresetNone
+	}
+	if c.OpenFor == 0 {
+		c.Adaptive = true
+		c.OpenFor = min(policy.DefaultCircuit().OpenFor, c.MaxOpenFor) // still unset if MaxOpenFor is
+	}
+	d = d.WithDefaults()
+	if u := &d.Uncertainty; u.OnUncertain == policy.UncertainRetry && u.AcceptDuplicates {
+		setDefault(&u.MaxRetries, min(max(d.Retry.MaxAttempts-1, 1), policy.MaxUncertainRetries))
+	}
+	return d
+}
+
 func setDefault[T comparable](field *T, value T) {
 	var zero T
 	if *field == zero {
@@ -162,6 +188,13 @@ func setDefault[T comparable](field *T, value T) {
 // door turns it into a schedule of zero, which means the same.
 func retryDefaults(r policy.Retry) policy.Retry {
 	def := policy.DefaultRetry()
+	if r.Preset == policy.PresetStandard {
+		standard := policy.StandardRetry()
+		def.MaxAttempts = standard.MaxAttempts
+		if len(r.Schedule) == 0 && r.InitialBackoff == 0 && r.Multiplier == 0 {
+			r.Schedule = standard.Schedule
+		}
+	}
 	setDefault(&r.MaxAttempts, def.MaxAttempts)
 	setDefault(&r.MaxBackoff, def.MaxBackoff)
 	setDefault(&r.Multiplier, def.Multiplier)

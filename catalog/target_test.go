@@ -33,7 +33,10 @@ func TestOpaqueTargets(t *testing.T) {
 	}
 	do(&catalog.FoundCluster{Incarnation: 1, Shards: 1}, nil)
 	do(queue, catalog.ErrUpgradeRequired)
+	preset := catalog.Destination{Name: "preset", HTTP: &catalog.HTTPTarget{}}.WithOutageDefaults(catalog.Given{})
+	do(&catalog.ApplyDestination{Spec: preset}, catalog.ErrUpgradeRequired)
 	do(&catalog.RaiseVersion{To: 8}, nil)
+	do(&catalog.ApplyDestination{Spec: preset}, nil)
 	do(queue, nil)
 	again := do(queue, nil)
 	if got, err := again.Version.Spec.AdapterTarget(); err != nil || again.Changed || !reflect.DeepEqual(got, target) {

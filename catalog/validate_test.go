@@ -213,6 +213,7 @@ func policyRules() []rule {
 		num("retry.initial_backoff", "from 0s", func(d *catalog.Destination) *time.Duration { return &r(d).InitialBackoff }, 0, -1),
 		num("retry.multiplier", "from 1", func(d *catalog.Destination) *uint32 { return &r(d).Multiplier }, 1, 0),
 		num("retry.multiplier", "to 10", func(d *catalog.Destination) *uint32 { return &r(d).Multiplier }, 10, 11),
+		{"retry.preset", "standard", func(d *catalog.Destination) { d.Retry.Preset = policy.PresetStandard }, func(d *catalog.Destination) { d.Retry.Preset = 2 }},
 		{"retry.jitter", "full, equal or none", func(d *catalog.Destination) { d.Retry.Jitter = policy.JitterNone }, func(d *catalog.Destination) { d.Retry.Jitter = 3 }},
 		{"retry.schedule", "at most 100", func(d *catalog.Destination) { d.Retry.Schedule = make([]time.Duration, 100) }, func(d *catalog.Destination) { d.Retry.Schedule = make([]time.Duration, 101) }},
 		{"retry.schedule[1]", "from 0s", func(d *catalog.Destination) { d.Retry.Schedule = []time.Duration{0, 30 * day} }, func(d *catalog.Destination) { d.Retry.Schedule = []time.Duration{0, -1} }},
@@ -283,6 +284,9 @@ func TestValidateReachesEveryField(t *testing.T) {
 			f := ty.Field(i)
 			if f.Name == "Target" {
 				continue // it excludes HTTP, on which these rules build; see TestOpaqueTargets
+			}
+			if f.Name == "OnServerErrors" || f.Name == "Adaptive" {
+				continue // both values are legal
 			}
 			name := short[f.Name]
 			if name == "" {

@@ -34,6 +34,11 @@ type CircuitState struct {
 	RampLimit           uint32      // CLOSED: in flight allowed while the rate ramps up again; 0: no ramp
 	RampSuccesses       uint32      // towards the next doubling of RampLimit
 	Reason              string      // why it opened last: FAILURES, THROTTLED, TRIAL_FAILED
+
+	// The rest is kept only under an adaptive policy.
+	OutageSince  policy.Time // the first opening since the target last answered
+	SlowOpenings uint32      // the Openings that were caused by FailureStranding
+	Indefinite   bool        // CLOSED: not all ConsecutiveFailures were FailureRefused
 }
 
 // CircuitEvent is what happened to a target.
@@ -132,7 +137,9 @@ func (s CircuitState) On(ev CircuitEvent, cfg policy.Circuit, now, until policy.
 	case s.Phase == CircuitClosed:
 		next = s.onClosed(ev, cfg, now)
 	case s.Phase == CircuitOpen: // ready to try
-		next = CircuitState{Phase: CircuitHalfOpen, Openings: s.Openings, Reason: s.Reason}
+		next = CircuitState{
+			Phase: CircuitHalfOpen, Openings: s.Openings, Reason: s.Reason, OutageSince: s.OutageSince, SlowOpenings: s.SlowOpenings,
+		}
 	case s.Phase == CircuitHalfOpen:
 		next = s.onHalfOpen(ev, cfg, now, until)
 	}
@@ -141,7 +148,7 @@ func (s CircuitState) On(ev CircuitEvent, cfg policy.Circuit, now, until policy.
 
 func (s CircuitState) onClosed(ev CircuitEvent, cfg policy.Circuit, now policy.Time) CircuitState {
 	if ev != EventFailure {
-		s.ConsecutiveFailures = 0
+		s.ConsecutiveFailures, s.Indefinite = 0, false
 		return s.climb()
 	}
 	if s.ConsecutiveFailures < 1<<32-1 {
@@ -161,6 +168,7 @@ func (s CircuitState) onHalfOpen(ev CircuitEvent, cfg policy.Circuit, now, until
 		s.TrialInFlight, s.TrialDeadline = false, 0
 	case EventSuccess, EventAnswered:
 		s.TrialInFlight, s.TrialDeadline = false, 0
+		s.OutageSince = 0
 		if s.TrialSuccesses++; s.TrialSuccesses >= cfg.HalfOpenSuccesses {
 			return CircuitState{Phase: CircuitClosed, RampLimit: rampStart}
 		}
@@ -192,7 +200,10 @@ func (s CircuitState) throttle(cfg policy.Circuit, now, until policy.Time) Circu
 		s.OpenUntil = max(s.OpenUntil, until)
 		return s
 	}
-	return CircuitState{Phase: CircuitOpen, Openings: s.Openings, OpenUntil: until, Reason: ReasonThrottled, ConsecutiveFailures: s.ConsecutiveFailures}
+	return CircuitState{
+		Phase: CircuitOpen, Openings: s.Openings, OpenUntil: until, Reason: ReasonThrottled, ConsecutiveFailures: s.ConsecutiveFailures,
+		OutageSince: s.OutageSince, SlowOpenings: s.SlowOpenings,
+	}
 }
 
 // climb lets twice as many in flight after as many answers as were allowed at once. An answer about a message counts like a success: the

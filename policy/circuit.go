@@ -12,6 +12,12 @@ type Circuit struct {
 	MaxOpenFor        time.Duration // cap of the doubling, and of a throttle; OpenFor to MaxOpenForLimit
 	HalfOpenSuccesses uint32        // trials in a row that close it; 1 to 1000
 	TrialTimeout      time.Duration // a trial without an outcome counts as failed after it, or after its own timeout if that is longer; 1s to 1h
+
+	// OnServerErrors makes a retriable server error a failure. From apply version 8.
+	OnServerErrors bool `json:",omitempty"`
+	// Adaptive makes the open time follow the outage (TrialInterval). OpenFor then applies only to throttles that name no
+	// time, and where a failed trial would leave its message held. From apply version 8.
+	Adaptive bool `json:",omitempty"`
 }
 
 // Bounds of the time a circuit stays open without being tried.
@@ -50,4 +56,9 @@ func OpenDuration(c Circuit, openings uint32) time.Duration {
 		d = product(d, 2, limit)
 	}
 	return d
+}
+
+// TrialInterval is the time until the next try in an outage that has lasted so long: a fifth of it, from 1s to limit.
+func TrialInterval(outage, limit time.Duration) time.Duration {
+	return min(max(outage/5, time.Second), max(limit, 0))
 }

@@ -16,7 +16,7 @@ const (
 
 // Retry says when a definite, message-level failure is tried again (DESIGN 5). Pinned with a message.
 //
-// A schedule is kept to the nanosecond, whatever Jitter says: who writes the waits down wants those waits, and full jitter is the zero
+// Without a preset, a schedule is kept to the nanosecond, whatever Jitter says: who writes the waits down wants those waits, and full jitter is the zero
 // value, so that it cannot be told from no choice at all. MaxBackoff does not shorten a schedule; it still bounds Retry-After.
 type Retry struct {
 	MaxAttempts    uint32          // total, the first one included; 1 to MaxAttemptsLimit
@@ -26,6 +26,7 @@ type Retry struct {
 	Jitter         Jitter          // spread of the exponential backoff
 	Schedule       []time.Duration // explicit waits in place of the backoff, at most MaxSchedule; the last repeats
 	Lifetime       time.Duration   // more than 0, to MaxLifetime; from the later of acceptance and deliver_at
+	Preset         Preset          `json:",omitempty"` // from apply version 8
 }
 
 // DefaultRetry is what a destination gets that says nothing.
@@ -51,6 +52,7 @@ func (r Retry) Validate() []Problem {
 		check(s >= 0 && s <= MaxBackoffLimit, fmt.Sprintf("schedule[%d]", i), "must be from 0s to %s", time.Duration(MaxBackoffLimit))
 	}
 	check(r.Lifetime > 0 && r.Lifetime <= MaxLifetime, "lifetime", "must be more than 0s and at most %s", time.Duration(MaxLifetime))
+	check(r.Preset <= PresetStandard, "preset", "must be standard, or absent")
 	return ps
 }
 
@@ -84,7 +86,8 @@ type RetryInput struct {
 	LaneLevel     bool          // this one does not count
 	RetryAfter    time.Duration // as the receiver gave it, saturated by the adapter; negative is 0
 	HasRetryAfter bool
-	Key           JitterKey // of the attempt that was settled
+	Key           JitterKey     // of the attempt that was settled
+	MinDelay      time.Duration // see RefusalDelay
 }
 
 // RetryDecision is when the next attempt is due, or that there is none. Where Exhausted, the rest is zero.
@@ -112,13 +115,17 @@ func NextRetry(r Retry, in RetryInput) RetryDecision {
 	d := RetryDecision{Reason: ReasonBackoff}
 	if len(r.Schedule) > 0 {
 		d.Reason = ReasonSchedule
-		d.Delay = max(r.Schedule[min(n, uint64(len(r.Schedule)))-1], 0)
+		d.Delay = r.wait(n)
+		if r.Preset != PresetNone && r.Jitter != JitterNone && !in.LaneLevel {
+			d.Delay = Time(d.Delay).Add(scaled(d.Delay/5, in.Key.draw())).Sub(0)
+		}
 	} else {
 		d.Delay = r.Jitter.spread(backoff(r, n), in.Key)
 	}
 	if in.LaneLevel {
 		d.Reason = ReasonLane
 	}
+	d.Delay = max(d.Delay, in.MinDelay)
 	if in.HasRetryAfter {
 		d.raise(r, max(in.RetryAfter, 0))
 	}

@@ -89,7 +89,8 @@ type UnknownInput struct {
 	Ordered         bool          // the message has an ordering key
 	RetryAfter      time.Duration // what the receiver asked for with the attempt that was settled
 	HasRetryAfter   bool
-	Key             JitterKey // of the attempt that was settled
+	Key             JitterKey     // of the attempt that was settled
+	MinDelay        time.Duration // see RefusalDelay
 }
 
 // UncertainAction is what to do next.
@@ -142,7 +143,14 @@ func AfterUnknown(u Uncertainty, r Retry, in UnknownInput) UncertainDecision {
 	case in.Attempts >= uint64(r.MaxAttempts):
 		return stop(WhyAttemptsUsed)
 	}
-	next := NextRetry(r, RetryInput{Now: in.Now, Counted: uint64(in.RetriesUsed) + 1, RetryAfter: in.RetryAfter, HasRetryAfter: in.HasRetryAfter, Key: in.Key})
+	failures := uint64(in.RetriesUsed) + 1
+	if r.Preset != PresetNone {
+		failures = max(failures, in.Attempts) // starting the waits over would use up the budget early
+	}
+	next := NextRetry(r, RetryInput{
+		Now: in.Now, Counted: failures, RetryAfter: in.RetryAfter, HasRetryAfter: in.HasRetryAfter, Key: in.Key,
+		MinDelay: in.MinDelay,
+	})
 	switch {
 	case next.Exhausted: // only where the caller counted fewer attempts than uncertain retries
 		return stop(WhyAttemptsUsed)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
 )
@@ -11,6 +12,9 @@ import (
 // admit is the point of no return (R171): it consumes the attempt number and records what will be sent, if every precondition still
 // holds at this position (B.6). Otherwise the claim is stale: nothing changes and no attempt is used.
 func (t *tx) admit(c *Admit) (Result, error) {
+	if c.CredentialsVersion != 0 && !t.follows(rules.LiveCredentials) {
+		return Result{}, fmt.Errorf("%w: live credentials at apply version %d", ErrUnknownCommand, t.meta.applyVersion())
+	}
 	ref := Ref{c.ID, c.Generation}
 	g, err := t.generation(ref)
 	if err != nil {
@@ -37,6 +41,9 @@ func (t *tx) admit(c *Admit) (Result, error) {
 	circuit := &target.Circuit
 	if rej := t.checkAdmit(c, g, l, circuit); rej != nil {
 		return Result{Ref: ref, Attempt: c.Attempt, Rejected: rej, State: g.State}, nil
+	}
+	if rej, err := t.checkCredentials(c, d); rej != nil || err != nil {
+		return Result{Ref: ref, Attempt: c.Attempt, Rejected: rej, State: g.State}, err
 	}
 	if g.Work == WorkUncertainRetry && dedupClosed(t.now, g, d) {
 		if err := t.revokeRetry(ref, g); err != nil {
@@ -102,7 +109,8 @@ func (t *tx) admitNow(c *Admit, ref Ref, g *Generation, d *Destination, circuit 
 	a := &Attempt{
 		Number: c.Attempt, AdmittedAt: t.now, AdmittedIndex: t.e.Index, Owner: t.e.Owner, RequestHash: c.RequestHash, Version: g.DestinationVersion,
 		Deadline: t.now.Add(d.Timeout), Work: g.Work, Trial: circuit.Phase == lane.CircuitHalfOpen,
-		DuplicateSafe: g.Work == WorkUncertainRetry && d.Uncertainty.ReceiverDedupWindow > 0,
+		DuplicateSafe:      g.Work == WorkUncertainRetry && d.Uncertainty.ReceiverDedupWindow > 0,
+		CredentialsVersion: c.CredentialsVersion,
 	}
 	if a.Trial {
 		if err := t.circuitEvent(l, g.Target, lane.EventTrialStarted, a.Deadline); err != nil {

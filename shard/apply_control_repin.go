@@ -66,7 +66,7 @@ func (t *tx) repin(p *page, ref Ref, d *Destination, ordered bool) error {
 		return nil
 	}
 	var rej *Rejection
-	if g.Ordered && !keepsOrder(d) {
+	if g.Ordered && !t.keepsOrder(d) {
 		rej = ErrOrderingKey.with("ordering_key", "version %d retries uncertain attempts without receiver dedup", d.Version)
 	}
 	if used := g.budgetUsed(); rej == nil && used >= d.Retry.MaxAttempts {

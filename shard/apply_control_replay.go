@@ -102,15 +102,16 @@ func (t *tx) versionFor(m *Message, version uint64) (*Destination, *Rejection, e
 	if err != nil {
 		return nil, nil, err
 	}
-	if m.OrderingKey != "" && !keepsOrder(d) {
+	if m.OrderingKey != "" && !t.keepsOrder(d) {
 		return nil, ErrOrderingKey.with("ordering_key", "version %d retries uncertain attempts without receiver dedup", version), nil
 	}
 	return d, nil, nil
 }
 
 // keepsOrder tells whether a destination can keep the order of an ordering key.
-func keepsOrder(d *Destination) bool {
-	return d.Uncertainty.OnUncertain != policy.UncertainRetry || d.Uncertainty.ReceiverDedupWindow != 0
+func (t *tx) keepsOrder(d *Destination) bool {
+	return d.Uncertainty.OnUncertain != policy.UncertainRetry || d.Uncertainty.ReceiverDedupWindow != 0 ||
+		t.follows(rules.OrderedAtLeastOnce)
 }
 
 // mayBeDelivered tells whether any generation so far may have reached the receiver. Evidence may have come late, for an older one.

@@ -128,7 +128,7 @@ func (t *tx) firstExportOutcome(x *Export, o *Outcome) error {
 	}
 	l.Counts.OpenAttempts--
 	_, effect := policy.ExportEffectOf(o.SideEffect, o.Disposition)
-	if err := t.circuitOutcome(l, exportTarget, &a.Attempt, o, effect); err != nil {
+	if err := t.circuitOutcome(l, exportTarget, &a.Attempt, o, effect, lane.FailureIndefinite); err != nil {
 		return err
 	}
 	t.emit(Effect{

@@ -1,5 +1,10 @@
 package shard
 
+import (
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/policy"
+)
+
 // installDestination makes a version known. Versions are immutable: installing one again changes nothing, and an older one that arrives
 // late never becomes the newest.
 func (t *tx) installDestination(c *InstallDestination) (Result, error) {
@@ -7,6 +12,10 @@ func (t *tx) installDestination(c *InstallDestination) (Result, error) {
 		return Result{Rejected: rej}, nil
 	}
 	d := &c.Destination
+	if policy.UsesOutageRules(d.Retry, d.Circuit) && !t.follows(rules.OutagePolicies) {
+		// A restored shard may be raised later than the control group, so this must not stop it.
+		return Result{Rejected: ErrNotSupported.with("retry", "the policies need apply version %d", rules.OutagePolicies)}, nil
+	}
 	_, known, err := loadDestination(t.st, d.Namespace, d.Name, d.Version)
 	if err != nil {
 		return Result{}, err
@@ -24,6 +33,9 @@ func (t *tx) installDestination(c *InstallDestination) (Result, error) {
 		return Result{Deduplicated: known}, nil
 	}
 	if err := t.reopenLanes(d); err != nil {
+		return Result{}, err
+	}
+	if err := t.credentialsInstalled(d); err != nil {
 		return Result{}, err
 	}
 	e := newRecord(10)

@@ -35,8 +35,7 @@ func (t *tx) recordOutcome(c *RecordOutcome) (Result, error) {
 	}
 	g.OpenInFlight--
 	g.Reached = g.Reached || o.SideEffect == policy.Published
-	_, effect := policy.EffectOf(o.SideEffect, o.Disposition)
-	if err := t.circuitOutcome(l, g.Target, a, &o, effect); err != nil {
+	if err := t.attribute(ref, l, g, a); err != nil {
 		return Result{}, err
 	}
 	t.emit(Effect{
@@ -166,7 +165,7 @@ func (t *tx) notPublished(ref Ref, g *Generation, a *Attempt, o *Outcome) error 
 // later evidence about another attempt brings a retry back. A permitted retry that met trouble of its lane is given back: it made no duplicate, and the receiver's restart
 // would else use up what is there for lost answers.
 func (g *Generation) charge(a *Attempt, o *Outcome) {
-	switch budget, _ := policy.EffectOf(o.SideEffect, o.Disposition); budget {
+	switch a.budget(o) {
 	case policy.BudgetCounts:
 		g.Counted = saturatingInc(g.Counted)
 	case policy.BudgetTerminal:
@@ -180,10 +179,14 @@ func (g *Generation) charge(a *Attempt, o *Outcome) {
 
 // retryOrEnd chooses between the next attempt and the end, for a generation with no open attempt.
 func (t *tx) retryOrEnd(ref Ref, g *Generation, a *Attempt, d *Destination, o *Outcome) error {
-	budget, _ := policy.EffectOf(o.SideEffect, o.Disposition)
+	minDelay, err := t.minDelay(g, a, o)
+	if err != nil {
+		return err
+	}
 	in := policy.RetryInput{
-		Now: t.now, Counted: uint64(g.Counted), LaneLevel: budget == policy.BudgetNone, RetryAfter: o.RetryAfter, HasRetryAfter: o.HasRetryAfter,
-		Key: policy.JitterKey{Message: ref.ID.Local(), Generation: uint64(g.Number), Attempt: uint64(a.Number)},
+		Now: t.now, Counted: uint64(g.Counted), LaneLevel: a.budget(o) == policy.BudgetNone, RetryAfter: o.RetryAfter, HasRetryAfter: o.HasRetryAfter,
+		Key:      policy.JitterKey{Message: ref.ID.Local(), Generation: uint64(g.Number), Attempt: uint64(a.Number)},
+		MinDelay: minDelay,
 	}
 	next := policy.NextRetry(d.Retry, in)
 	l, err := t.lane(g.Lane)

@@ -63,7 +63,7 @@ func (t *tx) checkSubmit(c *Submit, d *Destination) *Rejection {
 	if d == nil || d.Deleted {
 		return ErrDestinationUnknown.with("destination", "%q has no installed version", c.Destination)
 	}
-	if c.OrderingKey != "" && !keepsOrder(d) {
+	if c.OrderingKey != "" && !t.keepsOrder(d) {
 		return ErrOrderingKey.with("ordering_key", "the destination retries uncertain attempts without receiver dedup")
 	}
 	return checkWindow(t.now, c.DeliverAt, c.ExpireAt)
@@ -162,7 +162,7 @@ func (t *tx) newGeneration(m *Message, d *Destination, target TargetID, number u
 	g := &Generation{
 		Number: number, Lane: m.Lane, Target: target, DestinationVersion: d.Version, CreatedAt: t.now, CreatedIndex: t.e.Index,
 		CreatedOrdinal: t.ordinal, DeliverAt: max(m.DeliverAt, t.now), ExpireAt: m.ExpireAt, Ordered: m.OrderingKey != "",
-		PayloadBytes: m.PayloadBytes,
+		PayloadBytes: m.PayloadBytes, LifetimeFromHead: m.OrderingKey != "" && d.Retry.Preset != policy.PresetNone,
 	}
 	g.Deadline, g.DeadlineByLifetime = policy.GenerationDeadline(t.now, g.DeliverAt, g.ExpireAt, d.Retry.Lifetime)
 	return g

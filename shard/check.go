@@ -144,7 +144,7 @@ func (c *checker) generation(m *Message, g *Generation) error {
 			return err
 		}
 	}
-	if waits := !g.State.Terminal() && g.OpenInFlight == 0; g.DeadlineArmed != waits && (g.DeadlineArmed || g.Deadline > c.now) {
+	if waits := !g.State.Terminal() && g.OpenInFlight == 0 && g.HasDeadline(); g.DeadlineArmed != waits && (g.DeadlineArmed || g.Deadline > c.now) {
 		c.report("%s-%d is %s with %d attempts in flight: deadline armed=%v", m.ID, g.Number, g.State, g.OpenInFlight, g.DeadlineArmed)
 	}
 	if err := c.has("deadline", ref, deadlineKey(nil, g.Deadline, id, g.Number), g.DeadlineArmed); err != nil {

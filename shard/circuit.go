@@ -1,13 +1,16 @@
 package shard
 
 import (
+	"time"
+
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
 )
 
 // circuitOutcome is what one settled attempt does to its target's circuit, effect by C.7, if it is about the circuit as it is now (lane.Heeds): slow
 // answers to requests from before an outage neither close nor open it. An explicit throttle always counts.
-func (t *tx) circuitOutcome(l *LaneRecord, target TargetID, a *Attempt, o *Outcome, effect policy.CircuitEffect) error {
+func (t *tx) circuitOutcome(l *LaneRecord, target TargetID, a *Attempt, o *Outcome, effect policy.CircuitEffect, f lane.Failure) error {
 	rec, err := l.targetRecord(target)
 	if err != nil {
 		return err
@@ -25,6 +28,9 @@ func (t *tx) circuitOutcome(l *LaneRecord, target TargetID, a *Attempt, o *Outco
 		if rec.LastError == "" {
 			rec.LastError = o.Evidence.Rule
 		}
+	}
+	if ev == lane.EventFailure {
+		return t.circuitFailure(l, rec, f)
 	}
 	return t.circuitEvent(l, target, ev, t.throttleUntil(o))
 }
@@ -44,37 +50,66 @@ func circuitEventOf(effect policy.CircuitEffect) (ev lane.CircuitEvent, ok bool)
 	return 0, false
 }
 
+// briefPause is how long a lane pauses for a throttle that asks for no delay. Without any, it could spin.
+const briefPause = 500 * time.Millisecond
+
 func (t *tx) throttleUntil(o *Outcome) policy.Time {
-	if o.HasRetryAfter {
-		return t.now.Add(o.RetryAfter)
+	switch {
+	case !o.HasRetryAfter:
+		return 0
+	case o.RetryAfter <= 0 && t.follows(rules.ZeroRetryAfter):
+		return t.now.Add(briefPause)
 	}
-	return 0
+	return t.now.Add(o.RetryAfter)
 }
 
-// circuitEvent runs one event under the live thresholds and tells the leader if the phase changed.
-func (t *tx) circuitEvent(l *LaneRecord, target TargetID, ev lane.CircuitEvent, throttleUntil policy.Time) error {
-	cfg := policy.DefaultCircuit()
+// circuitPolicy returns a lane's live thresholds.
+func (t *tx) circuitPolicy(l *LaneRecord) (policy.Circuit, error) {
 	d, err := t.newest(l.Namespace, l.Destination)
+	if err != nil || d == nil {
+		return policy.DefaultCircuit(), err
+	}
+	cfg := d.Circuit
+	if _, exports := ExportShard(l.Slot); exports {
+		cfg.Adaptive = false // only the circuit spaces an export's attempts, and quick trials would use them up
+	}
+	return cfg, nil
+}
+
+// circuitEvent runs one event other than a failure under the live thresholds.
+func (t *tx) circuitEvent(l *LaneRecord, target TargetID, ev lane.CircuitEvent, throttleUntil policy.Time) error {
+	cfg, err := t.circuitPolicy(l)
 	if err != nil {
 		return err
-	}
-	if d != nil {
-		cfg = d.Circuit
 	}
 	rec, err := l.targetRecord(target)
 	if err != nil {
 		return err
 	}
+	next, _ := rec.Circuit.On(ev, cfg, t.now, throttleUntil)
+	t.setCircuit(l, rec, next)
+	return nil
+}
+
+func (t *tx) circuitFailure(l *LaneRecord, rec *TargetRecord, f lane.Failure) error {
+	cfg, err := t.circuitPolicy(l)
+	if err == nil {
+		t.setCircuit(l, rec, rec.Circuit.OnFailure(f, cfg, t.now))
+	}
+	return err
+}
+
+// setCircuit tells the leader of each change that matters for admission.
+func (t *tx) setCircuit(l *LaneRecord, rec *TargetRecord, next lane.CircuitState) {
 	before := rec.Circuit
-	next, changed := rec.Circuit.On(ev, cfg, t.now, throttleUntil)
 	rec.Circuit = next
+	changed := next.Phase != before.Phase
 	if changed {
 		rec.ChangedAt = t.now
 	}
 	if changed || next.TrialInFlight != before.TrialInFlight || next.RampLimit != before.RampLimit || next.OpenUntil != before.OpenUntil {
-		t.emit(Effect{Kind: EffectLane, Lane: l.ID, Target: target})
+		t.emit(Effect{Kind: EffectLane, Lane: l.ID, Target: rec.ID})
 	}
-	return nil
 }
 
 // laneEvent records what the runtime learned about a target without an attempt.
@@ -93,14 +128,23 @@ func (t *tx) laneEvent(c *LaneEvent) (Result, error) {
 	switch c.Event {
 	case LaneConnectFailed:
 		rec.LastError, rec.LastDetail = cut(c.ErrorClass), cut(c.Detail)
-		return Result{}, t.circuitEvent(l, c.Target, lane.EventFailure, 0)
+		return Result{}, t.circuitFailure(l, rec, lane.FailureIndefinite)
 	case LaneReadyToTry:
 		return Result{}, t.circuitEvent(l, c.Target, lane.EventReadyToTry, 0)
 	case LaneTrialOverdue:
 		if !rec.Circuit.TrialInFlight || rec.Circuit.TrialDeadline > t.now {
 			return Result{Rejected: ErrStale.with("trial", "none is overdue")}, nil
 		}
-		return Result{}, t.circuitEvent(l, c.Target, lane.EventFailure, 0)
+		return Result{}, t.circuitFailure(l, rec, lane.FailureStranding)
+	case LaneTryNow:
+		if t.follows(rules.EarlyTrials) {
+			t.setCircuit(l, rec, rec.Circuit.TryNow(t.now))
+			return Result{}, nil
+		}
+	case LaneWake:
+		if t.follows(rules.LiveCredentials) {
+			return Result{}, t.wake(l, rec)
+		}
 	}
 	return Result{Rejected: ErrNotSupported.with("event", "%d", c.Event)}, nil
 }

@@ -42,6 +42,20 @@ const (
 	tagHeaders          fieldTag = 12 // Message
 	tagEvidenceBody     fieldTag = 13 // Evidence
 	tagEvidenceDuration fieldTag = 14 // Evidence
+	tagPreset           fieldTag = 15 // Destination
+	tagOnServerErrors   fieldTag = 16 // Destination
+	tagAdaptive         fieldTag = 17 // Destination
+	tagOutageSince      fieldTag = 18 // CircuitState
+	tagSlowOpenings     fieldTag = 19 // CircuitState
+	tagIndefinite       fieldTag = 20 // CircuitState
+	tagLastPublished    fieldTag = 21 // TargetRecord
+	tagWakeIndex        fieldTag = 22 // TargetRecord
+	tagWakeCursor       fieldTag = 23 // TargetRecord
+	tagRefused          fieldTag = 24 // Generation
+	tagLifetimeFromHead fieldTag = 25 // Generation
+	tagMayArriveAgain   fieldTag = 26 // Generation
+	tagCredentials      fieldTag = 27 // Attempt
+	tagFailedAlone      fieldTag = 28 // Attempt
 )
 
 // optional adds a field at the current position, unless its value is empty.
@@ -66,6 +80,12 @@ func (e *encoder) optionalUint(tag fieldTag, v uint64) {
 	if v != 0 {
 		var space [binary.MaxVarintLen64]byte
 		e.optional(tag, binary.AppendUvarint(space[:0], v))
+	}
+}
+
+func (e *encoder) optionalBool(tag fieldTag, v bool) {
+	if v {
+		e.optionalUint(tag, 1)
 	}
 }
 
@@ -141,6 +161,8 @@ func (d *decoder) optionalUint(tag fieldTag, most uint64) uint64 {
 	}
 	return v
 }
+
+func (d *decoder) optionalBool(tag fieldTag) bool { return d.optionalUint(tag, 1) == 1 }
 
 // embed appends another record as a length-prefixed field. If it has optional fields it is stored as one itself, so
 // that the first byte of the outer record always tells whether version 7 can read it.

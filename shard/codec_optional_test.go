@@ -19,8 +19,14 @@ func extendedCodecs() []recordCodec {
 	l.lastDropped, l.Targets[1].counted, l.Targets[1].uses = 3, true, 4
 	x.Last.Outcome.Evidence.Details, x.Late.Outcome.Evidence.Details = details("last"), details("late")
 	o.queued, o.selected = 300, true
+	a, d, target := fullAttempt(), fullDestination(), &l.Targets[0]
+	a.CredentialsVersion, a.FailedAlone = 300, true
+	d.Retry.Preset, d.Circuit.OnServerErrors, d.Circuit.Adaptive = 1, true, true
+	g.Refused, g.LifetimeFromHead, g.mayArriveAgain = true, true, true
+	target.Circuit.OutageSince, target.Circuit.SlowOpenings, target.Circuit.Indefinite = 5, 6, true
+	target.lastPublished, target.wakeIndex, target.wakeCursor = 7, 8, "cursor"
 	samples := map[string]any{
-		"message": m, "generation": g, "lane": l, "export": x, "operation": o,
+		"message": m, "generation": g, "lane": l, "export": x, "operation": o, "attempt": a, "destination": d,
 		"meta": &ShardMeta{Clock: -1, NextLane: 2, Submitted: 300, Contradictions: 4, version: 8},
 	}
 	head := &orderHead{ref: Ref{goldenID, 2}, afterUnknown: true, causeState: causeOpen, cause: Ref{goldenID, 1}}

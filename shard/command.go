@@ -114,6 +114,8 @@ type Admit struct {
 	Attempt     uint32
 	RequestHash [32]byte // of the rendered request
 	Version     uint64   // destination version it was rendered for; 0: not checked
+	// CredentialsVersion is the newer version that supplied the credentials; 0: the pinned one. From apply version 8.
+	CredentialsVersion uint64
 }
 
 // Evidence is the typed proof behind an outcome. Rule names the row of the classification table that decided.
@@ -180,6 +182,10 @@ const (
 	LaneReadyToTry LaneEventKind = 2
 	// LaneTrialOverdue: the half-open trial passed its deadline without an outcome.
 	LaneTrialOverdue LaneEventKind = 3
+	// LaneTryNow ends the open time early, because a trial is likely to succeed. From apply version 8.
+	LaneTryNow LaneEventKind = 4
+	// LaneWake makes due the next page of what waits for new credentials; see TargetRecord.Waking. From apply version 8.
+	LaneWake LaneEventKind = 5
 )
 
 // LaneEvent records a change of a target's circuit that no outcome carries.

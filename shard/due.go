@@ -46,8 +46,23 @@ func refFromIndex(k, v []byte) (Ref, error) {
 // ScanDue returns up to limit items of one target after the cursor, earliest first, whether due yet or not.
 func ScanDue(r Reader, l LaneID, target TargetID, cursor DueCursor, limit int) ([]DueItem, error) {
 	prefix := duePrefix(l, target)
+	return scanDue(r, prefix, from(prefix, cursor), after(prefix), false, limit)
+}
+
+// ScanLatestDue returns up to limit items of one target that are due at a time, latest first.
+func ScanLatestDue(r Reader, l LaneID, target TargetID, now policy.Time, limit int) ([]DueItem, error) {
+	prefix := duePrefix(l, target)
+	return scanDue(r, prefix, prefix, dueAfter(l, target, now), true, limit)
+}
+
+// dueAfter is the place in the due index between what is due at a time and what is not.
+func dueAfter(l LaneID, target TargetID, now policy.Time) []byte {
+	return keyBuilder(duePrefix(l, target)).time(now.Add(1))
+}
+
+func scanDue(r Reader, prefix, lower, upper []byte, reverse bool, limit int) ([]DueItem, error) {
 	var items []DueItem
-	err := r.Scan(from(prefix, cursor), after(prefix), false, func(k, v []byte) (bool, error) {
+	err := r.Scan(lower, upper, reverse, func(k, v []byte) (bool, error) {
 		const lead = 8 + 8 + 4 // due, index, ordinal
 		rest := k[len(prefix):]
 		if len(rest) != lead+20 || len(v) != 12 {

@@ -35,6 +35,9 @@ func (t *tx) beginGeneration(m *Message, g *Generation, sub *Submit) error {
 			return err
 		}
 	}
+	if !head && g.LifetimeFromHead {
+		g.suspendLifetime()
+	}
 	if head {
 		if err := t.setDue(m.ID, g, sub); err != nil {
 			return err
@@ -53,6 +56,9 @@ func (t *tx) beginGeneration(m *Message, g *Generation, sub *Submit) error {
 // armDeadline has the generation expired at its deadline. It is disarmed while an attempt is in flight: what was admitted is not revoked, so there would
 // be nothing to do, and most messages never need the entry.
 func (t *tx) armDeadline(id MessageID, g *Generation) error {
+	if !g.HasDeadline() {
+		return nil
+	}
 	g.DeadlineArmed = true
 	return t.st.Set(deadlineKey(t.key(), g.Deadline, id.Local(), g.Number), idTail(t.record(), id))
 }

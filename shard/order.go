@@ -120,6 +120,9 @@ func (t *tx) stepBack(id MessageID, g *Generation) error {
 	}
 	t.emit(Effect{Kind: EffectWorkGone, Ref: Ref{id, g.Number}, Lane: g.Lane, Target: g.Target})
 	g.OrderHead = false
+	if err := t.resetLifetime(id, g); err != nil {
+		return err
+	}
 	return t.saveGeneration(id, g)
 }
 
@@ -145,6 +148,9 @@ func (t *tx) leaveOrder(id MessageID, g *Generation) error {
 	}
 	if h == nil {
 		h = &orderHead{}
+	}
+	if err := t.noteLateArrival(g); err != nil {
+		return err
 	}
 	h.ref = Ref{id, g.Number}
 	t.noteCause(h, g)
@@ -183,6 +189,9 @@ func (t *tx) promote(m *Message, h *orderHead, left *Generation) error {
 	h.ref, h.afterUnknown = ref, h.afterUnknown || left.givenUp() || g.OrderAfterUnknown
 	g.OrderHead = true
 	g.OrderAfterUnknown = h.afterUnknown
+	if err := t.resetLifetime(next, g); err != nil {
+		return err
+	}
 	if err := t.setDue(next, g, nil); err != nil {
 		return err
 	}

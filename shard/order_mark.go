@@ -22,7 +22,20 @@ const (
 )
 
 // givenUp tells whether the generation ended while it might still take effect.
-func (g *Generation) givenUp() bool { return g.OpenUnknown > 0 && g.State == StateDeadLettered }
+func (g *Generation) givenUp() bool {
+	return g.OpenUnknown > 0 && (g.State == StateDeadLettered || g.mayArriveAgain)
+}
+
+// noteLateArrival is called for a head that has ended. If a retry delivered it, its unknown attempt may still arrive
+// after the next message, which is then marked as if the head had been given up.
+func (t *tx) noteLateArrival(g *Generation) error {
+	if g.State != StateDelivered || g.OpenUnknown == 0 || !t.follows(rules.OrderedAtLeastOnce) {
+		return nil
+	}
+	d, err := t.pinned(g)
+	g.mayArriveAgain = err == nil && d.Uncertainty.ReceiverDedupWindow == 0
+	return err
+}
 
 // passesMarkOn tells whether the generation had the mark and ended without being delivered.
 func (g *Generation) passesMarkOn() bool {
@@ -51,7 +64,7 @@ func (t *tx) releaseKey(m *Message, h *orderHead, g *Generation) error {
 
 // markResolved is called when the last UNKNOWN attempt of a terminal generation is resolved.
 func (t *tx) markResolved(ref Ref, g *Generation) error {
-	if !g.Ordered || g.State != StateDeadLettered {
+	if !g.Ordered || g.State != StateDeadLettered && !g.mayArriveAgain {
 		return nil
 	}
 	if t.follows(rules.OrderMarkSurvivesCancel) && g.passesMarkOn() && !g.Reached {

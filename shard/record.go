@@ -151,6 +151,11 @@ type Generation struct {
 	LastErrorClass     string
 	GivenUpBy          string
 	Newest             *Attempt // the newest attempt, which changes with its generation; earlier ones have records of their own. nil before the first
+
+	// The rest is set from apply version 8 on.
+	Refused          bool // an attempt has met a policy.Refusal
+	LifetimeFromHead bool // its lifetime runs only while it is the head; until then Deadline is ExpireAt, or MaxTime
+	mayArriveAgain   bool // it was delivered beside an UNKNOWN attempt that the receiver would not drop
 }
 
 // Attempt is one admitted try: the ledger entry that explains one request a receiver may have seen.
@@ -175,6 +180,9 @@ type Attempt struct {
 
 	SideEffect  policy.SideEffect // as known now: the outcome, or what evidence made of it
 	Resolutions []Resolution      // later evidence, oldest first
+
+	CredentialsVersion uint64 // the newer version that supplied its credentials; 0: Version did
+	FailedAlone        bool   // it used the budget because other messages were published while it was refused
 }
 
 // Cause says in one word why an outcome is what it is: the error class, else the rule that decided.
@@ -226,6 +234,10 @@ type TargetRecord struct {
 
 	counted bool
 	uses    uint64 // pending generations and open attempts, if counted
+
+	lastPublished uint64 // index of the latest admission that was published; kept once the target has had a failure
+	wakeIndex     uint64 // index at which new credentials were installed, until all that waits for them is due
+	wakeCursor    string // how far the due index has been searched for those
 }
 
 // LaneCounts are kept with every command and proved by a recount (I8). An export lane counts exports where others count generations; it keeps

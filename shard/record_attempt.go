@@ -74,6 +74,8 @@ func (e *encoder) attempt(a *Attempt) {
 	e.byte(byte(a.Work))
 	e.bool(a.Trial)
 	e.bool(a.DuplicateSafe)
+	e.optionalUint(tagCredentials, a.CredentialsVersion)
+	e.optionalBool(tagFailedAlone, a.FailedAlone)
 	e.bool(a.Settled)
 	if a.Settled {
 		e.outcome(&a.Outcome)
@@ -116,6 +118,8 @@ func (d *decoder) attempt() *Attempt {
 	a.Work = Work(d.byte())
 	a.Trial = d.bool()
 	a.DuplicateSafe = d.bool()
+	a.CredentialsVersion = d.optionalUint(tagCredentials, 1<<64-1)
+	a.FailedAlone = d.optionalBool(tagFailedAlone)
 	a.Settled = d.bool()
 	if a.Settled {
 		a.Outcome = d.outcome()

@@ -18,12 +18,17 @@ func (e *encoder) circuit(c *lane.CircuitState) {
 	e.u32(c.RampLimit)
 	e.u32(c.RampSuccesses)
 	e.text(c.Reason)
+	e.optionalUint(tagOutageSince, uint64(c.OutageSince))
+	e.optionalUint(tagSlowOpenings, uint64(c.SlowOpenings))
+	e.optionalBool(tagIndefinite, c.Indefinite)
 }
 
 func (d *decoder) circuit() lane.CircuitState {
 	return lane.CircuitState{
 		Phase: lane.CircuitPhase(d.byte()), ConsecutiveFailures: d.u32(), Openings: d.u32(), TrialSuccesses: d.u32(), OpenUntil: d.time(),
 		TrialInFlight: d.bool(), TrialDeadline: d.time(), RampLimit: d.u32(), RampSuccesses: d.u32(), Reason: d.text(),
+		OutageSince:  policy.Time(d.optionalUint(tagOutageSince, 1<<64-1)),
+		SlowOpenings: uint32(d.optionalUint(tagSlowOpenings, 1<<32-1)), Indefinite: d.optionalBool(tagIndefinite),
 	}
 }
 
@@ -47,6 +52,9 @@ func encodeLane(space []byte, l *LaneRecord) []byte {
 		e.text(t.LastError)
 		e.text(t.LastDetail)
 		e.time(t.ChangedAt)
+		e.optionalUint(tagLastPublished, t.lastPublished)
+		e.optionalUint(tagWakeIndex, t.wakeIndex)
+		e.optional(tagWakeCursor, []byte(t.wakeCursor))
 		if t.counted {
 			e.optionalUint(tagTargetUses, t.uses+1)
 		}
@@ -86,6 +94,8 @@ func decodeLane(b []byte) (*LaneRecord, error) {
 		for i := range l.Targets {
 			l.Targets[i] = TargetRecord{
 				ID: TargetID(d.u32()), Key: d.text(), Circuit: d.circuit(), LastError: d.text(), LastDetail: d.text(), ChangedAt: d.time(),
+				lastPublished: d.optionalUint(tagLastPublished, 1<<64-1), wakeIndex: d.optionalUint(tagWakeIndex, 1<<64-1),
+				wakeCursor: string(d.optional(tagWakeCursor)),
 			}
 			if n := d.optionalUint(tagTargetUses, 1<<64-1); n > 0 {
 				l.Targets[i].counted, l.Targets[i].uses = true, n-1
@@ -136,6 +146,8 @@ func encodeDestination(v *Destination) []byte {
 	e.dur(v.Circuit.MaxOpenFor)
 	e.u32(v.Circuit.HalfOpenSuccesses)
 	e.dur(v.Circuit.TrialTimeout)
+	e.optionalBool(tagOnServerErrors, v.Circuit.OnServerErrors)
+	e.optionalBool(tagAdaptive, v.Circuit.Adaptive)
 	e.dur(v.Retention)
 	e.dur(v.DeadLetterRetention)
 	e.dur(v.IdempotencyWindow)
@@ -164,6 +176,7 @@ func decodeDestination(b []byte) (*Destination, error) {
 	v.Limits = LaneLimits{MaxInFlight: d.u32(), RatePerSecond: d.u32(), MaxPending: d.uint(), MaxPendingBytes: d.uint(), MaxBytesInFly: d.uint()}
 	v.Circuit = policy.Circuit{
 		FailureThreshold: d.u32(), OpenFor: d.dur(), MaxOpenFor: d.dur(), HalfOpenSuccesses: d.u32(), TrialTimeout: d.dur(),
+		OnServerErrors: d.optionalBool(tagOnServerErrors), Adaptive: d.optionalBool(tagAdaptive),
 	}
 	v.Retention = d.dur()
 	v.DeadLetterRetention = d.dur()
@@ -185,6 +198,7 @@ func (e *encoder) retry(r *policy.Retry) {
 		e.dur(s)
 	}
 	e.dur(r.Lifetime)
+	e.optionalUint(tagPreset, uint64(r.Preset))
 }
 
 func (d *decoder) retry() policy.Retry {
@@ -196,6 +210,7 @@ func (d *decoder) retry() policy.Retry {
 		}
 	}
 	r.Lifetime = d.dur()
+	r.Preset = policy.Preset(d.optionalUint(tagPreset, 1<<8-1))
 	return r
 }
 

@@ -128,6 +128,9 @@ func encodeGeneration(space []byte, g *Generation) []byte {
 	e.text(g.LastErrorClass)
 	e.text(g.GivenUpBy)
 	e.u32(g.Repeats)
+	e.optionalBool(tagRefused, g.Refused)
+	e.optionalBool(tagLifetimeFromHead, g.LifetimeFromHead)
+	e.optionalBool(tagMayArriveAgain, g.mayArriveAgain)
 	e.bool(g.Newest != nil)
 	if g.Newest != nil {
 		e.attempt(g.Newest)
@@ -176,6 +179,9 @@ func decodeGeneration(b []byte) (*Generation, error) {
 	g.LastErrorClass = d.text()
 	g.GivenUpBy = d.text()
 	g.Repeats = d.u32()
+	g.Refused = d.optionalBool(tagRefused)
+	g.LifetimeFromHead = d.optionalBool(tagLifetimeFromHead)
+	g.mayArriveAgain = d.optionalBool(tagMayArriveAgain)
 	if d.bool() {
 		g.Newest = d.attempt()
 	}

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
 )
@@ -44,9 +45,13 @@ func (t *tx) uncertainAgain(ref Ref, g *Generation, a *Attempt, d *Destination, 
 	if l.Gate == lane.GateClosed {
 		return t.uncertainExhausted(ref, g, a, d, "LANE_CLOSED") // what was in flight ends without a retry
 	}
+	minDelay, err := t.minDelay(g, a, o)
+	if err != nil {
+		return err
+	}
 	dec := policy.AfterUnknown(d.Uncertainty, d.Retry, policy.UnknownInput{
 		Now: t.now, FirstAdmittedAt: g.FirstAdmittedAt, Deadline: g.Deadline, Timeout: d.Timeout, RetriesUsed: g.UncertainRetries,
-		Attempts: uint64(g.budgetUsed()), Ordered: g.Ordered,
+		Attempts: uint64(g.budgetUsed()), Ordered: g.Ordered && !t.follows(rules.OrderedAtLeastOnce), MinDelay: minDelay,
 		RetryAfter: o.RetryAfter, HasRetryAfter: o.HasRetryAfter,
 		Key: policy.JitterKey{Message: ref.ID.Local(), Generation: uint64(g.Number), Attempt: uint64(a.Number)},
 	})

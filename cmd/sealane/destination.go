@@ -18,14 +18,17 @@ func (a *app) destinationCommand() *cobra.Command {
 }
 
 const applyHelp = `Registers the destinations of a YAML file, one per document. A changed definition makes a new version; messages keep the version under which
-they were accepted. An unchanged one makes none. "-" reads standard input.
+they were accepted, except for its credentials. An unchanged one makes none. "-" reads standard input.
 
   name: billing
   http: {url: https://billing.example.com/hooks, timeout: 15s}
-  retry: {max_attempts: 8, initial_backoff: 1s, max_backoff: 1h}
+  retry: {preset: standard}
   uncertainty: {on_uncertain: hold}
 
-Every field is optional but name and http.url. Durations are written 15s, 1h30m, 72h.`
+Every field is optional but name and http.url. Durations are written 15s, 1h30m, 72h.
+
+Without any retry field, a destination gets the preset: 12 attempts over two days. Fields beside the preset replace its
+values. Retry fields without the preset start from 8 attempts within about two minutes.`
 
 func (a *app) destinationApply() *cobra.Command {
 	var path string
@@ -76,6 +79,12 @@ func (a *app) apply(ctx context.Context, c *client.Client, all []*sealanev1.Dest
 			what = "unchanged"
 		}
 		fmt.Fprintf(a.out, "destination %s: version %d %s\n", resp.GetName(), resp.GetVersion(), what)
+		if span := resp.GetRetrySpan(); span != nil {
+			fmt.Fprintf(a.err, "destination %s: retries last about %s\n", resp.GetName(), spanText(span))
+		}
+		for _, w := range resp.GetWarnings() {
+			fmt.Fprintf(a.err, "destination %s: warning: %s\n", resp.GetName(), printable(w))
+		}
 	}
 	return nil
 }
@@ -105,6 +114,7 @@ func (a *app) destinationList() *cobra.Command {
 					t.add(d.GetName(), number(d.GetVersion()), or(d.GetTargetDescription(), d.GetHttp().GetUrl()), number(d.GetRetry().GetMaxAttempts()), holdOr(d), at(d.GetCreatedAt()))
 				}
 				a.printRows(t, len(rows), "no destinations", next)
+				noteShortRetries(a.err, rows)
 				return nil
 			})
 		},

@@ -23,6 +23,9 @@ func writeDestination(w io.Writer, d *sealanev1.Destination) error {
 		by = " by " + printable(d.GetCreatedBy())
 	}
 	fmt.Fprintf(w, "# version %d, applied %s%s, namespace %s\n", d.GetVersion(), at(d.GetCreatedAt()), by, d.GetNamespace())
+	if span := d.GetRetrySpan(); span != nil {
+		fmt.Fprintf(w, "# retries last about %s\n", spanText(span))
+	}
 	for name := range outputOnly {
 		d.ProtoReflect().Clear(d.ProtoReflect().Descriptor().Fields().ByName(protoreflect.Name(name)))
 	}
@@ -32,6 +35,32 @@ func writeDestination(w io.Writer, d *sealanev1.Destination) error {
 		return err
 	}
 	return enc.Close()
+}
+
+// shortRetries is the span below which retries are unlikely to outlast an ordinary outage. Apply warns at the same one.
+const shortRetries = 10 * time.Minute
+
+// noteShortRetries names the destinations that an ordinary outage would cost messages, and says what to do.
+func noteShortRetries(w io.Writer, rows []*sealanev1.Destination) {
+	var short []string
+	for _, d := range rows {
+		if span := d.GetRetrySpan(); span != nil && span.AsDuration() < shortRetries {
+			short = append(short, fmt.Sprintf("%s (%s)", d.GetName(), spanText(span)))
+		}
+	}
+	if len(short) > 0 {
+		fmt.Fprintf(w, "retries last less than %s: %s\n", fileDuration(shortRetries), strings.Join(short, ", "))
+		fmt.Fprintln(w, "to retry for two days, apply each again without `retry` and `circuit.open_for`; "+
+			"remove both from what `sealane destination get` prints")
+	}
+}
+
+func spanText(span *durationpb.Duration) string {
+	d := span.AsDuration()
+	if d >= time.Hour {
+		d = d.Round(time.Minute)
+	}
+	return fileDuration(d)
 }
 
 // yamlMessage is a message as a mapping of its set fields, in the order of the contract.

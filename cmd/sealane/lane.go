@@ -42,14 +42,32 @@ func (a *app) laneList() *cobra.Command {
 					return rowsJSON(a, "lanes", rows, next)
 				}
 				a.printRows(laneTable(rows), len(rows), "no lanes", next)
+				for _, l := range rows {
+					a.noteHeldKeys(l)
+				}
 				return nil
 			})
 		},
 	}
 	p.flags(c)
 	c.Flags().StringVar(&destination, "destination", "", "only of this destination")
-	c.Flags().BoolVar(&troubled, "troubled", false, "only lanes that are paused, closed or not ready, or whose circuit is not closed")
+	c.Flags().BoolVar(&troubled, "troubled", false, "only lanes that are paused, closed or not ready, or held up by their circuit or an uncertain message")
 	return c
+}
+
+// noteHeldKeys says how to free the messages that wait behind uncertain ones.
+func (a *app) noteHeldKeys(l *sealanev1.Lane) {
+	if l.GetBehindUncertain() > 0 {
+		fmt.Fprintf(a.out, "\n%s slot %d: %s\n", l.GetDestination(), l.GetSlot(), heldKeysText(l))
+		fmt.Fprintf(a.out, "  to send it again, at the risk of a duplicate: sealane uncertain resolve %s --verdict retry --reason TEXT%s\n",
+			l.GetUncertainHead(), a.addrFlag(a.addr))
+		fmt.Fprintf(a.out, "  to see all that is uncertain: sealane uncertain list --destination %s%s\n", l.GetDestination(), a.addrFlag(a.addr))
+	}
+}
+
+func heldKeysText(l *sealanev1.Lane) string {
+	n := l.GetBehindUncertain()
+	return fmt.Sprintf("%d %s waiting behind an uncertain one, such as %s", n, plural(int(n), "message"), l.GetUncertainHead())
 }
 
 func laneTable(rows []*sealanev1.Lane) *table {
@@ -168,6 +186,9 @@ func printLane(w io.Writer, l *sealanev1.Lane) {
 	line("  now        %s%s", l.GetHold(), prefixed(": ", printable(l.GetHoldExplanation())))
 	line("  gate       %s%s%s", l.GetGate(), by(printable(l.GetGateActor())), prefixed(": ", printable(l.GetGateReason())))
 	line("  pending    %d: %d scheduled, %d in flight, %d uncertain; %s", l.GetPending(), l.GetScheduled(), l.GetInFlight(), l.GetUncertain(), size(l.GetPendingBytes()))
+	if l.GetBehindUncertain() > 0 {
+		line("  order      %s; see `sealane uncertain resolve`", heldKeysText(l))
+	}
 	k := l.GetKept()
 	line("  kept       %d delivered, %d dead-lettered, %d cancelled, %d expired", k.GetDelivered(), k.GetDeadLettered(), k.GetCancelled(), k.GetExpired())
 	if l.GetHeld() > 0 {

@@ -42,6 +42,18 @@ const (
 	MessageHeaders Rule = 8
 	// DestinationRemoval lets close_lane delete its destination, and reopens closed lanes when the name is used again.
 	DestinationRemoval Rule = 8
+	// OutagePolicies adds retry presets, circuits that count server errors, and open times that follow the outage.
+	OutagePolicies Rule = 8
+	// MessagesFailOnce counts only a generation's first refusal towards opening the circuit, and spaces its retries.
+	MessagesFailOnce Rule = 8
+	// EarlyTrials lets the leader end a circuit's open time when it has a reason to expect success.
+	EarlyTrials Rule = 8
+	// ZeroRetryAfter pauses a lane only briefly when the receiver asks for no delay.
+	ZeroRetryAfter Rule = 8
+	// LiveCredentials sends with the credentials of the newest version that has the same target.
+	LiveCredentials Rule = 8
+	// OrderedAtLeastOnce accepts ordering keys together with accept_duplicates, and marks what follows an unknown attempt.
+	OrderedAtLeastOnce Rule = 8
 )
 
 // Has reports whether a group at this version follows the rule.

@@ -76,6 +76,9 @@ func (h *Host) letGo(c *claim) {
 	c.carried.users--
 	c.carried.usedAt = h.mono
 	t := c.target
+	if c.sample {
+		t.trials.sampling = false
+	}
 	t.inFlight--
 	t.lane.inFlight--
 	t.lane.bytes -= c.size

@@ -3,7 +3,6 @@ package host
 import (
 	"time"
 
-	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 )
@@ -27,6 +26,9 @@ type claim struct {
 	state   claimState
 	export  bool // of a dead letter
 	ordered bool // the next message of its ordering key waits for it
+	trial   bool // of a half-open circuit
+	sample  bool // see trials.sampling
+	refused bool // its generation has been refused before
 	term    uint64
 
 	admit    shard.Admit
@@ -125,7 +127,7 @@ func (h *Host) deactivate(t *target) {
 // of the schedule.
 func (h *Host) serve(t *target, budget int64, batch []*claim) ([]*claim, int64) {
 	var cost int64
-	for cost < budget && len(batch) < h.opt.MaxClaimsPerTurn && h.sending < h.opt.MaxInFlight {
+	for h.leading != 0 && cost < budget && len(batch) < h.opt.MaxClaimsPerTurn && h.sending < h.opt.MaxInFlight {
 		why, at := h.obstacle(t)
 		if why == WhySending {
 			var c *claim
@@ -160,7 +162,7 @@ func (h *Host) claim(t *target) (*claim, Why, time.Duration) {
 		h.fail(err)
 		return nil, WhyFailed, never
 	}
-	if it.version == 0 && !h.identify(it) {
+	if it == nil || it.version == 0 && !h.identify(it) {
 		return nil, WhySending, never
 	}
 	carried, conn := h.hold(t, it.sentUnder())
@@ -180,11 +182,10 @@ func (h *Host) claim(t *target) (*claim, Why, time.Duration) {
 		return nil, WhyMaxInFlight, never
 	}
 	c.admit.RequestHash = carried.target.RequestHash(&c.delivery)
+	c.admit.CredentialsVersion = carried.credentials
+	t.noteClaim(c)
 	h.take(it)
 	h.dropSubmit(it)
-	if t.circuit.Phase == lane.CircuitHalfOpen {
-		t.trial = c
-	}
 	h.occupy(c)
 	return c, WhySending, never
 }
@@ -201,34 +202,6 @@ func (h *Host) occupy(c *claim) {
 	t.lane.rate.take(h.mono)
 	t.lane.usedAt = h.mono
 	h.sending++
-}
-
-// choose takes the earliest item; for a half-open trial an uncertain retry that is due goes first (DESIGN 7), and of exports the least tried.
-func (h *Host) choose(t *target) (*item, error) {
-	first := t.win.heap[0]
-	if t.circuit.Phase != lane.CircuitHalfOpen {
-		return first, nil
-	}
-	items, err := shard.ScanDue(h.opt.Store.Reader(), t.lane.id, t.id, nil, trialScan)
-	if err != nil {
-		return nil, err
-	}
-	if t.lane.exports() {
-		return h.leastTried(t, items)
-	}
-	for i := range items {
-		d := &items[i]
-		if d.Due > h.stamp {
-			break
-		}
-		if d.Work != shard.WorkUncertainRetry || h.asksAbout(d.Ref) {
-			continue
-		}
-		if it := h.indexed(t, d); it != nil && it.claim == nil {
-			return it, nil
-		}
-	}
-	return first, nil
 }
 
 // indexed is the item of an entry of the due index, brought into the window if it is not known; nil where there is no room for it.
@@ -311,6 +284,7 @@ func (h *Host) load(c *claim) bool {
 		return false // the connection in hand is for another version
 	}
 	it.attempt = d.Generation.Attempts + 1
+	c.refused = d.Generation.Refused
 	m := d.Message
 	c.delivery = Delivery{
 		MessageID: m.ID.String(), Generation: it.ref.Generation, Attempt: it.attempt, Payload: d.Payload, ContentType: m.ContentType,

@@ -3,10 +3,10 @@ package host
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/sealane/sealane/lane"
+	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 )
 
@@ -17,6 +17,8 @@ type carried struct {
 	target  Target
 	users   int // connections in hand or being made
 	usedAt  time.Duration
+
+	credentials uint64 // the newer version that supplies them; 0: its own
 }
 
 // dialer is the part of a target that makes connections: one attempt at a time until one succeeds, with growing pauses, then as many as
@@ -29,6 +31,7 @@ type dialer struct {
 	ready     []readyConn   // made in this turn and not yet claimed
 	notBefore time.Duration // mono time of the next attempt after a failure
 	pause     time.Duration // the last one; 0 once an attempt has succeeded
+	downSince time.Duration // mono time at which the pauses began
 	waits     [2]bool       // waits among those that are not READY, among those that are: it may have become READY meanwhile
 }
 
@@ -56,7 +59,11 @@ func (t *target) blocked(now time.Duration) bool {
 
 // carrier opens a destination version, or finds it open.
 func (h *Host) carrier(l *laneState, version uint64) (*carried, error) {
-	k := versionName{destinationName{l.name.Namespace, l.name.Destination}, version}
+	successor, err := h.successor(l, version)
+	if err != nil {
+		return nil, err
+	}
+	k := versionName{destinationName{l.name.Namespace, l.name.Destination}, version, successor}
 	if c := h.carriers[k]; c != nil {
 		c.usedAt = h.mono
 		return c, nil
@@ -64,16 +71,12 @@ func (h *Host) carrier(l *laneState, version uint64) (*carried, error) {
 	if version == 0 {
 		return nil, &ConnectFailure{Class: "NOT_INSTALLED", Detail: "no version of the destination is known to this shard yet", Blocked: true}
 	}
-	d, ok, err := shard.GetDestination(h.opt.Store.Reader(), k.namespace, k.name, version)
-	if err == nil && !ok {
-		err = fmt.Errorf("%w: %s/%s version %d is pinned but not installed", shard.ErrCorrupt, k.namespace, k.name, version)
-	}
+	d, err := h.installedVersion(l, version)
 	if err != nil {
-		h.fail(err)
 		return nil, err
 	}
 	c := &carried{version: version, dest: d, usedAt: h.mono}
-	if c.target, err = h.opt.Carrier.Target(&c.dest); err != nil {
+	if c.target, err = h.openTarget(l, c, successor); err != nil {
 		return nil, &ConnectFailure{Class: "TARGET", Detail: plain(err), Blocked: true} // no waiting mends a definition
 	}
 	h.carriers[k] = c
@@ -82,16 +85,16 @@ func (h *Host) carrier(l *laneState, version uint64) (*carried, error) {
 
 // hold gives a connection to the target at hand for this version, at once, or starts making one and returns nil.
 func (h *Host) hold(t *target, version uint64) (*carried, Conn) {
-	for i, r := range t.ready {
-		if r.carried.version == version {
-			t.ready = append(t.ready[:i], t.ready[i+1:]...)
-			return r.carried, r.conn
-		}
-	}
 	c, err := h.carrier(t.lane, version)
 	if err != nil {
 		h.connectFailed(t, err)
 		return nil, nil
+	}
+	for i, r := range t.ready {
+		if r.carried == c {
+			t.ready = append(t.ready[:i], t.ready[i+1:]...)
+			return c, r.conn
+		}
 	}
 	t.version = version
 	if conn, ok := h.idleConn(t, c); ok {
@@ -113,15 +116,8 @@ func (h *Host) idleConn(t *target, c *carried) (Conn, bool) {
 
 // dialFor starts the readiness check of a target, under the version of its first due item.
 func (h *Host) dialFor(t *target) {
-	if err := h.refill(t); err != nil {
-		h.fail(err)
-		return
-	}
-	if len(t.win.heap) == 0 {
-		return
-	}
-	it := t.win.heap[0]
-	if it.version == 0 && !h.identify(it) {
+	it := h.firstDue(t)
+	if it == nil {
 		h.poke(t)
 		return
 	}
@@ -233,11 +229,7 @@ func (h *Host) dialsWait() bool {
 func (h *Host) dialOne(t *target, c *carried) {
 	fresh := t.readiness != lane.Ready
 	t.readiness = verifying(t.readiness)
-	t.dialing++
-	h.dialing++
-	if fresh {
-		h.dialingFresh++
-	}
+	h.countDial(t, fresh, 1)
 	c.users++
 	h.dials.Go(func() {
 		ctx, cancel := context.WithTimeout(h.base, connectTimeout)
@@ -247,6 +239,15 @@ func (h *Host) dialOne(t *target, c *carried) {
 			conn.Release()
 		}
 	})
+}
+
+// countDial takes a place among MaxConnecting, or with -1 frees it.
+func (h *Host) countDial(t *target, fresh bool, n int) {
+	t.dialing += n
+	h.dialing += n
+	if fresh {
+		h.dialingFresh += n
+	}
 }
 
 // verifying is the readiness while a connection is being made: what was BLOCKED is verified anew before it can be READY (B.4).
@@ -259,11 +260,7 @@ func verifying(r lane.Readiness) lane.Readiness {
 
 // dialled takes the result of one attempt to connect.
 func (h *Host) dialled(t *target, c *carried, fresh bool, conn Conn, err error) {
-	t.dialing--
-	h.dialing--
-	if fresh {
-		h.dialingFresh--
-	}
+	h.countDial(t, fresh, -1)
 	current := h.fairIDs[t.fairID] == t
 	switch {
 	case err != nil:
@@ -288,14 +285,18 @@ func (h *Host) connected(t *target) {
 	t.blockedBy = nil
 }
 
+func connectFailure(err error) (f *ConnectFailure) {
+	if !errors.As(err, &f) {
+		f = &ConnectFailure{Class: "CONNECT_FAILED", Detail: plain(err)}
+	}
+	return f
+}
+
 // connectFailed: no attempt is used up. The circuit counts it, unless the lane is BLOCKED, which no waiting helps (DESIGN 7), or nothing is known
 // against the target: this node was short of connections, or it has requests in flight. It may take only so many connections, and whether it is well
 // is what those requests tell. The next attempt then follows soon, since one connection that is closed makes room for another.
 func (h *Host) connectFailed(t *target, err error) {
-	var f *ConnectFailure
-	if !errors.As(err, &f) {
-		f = &ConnectFailure{Class: "CONNECT_FAILED", Detail: plain(err)}
-	}
+	f := connectFailure(err)
 	t.detail = f.Class + ": " + f.Detail
 	innocent := f.Local || t.inFlight > 0
 	switch {
@@ -306,7 +307,13 @@ func (h *Host) connectFailed(t *target, err error) {
 		t.readiness, t.blockedBy = lane.Recovering, nil
 	}
 	if t.notBefore <= h.mono { // several attempts that fail together are one failure
+		if t.pause == 0 {
+			t.downSince = h.mono
+		}
 		t.pause = min(max(2*t.pause, connectFirst), connectMost)
+		if t.lane.circuit.Adaptive && !f.Blocked {
+			t.pause = policy.TrialInterval(h.mono-t.downSince, connectMost)
+		}
 		if innocent {
 			t.pause = connectFirst
 		}

@@ -98,7 +98,8 @@ type destinationName struct{ namespace, name string }
 
 type versionName struct {
 	destinationName
-	version uint64
+	version   uint64
+	successor uint64 // supplies the credentials; 0: none
 }
 
 type laneTarget struct {

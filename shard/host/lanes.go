@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
@@ -25,6 +26,9 @@ type laneState struct {
 	maxBytes uint64         // the same of payload bytes, 0: no limit
 	rate     rateLimit
 	circuit  policy.Circuit
+	dedups   bool // the receiver promises a dedup window
+
+	successors map[uint64]uint64 // by pinned version; see Host.successor
 
 	inFlight  int    // connections in hand: claimed or sending
 	bytes     uint64 // payload bytes of those
@@ -64,7 +68,10 @@ type target struct {
 	failing  int    // returned outcomes that count against the circuit and are not yet in the state
 	throttle int    // the same for throttles
 	event    bool   // a lane event is in the log
+	waking   bool   // see shard.TargetRecord.Waking
 
+	trials trials
+	health health
 	dialer
 }
 
@@ -99,13 +106,15 @@ func (h *Host) update(l *laneState, rec *shard.LaneRecord) {
 	l.gate, l.control = rec.Gate, rec.ControlVersion
 	for _, t := range l.targets {
 		if stored := rec.Target(t.id); stored != nil {
-			t.circuit = stored.Circuit
+			h.circuitChanged(t, stored.Circuit)
+			t.waking = stored.Waking()
 		} else {
 			t.circuit, t.dropped = lane.CircuitState{}, true // so that nothing keeps it from finding its window empty
 		}
 		if told {
 			t.pause, t.notBefore = 0, 0 // an operator who resets or resumes a lane wants to see at once whether it works
 		}
+		h.continueWake(t)
 		h.poke(t)
 	}
 	d, ok, err := shard.NewestDestination(h.opt.Store.Reader(), l.name.Namespace, l.name.Destination)
@@ -123,7 +132,7 @@ func (h *Host) update(l *laneState, rec *shard.LaneRecord) {
 	l.newest, l.newestTo = d.Version, rec.TargetOf(d.TargetKey)
 	l.max, l.maxBytes = int(limits.MaxInFlight), limits.MaxBytesInFly
 	l.rate.set(limitRate(d.Limits.RatePerSecond, lanes)) // exact, where a rate does not divide evenly
-	l.circuit = d.Circuit
+	l.circuit, l.dedups = d.Circuit, d.Uncertainty.ReceiverDedupWindow > 0
 }
 
 // find returns the position that a target has in l.targets, or would have.
@@ -158,10 +167,11 @@ func (h *Host) addTarget(l *laneState, n shard.TargetID, position int) *target {
 		return nil // the state is ahead of the effect that named it, and its work is gone
 	}
 	h.nextFair++
-	t := &target{lane: l, id: n, fairID: h.nextFair, circuit: stored.Circuit, wakePos: -1}
+	t := &target{lane: l, id: n, fairID: h.nextFair, circuit: stored.Circuit, waking: stored.Waking(), wakePos: -1}
 	t.readiness = lane.Recovering
 	l.targets = slices.Insert(l.targets, position, t)
 	h.fairIDs[t.fairID] = t
+	h.continueWake(t)
 	return t
 }
 
@@ -193,7 +203,12 @@ func (h *Host) reloadLanes() {
 func (h *Host) installed(n destinationName) {
 	for _, l := range h.byName[n] {
 		l.era++
-		l.submitVersion = 0
+		l.submitVersion, l.successors = 0, nil
+		for _, t := range l.targets {
+			if h.follows(rules.LiveCredentials) {
+				t.pause, t.notBefore, t.health = 0, 0, health{} // the new version may correct what failed
+			}
+		}
 		h.reloadLane(l.id)
 	}
 	h.timers.trim.changed(n, h.mono)
@@ -232,6 +247,9 @@ func (h *Host) sweep() {
 func (h *Host) sweepLanes() (gone int) {
 	for id, l := range h.lanes {
 		h.forgetDropped(l)
+		for _, t := range l.targets {
+			h.continueWake(t)
+		}
 		if l.busy() {
 			l.usedAt = h.mono
 		} else if h.mono-l.usedAt >= laneIdle {

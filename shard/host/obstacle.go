@@ -112,7 +112,7 @@ func (l *laneState) tooLarge(size uint64) bool {
 func (h *Host) openObstacle(t *target) (Why, time.Duration) {
 	switch {
 	case h.stamp < t.circuit.OpenUntil:
-		return WhyCircuitOpen, h.when(t.circuit.OpenUntil)
+		return WhyCircuitOpen, h.awaitTrial(t)
 	case t.event || t.dialing > 0:
 		return WhyCircuitOpen, never
 	case len(t.ready) > 0:
@@ -120,6 +120,9 @@ func (h *Host) openObstacle(t *target) (Why, time.Duration) {
 		return WhyCircuitOpen, never
 	case t.notBefore > h.mono:
 		return WhyCircuitOpen, t.notBefore
+	}
+	if ok, at := h.healthy(t); !ok {
+		return WhyCircuitOpen, at
 	}
 	h.dialFor(t)
 	return WhyCircuitOpen, never
@@ -131,6 +134,9 @@ func (h *Host) trialObstacle(t *target) (Why, time.Duration) {
 	case t.trial != nil || t.event:
 		return WhyTrial, never
 	case !t.circuit.TrialInFlight:
+		if ok, at := h.healthy(t); !ok {
+			return WhyTrial, at
+		}
 		return WhySending, never
 	case h.stamp >= t.circuit.TrialDeadline && t.notBefore > h.mono:
 		return WhyTrial, t.notBefore // the log did not take the report

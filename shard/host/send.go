@@ -160,6 +160,15 @@ func (h *Host) charge(c *claim, side policy.SideEffect, disposition policy.Dispo
 	_, c.effect = policy.EffectOf(side, disposition)
 	if c.export {
 		_, c.effect = policy.ExportEffectOf(side, disposition)
+	} else {
+		refusal := policy.RefusalOf(c.target.lane.circuit, side, disposition, c.outcome.Evidence.ErrorClass)
+		if refusal != policy.NoRefusal {
+			c.effect = policy.CircuitFailure
+			if c.refused {
+				c.effect = policy.CircuitNone
+			}
+		}
+		c.target.trials.noteOutcome(c, refusal)
 	}
 	switch c.effect {
 	case policy.CircuitFailure:

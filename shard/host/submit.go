@@ -124,7 +124,7 @@ func (h *Host) claimNew(s *shard.Submit) *claim {
 	if why, _ := h.permitObstacle(l); why != WhySending || l.tooLarge(uint64(len(s.Payload))) {
 		return nil
 	}
-	carried := h.carriers[versionName{destinationName{s.Namespace, s.Destination}, l.newest}]
+	carried := h.carriers[versionName{destinationName{s.Namespace, s.Destination}, l.newest, 0}]
 	if carried == nil {
 		return nil
 	}

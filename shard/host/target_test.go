@@ -13,12 +13,13 @@ import (
 
 // request is one physical request a receiver saw.
 type request struct {
-	id         string
-	generation uint32
-	attempt    uint32
-	payload    string
-	at         time.Time
-	node       string
+	id          string
+	generation  uint32
+	attempt     uint32
+	payload     string
+	at          time.Time
+	node        string
+	credentials string
 }
 
 func (r request) key() string { return fmt.Sprintf("%s-%d#%d", r.id, r.generation, r.attempt) }
@@ -46,6 +47,7 @@ type receiver struct {
 
 	beforeGate time.Duration // a connection that is slow to reach its first byte
 	quiet      bool
+	health     func() error // nil: there is no health check
 
 	probe  func(n int, id string) ProbeResult // nil: it cannot be asked; n counts from 1
 	rules  policy.Probe
@@ -123,14 +125,25 @@ func (c *carrierFor) Target(d *shard.Destination) (Target, error) {
 	c.mu.Lock()
 	c.open++
 	c.mu.Unlock()
-	return &testTarget{c, r, d.Version}, nil
+	return &testTarget{c, r, d.Version, string(d.Target)}, nil
+}
+
+func (c *carrierFor) TargetWithCredentials(d, newer *shard.Destination) (Target, error) {
+	joined := *d
+	joined.Target = newer.Target
+	return c.Target(&joined)
 }
 
 type testTarget struct {
-	c       *carrierFor
-	r       *receiver
-	version uint64
+	c           *carrierFor
+	r           *receiver
+	version     uint64
+	credentials string
 }
+
+func (t *testTarget) ChecksHealth() bool { return t.r.health != nil }
+
+func (t *testTarget) CheckHealth(context.Context) error { return t.r.health() }
 
 func (t *testTarget) TryConn() (Conn, bool) {
 	t.r.mu.Lock()
@@ -234,7 +247,7 @@ func (c *testConn) Send(ctx context.Context, d *Delivery, gate func() error) sha
 	r := c.t.r
 	r.mu.Lock()
 	if !r.quiet {
-		r.requests = append(r.requests, request{d.MessageID, d.Generation, d.Attempt, string(d.Payload), time.Now(), c.t.c.node.name})
+		r.requests = append(r.requests, request{d.MessageID, d.Generation, d.Attempt, string(d.Payload), time.Now(), c.t.c.node.name, c.t.credentials})
 	}
 	n := len(r.requests)
 	r.inside++

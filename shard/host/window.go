@@ -195,6 +195,7 @@ func (h *Host) workArrived(e *shard.Effect) {
 	if t == nil {
 		return
 	}
+	t.trials.arrived = t.trials.arrived || e.Attempt == 1 && e.Due <= h.stamp.Add(MaxClockSkew)
 	j := job{e.Ref, e.Export}
 	if it := h.work[j]; it != nil && (it.claim != nil || it.target == t) {
 		if it.claim == nil {

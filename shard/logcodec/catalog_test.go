@@ -234,6 +234,7 @@ func normal(d *catalog.Destination) {
 		t.Spec = nil
 	}
 	d.Retry.Jitter %= 3
+	d.Retry.Preset %= 2
 	d.Uncertainty.OnUncertain %= 2
 	d.Uncertainty.WhenExhausted %= 2
 	if len(d.Retry.Schedule) == 0 {

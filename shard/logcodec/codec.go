@@ -59,6 +59,7 @@ func toLog(c shard.Command) (*logv1.Command, error) {
 	case *shard.Admit:
 		return &logv1.Command{Kind: &logv1.Command_Admit{Admit: &logv1.Admit{
 			Id: c.ID[:], Generation: c.Generation, Attempt: c.Attempt, RequestHash: c.RequestHash[:], Version: c.Version,
+			CredentialsVersion: c.CredentialsVersion,
 		}}}, nil
 	case *shard.RecordOutcome:
 		return &logv1.Command{Kind: &logv1.Command_RecordOutcome{RecordOutcome: &logv1.RecordOutcome{
@@ -165,7 +166,7 @@ func known(m proto.Message, values ...protoreflect.Enum) error {
 
 // knownPolicies refuses what this build does not know of the parts that both kinds of destination share.
 func knownPolicies(r *logv1.Retry, u *logv1.Uncertainty, c *logv1.Circuit) error {
-	return errors.Join(known(r, r.GetJitter()), known(u, u.GetOnUncertain(), u.GetWhenExhausted()), known(c))
+	return errors.Join(known(r, r.GetJitter(), r.GetPreset()), known(u, u.GetOnUncertain(), u.GetWhenExhausted()), known(c))
 }
 
 // idOf checks a message and the id in it.

@@ -103,7 +103,7 @@ func TestSamplesAreFull(t *testing.T) {
 		v := reflect.ValueOf(c).Elem()
 		for i := range v.NumField() {
 			// The samples are of version 7; TestRoundTrip covers the fields that came later.
-			if v.Field(i).IsZero() && !slices.Contains([]string{"TraceState", "Headers"}, v.Type().Field(i).Name) {
+			if v.Field(i).IsZero() && !slices.Contains([]string{"TraceState", "Headers", "CredentialsVersion"}, v.Type().Field(i).Name) {
 				t.Errorf("the sample of %T leaves out %s", c, v.Type().Field(i).Name)
 			}
 		}
@@ -160,6 +160,9 @@ func TestEnumNumbers(t *testing.T) {
 	check(logv1.LaneEventKind(shard.LaneConnectFailed), "LANE_EVENT_KIND_CONNECT_FAILED")
 	check(logv1.LaneEventKind(shard.LaneReadyToTry), "LANE_EVENT_KIND_READY_TO_TRY")
 	check(logv1.LaneEventKind(shard.LaneTrialOverdue), "LANE_EVENT_KIND_TRIAL_OVERDUE")
+	check(logv1.LaneEventKind(shard.LaneTryNow), "LANE_EVENT_KIND_TRY_NOW")
+	check(logv1.LaneEventKind(shard.LaneWake), "LANE_EVENT_KIND_WAKE")
+	check(logv1.RetryPreset(policy.PresetStandard), "RETRY_PRESET_STANDARD")
 	for a := shard.ActionPauseLane; a <= shard.ActionAbandonExport; a++ {
 		check(logv1.ControlAction(a), "CONTROL_ACTION_"+a.String())
 	}
@@ -222,6 +225,7 @@ func generators() map[string]func(t *rapid.T) shard.Command {
 			c := rapid.Make[shard.InstallDestination]().Draw(t, "command")
 			d := &c.Destination
 			d.Retry.Jitter %= 3
+			d.Retry.Preset %= 2
 			d.Uncertainty.OnUncertain %= 2
 			d.Uncertainty.WhenExhausted %= 2
 			if len(d.Target) == 0 {
@@ -257,7 +261,7 @@ func generators() map[string]func(t *rapid.T) shard.Command {
 		},
 		"event": func(t *rapid.T) shard.Command {
 			c := rapid.Make[shard.LaneEvent]().Draw(t, "command")
-			c.Event %= 4
+			c.Event %= 6
 			return &c
 		},
 		"control": func(t *rapid.T) shard.Command {

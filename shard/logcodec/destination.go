@@ -47,7 +47,7 @@ func installFromLog(m *logv1.InstallDestination) (*shard.InstallDestination, err
 func retryToLog(r policy.Retry) *logv1.Retry {
 	m := &logv1.Retry{
 		MaxAttempts: r.MaxAttempts, InitialBackoff: int64(r.InitialBackoff), MaxBackoff: int64(r.MaxBackoff), Multiplier: r.Multiplier,
-		Jitter: logv1.Jitter(r.Jitter), Lifetime: int64(r.Lifetime),
+		Jitter: logv1.Jitter(r.Jitter), Lifetime: int64(r.Lifetime), Preset: logv1.RetryPreset(r.Preset),
 	}
 	for _, s := range r.Schedule {
 		m.Schedule = append(m.Schedule, int64(s))
@@ -59,6 +59,7 @@ func retryFromLog(m *logv1.Retry) policy.Retry {
 	r := policy.Retry{
 		MaxAttempts: m.GetMaxAttempts(), InitialBackoff: duration(m.GetInitialBackoff()), MaxBackoff: duration(m.GetMaxBackoff()),
 		Multiplier: m.GetMultiplier(), Jitter: policy.Jitter(m.GetJitter()), Lifetime: duration(m.GetLifetime()),
+		Preset: policy.Preset(m.GetPreset()),
 	}
 	for _, s := range m.GetSchedule() {
 		r.Schedule = append(r.Schedule, duration(s))
@@ -84,6 +85,7 @@ func circuitToLog(c policy.Circuit) *logv1.Circuit {
 	return &logv1.Circuit{
 		FailureThreshold: c.FailureThreshold, OpenFor: int64(c.OpenFor), MaxOpenFor: int64(c.MaxOpenFor),
 		HalfOpenSuccesses: c.HalfOpenSuccesses, TrialTimeout: int64(c.TrialTimeout),
+		OnServerErrors: c.OnServerErrors, Adaptive: c.Adaptive,
 	}
 }
 
@@ -91,5 +93,6 @@ func circuitFromLog(m *logv1.Circuit) policy.Circuit {
 	return policy.Circuit{
 		FailureThreshold: m.GetFailureThreshold(), OpenFor: duration(m.GetOpenFor()), MaxOpenFor: duration(m.GetMaxOpenFor()),
 		HalfOpenSuccesses: m.GetHalfOpenSuccesses(), TrialTimeout: duration(m.GetTrialTimeout()),
+		OnServerErrors: m.GetOnServerErrors(), Adaptive: m.GetAdaptive(),
 	}
 }

@@ -225,6 +225,8 @@ func (r *reader) admit() *shard.Admit {
 			c.RequestHash, hashed = r.hash(kind), true
 		case 5:
 			c.Version = r.varint(kind, 1<<64-1)
+		case 6:
+			c.CredentialsVersion = r.varint(kind, 1<<64-1)
 		default:
 			r.ok = false
 		}

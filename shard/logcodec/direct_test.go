@@ -43,7 +43,10 @@ func frequent(t *rapid.T) shard.Command {
 		}
 		return c
 	case 1:
-		return &shard.Admit{ID: sampleID, Generation: u32("generation"), Attempt: u32("attempt"), RequestHash: hash, Version: rapid.Uint64().Draw(t, "version")}
+		return &shard.Admit{
+			ID: sampleID, Generation: u32("generation"), Attempt: u32("attempt"), RequestHash: hash, Version: rapid.Uint64().Draw(t, "version"),
+			CredentialsVersion: rapid.Uint64().Draw(t, "credentials"),
+		}
 	}
 	return &shard.RecordOutcome{ID: sampleID, Generation: u32("generation"), Attempt: u32("attempt"), Outcome: shard.Outcome{
 		SideEffect: policy.SideEffect(rapid.IntRange(0, 3).Draw(t, "side effect")), Disposition: policy.Disposition(rapid.IntRange(0, 7).Draw(t, "disposition")),

@@ -140,6 +140,7 @@ func (w *writer) admit(c *shard.Admit) {
 	w.varint(3, uint64(c.Attempt))
 	w.bytes(4, c.RequestHash[:])
 	w.varint(5, c.Version)
+	w.varint(6, c.CredentialsVersion)
 }
 
 func (w *writer) recordOutcome(c *shard.RecordOutcome) {

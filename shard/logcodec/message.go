@@ -71,7 +71,10 @@ func admitFromLog(m *logv1.Admit) (*shard.Admit, error) {
 		return nil, err
 	}
 	hash, err := hashOf(m.RequestHash)
-	return &shard.Admit{ID: id, Generation: m.Generation, Attempt: m.Attempt, RequestHash: hash, Version: m.Version}, err
+	return &shard.Admit{
+		ID: id, Generation: m.Generation, Attempt: m.Attempt, RequestHash: hash, Version: m.Version,
+		CredentialsVersion: m.CredentialsVersion,
+	}, err
 }
 
 func recordOutcomeFromLog(m *logv1.RecordOutcome) (*shard.RecordOutcome, error) {

@@ -28,9 +28,10 @@ type Model struct {
 	state        shard.Reader // after the entry at hand
 	broken       []error
 
-	version  rules.Version
-	nextRank map[modelLane]uint32             // of the next generation that the entry at hand replays
-	replayed map[modelReplay]*modelGeneration // the original generation of the message that was replayed last
+	version   rules.Version
+	published map[modelTarget]uint64           // index of the latest admission that was published
+	nextRank  map[modelLane]uint32             // of the next generation that the entry at hand replays
+	replayed  map[modelReplay]*modelGeneration // the original generation of the message that was replayed last
 }
 
 type modelLane struct {
@@ -84,15 +85,20 @@ type modelGeneration struct {
 	risk      bool              // an earlier one may have been delivered when it was made
 	last      *shard.Generation // as read after the entry before
 	export    *modelExport      // of its dead letter, if there is one
+
+	fromHead bool // its lifetime runs only while it is the head
+	isHead   bool // kept only with fromHead
 }
 
 type modelAttempt struct {
-	at      policy.Time
-	settled bool
-	details shard.Details // of its first outcome
-	effect  policy.SideEffect
-	beside  []policy.SideEffect // what was known of the earlier attempts when it was admitted
-	used    uint32              // what of the budget was gone then: settlements that count, and unknown attempts
+	at           policy.Time
+	settled      bool
+	settledIndex uint64
+	index        uint64        // of its admission
+	details      shard.Details // of its first outcome
+	effect       policy.SideEffect
+	beside       []policy.SideEffect // what was known of the earlier attempts when it was admitted
+	used         uint32              // what of the budget was gone then: settlements that count, and unknown attempts
 }
 
 // NewModel returns the model of an empty shard.
@@ -100,7 +106,8 @@ func NewModel() *Model {
 	return &Model{
 		destinations: map[string][]*shard.Destination{}, messages: map[shard.MessageID]*modelMessage{}, keys: map[modelKey]shard.MessageID{},
 		paused: map[modelLane]bool{}, closed: map[modelLane]bool{}, operations: map[string]modelOperation{},
-		version: rules.Oldest, nextRank: map[modelLane]uint32{}, replayed: map[modelReplay]*modelGeneration{},
+		published: map[modelTarget]uint64{},
+		version:   rules.Oldest, nextRank: map[modelLane]uint32{}, replayed: map[modelReplay]*modelGeneration{},
 	}
 }
 
@@ -118,6 +125,7 @@ func (m *Model) Step(e *shard.Entry, results []shard.Result, r shard.Reader) err
 		}
 		m.ordinal = uint32(i)
 		m.command(e, uint32(i), c, results[i])
+		m.startLifetimes()
 	}
 	if err := m.compare(r); err != nil {
 		return err
@@ -155,6 +163,8 @@ func (m *Model) command(e *shard.Entry, ordinal uint32, c shard.Command, r shard
 		m.exportOutcome(c, r)
 	case *shard.RaiseVersion:
 		m.version = max(m.version, rules.Version(c.To))
+	case *shard.LaneEvent:
+		m.laneEvent(c)
 	case *shard.Trim:
 		m.trims = true
 	}

@@ -39,7 +39,8 @@ func (m *Model) admit(c *shard.Admit, r shard.Result) {
 		m.fail("%s-%d was admitted beside an attempt in flight", name, g.number)
 	}
 	m.orderOfAdmission(msg, g)
-	a := &modelAttempt{at: m.clock, used: g.charged + uint32(unknown)}
+	m.credentials(c, g)
+	a := &modelAttempt{at: m.clock, index: m.entry.Index, used: g.charged + uint32(unknown)}
 	for _, earlier := range g.attempts {
 		a.beside = append(a.beside, earlier.effect)
 	}
@@ -79,7 +80,7 @@ func (g *modelGeneration) attempt(n uint32) *modelAttempt {
 }
 
 func (m *Model) outcome(c *shard.RecordOutcome, r shard.Result) {
-	_, g := m.find(c.ID, c.Generation)
+	msg, g := m.find(c.ID, c.Generation)
 	if g == nil || c.Generation == 0 || g.attempt(c.Attempt) == nil {
 		m.mustReject("outcome", r)
 		return
@@ -102,6 +103,7 @@ func (m *Model) outcome(c *shard.RecordOutcome, r shard.Result) {
 	if !g.state.Terminal() && effect == policy.NotPublished {
 		g.charge(disposition)
 	}
+	m.attribute(msg, g, c, effect)
 	a.settled, a.effect, a.details = true, effect, c.Outcome.Evidence.Details
 	g.state, g.touched = r.State, true
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 )
@@ -53,7 +54,7 @@ func keyOf(c *shard.Submit) modelKey {
 func (m *Model) addGeneration(msg *modelMessage, d *shard.Destination, deliverAt, expireAt policy.Time, index uint64, ordinal uint32) *modelGeneration {
 	g := &modelGeneration{
 		number: uint32(len(msg.gens)) + 1, pinned: d, deliverAt: max(deliverAt, m.clock), expireAt: expireAt, index: index, ordinal: ordinal,
-		state: shard.StateScheduled, touched: true,
+		state: shard.StateScheduled, touched: true, fromHead: msg.submit.OrderingKey != "" && d.Retry.Preset != policy.PresetNone,
 	}
 	g.deadline = g.deliverAt.Add(max(d.Retry.Lifetime, 0))
 	if expireAt != 0 {
@@ -88,7 +89,8 @@ func (m *Model) expectSubmit(c *shard.Submit) (want string, first shard.MessageI
 		return "SUBMIT_BY_PASSED", first
 	case d == nil || d.Deleted:
 		return "DESTINATION_NOT_FOUND", first
-	case c.OrderingKey != "" && d.Uncertainty.OnUncertain == policy.UncertainRetry && d.Uncertainty.ReceiverDedupWindow == 0:
+	case c.OrderingKey != "" && d.Uncertainty.OnUncertain == policy.UncertainRetry && d.Uncertainty.ReceiverDedupWindow == 0 &&
+		!m.version.Has(rules.OrderedAtLeastOnce):
 		return "ORDERING_KEY_NOT_SUPPORTED", first
 	case !m.windowIsLegal(c.DeliverAt, c.ExpireAt):
 		return "INVALID_DELIVERY_WINDOW", first

@@ -136,6 +136,9 @@ func (m *Model) generation(msg *modelMessage, g *modelGeneration, v shard.Genera
 	if got.State != g.state {
 		m.fail("%s-%d is %s, its commands left it %s", id, g.number, got.State, g.state)
 	}
+	if g.fromHead && g.state.Terminal() {
+		g.deadline = got.Deadline // one command may have made it the head and ended it
+	}
 	if got.DeliverAt != g.deliverAt || got.Deadline != g.deadline || got.DestinationVersion != g.pinned.Version {
 		m.fail("%s-%d: window [%d, %d) of version %d, want [%d, %d) of %d", id, g.number, got.DeliverAt, got.Deadline, got.DestinationVersion, g.deliverAt, g.deadline, g.pinned.Version)
 	}

@@ -74,6 +74,9 @@ func (t *Traffic) Next(r shard.Reader) (*shard.Entry, error) {
 			break // what was trimmed shows only after the entry, so nothing follows in it
 		}
 	}
+	if t.raised() {
+		t.withOutageRules(e)
+	}
 	return t.withRaise(e), nil
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/internal/adapter/kinds"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/auth"
@@ -42,7 +43,7 @@ func NewDestinationService(
 
 // ApplyDestination registers a destination or its next version. When it answers, every shard that can hold its lanes knows the version.
 func (s *DestinationService) ApplyDestination(ctx context.Context, m *sealanev1.ApplyDestinationRequest) (*sealanev1.ApplyDestinationResponse, error) {
-	spec, err := s.spec(m)
+	spec, err := s.spec(ctx, m)
 	if err == nil {
 		err = s.secrets(auth.NamespaceOf(ctx), &spec)
 	}
@@ -55,17 +56,22 @@ func (s *DestinationService) ApplyDestination(ctx context.Context, m *sealanev1.
 	if err := s.installer.NotClosed(ctx, auth.NamespaceOf(ctx), spec.Name); err != nil {
 		return nil, apierr.Response(err)
 	}
+	warnings, err := s.warnings(auth.NamespaceOf(ctx), &spec)
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
 	v, changed, err := s.installer.Apply(ctx, auth.NamespaceOf(ctx), spec)
 	if err != nil {
 		return nil, apierr.Response(err)
 	}
 	return &sealanev1.ApplyDestinationResponse{
 		Name: v.Spec.Name, Version: uint32(v.Version), Unchanged: !changed, CreatedAt: convert.Timestamp(v.CreatedAt),
+		Warnings: warnings, RetrySpan: convert.RetrySpan(&spec),
 	}, nil
 }
 
 // spec reads and checks a definition; every problem is reported, by field.
-func (s *DestinationService) spec(m *sealanev1.ApplyDestinationRequest) (catalog.Destination, error) {
+func (s *DestinationService) spec(ctx context.Context, m *sealanev1.ApplyDestinationRequest) (catalog.Destination, error) {
 	d := m.GetDestination()
 	if d == nil {
 		return catalog.Destination{}, apierr.Invalid("destination", "is required")
@@ -80,7 +86,9 @@ func (s *DestinationService) spec(m *sealanev1.ApplyDestinationRequest) (catalog
 	case m.GetName() != "" && m.GetName() != spec.Name:
 		return spec, apierr.Invalid("name", "is %q in the path and %q in the definition", request.Clipped(m.GetName()), request.Clipped(spec.Name))
 	}
-	spec = spec.WithDefaults()
+	if spec, err = s.withDefaults(ctx, spec, convert.GivenIn(d)); err != nil {
+		return spec, err
+	}
 	var c request.Checker
 	for _, p := range spec.Validate(s.groups.Cluster.Shards) {
 		c.Fail(p.Field, "%s", p.Reason)
@@ -89,6 +97,46 @@ func (s *DestinationService) spec(m *sealanev1.ApplyDestinationRequest) (catalog
 		c.Fail("lane.max_bytes_in_flight", "gives each slot %d bytes, must be at least the payload limit of %d", share, s.cfg.MaxPayloadBytes)
 	}
 	return spec, c.Err()
+}
+
+// withDefaults fills in the defaults of the cluster's apply version, and refuses policies that need a newer one.
+func (s *DestinationService) withDefaults(ctx context.Context, d catalog.Destination, given catalog.Given) (catalog.Destination, error) {
+	status, err := s.upgrader.Settle(ctx)
+	switch u := d.Uncertainty; {
+	case err != nil:
+	case status.Features.Has(rules.OutagePolicies):
+		return d.WithOutageDefaults(given), nil
+	case d.Retry.Preset != policy.PresetNone:
+		err = status.Require(rules.OutagePolicies, "retry.preset")
+	case d.Circuit.OnServerErrors:
+		err = status.Require(rules.OutagePolicies, "circuit.on_server_errors")
+	case u.OnUncertain == policy.UncertainRetry && u.AcceptDuplicates && u.MaxRetries == 0:
+		err = status.Require(rules.OutagePolicies, "uncertainty.accept_duplicates without max_retries")
+	}
+	return d.WithDefaults(), err
+}
+
+// warnings lists what is legal and probably not intended. Only encrypted secrets are read: the caller supplied those.
+func (s *DestinationService) warnings(namespace string, d *catalog.Destination) ([]string, error) {
+	target, err := kinds.TargetOf(d)
+	if err != nil {
+		return nil, err
+	}
+	return append(target.Warnings(func(ref catalog.SecretRef) (string, bool) {
+		if ref.Encrypted == "" {
+			return "", false
+		}
+		value, err := s.decrypt(namespace, ref)
+		return value, err == nil
+	}), d.Warnings()...), nil
+}
+
+func (s *DestinationService) decrypt(namespace string, ref catalog.SecretRef) (string, error) {
+	ring, err := auth.ClusterKeys(s.cfg.ClusterKey)
+	if err != nil {
+		return "", err
+	}
+	return ring.Open(namespace, ref.Encrypted)
 }
 
 // notYours says what a namespace may name in place of another's secret.
@@ -114,10 +162,7 @@ func (s *DestinationService) secrets(namespace string, d *catalog.Destination) e
 		if ref.Encrypted == "" {
 			return
 		}
-		ring, err := auth.ClusterKeys(s.cfg.ClusterKey)
-		if err == nil {
-			_, err = ring.Open(namespace, ref.Encrypted)
-		}
+		_, err := s.decrypt(namespace, ref)
 		if errors.Is(err, secret.ErrSealed) {
 			c.Fail(field, "cannot be opened: it is damaged, its key is not among the node's cluster keys, or it was made for another namespace")
 		} else if err != nil {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/sealane/sealane/catalog"
@@ -41,7 +42,7 @@ func DestinationSpec(d *sealanev1.Destination) (catalog.Destination, error) {
 		out.Circuit = policy.Circuit{
 			FailureThreshold: c.GetFailureThreshold(), OpenFor: r.Duration("circuit.open_for", c.GetOpenFor()),
 			MaxOpenFor: r.Duration("circuit.max_open_for", c.GetMaxOpenFor()), HalfOpenSuccesses: c.GetHalfOpenSuccesses(),
-			TrialTimeout: r.Duration("circuit.trial_timeout", c.GetTrialTimeout()),
+			TrialTimeout: r.Duration("circuit.trial_timeout", c.GetTrialTimeout()), OnServerErrors: c.GetOnServerErrors(),
 		}
 	}
 	if l := d.GetDeadLetter(); l != nil {
@@ -74,6 +75,13 @@ func (r *specReader) retry(p *sealanev1.RetryPolicy) policy.Retry {
 	}
 	if zeroBackoff && len(out.Schedule) == 0 {
 		out.Schedule = []time.Duration{0} // no wait at all, which the backoff cannot say since its zero means the default
+	}
+	switch p.GetPreset() {
+	case sealanev1.RetryPreset_RETRY_PRESET_UNSPECIFIED:
+	case sealanev1.RetryPreset_standard:
+		out.Preset = policy.PresetStandard
+	default:
+		r.Fail("retry.preset", "is %d, want standard", int32(p.GetPreset()))
 	}
 	switch p.GetJitter() {
 	case sealanev1.Jitter_JITTER_UNSPECIFIED, sealanev1.Jitter_full:
@@ -131,12 +139,31 @@ func DestinationOf(v *catalog.Version) (*sealanev1.Destination, error) {
 		Retention:  durationpb.New(d.Retention), IdempotencyWindow: durationpb.New(d.IdempotencyWindow), Version: uint32(v.Version),
 		CreatedAt: Timestamp(v.CreatedAt), Namespace: v.Namespace, CreatedBy: v.CreatedBy,
 	}
+	if d.Circuit.Adaptive {
+		out.Circuit.OpenFor = nil
+	}
+	if d.Circuit.OnServerErrors || d.Retry.Preset != policy.PresetNone {
+		out.Circuit.OnServerErrors = proto.Bool(d.Circuit.OnServerErrors)
+	}
+	out.RetrySpan = RetrySpan(d)
 	if d.DeadLetter.Export != "" {
 		out.DeadLetter.Export = &sealanev1.DeadLetterExportPolicy{Destination: d.DeadLetter.Export, MaxAttempts: d.DeadLetter.ExportAttempts}
 	}
 	target.Show(out)
 	out.TargetDescription = kinds.Describe(target.LaneKey())
 	return out, nil
+}
+
+// RetrySpan is how long a destination retries a message that keeps failing.
+func RetrySpan(d *catalog.Destination) *durationpb.Duration {
+	span, _ := d.Retry.Span()
+	return durationpb.New(span)
+}
+
+// GivenIn tells what a definition sets explicitly.
+func GivenIn(d *sealanev1.Destination) catalog.Given {
+	c := d.GetCircuit()
+	return catalog.Given{Retry: proto.Size(d.GetRetry()) > 0, OnServerErrors: c != nil && c.OnServerErrors != nil}
 }
 
 func retryOf(p *policy.Retry) *sealanev1.RetryPolicy {
@@ -148,6 +175,9 @@ func retryOf(p *policy.Retry) *sealanev1.RetryPolicy {
 	}
 	if len(p.Schedule) == 0 {
 		out.InitialBackoff = durationpb.New(p.InitialBackoff)
+	}
+	if p.Preset == policy.PresetStandard {
+		out.Preset = sealanev1.RetryPreset_standard
 	}
 	switch p.Jitter {
 	case policy.JitterEqual:

@@ -119,6 +119,7 @@ func circuitText(l *sealanev1.Lane, clock policy.Time) string {
 	for _, t := range l.Targets {
 		c := t.Circuit
 		switch {
+		case t.OldestDueAt == nil && t.InFlight == 0 && len(l.Targets) > 1: // nothing waits for this one
 		case c.Phase == sealanev1.CircuitPhase_OPEN && c.OpenUntil != nil:
 			return fmt.Sprintf("the circuit of %s is open (%s, last %s) until %s%s, then it is tried", t.Description, c.Reason, c.LastErrorClass,
 				c.OpenUntil.AsTime().UTC().Format(time.RFC3339), in(c.OpenUntil.AsTime(), clock))

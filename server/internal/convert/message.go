@@ -59,6 +59,9 @@ func generationOf(v *shard.GenerationView, number uint16) *sealanev1.Generation 
 		FirstAdmittedAt: Timestamp(g.FirstAdmittedAt), EndedAt: Timestamp(g.TerminalAt), EndedPosition: PositionText(number, g.TerminalIndex),
 		FirstErrorClass: g.FirstErrorClass, LastErrorClass: g.LastErrorClass,
 	}
+	if !g.HasDeadline() {
+		out.Deadline = nil
+	}
 	if g.DeadlineByLifetime {
 		out.DeadlineReason = sealanev1.DeadlineReason_LIFETIME
 	}
@@ -94,7 +97,7 @@ func AttemptOf(a *shard.Attempt, number uint16) *sealanev1.Attempt {
 		Owner:         &sealanev1.OwnerEpoch{Node: a.Owner.Node, BootId: fmt.Sprintf("%016x", a.Owner.Boot), Term: a.Owner.Term},
 		RequestSha256: hex.EncodeToString(a.RequestHash[:]), Deadline: Timestamp(a.Deadline), Work: sealanev1.Work_Value(a.Work),
 		HalfOpenTrial: a.Trial, DuplicateSafe: a.DuplicateSafe, SideEffect: sealanev1.SideEffect_Value(a.SideEffect), Decision: a.Decision,
-		NextAttemptAt: Timestamp(a.NextAt),
+		NextAttemptAt: Timestamp(a.NextAt), CredentialsVersion: uint32(a.CredentialsVersion), FailedAlone: a.FailedAlone,
 	}
 	if a.Settled {
 		out.Outcome = outcomeOf(a, number)

@@ -65,7 +65,18 @@ func SecretsOf(clusterKey string) func(namespace string, ref catalog.SecretRef) 
 
 // Target opens the target of a destination version.
 func (c *Carrier) Target(d *shard.Destination) (host.Target, error) {
-	t, err := c.adapters.OpenSource(d.Adapter, delivery.Source{Namespace: d.Namespace, Spec: d.Target})
+	return c.open(d, nil)
+}
+
+var _ host.CredentialCarrier = (*Carrier)(nil)
+
+// TargetWithCredentials opens the target of a version with the credentials of a newer one.
+func (c *Carrier) TargetWithCredentials(d, newer *shard.Destination) (host.Target, error) {
+	return c.open(d, newer.Target)
+}
+
+func (c *Carrier) open(d *shard.Destination, credentials []byte) (host.Target, error) {
+	t, err := c.adapters.OpenSource(d.Adapter, delivery.Source{Namespace: d.Namespace, Spec: d.Target, Credentials: credentials})
 	if err != nil {
 		return nil, err
 	}
@@ -91,11 +102,31 @@ func (c carried) Connect(ctx context.Context) (host.Conn, error) {
 	if err == nil {
 		return carriedConn{conn}, nil
 	}
+	return nil, connectFailure(err)
+}
+
+// ChecksHealth reports whether the destination describes a health check.
+func (c carried) ChecksHealth() bool {
+	checker, ok := c.target.(delivery.HealthChecker)
+	return ok && checker.ChecksHealth()
+}
+
+// CheckHealth asks the receiver whether it is up.
+func (c carried) CheckHealth(ctx context.Context) error {
+	if checker, ok := c.target.(delivery.HealthChecker); ok {
+		if err := checker.CheckHealth(ctx); err != nil {
+			return connectFailure(err)
+		}
+	}
+	return nil
+}
+
+func connectFailure(err error) error {
 	var failed *delivery.ConnectError
 	if errors.As(err, &failed) {
-		return nil, &host.ConnectFailure{Class: failed.Class, Detail: failed.Detail, Blocked: failed.Blocked, Local: failed.Local}
+		return &host.ConnectFailure{Class: failed.Class, Detail: failed.Detail, Blocked: failed.Blocked, Local: failed.Local}
 	}
-	return nil, &host.ConnectFailure{Class: "CONNECT_FAILED", Detail: delivery.Clean(err.Error())}
+	return &host.ConnectFailure{Class: "CONNECT_FAILED", Detail: delivery.Clean(err.Error())}
 }
 
 func (c carried) RequestHash(d *host.Delivery) [32]byte {

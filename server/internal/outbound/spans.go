@@ -47,6 +47,7 @@ func (t *tracedTarget) Connect(ctx context.Context) (host.Conn, error) {
 }
 
 var _ host.Prober = (*tracedTarget)(nil) // the host asks whether a target is one
+var _ host.HealthChecker = (*tracedTarget)(nil)
 
 type tracedConn struct {
 	host.Conn

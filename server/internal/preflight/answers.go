@@ -102,6 +102,8 @@ func (p *preflight) withinPolicy() (*sealanev1.PreflightAnswer, error) {
 		return p.say(q, sealanev1.PreflightVerdict_NOT_APPLICABLE, []uint64{g.TerminalIndex}, "It has ended; a replay gets a fresh budget and a fresh lifetime."), nil
 	case g.State.Terminal():
 		return p.say(q, sealanev1.PreflightVerdict_NO, []uint64{g.TerminalIndex}, "Generation %d has ended %s.", g.Number, g.State), nil
+	case !g.HasDeadline():
+		return p.say(q, sealanev1.PreflightVerdict_YES, made, "Its lifetime starts when it becomes the head of its ordering key."), nil
 	case g.Deadline <= p.v.Now:
 		return p.say(q, sealanev1.PreflightVerdict_NO, made, "Its admission window closed at %s.", until), nil
 	case known && used >= d.Retry.MaxAttempts:

@@ -56,11 +56,18 @@ func LaneOf(ctx context.Context, v *read.View, l *shard.LaneRecord) (*sealanev1.
 		oldest = min(oldest, due)
 		out.Targets = append(out.Targets, t)
 		if known && l.Targets[i].Key == d.TargetKey {
-			out.Readiness, out.Blocked = t.Readiness, t.Blocked
+			out.Readiness, out.Blocked, t.Current = t.Readiness, t.Blocked, true
 		}
 	}
 	if oldest < policy.MaxTime {
 		out.OldestDueAt = convert.Timestamp(oldest)
+	}
+	behind, head, err := shard.BehindUncertain(v.State, l)
+	if err != nil {
+		return nil, err
+	}
+	if behind > 0 {
+		out.BehindUncertain, out.UncertainHead = behind, head.ID.String()
 	}
 	out.HoldExplanation = convert.HoldText(out, v.Now)
 	if v.Paused() {

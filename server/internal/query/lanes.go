@@ -207,10 +207,12 @@ func (l *laneLister) keep(lane *sealanev1.Lane) bool {
 }
 
 func troubled(lane *sealanev1.Lane) bool {
-	if lane.Gate != sealanev1.Gate_OPEN {
+	if lane.Gate != sealanev1.Gate_OPEN || lane.BehindUncertain > 0 {
 		return true
 	}
 	return slices.ContainsFunc(lane.Targets, func(t *sealanev1.LaneTarget) bool {
-		return t.Blocked != nil || t.Readiness == sealanev1.Readiness_BLOCKED || t.Circuit.GetPhase() != sealanev1.CircuitPhase_CLOSED
+		inUse, phase := t.OldestDueAt != nil || t.InFlight > 0, t.Circuit.GetPhase()
+		failing := t.Blocked != nil || t.Readiness == sealanev1.Readiness_BLOCKED || phase == sealanev1.CircuitPhase_OPEN
+		return failing && (inUse || t.Current) || inUse && phase == sealanev1.CircuitPhase_HALF_OPEN
 	})
 }

@@ -77,7 +77,12 @@ type Lane struct {
 	// has at most one for a destination. Its numbers are those of exports that are not settled.
 	Exports bool `protobuf:"varint,25,opt,name=exports,proto3" json:"exports,omitempty"`
 	// Dead letters of this lane that are held: retention and purge leave them alone until their export is settled.
-	Held          uint64 `protobuf:"varint,26,opt,name=held,proto3" json:"held,omitempty"`
+	Held uint64 `protobuf:"varint,26,opt,name=held,proto3" json:"held,omitempty"`
+	// Messages that wait behind an UNCERTAIN head of their ordering key which will not be retried unless it is resolved.
+	// Only the lane's first 50 000 ordered messages are examined.
+	BehindUncertain uint64 `protobuf:"varint,27,opt,name=behind_uncertain,json=behindUncertain,proto3" json:"behind_uncertain,omitempty"`
+	// Message ID of the one such head that holds up the most.
+	UncertainHead string `protobuf:"bytes,28,opt,name=uncertain_head,json=uncertainHead,proto3" json:"uncertain_head,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -292,6 +297,20 @@ func (x *Lane) GetHeld() uint64 {
 		return x.Held
 	}
 	return 0
+}
+
+func (x *Lane) GetBehindUncertain() uint64 {
+	if x != nil {
+		return x.BehindUncertain
+	}
+	return 0
+}
+
+func (x *Lane) GetUncertainHead() string {
+	if x != nil {
+		return x.UncertainHead
+	}
+	return ""
 }
 
 // Terminal generations of a lane that are still kept, by state.
@@ -632,8 +651,10 @@ type LaneTarget struct {
 	OldestDueAt *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=oldest_due_at,json=oldestDueAt,proto3" json:"oldest_due_at,omitempty"`
 	// The newest destination version that names this target, from 1.
 	DestinationVersion uint32 `protobuf:"varint,8,opt,name=destination_version,json=destinationVersion,proto3" json:"destination_version,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// New messages go to this target.
+	Current       bool `protobuf:"varint,9,opt,name=current,proto3" json:"current,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LaneTarget) Reset() {
@@ -722,6 +743,13 @@ func (x *LaneTarget) GetDestinationVersion() uint32 {
 	return 0
 }
 
+func (x *LaneTarget) GetCurrent() bool {
+	if x != nil {
+		return x.Current
+	}
+	return false
+}
+
 // A target's circuit. Persisted; survives failover.
 type Circuit struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -729,7 +757,7 @@ type Circuit struct {
 	Phase CircuitPhase_Value `protobuf:"varint,1,opt,name=phase,proto3,enum=sealane.v1.CircuitPhase_Value" json:"phase,omitempty"`
 	// Lane-level failures and unknowns in a row.
 	ConsecutiveFailures uint32 `protobuf:"varint,2,opt,name=consecutive_failures,json=consecutiveFailures,proto3" json:"consecutive_failures,omitempty"`
-	// Openings since it was last closed; each doubles the open time.
+	// Openings since it was last closed.
 	Openings uint32 `protobuf:"varint,3,opt,name=openings,proto3" json:"openings,omitempty"`
 	// OPEN: not before this time. Time alone never closes it.
 	OpenUntil *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=open_until,json=openUntil,proto3" json:"open_until,omitempty"`
@@ -872,7 +900,7 @@ var File_sealane_v1_lane_proto protoreflect.FileDescriptor
 const file_sealane_v1_lane_proto_rawDesc = "" +
 	"\n" +
 	"\x15sealane/v1/lane.proto\x12\n" +
-	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17sealane/v1/states.proto\"\xe9\a\n" +
+	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17sealane/v1/states.proto\"\xbb\b\n" +
 	"\x04Lane\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12 \n" +
 	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x12\n" +
@@ -903,7 +931,9 @@ const file_sealane_v1_lane_proto_rawDesc = "" +
 	"created_at\x18\x17 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12-\n" +
 	"\x06limits\x18\x18 \x01(\v2\x15.sealane.v1.LaneShareR\x06limits\x12\x18\n" +
 	"\aexports\x18\x19 \x01(\bR\aexports\x12\x12\n" +
-	"\x04held\x18\x1a \x01(\x04R\x04held\"\xd6\x01\n" +
+	"\x04held\x18\x1a \x01(\x04R\x04held\x12)\n" +
+	"\x10behind_uncertain\x18\x1b \x01(\x04R\x0fbehindUncertain\x12%\n" +
+	"\x0euncertain_head\x18\x1c \x01(\tR\runcertainHead\"\xd6\x01\n" +
 	"\bLaneKept\x12\x1c\n" +
 	"\tdelivered\x18\x01 \x01(\x04R\tdelivered\x12#\n" +
 	"\rdead_lettered\x18\x02 \x01(\x04R\fdeadLettered\x12\x1c\n" +
@@ -929,7 +959,7 @@ const file_sealane_v1_lane_proto_rawDesc = "" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\x12\x1a\n" +
 	"\bexpected\x18\x03 \x01(\tR\bexpected\x12\x14\n" +
 	"\x05found\x18\x04 \x01(\tR\x05found\x120\n" +
-	"\x05since\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\"\x8b\x03\n" +
+	"\x05since\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\"\xa5\x03\n" +
 	"\n" +
 	"LaneTarget\x12 \n" +
 	"\vdescription\x18\x01 \x01(\tR\vdescription\x129\n" +
@@ -939,7 +969,8 @@ const file_sealane_v1_lane_proto_rawDesc = "" +
 	"\x04hold\x18\x05 \x01(\x0e2\x1a.sealane.v1.SendHold.ValueR\x04hold\x12\x1b\n" +
 	"\tin_flight\x18\x06 \x01(\rR\binFlight\x12>\n" +
 	"\roldest_due_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\voldestDueAt\x12/\n" +
-	"\x13destination_version\x18\b \x01(\rR\x12destinationVersion\"\xa5\x04\n" +
+	"\x13destination_version\x18\b \x01(\rR\x12destinationVersion\x12\x18\n" +
+	"\acurrent\x18\t \x01(\bR\acurrent\"\xa5\x04\n" +
 	"\aCircuit\x124\n" +
 	"\x05phase\x18\x01 \x01(\x0e2\x1e.sealane.v1.CircuitPhase.ValueR\x05phase\x121\n" +
 	"\x14consecutive_failures\x18\x02 \x01(\rR\x13consecutiveFailures\x12\x1a\n" +

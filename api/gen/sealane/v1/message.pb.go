@@ -519,6 +519,7 @@ type Generation struct {
 	// The client's end of the admission window; absent where none was set.
 	ExpireAt *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=expire_at,json=expireAt,proto3" json:"expire_at,omitempty"`
 	// End of the admission window: the earlier of expire_at and the end of the lifetime.
+	// Under a retry preset, an ordered message's lifetime starts when it becomes the head. Until then only expire_at counts.
 	Deadline *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=deadline,proto3" json:"deadline,omitempty"`
 	// Which of the two set the deadline.
 	DeadlineReason DeadlineReason_Value `protobuf:"varint,12,opt,name=deadline_reason,json=deadlineReason,proto3,enum=sealane.v1.DeadlineReason_Value" json:"deadline_reason,omitempty"`
@@ -540,7 +541,7 @@ type Generation struct {
 	AttemptsInFlight uint32 `protobuf:"varint,20,opt,name=attempts_in_flight,json=attemptsInFlight,proto3" json:"attempts_in_flight,omitempty"`
 	// Whether more than one attempt can have taken effect. Only ever rises.
 	PossibleDuplicate bool `protobuf:"varint,21,opt,name=possible_duplicate,json=possibleDuplicate,proto3" json:"possible_duplicate,omitempty"`
-	// A message ahead of it under the same ordering key was given up while an attempt of that was unknown.
+	// A message ahead of it under the same ordering key ended while an unknown attempt of it could still take effect.
 	OrderAfterUnknown bool `protobuf:"varint,22,opt,name=order_after_unknown,json=orderAfterUnknown,proto3" json:"order_after_unknown,omitempty"`
 	// It is the head of its ordering key: those behind it wait.
 	OrderHead bool `protobuf:"varint,23,opt,name=order_head,json=orderHead,proto3" json:"order_head,omitempty"`
@@ -832,7 +833,11 @@ type Attempt struct {
 	// The time of the next attempt where the decision was a retry.
 	NextAttemptAt *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=next_attempt_at,json=nextAttemptAt,proto3" json:"next_attempt_at,omitempty"`
 	// Evidence that came after the outcome, oldest first.
-	Resolutions   []*Resolution `protobuf:"bytes,14,rep,name=resolutions,proto3" json:"resolutions,omitempty"`
+	Resolutions []*Resolution `protobuf:"bytes,14,rep,name=resolutions,proto3" json:"resolutions,omitempty"`
+	// The newer destination version that supplied its credentials; 0 if they were those of the pinned version.
+	CredentialsVersion uint32 `protobuf:"varint,15,opt,name=credentials_version,json=credentialsVersion,proto3" json:"credentials_version,omitempty"`
+	// It was refused while other messages were published, so it used the message's budget despite its disposition.
+	FailedAlone   bool `protobuf:"varint,16,opt,name=failed_alone,json=failedAlone,proto3" json:"failed_alone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -963,6 +968,20 @@ func (x *Attempt) GetResolutions() []*Resolution {
 		return x.Resolutions
 	}
 	return nil
+}
+
+func (x *Attempt) GetCredentialsVersion() uint32 {
+	if x != nil {
+		return x.CredentialsVersion
+	}
+	return 0
+}
+
+func (x *Attempt) GetFailedAlone() bool {
+	if x != nil {
+		return x.FailedAlone
+	}
+	return false
 }
 
 // A process and the leadership under which it acted.
@@ -1720,7 +1739,7 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\x11first_error_class\x18\x1b \x01(\tR\x0ffirstErrorClass\x12(\n" +
 	"\x10last_error_class\x18\x1c \x01(\tR\x0elastErrorClass\x12\x1e\n" +
 	"\vgiven_up_by\x18\x1d \x01(\tR\tgivenUpBy\x12/\n" +
-	"\battempts\x18\x1e \x03(\v2\x13.sealane.v1.AttemptR\battempts\"\x9b\x05\n" +
+	"\battempts\x18\x1e \x03(\v2\x13.sealane.v1.AttemptR\battempts\"\xef\x05\n" +
 	"\aAttempt\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12;\n" +
 	"\vadmitted_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
@@ -1738,7 +1757,9 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"sideEffect\x12\x1a\n" +
 	"\bdecision\x18\f \x01(\tR\bdecision\x12B\n" +
 	"\x0fnext_attempt_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\rnextAttemptAt\x128\n" +
-	"\vresolutions\x18\x0e \x03(\v2\x16.sealane.v1.ResolutionR\vresolutions\"M\n" +
+	"\vresolutions\x18\x0e \x03(\v2\x16.sealane.v1.ResolutionR\vresolutions\x12/\n" +
+	"\x13credentials_version\x18\x0f \x01(\rR\x12credentialsVersion\x12!\n" +
+	"\ffailed_alone\x18\x10 \x01(\bR\vfailedAlone\"M\n" +
 	"\n" +
 	"OwnerEpoch\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x17\n" +

@@ -321,7 +321,7 @@ const (
 	Disposition_MESSAGE_RETRIABLE Disposition_Value = 2
 	// About this message; no later attempt will succeed.
 	Disposition_MESSAGE_PERMANENT Disposition_Value = 3
-	// About the target; no message would have passed. Does not use up budget.
+	// About the target; no message would have passed. Does not use up budget, unless the attempt is marked failed_alone.
 	Disposition_LANE_UNAVAILABLE Disposition_Value = 4
 	// The target asked for fewer requests. Does not use up budget.
 	Disposition_LANE_THROTTLED Disposition_Value = 5

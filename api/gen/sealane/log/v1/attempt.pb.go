@@ -163,9 +163,11 @@ type Admit struct {
 	// SHA-256 of the rendered request, 32 bytes.
 	RequestHash []byte `protobuf:"bytes,4,opt,name=request_hash,json=requestHash,proto3" json:"request_hash,omitempty"`
 	// Destination version that the request was rendered for. Another one than the generation is pinned to is stale.
-	Version       uint64 `protobuf:"varint,5,opt,name=version,proto3" json:"version,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Version uint64 `protobuf:"varint,5,opt,name=version,proto3" json:"version,omitempty"`
+	// The newer version that supplied the credentials; 0: the pinned one. From apply version 8.
+	CredentialsVersion uint64 `protobuf:"varint,6,opt,name=credentials_version,json=credentialsVersion,proto3" json:"credentials_version,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Admit) Reset() {
@@ -229,6 +231,13 @@ func (x *Admit) GetRequestHash() []byte {
 func (x *Admit) GetVersion() uint64 {
 	if x != nil {
 		return x.Version
+	}
+	return 0
+}
+
+func (x *Admit) GetCredentialsVersion() uint64 {
+	if x != nil {
+		return x.CredentialsVersion
 	}
 	return 0
 }
@@ -792,7 +801,7 @@ var File_sealane_log_v1_attempt_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_attempt_proto_rawDesc = "" +
 	"\n" +
-	"\x1csealane/log/v1/attempt.proto\x12\x0esealane.log.v1\"\x8e\x01\n" +
+	"\x1csealane/log/v1/attempt.proto\x12\x0esealane.log.v1\"\xbf\x01\n" +
 	"\x05Admit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x1e\n" +
 	"\n" +
@@ -800,7 +809,8 @@ const file_sealane_log_v1_attempt_proto_rawDesc = "" +
 	"generation\x12\x18\n" +
 	"\aattempt\x18\x03 \x01(\rR\aattempt\x12!\n" +
 	"\frequest_hash\x18\x04 \x01(\fR\vrequestHash\x12\x18\n" +
-	"\aversion\x18\x05 \x01(\x04R\aversion\"\x8c\x01\n" +
+	"\aversion\x18\x05 \x01(\x04R\aversion\x12/\n" +
+	"\x13credentials_version\x18\x06 \x01(\x04R\x12credentialsVersion\"\x8c\x01\n" +
 	"\rRecordOutcome\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x1e\n" +
 	"\n" +

@@ -33,6 +33,10 @@ const (
 	LaneEventKind_LANE_EVENT_KIND_READY_TO_TRY LaneEventKind = 2
 	// The half-open trial passed its deadline without an outcome.
 	LaneEventKind_LANE_EVENT_KIND_TRIAL_OVERDUE LaneEventKind = 3
+	// Ends the open time early. From apply version 8.
+	LaneEventKind_LANE_EVENT_KIND_TRY_NOW LaneEventKind = 4
+	// Makes due the next page of what waits for new credentials. From apply version 8.
+	LaneEventKind_LANE_EVENT_KIND_WAKE LaneEventKind = 5
 )
 
 // Enum value maps for LaneEventKind.
@@ -42,12 +46,16 @@ var (
 		1: "LANE_EVENT_KIND_CONNECT_FAILED",
 		2: "LANE_EVENT_KIND_READY_TO_TRY",
 		3: "LANE_EVENT_KIND_TRIAL_OVERDUE",
+		4: "LANE_EVENT_KIND_TRY_NOW",
+		5: "LANE_EVENT_KIND_WAKE",
 	}
 	LaneEventKind_value = map[string]int32{
 		"LANE_EVENT_KIND_UNSPECIFIED":    0,
 		"LANE_EVENT_KIND_CONNECT_FAILED": 1,
 		"LANE_EVENT_KIND_READY_TO_TRY":   2,
 		"LANE_EVENT_KIND_TRIAL_OVERDUE":  3,
+		"LANE_EVENT_KIND_TRY_NOW":        4,
+		"LANE_EVENT_KIND_WAKE":           5,
 	}
 )
 
@@ -259,12 +267,14 @@ const file_sealane_log_v1_lane_proto_rawDesc = "" +
 	"\x05state\x18\x02 \x01(\x0e2\x1f.sealane.log.v1.GenerationStateR\x05state\x12\x16\n" +
 	"\x06before\x18\x03 \x01(\x10R\x06before\x12\x10\n" +
 	"\x03max\x18\x04 \x01(\rR\x03max\x12\x14\n" +
-	"\x05after\x18\x05 \x01(\fR\x05after*\x99\x01\n" +
+	"\x05after\x18\x05 \x01(\fR\x05after*\xd0\x01\n" +
 	"\rLaneEventKind\x12\x1f\n" +
 	"\x1bLANE_EVENT_KIND_UNSPECIFIED\x10\x00\x12\"\n" +
 	"\x1eLANE_EVENT_KIND_CONNECT_FAILED\x10\x01\x12 \n" +
 	"\x1cLANE_EVENT_KIND_READY_TO_TRY\x10\x02\x12!\n" +
-	"\x1dLANE_EVENT_KIND_TRIAL_OVERDUE\x10\x03B9Z7github.com/sealane/sealane/api/gen/sealane/log/v1;logv1b\x06proto3"
+	"\x1dLANE_EVENT_KIND_TRIAL_OVERDUE\x10\x03\x12\x1b\n" +
+	"\x17LANE_EVENT_KIND_TRY_NOW\x10\x04\x12\x18\n" +
+	"\x14LANE_EVENT_KIND_WAKE\x10\x05B9Z7github.com/sealane/sealane/api/gen/sealane/log/v1;logv1b\x06proto3"
 
 var (
 	file_sealane_log_v1_lane_proto_rawDescOnce sync.Once

@@ -21,6 +21,55 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// A named retry policy.
+type RetryPreset int32
+
+const (
+	// None.
+	RetryPreset_RETRY_PRESET_NONE RetryPreset = 0
+	// The standard one.
+	RetryPreset_RETRY_PRESET_STANDARD RetryPreset = 1
+)
+
+// Enum value maps for RetryPreset.
+var (
+	RetryPreset_name = map[int32]string{
+		0: "RETRY_PRESET_NONE",
+		1: "RETRY_PRESET_STANDARD",
+	}
+	RetryPreset_value = map[string]int32{
+		"RETRY_PRESET_NONE":     0,
+		"RETRY_PRESET_STANDARD": 1,
+	}
+)
+
+func (x RetryPreset) Enum() *RetryPreset {
+	p := new(RetryPreset)
+	*p = x
+	return p
+}
+
+func (x RetryPreset) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (RetryPreset) Descriptor() protoreflect.EnumDescriptor {
+	return file_sealane_log_v1_policy_proto_enumTypes[0].Descriptor()
+}
+
+func (RetryPreset) Type() protoreflect.EnumType {
+	return &file_sealane_log_v1_policy_proto_enumTypes[0]
+}
+
+func (x RetryPreset) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use RetryPreset.Descriptor instead.
+func (RetryPreset) EnumDescriptor() ([]byte, []int) {
+	return file_sealane_log_v1_policy_proto_rawDescGZIP(), []int{0}
+}
+
 // How much of a backoff is random.
 type Jitter int32
 
@@ -58,11 +107,11 @@ func (x Jitter) String() string {
 }
 
 func (Jitter) Descriptor() protoreflect.EnumDescriptor {
-	return file_sealane_log_v1_policy_proto_enumTypes[0].Descriptor()
+	return file_sealane_log_v1_policy_proto_enumTypes[1].Descriptor()
 }
 
 func (Jitter) Type() protoreflect.EnumType {
-	return &file_sealane_log_v1_policy_proto_enumTypes[0]
+	return &file_sealane_log_v1_policy_proto_enumTypes[1]
 }
 
 func (x Jitter) Number() protoreflect.EnumNumber {
@@ -71,7 +120,7 @@ func (x Jitter) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Jitter.Descriptor instead.
 func (Jitter) EnumDescriptor() ([]byte, []int) {
-	return file_sealane_log_v1_policy_proto_rawDescGZIP(), []int{0}
+	return file_sealane_log_v1_policy_proto_rawDescGZIP(), []int{1}
 }
 
 // What happens to a message with an UNKNOWN attempt.
@@ -107,11 +156,11 @@ func (x OnUncertain) String() string {
 }
 
 func (OnUncertain) Descriptor() protoreflect.EnumDescriptor {
-	return file_sealane_log_v1_policy_proto_enumTypes[1].Descriptor()
+	return file_sealane_log_v1_policy_proto_enumTypes[2].Descriptor()
 }
 
 func (OnUncertain) Type() protoreflect.EnumType {
-	return &file_sealane_log_v1_policy_proto_enumTypes[1]
+	return &file_sealane_log_v1_policy_proto_enumTypes[2]
 }
 
 func (x OnUncertain) Number() protoreflect.EnumNumber {
@@ -120,7 +169,7 @@ func (x OnUncertain) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use OnUncertain.Descriptor instead.
 func (OnUncertain) EnumDescriptor() ([]byte, []int) {
-	return file_sealane_log_v1_policy_proto_rawDescGZIP(), []int{1}
+	return file_sealane_log_v1_policy_proto_rawDescGZIP(), []int{2}
 }
 
 // What happens when the permitted retries are used up.
@@ -156,11 +205,11 @@ func (x WhenExhausted) String() string {
 }
 
 func (WhenExhausted) Descriptor() protoreflect.EnumDescriptor {
-	return file_sealane_log_v1_policy_proto_enumTypes[2].Descriptor()
+	return file_sealane_log_v1_policy_proto_enumTypes[3].Descriptor()
 }
 
 func (WhenExhausted) Type() protoreflect.EnumType {
-	return &file_sealane_log_v1_policy_proto_enumTypes[2]
+	return &file_sealane_log_v1_policy_proto_enumTypes[3]
 }
 
 func (x WhenExhausted) Number() protoreflect.EnumNumber {
@@ -169,7 +218,7 @@ func (x WhenExhausted) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use WhenExhausted.Descriptor instead.
 func (WhenExhausted) EnumDescriptor() ([]byte, []int) {
-	return file_sealane_log_v1_policy_proto_rawDescGZIP(), []int{2}
+	return file_sealane_log_v1_policy_proto_rawDescGZIP(), []int{3}
 }
 
 // When and how often to try again. Durations are nanoseconds.
@@ -188,7 +237,9 @@ type Retry struct {
 	// Explicit delays instead of the backoff.
 	Schedule []int64 `protobuf:"varint,6,rep,packed,name=schedule,proto3" json:"schedule,omitempty"`
 	// Until the generation expires.
-	Lifetime      int64 `protobuf:"varint,7,opt,name=lifetime,proto3" json:"lifetime,omitempty"`
+	Lifetime int64 `protobuf:"varint,7,opt,name=lifetime,proto3" json:"lifetime,omitempty"`
+	// From apply version 8.
+	Preset        RetryPreset `protobuf:"varint,8,opt,name=preset,proto3,enum=sealane.log.v1.RetryPreset" json:"preset,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -270,6 +321,13 @@ func (x *Retry) GetLifetime() int64 {
 		return x.Lifetime
 	}
 	return 0
+}
+
+func (x *Retry) GetPreset() RetryPreset {
+	if x != nil {
+		return x.Preset
+	}
+	return RetryPreset_RETRY_PRESET_NONE
 }
 
 // What to do about an UNKNOWN attempt.
@@ -366,7 +424,11 @@ type Circuit struct {
 	// Half-open successes that close it.
 	HalfOpenSuccesses uint32 `protobuf:"varint,4,opt,name=half_open_successes,json=halfOpenSuccesses,proto3" json:"half_open_successes,omitempty"`
 	// When a trial without an outcome counts as failed.
-	TrialTimeout  int64 `protobuf:"varint,5,opt,name=trial_timeout,json=trialTimeout,proto3" json:"trial_timeout,omitempty"`
+	TrialTimeout int64 `protobuf:"varint,5,opt,name=trial_timeout,json=trialTimeout,proto3" json:"trial_timeout,omitempty"`
+	// A retriable server error is a failure. From apply version 8.
+	OnServerErrors bool `protobuf:"varint,6,opt,name=on_server_errors,json=onServerErrors,proto3" json:"on_server_errors,omitempty"`
+	// The open time follows the outage. From apply version 8.
+	Adaptive      bool `protobuf:"varint,7,opt,name=adaptive,proto3" json:"adaptive,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -436,11 +498,25 @@ func (x *Circuit) GetTrialTimeout() int64 {
 	return 0
 }
 
+func (x *Circuit) GetOnServerErrors() bool {
+	if x != nil {
+		return x.OnServerErrors
+	}
+	return false
+}
+
+func (x *Circuit) GetAdaptive() bool {
+	if x != nil {
+		return x.Adaptive
+	}
+	return false
+}
+
 var File_sealane_log_v1_policy_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_policy_proto_rawDesc = "" +
 	"\n" +
-	"\x1bsealane/log/v1/policy.proto\x12\x0esealane.log.v1\"\xfc\x01\n" +
+	"\x1bsealane/log/v1/policy.proto\x12\x0esealane.log.v1\"\xb1\x02\n" +
 	"\x05Retry\x12!\n" +
 	"\fmax_attempts\x18\x01 \x01(\rR\vmaxAttempts\x12'\n" +
 	"\x0finitial_backoff\x18\x02 \x01(\x03R\x0einitialBackoff\x12\x1f\n" +
@@ -451,21 +527,27 @@ const file_sealane_log_v1_policy_proto_rawDesc = "" +
 	"multiplier\x12.\n" +
 	"\x06jitter\x18\x05 \x01(\x0e2\x16.sealane.log.v1.JitterR\x06jitter\x12\x1a\n" +
 	"\bschedule\x18\x06 \x03(\x03R\bschedule\x12\x1a\n" +
-	"\blifetime\x18\a \x01(\x03R\blifetime\"\x95\x02\n" +
+	"\blifetime\x18\a \x01(\x03R\blifetime\x123\n" +
+	"\x06preset\x18\b \x01(\x0e2\x1b.sealane.log.v1.RetryPresetR\x06preset\"\x95\x02\n" +
 	"\vUncertainty\x12>\n" +
 	"\fon_uncertain\x18\x01 \x01(\x0e2\x1b.sealane.log.v1.OnUncertainR\vonUncertain\x12\x1f\n" +
 	"\vmax_retries\x18\x02 \x01(\rR\n" +
 	"maxRetries\x122\n" +
 	"\x15receiver_dedup_window\x18\x03 \x01(\x03R\x13receiverDedupWindow\x12+\n" +
 	"\x11accept_duplicates\x18\x04 \x01(\bR\x10acceptDuplicates\x12D\n" +
-	"\x0ewhen_exhausted\x18\x05 \x01(\x0e2\x1d.sealane.log.v1.WhenExhaustedR\rwhenExhausted\"\xc8\x01\n" +
+	"\x0ewhen_exhausted\x18\x05 \x01(\x0e2\x1d.sealane.log.v1.WhenExhaustedR\rwhenExhausted\"\x8e\x02\n" +
 	"\aCircuit\x12+\n" +
 	"\x11failure_threshold\x18\x01 \x01(\rR\x10failureThreshold\x12\x19\n" +
 	"\bopen_for\x18\x02 \x01(\x03R\aopenFor\x12 \n" +
 	"\fmax_open_for\x18\x03 \x01(\x03R\n" +
 	"maxOpenFor\x12.\n" +
 	"\x13half_open_successes\x18\x04 \x01(\rR\x11halfOpenSuccesses\x12#\n" +
-	"\rtrial_timeout\x18\x05 \x01(\x03R\ftrialTimeout*<\n" +
+	"\rtrial_timeout\x18\x05 \x01(\x03R\ftrialTimeout\x12(\n" +
+	"\x10on_server_errors\x18\x06 \x01(\bR\x0eonServerErrors\x12\x1a\n" +
+	"\badaptive\x18\a \x01(\bR\badaptive*?\n" +
+	"\vRetryPreset\x12\x15\n" +
+	"\x11RETRY_PRESET_NONE\x10\x00\x12\x19\n" +
+	"\x15RETRY_PRESET_STANDARD\x10\x01*<\n" +
 	"\x06Jitter\x12\x0f\n" +
 	"\vJITTER_FULL\x10\x00\x12\x10\n" +
 	"\fJITTER_EQUAL\x10\x01\x12\x0f\n" +
@@ -489,25 +571,27 @@ func file_sealane_log_v1_policy_proto_rawDescGZIP() []byte {
 	return file_sealane_log_v1_policy_proto_rawDescData
 }
 
-var file_sealane_log_v1_policy_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_sealane_log_v1_policy_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
 var file_sealane_log_v1_policy_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
 var file_sealane_log_v1_policy_proto_goTypes = []any{
-	(Jitter)(0),         // 0: sealane.log.v1.Jitter
-	(OnUncertain)(0),    // 1: sealane.log.v1.OnUncertain
-	(WhenExhausted)(0),  // 2: sealane.log.v1.WhenExhausted
-	(*Retry)(nil),       // 3: sealane.log.v1.Retry
-	(*Uncertainty)(nil), // 4: sealane.log.v1.Uncertainty
-	(*Circuit)(nil),     // 5: sealane.log.v1.Circuit
+	(RetryPreset)(0),    // 0: sealane.log.v1.RetryPreset
+	(Jitter)(0),         // 1: sealane.log.v1.Jitter
+	(OnUncertain)(0),    // 2: sealane.log.v1.OnUncertain
+	(WhenExhausted)(0),  // 3: sealane.log.v1.WhenExhausted
+	(*Retry)(nil),       // 4: sealane.log.v1.Retry
+	(*Uncertainty)(nil), // 5: sealane.log.v1.Uncertainty
+	(*Circuit)(nil),     // 6: sealane.log.v1.Circuit
 }
 var file_sealane_log_v1_policy_proto_depIdxs = []int32{
-	0, // 0: sealane.log.v1.Retry.jitter:type_name -> sealane.log.v1.Jitter
-	1, // 1: sealane.log.v1.Uncertainty.on_uncertain:type_name -> sealane.log.v1.OnUncertain
-	2, // 2: sealane.log.v1.Uncertainty.when_exhausted:type_name -> sealane.log.v1.WhenExhausted
-	3, // [3:3] is the sub-list for method output_type
-	3, // [3:3] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	1, // 0: sealane.log.v1.Retry.jitter:type_name -> sealane.log.v1.Jitter
+	0, // 1: sealane.log.v1.Retry.preset:type_name -> sealane.log.v1.RetryPreset
+	2, // 2: sealane.log.v1.Uncertainty.on_uncertain:type_name -> sealane.log.v1.OnUncertain
+	3, // 3: sealane.log.v1.Uncertainty.when_exhausted:type_name -> sealane.log.v1.WhenExhausted
+	4, // [4:4] is the sub-list for method output_type
+	4, // [4:4] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_sealane_log_v1_policy_proto_init() }
@@ -520,7 +604,7 @@ func file_sealane_log_v1_policy_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_log_v1_policy_proto_rawDesc), len(file_sealane_log_v1_policy_proto_rawDesc)),
-			NumEnums:      3,
+			NumEnums:      4,
 			NumMessages:   3,
 			NumExtensions: 0,
 			NumServices:   0,

@@ -1,0 +1,25 @@
+package catalog
+
+import (
+	"fmt"
+
+	"github.com/sealane/sealane/policy"
+)
+
+// Warnings lists what is legal in the policies of a valid definition and probably not intended. Each begins with its field.
+func (d Destination) Warnings() (list []string) {
+	r := d.Retry
+	span, attempts := r.Span()
+	if span < policy.ShortRetrySpan {
+		list = append(list, fmt.Sprintf("retry: retries end after about %s, so a longer outage can make dead letters", span))
+	}
+	if used := int(r.MaxAttempts) - 1; len(r.Schedule) > max(used, 1) {
+		list = append(list, fmt.Sprintf("retry.max_attempts: %d attempts use only %d of the schedule's %d waits",
+			r.MaxAttempts, used, len(r.Schedule)))
+	}
+	if attempts < r.MaxAttempts {
+		list = append(list, fmt.Sprintf("retry.lifetime: %s leaves time for only about %d of the %d attempts",
+			r.Lifetime, attempts, r.MaxAttempts))
+	}
+	return list
+}

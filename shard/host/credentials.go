@@ -1,0 +1,79 @@
+package host
+
+import (
+	"bytes"
+	"fmt"
+
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/shard"
+)
+
+// CredentialCarrier is a Carrier that can send a pinned version's messages with the credentials of a newer version.
+// With any other Carrier, credentials stay pinned.
+type CredentialCarrier interface {
+	// TargetWithCredentials is Target for d, with the credentials of a newer version that has the same target key.
+	TargetWithCredentials(d, newer *shard.Destination) (Target, error)
+}
+
+// installedVersion reads a version that the state refers to. An error has failed the Host.
+func (h *Host) installedVersion(l *laneState, version uint64) (shard.Destination, error) {
+	d, ok, err := shard.GetDestination(h.opt.Store.Reader(), l.name.Namespace, l.name.Destination, version)
+	if err == nil && !ok {
+		err = fmt.Errorf("%w: %s/%s version %d is pinned but not installed", shard.ErrCorrupt, l.name.Namespace, l.name.Destination, version)
+	}
+	if err != nil {
+		h.fail(err)
+	}
+	return d, err
+}
+
+// successor returns the newest version that sends to the same place as a pinned one, or 0 if its specification is the same.
+func (h *Host) successor(l *laneState, pinned uint64) (uint64, error) {
+	if pinned == 0 || pinned >= l.newest || !h.follows(rules.LiveCredentials) {
+		return 0, nil
+	}
+	version, known := l.successors[pinned]
+	if known {
+		return version, nil
+	}
+	d, err := h.installedVersion(l, pinned)
+	if err != nil {
+		return 0, err
+	}
+	newest, err := shard.NewestOfTarget(h.opt.Store.Reader(), &d)
+	if err != nil {
+		h.fail(err)
+		return 0, err
+	}
+	if !bytes.Equal(newest.Target, d.Target) {
+		version = newest.Version
+	}
+	if l.successors == nil {
+		l.successors = map[uint64]uint64{}
+	}
+	l.successors[pinned] = version
+	return version, nil
+}
+
+// openTarget opens c.dest, with the credentials of its successor if it has one.
+func (h *Host) openTarget(l *laneState, c *carried, successor uint64) (Target, error) {
+	carrier, ok := h.opt.Carrier.(CredentialCarrier)
+	if !ok || successor == 0 {
+		return h.opt.Carrier.Target(&c.dest)
+	}
+	newer, err := h.installedVersion(l, successor)
+	if err != nil {
+		return nil, err
+	}
+	c.credentials = successor
+	return carrier.TargetWithCredentials(&c.dest, &newer)
+}
+
+// continueWake proposes the next page of making due what waited for new credentials. Each verdict reloads the lane,
+// which leads here again; after a pause, the sweep does.
+func (h *Host) continueWake(t *target) {
+	if t.waking && !t.dropped && !t.event && t.notBefore <= h.mono {
+		h.laneEvent(t, shard.LaneWake, "", "")
+		h.again = true
+	}
+}

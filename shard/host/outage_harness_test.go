@@ -1,0 +1,209 @@
+package host
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard"
+)
+
+// hook is one destination with the real defaults, at the newest apply version, on simulated time. Its receiver is 20 ms
+// away, and answers each message with the status in its payload unless it is down. A log entry takes 2 ms.
+type hook struct {
+	*rig
+	rc      *receiver
+	spec    shard.Destination
+	start   time.Time
+	outages []outage // guarded by rc.mu
+	key     string   // ordering key of the next messages
+	all     []shard.MessageID
+}
+
+type outage struct {
+	status int
+	until  time.Time
+}
+
+// onlyURL has the policies of a destination that sets none. TestOutageDefaults in package catalog checks that the
+// server fills in the same, also for the two variants below.
+func onlyURL() shard.Destination {
+	d := shard.Destination{Retry: policy.StandardRetry(), Circuit: policy.DefaultCircuit()}
+	d.Circuit.Adaptive, d.Circuit.OnServerErrors = true, true
+	return d
+}
+
+func atLeastOnce() shard.Destination {
+	d := onlyURL()
+	d.Uncertainty = policy.Uncertainty{OnUncertain: policy.UncertainRetry, AcceptDuplicates: true, MaxRetries: 11}
+	return d
+}
+
+func threeAttempts() shard.Destination {
+	d := onlyURL()
+	d.Retry, d.Circuit.OnServerErrors = policy.DefaultRetry(), false
+	d.Retry.MaxAttempts = 3
+	return d
+}
+
+func withHook(t *testing.T, spec shard.Destination, fn func(h *hook)) {
+	t.Helper()
+	inBubble(t, nil, func(r *rig) {
+		r.log.do(&shard.RaiseVersion{To: uint32(rules.Newest)})
+		r.log.mu.Lock()
+		r.log.delay = func() time.Duration { return 2 * time.Millisecond }
+		r.log.mu.Unlock()
+		h := &hook{rig: r, spec: spec}
+		h.rc, h.start = h.apply("url", "old"), time.Now()
+		h.rc.latency = 20 * time.Millisecond
+		h.rc.answer = func(_ int, d *Delivery) shard.Outcome {
+			if status := h.outageStatus(); status != 0 {
+				return response(status)
+			}
+			status, _ := strconv.Atoi(string(d.Payload))
+			return response(status)
+		}
+		fn(h)
+		elapse(0)
+		r.audit(h.all)
+		if problems, err := shard.Check(r.log.store); err != nil || len(problems) > 0 {
+			r.Errorf("the state is inconsistent: %v %v", problems, err)
+		}
+	})
+}
+
+// response reads a status as the HTTP adapter does.
+func response(status int) shard.Outcome {
+	o := refused(policy.LaneUnavailable)
+	switch status {
+	case 200:
+		return published()
+	case 400:
+		o.Disposition = policy.MessagePermanent
+	case 429:
+		o.Disposition, o.HasRetryAfter = policy.LaneThrottled, true
+	case 500, 503:
+		o.Disposition = policy.MessageRetriable
+	case 502:
+		o.SideEffect, o.Disposition = policy.Unknown, policy.MessageRetriable
+	}
+	o.Evidence.ErrorClass = fmt.Sprint("HTTP_", status)
+	if status == laneRuleStatus {
+		o.Evidence.ErrorClass = "STATUS_RULE_LANE"
+	}
+	return o
+}
+
+const laneRuleStatus = 405
+
+func (h *hook) apply(url, credentials string) *receiver {
+	return h.destination("hook", func(d *shard.Destination) {
+		d.TargetKey, d.Target, d.Timeout = url, []byte(credentials), DefaultTimeout
+		d.Retry, d.Uncertainty, d.Circuit = h.spec.Retry, h.spec.Uncertainty, h.spec.Circuit
+	})
+}
+
+// down begins an outage and returns its end.
+func (h *hook) down(status int, d time.Duration) time.Time {
+	o := outage{status, time.Now().Add(d)}
+	h.rc.set(func(*receiver) { h.outages = append(h.outages, o) })
+	return o.until
+}
+
+func (h *hook) outageStatus() (status int) {
+	h.rc.set(func(*receiver) {
+		if n := len(h.outages); n > 0 && time.Now().Before(h.outages[n-1].until) {
+			status = h.outages[n-1].status
+		}
+	})
+	return status
+}
+
+func (h *hook) send(n, status int) []shard.MessageID {
+	ids := h.submit("hook", n, func(_ int, s *shard.Submit) {
+		s.Payload, s.OrderingKey = []byte(strconv.Itoa(status)), h.key
+		s.PayloadHash = sha256.Sum256(s.Payload)
+	})
+	h.all = append(h.all, ids...)
+	return ids
+}
+
+// stream sends healthy messages at an even rate.
+func (h *hook) stream(every, total time.Duration) (ids []shard.MessageID) {
+	for range total / every {
+		next := time.After(every)
+		ids = append(ids, h.send(1, 200)...)
+		<-next
+	}
+	return ids
+}
+
+func (h *hook) drain(most time.Duration) {
+	h.Helper()
+	h.until("nothing is pending", most, func() bool { return h.lane("hook").Counts.Pending() == 0 })
+}
+
+func (h *hook) generation(id shard.MessageID) *shard.Generation {
+	return h.view(id).Generations[0].Generation
+}
+
+func (h *hook) wantAll(ids []shard.MessageID, want shard.GenerationState) {
+	h.Helper()
+	for i, id := range ids {
+		if g := h.generation(id); g.State != want {
+			h.Fatalf("message %d of %d is %s after %d attempts, want %s", i+1, len(ids), g.State, g.Attempts, want)
+		}
+	}
+}
+
+// slowest is the longest time from acceptance to delivery.
+func (h *hook) slowest(ids []shard.MessageID) (most time.Duration) {
+	h.Helper()
+	h.wantAll(ids, shard.StateDelivered)
+	for _, id := range ids {
+		g := h.generation(id)
+		most = max(most, g.TerminalAt.Sub(g.CreatedAt))
+	}
+	return most
+}
+
+// resumed is the time from the end of an outage to the first delivery after it.
+func (h *hook) resumed(end time.Time) time.Duration {
+	first := never
+	for _, id := range h.all {
+		g := h.generation(id)
+		if d := g.TerminalAt.Sub(policy.Time(end.UnixNano())); g.State == shard.StateDelivered && d >= 0 {
+			first = min(first, d)
+		}
+	}
+	return first
+}
+
+func (h *hook) requestsBefore(end time.Time) (n int) {
+	for _, q := range h.rc.seen() {
+		if q.at.Before(end) {
+			n++
+		}
+	}
+	return n
+}
+
+func (h *hook) budgetUsed(ids []shard.MessageID) (n int) {
+	for _, id := range ids {
+		n += int(h.generation(id).Counted)
+	}
+	return n
+}
+
+// atMost logs a measured value and checks its bound.
+func atMost[T int | time.Duration](h *hook, what string, got, limit T) {
+	h.Helper()
+	h.Logf("%s: %v", what, got)
+	if got > limit {
+		h.Errorf("%s: want at most %v", what, limit)
+	}
+}

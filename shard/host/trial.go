@@ -1,0 +1,184 @@
+package host
+
+import (
+	"time"
+
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/lane"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard"
+)
+
+// A run of bad messages looks like an outage. So trials prefer messages that have not failed, and change ends of the due
+// work after each failure. If the latest end closes the circuit, admission stays there and sends the earliest messages
+// one at a time between successes, until one of those succeeds too. None of this is in the log; a new leader starts over.
+
+// untriedScan bounds how far from each end a trial looks for a message without an attempt.
+const untriedScan = 1024
+
+// trials is what a target remembers for choosing its next message.
+type trials struct {
+	latest    bool            // take from the latest end
+	page      []shard.DueItem // read from that end and not yet taken
+	sampling  bool            // a message from the earliest end is claimed or in flight
+	sampleDue bool            // a message has been published since the last of those
+	repeated  bool            // the last trial was refused, and its message had been refused before
+	arrived   bool            // a new message has come since that trial was chosen
+}
+
+// circuitChanged takes over the circuit from the state.
+func (h *Host) circuitChanged(t *target, next lane.CircuitState) {
+	if next.Openings > t.circuit.Openings && !t.lane.exports() && h.follows(rules.MessagesFailOnce) {
+		t.trials.latest, t.trials.page = !t.trials.latest, nil
+	}
+	if next.Phase == lane.CircuitClosed {
+		t.health, t.trials.repeated = health{}, false
+	}
+	t.circuit = next
+}
+
+// choose picks the next item of a target whose window has one that is due. Nil means: look again.
+func (h *Host) choose(t *target) (*item, error) {
+	s := &t.trials
+	switch {
+	case t.circuit.Phase == lane.CircuitHalfOpen:
+		return h.chooseTrial(t)
+	case !s.latest, s.sampleDue && !s.sampling && t.lane.circuit.FailureThreshold > 1:
+		return t.win.heap[0], nil
+	}
+	for read := false; ; read = true {
+		for ; len(s.page) > 0; s.page = s.page[1:] {
+			if it := h.available(t, &s.page[0]); it != nil {
+				return it, nil
+			}
+		}
+		if read {
+			return h.firstDue(t), nil
+		}
+		var err error
+		if s.page, err = shard.ScanLatestDue(h.opt.Store.Reader(), t.lane.id, t.id, h.stamp, trialScan+t.claimed); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// chooseTrial takes of exports the least tried. An uncertain retry goes first where the receiver's dedup window is
+// running out for it, and at apply version 7.
+func (h *Host) chooseTrial(t *target) (*item, error) {
+	r := h.opt.Store.Reader()
+	untried := t.circuit.Openings > 0 && !t.lane.exports() && h.follows(rules.MessagesFailOnce)
+	limit := trialScan
+	if untried {
+		limit = untriedScan
+	}
+	earliest, err := shard.ScanDue(r, t.lane.id, t.id, nil, limit)
+	if err != nil {
+		return nil, err
+	}
+	if t.lane.exports() {
+		return h.leastTried(t, earliest)
+	}
+	if !untried || t.lane.dedups {
+		if it := h.firstOf(t, earliest, shard.WorkUncertainRetry); it != nil {
+			return it, nil
+		}
+	}
+	if untried {
+		latest, err := shard.ScanLatestDue(r, t.lane.id, t.id, h.stamp, limit)
+		if err != nil {
+			return nil, err
+		}
+		first, second := earliest, latest
+		if t.trials.latest {
+			first, second = latest, earliest
+		}
+		if it := h.firstOf(t, append(first, second...), shard.WorkInitial); it != nil {
+			return it, nil
+		}
+	}
+	return h.firstDue(t), nil
+}
+
+func (h *Host) firstOf(t *target, items []shard.DueItem, work shard.Work) *item {
+	for i := range items {
+		if items[i].Work != work {
+			continue
+		}
+		if it := h.available(t, &items[i]); it != nil {
+			return it
+		}
+	}
+	return nil
+}
+
+// available returns the item of an index entry if it can be claimed now. The entry may be out of date.
+func (h *Host) available(t *target, d *shard.DueItem) *item {
+	if h.leading == 0 || d.Due > h.stamp || d.Work == shard.WorkUncertainRetry && h.asksAbout(d.Ref) {
+		return nil
+	}
+	it := h.indexed(t, d)
+	if it == nil || it.claim != nil || it.target != t || it.due > h.stamp || it.version == 0 && !h.identify(it) {
+		return nil
+	}
+	return it
+}
+
+// firstDue returns the earliest item that is due, with its version known, or nil.
+func (h *Host) firstDue(t *target) *item {
+	for h.leading != 0 {
+		if err := h.refill(t); err != nil {
+			h.fail(err)
+			break
+		}
+		if len(t.win.heap) == 0 || t.win.heap[0].due > h.stamp {
+			break
+		}
+		if it := t.win.heap[0]; it.version != 0 || h.identify(it) {
+			return it
+		}
+	}
+	return nil
+}
+
+// noteClaim records what a claim is for. Its item is still in the window.
+func (t *target) noteClaim(c *claim) {
+	s := &t.trials
+	switch {
+	case t.circuit.Phase == lane.CircuitHalfOpen:
+		t.trial, c.trial = c, true
+		t.health.validUntil, t.health.failed = 0, false
+		s.repeated, s.arrived = false, false
+	case s.latest && !s.sampling && c.item == t.win.heap[0]:
+		s.sampling, c.sample = true, true
+	}
+}
+
+// noteOutcome learns from a request that has returned.
+func (s *trials) noteOutcome(c *claim, refusal policy.Refusal) {
+	published := c.effect == policy.CircuitSuccess
+	switch {
+	case c.sample && published:
+		*s = trials{}
+	case c.sample, published:
+		s.sampleDue = published
+	case c.trial:
+		s.repeated = c.refused && refusal != policy.NoRefusal
+	}
+}
+
+// awaitTrial returns when to look again at a circuit within its open time. It ends that time early if a failing health
+// check has passed, or if a new message can show whether only the old ones are bad.
+func (h *Host) awaitTrial(t *target) time.Duration {
+	until := h.when(t.circuit.OpenUntil)
+	if !t.lane.circuit.Adaptive || t.circuit.Reason == lane.ReasonThrottled || t.event || !h.follows(rules.EarlyTrials) {
+		return until
+	}
+	if ok, at := h.healthy(t); !ok {
+		return min(at, until)
+	}
+	if t.health.failed || t.trials.repeated && t.trials.arrived {
+		t.health.failed, t.trials.repeated = false, false
+		h.laneEvent(t, shard.LaneTryNow, "", "")
+	}
+	return until
+}

@@ -1,0 +1,84 @@
+package shardtest
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard"
+)
+
+// The rules of the retry preset and of live credentials.
+
+type modelTarget struct {
+	lane modelLane
+	key  string
+}
+
+// attribute checks that a message is charged for a lane-level refusal only where another one has shown the receiver to be up.
+func (m *Model) attribute(msg *modelMessage, g *modelGeneration, c *shard.RecordOutcome, effect policy.SideEffect) {
+	a, target := g.attempt(c.Attempt), modelTarget{msg.lane, g.pinned.TargetKey}
+	a.settledIndex = m.entry.Index
+	if effect == policy.Published {
+		m.published[target] = max(m.published[target], a.index)
+	}
+	if !m.failedAlone(c) {
+		return
+	}
+	g.charged++
+	previous := g.attempt(c.Attempt - 1)
+	ambiguous := slices.Contains([]string{"HTTP_401", "HTTP_404"}, c.Outcome.Evidence.ErrorClass)
+	if !ambiguous || g.pinned.Retry.Preset == policy.PresetNone || previous == nil || m.published[target] < previous.settledIndex {
+		m.fail("%s-%d attempt %d was charged for what may be the receiver's fault (38)", c.ID, g.number, c.Attempt)
+	}
+}
+
+func (m *Model) failedAlone(c *shard.RecordOutcome) bool {
+	v, err := shard.GetMessage(m.state, c.ID, false)
+	if err != nil {
+		m.fail("reading %s: %v", c.ID, err)
+	}
+	return v != nil && slices.ContainsFunc(v.Generations, func(g shard.GenerationView) bool {
+		return g.Generation.Number == c.Generation && g.Attempts[c.Attempt-1].FailedAlone
+	})
+}
+
+// credentials checks that an accepted admission takes no credentials to another target.
+func (m *Model) credentials(c *shard.Admit, g *modelGeneration) {
+	fits := func(d *shard.Destination) bool {
+		return d.Version == c.CredentialsVersion && d.Version > g.pinned.Version && d.TargetKey == g.pinned.TargetKey
+	}
+	if c.CredentialsVersion != 0 && !slices.ContainsFunc(m.destinations[g.pinned.Namespace+"/"+g.pinned.Name], fits) {
+		m.fail("%s-%d of version %d was admitted with the credentials of %d", c.ID, g.number, g.pinned.Version, c.CredentialsVersion)
+	}
+}
+
+// laneEvent allows what was refused for its credentials to become due early.
+func (m *Model) laneEvent(c *shard.LaneEvent) {
+	for _, id := range m.order {
+		if g := m.messages[id].current(); c.Event == shard.LaneWake && g.last != nil && policy.CredentialsMayHelp(g.last.LastErrorClass) {
+			g.touched = true
+		}
+	}
+}
+
+// startLifetimes follows the deadlines that depend on being the head.
+func (m *Model) startLifetimes() {
+	for _, id := range m.order {
+		msg := m.messages[id]
+		g := msg.current()
+		if msg.removed || !g.fromHead || g.state.Terminal() {
+			continue
+		}
+		head := len(g.attempts) > 0 || !slices.ContainsFunc(m.sameKey(msg), func(o *modelGeneration) bool {
+			return len(o.attempts) > 0 || o.before(g)
+		})
+		switch limit := cmp.Or(g.expireAt, policy.MaxTime); {
+		case !head:
+			g.deadline = limit
+		case !g.isHead:
+			g.deadline = min(limit, max(m.clock, g.deliverAt).Add(g.pinned.Retry.Lifetime))
+		}
+		g.isHead = head
+	}
+}

@@ -1,0 +1,47 @@
+package shardtest
+
+import (
+	"fmt"
+
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard"
+)
+
+// withOutageRules varies an entry after the raise with what version 8 adds for failing receivers.
+func (t *Traffic) withOutageRules(e *shard.Entry) {
+	if e.Index == t.RaiseAt+1 && t.one(2) {
+		var installs []shard.Command
+		for _, d := range Destinations() {
+			t.versions[d.Name]++
+			d.Version = t.versions[d.Name]
+			installs = append(installs, &shard.InstallDestination{Destination: d})
+		}
+		e.Commands = append(installs, e.Commands...)
+	}
+	for _, c := range e.Commands {
+		switch c := c.(type) {
+		case *shard.InstallDestination:
+			d := &c.Destination
+			d.Target = fmt.Append(nil, "credentials ", d.Version)
+			if !t.one(4) {
+				d.Retry.Preset, d.Circuit.Adaptive, d.Circuit.OnServerErrors = policy.PresetStandard, !t.one(4), !t.one(4)
+			}
+		case *shard.Admit:
+			if t.one(10) {
+				c.CredentialsVersion = uint64(1 + t.pick(4))
+			}
+		case *shard.RecordOutcome:
+			if o := &c.Outcome; o.SideEffect != policy.Published && t.one(3) {
+				o.SideEffect, o.Disposition = policy.NotPublished, policy.LaneUnavailable
+				o.Evidence.ErrorClass = []string{"HTTP_401", "HTTP_404", "HTTP_503", "STATUS_RULE_LANE"}[t.pick(4)]
+				if o.Evidence.ErrorClass == "HTTP_503" {
+					o.Disposition = policy.MessageRetriable
+				}
+			}
+		case *shard.LaneEvent:
+			if t.one(4) {
+				c.Event = []shard.LaneEventKind{shard.LaneTryNow, shard.LaneWake}[t.pick(2)]
+			}
+		}
+	}
+}
