@@ -14,6 +14,7 @@ import (
 // leadershipEvents counts what Raft's observer reports, and wakes who waits for a leader.
 type leadershipEvents struct {
 	elections atomic.Uint64 // this replica stood for election
+	unplanned termCounter
 	leaders   atomic.Uint64 // a leader became known
 	unheard   atomic.Uint64 // a heartbeat was not answered
 

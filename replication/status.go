@@ -46,13 +46,15 @@ type Status struct {
 	Entries, Commands        uint64 // handed over since the start
 
 	// Counters since the start of the process.
-	Elections       uint64 // times this replica stood for election
-	LeaderChanges   uint64 // times it learned of a leader, itself included
-	Transfers       uint64 // leadership handed over
-	FailedTransfers uint64
-	Restarts        uint64 // of Raft, by the supervisor
-	Installs        uint64 // states received from another replica
-	DigestBytes     uint64 // hashed for digest marks
+	Elections uint64 // times this replica stood for election
+	// UnplannedElections counts the terms in which it asked for votes without having been handed the leadership.
+	UnplannedElections uint64
+	LeaderChanges      uint64 // times it learned of a leader, itself included
+	Transfers          uint64 // leadership handed over
+	FailedTransfers    uint64
+	Restarts           uint64 // of Raft, by the supervisor
+	Installs           uint64 // states received from another replica
+	DigestBytes        uint64 // hashed for digest marks
 
 	Failure error // why the group stopped by itself; nil if it did not
 }
@@ -66,7 +68,7 @@ func (g *Group) Status() Status {
 		CommitIndex: r.CommitIndex(), AppliedIndex: g.Applied(), LastIndex: r.LastIndex(), SnapshotIndex: g.snaps.index.Load(),
 		InFlight: MaxEntriesInFlight - len(g.proposer.free),
 		Entries:  g.proposer.entries.Load(), Commands: g.proposer.commands.Load(), Restarts: g.restarts.Load(),
-		Elections: g.events.elections.Load(), LeaderChanges: g.events.leaders.Load(),
+		Elections: g.events.elections.Load(), LeaderChanges: g.events.leaders.Load(), UnplannedElections: g.events.unplanned.count.Load(),
 		Transfers: g.transfers.Load(), FailedTransfers: g.failedTransfers.Load(),
 		Installs: g.fsm.installs.Load(), DigestBytes: g.fsm.digests.hashed.Load(),
 	}

@@ -10,12 +10,28 @@ groups:
           summary: An attempt has had no known outcome for over an hour.
           description: "`sealane uncertain list` shows what is known and what is safe. Resolve it with what the receiver's records say; nothing is sent again by itself."
       - alert: SealaneDestinationDown
-        expr: sum(sealane_circuits{phase=~"open|half_open"}) > 0
+        expr: max by (destination) (max_over_time(sealane_destination_circuit_open[1m])) == 1
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $value }} targets have refused everything for 15 minutes."
-          description: "`sealane lane list` names them and says why. Messages wait and are sent when the target answers; nothing has to be done here."
+          summary: "{{ $labels.destination }} has been failing for 15 minutes."
+          description: "`sealane lane get {{ $labels.destination }}` says why. Messages wait and are sent when the receiver recovers."
+      - alert: SealaneDestinationBlocked
+        expr: max by (destination) (sealane_destination_blocked) == 1
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: Nothing can be sent to {{ $labels.destination }} until its settings or secrets are fixed.
+          description: "`sealane lane get {{ $labels.destination }}` names the cause."
+      - alert: SealaneMessagesOverdue
+        expr: >-
+          max by (destination) (sealane_destination_oldest_due_seconds) > 3600
+          unless max by (destination) (sealane_destination_circuit_open + sealane_destination_blocked) > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: A message to {{ $labels.destination }} has been due for over an hour.
+          description: "`sealane lane get {{ $labels.destination }}` shows whether it is paused or at one of its limits."
       - alert: SealaneBacklogGrows
         expr: sum by (destination) (sealane_lane_messages{state="scheduled"}) > 10000 and sum by (destination) (deriv(sealane_lane_messages{state="scheduled"}[30m])) > 0
         for: 30m
@@ -78,14 +94,19 @@ groups:
           summary: The replicas of group {{ $labels.group }} differ, and no majority says which is right.
           description: They keep serving. Start any node that is down, or choose one with `sealane cluster repair --from`, as docs/operations.md says.
       - alert: SealaneReplicaBehind
-        expr: max by (instance, shard) (sealane_replica_lag_entries) > 5000
+        # A follower that is behind does not know how much is committed, so the leader's index counts. It is taken from
+        # a minute ago, because nodes are scraped at different moments.
+        expr: >-
+          max by (shard) (sealane_shard_commit_index offset 1m)
+          - on (shard) group_right max by (instance, shard) (sealane_shard_applied_index) > 5000
         for: 10m
         labels: {severity: ticket}
         annotations:
           summary: The replica of shard {{ $labels.shard }} on {{ $labels.instance }} does not keep up.
           description: It will not be there when it is needed. Its disk or its processors are slower than the others'.
       - alert: SealaneLeadershipsFlap
-        expr: sum(increase(sealane_elections_total[30m])) > 20
+        # Planned transfers do not count, and one election of every group is allowed for.
+        expr: sum(increase(sealane_unplanned_elections_total[30m])) > count(count by (shard) (sealane_shard_leading)) + 5
         labels: {severity: ticket}
         annotations:
           summary: Leaderships change again and again.

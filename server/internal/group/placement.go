@@ -82,12 +82,13 @@ func (gs *Set) openReplica(sh *Shard, voters []string) error {
 	}
 	r := &Replica{
 		Shard: sh.Number, Ref: sh.Ref, state: state, machine: shard.NewMachine(sh.Number, gs.Cluster.Incarnation), Watch: newWatchers(),
+		notices: gs.notices,
 		Stamper: gs.proc.Stamper.ForShard(meta.Clock), metrics: gs.metrics, took: func(*Replica) { gs.events.ShardNeedsDestinations(sh.Number) }, paused: gs.Paused.Load,
 	}
 	r.Host, err = host.New(host.Options{
 		Log: r, Store: r, Carrier: gs.carrier, Stamper: r.Stamper, Observer: gs.metrics.Host(), Node: gs.cfg.NodeID, Boot: gs.proc.Boot,
 		StillLeads: r.stillLeads, ProcessGone: gs.processGone, Failed: gs.proc.Fail, Shards: gs.Cluster.Shards, Probed: gs.metrics.Probed,
-		MaxInFlight: config.ShardRequests,
+		MaxInFlight: config.ShardRequests, Blocked: gs.notices.Blocked,
 	})
 	if err != nil {
 		return err

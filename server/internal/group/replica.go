@@ -13,6 +13,7 @@ import (
 	"github.com/sealane/sealane/server/fault"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/metrics"
+	"github.com/sealane/sealane/server/internal/notice"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/host"
 	"github.com/sealane/sealane/shard/logcodec"
@@ -32,6 +33,7 @@ type Replica struct {
 	Unplug  func() error // takes the closed group off the peers, so that it can be opened again
 	Watch   *Watchers
 	metrics *metrics.Metrics
+	notices *notice.Log
 	took    func(*Replica) // a leadership began
 	filled  atomic.Bool    // it had, once, everything that was committed before
 
@@ -87,7 +89,8 @@ func (r *Replica) Committed(uint64) {
 	r.pending = nil
 	if r.Leading() {
 		r.metrics.Count(effects)
-		r.circuits.Observe(r.metrics, r.state, effects)
+		r.circuits.Observe(r.metrics, r.state, effects, r.notices.Circuit)
+		r.notices.Held(r.state, effects)
 	}
 	r.Watch.notify(effects)
 	fault.Stall(fault.PointEffects)

@@ -16,6 +16,7 @@ import (
 	"github.com/sealane/sealane/server/internal/config"
 	"github.com/sealane/sealane/server/internal/disk"
 	"github.com/sealane/sealane/server/internal/metrics"
+	"github.com/sealane/sealane/server/internal/notice"
 	"github.com/sealane/sealane/server/internal/peers"
 	"github.com/sealane/sealane/server/internal/process"
 	"github.com/sealane/sealane/server/tracing"
@@ -32,6 +33,7 @@ type Set struct {
 	proc    *process.Process
 	store   *storage.Store
 	metrics *metrics.Metrics
+	notices *notice.Log
 	tracer  *tracing.Tracer
 	space   *disk.Monitor
 	carrier host.Carrier
@@ -63,7 +65,7 @@ func NewSet(
 ) *Set {
 	gs := &Set{
 		cfg: proc.Config, log: proc.Log, proc: proc, store: store, metrics: m, tracer: tracer, space: space,
-		carrier: carrier, peers: others, events: events,
+		carrier: carrier, peers: others, events: events, notices: notice.New(proc.Log),
 	}
 	gs.Control = &Control{
 		Ref: gs.newRef(catalog.ControlGroup, catalogResult), Local: store.State(catalog.ControlGroup), Changed: make(chan struct{}, 1),

@@ -251,8 +251,8 @@ type circuitKey struct {
 	target shard.TargetID
 }
 
-// Observe reads the lanes whose circuits may have changed and counts the changes.
-func (c *Circuits) Observe(m *Metrics, r shard.Reader, effects []shard.Effect) {
+// Observe reads the lanes whose circuits may have changed and counts the changes. changed is told of each.
+func (c *Circuits) Observe(m *Metrics, r shard.Reader, effects []shard.Effect, changed func(*shard.LaneRecord, *shard.TargetRecord)) {
 	for i := range effects {
 		e := &effects[i]
 		if e.Kind != shard.EffectLane || e.Target == 0 {
@@ -264,6 +264,9 @@ func (c *Circuits) Observe(m *Metrics, r shard.Reader, effects []shard.Effect) {
 			continue
 		}
 		if key, t := (circuitKey{e.Lane, e.Target}), rec.Target(e.Target); ok && t != nil {
+			if c.phases[key] != t.Circuit.Phase {
+				changed(&rec, t)
+			}
 			c.now(m, key, t.Circuit.Phase)
 		} else {
 			delete(c.phases, key) // the lane has dropped the target

@@ -46,7 +46,7 @@ func (sh *sheet) cluster() {
 	}
 	sh.gauge("groups_short_of_voters", float64(short))
 	sh.peers()
-	var elections, changes, transfers, restarts, installs uint64
+	var elections, unplanned, changes, transfers, restarts, installs uint64
 	held := 0
 	for _, ref := range sh.s.groups.Refs() {
 		held += ref.Waiting()
@@ -56,12 +56,14 @@ func (sh *sheet) cluster() {
 		}
 		st := group.Status()
 		elections += st.Elections
+		unplanned += st.UnplannedElections
 		changes += st.LeaderChanges
 		transfers += st.Transfers
 		restarts += st.Restarts
 		installs += st.Installs
 	}
 	sh.counter("elections_total", float64(elections))
+	sh.counter("unplanned_elections_total", float64(unplanned))
 	sh.counter("leader_changes_total", float64(changes))
 	sh.counter("leadership_transfers_total", float64(transfers))
 	sh.counter("raft_restarts_total", float64(restarts))

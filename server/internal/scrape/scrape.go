@@ -66,6 +66,9 @@ var families = []family{
 	{"lane_open_attempts", "Admitted attempts without an outcome.", []string{"destination"}},
 	{"dead_letters_held", "Dead letters of a destination that are held until their export is settled.", []string{"destination"}},
 	{"exports_waiting", "Dead letters that still have to be exported to a destination, by what is known: unknown ones may have arrived.", []string{"destination", "state"}},
+	{"destination_oldest_due_seconds", "How long the oldest message that is due has waited; 0 without one.", []string{"destination"}},
+	{"destination_circuit_open", "1 while an open or half-open circuit holds back a target that is in use.", []string{"destination"}},
+	{"destination_blocked", "1 while a target with pending messages is blocked.", []string{"destination"}},
 	{"lanes_not_open", "Lanes whose gate is not open, by gate.", []string{"gate"}},
 	{"lanes", "Lanes that this node leads. Numbers of lanes and messages are given by the leader of their shard only, so that they can be summed.", nil},
 	{"circuits", "Targets, by the phase of their circuit.", []string{"phase"}},
@@ -104,6 +107,7 @@ var families = []family{
 	{"replica_leader_contact_seconds", "Since this replica heard from its leader; 0 where it leads. Nothing is heard where there is none.", []string{"shard"}},
 	{"replica_voter", "1 where this replica votes, 0 where it learns.", []string{"shard"}},
 	{"elections_total", "Times this node's replicas stood for election.", nil},
+	{"unplanned_elections_total", "Elections that this node's replicas began without being handed the leadership.", nil},
 	{"leader_changes_total", "Times this node's replicas learned of a leader.", nil},
 	{"leadership_transfers_total", "Leaderships that this node handed over.", nil},
 	{"raft_restarts_total", "Times a replica's Raft had to be begun anew, because a transfer never ended.", nil},
@@ -288,13 +292,16 @@ func (s *laneSums) add(c *shard.LaneCounts) {
 func (sh *sheet) lanes() {
 	byName := make(map[string]*laneSums)
 	gates, phases := [3]int{}, [3]int{}
-	total := 0
+	total, health := 0, healthByName{}
 	for r := range sh.s.groups.Replicas() {
 		if !r.Leading() {
 			continue
 		}
+		sh.failed(health.addBlocked(r))
+		now := r.Stamper.Stamp()
 		sh.failed(group.EachLane(r, func(l *shard.LaneRecord) {
 			total++
+			sh.failed(health.addLane(r.Reader(), l, now))
 			sums := byName[l.Destination]
 			if sums == nil {
 				sums = &laneSums{}
@@ -311,6 +318,7 @@ func (sh *sheet) lanes() {
 			}
 		}))
 	}
+	sh.health(health)
 	sh.gauge("lanes", float64(total))
 	sh.gauge("lanes_not_open", float64(gates[lane.GatePaused]), "paused")
 	sh.gauge("lanes_not_open", float64(gates[lane.GateClosed]), "closed")
