@@ -26,12 +26,15 @@ type node struct {
 	conn         *grpc.ClientConn
 }
 
-func open(t testing.TB, dir string) *node {
+func open(t testing.TB, dir string, change ...func(*server.Config)) *node {
 	t.Helper()
 	cfg := server.DefaultConfig()
 	cfg.DataDir, cfg.Shards, cfg.AllowLoopbackDestinations = dir, 4, true
 	cfg.GRPCAddr, cfg.HTTPAddr, cfg.PeerAddr = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
 	cfg.MinFreeBytes = 0
+	for _, f := range change {
+		f(&cfg)
+	}
 	n, err := server.Open(t.Context(), cfg, slog.New(slog.NewTextHandler(io.Discard, nil)))
 	if err != nil {
 		t.Fatal(err)
