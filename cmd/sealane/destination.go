@@ -151,22 +151,3 @@ func (a *app) destinationGet() *cobra.Command {
 	c.Flags().Uint32Var(&version, "version", 0, "the version; 0: the newest")
 	return c
 }
-
-func (a *app) destinationDelete() *cobra.Command {
-	return &cobra.Command{
-		Use: "delete NAME", Short: "Remove a destination; refused while anything of it is pending or held", Args: args("NAME"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.call(cmd, func(ctx context.Context, c *client.Client) error {
-				resp, err := c.Destinations().DeleteDestination(ctx, &sealanev1.DeleteDestinationRequest{Name: args[0]})
-				if err != nil {
-					return err
-				}
-				if a.output == outputJSON {
-					return a.printJSON(resp)
-				}
-				_, err = fmt.Fprintf(a.out, "destination %s: deleted\n", args[0])
-				return err
-			})
-		},
-	}
-}

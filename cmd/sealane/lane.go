@@ -257,12 +257,12 @@ func (a *app) laneResume() *cobra.Command {
 	})
 }
 
-const closeHelp = `Closes the queue for ever. What was not sent yet becomes a dead letter with the reason LANE_CLOSED; what is in flight ends as it ends, without a retry.
-New messages are refused. Nothing can be replayed there any more, earlier dead letters included, and no other version of the destination changes that: they can
-be read and purged. To have something delivered after all, replay it before, or submit it anew to another destination. Use pause to stop sending for a while.`
+const closeHelp = `Closes the queue. What was not sent yet becomes a dead letter with the reason LANE_CLOSED; what is in flight ends as it
+ends, without a retry. New messages and replays are refused, also under a new version of the destination. The lane opens
+only if the destination is deleted and then applied again. Use pause to stop sending for a while.`
 
 func (a *app) laneClose() *cobra.Command {
-	c := a.moveGate("close", "Stop for ever and dead-letter what was not sent", "closed", func(name string, slot *uint32) *sealanev1.CreateOperationRequest {
+	c := a.moveGate("close", "Close a queue and dead-letter what was not sent", "closed", func(name string, slot *uint32) *sealanev1.CreateOperationRequest {
 		return &sealanev1.CreateOperationRequest{
 			Parameters: &sealanev1.CreateOperationRequest_CloseLane{CloseLane: &sealanev1.CloseLane{Destination: name, Slot: slot}},
 		}
@@ -274,7 +274,7 @@ func (a *app) laneClose() *cobra.Command {
 		if dry, err := cmd.Flags().GetBool("dry-run"); err != nil || dry {
 			return err
 		}
-		return a.confirm(yes, "Close "+args[0]+" for ever? Its messages and dead letters can never be replayed afterwards.")
+		return a.confirm(yes, "Close "+args[0]+"? Its unsent messages become dead letters, and it takes no more.")
 	}
 	return c
 }

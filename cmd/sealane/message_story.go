@@ -5,6 +5,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -117,6 +118,18 @@ func (s *story) attempt(t *sealanev1.Attempt) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(e.GetDetails())) {
 		s.line("    noted    %s: %s", printable(name), printable(e.GetDetails()[name]))
+	}
+	if d := e.GetDuration(); d != nil {
+		s.line("    took     %s", span(d.AsDuration()))
+	}
+	if body := strings.TrimSpace(e.GetResponseBody()); body != "" {
+		// The bar keeps the receiver's lines from passing for ours.
+		for i, text := range strings.Split(strings.NewReplacer("\r\n", "\n", "\t", " ").Replace(body), "\n") {
+			s.line("    %-8s | %s", first(i, "response"), printable(text))
+		}
+	}
+	if v := t.GetCredentialsVersion(); v != 0 {
+		s.line("    used     the credentials of version %d", v)
 	}
 	if r := o.GetRetryAfter(); r != nil {
 		s.line("    asked    to wait %s", span(r.AsDuration()))

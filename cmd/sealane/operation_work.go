@@ -14,7 +14,7 @@ import (
 // works says of each kind on lanes or messages what its things are, and what has become of those that it was applied to.
 var works = map[string]struct{ thing, done string }{
 	"replay": {"message", "replayed"}, "resolve": {"attempt", "resolved"}, "purge": {"message", "purged"}, "abandon_export": {"export", "abandoned"},
-	"pause_lane": {"lane", "paused"}, "resume_lane": {"lane", "resumed"}, "close_lane": {"lane", "closed"}, "reset_circuit": {"lane", "reset"},
+	"pause_lane": {"lane", "paused"}, "resume_lane": {"lane", "resumed"}, "close_lane": {"message", "dead-lettered"}, "reset_circuit": {"lane", "reset"},
 	"repin_messages": {"message", "moved"},
 }
 
@@ -46,7 +46,9 @@ func printWork(w io.Writer, op *sealanev1.Operation) {
 		verb = "would be " + verb + " (nothing was changed)"
 	}
 	fmt.Fprintf(w, "%s: %s (operation %s)\n", whatOf(op), op.GetState(), op.GetOperationId())
-	if p.GetMatched() == 0 {
+	if closed := op.GetCloseLane(); closed.GetDeleteDestination() {
+		fmt.Fprintf(w, "  destination %s is deleted\n", closed.GetDestination())
+	} else if p.GetMatched() == 0 {
 		fmt.Fprintf(w, "  there was nothing to do: no %s matched\n", kind.thing)
 		return
 	}

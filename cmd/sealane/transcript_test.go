@@ -157,7 +157,7 @@ var unstable = []struct {
 	{regexp.MustCompile(`Date: .* GMT`), "Date: DATE"},
 	{regexp.MustCompile(`control:\d+`), "control:INDEX"},
 	{regexp.MustCompile(`(^|[^.\d])\d{1,2}:\d+\b`), "${1}POS"},
-	{regexp.MustCompile(`(settled after|\(in|, in|  age) +(\d+h)?(\d+m)?\d+(\.\d+)?(ms|s)\b`), "$1 SPAN"},
+	{regexp.MustCompile(`(settled after|  took|\(in|, in|  age) +(\d+h)?(\d+m)?\d+(\.\d+)?(ms|s)\b`), "$1 SPAN"},
 	{regexp.MustCompile(`\d+(\.\d+)?(ms|s) ago`), "SPAN ago"},
 	{regexp.MustCompile(`\b\d+ bytes (written|of the request)`), "N bytes $1"},
 	{regexp.MustCompile(`(?m)((read|write) tcp .*|(unexpected )?EOF)$`), "what the network library said"},

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/controlops"
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/auth"
 	"github.com/sealane/sealane/server/internal/config"
@@ -72,6 +73,11 @@ func (s *ControlService) create(ctx context.Context, m *sealanev1.CreateOperatio
 	if err != nil {
 		return nil, err
 	}
+	if w.RemovesDestination() {
+		if err := s.upgrader.Require(ctx, rules.DestinationRemoval, "close_lane.delete_destination"); err != nil {
+			return nil, err
+		}
+	}
 	return s.registerWork(ctx, m, w)
 }
 
@@ -115,6 +121,8 @@ func (s *ControlService) registerWork(ctx context.Context, m *sealanev1.CreateOp
 	switch {
 	case errors.Is(err, catalog.ErrNotFound):
 		return nil, apierr.FieldError(w.Kind.String()+"."+destinationField(w), err)
+	case errors.Is(err, catalog.ErrExportedTo):
+		return nil, apierr.FieldError("dead_letter.export.destination", err)
 	case errors.Is(err, catalog.ErrInvalid):
 		return nil, s.beyond(ctx, w)
 	case errors.Is(err, catalog.ErrOperationConflict):

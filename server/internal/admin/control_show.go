@@ -143,7 +143,9 @@ func setWorkParameters(out *sealanev1.Operation, w *controlops.Work) {
 	case controlops.ResumeLane:
 		out.Parameters = &sealanev1.Operation_ResumeLane{ResumeLane: &sealanev1.ResumeLane{Destination: w.Destination, Slot: slot}}
 	case controlops.CloseLane:
-		out.Parameters = &sealanev1.Operation_CloseLane{CloseLane: &sealanev1.CloseLane{Destination: w.Destination, Slot: slot}}
+		out.Parameters = &sealanev1.Operation_CloseLane{CloseLane: &sealanev1.CloseLane{
+			Destination: w.Destination, Slot: slot, DeleteDestination: w.RemovesDestination(),
+		}}
 	case controlops.ResetCircuit:
 		out.Parameters = &sealanev1.Operation_ResetCircuit{ResetCircuit: &sealanev1.ResetCircuit{Destination: w.Destination, Slot: slot}}
 	case controlops.RepinMessages:

@@ -43,7 +43,7 @@ func (s *ControlService) workOf(ctx context.Context, m *sealanev1.CreateOperatio
 	case *sealanev1.CreateOperationRequest_ResumeLane:
 		r.lanes(controlops.ResumeLane, p.ResumeLane.GetDestination(), p.ResumeLane.Slot)
 	case *sealanev1.CreateOperationRequest_CloseLane:
-		r.lanes(controlops.CloseLane, p.CloseLane.GetDestination(), p.CloseLane.Slot)
+		r.closeLane(p.CloseLane)
 	case *sealanev1.CreateOperationRequest_ResetCircuit:
 		r.lanes(controlops.ResetCircuit, p.ResetCircuit.GetDestination(), p.ResetCircuit.Slot)
 	case *sealanev1.CreateOperationRequest_RepinMessages:
@@ -67,6 +67,16 @@ func (r *workReader) lanes(kind controlops.Kind, destination string, slot *uint3
 		r.w.Slot = *slot
 	}
 	r.Destination(r.field("destination"), destination)
+}
+
+func (r *workReader) closeLane(p *sealanev1.CloseLane) {
+	r.lanes(controlops.CloseLane, p.GetDestination(), p.Slot)
+	if p.GetDeleteDestination() {
+		r.w.Verdict = shard.ResolveDeadLetter
+		if p.Slot != nil {
+			r.Fail(r.field("slot"), "must be absent with delete_destination")
+		}
+	}
 }
 
 func (r *workReader) replay(p *sealanev1.Replay) {

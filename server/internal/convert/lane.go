@@ -61,7 +61,7 @@ func HoldText(l *sealanev1.Lane, clock policy.Time) string {
 	case sealanev1.SendHold_PAUSED:
 		return "paused by " + orNobody(l.GateActor) + because(l.GateReason)
 	case sealanev1.SendHold_CLOSED:
-		return "closed for ever by " + orNobody(l.GateActor) + because(l.GateReason)
+		return "closed by " + orNobody(l.GateActor) + because(l.GateReason)
 	case sealanev1.SendHold_NOTHING_DUE:
 		if at := l.OldestDueAt; at != nil {
 			return "nothing is due before " + at.AsTime().UTC().Format(time.RFC3339) + in(at.AsTime(), clock)

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/adapter/kinds"
@@ -15,6 +16,7 @@ import (
 	"github.com/sealane/sealane/server/internal/auth"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/read"
+	"github.com/sealane/sealane/server/internal/upgrade"
 	"github.com/sealane/sealane/server/internal/wait"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/logcodec"
@@ -24,17 +26,18 @@ import (
 
 // Installer records versions of destinations and installs them in the shards that need them.
 type Installer struct {
-	log    *slog.Logger
-	groups *group.Set
-	reader *read.Reader
+	log      *slog.Logger
+	groups   *group.Set
+	reader   *read.Reader
+	upgrader *upgrade.Upgrader
 
 	installs installs
 }
 
 // New returns an installer. Its background work begins with Run.
-func New(log *slog.Logger, groups *group.Set, reader *read.Reader) *Installer {
+func New(log *slog.Logger, groups *group.Set, reader *read.Reader, upgrader *upgrade.Upgrader) *Installer {
 	return &Installer{
-		log: log, groups: groups, reader: reader,
+		log: log, groups: groups, reader: reader, upgrader: upgrader,
 		installs: installs{wake: make(chan struct{}, 1)},
 	}
 }
@@ -59,7 +62,8 @@ func (ins *Installer) Apply(ctx context.Context, namespace string, spec catalog.
 	return r.Version, r.Changed, nil
 }
 
-// NotClosed refuses to make a deleted destination anew where a lane of its name was closed for ever: it would look well and refuse messages.
+// NotClosed prepares to use the name of a deleted destination again, and refuses if a lane would stay closed: the new
+// destination would look well and take no messages.
 func (ins *Installer) NotClosed(ctx context.Context, namespace, name string) error {
 	ins.groups.Control.CatchUp(ctx)
 	last, known, err := catalog.Newest(ins.groups.Control.State, namespace, name)
@@ -72,12 +76,23 @@ func (ins *Installer) NotClosed(ctx context.Context, namespace, name string) err
 			return err
 		}
 		if ok && l.Gate == lane.GateClosed {
-			return &shard.Rejection{
-				Reason: shard.ErrLaneClosed.Reason, Field: "name", Detail: fmt.Sprintf("%q was deleted, and its slot %d stays closed; choose another name", name, slot),
+			if err := ins.prepareReopen(ctx, last, &l); err != nil {
+				return err
 			}
 		}
 	}
 	return nil
+}
+
+// prepareReopen makes sure that the shard knows of the deletion. It opens an empty lane at the version after that.
+func (ins *Installer) prepareReopen(ctx context.Context, deleted catalog.Version, l *shard.LaneRecord) error {
+	if err := ins.upgrader.Require(ctx, rules.DestinationRemoval, "using the name of a closed destination again"); err != nil {
+		return err
+	}
+	if n := l.Counts.Pending(); n > 0 {
+		return fmt.Errorf("%w: the deleted %q has %d", apierr.ErrDestinationInUse, l.Destination, n)
+	}
+	return ins.installTo(ctx, ins.groups.ShardOfSlot(l.Namespace, l.Destination, l.Slot), deleted)
 }
 
 // recordedActor is who asks, for the record of a destination; "" while some node does not read that yet.

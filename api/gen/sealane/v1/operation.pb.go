@@ -1610,16 +1610,19 @@ func (x *ResumeLane) GetSlot() uint32 {
 	return 0
 }
 
-// Closes for ever. What was not admitted is dead-lettered with LANE_CLOSED; what is in flight ends as it ends, without a retry. Every replay of a
-// message of the lane is refused from then on, under whichever version of the destination.
+// Closes lanes until the destination is deleted and its name is used again. What was not admitted is dead-lettered with
+// LANE_CLOSED; what is in flight ends as it ends, without a retry. A closed lane refuses submits and replays.
 type CloseLane struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the destination.
 	Destination string `protobuf:"bytes,1,opt,name=destination,proto3" json:"destination,omitempty"`
 	// The slot. Absent: all of the destination.
-	Slot          *uint32 `protobuf:"varint,2,opt,name=slot,proto3,oneof" json:"slot,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Slot *uint32 `protobuf:"varint,2,opt,name=slot,proto3,oneof" json:"slot,omitempty"`
+	// Also deletes the destination, waits for the attempts in flight, and gives up what is UNCERTAIN, so that nothing
+	// stays pending. Excludes slot. Needs apply version 8.
+	DeleteDestination bool `protobuf:"varint,3,opt,name=delete_destination,json=deleteDestination,proto3" json:"delete_destination,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *CloseLane) Reset() {
@@ -1664,6 +1667,13 @@ func (x *CloseLane) GetSlot() uint32 {
 		return *x.Slot
 	}
 	return 0
+}
+
+func (x *CloseLane) GetDeleteDestination() bool {
+	if x != nil {
+		return x.DeleteDestination
+	}
+	return false
 }
 
 // Closes the circuits of a lane at once and forgets their failures.
@@ -2544,10 +2554,11 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"ResumeLane\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\x17\n" +
 	"\x04slot\x18\x02 \x01(\rH\x00R\x04slot\x88\x01\x01B\a\n" +
-	"\x05_slot\"O\n" +
+	"\x05_slot\"~\n" +
 	"\tCloseLane\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\x17\n" +
-	"\x04slot\x18\x02 \x01(\rH\x00R\x04slot\x88\x01\x01B\a\n" +
+	"\x04slot\x18\x02 \x01(\rH\x00R\x04slot\x88\x01\x01\x12-\n" +
+	"\x12delete_destination\x18\x03 \x01(\bR\x11deleteDestinationB\a\n" +
 	"\x05_slot\"R\n" +
 	"\fResetCircuit\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\x17\n" +
