@@ -31,6 +31,7 @@ demo: build ## see one node deliver, retry, hold, recover and account for everyt
 
 .PHONY: test
 test: ## every test, the crash audit included
+	@test/internal/programs/install promtool nginx node tinyproxy
 	$(GO) test -timeout 20m $$($(GO) list ./... | grep -v /test/compat)
 	@$(MAKE) --no-print-directory test-compat
 

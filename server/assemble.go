@@ -25,7 +25,7 @@ import (
 func (n *Node) assemble() {
 	carrier := n.cfg.Seams.Carrier
 	if carrier == nil {
-		carrier = outbound.New(n.cfg, n.tracer)
+		carrier = outbound.New(n.cfg, n.log, n.tracer)
 	}
 	events := group.Events{
 		ControlLed:             func(term uint64) { n.member.LeadControl(term) },

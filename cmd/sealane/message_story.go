@@ -77,7 +77,7 @@ func (s *story) generation(g *sealanev1.Generation) {
 		s.line("  not before %s", at(d))
 	}
 	if g.GetOrderAfterUnknown() {
-		s.line("  a message ahead of it under the same key was given up while one of its attempts was unknown")
+		s.line("  a message ahead of it under the same key ended while one of its attempts was unknown")
 	}
 	for _, t := range g.GetAttempts() {
 		s.attempt(t)
@@ -127,6 +127,9 @@ func (s *story) attempt(t *sealanev1.Attempt) {
 		for i, text := range strings.Split(strings.NewReplacer("\r\n", "\n", "\t", " ").Replace(body), "\n") {
 			s.line("    %-8s | %s", first(i, "response"), printable(text))
 		}
+	}
+	if t.GetFailedAlone() {
+		s.line("    counted  towards its budget: the receiver accepted other messages meanwhile")
 	}
 	if v := t.GetCredentialsVersion(); v != 0 {
 		s.line("    used     the credentials of version %d", v)

@@ -13,11 +13,13 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
-	"github.com/sealane/sealane/delivery"
 	"golang.org/x/net/http/httpguts"
+
+	"github.com/sealane/sealane/delivery"
 )
 
 // errUnbuildable: the message itself cannot be made into a request (H2).
@@ -27,7 +29,8 @@ const attributePrefix = "Sealane-Attr-"
 
 // WebhookID is the id that the receiver sees. It is stable over the attempts of a generation.
 func (s *Spec) WebhookID(messageID string, generation uint32) string {
-	if s.IDPerMessage {
+	// Each dead letter of a message is exported on its own. Under one id, an archive would keep only the first.
+	if s.IDPerMessage && !strings.HasPrefix(messageID, "exp_") {
 		return messageID
 	}
 	b := make([]byte, 0, len(messageID)+11)

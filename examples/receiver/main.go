@@ -1,5 +1,3 @@
-//go:build ignore
-
 // A webhook receiver that verifies signatures and handles each webhook-id once.
 //
 //	WEBHOOK_SECRET=whsec_... go run examples/receiver/main.go -listen 127.0.0.1:8080

@@ -35,6 +35,7 @@ var house = []room{
 	{path: "api/gen/...", may: []string{"api/gen/..."}},
 	{path: "api/...", may: []string{"api/..."}},
 	{path: "cmd/sealane/...", may: []string{"server/...", "client", "sink", "api/...", "cmd/sealane/..."}},
+	{path: "examples/...", may: []string{"client", "api/gen/sealane/v1"}},
 	{path: "test/...", may: []string{"..."}},
 }
 

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 
+	"golang.org/x/net/http/httpguts"
 	"google.golang.org/grpc/metadata"
 
 	"github.com/sealane/sealane/catalog"
@@ -62,7 +63,7 @@ func setHeaders(cmd *shard.Submit, d *catalog.Destination, raw http.Header) erro
 	if raw != nil {
 		allowed := map[string]string{}
 		for name, values := range raw {
-			if target.Forwards(strings.ToLower(name)) {
+			if target.Forwards(strings.ToLower(name)) && !httpguts.HeaderValuesContainsToken(raw["Connection"], name) {
 				allowed[name] = strings.Join(values, ", ")
 			}
 		}

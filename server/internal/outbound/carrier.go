@@ -3,6 +3,7 @@ package outbound
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"os"
 	"strings"
 	"syscall"
@@ -28,8 +29,8 @@ type Carrier struct {
 }
 
 // New opens the adapters of a node.
-func New(cfg *config.Config, t *tracing.Tracer) *Carrier {
-	node := adapter.Node{Config: cfg, Secret: SecretsOf(cfg.ClusterKey), MaxConns: connectionRoom()}
+func New(cfg *config.Config, log *slog.Logger, t *tracing.Tracer) *Carrier {
+	node := adapter.Node{Config: cfg, Log: log, Secret: SecretsOf(cfg.ClusterKey), MaxConns: connectionRoom()}
 	return &Carrier{adapters: kinds.Registry(node), tracer: t}
 }
 

@@ -1,0 +1,14 @@
+package webhook
+
+import (
+	"testing"
+
+	"github.com/sealane/sealane/shard"
+)
+
+func TestExportsKeepTheirGeneration(t *testing.T) {
+	spec, id := Spec{IDPerMessage: true}, shard.NewMessageID(1, 2, 3, [10]byte{})
+	if got, want := spec.WebhookID(shard.ExportName(id), 2), shard.ExportID(shard.Ref{ID: id, Generation: 2}); got != want {
+		t.Errorf("%s, want %s", got, want)
+	}
+}
