@@ -29,11 +29,11 @@ func (h *Host) admissionsDone(batch []*claim, results []shard.Result, err error)
 	if err == nil && len(results) != len(batch) {
 		err = fmt.Errorf("host: %d results for %d admissions", len(results), len(batch))
 	}
-	if err != nil {
+	if err == nil {
+		h.admitPause = 0
+	} else if h.mono >= h.admitAfter { // vectors that were under way together count as one refusal
 		h.admitPause = min(max(2*h.admitPause, proposeFirst), proposeMost)
 		h.admitAfter = h.mono + h.admitPause
-	} else {
-		h.admitPause = 0
 	}
 	for i, c := range batch {
 		t := c.target

@@ -190,6 +190,7 @@ func (h *Host) depose() {
 	h.leading = 0
 	h.forget()
 	h.outbox, h.refused = ownOnly(h.outbox), ownOnly(h.refused)
+	h.pause, h.resettle = 0, 0 // the next leader waits for these, and not for long
 }
 
 // forget drops all that is rebuilt from state by the next lead. Requests in flight are charged to lanes that no longer count.

@@ -96,8 +96,10 @@ func (h *Host) outcomesDone(batch []*settlement, term uint64, results []shard.Re
 		err = fmt.Errorf("host: %d results for %d outcomes", len(results), len(batch))
 	}
 	if err != nil {
-		h.pause = min(max(2*h.pause, proposeFirst), proposeMost)
-		h.resettle = h.mono + h.pause
+		if h.mono >= h.resettle { // the pause grows once for each round, however many batches it refused
+			h.pause = min(max(2*h.pause, proposeFirst), proposeMost)
+			h.resettle = h.mono + h.pause
+		}
 		if h.leading != term {
 			batch = ownOnly(batch)
 		}

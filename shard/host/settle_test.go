@@ -1,6 +1,7 @@
 package host
 
 import (
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -44,4 +45,32 @@ func TestAwaitedOutcomes(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A short transfer refuses many outcomes one after the other. They must not add up to a pause in which the next
+// leader takes the attempts for lost.
+func TestRefusedOutcomesShareOnePause(t *testing.T) {
+	inBubble(t, nil, func(r *rig) {
+		r.destination("a", nil)
+		var refuse atomic.Bool
+		refuse.Store(true)
+		r.log.mu.Lock()
+		r.log.decide = func(cmds []shard.Command, _ Class) fate {
+			if _, ok := cmds[0].(*shard.RecordOutcome); ok && refuse.Load() {
+				return fateRefuse
+			}
+			return fateApply
+		}
+		r.log.mu.Unlock()
+		var ids []shard.MessageID
+		for range 10 {
+			ids = append(ids, r.submit("a", 1, nil)...)
+			elapse(proposeFirst / 20)
+		}
+		refuse.Store(false)
+		elapse(2 * proposeFirst)
+		if !r.delivered(ids) {
+			t.Error("the outcomes still wait")
+		}
+	})
 }
