@@ -245,6 +245,11 @@ func TestAlteredLeaderInAHeldCluster(t *testing.T) {
 	d.run("n1", verifyRequest(), sealanev1.OperationState_COMPLETED_WITH_OUTSTANDING)
 	d.wantQuarantined("n1", catalog.ControlGroup)
 	d.wantQuarantined("n1", onlyShard)
+	transfer := &sealanev1.CreateOperationRequest{OperationId: "transfer", Reason: "test",
+		Parameters: &sealanev1.CreateOperationRequest_TransferLeadership{TransferLeadership: &sealanev1.TransferLeadership{ToNodeId: "n1"}}}
+	eventually(t, "a transfer to it fails and says why", func() bool {
+		return strings.Contains(d.order(d.ctx, "n2", transfer).String(), "n1 is quarantined")
+	})
 
 	repair := repairRequest("repair", &sealanev1.RepairReplicas{})
 	_, err := sealanev1.NewControlServiceClient(d.conn("n1")).CreateOperation(d.ctx, repair)

@@ -205,6 +205,8 @@ func (c *cluster) transferLeadership(o *catalog.Operation) {
 	switch {
 	case g.leader != nil && g.at == n:
 		c.advance(o, done(t), "its node leads")
+	case n != nil && g.quarantined(n.Replica):
+		c.advance(o, failed(t, "the replica on node "+t.Node+" is quarantined"), "its node may not lead")
 	case late:
 		c.advance(o, failed(t, "node "+t.Node+" did not take over in time"), "it takes too long")
 	case n == nil || g.leader == nil || !c.canLead(g, n) || !c.ready(g):

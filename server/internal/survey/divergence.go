@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/internal/convert"
 
@@ -38,6 +39,9 @@ func (c *survey) describeCheck(out *sealanev1.Shard, p *catalog.Placement) {
 			"or choose the voter to trust with `sealane cluster repair "+which+" --from NODE`")
 	}
 	out.Diverged = len(troubles) > 0
+	if out.Diverged && rules.Version(out.ApplyVersion) == rules.Oldest {
+		troubles = append(troubles, "a repair needs `sealane cluster upgrade` first")
+	}
 	if out.Trouble != "" {
 		troubles = append(troubles, out.Trouble)
 	}
