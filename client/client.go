@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -24,6 +25,8 @@ type Client struct {
 	nodes   *pool
 	view    *view
 	windows sync.Map // by destination: its idempotency window, where that is too short for Options.SubmitBy
+
+	upgraded atomic.Bool // the cluster is known to be past apply version 7
 
 	ctx        context.Context // ends with Close; of the work in the background
 	cancel     context.CancelFunc

@@ -103,6 +103,9 @@ func (c *Client) try(ctx context.Context, e *endpoint, may repeat, tries int, me
 		ctx, cancel = context.WithTimeout(ctx, c.tryFor(tries)+waitOf(args))
 		defer cancel()
 	}
+	if err := c.checkUnderstood(ctx, e, args); err != nil {
+		return err
+	}
 	err := e.link.Invoke(ctx, method, args, reply, options...)
 	c.note(e, err)
 	return err

@@ -149,6 +149,9 @@ func (c *Client) submitTo(ctx context.Context, e *endpoint, req *sealanev1.Submi
 		ctx, cancel = context.WithTimeout(ctx, c.tryFor(tries))
 		defer cancel()
 	}
+	if err := c.checkUnderstood(ctx, e, req); err != nil {
+		return nil, err
+	}
 	resp, err := sealanev1.NewDeliveryServiceClient(e.link).Submit(ctx, req)
 	c.note(e, err)
 	if err == nil {

@@ -110,7 +110,7 @@ func TestRestoreResumesAnUpgrade(t *testing.T) {
 		}, 4, 8},
 		{"control group", func(ctx context.Context, n *Node) error {
 			n.controller.Stop()
-			return n.upgrader.Begin(ctx)
+			return n.upgrader.Begin(ctx, "test", "test")
 		}, 4, 8},
 	} {
 		t.Run(c.name, func(t *testing.T) {

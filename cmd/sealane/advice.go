@@ -21,6 +21,7 @@ var adviceByReason = map[string]string{
 	"FOREIGN_INCARNATION":        "the id belongs to another cluster, or to an in-memory node that has ended",
 	"DESTINATION_IN_USE":         "wait until its messages have ended, or dead-letter them with `sealane destination delete NAME --force --reason TEXT`",
 	"MESSAGE_HELD":               "`sealane message get` shows what needs it; an export that will never succeed is given up with `sealane deadletter abandon-export`",
+	"UPGRADE_REQUIRED":           "`sealane cluster status` on a node with the new binary says what the upgrade waits for",
 	"SPREAD_FIXED":               "lane.spread is fixed at the first apply: leave it as it is, or use another name",
 	"INVALID_PAGE_TOKEN":         "start again from the first page, with the same filters throughout",
 	"DISK_LOW":                   "free some space on the node's disk; what is stored stays safe and deliverable",

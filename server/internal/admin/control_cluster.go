@@ -161,8 +161,7 @@ func (s *ControlService) beginUpgrade(ctx context.Context, op *catalog.RegisterO
 	case known:
 		return nil // the register tells a repetition from a conflict
 	}
-	s.proc.Log.Info("upgrade: ordered", "actor", op.Actor, "reason", op.Reason)
-	return s.upgrader.Begin(ctx)
+	return s.upgrader.Begin(ctx, op.Actor, op.Reason)
 }
 
 // mayCancel lets operators and admins cancel what works on their own namespace; the rest is about the cluster. It returns the id in the register.

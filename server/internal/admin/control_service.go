@@ -74,7 +74,7 @@ func (s *ControlService) create(ctx context.Context, m *sealanev1.CreateOperatio
 		return nil, err
 	}
 	if w.RemovesDestination() {
-		if err := s.upgrader.Require(ctx, rules.DestinationRemoval, "close_lane.delete_destination"); err != nil {
+		if err := s.upgrader.Require(ctx, rules.DestinationRemoval, "deleting a destination with its backlog"); err != nil {
 			return nil, err
 		}
 	}

@@ -1,11 +1,14 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/newfields"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/internal/adapter/kinds"
@@ -48,7 +51,7 @@ func (s *DestinationService) ApplyDestination(ctx context.Context, m *sealanev1.
 		err = s.secrets(auth.NamespaceOf(ctx), &spec)
 	}
 	if err == nil && spec.Target != nil {
-		err = s.upgrader.Require(ctx, rules.AdapterTargets, "this "+spec.Target.Kind+" target")
+		err = s.upgrader.Require(ctx, rules.AdapterTargets, cmp.Or(strings.Join(newfields.In(m), " with "), spec.Target.Kind))
 	}
 	if err != nil {
 		return nil, apierr.Response(err)

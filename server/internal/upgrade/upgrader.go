@@ -98,7 +98,7 @@ func (u *Upgrader) advance(ctx context.Context, raised map[uint16]bool) error {
 }
 
 // Begin raises the control group in spite of any hold; its leader does the rest. Any node may call it.
-func (u *Upgrader) Begin(ctx context.Context) error {
+func (u *Upgrader) Begin(ctx context.Context, actor, reason string) error {
 	if err := u.groups.Control.Refresh(ctx); err != nil {
 		return err
 	}
@@ -106,7 +106,9 @@ func (u *Upgrader) Begin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.holding = nil
+	if s.holding = nil; !s.raised && !s.blocked() {
+		u.proc.Log.Info("upgrade: ordered", "actor", actor, "reason", reason)
+	}
 	return u.raiseControl(ctx, s)
 }
 
