@@ -1,6 +1,7 @@
 package destinations
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -188,7 +189,8 @@ func (ins *Installer) installTo(ctx context.Context, sh *group.Shard, v catalog.
 	if err := ins.pauseExports(ctx, sh, &v, read.Freshness{Consistency: sealanev1.Consistency_linearizable, Wait: read.DefaultWait}); err != nil {
 		return err
 	}
-	if _, err := sh.Do(ctx, replication.Engine, &shard.InstallDestination{Destination: d}); err != nil {
+	res, err := sh.Do(ctx, replication.Engine, &shard.InstallDestination{Destination: d})
+	if err := cmp.Or(err, res.Err()); err != nil {
 		return fmt.Errorf("install %q version %d in shard %d: %w", v.Spec.Name, v.Version, sh.Number, err)
 	}
 	return nil
@@ -278,8 +280,8 @@ func (ins *Installer) installIn(ctx context.Context, sh *group.Shard, v catalog.
 	if err != nil {
 		return err
 	}
-	_, err = sh.Do(ctx, replication.Engine, &shard.InstallDestination{Destination: d})
-	return err
+	res, err := sh.Do(ctx, replication.Engine, &shard.InstallDestination{Destination: d})
+	return cmp.Or(err, res.Err())
 }
 
 // shardDestination turns a recorded version into what the shards hold. Of its limits, those of what waits are split over the slots here; rate and

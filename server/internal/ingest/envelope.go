@@ -45,7 +45,7 @@ func (s *Service) setTrace(cmd *shard.Submit, e *envelope) {
 }
 
 // setHeaders applies the destination's allow-list. A header that a client names must be allowed; of a raw submit the
-// others are the call's own and are ignored. Only an upgraded cluster has destinations that allow any.
+// others are the call's own and are ignored.
 func setHeaders(cmd *shard.Submit, d *catalog.Destination, raw http.Header) error {
 	if len(cmd.Headers) == 0 && (raw == nil || d.Target == nil) {
 		return nil

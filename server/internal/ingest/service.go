@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/auth"
@@ -66,6 +67,11 @@ func (s *Service) prepare(ctx context.Context, lookup *group.Lookup, e *envelope
 	}
 	if err := setHeaders(cmd, &d.Spec, e.rawHeaders); err != nil {
 		return nil, nil, err
+	}
+	if len(cmd.Headers) > 0 { // after a restore from the middle of an upgrade, a shard can be older than its destinations
+		if err := s.upgrader.Require(ctx, rules.MessageHeaders, "headers"); err != nil {
+			return nil, nil, err
+		}
 	}
 	cmd.Namespace = e.namespace
 	s.setTrace(cmd, e)
