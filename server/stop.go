@@ -36,11 +36,11 @@ func (n *Node) close(ctx context.Context) error {
 	}
 	errs = append(errs, n.closeProfiles())
 	n.groups.Drain(ctx)
-	n.proc.Stop() // before the steward: none starts after it
+	n.proc.Stop() // before the controller: none starts after it
 	n.controller.Stop()
 	n.proc.Background.Wait()
 	running := n.groups.Close(ctx)
-	n.member.Leading.Wait() // only now can none be added: see leadControl
+	n.member.Leading.Wait() // only now can none be added: see LeadControl
 	errs = append(errs, running, n.peers.Close())
 	if running == nil {
 		errs = append(errs, n.store.Close())

@@ -176,7 +176,7 @@ func (s *ControlService) settle(ctx context.Context, id string) {
 }
 
 // Preflight says what would happen if an action were taken on a message now. It rehearses the very command on a copy of the state, so that it
-// cannot judge otherwise than the log would (R046).
+// cannot judge otherwise than the log would.
 func (s *ControlService) Preflight(ctx context.Context, m *sealanev1.PreflightRequest) (*sealanev1.PreflightResponse, error) {
 	return preflight.Run(ctx, s.reader, m)
 }

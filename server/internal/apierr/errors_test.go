@@ -223,7 +223,7 @@ func TestInsideStaysInside(t *testing.T) {
 	}
 }
 
-// A submit's error says NOT_ACCEPTED exactly where that is certain (DESIGN 3).
+// A submit's error says NOT_ACCEPTED exactly where that is certain.
 func TestAcceptance(t *testing.T) {
 	for _, c := range []struct {
 		name    string

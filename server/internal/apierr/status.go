@@ -217,8 +217,8 @@ func ViolationsOf(err error) []Violation {
 	return nil
 }
 
-// SubmitStatus is statusOf with a SubmitErrorDetail. certain says that the caller knows the message was not proposed; beyond that a
-// verdict of the shard and a refusal before the log are certain, and everything else is maybe (DESIGN 3).
+// SubmitStatus is StatusOf with a SubmitErrorDetail. certain says that the caller knows the message was not proposed; beyond that a
+// verdict of the shard and a refusal before the log are certain, and everything else is maybe.
 func SubmitStatus(err error, certain bool) *status.Status {
 	detail := &sealanev1.SubmitErrorDetail{Acceptance: sealanev1.Acceptance_MAYBE_ACCEPTED}
 	if certain || NotAccepted(err) {

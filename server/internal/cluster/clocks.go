@@ -16,7 +16,7 @@ const (
 	farClockWithin = 10 * time.Second
 )
 
-// CompareClocks opens this node's clock gate when a majority of the cluster, itself included, has the same wall time (DESIGN 3, Time), and keeps it closed
+// CompareClocks opens this node's clock gate when a majority of the cluster, itself included, has the same wall time, and keeps it closed
 // while a majority agrees on another one. A node that meets such a majority for the first time ends: it would stamp its time into every shard that it leads.
 func (mb *Member) CompareClocks(others []string) {
 	clock := mb.proc.Stamper.State()

@@ -35,7 +35,7 @@ type Member struct {
 	metBoots    map[string]uint64 // boot ids of the other founders, by node
 	registering sync.Once
 	beginning   sync.Mutex     // one foundCluster at a time
-	Leading     sync.WaitGroup // what leadControl begins, until the control group is closed
+	Leading     sync.WaitGroup // what LeadControl begins, until the control group is closed
 
 	// Used by the goroutine of the greetings alone.
 	gateTold bool      // the log says that the clock gate is closed

@@ -116,7 +116,7 @@ func nameOf(node, join string) string {
 	return "node " + node
 }
 
-// registerThrough asks another node, which may be joinName, to register this one, and learns from it which cluster that is and where its nodes are.
+// registerThrough asks another node, which may be config.JoinName, to register this one, and learns from it which cluster that is and where its nodes are.
 func (mb *Member) registerThrough(ctx context.Context, node string) error {
 	ctx, cancel := context.WithTimeout(ctx, group.RefreshWait+askTimeout)
 	defer cancel()

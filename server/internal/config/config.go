@@ -10,7 +10,7 @@ import (
 
 // Limits of a node's configuration.
 const (
-	// MaxShards bounds the shards of a cluster for now (REPLICATION).
+	// MaxShards bounds the shards of a cluster for now.
 	MaxShards = 64
 	// DefaultShards is the number of a new cluster's shards, DevShards that of `dev`.
 	DefaultShards = 16

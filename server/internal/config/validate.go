@@ -65,7 +65,7 @@ func (v *configProblems) check(ok bool, key, reason string) {
 	}
 }
 
-// address accepts host:port on a loopback host. Anything wider needs TLS and authentication (DESIGN 12).
+// address accepts host:port on a loopback host. Anything wider needs TLS and authentication.
 func (v *configProblems) address(key, addr string, secure bool) {
 	v.check(v.hostPort(key, addr) || secure, key,
 		fmt.Sprintf("is %q: beyond loopback clients need TLS and authentication: set tls-cert, tls-key, tls-ca and auth-config (`sealane certs dev DIR` makes all four to try it)", addr))

@@ -176,7 +176,7 @@ func TestDestinationRoundTrip(t *testing.T) {
 	}
 }
 
-// What is left out takes the defaults of DESIGN 5, 7 and 8, and an explicit zero is never taken for left out.
+// What is left out takes the defaults, and an explicit zero is never taken for left out.
 func TestDestinationZeros(t *testing.T) {
 	spec, err := DestinationSpec(&sealanev1.Destination{Name: "a", Adapter: &sealanev1.Destination_Http{Http: &sealanev1.HttpTarget{Url: "http://x"}}})
 	if err != nil {

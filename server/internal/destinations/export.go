@@ -50,7 +50,8 @@ func (ins *Installer) pauseExports(ctx context.Context, sh *group.Shard, exporte
 	}
 	var paused shard.LaneRecord
 	for slot := range to.Spec.Lane.Spread {
-		if paused, ok, err = ins.reader.LaneIn(ctx, ins.groups.ShardOfSlot(to.Namespace, name, slot), to.Namespace, name, slot, fresh); err != nil || !ok || paused.Gate != lane.GatePaused {
+		paused, ok, err = ins.reader.LaneIn(ctx, ins.groups.ShardOfSlot(to.Namespace, name, slot), to.Namespace, name, slot, fresh)
+		if err != nil || !ok || paused.Gate != lane.GatePaused {
 			return err
 		}
 	}

@@ -72,7 +72,8 @@ func (ins *Installer) NotClosed(ctx context.Context, namespace, name string) err
 		return err
 	}
 	for slot := range last.Spec.Lane.Spread {
-		l, ok, err := ins.reader.LaneIn(ctx, ins.groups.ShardOfSlot(namespace, name, slot), namespace, name, slot, read.Freshness{Consistency: sealanev1.Consistency_linearizable, Wait: read.DefaultWait})
+		l, ok, err := ins.reader.LaneIn(ctx, ins.groups.ShardOfSlot(namespace, name, slot), namespace, name, slot,
+			read.Freshness{Consistency: sealanev1.Consistency_linearizable, Wait: read.DefaultWait})
 		if err != nil {
 			return err
 		}

@@ -144,7 +144,7 @@ func (c *Control) Refresh(ctx context.Context) error {
 	return c.await(ctx, index)
 }
 
-// catchUpWait bounds catchUp.
+// catchUpWait bounds CatchUp.
 const catchUpWait = time.Second
 
 // CatchUp brings this node's state up to date for a read, so that what was applied through another node is seen here. Where no leader answers in

@@ -69,7 +69,7 @@ func (c *destinationCache) putRead(v catalog.Version, clears int) {
 const cachedDestinations = 1 << 16
 
 // Destination returns the newest version of a destination. A miss is checked against the control group's leader before it is an error, so that
-// apply on one node and submit on another work (DESIGN 12).
+// apply on one node and submit on another work.
 func (gs *Set) Destination(ctx context.Context, namespace, name string) (catalog.Version, error) {
 	l := gs.NewLookup()
 	return l.Destination(ctx, namespace, name)

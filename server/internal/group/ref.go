@@ -28,7 +28,7 @@ const (
 )
 
 // Ref is one group as this node's callers see it, wherever its replicas are: proposals go to the replica here if it leads, else over the
-// peer connection to the node that does, and wait a moment while nobody does. It decides nothing: the three answers of a proposal (DESIGN 3)
+// peer connection to the node that does, and wait a moment while nobody does. It decides nothing: the three answers of a proposal
 // are the leader's.
 type Ref struct {
 	Number uint32

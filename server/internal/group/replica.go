@@ -145,7 +145,7 @@ var logClasses = map[host.Class]replication.Class{
 }
 
 // Propose is the host's log. A host that leads proposes here; one that was deposed has outcomes of its requests left, and hands them to the
-// leader, wherever that is (DESIGN 4).
+// leader, wherever that is.
 func (r *Replica) Propose(cmds []shard.Command, class host.Class, done func([]shard.Result, error)) error {
 	encoded := make([][]byte, len(cmds))
 	for i, c := range cmds {

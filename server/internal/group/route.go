@@ -11,7 +11,7 @@ import (
 	"github.com/sealane/sealane/shard"
 )
 
-// ShardFor routes a message id without a look-up (R151).
+// ShardFor routes a message id without a look-up.
 func (gs *Set) ShardFor(id shard.MessageID) (*Shard, error) {
 	if made := id.Incarnation(); made != gs.Cluster.Incarnation && gs.Cluster.RestoredFrom(made) == nil {
 		return nil, apierr.ErrForeignIncarnation

@@ -96,8 +96,8 @@ func (gs *Set) ControlState() catalog.Reader { return gs.Control.State }
 func (gs *Set) openGroup(number uint32, machine replication.StateMachine, stamper *host.Stamper, voters []string) (group *replication.Group, unplug func() error, err error) {
 	o := replication.Options{
 		Store: gs.store, Group: number, NodeID: gs.cfg.NodeID, ReplicaID: gs.proc.Replica, BootID: gs.proc.Boot, Machine: machine, Logger: gs.log,
-		Stamp: func() int64 { return int64(stamper.Stamp()) }, Bootstrap: voters, Observer: gs.metrics.Replication(number), OnFailure: gs.proc.Fail, SnapshotEntries: fault.SnapshotEntries(),
-		TrailingEntries: fault.TrailingEntries(),
+		Stamp: func() int64 { return int64(stamper.Stamp()) }, Bootstrap: voters, Observer: gs.metrics.Replication(number), OnFailure: gs.proc.Fail,
+		SnapshotEntries: fault.SnapshotEntries(), TrailingEntries: fault.TrailingEntries(),
 	}
 	if gs.cfg.Seams.SnapshotEntries != 0 {
 		o.SnapshotEntries = gs.cfg.Seams.SnapshotEntries

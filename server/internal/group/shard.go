@@ -36,7 +36,7 @@ func (s *Shard) Here() *Replica {
 	return r
 }
 
-// proposeSubmit is submitAsync without its span.
+// proposeSubmit is SubmitAsync without its span.
 func (s *Shard) proposeSubmit(c *shard.Submit, done func(shard.Result, error)) error {
 	b, err := logcodec.Append(nil, c)
 	if err != nil {

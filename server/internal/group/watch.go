@@ -50,7 +50,7 @@ func (w *Watchers) redirect(away bool) {
 	}
 }
 
-// Watcher is one subscription. Register, then read, then wait for changed: a change between the two is not lost (R186).
+// Watcher is one subscription. Register, then read, then wait for changed: a change between the two is not lost.
 type Watcher struct {
 	Changed chan struct{}   // holds one
 	Gone    <-chan struct{} // closed when nothing is told here any more; nil for one on another node

@@ -84,7 +84,7 @@ func (s *Service) prepare(ctx context.Context, lookup *group.Lookup, e *envelope
 	return cmd, r, nil
 }
 
-// checkSubmitBy refuses a submit_by that outlives the idempotency key: a retry between the two would make a second message (DESIGN 3).
+// checkSubmitBy refuses a submit_by that outlives the idempotency key: a retry between the two would make a second message.
 func checkSubmitBy(cmd *shard.Submit, d catalog.Version, now time.Time) error {
 	if cmd.SubmitBy == 0 || cmd.IdempotencyKey == "" {
 		return nil

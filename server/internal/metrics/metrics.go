@@ -29,7 +29,7 @@ const (
 	resultMaybe        = "maybe_accepted"
 )
 
-// Metrics are a node's numbers (R219). Labels are from closed sets, a shard's number, or a destination's name; never an id, a URL or a text.
+// Metrics are a node's numbers. Labels are from closed sets, a shard's number, or a destination's name; never an id, a URL or a text.
 type Metrics struct {
 	Registry *prometheus.Registry
 

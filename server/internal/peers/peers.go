@@ -36,7 +36,7 @@ type Peers struct {
 	required atomic.Uint32 // apply version of the control group, as last read
 
 	naming sync.Mutex        // of the following alone: the transport resolves names while a link is made
-	flags  map[string]string // addresses from the configuration, by node id or joinName
+	flags  map[string]string // addresses from the configuration, by node id or JoinName
 	told   map[string]hearsay
 	tried  map[string]attempt
 	called map[string]string // addresses of members of a cluster that called while this node belonged to none

@@ -18,7 +18,7 @@ import (
 // maxAnswerPositions bounds the log entries that one answer names; the newest are kept.
 const maxAnswerPositions = 20
 
-// answers are the operator's questions of R046, in the order of their numbers.
+// answers are the operator's questions, in the order of their numbers.
 func (p *preflight) answers() ([]*sealanev1.PreflightAnswer, error) {
 	within, err := p.withinPolicy()
 	if err != nil {

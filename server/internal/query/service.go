@@ -48,7 +48,7 @@ func (s *Service) GetMessage(ctx context.Context, m *sealanev1.GetMessageRequest
 	return out, nil
 }
 
-// readMessage reads a message of a namespace, or what is left of it. An unknown one and another tenant's look the same (R187).
+// readMessage reads a message of a namespace, or what is left of it. An unknown one and another tenant's look the same.
 func readMessage(v *read.View, namespace string, id shard.MessageID, withPayload bool) (*sealanev1.Message, error) {
 	mv, err := shard.GetMessage(v.State, id, withPayload)
 	if err != nil {

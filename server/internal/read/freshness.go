@@ -18,7 +18,7 @@ const (
 	maxWait     = 60 * time.Second
 )
 
-// Freshness is how new an answer must be (DESIGN 10).
+// Freshness is how new an answer must be.
 type Freshness struct {
 	Consistency sealanev1.Consistency_Value
 	Positions   map[uint16]uint64 // shard to index
@@ -92,7 +92,7 @@ func waitOf(d *durationpb.Duration) (time.Duration, error) {
 	return 0, apierr.Invalid("wait", "must be from 0s to %s", maxWait)
 }
 
-// Single is freshnessOf for a read of one shard: a position of another one is a mistake.
+// Single is FreshnessOf for a read of one shard: a position of another one is a mistake.
 func (rd *Reader) Single(sh *group.Shard, c sealanev1.Consistency_Value, position string, wait *durationpb.Duration) (Freshness, error) {
 	f, err := rd.FreshnessOf(c, "position", []string{position}, wait)
 	if err != nil {

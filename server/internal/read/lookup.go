@@ -13,7 +13,7 @@ import (
 )
 
 // ReadOne reads from the shard that holds a message. read is called with a view, again with a fresh one where it did not find the message and the
-// caller left it to us how fresh is fresh enough. What it is given last is closed by the time readOne returns.
+// caller left it to us how fresh is fresh enough. What it is given last is closed by the time ReadOne returns.
 func (rd *Reader) ReadOne(ctx context.Context, field, text string, fresh func(*group.Shard) (Freshness, error),
 	read func(v *View, id shard.MessageID) error) (*sealanev1.ReadMetadata, error) {
 	id, err := request.MessageID(field, text)
@@ -35,7 +35,7 @@ func (rd *Reader) ReadOne(ctx context.Context, field, text string, fresh func(*g
 // lookTries bounds how often a read begins again because the node that it reads from went away.
 const lookTries = 3
 
-// Look reads one shard as readOne says.
+// Look reads one shard as ReadOne says.
 func (rd *Reader) Look(ctx context.Context, sh *group.Shard, f Freshness, read func(*View) error) (*sealanev1.ReadMetadata, error) {
 	for try := 1; ; try++ {
 		v, pending, err := rd.View(ctx, sh, f)

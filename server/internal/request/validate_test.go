@@ -101,7 +101,7 @@ var shapes = []struct {
 	{"submit_by at the epoch is not no limit", func(m *sealanev1.SubmitRequest) { m.SubmitBy = &timestamppb.Timestamp{} }, "submit_by"},
 }
 
-// Each limit of a submit, at it and one beyond; the error names the field (R150, DESIGN 12).
+// Each limit of a submit, at it and one beyond; the error names the field.
 func TestSubmitShape(t *testing.T) {
 	const limit = shapeLimit
 	for _, c := range shapes {
