@@ -28,6 +28,7 @@ type claim struct {
 	ordered bool // the next message of its ordering key waits for it
 	trial   bool // of a half-open circuit
 	sample  bool // see trials.sampling
+	quiet   bool // a trial, and no message has arrived since the one before
 	refused bool // its generation has been refused before
 	term    uint64
 

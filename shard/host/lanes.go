@@ -169,6 +169,8 @@ func (h *Host) addTarget(l *laneState, n shard.TargetID, position int) *target {
 	h.nextFair++
 	t := &target{lane: l, id: n, fairID: h.nextFair, circuit: stored.Circuit, waking: stored.Waking(), wakePos: -1}
 	t.readiness = lane.Recovering
+	// What an earlier leader tried is not known. One early trial is harmless unless trials leave messages held.
+	t.trials.leftover = t.circuit.Phase == lane.CircuitOpen && t.circuit.SlowOpenings == 0
 	l.targets = slices.Insert(l.targets, position, t)
 	h.fairIDs[t.fairID] = t
 	h.continueWake(t)

@@ -34,6 +34,7 @@ func (h *hook) mixFailures(rng *rand.Rand) {
 			healthy = append(healthy, h.stream(recovery/10, recovery)...)
 		case 2, 3:
 			bad = append(bad, h.send(pick(1, 5, 30, 80), pick(400, 403, 404, 410, 500))...)
+			elapse(time.Duration(pick(0, 0, 120, 3600)) * time.Second)
 		case 4:
 			h.log.lead(h.nodes[0]) // a new term forgets all that is not in the log
 		}
@@ -81,11 +82,24 @@ func TestRefusedConnectionsRecoverWithTheOutage(t *testing.T) {
 }
 
 func TestNewMessageIsTriedAmongBadOnes(t *testing.T) {
-	withHook(t, onlyURL(), func(h *hook) {
-		h.send(10, 404)
-		elapse(time.Hour)
-		atMost(h, "slowest healthy message", h.slowest(h.stream(time.Minute, 10*time.Minute)), 5*time.Second)
-	})
+	for _, bad := range []int{10, 40, 2000} {
+		for _, status := range []int{404, 500} {
+			for _, newTerm := range []bool{false, true} {
+				t.Run(fmt.Sprint(bad, status, newTerm), func(t *testing.T) {
+					withHook(t, onlyURL(), func(h *hook) {
+						h.send(bad, status)
+						for _, quiet := range []time.Duration{2 * time.Minute, 200 * time.Second, time.Hour} {
+							elapse(quiet)
+							if newTerm {
+								h.log.lead(h.nodes[0])
+							}
+							atMost(h, "slowest healthy message", h.slowest(h.stream(time.Minute, 3*time.Minute)), 5*time.Second)
+						}
+					})
+				})
+			}
+		}
+	}
 }
 
 func TestLaneRuleNeverUsesTheBudget(t *testing.T) {

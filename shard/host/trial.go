@@ -22,7 +22,7 @@ type trials struct {
 	page      []shard.DueItem // read from that end and not yet taken
 	sampling  bool            // a message from the earliest end is claimed or in flight
 	sampleDue bool            // a message has been published since the last of those
-	repeated  bool            // the last trial was refused, and its message had been refused before
+	leftover  bool            // the last trial was refused, and its message was not a new one
 	arrived   bool            // a new message has come since that trial was chosen
 }
 
@@ -32,7 +32,7 @@ func (h *Host) circuitChanged(t *target, next lane.CircuitState) {
 		t.trials.latest, t.trials.page = !t.trials.latest, nil
 	}
 	if next.Phase == lane.CircuitClosed {
-		t.health, t.trials.repeated = health{}, false
+		t.health, t.trials.leftover = health{}, false
 	}
 	t.circuit = next
 }
@@ -147,7 +147,8 @@ func (t *target) noteClaim(c *claim) {
 	case t.circuit.Phase == lane.CircuitHalfOpen:
 		t.trial, c.trial = c, true
 		t.health.validUntil, t.health.failed = 0, false
-		s.repeated, s.arrived = false, false
+		c.quiet = !s.arrived
+		s.leftover, s.arrived = false, false
 	case s.latest && !s.sampling && c.item == t.win.heap[0]:
 		s.sampling, c.sample = true, true
 	}
@@ -162,7 +163,7 @@ func (s *trials) noteOutcome(c *claim, refusal policy.Refusal) {
 	case c.sample, published:
 		s.sampleDue = published
 	case c.trial:
-		s.repeated = c.refused && refusal != policy.NoRefusal
+		s.leftover = (c.refused || c.quiet) && refusal != policy.NoRefusal
 	}
 }
 
@@ -176,8 +177,9 @@ func (h *Host) awaitTrial(t *target) time.Duration {
 	if ok, at := h.healthy(t); !ok {
 		return min(at, until)
 	}
-	if t.health.failed || t.trials.repeated && t.trials.arrived {
-		t.health.failed, t.trials.repeated = false, false
+	if fresh := t.trials.leftover && t.trials.arrived; fresh || t.health.failed {
+		t.trials.latest = t.trials.latest || fresh
+		t.health.failed, t.trials.leftover = false, false
 		h.laneEvent(t, shard.LaneTryNow, "", "")
 	}
 	return until
