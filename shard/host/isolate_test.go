@@ -461,6 +461,9 @@ func TestOrderWait(t *testing.T) {
 		elapse(time.Minute)
 		r.wantState(ids[0], shard.StateUncertain)
 		r.wantWhy("a", WhyOrder)
+		r.log.lead(r.nodes[0]) // a new term does not load a lane that has nothing due
+		elapse(time.Minute)
+		r.wantWhy("a", WhyOrder)
 		if rc.count() != 1 {
 			t.Errorf("%d requests", rc.count())
 		}

@@ -62,7 +62,7 @@ func (h *Host) laneStatus(id shard.LaneID) (LaneStatus, error) {
 	l := h.lanes[id]
 	if l == nil {
 		st.Why = idleWhy(rec.Gate, h.recovery.phase != recoveryDone)
-		return st, nil
+		return st, h.explainIdle(&st, &rec)
 	}
 	st.InFlight, st.Unsettled, st.OpenElsewhere = l.inFlight, l.unsettled, l.open
 	st.Why = idleWhy(l.gate, false)
@@ -80,7 +80,21 @@ func (h *Host) laneStatus(id shard.LaneID) (LaneStatus, error) {
 			}
 		}
 	}
-	return st, nil
+	return st, h.explainIdle(&st, &rec)
+}
+
+// explainIdle finds messages that wait behind their ordering keys in a lane of which no target is in memory.
+func (h *Host) explainIdle(st *LaneStatus, rec *shard.LaneRecord) error {
+	if st.Why != WhyNothingDue || len(st.Targets) > 0 || rec.Counts.Scheduled == 0 {
+		return nil
+	}
+	for i := range rec.Targets {
+		if due, err := shard.ScanDue(h.opt.Store.Reader(), rec.ID, rec.Targets[i].ID, nil, 1); err != nil || len(due) > 0 {
+			return err
+		}
+	}
+	st.Why = WhyOrder
+	return nil
 }
 
 // idleWhy explains a lane without due work.
