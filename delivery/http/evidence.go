@@ -3,6 +3,7 @@ package webhook
 import (
 	"io"
 	"net/http"
+	"regexp"
 	"strings"
 	"time"
 	"unicode"
@@ -39,8 +40,28 @@ func (c *conn) picks(resp *http.Response) (out []delivery.Attribute) {
 	return out
 }
 
-func (c *conn) recordsBody(resp *http.Response, o *delivery.Outcome) bool {
-	return o.SideEffect != policy.Published && resp.StatusCode >= 300 && resp.ContentLength != 0 && !c.t.spec.OmitBody
+func (c *conn) readsBody(resp *http.Response, o *delivery.Outcome) bool {
+	return o.SideEffect != policy.Published && resp.StatusCode >= 300 && resp.ContentLength != 0 &&
+		(!c.t.spec.OmitBody || resp.StatusCode == http.StatusBadRequest)
+}
+
+// certificatePage matches how nginx refuses a client certificate: it completes the handshake and answers 400. Read as
+// any other 400, an expired certificate would make a dead letter of every message.
+var certificatePage = regexp.MustCompile(
+	`^<html>\s*<head><title>400 (No required SSL certificate was sent|The SSL certificate error)</title>`)
+
+// noteBody adds what the body of a failure says to its outcome.
+func (c *conn) noteBody(resp *http.Response, o *delivery.Outcome) {
+	body := c.readBody(resp)
+	if !c.t.spec.OmitBody {
+		o.Evidence.Body = body
+	}
+	_, overridden := c.t.spec.StatusRules[http.StatusBadRequest]
+	if resp.StatusCode == http.StatusBadRequest && !overridden && certificatePage.MatchString(body) {
+		o.Disposition, o.Evidence.Rule, o.Evidence.ErrorClass = ruleRejected.disposition, ruleRejected.id, ClassClientCert
+		c.broken = true // the connection keeps the certificate that it began with
+		c.close()
+	}
 }
 
 // readBody returns the beginning of a body as text. A body that is too long, too slow or broken costs the connection.
@@ -51,6 +72,9 @@ func (c *conn) readBody(resp *http.Response) string {
 	if !timer.Stop() || broken {
 		c.broken = true
 		c.close()
+	}
+	if coding := resp.Header.Get("Content-Encoding"); coding != "" && !strings.EqualFold(coding, "identity") && !utf8.Valid(body) {
+		return "[compressed body]" // not asked for, and secrets in it could not be found
 	}
 	return printable(c.redact(string(body), maxBodyShown, broken))
 }

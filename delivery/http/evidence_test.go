@@ -67,6 +67,14 @@ func TestBodyThatStopsInASecret(t *testing.T) {
 	}
 }
 
+func TestCompressedBodyIsNotShown(t *testing.T) {
+	step := deliverytest.Say("HTTP/1.1 500 X\r\nContent-Encoding: gzip\r\nContent-Length: 3\r\n\r\n\x1f\x8b\x08")
+	target := open(t, Spec{URL: deliverytest.NewReceiver(t, step).URL()})
+	if got := send(t, target, message(), time.Minute).Evidence.Body; got != "[compressed body]" {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestRedactEncodings(t *testing.T) {
 	const secret = `s3/cr+t "<ü>&'=?~~`
 	var p patterns

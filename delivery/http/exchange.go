@@ -68,9 +68,9 @@ func (h *hand) overHTTP1(ctx context.Context, b *scratch, payload []byte, s *sen
 	} else if out = h.answered(resp, s); rest != nil && out.SideEffect == policy.Published {
 		h.broken = !b.finishEarly(resp, rest, len(payload)) || h.broken
 		rest = nil
-	} else if h.recordsBody(resp, &out) {
+	} else if h.readsBody(resp, &out) {
 		b.left = math.MaxInt
-		out.Evidence.Body = h.readBody(resp)
+		h.noteBody(resp, &out)
 		h.broken = h.broken || !b.reusable(resp)
 	} else {
 		h.broken = h.broken || !b.finish(resp)

@@ -76,8 +76,8 @@ func (h *hand) overHTTP2(ctx context.Context, fields []Header, s *sending) deliv
 		s.upload.Close() // net/http was not given it
 	}
 	out := h.answered(resp, s)
-	if h.recordsBody(resp, &out) {
-		out.Evidence.Body = h.readBody(resp)
+	if h.readsBody(resp, &out) {
+		h.noteBody(resp, &out)
 		resp.Body.Close()
 		return out
 	}

@@ -42,6 +42,10 @@ func (p *problems) list(field string, length int) bool {
 }
 
 func (p *problems) url(field, text string) {
+	if text == "" {
+		p.check(false, field, "is required")
+		return
+	}
 	_, errs := checkURL(text)
 	for _, err := range errs {
 		p.check(false, field, "%s", strings.TrimPrefix(err.Error(), "url: "))
@@ -49,7 +53,8 @@ func (p *problems) url(field, text string) {
 }
 
 func (p *problems) secret(field string, ref SecretRef) {
-	p.check(ref.one(), field, "must name exactly one of env, file and encrypted")
+	p.check(ref.set(), field, "is required")
+	p.check(!ref.set() || ref.one(), field, "must name exactly one of env, file and encrypted")
 }
 
 // CheckSettings reports, by field, what is wrong with the method, authentication, certificates, health check,
@@ -81,9 +86,9 @@ func (s *Spec) CheckSettings() []policy.Problem {
 }
 
 func (p *problems) authentication(s *Spec) {
-	const conflict = "excludes an Authorization header"
+	const conflict = "cannot be used with an Authorization header"
 	if b := s.BasicAuth; b != nil {
-		p.check(s.OAuth2 == nil, "basic_auth", "excludes oauth2")
+		p.check(s.OAuth2 == nil, "basic_auth", "cannot be used with oauth2")
 		p.check(!s.hasHeader("authorization"), "basic_auth", conflict)
 		p.text("basic_auth.username", b.Username)
 		p.check(!strings.Contains(b.Username, ":"), "basic_auth.username", "must not contain a colon")

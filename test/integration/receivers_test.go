@@ -1,9 +1,12 @@
 package integration
 
 import (
+	"crypto/x509"
+	"encoding/pem"
 	"fmt"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/encoding/prototext"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/sealane/sealane/replication/peer/peertest"
@@ -49,6 +53,54 @@ func startProgram(t *testing.T, name, configuration string, args ...string) stri
 	return address
 }
 
+func startNginx(t *testing.T, server string) string {
+	return startProgram(t, "nginx", `daemon off; master_process off; pid {dir}/pid; error_log stderr crit; events {}
+		http {
+			access_log off; client_body_temp_path {dir}; proxy_temp_path {dir};
+			fastcgi_temp_path {dir}; uwsgi_temp_path {dir}; scgi_temp_path {dir};
+			server { `+server+` }
+		}`, "-c")
+}
+
+// loopbackIdentity writes a self-signed certificate for 127.0.0.1 and its key.
+func loopbackIdentity(t *testing.T) (cert, key string) {
+	s := httptest.NewTLSServer(nil)
+	defer s.Close()
+	der, err := x509.MarshalPKCS8PrivateKey(s.TLS.Certificates[0].PrivateKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	write := func(kind string, der []byte) string {
+		file := filepath.Join(t.TempDir(), "pem")
+		if err := os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return file
+	}
+	return write("CERTIFICATE", s.Certificate().Raw), write("PRIVATE KEY", der)
+}
+
+func TestNginxRequiresAClientCertificate(t *testing.T) {
+	t.Parallel()
+	cert, key := loopbackIdentity(t)
+	address := startNginx(t, fmt.Sprintf(`listen 127.0.0.1:{port} ssl http2; ssl_verify_client on;
+		ssl_certificate %[1]s; ssl_client_certificate %[1]s; ssl_certificate_key %[2]s; return 204;`, cert, key))
+	n := open(t, t.TempDir())
+	for name, settings := range map[string]string{"default": "", "http1": `version: "1.1" omit_response_body: true`} {
+		d := &sealanev1.Destination{}
+		text := fmt.Sprintf(`name: %q http { url: "https://%s" tls { ca { file: %q } } %s }`, name, address, cert, settings)
+		if err := prototext.Unmarshal([]byte(text), d); err != nil {
+			t.Fatal(err)
+		}
+		n.apply(t, d)
+		n.submit(t, name, nil)
+		eventually(t, "the message waits and the lane names the cause", func() bool {
+			l := n.lane(t, name)
+			return l.GetScheduled() == 1 && l.GetTargets()[0].GetCircuit().GetLastErrorClass() == "TLS_CLIENT_CERTIFICATE"
+		})
+	}
+}
+
 // nginx responds 502 for 20 s while its upstream is down. With at-least-once, nobody has to do anything.
 func TestOutageBehindNginx(t *testing.T) {
 	t.Parallel()
@@ -61,12 +113,7 @@ func TestOutageBehindNginx(t *testing.T) {
 		}
 		seen.Store(r.Header.Get("Webhook-Id"), true)
 	})
-	address := startProgram(t, "nginx", `daemon off; master_process off; pid {dir}/pid; error_log stderr crit; events {}
-		http {
-			access_log off; client_body_temp_path {dir}; proxy_temp_path {dir};
-			fastcgi_temp_path {dir}; uwsgi_temp_path {dir}; scgi_temp_path {dir};
-			server { listen 127.0.0.1:{port}; location / { proxy_pass `+upstream+`; } }
-		}`, "-c")
+	address := startNginx(t, "listen 127.0.0.1:{port}; location / { proxy_pass "+upstream+"; }")
 	n, d := open(t, t.TempDir()), webhook("out", "http://"+address)
 	d.Uncertainty = &sealanev1.UncertaintyPolicy{OnUncertain: sealanev1.OnUncertain_retry, AcceptDuplicates: true}
 	n.apply(t, d)
