@@ -11,7 +11,11 @@ func (d Destination) Warnings() (list []string) {
 	r := d.Retry
 	span, attempts := r.Span()
 	if span < policy.ShortRetrySpan {
-		list = append(list, fmt.Sprintf("retry: retries end after about %s, so a longer outage can make dead letters", span))
+		text := fmt.Sprintf("retry: retries end after about %s, so a longer outage can make dead letters", span)
+		if !d.Circuit.OnServerErrors {
+			text += "; a 500 or 503 opens the circuit only with circuit.on_server_errors, which `preset: standard` turns on"
+		}
+		list = append(list, text)
 	}
 	if used := int(r.MaxAttempts) - 1; len(r.Schedule) > max(used, 1) {
 		list = append(list, fmt.Sprintf("retry.max_attempts: %d attempts use only %d of the schedule's %d waits",

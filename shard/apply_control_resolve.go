@@ -153,7 +153,11 @@ func (t *tx) resolveAttempt(p *page, ref Ref, number uint32) error {
 	if g != nil {
 		it.State = g.State
 	}
-	p.note(it, rej)
+	if p.Action == ActionCloseLane && rej == nil { // a removal counts all that it ends by reason
+		p.noteEnded(it, g.TerminalReason, nil)
+	} else {
+		p.note(it, rej)
+	}
 	return nil
 }
 

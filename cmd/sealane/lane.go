@@ -51,7 +51,7 @@ func (a *app) laneList() *cobra.Command {
 	}
 	p.flags(c)
 	c.Flags().StringVar(&destination, "destination", "", "only of this destination")
-	c.Flags().BoolVar(&troubled, "troubled", false, "only lanes that are paused, closed or not ready, or held up by their circuit or an uncertain message")
+	c.Flags().BoolVar(&troubled, "troubled", false, "only lanes that are paused, closed, not ready or failing, or held up by an uncertain message")
 	return c
 }
 
@@ -183,6 +183,9 @@ func printLane(w io.Writer, l *sealanev1.Lane) {
 	} else {
 		line("%s slot %d, in shard %d", l.GetDestination(), l.GetSlot(), l.GetShard())
 	}
+	if l.GetDestinationDeleted() {
+		line("  deleted    the destination is gone; the lane stays for its history")
+	}
 	line("  now        %s%s", l.GetHold(), prefixed(": ", printable(l.GetHoldExplanation())))
 	line("  gate       %s%s%s", l.GetGate(), by(printable(l.GetGateActor())), prefixed(": ", printable(l.GetGateReason())))
 	line("  pending    %d: %d scheduled, %d in flight, %d uncertain; %s", l.GetPending(), l.GetScheduled(), l.GetInFlight(), l.GetUncertain(), size(l.GetPendingBytes()))
@@ -217,12 +220,15 @@ func printCircuit(line func(string, ...any), c *sealanev1.Circuit) {
 	text := c.GetPhase().String()
 	switch c.GetPhase() {
 	case sealanev1.CircuitPhase_OPEN:
-		text += fmt.Sprintf(" (%s) until %s and a good readiness check, opening %d in a row", or(c.GetReason(), "-"), at(c.GetOpenUntil()), c.GetOpenings())
+		text += fmt.Sprintf(" (%s) at least until %s", or(c.GetReason(), "-"), at(c.GetOpenUntil()))
+		if n := c.GetOpenings(); n > 0 {
+			text += fmt.Sprintf(", opening %d in a row", n)
+		}
 	case sealanev1.CircuitPhase_HALF_OPEN:
 		text += fmt.Sprintf(", %d trials succeeded in a row", c.GetTrialSuccesses())
 	default:
 		if n := c.GetConsecutiveFailures(); n > 0 {
-			text += fmt.Sprintf(", %d failures in a row", n)
+			text += fmt.Sprintf(", %d %s in a row", n, plural(int(n), "failure"))
 		}
 		if n := c.GetRampLimit(); n > 0 {
 			text += fmt.Sprintf(", %d in flight allowed while it ramps up", n)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -116,18 +117,7 @@ func (s *story) attempt(t *sealanev1.Attempt) {
 	if d := printable(e.GetDetail()); d != "" {
 		s.line("    detail   %s", d)
 	}
-	for _, name := range slices.Sorted(maps.Keys(e.GetDetails())) {
-		s.line("    noted    %s: %s", printable(name), printable(e.GetDetails()[name]))
-	}
-	if d := e.GetDuration(); d != nil {
-		s.line("    took     %s", span(d.AsDuration()))
-	}
-	if body := strings.TrimSpace(e.GetResponseBody()); body != "" {
-		// The bar keeps the receiver's lines from passing for ours.
-		for i, text := range strings.Split(strings.NewReplacer("\r\n", "\n", "\t", " ").Replace(body), "\n") {
-			s.line("    %-8s | %s", first(i, "response"), printable(text))
-		}
-	}
+	printResponse(s.line, e)
 	if t.GetFailedAlone() {
 		s.line("    counted  towards its budget: the receiver accepted other messages meanwhile")
 	}
@@ -210,7 +200,11 @@ func (s *story) next() {
 	case g.GetAttemptsInFlight() > 0:
 		s.line("Next: the answer to the attempt in flight decides.")
 	case g.GetNextAttemptAt() != nil:
-		s.line("Next: %s %s (%s), because of %s.", workNext[g.GetNextWork()], at(g.GetNextAttemptAt()), from(g.GetNextAttemptAt(), s.now), nextMeans[g.GetNextAttemptReason()])
+		due, cause := g.GetNextAttemptAt(), ", because of "+nextMeans[g.GetNextAttemptReason()]
+		if g.GetNextAttemptReason() == sealanev1.NextAttemptReason_DELIVER_AT && !due.AsTime().After(g.GetCreatedAt().AsTime()) {
+			cause = "" // due from the start
+		}
+		s.line("Next: %s %s (%s)%s.", workNext[g.GetNextWork()], at(due), from(due, s.now), cause)
 		s.line("      Sent when its lane can: `sealane lane get %s%s` says whether it can.", printable(s.m.GetDestination()), s.addr)
 	case s.m.GetState() == sealanev1.GenerationState_UNCERTAIN:
 		s.line("Next: nothing by itself. It stays as it is until evidence comes or an operator decides; time decides nothing.")
@@ -294,4 +288,26 @@ func prefixed(prefix, s string) string {
 		return ""
 	}
 	return prefix + s
+}
+
+// bodyKept is how many bytes of a response body the server records.
+const bodyKept = 2 << 10
+
+// printResponse shows what the receiver said, and how long it took.
+func printResponse(line func(string, ...any), e *sealanev1.Evidence) {
+	for _, name := range slices.Sorted(maps.Keys(e.GetDetails())) {
+		line("    noted    %s: %s", printable(name), printable(e.GetDetails()[name]))
+	}
+	if d := e.GetDuration(); d != nil {
+		line("    took     %s", span(d.AsDuration()))
+	}
+	if body := strings.TrimSpace(e.GetResponseBody()); body != "" {
+		// The bar keeps the receiver's lines from passing for ours.
+		for i, text := range strings.Split(strings.NewReplacer("\r\n", "\n", "\t", " ").Replace(body), "\n") {
+			line("    %-8s | %s", first(i, "response"), printable(text))
+		}
+		if len(e.GetResponseBody()) > bodyKept-utf8.UTFMax {
+			line("             only the first 2 KiB are kept")
+		}
+	}
 }

@@ -46,6 +46,9 @@ func printWork(w io.Writer, op *sealanev1.Operation) {
 		verb = "would be " + verb + " (nothing was changed)"
 	}
 	fmt.Fprintf(w, "%s: %s (operation %s)\n", whatOf(op), op.GetState(), op.GetOperationId())
+	if op.GetCloseLane() != nil && op.GetState() == sealanev1.OperationState_COMPLETED_WITH_OUTSTANDING {
+		fmt.Fprintln(w, "  messages that are in flight or uncertain remain; see `sealane uncertain list`")
+	}
 	if closed := op.GetCloseLane(); closed.GetDeleteDestination() {
 		fmt.Fprintf(w, "  destination %s is deleted\n", closed.GetDestination())
 	} else if p.GetMatched() == 0 {

@@ -181,6 +181,7 @@ func printUncertain(w io.Writer, u *sealanev1.UncertainAttempt) {
 	for i, k := range u.GetKnown() {
 		line("  %-7s %s", first(i, "known"), printable(k))
 	}
+	printResponse(line, u.GetLedger().GetOutcome().GetEvidence())
 	for i, s := range u.GetActions() {
 		line("  %-7s %s", first(i, "may do"), actionText(s))
 	}

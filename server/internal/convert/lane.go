@@ -120,6 +120,8 @@ func circuitText(l *sealanev1.Lane, clock policy.Time) string {
 		c := t.Circuit
 		switch {
 		case t.OldestDueAt == nil && t.InFlight == 0 && len(l.Targets) > 1: // nothing waits for this one
+		case c.Phase == sealanev1.CircuitPhase_OPEN && t.Blocked != nil && in(c.OpenUntil.AsTime(), clock) == "":
+			return fmt.Sprintf("the circuit of %s stays open while checks of the receiver fail (last %s)", t.Description, t.Blocked.Class)
 		case c.Phase == sealanev1.CircuitPhase_OPEN && c.OpenUntil != nil:
 			return fmt.Sprintf("the circuit of %s is open (%s, last %s) until %s%s, then it is tried", t.Description, c.Reason, c.LastErrorClass,
 				c.OpenUntil.AsTime().UTC().Format(time.RFC3339), in(c.OpenUntil.AsTime(), clock))

@@ -23,7 +23,7 @@ const (
 // The events, as their messages in the log.
 const (
 	circuitOpened = "circuit opened: messages wait until the receiver recovers"
-	circuitClosed = "circuit closed: the receiver has recovered"
+	circuitClosed = "circuit closed: messages are sent again"
 	laneBlocked   = "lane blocked: nothing is sent until the cause is fixed"
 	messageHeld   = "message held: its outcome is unknown; see `sealane uncertain list`"
 )
@@ -85,7 +85,7 @@ func (l *Log) write(level slog.Level, k key, args ...any) {
 	}
 	args = append([]any{"namespace", k.namespace, "destination", k.destination}, args...)
 	if suppressed > 0 {
-		args = append(args, "suppressed", suppressed)
+		args = append(args, "other_lines_suppressed", suppressed)
 	}
 	l.log.Log(context.Background(), level, k.event, args...)
 }

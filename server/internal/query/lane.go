@@ -45,6 +45,7 @@ func LaneOf(ctx context.Context, v *read.View, l *shard.LaneRecord) (*sealanev1.
 		return nil, err
 	}
 	if known {
+		out.DestinationDeleted = d.Deleted
 		out.Limits = convert.ShareOf(host.LimitsOf(&d, l.Slot, v.Cluster().Shards))
 	}
 	oldest := policy.MaxTime

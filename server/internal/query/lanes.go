@@ -207,12 +207,16 @@ func (l *laneLister) keep(lane *sealanev1.Lane) bool {
 }
 
 func troubled(lane *sealanev1.Lane) bool {
+	if lane.DestinationDeleted && lane.Pending == 0 && lane.Held == 0 {
+		return false
+	}
 	if lane.Gate != sealanev1.Gate_OPEN || lane.BehindUncertain > 0 {
 		return true
 	}
 	return slices.ContainsFunc(lane.Targets, func(t *sealanev1.LaneTarget) bool {
 		inUse, phase := t.OldestDueAt != nil || t.InFlight > 0, t.Circuit.GetPhase()
 		failing := t.Blocked != nil || t.Readiness == sealanev1.Readiness_BLOCKED || phase == sealanev1.CircuitPhase_OPEN
-		return failing && (inUse || t.Current) || inUse && phase == sealanev1.CircuitPhase_HALF_OPEN
+		doubtful := phase == sealanev1.CircuitPhase_HALF_OPEN || t.Circuit.GetConsecutiveFailures() > 0
+		return failing && (inUse || t.Current) || doubtful && inUse
 	})
 }

@@ -29,3 +29,14 @@ func TestTroubled(t *testing.T) {
 		}
 	}
 }
+
+func TestLoneFailingMessageIsTrouble(t *testing.T) {
+	target := &sealanev1.LaneTarget{Circuit: &sealanev1.Circuit{Phase: sealanev1.CircuitPhase_CLOSED, ConsecutiveFailures: 1}}
+	lane := &sealanev1.Lane{Gate: sealanev1.Gate_OPEN, Targets: []*sealanev1.LaneTarget{target}}
+	if troubled(lane) {
+		t.Error("listed although nothing waits")
+	}
+	if target.OldestDueAt = timestamppb.Now(); !troubled(lane) {
+		t.Error("not listed")
+	}
+}

@@ -83,8 +83,10 @@ type Lane struct {
 	BehindUncertain uint64 `protobuf:"varint,27,opt,name=behind_uncertain,json=behindUncertain,proto3" json:"behind_uncertain,omitempty"`
 	// Message ID of the one such head that holds up the most.
 	UncertainHead string `protobuf:"bytes,28,opt,name=uncertain_head,json=uncertainHead,proto3" json:"uncertain_head,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The destination has been deleted. The lane stays for its history.
+	DestinationDeleted bool `protobuf:"varint,29,opt,name=destination_deleted,json=destinationDeleted,proto3" json:"destination_deleted,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Lane) Reset() {
@@ -311,6 +313,13 @@ func (x *Lane) GetUncertainHead() string {
 		return x.UncertainHead
 	}
 	return ""
+}
+
+func (x *Lane) GetDestinationDeleted() bool {
+	if x != nil {
+		return x.DestinationDeleted
+	}
+	return false
 }
 
 // Terminal generations of a lane that are still kept, by state.
@@ -900,7 +909,7 @@ var File_sealane_v1_lane_proto protoreflect.FileDescriptor
 const file_sealane_v1_lane_proto_rawDesc = "" +
 	"\n" +
 	"\x15sealane/v1/lane.proto\x12\n" +
-	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17sealane/v1/states.proto\"\xbb\b\n" +
+	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17sealane/v1/states.proto\"\xec\b\n" +
 	"\x04Lane\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12 \n" +
 	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x12\n" +
@@ -933,7 +942,8 @@ const file_sealane_v1_lane_proto_rawDesc = "" +
 	"\aexports\x18\x19 \x01(\bR\aexports\x12\x12\n" +
 	"\x04held\x18\x1a \x01(\x04R\x04held\x12)\n" +
 	"\x10behind_uncertain\x18\x1b \x01(\x04R\x0fbehindUncertain\x12%\n" +
-	"\x0euncertain_head\x18\x1c \x01(\tR\runcertainHead\"\xd6\x01\n" +
+	"\x0euncertain_head\x18\x1c \x01(\tR\runcertainHead\x12/\n" +
+	"\x13destination_deleted\x18\x1d \x01(\bR\x12destinationDeleted\"\xd6\x01\n" +
 	"\bLaneKept\x12\x1c\n" +
 	"\tdelivered\x18\x01 \x01(\x04R\tdelivered\x12#\n" +
 	"\rdead_lettered\x18\x02 \x01(\x04R\fdeadLettered\x12\x1c\n" +

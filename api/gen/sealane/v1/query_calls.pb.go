@@ -989,7 +989,8 @@ type ListLanesRequest struct {
 	Slot *uint32 `protobuf:"varint,2,opt,name=slot,proto3,oneof" json:"slot,omitempty"`
 	// Only with this gate. Unset: all.
 	Gate Gate_Value `protobuf:"varint,3,opt,name=gate,proto3,enum=sealane.v1.Gate_Value" json:"gate,omitempty"`
-	// Only lanes of which a target is not READY, or whose circuit is not CLOSED, or whose gate is not OPEN.
+	// Only lanes whose gate is not OPEN, whose target is blocked or failing, or whose messages wait behind an uncertain one.
+	// The empty lanes of a deleted destination are left out.
 	TroubledOnly bool `protobuf:"varint,4,opt,name=troubled_only,json=troubledOnly,proto3" json:"troubled_only,omitempty"`
 	// How fresh the answer must be. Unset: position where any are given, else local.
 	Consistency Consistency_Value `protobuf:"varint,5,opt,name=consistency,proto3,enum=sealane.v1.Consistency_Value" json:"consistency,omitempty"`
