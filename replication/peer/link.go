@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
@@ -217,7 +218,11 @@ func (l *link) noteCaller(p Peer) {
 	}
 	switch s := l.control.current(); {
 	case s == nil:
-		l.cc.ResetConnectBackoff() // it is back: do not sleep on
+		// It is back: do not sleep on. In other states there is no backoff, and gRPC may be writing a map that
+		// ResetConnectBackoff reads without a lock, which can end the process.
+		if l.cc.GetState() == connectivity.TransientFailure {
+			l.cc.ResetConnectBackoff()
+		}
 	case s.peer.Boot != p.Boot || s.peer.Replica != p.Replica:
 		l.hangUp(fmt.Errorf("%w: %s has restarted", ErrUnreachable, p.Node))
 	}
