@@ -353,9 +353,11 @@ func TestOverTheLimit(t *testing.T) {
 	if got := problemIn(out); code != http.StatusRequestEntityTooLarge || got != want {
 		t.Errorf("JSON: %d %+v", code, got)
 	}
-	code, out = b.call(t, http.MethodPost, "/v1/messages", `{"destination":"out","payload":"`+strings.Repeat("A", 1<<20)+`"}`)
-	if got := problemIn(out); code != http.StatusRequestEntityTooLarge || got.reason != "TOO_LARGE" || got.acceptance != "NOT_ACCEPTED" {
-		t.Errorf("a body beyond every limit: %d %+v", code, out)
+	for range 20 { // the refusal must not lose a race with the end of the connection
+		code, out = b.call(t, http.MethodPost, "/v1/messages", `{"destination":"out","payload":"`+strings.Repeat("A", 1<<20)+`"}`)
+		if got := problemIn(out); code != http.StatusRequestEntityTooLarge || got.reason != "TOO_LARGE" || got.acceptance != "NOT_ACCEPTED" {
+			t.Errorf("a body beyond every limit: %d %+v", code, out)
+		}
 	}
 	list, err := b.query.ListMessages(t.Context(), &sealanev1.ListMessagesRequest{})
 	if err != nil || len(list.GetMessages()) != 0 {

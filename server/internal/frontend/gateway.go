@@ -122,6 +122,9 @@ func (g *gateway) sameHost(next http.Handler) http.Handler {
 func (g *gateway) around(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body := &limitedBody{ReadCloser: r.Body, left: g.bodyLimit(r), limit: g.bodyLimit(r)}
+		// A copy, because net/http looks at its own request's body to see whether the client is still sending. If it
+		// cannot tell, it closes at once, and the reset may overtake a refusal.
+		r = r.WithContext(r.Context())
 		r.Body = body
 		expandDurations(r)
 		out := &recorder{ResponseWriter: w, code: http.StatusOK}
