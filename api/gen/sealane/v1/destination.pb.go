@@ -36,6 +36,11 @@ type Destination struct {
 	// Types that are valid to be assigned to Adapter:
 	//
 	//	*Destination_Http
+	//	*Destination_Kafka
+	//	*Destination_Nats
+	//	*Destination_Redis
+	//	*Destination_Grpc
+	//	*Destination_Stream
 	Adapter isDestination_Adapter `protobuf_oneof:"adapter"`
 	// When and how often to try again. Absent: the defaults.
 	Retry *RetryPolicy `protobuf:"bytes,10,opt,name=retry,proto3" json:"retry,omitempty"`
@@ -116,6 +121,51 @@ func (x *Destination) GetHttp() *HttpTarget {
 	if x != nil {
 		if x, ok := x.Adapter.(*Destination_Http); ok {
 			return x.Http
+		}
+	}
+	return nil
+}
+
+func (x *Destination) GetKafka() *KafkaTarget {
+	if x != nil {
+		if x, ok := x.Adapter.(*Destination_Kafka); ok {
+			return x.Kafka
+		}
+	}
+	return nil
+}
+
+func (x *Destination) GetNats() *NatsTarget {
+	if x != nil {
+		if x, ok := x.Adapter.(*Destination_Nats); ok {
+			return x.Nats
+		}
+	}
+	return nil
+}
+
+func (x *Destination) GetRedis() *RedisTarget {
+	if x != nil {
+		if x, ok := x.Adapter.(*Destination_Redis); ok {
+			return x.Redis
+		}
+	}
+	return nil
+}
+
+func (x *Destination) GetGrpc() *GrpcTarget {
+	if x != nil {
+		if x, ok := x.Adapter.(*Destination_Grpc); ok {
+			return x.Grpc
+		}
+	}
+	return nil
+}
+
+func (x *Destination) GetStream() *StreamTarget {
+	if x != nil {
+		if x, ok := x.Adapter.(*Destination_Stream); ok {
+			return x.Stream
 		}
 	}
 	return nil
@@ -221,7 +271,42 @@ type Destination_Http struct {
 	Http *HttpTarget `protobuf:"bytes,2,opt,name=http,proto3,oneof"`
 }
 
+type Destination_Kafka struct {
+	// A Kafka topic.
+	Kafka *KafkaTarget `protobuf:"bytes,3,opt,name=kafka,proto3,oneof"`
+}
+
+type Destination_Nats struct {
+	// A subject of a NATS JetStream stream.
+	Nats *NatsTarget `protobuf:"bytes,4,opt,name=nats,proto3,oneof"`
+}
+
+type Destination_Redis struct {
+	// A Redis stream.
+	Redis *RedisTarget `protobuf:"bytes,5,opt,name=redis,proto3,oneof"`
+}
+
+type Destination_Grpc struct {
+	// A unary gRPC method.
+	Grpc *GrpcTarget `protobuf:"bytes,6,opt,name=grpc,proto3,oneof"`
+}
+
+type Destination_Stream struct {
+	// A stream of this cluster.
+	Stream *StreamTarget `protobuf:"bytes,7,opt,name=stream,proto3,oneof"`
+}
+
 func (*Destination_Http) isDestination_Adapter() {}
+
+func (*Destination_Kafka) isDestination_Adapter() {}
+
+func (*Destination_Nats) isDestination_Adapter() {}
+
+func (*Destination_Redis) isDestination_Adapter() {}
+
+func (*Destination_Grpc) isDestination_Adapter() {}
+
+func (*Destination_Stream) isDestination_Adapter() {}
 
 // An HTTP receiver: one request per attempt, with the Standard Webhooks headers.
 type HttpTarget struct {
@@ -790,6 +875,647 @@ func (x *StandardWebhooks) GetPreviousSecret() *SecretReference {
 	return nil
 }
 
+// A Kafka topic: one record per attempt, acknowledged by all in-sync replicas.
+type KafkaTarget struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 1 to 16 seed brokers, each `host:port`.
+	Brokers []string `protobuf:"bytes,1,rep,name=brokers,proto3" json:"brokers,omitempty"`
+	// An existing topic, `[A-Za-z0-9._-]{1,249}`.
+	Topic string `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
+	// Bounds one attempt, 10 ms to 10 min. Absent: 15 s.
+	Timeout *durationpb.Duration `protobuf:"bytes,3,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	// Absent: no TLS.
+	Tls *TargetTls `protobuf:"bytes,4,opt,name=tls,proto3" json:"tls,omitempty"`
+	// Absent: no SASL.
+	Sasl          *KafkaSasl `protobuf:"bytes,5,opt,name=sasl,proto3" json:"sasl,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KafkaTarget) Reset() {
+	*x = KafkaTarget{}
+	mi := &file_sealane_v1_destination_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KafkaTarget) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KafkaTarget) ProtoMessage() {}
+
+func (x *KafkaTarget) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_destination_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KafkaTarget.ProtoReflect.Descriptor instead.
+func (*KafkaTarget) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *KafkaTarget) GetBrokers() []string {
+	if x != nil {
+		return x.Brokers
+	}
+	return nil
+}
+
+func (x *KafkaTarget) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *KafkaTarget) GetTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.Timeout
+	}
+	return nil
+}
+
+func (x *KafkaTarget) GetTls() *TargetTls {
+	if x != nil {
+		return x.Tls
+	}
+	return nil
+}
+
+func (x *KafkaTarget) GetSasl() *KafkaSasl {
+	if x != nil {
+		return x.Sasl
+	}
+	return nil
+}
+
+// SASL authentication with a password.
+type KafkaSasl struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512.
+	Mechanism string `protobuf:"bytes,1,opt,name=mechanism,proto3" json:"mechanism,omitempty"`
+	// 1 to 512 bytes. It is stored and shown.
+	Username string `protobuf:"bytes,2,opt,name=username,proto3" json:"username,omitempty"`
+	// Required: `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_.
+	Password      *SecretReference `protobuf:"bytes,3,opt,name=password,proto3" json:"password,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KafkaSasl) Reset() {
+	*x = KafkaSasl{}
+	mi := &file_sealane_v1_destination_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KafkaSasl) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KafkaSasl) ProtoMessage() {}
+
+func (x *KafkaSasl) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_destination_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KafkaSasl.ProtoReflect.Descriptor instead.
+func (*KafkaSasl) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *KafkaSasl) GetMechanism() string {
+	if x != nil {
+		return x.Mechanism
+	}
+	return ""
+}
+
+func (x *KafkaSasl) GetUsername() string {
+	if x != nil {
+		return x.Username
+	}
+	return ""
+}
+
+func (x *KafkaSasl) GetPassword() *SecretReference {
+	if x != nil {
+		return x.Password
+	}
+	return nil
+}
+
+// A subject of a NATS JetStream stream. At most one of password, token and credentials may be set, each `encrypted`, or
+// `env` with a variable that begins with SEALANE_SECRET_.
+type NatsTarget struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// `nats://host[:port]` or `tls://host[:port]`; up to 16 servers of one cluster, separated by commas.
+	Url string `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
+	// A subject without wildcards that the stream stores, up to 255 bytes.
+	Subject string `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
+	// The name of an existing stream, up to 255 bytes.
+	Stream string `protobuf:"bytes,3,opt,name=stream,proto3" json:"stream,omitempty"`
+	// Bounds one attempt, 10 ms to 10 min. Absent: 15 s.
+	Timeout *durationpb.Duration `protobuf:"bytes,4,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	// Absent: the system's roots, if the URL or the server asks for TLS.
+	Tls *TargetTls `protobuf:"bytes,5,opt,name=tls,proto3" json:"tls,omitempty"`
+	// Up to 512 bytes; required with password. It is stored and shown.
+	Username string `protobuf:"bytes,6,opt,name=username,proto3" json:"username,omitempty"`
+	// The password of username.
+	Password *SecretReference `protobuf:"bytes,7,opt,name=password,proto3" json:"password,omitempty"`
+	// An authentication token.
+	Token *SecretReference `protobuf:"bytes,8,opt,name=token,proto3" json:"token,omitempty"`
+	// The contents of a `.creds` file, or a user's NKey seed.
+	Credentials   *SecretReference `protobuf:"bytes,9,opt,name=credentials,proto3" json:"credentials,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NatsTarget) Reset() {
+	*x = NatsTarget{}
+	mi := &file_sealane_v1_destination_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NatsTarget) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NatsTarget) ProtoMessage() {}
+
+func (x *NatsTarget) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_destination_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NatsTarget.ProtoReflect.Descriptor instead.
+func (*NatsTarget) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *NatsTarget) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *NatsTarget) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
+func (x *NatsTarget) GetStream() string {
+	if x != nil {
+		return x.Stream
+	}
+	return ""
+}
+
+func (x *NatsTarget) GetTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.Timeout
+	}
+	return nil
+}
+
+func (x *NatsTarget) GetTls() *TargetTls {
+	if x != nil {
+		return x.Tls
+	}
+	return nil
+}
+
+func (x *NatsTarget) GetUsername() string {
+	if x != nil {
+		return x.Username
+	}
+	return ""
+}
+
+func (x *NatsTarget) GetPassword() *SecretReference {
+	if x != nil {
+		return x.Password
+	}
+	return nil
+}
+
+func (x *NatsTarget) GetToken() *SecretReference {
+	if x != nil {
+		return x.Token
+	}
+	return nil
+}
+
+func (x *NatsTarget) GetCredentials() *SecretReference {
+	if x != nil {
+		return x.Credentials
+	}
+	return nil
+}
+
+// A Redis stream. The payload is the entry's field `payload`.
+type RedisTarget struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// `redis://host[:port][/database]`, or `rediss://` for TLS. It must lead to the primary that has the key.
+	Url string `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
+	// The stream's key, up to 255 bytes. The first entry creates it.
+	Stream string `protobuf:"bytes,2,opt,name=stream,proto3" json:"stream,omitempty"`
+	// Bounds one attempt, 10 ms to 10 min. Absent: 15 s.
+	Timeout *durationpb.Duration `protobuf:"bytes,3,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	// Absent: the system's roots, if the URL asks for TLS.
+	Tls *TargetTls `protobuf:"bytes,4,opt,name=tls,proto3" json:"tls,omitempty"`
+	// Up to 512 bytes. It is stored and shown. Empty: the default user.
+	Username string `protobuf:"bytes,5,opt,name=username,proto3" json:"username,omitempty"`
+	// `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_. Absent: no authentication.
+	Password *SecretReference `protobuf:"bytes,6,opt,name=password,proto3" json:"password,omitempty"`
+	// How long Redis keeps the receipt that settles a lost response: 1 min to 30 days, and at least twice the timeout.
+	// Absent: 1 h.
+	ReceiptTtl    *durationpb.Duration `protobuf:"bytes,7,opt,name=receipt_ttl,json=receiptTtl,proto3" json:"receipt_ttl,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RedisTarget) Reset() {
+	*x = RedisTarget{}
+	mi := &file_sealane_v1_destination_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RedisTarget) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RedisTarget) ProtoMessage() {}
+
+func (x *RedisTarget) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_destination_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RedisTarget.ProtoReflect.Descriptor instead.
+func (*RedisTarget) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *RedisTarget) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *RedisTarget) GetStream() string {
+	if x != nil {
+		return x.Stream
+	}
+	return ""
+}
+
+func (x *RedisTarget) GetTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.Timeout
+	}
+	return nil
+}
+
+func (x *RedisTarget) GetTls() *TargetTls {
+	if x != nil {
+		return x.Tls
+	}
+	return nil
+}
+
+func (x *RedisTarget) GetUsername() string {
+	if x != nil {
+		return x.Username
+	}
+	return ""
+}
+
+func (x *RedisTarget) GetPassword() *SecretReference {
+	if x != nil {
+		return x.Password
+	}
+	return nil
+}
+
+func (x *RedisTarget) GetReceiptTtl() *durationpb.Duration {
+	if x != nil {
+		return x.ReceiptTtl
+	}
+	return nil
+}
+
+// A unary gRPC method. The payload is the encoded request message.
+type GrpcTarget struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// `host:port`.
+	Address string `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
+	// `/package.Service/Method`, up to 255 bytes.
+	Method string `protobuf:"bytes,2,opt,name=method,proto3" json:"method,omitempty"`
+	// The deadline of one call, 10 ms to 10 min. Absent: 15 s.
+	Timeout *durationpb.Duration `protobuf:"bytes,3,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	// Absent: no TLS.
+	Tls *TargetTls `protobuf:"bytes,4,opt,name=tls,proto3" json:"tls,omitempty"`
+	// Sent as `authorization: Bearer`: `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_.
+	Token *SecretReference `protobuf:"bytes,5,opt,name=token,proto3" json:"token,omitempty"`
+	// Asked about an UNKNOWN attempt. Absent: nothing is asked.
+	Status *GrpcStatusMethod `protobuf:"bytes,6,opt,name=status,proto3" json:"status,omitempty"`
+	// ALREADY_EXISTS means that the receiver has this very message. False: it makes a dead letter.
+	AlreadyExistsIsDelivered bool `protobuf:"varint,7,opt,name=already_exists_is_delivered,json=alreadyExistsIsDelivered,proto3" json:"already_exists_is_delivered,omitempty"`
+	unknownFields            protoimpl.UnknownFields
+	sizeCache                protoimpl.SizeCache
+}
+
+func (x *GrpcTarget) Reset() {
+	*x = GrpcTarget{}
+	mi := &file_sealane_v1_destination_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GrpcTarget) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GrpcTarget) ProtoMessage() {}
+
+func (x *GrpcTarget) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_destination_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GrpcTarget.ProtoReflect.Descriptor instead.
+func (*GrpcTarget) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *GrpcTarget) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *GrpcTarget) GetMethod() string {
+	if x != nil {
+		return x.Method
+	}
+	return ""
+}
+
+func (x *GrpcTarget) GetTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.Timeout
+	}
+	return nil
+}
+
+func (x *GrpcTarget) GetTls() *TargetTls {
+	if x != nil {
+		return x.Tls
+	}
+	return nil
+}
+
+func (x *GrpcTarget) GetToken() *SecretReference {
+	if x != nil {
+		return x.Token
+	}
+	return nil
+}
+
+func (x *GrpcTarget) GetStatus() *GrpcStatusMethod {
+	if x != nil {
+		return x.Status
+	}
+	return nil
+}
+
+func (x *GrpcTarget) GetAlreadyExistsIsDelivered() bool {
+	if x != nil {
+		return x.AlreadyExistsIsDelivered
+	}
+	return false
+}
+
+// A unary method that tells whether the receiver has a message. Field 1 of its request is the `sealane-id` of the
+// delivery, a string. It returns OK if the receiver has the message and NOT_FOUND if it does not.
+type GrpcStatusMethod struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// `/package.Service/Method`, up to 255 bytes.
+	Method string `protobuf:"bytes,1,opt,name=method,proto3" json:"method,omitempty"`
+	// NOT_FOUND counts as evidence, once the sender is done with the attempt and in_flight_bound has passed since.
+	AbsentIsAuthoritative bool `protobuf:"varint,2,opt,name=absent_is_authoritative,json=absentIsAuthoritative,proto3" json:"absent_is_authoritative,omitempty"`
+	// How long a call may still take effect after its sender is done with it: 1 ms to 24 h. Absent: 30 s.
+	InFlightBound *durationpb.Duration `protobuf:"bytes,3,opt,name=in_flight_bound,json=inFlightBound,proto3" json:"in_flight_bound,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GrpcStatusMethod) Reset() {
+	*x = GrpcStatusMethod{}
+	mi := &file_sealane_v1_destination_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GrpcStatusMethod) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GrpcStatusMethod) ProtoMessage() {}
+
+func (x *GrpcStatusMethod) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_destination_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GrpcStatusMethod.ProtoReflect.Descriptor instead.
+func (*GrpcStatusMethod) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *GrpcStatusMethod) GetMethod() string {
+	if x != nil {
+		return x.Method
+	}
+	return ""
+}
+
+func (x *GrpcStatusMethod) GetAbsentIsAuthoritative() bool {
+	if x != nil {
+		return x.AbsentIsAuthoritative
+	}
+	return false
+}
+
+func (x *GrpcStatusMethod) GetInFlightBound() *durationpb.Duration {
+	if x != nil {
+		return x.InFlightBound
+	}
+	return nil
+}
+
+// A stream of this cluster.
+type StreamTarget struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of a stream in the destination's namespace.
+	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StreamTarget) Reset() {
+	*x = StreamTarget{}
+	mi := &file_sealane_v1_destination_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StreamTarget) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StreamTarget) ProtoMessage() {}
+
+func (x *StreamTarget) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_destination_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StreamTarget.ProtoReflect.Descriptor instead.
+func (*StreamTarget) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *StreamTarget) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+// TLS settings of a broker or a gRPC server. An empty message turns TLS on, with the system's roots.
+type TargetTls struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// PEM certificates that are trusted in place of the system's roots.
+	Ca *SecretReference `protobuf:"bytes,1,opt,name=ca,proto3" json:"ca,omitempty"`
+	// PEM certificate chain for mutual TLS: `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_.
+	ClientCert *SecretReference `protobuf:"bytes,2,opt,name=client_cert,json=clientCert,proto3" json:"client_cert,omitempty"`
+	// The PEM private key of client_cert, without a passphrase, from the same kinds of source.
+	ClientKey     *SecretReference `protobuf:"bytes,3,opt,name=client_key,json=clientKey,proto3" json:"client_key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TargetTls) Reset() {
+	*x = TargetTls{}
+	mi := &file_sealane_v1_destination_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TargetTls) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TargetTls) ProtoMessage() {}
+
+func (x *TargetTls) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_destination_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TargetTls.ProtoReflect.Descriptor instead.
+func (*TargetTls) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *TargetTls) GetCa() *SecretReference {
+	if x != nil {
+		return x.Ca
+	}
+	return nil
+}
+
+func (x *TargetTls) GetClientCert() *SecretReference {
+	if x != nil {
+		return x.ClientCert
+	}
+	return nil
+}
+
+func (x *TargetTls) GetClientKey() *SecretReference {
+	if x != nil {
+		return x.ClientKey
+	}
+	return nil
+}
+
 // Where a secret is found. The secret itself is never stored, logged or shown. Variables that begin with SEALANE_SECRET_TEAM_A__ are those of the
 // namespace team-a, which can name no others and no file; all that belongs to no other namespace is the default one's.
 type SecretReference struct {
@@ -808,7 +1534,7 @@ type SecretReference struct {
 
 func (x *SecretReference) Reset() {
 	*x = SecretReference{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[8]
+	mi := &file_sealane_v1_destination_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -820,7 +1546,7 @@ func (x *SecretReference) String() string {
 func (*SecretReference) ProtoMessage() {}
 
 func (x *SecretReference) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[8]
+	mi := &file_sealane_v1_destination_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -833,7 +1559,7 @@ func (x *SecretReference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretReference.ProtoReflect.Descriptor instead.
 func (*SecretReference) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{8}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SecretReference) GetSource() isSecretReference_Source {
@@ -921,7 +1647,7 @@ type RetryPolicy struct {
 
 func (x *RetryPolicy) Reset() {
 	*x = RetryPolicy{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[9]
+	mi := &file_sealane_v1_destination_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -933,7 +1659,7 @@ func (x *RetryPolicy) String() string {
 func (*RetryPolicy) ProtoMessage() {}
 
 func (x *RetryPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[9]
+	mi := &file_sealane_v1_destination_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -946,7 +1672,7 @@ func (x *RetryPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryPolicy.ProtoReflect.Descriptor instead.
 func (*RetryPolicy) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{9}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RetryPolicy) GetMaxAttempts() uint32 {
@@ -1028,7 +1754,7 @@ type UncertaintyPolicy struct {
 
 func (x *UncertaintyPolicy) Reset() {
 	*x = UncertaintyPolicy{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[10]
+	mi := &file_sealane_v1_destination_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1040,7 +1766,7 @@ func (x *UncertaintyPolicy) String() string {
 func (*UncertaintyPolicy) ProtoMessage() {}
 
 func (x *UncertaintyPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[10]
+	mi := &file_sealane_v1_destination_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1053,7 +1779,7 @@ func (x *UncertaintyPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UncertaintyPolicy.ProtoReflect.Descriptor instead.
 func (*UncertaintyPolicy) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{10}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *UncertaintyPolicy) GetOnUncertain() OnUncertain_Value {
@@ -1118,7 +1844,7 @@ type HttpProbe struct {
 
 func (x *HttpProbe) Reset() {
 	*x = HttpProbe{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[11]
+	mi := &file_sealane_v1_destination_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1130,7 +1856,7 @@ func (x *HttpProbe) String() string {
 func (*HttpProbe) ProtoMessage() {}
 
 func (x *HttpProbe) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[11]
+	mi := &file_sealane_v1_destination_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1143,7 +1869,7 @@ func (x *HttpProbe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpProbe.ProtoReflect.Descriptor instead.
 func (*HttpProbe) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{11}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *HttpProbe) GetUrl() string {
@@ -1202,7 +1928,7 @@ type LaneLimits struct {
 
 func (x *LaneLimits) Reset() {
 	*x = LaneLimits{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[12]
+	mi := &file_sealane_v1_destination_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1214,7 +1940,7 @@ func (x *LaneLimits) String() string {
 func (*LaneLimits) ProtoMessage() {}
 
 func (x *LaneLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[12]
+	mi := &file_sealane_v1_destination_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1227,7 +1953,7 @@ func (x *LaneLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaneLimits.ProtoReflect.Descriptor instead.
 func (*LaneLimits) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{12}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *LaneLimits) GetMaxInFlight() uint32 {
@@ -1294,7 +2020,7 @@ type CircuitPolicy struct {
 
 func (x *CircuitPolicy) Reset() {
 	*x = CircuitPolicy{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[13]
+	mi := &file_sealane_v1_destination_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1306,7 +2032,7 @@ func (x *CircuitPolicy) String() string {
 func (*CircuitPolicy) ProtoMessage() {}
 
 func (x *CircuitPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[13]
+	mi := &file_sealane_v1_destination_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1319,7 +2045,7 @@ func (x *CircuitPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CircuitPolicy.ProtoReflect.Descriptor instead.
 func (*CircuitPolicy) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{13}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CircuitPolicy) GetFailureThreshold() uint32 {
@@ -1377,7 +2103,7 @@ type DeadLetterPolicy struct {
 
 func (x *DeadLetterPolicy) Reset() {
 	*x = DeadLetterPolicy{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[14]
+	mi := &file_sealane_v1_destination_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1389,7 +2115,7 @@ func (x *DeadLetterPolicy) String() string {
 func (*DeadLetterPolicy) ProtoMessage() {}
 
 func (x *DeadLetterPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[14]
+	mi := &file_sealane_v1_destination_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1402,7 +2128,7 @@ func (x *DeadLetterPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetterPolicy.ProtoReflect.Descriptor instead.
 func (*DeadLetterPolicy) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{14}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DeadLetterPolicy) GetRetention() *durationpb.Duration {
@@ -1432,7 +2158,7 @@ type DeadLetterExportPolicy struct {
 
 func (x *DeadLetterExportPolicy) Reset() {
 	*x = DeadLetterExportPolicy{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[15]
+	mi := &file_sealane_v1_destination_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1444,7 +2170,7 @@ func (x *DeadLetterExportPolicy) String() string {
 func (*DeadLetterExportPolicy) ProtoMessage() {}
 
 func (x *DeadLetterExportPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[15]
+	mi := &file_sealane_v1_destination_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1457,7 +2183,7 @@ func (x *DeadLetterExportPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetterExportPolicy.ProtoReflect.Descriptor instead.
 func (*DeadLetterExportPolicy) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{15}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DeadLetterExportPolicy) GetDestination() string {
@@ -1479,10 +2205,15 @@ var File_sealane_v1_destination_proto protoreflect.FileDescriptor
 const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\n" +
 	"\x1csealane/v1/destination.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16sealane/v1/words.proto\"\xe8\x05\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16sealane/v1/words.proto\"\xda\a\n" +
 	"\vDestination\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12,\n" +
-	"\x04http\x18\x02 \x01(\v2\x16.sealane.v1.HttpTargetH\x00R\x04http\x12-\n" +
+	"\x04http\x18\x02 \x01(\v2\x16.sealane.v1.HttpTargetH\x00R\x04http\x12/\n" +
+	"\x05kafka\x18\x03 \x01(\v2\x17.sealane.v1.KafkaTargetH\x00R\x05kafka\x12,\n" +
+	"\x04nats\x18\x04 \x01(\v2\x16.sealane.v1.NatsTargetH\x00R\x04nats\x12/\n" +
+	"\x05redis\x18\x05 \x01(\v2\x17.sealane.v1.RedisTargetH\x00R\x05redis\x12,\n" +
+	"\x04grpc\x18\x06 \x01(\v2\x16.sealane.v1.GrpcTargetH\x00R\x04grpc\x122\n" +
+	"\x06stream\x18\a \x01(\v2\x18.sealane.v1.StreamTargetH\x00R\x06stream\x12-\n" +
 	"\x05retry\x18\n" +
 	" \x01(\v2\x17.sealane.v1.RetryPolicyR\x05retry\x12?\n" +
 	"\vuncertainty\x18\v \x01(\v2\x1d.sealane.v1.UncertaintyPolicyR\vuncertainty\x12*\n" +
@@ -1559,7 +2290,58 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\x06scheme\"\x8d\x01\n" +
 	"\x10StandardWebhooks\x123\n" +
 	"\x06secret\x18\x01 \x01(\v2\x1b.sealane.v1.SecretReferenceR\x06secret\x12D\n" +
-	"\x0fprevious_secret\x18\x02 \x01(\v2\x1b.sealane.v1.SecretReferenceR\x0epreviousSecret\"e\n" +
+	"\x0fprevious_secret\x18\x02 \x01(\v2\x1b.sealane.v1.SecretReferenceR\x0epreviousSecret\"\xc6\x01\n" +
+	"\vKafkaTarget\x12\x18\n" +
+	"\abrokers\x18\x01 \x03(\tR\abrokers\x12\x14\n" +
+	"\x05topic\x18\x02 \x01(\tR\x05topic\x123\n" +
+	"\atimeout\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12'\n" +
+	"\x03tls\x18\x04 \x01(\v2\x15.sealane.v1.TargetTlsR\x03tls\x12)\n" +
+	"\x04sasl\x18\x05 \x01(\v2\x15.sealane.v1.KafkaSaslR\x04sasl\"~\n" +
+	"\tKafkaSasl\x12\x1c\n" +
+	"\tmechanism\x18\x01 \x01(\tR\tmechanism\x12\x1a\n" +
+	"\busername\x18\x02 \x01(\tR\busername\x127\n" +
+	"\bpassword\x18\x03 \x01(\v2\x1b.sealane.v1.SecretReferenceR\bpassword\"\xf5\x02\n" +
+	"\n" +
+	"NatsTarget\x12\x10\n" +
+	"\x03url\x18\x01 \x01(\tR\x03url\x12\x18\n" +
+	"\asubject\x18\x02 \x01(\tR\asubject\x12\x16\n" +
+	"\x06stream\x18\x03 \x01(\tR\x06stream\x123\n" +
+	"\atimeout\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12'\n" +
+	"\x03tls\x18\x05 \x01(\v2\x15.sealane.v1.TargetTlsR\x03tls\x12\x1a\n" +
+	"\busername\x18\x06 \x01(\tR\busername\x127\n" +
+	"\bpassword\x18\a \x01(\v2\x1b.sealane.v1.SecretReferenceR\bpassword\x121\n" +
+	"\x05token\x18\b \x01(\v2\x1b.sealane.v1.SecretReferenceR\x05token\x12=\n" +
+	"\vcredentials\x18\t \x01(\v2\x1b.sealane.v1.SecretReferenceR\vcredentials\"\xa6\x02\n" +
+	"\vRedisTarget\x12\x10\n" +
+	"\x03url\x18\x01 \x01(\tR\x03url\x12\x16\n" +
+	"\x06stream\x18\x02 \x01(\tR\x06stream\x123\n" +
+	"\atimeout\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12'\n" +
+	"\x03tls\x18\x04 \x01(\v2\x15.sealane.v1.TargetTlsR\x03tls\x12\x1a\n" +
+	"\busername\x18\x05 \x01(\tR\busername\x127\n" +
+	"\bpassword\x18\x06 \x01(\v2\x1b.sealane.v1.SecretReferenceR\bpassword\x12:\n" +
+	"\vreceipt_ttl\x18\a \x01(\v2\x19.google.protobuf.DurationR\n" +
+	"receiptTtl\"\xc4\x02\n" +
+	"\n" +
+	"GrpcTarget\x12\x18\n" +
+	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x16\n" +
+	"\x06method\x18\x02 \x01(\tR\x06method\x123\n" +
+	"\atimeout\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12'\n" +
+	"\x03tls\x18\x04 \x01(\v2\x15.sealane.v1.TargetTlsR\x03tls\x121\n" +
+	"\x05token\x18\x05 \x01(\v2\x1b.sealane.v1.SecretReferenceR\x05token\x124\n" +
+	"\x06status\x18\x06 \x01(\v2\x1c.sealane.v1.GrpcStatusMethodR\x06status\x12=\n" +
+	"\x1balready_exists_is_delivered\x18\a \x01(\bR\x18alreadyExistsIsDelivered\"\xa5\x01\n" +
+	"\x10GrpcStatusMethod\x12\x16\n" +
+	"\x06method\x18\x01 \x01(\tR\x06method\x126\n" +
+	"\x17absent_is_authoritative\x18\x02 \x01(\bR\x15absentIsAuthoritative\x12A\n" +
+	"\x0fin_flight_bound\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\rinFlightBound\"\"\n" +
+	"\fStreamTarget\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\xb2\x01\n" +
+	"\tTargetTls\x12+\n" +
+	"\x02ca\x18\x01 \x01(\v2\x1b.sealane.v1.SecretReferenceR\x02ca\x12<\n" +
+	"\vclient_cert\x18\x02 \x01(\v2\x1b.sealane.v1.SecretReferenceR\n" +
+	"clientCert\x12:\n" +
+	"\n" +
+	"client_key\x18\x03 \x01(\v2\x1b.sealane.v1.SecretReferenceR\tclientKey\"e\n" +
 	"\x0fSecretReference\x12\x12\n" +
 	"\x03env\x18\x01 \x01(\tH\x00R\x03env\x12\x14\n" +
 	"\x04file\x18\x02 \x01(\tH\x00R\x04file\x12\x1e\n" +
@@ -1628,7 +2410,7 @@ func file_sealane_v1_destination_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_destination_proto_rawDescData
 }
 
-var file_sealane_v1_destination_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_sealane_v1_destination_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_sealane_v1_destination_proto_goTypes = []any{
 	(*Destination)(nil),            // 0: sealane.v1.Destination
 	(*HttpTarget)(nil),             // 1: sealane.v1.HttpTarget
@@ -1638,82 +2420,116 @@ var file_sealane_v1_destination_proto_goTypes = []any{
 	(*HttpTls)(nil),                // 5: sealane.v1.HttpTls
 	(*HttpSigning)(nil),            // 6: sealane.v1.HttpSigning
 	(*StandardWebhooks)(nil),       // 7: sealane.v1.StandardWebhooks
-	(*SecretReference)(nil),        // 8: sealane.v1.SecretReference
-	(*RetryPolicy)(nil),            // 9: sealane.v1.RetryPolicy
-	(*UncertaintyPolicy)(nil),      // 10: sealane.v1.UncertaintyPolicy
-	(*HttpProbe)(nil),              // 11: sealane.v1.HttpProbe
-	(*LaneLimits)(nil),             // 12: sealane.v1.LaneLimits
-	(*CircuitPolicy)(nil),          // 13: sealane.v1.CircuitPolicy
-	(*DeadLetterPolicy)(nil),       // 14: sealane.v1.DeadLetterPolicy
-	(*DeadLetterExportPolicy)(nil), // 15: sealane.v1.DeadLetterExportPolicy
-	nil,                            // 16: sealane.v1.HttpTarget.HeadersEntry
-	nil,                            // 17: sealane.v1.HttpTarget.SecretHeadersEntry
-	nil,                            // 18: sealane.v1.HttpTarget.StatusRulesEntry
-	nil,                            // 19: sealane.v1.HttpOAuth2.ParamsEntry
-	(*durationpb.Duration)(nil),    // 20: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),  // 21: google.protobuf.Timestamp
-	(StatusVerdicts_Value)(0),      // 22: sealane.v1.StatusVerdicts.Value
-	(WebhookId_Value)(0),           // 23: sealane.v1.WebhookId.Value
-	(Jitter_Value)(0),              // 24: sealane.v1.Jitter.Value
-	(RetryPreset_Value)(0),         // 25: sealane.v1.RetryPreset.Value
-	(OnUncertain_Value)(0),         // 26: sealane.v1.OnUncertain.Value
-	(WhenExhausted_Value)(0),       // 27: sealane.v1.WhenExhausted.Value
-	(StatusRule_Value)(0),          // 28: sealane.v1.StatusRule.Value
+	(*KafkaTarget)(nil),            // 8: sealane.v1.KafkaTarget
+	(*KafkaSasl)(nil),              // 9: sealane.v1.KafkaSasl
+	(*NatsTarget)(nil),             // 10: sealane.v1.NatsTarget
+	(*RedisTarget)(nil),            // 11: sealane.v1.RedisTarget
+	(*GrpcTarget)(nil),             // 12: sealane.v1.GrpcTarget
+	(*GrpcStatusMethod)(nil),       // 13: sealane.v1.GrpcStatusMethod
+	(*StreamTarget)(nil),           // 14: sealane.v1.StreamTarget
+	(*TargetTls)(nil),              // 15: sealane.v1.TargetTls
+	(*SecretReference)(nil),        // 16: sealane.v1.SecretReference
+	(*RetryPolicy)(nil),            // 17: sealane.v1.RetryPolicy
+	(*UncertaintyPolicy)(nil),      // 18: sealane.v1.UncertaintyPolicy
+	(*HttpProbe)(nil),              // 19: sealane.v1.HttpProbe
+	(*LaneLimits)(nil),             // 20: sealane.v1.LaneLimits
+	(*CircuitPolicy)(nil),          // 21: sealane.v1.CircuitPolicy
+	(*DeadLetterPolicy)(nil),       // 22: sealane.v1.DeadLetterPolicy
+	(*DeadLetterExportPolicy)(nil), // 23: sealane.v1.DeadLetterExportPolicy
+	nil,                            // 24: sealane.v1.HttpTarget.HeadersEntry
+	nil,                            // 25: sealane.v1.HttpTarget.SecretHeadersEntry
+	nil,                            // 26: sealane.v1.HttpTarget.StatusRulesEntry
+	nil,                            // 27: sealane.v1.HttpOAuth2.ParamsEntry
+	(*durationpb.Duration)(nil),    // 28: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),  // 29: google.protobuf.Timestamp
+	(StatusVerdicts_Value)(0),      // 30: sealane.v1.StatusVerdicts.Value
+	(WebhookId_Value)(0),           // 31: sealane.v1.WebhookId.Value
+	(Jitter_Value)(0),              // 32: sealane.v1.Jitter.Value
+	(RetryPreset_Value)(0),         // 33: sealane.v1.RetryPreset.Value
+	(OnUncertain_Value)(0),         // 34: sealane.v1.OnUncertain.Value
+	(WhenExhausted_Value)(0),       // 35: sealane.v1.WhenExhausted.Value
+	(StatusRule_Value)(0),          // 36: sealane.v1.StatusRule.Value
 }
 var file_sealane_v1_destination_proto_depIdxs = []int32{
 	1,  // 0: sealane.v1.Destination.http:type_name -> sealane.v1.HttpTarget
-	9,  // 1: sealane.v1.Destination.retry:type_name -> sealane.v1.RetryPolicy
-	10, // 2: sealane.v1.Destination.uncertainty:type_name -> sealane.v1.UncertaintyPolicy
-	12, // 3: sealane.v1.Destination.lane:type_name -> sealane.v1.LaneLimits
-	13, // 4: sealane.v1.Destination.circuit:type_name -> sealane.v1.CircuitPolicy
-	14, // 5: sealane.v1.Destination.dead_letter:type_name -> sealane.v1.DeadLetterPolicy
-	20, // 6: sealane.v1.Destination.retention:type_name -> google.protobuf.Duration
-	20, // 7: sealane.v1.Destination.idempotency_window:type_name -> google.protobuf.Duration
-	21, // 8: sealane.v1.Destination.created_at:type_name -> google.protobuf.Timestamp
-	20, // 9: sealane.v1.Destination.retry_span:type_name -> google.protobuf.Duration
-	20, // 10: sealane.v1.HttpTarget.timeout:type_name -> google.protobuf.Duration
-	16, // 11: sealane.v1.HttpTarget.headers:type_name -> sealane.v1.HttpTarget.HeadersEntry
-	22, // 12: sealane.v1.HttpTarget.status_verdicts:type_name -> sealane.v1.StatusVerdicts.Value
-	5,  // 13: sealane.v1.HttpTarget.tls:type_name -> sealane.v1.HttpTls
-	6,  // 14: sealane.v1.HttpTarget.signing:type_name -> sealane.v1.HttpSigning
-	17, // 15: sealane.v1.HttpTarget.secret_headers:type_name -> sealane.v1.HttpTarget.SecretHeadersEntry
-	2,  // 16: sealane.v1.HttpTarget.basic_auth:type_name -> sealane.v1.HttpBasicAuth
-	3,  // 17: sealane.v1.HttpTarget.oauth2:type_name -> sealane.v1.HttpOAuth2
-	23, // 18: sealane.v1.HttpTarget.webhook_id:type_name -> sealane.v1.WebhookId.Value
-	18, // 19: sealane.v1.HttpTarget.status_rules:type_name -> sealane.v1.HttpTarget.StatusRulesEntry
-	4,  // 20: sealane.v1.HttpTarget.health_check:type_name -> sealane.v1.HttpHealthCheck
-	8,  // 21: sealane.v1.HttpBasicAuth.password:type_name -> sealane.v1.SecretReference
-	8,  // 22: sealane.v1.HttpOAuth2.client_secret:type_name -> sealane.v1.SecretReference
-	19, // 23: sealane.v1.HttpOAuth2.params:type_name -> sealane.v1.HttpOAuth2.ParamsEntry
-	8,  // 24: sealane.v1.HttpTls.ca:type_name -> sealane.v1.SecretReference
-	8,  // 25: sealane.v1.HttpTls.client_cert:type_name -> sealane.v1.SecretReference
-	8,  // 26: sealane.v1.HttpTls.client_key:type_name -> sealane.v1.SecretReference
-	7,  // 27: sealane.v1.HttpSigning.standard_webhooks:type_name -> sealane.v1.StandardWebhooks
-	8,  // 28: sealane.v1.StandardWebhooks.secret:type_name -> sealane.v1.SecretReference
-	8,  // 29: sealane.v1.StandardWebhooks.previous_secret:type_name -> sealane.v1.SecretReference
-	20, // 30: sealane.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
-	20, // 31: sealane.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
-	24, // 32: sealane.v1.RetryPolicy.jitter:type_name -> sealane.v1.Jitter.Value
-	20, // 33: sealane.v1.RetryPolicy.schedule:type_name -> google.protobuf.Duration
-	20, // 34: sealane.v1.RetryPolicy.lifetime:type_name -> google.protobuf.Duration
-	25, // 35: sealane.v1.RetryPolicy.preset:type_name -> sealane.v1.RetryPreset.Value
-	26, // 36: sealane.v1.UncertaintyPolicy.on_uncertain:type_name -> sealane.v1.OnUncertain.Value
-	20, // 37: sealane.v1.UncertaintyPolicy.receiver_dedup_window:type_name -> google.protobuf.Duration
-	27, // 38: sealane.v1.UncertaintyPolicy.when_exhausted:type_name -> sealane.v1.WhenExhausted.Value
-	11, // 39: sealane.v1.UncertaintyPolicy.probe:type_name -> sealane.v1.HttpProbe
-	20, // 40: sealane.v1.HttpProbe.in_flight_bound:type_name -> google.protobuf.Duration
-	20, // 41: sealane.v1.CircuitPolicy.open_for:type_name -> google.protobuf.Duration
-	20, // 42: sealane.v1.CircuitPolicy.max_open_for:type_name -> google.protobuf.Duration
-	20, // 43: sealane.v1.CircuitPolicy.trial_timeout:type_name -> google.protobuf.Duration
-	20, // 44: sealane.v1.DeadLetterPolicy.retention:type_name -> google.protobuf.Duration
-	15, // 45: sealane.v1.DeadLetterPolicy.export:type_name -> sealane.v1.DeadLetterExportPolicy
-	8,  // 46: sealane.v1.HttpTarget.SecretHeadersEntry.value:type_name -> sealane.v1.SecretReference
-	28, // 47: sealane.v1.HttpTarget.StatusRulesEntry.value:type_name -> sealane.v1.StatusRule.Value
-	48, // [48:48] is the sub-list for method output_type
-	48, // [48:48] is the sub-list for method input_type
-	48, // [48:48] is the sub-list for extension type_name
-	48, // [48:48] is the sub-list for extension extendee
-	0,  // [0:48] is the sub-list for field type_name
+	8,  // 1: sealane.v1.Destination.kafka:type_name -> sealane.v1.KafkaTarget
+	10, // 2: sealane.v1.Destination.nats:type_name -> sealane.v1.NatsTarget
+	11, // 3: sealane.v1.Destination.redis:type_name -> sealane.v1.RedisTarget
+	12, // 4: sealane.v1.Destination.grpc:type_name -> sealane.v1.GrpcTarget
+	14, // 5: sealane.v1.Destination.stream:type_name -> sealane.v1.StreamTarget
+	17, // 6: sealane.v1.Destination.retry:type_name -> sealane.v1.RetryPolicy
+	18, // 7: sealane.v1.Destination.uncertainty:type_name -> sealane.v1.UncertaintyPolicy
+	20, // 8: sealane.v1.Destination.lane:type_name -> sealane.v1.LaneLimits
+	21, // 9: sealane.v1.Destination.circuit:type_name -> sealane.v1.CircuitPolicy
+	22, // 10: sealane.v1.Destination.dead_letter:type_name -> sealane.v1.DeadLetterPolicy
+	28, // 11: sealane.v1.Destination.retention:type_name -> google.protobuf.Duration
+	28, // 12: sealane.v1.Destination.idempotency_window:type_name -> google.protobuf.Duration
+	29, // 13: sealane.v1.Destination.created_at:type_name -> google.protobuf.Timestamp
+	28, // 14: sealane.v1.Destination.retry_span:type_name -> google.protobuf.Duration
+	28, // 15: sealane.v1.HttpTarget.timeout:type_name -> google.protobuf.Duration
+	24, // 16: sealane.v1.HttpTarget.headers:type_name -> sealane.v1.HttpTarget.HeadersEntry
+	30, // 17: sealane.v1.HttpTarget.status_verdicts:type_name -> sealane.v1.StatusVerdicts.Value
+	5,  // 18: sealane.v1.HttpTarget.tls:type_name -> sealane.v1.HttpTls
+	6,  // 19: sealane.v1.HttpTarget.signing:type_name -> sealane.v1.HttpSigning
+	25, // 20: sealane.v1.HttpTarget.secret_headers:type_name -> sealane.v1.HttpTarget.SecretHeadersEntry
+	2,  // 21: sealane.v1.HttpTarget.basic_auth:type_name -> sealane.v1.HttpBasicAuth
+	3,  // 22: sealane.v1.HttpTarget.oauth2:type_name -> sealane.v1.HttpOAuth2
+	31, // 23: sealane.v1.HttpTarget.webhook_id:type_name -> sealane.v1.WebhookId.Value
+	26, // 24: sealane.v1.HttpTarget.status_rules:type_name -> sealane.v1.HttpTarget.StatusRulesEntry
+	4,  // 25: sealane.v1.HttpTarget.health_check:type_name -> sealane.v1.HttpHealthCheck
+	16, // 26: sealane.v1.HttpBasicAuth.password:type_name -> sealane.v1.SecretReference
+	16, // 27: sealane.v1.HttpOAuth2.client_secret:type_name -> sealane.v1.SecretReference
+	27, // 28: sealane.v1.HttpOAuth2.params:type_name -> sealane.v1.HttpOAuth2.ParamsEntry
+	16, // 29: sealane.v1.HttpTls.ca:type_name -> sealane.v1.SecretReference
+	16, // 30: sealane.v1.HttpTls.client_cert:type_name -> sealane.v1.SecretReference
+	16, // 31: sealane.v1.HttpTls.client_key:type_name -> sealane.v1.SecretReference
+	7,  // 32: sealane.v1.HttpSigning.standard_webhooks:type_name -> sealane.v1.StandardWebhooks
+	16, // 33: sealane.v1.StandardWebhooks.secret:type_name -> sealane.v1.SecretReference
+	16, // 34: sealane.v1.StandardWebhooks.previous_secret:type_name -> sealane.v1.SecretReference
+	28, // 35: sealane.v1.KafkaTarget.timeout:type_name -> google.protobuf.Duration
+	15, // 36: sealane.v1.KafkaTarget.tls:type_name -> sealane.v1.TargetTls
+	9,  // 37: sealane.v1.KafkaTarget.sasl:type_name -> sealane.v1.KafkaSasl
+	16, // 38: sealane.v1.KafkaSasl.password:type_name -> sealane.v1.SecretReference
+	28, // 39: sealane.v1.NatsTarget.timeout:type_name -> google.protobuf.Duration
+	15, // 40: sealane.v1.NatsTarget.tls:type_name -> sealane.v1.TargetTls
+	16, // 41: sealane.v1.NatsTarget.password:type_name -> sealane.v1.SecretReference
+	16, // 42: sealane.v1.NatsTarget.token:type_name -> sealane.v1.SecretReference
+	16, // 43: sealane.v1.NatsTarget.credentials:type_name -> sealane.v1.SecretReference
+	28, // 44: sealane.v1.RedisTarget.timeout:type_name -> google.protobuf.Duration
+	15, // 45: sealane.v1.RedisTarget.tls:type_name -> sealane.v1.TargetTls
+	16, // 46: sealane.v1.RedisTarget.password:type_name -> sealane.v1.SecretReference
+	28, // 47: sealane.v1.RedisTarget.receipt_ttl:type_name -> google.protobuf.Duration
+	28, // 48: sealane.v1.GrpcTarget.timeout:type_name -> google.protobuf.Duration
+	15, // 49: sealane.v1.GrpcTarget.tls:type_name -> sealane.v1.TargetTls
+	16, // 50: sealane.v1.GrpcTarget.token:type_name -> sealane.v1.SecretReference
+	13, // 51: sealane.v1.GrpcTarget.status:type_name -> sealane.v1.GrpcStatusMethod
+	28, // 52: sealane.v1.GrpcStatusMethod.in_flight_bound:type_name -> google.protobuf.Duration
+	16, // 53: sealane.v1.TargetTls.ca:type_name -> sealane.v1.SecretReference
+	16, // 54: sealane.v1.TargetTls.client_cert:type_name -> sealane.v1.SecretReference
+	16, // 55: sealane.v1.TargetTls.client_key:type_name -> sealane.v1.SecretReference
+	28, // 56: sealane.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
+	28, // 57: sealane.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
+	32, // 58: sealane.v1.RetryPolicy.jitter:type_name -> sealane.v1.Jitter.Value
+	28, // 59: sealane.v1.RetryPolicy.schedule:type_name -> google.protobuf.Duration
+	28, // 60: sealane.v1.RetryPolicy.lifetime:type_name -> google.protobuf.Duration
+	33, // 61: sealane.v1.RetryPolicy.preset:type_name -> sealane.v1.RetryPreset.Value
+	34, // 62: sealane.v1.UncertaintyPolicy.on_uncertain:type_name -> sealane.v1.OnUncertain.Value
+	28, // 63: sealane.v1.UncertaintyPolicy.receiver_dedup_window:type_name -> google.protobuf.Duration
+	35, // 64: sealane.v1.UncertaintyPolicy.when_exhausted:type_name -> sealane.v1.WhenExhausted.Value
+	19, // 65: sealane.v1.UncertaintyPolicy.probe:type_name -> sealane.v1.HttpProbe
+	28, // 66: sealane.v1.HttpProbe.in_flight_bound:type_name -> google.protobuf.Duration
+	28, // 67: sealane.v1.CircuitPolicy.open_for:type_name -> google.protobuf.Duration
+	28, // 68: sealane.v1.CircuitPolicy.max_open_for:type_name -> google.protobuf.Duration
+	28, // 69: sealane.v1.CircuitPolicy.trial_timeout:type_name -> google.protobuf.Duration
+	28, // 70: sealane.v1.DeadLetterPolicy.retention:type_name -> google.protobuf.Duration
+	23, // 71: sealane.v1.DeadLetterPolicy.export:type_name -> sealane.v1.DeadLetterExportPolicy
+	16, // 72: sealane.v1.HttpTarget.SecretHeadersEntry.value:type_name -> sealane.v1.SecretReference
+	36, // 73: sealane.v1.HttpTarget.StatusRulesEntry.value:type_name -> sealane.v1.StatusRule.Value
+	74, // [74:74] is the sub-list for method output_type
+	74, // [74:74] is the sub-list for method input_type
+	74, // [74:74] is the sub-list for extension type_name
+	74, // [74:74] is the sub-list for extension extendee
+	0,  // [0:74] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_destination_proto_init() }
@@ -1724,23 +2540,28 @@ func file_sealane_v1_destination_proto_init() {
 	file_sealane_v1_words_proto_init()
 	file_sealane_v1_destination_proto_msgTypes[0].OneofWrappers = []any{
 		(*Destination_Http)(nil),
+		(*Destination_Kafka)(nil),
+		(*Destination_Nats)(nil),
+		(*Destination_Redis)(nil),
+		(*Destination_Grpc)(nil),
+		(*Destination_Stream)(nil),
 	}
 	file_sealane_v1_destination_proto_msgTypes[6].OneofWrappers = []any{
 		(*HttpSigning_StandardWebhooks)(nil),
 	}
-	file_sealane_v1_destination_proto_msgTypes[8].OneofWrappers = []any{
+	file_sealane_v1_destination_proto_msgTypes[16].OneofWrappers = []any{
 		(*SecretReference_Env)(nil),
 		(*SecretReference_File)(nil),
 		(*SecretReference_Encrypted)(nil),
 	}
-	file_sealane_v1_destination_proto_msgTypes[13].OneofWrappers = []any{}
+	file_sealane_v1_destination_proto_msgTypes[21].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_destination_proto_rawDesc), len(file_sealane_v1_destination_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
