@@ -19,6 +19,8 @@ type Probe struct {
 	AbsentIsAuthoritative bool
 	// InFlightBound is how long a request may still take effect after its sender has let go of it.
 	InFlightBound time.Duration
+	// Fences: a receiver that reports absence also refuses the attempt from then on, so absence is proof at once.
+	Fences bool
 }
 
 // ProbeAnswer is what a receiver said about a message.
@@ -74,6 +76,7 @@ func AfterProbe(p Probe, in ProbeInput) ProbeDecision {
 		return nothing(WhyProbeUnanswered)
 	}
 	switch {
+	case p.Fences:
 	case !p.AbsentIsAuthoritative:
 		return nothing(WhyProbeInformal)
 	case !in.Released:

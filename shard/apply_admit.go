@@ -15,6 +15,9 @@ func (t *tx) admit(c *Admit) (Result, error) {
 	if c.CredentialsVersion != 0 && !t.follows(rules.LiveCredentials) {
 		return Result{}, fmt.Errorf("%w: live credentials at apply version %d", ErrUnknownCommand, t.meta.applyVersion())
 	}
+	if c.Checkpoint != "" && !t.follows(rules.AttemptCheckpoints) {
+		return Result{}, fmt.Errorf("%w: a checkpoint at apply version %d", ErrUnknownCommand, t.meta.applyVersion())
+	}
 	ref := Ref{c.ID, c.Generation}
 	g, err := t.generation(ref)
 	if err != nil {
@@ -110,7 +113,7 @@ func (t *tx) admitNow(c *Admit, ref Ref, g *Generation, d *Destination, circuit 
 		Number: c.Attempt, AdmittedAt: t.now, AdmittedIndex: t.e.Index, Owner: t.e.Owner, RequestHash: c.RequestHash, Version: g.DestinationVersion,
 		Deadline: t.now.Add(d.Timeout), Work: g.Work, Trial: circuit.Phase == lane.CircuitHalfOpen,
 		DuplicateSafe:      g.Work == WorkUncertainRetry && d.Uncertainty.ReceiverDedupWindow > 0,
-		CredentialsVersion: c.CredentialsVersion,
+		CredentialsVersion: c.CredentialsVersion, Checkpoint: cut(c.Checkpoint),
 	}
 	if a.Trial {
 		if err := t.circuitEvent(l, g.Target, lane.EventTrialStarted, a.Deadline); err != nil {

@@ -22,6 +22,9 @@ func (t *tx) recordOutcome(c *RecordOutcome) (Result, error) {
 		return t.lateOutcome(ref, g, a, &o)
 	}
 	a.Settled, a.Outcome, a.OutcomeAt, a.OutcomeIndex, a.SideEffect = true, o, t.now, t.e.Index, o.SideEffect
+	if o.SideEffect != policy.Unknown {
+		a.Checkpoint = "" // nobody will search for it
+	}
 	if err := t.st.Delete(openAttemptKey(t.key(), ref.ID.Local(), ref.Generation, a.Number)); err != nil {
 		return Result{}, err
 	}

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/sealane/sealane/internal/rules"
@@ -139,6 +140,11 @@ func (t *tx) laneEvent(c *LaneEvent) (Result, error) {
 	case LaneTryNow:
 		if t.follows(rules.EarlyTrials) {
 			t.setCircuit(l, rec, rec.Circuit.TryNow(t.now))
+			return Result{}, nil
+		}
+	case LaneIdentified:
+		if t.follows(rules.ResourceIdentities) {
+			rec.Identity = cmp.Or(rec.Identity, cut(c.Detail))
 			return Result{}, nil
 		}
 	case LaneWake:

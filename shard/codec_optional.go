@@ -56,6 +56,8 @@ const (
 	tagMayArriveAgain   fieldTag = 26 // Generation
 	tagCredentials      fieldTag = 27 // Attempt
 	tagFailedAlone      fieldTag = 28 // Attempt
+	tagCheckpoint       fieldTag = 29 // Attempt
+	tagIdentity         fieldTag = 30 // TargetRecord
 )
 
 // optional adds a field at the current position, unless its value is empty.

@@ -20,7 +20,7 @@ func extendedCodecs() []recordCodec {
 	x.Last.Outcome.Evidence.Details, x.Late.Outcome.Evidence.Details = details("last"), details("late")
 	o.queued, o.selected = 300, true
 	a, d, target := fullAttempt(), fullDestination(), &l.Targets[0]
-	a.CredentialsVersion, a.FailedAlone = 300, true
+	a.CredentialsVersion, a.FailedAlone, a.Checkpoint = 300, true, "3 1042"
 	d.Retry.Preset, d.Circuit.OnServerErrors, d.Circuit.Adaptive = 1, true, true
 	g.Refused, g.LifetimeFromHead, g.mayArriveAgain = true, true, true
 	target.Circuit.OutageSince, target.Circuit.SlowOpenings, target.Circuit.Indefinite = 5, 6, true

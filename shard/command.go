@@ -116,6 +116,9 @@ type Admit struct {
 	Version     uint64   // destination version it was rendered for; 0: not checked
 	// CredentialsVersion is the newer version that supplied the credentials; 0: the pinned one. From apply version 8.
 	CredentialsVersion uint64
+	// Checkpoint is where the adapter looks for the attempt if its response is lost: opaque UTF-8 of at most
+	// MaxDetailBytes. From apply version 8.
+	Checkpoint string
 }
 
 // Evidence is the typed proof behind an outcome. Rule names the row of the classification table that decided.
@@ -186,6 +189,8 @@ const (
 	LaneTryNow LaneEventKind = 4
 	// LaneWake makes due the next page of what waits for new credentials; see TargetRecord.Waking. From apply version 8.
 	LaneWake LaneEventKind = 5
+	// LaneIdentified records Detail as the target's Identity, unless it has one. From apply version 8.
+	LaneIdentified LaneEventKind = 6
 )
 
 // LaneEvent records a change of a target's circuit that no outcome carries.

@@ -183,6 +183,7 @@ type Attempt struct {
 
 	CredentialsVersion uint64 // the newer version that supplied its credentials; 0: Version did
 	FailedAlone        bool   // it used the budget because other messages were published while it was refused
+	Checkpoint         string // of its admission; dropped by an initial outcome that is not UNKNOWN
 }
 
 // Cause says in one word why an outcome is what it is: the error class, else the rule that decided.
@@ -231,6 +232,9 @@ type TargetRecord struct {
 	LastError  string // error class of the last lane-level failure
 	LastDetail string
 	ChangedAt  policy.Time
+	// Identity names the resource that the target first reached, in its adapter's words. Nothing is sent to another one
+	// until the lane is reset.
+	Identity string
 
 	counted bool
 	uses    uint64 // pending generations and open attempts, if counted

@@ -76,6 +76,7 @@ func (e *encoder) attempt(a *Attempt) {
 	e.bool(a.DuplicateSafe)
 	e.optionalUint(tagCredentials, a.CredentialsVersion)
 	e.optionalBool(tagFailedAlone, a.FailedAlone)
+	e.optional(tagCheckpoint, []byte(a.Checkpoint))
 	e.bool(a.Settled)
 	if a.Settled {
 		e.outcome(&a.Outcome)
@@ -120,6 +121,7 @@ func (d *decoder) attempt() *Attempt {
 	a.DuplicateSafe = d.bool()
 	a.CredentialsVersion = d.optionalUint(tagCredentials, 1<<64-1)
 	a.FailedAlone = d.optionalBool(tagFailedAlone)
+	a.Checkpoint = string(d.optional(tagCheckpoint))
 	a.Settled = d.bool()
 	if a.Settled {
 		a.Outcome = d.outcome()

@@ -54,6 +54,10 @@ const (
 	LiveCredentials Rule = 8
 	// OrderedAtLeastOnce accepts ordering keys together with accept_duplicates, and marks what follows an unknown attempt.
 	OrderedAtLeastOnce Rule = 8
+	// AttemptCheckpoints stores with an attempt where its adapter looks for it if the response is lost.
+	AttemptCheckpoints Rule = 8
+	// ResourceIdentities stores with a lane's target which topic or stream it first reached.
+	ResourceIdentities Rule = 8
 )
 
 // Has reports whether a group at this version follows the rule.

@@ -3,6 +3,7 @@ package host
 import (
 	"time"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 )
@@ -182,8 +183,7 @@ func (h *Host) claim(t *target) (*claim, Why, time.Duration) {
 		carried.users--
 		return nil, WhyMaxInFlight, never
 	}
-	c.admit.RequestHash = carried.target.RequestHash(&c.delivery)
-	c.admit.CredentialsVersion = carried.credentials
+	c.describe()
 	t.noteClaim(c)
 	h.take(it)
 	h.dropSubmit(it)
@@ -300,4 +300,15 @@ func (h *Host) load(c *claim) bool {
 func (c *claim) admitted(it *item) {
 	c.size, c.ordered = uint64(len(c.delivery.Payload)), c.delivery.OrderingKey != ""
 	c.admit = shard.Admit{ID: it.ref.ID, Generation: it.ref.Generation, Attempt: it.attempt, Version: it.version}
+}
+
+// describe adds to the admission what the adapter says about the rendered delivery.
+func (c *claim) describe() {
+	c.admit.RequestHash = c.carried.target.RequestHash(&c.delivery)
+	c.admit.CredentialsVersion = c.carried.credentials
+	if conn, ok := c.conn.(ResourceConn); ok {
+		if at := conn.Checkpoint(&c.delivery); at != "" && c.host.follows(rules.AttemptCheckpoints) {
+			c.admit.Checkpoint = at
+		}
+	}
 }

@@ -107,6 +107,10 @@ func (h *Host) hold(t *target, version uint64) (*carried, Conn) {
 // idleConn takes an idle connection for a target, if there is one. That proves nothing about new ones, so their pause stays.
 func (h *Host) idleConn(t *target, c *carried) (Conn, bool) {
 	conn, ok := c.target.TryConn()
+	if ok && h.checkIdentity(t, c, conn) != nil {
+		conn.Release()
+		return nil, false // connecting reports it
+	}
 	if ok {
 		c.users++
 		t.readiness, t.blockedBy = lane.Ready, nil
@@ -262,6 +266,11 @@ func verifying(r lane.Readiness) lane.Readiness {
 func (h *Host) dialled(t *target, c *carried, fresh bool, conn Conn, err error) {
 	h.countDial(t, fresh, -1)
 	current := h.fairIDs[t.fairID] == t
+	if err == nil && current {
+		if err = h.checkIdentity(t, c, conn); err != nil {
+			conn.Release()
+		}
+	}
 	switch {
 	case err != nil:
 		c.users--

@@ -69,6 +69,7 @@ type target struct {
 	throttle int    // the same for throttles
 	event    bool   // a lane event is in the log
 	waking   bool   // see shard.TargetRecord.Waking
+	identity string // see shard.TargetRecord.Identity
 
 	trials trials
 	health health
@@ -107,7 +108,7 @@ func (h *Host) update(l *laneState, rec *shard.LaneRecord) {
 	for _, t := range l.targets {
 		if stored := rec.Target(t.id); stored != nil {
 			h.circuitChanged(t, stored.Circuit)
-			t.waking = stored.Waking()
+			t.waking, t.identity = stored.Waking(), stored.Identity
 		} else {
 			t.circuit, t.dropped = lane.CircuitState{}, true // so that nothing keeps it from finding its window empty
 		}
@@ -168,7 +169,7 @@ func (h *Host) addTarget(l *laneState, n shard.TargetID, position int) *target {
 	}
 	h.nextFair++
 	t := &target{lane: l, id: n, fairID: h.nextFair, circuit: stored.Circuit, waking: stored.Waking(), wakePos: -1}
-	t.readiness = lane.Recovering
+	t.readiness, t.identity = lane.Recovering, stored.Identity
 	// What an earlier leader tried is not known. One early trial is harmless unless trials leave messages held.
 	t.trials.leftover = t.circuit.Phase == lane.CircuitOpen && t.circuit.SlowOpenings == 0
 	l.targets = slices.Insert(l.targets, position, t)

@@ -63,6 +63,15 @@ type Conn interface {
 	Release()
 }
 
+// ResourceConn is a Conn to a resource that can be replaced and searched, such as a topic. Its methods are called on
+// the loop and do no I/O. They return UTF-8 of at most shard.MaxDetailBytes, or "" if they have nothing to say.
+type ResourceConn interface {
+	// Identity changes when the resource is deleted and created again.
+	Identity() string
+	// Checkpoint says where to look for the delivery if its response is lost. It is recorded with the admission.
+	Checkpoint(d *Delivery) string
+}
+
 // Delivery is what one attempt carries. It belongs to the Conn until Send returns and is not changed by either side.
 type Delivery struct {
 	MessageID   string // text form

@@ -2,8 +2,10 @@ package host
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 )
@@ -25,6 +27,18 @@ type Prober interface {
 	Probe(ctx context.Context, messageID string, generation uint32) ProbeResult
 }
 
+// AttemptProber is a Prober that needs to know the attempts in question. ProbeAttempts is called in place of Probe.
+type AttemptProber interface {
+	// ProbeAttempts reports ABSENT only if that holds for all the attempts. It returns soon after ctx ends.
+	ProbeAttempts(ctx context.Context, messageID string, generation uint32, attempts []UnknownAttempt) ProbeResult
+}
+
+// UnknownAttempt is an attempt whose response was lost, with the checkpoint of its admission.
+type UnknownAttempt struct {
+	Number     uint32
+	Checkpoint string
+}
+
 // ProbeResult is one answer, or why there is none.
 type ProbeResult struct {
 	Answer     policy.ProbeAnswer
@@ -32,6 +46,8 @@ type ProbeResult struct {
 	ErrorClass string
 	Detail     string
 	RemoteAddr string
+	Attempt    uint32        // the one that was found; 0 if the receiver cannot tell
+	Details    shard.Details // where it was found
 }
 
 // ProbeReport is what the leader last heard about a generation's UNKNOWN attempts, and what it made of that.
@@ -89,21 +105,38 @@ func (h *Host) probe(q *inquiry) {
 		s.remove(q)
 		return
 	}
-	rules, _ := p.Probes()
-	ask := &question{of: q, among: s, rules: rules, asked: h.stamp, mono: h.mono, c: c}
+	proves, _ := p.Probes()
+	ask := &question{of: q, among: s, rules: proves, asked: h.stamp, mono: h.mono, c: c}
 	h.noteDone(q, view.Attempts)
 	q.attempts = g.Attempts
 	q.lane.pace.take(h.mono)
 	q.lane.asking++
 	s.asking++
 	c.users++
-	id, generation := q.ref.ID.String(), q.ref.Generation
+	call := probeCall(p, q.ref, view.Attempts)
 	h.dials.Go(func() {
 		ctx, cancel := context.WithTimeout(h.base, probeTimeout)
-		r := p.Probe(ctx, id, generation)
+		r := call(ctx)
 		cancel()
 		h.inbox.put(message{call: func() { h.answered(ask, r) }})
 	})
+}
+
+// probeCall returns the question about a generation, in the form that its target takes.
+func probeCall(p Prober, ref shard.Ref, attempts []*shard.Attempt) func(context.Context) ProbeResult {
+	byAttempt, ok := p.(AttemptProber)
+	if !ok {
+		return func(ctx context.Context) ProbeResult { return p.Probe(ctx, ref.ID.String(), ref.Generation) }
+	}
+	var unknown []UnknownAttempt
+	for _, a := range attempts {
+		if a.Settled && a.SideEffect == policy.Unknown {
+			unknown = append(unknown, UnknownAttempt{a.Number, a.Checkpoint})
+		}
+	}
+	return func(ctx context.Context) ProbeResult {
+		return byAttempt.ProbeAttempts(ctx, ref.ID.String(), ref.Generation, unknown)
+	}
 }
 
 // unsettled reads a generation that is asked about; false when there is nothing more to ask, and then it is forgotten.
@@ -159,12 +192,18 @@ func (h *Host) heard(ask *question, view shard.GenerationView, r ProbeResult) {
 			}
 		}
 	}
+	if !r.Details.IsZero() && !h.follows(rules.EvidenceDetails) {
+		r.Details = shard.Details{}
+	}
 	q.last = ProbeReport{ProbeResult: r, At: ask.asked}
+	named := r.Answer == policy.ProbeFound && slices.ContainsFunc(view.Attempts, func(a *shard.Attempt) bool {
+		return a.Number == r.Attempt && a.SideEffect == policy.Unknown
+	})
 	var cmds []shard.Command
 	var counts time.Duration // when the same answer settles all that are left
 	oldest := h.stamp
 	for _, a := range view.Attempts {
-		if !a.Settled || a.SideEffect != policy.Unknown {
+		if !a.Settled || a.SideEffect != policy.Unknown || named && a.Number != r.Attempt {
 			continue
 		}
 		since, released := q.done[a.Number]
@@ -180,7 +219,7 @@ func (h *Host) heard(ask *question, view shard.GenerationView, r ProbeResult) {
 		}
 		cmds = append(cmds, evidenceOf(q.ref, a.Number, d.SideEffect, q.last))
 		if d.SideEffect == policy.Published {
-			break // one attempt had the effect; the receiver cannot say which, so the first is credited and the others stay UNKNOWN
+			break // one attempt had the effect; unless the receiver says which, the first is credited. The others stay UNKNOWN
 		}
 	}
 	if len(cmds) > 0 {
@@ -195,7 +234,30 @@ func (h *Host) heard(ask *question, view shard.GenerationView, r ProbeResult) {
 		q.clear = g.Attempts
 		h.release(q)
 	}
+	if ask.c.dest.Uncertainty.ReceiverDedupWindow > 0 {
+		h.expedite(q, g)
+	}
 	h.inquiries.schedule(q, at)
+}
+
+// expedite moves a due retry ahead of the backlog, which may take longer to drain than the receiver's dedup window.
+func (h *Host) expedite(q *inquiry, g *shard.Generation) {
+	if g.Work != shard.WorkUncertainRetry || g.NextAt > h.stamp {
+		return
+	}
+	t := h.target(q.lane.id, q.target)
+	if t == nil {
+		return
+	}
+	first := h.firstDue(t)
+	if first == nil || first.due >= g.NextAt || first.ref == q.ref {
+		return
+	}
+	if it := h.work[job{ref: q.ref}]; it != nil {
+		h.forgetItem(it)
+	}
+	h.indexed(t, &shard.DueItem{Ref: q.ref, Due: first.due - 1})
+	h.poke(t)
 }
 
 // silence makes the questions of a lane rarer while nobody answers them.
@@ -246,6 +308,7 @@ func (h *Host) letGoOf(ref shard.Ref, a *shard.Attempt) bool {
 func evidenceOf(ref shard.Ref, attempt uint32, side policy.SideEffect, r ProbeReport) *shard.AttachEvidence {
 	e := shard.Evidence{
 		Rule: RuleProbeFound, Statement: statementAccepted, Status: r.Status, RemoteAddr: r.RemoteAddr, At: r.At, Detail: "the receiver was asked and has the message",
+		Details: r.Details,
 	}
 	if side == policy.NotPublished {
 		e.Rule, e.Statement, e.Detail = RuleProbeAbsent, statementReceiver, "the receiver was asked and does not have the message"

@@ -143,7 +143,7 @@ func (h *Host) newClaim(s *shard.Submit, t *target, carried *carried, conn Conn)
 	}
 	c := &claim{host: h, item: it, target: t, carried: carried, conn: conn, term: h.leading, due: it.due}
 	c.render(s)
-	c.admit.RequestHash = carried.target.RequestHash(&c.delivery)
+	c.describe()
 	h.work[it.job] = it
 	h.occupy(c)
 	return c

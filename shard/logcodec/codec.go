@@ -59,7 +59,7 @@ func toLog(c shard.Command) (*logv1.Command, error) {
 	case *shard.Admit:
 		return &logv1.Command{Kind: &logv1.Command_Admit{Admit: &logv1.Admit{
 			Id: c.ID[:], Generation: c.Generation, Attempt: c.Attempt, RequestHash: c.RequestHash[:], Version: c.Version,
-			CredentialsVersion: c.CredentialsVersion,
+			CredentialsVersion: c.CredentialsVersion, Checkpoint: c.Checkpoint,
 		}}}, nil
 	case *shard.RecordOutcome:
 		return &logv1.Command{Kind: &logv1.Command_RecordOutcome{RecordOutcome: &logv1.RecordOutcome{

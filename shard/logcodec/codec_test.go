@@ -103,7 +103,7 @@ func TestSamplesAreFull(t *testing.T) {
 		v := reflect.ValueOf(c).Elem()
 		for i := range v.NumField() {
 			// The samples are of version 7; TestRoundTrip covers the fields that came later.
-			if v.Field(i).IsZero() && !slices.Contains([]string{"TraceState", "Headers", "CredentialsVersion"}, v.Type().Field(i).Name) {
+			if v.Field(i).IsZero() && !slices.Contains([]string{"TraceState", "Headers", "CredentialsVersion", "Checkpoint"}, v.Type().Field(i).Name) {
 				t.Errorf("the sample of %T leaves out %s", c, v.Type().Field(i).Name)
 			}
 		}
@@ -162,6 +162,7 @@ func TestEnumNumbers(t *testing.T) {
 	check(logv1.LaneEventKind(shard.LaneTrialOverdue), "LANE_EVENT_KIND_TRIAL_OVERDUE")
 	check(logv1.LaneEventKind(shard.LaneTryNow), "LANE_EVENT_KIND_TRY_NOW")
 	check(logv1.LaneEventKind(shard.LaneWake), "LANE_EVENT_KIND_WAKE")
+	check(logv1.LaneEventKind(shard.LaneIdentified), "LANE_EVENT_KIND_IDENTIFIED")
 	check(logv1.RetryPreset(policy.PresetStandard), "RETRY_PRESET_STANDARD")
 	for a := shard.ActionPauseLane; a <= shard.ActionAbandonExport; a++ {
 		check(logv1.ControlAction(a), "CONTROL_ACTION_"+a.String())

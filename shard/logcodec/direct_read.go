@@ -227,6 +227,8 @@ func (r *reader) admit() *shard.Admit {
 			c.Version = r.varint(kind, 1<<64-1)
 		case 6:
 			c.CredentialsVersion = r.varint(kind, 1<<64-1)
+		case 7:
+			c.Checkpoint = r.text(kind)
 		default:
 			r.ok = false
 		}

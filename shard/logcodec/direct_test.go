@@ -45,7 +45,7 @@ func frequent(t *rapid.T) shard.Command {
 	case 1:
 		return &shard.Admit{
 			ID: sampleID, Generation: u32("generation"), Attempt: u32("attempt"), RequestHash: hash, Version: rapid.Uint64().Draw(t, "version"),
-			CredentialsVersion: rapid.Uint64().Draw(t, "credentials"),
+			CredentialsVersion: rapid.Uint64().Draw(t, "credentials"), Checkpoint: rapid.String().Draw(t, "checkpoint"),
 		}
 	}
 	return &shard.RecordOutcome{ID: sampleID, Generation: u32("generation"), Attempt: u32("attempt"), Outcome: shard.Outcome{

@@ -141,6 +141,7 @@ func (w *writer) admit(c *shard.Admit) {
 	w.bytes(4, c.RequestHash[:])
 	w.varint(5, c.Version)
 	w.varint(6, c.CredentialsVersion)
+	w.text(7, c.Checkpoint)
 }
 
 func (w *writer) recordOutcome(c *shard.RecordOutcome) {

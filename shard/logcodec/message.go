@@ -73,7 +73,7 @@ func admitFromLog(m *logv1.Admit) (*shard.Admit, error) {
 	hash, err := hashOf(m.RequestHash)
 	return &shard.Admit{
 		ID: id, Generation: m.Generation, Attempt: m.Attempt, RequestHash: hash, Version: m.Version,
-		CredentialsVersion: m.CredentialsVersion,
+		CredentialsVersion: m.CredentialsVersion, Checkpoint: m.Checkpoint,
 	}, err
 }
 

@@ -166,8 +166,10 @@ type Admit struct {
 	Version uint64 `protobuf:"varint,5,opt,name=version,proto3" json:"version,omitempty"`
 	// The newer version that supplied the credentials; 0: the pinned one. From apply version 8.
 	CredentialsVersion uint64 `protobuf:"varint,6,opt,name=credentials_version,json=credentialsVersion,proto3" json:"credentials_version,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// Where the adapter looks for the attempt if its response is lost, up to 256 bytes. From apply version 8.
+	Checkpoint    string `protobuf:"bytes,7,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Admit) Reset() {
@@ -240,6 +242,13 @@ func (x *Admit) GetCredentialsVersion() uint64 {
 		return x.CredentialsVersion
 	}
 	return 0
+}
+
+func (x *Admit) GetCheckpoint() string {
+	if x != nil {
+		return x.Checkpoint
+	}
+	return ""
 }
 
 // Settles an attempt; becomes evidence if the attempt was settled before.
@@ -801,7 +810,7 @@ var File_sealane_log_v1_attempt_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_attempt_proto_rawDesc = "" +
 	"\n" +
-	"\x1csealane/log/v1/attempt.proto\x12\x0esealane.log.v1\"\xbf\x01\n" +
+	"\x1csealane/log/v1/attempt.proto\x12\x0esealane.log.v1\"\xdf\x01\n" +
 	"\x05Admit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x1e\n" +
 	"\n" +
@@ -810,7 +819,10 @@ const file_sealane_log_v1_attempt_proto_rawDesc = "" +
 	"\aattempt\x18\x03 \x01(\rR\aattempt\x12!\n" +
 	"\frequest_hash\x18\x04 \x01(\fR\vrequestHash\x12\x18\n" +
 	"\aversion\x18\x05 \x01(\x04R\aversion\x12/\n" +
-	"\x13credentials_version\x18\x06 \x01(\x04R\x12credentialsVersion\"\x8c\x01\n" +
+	"\x13credentials_version\x18\x06 \x01(\x04R\x12credentialsVersion\x12\x1e\n" +
+	"\n" +
+	"checkpoint\x18\a \x01(\tR\n" +
+	"checkpoint\"\x8c\x01\n" +
 	"\rRecordOutcome\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x1e\n" +
 	"\n" +

@@ -1,0 +1,152 @@
+package host
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard"
+)
+
+// topic gives the rig's receivers an identity, checkpoints and a probe that takes them.
+type topic struct {
+	identity atomic.Value
+	find     func([]UnknownAttempt) ProbeResult
+}
+
+func (p *topic) options(o *Options) { o.Carrier = topicCarrier{o.Carrier, p} }
+
+type topicCarrier struct {
+	Carrier
+	*topic
+}
+
+func (c topicCarrier) Target(d *shard.Destination) (Target, error) {
+	t, err := c.Carrier.Target(d)
+	return topicTarget{t.(*testTarget), c.topic}, err
+}
+
+type topicTarget struct {
+	*testTarget
+	*topic
+}
+
+func (t topicTarget) TryConn() (Conn, bool) {
+	conn, ok := t.testTarget.TryConn()
+	return topicConn{conn, t.topic}, ok
+}
+
+func (t topicTarget) Connect(ctx context.Context) (Conn, error) {
+	conn, err := t.testTarget.Connect(ctx)
+	return topicConn{conn, t.topic}, err
+}
+
+func (t topicTarget) Probes() (policy.Probe, bool) { return policy.Probe{Fences: true}, true }
+
+func (t topicTarget) ProbeAttempts(_ context.Context, _ string, _ uint32, attempts []UnknownAttempt) ProbeResult {
+	return t.find(attempts)
+}
+
+type topicConn struct {
+	Conn
+	*topic
+}
+
+func (c topicConn) Identity() string { return c.identity.Load().(string) }
+
+func (c topicConn) Checkpoint(d *Delivery) string { return fmt.Sprint("before ", d.Attempt) }
+
+func withTopic(t *testing.T, find func([]UnknownAttempt) ProbeResult, fn func(*rig, *topic)) {
+	p := &topic{find: find}
+	p.identity.Store("first")
+	inBubble(t, p.options, func(r *rig) {
+		r.log.do(&shard.RaiseVersion{To: uint32(rules.Newest)})
+		fn(r, p)
+	})
+}
+
+func loseResponses(responses int) func(int, *Delivery) shard.Outcome {
+	return func(n int, _ *Delivery) shard.Outcome {
+		if n <= responses {
+			return unknown()
+		}
+		return response(200)
+	}
+}
+
+func TestReplacedResourceBlocksUntilReset(t *testing.T) {
+	withTopic(t, nil, func(r *rig, p *topic) {
+		rc := r.destination("a", nil)
+		r.submit("a", 1, nil)
+		elapse(time.Second)
+		p.identity.Store("second")
+		ids := r.submit("a", 1, nil)
+		elapse(time.Minute)
+		r.wantWhy("a", WhyBlocked)
+
+		r.crash(r.nodes[0])
+		r.log.lead(r.node("n2", p.options))
+		elapse(time.Minute)
+		list, err := r.nodes[0].host.BlockedTargets(r.Context())
+		if err != nil || len(list) != 1 || !strings.Contains(list[0].Detail, "was first, is now second") || rc.count() != 1 {
+			r.Fatalf("the next leader sent %d and blocks %v, %v", rc.count()-1, list, err)
+		}
+		r.control("reset", shard.ActionResetCircuit, "a")
+		elapse(time.Second)
+		if got := r.lane("a").Targets[0].Identity; !r.delivered(ids) || got != "second" {
+			r.Errorf("after the reset: %s, with identity %q", r.state(ids[0]), got)
+		}
+	})
+}
+
+func TestProbeGetsCheckpointsAndNamesTheAttempt(t *testing.T) {
+	where := shard.NewDetails(shard.Attribute{Name: "offset", Value: "7"})
+	find := func(attempts []UnknownAttempt) ProbeResult {
+		if fmt.Sprint(attempts) != "[{1 before 1} {2 before 2}]" {
+			return ProbeResult{Answer: policy.ProbeOther}
+		}
+		return ProbeResult{Answer: policy.ProbeFound, Attempt: 2, Details: where}
+	}
+	withTopic(t, find, func(r *rig, _ *topic) {
+		r.destination("a", func(d *shard.Destination) {
+			d.Uncertainty = policy.Uncertainty{OnUncertain: policy.UncertainRetry, MaxRetries: 1, AcceptDuplicates: true}
+		}).answer = loseResponses(2)
+		id := r.submit("a", 1, nil)[0]
+		elapse(time.Minute)
+		a := r.attempts(id)
+		if a[0].SideEffect != policy.Unknown || len(a[1].Resolutions) != 1 || a[1].Resolutions[0].Evidence.Details != where {
+			r.Errorf("attempts %+v and %+v", a[0], a[1])
+		}
+	})
+}
+
+func TestFencedAbsenceSettlesAtOnce(t *testing.T) {
+	withTopic(t, func([]UnknownAttempt) ProbeResult { return ProbeResult{Answer: policy.ProbeAbsent} }, func(r *rig, _ *topic) {
+		r.destination("a", nil).answer = loseResponses(1)
+		id := r.submit("a", 1, nil)[0]
+		elapse(5 * time.Second)
+		r.wantState(id, shard.StateDelivered)
+		if a := r.attempts(id); a[0].SideEffect != policy.NotPublished || a[1].Checkpoint != "" {
+			r.Errorf("attempts %+v and %+v", a[0], a[1])
+		}
+	})
+}
+
+func TestRetryInsideDedupWindowPassesTheBacklog(t *testing.T) {
+	withTopic(t, func([]UnknownAttempt) ProbeResult { return ProbeResult{Answer: policy.ProbeOther} }, func(r *rig, _ *topic) {
+		r.destination("a", func(d *shard.Destination) {
+			d.Uncertainty = policy.Uncertainty{OnUncertain: policy.UncertainRetry, MaxRetries: 1, ReceiverDedupWindow: time.Minute}
+			d.Limits.RatePerSecond = 10
+		}).answer = loseResponses(1)
+		ids := r.submit("a", 1500, nil)
+		elapse(3 * time.Minute)
+		if !r.delivered(ids) {
+			r.Errorf("left over: %+v", r.lane("a").Counts)
+		}
+	})
+}
