@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -88,7 +89,9 @@ func (g *Group) handOver(ctx context.Context, to string) error {
 		}
 	}
 	var err error
-	for _, id := range candidates {
+	busy := 0
+	for len(candidates) > 0 {
+		id := candidates[0]
 		held, ok := g.proposer.drain(ctx.Done(), g.stop)
 		if !ok {
 			return errors.Join(ErrTransferFailed, err, ctx.Err())
@@ -103,9 +106,21 @@ func (g *Group) handOver(ctx context.Context, to string) error {
 		if err = g.handedOver(ctx, future); err == nil || !errors.Is(err, ErrTransferFailed) || g.led.Load() == nil {
 			return err
 		}
+		// Raft reports the end of a transfer a moment before it accepts the next, which is not this candidate's fault.
+		if errors.Is(err, raft.ErrLeadershipTransferInProgress) && busy < transferBusyTries {
+			busy++
+			time.Sleep(transferBusyPause)
+			continue
+		}
+		candidates = candidates[1:]
 	}
 	return err
 }
+
+const (
+	transferBusyTries = 20
+	transferBusyPause = 5 * time.Millisecond
+)
 
 // handedOver waits for the end of one transfer.
 func (g *Group) handedOver(ctx context.Context, future raft.Future) error {
