@@ -33,6 +33,8 @@ type link struct {
 
 	read atomic.Int64 // when something was last received, as Network.now
 
+	resolving chan struct{} // holds one while a dial asks for the address
+
 	mu    sync.Mutex
 	conns map[*dialled]struct{}
 	next  string        // the address to dial next, where it was asked for already
@@ -41,6 +43,7 @@ type link struct {
 
 func newLink(n *Network, node string, stats *counters) (*link, error) {
 	l := &link{n: n, node: node, snapshots: make(chan struct{}, maxSnapshots), conns: map[*dialled]struct{}{}, stats: stats}
+	l.resolving = make(chan struct{}, 1)
 	l.ctx, l.stop = context.WithCancel(n.ctx)
 	secure := n.opts.Credentials
 	if secure == nil {
@@ -71,7 +74,9 @@ func newLink(n *Network, node string, stats *counters) (*link, error) {
 }
 
 func (l *link) close() error {
+	l.resolving <- struct{}{}
 	l.stop()
+	<-l.resolving
 	err := l.cc.Close()
 	l.done.Wait()
 	return err
@@ -100,6 +105,17 @@ func (c *dialled) Close() error {
 	return c.Conn.Close()
 }
 
+// resolve asks for the node's address unless the link is closed. gRPC does not wait for its dials when it closes, and
+// Resolve reads a store that is closed next.
+func (l *link) resolve() (address string, ok bool) {
+	l.resolving <- struct{}{}
+	defer func() { <-l.resolving }()
+	if l.ctx.Err() != nil {
+		return "", false
+	}
+	return l.n.opts.Resolve(l.node)
+}
+
 // dial asks where the node is now, and connects.
 func (l *link) dial(ctx context.Context, _ string) (net.Conn, error) {
 	l.mu.Lock()
@@ -108,7 +124,7 @@ func (l *link) dial(ctx context.Context, _ string) (net.Conn, error) {
 	l.mu.Unlock()
 	if address == "" {
 		var ok bool
-		if address, ok = l.n.opts.Resolve(l.node); !ok {
+		if address, ok = l.resolve(); !ok {
 			return nil, fmt.Errorf("%w: no address of node %s is known", ErrUnreachable, l.node)
 		}
 	}
