@@ -14,6 +14,7 @@ import (
 // lastReleased is the highest field number of the first release, for each request message that has grown since.
 var lastReleased = map[protoreflect.Name]protoreflect.FieldNumber{
 	"HttpTarget": 7, "HttpTls": 1, "RetryPolicy": 7, "CircuitPolicy": 5, "CloseLane": 2, "CreateOperationRequest": 39,
+	"DeadLetterFilter": 6, "DeadLetterExportPolicy": 2, "ListDeadLettersRequest": 11,
 }
 
 // In returns the paths of the new fields that a request sets. A tracestate is not among them: it may be dropped.
@@ -22,6 +23,8 @@ func In(request any) []string {
 	case *sealanev1.ApplyDestinationRequest:
 		return walk(r.GetDestination(), "")
 	case *sealanev1.CreateOperationRequest:
+		return walk(r, "")
+	case *sealanev1.ListDeadLettersRequest:
 		return walk(r, "")
 	case *sealanev1.SubmitRequest: // without reflection, since every message comes this way
 		if len(r.GetHeaders()) > 0 {

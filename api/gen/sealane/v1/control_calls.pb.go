@@ -44,6 +44,9 @@ type CreateOperationRequest struct {
 	//	*CreateOperationRequest_ResetCircuit
 	//	*CreateOperationRequest_RepinMessages
 	//	*CreateOperationRequest_CancelOperation
+	//	*CreateOperationRequest_Seek
+	//	*CreateOperationRequest_DeleteSubscription
+	//	*CreateOperationRequest_DeleteStream
 	//	*CreateOperationRequest_AddNode
 	//	*CreateOperationRequest_RemoveNode
 	//	*CreateOperationRequest_MoveReplica
@@ -196,6 +199,33 @@ func (x *CreateOperationRequest) GetCancelOperation() *CancelOperation {
 	if x != nil {
 		if x, ok := x.Parameters.(*CreateOperationRequest_CancelOperation); ok {
 			return x.CancelOperation
+		}
+	}
+	return nil
+}
+
+func (x *CreateOperationRequest) GetSeek() *Seek {
+	if x != nil {
+		if x, ok := x.Parameters.(*CreateOperationRequest_Seek); ok {
+			return x.Seek
+		}
+	}
+	return nil
+}
+
+func (x *CreateOperationRequest) GetDeleteSubscription() *DeleteSubscription {
+	if x != nil {
+		if x, ok := x.Parameters.(*CreateOperationRequest_DeleteSubscription); ok {
+			return x.DeleteSubscription
+		}
+	}
+	return nil
+}
+
+func (x *CreateOperationRequest) GetDeleteStream() *DeleteStream {
+	if x != nil {
+		if x, ok := x.Parameters.(*CreateOperationRequest_DeleteStream); ok {
+			return x.DeleteStream
 		}
 	}
 	return nil
@@ -354,6 +384,21 @@ type CreateOperationRequest_CancelOperation struct {
 	CancelOperation *CancelOperation `protobuf:"bytes,19,opt,name=cancel_operation,json=cancelOperation,proto3,oneof"`
 }
 
+type CreateOperationRequest_Seek struct {
+	// Moves the cursor of a subscription.
+	Seek *Seek `protobuf:"bytes,20,opt,name=seek,proto3,oneof"`
+}
+
+type CreateOperationRequest_DeleteSubscription struct {
+	// Deletes a subscription.
+	DeleteSubscription *DeleteSubscription `protobuf:"bytes,21,opt,name=delete_subscription,json=deleteSubscription,proto3,oneof"`
+}
+
+type CreateOperationRequest_DeleteStream struct {
+	// Deletes a stream.
+	DeleteStream *DeleteStream `protobuf:"bytes,22,opt,name=delete_stream,json=deleteStream,proto3,oneof"`
+}
+
 type CreateOperationRequest_AddNode struct {
 	// Takes a node into the cluster.
 	AddNode *AddNode `protobuf:"bytes,30,opt,name=add_node,json=addNode,proto3,oneof"`
@@ -428,6 +473,12 @@ func (*CreateOperationRequest_ResetCircuit) isCreateOperationRequest_Parameters(
 func (*CreateOperationRequest_RepinMessages) isCreateOperationRequest_Parameters() {}
 
 func (*CreateOperationRequest_CancelOperation) isCreateOperationRequest_Parameters() {}
+
+func (*CreateOperationRequest_Seek) isCreateOperationRequest_Parameters() {}
+
+func (*CreateOperationRequest_DeleteSubscription) isCreateOperationRequest_Parameters() {}
+
+func (*CreateOperationRequest_DeleteStream) isCreateOperationRequest_Parameters() {}
 
 func (*CreateOperationRequest_AddNode) isCreateOperationRequest_Parameters() {}
 
@@ -1123,8 +1174,7 @@ var File_sealane_v1_control_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_control_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1esealane/v1/control_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1asealane/v1/operation.proto\x1a\x1csealane/v1/query_calls.proto\x1a\x17sealane/v1/states.proto\x1a\x16sealane/v1/words.proto\"\xf8\n" +
-	"\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1asealane/v1/operation.proto\x1a\x1csealane/v1/query_calls.proto\x1a\x17sealane/v1/states.proto\x1a\x16sealane/v1/words.proto\"\xb4\f\n" +
 	"\x16CreateOperationRequest\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12,\n" +
@@ -1141,7 +1191,10 @@ const file_sealane_v1_control_calls_proto_rawDesc = "" +
 	"close_lane\x18\x10 \x01(\v2\x15.sealane.v1.CloseLaneH\x00R\tcloseLane\x12?\n" +
 	"\rreset_circuit\x18\x11 \x01(\v2\x18.sealane.v1.ResetCircuitH\x00R\fresetCircuit\x12B\n" +
 	"\x0erepin_messages\x18\x12 \x01(\v2\x19.sealane.v1.RepinMessagesH\x00R\rrepinMessages\x12H\n" +
-	"\x10cancel_operation\x18\x13 \x01(\v2\x1b.sealane.v1.CancelOperationH\x00R\x0fcancelOperation\x120\n" +
+	"\x10cancel_operation\x18\x13 \x01(\v2\x1b.sealane.v1.CancelOperationH\x00R\x0fcancelOperation\x12&\n" +
+	"\x04seek\x18\x14 \x01(\v2\x10.sealane.v1.SeekH\x00R\x04seek\x12Q\n" +
+	"\x13delete_subscription\x18\x15 \x01(\v2\x1e.sealane.v1.DeleteSubscriptionH\x00R\x12deleteSubscription\x12?\n" +
+	"\rdelete_stream\x18\x16 \x01(\v2\x18.sealane.v1.DeleteStreamH\x00R\fdeleteStream\x120\n" +
 	"\badd_node\x18\x1e \x01(\v2\x13.sealane.v1.AddNodeH\x00R\aaddNode\x129\n" +
 	"\vremove_node\x18\x1f \x01(\v2\x16.sealane.v1.RemoveNodeH\x00R\n" +
 	"removeNode\x12<\n" +
@@ -1243,27 +1296,30 @@ var file_sealane_v1_control_calls_proto_goTypes = []any{
 	(*ResetCircuit)(nil),            // 18: sealane.v1.ResetCircuit
 	(*RepinMessages)(nil),           // 19: sealane.v1.RepinMessages
 	(*CancelOperation)(nil),         // 20: sealane.v1.CancelOperation
-	(*AddNode)(nil),                 // 21: sealane.v1.AddNode
-	(*RemoveNode)(nil),              // 22: sealane.v1.RemoveNode
-	(*MoveReplica)(nil),             // 23: sealane.v1.MoveReplica
-	(*TransferLeadership)(nil),      // 24: sealane.v1.TransferLeadership
-	(*Snapshot)(nil),                // 25: sealane.v1.Snapshot
-	(*VerifyDigests)(nil),           // 26: sealane.v1.VerifyDigests
-	(*DrainNode)(nil),               // 27: sealane.v1.DrainNode
-	(*ActivateNode)(nil),            // 28: sealane.v1.ActivateNode
-	(*ResumeCluster)(nil),           // 29: sealane.v1.ResumeCluster
-	(*UpgradeCluster)(nil),          // 30: sealane.v1.UpgradeCluster
-	(*RepairReplicas)(nil),          // 31: sealane.v1.RepairReplicas
-	(*Operation)(nil),               // 32: sealane.v1.Operation
-	(OperationState_Value)(0),       // 33: sealane.v1.OperationState.Value
-	(IntendedAction_Value)(0),       // 34: sealane.v1.IntendedAction.Value
-	(Consistency_Value)(0),          // 35: sealane.v1.Consistency.Value
-	(*durationpb.Duration)(nil),     // 36: google.protobuf.Duration
-	(GenerationState_Value)(0),      // 37: sealane.v1.GenerationState.Value
-	(*timestamppb.Timestamp)(nil),   // 38: google.protobuf.Timestamp
-	(*ReadMetadata)(nil),            // 39: sealane.v1.ReadMetadata
-	(PreflightQuestion_Value)(0),    // 40: sealane.v1.PreflightQuestion.Value
-	(PreflightVerdict_Value)(0),     // 41: sealane.v1.PreflightVerdict.Value
+	(*Seek)(nil),                    // 21: sealane.v1.Seek
+	(*DeleteSubscription)(nil),      // 22: sealane.v1.DeleteSubscription
+	(*DeleteStream)(nil),            // 23: sealane.v1.DeleteStream
+	(*AddNode)(nil),                 // 24: sealane.v1.AddNode
+	(*RemoveNode)(nil),              // 25: sealane.v1.RemoveNode
+	(*MoveReplica)(nil),             // 26: sealane.v1.MoveReplica
+	(*TransferLeadership)(nil),      // 27: sealane.v1.TransferLeadership
+	(*Snapshot)(nil),                // 28: sealane.v1.Snapshot
+	(*VerifyDigests)(nil),           // 29: sealane.v1.VerifyDigests
+	(*DrainNode)(nil),               // 30: sealane.v1.DrainNode
+	(*ActivateNode)(nil),            // 31: sealane.v1.ActivateNode
+	(*ResumeCluster)(nil),           // 32: sealane.v1.ResumeCluster
+	(*UpgradeCluster)(nil),          // 33: sealane.v1.UpgradeCluster
+	(*RepairReplicas)(nil),          // 34: sealane.v1.RepairReplicas
+	(*Operation)(nil),               // 35: sealane.v1.Operation
+	(OperationState_Value)(0),       // 36: sealane.v1.OperationState.Value
+	(IntendedAction_Value)(0),       // 37: sealane.v1.IntendedAction.Value
+	(Consistency_Value)(0),          // 38: sealane.v1.Consistency.Value
+	(*durationpb.Duration)(nil),     // 39: google.protobuf.Duration
+	(GenerationState_Value)(0),      // 40: sealane.v1.GenerationState.Value
+	(*timestamppb.Timestamp)(nil),   // 41: google.protobuf.Timestamp
+	(*ReadMetadata)(nil),            // 42: sealane.v1.ReadMetadata
+	(PreflightQuestion_Value)(0),    // 43: sealane.v1.PreflightQuestion.Value
+	(PreflightVerdict_Value)(0),     // 44: sealane.v1.PreflightVerdict.Value
 }
 var file_sealane_v1_control_calls_proto_depIdxs = []int32{
 	11, // 0: sealane.v1.CreateOperationRequest.replay:type_name -> sealane.v1.Replay
@@ -1276,36 +1332,39 @@ var file_sealane_v1_control_calls_proto_depIdxs = []int32{
 	18, // 7: sealane.v1.CreateOperationRequest.reset_circuit:type_name -> sealane.v1.ResetCircuit
 	19, // 8: sealane.v1.CreateOperationRequest.repin_messages:type_name -> sealane.v1.RepinMessages
 	20, // 9: sealane.v1.CreateOperationRequest.cancel_operation:type_name -> sealane.v1.CancelOperation
-	21, // 10: sealane.v1.CreateOperationRequest.add_node:type_name -> sealane.v1.AddNode
-	22, // 11: sealane.v1.CreateOperationRequest.remove_node:type_name -> sealane.v1.RemoveNode
-	23, // 12: sealane.v1.CreateOperationRequest.move_replica:type_name -> sealane.v1.MoveReplica
-	24, // 13: sealane.v1.CreateOperationRequest.transfer_leadership:type_name -> sealane.v1.TransferLeadership
-	25, // 14: sealane.v1.CreateOperationRequest.snapshot:type_name -> sealane.v1.Snapshot
-	26, // 15: sealane.v1.CreateOperationRequest.verify_digests:type_name -> sealane.v1.VerifyDigests
-	27, // 16: sealane.v1.CreateOperationRequest.drain_node:type_name -> sealane.v1.DrainNode
-	28, // 17: sealane.v1.CreateOperationRequest.activate_node:type_name -> sealane.v1.ActivateNode
-	29, // 18: sealane.v1.CreateOperationRequest.resume_cluster:type_name -> sealane.v1.ResumeCluster
-	30, // 19: sealane.v1.CreateOperationRequest.upgrade_cluster:type_name -> sealane.v1.UpgradeCluster
-	31, // 20: sealane.v1.CreateOperationRequest.repair_replicas:type_name -> sealane.v1.RepairReplicas
-	32, // 21: sealane.v1.CreateOperationResponse.operation:type_name -> sealane.v1.Operation
-	32, // 22: sealane.v1.GetOperationResponse.operation:type_name -> sealane.v1.Operation
-	33, // 23: sealane.v1.ListOperationsRequest.state:type_name -> sealane.v1.OperationState.Value
-	32, // 24: sealane.v1.ListOperationsResponse.operations:type_name -> sealane.v1.Operation
-	32, // 25: sealane.v1.WatchOperationResponse.operation:type_name -> sealane.v1.Operation
-	34, // 26: sealane.v1.PreflightRequest.action:type_name -> sealane.v1.IntendedAction.Value
-	35, // 27: sealane.v1.PreflightRequest.consistency:type_name -> sealane.v1.Consistency.Value
-	36, // 28: sealane.v1.PreflightRequest.wait:type_name -> google.protobuf.Duration
-	10, // 29: sealane.v1.PreflightResponse.answers:type_name -> sealane.v1.PreflightAnswer
-	37, // 30: sealane.v1.PreflightResponse.state:type_name -> sealane.v1.GenerationState.Value
-	38, // 31: sealane.v1.PreflightResponse.deadline:type_name -> google.protobuf.Timestamp
-	39, // 32: sealane.v1.PreflightResponse.read:type_name -> sealane.v1.ReadMetadata
-	40, // 33: sealane.v1.PreflightAnswer.question:type_name -> sealane.v1.PreflightQuestion.Value
-	41, // 34: sealane.v1.PreflightAnswer.verdict:type_name -> sealane.v1.PreflightVerdict.Value
-	35, // [35:35] is the sub-list for method output_type
-	35, // [35:35] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	21, // 10: sealane.v1.CreateOperationRequest.seek:type_name -> sealane.v1.Seek
+	22, // 11: sealane.v1.CreateOperationRequest.delete_subscription:type_name -> sealane.v1.DeleteSubscription
+	23, // 12: sealane.v1.CreateOperationRequest.delete_stream:type_name -> sealane.v1.DeleteStream
+	24, // 13: sealane.v1.CreateOperationRequest.add_node:type_name -> sealane.v1.AddNode
+	25, // 14: sealane.v1.CreateOperationRequest.remove_node:type_name -> sealane.v1.RemoveNode
+	26, // 15: sealane.v1.CreateOperationRequest.move_replica:type_name -> sealane.v1.MoveReplica
+	27, // 16: sealane.v1.CreateOperationRequest.transfer_leadership:type_name -> sealane.v1.TransferLeadership
+	28, // 17: sealane.v1.CreateOperationRequest.snapshot:type_name -> sealane.v1.Snapshot
+	29, // 18: sealane.v1.CreateOperationRequest.verify_digests:type_name -> sealane.v1.VerifyDigests
+	30, // 19: sealane.v1.CreateOperationRequest.drain_node:type_name -> sealane.v1.DrainNode
+	31, // 20: sealane.v1.CreateOperationRequest.activate_node:type_name -> sealane.v1.ActivateNode
+	32, // 21: sealane.v1.CreateOperationRequest.resume_cluster:type_name -> sealane.v1.ResumeCluster
+	33, // 22: sealane.v1.CreateOperationRequest.upgrade_cluster:type_name -> sealane.v1.UpgradeCluster
+	34, // 23: sealane.v1.CreateOperationRequest.repair_replicas:type_name -> sealane.v1.RepairReplicas
+	35, // 24: sealane.v1.CreateOperationResponse.operation:type_name -> sealane.v1.Operation
+	35, // 25: sealane.v1.GetOperationResponse.operation:type_name -> sealane.v1.Operation
+	36, // 26: sealane.v1.ListOperationsRequest.state:type_name -> sealane.v1.OperationState.Value
+	35, // 27: sealane.v1.ListOperationsResponse.operations:type_name -> sealane.v1.Operation
+	35, // 28: sealane.v1.WatchOperationResponse.operation:type_name -> sealane.v1.Operation
+	37, // 29: sealane.v1.PreflightRequest.action:type_name -> sealane.v1.IntendedAction.Value
+	38, // 30: sealane.v1.PreflightRequest.consistency:type_name -> sealane.v1.Consistency.Value
+	39, // 31: sealane.v1.PreflightRequest.wait:type_name -> google.protobuf.Duration
+	10, // 32: sealane.v1.PreflightResponse.answers:type_name -> sealane.v1.PreflightAnswer
+	40, // 33: sealane.v1.PreflightResponse.state:type_name -> sealane.v1.GenerationState.Value
+	41, // 34: sealane.v1.PreflightResponse.deadline:type_name -> google.protobuf.Timestamp
+	42, // 35: sealane.v1.PreflightResponse.read:type_name -> sealane.v1.ReadMetadata
+	43, // 36: sealane.v1.PreflightAnswer.question:type_name -> sealane.v1.PreflightQuestion.Value
+	44, // 37: sealane.v1.PreflightAnswer.verdict:type_name -> sealane.v1.PreflightVerdict.Value
+	38, // [38:38] is the sub-list for method output_type
+	38, // [38:38] is the sub-list for method input_type
+	38, // [38:38] is the sub-list for extension type_name
+	38, // [38:38] is the sub-list for extension extendee
+	0,  // [0:38] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_control_calls_proto_init() }
@@ -1328,6 +1387,9 @@ func file_sealane_v1_control_calls_proto_init() {
 		(*CreateOperationRequest_ResetCircuit)(nil),
 		(*CreateOperationRequest_RepinMessages)(nil),
 		(*CreateOperationRequest_CancelOperation)(nil),
+		(*CreateOperationRequest_Seek)(nil),
+		(*CreateOperationRequest_DeleteSubscription)(nil),
+		(*CreateOperationRequest_DeleteStream)(nil),
 		(*CreateOperationRequest_AddNode)(nil),
 		(*CreateOperationRequest_RemoveNode)(nil),
 		(*CreateOperationRequest_MoveReplica)(nil),

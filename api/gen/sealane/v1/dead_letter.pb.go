@@ -76,7 +76,15 @@ type DeadLetter struct {
 	// The attempts with their evidence, oldest first. Listings leave them out.
 	Attempts []*Attempt `protobuf:"bytes,24,rep,name=attempts,proto3" json:"attempts,omitempty"`
 	// How to find this generation at the receiver. Absent in listings.
-	ReceiverKey   *ReceiverKey `protobuf:"bytes,25,opt,name=receiver_key,json=receiverKey,proto3" json:"receiver_key,omitempty"`
+	ReceiverKey *ReceiverKey `protobuf:"bytes,25,opt,name=receiver_key,json=receiverKey,proto3" json:"receiver_key,omitempty"`
+	// The stream of the entry that the message was made of, if any.
+	OriginalStream string `protobuf:"bytes,26,opt,name=original_stream,json=originalStream,proto3" json:"original_stream,omitempty"`
+	// The ID of that entry.
+	OriginalId string `protobuf:"bytes,27,opt,name=original_id,json=originalId,proto3" json:"original_id,omitempty"`
+	// The subscription that made the message.
+	ConsumerGroup string `protobuf:"bytes,28,opt,name=consumer_group,json=consumerGroup,proto3" json:"consumer_group,omitempty"`
+	// Who held the last lease.
+	Consumer      string `protobuf:"bytes,29,opt,name=consumer,proto3" json:"consumer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -284,6 +292,34 @@ func (x *DeadLetter) GetReceiverKey() *ReceiverKey {
 		return x.ReceiverKey
 	}
 	return nil
+}
+
+func (x *DeadLetter) GetOriginalStream() string {
+	if x != nil {
+		return x.OriginalStream
+	}
+	return ""
+}
+
+func (x *DeadLetter) GetOriginalId() string {
+	if x != nil {
+		return x.OriginalId
+	}
+	return ""
+}
+
+func (x *DeadLetter) GetConsumerGroup() string {
+	if x != nil {
+		return x.ConsumerGroup
+	}
+	return ""
+}
+
+func (x *DeadLetter) GetConsumer() string {
+	if x != nil {
+		return x.Consumer
+	}
+	return ""
 }
 
 // Where a dead letter's export stands.
@@ -917,7 +953,7 @@ var File_sealane_v1_dead_letter_proto protoreflect.FileDescriptor
 const file_sealane_v1_dead_letter_proto_rawDesc = "" +
 	"\n" +
 	"\x1csealane/v1/dead_letter.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/message.proto\x1a\x17sealane/v1/states.proto\"\x8c\b\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/message.proto\x1a\x17sealane/v1/states.proto\"\x99\t\n" +
 	"\n" +
 	"DeadLetter\x12\x1d\n" +
 	"\n" +
@@ -951,7 +987,12 @@ const file_sealane_v1_dead_letter_proto_rawDesc = "" +
 	"\fordering_key\x18\x16 \x01(\tR\vorderingKey\x12!\n" +
 	"\fpayload_size\x18\x17 \x01(\rR\vpayloadSize\x12/\n" +
 	"\battempts\x18\x18 \x03(\v2\x13.sealane.v1.AttemptR\battempts\x12:\n" +
-	"\freceiver_key\x18\x19 \x01(\v2\x17.sealane.v1.ReceiverKeyR\vreceiverKey\"\xc2\x04\n" +
+	"\freceiver_key\x18\x19 \x01(\v2\x17.sealane.v1.ReceiverKeyR\vreceiverKey\x12'\n" +
+	"\x0foriginal_stream\x18\x1a \x01(\tR\x0eoriginalStream\x12\x1f\n" +
+	"\voriginal_id\x18\x1b \x01(\tR\n" +
+	"originalId\x12%\n" +
+	"\x0econsumer_group\x18\x1c \x01(\tR\rconsumerGroup\x12\x1a\n" +
+	"\bconsumer\x18\x1d \x01(\tR\bconsumer\"\xc2\x04\n" +
 	"\x10DeadLetterExport\x123\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1d.sealane.v1.ExportState.ValueR\x05state\x12\x1b\n" +
 	"\texport_id\x18\x02 \x01(\tR\bexportId\x12 \n" +

@@ -2151,7 +2151,9 @@ type DeadLetterExportPolicy struct {
 	// Name of another destination in the same namespace; its newest version is used.
 	Destination string `protobuf:"bytes,1,opt,name=destination,proto3" json:"destination,omitempty"`
 	// Refusals by the target that end an export as FAILED_PERMANENT, up to 1 000 000. 0: it is tried until the target has it.
-	MaxAttempts   uint32 `protobuf:"varint,2,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
+	MaxAttempts uint32 `protobuf:"varint,2,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
+	// A stream to publish them to, in place of a destination. Needs apply version 8.
+	Stream        string `protobuf:"bytes,3,opt,name=stream,proto3" json:"stream,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2198,6 +2200,13 @@ func (x *DeadLetterExportPolicy) GetMaxAttempts() uint32 {
 		return x.MaxAttempts
 	}
 	return 0
+}
+
+func (x *DeadLetterExportPolicy) GetStream() string {
+	if x != nil {
+		return x.Stream
+	}
+	return ""
 }
 
 var File_sealane_v1_destination_proto protoreflect.FileDescriptor
@@ -2393,10 +2402,11 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\x11_on_server_errors\"\x87\x01\n" +
 	"\x10DeadLetterPolicy\x127\n" +
 	"\tretention\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\tretention\x12:\n" +
-	"\x06export\x18\x02 \x01(\v2\".sealane.v1.DeadLetterExportPolicyR\x06export\"]\n" +
+	"\x06export\x18\x02 \x01(\v2\".sealane.v1.DeadLetterExportPolicyR\x06export\"u\n" +
 	"\x16DeadLetterExportPolicy\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x12!\n" +
-	"\fmax_attempts\x18\x02 \x01(\rR\vmaxAttemptsB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\fmax_attempts\x18\x02 \x01(\rR\vmaxAttempts\x12\x16\n" +
+	"\x06stream\x18\x03 \x01(\tR\x06streamB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_destination_proto_rawDescOnce sync.Once

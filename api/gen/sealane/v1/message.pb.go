@@ -83,7 +83,15 @@ type Message struct {
 	// Its own headers, with names in lower case.
 	Headers map[string]string `protobuf:"bytes,27,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// W3C tracestate that is passed on.
-	Tracestate    string `protobuf:"bytes,28,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
+	Tracestate string `protobuf:"bytes,28,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
+	// The stream of the entry that it was made of, if any.
+	Stream string `protobuf:"bytes,29,opt,name=stream,proto3" json:"stream,omitempty"`
+	// The ID of that entry.
+	EntryId string `protobuf:"bytes,30,opt,name=entry_id,json=entryId,proto3" json:"entry_id,omitempty"`
+	// The subscription that made it.
+	Subscription string `protobuf:"bytes,31,opt,name=subscription,proto3" json:"subscription,omitempty"`
+	// The event type of that entry.
+	EventType     string `protobuf:"bytes,32,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -310,6 +318,34 @@ func (x *Message) GetHeaders() map[string]string {
 func (x *Message) GetTracestate() string {
 	if x != nil {
 		return x.Tracestate
+	}
+	return ""
+}
+
+func (x *Message) GetStream() string {
+	if x != nil {
+		return x.Stream
+	}
+	return ""
+}
+
+func (x *Message) GetEntryId() string {
+	if x != nil {
+		return x.EntryId
+	}
+	return ""
+}
+
+func (x *Message) GetSubscription() string {
+	if x != nil {
+		return x.Subscription
+	}
+	return ""
+}
+
+func (x *Message) GetEventType() string {
+	if x != nil {
+		return x.EventType
 	}
 	return ""
 }
@@ -837,7 +873,9 @@ type Attempt struct {
 	// The newer destination version that supplied its credentials; 0 if they were those of the pinned version.
 	CredentialsVersion uint32 `protobuf:"varint,15,opt,name=credentials_version,json=credentialsVersion,proto3" json:"credentials_version,omitempty"`
 	// It was refused while other messages were published, so it used the message's budget despite its disposition.
-	FailedAlone   bool `protobuf:"varint,16,opt,name=failed_alone,json=failedAlone,proto3" json:"failed_alone,omitempty"`
+	FailedAlone bool `protobuf:"varint,16,opt,name=failed_alone,json=failedAlone,proto3" json:"failed_alone,omitempty"`
+	// Who holds or held the lease, if the attempt is one.
+	Consumer      string `protobuf:"bytes,17,opt,name=consumer,proto3" json:"consumer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -982,6 +1020,13 @@ func (x *Attempt) GetFailedAlone() bool {
 		return x.FailedAlone
 	}
 	return false
+}
+
+func (x *Attempt) GetConsumer() string {
+	if x != nil {
+		return x.Consumer
+	}
+	return ""
 }
 
 // A process and the leadership under which it acted.
@@ -1636,8 +1681,7 @@ var File_sealane_v1_message_proto protoreflect.FileDescriptor
 const file_sealane_v1_message_proto_rawDesc = "" +
 	"\n" +
 	"\x18sealane/v1/message.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17sealane/v1/states.proto\"\xe8\n" +
-	"\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17sealane/v1/states.proto\"\xde\v\n" +
 	"\aMessage\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12 \n" +
@@ -1675,7 +1719,12 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\aheaders\x18\x1b \x03(\v2 .sealane.v1.Message.HeadersEntryR\aheaders\x12\x1e\n" +
 	"\n" +
 	"tracestate\x18\x1c \x01(\tR\n" +
-	"tracestate\x1a=\n" +
+	"tracestate\x12\x16\n" +
+	"\x06stream\x18\x1d \x01(\tR\x06stream\x12\x19\n" +
+	"\bentry_id\x18\x1e \x01(\tR\aentryId\x12\"\n" +
+	"\fsubscription\x18\x1f \x01(\tR\fsubscription\x12\x1d\n" +
+	"\n" +
+	"event_type\x18  \x01(\tR\teventType\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
@@ -1739,7 +1788,7 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\x11first_error_class\x18\x1b \x01(\tR\x0ffirstErrorClass\x12(\n" +
 	"\x10last_error_class\x18\x1c \x01(\tR\x0elastErrorClass\x12\x1e\n" +
 	"\vgiven_up_by\x18\x1d \x01(\tR\tgivenUpBy\x12/\n" +
-	"\battempts\x18\x1e \x03(\v2\x13.sealane.v1.AttemptR\battempts\"\xef\x05\n" +
+	"\battempts\x18\x1e \x03(\v2\x13.sealane.v1.AttemptR\battempts\"\x8b\x06\n" +
 	"\aAttempt\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12;\n" +
 	"\vadmitted_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
@@ -1759,7 +1808,8 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\x0fnext_attempt_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\rnextAttemptAt\x128\n" +
 	"\vresolutions\x18\x0e \x03(\v2\x16.sealane.v1.ResolutionR\vresolutions\x12/\n" +
 	"\x13credentials_version\x18\x0f \x01(\rR\x12credentialsVersion\x12!\n" +
-	"\ffailed_alone\x18\x10 \x01(\bR\vfailedAlone\"M\n" +
+	"\ffailed_alone\x18\x10 \x01(\bR\vfailedAlone\x12\x1a\n" +
+	"\bconsumer\x18\x11 \x01(\tR\bconsumer\"M\n" +
 	"\n" +
 	"OwnerEpoch\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x17\n" +

@@ -50,6 +50,9 @@ type Operation struct {
 	//	*Operation_ResetCircuit
 	//	*Operation_RepinMessages
 	//	*Operation_CancelOperation
+	//	*Operation_Seek
+	//	*Operation_DeleteSubscription
+	//	*Operation_DeleteStream
 	//	*Operation_AddNode
 	//	*Operation_RemoveNode
 	//	*Operation_MoveReplica
@@ -239,6 +242,33 @@ func (x *Operation) GetCancelOperation() *CancelOperation {
 	if x != nil {
 		if x, ok := x.Parameters.(*Operation_CancelOperation); ok {
 			return x.CancelOperation
+		}
+	}
+	return nil
+}
+
+func (x *Operation) GetSeek() *Seek {
+	if x != nil {
+		if x, ok := x.Parameters.(*Operation_Seek); ok {
+			return x.Seek
+		}
+	}
+	return nil
+}
+
+func (x *Operation) GetDeleteSubscription() *DeleteSubscription {
+	if x != nil {
+		if x, ok := x.Parameters.(*Operation_DeleteSubscription); ok {
+			return x.DeleteSubscription
+		}
+	}
+	return nil
+}
+
+func (x *Operation) GetDeleteStream() *DeleteStream {
+	if x != nil {
+		if x, ok := x.Parameters.(*Operation_DeleteStream); ok {
+			return x.DeleteStream
 		}
 	}
 	return nil
@@ -453,6 +483,21 @@ type Operation_CancelOperation struct {
 	CancelOperation *CancelOperation `protobuf:"bytes,19,opt,name=cancel_operation,json=cancelOperation,proto3,oneof"`
 }
 
+type Operation_Seek struct {
+	// Moves the cursor of a subscription.
+	Seek *Seek `protobuf:"bytes,20,opt,name=seek,proto3,oneof"`
+}
+
+type Operation_DeleteSubscription struct {
+	// Deletes a subscription.
+	DeleteSubscription *DeleteSubscription `protobuf:"bytes,21,opt,name=delete_subscription,json=deleteSubscription,proto3,oneof"`
+}
+
+type Operation_DeleteStream struct {
+	// Deletes a stream.
+	DeleteStream *DeleteStream `protobuf:"bytes,22,opt,name=delete_stream,json=deleteStream,proto3,oneof"`
+}
+
 type Operation_AddNode struct {
 	// Takes a node into the cluster.
 	AddNode *AddNode `protobuf:"bytes,30,opt,name=add_node,json=addNode,proto3,oneof"`
@@ -527,6 +572,12 @@ func (*Operation_ResetCircuit) isOperation_Parameters() {}
 func (*Operation_RepinMessages) isOperation_Parameters() {}
 
 func (*Operation_CancelOperation) isOperation_Parameters() {}
+
+func (*Operation_Seek) isOperation_Parameters() {}
+
+func (*Operation_DeleteSubscription) isOperation_Parameters() {}
+
+func (*Operation_DeleteStream) isOperation_Parameters() {}
 
 func (*Operation_AddNode) isOperation_Parameters() {}
 
@@ -1012,7 +1063,12 @@ type DeadLetterFilter struct {
 	// Failed before this time.
 	FailedBefore *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=failed_before,json=failedBefore,proto3" json:"failed_before,omitempty"`
 	// DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED.
-	State         GenerationState_Value `protobuf:"varint,6,opt,name=state,proto3,enum=sealane.v1.GenerationState_Value" json:"state,omitempty"`
+	State GenerationState_Value `protobuf:"varint,6,opt,name=state,proto3,enum=sealane.v1.GenerationState_Value" json:"state,omitempty"`
+	// Only of this consumer group. Excludes destination.
+	Subscription string `protobuf:"bytes,7,opt,name=subscription,proto3" json:"subscription,omitempty"`
+	// Only of the consumer groups of this stream, written `orders` or `orders:dlq`. Excludes destination and
+	// subscription.
+	Stream        string `protobuf:"bytes,8,opt,name=stream,proto3" json:"stream,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1087,6 +1143,20 @@ func (x *DeadLetterFilter) GetState() GenerationState_Value {
 		return x.State
 	}
 	return GenerationState_STATE_UNSPECIFIED
+}
+
+func (x *DeadLetterFilter) GetSubscription() string {
+	if x != nil {
+		return x.Subscription
+	}
+	return ""
+}
+
+func (x *DeadLetterFilter) GetStream() string {
+	if x != nil {
+		return x.Stream
+	}
+	return ""
 }
 
 // Makes new generations, with fresh budget and lifetime. Nothing old is changed.
@@ -2412,12 +2482,178 @@ func (x *RepairReplicas) GetFromNodeId() string {
 	return ""
 }
 
+// Moves the cursor of a subscription. Pending messages stay, and the owner of an event_store subscription is deposed.
+type Seek struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its name.
+	Subscription string `protobuf:"bytes,1,opt,name=subscription,proto3" json:"subscription,omitempty"`
+	// The next entry to read: `beginning`, `end`, a past time in RFC 3339, or an entry ID, which moves only its
+	// partition.
+	To            string `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Seek) Reset() {
+	*x = Seek{}
+	mi := &file_sealane_v1_operation_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Seek) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Seek) ProtoMessage() {}
+
+func (x *Seek) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_operation_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Seek.ProtoReflect.Descriptor instead.
+func (*Seek) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *Seek) GetSubscription() string {
+	if x != nil {
+		return x.Subscription
+	}
+	return ""
+}
+
+func (x *Seek) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+// Deletes a subscription. Its dead letters stay until their retention ends.
+type DeleteSubscription struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its name.
+	Subscription string `protobuf:"bytes,1,opt,name=subscription,proto3" json:"subscription,omitempty"`
+	// Delete it although work is unsettled. Pending messages become dead letters.
+	Force         bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteSubscription) Reset() {
+	*x = DeleteSubscription{}
+	mi := &file_sealane_v1_operation_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteSubscription) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteSubscription) ProtoMessage() {}
+
+func (x *DeleteSubscription) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_operation_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteSubscription.ProtoReflect.Descriptor instead.
+func (*DeleteSubscription) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *DeleteSubscription) GetSubscription() string {
+	if x != nil {
+		return x.Subscription
+	}
+	return ""
+}
+
+func (x *DeleteSubscription) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
+}
+
+// Deletes a stream and its entries.
+type DeleteStream struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its name.
+	Stream string `protobuf:"bytes,1,opt,name=stream,proto3" json:"stream,omitempty"`
+	// Also delete its subscriptions, and dead-letter their unsettled messages.
+	Force         bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteStream) Reset() {
+	*x = DeleteStream{}
+	mi := &file_sealane_v1_operation_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteStream) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteStream) ProtoMessage() {}
+
+func (x *DeleteStream) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_operation_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteStream.ProtoReflect.Descriptor instead.
+func (*DeleteStream) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *DeleteStream) GetStream() string {
+	if x != nil {
+		return x.Stream
+	}
+	return ""
+}
+
+func (x *DeleteStream) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
+}
+
 var File_sealane_v1_operation_proto protoreflect.FileDescriptor
 
 const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\n" +
 	"\x1asealane/v1/operation.proto\x12\n" +
-	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17sealane/v1/states.proto\"\x8a\x0f\n" +
+	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17sealane/v1/states.proto\"\xc6\x10\n" +
 	"\tOperation\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x14\n" +
@@ -2437,7 +2673,10 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"close_lane\x18\x10 \x01(\v2\x15.sealane.v1.CloseLaneH\x00R\tcloseLane\x12?\n" +
 	"\rreset_circuit\x18\x11 \x01(\v2\x18.sealane.v1.ResetCircuitH\x00R\fresetCircuit\x12B\n" +
 	"\x0erepin_messages\x18\x12 \x01(\v2\x19.sealane.v1.RepinMessagesH\x00R\rrepinMessages\x12H\n" +
-	"\x10cancel_operation\x18\x13 \x01(\v2\x1b.sealane.v1.CancelOperationH\x00R\x0fcancelOperation\x120\n" +
+	"\x10cancel_operation\x18\x13 \x01(\v2\x1b.sealane.v1.CancelOperationH\x00R\x0fcancelOperation\x12&\n" +
+	"\x04seek\x18\x14 \x01(\v2\x10.sealane.v1.SeekH\x00R\x04seek\x12Q\n" +
+	"\x13delete_subscription\x18\x15 \x01(\v2\x1e.sealane.v1.DeleteSubscriptionH\x00R\x12deleteSubscription\x12?\n" +
+	"\rdelete_stream\x18\x16 \x01(\v2\x18.sealane.v1.DeleteStreamH\x00R\fdeleteStream\x120\n" +
 	"\badd_node\x18\x1e \x01(\v2\x13.sealane.v1.AddNodeH\x00R\aaddNode\x129\n" +
 	"\vremove_node\x18\x1f \x01(\v2\x16.sealane.v1.RemoveNodeH\x00R\n" +
 	"removeNode\x12<\n" +
@@ -2499,7 +2738,7 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\askipped\x18\x03 \x01(\x04R\askipped\x12\x16\n" +
 	"\x06failed\x18\x04 \x01(\x04R\x06failed\x12\x14\n" +
 	"\x05total\x18\x05 \x01(\x04R\x05total\x12'\n" +
-	"\x0ftotal_estimated\x18\x06 \x01(\bR\x0etotalEstimated\"\xc8\x02\n" +
+	"\x0ftotal_estimated\x18\x06 \x01(\bR\x0etotalEstimated\"\x84\x03\n" +
 	"\x10DeadLetterFilter\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x128\n" +
 	"\x06reason\x18\x02 \x01(\x0e2 .sealane.v1.TerminalReason.ValueR\x06reason\x12\x1f\n" +
@@ -2507,7 +2746,9 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"errorClass\x12=\n" +
 	"\ffailed_after\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\vfailedAfter\x12?\n" +
 	"\rfailed_before\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\ffailedBefore\x127\n" +
-	"\x05state\x18\x06 \x01(\x0e2!.sealane.v1.GenerationState.ValueR\x05state\"\xe3\x01\n" +
+	"\x05state\x18\x06 \x01(\x0e2!.sealane.v1.GenerationState.ValueR\x05state\x12\"\n" +
+	"\fsubscription\x18\a \x01(\tR\fsubscription\x12\x16\n" +
+	"\x06stream\x18\b \x01(\tR\x06stream\"\xe3\x01\n" +
 	"\x06Replay\x124\n" +
 	"\x06filter\x18\x01 \x01(\v2\x1c.sealane.v1.DeadLetterFilterR\x06filter\x12\x1f\n" +
 	"\vmessage_ids\x18\x02 \x03(\tR\n" +
@@ -2606,7 +2847,16 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\rcontrol_group\x18\x02 \x01(\bR\fcontrolGroup\x12 \n" +
 	"\ffrom_node_id\x18\x03 \x01(\tR\n" +
 	"fromNodeIdB\b\n" +
-	"\x06_shardB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\x06_shard\":\n" +
+	"\x04Seek\x12\"\n" +
+	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\tR\x02to\"N\n" +
+	"\x12DeleteSubscription\x12\"\n" +
+	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12\x14\n" +
+	"\x05force\x18\x02 \x01(\bR\x05force\"<\n" +
+	"\fDeleteStream\x12\x16\n" +
+	"\x06stream\x18\x01 \x01(\tR\x06stream\x12\x14\n" +
+	"\x05force\x18\x02 \x01(\bR\x05forceB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_operation_proto_rawDescOnce sync.Once
@@ -2620,7 +2870,7 @@ func file_sealane_v1_operation_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_operation_proto_rawDescData
 }
 
-var file_sealane_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_sealane_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_sealane_v1_operation_proto_goTypes = []any{
 	(*Operation)(nil),             // 0: sealane.v1.Operation
 	(*OperationTarget)(nil),       // 1: sealane.v1.OperationTarget
@@ -2651,16 +2901,19 @@ var file_sealane_v1_operation_proto_goTypes = []any{
 	(*ResumeCluster)(nil),         // 26: sealane.v1.ResumeCluster
 	(*UpgradeCluster)(nil),        // 27: sealane.v1.UpgradeCluster
 	(*RepairReplicas)(nil),        // 28: sealane.v1.RepairReplicas
-	(OperationState_Value)(0),     // 29: sealane.v1.OperationState.Value
-	(*timestamppb.Timestamp)(nil), // 30: google.protobuf.Timestamp
-	(*status.Status)(nil),         // 31: google.rpc.Status
-	(TargetState_Value)(0),        // 32: sealane.v1.TargetState.Value
-	(GenerationState_Value)(0),    // 33: sealane.v1.GenerationState.Value
-	(TerminalReason_Value)(0),     // 34: sealane.v1.TerminalReason.Value
-	(ResolveVerdict_Value)(0),     // 35: sealane.v1.ResolveVerdict.Value
+	(*Seek)(nil),                  // 29: sealane.v1.Seek
+	(*DeleteSubscription)(nil),    // 30: sealane.v1.DeleteSubscription
+	(*DeleteStream)(nil),          // 31: sealane.v1.DeleteStream
+	(OperationState_Value)(0),     // 32: sealane.v1.OperationState.Value
+	(*timestamppb.Timestamp)(nil), // 33: google.protobuf.Timestamp
+	(*status.Status)(nil),         // 34: google.rpc.Status
+	(TargetState_Value)(0),        // 35: sealane.v1.TargetState.Value
+	(GenerationState_Value)(0),    // 36: sealane.v1.GenerationState.Value
+	(TerminalReason_Value)(0),     // 37: sealane.v1.TerminalReason.Value
+	(ResolveVerdict_Value)(0),     // 38: sealane.v1.ResolveVerdict.Value
 }
 var file_sealane_v1_operation_proto_depIdxs = []int32{
-	29, // 0: sealane.v1.Operation.state:type_name -> sealane.v1.OperationState.Value
+	32, // 0: sealane.v1.Operation.state:type_name -> sealane.v1.OperationState.Value
 	7,  // 1: sealane.v1.Operation.replay:type_name -> sealane.v1.Replay
 	9,  // 2: sealane.v1.Operation.resolve:type_name -> sealane.v1.Resolve
 	10, // 3: sealane.v1.Operation.purge:type_name -> sealane.v1.Purge
@@ -2671,47 +2924,50 @@ var file_sealane_v1_operation_proto_depIdxs = []int32{
 	15, // 8: sealane.v1.Operation.reset_circuit:type_name -> sealane.v1.ResetCircuit
 	16, // 9: sealane.v1.Operation.repin_messages:type_name -> sealane.v1.RepinMessages
 	17, // 10: sealane.v1.Operation.cancel_operation:type_name -> sealane.v1.CancelOperation
-	18, // 11: sealane.v1.Operation.add_node:type_name -> sealane.v1.AddNode
-	19, // 12: sealane.v1.Operation.remove_node:type_name -> sealane.v1.RemoveNode
-	20, // 13: sealane.v1.Operation.move_replica:type_name -> sealane.v1.MoveReplica
-	21, // 14: sealane.v1.Operation.transfer_leadership:type_name -> sealane.v1.TransferLeadership
-	22, // 15: sealane.v1.Operation.snapshot:type_name -> sealane.v1.Snapshot
-	23, // 16: sealane.v1.Operation.verify_digests:type_name -> sealane.v1.VerifyDigests
-	24, // 17: sealane.v1.Operation.drain_node:type_name -> sealane.v1.DrainNode
-	25, // 18: sealane.v1.Operation.activate_node:type_name -> sealane.v1.ActivateNode
-	26, // 19: sealane.v1.Operation.resume_cluster:type_name -> sealane.v1.ResumeCluster
-	27, // 20: sealane.v1.Operation.upgrade_cluster:type_name -> sealane.v1.UpgradeCluster
-	28, // 21: sealane.v1.Operation.repair_replicas:type_name -> sealane.v1.RepairReplicas
-	30, // 22: sealane.v1.Operation.registered_at:type_name -> google.protobuf.Timestamp
-	30, // 23: sealane.v1.Operation.updated_at:type_name -> google.protobuf.Timestamp
-	30, // 24: sealane.v1.Operation.completed_at:type_name -> google.protobuf.Timestamp
-	1,  // 25: sealane.v1.Operation.targets:type_name -> sealane.v1.OperationTarget
-	5,  // 26: sealane.v1.Operation.progress:type_name -> sealane.v1.OperationProgress
-	31, // 27: sealane.v1.Operation.error:type_name -> google.rpc.Status
-	32, // 28: sealane.v1.OperationTarget.state:type_name -> sealane.v1.TargetState.Value
-	5,  // 29: sealane.v1.OperationTarget.progress:type_name -> sealane.v1.OperationProgress
-	31, // 30: sealane.v1.OperationTarget.error:type_name -> google.rpc.Status
-	4,  // 31: sealane.v1.OperationTarget.digests:type_name -> sealane.v1.ReplicaDigest
-	2,  // 32: sealane.v1.OperationTarget.matched_reasons:type_name -> sealane.v1.OperationCount
-	2,  // 33: sealane.v1.OperationTarget.refusals:type_name -> sealane.v1.OperationCount
-	3,  // 34: sealane.v1.OperationTarget.sample:type_name -> sealane.v1.OperationSample
-	33, // 35: sealane.v1.OperationSample.state:type_name -> sealane.v1.GenerationState.Value
-	34, // 36: sealane.v1.DeadLetterFilter.reason:type_name -> sealane.v1.TerminalReason.Value
-	30, // 37: sealane.v1.DeadLetterFilter.failed_after:type_name -> google.protobuf.Timestamp
-	30, // 38: sealane.v1.DeadLetterFilter.failed_before:type_name -> google.protobuf.Timestamp
-	33, // 39: sealane.v1.DeadLetterFilter.state:type_name -> sealane.v1.GenerationState.Value
-	6,  // 40: sealane.v1.Replay.filter:type_name -> sealane.v1.DeadLetterFilter
-	30, // 41: sealane.v1.UncertainFilter.since_after:type_name -> google.protobuf.Timestamp
-	30, // 42: sealane.v1.UncertainFilter.since_before:type_name -> google.protobuf.Timestamp
-	35, // 43: sealane.v1.Resolve.verdict:type_name -> sealane.v1.ResolveVerdict.Value
-	8,  // 44: sealane.v1.Resolve.filter:type_name -> sealane.v1.UncertainFilter
-	6,  // 45: sealane.v1.Purge.filter:type_name -> sealane.v1.DeadLetterFilter
-	6,  // 46: sealane.v1.AbandonExport.filter:type_name -> sealane.v1.DeadLetterFilter
-	47, // [47:47] is the sub-list for method output_type
-	47, // [47:47] is the sub-list for method input_type
-	47, // [47:47] is the sub-list for extension type_name
-	47, // [47:47] is the sub-list for extension extendee
-	0,  // [0:47] is the sub-list for field type_name
+	29, // 11: sealane.v1.Operation.seek:type_name -> sealane.v1.Seek
+	30, // 12: sealane.v1.Operation.delete_subscription:type_name -> sealane.v1.DeleteSubscription
+	31, // 13: sealane.v1.Operation.delete_stream:type_name -> sealane.v1.DeleteStream
+	18, // 14: sealane.v1.Operation.add_node:type_name -> sealane.v1.AddNode
+	19, // 15: sealane.v1.Operation.remove_node:type_name -> sealane.v1.RemoveNode
+	20, // 16: sealane.v1.Operation.move_replica:type_name -> sealane.v1.MoveReplica
+	21, // 17: sealane.v1.Operation.transfer_leadership:type_name -> sealane.v1.TransferLeadership
+	22, // 18: sealane.v1.Operation.snapshot:type_name -> sealane.v1.Snapshot
+	23, // 19: sealane.v1.Operation.verify_digests:type_name -> sealane.v1.VerifyDigests
+	24, // 20: sealane.v1.Operation.drain_node:type_name -> sealane.v1.DrainNode
+	25, // 21: sealane.v1.Operation.activate_node:type_name -> sealane.v1.ActivateNode
+	26, // 22: sealane.v1.Operation.resume_cluster:type_name -> sealane.v1.ResumeCluster
+	27, // 23: sealane.v1.Operation.upgrade_cluster:type_name -> sealane.v1.UpgradeCluster
+	28, // 24: sealane.v1.Operation.repair_replicas:type_name -> sealane.v1.RepairReplicas
+	33, // 25: sealane.v1.Operation.registered_at:type_name -> google.protobuf.Timestamp
+	33, // 26: sealane.v1.Operation.updated_at:type_name -> google.protobuf.Timestamp
+	33, // 27: sealane.v1.Operation.completed_at:type_name -> google.protobuf.Timestamp
+	1,  // 28: sealane.v1.Operation.targets:type_name -> sealane.v1.OperationTarget
+	5,  // 29: sealane.v1.Operation.progress:type_name -> sealane.v1.OperationProgress
+	34, // 30: sealane.v1.Operation.error:type_name -> google.rpc.Status
+	35, // 31: sealane.v1.OperationTarget.state:type_name -> sealane.v1.TargetState.Value
+	5,  // 32: sealane.v1.OperationTarget.progress:type_name -> sealane.v1.OperationProgress
+	34, // 33: sealane.v1.OperationTarget.error:type_name -> google.rpc.Status
+	4,  // 34: sealane.v1.OperationTarget.digests:type_name -> sealane.v1.ReplicaDigest
+	2,  // 35: sealane.v1.OperationTarget.matched_reasons:type_name -> sealane.v1.OperationCount
+	2,  // 36: sealane.v1.OperationTarget.refusals:type_name -> sealane.v1.OperationCount
+	3,  // 37: sealane.v1.OperationTarget.sample:type_name -> sealane.v1.OperationSample
+	36, // 38: sealane.v1.OperationSample.state:type_name -> sealane.v1.GenerationState.Value
+	37, // 39: sealane.v1.DeadLetterFilter.reason:type_name -> sealane.v1.TerminalReason.Value
+	33, // 40: sealane.v1.DeadLetterFilter.failed_after:type_name -> google.protobuf.Timestamp
+	33, // 41: sealane.v1.DeadLetterFilter.failed_before:type_name -> google.protobuf.Timestamp
+	36, // 42: sealane.v1.DeadLetterFilter.state:type_name -> sealane.v1.GenerationState.Value
+	6,  // 43: sealane.v1.Replay.filter:type_name -> sealane.v1.DeadLetterFilter
+	33, // 44: sealane.v1.UncertainFilter.since_after:type_name -> google.protobuf.Timestamp
+	33, // 45: sealane.v1.UncertainFilter.since_before:type_name -> google.protobuf.Timestamp
+	38, // 46: sealane.v1.Resolve.verdict:type_name -> sealane.v1.ResolveVerdict.Value
+	8,  // 47: sealane.v1.Resolve.filter:type_name -> sealane.v1.UncertainFilter
+	6,  // 48: sealane.v1.Purge.filter:type_name -> sealane.v1.DeadLetterFilter
+	6,  // 49: sealane.v1.AbandonExport.filter:type_name -> sealane.v1.DeadLetterFilter
+	50, // [50:50] is the sub-list for method output_type
+	50, // [50:50] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_operation_proto_init() }
@@ -2731,6 +2987,9 @@ func file_sealane_v1_operation_proto_init() {
 		(*Operation_ResetCircuit)(nil),
 		(*Operation_RepinMessages)(nil),
 		(*Operation_CancelOperation)(nil),
+		(*Operation_Seek)(nil),
+		(*Operation_DeleteSubscription)(nil),
+		(*Operation_DeleteStream)(nil),
 		(*Operation_AddNode)(nil),
 		(*Operation_RemoveNode)(nil),
 		(*Operation_MoveReplica)(nil),
@@ -2756,7 +3015,7 @@ func file_sealane_v1_operation_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_operation_proto_rawDesc), len(file_sealane_v1_operation_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   29,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -458,7 +458,12 @@ type ListDeadLettersRequest struct {
 	// Most rows of a page, 1 to 1 000. 0: 100.
 	PageSize int32 `protobuf:"varint,10,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// next_page_token of the page before, unchanged and with the same filters. Empty: the first page.
-	PageToken     string `protobuf:"bytes,11,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,11,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// Only of this consumer group. Excludes destination.
+	Subscription string `protobuf:"bytes,12,opt,name=subscription,proto3" json:"subscription,omitempty"`
+	// Only of the consumer groups of this stream, written `orders` or `orders:dlq`. Excludes destination and
+	// subscription.
+	Stream        string `protobuf:"bytes,13,opt,name=stream,proto3" json:"stream,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -566,6 +571,20 @@ func (x *ListDeadLettersRequest) GetPageSize() int32 {
 func (x *ListDeadLettersRequest) GetPageToken() string {
 	if x != nil {
 		return x.PageToken
+	}
+	return ""
+}
+
+func (x *ListDeadLettersRequest) GetSubscription() string {
+	if x != nil {
+		return x.Subscription
+	}
+	return ""
+}
+
+func (x *ListDeadLettersRequest) GetStream() string {
+	if x != nil {
+		return x.Stream
 	}
 	return ""
 }
@@ -1557,7 +1576,7 @@ const file_sealane_v1_query_calls_proto_rawDesc = "" +
 	"\x14ListMessagesResponse\x126\n" +
 	"\bmessages\x18\x01 \x03(\v2\x1a.sealane.v1.MessageSummaryR\bmessages\x12.\n" +
 	"\x05reads\x18\x02 \x03(\v2\x18.sealane.v1.ReadMetadataR\x05reads\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\x98\x04\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xd4\x04\n" +
 	"\x16ListDeadLettersRequest\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x127\n" +
 	"\x05state\x18\x02 \x01(\x0e2!.sealane.v1.GenerationState.ValueR\x05state\x128\n" +
@@ -1572,7 +1591,9 @@ const file_sealane_v1_query_calls_proto_rawDesc = "" +
 	"\tpage_size\x18\n" +
 	" \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\v \x01(\tR\tpageToken\"\xac\x01\n" +
+	"page_token\x18\v \x01(\tR\tpageToken\x12\"\n" +
+	"\fsubscription\x18\f \x01(\tR\fsubscription\x12\x16\n" +
+	"\x06stream\x18\r \x01(\tR\x06stream\"\xac\x01\n" +
 	"\x17ListDeadLettersResponse\x129\n" +
 	"\fdead_letters\x18\x01 \x03(\v2\x16.sealane.v1.DeadLetterR\vdeadLetters\x12.\n" +
 	"\x05reads\x18\x02 \x03(\v2\x18.sealane.v1.ReadMetadataR\x05reads\x12&\n" +

@@ -132,6 +132,8 @@ const (
 	TerminalReason_RESCHEDULED TerminalReason_Value = 11
 	// A replay made the next generation.
 	TerminalReason_REPLAYED TerminalReason_Value = 12
+	// CANCELLED without its payload: it failed for good in a consumer group that keeps no dead letters.
+	TerminalReason_DISCARDED TerminalReason_Value = 13
 )
 
 // Enum value maps for TerminalReason_Value.
@@ -150,6 +152,7 @@ var (
 		10: "CANCELLED",
 		11: "RESCHEDULED",
 		12: "REPLAYED",
+		13: "DISCARDED",
 	}
 	TerminalReason_Value_value = map[string]int32{
 		"REASON_UNSPECIFIED":   0,
@@ -165,6 +168,7 @@ var (
 		"CANCELLED":            10,
 		"RESCHEDULED":          11,
 		"REPLAYED":             12,
+		"DISCARDED":            13,
 	}
 )
 
@@ -2516,8 +2520,8 @@ const file_sealane_v1_states_proto_rawDesc = "" +
 	"\tCANCELLED\x10\a\x12\v\n" +
 	"\aEXPIRED\x10\b\x12\x0e\n" +
 	"\n" +
-	"SUPERSEDED\x10\t\"\x81\x02\n" +
-	"\x0eTerminalReason\"\xee\x01\n" +
+	"SUPERSEDED\x10\t\"\x90\x02\n" +
+	"\x0eTerminalReason\"\xfd\x01\n" +
 	"\x05Value\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\r\n" +
 	"\tPUBLISHED\x10\x01\x12\f\n" +
@@ -2532,7 +2536,8 @@ const file_sealane_v1_states_proto_rawDesc = "" +
 	"\tCANCELLED\x10\n" +
 	"\x12\x0f\n" +
 	"\vRESCHEDULED\x10\v\x12\f\n" +
-	"\bREPLAYED\x10\f\"[\n" +
+	"\bREPLAYED\x10\f\x12\r\n" +
+	"\tDISCARDED\x10\r\"[\n" +
 	"\x10GenerationOrigin\"G\n" +
 	"\x05Value\x12\x16\n" +
 	"\x12ORIGIN_UNSPECIFIED\x10\x00\x12\n" +
