@@ -97,6 +97,10 @@ func nodeFlags(f *pflag.FlagSet, cfg *server.Config) {
 		"time between two comparisons of each group's replicas, at least 1s; 0s turns the schedule off")
 	f.StringVar(&cfg.EgressProxy, "egress-proxy", cfg.EgressProxy,
 		"reach destinations through this proxy by CONNECT: http(s)://[user:password@]host[:port]")
+	f.StringVar(&cfg.DefaultSubscriptionType, "default-subscription-type", "",
+		"type of a subscription that names no type or profile: stream or event_store")
+	f.StringVar(&cfg.DefaultSubscriptionProfile, "default-subscription-profile", "",
+		"profile of a subscription that names none: production, fast, batch, debug or projection")
 	f.DurationVar(&cfg.DrainTimeout, "drain-timeout", cfg.DrainTimeout, "longest wait for requests in flight at the end, 0s to 10m")
 	f.StringVar(&cfg.TraceEndpoint, "trace-endpoint", "", "collector of OpenTelemetry spans, OTLP over gRPC: https://host:port, or http://host:port without TLS; none: no spans")
 	f.Float64Var(&cfg.TraceRatio, "trace-ratio", 0, "share of the messages without a trace context that get a trace, 0 to 1")

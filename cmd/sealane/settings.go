@@ -24,6 +24,7 @@ const keyDelimiter = "."
 // container beside a service named sealane.
 func envOfOthers(name string) bool {
 	return name == "SEALANE_ADDR" || name == varAPIKey || name == varKeyFile || strings.HasPrefix(name, "SEALANE_CLIENT_") || strings.HasPrefix(name, "SEALANE_SECRET_") || name == "SEALANE_OUTPUT" || name == "SEALANE_PORT" ||
+		name == "SEALANE_ENV" ||
 		strings.HasPrefix(name, "SEALANE_SERVICE_") || strings.HasPrefix(name, "SEALANE_PORT_") || strings.HasPrefix(name, "SEALANE_TEST_")
 }
 
@@ -34,6 +35,9 @@ func fillFlags(flags *pflag.FlagSet, path string, environ []string) error {
 	if path != "" {
 		if err := fromFile.Load(file.Provider(path), yaml.Parser()); err != nil {
 			return usagef("config: %s: %w", path, cause(err))
+		}
+		if err := acceptUnderscores(fromFile); err != nil {
+			return usagef("config: %s: %w", path, err)
 		}
 	}
 	variables := env.Provider(keyDelimiter, env.Opt{
@@ -71,6 +75,24 @@ func fillFlags(flags *pflag.FlagSet, path string, environ []string) error {
 	}
 	if err := errors.Join(problems...); err != nil {
 		return &usageError{err: err}
+	}
+	return nil
+}
+
+// acceptUnderscores lets a file spell the subscription defaults the way that subscription options are spelled.
+func acceptUnderscores(k *koanf.Koanf) error {
+	for _, alias := range []string{"default_subscription_type", "default_subscription_profile"} {
+		if !k.Exists(alias) {
+			continue
+		}
+		key := strings.ReplaceAll(alias, "_", "-")
+		if k.Exists(key) {
+			return fmt.Errorf("%s and %s are the same setting: keep one", key, alias)
+		}
+		if err := k.Set(key, k.Get(alias)); err != nil {
+			return err
+		}
+		k.Delete(alias)
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -78,6 +79,31 @@ func TestSettingsRefuse(t *testing.T) {
 	cfg := server.DefaultConfig()
 	if err := fillFlags(testFlags(&cfg), "/nowhere/node.yaml", nil); err == nil || !strings.Contains(err.Error(), "/nowhere/node.yaml: no such file") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestSettingsSubscriptionDefaults(t *testing.T) {
+	for file, want := range map[string]string{
+		"default_subscription_type: stream\ndefault-subscription-profile: fast":            "stream fast <nil>",
+		"default-subscription-type: event_store\ndefault_subscription_profile: projection": "event_store projection <nil>",
+		"default_subscription_type: stream\ndefault_subscription_profile: projection":      "is for type event_store",
+		"default_subscription_type: stream\ndefault-subscription-type: stream":             "are the same setting",
+		"default_subscription_type: push":                                                  `is "push", want stream or event_store`,
+		"default_subscription_profile: slow":                                               `is "slow", want production,`,
+	} {
+		path := filepath.Join(t.TempDir(), "node.yaml")
+		if err := os.WriteFile(path, []byte(file), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		cfg := server.DefaultConfig()
+		err := fillFlags(testFlags(&cfg), path, []string{"SEALANE_ENV=production", "SEALANE_DATA_DIR=data"})
+		if err == nil {
+			err = cfg.Validate()
+		}
+		got := fmt.Sprintln(cfg.DefaultSubscriptionType, cfg.DefaultSubscriptionProfile, err)
+		if !strings.Contains(got, want) {
+			t.Errorf("%q: got %s, want %s", file, got, want)
+		}
 	}
 }
 

@@ -73,6 +73,11 @@ type Config struct {
 	// EgressProxy is an HTTP proxy through which destinations are reached by CONNECT: http(s)://[user:password@]host[:port].
 	// Empty: they are dialled directly. Key egress-proxy.
 	EgressProxy string `koanf:"egress-proxy"`
+	// DefaultSubscriptionType (stream or event_store) and DefaultSubscriptionProfile (production, fast, batch, debug or
+	// projection) apply to a subscription that names neither. Empty: the built-in default. Keys
+	// default-subscription-type, default-subscription-profile.
+	DefaultSubscriptionType    string `koanf:"default-subscription-type"`
+	DefaultSubscriptionProfile string `koanf:"default-subscription-profile"`
 	// MaxPayloadBytes bounds a payload, 1 to 16 MiB. Key max-payload-bytes.
 	MaxPayloadBytes int `koanf:"max-payload-bytes"`
 	// MinFreeBytes is the free space of the data directory's disk below which new messages are refused: 0 to look at

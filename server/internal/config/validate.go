@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -33,6 +34,7 @@ func (c Config) Validate() error {
 	v.check(c.DrainTimeout >= 0 && c.DrainTimeout <= 10*time.Minute, "drain-timeout", "must be from 0s to 10m")
 	v.check(c.CacheBytes >= 1<<20, "cache-bytes", "must be at least 1048576")
 	c.validateTracing(&v)
+	c.validateSubscriptionDefaults(&v)
 	// The URL is not quoted, since it may hold a password.
 	v.check(c.EgressProxy == "" || validProxy(c.EgressProxy), "egress-proxy",
 		"must be http:// or https://, then [user:password@]host[:port]; percent-encode special characters in the password")
@@ -55,6 +57,16 @@ func (c Config) validateTracing(v *configProblems) {
 	}
 	plain := err == nil && (u.Scheme == "http" || u.Scheme == "https") && *u == url.URL{Scheme: u.Scheme, Host: u.Host} && u.Hostname() != ""
 	v.check(plain, "trace-endpoint", "must be https://host:port, or http://host:port without TLS")
+}
+
+func (c Config) validateSubscriptionDefaults(v *configProblems) {
+	kind, profile := c.DefaultSubscriptionType, c.DefaultSubscriptionProfile
+	v.check(slices.Contains([]string{"", "stream", "event_store"}, kind),
+		"default-subscription-type", fmt.Sprintf("is %q, want stream or event_store", kind))
+	v.check(slices.Contains([]string{"", "production", "fast", "batch", "debug", "projection"}, profile),
+		"default-subscription-profile", fmt.Sprintf("is %q, want production, fast, batch, debug or projection", profile))
+	v.check(kind != "stream" || profile != "projection",
+		"default-subscription-profile", "projection is for type event_store, but default-subscription-type is stream")
 }
 
 type configProblems []error
