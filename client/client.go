@@ -38,6 +38,9 @@ type Client struct {
 	destinations sealanev1.DestinationServiceClient
 	control      sealanev1.ControlServiceClient
 	cluster      sealanev1.ClusterServiceClient
+
+	streams       sealanev1.StreamServiceClient
+	subscriptions sealanev1.SubscriptionServiceClient
 }
 
 // Dial makes a client for a cluster of which one or more nodes answer at addr: host:port, or several of them separated by commas. It learns
@@ -68,6 +71,7 @@ func newClient(o Options, seeds []string, open func(addr string) (link, error)) 
 	c.delivery, c.query = sealanev1.NewDeliveryServiceClient(r), sealanev1.NewQueryServiceClient(r)
 	c.destinations, c.control = sealanev1.NewDestinationServiceClient(r), sealanev1.NewControlServiceClient(r)
 	c.cluster = sealanev1.NewClusterServiceClient(r)
+	c.streams, c.subscriptions = sealanev1.NewStreamServiceClient(r), sealanev1.NewSubscriptionServiceClient(r)
 	return c
 }
 
@@ -125,6 +129,14 @@ func (c *Client) Control() sealanev1.ControlServiceClient { return c.control }
 
 // Cluster is the generated client for the cluster itself. Its calls are repeated on other nodes.
 func (c *Client) Cluster() sealanev1.ClusterServiceClient { return c.cluster }
+
+// Streams is the generated client for streams. Its reads are repeated on other nodes, and its writes only where that
+// cannot do them twice. To publish, prefer Publish, PublishBatch and Publisher.
+func (c *Client) Streams() sealanev1.StreamServiceClient { return c.streams }
+
+// Subscriptions is the generated client for subscriptions, with the same rule. A Read whose response was lost is
+// repeated, and what it leased comes back when the leases end. To read, prefer Consume and Follow.
+func (c *Client) Subscriptions() sealanev1.SubscriptionServiceClient { return c.subscriptions }
 
 // NewKey draws a random key, in the form of a version 7 UUID: an idempotency key, a request id or an operation id. It begins with the time, so that keys which
 // are made one after another lie side by side in a node's tables, which costs it less than places at random.

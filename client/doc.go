@@ -6,6 +6,9 @@
 // Lanes walk over pages. Everything else is reached through the generated clients (Query, Destinations, Control and so on), which find a
 // node in the same way.
 //
+// Streams. Publish, PublishBatch and Publisher append entries with the same three answers. Consume runs a handler as a
+// member of a consumer group, and Follow runs one as the owner of an event_store subscription.
+//
 // What it may not do. It never turns "nobody knows" into "not accepted": once a try ended without a verdict, only an answer that a shard
 // decided about that very key clears it (DESIGN 3). It repeats only what a repetition cannot do twice: submits with their key, reads, calls
 // with an id of the caller's, and what a node refused in a way that says that nothing happened. It relies on no hint: what it believes about

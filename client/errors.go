@@ -131,6 +131,7 @@ var decidedAtApply = map[string]bool{
 	"ORDERING_KEY_NOT_SUPPORTED": true,
 	"LANE_CLOSED":                true,
 	"LANE_BACKLOG_FULL":          true,
+	"STREAM_FULL":                true,
 }
 
 // worthAnotherTry are certain refusals that may pass by themselves soon: the shard has no leader yet, or is busy, or the time of the try was
@@ -142,6 +143,14 @@ func (e *Error) worthAnotherTry() bool {
 // hopeless are errors of a call that no repetition changes.
 func (e *Error) hopeless() bool {
 	return e.Code == codes.Unimplemented || e.Code == codes.Unauthenticated || e.Code == codes.PermissionDenied
+}
+
+// reasonOf is the stable reason of a call's error, if it has one.
+func reasonOf(err error) string {
+	if e, ok := AsError(err); ok {
+		return e.Reason
+	}
+	return ""
 }
 
 // NeverSent tells whether a call failed because no node could be connected to: nothing has left, so nothing can have happened.
@@ -159,6 +168,11 @@ const (
 	reasonMaybe    = "MAYBE_ACCEPTED"
 	reasonSlow     = "WATCHER_TOO_SLOW"
 	reasonLeader   = "LEADER_UNREACHABLE"
+
+	reasonInvalidReceipt = "INVALID_RECEIPT"
+	reasonLeaseEnded     = "LEASE_ENDED"
+	reasonAlreadyOwned   = "ALREADY_OWNED"
+	reasonNotOwner       = "NOT_OWNER"
 )
 
 // changedNothing are the refusals after which any call may be repeated.

@@ -30,10 +30,19 @@ var mutations = map[string]bool{
 	sealanev1.DeliveryService_Submit_FullMethodName: true, sealanev1.DeliveryService_SubmitBatch_FullMethodName: true,
 	sealanev1.DeliveryService_Cancel_FullMethodName: true, sealanev1.DeliveryService_Reschedule_FullMethodName: true,
 	sealanev1.DestinationService_ApplyDestination_FullMethodName: true, sealanev1.DestinationService_DeleteDestination_FullMethodName: true,
+	sealanev1.StreamService_Publish_FullMethodName:                  true,
+	sealanev1.StreamService_PublishBatch_FullMethodName:             true,
+	sealanev1.StreamService_ApplyStream_FullMethodName:              true,
+	sealanev1.StreamService_DeleteStream_FullMethodName:             true,
+	sealanev1.SubscriptionService_ApplySubscription_FullMethodName:  true,
+	sealanev1.SubscriptionService_DeleteSubscription_FullMethodName: true,
 }
 
 func repeatOf(method string, args any) repeat {
 	if r, ok := args.(*sealanev1.RescheduleRequest); ok && r.GetRequestId() != "" {
+		return harmless
+	}
+	if r, ok := args.(interface{ GetOperationId() string }); ok && r.GetOperationId() != "" {
 		return harmless
 	}
 	if mutations[method] {
@@ -124,8 +133,14 @@ func (c *Client) tryFor(tries int) time.Duration {
 	return min(c.options.TryFor<<min(tries, 10), MaxRetryFor)
 }
 
-// waitOf is how long a read itself may wait for its position.
+// waitOf is how long a read itself may wait for its position, or for entries.
 func waitOf(args any) time.Duration {
+	if r, ok := args.(*sealanev1.ReadRequest); ok {
+		if r.TimeoutMs == nil {
+			return maxWait // the subscription decides
+		}
+		return time.Duration(r.GetTimeoutMs()) * time.Millisecond
+	}
 	r, ok := args.(interface{ GetWait() *durationpb.Duration })
 	if !ok {
 		return 0
@@ -142,8 +157,8 @@ const defaultWait = 5 * time.Second
 // wanted is the node that a call is best given to; empty where it does not matter.
 func (c *Client) wanted(args any) string {
 	switch r := args.(type) {
-	case *sealanev1.SubmitRequest:
-		return c.view.leaderFor(r.GetDestination(), r.GetOrderingKey())
+	case writeRequest:
+		return c.view.leaderFor(targetOf(r), r.GetOrderingKey())
 	case interface{ GetPosition() string }:
 		if p := r.GetPosition(); p != "" {
 			return c.view.leaderAt(p)

@@ -11,8 +11,6 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
-
-	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
 // ErrStreamClosed: Submit was called on a Stream after Close. Open another one.
@@ -27,6 +25,7 @@ var ErrStreamClosed = errors.New("client: stream is closed")
 // them has to be tried again a later one may be accepted first. Who needs more submits the next when the one before is answered.
 type Stream struct {
 	client *Client
+	wire   wire
 	ctx    context.Context
 	cancel context.CancelFunc
 
@@ -48,7 +47,7 @@ type Stream struct {
 
 type item struct {
 	number   uint64
-	req      *sealanev1.SubmitRequest
+	req      writeRequest
 	chosen   bool      // its submit_by is the client's choice
 	since    time.Time // when it was first sent; before that, when it was taken
 	call     *streamCall
@@ -56,7 +55,7 @@ type item struct {
 	not      *endpoint // where it has just failed
 	order    *order
 	verdicts verdicts
-	done     func(Accepted, error)
+	done     func(writeResponse, error)
 }
 
 // order keeps the messages of one ordering key on one call while any of them waits.
@@ -69,17 +68,19 @@ type order struct {
 // answered is an item with what its caller is told.
 type answered struct {
 	item   *item
-	answer Accepted
+	answer writeResponse
 	err    error
 }
 
 // Stream opens a stream. Close it after use. Cancelling ctx ends it at once: what waits then is answered as maybe accepted, or as not
 // accepted where it was never sent.
-func (c *Client) Stream(ctx context.Context) *Stream {
+func (c *Client) Stream(ctx context.Context) *Stream { return c.newStream(ctx, submitWire{}) }
+
+func (c *Client) newStream(ctx context.Context, w wire) *Stream {
 	ctx, cancel := context.WithCancel(ctx)
 	s := &Stream{
 		client: c, ctx: ctx, cancel: cancel, waiting: make(map[uint64]*item), calls: make(map[*endpoint]*streamCall),
-		orders: make(map[string]*order), worked: time.Now(), live: 1,
+		wire: w, orders: make(map[string]*order), worked: time.Now(), live: 1,
 	}
 	s.changed.L = &s.mu
 	context.AfterFunc(ctx, s.abort)
@@ -91,8 +92,15 @@ func (c *Client) Stream(ctx context.Context) *Stream {
 // message was not taken and done will not be called.
 func (s *Stream) Submit(m Message, done func(Accepted, error)) error {
 	req := s.client.request(m)
+	return s.add(req, m.SubmitBy.IsZero(), func(resp writeResponse, err error) {
+		done(accepted(resp, req.GetIdempotencyKey()), err)
+	})
+}
+
+// add puts a request into the window. chosen says that submit_by is the client's choice.
+func (s *Stream) add(req writeRequest, chosen bool, done func(writeResponse, error)) error {
 	if proto.Size(req) > maxMessageBytes {
-		return &NotAcceptedError{tooLarge(len(m.Payload))}
+		return &NotAcceptedError{tooLarge(len(req.GetPayload()))}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -109,7 +117,7 @@ func (s *Stream) Submit(m Message, done func(Accepted, error)) error {
 	if len(s.waiting) == 0 {
 		s.worked = now
 	}
-	it := &item{number: s.next, req: req, chosen: m.SubmitBy.IsZero(), since: now, done: done}
+	it := &item{number: s.next, req: req, chosen: chosen, since: now, done: done}
 	it.verdicts = verdicts{key: req.GetIdempotencyKey(), submitBy: req.GetSubmitBy().AsTime()}
 	s.next++
 	s.waiting[it.number] = it
@@ -168,7 +176,7 @@ func (s *Stream) giveUpLocked(it *item) answered {
 		it.verdicts.last = unreached(s.lastErr, s.ctx.Err())
 	}
 	s.settleLocked(it)
-	return answered{it, Accepted{}, it.verdicts.giveUp()}
+	return answered{it, nil, it.verdicts.giveUp()}
 }
 
 // settleLocked takes an item out of everything, because its answer is there.

@@ -6,10 +6,9 @@ import (
 	"fmt"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-
-	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
 // One request of a stream packs what waits, up to these bounds; the first is the API's limit.
@@ -81,7 +80,7 @@ func (k *streamCall) carry() error {
 	if err != nil {
 		return &unreachableError{code: codes.Unavailable, text: connectText(err), err: err}
 	}
-	rpc, err := sealanev1.NewDeliveryServiceClient(k.e.link).SubmitStream(k.ctx)
+	rpc, err := k.s.wire.open(k.ctx, k.e.link)
 	if err != nil {
 		return err
 	}
@@ -101,13 +100,13 @@ func (k *streamCall) carry() error {
 }
 
 // send passes messages on until the call breaks (over) or is not needed any more.
-func (k *streamCall) send(rpc sealanev1.DeliveryService_SubmitStreamClient, received <-chan error) (err error, over bool) {
+func (k *streamCall) send(rpc grpc.ClientStream, received <-chan error) (err error, over bool) {
 	idle := time.NewTimer(callIdle)
 	defer idle.Stop()
 	for {
 		batch := k.take()
 		if batch != nil {
-			if rpc.Send(batch) != nil {
+			if rpc.SendMsg(batch) != nil {
 				k.cancel(nil)
 				return <-received, true // it tells why
 			}
@@ -145,7 +144,7 @@ func (k *streamCall) unneeded(idle bool) bool {
 }
 
 // take packs what is to be sent next; nil where there is nothing.
-func (k *streamCall) take() *sealanev1.SubmitStreamRequest {
+func (k *streamCall) take() any {
 	s := k.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -157,7 +156,7 @@ func (k *streamCall) take() *sealanev1.SubmitStreamRequest {
 	if n == 0 {
 		return nil
 	}
-	batch := &sealanev1.SubmitStreamRequest{Items: make([]*sealanev1.SubmitStreamItem, 0, n)}
+	batch := make([]*item, 0, n)
 	now := time.Now()
 	if k.owed == 0 {
 		k.worked = now
@@ -169,32 +168,32 @@ func (k *streamCall) take() *sealanev1.SubmitStreamRequest {
 		if it.verdicts.tries == 0 {
 			it.since = now
 		}
-		batch.Items = append(batch.Items, &sealanev1.SubmitStreamItem{Sequence: it.number, Message: it.req})
+		batch = append(batch, it)
 		it.sent = true
 		k.owed++
 	}
 	clear(k.queue[:n])
 	k.queue = k.queue[n:]
-	if len(batch.Items) == 0 {
+	if len(batch) == 0 {
 		return nil
 	}
 	k.watchLocked(s.client.tryFor(s.stalls))
-	return batch
+	return s.wire.pack(batch)
 }
 
 // receive reads answers until the call ends, and returns why it ended.
-func (k *streamCall) receive(rpc sealanev1.DeliveryService_SubmitStreamClient) error {
+func (k *streamCall) receive(rpc grpc.ClientStream) error {
 	for {
-		resp, err := rpc.Recv()
+		results, err := k.s.wire.receive(rpc)
 		if err != nil {
 			return err
 		}
-		k.answer(resp.GetResults())
+		k.answer(results)
 	}
 }
 
 // answer hands results to those who wait for them.
-func (k *streamCall) answer(results []*sealanev1.SubmitStreamResult) {
+func (k *streamCall) answer(results []writeResult) {
 	s := k.s
 	final := make([]answered, 0, len(results))
 	s.mu.Lock()
@@ -206,7 +205,7 @@ func (k *streamCall) answer(results []*sealanev1.SubmitStreamResult) {
 	k.worked, s.worked = now, now
 	s.failures, s.stalls = 0, 0
 	for _, r := range results {
-		it := s.waiting[r.GetSequence()]
+		it := s.waiting[r.sequence]
 		if it == nil || it.call != k || !it.sent {
 			continue // answered before, given up, or moved to another call
 		}
@@ -221,14 +220,14 @@ func (k *streamCall) answer(results []*sealanev1.SubmitStreamResult) {
 }
 
 // judgeLocked reads one result; done false means that the message is to be submitted again, and is seen to.
-func (k *streamCall) judgeLocked(it *item, r *sealanev1.SubmitStreamResult) (a answered, done bool) {
+func (k *streamCall) judgeLocked(it *item, r writeResult) (a answered, done bool) {
 	s := k.s
-	if ok := r.GetSubmitted(); ok != nil {
+	if ok := r.response; ok != nil {
 		s.settleLocked(it)
 		s.client.submitted(it.req, ok)
-		return answered{it, accepted(ok, it.verdicts.key), nil}, true
+		return answered{it, ok, nil}, true
 	}
-	refusal := status.ErrorProto(r.GetError())
+	refusal := r.refusal
 	if it.chosen && it.verdicts.shorten(s.client, &it.req, refusal) {
 		it.sent, it.call = false, nil
 		k.owed--
@@ -237,7 +236,7 @@ func (k *streamCall) judgeLocked(it *item, r *sealanev1.SubmitStreamResult) (a a
 	}
 	if done, err := it.verdicts.take(refusal); done {
 		s.settleLocked(it)
-		return answered{it, Accepted{}, err}, true
+		return answered{it, nil, err}, true
 	}
 	s.client.note(k.e, refusal)
 	it.sent, it.call = false, nil

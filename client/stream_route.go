@@ -11,7 +11,7 @@ func (s *Stream) enterOrderLocked(it *item) {
 	if it.req.GetOrderingKey() == "" {
 		return
 	}
-	key := keyed(it.req.GetDestination(), it.req.GetOrderingKey())
+	key := keyed(targetOf(it.req), it.req.GetOrderingKey())
 	o := s.orders[key]
 	if o == nil {
 		o = &order{key: key}
@@ -124,6 +124,12 @@ func (s *Stream) endedLocked(k *streamCall, err error) (over []answered) {
 		}
 	}
 	slices.SortFunc(open, func(a, b *item) int { return cmp.Compare(a.number, b.number) })
+	if e, ok := AsError(err); ok && e.hopeless() {
+		for _, it := range open {
+			over = append(over, s.giveUpLocked(it))
+		}
+		return over
+	}
 	s.failures++
 	return s.againLocked(open, s.failures < nodes, retryPause(max(1, s.failures-nodes+1)))
 }

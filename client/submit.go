@@ -82,11 +82,17 @@ func (c *Client) request(m Message) *sealanev1.SubmitRequest {
 // *MaybeAcceptedError.
 func (c *Client) Submit(ctx context.Context, m Message) (Accepted, error) {
 	req := c.request(m)
+	resp, err := c.send(ctx, req, m.SubmitBy.IsZero())
+	return accepted(resp, req.GetIdempotencyKey()), err
+}
+
+// send makes the tries of a submit or a publish. chosen says that submit_by is the client's choice.
+func (c *Client) send(ctx context.Context, req writeRequest, chosen bool) (writeResponse, error) {
 	if err := ctx.Err(); err != nil {
-		return Accepted{}, &NotAcceptedError{&Error{Code: codes.Canceled, Message: "nothing was sent: " + err.Error(), cause: err}}
+		return nil, notSent(err)
 	}
 	if proto.Size(req) > maxMessageBytes {
-		return Accepted{}, &NotAcceptedError{tooLarge(len(m.Payload))}
+		return nil, &NotAcceptedError{tooLarge(len(req.GetPayload()))}
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.options.RetryFor)
 	defer cancel()
@@ -97,19 +103,19 @@ func (c *Client) Submit(ctx context.Context, m Message) (Accepted, error) {
 		if err != nil {
 			v.unsent(err)
 			if c.options.FailFast && !v.maybe || c.ctx.Err() != nil || !p.wait(ctx) {
-				return Accepted{}, v.giveUp()
+				return nil, v.giveUp()
 			}
 			continue
 		}
 		resp, err := c.submitTo(ctx, e, req, p.tries)
-		if m.SubmitBy.IsZero() && v.shorten(c, &req, err) {
+		if chosen && v.shorten(c, &req, err) {
 			continue
 		}
 		if done, answer := v.take(err); done {
-			return accepted(resp, v.key), answer
+			return resp, answer
 		}
 		if !p.again(ctx, e, err, c.nodes.size(), false) {
-			return Accepted{}, v.giveUp()
+			return nil, v.giveUp()
 		}
 	}
 }
@@ -125,7 +131,7 @@ func (c *Client) submitBy(destination string) time.Duration {
 // shorten gives a submit an earlier submit_by where a node has refused the one that the client chose, because the destination does not remember keys for so
 // long: half of its window, which leaves as much for clocks that differ. false for every other answer, where an earlier try may have been accepted, and
 // where tries may go on for longer than that.
-func (v *verdicts) shorten(c *Client, req **sealanev1.SubmitRequest, answer error) bool {
+func (v *verdicts) shorten(c *Client, req *writeRequest, answer error) bool {
 	e, ok := AsError(answer)
 	if !ok || v.maybe || e.Field != "submit_by" || e.Acceptance != sealanev1.Acceptance_NOT_ACCEPTED {
 		return false
@@ -135,15 +141,13 @@ func (v *verdicts) shorten(c *Client, req **sealanev1.SubmitRequest, answer erro
 	if err != nil || window/2 < c.options.RetryFor || !by.Before(v.submitBy) {
 		return false
 	}
-	c.windows.Store((*req).GetDestination(), window)
-	again := proto.CloneOf(*req) // the first one may still be on its way
-	again.SubmitBy = timestamppb.New(by)
-	*req, v.submitBy = again, by
+	c.windows.Store(targetOf(*req), window)
+	*req, v.submitBy = withSubmitBy(*req, by), by
 	return true
 }
 
 // submitTo is one try on one node. It is cut off when the node does not answer in time and there is another one to ask.
-func (c *Client) submitTo(ctx context.Context, e *endpoint, req *sealanev1.SubmitRequest, tries int) (*sealanev1.SubmitResponse, error) {
+func (c *Client) submitTo(ctx context.Context, e *endpoint, req writeRequest, tries int) (writeResponse, error) {
 	if c.nodes.size() > 1 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, c.tryFor(tries))
@@ -152,7 +156,7 @@ func (c *Client) submitTo(ctx context.Context, e *endpoint, req *sealanev1.Submi
 	if err := c.checkUnderstood(ctx, e, req); err != nil {
 		return nil, err
 	}
-	resp, err := sealanev1.NewDeliveryServiceClient(e.link).Submit(ctx, req)
+	resp, err := writeOnce(ctx, e.link, req)
 	c.note(e, err)
 	if err == nil {
 		c.submitted(req, resp)
@@ -161,12 +165,16 @@ func (c *Client) submitTo(ctx context.Context, e *endpoint, req *sealanev1.Submi
 }
 
 // submitted learns where a message went.
-func (c *Client) submitted(req *sealanev1.SubmitRequest, resp *sealanev1.SubmitResponse) {
-	c.view.learn(req.GetDestination(), req.GetOrderingKey(), resp.GetPosition())
+func (c *Client) submitted(req writeRequest, resp writeResponse) {
+	c.view.learn(targetOf(req), req.GetOrderingKey(), resp.GetPosition())
 	c.refreshDue()
 }
 
-func accepted(r *sealanev1.SubmitResponse, key string) Accepted {
+func accepted(resp writeResponse, key string) Accepted {
+	r, ok := resp.(*sealanev1.SubmitResponse)
+	if !ok {
+		return Accepted{}
+	}
 	return Accepted{
 		MessageID: r.GetMessageId(), Generation: r.GetGeneration(), Position: r.GetPosition(), Deduplicated: r.GetDeduplicated(), IdempotencyKey: key,
 	}
@@ -242,4 +250,9 @@ func tooLarge(n int) *Error {
 		Code: codes.InvalidArgument, Reason: "TOO_LARGE", Field: "payload", Acceptance: sealanev1.Acceptance_NOT_ACCEPTED,
 		Message: fmt.Sprintf("payload has %d bytes; one call carries at most %d", n, maxMessageBytes),
 	}
+}
+
+// notSent is the answer when the context had ended before the first try.
+func notSent(err error) error {
+	return &NotAcceptedError{&Error{Code: codes.Canceled, Message: "nothing was sent: " + err.Error(), cause: err}}
 }

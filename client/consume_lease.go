@@ -1,0 +1,116 @@
+package client
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// lease is one message that a member holds. What changes is guarded by member.mu.
+type lease struct {
+	receipt, entryID string
+	size             int
+	length           time.Duration
+
+	delivery  *Delivery // nil once it has a result
+	renewed   time.Time // when it was granted or last extended
+	extending bool
+	lost      bool
+	cancel    context.CancelCauseFunc // of its handler, once that has begun
+}
+
+func (l *lease) due() time.Time { return l.renewed.Add(l.length / renewalsPerLease) }
+
+func (m *member) holdLocked(d *Delivery, now time.Time) *lease {
+	l := &lease{
+		receipt: d.GetReceipt(), entryID: d.GetEntryId(), size: len(d.GetPayload()), delivery: d, renewed: now,
+		// Rounded, because leases share an extend only if their lengths are equal.
+		length: max(d.GetLease().AsDuration().Round(shortestLease), shortestLease),
+	}
+	m.leases[l] = struct{}{}
+	m.heldBytes += l.size
+	m.renewByLocked(l.due())
+	return l
+}
+
+// renewByLocked makes sure that renew runs no later than at.
+func (m *member) renewByLocked(at time.Time) {
+	if m.calls.Err() != nil || !m.renewalAt.IsZero() && !at.Before(m.renewalAt) {
+		return
+	}
+	m.renewalAt = at
+	if m.renewal == nil {
+		m.renewal = time.AfterFunc(time.Until(at), m.renew)
+	} else {
+		m.renewal.Reset(time.Until(at))
+	}
+}
+
+// renew extends the leases that are at least halfway to being due, so that one call serves many.
+func (m *member) renew() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.renewalAt = time.Time{}
+	if m.calls.Err() != nil {
+		return
+	}
+	now := time.Now()
+	byLength := map[time.Duration][]*lease{}
+	for l := range m.leases {
+		switch {
+		case l.extending || l.lost:
+		case now.Sub(l.renewed) < l.due().Sub(now):
+			m.renewByLocked(l.due())
+		default:
+			l.extending = true
+			byLength[l.length] = append(byLength[l.length], l)
+		}
+	}
+	for length, due := range byLength {
+		for batch := range slices.Chunk(due, maxBatch) {
+			m.extending.Go(func() { m.extend(batch, length) })
+		}
+	}
+}
+
+// extend makes one call, and leaves what failed to the next renew.
+func (m *member) extend(batch []*lease, length time.Duration) {
+	ctx, cancel := renewalContext(m.calls, length)
+	defer cancel()
+	sent := time.Now()
+	resp, err := m.client.subscriptions.Extend(ctx, &sealanev1.ExtendRequest{
+		Name: m.name, Receipts: receiptsOf(batch), Lease: durationpb.New(length),
+	})
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if err != nil && m.calls.Err() == nil && m.final(err) {
+		m.failLocked(err)
+		for _, l := range batch {
+			l.lose()
+		}
+		return
+	}
+	for i, l := range batch {
+		l.extending = false
+		switch err := receiptError(resp.GetResults(), i); {
+		case err == nil:
+			l.renewed = sent
+			m.renewByLocked(l.due())
+		case leaseIsGone(err):
+			l.lose()
+		default:
+			m.renewByLocked(time.Now().Add(min(length/10, longestPause)))
+		}
+	}
+}
+
+func (l *lease) lose() {
+	l.lost = true
+	if l.cancel != nil {
+		l.cancel(ErrLeaseEnded)
+	}
+}

@@ -1,0 +1,119 @@
+package client
+
+import (
+	"crypto/rand"
+	"fmt"
+	"log/slog"
+	"os"
+	"strings"
+	"unicode/utf8"
+)
+
+// Limits of the API.
+const (
+	maxBatch         = 1000
+	maxLeases        = 10_000
+	maxConsumerBytes = 255
+	maxNackBytes     = 256
+)
+
+// ConsumeOption configures Consume or Follow. A value out of range, or an option of the other function, is an error
+// that wraps ErrOptions.
+type ConsumeOption func(*subscriber) error
+
+// WithConsumerName replaces the name <subscription>-<host>-<pid>-<random>. No two running processes may share a name.
+// Under Follow, a fixed name lets a restarted process take over without waiting for its old lease.
+func WithConsumerName(name string) ConsumeOption {
+	return func(s *subscriber) error {
+		if name == "" || len(name) > maxConsumerBytes || !utf8.ValidString(name) {
+			return fmt.Errorf("the consumer name must be 1 to %d bytes of UTF-8", maxConsumerBytes)
+		}
+		s.consumer = name
+		return nil
+	}
+}
+
+// WithBatchSize sets the most entries of one read, 1 to 1,000. Default: the subscription's messages_per_tick.
+func WithBatchSize(n int) ConsumeOption {
+	return func(s *subscriber) error {
+		s.batch = n
+		return checkRange("batch size", n, 1, maxBatch)
+	}
+}
+
+// WithConcurrency sets how many handlers Consume runs at once, 1 to 10,000. Default: 1.
+func WithConcurrency(n int) ConsumeOption {
+	return onlyFor(typeGroup, "concurrency", func(s *subscriber) error {
+		s.concurrency = n
+		return checkRange("concurrency", n, 1, maxLeases)
+	})
+}
+
+// WithPrefetch sets how many messages Consume leases beyond its concurrency, 0 to 10,000. Default: two batches. Use 0
+// for slow handlers, so that no message waits here while another consumer is idle.
+func WithPrefetch(n int) ConsumeOption {
+	return onlyFor(typeGroup, "prefetch", func(s *subscriber) error {
+		s.prefetch = n
+		return checkRange("prefetch", n, 0, maxLeases)
+	})
+}
+
+// WithLimit stops cleanly after n calls of the handler. Default: no limit.
+func WithLimit(n int) ConsumeOption {
+	return func(s *subscriber) error {
+		if n < 1 {
+			return fmt.Errorf("limit is %d, want at least 1", n)
+		}
+		s.remaining = int64(n)
+		return nil
+	}
+}
+
+// WithStandby makes Follow wait while another consumer owns the subscription, instead of returning ALREADY_OWNED.
+func WithStandby() ConsumeOption {
+	return onlyFor(typeEventStore, "standby", func(s *subscriber) error {
+		s.standby = true
+		return nil
+	})
+}
+
+// WithLogger sets where outages, panics, skipped entries and lost leases are reported. Default: slog.Default().
+func WithLogger(log *slog.Logger) ConsumeOption {
+	return func(s *subscriber) error {
+		if log != nil {
+			s.log = log
+		}
+		return nil
+	}
+}
+
+func onlyFor(kind, name string, option ConsumeOption) ConsumeOption {
+	return func(s *subscriber) error {
+		if s.kind != kind {
+			return fmt.Errorf("%s is only for subscriptions of type %s", name, kind)
+		}
+		return option(s)
+	}
+}
+
+func checkRange(name string, n, low, high int) error {
+	if n < low || n > high {
+		return fmt.Errorf("%s is %d, want %d to %d", name, n, low, high)
+	}
+	return nil
+}
+
+func consumerName(subscription string) string {
+	host, err := os.Hostname()
+	if err != nil {
+		host = "unknown"
+	}
+	var suffix [4]byte
+	rand.Read(suffix[:]) // never fails
+	return fmt.Sprintf("%s-%s-%d-%x", subscription, validPrefix(host, maxConsumerBytes/2), os.Getpid(), suffix)
+}
+
+// validPrefix cuts text to at most n bytes of valid UTF-8; a request with anything else cannot be encoded.
+func validPrefix(text string, n int) string {
+	return strings.ToValidUTF8(text[:min(len(text), n)], "?")
+}

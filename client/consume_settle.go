@@ -1,0 +1,155 @@
+package client
+
+import (
+	"errors"
+	"fmt"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// ackCalls is how many calls carry results at once. Results gather while these are under way, so batches grow with the
+// load and no timer delays an ack. Nacks share a call only if their texts are equal, so they may use more.
+const (
+	ackCalls  = 2
+	nackCalls = 32
+)
+
+// outcome is what to report for a lease. The zero value is an ack.
+type outcome struct {
+	nack, permanent, release bool
+	text                     string
+}
+
+var released = outcome{nack: true, release: true}
+
+func outcomeOf(err error) outcome {
+	if err == nil {
+		return outcome{}
+	}
+	// Sprint survives an Error method that panics, such as that of a nil pointer.
+	text := validPrefix(fmt.Sprint(err), maxNackBytes)
+	return outcome{nack: true, permanent: errors.As(err, new(permanentError)), text: text}
+}
+
+// finishLocked drops a lease's payload and queues its result.
+func (m *member) finishLocked(l *lease, o outcome) {
+	l.delivery = nil
+	m.heldBytes -= l.size
+	waiting := m.results[o]
+	m.results[o] = append(waiting, l)
+	if len(waiting) == 0 {
+		m.outcomes = append(m.outcomes, o)
+		if m.senders < ackCalls || len(m.outcomes) > 1 && m.senders < nackCalls {
+			m.senders++
+			m.settling.Go(m.sendResults)
+		}
+	}
+	m.fillLocked()
+}
+
+// sendResults runs until no result waits.
+func (m *member) sendResults() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for len(m.outcomes) > 0 {
+		o := m.outcomes[0]
+		m.outcomes = m.outcomes[1:]
+		batch := m.results[o]
+		delete(m.results, o)
+		if len(batch) > maxBatch {
+			batch, m.results[o] = batch[:maxBatch], batch[maxBatch:]
+			m.outcomes = append(m.outcomes, o)
+		}
+		m.mu.Unlock()
+		open, err := m.settle(o, batch)
+		m.mu.Lock()
+		if err != nil {
+			// Retried on the side, so that a partition without a leader does not hold up the others' acks.
+			m.settling.Go(func() { m.resend(o, open) })
+		}
+	}
+	m.senders--
+}
+
+func (m *member) resend(o outcome, open []*lease) {
+	err := m.retry(m.calls, func() (err error) {
+		open, err = m.settle(o, open)
+		return err
+	})
+	if err != nil {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.failLocked(fmt.Errorf("results were not confirmed, so their messages may be delivered again: %w", err))
+	}
+}
+
+// settle makes one call. It returns the leases whose result must be sent again, and why.
+func (m *member) settle(o outcome, batch []*lease) (open []*lease, why error) {
+	results, err := m.report(o, receiptsOf(batch))
+	if err != nil {
+		return batch, err
+	}
+	var late []*lease
+	m.mu.Lock()
+	for i, l := range batch {
+		if err := receiptError(results, i); leaseIsGone(err) {
+			late = append(late, l)
+		} else if err != nil {
+			open, why = append(open, l), err
+			continue
+		}
+		delete(m.leases, l)
+	}
+	m.fillLocked()
+	m.mu.Unlock()
+	if len(late) > 0 {
+		m.log.Warn("leases ended before their results arrived", "count", len(late), "entry_id", late[0].entryID)
+	}
+	return open, why
+}
+
+func (m *member) report(o outcome, receipts []string) ([]*sealanev1.ReceiptResult, error) {
+	if !o.nack {
+		resp, err := m.client.subscriptions.Ack(m.calls, &sealanev1.AckRequest{Name: m.name, Receipts: receipts})
+		return resp.GetResults(), err
+	}
+	resp, err := m.client.subscriptions.Nack(m.calls, &sealanev1.NackRequest{
+		Name: m.name, Receipts: receipts, Error: o.text, Permanent: o.permanent, Release: o.release,
+	})
+	return resp.GetResults(), err
+}
+
+func receiptsOf(batch []*lease) []string {
+	receipts := make([]string, len(batch))
+	for i, l := range batch {
+		receipts[i] = l.receipt
+	}
+	return receipts
+}
+
+var errNoResult = status.Error(codes.Internal, "the node sent no result for a receipt")
+
+// receiptError is nil only if the node confirmed receipt i.
+func receiptError(results []*sealanev1.ReceiptResult, i int) error {
+	if i >= len(results) {
+		return errNoResult
+	}
+	if results[i].GetOk() {
+		return nil
+	}
+	if err := status.ErrorProto(results[i].GetError()); err != nil {
+		return err
+	}
+	return errNoResult
+}
+
+func leaseIsGone(err error) bool {
+	if err == nil {
+		return false
+	}
+	reason := reasonOf(err)
+	return reason == reasonLeaseEnded || reason == reasonInvalidReceipt
+}

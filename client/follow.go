@@ -1,0 +1,208 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// Follow runs a handler as the owner of an event_store subscription: one entry at a time, in the order of each
+// partition, from the stored position. It stores the position after every position_update_interval entries, when it
+// is idle and when it stops, so a crash repeats at most that many entries. It follows a seek and outlasts node failures.
+//
+// When ctx ends, Follow lets the handler finish, stores the position, gives up ownership and returns nil. An error from
+// the handler, unless marked with Skip, stops it likewise before that entry, with a *HandlerError. If another consumer
+// owns the subscription the error has the reason ALREADY_OWNED; see WithStandby.
+func (c *Client) Follow(ctx context.Context, subscription string, h Handler, options ...ConsumeOption) error {
+	return c.subscribe(ctx, subscription, typeEventStore, h, options, func(s *subscriber) error {
+		if inProduction() {
+			productionWarning.Do(func() {
+				s.log.Warn("an event_store subscription is used in production; for workers, a stream subscription " +
+					"fed by the outbox gives consumer groups, automatic retries and dead letters")
+			})
+		}
+		return s.follow(ctx)
+	})
+}
+
+var productionWarning sync.Once
+
+func inProduction() bool {
+	for _, name := range []string{"SEALANE_ENV", "GO_ENV", "ENV", "ENVIRONMENT"} {
+		switch strings.ToLower(strings.TrimSpace(os.Getenv(name))) {
+		case "production", "prod", "prd":
+			return true
+		}
+	}
+	return false
+}
+
+// follow claims the subscription, and claims it again whenever it is deposed.
+func (s *subscriber) follow(ctx context.Context) error {
+	var standby pace
+	for {
+		// The claim does not block, so that a stop always has the token to release.
+		first, err := s.read(ctx, &sealanev1.ReadRequest{Count: uint32(s.batch)}, s.client.options.TryFor)
+		switch {
+		case err == nil:
+			o := &owner{subscriber: s, token: first.GetOwnerToken(), positions: map[string]string{}}
+			if deposed, err := o.run(ctx, first); !deposed || s.remaining == 0 {
+				return err
+			}
+			s.log.Info("ownership ended by a seek or a takeover; claiming it again")
+			standby = pace{}
+		case ctx.Err() != nil:
+		case reasonOf(err) == reasonNotOwner: // a seek overtook the claim
+		case reasonOf(err) != reasonAlreadyOwned || !s.standby:
+			return err
+		case standby.pause == 0:
+			s.log.Info("waiting for ownership", "error", err)
+		}
+		standby.wait(ctx)
+		if err := s.load(ctx); ctx.Err() != nil {
+			return nil
+		} else if err != nil {
+			return err
+		}
+	}
+}
+
+// owner is one period of ownership.
+type owner struct {
+	*subscriber
+	token     string
+	positions map[string]string // by partition: the entry through which everything is handled
+	stored    map[string]string // the same at the last commit
+	storedAt  time.Time
+	handled   uint32 // entries since then
+}
+
+func (o *owner) run(ctx context.Context, first *sealanev1.ReadResponse) (deposed bool, err error) {
+	detached := context.WithoutCancel(ctx)
+	owning, lose := context.WithCancelCause(detached)
+	var renewing sync.WaitGroup
+	renewing.Go(func() { o.renew(owning, lose) })
+	err = o.process(ctx, owning, first)
+	lost := owning.Err() != nil
+	lose(nil)
+	renewing.Wait()
+
+	// A handler's error may wrap a refusal of its own calls, which says nothing about this ownership.
+	if fromHandler := errors.As(err, new(*HandlerError)); lost || !fromHandler && reasonOf(err) == reasonNotOwner {
+		return true, nil
+	} else if !fromHandler && ctx.Err() != nil {
+		err = nil
+	}
+	last, cancel := context.WithTimeout(detached, o.client.options.RetryFor)
+	defer cancel()
+	// NOT_OWNER is also the answer to a release that was repeated after a lost response.
+	if failed := o.commit(last, true); failed != nil && reasonOf(failed) != reasonNotOwner {
+		if err == nil || errors.As(err, new(*HandlerError)) {
+			err = errors.Join(err, fmt.Errorf("the position was not stored, so entries may be repeated: %w", failed))
+		}
+	}
+	return false, err
+}
+
+// process handles resp and reads on, until either context ends, the limit is reached or something fails.
+func (o *owner) process(ctx, owning context.Context, resp *sealanev1.ReadResponse) error {
+	timeout := blockFor(time.Duration(o.definition.GetTickInterval() * float64(time.Second)))
+	done := func() bool { return ctx.Err() != nil || owning.Err() != nil || o.remaining == 0 }
+	for idle := false; ; {
+		for _, d := range resp.GetDeliveries() {
+			if done() {
+				return nil
+			}
+			if err := o.deliver(ctx, owning, d); err != nil {
+				return err
+			}
+		}
+		after := resp.GetScannedThrough()
+		o.advance(after...)
+		if done() {
+			return nil
+		}
+		// A steady flow of filtered entries is never idle; it costs one commit a second, not one for each read.
+		filtered := len(resp.GetDeliveries()) == 0 && time.Since(o.storedAt) >= defaultBlock
+		if (idle || filtered) && !maps.Equal(o.positions, o.stored) {
+			if err := o.commit(ctx, false); err != nil {
+				return err
+			}
+		}
+		begun := time.Now()
+		req := &sealanev1.ReadRequest{Count: uint32(o.batch), TimeoutMs: timeout, OwnerToken: o.token, After: o.entryIDs()}
+		var err error
+		if resp, err = o.read(ctx, req, 0); err != nil {
+			return err
+		}
+		unmoved := len(resp.GetScannedThrough()) == 0 || slices.Equal(after, resp.GetScannedThrough())
+		if idle = len(resp.GetDeliveries()) == 0 && unmoved; idle {
+			pauseIfEarly(ctx, begun)
+		}
+	}
+}
+
+func (o *owner) deliver(ctx, owning context.Context, d *Delivery) error {
+	id := d.GetEntryId()
+	o.remaining--
+	if err := o.handle(owning, d); err != nil {
+		return &HandlerError{id, err}
+	}
+	o.advance(id)
+	if o.handled++; o.handled < o.definition.GetPositionUpdateInterval() {
+		return nil
+	}
+	return o.commit(ctx, false)
+}
+
+func (o *owner) advance(ids ...string) {
+	for _, id := range ids {
+		partition, _, _ := strings.Cut(id, "-")
+		o.positions[partition] = id
+	}
+}
+
+func (o *owner) entryIDs() []string { return slices.Sorted(maps.Values(o.positions)) }
+
+func (o *owner) commit(ctx context.Context, release bool) error {
+	req := &sealanev1.CommitRequest{Name: o.name, OwnerToken: o.token, Release: release}
+	for partition, id := range o.positions {
+		if id != o.stored[partition] {
+			req.EntryIds = append(req.EntryIds, id)
+		}
+	}
+	err := o.retry(ctx, func() error {
+		_, err := o.client.subscriptions.Commit(ctx, req)
+		return err
+	})
+	if err == nil {
+		o.stored, o.storedAt, o.handled = maps.Clone(o.positions), time.Now(), 0
+	}
+	return err
+}
+
+// renew keeps the ownership with empty commits, however long a handler takes.
+func (o *owner) renew(owning context.Context, lose context.CancelCauseFunc) {
+	lease := max(o.definition.GetLease().AsDuration(), shortestLease)
+	for pause := lease / renewalsPerLease; wait(owning, pause); {
+		ctx, cancel := renewalContext(owning, lease)
+		_, err := o.client.subscriptions.Commit(ctx, &sealanev1.CommitRequest{Name: o.name, OwnerToken: o.token})
+		cancel()
+		switch {
+		case err == nil:
+			pause = lease / renewalsPerLease
+		case o.final(err):
+			lose(ErrLeaseEnded) // the next claim reports what is wrong
+		default:
+			pause = min(lease/10, longestPause)
+		}
+	}
+}

@@ -1,0 +1,75 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// Delivery is an entry as a handler gets it.
+type Delivery = sealanev1.Delivery
+
+// Handler handles one delivery. It may see an entry more than once. A panic counts as an error.
+//
+// Its context has the values of the one given to Consume or Follow, but outlives it, so that a stop does not interrupt
+// work. It is cancelled, with the cause ErrLeaseEnded, once the lease or the ownership is known to be lost.
+type Handler func(ctx context.Context, d *Delivery) error
+
+// ErrLeaseEnded is why a handler's context is cancelled: another consumer may have the entry now.
+var ErrLeaseEnded = errors.New("client: the lease has ended")
+
+type permanentError struct{ error }
+
+func (e permanentError) Unwrap() error { return e.error }
+
+// Permanent marks a handler's error as one that no retry can cure: under Consume, the message fails for good at once.
+// Permanent(nil) is nil.
+func Permanent(err error) error {
+	if err == nil {
+		return nil
+	}
+	return permanentError{err}
+}
+
+type skipError struct{ error }
+
+func (e skipError) Unwrap() error { return e.error }
+
+// Skip marks a handler's error as one to log and pass over: the entry counts as handled. Skip(nil) is nil.
+func Skip(err error) error {
+	if err == nil {
+		return nil
+	}
+	return skipError{err}
+}
+
+// HandlerError says at which entry Follow stopped. The next Follow gets that entry again.
+type HandlerError struct {
+	// EntryID is the entry that was not handled.
+	EntryID string
+	// Err is what the handler returned.
+	Err error
+}
+
+func (e *HandlerError) Error() string { return fmt.Sprintf("entry %s: %v", e.EntryID, e.Err) }
+
+// Unwrap returns the handler's error.
+func (e *HandlerError) Unwrap() error { return e.Err }
+
+// handle runs the handler. nil means that the entry needs nothing more.
+func (s *subscriber) handle(ctx context.Context, d *Delivery) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("panic: %v", p)
+			s.log.Error("handler panicked", "entry_id", d.GetEntryId(), "panic", p, "stack", string(debug.Stack()))
+		}
+	}()
+	if err = s.handler(ctx, d); err != nil && errors.As(err, new(skipError)) {
+		s.log.Warn("entry skipped", "entry_id", d.GetEntryId(), "error", err)
+		return nil
+	}
+	return err
+}

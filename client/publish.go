@@ -1,0 +1,132 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// Entry is what to append to a stream. Limits are those of PublishRequest in the API.
+type Entry struct {
+	// Stream is the name of a stream. Required.
+	Stream string
+	// Payload may be empty. Do not change it before the answer is there.
+	Payload []byte
+	// ContentType is the media type of the payload.
+	ContentType string
+	// IdempotencyKey makes repeated publishes one entry. Empty: a random one is drawn.
+	IdempotencyKey string
+	// OrderingKey puts entries in one partition, and a group handles them one at a time. Empty: no order.
+	OrderingKey string
+	// EventType is what subscriptions filter by, for example order.created.
+	EventType string
+	// OriginStream names what caused the entry. Subscriptions can filter by it.
+	OriginStream string
+	// SubmitBy bounds how late this publish can be accepted. Zero: the first try plus Options.SubmitBy.
+	SubmitBy time.Time
+	// Attributes are passed on. Subscriptions can filter by them.
+	Attributes map[string]string
+	// Traceparent and Tracestate are the W3C trace context, passed on.
+	Traceparent, Tracestate string
+}
+
+// Published says that an entry is durable.
+type Published struct {
+	// EntryID is <partition>-<offset>.
+	EntryID string
+	// Position is where it is in the log, shard:index.
+	Position string
+	// Deduplicated means that an earlier publish with this key was accepted, and this is its answer.
+	Deduplicated bool
+	// IdempotencyKey is the key that was used.
+	IdempotencyKey string
+}
+
+// Publish appends one entry, and retries as Submit does. The error is nil, a *NotAcceptedError or a
+// *MaybeAcceptedError.
+func (c *Client) Publish(ctx context.Context, e Entry) (Published, error) {
+	req := c.publishRequest(e)
+	resp, err := c.send(ctx, req, e.SubmitBy.IsZero())
+	return published(resp, req.GetIdempotencyKey()), err
+}
+
+// PublishResult is the answer for one entry of a batch.
+type PublishResult struct {
+	Published
+	// Err is nil, a *NotAcceptedError or a *MaybeAcceptedError.
+	Err error
+}
+
+// PublishBatch appends any number of entries through a Publisher and returns their answers in the same order. The
+// batch is not atomic. The error is the first among the results.
+func (c *Client) PublishBatch(ctx context.Context, entries []Entry) ([]PublishResult, error) {
+	results := make([]PublishResult, len(entries))
+	p := c.Publisher(ctx)
+	for i, e := range entries {
+		err := p.Publish(e, func(answer Published, err error) { results[i] = PublishResult{answer, err} })
+		if err == nil {
+			continue
+		}
+		if refused := new(NotAcceptedError); !errors.As(err, &refused) {
+			err = notSent(err)
+		}
+		results[i].Err = err
+	}
+	p.Close()
+	for _, r := range results {
+		if r.Err != nil {
+			return results, r.Err
+		}
+	}
+	return results, nil
+}
+
+// Publisher publishes many entries at once, with the window, packing and retries of a Stream. It is safe for
+// concurrent use.
+//
+// Entries with the same stream and ordering key are sent in the order of their Publish calls. If one has to be tried
+// again, a later one may be accepted first; for strict order, publish a key's next entry after the previous answer.
+type Publisher struct{ stream *Stream }
+
+// Publisher opens a publisher. Close it after use. Cancelling ctx ends it at once, as it ends a Stream.
+func (c *Client) Publisher(ctx context.Context) *Publisher {
+	return &Publisher{c.newStream(ctx, publishWire{})}
+}
+
+// Publish returns once the window has room for the entry. done is then called exactly once with the answer, one call
+// at a time; it must not block or call Publish. After an error the entry was not taken and done is not called.
+func (p *Publisher) Publish(e Entry, done func(Published, error)) error {
+	req := p.stream.client.publishRequest(e)
+	return p.stream.add(req, e.SubmitBy.IsZero(), func(resp writeResponse, err error) {
+		done(published(resp, req.GetIdempotencyKey()), err)
+	})
+}
+
+// Close waits until every entry has its answer. Publish returns ErrStreamClosed from then on.
+func (p *Publisher) Close() { p.stream.Close() }
+
+// publishRequest fixes the key and submit_by for all tries.
+func (c *Client) publishRequest(e Entry) *sealanev1.PublishRequest {
+	if e.IdempotencyKey == "" {
+		e.IdempotencyKey = NewKey()
+	}
+	if e.SubmitBy.IsZero() {
+		e.SubmitBy = time.Now().Add(c.submitBy(streamTarget(e.Stream)))
+	}
+	return &sealanev1.PublishRequest{
+		Stream: e.Stream, Payload: e.Payload, ContentType: e.ContentType, IdempotencyKey: e.IdempotencyKey,
+		OrderingKey: e.OrderingKey, EventType: e.EventType, OriginStream: e.OriginStream, Attributes: e.Attributes,
+		SubmitBy: timestamppb.New(e.SubmitBy), Traceparent: e.Traceparent, Tracestate: e.Tracestate,
+	}
+}
+
+func published(resp writeResponse, key string) Published {
+	r, _ := resp.(*sealanev1.PublishResponse)
+	return Published{
+		EntryID: r.GetEntryId(), Position: r.GetPosition(), Deduplicated: r.GetDeduplicated(), IdempotencyKey: key,
+	}
+}

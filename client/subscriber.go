@@ -1,0 +1,179 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// The types of subscription that a client can read.
+const (
+	typeGroup      = "stream"
+	typeEventStore = "event_store"
+)
+
+const (
+	// A subscription that sets no wait is still read with one. It costs no latency, since an entry ends the wait.
+	defaultBlock  = time.Second
+	shortestBlock = 20 * time.Millisecond
+	// readGrace is how long a stop waits for a read, whose response may carry leases that should be given back.
+	readGrace = 500 * time.Millisecond
+	// A lease is renewed when a third of it has passed, which leaves time to find another node.
+	renewalsPerLease = 3
+	shortestLease    = 100 * time.Millisecond
+	shortestRenewal  = 500 * time.Millisecond
+	warnEvery        = 10 * time.Second
+)
+
+// subscriber is what Consume and Follow share: their options, and calls that outlast an outage.
+type subscriber struct {
+	client     *Client
+	name, kind string
+	handler    Handler
+	definition *sealanev1.Subscription
+
+	consumer                     string
+	batch, concurrency, prefetch int
+	remaining                    int64 // handler calls until the limit
+	standby                      bool
+	log                          *slog.Logger
+
+	warned atomic.Int64 // when a failed call was last logged, in Unix nanoseconds
+}
+
+// subscribe checks the options, reads the subscription and calls run, unless ctx ends first.
+func (c *Client) subscribe(
+	ctx context.Context, name, kind string, h Handler, options []ConsumeOption, run func(*subscriber) error,
+) error {
+	if h == nil {
+		return fmt.Errorf("%w: the handler is nil", ErrOptions)
+	}
+	s := &subscriber{
+		client: c, name: name, kind: kind, handler: h, consumer: consumerName(name), concurrency: 1, prefetch: -1,
+		remaining: math.MaxInt64, log: slog.Default(),
+	}
+	for _, option := range options {
+		if err := option(s); err != nil {
+			return fmt.Errorf("%w: %w", ErrOptions, err)
+		}
+	}
+	s.log = s.log.With("subscription", name, "consumer", s.consumer)
+	if err := s.load(ctx); ctx.Err() != nil {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	c.refreshDue() // the other nodes must be known before this one is gone
+	return run(s)
+}
+
+// load reads the definition and takes the defaults from it.
+func (s *subscriber) load(ctx context.Context) error {
+	get := func() error {
+		resp, err := s.client.subscriptions.GetSubscription(ctx, &sealanev1.GetSubscriptionRequest{Name: s.name})
+		s.definition = resp.GetSubscription()
+		return err
+	}
+	var err error
+	if s.client.options.FailFast && s.definition == nil {
+		err = get()
+	} else {
+		err = s.retry(ctx, get)
+	}
+	if err != nil {
+		return err
+	}
+	if kind := s.definition.GetType(); kind != s.kind {
+		return s.wrongType(kind)
+	}
+	if s.batch == 0 {
+		s.batch = max(1, int(s.definition.GetMessagesPerTick()))
+	}
+	if s.prefetch < 0 {
+		s.prefetch = 2 * s.batch
+	}
+	return nil
+}
+
+func (s *subscriber) wrongType(kind string) error {
+	return fmt.Errorf("%w: subscription %s has type %s; Consume reads type %s, and Follow type %s",
+		ErrOptions, s.name, kind, typeGroup, typeEventStore)
+}
+
+// retry repeats a call until it succeeds, fails for good or ctx ends, and returns its last error.
+func (s *subscriber) retry(ctx context.Context, call func() error) error {
+	var p pace
+	for {
+		err := call()
+		if err == nil || s.final(err) || ctx.Err() != nil {
+			return err
+		}
+		s.warn(err)
+		if !p.wait(ctx) {
+			return err
+		}
+	}
+}
+
+// final tells whether waiting cannot cure the error of a call.
+func (s *subscriber) final(err error) bool {
+	e, ok := AsError(err)
+	if !ok || s.client.ctx.Err() != nil || e.Reason == reasonNotOwner || e.Reason == reasonAlreadyOwned {
+		return true
+	}
+	switch e.Code {
+	case codes.InvalidArgument, codes.NotFound, codes.FailedPrecondition, codes.OutOfRange:
+		return true
+	}
+	return e.hopeless()
+}
+
+func (s *subscriber) warn(err error) {
+	now, last := time.Now().UnixNano(), s.warned.Load()
+	if now-last >= int64(warnEvery) && s.warned.CompareAndSwap(last, now) {
+		s.log.Warn("call failed; trying again", "error", err)
+	}
+}
+
+// read reads until it has a response or ctx ends. A call that is under way then has grace to finish.
+func (s *subscriber) read(
+	ctx context.Context, req *sealanev1.ReadRequest, grace time.Duration,
+) (resp *sealanev1.ReadResponse, err error) {
+	req.Name, req.Consumer = s.name, s.consumer
+	call, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(grace, cancel) })()
+	err = s.retry(ctx, func() error {
+		resp, err = s.client.subscriptions.Read(call, req)
+		return err
+	})
+	return resp, err
+}
+
+// blockFor is the timeout_ms of a read.
+func blockFor(configured time.Duration) *uint32 {
+	if configured == 0 {
+		configured = defaultBlock
+	}
+	return proto.Uint32(uint32(max(configured, shortestBlock).Milliseconds()))
+}
+
+// pauseIfEarly prevents a busy loop against a node that answers with nothing at once, as a stopping one does.
+func pauseIfEarly(ctx context.Context, begun time.Time) {
+	if time.Since(begun) < shortestBlock {
+		wait(ctx, shortestBlock)
+	}
+}
+
+// renewalContext bounds one renewal, so that a silent node does not use up the lease.
+func renewalContext(ctx context.Context, lease time.Duration) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(ctx, max(lease/(renewalsPerLease+1), shortestRenewal))
+}

@@ -1,0 +1,134 @@
+package client
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// Submits and publishes share their retries, routing and windows. This file holds all that differs between them.
+
+// writeRequest is a *SubmitRequest or a *PublishRequest.
+type writeRequest interface {
+	proto.Message
+	GetPayload() []byte
+	GetIdempotencyKey() string
+	GetOrderingKey() string
+	GetSubmitBy() *timestamppb.Timestamp
+}
+
+// writeResponse is a *SubmitResponse or a *PublishResponse.
+type writeResponse interface{ GetPosition() string }
+
+// streamTarget keeps what is learned about a stream apart from a destination of the same name.
+func streamTarget(name string) string { return "stream/" + name }
+
+// targetOf is the key under which the shard and the idempotency window of a request's target are remembered.
+func targetOf(req writeRequest) string {
+	if r, ok := req.(*sealanev1.PublishRequest); ok {
+		return streamTarget(r.GetStream())
+	}
+	return req.(*sealanev1.SubmitRequest).GetDestination()
+}
+
+// withSubmitBy returns a copy, because the original may still be on its way.
+func withSubmitBy(req writeRequest, by time.Time) writeRequest {
+	req = proto.CloneOf(req)
+	switch r := req.(type) {
+	case *sealanev1.PublishRequest:
+		r.SubmitBy = timestamppb.New(by)
+	case *sealanev1.SubmitRequest:
+		r.SubmitBy = timestamppb.New(by)
+	}
+	return req
+}
+
+func writeOnce(ctx context.Context, l link, req writeRequest) (writeResponse, error) {
+	if r, ok := req.(*sealanev1.PublishRequest); ok {
+		return sealanev1.NewStreamServiceClient(l).Publish(ctx, r)
+	}
+	return sealanev1.NewDeliveryServiceClient(l).Submit(ctx, req.(*sealanev1.SubmitRequest))
+}
+
+// wire is the streaming call behind a Stream.
+type wire interface {
+	open(context.Context, link) (grpc.ClientStream, error)
+	pack([]*item) any
+	receive(grpc.ClientStream) ([]writeResult, error)
+}
+
+// writeResult is the result of one item of a streaming call: a response or a refusal.
+type writeResult struct {
+	sequence uint64
+	response writeResponse
+	refusal  error
+}
+
+func resultOf[R interface {
+	comparable
+	writeResponse
+}](sequence uint64, response R, refusal error) writeResult {
+	var none R
+	if response != none {
+		return writeResult{sequence: sequence, response: response}
+	}
+	if refusal == nil {
+		refusal = status.Error(codes.Internal, "the node sent an empty result")
+	}
+	return writeResult{sequence: sequence, refusal: refusal}
+}
+
+type submitWire struct{}
+
+func (submitWire) open(ctx context.Context, l link) (grpc.ClientStream, error) {
+	return sealanev1.NewDeliveryServiceClient(l).SubmitStream(ctx)
+}
+
+func (submitWire) pack(items []*item) any {
+	packed := make([]*sealanev1.SubmitStreamItem, len(items))
+	for i, it := range items {
+		packed[i] = &sealanev1.SubmitStreamItem{Sequence: it.number, Message: it.req.(*sealanev1.SubmitRequest)}
+	}
+	return &sealanev1.SubmitStreamRequest{Items: packed}
+}
+
+func (submitWire) receive(rpc grpc.ClientStream) ([]writeResult, error) {
+	var resp sealanev1.SubmitStreamResponse
+	err := rpc.RecvMsg(&resp)
+	results := make([]writeResult, len(resp.GetResults()))
+	for i, r := range resp.GetResults() {
+		results[i] = resultOf(r.GetSequence(), r.GetSubmitted(), status.ErrorProto(r.GetError()))
+	}
+	return results, err
+}
+
+type publishWire struct{}
+
+func (publishWire) open(ctx context.Context, l link) (grpc.ClientStream, error) {
+	return sealanev1.NewStreamServiceClient(l).PublishStream(ctx)
+}
+
+func (publishWire) pack(items []*item) any {
+	packed := make([]*sealanev1.PublishStreamItem, len(items))
+	for i, it := range items {
+		packed[i] = &sealanev1.PublishStreamItem{Sequence: it.number, Entry: it.req.(*sealanev1.PublishRequest)}
+	}
+	return &sealanev1.PublishStreamRequest{Items: packed}
+}
+
+func (publishWire) receive(rpc grpc.ClientStream) ([]writeResult, error) {
+	var resp sealanev1.PublishStreamResponse
+	err := rpc.RecvMsg(&resp)
+	results := make([]writeResult, len(resp.GetResults()))
+	for i, r := range resp.GetResults() {
+		results[i] = resultOf(r.GetSequence(), r.GetPublished(), status.ErrorProto(r.GetError()))
+	}
+	return results, err
+}
