@@ -217,7 +217,7 @@ func TestGuardBehindProxy(t *testing.T) {
 	} {
 		a, list := New(Options{}), strings.Fields(hosts)
 		resolveTo(a, list[1:]...)
-		if err := a.guardProxied(t.Context(), list[0]); (err == nil) != want {
+		if err := a.dialer().GuardProxied(t.Context(), list[0]); (err == nil) != want {
 			t.Errorf("%s: %v", hosts, err)
 		}
 	}

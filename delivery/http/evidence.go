@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/delivery/internal/redact"
 	"github.com/sealane/sealane/policy"
 )
 
@@ -25,9 +26,9 @@ var pickedHeaders = [...]string{"Date", "X-Request-Id", "Request-Id", "X-Correla
 // redact removes the secrets of the connection's current request.
 func (c *conn) redact(text string, limit int, broken bool) string {
 	if c.token != nil {
-		return redact(text, limit, broken, c.secrets.hidden, c.token.hidden)
+		return redact.Text(text, limit, broken, c.secrets.hidden, c.token.hidden)
 	}
-	return redact(text, limit, broken, c.secrets.hidden)
+	return redact.Text(text, limit, broken, c.secrets.hidden)
 }
 
 // picks takes what helps to find the request in the receiver's logs. The date of a 2xx is not worth its storage.

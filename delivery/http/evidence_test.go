@@ -15,6 +15,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/sealane/sealane/delivery/deliverytest"
+	"github.com/sealane/sealane/delivery/internal/redact"
 )
 
 func TestResponseBody(t *testing.T) {
@@ -77,8 +78,8 @@ func TestCompressedBodyIsNotShown(t *testing.T) {
 
 func TestRedactEncodings(t *testing.T) {
 	const secret = `s3/cr+t "<ü>&'=?~~`
-	var p patterns
-	p.add(secret)
+	var p redact.Patterns
+	p.Add(secret)
 	inJSON := func(s string) string { b, _ := json.Marshal(s); return string(b[1 : len(b)-1]) }
 	b64 := base64.RawStdEncoding.EncodeToString([]byte(secret))
 	for _, form := range []string{
@@ -87,18 +88,18 @@ func TestRedactEncodings(t *testing.T) {
 		strings.NewReplacer("/", `\/`, "ü", `\u00FC`).Replace(inJSON(secret)), b64, url.QueryEscape(b64),
 		b64[:9] + "\r\n" + b64[9:], base64.RawURLEncoding.EncodeToString([]byte(secret)),
 	} {
-		if got := redact("%41 "+form+" &lt;", 999, false, p); got != "%41 [redacted] &lt;" {
+		if got := redact.Text("%41 "+form+" &lt;", 999, false, p); got != "%41 [redacted] &lt;" {
 			t.Errorf("%s: %s", form, got)
 		}
 		for n := 1; n < len(form); n++ {
-			if got := redact(form, n, false, p); got != redacted {
+			if got := redact.Text(form, n, false, p); got != "[redacted]" {
 				t.Errorf("%s, limit %d: %s", form, n, got)
 			}
 		}
 	}
 	for _, before := range []string{"", "a", "ab"} {
-		got := redact(base64.RawStdEncoding.EncodeToString([]byte(before+secret+"z")), 999, false, p)
-		if len(strings.Replace(got, redacted, "", 1)) > 6 {
+		got := redact.Text(base64.RawStdEncoding.EncodeToString([]byte(before+secret+"z")), 999, false, p)
+		if len(strings.Replace(got, "[redacted]", "", 1)) > 6 {
 			t.Errorf("inside base64: %s", got)
 		}
 	}
@@ -108,10 +109,10 @@ func FuzzRedact(f *testing.F) {
 	f.Add("a%4", `\ud83d\ude00&#x41;&`, uint16(9), false)
 	f.Add("\x00\\", "\xff%", uint16(3000), true)
 	const secret = "ZQ/hunter2"
-	var p patterns
-	p.add(secret)
+	var p redact.Patterns
+	p.Add(secret)
 	f.Fuzz(func(t *testing.T, before, after string, limit uint16, broken bool) {
-		got := printable(redact(before+secret+after, int(limit), broken, p))
+		got := printable(redact.Text(before+secret+after, int(limit), broken, p))
 		if strings.Count(got, "Z") > strings.Count(before+after, "Z") || !utf8.ValidString(got) || len(got) > maxBodyShown {
 			t.Errorf("%q", got)
 		}

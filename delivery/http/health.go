@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/delivery/internal/egress"
 )
 
 var _ delivery.HealthChecker = (*Target)(nil)
@@ -19,10 +20,10 @@ func (t *Target) CheckHealth(ctx context.Context) error {
 	defer cancel()
 	status, _, err := t.get(ctx, t.spec.HealthURL)
 	if f, ok := errors.AsType[*delivery.ConnectError](err); ok {
-		return during("health check", ClassHealth, f)
+		return egress.During("health check", ClassHealth, f)
 	}
 	if status/100 != 2 {
-		return failure(ClassHealth, fmt.Sprint("health check: status ", status), nil)
+		return egress.Failure(ClassHealth, fmt.Sprint("health check: status ", status), nil)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sealane/sealane/delivery/internal/egress"
 	"github.com/sealane/sealane/policy"
 )
 
@@ -59,7 +60,7 @@ func (a *Adapter) takeRoom(own int) error {
 		return nil
 	}
 	a.open.Add(-1)
-	return shortage(fmt.Sprintf("it has %d of the %d connections of this node, and the rest is in use or kept for others", own, most), nil)
+	return egress.Shortage(fmt.Sprintf("it has %d of the %d connections of this node, and the rest is in use or kept for others", own, most), nil)
 }
 
 // relieve closes the connection that is idle for the longest, whose ever it is, while more than half of what the node may have are open. It is called

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/delivery/internal/egress"
+	"github.com/sealane/sealane/delivery/internal/redact"
 	"golang.org/x/net/http/httpguts"
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
@@ -37,7 +39,7 @@ const (
 type token struct {
 	header  string // the value of Authorization
 	renewAt time.Time
-	hidden  patterns
+	hidden  redact.Patterns
 }
 
 // tokenCache holds the token that all targets with the same settings share.
@@ -112,7 +114,7 @@ func (t *Target) token(ctx context.Context, s *secrets) (*token, error) {
 	case c.turn <- struct{}{}:
 		defer func() { <-c.turn }()
 	case <-ctx.Done():
-		return nil, tokenError(dialError(ctx.Err()))
+		return nil, tokenError(egress.DialError(ctx.Err()))
 	}
 	if have, ok := c.usable(t.a.opt.Now()); ok {
 		return have, nil
@@ -142,14 +144,14 @@ func (t *Target) fetchToken(ctx context.Context, s *secrets) (*token, *delivery.
 		return nil, tokenError(err)
 	}
 	if len(got.AccessToken) > maxTokenBytes || !httpguts.ValidHeaderFieldValue(got.AccessToken) {
-		return nil, failure(ClassToken, "token endpoint: the token does not fit in a header", nil)
+		return nil, egress.Failure(ClassToken, "token endpoint: the token does not fit in a header", nil)
 	}
 	life := defaultTokenLife
 	if !got.Expiry.IsZero() {
 		life = max(time.Until(got.Expiry), time.Second) // the library reads the real clock
 	}
 	fresh := &token{header: "Bearer " + got.AccessToken, renewAt: t.a.opt.Now().Add(life - min(tokenMargin, life/2))}
-	fresh.hidden.add(got.AccessToken)
+	fresh.hidden.Add(got.AccessToken)
 	return fresh, nil
 }
 
@@ -161,7 +163,7 @@ var tokenErrorCodes = []string{
 
 func tokenError(err error) *delivery.ConnectError {
 	if f, ok := errors.AsType[*delivery.ConnectError](err); ok {
-		return during("token endpoint", ClassToken, f)
+		return egress.During("token endpoint", ClassToken, f)
 	}
 	detail := "the response holds no access token"
 	if refused, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
@@ -170,5 +172,5 @@ func tokenError(err error) *delivery.ConnectError {
 			detail += ", " + refused.ErrorCode
 		}
 	}
-	return failure(ClassToken, "token endpoint: "+detail, nil)
+	return egress.Failure(ClassToken, "token endpoint: "+detail, nil)
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/delivery/deliverytest"
+	"github.com/sealane/sealane/delivery/internal/egress"
 	"github.com/sealane/sealane/policy"
 	"golang.org/x/net/http2"
 )
@@ -270,7 +271,7 @@ func TestSpecialPurposeAddresses(t *testing.T) {
 			}
 			for _, wrapper := range wrappers {
 				for _, a := range []netip.Addr{p.Addr(), last} {
-					if new(Options).permitted(netip.MustParseAddr(wrapper+a.String())) != want {
+					if new(egress.Dialer).Permitted(netip.MustParseAddr(wrapper+a.String())) != want {
 						t.Errorf("%s%s: want permitted = %v", wrapper, a, want)
 					}
 				}

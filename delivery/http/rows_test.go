@@ -409,7 +409,7 @@ func TestPermittedAddresses(t *testing.T) {
 	check := func(o Options, list []string, want bool) {
 		t.Helper()
 		for _, s := range list {
-			err := o.control(t.Context(), "tcp", net.JoinHostPort(s, "80"), nil)
+			err := New(o).dialer().Control(t.Context(), "tcp", net.JoinHostPort(s, "80"), nil)
 			if (err == nil) != want {
 				t.Errorf("%+v: %s: %v", o, s, err)
 			}

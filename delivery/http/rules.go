@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/delivery/internal/egress"
 	"github.com/sealane/sealane/policy"
 )
 
@@ -173,7 +174,7 @@ func classifyUnsent(err error, proven bool) delivery.Outcome {
 	switch {
 	case errors.Is(err, context.Canceled):
 		return before(ruleCancelled, ClassCancelled, err.Error())
-	case isTimeout(err):
+	case egress.IsTimeout(err):
 		return before(ruleNotSent, classTimeout, err.Error())
 	case proven:
 		return before(ruleOutlived, classIdleClosed, err.Error())
@@ -213,7 +214,7 @@ func classifyLost(ctx context.Context, err error, informational bool) delivery.O
 	switch cause := ctx.Err(); {
 	case errors.Is(cause, context.Canceled), errors.Is(err, context.Canceled):
 		o.Evidence.ErrorClass = ClassCancelled
-	case cause != nil, isTimeout(err):
+	case cause != nil, egress.IsTimeout(err):
 		o.Evidence.ErrorClass = classTimeout
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE),
 		errors.Is(err, errCutShort), errors.Is(err, net.ErrClosed): // closed here, because its reader found it broken

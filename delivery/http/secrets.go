@@ -3,12 +3,12 @@ package webhook
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/base64"
 	"net/http"
 	"net/url"
 	"time"
 
-	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/delivery/internal/egress"
+	"github.com/sealane/sealane/delivery/internal/redact"
 	"golang.org/x/net/http/httpguts"
 )
 
@@ -23,7 +23,7 @@ type secrets struct {
 	certificates []tls.Certificate     // the client's, if any
 	roots        *x509.CertPool        // the destination's own, or nil
 	widerRoots   func() *x509.CertPool // those and the node's
-	hidden       patterns
+	hidden       redact.Patterns
 }
 
 var noSecrets = &secrets{}
@@ -57,10 +57,10 @@ func (t *Target) resolveHeaders(s *secrets) error {
 			return err
 		}
 		if !httpguts.ValidHeaderFieldValue(value) {
-			return blocked(ClassSecret, "secret ("+h.Value.String()+") has a character that headers may not have")
+			return egress.Blocked(ClassSecret, "secret ("+h.Value.String()+") has a character that headers may not have")
 		}
 		s.headers.Set(h.Name, value)
-		s.hidden.addHeader(value)
+		s.hidden.AddHeader(value)
 	}
 	return nil
 }
@@ -71,33 +71,25 @@ func (t *Target) resolveLogin(s *secrets) (err error) {
 		if err != nil {
 			return err
 		}
-		s.headers.Set("Authorization", basicHeader(b.Username, password))
-		s.hidden.add(password)
-		s.hidden.add(b.Username + ":" + password)
+		s.headers.Set("Authorization", egress.BasicHeader(b.Username, password))
+		s.hidden.Add(password)
+		s.hidden.Add(b.Username + ":" + password)
 	}
 	if o := t.spec.OAuth2; o != nil {
 		s.clientSecret, err = t.secret(o.ClientSecret)
-		s.hidden.add(s.clientSecret)
-		s.hidden.add(url.QueryEscape(s.clientSecret)) // as it stands in the token request's Basic header
+		s.hidden.Add(s.clientSecret)
+		s.hidden.Add(url.QueryEscape(s.clientSecret)) // as it stands in the token request's Basic header
 	}
 	return err
 }
 
-func basicHeader(username, password string) string {
-	return "Basic " + base64.StdEncoding.EncodeToString([]byte(username+":"+password))
-}
-
 func (t *Target) secret(ref SecretRef) (string, error) {
 	if t.a.opt.Secret == nil {
-		return "", blocked(ClassSecret, "secret ("+ref.String()+") cannot be resolved on this node")
+		return "", egress.Blocked(ClassSecret, "secret ("+ref.String()+") cannot be resolved on this node")
 	}
 	value, err := t.a.opt.Secret(ref)
 	if err != nil {
-		return "", blocked(ClassSecret, "secret ("+ref.String()+") is not available")
+		return "", egress.Blocked(ClassSecret, "secret ("+ref.String()+") is not available")
 	}
 	return value, nil
-}
-
-func blocked(class, detail string) *delivery.ConnectError {
-	return &delivery.ConnectError{Class: class, Detail: delivery.Clean(detail), Blocked: true}
 }

@@ -129,7 +129,7 @@ func (h *hand) failed(ctx context.Context, err error, s *sending) delivery.Outco
 	var rejected *delivery.ConnectError
 	if !h.proven && s.heard.Load() == 0 && s.refused.Load() == nil {
 		h.t.answering.Store(false)
-		rejected = h.link.lateRejection()
+		rejected = h.link.LateRejection()
 	}
 	h.broken = true
 	h.close()

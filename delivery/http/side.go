@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/delivery/internal/egress"
 )
 
 // sideTimeout bounds a token request or a health check.
@@ -30,21 +31,21 @@ type sideTransport struct {
 // RoundTrip fails with a *delivery.ConnectError. The connection is closed when the request's context ends.
 func (st *sideTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	ctx := req.Context()
-	l, f := st.t.a.connect(ctx, address(req.URL), st.t.tlsFor(req.URL, st.secrets, st.identify))
+	l, f := st.t.a.dialer().Connect(ctx, egress.HTTPAddress(req.URL), st.t.tlsFor(req.URL, st.secrets, st.identify))
 	if f != nil {
 		return nil, f
 	}
-	context.AfterFunc(ctx, func() { l.raw.Close() })
-	st.remote = l.raw.RemoteAddr().String()
+	context.AfterFunc(ctx, func() { l.Raw.Close() })
+	st.remote = l.Raw.RemoteAddr().String()
 	req = req.Clone(ctx)
 	req.Close = true
 	if _, set := req.Header["User-Agent"]; !set {
 		req.Header.Set("User-Agent", "sealane")
 	}
-	b := &scratch{wire: newWire(l.raw, l.top, false), left: MaxResponseHeader}
+	b := &scratch{wire: newWire(l.Raw, l.Top, false), left: MaxResponseHeader}
 	b.in = bufio.NewReader(b)
 	var resp *http.Response
-	err := req.Write(l.top)
+	err := req.Write(l.Top)
 	if err == nil {
 		resp, err = b.finalHead()
 	}
@@ -56,24 +57,24 @@ func (st *sideTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-func (st *sideTransport) unanswered(ctx context.Context, l *link, err error) *delivery.ConnectError {
+func (st *sideTransport) unanswered(ctx context.Context, l *egress.Link, err error) *delivery.ConnectError {
 	switch cause := ctx.Err(); {
 	case errors.Is(cause, context.Canceled):
-		return failure(ClassCancelled, cause.Error(), cause)
+		return egress.Failure(ClassCancelled, cause.Error(), cause)
 	case cause != nil:
-		return failure(classTimeout, cause.Error(), cause)
+		return egress.Failure(classTimeout, cause.Error(), cause)
 	}
-	if f := l.lateRejection(); f != nil {
+	if f := l.LateRejection(); f != nil {
 		return f
 	}
 	if st.t.spec.sendsSecrets() {
-		return failure(classGarbled, withheld, nil)
+		return egress.Failure(classGarbled, withheld, nil)
 	}
-	return failure(classGarbled, err.Error(), err)
+	return egress.Failure(classGarbled, err.Error(), err)
 }
 
 func (t *Target) sameOrigin(u *url.URL) bool {
-	return u.Scheme == t.url.Scheme && strings.EqualFold(address(u), t.address)
+	return u.Scheme == t.url.Scheme && strings.EqualFold(egress.HTTPAddress(u), t.address)
 }
 
 // get asks for a status. The destination's headers and credentials go only to the origin of its own URL. The request
@@ -81,7 +82,7 @@ func (t *Target) sameOrigin(u *url.URL) bool {
 func (t *Target) get(ctx context.Context, where string) (status int, remote string, err error) {
 	u, errs := checkURL(where)
 	if errs != nil {
-		return 0, "", failure(classBuild, "the URL cannot be used", nil)
+		return 0, "", egress.Failure(classBuild, "the URL cannot be used", nil)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

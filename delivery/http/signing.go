@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/sealane/sealane/delivery/internal/egress"
 )
 
 // SecretTime is how long a resolved secret is used before its reference is read again, so that a rotated secret needs no new version of the
@@ -77,11 +79,11 @@ func (t *Target) resolveSigners(s *secrets) error {
 		}
 		one, err := newSigner(value)
 		if err != nil {
-			return blocked(ClassSecret, "secret ("+ref.String()+") is not a Standard Webhooks secret: "+err.Error())
+			return egress.Blocked(ClassSecret, "secret ("+ref.String()+") is not a Standard Webhooks secret: "+err.Error())
 		}
 		s.signers = append(s.signers, one)
-		s.hidden.add(value)
-		s.hidden.add(string(one.key))
+		s.hidden.Add(value)
+		s.hidden.Add(string(one.key))
 		if warning := SigningSecretWarning(value); warning != "" && t.a.opt.Log != nil && !t.warned.Swap(true) {
 			t.a.opt.Log.Warn("a signing secret "+warning, "namespace", ref.Namespace, "secret", ref.String(), "host", t.url.Host)
 		}

@@ -19,6 +19,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/delivery/internal/egress"
 	"golang.org/x/net/http/httpguts"
 	"golang.org/x/net/idna"
 )
@@ -55,9 +56,6 @@ const (
 	MaxURL = 4096
 	// MaxSecrets is two: the new one and the old one during a rotation.
 	MaxSecrets = 2
-
-	dialTimeout = 10 * time.Second
-	tlsTimeout  = 10 * time.Second
 )
 
 // Header is one fixed header of a destination.
@@ -240,7 +238,7 @@ func (a *Adapter) Open(s Spec) (delivery.Target, error) {
 	if s.MaxConns == 0 {
 		s.MaxConns = a.opt.MaxConns
 	}
-	t := &Target{a: a, spec: s, url: u, address: address(u), fixed: fixed, first: first, common: commonFields(fixed)}
+	t := &Target{a: a, spec: s, url: u, address: egress.HTTPAddress(u), fixed: fixed, first: first, common: commonFields(fixed)}
 	t.pin = pin
 	t.http1Only.Store(s.HTTP1Only)
 	if s.Probe != nil {
@@ -319,17 +317,6 @@ func checkPin(pin string) ([]byte, []error) {
 		return nil, []error{errors.New("tls.pin: must be sha256/ and the base64 of 32 bytes")}
 	}
 	return sum, nil
-}
-
-func address(u *url.URL) string {
-	port := u.Port()
-	if port == "" {
-		port = "80"
-		if u.Scheme == "https" {
-			port = "443"
-		}
-	}
-	return net.JoinHostPort(u.Hostname(), port)
 }
 
 // fixedHeaders refuses what would change how a request is framed, and what the adapter sets itself.

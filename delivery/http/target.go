@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/delivery/internal/egress"
 )
 
 // Target keeps the connections to one URL.
@@ -54,7 +55,7 @@ type conn struct {
 	proven bool      // its peer has answered a request on it
 	order  ring.Ring // its place in the adapter's idleOrder
 
-	link *link
+	link *egress.Link
 	idle idleState
 	// What the current request is sent with, and its response is cleaned of.
 	token   *token
@@ -196,7 +197,7 @@ func (t *Target) takeSlot() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed {
-		return failure(ClassClosed, "the target was closed", nil)
+		return egress.Failure(ClassClosed, "the target was closed", nil)
 	}
 	if t.open >= t.spec.MaxConns && len(t.idle) > 0 {
 		oldest := t.idle[0]
@@ -204,7 +205,7 @@ func (t *Target) takeSlot() error {
 		t.dropLocked(oldest)
 	}
 	if t.open >= t.spec.MaxConns {
-		return shortage(fmt.Sprintf("all %d connections are in use", t.spec.MaxConns), nil)
+		return egress.Shortage(fmt.Sprintf("all %d connections are in use", t.spec.MaxConns), nil)
 	}
 	if err := t.a.takeRoom(t.open - len(t.idle)); err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/delivery/deliverytest"
+	"github.com/sealane/sealane/delivery/internal/egress"
 )
 
 // TestTotalConnections: the targets of one node share a bound, so that many destinations cannot take the files that the node needs. Those at work keep
@@ -92,7 +93,7 @@ func TestHungTargetsLeaveRoom(t *testing.T) {
 func TestNoMoreFiles(t *testing.T) {
 	dial := &net.OpError{Op: "dial", Err: os.NewSyscallError("socket", syscall.EMFILE)}
 	for _, err := range []error{dial, &net.DNSError{UnwrapErr: dial}} {
-		if got := dialError(err); got.Class != ClassFull || !got.Local || got.Blocked {
+		if got := egress.DialError(err); got.Class != ClassFull || !got.Local || got.Blocked {
 			t.Errorf("%v: %+v", err, got)
 		}
 	}

@@ -1,6 +1,11 @@
-package webhook
+package egress
 
-import "net/netip"
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"syscall"
+)
 
 // notPublic are networks that lead somewhere private, nowhere, or to an address hidden inside another, and for which netip has no word.
 // Source: the IANA special-purpose address registries. The whole of 6to4 and Teredo is refused: what they wrap may be
@@ -19,18 +24,18 @@ var (
 	nat64 = netip.MustParsePrefix("64:ff9b::/96")
 )
 
-// permitted is the rule of DESIGN 12 for the address that is really dialled.
-func (o *Options) permitted(a netip.Addr) bool {
+// Permitted is the rule for the address that is really dialled.
+func (d *Dialer) Permitted(a netip.Addr) bool {
 	a = a.Unmap().WithZone("")
 	switch {
 	case a.IsUnspecified() || a.IsMulticast() || !a.IsValid():
 		return false // never a destination, whatever is allowed
-	case o.AllowPrivate:
+	case d.AllowPrivate:
 		return true
 	case a.IsLoopback():
-		return o.AllowLoopback
+		return d.AllowLoopback
 	case nat64.Contains(a):
-		return new(Options).permitted(netip.AddrFrom4([4]byte(a.AsSlice()[12:])))
+		return new(Dialer).Permitted(netip.AddrFrom4([4]byte(a.AsSlice()[12:])))
 	case !a.IsGlobalUnicast() || a.IsPrivate() || a.Is6() && !globalIPv6.Contains(a):
 		return false
 	}
@@ -40,4 +45,16 @@ func (o *Options) permitted(a netip.Addr) bool {
 		}
 	}
 	return true
+}
+
+// Control refuses addresses by what is really dialled, after name resolution.
+func (d *Dialer) Control(_ context.Context, _, address string, _ syscall.RawConn) error {
+	ap, err := netip.ParseAddrPort(address)
+	if err != nil {
+		return fmt.Errorf("%w: %q", errPrivate, address)
+	}
+	if d.Permitted(ap.Addr()) {
+		return nil
+	}
+	return fmt.Errorf("%w: %s", errPrivate, ap.Addr())
 }

@@ -1,10 +1,13 @@
-package webhook
+// Package egress opens every connection to a destination: through the address guard, the egress proxy and TLS.
+package egress
 
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"net"
 	"net/netip"
+	"net/url"
 	"slices"
 	"time"
 
@@ -17,54 +20,68 @@ const (
 	// addressTimeout bounds the try of one address while others wait for their turn.
 	addressTimeout = 3 * time.Second
 	tcpKeepAlive   = 30 * time.Second
+	dialTimeout    = 10 * time.Second
+	tlsTimeout     = 10 * time.Second
 )
 
-// link is an established connection that has carried no request yet.
-type link struct {
-	raw net.Conn // TCP, to the receiver or the proxy
-	top net.Conn // what HTTP is written to
-	h2  bool
-	// unconfirmed: the server asked for a client certificate in TLS 1.3, where its verdict follows the handshake.
-	unconfirmed bool
-	presented   bool          // a client certificate was sent
+// Dialer holds a node's rules for outgoing connections.
+type Dialer struct {
+	AllowPrivate, AllowLoopback bool
+	Proxy                       *url.URL       // nil: destinations are dialled directly
+	Roots                       *x509.CertPool // for an https proxy; nil is the system's
+	Lookup                      func(ctx context.Context, network, host string) ([]netip.Addr, error)
+	// BelowTLS, if set, wraps the TCP connection before TLS is added to it.
+	BelowTLS func(net.Conn) net.Conn
+	// ServerFirst permits a server to speak before the client has.
+	ServerFirst bool
+}
+
+// Link is an established connection that has carried no request yet.
+type Link struct {
+	Raw net.Conn // TCP, to the receiver or the proxy
+	Top net.Conn // what the protocol is written to
+	H2  bool
+	// Unconfirmed: the server asked for a client certificate in TLS 1.3, where its verdict follows the handshake.
+	Unconfirmed bool
+	Presented   bool          // a client certificate was sent
 	handshake   time.Duration // how long TLS took
 }
 
-// connect is the only way out of this package to the network. config is nil for plain HTTP.
-func (a *Adapter) connect(ctx context.Context, hostPort string, config *tls.Config) (*link, *delivery.ConnectError) {
+// Connect opens a connection, with TLS unless config is nil.
+func (d *Dialer) Connect(ctx context.Context, hostPort string, config *tls.Config) (*Link, *delivery.ConnectError) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout+tlsTimeout)
 	defer cancel()
 	host, port, err := net.SplitHostPort(hostPort)
 	if err != nil {
-		return nil, dialError(err)
+		return nil, DialError(err)
 	}
-	if a.opt.Proxy != nil {
-		if err := a.guardProxied(ctx, host); err != nil {
-			return nil, dialError(err)
+	if d.Proxy != nil {
+		if err := d.GuardProxied(ctx, host); err != nil {
+			return nil, DialError(err)
 		}
-		return a.tunnel(ctx, hostPort, config)
+		return d.tunnel(ctx, hostPort, config)
 	}
-	addrs, err := a.addresses(ctx, host)
+	addrs, err := d.addresses(ctx, host)
 	if err != nil {
-		return nil, dialError(err)
+		return nil, DialError(err)
 	}
-	dialer := net.Dialer{Timeout: dialTimeout, KeepAlive: tcpKeepAlive, ControlContext: a.opt.control}
-	return firstLink(ctx, addrs, func(ctx context.Context, addr netip.Addr) (*link, *delivery.ConnectError) {
+	dialer := net.Dialer{Timeout: dialTimeout, KeepAlive: tcpKeepAlive, ControlContext: d.Control}
+	return firstLink(ctx, addrs, func(ctx context.Context, addr netip.Addr) (*Link, *delivery.ConnectError) {
 		raw, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort(addr.String(), port))
 		if err != nil {
-			return nil, dialError(err)
+			return nil, DialError(err)
 		}
-		return secure(ctx, &link{raw: raw, top: raw}, config)
+		return d.Secure(ctx, &Link{Raw: raw, Top: raw}, config)
 	})
 }
 
 // addresses resolves a host to at least one address. The second is of the other IP version where there is one, so
 // that a broken route for one version costs only the head start.
-func (a *Adapter) addresses(ctx context.Context, host string) ([]netip.Addr, error) {
+func (d *Dialer) addresses(ctx context.Context, host string) ([]netip.Addr, error) {
 	if addr, err := netip.ParseAddr(host); err == nil {
 		return []netip.Addr{addr}, nil
 	}
-	addrs, err := a.lookup(ctx, "ip", host)
+	addrs, err := d.Lookup(ctx, "ip", host)
 	if err != nil {
 		return nil, err
 	}
@@ -80,12 +97,12 @@ func (a *Adapter) addresses(ctx context.Context, host string) ([]netip.Addr, err
 // firstLink tries addresses until one gives a link. net.Dialer does so for TCP alone, and would stay with an address
 // whose TLS is broken.
 func firstLink(
-	ctx context.Context, addrs []netip.Addr, try func(context.Context, netip.Addr) (*link, *delivery.ConnectError),
-) (won *link, failed *delivery.ConnectError) {
+	ctx context.Context, addrs []netip.Addr, try func(context.Context, netip.Addr) (*Link, *delivery.ConnectError),
+) (won *Link, failed *delivery.ConnectError) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type result struct {
-		link   *link
+		link   *Link
 		failed *delivery.ConnectError
 	}
 	results, running := make(chan result), 0
@@ -110,7 +127,7 @@ func firstLink(
 			running--
 			switch {
 			case r.link != nil && won != nil:
-				r.link.raw.Close()
+				r.link.Raw.Close()
 			case r.link != nil:
 				won = r.link
 				cancel()

@@ -1,4 +1,5 @@
-package webhook
+// Package redact removes secrets from what a receiver sent back.
+package redact
 
 import (
 	"encoding/base64"
@@ -23,11 +24,11 @@ const (
 	maxEscapeGrowth = 10
 )
 
-// patterns are the texts by which secrets are recognised in a response.
-type patterns []string
+// Patterns are the texts by which secrets are recognised in a response.
+type Patterns []string
 
-// add takes a secret with its encodings.
-func (p *patterns) add(secret string) {
+// Add takes a secret with its encodings.
+func (p *Patterns) Add(secret string) {
 	if secret == "" {
 		return
 	}
@@ -51,27 +52,27 @@ func (p *patterns) add(secret string) {
 	*p = slices.DeleteFunc(slices.Compact(*p), func(s string) bool { return s == "" })
 }
 
-// addHeader takes a header value with what a receiver parses out of it: a token, a password, the value of a cookie.
-func (p *patterns) addHeader(value string) {
+// AddHeader takes a header value with what a receiver parses out of it: a token, a password, the value of a cookie.
+func (p *Patterns) AddHeader(value string) {
 	value = strings.TrimSpace(value)
-	p.add(value)
+	p.Add(value)
 	scheme, credential, _ := strings.Cut(value, " ")
-	p.add(credential)
+	p.Add(credential)
 	if pair, err := base64.StdEncoding.DecodeString(credential); err == nil && strings.EqualFold(scheme, "Basic") {
 		user, password, _ := strings.Cut(string(pair), ":")
-		p.add(password)
+		p.Add(password)
 		value = user // some services put their key there
 	}
 	for part := range strings.FieldsFuncSeq(value, func(r rune) bool { return strings.ContainsRune(` ;,="`, r) }) {
 		if len(part) >= minPartBytes {
-			p.add(part)
+			p.Add(part)
 		}
 	}
 }
 
-// redact returns the first limit bytes of text with secrets replaced, also one that reaches beyond the limit. broken
+// Text returns the first limit bytes of text with secrets replaced, also one that reaches beyond the limit. broken
 // says that text ends early, possibly in the middle of a secret.
-func redact(text string, limit int, broken bool, sets ...patterns) string {
+func Text(text string, limit int, broken bool, sets ...Patterns) string {
 	longest := 0
 	for _, set := range sets {
 		for _, pattern := range set {
@@ -107,7 +108,7 @@ func redact(text string, limit int, broken bool, sets ...patterns) string {
 	}
 }
 
-func (p patterns) find(text string, broken bool, found func(from, to int)) {
+func (p Patterns) find(text string, broken bool, found func(from, to int)) {
 	for _, pattern := range p {
 		for end := 0; ; {
 			i := strings.Index(text[end:], pattern)

@@ -1,9 +1,10 @@
-package webhook
+package egress
 
 import (
 	"bufio"
 	"context"
 	"crypto/tls"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
@@ -20,13 +21,15 @@ import (
 // proxiedLookupTimeout is short because a node behind a proxy may have no DNS that answers.
 const proxiedLookupTimeout = 2 * time.Second
 
-// guardProxied checks what can be checked when the proxy resolves the name: a literal address, and every address that
+const maxProxyResponse = 64 << 10
+
+// GuardProxied checks what can be checked when the proxy resolves the name: a literal address, and every address that
 // this node finds for a name. A name that does not resolve here is left to the proxy.
-func (a *Adapter) guardProxied(ctx context.Context, host string) error {
+func (d *Dialer) GuardProxied(ctx context.Context, host string) error {
 	if _, err := netip.ParseAddr(host); err != nil {
 		name := strings.ToLower(strings.TrimSuffix(host, "."))
 		switch last := name[strings.LastIndexByte(name, '.')+1:]; {
-		case a.opt.AllowPrivate:
+		case d.AllowPrivate:
 			return nil
 		case last == "localhost":
 			host = "127.0.0.1"
@@ -37,9 +40,9 @@ func (a *Adapter) guardProxied(ctx context.Context, host string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, proxiedLookupTimeout)
 	defer cancel()
-	addrs, _ := a.addresses(ctx, host)
+	addrs, _ := d.addresses(ctx, host)
 	for _, addr := range addrs {
-		if !a.opt.permitted(addr) {
+		if !d.Permitted(addr) {
 			return fmt.Errorf("%w: %s", errPrivate, addr)
 		}
 	}
@@ -48,50 +51,74 @@ func (a *Adapter) guardProxied(ctx context.Context, host string) error {
 
 // tunnel connects through the proxy, whose own address the operator chose and the guard does not check. Plain HTTP is
 // tunnelled too: a proxy that relays requests may repeat one, or answer in the receiver's place.
-func (a *Adapter) tunnel(ctx context.Context, hostPort string, config *tls.Config) (*link, *delivery.ConnectError) {
+func (d *Dialer) tunnel(ctx context.Context, hostPort string, config *tls.Config) (*Link, *delivery.ConnectError) {
 	const step = "egress proxy"
-	proxy := a.opt.Proxy
-	raw, err := (&net.Dialer{Timeout: dialTimeout, KeepAlive: tcpKeepAlive}).DialContext(ctx, "tcp", address(proxy))
+	proxy := d.Proxy
+	raw, err := (&net.Dialer{Timeout: dialTimeout, KeepAlive: tcpKeepAlive}).DialContext(ctx, "tcp", HTTPAddress(proxy))
 	if err != nil {
-		return nil, during(step, ClassProxy, dialError(err))
+		return nil, During(step, ClassProxy, DialError(err))
 	}
-	l, f := secure(ctx, &link{raw: raw, top: raw}, a.baseTLS(proxy))
+	var proxyTLS *tls.Config
+	if proxy.Scheme == "https" {
+		proxyTLS = &tls.Config{MinVersion: tls.VersionTLS12, ServerName: proxy.Hostname(), RootCAs: d.Roots}
+	}
+	l, f := d.Secure(ctx, &Link{Raw: raw, Top: raw}, proxyTLS)
 	if f != nil {
-		return nil, during(step, ClassProxy, f)
+		return nil, During(step, ClassProxy, f)
 	}
 	stop := context.AfterFunc(ctx, func() { raw.Close() })
-	err = requestTunnel(l.top, hostPort, proxy.User)
+	err = d.requestTunnel(l, hostPort, proxy.User)
 	if !stop() {
 		err = ctx.Err()
 	}
 	if err != nil {
 		raw.Close()
-		return nil, during(step, ClassProxy, dialError(err))
+		return nil, During(step, ClassProxy, DialError(err))
 	}
-	return secure(ctx, &link{raw: raw, top: l.top}, config)
+	return d.Secure(ctx, &Link{Raw: raw, Top: l.Top}, config)
 }
 
 // requestTunnel quotes nothing of the response but its status: tenants see the error, and the credentials are the node's.
-func requestTunnel(c net.Conn, hostPort string, user *url.Userinfo) error {
+func (d *Dialer) requestTunnel(l *Link, hostPort string, user *url.Userinfo) error {
 	req := &http.Request{
 		Method: http.MethodConnect, URL: &url.URL{Opaque: hostPort}, Host: hostPort,
 		Header: http.Header{"User-Agent": {"sealane"}},
 	}
 	if user != nil {
 		password, _ := user.Password()
-		req.Header.Set("Proxy-Authorization", basicHeader(user.Username(), password))
+		req.Header.Set("Proxy-Authorization", BasicHeader(user.Username(), password))
 	}
-	if err := req.Write(c); err != nil {
+	if err := req.Write(l.Top); err != nil {
 		return err
 	}
-	in := bufio.NewReader(io.LimitReader(c, MaxResponseHeader))
+	in := bufio.NewReader(io.LimitReader(l.Top, maxProxyResponse))
 	switch resp, err := http.ReadResponse(in, req); {
 	case err != nil:
 		return errors.New("no HTTP response to CONNECT")
 	case resp.StatusCode/100 != 2:
 		return fmt.Errorf("CONNECT got status %d %s", resp.StatusCode, http.StatusText(resp.StatusCode))
+	case in.Buffered() > 0 && d.ServerFirst:
+		early, _ := in.Peek(in.Buffered())
+		l.Top = Unread(l.Top, early)
 	case in.Buffered() > 0:
 		return errors.New("the tunnel carried data before any request")
 	}
 	return nil
+}
+
+// HTTPAddress returns the host and port of an http or https URL.
+func HTTPAddress(u *url.URL) string {
+	port := u.Port()
+	if port == "" {
+		port = "80"
+		if u.Scheme == "https" {
+			port = "443"
+		}
+	}
+	return net.JoinHostPort(u.Hostname(), port)
+}
+
+// BasicHeader returns the value of a header for Basic authentication.
+func BasicHeader(username, password string) string {
+	return "Basic " + base64.StdEncoding.EncodeToString([]byte(username+":"+password))
 }

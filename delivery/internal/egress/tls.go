@@ -1,0 +1,130 @@
+package egress
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/sealane/sealane/delivery"
+)
+
+// Bounds of the wait for a TLS 1.3 server's verdict on the client certificate.
+const (
+	minVerdictWait = 50 * time.Millisecond
+	maxVerdictWait = time.Second
+)
+
+// Secure adds a layer of TLS to l unless config is nil. It closes l on failure.
+func (d *Dialer) Secure(ctx context.Context, l *Link, config *tls.Config) (*Link, *delivery.ConnectError) {
+	if config == nil {
+		return l, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, tlsTimeout)
+	defer cancel()
+	asked := false
+	config = config.Clone()
+	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		if asked, l.Presented = true, len(config.Certificates) > 0; l.Presented {
+			return &config.Certificates[0], nil
+		}
+		return &tls.Certificate{}, nil
+	}
+	if l.Top == l.Raw && d.BelowTLS != nil {
+		l.Top = d.BelowTLS(l.Raw)
+	}
+	c, began := tls.Client(l.Top, config), time.Now()
+	if err := c.HandshakeContext(ctx); err != nil {
+		l.Raw.Close()
+		if asked && certificateAlert(err) {
+			return nil, l.rejection(err)
+		}
+		return nil, tlsError(err)
+	}
+	state := c.ConnectionState()
+	l.Top, l.H2, l.handshake = c, state.NegotiatedProtocol == "h2", time.Since(began)
+	l.Unconfirmed = asked && state.Version >= tls.VersionTLS13
+	return l, nil
+}
+
+// certificateAlerts can only end a handshake (RFC 8446, section 6.2): handshake_failure, the five about a certificate,
+// unknown_ca, access_denied, decrypt_error and certificate_required. A server that sends one has read no request.
+var certificateAlerts = []uint64{40, 42, 43, 44, 45, 46, 48, 49, 51, 116}
+
+func certificateAlert(err error) bool {
+	op, ok := errors.AsType[*net.OpError](err)
+	if !ok || op.Op != "remote error" {
+		return false
+	}
+	code := reflect.ValueOf(op.Err) // crypto/tls does not export the type of a received alert
+	return code.Kind() == reflect.Uint8 && slices.Contains(certificateAlerts, code.Uint())
+}
+
+func (l *Link) rejection(err error) *delivery.ConnectError {
+	cause := "the server requires a client certificate (tls.client_cert): "
+	if l.Presented {
+		cause = "the server did not accept the client certificate: "
+	}
+	return Failure(ClassClientCert, cause+err.Error(), err)
+}
+
+// readByte waits at most so long for one byte.
+func (l *Link) readByte(wait time.Duration) ([]byte, error) {
+	_ = l.Raw.SetReadDeadline(time.Now().Add(wait)) // on a closed connection the read fails too
+	p := make([]byte, 1)
+	n, err := l.Top.Read(p)
+	_ = l.Raw.SetReadDeadline(time.Time{})
+	return p[:n], err
+}
+
+// AwaitVerdict gives the server about two round trips to reject the client certificate before a message is admitted.
+// Some servers close without an alert, which proves nothing once a request has been written.
+func (l *Link) AwaitVerdict() *delivery.ConnectError {
+	early, err := l.readByte(min(minVerdictWait+2*l.handshake, maxVerdictWait))
+	switch {
+	case err != nil && !IsTimeout(err):
+		return l.rejection(err)
+	case len(early) > 0 && !l.H2:
+		return Failure(ClassDial, "the server sent data before any request", nil)
+	case len(early) > 0:
+		l.Top = &prefixedConn{l.Top, early}
+	}
+	return nil
+}
+
+// LateRejection is for a connection whose first request has failed. It returns nil unless an alert proves that the
+// server never finished the handshake. crypto/tls gives the alert to every read after it.
+func (l *Link) LateRejection() *delivery.ConnectError {
+	if !l.Unconfirmed {
+		return nil
+	}
+	below := *l
+	if p, ok := l.Top.(*prefixedConn); ok {
+		below.Top = p.Conn // the prefix belongs to HTTP/2's reader
+	}
+	if _, err := below.readByte(minVerdictWait); certificateAlert(err) {
+		return l.rejection(err)
+	}
+	return nil
+}
+
+// Unread returns a connection that yields the bytes before what c has to read.
+func Unread(c net.Conn, read []byte) net.Conn { return &prefixedConn{c, read} }
+
+// prefixedConn gives back bytes that were read ahead.
+type prefixedConn struct {
+	net.Conn
+	prefix []byte
+}
+
+func (c *prefixedConn) Read(p []byte) (int, error) {
+	if len(c.prefix) == 0 {
+		return c.Conn.Read(p)
+	}
+	n := copy(p, c.prefix)
+	c.prefix = c.prefix[n:]
+	return n, nil
+}
