@@ -24,3 +24,34 @@ type ProbeResult struct {
 	RemoteAddr string
 	At         time.Time // when the answer was known
 }
+
+// ResourceConn is a Conn to a resource that can be replaced and searched, such as a topic. Its methods do no I/O, and
+// return UTF-8 of at most MaxDetailBytes, or "" if they have nothing to say.
+type ResourceConn interface {
+	// Identity changes when the resource is deleted and created again.
+	Identity() string
+	// Checkpoint says where to look for the request if its response is lost. It is recorded before Send is called.
+	Checkpoint(r *Request) string
+}
+
+// AttemptProber is a Target that can find out what became of particular attempts. It takes the place of Prober.
+type AttemptProber interface {
+	// Probes says how much the answers prove; false where the target cannot be asked.
+	Probes() (policy.Probe, bool)
+	// ProbeAttempts reports ABSENT only if that holds for all the attempts. It returns soon after ctx ends.
+	ProbeAttempts(ctx context.Context, messageID string, generation uint32, attempts []UnknownAttempt) Finding
+}
+
+// UnknownAttempt is an attempt whose outcome is UNKNOWN.
+type UnknownAttempt struct {
+	Number     uint32
+	Checkpoint string
+	ErrorClass string // of its outcome
+}
+
+// Finding is what an AttemptProber learned.
+type Finding struct {
+	ProbeResult
+	Attempt uint32      // the one that was found; 0 if the receiver cannot tell
+	Details []Attribute // where it was found
+}

@@ -1,0 +1,61 @@
+// Package endpoint holds what the Kafka, NATS, Redis and gRPC adapters are configured with alike: a node's rules for
+// connections, TLS settings and secrets.
+package endpoint
+
+import (
+	"cmp"
+	"net/url"
+	"strconv"
+	"sync/atomic"
+
+	"github.com/sealane/sealane/policy"
+)
+
+// DefaultMaxConns bounds the connections of a Network that names no bound.
+const DefaultMaxConns = 2048
+
+// Network is a node's rules for outgoing connections. Its targets share one bound. Do not change it once it is in use.
+type Network struct {
+	// AllowPrivate permits private, loopback and link-local addresses; AllowLoopback only loopback.
+	AllowPrivate, AllowLoopback bool
+	// Proxy is an http or https URL. Every connection is then a CONNECT tunnel through it.
+	Proxy *url.URL
+	// MaxConns bounds the TCP connections of all targets together; 0 is DefaultMaxConns.
+	MaxConns int
+
+	open atomic.Int64
+}
+
+// Reserve counts one more connection for a target that has own already, unless what is left is needed for others.
+func (n *Network) Reserve(own int) bool {
+	most := cmp.Or(n.MaxConns, DefaultMaxConns)
+	if before := int(n.open.Add(1)) - 1; before < most && policy.HasRoom(most, before, own) {
+		return true
+	}
+	n.Release()
+	return false
+}
+
+// Release undoes Reserve.
+func (n *Network) Release() { n.open.Add(-1) }
+
+// Secret is read anew whenever a target connects. The zero value is no secret.
+type Secret struct {
+	// Name is shown if the secret is missing or unusable. The error of Read is not: it could hold the value.
+	Name string
+	Read func() (string, error)
+}
+
+// TLS turns TLS on. All secrets are PEM.
+type TLS struct {
+	CA                    Secret // replaces the system's roots
+	ClientCert, ClientKey Secret
+}
+
+// IDHeader is the header, or Redis field, that holds a delivery's ID.
+const IDHeader = "sealane-id"
+
+// ID is the same in every attempt of a message's generation.
+func ID(messageID string, generation uint32) string {
+	return messageID + "-" + strconv.FormatUint(uint64(generation), 10)
+}

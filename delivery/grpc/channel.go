@@ -1,0 +1,135 @@
+package grpc
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"math"
+	"net"
+	"strings"
+	"sync/atomic"
+
+	"golang.org/x/net/http/httpguts"
+	"golang.org/x/net/http2"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/status"
+
+	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/delivery/internal/egress"
+	"github.com/sealane/sealane/delivery/internal/session"
+)
+
+const maxHeaderBytes = 64 << 10
+
+// channel is a session.
+type channel struct {
+	*Spec
+	client *grpc.ClientConn
+	remote string
+}
+
+func (s *Spec) open(ctx context.Context, l *session.Link) (session.Session, error) {
+	token, err := l.Secret(s.Token)
+	if err != nil {
+		return nil, err
+	}
+	if !httpguts.ValidHeaderFieldValue(token) {
+		return nil, session.Blocked(egress.ClassSecret, "%s has a character that headers may not have", s.Token.Name)
+	}
+	security := insecure.NewCredentials()
+	if l.TLS != nil {
+		l.TLS.NextProtos, security = []string{"h2"}, secured{security}
+	}
+	socket, err := l.Dial(ctx, s.Address)
+	if err != nil {
+		return nil, err
+	}
+	settings := &settingsConn{Conn: socket}
+	dial := session.Once(settings)
+	client, err := grpc.NewClient("passthrough:///"+s.Address,
+		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return dial() }),
+		grpc.WithTransportCredentials(security), grpc.WithPerRPCCredentials(newGate(token)), grpc.WithStatsHandler(observer{}),
+		grpc.WithDisableRetry(), grpc.WithDisableServiceConfig(), grpc.WithNoProxy(), grpc.WithIdleTimeout(0),
+		grpc.WithUserAgent("sealane"), grpc.WithMaxHeaderListSize(maxHeaderBytes))
+	if err != nil {
+		return nil, err
+	}
+	l.OnClose(func() { go client.Close() })
+	c := &channel{Spec: s, client: client, remote: socket.RemoteAddr().String()}
+	if err := c.Verify(ctx); err != nil {
+		return nil, err
+	}
+	l.Capacity = int(settings.maxStreams.Load())
+	go func() {
+		client.WaitForStateChange(context.Background(), connectivity.Ready) // closing the client is a change too
+		l.Invalidate()
+	}()
+	return c, nil
+}
+
+// Verify asks the health service about the method's service, or else the server. A server without one counts as healthy.
+func (c *channel) Verify(ctx context.Context) error {
+	service, _, _ := strings.Cut(strings.TrimPrefix(c.Method, "/"), "/")
+	health := grpc_health_v1.NewHealthClient(c.client)
+	resp, err := health.Check(ctx, &grpc_health_v1.HealthCheckRequest{Service: service})
+	if status.Code(err) == codes.NotFound {
+		resp, err = health.Check(ctx, &grpc_health_v1.HealthCheckRequest{})
+	}
+	switch status.Code(err) {
+	case codes.OK:
+		if resp.GetStatus() != grpc_health_v1.HealthCheckResponse_SERVING {
+			return egress.Failure(egress.ClassHealth, "the health service says "+resp.GetStatus().String(), nil)
+		}
+	case codes.Unimplemented, codes.NotFound, codes.PermissionDenied:
+	case codes.Unauthenticated:
+		return session.Blocked(session.ClassAuth, "%v", err)
+	default:
+		return err
+	}
+	return nil
+}
+
+// Identity is empty: a gRPC service has none beyond its TLS name.
+func (*channel) Identity() string { return "" }
+
+// Checkpoint is empty: the status method needs only the ID.
+func (*channel) Checkpoint(*delivery.Request) string { return "" }
+
+// secured tells the library that its connection has TLS already, so that requests get the scheme https.
+type secured struct {
+	credentials.TransportCredentials
+}
+
+func (secured) Info() credentials.ProtocolInfo {
+	return credentials.ProtocolInfo{SecurityProtocol: "tls"}
+}
+
+func (s secured) Clone() credentials.TransportCredentials { return s }
+
+// settingsConn notes the server's limit of concurrent streams, which the library keeps to itself. A call over that limit
+// would wait in the library after it has passed the gate.
+type settingsConn struct {
+	net.Conn
+	in         io.Reader
+	maxStreams atomic.Int32
+}
+
+func (c *settingsConn) Read(p []byte) (int, error) {
+	if c.in == nil {
+		var first bytes.Buffer
+		framer := http2.NewFramer(nil, io.TeeReader(c.Conn, &first))
+		framer.SetMaxReadFrameSize(16 << 10)
+		frame, _ := framer.ReadFrame() // the library meets the same error
+		if settings, ok := frame.(*http2.SettingsFrame); ok {
+			limit, _ := settings.Value(http2.SettingMaxConcurrentStreams)
+			c.maxStreams.Store(int32(min(limit, math.MaxInt32)))
+		}
+		c.in = io.MultiReader(&first, c.Conn)
+	}
+	return c.in.Read(p)
+}

@@ -1,0 +1,63 @@
+package grpc
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/genproto/googleapis/rpc/code"
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"github.com/sealane/sealane/delivery/internal/session"
+	"github.com/sealane/sealane/policy"
+)
+
+// maxPushback bounds the pause that a server can ask for.
+const maxPushback = 24 * time.Hour
+
+func classOf(c codes.Code) string { return "GRPC_" + cmp.Or(code.Code_name[int32(c)], "UNKNOWN") }
+
+func unknown(s *status.Status) session.Verdict {
+	return session.Verdict{Row: session.Unknown("GRPC_G10"), Class: classOf(s.Code()), Status: int(s.Code()), Detail: s.Message()}
+}
+
+// verdictOf reads a status other than OK that the server sent.
+func (s *Spec) verdictOf(st *status.Status, trailer metadata.MD) session.Verdict {
+	v := unknown(st)
+	switch st.Code() {
+	case codes.InvalidArgument, codes.OutOfRange:
+		v.Row = session.Refused("GRPC_G3", policy.MessagePermanent)
+	case codes.NotFound, codes.FailedPrecondition:
+		v.Row = session.Refused("GRPC_G4", policy.MessagePermanent)
+	case codes.AlreadyExists:
+		if v.Row = session.Refused("GRPC_G5", policy.MessagePermanent); s.AlreadyExistsIsDelivered {
+			v.Row, v.Class = session.Published("GRPC_G5"), ""
+		}
+	case codes.Aborted:
+		v.Row = session.Refused("GRPC_G6", policy.MessageRetriable)
+	case codes.Unauthenticated, codes.PermissionDenied:
+		v.Row = session.Refused("GRPC_G7", policy.LaneUnavailable)
+	case codes.Unimplemented:
+		v.Row = session.Refused("GRPC_G8", policy.LaneUnavailable)
+	case codes.ResourceExhausted:
+		if wait, ok := pushback(st, trailer); ok {
+			v.Row, v.RetryAfter = session.Refused("GRPC_G9", policy.LaneThrottled), min(max(wait, 0), maxPushback)
+		}
+	}
+	return v
+}
+
+// pushback returns the delay after which the server asks for the call to be repeated.
+func pushback(st *status.Status, trailer metadata.MD) (time.Duration, bool) {
+	for _, detail := range st.Details() {
+		if info, ok := detail.(*errdetails.RetryInfo); ok {
+			return info.GetRetryDelay().AsDuration(), true
+		}
+	}
+	millis, err := strconv.ParseUint(strings.Join(trailer.Get("grpc-retry-pushback-ms"), ","), 10, 32)
+	return time.Duration(millis) * time.Millisecond, err == nil
+}

@@ -1,0 +1,139 @@
+package session
+
+import (
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/policy"
+)
+
+// Row is a row of a driver's outcome table.
+type Row struct {
+	Rule        string
+	SideEffect  policy.SideEffect
+	Disposition policy.Disposition
+}
+
+// Published returns the row of an acknowledgement.
+func Published(rule string) Row { return Row{rule, policy.Published, policy.OK} }
+
+// Refused returns the row of a request that certainly had no effect.
+func Refused(rule string, d policy.Disposition) Row { return Row{rule, policy.NotPublished, d} }
+
+// Unknown returns the row of a request that may have had an effect.
+func Unknown(rule string) Row { return Row{rule, policy.Unknown, policy.LaneUnavailable} }
+
+// Verdict is a driver's reading of one attempt.
+type Verdict struct {
+	Row
+	Class, Detail string
+	Status        int
+	Details       []delivery.Attribute
+	RetryAfter    time.Duration // with LaneThrottled
+	// Shared marks one event, such as a broken connection, that fails all attempts in flight. It ends the session, and
+	// counts against the circuit once.
+	Shared bool
+}
+
+// Attempt is one request on its way through a driver. Its methods may be called from any goroutine.
+type Attempt struct {
+	delivery.Request
+	link *Link
+	gate delivery.Gate
+	done chan struct{}
+
+	mu      sync.Mutex
+	settled bool
+	outcome delivery.Outcome
+}
+
+// Begin asks the gate. The driver must write the request right after it, or not at all if it returns false.
+func (a *Attempt) Begin(remote string) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.settled {
+		return false
+	}
+	if a.link.invalid.Load() {
+		a.unsent(ClassLost, "the connection was no longer usable")
+		return false
+	}
+	if err := a.gate(); err != nil {
+		a.unsent("SEND_GATE", err.Error())
+		return false
+	}
+	a.outcome.Evidence = delivery.Evidence{RemoteAddr: remote, BytesWritten: int64(a.Size()), FirstByteAt: time.Now()}
+	return true
+}
+
+// Settle decides the outcome, unless it is decided.
+func (a *Attempt) Settle(v Verdict) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.settle(v)
+}
+
+// Lost settles an attempt whose connection has failed.
+func (a *Attempt) Lost(err error) { a.abandon(ClassLost, err) }
+
+// RefuseOver settles an attempt that has not begun, and returns true, if size is over the server's limit.
+func (a *Attempt) RefuseOver(rule string, size, limit int, setting string) bool {
+	if size > limit {
+		a.Settle(Verdict{
+			Row: Refused(rule, policy.MessagePermanent), Class: ClassTooLarge,
+			Detail: fmt.Sprintf("the message has %d bytes and %s is %d", size, setting, limit),
+		})
+	}
+	return size > limit
+}
+
+func (a *Attempt) abandon(class string, err error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.settled {
+		return
+	}
+	a.link.Invalidate()
+	if !a.begun() {
+		a.unsent(class, err.Error())
+		return
+	}
+	a.settle(Verdict{Row: Unknown(a.link.target.cfg.RuleLost), Class: class, Detail: err.Error(), Shared: class == ClassLost})
+}
+
+func (a *Attempt) begun() bool { return !a.outcome.Evidence.FirstByteAt.IsZero() }
+
+func (a *Attempt) unsent(class, detail string) {
+	a.settle(Verdict{Row: Refused(a.link.target.cfg.RuleUnsent, policy.Fenced), Class: class, Detail: detail})
+}
+
+func (a *Attempt) settle(v Verdict) {
+	if a.settled {
+		return
+	}
+	a.settled = true
+	if v.Shared || v.SideEffect == policy.NotPublished && v.Disposition == policy.LaneUnavailable {
+		a.link.Invalidate() // connecting again reads the secrets and checks the resource, without spending attempts
+	}
+	if v.Shared && a.link.blamed.Swap(true) {
+		v.Disposition = policy.Fenced
+	}
+	o, e := &a.outcome, &a.outcome.Evidence
+	o.SideEffect, o.Disposition = v.SideEffect, v.Disposition
+	o.RetryAfter, o.HasRetryAfter = v.RetryAfter, v.Disposition == policy.LaneThrottled
+	e.Rule, e.ErrorClass, e.Detail = v.Rule, v.Class, a.link.clean(v.Detail)
+	e.Status, e.Headers, e.At = v.Status, v.Details, time.Now()
+	switch {
+	case !a.begun():
+		o.SideEffect, e.Statement = policy.NotPublished, delivery.StatementBefore
+	case v.SideEffect == policy.Published:
+		e.Statement, e.WroteRequest = delivery.StatementAccepted, true
+	case v.SideEffect == policy.NotPublished:
+		e.Statement = delivery.StatementReceiver
+	default:
+		e.Statement = delivery.StatementNone
+	}
+	close(a.done)
+}

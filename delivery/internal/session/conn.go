@@ -1,0 +1,51 @@
+package session
+
+import (
+	"context"
+
+	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/policy"
+)
+
+// conn is one attempt's share of a session.
+type conn struct {
+	link            *Link
+	spent, released bool
+}
+
+func (c *conn) Identity() string { return c.link.identity }
+
+// Checkpoint ties the driver's position to the resource, so that nobody searches its successor.
+func (c *conn) Checkpoint(r *delivery.Request) string {
+	if at := c.link.session.Checkpoint(r); at != "" {
+		return c.link.scope + at
+	}
+	return ""
+}
+
+func (c *conn) Send(ctx context.Context, r *delivery.Request, gate delivery.Gate) delivery.Outcome {
+	a := &Attempt{Request: *r, link: c.link, gate: gate, done: make(chan struct{})}
+	switch {
+	case c.spent:
+		a.Settle(Verdict{Row: Refused(c.link.target.cfg.RuleUnsent, policy.AdapterBug), Class: "CONNECTION_SPENT"})
+	case ctx.Err() != nil:
+		a.unsent(ClassTimeout, ctx.Err().Error())
+	default:
+		c.link.session.Start(ctx, a)
+	}
+	c.spent = true
+	select {
+	case <-a.done:
+	case <-ctx.Done():
+		a.abandon(ClassTimeout, ctx.Err())
+	}
+	return a.outcome
+}
+
+func (c *conn) Release() {
+	if !c.released {
+		c.spent, c.released = true, true
+		c.link.claims.Add(-1)
+		c.link.target.release(c.link)
+	}
+}

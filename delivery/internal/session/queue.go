@@ -1,0 +1,61 @@
+package session
+
+import (
+	"runtime"
+	"slices"
+	"sync"
+)
+
+// BatchBytes is the usual bound of a batch. A larger request goes alone.
+const BatchBytes = 256 << 10
+
+// Queue gathers the attempts that arrive while a connection is busy. They wait before their gates, and never for a timer.
+type Queue struct {
+	// Flush sends a batch. One call runs at a time.
+	Flush func([]*Attempt)
+	// Fits reports whether an attempt may be part of a batch of this size; nil: up to BatchBytes.
+	Fits func(a *Attempt, bytes int) bool
+
+	mu      sync.Mutex
+	waiting []*Attempt
+	running bool
+}
+
+// Add does not block.
+func (q *Queue) Add(a *Attempt) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.waiting = append(q.waiting, a)
+	if !q.running {
+		q.running = true
+		go q.run()
+	}
+}
+
+func (q *Queue) run() {
+	runtime.Gosched() // admissions come in groups, whose other senders are about to run
+	for batch := q.next(); len(batch) > 0; batch = q.next() {
+		q.Flush(batch)
+	}
+}
+
+func (q *Queue) next() []*Attempt {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	n := 0
+	for bytes := 0; n < len(q.waiting); n++ {
+		a := q.waiting[n]
+		if bytes += a.Size(); bytes > BatchBytes || q.Fits != nil && !q.Fits(a, bytes) {
+			n = max(n, 1)
+			break
+		}
+	}
+	batch := slices.Clone(q.waiting[:n])
+	q.waiting, q.running = slices.Delete(q.waiting, 0, n), n > 0
+	return batch
+}
+
+// BeginAll calls Begin for each attempt and returns those that may be written.
+func BeginAll(batch []*Attempt, remote string) []*Attempt {
+	return slices.DeleteFunc(batch, func(a *Attempt) bool { return !a.Begin(remote) })
+}

@@ -1,0 +1,206 @@
+package session
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/delivery/internal/egress"
+)
+
+const (
+	// A session that is in use is verified in the background every verifyEvery, and is not handed out after trustFor.
+	verifyEvery   = time.Second
+	trustFor      = 3 * time.Second
+	verifyTimeout = 10 * time.Second
+	// lifetime is how long a session is handed out, so that changed names and rotated secrets take effect.
+	lifetime = 10 * time.Minute
+)
+
+// Target implements delivery.Target and delivery.AttemptProber.
+type Target struct {
+	cfg     Config
+	turn    chan struct{} // held while a session is opened or verified
+	sockets atomic.Int64
+
+	mu      sync.Mutex
+	current *Link
+	links   int // the current one, and earlier ones that are still in use
+	closed  bool
+}
+
+// New prepares a target without any I/O.
+func New(cfg Config) *Target { return &Target{cfg: cfg, turn: make(chan struct{}, 1)} }
+
+// TryConn shares the current session if it was verified recently.
+func (t *Target) TryConn() (delivery.Conn, bool) {
+	l, age := t.acquire()
+	if l == nil {
+		return nil, false
+	}
+	if age >= trustFor {
+		t.release(l)
+		return nil, false
+	}
+	if age >= verifyEvery {
+		t.verifySoon()
+	}
+	return t.claim(l)
+}
+
+// Connect verifies the current session, or opens another.
+func (t *Target) Connect(ctx context.Context) (delivery.Conn, error) {
+	l, f := t.ready(ctx, 0)
+	if f != nil {
+		return nil, f
+	}
+	if c, ok := t.claim(l); ok {
+		return c, nil
+	}
+	return nil, egress.Shortage(fmt.Sprintf("the server takes %d requests at a time", l.Capacity), nil)
+}
+
+// ready acquires a session that was verified at most maxAge before the call.
+func (t *Target) ready(ctx context.Context, maxAge time.Duration) (*Link, *delivery.ConnectError) {
+	called := time.Now()
+	select {
+	case t.turn <- struct{}{}:
+		defer func() { <-t.turn }()
+	case <-ctx.Done():
+		return nil, egress.DialError(ctx.Err())
+	}
+	if l, age := t.acquire(); l != nil {
+		if age <= maxAge+time.Since(called) || t.verify(ctx, l) {
+			return l, nil
+		}
+		t.release(l)
+	}
+	return t.open(ctx) // which reports what is wrong, if it lasts
+}
+
+func (t *Target) verifySoon() {
+	select {
+	case t.turn <- struct{}{}:
+	default:
+		return
+	}
+	go func() {
+		defer func() { <-t.turn }()
+		ctx, cancel := context.WithTimeout(context.Background(), verifyTimeout)
+		defer cancel()
+		if l, _ := t.acquire(); l != nil {
+			t.verify(ctx, l)
+			t.release(l)
+		}
+	}()
+}
+
+func (t *Target) verify(ctx context.Context, l *Link) bool {
+	if _, err := await(ctx, func() (any, error) { return nil, l.session.Verify(ctx) }); err != nil {
+		l.Invalidate()
+		return false
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	l.verified = time.Now()
+	return true
+}
+
+func (t *Target) open(ctx context.Context) (*Link, *delivery.ConnectError) {
+	n := t.cfg.Network
+	l := &Link{target: t, users: 1, dialer: egress.Dialer{
+		AllowPrivate: n.AllowPrivate, AllowLoopback: n.AllowLoopback, Proxy: n.Proxy,
+		Lookup: net.DefaultResolver.LookupNetIP, ServerFirst: true,
+	}}
+	err := l.loadTLS(t.cfg.TLS)
+	if err == nil {
+		l.session, err = await(ctx, func() (Session, error) { return t.cfg.Open(ctx, l) })
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.closed {
+		err = egress.Failure(egress.ClassClosed, "the target is closed", nil)
+	}
+	if err != nil {
+		l.close()
+		return nil, l.failure(err)
+	}
+	t.retire()
+	l.opened, l.verified = time.Now(), time.Now()
+	l.identity = delivery.Clean(l.session.Identity())
+	l.scope = Digest(l.identity) + " "
+	t.current = l
+	t.links++
+	return l, nil
+}
+
+// acquire returns the current session, if it is usable, and the time since it was verified.
+func (t *Target) acquire() (*Link, time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	l := t.current
+	if l == nil || l.invalid.Load() || time.Since(l.opened) >= lifetime {
+		t.retire()
+		return nil, 0
+	}
+	l.users++
+	return l, time.Since(l.verified)
+}
+
+func (t *Target) release(l *Link) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if l == t.current && l.invalid.Load() {
+		t.current = nil
+	}
+	l.users--
+	t.closeIfUnused(l)
+}
+
+// retire stops handing out the current session. The mutex is held.
+func (t *Target) retire() {
+	if l := t.current; l != nil {
+		t.current = nil
+		t.closeIfUnused(l)
+	}
+}
+
+func (t *Target) closeIfUnused(l *Link) {
+	if l.users == 0 && l != t.current {
+		t.links--
+		l.close()
+	}
+}
+
+// claim turns an acquired session into a connection in hand, or releases it if the server would queue the request.
+func (t *Target) claim(l *Link) (delivery.Conn, bool) {
+	if n := l.claims.Add(1); l.Capacity > 0 && n > int64(l.Capacity) {
+		l.claims.Add(-1)
+		t.release(l)
+		return nil, false
+	}
+	return &conn{link: l}, true
+}
+
+// Close ends the session once nobody uses it.
+func (t *Target) Close() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.closed = true
+	t.retire()
+}
+
+// Stats counts sessions.
+func (t *Target) Stats() delivery.Stats {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := delivery.Stats{Open: t.links}
+	if t.current != nil && t.current.claims.Load() == 0 {
+		s.Idle = 1
+	}
+	return s
+}

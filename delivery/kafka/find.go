@@ -1,0 +1,123 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/delivery/endpoint"
+	"github.com/sealane/sealane/delivery/internal/session"
+	"github.com/sealane/sealane/policy"
+)
+
+// One probe reads at most scanFetches pages of pageBytes for an attempt. The next one continues there.
+const (
+	pageBytes   = 1 << 20
+	scanFetches = 32
+)
+
+// checkpointFormat is the partition, an offset that it had reached before the send, and the leader's epoch.
+const checkpointFormat = "%d %d %d"
+
+// cursor is how far a partition has been searched.
+type cursor struct {
+	next int64
+	gaps bool // retention or compaction had removed some of the offsets before next
+}
+
+func (s *topic) Checkpoint(r *delivery.Request) string {
+	p := s.partitionOf(r)
+	return fmt.Sprintf(checkpointFormat, p, s.ends[p].Load(), s.partitions[p].epoch)
+}
+
+func (s *topic) Find(ctx context.Context, id string, attempts []delivery.UnknownAttempt) (delivery.Finding, error) {
+	result := session.Absent()
+	for _, a := range attempts {
+		f, err := s.search(ctx, id, a)
+		if err != nil || f.Answer == policy.ProbeFound {
+			return f, err
+		}
+		if f.Answer != policy.ProbeAbsent {
+			result = f
+		}
+	}
+	return result, nil
+}
+
+func (s *topic) search(ctx context.Context, id string, a delivery.UnknownAttempt) (delivery.Finding, error) {
+	var partition, epoch int32
+	var start int64
+	if _, err := fmt.Sscanf(a.Checkpoint, checkpointFormat, &partition, &start, &epoch); err != nil || !s.has(partition) {
+		return session.Inconclusive(session.ClassChanged, "the attempt names no partition of this topic"), nil
+	}
+	if err := s.readEnds(ctx, s.leaderOf(partition).conn, partition); err != nil {
+		return delivery.Finding{}, err
+	}
+	end, key := s.ends[partition].Load(), id+" "+a.Checkpoint
+	at := s.cursors.Take(key, cursor{next: start})
+	for n := 0; n < scanFetches && at.next < end && ctx.Err() == nil; n++ {
+		records, next, err := s.fetch(ctx, partition, at.next)
+		if err != nil {
+			s.cursors.Put(key, at)
+			return delivery.Finding{}, err
+		}
+		for _, r := range records {
+			if header(r, endpoint.IDHeader) == id {
+				return session.Found(header(r, session.AttemptHeader), position(partition, r.Offset)), nil
+			}
+		}
+		at = cursor{next, at.gaps || next-at.next != int64(len(records))}
+	}
+	// A request without a response may still be on its way. One that a deposed leader has answered is over, and its
+	// record is in the successor's log or nowhere.
+	if a.ErrorClass == classNotLeader && s.partitions[partition].epoch > epoch && start <= end && at.next >= end && !at.gaps {
+		return session.Absent(), nil
+	}
+	s.cursors.Put(key, at)
+	return session.Inconclusive("NOT_SEEN", fmt.Sprintf("not in partition %d from offset %d up to %d; the log ends at %d",
+		partition, start, at.next, end)), nil
+}
+
+func header(r *kgo.Record, name string) string {
+	for _, h := range r.Headers {
+		if h.Key == name {
+			return string(h.Value)
+		}
+	}
+	return ""
+}
+
+// fetch reads one page, and returns the offset after it.
+func (s *topic) fetch(ctx context.Context, partition int32, offset int64) ([]*kgo.Record, int64, error) {
+	c, from := s.leaderOf(partition).conn, kmsg.NewFetchRequestTopicPartition()
+	from.Partition, from.CurrentLeaderEpoch = partition, s.partitions[partition].epoch
+	from.FetchOffset, from.PartitionMaxBytes = offset, pageBytes
+	req := kmsg.NewPtrFetchRequest()
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: s.Topic, TopicID: s.id, Partitions: []kmsg.FetchRequestTopicPartition{from}}}
+	resp, err := req.RequestWith(ctx, c)
+	if err != nil {
+		return nil, 0, err
+	}
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return nil, 0, cmp.Or(kerr.ErrorForCode(resp.ErrorCode), session.ErrResponse)
+	}
+	raw := &resp.Topics[0].Partitions[0]
+	if raw.ErrorCode == kerr.OffsetOutOfRange.Code {
+		first, err := s.listOffsets(ctx, c, earliest, partition)
+		if err != nil || first[0].Offset <= offset {
+			return nil, 0, cmp.Or(err, error(kerr.OffsetOutOfRange))
+		}
+		return nil, first[0].Offset, nil
+	}
+	options := kgo.ProcessFetchPartitionOpts{KeepControlRecords: true, Offset: offset, Topic: s.Topic, Partition: partition}
+	page, next := kgo.ProcessFetchPartition(options, raw, &pageDecompressor{}, nil)
+	if next > offset {
+		return page.Records, next, nil // an error further on comes again with the next page
+	}
+	return nil, offset, page.Err
+}

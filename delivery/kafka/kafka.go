@@ -1,0 +1,54 @@
+// Package kafka delivers to a Kafka topic, and finds a record whose acknowledgement was lost by reading its partition.
+//
+// It uses franz-go's protocol, SASL and partitioning packages on connections of its own. The franz-go client queues,
+// redials and waits out quotas after it has taken a request, all of which would happen beyond the send gate.
+package kafka
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/delivery/endpoint"
+	"github.com/sealane/sealane/delivery/internal/session"
+	"github.com/sealane/sealane/policy"
+)
+
+// Kind is the adapter's name in destinations.
+const Kind = "kafka"
+
+// SASL mechanisms.
+const (
+	Plain       = "PLAIN"
+	ScramSHA256 = "SCRAM-SHA-256"
+	ScramSHA512 = "SCRAM-SHA-512"
+)
+
+// Spec describes a target.
+type Spec struct {
+	Brokers []string // seeds, each host:port
+	Topic   string
+	Timeout time.Duration // how long a leader may wait for its replicas
+	TLS     *endpoint.TLS
+
+	Mechanism string // empty: no SASL
+	Username  string
+	Password  endpoint.Secret
+}
+
+// target is what outlasts a session.
+type target struct {
+	Spec
+	batchBytes atomic.Int64 // lowered when the topic refuses a batch as too large
+	cursors    session.Cursors[cursor]
+}
+
+// Open prepares a target without any I/O.
+func Open(n *endpoint.Network, s Spec) delivery.Target {
+	t := &target{Spec: s}
+	t.batchBytes.Store(session.BatchBytes)
+	return session.New(session.Config{
+		Network: n, TLS: s.TLS, Resource: Kind + " " + s.Topic, Open: t.open,
+		Probe: &policy.Probe{Fences: true}, RuleUnsent: "KAFKA_KA9", RuleLost: "KAFKA_KA8",
+	})
+}

@@ -1,0 +1,143 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"hash/crc32"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/delivery/internal/session"
+	"github.com/sealane/sealane/policy"
+)
+
+// byKey hashes as the Java client does. It has no state for records with a key.
+var byKey = kgo.StickyKeyPartitioner(nil).ForTopic("")
+
+// partitionOf is the same for every attempt, so that the checkpoint can name it.
+func (s *topic) partitionOf(r *delivery.Request) int32 {
+	return int32(byKey.Partition(&kgo.Record{Key: []byte(cmp.Or(r.OrderingKey, r.MessageID))}, len(s.partitions)))
+}
+
+func (s *topic) Start(_ context.Context, a *session.Attempt) {
+	s.leaderOf(s.partitionOf(&a.Request)).queue.Add(a)
+}
+
+// fits lets only first attempts share a batch. A broker refuses a batch as a whole, and the retries tell whose fault it was.
+func (t *target) fits(a *session.Attempt, bytes int) bool {
+	return a.Attempt == 1 && int64(bytes) <= t.batchBytes.Load()
+}
+
+func (s *topic) produce(c *conn, batch []*session.Attempt) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	groups := map[int32][]*session.Attempt{}
+	for _, a := range session.BeginAll(batch, c.remote) {
+		p := s.partitionOf(&a.Request)
+		groups[p] = append(groups[p], a)
+	}
+	if len(groups) == 0 {
+		return
+	}
+	topic := kmsg.ProduceRequestTopic{Topic: s.Topic, TopicID: s.id}
+	for p, group := range groups {
+		topic.Partitions = append(topic.Partitions, kmsg.ProduceRequestTopicPartition{Partition: p, Records: encode(group)})
+	}
+	const allReplicas = -1
+	resp, err := c.exchange(&kmsg.ProduceRequest{
+		Acks: allReplicas, TimeoutMillis: int32(s.Timeout.Milliseconds()), Topics: []kmsg.ProduceRequestTopic{topic},
+	})
+	if err == nil {
+		for _, t := range resp.(*kmsg.ProduceResponse).Topics {
+			for _, p := range t.Partitions {
+				if group := groups[p.Partition]; group != nil {
+					s.settle(group, &p)
+					delete(groups, p.Partition)
+				}
+			}
+		}
+	}
+	for _, group := range groups {
+		for _, a := range group {
+			a.Lost(cmp.Or(err, session.ErrResponse))
+		}
+	}
+}
+
+func (s *topic) settle(group []*session.Attempt, p *kmsg.ProduceResponseTopicPartition) {
+	if p.ErrorCode == 0 {
+		s.reached(p.Partition, p.BaseOffset+int64(len(group)))
+		for i, a := range group {
+			a.Settle(session.Verdict{Row: session.Published("KAFKA_KA1"), Details: position(p.Partition, p.BaseOffset+int64(i))})
+		}
+		return
+	}
+	v := verdictOf(p.ErrorCode)
+	if p.ErrorMessage != nil {
+		v.Detail = *p.ErrorMessage
+	}
+	if v.Disposition == policy.MessagePermanent && len(group) > 1 {
+		v.Row = session.Refused("KAFKA_KA2", policy.Fenced)
+		if p.ErrorCode == kerr.MessageTooLarge.Code || p.ErrorCode == kerr.RecordListTooLarge.Code {
+			size := 0
+			for _, a := range group {
+				size += a.Size()
+			}
+			s.batchBytes.Store(min(s.batchBytes.Load(), int64(size/2)))
+		}
+	}
+	for _, a := range group {
+		a.Settle(v)
+	}
+}
+
+func position(partition int32, offset int64) []delivery.Attribute {
+	return []delivery.Attribute{
+		{Name: "partition", Value: strconv.Itoa(int(partition))}, {Name: "offset", Value: strconv.FormatInt(offset, 10)},
+	}
+}
+
+// Offsets in a record batch: the end of its length, which counts what follows, and of its CRC, which covers what follows.
+const (
+	lengthEnd = 12
+	crcEnd    = 21
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// encode makes an uncompressed batch. It has no producer ID: that guards only against a client's own retries.
+func encode(group []*session.Attempt) []byte {
+	now := time.Now().UnixMilli()
+	header := kmsg.RecordBatch{
+		PartitionLeaderEpoch: -1, Magic: 2, LastOffsetDelta: int32(len(group) - 1), FirstTimestamp: now, MaxTimestamp: now,
+		ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1, NumRecords: int32(len(group)),
+	}
+	out := header.AppendTo(make([]byte, 0, min(len(group)*(group[0].Size()+128), session.BatchBytes)))
+	var record kmsg.Record
+	var scratch []byte
+	for i, a := range group {
+		record = kmsg.Record{OffsetDelta: int32(i), Value: a.Payload, Headers: record.Headers[:0]}
+		if record.Value == nil {
+			record.Value = []byte{} // a null value would delete the key from a compacted topic
+		}
+		for name, value := range a.Fields {
+			if name == session.OrderingKeyHeader {
+				record.Key = []byte(value)
+			} else {
+				record.Headers = append(record.Headers, kmsg.Header{Key: name, Value: []byte(value)})
+			}
+		}
+		scratch = record.AppendTo(scratch[:0])
+		body := scratch[1:] // after the length, which was left zero
+		out = append(binary.AppendVarint(out, int64(len(body))), body...)
+	}
+	binary.BigEndian.PutUint32(out[lengthEnd-4:], uint32(len(out)-lengthEnd))
+	binary.BigEndian.PutUint32(out[crcEnd-4:], crc32.Checksum(out[crcEnd:], castagnoli))
+	return out
+}

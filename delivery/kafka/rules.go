@@ -1,0 +1,34 @@
+package kafka
+
+import (
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/sealane/sealane/delivery/internal/session"
+	"github.com/sealane/sealane/policy"
+)
+
+// classNotLeader is stored with attempts and read by later probes, so it must not follow the library's name for the code.
+const classNotLeader = "NOT_LEADER_OR_FOLLOWER"
+
+// verdictOf reads the error code of a produce response.
+func verdictOf(code int16) session.Verdict {
+	err := kerr.TypedErrorForCode(code)
+	v := session.Verdict{Class: err.Message, Detail: err.Description, Status: int(max(code, 0))}
+	switch err {
+	case kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.InvalidRecord, kerr.PolicyViolation:
+		v.Row = session.Refused("KAFKA_KA3", policy.MessagePermanent)
+	case kerr.CorruptMessage:
+		v.Row = session.Refused("KAFKA_KA4", policy.MessageRetriable)
+	case kerr.LeaderNotAvailable, kerr.FencedLeaderEpoch, kerr.NotEnoughReplicas, kerr.UnknownTopicOrPartition,
+		kerr.UnknownTopicID, kerr.InvalidTopicException, kerr.TopicAuthorizationFailed, kerr.ClusterAuthorizationFailed,
+		kerr.SaslAuthenticationFailed, kerr.ThrottlingQuotaExceeded, kerr.UnsupportedVersion,
+		kerr.InvalidTimestamp: // which is the node's, not the message's
+		v.Row = session.Refused("KAFKA_KA6", policy.LaneUnavailable)
+	case kerr.NotLeaderForPartition:
+		// A leader also says this when it is deposed after the append, while it waits for its replicas.
+		v.Row, v.Class, v.Shared = session.Unknown("KAFKA_KA7"), classNotLeader, true
+	default:
+		v.Row = session.Unknown("KAFKA_KA5")
+	}
+	return v
+}

@@ -1,0 +1,60 @@
+package kafka
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"github.com/sealane/sealane/delivery/internal/egress"
+	"github.com/sealane/sealane/delivery/internal/session"
+)
+
+// mechanism returns nil for a target without SASL.
+func (t *target) mechanism(l *session.Link) (sasl.Mechanism, error) {
+	password, err := l.Secret(t.Password)
+	switch t.Mechanism {
+	case "":
+		return nil, nil
+	case Plain:
+		return plain.Auth{User: t.Username, Pass: password}.AsMechanism(), err
+	case ScramSHA256:
+		return scram.Auth{User: t.Username, Pass: password}.AsSha256Mechanism(), err
+	case ScramSHA512:
+		return scram.Auth{User: t.Username, Pass: password}.AsSha512Mechanism(), err
+	}
+	return nil, session.Blocked(session.ClassAuth, "the SASL mechanism %q is not supported", t.Mechanism)
+}
+
+func (c *conn) authenticate(ctx context.Context, m sasl.Mechanism, address string) error {
+	offer, err := (&kmsg.SASLHandshakeRequest{Mechanism: m.Name()}).RequestWith(ctx, c)
+	if err != nil {
+		return err
+	}
+	if offer.ErrorCode != 0 {
+		return session.Blocked(session.ClassAuth, "the broker does not offer %s, only %q", m.Name(), offer.SupportedMechanisms)
+	}
+	conversation, message, err := m.Authenticate(ctx, address)
+	for done := false; err == nil && !done; {
+		var resp *kmsg.SASLAuthenticateResponse
+		if resp, err = (&kmsg.SASLAuthenticateRequest{SASLAuthBytes: message}).RequestWith(ctx, c); err != nil {
+			// Some brokers refuse a password by closing the connection, but so does one that stops.
+			return egress.Failure(session.ClassAuth, "the connection ended during SASL authentication", err)
+		}
+		if resp.SessionLifetimeMillis > 0 {
+			c.renewAt = time.Now().Add(time.Duration(min(resp.SessionLifetimeMillis, math.MaxInt32)) * time.Millisecond / 2)
+		}
+		if err = kerr.ErrorForCode(resp.ErrorCode); err == nil {
+			done, message, err = conversation.Challenge(resp.SASLAuthBytes)
+		}
+	}
+	if err != nil {
+		return session.Blocked(session.ClassAuth, "%v", err)
+	}
+	return nil
+}

@@ -1,0 +1,207 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/delivery/internal/egress"
+	"github.com/sealane/sealane/delivery/internal/session"
+)
+
+// maxLeaders bounds the connections of one session.
+const maxLeaders = 128
+
+var errMoved = errors.New("the topic or its leaders have changed")
+
+// layout is what the metadata says about the topic. A session ends when it changes.
+type layout struct {
+	cluster    string
+	id         [16]byte // zero before Kafka 2.8
+	partitions []leadership
+}
+
+type leadership struct {
+	address string
+	epoch   int32
+}
+
+// topic is a session: a connection to the leader of each partition.
+type topic struct {
+	*target
+	layout
+	link    *session.Link
+	leaders map[string]*leader // by address
+	ends    []atomic.Int64     // by partition: an offset that the log has reached
+}
+
+type leader struct {
+	*conn
+	partitions []int32
+	queue      session.Queue
+}
+
+func (t *target) open(ctx context.Context, l *session.Link) (session.Session, error) {
+	found, err := session.FirstOf(ctx, t.Brokers, func(ctx context.Context, address string) (layout, error) {
+		seed, err := t.dial(ctx, l, address)
+		if err != nil {
+			return layout{}, err
+		}
+		defer seed.Close()
+		return t.describe(ctx, seed)
+	})
+	if err != nil {
+		return nil, err
+	}
+	s := &topic{
+		target: t, layout: found, link: l, leaders: map[string]*leader{}, ends: make([]atomic.Int64, len(found.partitions)),
+	}
+	for i, p := range s.partitions {
+		b := cmp.Or(s.leaders[p.address], &leader{})
+		s.leaders[p.address], b.partitions = b, append(b.partitions, int32(i))
+	}
+	if len(s.leaders) > maxLeaders {
+		return nil, session.Blocked(session.ClassResource, "the topic has %d leaders, the limit is %d", len(s.leaders), maxLeaders)
+	}
+	return s, s.eachLeader(func(address string, b *leader) (err error) {
+		if b.conn, err = t.dial(ctx, l, address); err != nil {
+			return err
+		}
+		context.AfterFunc(b.ended, l.Invalidate)
+		b.queue.Fits, b.queue.Flush = t.fits, func(batch []*session.Attempt) { s.produce(b.conn, batch) }
+		return s.readEnds(ctx, b.conn, b.partitions...)
+	})
+}
+
+func (s *topic) eachLeader(fn func(address string, b *leader) error) error {
+	var all errgroup.Group
+	all.SetLimit(16)
+	for address, b := range s.leaders {
+		all.Go(func() error { return fn(address, b) })
+	}
+	return all.Wait()
+}
+
+func (t *target) describe(ctx context.Context, c *conn) (layout, error) {
+	req := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &t.Topic}}}
+	resp, err := req.RequestWith(ctx, c)
+	if err != nil {
+		return layout{}, fmt.Errorf("no metadata; check kafka.sasl: %w", err)
+	}
+	return layoutOf(t.Topic, resp)
+}
+
+func layoutOf(name string, resp *kmsg.MetadataResponse) (layout, error) {
+	if len(resp.Topics) != 1 {
+		return layout{}, session.ErrResponse
+	}
+	topic := resp.Topics[0]
+	switch err := kerr.ErrorForCode(topic.ErrorCode); {
+	case err == kerr.TopicAuthorizationFailed:
+		return layout{}, session.Blocked(session.ClassAuth, "%v", err)
+	case err == kerr.UnknownTopicOrPartition:
+		return layout{}, session.Blocked(session.ClassResource, "topic %s does not exist", name)
+	case err != nil || len(topic.Partitions) == 0:
+		return layout{}, cmp.Or(err, session.ErrResponse)
+	}
+	addresses := map[int32]string{}
+	for _, b := range resp.Brokers {
+		addresses[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+	}
+	out := layout{id: topic.TopicID}
+	if resp.ClusterID != nil {
+		out.cluster = delivery.CleanTo(*resp.ClusterID, 64)
+	}
+	slices.SortFunc(topic.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int {
+		return cmp.Compare(a.Partition, b.Partition)
+	})
+	for i, p := range topic.Partitions {
+		if int(p.Partition) != i || addresses[p.Leader] == "" {
+			return layout{}, egress.Failure(session.ClassResource, fmt.Sprintf("partition %d has no leader", i), nil)
+		}
+		out.partitions = append(out.partitions, leadership{addresses[p.Leader], p.LeaderEpoch})
+	}
+	return out, nil
+}
+
+// readEnds asks a leader for its high watermarks. A new leader refuses until all that it inherited is below them.
+func (s *topic) readEnds(ctx context.Context, c *conn, partitions ...int32) error {
+	ends, err := s.listOffsets(ctx, c, latest, partitions...)
+	for _, p := range ends {
+		s.reached(p.Partition, p.Offset)
+	}
+	return err
+}
+
+// The timestamps that stand for the ends of a log.
+const (
+	latest   = -1
+	earliest = -2
+)
+
+func (s *topic) listOffsets(
+	ctx context.Context, c *conn, which int64, partitions ...int32,
+) ([]kmsg.ListOffsetsResponseTopicPartition, error) {
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: s.Topic}}
+	for _, p := range partitions {
+		req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.ListOffsetsRequestTopicPartition{
+			Partition: p, CurrentLeaderEpoch: s.partitions[p].epoch, Timestamp: which,
+		})
+	}
+	resp, err := req.RequestWith(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != len(partitions) {
+		return nil, session.ErrResponse
+	}
+	for _, p := range resp.Topics[0].Partitions {
+		if err := kerr.ErrorForCode(p.ErrorCode); err != nil || !s.has(p.Partition) {
+			return nil, fmt.Errorf("partition %d: %w", p.Partition, cmp.Or(err, session.ErrResponse))
+		}
+	}
+	return resp.Topics[0].Partitions, nil
+}
+
+func (s *topic) has(partition int32) bool {
+	return partition >= 0 && int(partition) < len(s.partitions)
+}
+
+func (s *topic) reached(partition int32, offset int64) {
+	end := &s.ends[partition]
+	for old := end.Load(); old < offset && !end.CompareAndSwap(old, offset); {
+		old = end.Load()
+	}
+}
+
+func (s *topic) leaderOf(partition int32) *leader { return s.leaders[s.partitions[partition].address] }
+
+func (s *topic) Identity() string {
+	return "cluster " + s.cluster + " topic " + base64.RawURLEncoding.EncodeToString(s.id[:])
+}
+
+func (s *topic) Verify(ctx context.Context) error {
+	now, err := s.describe(ctx, s.leaderOf(0).conn)
+	if err != nil || now.cluster != s.cluster || now.id != s.id || !slices.Equal(now.partitions, s.partitions) {
+		return cmp.Or(err, errMoved)
+	}
+	return s.eachLeader(func(_ string, b *leader) error {
+		if !b.renewAt.IsZero() && time.Now().After(b.renewAt) {
+			return errors.New("the SASL session is about to expire")
+		}
+		return s.readEnds(ctx, b.conn, b.partitions...)
+	})
+}

@@ -1,0 +1,61 @@
+package nats
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/delivery/endpoint"
+	"github.com/sealane/sealane/delivery/internal/session"
+	"github.com/sealane/sealane/policy"
+)
+
+// A lookup reads one message per request, and a resend waits for it. The next lookup continues where this one stops.
+const (
+	scanMessages = 512
+	scanTime     = time.Second
+)
+
+func (s *stream) Checkpoint(*delivery.Request) string { return strconv.FormatUint(s.last.Load(), 10) }
+
+func (s *stream) Find(ctx context.Context, id string, attempts []delivery.UnknownAttempt) (delivery.Finding, error) {
+	// A later attempt was sent later, so the last one's message may be far from the first one's checkpoint.
+	for _, a := range slices.Backward(attempts) {
+		if f, err := s.search(ctx, id, a.Checkpoint); err != nil || f.Answer == policy.ProbeFound {
+			return f, err
+		}
+	}
+	return session.Inconclusive("NOT_SEEN", "not found so far after sequence "+attempts[0].Checkpoint), nil
+}
+
+func (s *stream) search(ctx context.Context, id, checkpoint string) (none delivery.Finding, _ error) {
+	start, err := strconv.ParseUint(checkpoint, 10, 64)
+	if err != nil {
+		return none, err
+	}
+	key := id + " " + checkpoint
+	last := s.cursors.Take(key, start)
+	defer func() { s.cursors.Put(key, last) }()
+	for n, began := 0, time.Now(); n < scanMessages && time.Since(began) < scanTime; n++ {
+		body, _ := json.Marshal(map[string]any{"seq": last + 1, "next_by_subj": s.Subject}) // a number and a string
+		resp, err := s.call(ctx, "MSG.GET", body)
+		if errors.Is(err, jetstream.ErrMsgNotFound) {
+			break
+		}
+		if err != nil {
+			return none, err
+		}
+		if h, _ := nats.DecodeHeadersMsg(resp.Message.Hdrs); h.Get(endpoint.IDHeader) == id {
+			return session.Found(h.Get(session.AttemptHeader), position(resp.Message.Seq)), nil
+		}
+		last = resp.Message.Seq
+	}
+	return none, nil
+}

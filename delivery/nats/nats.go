@@ -1,0 +1,44 @@
+// Package nats delivers to a NATS JetStream stream. Every attempt of a generation has the same Nats-Msg-Id, so the
+// stream drops a resend inside its duplicate window. A message whose acknowledgement was lost is also looked up.
+package nats
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/delivery/endpoint"
+	"github.com/sealane/sealane/delivery/internal/session"
+	"github.com/sealane/sealane/policy"
+)
+
+// Kind is the adapter's name in destinations.
+const Kind = "nats"
+
+// Spec describes a target.
+type Spec struct {
+	Servers         []string // of one cluster, each host:port
+	Subject, Stream string
+	// DedupWindow is what the destination's resends rely on. A stream with a shorter duplicate window is refused.
+	DedupWindow time.Duration
+	TLS         *endpoint.TLS // nil: only if the server requires it
+
+	Username        string
+	Password, Token endpoint.Secret
+	Credentials     endpoint.Secret // the contents of a .creds file, or an NKey seed
+}
+
+// target is what outlasts a session.
+type target struct {
+	Spec
+	cursors session.Cursors[uint64]
+}
+
+// Open prepares a target without any I/O.
+func Open(n *endpoint.Network, s Spec) delivery.Target {
+	t := &target{Spec: s}
+	return session.New(session.Config{
+		Network: n, TLS: cmp.Or(s.TLS, &endpoint.TLS{}), Resource: Kind + " " + s.Stream + " " + s.Subject, Open: t.open,
+		Probe: &policy.Probe{}, RuleUnsent: "NATS_J11", RuleLost: "NATS_J10",
+	})
+}

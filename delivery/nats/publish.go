@@ -1,0 +1,104 @@
+package nats
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strconv"
+	"strings"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/sealane/sealane/delivery/internal/session"
+	"github.com/sealane/sealane/policy"
+)
+
+func (s *stream) Start(_ context.Context, a *session.Attempt) { s.queue.Add(a) }
+
+// publish does not wait for acknowledgements. While the socket is full it blocks, and the rest stay before their gates.
+func (s *stream) publish(batch []*session.Attempt) {
+	for _, a := range batch {
+		m := &nats.Msg{Data: a.Payload, Header: nats.Header{
+			jetstream.MsgIDHeader: {a.ID()}, jetstream.ExpectedStreamHeader: {s.Stream},
+		}}
+		for name, value := range a.Fields {
+			m.Header.Add(name, value)
+		}
+		if a.RefuseOver("NATS_J4", m.Size(), int(s.conn.MaxPayload()), "max_payload") || !a.Begin(s.remote) {
+			continue
+		}
+		s.mu.Lock()
+		s.sent++
+		m.Subject, m.Reply = s.Subject, s.inbox+strconv.FormatUint(s.sent, 36)
+		s.pending[m.Reply] = a
+		s.mu.Unlock()
+		if err := s.conn.PublishMsg(m); err != nil {
+			a.Lost(err)
+		}
+	}
+}
+
+func (s *stream) acknowledged(m *nats.Msg) {
+	v, sequence, ok := verdictOf(m, s.Stream)
+	if !ok {
+		return // from another subscriber of the subject
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a := s.pending[m.Subject]
+	if a == nil {
+		return
+	}
+	delete(s.pending, m.Subject)
+	if sequence > 0 {
+		if sequence <= s.acked {
+			s.link.Invalidate() // sequences start over in a stream that was created again
+		}
+		s.acked = sequence
+		s.last.Store(sequence)
+	}
+	a.Settle(v)
+	s.settleDenied()
+}
+
+// failed takes errors that the server reports without naming a request.
+func (s *stream) failed(_ *nats.Conn, _ *nats.Subscription, err error) {
+	if !errors.Is(err, nats.ErrPermissionViolation) {
+		return
+	}
+	s.link.Invalidate()
+	if !strings.HasSuffix(err.Error(), "Publish to "+strconv.Quote(s.Subject)) {
+		s.forbid(err)
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.denied++
+	s.settleDenied()
+}
+
+// settleDenied waits until there are as many denials as unanswered messages. Only then is it known which were denied.
+func (s *stream) settleDenied() {
+	if s.denied != len(s.pending) {
+		return
+	}
+	for _, a := range s.pending {
+		a.Settle(session.Verdict{
+			Row: session.Refused("NATS_J6", policy.LaneUnavailable), Class: "PERMISSION_DENIED",
+			Detail: "the user may not publish to " + s.Subject,
+		})
+	}
+	clear(s.pending)
+	s.denied = 0
+}
+
+func (s *stream) closed(c *nats.Conn) {
+	s.link.Invalidate()
+	err := cmp.Or(c.LastError(), nats.ErrConnectionClosed)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, a := range s.pending {
+		a.Lost(err)
+	}
+}

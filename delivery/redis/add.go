@@ -1,0 +1,90 @@
+package redis
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/delivery/internal/session"
+	"github.com/sealane/sealane/policy"
+)
+
+const replaced = "the stream was deleted or replaced"
+
+func (s *stream) Start(_ context.Context, a *session.Attempt) {
+	if !a.RefuseOver("REDIS_R3", a.Size(), s.maxBytes, "the lower of proto-max-bulk-len and client-query-buffer-limit") {
+		s.queue.Add(a)
+	}
+}
+
+// add sends a batch as one pipeline.
+func (s *stream) add(batch []*session.Attempt) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	ctx, pipe, expiry := context.Background(), s.client.Pipeline(), s.seen.Load().expiry
+	batch = session.BeginAll(batch, s.remote)
+	replies := make([]*redis.Cmd, len(batch))
+	for i, a := range batch {
+		args := append(make([]any, 0, 16), s.identity, a.Attempt, s.ttl(), expiry, "payload", a.Payload)
+		for name, value := range a.Fields {
+			args = append(args, name, value)
+		}
+		replies[i] = addScript.EvalSha(ctx, pipe, s.keys(a.ID()), args...)
+	}
+	_, _ = pipe.Exec(ctx) // each command has its own result
+	for i, a := range batch {
+		// The value comes first: a connection that fails later sets its error on all commands of the pipeline.
+		switch text, ok := replies[i].Val().(string); {
+		case ok:
+			a.Settle(verdictOf(text))
+		case errorCode(replies[i].Err()) != "":
+			a.Settle(verdictOfError(replies[i].Err()))
+		default:
+			a.Lost(cmp.Or(replies[i].Err(), session.ErrResponse))
+		}
+	}
+}
+
+// verdictOf reads what addScript returned.
+func verdictOf(reply string) session.Verdict {
+	switch word, rest, _ := strings.Cut(reply, " "); word {
+	case "added":
+		return session.Verdict{Row: session.Published("REDIS_R1"), Details: entry(rest)}
+	case "duplicate":
+		return session.Verdict{Row: session.Published("REDIS_R2"), Details: entry(rest)}
+	case "refused":
+		return session.Verdict{Row: session.Refused("REDIS_R4", policy.LaneUnavailable), Class: "WRITE_REFUSED", Detail: rest}
+	case "replaced":
+		return session.Verdict{
+			Row: session.Refused("REDIS_R5", policy.LaneUnavailable), Class: session.ClassChanged, Detail: replaced, Shared: true,
+		}
+	case "fenced":
+		return session.Verdict{Row: session.Refused("REDIS_R6", policy.Fenced), Class: "FENCED", Detail: "it arrived too late"}
+	}
+	return session.Verdict{Row: session.Unknown("REDIS_R7"), Class: "UNEXPECTED_REPLY", Detail: reply}
+}
+
+func verdictOfError(err error) session.Verdict {
+	v := session.Verdict{Class: errorCode(err), Detail: err.Error()}
+	switch v.Class {
+	case "NOAUTH", "NOPERM", "OOM", "READONLY", "LOADING", "BUSY", "MISCONF", "NOREPLICAS", "MASTERDOWN", "WRONGTYPE",
+		"MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN":
+		v.Row = session.Refused("REDIS_R4", policy.LaneUnavailable)
+	case "NOSCRIPT":
+		v.Row, v.Shared = session.Refused("REDIS_R4", policy.LaneUnavailable), true
+	default: // possibly from a proxy that has passed the request on
+		v.Row, v.Class = session.Unknown("REDIS_R7"), "UNEXPECTED_REPLY"
+	}
+	return v
+}
+
+// entry keeps an entry ID as evidence, unless the server has put other text in its place.
+func entry(id string) []delivery.Attribute {
+	if strings.Trim(id, "0123456789") != "-" {
+		return nil
+	}
+	return []delivery.Attribute{{Name: "entry_id", Value: id}}
+}

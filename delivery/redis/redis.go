@@ -1,0 +1,48 @@
+// Package redis delivers to a Redis stream. One script adds the entry together with an expiring receipt. After a lost
+// response another script reads the receipt or, if there is none, keeps the attempt from taking effect later.
+package redis
+
+import (
+	"cmp"
+	"strings"
+	"time"
+
+	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/delivery/endpoint"
+	"github.com/sealane/sealane/delivery/internal/session"
+	"github.com/sealane/sealane/policy"
+)
+
+// Kind is the adapter's name in destinations.
+const Kind = "redis"
+
+// DefaultReceiptTTL holds where a Spec names none.
+const DefaultReceiptTTL = time.Hour
+
+// Spec describes a target.
+type Spec struct {
+	Address    string // host:port
+	Database   int
+	Stream     string
+	ReceiptTTL time.Duration
+	TLS        *endpoint.TLS
+	Username   string
+	Password   endpoint.Secret
+}
+
+// Open prepares a target without any I/O.
+func Open(n *endpoint.Network, s Spec) delivery.Target {
+	s.ReceiptTTL = cmp.Or(s.ReceiptTTL, DefaultReceiptTTL)
+	return session.New(session.Config{
+		Network: n, TLS: s.TLS, Resource: Kind + " " + s.Stream, Open: s.open,
+		Probe: &policy.Probe{Fences: true}, RuleUnsent: "REDIS_R9", RuleLost: "REDIS_R8",
+	})
+}
+
+// keyPrefix begins the keys that belong to the stream. In a cluster they are in its hash slot.
+func (s *Spec) keyPrefix() string {
+	if _, rest, _ := strings.Cut(s.Stream, "{"); strings.IndexByte(rest, '}') > 0 {
+		return "sealane:" + s.Stream + ":"
+	}
+	return "sealane:{" + s.Stream + "}:"
+}
