@@ -48,7 +48,7 @@ var reserved = []string{
 func (d Destination) Validate(shards uint32) []policy.Problem {
 	v := validator{}
 	v.check(ValidName(d.Name), "name", "must match [a-z0-9][a-z0-9._-]{0,62}")
-	v.check(d.HTTP != nil || d.Target != nil, "http", "is required: it is the only adapter of this version")
+	v.check(d.HTTP != nil || d.Target != nil, "http", "is required, or one of kafka, nats, redis, grpc and stream")
 	if d.Target != nil {
 		v.target(&d)
 	}

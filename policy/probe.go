@@ -19,7 +19,7 @@ type Probe struct {
 	AbsentIsAuthoritative bool
 	// InFlightBound is how long a request may still take effect after its sender has let go of it.
 	InFlightBound time.Duration
-	// Fences: a receiver that reports absence also refuses the attempt from then on, so absence is proof at once.
+	// Fences: absence is reported only of an attempt that can no longer take effect, so it is proof at once.
 	Fences bool
 }
 

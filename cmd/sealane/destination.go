@@ -25,7 +25,13 @@ they were accepted, except for its credentials. An unchanged one makes none. "-"
   retry: {preset: standard}
   uncertainty: {on_uncertain: hold}
 
-Every field is optional but name and http.url. Durations are written 15s, 1h30m, 72h.
+Every field is optional but name and http.url. Durations are written 15s, 1h30m, 72h. In place of http:
+
+  kafka: {brokers: ["kafka-1:9092"], topic: orders}
+  nats: {url: "nats://nats-1:4222", subject: orders.new, stream: ORDERS}
+  redis: {url: "redis://redis-1:6379", stream: orders}
+  grpc: {address: "billing:9000", method: /billing.v1.Billing/Charge}
+  stream: {name: orders}
 
 Without any retry field, a destination gets the preset: 12 attempts over two days. Fields beside the preset replace its
 values. Retry fields without the preset start from 8 attempts within about two minutes.`

@@ -154,6 +154,10 @@ func fieldNames(d protoreflect.MessageDescriptor) string {
 func (f *fileReader) field(n *yaml.Node, path string, m protoreflect.Message, fd protoreflect.FieldDescriptor) {
 	n = resolve(n)
 	switch {
+	case isTLSSwitch(n, fd):
+		if !strings.EqualFold(n.Value, "false") {
+			m.Mutable(fd)
+		}
 	case n.Tag == "!!null":
 	case fd.IsMap():
 		f.mapping(n, path, fd.MapValue(), m.Mutable(fd).Map())
@@ -173,6 +177,11 @@ func (f *fileReader) field(n *yaml.Node, path string, m protoreflect.Message, fd
 			m.Set(fd, v)
 		}
 	}
+}
+
+// isTLSSwitch recognises `tls: true`, `tls: false` and a bare `tls:`, which must not silently mean no TLS.
+func isTLSSwitch(n *yaml.Node, fd protoreflect.FieldDescriptor) bool {
+	return fd.Message() != nil && fd.Message().Name() == "TargetTls" && (n.Tag == "!!null" || n.Tag == "!!bool")
 }
 
 // mapping reads a map from text to text, words or messages; the contract has no other.

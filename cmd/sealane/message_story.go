@@ -181,6 +181,10 @@ func (s *story) resolution(r *sealanev1.Resolution) {
 	if d := r.GetEvidence().GetDetail(); d != "" {
 		s.line("             seen: %s", printable(d))
 	}
+	where := r.GetEvidence().GetDetails()
+	for _, name := range slices.Sorted(maps.Keys(where)) {
+		s.line("             %s: %s", printable(name), printable(where[name]))
+	}
 }
 
 // current is the newest generation that is kept; nil where the message was removed.

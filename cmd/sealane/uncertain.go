@@ -135,6 +135,9 @@ func probeSays(p *sealanev1.ProbeReport) string {
 	case sealanev1.ProbeAnswer_ABSENT:
 		return "not there"
 	case sealanev1.ProbeAnswer_NO_STATEMENT:
+		if p.GetStatus() == 0 {
+			return "inconclusive (" + printable(p.GetErrorClass()) + ")"
+		}
 		return fmt.Sprintf("status %d", p.GetStatus())
 	case sealanev1.ProbeAnswer_NO_ANSWER:
 		return "no answer, " + p.GetErrorClass()
@@ -174,6 +177,9 @@ func printUncertain(w io.Writer, u *sealanev1.UncertainAttempt) {
 		line("  probe   no answer yet; the receiver is %s", byItself(&sealanev1.UncertainAttempt{LastProbe: p}))
 	} else if p != nil {
 		line("  probe   asked %s: %s; %s", at(p.GetAskedAt()), probeSays(p), printable(p.GetMeaning()))
+		if p.GetStatus() == 0 && p.GetDetail() != "" {
+			line("          %s", printable(p.GetDetail()))
+		}
 		if p.GetCountsFrom() != nil {
 			line("          the same answer settles it from %s on", at(p.GetCountsFrom()))
 		}

@@ -107,7 +107,7 @@ func TestReplacedResourceBlocksUntilReset(t *testing.T) {
 func TestProbeGetsCheckpointsAndNamesTheAttempt(t *testing.T) {
 	where := shard.NewDetails(shard.Attribute{Name: "offset", Value: "7"})
 	find := func(attempts []UnknownAttempt) ProbeResult {
-		if fmt.Sprint(attempts) != "[{1 before 1} {2 before 2}]" {
+		if len(attempts) != 2 || attempts[0].Checkpoint != "before 1" || attempts[1].Checkpoint != "before 2" {
 			return ProbeResult{Answer: policy.ProbeOther}
 		}
 		return ProbeResult{Answer: policy.ProbeFound, Attempt: 2, Details: where}

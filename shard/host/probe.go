@@ -37,6 +37,7 @@ type AttemptProber interface {
 type UnknownAttempt struct {
 	Number     uint32
 	Checkpoint string
+	ErrorClass string // of its outcome
 }
 
 // ProbeResult is one answer, or why there is none.
@@ -131,7 +132,7 @@ func probeCall(p Prober, ref shard.Ref, attempts []*shard.Attempt) func(context.
 	var unknown []UnknownAttempt
 	for _, a := range attempts {
 		if a.Settled && a.SideEffect == policy.Unknown {
-			unknown = append(unknown, UnknownAttempt{a.Number, a.Checkpoint})
+			unknown = append(unknown, UnknownAttempt{a.Number, a.Checkpoint, a.Outcome.Evidence.ErrorClass})
 		}
 	}
 	return func(ctx context.Context) ProbeResult {

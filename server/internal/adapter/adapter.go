@@ -5,10 +5,13 @@
 package adapter
 
 import (
+	"errors"
 	"log/slog"
+	"net/url"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/delivery/endpoint"
 	"github.com/sealane/sealane/server/internal/config"
 	"github.com/sealane/sealane/server/internal/request"
 
@@ -27,6 +30,12 @@ type Kind interface {
 	Describe(key string) string
 	// Opener returns the function that opens this kind's targets on one node.
 	Opener(Node) delivery.SourceOpener
+}
+
+// UncertaintyDefaulter is a Kind whose receivers allow a better default than to hold what is uncertain.
+type UncertaintyDefaulter interface {
+	// Uncertainty returns the policy of a destination with the kind's defaults. It does not change in.
+	Uncertainty(in *sealanev1.Destination) *sealanev1.UncertaintyPolicy
 }
 
 // Definition is a decoded target.
@@ -51,8 +60,22 @@ type Node struct {
 	Config *config.Config
 	// Secret resolves a reference for a namespace. Its errors hold neither paths nor values.
 	Secret func(namespace string, ref catalog.SecretRef) (string, error)
-	// MaxConns bounds the connections to all destinations; 0 leaves it to the adapter.
+	// MaxConns bounds the connections to all webhooks; 0 leaves it to the adapter.
 	MaxConns int
+	// Network is how brokers and gRPC servers are reached. kinds.Registry sets it.
+	Network *endpoint.Network
 	// Log takes warnings that only the sending node can give. It may be nil.
 	Log *slog.Logger
+}
+
+// Proxy returns the node's egress proxy, or nil. With an error nothing may be sent: it would bypass the proxy.
+func (n Node) Proxy() (*url.URL, error) {
+	if n.Config.EgressProxy == "" {
+		return nil, nil
+	}
+	proxy, err := url.Parse(n.Config.EgressProxy)
+	if err != nil {
+		return nil, errors.New("egress-proxy is not a URL") // the cause would quote its password
+	}
+	return proxy, nil
 }

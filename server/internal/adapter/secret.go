@@ -41,7 +41,7 @@ func CheckSendable(c *request.Checker, s Secret) {
 
 // ParsePEMSecret is ParseSecret for certificates and keys, which may be longer.
 func ParsePEMSecret(c *request.Checker, field string, s *sealanev1.SecretReference) catalog.SecretRef {
-	ref := catalog.SecretRef{Env: s.GetEnv(), File: s.GetFile(), Encrypted: s.GetEncrypted()}
+	ref := SecretRefOf(s)
 	switch {
 	case ref.Env != "":
 		if len(ref.Env) > maxEnvBytes || !envName(ref.Env) {
@@ -59,6 +59,11 @@ func ParsePEMSecret(c *request.Checker, field string, s *sealanev1.SecretReferen
 		c.Fail(field, "must name exactly one of env, file and encrypted")
 	}
 	return ref
+}
+
+// SecretRefOf converts a reference without checking it.
+func SecretRefOf(s *sealanev1.SecretReference) catalog.SecretRef {
+	return catalog.SecretRef{Env: s.GetEnv(), File: s.GetFile(), Encrypted: s.GetEncrypted()}
 }
 
 func envName(s string) bool {

@@ -29,7 +29,7 @@ func DestinationSpec(d *sealanev1.Destination) (catalog.Destination, error) {
 	if p := d.GetRetry(); p != nil {
 		out.Retry = r.retry(p)
 	}
-	if u := d.GetUncertainty(); u != nil {
+	if u := kinds.Uncertainty(d); u != nil {
 		out.Uncertainty = r.uncertainty(u)
 	}
 	if l := d.GetLane(); l != nil {

@@ -14,7 +14,7 @@ var probeMeans = map[string]string{
 	policy.WhyProbeInformal:    "The receiver does not have it, but does not promise that this is its last word (absent_is_authoritative).",
 	policy.WhyProbeSender:      "The receiver does not have it, but the process that sent it has not confirmed that it is done with it, and is not known to be gone.",
 	policy.WhyProbeInFlight:    "The receiver does not have it yet; the request may still be on its way (in_flight_bound).",
-	policy.WhyProbeNoStatement: "The answer is none that the destination names: it says nothing about the message.",
+	policy.WhyProbeNoStatement: "The answer proves neither that the receiver has the message nor that it never will.",
 	policy.WhyProbeUnanswered:  "There was no answer that could be read.",
 }
 

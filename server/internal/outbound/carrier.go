@@ -137,26 +137,6 @@ func (c carried) RequestHash(d *host.Delivery) [32]byte {
 
 func (c carried) Close() { c.target.Close() }
 
-// Probes tells whether the receiver can be asked what became of a message, and how much its answers prove.
-func (c carried) Probes() (policy.Probe, bool) {
-	if p, ok := c.target.(delivery.Prober); ok {
-		return p.Probes()
-	}
-	return policy.Probe{}, false
-}
-
-// Probe asks the receiver.
-func (c carried) Probe(ctx context.Context, messageID string, generation uint32) host.ProbeResult {
-	p, ok := c.target.(delivery.Prober)
-	if !ok {
-		return host.ProbeResult{ErrorClass: "NO_PROBE"} // Probes said so
-	}
-	r := p.Probe(ctx, messageID, generation)
-	return host.ProbeResult{
-		Answer: r.Answer, Status: uint32(r.Status), ErrorClass: r.ErrorClass, Detail: delivery.Clean(r.Detail), RemoteAddr: r.RemoteAddr,
-	}
-}
-
 type carriedConn struct{ conn delivery.Conn }
 
 func (c carriedConn) Send(ctx context.Context, d *host.Delivery, gate func() error) shard.Outcome {

@@ -34,7 +34,7 @@ func (t *tracedTarget) TryConn() (host.Conn, bool) {
 	if !ok {
 		return nil, false
 	}
-	return tracedConn{conn, t}, true
+	return tracedConn{conn.(carriedConn), t}, true
 }
 
 // Connect makes a connection.
@@ -43,14 +43,16 @@ func (t *tracedTarget) Connect(ctx context.Context) (host.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return tracedConn{conn, t}, nil
+	return tracedConn{conn.(carriedConn), t}, nil
 }
 
 var _ host.Prober = (*tracedTarget)(nil) // the host asks whether a target is one
 var _ host.HealthChecker = (*tracedTarget)(nil)
+var _ host.AttemptProber = (*tracedTarget)(nil)
+var _ host.ResourceConn = tracedConn{}
 
 type tracedConn struct {
-	host.Conn
+	carriedConn
 	target *tracedTarget
 }
 
@@ -59,13 +61,13 @@ type tracedConn struct {
 func (c tracedConn) Send(ctx context.Context, d *host.Delivery, gate func() error) shard.Outcome {
 	span := c.target.tracer.Child(d.TraceParent, "attempt", trace.SpanKindClient)
 	if span == nil {
-		return c.Conn.Send(ctx, d, gate)
+		return c.carriedConn.Send(ctx, d, gate)
 	}
 	span.SetAttributes(c.target.about...)
 	span.SetAttributes(spanattr.Message.String(d.MessageID), spanattr.Generation.Int64(int64(d.Generation)), spanattr.Attempt.Int64(int64(d.Attempt)))
 	sent := *d // the host's own must stay as it is
 	sent.TraceParent = span.Traceparent
-	o := c.Conn.Send(ctx, &sent, gate)
+	o := c.carriedConn.Send(ctx, &sent, gate)
 	endAttempt(span, &o)
 	return o
 }

@@ -44,7 +44,7 @@ type Destination struct {
 	Adapter isDestination_Adapter `protobuf_oneof:"adapter"`
 	// When and how often to try again. Absent: the defaults.
 	Retry *RetryPolicy `protobuf:"bytes,10,opt,name=retry,proto3" json:"retry,omitempty"`
-	// What to do about an UNKNOWN attempt. Absent: hold.
+	// What to do about an UNKNOWN attempt. Absent: hold; for NATS, resend inside a dedup window of 2 min.
 	Uncertainty *UncertaintyPolicy `protobuf:"bytes,11,opt,name=uncertainty,proto3" json:"uncertainty,omitempty"`
 	// Limits of the destination's lanes. Absent: the defaults.
 	Lane *LaneLimits `protobuf:"bytes,12,opt,name=lane,proto3" json:"lane,omitempty"`
@@ -1145,7 +1145,7 @@ type RedisTarget struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// `redis://host[:port][/database]`, or `rediss://` for TLS. It must lead to the primary that has the key.
 	Url string `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
-	// The stream's key, up to 255 bytes. The first entry creates it.
+	// The stream's key, up to 255 bytes. It is created if it does not exist.
 	Stream string `protobuf:"bytes,2,opt,name=stream,proto3" json:"stream,omitempty"`
 	// Bounds one attempt, 10 ms to 10 min. Absent: 15 s.
 	Timeout *durationpb.Duration `protobuf:"bytes,3,opt,name=timeout,proto3" json:"timeout,omitempty"`
@@ -1258,8 +1258,10 @@ type GrpcTarget struct {
 	Status *GrpcStatusMethod `protobuf:"bytes,6,opt,name=status,proto3" json:"status,omitempty"`
 	// ALREADY_EXISTS means that the receiver has this very message. False: it makes a dead letter.
 	AlreadyExistsIsDelivered bool `protobuf:"varint,7,opt,name=already_exists_is_delivered,json=alreadyExistsIsDelivered,proto3" json:"already_exists_is_delivered,omitempty"`
-	unknownFields            protoimpl.UnknownFields
-	sizeCache                protoimpl.SizeCache
+	// The largest payload that the server takes. A larger one becomes a dead letter without being sent. 0: 4 MiB.
+	MaxRequestBytes uint32 `protobuf:"varint,8,opt,name=max_request_bytes,json=maxRequestBytes,proto3" json:"max_request_bytes,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *GrpcTarget) Reset() {
@@ -1339,6 +1341,13 @@ func (x *GrpcTarget) GetAlreadyExistsIsDelivered() bool {
 		return x.AlreadyExistsIsDelivered
 	}
 	return false
+}
+
+func (x *GrpcTarget) GetMaxRequestBytes() uint32 {
+	if x != nil {
+		return x.MaxRequestBytes
+	}
+	return 0
 }
 
 // A unary method that tells whether the receiver has a message. Field 1 of its request is the `sealane-id` of the
@@ -2329,7 +2338,7 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\busername\x18\x05 \x01(\tR\busername\x127\n" +
 	"\bpassword\x18\x06 \x01(\v2\x1b.sealane.v1.SecretReferenceR\bpassword\x12:\n" +
 	"\vreceipt_ttl\x18\a \x01(\v2\x19.google.protobuf.DurationR\n" +
-	"receiptTtl\"\xc4\x02\n" +
+	"receiptTtl\"\xf0\x02\n" +
 	"\n" +
 	"GrpcTarget\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x16\n" +
@@ -2338,7 +2347,8 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\x03tls\x18\x04 \x01(\v2\x15.sealane.v1.TargetTlsR\x03tls\x121\n" +
 	"\x05token\x18\x05 \x01(\v2\x1b.sealane.v1.SecretReferenceR\x05token\x124\n" +
 	"\x06status\x18\x06 \x01(\v2\x1c.sealane.v1.GrpcStatusMethodR\x06status\x12=\n" +
-	"\x1balready_exists_is_delivered\x18\a \x01(\bR\x18alreadyExistsIsDelivered\"\xa5\x01\n" +
+	"\x1balready_exists_is_delivered\x18\a \x01(\bR\x18alreadyExistsIsDelivered\x12*\n" +
+	"\x11max_request_bytes\x18\b \x01(\rR\x0fmaxRequestBytes\"\xa5\x01\n" +
 	"\x10GrpcStatusMethod\x12\x16\n" +
 	"\x06method\x18\x01 \x01(\tR\x06method\x126\n" +
 	"\x17absent_is_authoritative\x18\x02 \x01(\bR\x15absentIsAuthoritative\x12A\n" +

@@ -1,9 +1,6 @@
 package httpkind
 
 import (
-	"errors"
-	"net/url"
-
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/policy"
@@ -14,13 +11,9 @@ import (
 
 // Opener returns the function that opens webhooks. They share one bound on connections.
 func (Kind) Opener(n adapter.Node) delivery.SourceOpener {
-	var proxy *url.URL
-	if text := n.Config.EgressProxy; text != "" {
-		var err error
-		if proxy, err = url.Parse(text); err != nil {
-			// Sending directly would bypass the proxy. The cause would quote its password.
-			return func(delivery.Source) (delivery.Target, error) { return nil, errors.New("egress-proxy is not a URL") }
-		}
+	proxy, err := n.Proxy()
+	if err != nil {
+		return func(delivery.Source) (delivery.Target, error) { return nil, err }
 	}
 	shared := webhook.New(webhook.Options{
 		AllowPrivate: n.Config.AllowPrivateDestinations, AllowLoopback: n.Config.AllowLoopbackDestinations, MaxConns: n.MaxConns,

@@ -7,7 +7,9 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/delivery/endpoint"
 	"github.com/sealane/sealane/server/internal/adapter"
+	"github.com/sealane/sealane/server/internal/adapter/brokerkind"
 	"github.com/sealane/sealane/server/internal/adapter/httpkind"
 	"github.com/sealane/sealane/server/internal/request"
 
@@ -15,7 +17,7 @@ import (
 )
 
 // all is the one place where an adapter is added to the server.
-var all = []adapter.Kind{httpkind.Kind{}}
+var all = []adapter.Kind{httpkind.Kind{}, brokerkind.Kafka, brokerkind.NATS, brokerkind.Redis, brokerkind.GRPC}
 
 func find(name string) (adapter.Kind, error) {
 	for _, k := range all {
@@ -28,6 +30,11 @@ func find(name string) (adapter.Kind, error) {
 
 // Registry returns the openers of all kinds for one node.
 func Registry(n adapter.Node) *delivery.Registry {
+	proxy, _ := n.Proxy() // each opener reports the error
+	n.Network = &endpoint.Network{
+		AllowPrivate: n.Config.AllowPrivateDestinations, AllowLoopback: n.Config.AllowLoopbackDestinations, Proxy: proxy,
+		MaxConns: n.MaxConns / 4, // each carries many requests, where a webhook's carries one
+	}
 	r := &delivery.Registry{}
 	for _, k := range all {
 		r.RegisterSource(k.Name(), k.Opener(n))
@@ -37,17 +44,33 @@ func Registry(n adapter.Node) *delivery.Registry {
 
 // Parse sets the target of out. If in has none, out has none either, which the catalog refuses.
 func Parse(c *request.Checker, in *sealanev1.Destination, out *catalog.Destination) {
-	m := in.ProtoReflect()
-	field := m.WhichOneof(m.Descriptor().Oneofs().ByName("adapter"))
-	if field == nil {
+	name := nameIn(in)
+	if name == "" {
 		return
 	}
-	k, err := find(string(field.Name()))
+	k, err := find(name)
 	if err != nil {
-		c.Fail(string(field.Name()), "is not an adapter of this build")
+		c.Fail(name, "is not an adapter of this build")
 		return
 	}
 	k.Parse(c, in, out)
+}
+
+func nameIn(d *sealanev1.Destination) string {
+	m := d.ProtoReflect()
+	if field := m.WhichOneof(m.Descriptor().Oneofs().ByName("adapter")); field != nil {
+		return string(field.Name())
+	}
+	return ""
+}
+
+// Uncertainty returns the policy of a destination with the defaults of its kind.
+func Uncertainty(in *sealanev1.Destination) *sealanev1.UncertaintyPolicy {
+	k, _ := find(nameIn(in)) // Parse reports the error
+	if defaulter, ok := k.(adapter.UncertaintyDefaulter); ok {
+		return defaulter.Uncertainty(in)
+	}
+	return in.GetUncertainty()
 }
 
 // Decode reads the specification of a target.

@@ -1,0 +1,65 @@
+package outbound
+
+import (
+	"context"
+
+	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard/host"
+)
+
+// Probes tells whether the receiver can be asked what became of a message, and how much its answers prove.
+func (c carried) Probes() (policy.Probe, bool) {
+	if p, ok := c.target.(interface{ Probes() (policy.Probe, bool) }); ok {
+		return p.Probes()
+	}
+	return policy.Probe{}, false
+}
+
+// Probe asks the receiver.
+func (c carried) Probe(ctx context.Context, messageID string, generation uint32) host.ProbeResult {
+	p, ok := c.target.(delivery.Prober)
+	if !ok {
+		return host.ProbeResult{ErrorClass: "NO_PROBE"} // Probes said so
+	}
+	return probeResult(delivery.Finding{ProbeResult: p.Probe(ctx, messageID, generation)})
+}
+
+// ProbeAttempts asks about the attempts, or about their generation if the target cannot tell them apart.
+func (c carried) ProbeAttempts(
+	ctx context.Context, messageID string, generation uint32, attempts []host.UnknownAttempt,
+) host.ProbeResult {
+	p, ok := c.target.(delivery.AttemptProber)
+	if !ok {
+		return c.Probe(ctx, messageID, generation)
+	}
+	list := make([]delivery.UnknownAttempt, len(attempts))
+	for i, a := range attempts {
+		list[i] = delivery.UnknownAttempt(a)
+	}
+	return probeResult(p.ProbeAttempts(ctx, messageID, generation, list))
+}
+
+func probeResult(r delivery.Finding) host.ProbeResult {
+	return host.ProbeResult{
+		Answer: r.Answer, Status: uint32(r.Status), ErrorClass: r.ErrorClass, Detail: delivery.Clean(r.Detail), RemoteAddr: r.RemoteAddr,
+		Attempt: r.Attempt, Details: details(r.Details),
+	}
+}
+
+// Identity names the resource that the connection leads to, if it has one.
+func (c carriedConn) Identity() string {
+	if conn, ok := c.conn.(delivery.ResourceConn); ok {
+		return conn.Identity()
+	}
+	return ""
+}
+
+// Checkpoint says where a probe would look for the delivery.
+func (c carriedConn) Checkpoint(d *host.Delivery) string {
+	if conn, ok := c.conn.(delivery.ResourceConn); ok {
+		r := request(d)
+		return conn.Checkpoint(&r)
+	}
+	return ""
+}
