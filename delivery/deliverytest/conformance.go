@@ -77,10 +77,12 @@ func testRefused(t *testing.T, factory Factory) {
 
 func testSilent(t *testing.T, factory Factory) {
 	p := factory(t, Silent)
-	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	done := make(chan delivery.Outcome, 1)
 	go func() { done <- sendOnce(t, ctx, p.Target, passes) }()
+	wantSeen(t, p, 1)
+	cancel()
 	select {
 	case o := <-done:
 		if o.SideEffect != policy.Unknown {

@@ -1,0 +1,105 @@
+package brokers
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"strconv"
+	"sync/atomic"
+	"testing"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/delivery/endpoint"
+)
+
+// TestKillAudit sends with the default policies while connections break and the node is killed, then compares the broker's
+// contents with the ledger.
+func TestKillAudit(t *testing.T) {
+	const kills, faultEvery = 2, 400
+	total := must(strconv.Atoi(cmp.Or(os.Getenv("SEALANE_TEST_BROKER_MESSAGES"), "2000")))
+	eachBroker(t, false, func(t *testing.T, b *broker) {
+		p := newProxy(t, b)
+		n := startNode(t, p)
+		n.apply("d", b, "", "")
+		var ids []string
+		var faults int64
+		flaky := func(seen int64) fault {
+			if seen < (faults+1)*faultEvery {
+				return pass
+			}
+			faults++
+			return []fault{dropResponse, dropRequest, dropResponse}[faults%3]
+		}
+		submit := func(count int) {
+			ids = append(ids, n.submitMany(count, func(i int) client.Message {
+				return client.Message{Destination: "d", Payload: fmt.Append(nil, "payload ", len(ids)+i)}
+			})...)
+		}
+		for range kills {
+			p.script(flaky)
+			submit(total/(kills+1) - 50)
+			eventually(t, "most are sent", func() bool { return p.seen.Load() >= int64(len(ids))*9/10 })
+			var inFlight atomic.Bool
+			p.script(func(int64) fault { inFlight.Store(true); return mute })
+			submit(50)
+			eventually(t, "requests are in flight", inFlight.Load)
+			n.kill()
+			p.script(flaky)
+			n.start()
+		}
+		submit(total - len(ids))
+		n.awaitLane("d", "all that can be settled is", func(l *sealanev1.Lane) bool {
+			return l.GetPending() == 0 ||
+				b.kind == "kafka" && l.GetPending() == l.GetUncertain() && l.GetKept().GetDelivered() >= uint64(len(b.records()))
+		})
+		audit(t, n, ids, b.records(), int(p.seen.Load()))
+	})
+}
+
+func audit(t *testing.T, n *node, ids []string, records []record, requests int) {
+	stored, count := map[string][]record{}, map[string]int{}
+	for _, r := range records {
+		stored[r.headers[endpoint.IDHeader]] = append(stored[r.headers[endpoint.IDHeader]], r)
+	}
+	for i, id := range ids {
+		g, copies := n.generation(id), stored[id+"-1"]
+		delivered := g.GetState() == sealanev1.GenerationState_DELIVERED
+		switch {
+		case delivered && len(copies) == 1 && string(copies[0].payload) == fmt.Sprint("payload ", i):
+			count["delivered"]++
+		case g.GetState() != sealanev1.GenerationState_UNCERTAIN || len(copies) > 0:
+			t.Fatalf("message %d is stored as %v, and the ledger has %v", i, copies, g)
+		}
+		for _, a := range g.GetAttempts() {
+			e := a.GetOutcome().GetEvidence()
+			if e.GetStatement() != delivery.StatementBefore {
+				count["sent"]++
+			}
+			if a.GetOutcome().GetSideEffect() == sealanev1.SideEffect_UNKNOWN {
+				count["unknown"]++
+				count[e.GetRule()]++
+				if r := a.GetResolutions(); len(r) > 0 {
+					e = r[0].GetEvidence()
+					count[e.GetRule()]++
+				} else if delivered {
+					count["resent"]++
+				}
+			}
+			wrongPlace := a.GetSideEffect() == sealanev1.SideEffect_PUBLISHED && !maps.Equal(e.GetDetails(), copies[0].where)
+			denied := a.GetSideEffect() == sealanev1.SideEffect_NOT_PUBLISHED && delivered &&
+				copies[0].headers["sealane-attempt"] == fmt.Sprint(a.GetNumber())
+			if wrongPlace || denied {
+				t.Errorf("message %d is stored as %v, and the ledger has %v", i, copies, a)
+			}
+		}
+	}
+	if len(records) != count["delivered"] || requests > count["sent"] || count["PROBE_FOUND"] == 0 {
+		t.Errorf("%d records and %d requests, and the ledger has %v", len(records), requests, count)
+	}
+	t.Logf("%d messages, %d stored once; %d unknown attempts (%d by kills): %d found, %d proved absent, %d resent safely, %d held",
+		len(ids), len(records), count["unknown"], count["RECOVERY"], count["PROBE_FOUND"], count["PROBE_ABSENT"], count["resent"],
+		len(ids)-count["delivered"])
+}

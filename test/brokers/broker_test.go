@@ -1,0 +1,210 @@
+package brokers
+
+import (
+	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/delivery/deliverytest"
+	"github.com/sealane/sealane/delivery/endpoint"
+	"github.com/sealane/sealane/policy"
+)
+
+const (
+	username = "sender"
+	password = "correct-horse-battery"
+	// sizeLimit is the largest message that the servers take. Redis has no lower setting.
+	sizeLimit = 1 << 20
+)
+
+// record is a message as a consumer sees it.
+type record struct {
+	payload []byte
+	headers map[string]string // with the ordering key as sealane-ordering-key, however it travels
+	where   map[string]string // as evidence names it
+}
+
+// broker is a running server with one topic, stream or method.
+type broker struct {
+	kind   string
+	fields string // of its target, in protobuf's text form
+	login  string // the same for credentials, with %s for the secret
+	marker string // see proxy
+
+	open     func(*endpoint.Network) delivery.Target
+	records  func() []record
+	refuse   func() // makes it answer that it does not take messages
+	recreate func() // nil: it has no identity
+}
+
+// A secure broker requires a client certificate and the password.
+var starters = map[string]func(t *testing.T, secure bool) *broker{
+	"kafka": anyKafka,
+	"nats":  func(t *testing.T, secure bool) *broker { return startNATS(t, secure).broker },
+	"redis": func(t *testing.T, secure bool) *broker { return startRedis(t, secure).broker },
+	"grpc":  func(t *testing.T, secure bool) *broker { return startGRPC(t, secure).broker },
+}
+
+func eachBroker(t *testing.T, secure bool, test func(*testing.T, *broker), except ...string) {
+	t.Parallel()
+	for kind, start := range starters {
+		if !slices.Contains(except, kind) {
+			t.Run(kind, func(t *testing.T) {
+				t.Parallel()
+				test(t, start(t, secure))
+			})
+		}
+	}
+}
+
+// must and check are for setting up, where an error is no finding about the product.
+func must[T any](v T, err error) T {
+	check(err)
+	return v
+}
+
+func check(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+func eventually(t *testing.T, what string, holds func() bool) {
+	t.Helper()
+	deadline, tick := time.After(3*time.Minute), time.Tick(20*time.Millisecond)
+	for !holds() {
+		select {
+		case <-deadline:
+			t.Fatalf("timed out: %s", what)
+		case <-tick:
+		}
+	}
+}
+
+// identity is a self-signed certificate for loopback and its key, in PEM. Servers and clients share it.
+var identity = sync.OnceValues(func() (cert, key []byte) {
+	private := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
+	template := &x509.Certificate{
+		Subject: pkix.Name{CommonName: username}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
+		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, IsCA: true, BasicConstraintsValid: true,
+	}
+	der := must(x509.CreateCertificate(rand.Reader, template, template, private.Public(), private))
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}),
+		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(private))})
+})
+
+func mutualTLS() *tls.Config {
+	pair, roots := must(tls.X509KeyPair(identity())), x509.NewCertPool()
+	roots.AddCert(pair.Leaf)
+	return &tls.Config{
+		Certificates: []tls.Certificate{pair}, RootCAs: roots, ClientCAs: roots, ClientAuth: tls.RequireAndVerifyClientCert,
+	}
+}
+
+func secret(value string) endpoint.Secret {
+	return endpoint.Secret{Name: "the secret", Read: func() (string, error) { return value, nil }}
+}
+
+func loopback() *endpoint.Network { return &endpoint.Network{AllowLoopback: true} }
+
+// sender drives an adapter as a shard's host does.
+type sender struct {
+	*testing.T
+	delivery.Target
+}
+
+func newSender(t *testing.T, target delivery.Target) sender {
+	t.Cleanup(target.Close)
+	return sender{t, target}
+}
+
+// attempt is an admitted request with its connection in hand.
+type attempt struct {
+	sender
+	*delivery.Request
+	conn       delivery.Conn
+	checkpoint string
+	outcome    delivery.Outcome
+}
+
+func (s sender) admit(id string, number uint32) *attempt {
+	s.Helper()
+	a := &attempt{sender: s, Request: deliverytest.Message(), conn: deliverytest.Claim(s, s.Target)}
+	a.MessageID, a.Attempt = id, number
+	a.checkpoint = a.conn.(delivery.ResourceConn).Checkpoint(a.Request)
+	return a
+}
+
+func (a *attempt) send() *attempt {
+	a.Helper()
+	ctx, cancel := context.WithTimeout(a.Context(), time.Minute)
+	defer cancel()
+	a.outcome = a.conn.Send(ctx, a.Request, func() error { return nil })
+	a.conn.Release()
+	deliverytest.CheckOutcome(a, a.outcome)
+	return a
+}
+
+// want sends the attempt, and looks for a part of "RULE SIDE_EFFECT DISPOSITION CLASS".
+func (a *attempt) want(part string) *attempt {
+	a.Helper()
+	o := a.send().outcome
+	if got := fmt.Sprintln(o.Evidence.Rule, o.SideEffect, o.Disposition, o.Evidence.ErrorClass); !strings.Contains(got, part) {
+		a.Fatalf("got %s%s\nwant %s", got, o.Evidence.Detail, part)
+	}
+	return a
+}
+
+// probe asks until there is an answer.
+func (a *attempt) probe() (f delivery.Finding) {
+	a.Helper()
+	unknown := []delivery.UnknownAttempt{{Number: a.Attempt, Checkpoint: a.checkpoint, ErrorClass: a.outcome.Evidence.ErrorClass}}
+	eventually(a.T, "an answer to the probe", func() bool {
+		f = a.Target.(delivery.AttemptProber).ProbeAttempts(a.Context(), a.MessageID, a.Generation, unknown)
+		return f.Answer != policy.ProbeUnanswered
+	})
+	return f
+}
+
+func (a *attempt) wantFinding(answer policy.ProbeAnswer, class string) {
+	a.Helper()
+	if f := a.probe(); f.Answer != answer || f.ErrorClass != class {
+		a.Errorf("the probe says %+v, want answer %d %s", f, answer, class)
+	}
+}
+
+// wantRefusal looks for a part of "CLASS: detail".
+func (s sender) wantRefusal(part string) {
+	s.Helper()
+	c, err := s.Connect(s.Context())
+	if err == nil {
+		c.Release()
+	}
+	if err == nil || !strings.Contains(err.Error(), part) {
+		s.Errorf("connecting gives %v, want %s", err, part)
+	}
+}
+
+// identity verifies the resource and names it.
+func (s sender) identity() string {
+	s.Helper()
+	c, err := s.Connect(s.Context())
+	if err != nil {
+		s.Fatal(err)
+	}
+	defer c.Release()
+	return c.(delivery.ResourceConn).Identity()
+}
