@@ -103,7 +103,7 @@ func TestReadDestinationRefuses(t *testing.T) {
 	for _, c := range []struct{ file, want string }{
 		{"", "holds no destination"},
 		{"# nothing\n", "holds no destination"},
-		{"name: a\nhtpp: {url: x}\n", "line 2: htpp is not a known field; known here: name, http, retry"},
+		{"name: a\nhtpp: {url: x}\n", "line 2: htpp is not a known field; known here: name, http, kafka"},
 		{"name: a\nhttp: {url: x, timeuot: 3s}\n", "line 2: http.timeuot is not a known field; known here: url, timeout"},
 		{"name: a\nuncertainty:\n  probe:\n    fuond: [200]\n", "line 4: uncertainty.probe.fuond is not a known field"},
 		{"name: a\nname: b\n", "line 2: name stands twice"},
@@ -158,4 +158,19 @@ func FuzzReadDestinations(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestTLSOfABrokerIsNeverLostInAFile(t *testing.T) {
+	for value, want := range map[string]bool{"{}": true, "": true, "true": true, "False": false} {
+		file := bytes.NewBufferString("name: a\nkafka:\n  tls: " + value + "\n")
+		for _, step := range []string{"as written", "as printed"} {
+			all, err := readDestinations("f", file)
+			if err != nil || (all[0].GetKafka().GetTls() != nil) != want {
+				t.Fatalf("tls: %s, %s: %v, %v", value, step, all, err)
+			}
+			if err := writeDestination(file, all[0]); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
 }

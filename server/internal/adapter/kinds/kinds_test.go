@@ -16,7 +16,7 @@ func TestDescribeTarget(t *testing.T) {
 	for key, want := range map[string]string{
 		"http https://u:p@h.example:8443/a?token=s#f sha256/x": "https://h.example:8443/a",
 		"http http://h ":  "http://h",
-		"kafka something": "kafka",
+		"other something": "other",
 		"":                "",
 	} {
 		if got := Describe(key); got != want {
