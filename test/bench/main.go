@@ -52,7 +52,7 @@ func (o *options) register(f *flag.FlagSet) {
 	f.StringVar(&o.out, "out", "bin/bench-results", "where the results are written")
 	f.BoolVar(&o.peers, "peers", false, "measure the other systems too")
 	f.StringVar(&o.only, "only", "", "comma-separated systems; default all. -only list names them")
-	f.StringVar(&o.parts, "parts", "deliver,accept,latency,scale", "comma-separated parts; soak is the other one")
+	f.StringVar(&o.parts, "parts", "deliver,accept,latency,scale", "comma-separated parts; the others are soak and adapters")
 	f.IntVar(&o.rounds, "rounds", 10, "alternating rounds; part latency has half as many")
 	f.DurationVar(&o.run, "run", 5*time.Second, "length of each measured run")
 	f.DurationVar(&o.warmup, "warmup", 2*time.Second, "load before each measured run")
@@ -90,8 +90,8 @@ func (o *options) validate() error {
 		errs = append(errs, errors.New("-window: at least 1; -rate: 1 to 100000"))
 	}
 	for _, p := range strings.Split(o.parts, ",") {
-		if !slices.Contains([]string{partDeliver, partAccept, partLatency, partScale, partSoak}, p) {
-			errs = append(errs, fmt.Errorf("-parts: %q is none of deliver, accept, latency, scale, soak", p))
+		if !slices.Contains([]string{partDeliver, partAccept, partLatency, partScale, partSoak, partAdapters}, p) {
+			errs = append(errs, fmt.Errorf("-parts: %q is none of deliver, accept, latency, scale, soak, adapters", p))
 		}
 	}
 	return errors.Join(errs...)
@@ -148,7 +148,7 @@ func benchmark(ctx context.Context, o options) error {
 	for _, part := range []struct {
 		name string
 		run  func(context.Context, []*contender) error
-	}{{partDeliver, b.deliver}, {partAccept, b.accept}, {partLatency, b.latency}, {partScale, b.scale}, {partSoak, b.soak}} {
+	}{{partDeliver, b.deliver}, {partAccept, b.accept}, {partLatency, b.latency}, {partScale, b.scale}, {partSoak, b.soak}, {partAdapters, b.adapters}} {
 		if !o.wants(part.name) {
 			continue
 		}

@@ -29,6 +29,7 @@ func (r *results) page() string {
 	b.WriteString("Messages of 256 bytes, every write synced. Medians of the rounds; [low, high] holds the true median with 95 % or more from six rounds on.\n")
 	r.rates(&b, partDeliver, "END TO END: accepted durably, POST made, result durable. Closed loop.", "bare", rate)
 	r.rates(&b, partAccept, "ACCEPTED: durable acknowledgement alone. Closed loop.", "sealane", acceptedRate)
+	r.adapterRates(&b)
 	r.latencies(&b)
 	r.tails(&b)
 	r.facts(&b)

@@ -91,8 +91,12 @@ func (b *bench) closed(ctx context.Context, c *contender, deliver bool) (out run
 		return out, err
 	}
 	defer func() { err = errors.Join(err, s.close()) }()
+	return b.measureClosed(ctx, c, s)
+}
+
+func (b *bench) measureClosed(ctx context.Context, c *contender, s *stage) (run, error) {
 	if _, err := s.closedLoop(ctx, b.o.warmup); err != nil {
-		return out, fmt.Errorf("warming up: %w", err)
+		return run{}, fmt.Errorf("warming up: %w", err)
 	}
 	return b.profiled(ctx, c, s, func() (run, error) {
 		return s.meter(ctx, func() (span, error) { return s.closedLoop(ctx, b.o.run) })
