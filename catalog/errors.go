@@ -6,6 +6,6 @@ func Errors() []error {
 		ErrNotFound, ErrSpreadFixed, ErrFull, ErrExport, ErrExportedTo, ErrForeignState, ErrNotFounded, ErrNodeNotFound, ErrNodeConflict, ErrNodeRemoved, ErrTooManyNodes, ErrLastNode,
 		ErrNodeInUse, ErrNoSuchGroup, ErrIllegalStep, ErrLastVoter, ErrInvalid, ErrStale,
 		ErrTooManyNamespaces, ErrOperationNotFound, ErrOperationConflict, ErrTooManyOperations, ErrAddressConflict, ErrIllegalTransition, ErrNotPaused,
-		ErrUpgradeRequired, ErrBeingRemoved,
+		ErrUpgradeRequired, ErrBeingRemoved, ErrStreamInUse, ErrSubscribed, ErrCycle,
 	}
 }

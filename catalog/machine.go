@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -109,17 +110,21 @@ const (
 	keyVersion byte = 0x03 // namespace, name, version -> Version
 	keyNewest  byte = 0x04 // namespace, name -> version
 
-	keyNode           byte = 0x05 // id -> Node
-	keyPlacement      byte = 0x06 // group -> Placement
-	keyNamespace      byte = 0x07 // name -> Namespace
-	keyOperation      byte = 0x08 // id -> Operation
-	keyOperationOrder byte = 0x09 // sequence -> id
-	keyOperationOpen  byte = 0x0a // sequence -> id, of those that are not terminal
-	keyRemoved        byte = 0x0b // store id, node id -> nothing: a replica id that was removed
-	keyMessages       byte = 0x0c // id -> the message ids that an operation names
-	keyExporter       byte = 0x0d // namespace, target, name -> nothing: name exports its dead letters to target
-	keyExportedTo     byte = 0x0f // namespace, target -> nothing: some destination exported its dead letters to target and stopped that
-	keyOperationDone  byte = 0x0e // namespace or nothing, 00, 00 of a dry run or 01, sequence -> id, of those that are terminal
+	keyNode             byte = 0x05 // id -> Node
+	keyPlacement        byte = 0x06 // group -> Placement
+	keyNamespace        byte = 0x07 // name -> Namespace
+	keyOperation        byte = 0x08 // id -> Operation
+	keyOperationOrder   byte = 0x09 // sequence -> id
+	keyOperationOpen    byte = 0x0a // sequence -> id, of those that are not terminal
+	keyRemoved          byte = 0x0b // store id, node id -> nothing: a replica id that was removed
+	keyMessages         byte = 0x0c // id -> the message ids that an operation names
+	keyExporter         byte = 0x0d // namespace, target, name -> nothing: name exports its dead letters to target
+	keyExportedTo       byte = 0x0f // namespace, target -> nothing: some destination exported its dead letters to target and stopped that
+	keyOperationDone    byte = 0x0e // namespace or nothing, 00, 00 of a dry run or 01, sequence -> id, of those that are terminal
+	keyStreamName       byte = 0x10 // namespace, name -> Named
+	keySubscriptionName byte = 0x11 // namespace, name -> Named
+	keyReader           byte = 0x12 // namespace, stream, subscription -> nothing
+	keySender           byte = 0x13 // namespace, target, name -> nothing: name pushes or publishes to target
 )
 
 // Apply runs an entry's commands in order. An error means that the control group must stop at this index.
@@ -148,7 +153,7 @@ func apply(st State, m *meta, c Command) (Result, error) {
 	case *ApplyDestination:
 		return applyDestination(st, m, c)
 	case *DeleteDestination:
-		return deleteDestination(st, m, c)
+		return deleteDestination(st, m, c, false)
 	case *CreateNamespace:
 		return createNamespace(st, m, c)
 	case *RegisterNode:
@@ -198,6 +203,9 @@ func applyDestination(st State, m *meta, c *ApplyDestination) (Result, error) {
 	if verdict, err := checkExport(st, c.Namespace, &c.Spec); verdict != nil || err != nil {
 		return Result{Err: verdict}, err
 	}
+	if verdict, err := checkLinks(st, m, c.Namespace, &last, &c.Spec); verdict != nil || err != nil {
+		return Result{Err: verdict}, err
+	}
 	if !ok {
 		if m.Destinations >= MaxDestinations {
 			return Result{Err: fmt.Errorf("%w: the limit is %d", ErrFull, MaxDestinations)}, nil
@@ -208,7 +216,7 @@ func applyDestination(st State, m *meta, c *ApplyDestination) (Result, error) {
 	return Result{Version: next, Changed: true}, save(st, &last, next)
 }
 
-func deleteDestination(st State, m *meta, c *DeleteDestination) (Result, error) {
+func deleteDestination(st State, m *meta, c *DeleteDestination, force bool) (Result, error) {
 	last, ok, err := Newest(st, c.Namespace, c.Name)
 	if err != nil {
 		return Result{}, err
@@ -222,6 +230,9 @@ func deleteDestination(st State, m *meta, c *DeleteDestination) (Result, error) 
 	}
 	if exporter != "" {
 		return Result{Err: fmt.Errorf("%w: %q does", ErrExportedTo, exporter)}, nil
+	}
+	if verdict, err := unlink(st, c.Namespace, c.Name, force); verdict != nil || err != nil {
+		return Result{Err: verdict}, err
 	}
 	next := Version{Namespace: c.Namespace, Version: last.Version + 1, CreatedAt: m.Clock, CreatedBy: c.Actor, Spec: last.Spec, Deleted: true}
 	return Result{Version: next, Changed: true}, save(st, &last, next)
@@ -237,7 +248,7 @@ func equal(a, b Destination) (bool, error) {
 }
 
 func save(st State, last *Version, v Version) error {
-	if err := keepExporter(st, last, &v); err != nil {
+	if err := cmp.Or(keepExporter(st, last, &v), keepLinks(st, last, &v)); err != nil {
 		return err
 	}
 	if err := put(st, versionKey(v.Namespace, v.Spec.Name, v.Version), v); err != nil {

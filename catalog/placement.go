@@ -1,9 +1,12 @@
 package catalog
 
 import (
+	"cmp"
 	"encoding/binary"
 	"hash/fnv"
 	"sort"
+
+	"github.com/sealane/sealane/internal/stream"
 )
 
 // ShardOf says which shard holds slot i of a destination: rendezvous hashing of (namespace, destination) over the shards, slot i taking the
@@ -13,7 +16,7 @@ func ShardOf(namespace, destination string, slot, shards uint32) uint16 {
 		weight uint64
 		shard  uint32
 	}
-	name := hash(namespace, destination)
+	name := hash(namespace, cmp.Or(stream.Of(destination), destination)) // a subscription lives with its stream
 	ranks := make([]rank, shards)
 	for i := range shards {
 		ranks[i] = rank{mix(name ^ mix(uint64(i)+1)), i}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/stream"
 )
 
 func get[T any](r Reader, key []byte) (v T, ok bool, err error) {
@@ -50,7 +51,7 @@ func GetVersion(r Reader, namespace, name string, version uint64) (Version, bool
 }
 
 // List returns up to limit destinations of a namespace in the order of their names, after the name given; "" starts. Deleted ones are
-// left out.
+// left out, as are streams and subscriptions.
 func List(r Reader, namespace, after string, limit int) ([]Version, error) {
 	prefix := nameKey(keyNewest, namespace, "")
 	lower := prefix
@@ -60,6 +61,9 @@ func List(r Reader, namespace, after string, limit int) ([]Version, error) {
 	var out []Version
 	upper := append(append([]byte(nil), prefix...), 0xff)
 	err := r.Scan(lower, upper, false, func(k, _ []byte) (bool, error) {
+		if stream.IsKey(string(k[len(prefix):])) {
+			return true, nil
+		}
 		v, ok, err := Newest(r, namespace, string(k[len(prefix):]))
 		if err != nil {
 			return false, err

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/rules"
 )
 
@@ -89,7 +90,7 @@ func (n *Node) checkSupports(v rules.Version) error {
 
 // checkAvailable refuses a kind of operation that the apply version does not have.
 func (k OperationKind) checkAvailable(v rules.Version) error {
-	if k.maintenance() && !v.Has(rules.MaintenanceOperations) {
+	if k.maintenance() && !v.Has(rules.MaintenanceOperations) || controlops.Kind(k).OnStreams() && !v.Has(rules.Streams) {
 		return fmt.Errorf("%w: %s needs apply version %d, the cluster is at %d",
 			ErrUpgradeRequired, k, rules.MaintenanceOperations, v)
 	}

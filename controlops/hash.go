@@ -51,6 +51,10 @@ func (w *Work) Hash(reason string) [32]byte {
 	flag(w.AllowDuplicate)
 	flag(w.DryRun)
 	text(reason)
+	if w.Kind.OnStreams() {
+		text(w.SeekTo)
+		flag(w.Force)
+	}
 	return sha256.Sum256(b)
 }
 

@@ -20,6 +20,7 @@ var actions = [...]shard.ControlAction{
 	0: shard.ActionReplay, Resolve - Replay: shard.ActionResolve, Purge - Replay: shard.ActionPurge,
 	AbandonExport - Replay: shard.ActionAbandonExport, PauseLane - Replay: shard.ActionPauseLane, ResumeLane - Replay: shard.ActionResumeLane,
 	CloseLane - Replay: shard.ActionCloseLane, ResetCircuit - Replay: shard.ActionResetCircuit, RepinMessages - Replay: shard.ActionRepin,
+	Seek - Replay: shard.ActionSeek, DeleteSubscription - Replay: shard.ActionCloseLane, DeleteStream - Replay: shard.ActionCloseLane,
 }
 
 // Step makes the next page for a shard that has executed so many, of at most so many things. slots are those of Work.OnDestination that the shard
@@ -33,6 +34,9 @@ func (o *Order) Step(number uint16, slots []uint32, executed, most uint32, end b
 			Generation: w.Generation, Attempt: w.Attempt, Destination: w.OnDestination(), State: w.Filter.State, Reason: w.Filter.Reason,
 			ErrorClass: w.Filter.ErrorClass, FailedAfter: w.Filter.FailedAfter, FailedBefore: w.Filter.FailedBefore, FromVersion: w.FromVersion,
 		},
+	}
+	if c.SeekTo = w.SeekTo; w.RemovesDestination() {
+		c.Verdict = shard.ResolveDeadLetter
 	}
 	if w.Version == VersionLatest && w.Latest != 0 {
 		c.Version = w.Latest

@@ -24,14 +24,23 @@ const (
 	CloseLane     Kind = 16
 	ResetCircuit  Kind = 17
 	RepinMessages Kind = 18
+
+	// From apply version 8. Work.Destination is the key of the subscription or stream.
+	Seek               Kind = 22
+	DeleteSubscription Kind = 23
+	DeleteStream       Kind = 24
 )
 
 var kindNames = [...]string{
 	"replay", "resolve", "purge", "abandon_export", "pause_lane", "resume_lane", "close_lane", "reset_circuit", "repin_messages",
+	Seek - Replay: "seek", "delete_subscription", "delete_stream",
 }
 
 // Known says whether the kind is one of this package's.
-func (k Kind) Known() bool { return k >= Replay && k <= RepinMessages }
+func (k Kind) Known() bool { return k >= Replay && k <= RepinMessages || k.OnStreams() }
+
+// OnStreams reports whether the kind works on a stream or a subscription as a whole.
+func (k Kind) OnStreams() bool { return k >= Seek && k <= DeleteStream }
 
 // String gives the name of the public parameter field.
 func (k Kind) String() string {
@@ -92,6 +101,9 @@ type Work struct {
 	Rate           uint32 `json:"rate,omitempty"`
 	AllowDuplicate bool   `json:"allow_duplicate,omitempty"`
 	DryRun         bool   `json:"dry_run,omitempty"`
+	// SeekTo is the next entry to read after a seek. Force deletes although work is unsettled.
+	SeekTo string `json:"seek_to,omitempty"`
+	Force  bool   `json:"force,omitempty"`
 }
 
 // PerSecond is the rate with its default.
@@ -118,7 +130,7 @@ func (w *Work) Check() *Violation {
 		return bad("kind", "is %d, must be from %d to %d", w.Kind, Replay, RepinMessages)
 	case w.Rate > MaxRate:
 		return bad("rate_per_second", "is %d, the limit is %d", w.Rate, MaxRate)
-	case (w.Kind.OnLanes() || w.Kind == RepinMessages) && (w.Destination == "" || len(w.Destination) > shard.MaxDestinationName):
+	case (w.Kind.OnLanes() || w.Kind == RepinMessages || w.Kind.OnStreams()) && (w.Destination == "" || len(w.Destination) > shard.NameLimit(w.Destination)):
 		return bad("destination", "must have 1 to %d bytes", shard.MaxDestinationName)
 	case w.Kind == RepinMessages && w.Version == 0:
 		return bad("version", "must be latest or a number from 1")
@@ -159,7 +171,7 @@ func (w *Work) checkSelection() *Violation {
 		return bad("message_ids", "has %d ids, the limit is %d", len(w.Messages), MaxMessages)
 	case len(w.Messages) > 0 && *f != Filter{}:
 		return bad("filter", "cannot be given together with message ids")
-	case len(f.Destination) > shard.MaxDestinationName:
+	case len(f.Destination) > shard.NameLimit(f.Destination):
 		return bad("filter.destination", "has %d bytes, the limit is %d", len(f.Destination), shard.MaxDestinationName)
 	case len(f.ErrorClass) > MaxErrorClassBytes || !utf8.ValidString(f.ErrorClass):
 		return bad("filter.error_class", "must be at most %d bytes of UTF-8", MaxErrorClassBytes)
@@ -217,7 +229,10 @@ func (w *Work) Targets(slots []uint16, shards uint32) []uint16 {
 }
 
 // RemovesDestination reports whether the operation deletes its destination and leaves nothing pending. That is a
-// CloseLane of all slots whose verdict gives up what is UNCERTAIN.
+// CloseLane of all slots whose verdict gives up what is UNCERTAIN, or the deletion of a stream or subscription.
 func (w *Work) RemovesDestination() bool {
+	if w != nil && (w.Kind == DeleteSubscription || w.Kind == DeleteStream) {
+		return true
+	}
 	return w != nil && w.Kind == CloseLane && w.AllSlots && w.Verdict == shard.ResolveDeadLetter && !w.DryRun
 }

@@ -55,13 +55,13 @@ func (t *tx) admit(c *Admit) (Result, error) {
 		stale := ErrStale.with("dedup_window", "the retry could no longer end inside it")
 		return Result{Ref: ref, Attempt: c.Attempt, Rejected: stale, State: g.State}, nil
 	}
-	return t.admitNow(c, ref, g, d, circuit)
+	return t.admitNow(c, ref, g, d, circuit, nil)
 }
 
 // checkAdmit reads only replicated state and stamped time.
 func (t *tx) checkAdmit(c *Admit, g *Generation, l *LaneRecord, circuit *lane.CircuitState) *Rejection {
 	switch {
-	case g.Work == WorkNone:
+	case g.Work == WorkNone || l.Leased():
 		return ErrStale.with("work", "none")
 	case c.Version != 0 && c.Version != g.DestinationVersion:
 		return ErrStale.with("version", "%d, it is pinned to %d", c.Version, g.DestinationVersion)
@@ -104,7 +104,7 @@ func (t *tx) revokeRetry(ref Ref, g *Generation) error {
 	return t.saveGeneration(ref.ID, g)
 }
 
-func (t *tx) admitNow(c *Admit, ref Ref, g *Generation, d *Destination, circuit *lane.CircuitState) (Result, error) {
+func (t *tx) admitNow(c *Admit, ref Ref, g *Generation, d *Destination, circuit *lane.CircuitState, lease *LeaseInfo) (Result, error) {
 	l, err := t.lane(g.Lane)
 	if err != nil {
 		return Result{}, err
@@ -113,7 +113,7 @@ func (t *tx) admitNow(c *Admit, ref Ref, g *Generation, d *Destination, circuit 
 		Number: c.Attempt, AdmittedAt: t.now, AdmittedIndex: t.e.Index, Owner: t.e.Owner, RequestHash: c.RequestHash, Version: g.DestinationVersion,
 		Deadline: t.now.Add(d.Timeout), Work: g.Work, Trial: circuit.Phase == lane.CircuitHalfOpen,
 		DuplicateSafe:      g.Work == WorkUncertainRetry && d.Uncertainty.ReceiverDedupWindow > 0,
-		CredentialsVersion: c.CredentialsVersion, Checkpoint: cut(c.Checkpoint),
+		CredentialsVersion: c.CredentialsVersion, Checkpoint: cut(c.Checkpoint), Lease: lease,
 	}
 	if a.Trial {
 		if err := t.circuitEvent(l, g.Target, lane.EventTrialStarted, a.Deadline); err != nil {
@@ -152,8 +152,7 @@ func (t *tx) admitNow(c *Admit, ref Ref, g *Generation, d *Destination, circuit 
 	if err := t.settleState(g); err != nil {
 		return Result{}, err
 	}
-	open := OpenAttempt{Ref: ref, Attempt: a.Number, Lane: g.Lane, Target: g.Target, Owner: a.Owner, Deadline: a.Deadline, Trial: a.Trial}
-	if err := t.st.Set(openAttemptKey(t.key(), ref.ID.Local(), ref.Generation, a.Number), encodeOpenAttempt(t.record(), &open)); err != nil {
+	if err := t.indexOpen(ref, g, a); err != nil {
 		return Result{}, err
 	}
 	if err := t.addAttempt(ref, g, a); err != nil {
@@ -161,6 +160,15 @@ func (t *tx) admitNow(c *Admit, ref Ref, g *Generation, d *Destination, circuit 
 	}
 	t.emit(Effect{Kind: EffectAdmitted, Ref: ref, Lane: g.Lane, Target: g.Target, Attempt: a.Number, Due: a.Deadline})
 	return Result{Ref: ref, Attempt: a.Number, State: g.State}, t.saveGeneration(ref.ID, g)
+}
+
+// indexOpen lists an attempt where the leader finds it if no outcome comes.
+func (t *tx) indexOpen(ref Ref, g *Generation, a *Attempt) error {
+	if a.Lease != nil {
+		return t.armLease(ref, g, a)
+	}
+	open := OpenAttempt{Ref: ref, Attempt: a.Number, Lane: g.Lane, Target: g.Target, Owner: a.Owner, Deadline: a.Deadline, Trial: a.Trial}
+	return t.st.Set(a.openKey(t.key(), ref), encodeOpenAttempt(t.record(), &open))
 }
 
 // OpenAttempt is an admitted attempt without an outcome, as the index of open attempts holds it: of a generation, or of a dead letter's export.

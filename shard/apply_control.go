@@ -5,13 +5,14 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 )
 
 // controlStep executes one page of a control operation, once, and answers with the operation's record (R043). What becomes of each thing is
 // counted there; a rejection means that the step itself was refused, and nothing is stored for it.
 func (t *tx) controlStep(c *ControlStep) (Result, error) {
-	if c.Action == 0 || int(c.Action) >= len(actionNames) {
+	if c.Action == 0 || int(c.Action) >= len(actionNames) || c.Action == ActionSeek && !t.follows(rules.Streams) {
 		return Result{}, fmt.Errorf("%w: control action %d", ErrUnknownCommand, c.Action)
 	}
 	if rej := c.shape(); rej != nil {
@@ -85,6 +86,8 @@ func (t *tx) controlPage(p *page) (*Rejection, error) {
 		return nil, t.failedStep(p, t.abandonExport)
 	case ActionCloseLane:
 		return nil, t.closeStep(p)
+	case ActionSeek:
+		return t.seekStep(p)
 	case ActionRepin:
 		return t.repinStep(p)
 	}

@@ -13,6 +13,8 @@ func (t *tx) expire(c *Expire) (Result, error) {
 	switch {
 	case g == nil:
 		return Result{Rejected: ErrMessageNotFound.with("generation", "%s-%d", c.ID, c.Generation)}, nil
+	case g.openLease() != nil:
+		return t.expireLease(ref, g)
 	case g.State.Terminal():
 		return Result{Ref: ref, State: g.State, Rejected: ErrAlreadyTerminal.with("state", "%s", g.State)}, nil
 	case g.Deadline > t.now:

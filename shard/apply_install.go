@@ -16,6 +16,9 @@ func (t *tx) installDestination(c *InstallDestination) (Result, error) {
 		// A restored shard may be raised later than the control group, so this must not stop it.
 		return Result{Rejected: ErrNotSupported.with("retry", "the policies need apply version %d", rules.OutagePolicies)}, nil
 	}
+	if rej, err := t.checkDefinition(d); rej != nil || err != nil {
+		return Result{Rejected: rej}, err
+	}
 	_, known, err := loadDestination(t.st, d.Namespace, d.Name, d.Version)
 	if err != nil {
 		return Result{}, err
@@ -44,5 +47,8 @@ func (t *tx) installDestination(c *InstallDestination) (Result, error) {
 		return Result{}, err
 	}
 	t.emit(Effect{Kind: EffectInstalled, Namespace: d.Namespace, Destination: d.Name})
+	if err := t.define(d); err != nil {
+		return Result{}, err
+	}
 	return Result{}, t.retargetExports(d)
 }

@@ -21,11 +21,16 @@ func (t *tx) recordOutcome(c *RecordOutcome) (Result, error) {
 	if a.Settled {
 		return t.lateOutcome(ref, g, a, &o)
 	}
+	return t.firstOutcome(ref, g, a, o)
+}
+
+// firstOutcome settles an open attempt with a legal outcome.
+func (t *tx) firstOutcome(ref Ref, g *Generation, a *Attempt, o Outcome) (Result, error) {
 	a.Settled, a.Outcome, a.OutcomeAt, a.OutcomeIndex, a.SideEffect = true, o, t.now, t.e.Index, o.SideEffect
 	if o.SideEffect != policy.Unknown {
 		a.Checkpoint = "" // nobody will search for it
 	}
-	if err := t.st.Delete(openAttemptKey(t.key(), ref.ID.Local(), ref.Generation, a.Number)); err != nil {
+	if err := t.st.Delete(a.openKey(t.key(), ref)); err != nil {
 		return Result{}, err
 	}
 	l, err := t.lane(g.Lane)
@@ -106,6 +111,11 @@ func cut(s string) string {
 func (t *tx) decide(ref Ref, g *Generation, a *Attempt, o *Outcome) error {
 	if o.SideEffect != policy.Published {
 		g.noteError(o.Evidence.ErrorClass, o.Evidence.Rule)
+	}
+	if g.ackedLate && !g.State.Terminal() {
+		if err := t.terminate(ref.ID, g, StateDelivered, ReasonEvidence); err != nil {
+			return err
+		}
 	}
 	if g.State.Terminal() {
 		return t.decideAfterEnd(g, a, o)
@@ -192,6 +202,9 @@ func (t *tx) retryOrEnd(ref Ref, g *Generation, a *Attempt, d *Destination, o *O
 		MinDelay: minDelay,
 	}
 	next := policy.NextRetry(d.Retry, in)
+	if a.Lease != nil && in.LaneLevel {
+		next.At = t.now // it was released, so another consumer need not wait
+	}
 	l, err := t.lane(g.Lane)
 	if err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
 )
@@ -60,7 +61,7 @@ func (t *tx) checkSubmit(c *Submit, d *Destination) *Rejection {
 	if c.SubmitBy != 0 && t.now > c.SubmitBy {
 		return ErrSubmitByPassed.with("submit_by", "the shard clock has passed it by %s", t.now.Sub(c.SubmitBy))
 	}
-	if d == nil || d.Deleted {
+	if d == nil || d.Deleted || stream.IsKey(d.Name) {
 		return ErrDestinationUnknown.with("destination", "%q has no installed version", c.Destination)
 	}
 	if c.OrderingKey != "" && !t.keepsOrder(d) {
@@ -126,34 +127,43 @@ func (t *tx) createLane(n laneName) (*LaneRecord, error) {
 
 // accept writes the message, its payload, its first generation and what finds them.
 func (t *tx) accept(c *Submit, d *Destination, l *LaneRecord) (Result, error) {
+	m, g, err := t.newMessage(c, d, l, nil)
+	if err != nil {
+		return Result{}, err
+	}
+	return Result{Ref: Ref{c.ID, 1}, State: StateScheduled}, t.beginGeneration(m, g, c)
+}
+
+// newMessage stores a message and returns its first generation, which the caller begins.
+func (t *tx) newMessage(c *Submit, d *Destination, l *LaneRecord, source *Source) (*Message, *Generation, error) {
 	id := c.ID.Local()
 	m := &Message{
 		ID: c.ID, Namespace: c.Namespace, Destination: c.Destination, Slot: c.Slot, Lane: l.ID, OrderingKey: c.OrderingKey,
 		IdempotencyKey: c.IdempotencyKey, ContentType: c.ContentType, TraceParent: c.TraceParent, Attributes: c.Attributes,
 		TraceState: c.TraceState, Headers: c.Headers,
 		PayloadHash: c.PayloadHash, PayloadBytes: uint64(len(c.Payload)), DeliverAt: c.DeliverAt, ExpireAt: c.ExpireAt,
-		AcceptedAt: t.now, AcceptedIndex: t.e.Index, Current: 1, Kept: 1,
+		AcceptedAt: t.now, AcceptedIndex: t.e.Index, Current: 1, Kept: 1, Source: source,
 	}
 	g := t.newGeneration(m, d, t.target(l, d.TargetKey), 1)
 	g.Origin = OriginSubmit
 	if len(c.Payload) <= smallPayload {
 		m.Small = c.Payload
 	} else if err := t.st.Set(payloadKey(t.key(), id), c.Payload); err != nil {
-		return Result{}, err
+		return nil, nil, err
 	}
 	if err := t.saveMessage(m); err != nil {
-		return Result{}, err
+		return nil, nil, err
 	}
 	if err := t.st.Set(laneMessageKey(t.key(), l.ID, id), idTail(t.record(), c.ID)); err != nil {
-		return Result{}, err
+		return nil, nil, err
 	}
 	if c.IdempotencyKey != "" {
 		if err := t.remember(c, t.now.Add(d.IdempotencyWindow)); err != nil {
-			return Result{}, err
+			return nil, nil, err
 		}
 	}
 	t.meta.Submitted++
-	return Result{Ref: Ref{c.ID, 1}, State: StateScheduled}, t.beginGeneration(m, g, c)
+	return m, g, nil
 }
 
 // newGeneration fills in what every origin has in common. A deliver_at in the past counts as the time of acceptance, so that generations
@@ -162,7 +172,7 @@ func (t *tx) newGeneration(m *Message, d *Destination, target TargetID, number u
 	g := &Generation{
 		Number: number, Lane: m.Lane, Target: target, DestinationVersion: d.Version, CreatedAt: t.now, CreatedIndex: t.e.Index,
 		CreatedOrdinal: t.ordinal, DeliverAt: max(m.DeliverAt, t.now), ExpireAt: m.ExpireAt, Ordered: m.OrderingKey != "",
-		PayloadBytes: m.PayloadBytes, LifetimeFromHead: m.OrderingKey != "" && d.Retry.Preset != policy.PresetNone,
+		PayloadBytes: m.PayloadBytes, LifetimeFromHead: m.OrderingKey != "" && d.Retry.Preset != policy.PresetNone || stream.IsSubscription(d.Name),
 	}
 	g.Deadline, g.DeadlineByLifetime = policy.GenerationDeadline(t.now, g.DeliverAt, g.ExpireAt, d.Retry.Lifetime)
 	return g

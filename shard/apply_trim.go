@@ -305,6 +305,11 @@ func (t *tx) removeRecords(m *Message) error {
 			return err
 		}
 	}
+	if m.Source != nil {
+		if err := t.st.Delete(entryMessageKey(t.key(), m)); err != nil {
+			return err
+		}
+	}
 	if err := t.st.Delete(messageKey(t.key(), id)); err != nil {
 		return err
 	}

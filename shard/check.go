@@ -37,7 +37,7 @@ func Check(r Reader) ([]string, error) {
 	}
 	c := &checker{r: r, now: meta.Clock, version: meta.applyVersion(), lanes: map[LaneID]*LaneCounts{}}
 	c.uses = map[laneTarget]uint64{}
-	steps := []func() error{c.generations, c.messages, c.dueIndex, c.deadlineIndex, c.openIndex, c.uncertainIndex, c.terminalIndex, c.deadLetters, c.exports, c.orderIndex, c.dedup, c.leftovers, c.replayQueues, c.compareLanes}
+	steps := []func() error{c.generations, c.messages, c.dueIndex, c.deadlineIndex, c.openIndex, c.uncertainIndex, c.terminalIndex, c.deadLetters, c.exports, c.orderIndex, c.dedup, c.leftovers, c.replayQueues, c.streams, c.compareLanes}
 	for _, step := range steps {
 		if err := step(); err != nil {
 			return c.problems, err
@@ -147,7 +147,8 @@ func (c *checker) generation(m *Message, g *Generation) error {
 	if waits := !g.State.Terminal() && g.OpenInFlight == 0 && g.HasDeadline(); g.DeadlineArmed != waits && (g.DeadlineArmed || g.Deadline > c.now) {
 		c.report("%s-%d is %s with %d attempts in flight: deadline armed=%v", m.ID, g.Number, g.State, g.OpenInFlight, g.DeadlineArmed)
 	}
-	if err := c.has("deadline", ref, deadlineKey(nil, g.Deadline, id, g.Number), g.DeadlineArmed); err != nil {
+	armed := g.DeadlineArmed || g.openLease() != nil && g.Newest.Deadline == g.Deadline
+	if err := c.has("deadline", ref, deadlineKey(nil, g.Deadline, id, g.Number), armed); err != nil {
 		return err
 	}
 	if g.Ordered {
@@ -183,8 +184,10 @@ func (c *checker) attempts(ref Ref, g *Generation, n *LaneCounts) error {
 		if inbox {
 			unknown++
 		}
-		if err := c.has("open attempt", ref, openAttemptKey(nil, id, g.Number, number), !a.Settled); err != nil {
-			return err
+		if a.Lease == nil || !a.Settled { // a later deadline may have the key of a settled lease
+			if err := c.has("open attempt", ref, a.openKey(nil, ref), !a.Settled); err != nil {
+				return err
+			}
 		}
 		if a.Settled {
 			if err := c.has("uncertain", ref, uncertainKey(a.OutcomeAt, id, g.Number, number), inbox && !g.State.Terminal()); err != nil {
@@ -250,6 +253,11 @@ func (c *checker) messages() error {
 		}
 		if err := c.has("generation", ref, generationKey(nil, id, m.Current), true); err != nil {
 			return err
+		}
+		if m.Source != nil {
+			if err := c.has("message of an entry", ref, entryMessageKey(nil, m), true); err != nil {
+				return err
+			}
 		}
 		var kept uint32
 		prefix := generationPrefix(id)

@@ -1,6 +1,8 @@
 package shard
 
 import (
+	"bytes"
+
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 )
@@ -41,6 +43,9 @@ func (c *checker) deadlineIndex() error {
 			return err
 		}
 		return c.explained("deadline", ref, func(g *Generation) bool {
+			if a := g.openLease(); a != nil {
+				return bytes.Equal(a.openKey(nil, ref), k)
+			}
 			return g.DeadlineArmed && !g.State.Terminal() && g.Deadline == timeFromOrdered(be64(k[1:]))
 		})
 	})

@@ -58,6 +58,11 @@ const (
 	tagFailedAlone      fieldTag = 28 // Attempt
 	tagCheckpoint       fieldTag = 29 // Attempt
 	tagIdentity         fieldTag = 30 // TargetRecord
+	tagPartitions       fieldTag = 31 // ShardMeta
+	tagSource           fieldTag = 32 // Message
+	tagConsumer         fieldTag = 33 // Attempt
+	tagLeaseTerm        fieldTag = 34 // Attempt
+	tagAckedLate        fieldTag = 35 // Generation
 )
 
 // optional adds a field at the current position, unless its value is empty.

@@ -16,10 +16,11 @@ const (
 	ActionPurge         ControlAction = 7
 	ActionRepin         ControlAction = 8
 	ActionAbandonExport ControlAction = 9
+	ActionSeek          ControlAction = 10 // from apply version 8
 )
 
 var actionNames = [...]string{
-	"ACTION_UNSPECIFIED", "PAUSE_LANE", "RESUME_LANE", "RESOLVE", "RESET_CIRCUIT", "CLOSE_LANE", "REPLAY", "PURGE", "REPIN", "ABANDON_EXPORT",
+	"ACTION_UNSPECIFIED", "PAUSE_LANE", "RESUME_LANE", "RESOLVE", "RESET_CIRCUIT", "CLOSE_LANE", "REPLAY", "PURGE", "REPIN", "ABANDON_EXPORT", "SEEK",
 }
 
 func (a ControlAction) String() string {
@@ -63,6 +64,8 @@ type ControlStep struct {
 	// for Resolve; CloseLane with ResolveDeadLetter also ends what is in flight or UNCERTAIN
 	Verdict  ResolveVerdict
 	Evidence string // what the operator offers as proof, recorded as an override unless something verifies it
+
+	SeekTo string // Seek: "beginning", "end", a time or an entry ID
 }
 
 // Selection says what a step is about: messages by id, or else what matches every field that is set. What a filter selects is frozen at the

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 )
 
@@ -49,7 +50,7 @@ func (r *TargetRecord) Waking() bool { return r.wakeIndex != 0 }
 
 // credentialsInstalled lets a target that has failed be tried at once. next is about to become the newest version.
 func (t *tx) credentialsInstalled(next *Destination) error {
-	if next.Deleted || !t.follows(rules.LiveCredentials) {
+	if next.Deleted || stream.IsKey(next.Name) || !t.follows(rules.LiveCredentials) {
 		return nil
 	}
 	last, err := t.newest(next.Namespace, next.Name)

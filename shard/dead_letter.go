@@ -7,6 +7,12 @@ import "fmt"
 // recordDeadLetter writes the immutable decision core of a dead letter or expired generation.
 func (t *tx) recordDeadLetter(id MessageID, g *Generation) error {
 	retries := g.Counted
+	if g.Consumer() != "" {
+		retries = g.budgetUsed() // ended leases count too
+		if g.Permanent {
+			retries++
+		}
+	}
 	if retries > 0 {
 		retries--
 	}

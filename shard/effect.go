@@ -26,6 +26,9 @@ const (
 	EffectWorkGone EffectKind = 8
 	// EffectContradiction: evidence PUBLISHED came after a decision on NOT_PUBLISHED, or the other way round.
 	EffectContradiction EffectKind = 9
+	// EffectStream: readers of a stream or subscription should look again. Namespace and Destination name it, Attempt is
+	// the partition and Ref.ID its Topic. First is set if it was defined, moved or deleted.
+	EffectStream EffectKind = 10
 )
 
 // Effect is one thing to do, as data. Which fields are set depends on Kind. Export marks work, admissions and outcomes that are not of the
@@ -33,6 +36,7 @@ const (
 type Effect struct {
 	Kind        EffectKind
 	Export      bool
+	Leased      bool // of a consumer group's lane
 	Owner       Epoch
 	Index       uint64
 	Ref         Ref

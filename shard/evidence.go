@@ -138,6 +138,9 @@ func (t *tx) afterEvidence(ref Ref, g *Generation, a *Attempt, r Resolution, dis
 	}
 	if r.SideEffect == policy.Published {
 		a.Decision = StateDelivered.String() + " EVIDENCE"
+		if g.ackedLate = g.Ordered && g.openLease() != nil; g.ackedLate {
+			return t.settleState(g)
+		}
 		return t.terminate(ref.ID, g, StateDelivered, ReasonEvidence)
 	}
 	o := Outcome{SideEffect: policy.NotPublished, Disposition: disposition, Evidence: r.Evidence}

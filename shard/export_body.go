@@ -7,6 +7,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 )
 
@@ -51,7 +52,7 @@ func (t *tx) freezeExport(ref Ref) error {
 	}
 	w := jsonText{shard: ref.ID.Shard()}
 	w.deadLetter(m, rec)
-	if err := t.exportedAttempts(&w, ref, rec.Attempts); err != nil {
+	if err := t.exportedAttempts(&w, m, ref, rec.Attempts); err != nil {
 		return err
 	}
 	w.name("payload")
@@ -59,13 +60,20 @@ func (t *tx) freezeExport(ref Ref) error {
 	return t.st.Set(exportBodyKey(ref.ID.Local(), ref.Generation), w.b)
 }
 
-func (t *tx) exportedAttempts(w *jsonText, ref Ref, attempts uint32) error {
+func (t *tx) exportedAttempts(w *jsonText, m *Message, ref Ref, attempts uint32) error {
 	g, err := t.generation(ref)
 	if err != nil {
 		return err
 	}
 	if g == nil {
 		return fmt.Errorf("%w: %s-%d is exported and missing", ErrCorrupt, ref.ID, ref.Generation)
+	}
+	if s := m.Source; s != nil {
+		w.text("original_stream", stream.Name(stream.Of(s.Subscription)))
+		w.text("original_id", s.Entry.String())
+		w.text("consumer_group", stream.Name(s.Subscription))
+		w.text("consumer", g.Consumer())
+		w.text("event_type", s.EventType)
 	}
 	omitted := uint32(0)
 	if attempts > exportFirst+exportLast {

@@ -16,27 +16,9 @@ const (
 
 // beginGeneration puts a new generation into the state: its work, its deadline, its counters. The caller has filled in everything but these.
 func (t *tx) beginGeneration(m *Message, g *Generation, sub *Submit) error {
-	l, err := t.lane(g.Lane)
+	head, err := t.enterLane(m, g)
 	if err != nil {
 		return err
-	}
-	if err := t.useTarget(l, g.Target, 1); err != nil {
-		return err
-	}
-	l.Counts.Scheduled++
-	l.Counts.PendingBytes += g.PayloadBytes
-	g.State = StateScheduled
-	g.Work = WorkInitial
-	g.NextAt = g.DeliverAt
-	g.NextReason = nextSubmitted
-	head := true
-	if g.Ordered {
-		if head, err = t.enterOrder(m, g); err != nil {
-			return err
-		}
-	}
-	if !head && g.LifetimeFromHead {
-		g.suspendLifetime()
 	}
 	if head {
 		if err := t.setDue(m.ID, g, sub); err != nil {
@@ -51,6 +33,33 @@ func (t *tx) beginGeneration(m *Message, g *Generation, sub *Submit) error {
 		return err
 	}
 	return t.saveGeneration(m.ID, g)
+}
+
+// enterLane counts a new generation and queues it under its ordering key. head is false if it must wait there.
+func (t *tx) enterLane(m *Message, g *Generation) (head bool, err error) {
+	l, err := t.lane(g.Lane)
+	if err != nil {
+		return false, err
+	}
+	if err := t.useTarget(l, g.Target, 1); err != nil {
+		return false, err
+	}
+	l.Counts.Scheduled++
+	l.Counts.PendingBytes += g.PayloadBytes
+	g.State = StateScheduled
+	g.Work = WorkInitial
+	g.NextAt = g.DeliverAt
+	g.NextReason = nextSubmitted
+	head = true
+	if g.Ordered {
+		if head, err = t.enterOrder(m, g); err != nil {
+			return false, err
+		}
+	}
+	if !head && g.LifetimeFromHead {
+		g.suspendLifetime()
+	}
+	return head, nil
 }
 
 // armDeadline has the generation expired at its deadline. It is disarmed while an attempt is in flight: what was admitted is not revoked, so there would
@@ -83,6 +92,9 @@ func (t *tx) setDue(id MessageID, g *Generation, sub *Submit) error {
 }
 
 func (t *tx) writeDue(id MessageID, g *Generation) error {
+	if err := t.noteDue(g); err != nil {
+		return err
+	}
 	return t.st.Set(dueKey(t.key(), g, id.Local()), append(idTail(t.record(), id), byte(g.Work)))
 }
 
@@ -202,6 +214,15 @@ func (t *tx) terminate(id MessageID, g *Generation, to GenerationState, why Term
 	}
 	if err := l.Counts.leave(g.State); err != nil {
 		return err
+	}
+	if to == StateDeadLettered && l.Leased() {
+		discarded, err := t.groupFailure(id, g, l)
+		if err != nil {
+			return err
+		}
+		if discarded {
+			to, why = StateCancelled, ReasonDiscarded
+		}
 	}
 	l.Counts.enter(to)
 	l.Counts.PendingBytes -= g.PayloadBytes

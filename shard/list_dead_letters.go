@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 )
 
@@ -189,7 +190,11 @@ func CountDeadLetters(r Reader, namespace, destination string) ([]DeadLetterCoun
 }
 
 // laneIDs are the lanes that carry a destination's own messages, by slot, without the one for exports to it. There are at most MaxControlPage.
+// For a stream they are the lanes of its groups.
 func laneIDs(r Reader, namespace, destination string) ([]LaneID, error) {
+	if stream.IsStream(destination) {
+		return groupLanes(r, namespace, destination)
+	}
 	var ids []LaneID
 	prefix := laneNamePrefix(namespace, destination)
 	err := r.Scan(prefix, append(prefix, byte(exportSlots>>24)), false, func(_, v []byte) (bool, error) {

@@ -106,6 +106,7 @@ func (t *tx) destination(namespace, name string, version uint64) (*Destination, 
 	}
 	if len(t.m.destinations) >= cachedDestinations {
 		clear(t.m.destinations)
+		clear(t.m.definitions)
 	}
 	t.m.destinations[n] = d
 	return d, nil

@@ -21,6 +21,7 @@ type Machine struct {
 	incarnation uint64
 
 	destinations map[destinationName]*Destination
+	definitions  map[*Destination]any // their decoded targets, of streams and subscriptions
 	lanes        map[laneName]LaneID
 	bound        bool
 	past         []Past // lives of this shard before its cluster was restored from a backup
@@ -51,6 +52,7 @@ func NewMachine(shard uint16, incarnation uint64) *Machine {
 func (m *Machine) Reset() {
 	m.destinations = make(map[destinationName]*Destination)
 	m.lanes = make(map[laneName]LaneID)
+	m.definitions = make(map[*Destination]any)
 	m.bound = false
 }
 
@@ -136,7 +138,7 @@ func (t *tx) apply(c Command) (Result, error) {
 	case *ExportOutcome:
 		return t.exportOutcome(c)
 	}
-	return Result{}, fmt.Errorf("%w: %T", ErrUnknownCommand, c)
+	return t.applyStream(c)
 }
 
 // tx is the application of one entry: the state, the entry's clamped time, and what was read or is yet to be written.
@@ -159,6 +161,7 @@ type tx struct {
 
 	usesChanged []*LaneRecord     // lanes with several targets whose uses changed in this command
 	nextRank    map[LaneID]uint32 // see replayRank
+	streams     *streamState      // nil until a command uses a stream
 }
 
 func (m *Machine) begin(st State, e *Entry) (*tx, error) {
@@ -213,6 +216,9 @@ func (t *tx) record() []byte { return t.m.recordSpace[:0] }
 
 // finish writes back the records that commands of one entry share.
 func (t *tx) finish() error {
+	if err := t.finishStreams(); err != nil {
+		return err
+	}
 	for _, id := range t.laneOrder {
 		if err := t.st.Set(laneKey(t.key(), id), encodeLane(t.record(), t.lanes[id])); err != nil {
 			return err

@@ -67,11 +67,12 @@ const (
 	ReasonCancelled         TerminalReason = 10
 	ReasonRescheduled       TerminalReason = 11
 	ReasonReplayed          TerminalReason = 12
+	ReasonDiscarded         TerminalReason = 13 // it failed for good in a group that keeps no dead letters
 )
 
 var reasonNames = [...]string{
 	"NONE", "PUBLISHED", "EVIDENCE", "PERMANENT_FAILURE", "EXHAUSTED", "UNCERTAINTY_GIVEN_UP", "OPERATOR_GAVE_UP", "LANE_CLOSED", "EXPIRE_AT",
-	"LIFETIME", "CANCELLED", "RESCHEDULED", "REPLAYED",
+	"LIFETIME", "CANCELLED", "RESCHEDULED", "REPLAYED", "DISCARDED",
 }
 
 func (r TerminalReason) String() string {
@@ -107,7 +108,8 @@ type Message struct {
 	TrimmedUnknown uint32 // attempts that were still UNKNOWN when their generation was trimmed
 	MayBeDelivered bool   // a generation that was trimmed since may have been delivered
 
-	place string // see originalPlace; stored by the first replay, since retention may remove the original generation
+	Source *Source // nil unless a subscription made it
+	place  string  // see originalPlace; stored by the first replay, since retention may remove the original generation
 }
 
 // Generation is one delivery of a message.
@@ -156,6 +158,7 @@ type Generation struct {
 	Refused          bool // an attempt has met a policy.Refusal
 	LifetimeFromHead bool // its lifetime runs only while it is the head; until then Deadline is ExpireAt, or MaxTime
 	mayArriveAgain   bool // it was delivered beside an UNKNOWN attempt that the receiver would not drop
+	ackedLate        bool // it is delivered as soon as its newer lease ends, which holds the ordering key until then
 }
 
 // Attempt is one admitted try: the ledger entry that explains one request a receiver may have seen.
@@ -181,9 +184,10 @@ type Attempt struct {
 	SideEffect  policy.SideEffect // as known now: the outcome, or what evidence made of it
 	Resolutions []Resolution      // later evidence, oldest first
 
-	CredentialsVersion uint64 // the newer version that supplied its credentials; 0: Version did
-	FailedAlone        bool   // it used the budget because other messages were published while it was refused
-	Checkpoint         string // of its admission; dropped by an initial outcome that is not UNKNOWN
+	CredentialsVersion uint64     // the newer version that supplied its credentials; 0: Version did
+	FailedAlone        bool       // it used the budget because other messages were published while it was refused
+	Checkpoint         string     // of its admission; dropped by an initial outcome that is not UNKNOWN
+	Lease              *LeaseInfo // nil unless a consumer was given it
 }
 
 // Cause says in one word why an outcome is what it is: the error class, else the rule that decided.
@@ -296,10 +300,11 @@ type DeadLetter struct {
 
 // ShardMeta is the shard's own record.
 type ShardMeta struct {
-	Clock     policy.Time // shard clock
-	NextLane  LaneID
-	version   uint32 // apply version; 0 until it is first raised
-	Submitted uint64 // messages ever accepted
+	Clock      policy.Time // shard clock
+	NextLane   LaneID
+	version    uint32 // apply version; 0 until it is first raised
+	partitions uint32 // ever made
+	Submitted  uint64 // messages ever accepted
 	// Contradictions counts evidence that contradicted an earlier decision.
 	Contradictions uint64
 }

@@ -77,6 +77,10 @@ func (e *encoder) attempt(a *Attempt) {
 	e.optionalUint(tagCredentials, a.CredentialsVersion)
 	e.optionalBool(tagFailedAlone, a.FailedAlone)
 	e.optional(tagCheckpoint, []byte(a.Checkpoint))
+	if a.Lease != nil {
+		e.optional(tagConsumer, []byte(a.Lease.Consumer))
+		e.optionalUint(tagLeaseTerm, a.Lease.term)
+	}
 	e.bool(a.Settled)
 	if a.Settled {
 		e.outcome(&a.Outcome)
@@ -122,6 +126,9 @@ func (d *decoder) attempt() *Attempt {
 	a.CredentialsVersion = d.optionalUint(tagCredentials, 1<<64-1)
 	a.FailedAlone = d.optionalBool(tagFailedAlone)
 	a.Checkpoint = string(d.optional(tagCheckpoint))
+	if consumer := d.optional(tagConsumer); consumer != nil {
+		a.Lease = &LeaseInfo{string(consumer), d.optionalUint(tagLeaseTerm, 1<<64-1)}
+	}
 	a.Settled = d.bool()
 	if a.Settled {
 		a.Outcome = d.outcome()

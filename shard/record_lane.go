@@ -222,6 +222,7 @@ func encodeMeta(space []byte, m *ShardMeta) []byte {
 	e.u32(uint32(m.NextLane))
 	e.uint(m.Submitted)
 	e.uint(m.Contradictions)
+	e.optionalUint(tagPartitions, uint64(m.partitions))
 	return e.b
 }
 
@@ -233,6 +234,6 @@ func decodeMeta(b []byte) (ShardMeta, error) {
 		return ShardMeta{}, err
 	}
 	m := ShardMeta{Clock: d.time(), NextLane: LaneID(d.u32()), Submitted: d.uint(), Contradictions: d.uint()}
-	m.version = version
+	m.version, m.partitions = version, uint32(d.optionalUint(tagPartitions, 1<<32-1))
 	return m, d.finish()
 }

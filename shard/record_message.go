@@ -2,6 +2,7 @@ package shard
 
 func encodeMessage(space []byte, m *Message) []byte {
 	e := recordIn(space, 192+len(m.OrderingKey)+len(m.IdempotencyKey)+len(m.Small))
+	e.source(m.Source)
 	e.raw(m.ID[:])
 	e.text(m.Namespace)
 	e.text(m.Destination)
@@ -35,7 +36,7 @@ func encodeMessage(space []byte, m *Message) []byte {
 
 func decodeMessage(b []byte) (*Message, error) {
 	d := openRecord("message", b)
-	m := &Message{}
+	m := &Message{Source: d.source()}
 	d.fixed(m.ID[:])
 	m.Namespace = d.text()
 	m.Destination = d.text()
@@ -131,6 +132,7 @@ func encodeGeneration(space []byte, g *Generation) []byte {
 	e.optionalBool(tagRefused, g.Refused)
 	e.optionalBool(tagLifetimeFromHead, g.LifetimeFromHead)
 	e.optionalBool(tagMayArriveAgain, g.mayArriveAgain)
+	e.optionalBool(tagAckedLate, g.ackedLate)
 	e.bool(g.Newest != nil)
 	if g.Newest != nil {
 		e.attempt(g.Newest)
@@ -182,6 +184,7 @@ func decodeGeneration(b []byte) (*Generation, error) {
 	g.Refused = d.optionalBool(tagRefused)
 	g.LifetimeFromHead = d.optionalBool(tagLifetimeFromHead)
 	g.mayArriveAgain = d.optionalBool(tagMayArriveAgain)
+	g.ackedLate = d.optionalBool(tagAckedLate)
 	if d.bool() {
 		g.Newest = d.attempt()
 	}

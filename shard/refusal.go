@@ -13,6 +13,9 @@ import (
 
 // attribute books an attempt's initial outcome against its target's circuit, and notes whether the message is at fault.
 func (t *tx) attribute(ref Ref, l *LaneRecord, g *Generation, a *Attempt) error {
+	if a.Lease != nil {
+		return t.attributeLease(l, a)
+	}
 	o := &a.Outcome
 	_, effect := policy.EffectOf(o.SideEffect, o.Disposition)
 	rec, err := l.targetRecord(g.Target)

@@ -19,6 +19,9 @@ func (t *tx) giveUpRest(p *page, lanes []*LaneRecord, left int) error {
 		return nil
 	}
 	if some(func(l *LaneRecord) bool { return l.Counts.OpenAttempts > 0 }) {
+		if lanes[0].Leased() {
+			return t.endLeases(p, lanes, left)
+		}
 		p.op.Waiting = waitsForAttempts
 		return nil
 	}

@@ -27,8 +27,9 @@ type Restore struct {
 	Settled    uint64 // attempts that became UNKNOWN
 	Duplicates uint64 // generations that may have been delivered since
 
-	begun bool
-	after []byte // the last generation that was looked at
+	begun     bool
+	after     []byte // the last generation that was looked at
+	afterPart []byte // the same of partitions and cursors
 }
 
 // Bounds of one step.
@@ -49,6 +50,9 @@ func (r *Restore) Step(m *Machine, st State, e *Entry) (done bool, err error) {
 	}
 	settled, err := r.settle(m, st, e)
 	if err != nil || !settled {
+		return false, err
+	}
+	if done, err := r.restoreStreams(st, len(m.past)); err != nil || !done {
 		return false, err
 	}
 	return r.mark(st)

@@ -102,7 +102,8 @@ func Rejections() []*Rejection {
 		ErrIdempotencyConflict, ErrMessageIDConflict, ErrSubmitByPassed, ErrDestinationUnknown, ErrDeliveryWindow, ErrOrderingKey,
 		ErrLaneClosed, ErrBacklogFull, ErrMessageNotFound, ErrLaneNotFound, ErrTooLate, ErrAlreadyTerminal, ErrVersionConflict, ErrStale,
 		ErrAttemptNotUncertain, ErrBudgetUsed, ErrOperationConflict, ErrAlreadyOpen, ErrAlreadyPaused, ErrNotSupported, ErrInvalidArgument, ErrOutcomeIllegal,
-		ErrNotReplayable, ErrAllowDuplicate, ErrHeld, ErrNotHeld, ErrMessageRemoved,
+		ErrNotReplayable, ErrAllowDuplicate, ErrHeld, ErrNotHeld, ErrMessageRemoved, ErrStreamNotFound, ErrSubscriptionNotFound,
+		ErrStreamFull, ErrInvalidReceipt, ErrLeaseEnded, ErrAlreadyOwned, ErrNotOwner, ErrOffsetOutOfRange,
 	}
 }
 
@@ -120,6 +121,7 @@ type Result struct {
 	Operation    *OperationRecord // ControlStep: the operation's record after the step
 	Page         []OperationItem  // ControlStep: what this page looked at
 	At           policy.Time
+	Stream       *StreamResult
 }
 
 // Err is Rejected as an error, nil when there is none.

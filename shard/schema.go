@@ -36,16 +36,27 @@ const (
 	keyExport           byte = 0x1a // local id, generation -> Export
 	keyExportBody       byte = 0x1b // local id, generation -> the frozen part of what is exported
 	keyReplayQueue      byte = 0x1c // namespace, operation id, deliver at, index, ordinal, local id, generation -> nothing
+	keyPartition        byte = 0x1d // namespace, stream, partition -> Partition
+	keyCursor           byte = 0x1e // namespace, stream, partition, subscription -> Cursor
+	keyConsumers        byte = 0x1f // as keyCursor -> consumers that were seen lately
+	keyEntry            byte = 0x20 // partition id, offset -> StreamEntry
+	keyEntryPayload     byte = 0x21 // partition id, offset -> payload bytes
+	keyEntryDedup       byte = 0x22 // partition id, ordering key, idempotency key -> offset, index, expiry, fingerprints
+	keyKeptEntryKey     byte = 0x23 // partition id, expiry, offset -> the keyEntryDedup key of a trimmed entry
+	keyEntryMessage     byte = 0x24 // namespace, stream, partition, offset, local id -> nothing
+	keyGroupLane        byte = 0x25 // namespace, stream, lane -> nothing
+	keyRelayMark        byte = 0x26 // lane, subscription, partition -> relayMark
+	keyEntryHold        byte = 0x27 // -> until when a backup suspends trimming
 )
 
 // NewKinds are the first bytes of the keys that are nearly always asked for before they are first written: an idempotency key and a message id that nobody
 // has used. A store may keep what proves it.
-func NewKinds() []byte { return []byte{keyDedup, keyMessage} }
+func NewKinds() []byte { return []byte{keyDedup, keyMessage, keyEntryDedup} }
 
 // HotKinds are the first bytes of the keys that are read again soon after they were written, on the way from submit to outcome: a store may keep
 // their newest values in memory.
 func HotKinds() []byte {
-	return []byte{keyMeta, keyLane, keyNewest, keyGeneration}
+	return []byte{keyMeta, keyLane, keyNewest, keyGeneration, keyPartition, keyCursor, keyRelayMark}
 }
 
 // keyBuilder appends order-preserving parts to a buffer.

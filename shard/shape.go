@@ -2,6 +2,7 @@ package shard
 
 import (
 	"cmp"
+	"github.com/sealane/sealane/internal/stream"
 )
 
 // Shape is what can be said of a command without any state: sizes. The door refuses such a command with a full answer; here it is refused
@@ -59,7 +60,7 @@ func (c *ControlStep) shape() *Rejection {
 		return tooLong("operation_id", MaxOperationIDBytes)
 	case len(c.Namespace) > MaxDestinationName:
 		return tooLong("namespace", MaxDestinationName)
-	case len(s.Destination) > MaxDestinationName:
+	case len(s.Destination) > NameLimit(s.Destination):
 		return tooLong("destination", MaxDestinationName)
 	case len(s.ErrorClass) > MaxDetailBytes:
 		return tooLong("error_class", MaxDetailBytes)
@@ -71,7 +72,7 @@ func (c *ControlStep) shape() *Rejection {
 		return ErrInvalidArgument.with("step", "must be from 1")
 	case s.State != StateUnspecified && s.State != StateDeadLettered && s.State != StateExpired:
 		return ErrInvalidArgument.with("state", "must be DEAD_LETTERED or EXPIRED")
-	case int(s.Reason) >= len(reasonNames):
+	case s.Reason > ReasonReplayed:
 		return ErrInvalidArgument.with("reason", "%d is none", s.Reason)
 	case len(s.Messages) != 1 && (s.Generation != 0 || s.Attempt != 0):
 		return ErrInvalidArgument.with("generation", "goes with exactly one message")
@@ -105,7 +106,7 @@ func (c *InstallDestination) shape() *Rejection {
 	switch {
 	case len(c.Destination.Namespace) > MaxDestinationName:
 		return tooLong("namespace", MaxDestinationName)
-	case len(c.Destination.Name) > MaxDestinationName:
+	case len(c.Destination.Name) > NameLimit(c.Destination.Name):
 		return tooLong("name", MaxDestinationName)
 	}
 	return nil
@@ -113,4 +114,12 @@ func (c *InstallDestination) shape() *Rejection {
 
 func tooLong(field string, limit int) *Rejection {
 	return ErrInvalidArgument.with(field, "must be at most %d bytes", limit)
+}
+
+// NameLimit is how long a destination name may be. The keys of streams and subscriptions hold two names.
+func NameLimit(name string) int {
+	if stream.IsKey(name) {
+		return stream.MaxKeyBytes
+	}
+	return MaxDestinationName
 }

@@ -58,6 +58,8 @@ const (
 	AttemptCheckpoints Rule = 8
 	// ResourceIdentities stores with a lane's target which topic or stream it first reached.
 	ResourceIdentities Rule = 8
+	// Streams adds streams, subscriptions and the operations on them.
+	Streams Rule = 8
 )
 
 // Has reports whether a group at this version follows the rule.

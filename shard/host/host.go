@@ -182,6 +182,7 @@ func (h *Host) mine(effects []shard.Effect) []shard.Effect {
 	for i := range effects {
 		e := &effects[i]
 		switch {
+		case e.Leased:
 		case e.Kind == shard.EffectAdmitted && h.answersFor(e.Owner), e.Kind == shard.EffectSettled && e.First:
 			own = append(own, *e)
 		}

@@ -185,7 +185,7 @@ func (s *inquiries) makeRoom() bool {
 // wonder begins to ask about a generation, if its destination version says how. It returns nil where there is nothing to ask.
 func (h *Host) wonder(ref shard.Ref) (*inquiry, error) {
 	g, err := shard.GetGeneration(h.opt.Store.Reader(), ref)
-	if err != nil || g == nil || g.State.Terminal() || g.OpenUnknown == 0 {
+	if err != nil || g == nil || g.State.Terminal() || g.OpenUnknown == 0 || g.Consumer() != "" {
 		return nil, err
 	}
 	l := h.lane(g.Lane)

@@ -110,6 +110,9 @@ func (h *Host) handle(m *message) {
 }
 
 func (h *Host) effect(e *shard.Effect, at time.Duration) {
+	if e.Leased && e.Kind != shard.EffectDeadline {
+		return // consumers fetch these messages themselves
+	}
 	switch e.Kind {
 	case shard.EffectAdmitted:
 		if h.answersFor(e.Owner) {

@@ -169,7 +169,7 @@ func (h *Host) readLanes() {
 	for i := range page {
 		rec := &page[i]
 		r.lane = rec.ID
-		if rec.Counts.Scheduled+rec.Counts.Uncertain == 0 {
+		if rec.Counts.Scheduled+rec.Counts.Uncertain == 0 || rec.Leased() {
 			continue
 		}
 		for n := range rec.Targets {

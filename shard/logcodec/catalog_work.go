@@ -18,7 +18,7 @@ func workToLog(w *controlops.Work) *logv1.OperationWork {
 	m := &logv1.OperationWork{
 		Namespace: w.Namespace, Destination: w.Destination, Slot: w.Slot, AllSlots: w.AllSlots, Messages: controlops.PackIDs(w.Messages),
 		Generation: w.Generation, Attempt: w.Attempt, Verdict: uint32(w.Verdict), Evidence: w.Evidence, Version: w.Version, FromVersion: w.FromVersion,
-		Rate: w.Rate, AllowDuplicate: w.AllowDuplicate, DryRun: w.DryRun,
+		Rate: w.Rate, AllowDuplicate: w.AllowDuplicate, DryRun: w.DryRun, SeekTo: w.SeekTo, Force: w.Force,
 	}
 	if f := w.Filter; f != (controlops.Filter{}) {
 		m.Filter = &logv1.OperationFilter{
@@ -54,7 +54,7 @@ func workFromLog(kind controlops.Kind, m *logv1.OperationWork) (*controlops.Work
 			FailedAfter: policy.Time(f.GetFailedAfter()), FailedBefore: policy.Time(f.GetFailedBefore()), State: shard.GenerationState(f.GetState()),
 		},
 		Generation: m.Generation, Attempt: m.Attempt, Verdict: shard.ResolveVerdict(m.Verdict), Evidence: m.Evidence, Version: m.Version,
-		FromVersion: m.FromVersion, Rate: m.Rate, AllowDuplicate: m.AllowDuplicate, DryRun: m.DryRun,
+		FromVersion: m.FromVersion, Rate: m.Rate, AllowDuplicate: m.AllowDuplicate, DryRun: m.DryRun, SeekTo: m.SeekTo, Force: m.Force,
 	}, nil
 }
 

@@ -102,7 +102,7 @@ func toLog(c shard.Command) (*logv1.Command, error) {
 	case *shard.Tick:
 		return &logv1.Command{Kind: &logv1.Command_Tick{Tick: &logv1.Tick{}}}, nil
 	}
-	return nil, fmt.Errorf("%w: %T", ErrUnknown, c)
+	return streamToLog(c)
 }
 
 func fromLog(m *logv1.Command) (shard.Command, error) {
@@ -146,7 +146,7 @@ func fromLog(m *logv1.Command) (shard.Command, error) {
 	case *logv1.Command_Tick:
 		return &shard.Tick{}, known(k.Tick)
 	}
-	return nil, fmt.Errorf("%w: %T", ErrUnknown, m.Kind)
+	return streamFromLog(m)
 }
 
 // known refuses a message with fields, or with values of its enumerations, that this build does not know: skipping or cutting them would

@@ -485,17 +485,17 @@ type Operation_CancelOperation struct {
 
 type Operation_Seek struct {
 	// Moves the cursor of a subscription.
-	Seek *Seek `protobuf:"bytes,20,opt,name=seek,proto3,oneof"`
+	Seek *Seek `protobuf:"bytes,22,opt,name=seek,proto3,oneof"`
 }
 
 type Operation_DeleteSubscription struct {
 	// Deletes a subscription.
-	DeleteSubscription *DeleteSubscription `protobuf:"bytes,21,opt,name=delete_subscription,json=deleteSubscription,proto3,oneof"`
+	DeleteSubscription *DeleteSubscription `protobuf:"bytes,23,opt,name=delete_subscription,json=deleteSubscription,proto3,oneof"`
 }
 
 type Operation_DeleteStream struct {
 	// Deletes a stream.
-	DeleteStream *DeleteStream `protobuf:"bytes,22,opt,name=delete_stream,json=deleteStream,proto3,oneof"`
+	DeleteStream *DeleteStream `protobuf:"bytes,24,opt,name=delete_stream,json=deleteStream,proto3,oneof"`
 }
 
 type Operation_AddNode struct {
@@ -2674,9 +2674,9 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\rreset_circuit\x18\x11 \x01(\v2\x18.sealane.v1.ResetCircuitH\x00R\fresetCircuit\x12B\n" +
 	"\x0erepin_messages\x18\x12 \x01(\v2\x19.sealane.v1.RepinMessagesH\x00R\rrepinMessages\x12H\n" +
 	"\x10cancel_operation\x18\x13 \x01(\v2\x1b.sealane.v1.CancelOperationH\x00R\x0fcancelOperation\x12&\n" +
-	"\x04seek\x18\x14 \x01(\v2\x10.sealane.v1.SeekH\x00R\x04seek\x12Q\n" +
-	"\x13delete_subscription\x18\x15 \x01(\v2\x1e.sealane.v1.DeleteSubscriptionH\x00R\x12deleteSubscription\x12?\n" +
-	"\rdelete_stream\x18\x16 \x01(\v2\x18.sealane.v1.DeleteStreamH\x00R\fdeleteStream\x120\n" +
+	"\x04seek\x18\x16 \x01(\v2\x10.sealane.v1.SeekH\x00R\x04seek\x12Q\n" +
+	"\x13delete_subscription\x18\x17 \x01(\v2\x1e.sealane.v1.DeleteSubscriptionH\x00R\x12deleteSubscription\x12?\n" +
+	"\rdelete_stream\x18\x18 \x01(\v2\x18.sealane.v1.DeleteStreamH\x00R\fdeleteStream\x120\n" +
 	"\badd_node\x18\x1e \x01(\v2\x13.sealane.v1.AddNodeH\x00R\aaddNode\x129\n" +
 	"\vremove_node\x18\x1f \x01(\v2\x16.sealane.v1.RemoveNodeH\x00R\n" +
 	"removeNode\x12<\n" +

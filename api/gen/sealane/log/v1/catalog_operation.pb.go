@@ -69,6 +69,12 @@ const (
 	OperationKind_OPERATION_KIND_UPGRADE_CLUSTER OperationKind = 20
 	// Replaces the state of replicas that have diverged. From apply version 8.
 	OperationKind_OPERATION_KIND_REPAIR_REPLICAS OperationKind = 21
+	// Moves the cursor of a subscription.
+	OperationKind_OPERATION_KIND_SEEK OperationKind = 22
+	// Deletes a subscription.
+	OperationKind_OPERATION_KIND_DELETE_SUBSCRIPTION OperationKind = 23
+	// Deletes a stream.
+	OperationKind_OPERATION_KIND_DELETE_STREAM OperationKind = 24
 )
 
 // Enum value maps for OperationKind.
@@ -96,6 +102,9 @@ var (
 		9:  "OPERATION_KIND_RESUME_CLUSTER",
 		20: "OPERATION_KIND_UPGRADE_CLUSTER",
 		21: "OPERATION_KIND_REPAIR_REPLICAS",
+		22: "OPERATION_KIND_SEEK",
+		23: "OPERATION_KIND_DELETE_SUBSCRIPTION",
+		24: "OPERATION_KIND_DELETE_STREAM",
 	}
 	OperationKind_value = map[string]int32{
 		"OPERATION_KIND_UNSPECIFIED":         0,
@@ -120,6 +129,9 @@ var (
 		"OPERATION_KIND_RESUME_CLUSTER":      9,
 		"OPERATION_KIND_UPGRADE_CLUSTER":     20,
 		"OPERATION_KIND_REPAIR_REPLICAS":     21,
+		"OPERATION_KIND_SEEK":                22,
+		"OPERATION_KIND_DELETE_SUBSCRIPTION": 23,
+		"OPERATION_KIND_DELETE_STREAM":       24,
 	}
 )
 
@@ -408,7 +420,11 @@ type OperationWork struct {
 	// Replay: also what may have been delivered.
 	AllowDuplicate bool `protobuf:"varint,14,opt,name=allow_duplicate,json=allowDuplicate,proto3" json:"allow_duplicate,omitempty"`
 	// Only count.
-	DryRun        bool `protobuf:"varint,15,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,15,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Of seek: the next entry to read.
+	SeekTo string `protobuf:"bytes,16,opt,name=seek_to,json=seekTo,proto3" json:"seek_to,omitempty"`
+	// Of a deletion: although work is unsettled.
+	Force         bool `protobuf:"varint,17,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -544,6 +560,20 @@ func (x *OperationWork) GetAllowDuplicate() bool {
 func (x *OperationWork) GetDryRun() bool {
 	if x != nil {
 		return x.DryRun
+	}
+	return false
+}
+
+func (x *OperationWork) GetSeekTo() string {
+	if x != nil {
+		return x.SeekTo
+	}
+	return ""
+}
+
+func (x *OperationWork) GetForce() bool {
+	if x != nil {
+		return x.Force
 	}
 	return false
 }
@@ -1170,7 +1200,7 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x06params\x18\x04 \x01(\v2\x1f.sealane.log.v1.OperationParamsR\x06params\x12\x14\n" +
 	"\x05actor\x18\x05 \x01(\tR\x05actor\x12\x16\n" +
 	"\x06reason\x18\x06 \x01(\tR\x06reason\x121\n" +
-	"\x04work\x18\a \x01(\v2\x1d.sealane.log.v1.OperationWorkR\x04work\"\xd8\x03\n" +
+	"\x04work\x18\a \x01(\v2\x1d.sealane.log.v1.OperationWorkR\x04work\"\x87\x04\n" +
 	"\rOperationWork\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12 \n" +
 	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x12\n" +
@@ -1189,7 +1219,9 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\ffrom_version\x18\f \x01(\x04R\vfromVersion\x12\x12\n" +
 	"\x04rate\x18\r \x01(\rR\x04rate\x12'\n" +
 	"\x0fallow_duplicate\x18\x0e \x01(\bR\x0eallowDuplicate\x12\x17\n" +
-	"\adry_run\x18\x0f \x01(\bR\x06dryRun\"\xca\x01\n" +
+	"\adry_run\x18\x0f \x01(\bR\x06dryRun\x12\x17\n" +
+	"\aseek_to\x18\x10 \x01(\tR\x06seekTo\x12\x14\n" +
+	"\x05force\x18\x11 \x01(\bR\x05force\"\xca\x01\n" +
 	"\x0fOperationFilter\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\rR\x06reason\x12\x1f\n" +
@@ -1240,7 +1272,7 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12%\n" +
 	"\x0eexpect_version\x18\x02 \x01(\x04R\rexpectVersion\x122\n" +
 	"\x05state\x18\x03 \x01(\x0e2\x1c.sealane.log.v1.OperationEndR\x05state\x12\x16\n" +
-	"\x06detail\x18\x04 \x01(\tR\x06detail*\xdd\x05\n" +
+	"\x06detail\x18\x04 \x01(\tR\x06detail*\xc0\x06\n" +
 	"\rOperationKind\x12\x1e\n" +
 	"\x1aOPERATION_KIND_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17OPERATION_KIND_ADD_NODE\x10\x01\x12\x1e\n" +
@@ -1264,7 +1296,10 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x1fOPERATION_KIND_CANCEL_OPERATION\x10\x13\x12!\n" +
 	"\x1dOPERATION_KIND_RESUME_CLUSTER\x10\t\x12\"\n" +
 	"\x1eOPERATION_KIND_UPGRADE_CLUSTER\x10\x14\x12\"\n" +
-	"\x1eOPERATION_KIND_REPAIR_REPLICAS\x10\x15*\xf8\x01\n" +
+	"\x1eOPERATION_KIND_REPAIR_REPLICAS\x10\x15\x12\x17\n" +
+	"\x13OPERATION_KIND_SEEK\x10\x16\x12&\n" +
+	"\"OPERATION_KIND_DELETE_SUBSCRIPTION\x10\x17\x12 \n" +
+	"\x1cOPERATION_KIND_DELETE_STREAM\x10\x18*\xf8\x01\n" +
 	"\x14OperationTargetState\x12&\n" +
 	"\"OPERATION_TARGET_STATE_UNSPECIFIED\x10\x00\x12\"\n" +
 	"\x1eOPERATION_TARGET_STATE_PENDING\x10\x01\x12#\n" +

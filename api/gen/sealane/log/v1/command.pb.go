@@ -43,6 +43,15 @@ type Command struct {
 	//	*Command_Trim
 	//	*Command_Tick
 	//	*Command_RaiseVersion
+	//	*Command_Publish
+	//	*Command_Lease
+	//	*Command_Settle
+	//	*Command_Own
+	//	*Command_Relay
+	//	*Command_SaveRelay
+	//	*Command_TrimEntries
+	//	*Command_HoldEntries
+	//	*Command_NoteConsumers
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -220,6 +229,87 @@ func (x *Command) GetRaiseVersion() *RaiseShardVersion {
 	return nil
 }
 
+func (x *Command) GetPublish() *Publish {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_Publish); ok {
+			return x.Publish
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetLease() *Lease {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_Lease); ok {
+			return x.Lease
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetSettle() *Settle {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_Settle); ok {
+			return x.Settle
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetOwn() *Own {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_Own); ok {
+			return x.Own
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetRelay() *Relay {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_Relay); ok {
+			return x.Relay
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetSaveRelay() *SaveRelay {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_SaveRelay); ok {
+			return x.SaveRelay
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetTrimEntries() *TrimEntries {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_TrimEntries); ok {
+			return x.TrimEntries
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetHoldEntries() *HoldEntries {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_HoldEntries); ok {
+			return x.HoldEntries
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetNoteConsumers() *NoteConsumers {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_NoteConsumers); ok {
+			return x.NoteConsumers
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -299,6 +389,51 @@ type Command_RaiseVersion struct {
 	RaiseVersion *RaiseShardVersion `protobuf:"bytes,15,opt,name=raise_version,json=raiseVersion,proto3,oneof"`
 }
 
+type Command_Publish struct {
+	// Appends an entry.
+	Publish *Publish `protobuf:"bytes,16,opt,name=publish,proto3,oneof"`
+}
+
+type Command_Lease struct {
+	// Admits attempts for a consumer of a group.
+	Lease *Lease `protobuf:"bytes,17,opt,name=lease,proto3,oneof"`
+}
+
+type Command_Settle struct {
+	// Ends or extends a lease.
+	Settle *Settle `protobuf:"bytes,18,opt,name=settle,proto3,oneof"`
+}
+
+type Command_Own struct {
+	// A step of the owner of an event_store subscription.
+	Own *Own `protobuf:"bytes,19,opt,name=own,proto3,oneof"`
+}
+
+type Command_Relay struct {
+	// Makes messages of the entries that a push subscription selected.
+	Relay *Relay `protobuf:"bytes,20,opt,name=relay,proto3,oneof"`
+}
+
+type Command_SaveRelay struct {
+	// Stores how far the push subscriptions of a partition are.
+	SaveRelay *SaveRelay `protobuf:"bytes,21,opt,name=save_relay,json=saveRelay,proto3,oneof"`
+}
+
+type Command_TrimEntries struct {
+	// Removes the oldest entries of a partition.
+	TrimEntries *TrimEntries `protobuf:"bytes,22,opt,name=trim_entries,json=trimEntries,proto3,oneof"`
+}
+
+type Command_HoldEntries struct {
+	// Suspends trimming during a backup.
+	HoldEntries *HoldEntries `protobuf:"bytes,23,opt,name=hold_entries,json=holdEntries,proto3,oneof"`
+}
+
+type Command_NoteConsumers struct {
+	// Records who reads from a group.
+	NoteConsumers *NoteConsumers `protobuf:"bytes,24,opt,name=note_consumers,json=noteConsumers,proto3,oneof"`
+}
+
 func (*Command_Submit) isCommand_Kind() {}
 
 func (*Command_Cancel) isCommand_Kind() {}
@@ -328,6 +463,24 @@ func (*Command_Trim) isCommand_Kind() {}
 func (*Command_Tick) isCommand_Kind() {}
 
 func (*Command_RaiseVersion) isCommand_Kind() {}
+
+func (*Command_Publish) isCommand_Kind() {}
+
+func (*Command_Lease) isCommand_Kind() {}
+
+func (*Command_Settle) isCommand_Kind() {}
+
+func (*Command_Own) isCommand_Kind() {}
+
+func (*Command_Relay) isCommand_Kind() {}
+
+func (*Command_SaveRelay) isCommand_Kind() {}
+
+func (*Command_TrimEntries) isCommand_Kind() {}
+
+func (*Command_HoldEntries) isCommand_Kind() {}
+
+func (*Command_NoteConsumers) isCommand_Kind() {}
 
 // Moves the shard clock and nothing else.
 type Tick struct {
@@ -416,7 +569,7 @@ var File_sealane_log_v1_command_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1csealane/log/v1/command.proto\x12\x0esealane.log.v1\x1a\x1csealane/log/v1/attempt.proto\x1a\x1csealane/log/v1/control.proto\x1a sealane/log/v1/destination.proto\x1a\x19sealane/log/v1/lane.proto\x1a\x1csealane/log/v1/message.proto\"\xa8\a\n" +
+	"\x1csealane/log/v1/command.proto\x12\x0esealane.log.v1\x1a\x1csealane/log/v1/attempt.proto\x1a\x1csealane/log/v1/control.proto\x1a sealane/log/v1/destination.proto\x1a\x19sealane/log/v1/lane.proto\x1a\x1csealane/log/v1/message.proto\x1a\x1bsealane/log/v1/stream.proto\"\x9e\v\n" +
 	"\aCommand\x120\n" +
 	"\x06submit\x18\x01 \x01(\v2\x16.sealane.log.v1.SubmitH\x00R\x06submit\x120\n" +
 	"\x06cancel\x18\x02 \x01(\v2\x16.sealane.log.v1.CancelH\x00R\x06cancel\x12<\n" +
@@ -436,7 +589,17 @@ const file_sealane_log_v1_command_proto_rawDesc = "" +
 	"\fcontrol_step\x18\f \x01(\v2\x1b.sealane.log.v1.ControlStepH\x00R\vcontrolStep\x12*\n" +
 	"\x04trim\x18\r \x01(\v2\x14.sealane.log.v1.TrimH\x00R\x04trim\x12*\n" +
 	"\x04tick\x18\x0e \x01(\v2\x14.sealane.log.v1.TickH\x00R\x04tick\x12H\n" +
-	"\rraise_version\x18\x0f \x01(\v2!.sealane.log.v1.RaiseShardVersionH\x00R\fraiseVersionB\x06\n" +
+	"\rraise_version\x18\x0f \x01(\v2!.sealane.log.v1.RaiseShardVersionH\x00R\fraiseVersion\x123\n" +
+	"\apublish\x18\x10 \x01(\v2\x17.sealane.log.v1.PublishH\x00R\apublish\x12-\n" +
+	"\x05lease\x18\x11 \x01(\v2\x15.sealane.log.v1.LeaseH\x00R\x05lease\x120\n" +
+	"\x06settle\x18\x12 \x01(\v2\x16.sealane.log.v1.SettleH\x00R\x06settle\x12'\n" +
+	"\x03own\x18\x13 \x01(\v2\x13.sealane.log.v1.OwnH\x00R\x03own\x12-\n" +
+	"\x05relay\x18\x14 \x01(\v2\x15.sealane.log.v1.RelayH\x00R\x05relay\x12:\n" +
+	"\n" +
+	"save_relay\x18\x15 \x01(\v2\x19.sealane.log.v1.SaveRelayH\x00R\tsaveRelay\x12@\n" +
+	"\ftrim_entries\x18\x16 \x01(\v2\x1b.sealane.log.v1.TrimEntriesH\x00R\vtrimEntries\x12@\n" +
+	"\fhold_entries\x18\x17 \x01(\v2\x1b.sealane.log.v1.HoldEntriesH\x00R\vholdEntries\x12F\n" +
+	"\x0enote_consumers\x18\x18 \x01(\v2\x1d.sealane.log.v1.NoteConsumersH\x00R\rnoteConsumersB\x06\n" +
 	"\x04kind\"\x06\n" +
 	"\x04Tick\"#\n" +
 	"\x11RaiseShardVersion\x12\x0e\n" +
@@ -472,6 +635,15 @@ var file_sealane_log_v1_command_proto_goTypes = []any{
 	(*ExportOutcome)(nil),      // 13: sealane.log.v1.ExportOutcome
 	(*ControlStep)(nil),        // 14: sealane.log.v1.ControlStep
 	(*Trim)(nil),               // 15: sealane.log.v1.Trim
+	(*Publish)(nil),            // 16: sealane.log.v1.Publish
+	(*Lease)(nil),              // 17: sealane.log.v1.Lease
+	(*Settle)(nil),             // 18: sealane.log.v1.Settle
+	(*Own)(nil),                // 19: sealane.log.v1.Own
+	(*Relay)(nil),              // 20: sealane.log.v1.Relay
+	(*SaveRelay)(nil),          // 21: sealane.log.v1.SaveRelay
+	(*TrimEntries)(nil),        // 22: sealane.log.v1.TrimEntries
+	(*HoldEntries)(nil),        // 23: sealane.log.v1.HoldEntries
+	(*NoteConsumers)(nil),      // 24: sealane.log.v1.NoteConsumers
 }
 var file_sealane_log_v1_command_proto_depIdxs = []int32{
 	3,  // 0: sealane.log.v1.Command.submit:type_name -> sealane.log.v1.Submit
@@ -489,11 +661,20 @@ var file_sealane_log_v1_command_proto_depIdxs = []int32{
 	15, // 12: sealane.log.v1.Command.trim:type_name -> sealane.log.v1.Trim
 	1,  // 13: sealane.log.v1.Command.tick:type_name -> sealane.log.v1.Tick
 	2,  // 14: sealane.log.v1.Command.raise_version:type_name -> sealane.log.v1.RaiseShardVersion
-	15, // [15:15] is the sub-list for method output_type
-	15, // [15:15] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	16, // 15: sealane.log.v1.Command.publish:type_name -> sealane.log.v1.Publish
+	17, // 16: sealane.log.v1.Command.lease:type_name -> sealane.log.v1.Lease
+	18, // 17: sealane.log.v1.Command.settle:type_name -> sealane.log.v1.Settle
+	19, // 18: sealane.log.v1.Command.own:type_name -> sealane.log.v1.Own
+	20, // 19: sealane.log.v1.Command.relay:type_name -> sealane.log.v1.Relay
+	21, // 20: sealane.log.v1.Command.save_relay:type_name -> sealane.log.v1.SaveRelay
+	22, // 21: sealane.log.v1.Command.trim_entries:type_name -> sealane.log.v1.TrimEntries
+	23, // 22: sealane.log.v1.Command.hold_entries:type_name -> sealane.log.v1.HoldEntries
+	24, // 23: sealane.log.v1.Command.note_consumers:type_name -> sealane.log.v1.NoteConsumers
+	24, // [24:24] is the sub-list for method output_type
+	24, // [24:24] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_sealane_log_v1_command_proto_init() }
@@ -506,6 +687,7 @@ func file_sealane_log_v1_command_proto_init() {
 	file_sealane_log_v1_destination_proto_init()
 	file_sealane_log_v1_lane_proto_init()
 	file_sealane_log_v1_message_proto_init()
+	file_sealane_log_v1_stream_proto_init()
 	file_sealane_log_v1_command_proto_msgTypes[0].OneofWrappers = []any{
 		(*Command_Submit)(nil),
 		(*Command_Cancel)(nil),
@@ -522,6 +704,15 @@ func file_sealane_log_v1_command_proto_init() {
 		(*Command_Trim)(nil),
 		(*Command_Tick)(nil),
 		(*Command_RaiseVersion)(nil),
+		(*Command_Publish)(nil),
+		(*Command_Lease)(nil),
+		(*Command_Settle)(nil),
+		(*Command_Own)(nil),
+		(*Command_Relay)(nil),
+		(*Command_SaveRelay)(nil),
+		(*Command_TrimEntries)(nil),
+		(*Command_HoldEntries)(nil),
+		(*Command_NoteConsumers)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -45,21 +45,24 @@ const (
 	ControlAction_CONTROL_ACTION_REPIN ControlAction = 8
 	// Gives up on the export of dead letters.
 	ControlAction_CONTROL_ACTION_ABANDON_EXPORT ControlAction = 9
+	// Moves the cursors of a subscription.
+	ControlAction_CONTROL_ACTION_SEEK ControlAction = 10
 )
 
 // Enum value maps for ControlAction.
 var (
 	ControlAction_name = map[int32]string{
-		0: "CONTROL_ACTION_UNSPECIFIED",
-		1: "CONTROL_ACTION_PAUSE_LANE",
-		2: "CONTROL_ACTION_RESUME_LANE",
-		3: "CONTROL_ACTION_RESOLVE",
-		4: "CONTROL_ACTION_RESET_CIRCUIT",
-		5: "CONTROL_ACTION_CLOSE_LANE",
-		6: "CONTROL_ACTION_REPLAY",
-		7: "CONTROL_ACTION_PURGE",
-		8: "CONTROL_ACTION_REPIN",
-		9: "CONTROL_ACTION_ABANDON_EXPORT",
+		0:  "CONTROL_ACTION_UNSPECIFIED",
+		1:  "CONTROL_ACTION_PAUSE_LANE",
+		2:  "CONTROL_ACTION_RESUME_LANE",
+		3:  "CONTROL_ACTION_RESOLVE",
+		4:  "CONTROL_ACTION_RESET_CIRCUIT",
+		5:  "CONTROL_ACTION_CLOSE_LANE",
+		6:  "CONTROL_ACTION_REPLAY",
+		7:  "CONTROL_ACTION_PURGE",
+		8:  "CONTROL_ACTION_REPIN",
+		9:  "CONTROL_ACTION_ABANDON_EXPORT",
+		10: "CONTROL_ACTION_SEEK",
 	}
 	ControlAction_value = map[string]int32{
 		"CONTROL_ACTION_UNSPECIFIED":    0,
@@ -72,6 +75,7 @@ var (
 		"CONTROL_ACTION_PURGE":          7,
 		"CONTROL_ACTION_REPIN":          8,
 		"CONTROL_ACTION_ABANDON_EXPORT": 9,
+		"CONTROL_ACTION_SEEK":           10,
 	}
 )
 
@@ -195,7 +199,9 @@ type ControlStep struct {
 	// Replay: also what may have been delivered.
 	AllowDuplicate bool `protobuf:"varint,19,opt,name=allow_duplicate,json=allowDuplicate,proto3" json:"allow_duplicate,omitempty"`
 	// Replay, Repin: the destination version; 0 with Replay: the pinned one.
-	Version       uint64 `protobuf:"varint,20,opt,name=version,proto3" json:"version,omitempty"`
+	Version uint64 `protobuf:"varint,20,opt,name=version,proto3" json:"version,omitempty"`
+	// Seek: the next entry to read.
+	SeekTo        string `protobuf:"bytes,21,opt,name=seek_to,json=seekTo,proto3" json:"seek_to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -333,6 +339,13 @@ func (x *ControlStep) GetVersion() uint64 {
 		return x.Version
 	}
 	return 0
+}
+
+func (x *ControlStep) GetSeekTo() string {
+	if x != nil {
+		return x.SeekTo
+	}
+	return ""
 }
 
 // What a step is about: messages by id, or what a filter finds. Fields that are set must all match.
@@ -475,7 +488,7 @@ var File_sealane_log_v1_control_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_control_proto_rawDesc = "" +
 	"\n" +
-	"\x1csealane/log/v1/control.proto\x12\x0esealane.log.v1\x1a\x1csealane/log/v1/message.proto\"\xbb\x04\n" +
+	"\x1csealane/log/v1/control.proto\x12\x0esealane.log.v1\x1a\x1csealane/log/v1/message.proto\"\xd4\x04\n" +
 	"\vControlStep\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\fR\x04hash\x12\x14\n" +
@@ -491,7 +504,8 @@ const file_sealane_log_v1_control_proto_rawDesc = "" +
 	"\tselection\x18\x11 \x01(\v2 .sealane.log.v1.ControlSelectionR\tselection\x12\x17\n" +
 	"\adry_run\x18\x12 \x01(\bR\x06dryRun\x12'\n" +
 	"\x0fallow_duplicate\x18\x13 \x01(\bR\x0eallowDuplicate\x12\x18\n" +
-	"\aversion\x18\x14 \x01(\x04R\aversionJ\x04\b\a\x10\bJ\x04\b\b\x10\tJ\x04\b\t\x10\n" +
+	"\aversion\x18\x14 \x01(\x04R\aversion\x12\x17\n" +
+	"\aseek_to\x18\x15 \x01(\tR\x06seekToJ\x04\b\a\x10\bJ\x04\b\b\x10\tJ\x04\b\t\x10\n" +
 	"J\x04\b\n" +
 	"\x10\vJ\x04\b\v\x10\fR\vdestinationR\x04slotR\x02idR\n" +
 	"generationR\aattempt\"\xfb\x02\n" +
@@ -510,7 +524,7 @@ const file_sealane_log_v1_control_proto_rawDesc = "" +
 	"\ffailed_after\x18\t \x01(\x03R\vfailedAfter\x12#\n" +
 	"\rfailed_before\x18\n" +
 	" \x01(\x03R\ffailedBefore\x12!\n" +
-	"\ffrom_version\x18\v \x01(\x04R\vfromVersion*\xbd\x02\n" +
+	"\ffrom_version\x18\v \x01(\x04R\vfromVersion*\xd6\x02\n" +
 	"\rControlAction\x12\x1e\n" +
 	"\x1aCONTROL_ACTION_UNSPECIFIED\x10\x00\x12\x1d\n" +
 	"\x19CONTROL_ACTION_PAUSE_LANE\x10\x01\x12\x1e\n" +
@@ -521,7 +535,9 @@ const file_sealane_log_v1_control_proto_rawDesc = "" +
 	"\x15CONTROL_ACTION_REPLAY\x10\x06\x12\x18\n" +
 	"\x14CONTROL_ACTION_PURGE\x10\a\x12\x18\n" +
 	"\x14CONTROL_ACTION_REPIN\x10\b\x12!\n" +
-	"\x1dCONTROL_ACTION_ABANDON_EXPORT\x10\t*\xaf\x01\n" +
+	"\x1dCONTROL_ACTION_ABANDON_EXPORT\x10\t\x12\x17\n" +
+	"\x13CONTROL_ACTION_SEEK\x10\n" +
+	"*\xaf\x01\n" +
 	"\x0eResolveVerdict\x12\x1f\n" +
 	"\x1bRESOLVE_VERDICT_UNSPECIFIED\x10\x00\x12\x1d\n" +
 	"\x19RESOLVE_VERDICT_PUBLISHED\x10\x01\x12!\n" +

@@ -486,7 +486,11 @@ type ShardResult struct {
 	// Shard clock, unix nanoseconds.
 	At int64 `protobuf:"varint,11,opt,name=at,proto3" json:"at,omitempty"`
 	// The record of a control operation after its step, as JSON.
-	Operation     []byte `protobuf:"bytes,12,opt,name=operation,proto3" json:"operation,omitempty"`
+	Operation []byte `protobuf:"bytes,12,opt,name=operation,proto3" json:"operation,omitempty"`
+	// The number in the result of a command on a stream.
+	StreamNumber *uint64 `protobuf:"varint,13,opt,name=stream_number,json=streamNumber,proto3,oneof" json:"stream_number,omitempty"`
+	// The messages that were leased, as package shard encodes them.
+	Leases        []byte `protobuf:"bytes,14,opt,name=leases,proto3" json:"leases,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -605,6 +609,20 @@ func (x *ShardResult) GetOperation() []byte {
 	return nil
 }
 
+func (x *ShardResult) GetStreamNumber() uint64 {
+	if x != nil && x.StreamNumber != nil {
+		return *x.StreamNumber
+	}
+	return 0
+}
+
+func (x *ShardResult) GetLeases() []byte {
+	if x != nil {
+		return x.Leases
+	}
+	return nil
+}
+
 var File_sealane_peer_v1_proposal_proto protoreflect.FileDescriptor
 
 const file_sealane_peer_v1_proposal_proto_rawDesc = "" +
@@ -643,7 +661,7 @@ const file_sealane_peer_v1_proposal_proto_rawDesc = "" +
 	"\x12ACCEPTANCE_STOPPED\x10\a\"]\n" +
 	"\rCommandResult\x122\n" +
 	"\x05shard\x18\x01 \x01(\v2\x1c.sealane.peer.v1.ShardResultR\x05shard\x12\x18\n" +
-	"\acatalog\x18\x02 \x01(\fR\acatalog\"\xc8\x02\n" +
+	"\acatalog\x18\x02 \x01(\fR\acatalog\"\x9c\x03\n" +
 	"\vShardResult\x12\x1a\n" +
 	"\brejected\x18\x01 \x01(\tR\brejected\x12\x14\n" +
 	"\x05field\x18\x02 \x01(\tR\x05field\x12\x16\n" +
@@ -660,7 +678,10 @@ const file_sealane_peer_v1_proposal_proto_rawDesc = "" +
 	"\aremoved\x18\n" +
 	" \x01(\rR\aremoved\x12\x0e\n" +
 	"\x02at\x18\v \x01(\x03R\x02at\x12\x1c\n" +
-	"\toperation\x18\f \x01(\fR\toperationB;Z9github.com/sealane/sealane/api/gen/sealane/peer/v1;peerv1b\x06proto3"
+	"\toperation\x18\f \x01(\fR\toperation\x12(\n" +
+	"\rstream_number\x18\r \x01(\x04H\x00R\fstreamNumber\x88\x01\x01\x12\x16\n" +
+	"\x06leases\x18\x0e \x01(\fR\x06leasesB\x10\n" +
+	"\x0e_stream_numberB;Z9github.com/sealane/sealane/api/gen/sealane/peer/v1;peerv1b\x06proto3"
 
 var (
 	file_sealane_peer_v1_proposal_proto_rawDescOnce sync.Once
@@ -705,6 +726,7 @@ func file_sealane_peer_v1_proposal_proto_init() {
 	if File_sealane_peer_v1_proposal_proto != nil {
 		return
 	}
+	file_sealane_peer_v1_proposal_proto_msgTypes[6].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

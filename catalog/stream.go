@@ -1,0 +1,207 @@
+package catalog
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/stream"
+)
+
+// Verdicts on streams, subscriptions and what refers to them.
+var (
+	// ErrStreamInUse means that a stream cannot be deleted, because something reads from it or publishes to it.
+	ErrStreamInUse = errors.New("catalog: the stream is in use")
+	// ErrSubscribed means that a destination cannot be deleted while a push subscription sends to it.
+	ErrSubscribed = errors.New("catalog: a subscription sends to the destination")
+	// ErrCycle means that entries would come back to where they started, without end.
+	ErrCycle = errors.New("catalog: the definition makes a cycle")
+)
+
+// maxFlow bounds the streams, subscriptions and destinations that the search for a cycle visits.
+const maxFlow = 50_000
+
+// links say what a definition has to do with streams.
+type links struct {
+	reads string // the stream of a subscription
+	sends string // the destination of a push subscription, or the stream that a destination publishes to
+	kind  stream.Type
+}
+
+// linksOf treats a target that does not decode as one without links. The shards refuse it.
+func linksOf(r Reader, namespace string, d *Destination) (links, error) {
+	switch {
+	case d.kind() == stream.KindSubscription:
+		s, _ := stream.Decode[stream.Subscription](d.Target.Spec)
+		return links{stream.Of(d.Name), s.Destination, s.Type}, nil
+	case d.kind() == stream.KindStream && !stream.IsKey(d.Name):
+		s, _ := stream.Decode[stream.Stream](d.Target.Spec)
+		n, err := Streams.Lookup(r, namespace, s.Name)
+		return links{sends: n.NextKey("", s.Name)}, err
+	}
+	return links{}, nil
+}
+
+// checkLinks gives the verdict on the streams and destinations that a definition refers to.
+func checkLinks(r Reader, m *meta, namespace string, last *Version, d *Destination) (verdict, err error) {
+	if !m.version.Has(rules.Streams) {
+		return nil, nil
+	}
+	l, err := linksOf(r, namespace, d)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range []string{l.reads, l.sends} {
+		if v, ok, err := Newest(r, namespace, name); err != nil || name != "" && (!ok || v.Deleted) {
+			return fmt.Errorf("%w: there is no %s", ErrNotFound, Describe(name)), err
+		}
+	}
+	if stream.IsKey(d.Name) {
+		if verdict, err := checkKey(r, namespace, last, d.Name, l); verdict != nil || err != nil {
+			return verdict, err
+		}
+	}
+	return checkCycle(r, namespace, d, l)
+}
+
+// Describe names a destination, stream or subscription for people.
+func Describe(name string) string {
+	switch {
+	case stream.IsStream(name):
+		return fmt.Sprintf("stream %q", stream.Name(name))
+	case stream.IsKey(name):
+		return fmt.Sprintf("subscription %q", stream.Name(name))
+	}
+	return fmt.Sprintf("destination %q", name)
+}
+
+// checkKey refuses a definition that was made before another apply or a deletion of its name, or that is one too many.
+func checkKey(r Reader, namespace string, last *Version, key string, l links) (verdict, err error) {
+	n, errName := lookupKey(r, namespace, key)
+	of, errStream := lookupKey(r, namespace, stream.Of(key))
+	was, err := linksOf(r, namespace, &last.Spec)
+	switch {
+	case key != n.NextKey(l.reads, stream.Name(key)) || n.Live && was != l:
+		verdict = fmt.Errorf("%w: %s was changed meanwhile", ErrStale, Describe(key))
+	case n.Live || l.reads == "":
+	case of.Subscriptions >= stream.MaxSubscriptions || l.kind == stream.Group && of.Groups >= stream.MaxGroups:
+		verdict = fmt.Errorf("%w: a stream may have %d subscriptions, %d of them consumer groups", ErrFull, stream.MaxSubscriptions, stream.MaxGroups)
+	}
+	return verdict, cmp.Or(errName, errStream, err)
+}
+
+// checkCycle follows entries and dead letters from a definition on.
+func checkCycle(r Reader, namespace string, d *Destination, l links) (verdict, err error) {
+	seen := map[string]bool{"": true}
+	for _, first := range []string{l.sends, d.DeadLetter.Export} {
+		for todo := []string{first}; len(todo) > 0; todo = todo[1:] {
+			switch name := todo[0]; {
+			case seen[name]:
+			case name == d.Name || name == l.reads:
+				return fmt.Errorf("%w: what goes to %s arrives at %s again", ErrCycle, Describe(first), Describe(name)), nil
+			case len(seen) > maxFlow:
+				return fmt.Errorf("%w: %s leads to more than %d subscriptions and destinations", ErrFull, Describe(first), maxFlow), nil
+			default:
+				next, err := flowsTo(r, namespace, name)
+				if err != nil {
+					return nil, err
+				}
+				seen[name], todo = true, append(todo, next...)
+			}
+		}
+	}
+	return nil, nil
+}
+
+func flowsTo(r Reader, namespace, name string) ([]string, error) {
+	if stream.IsStream(name) {
+		return linked(r, keyReader, namespace, name, stream.MaxSubscriptions)
+	}
+	v, _, errVersion := Newest(r, namespace, name)
+	l, err := linksOf(r, namespace, &v.Spec)
+	return []string{l.sends, v.Spec.DeadLetter.Export}, cmp.Or(errVersion, err)
+}
+
+// linked lists up to limit names that read from a target (keyReader) or send to it (keySender).
+func linked(r Reader, kind byte, namespace, target string, limit int) (names []string, err error) {
+	prefix := nameKey(kind, namespace, target+"\x00")
+	err = r.Scan(prefix, nameKey(kind, namespace, target+"\x01"), false, func(k, _ []byte) (bool, error) {
+		names = append(names, string(k[len(prefix):]))
+		return len(names) < limit, nil
+	})
+	return names, err
+}
+
+// keepLinks updates the names and links when a definition gets its next version.
+func keepLinks(st State, last, next *Version) error {
+	if last.Version > 0 && !last.Deleted {
+		if err := link(st, last, -1); err != nil {
+			return err
+		}
+	}
+	if next.Deleted {
+		return nil
+	}
+	return link(st, next, 1)
+}
+
+// link adds (1) or removes (-1) what a version contributes.
+func link(st State, v *Version, change int) error {
+	name, namespace := v.Spec.Name, v.Namespace
+	l, err := linksOf(st, namespace, &v.Spec)
+	index := func(kind byte, target string) error {
+		key := nameKey(kind, namespace, target+"\x00"+name)
+		if target == "" {
+			return nil
+		} else if change < 0 {
+			return st.Delete(key)
+		}
+		return st.Set(key, nil)
+	}
+	if err = cmp.Or(err, index(keyReader, l.reads), index(keySender, l.sends)); err != nil || v.Spec.Target == nil || !stream.IsKey(name) {
+		return err
+	}
+	n, err := lookupKey(st, namespace, name)
+	if n.Key != name {
+		n = Named{Key: name, Uses: n.Uses + 1}
+	}
+	n.Live = change > 0
+	if err = cmp.Or(err, n.save(st, namespace)); err != nil || l.reads == "" {
+		return err
+	}
+	of, err := lookupKey(st, namespace, l.reads)
+	if of.Subscriptions += change; l.kind == stream.Group {
+		of.Groups += change
+	}
+	return cmp.Or(err, of.save(st, namespace))
+}
+
+// unlink prepares the deletion of a destination or stream, or gives the verdict against it. With force a stream's
+// subscriptions lose their names. They get no version of their own: the shards remove them with the stream.
+func unlink(st State, namespace, name string, force bool) (verdict, err error) {
+	senders, errSenders := linked(st, keySender, namespace, name, 1)
+	readers, err := linked(st, keyReader, namespace, name, stream.MaxSubscriptions)
+	switch err = cmp.Or(errSenders, err); {
+	case err != nil:
+		return nil, err
+	case len(senders) > 0 && !stream.IsStream(name):
+		return fmt.Errorf("%w: delete %s first", ErrSubscribed, Describe(senders[0])), nil
+	case len(senders) > 0:
+		return fmt.Errorf("%w: %s publishes to it", ErrStreamInUse, Describe(senders[0])), nil
+	case len(readers) > 0 && !force:
+		return fmt.Errorf("%w: %s reads it (%d in all); delete the subscriptions first, or force the deletion", ErrStreamInUse, Describe(readers[0]), len(readers)), nil
+	}
+	for _, key := range readers {
+		v, _, err := Newest(st, namespace, key)
+		if err != nil {
+			return nil, err
+		}
+		gone := v
+		gone.Deleted = true
+		if err := cmp.Or(keepExporter(st, &v, &gone), link(st, &v, -1)); err != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
+}

@@ -1,0 +1,91 @@
+package catalog
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"strconv"
+	"strings"
+
+	"github.com/sealane/sealane/internal/stream"
+)
+
+// Object says whether a name is that of a stream or of a subscription. Each has its own names.
+type Object byte
+
+// The objects.
+const (
+	Streams       = Object(keyStreamName)
+	Subscriptions = Object(keySubscriptionName)
+)
+
+// ObjectOf returns what a key stands for.
+func ObjectOf(key string) Object {
+	if stream.IsStream(key) {
+		return Streams
+	}
+	return Subscriptions
+}
+
+// Named is what a name of a stream or subscription stands for. Its definitions are the versions of the destination Key.
+// The zero value is a name that was never used.
+type Named struct {
+	Key  string `json:"key"`
+	Uses uint32 `json:"uses"` // how many objects have had the name
+	Live bool   `json:"live,omitempty"`
+	// Of a stream: its subscriptions, and the groups among them.
+	Subscriptions int `json:"subscriptions,omitempty"`
+	Groups        int `json:"groups,omitempty"`
+}
+
+// NextKey returns the key under which the next definition of a name must be applied. of is the key of a subscription's
+// stream, and "" for a stream.
+func (n Named) NextKey(of, name string) string {
+	switch {
+	case n.Live:
+		return n.Key
+	case of == "":
+		return stream.Key(name, n.Uses+1)
+	}
+	return stream.SubscriptionKey(of, name, n.Uses+1)
+}
+
+// Lookup reads a name.
+func (o Object) Lookup(r Reader, namespace, name string) (Named, error) {
+	n, _, err := get[Named](r, nameKey(byte(o), namespace, name))
+	return n, err
+}
+
+func lookupKey(r Reader, namespace, key string) (Named, error) {
+	return ObjectOf(key).Lookup(r, namespace, stream.Name(key))
+}
+
+func (n Named) save(st State, namespace string) error {
+	return put(st, nameKey(byte(ObjectOf(n.Key)), namespace, stream.Name(n.Key)), n)
+}
+
+// Scan calls fn with the key of each live object, in the order of their names after the one given, until it returns
+// false. The namespace "" stands for all.
+func (o Object) Scan(r Reader, namespace, after string, fn func(namespace, key string) (bool, error)) error {
+	lower, upper := []byte{byte(o)}, []byte{byte(o) + 1}
+	if namespace != "" {
+		lower, upper = nameKey(byte(o), namespace, after+"\x00"), nameKey(byte(o), namespace, "\xff")
+	}
+	return r.Scan(lower, upper, false, func(k, b []byte) (bool, error) {
+		var n Named
+		if err := json.Unmarshal(b, &n); err != nil || !n.Live {
+			return true, err
+		}
+		return fn(string(k[3:3+binary.BigEndian.Uint16(k[1:])]), n.Key)
+	})
+}
+
+// ValidKey reports whether a name has the form of the key of a stream or subscription.
+func ValidKey(key string) bool {
+	valid := func(part string) bool {
+		name, number, numbered := strings.Cut(part, "@")
+		_, err := strconv.ParseUint(number, 10, 32)
+		return ValidName(name) && (!numbered || err == nil && number[0] != '0')
+	}
+	of, subscription, ok := strings.Cut(key, ":")
+	return ok && valid(of) && (subscription == "" || valid(subscription))
+}

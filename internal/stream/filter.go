@@ -1,0 +1,143 @@
+package stream
+
+import (
+	"slices"
+	"strings"
+)
+
+// Attribute is a name and the value that it must have.
+type Attribute struct{ Name, Value string }
+
+// Filter selects entries. Every part that is set must match.
+type Filter struct {
+	EventTypes []string    `json:"event_types,omitempty"` // exact, or a prefix that ends in ".*"
+	Origin     string      `json:"origin,omitempty"`
+	Attributes []Attribute `json:"attributes,omitempty"`
+}
+
+// Labels are what a filter sees of an entry.
+type Labels struct {
+	EventType, Origin string
+	Attributes        []Attribute
+}
+
+// Matches reports whether the filter selects an entry.
+func (f *Filter) Matches(e Labels) bool {
+	if f.Origin != "" && f.Origin != e.Origin {
+		return false
+	}
+	for _, want := range f.Attributes {
+		if !slices.Contains(e.Attributes, want) {
+			return false
+		}
+	}
+	return len(f.EventTypes) == 0 || slices.ContainsFunc(f.EventTypes, func(pattern string) bool {
+		prefix, wild := strings.CutSuffix(pattern, "*")
+		return e.EventType == pattern || wild && strings.HasPrefix(e.EventType, prefix)
+	})
+}
+
+// Index finds the filters that match an entry, at a cost that follows the matches and not the number of filters.
+// The zero value is empty.
+type Index[T comparable] struct {
+	buckets map[Attribute][]*indexed[T]
+	members map[T]*indexed[T]
+	round   uint64
+}
+
+type indexed[T comparable] struct {
+	value  T
+	filter *Filter
+	terms  []Attribute // a matching entry has at least one of them
+	round  uint64      // the last Match that tested it
+}
+
+// Terms for the other labels have names that no attribute can have. The zero term is that of every entry.
+const (
+	termType   = ":type"
+	termPrefix = ":prefix"
+	termOrigin = ":origin"
+)
+
+// Set adds a value or replaces its filter. It is listed under the condition that the fewest others share.
+func (x *Index[T]) Set(value T, f *Filter) {
+	if x.Remove(value); x.members == nil {
+		x.buckets, x.members = map[Attribute][]*indexed[T]{}, map[T]*indexed[T]{}
+	}
+	m, fewest := &indexed[T]{value: value, filter: f, terms: []Attribute{{}}}, -1
+	for _, terms := range f.conditions() {
+		sharing := 0
+		for _, term := range terms {
+			sharing += len(x.buckets[term])
+		}
+		if fewest < 0 || sharing < fewest {
+			m.terms, fewest = terms, sharing
+		}
+	}
+	x.members[value] = m
+	for _, term := range m.terms {
+		x.buckets[term] = append(x.buckets[term], m)
+	}
+}
+
+// conditions lists what must all hold, each as terms of which one must.
+func (f *Filter) conditions() (all [][]Attribute) {
+	for _, a := range f.Attributes {
+		all = append(all, []Attribute{a})
+	}
+	if f.Origin != "" {
+		all = append(all, []Attribute{{termOrigin, f.Origin}})
+	}
+	var types []Attribute
+	for _, pattern := range f.EventTypes {
+		if prefix, wild := strings.CutSuffix(pattern, "*"); wild {
+			types = append(types, Attribute{termPrefix, prefix})
+		} else {
+			types = append(types, Attribute{termType, pattern})
+		}
+	}
+	if types != nil {
+		all = append(all, types)
+	}
+	return all
+}
+
+// Remove drops a value, if the index has it.
+func (x *Index[T]) Remove(value T) {
+	m := x.members[value]
+	if m == nil {
+		return
+	}
+	delete(x.members, value)
+	for _, term := range m.terms {
+		x.buckets[term] = slices.DeleteFunc(x.buckets[term], func(other *indexed[T]) bool { return other == m })
+		if len(x.buckets[term]) == 0 {
+			delete(x.buckets, term)
+		}
+	}
+}
+
+// Match calls found once for each value whose filter selects the entry.
+func (x *Index[T]) Match(e Labels, found func(T)) {
+	x.round++
+	try := func(term Attribute) {
+		for _, m := range x.buckets[term] {
+			if m.round != x.round {
+				if m.round = x.round; m.filter.Matches(e) {
+					found(m.value)
+				}
+			}
+		}
+	}
+	try(Attribute{})
+	try(Attribute{termType, e.EventType})
+	try(Attribute{termOrigin, e.Origin})
+	for end := range len(e.EventType) + 1 {
+		if end == 0 || e.EventType[end-1] == '.' {
+			try(Attribute{termPrefix, e.EventType[:end]})
+		}
+	}
+	for _, a := range e.Attributes {
+		try(a)
+	}
+}

@@ -1,0 +1,45 @@
+package stream
+
+// Retention is a rule for trimming a partition.
+type Retention uint8
+
+// The rules.
+const (
+	KeepAll       Retention = iota
+	KeepNewest              // the newest Maxlen entries, even if unread ones go
+	KeepUnsettled           // from the slowest subscription's first unsettled entry on
+)
+
+// Readers sums up the subscriptions of a partition.
+type Readers struct {
+	Groups, Pushes, EventStores int
+	maxlen                      uint64
+}
+
+// Add counts one subscription.
+func (r *Readers) Add(t Type, maxlen uint64) {
+	r.maxlen = max(r.maxlen, maxlen)
+	switch t {
+	case Group:
+		r.Groups++
+	case Push:
+		r.Pushes++
+	case EventStore:
+		r.EventStores++
+	}
+}
+
+// Retention returns the rule for a stream with these subscriptions, and the cap that turned it on.
+func (r *Readers) Retention(s *Stream) (Retention, uint64) {
+	maxlen := r.maxlen
+	if s.Maxlen != nil {
+		maxlen = *s.Maxlen
+	}
+	switch {
+	case maxlen == 0 || r.EventStores > 0:
+		return KeepAll, 0
+	case r.Pushes == 0 && r.Groups <= 1:
+		return KeepNewest, maxlen
+	}
+	return KeepUnsettled, maxlen
+}

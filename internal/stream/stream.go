@@ -1,0 +1,64 @@
+// Package stream holds the pure rules of streams and subscriptions: definitions, names, filters and retention.
+//
+// Both are stored as destinations under a key that no user can choose (see Key). They therefore share versions,
+// installation, placement, exports and control operations with destinations, and a consumer group's messages are the
+// ordinary messages of its lanes.
+package stream
+
+import (
+	"encoding/json"
+	"time"
+)
+
+// The adapter kinds under which definitions are stored. A destination that publishes to a stream has KindStream too.
+const (
+	KindStream       = "stream"
+	KindSubscription = "subscription"
+)
+
+// Limits.
+const (
+	MaxPartitions    = 64
+	MaxSubscriptions = 20_000 // of one stream
+	MaxGroups        = 1000   // of one stream
+	MaxEventTypes    = 64
+	MaxCount         = 1000 // deliveries of one read
+	MinLease         = 100 * time.Millisecond
+	MaxLease         = 12 * time.Hour
+)
+
+// Stream is the definition of a stream. A destination that publishes to one sets only Name.
+type Stream struct {
+	Name     string   `json:"name"`
+	Shards   []uint16 `json:"shards,omitempty"` // by partition
+	Maxlen   *uint64  `json:"maxlen,omitempty"` // nil leaves it to the subscriptions
+	MaxBytes uint64   `json:"max_bytes,omitempty"`
+}
+
+// Type says how a subscription reads.
+type Type string
+
+// The types, as users write them.
+const (
+	Group      Type = "stream"
+	EventStore Type = "event_store"
+	Push       Type = "push"
+)
+
+// Subscription is the definition of a subscription, apart from the policies that every destination has.
+type Subscription struct {
+	Type        Type   `json:"type"`
+	Start       Start  `json:"start,omitzero"`
+	Filter      Filter `json:"filter,omitzero"`
+	Destination string `json:"destination,omitempty"`
+	Maxlen      uint64 `json:"maxlen,omitempty"`
+	Discard     bool   `json:"discard,omitempty"` // keep no dead letters
+	// Options are the resolved options as the API shows them. Apply does not read them.
+	Options []byte `json:"options,omitempty"`
+}
+
+// Decode reads a definition from the target of its destination.
+func Decode[T Stream | Subscription](spec []byte) (*T, error) {
+	v := new(T)
+	return v, json.Unmarshal(spec, v)
+}

@@ -1,0 +1,170 @@
+package logcodec
+
+import (
+	"cmp"
+	"fmt"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/shard"
+
+	logv1 "github.com/sealane/sealane/api/gen/sealane/log/v1"
+)
+
+// streamToLog encodes the commands of streams and subscriptions.
+func streamToLog(c shard.Command) (*logv1.Command, error) {
+	m := &logv1.Command{}
+	switch c := c.(type) {
+	case *shard.Publish:
+		m.Kind = &logv1.Command_Publish{Publish: &logv1.Publish{Part: partToLog(c.Part), Entry: entryToLog(&c.Entry), SubmitBy: int64(c.SubmitBy)}}
+	case *shard.Lease:
+		m.Kind = &logv1.Command_Lease{Lease: &logv1.Lease{
+			Part: partToLog(c.Part), Consumer: c.Consumer, Count: c.Count, MaxBytes: c.MaxBytes, Token: c.Token[:], Recall: c.Recall,
+		}}
+	case *shard.Settle:
+		m.Kind = &logv1.Command_Settle{Settle: &logv1.Settle{
+			Namespace: c.Namespace, Subscription: c.Subscription, Receipt: c.Receipt.Bytes(), Verdict: uint32(c.Verdict),
+			Error: c.Error, Extension: int64(c.Extension),
+		}}
+	case *shard.Own:
+		m.Kind = &logv1.Command_Own{Own: &logv1.Own{
+			Part: partToLog(c.Part), Token: c.Token[:], Claim: c.Claim, Consumer: c.Consumer, Fence: c.Fence, Offset: c.Offset, Release: c.Release,
+		}}
+	case *shard.Relay:
+		v := &logv1.Relay{
+			Part: partToLog(c.Part), Destination: c.Destination, Slot: c.Slot, Seeks: c.Seeks, SeekId: c.SeekID, After: c.After,
+			Repeats: c.Repeats, Restored: c.Restored,
+		}
+		for i := range c.Entries {
+			v.Entries = append(v.Entries, entryToLog(&c.Entries[i]))
+		}
+		m.Kind = &logv1.Command_Relay{Relay: v}
+	case *shard.SaveRelay:
+		v := &logv1.SaveRelay{Part: partToLog(c.Part), Term: c.Term, Through: c.Through}
+		for _, u := range c.Cursors {
+			v.Cursors = append(v.Cursors, &logv1.RelayProgress{Key: u.Key, Seeks: u.Seeks, Offset: u.Offset, Following: u.Following, Blocked: u.Blocked})
+		}
+		m.Kind = &logv1.Command_SaveRelay{SaveRelay: v}
+	case *shard.TrimEntries:
+		m.Kind = &logv1.Command_TrimEntries{TrimEntries: &logv1.TrimEntries{
+			Part: partToLog(c.Part), Revision: c.Revision, Through: c.Through, Overtake: c.Overtake,
+		}}
+	case *shard.HoldEntries:
+		m.Kind = &logv1.Command_HoldEntries{HoldEntries: &logv1.HoldEntries{Duration: int64(c.For)}}
+	case *shard.NoteConsumers:
+		m.Kind = &logv1.Command_NoteConsumers{NoteConsumers: &logv1.NoteConsumers{Part: partToLog(c.Part), Consumers: c.Consumers}}
+	default:
+		return nil, fmt.Errorf("%w: %T", ErrUnknown, c)
+	}
+	return m, nil
+}
+
+func partToLog(p shard.Part) *logv1.Part {
+	return &logv1.Part{Namespace: p.Namespace, Key: p.Key, Partition: p.Partition}
+}
+
+func entryToLog(e *shard.StreamEntry) *logv1.StreamEntry {
+	return &logv1.StreamEntry{
+		Offset: e.Offset, At: int64(e.At), EventType: e.EventType, Origin: e.Origin, OrderingKey: e.OrderingKey,
+		IdempotencyKey: e.IdempotencyKey, ContentType: e.ContentType, TraceParent: e.TraceParent, TraceState: e.TraceState,
+		Attributes: pairsToLog(shard.CastAttributes[shard.Attribute](e.Attributes)), Payload: e.Payload, PayloadHash: e.PayloadHash[:],
+	}
+}
+
+// streamReader decodes those commands. It keeps the first fault.
+type streamReader struct{ err error }
+
+func (r *streamReader) check(errs ...error) { r.err = cmp.Or(r.err, cmp.Or(errs...)) }
+
+func streamFromLog(m *logv1.Command) (shard.Command, error) {
+	var r streamReader
+	c := r.command(m)
+	return c, r.err
+}
+
+func (r *streamReader) command(m *logv1.Command) shard.Command {
+	switch k := m.Kind.(type) {
+	case *logv1.Command_Publish:
+		v := k.Publish
+		return &shard.Publish{Part: r.part(v, v.Part), Entry: r.entry(v.Entry), SubmitBy: stamp(v.SubmitBy)}
+	case *logv1.Command_Lease:
+		v := k.Lease
+		return &shard.Lease{Part: r.part(v, v.Part), Consumer: v.Consumer, Count: v.Count, MaxBytes: v.MaxBytes, Token: r.token(v.Token), Recall: v.Recall}
+	case *logv1.Command_Settle:
+		return r.settle(k.Settle)
+	case *logv1.Command_Own:
+		v := k.Own
+		return &shard.Own{
+			Part: r.part(v, v.Part), Token: r.token(v.Token), Claim: v.Claim, Consumer: v.Consumer, Fence: v.Fence, Offset: v.Offset, Release: v.Release,
+		}
+	case *logv1.Command_Relay:
+		v := k.Relay
+		c := &shard.Relay{
+			Part: r.part(v, v.Part), Destination: v.Destination, Slot: v.Slot, Seeks: v.Seeks, SeekID: v.SeekId, After: v.After,
+			Repeats: v.Repeats, Restored: v.Restored,
+		}
+		for _, e := range v.Entries {
+			c.Entries = append(c.Entries, r.entry(e))
+		}
+		return c
+	case *logv1.Command_SaveRelay:
+		v := k.SaveRelay
+		c := &shard.SaveRelay{Part: r.part(v, v.Part), Term: v.Term, Through: v.Through}
+		for _, u := range v.Cursors {
+			r.check(known(u))
+			c.Cursors = append(c.Cursors, shard.RelayProgress{Key: u.Key, Seeks: u.Seeks, Offset: u.Offset, Following: u.Following, Blocked: u.Blocked})
+		}
+		return c
+	case *logv1.Command_TrimEntries:
+		v := k.TrimEntries
+		return &shard.TrimEntries{Part: r.part(v, v.Part), Revision: v.Revision, Through: v.Through, Overtake: v.Overtake}
+	case *logv1.Command_HoldEntries:
+		r.check(known(k.HoldEntries))
+		return &shard.HoldEntries{For: duration(k.HoldEntries.Duration)}
+	case *logv1.Command_NoteConsumers:
+		v := k.NoteConsumers
+		return &shard.NoteConsumers{Part: r.part(v, v.Part), Consumers: v.Consumers}
+	}
+	r.check(fmt.Errorf("%w: %T", ErrUnknown, m.Kind))
+	return nil
+}
+
+// part also checks the command that holds it for unknown fields.
+func (r *streamReader) part(command proto.Message, m *logv1.Part) shard.Part {
+	r.check(known(command), known(m))
+	return shard.Part{Namespace: m.GetNamespace(), Key: m.GetKey(), Partition: m.GetPartition()}
+}
+
+func (r *streamReader) token(b []byte) (token shard.Token) {
+	if copy(token[:], b); len(b) != len(token) {
+		r.check(fmt.Errorf("%w: token of %d bytes", ErrMalformed, len(b)))
+	}
+	return token
+}
+
+func (r *streamReader) entry(m *logv1.StreamEntry) shard.StreamEntry {
+	hash, errHash := hashOf(m.GetPayloadHash())
+	attributes, err := pairsFromLog(m.GetAttributes())
+	r.check(known(m), errHash, err)
+	return shard.StreamEntry{
+		Offset: m.GetOffset(), At: stamp(m.GetAt()), OrderingKey: m.GetOrderingKey(), IdempotencyKey: m.GetIdempotencyKey(),
+		Labels:      stream.Labels{EventType: m.GetEventType(), Origin: m.GetOrigin(), Attributes: shard.CastAttributes[stream.Attribute](attributes)},
+		ContentType: m.GetContentType(), TraceParent: m.GetTraceParent(), TraceState: m.GetTraceState(),
+		Payload: m.GetPayload(), PayloadBytes: uint64(len(m.GetPayload())), PayloadHash: hash,
+	}
+}
+
+func (r *streamReader) settle(m *logv1.Settle) *shard.Settle {
+	if r.check(known(m)); m.Verdict > uint32(shard.VerdictExtend) {
+		r.check(fmt.Errorf("%w: verdict %d", ErrUnknown, m.Verdict))
+	}
+	receipt, err := shard.ReceiptFromBytes(m.Receipt)
+	if err != nil {
+		r.check(fmt.Errorf("%w: %w", ErrMalformed, err))
+	}
+	return &shard.Settle{
+		Namespace: m.Namespace, Subscription: m.Subscription, Receipt: receipt, Verdict: shard.Verdict(m.Verdict),
+		Error: m.Error, Extension: duration(m.Extension),
+	}
+}

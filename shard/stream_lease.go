@@ -1,0 +1,259 @@
+package shard
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/lane"
+	"github.com/sealane/sealane/policy"
+)
+
+const (
+	// groupTarget is the only target of a group's lane.
+	groupTarget TargetID = 1
+	// leaseCost is what a message is charged to the entry's budget beside its content; skipCost is that of a filtered entry.
+	leaseCost = 1024
+	skipCost  = 256
+	// lookAhead bounds the messages that one Lease puts behind the heads of their ordering keys.
+	lookAhead = 256
+	// recallScan bounds the deadlines that a recall examines. A lease that it misses ends like any other.
+	recallScan = 32 << 10
+)
+
+// LeaseInfo marks an attempt as a lease. Its RequestHash is the hash of the token, and its Deadline is in the deadline
+// index. It is not in the index of open attempts: no process owns it, so a new leader has nothing to recover.
+type LeaseInfo struct {
+	Consumer string
+	term     uint64 // in which it was last granted or extended
+}
+
+// GroupView is the state of a consumer group in one partition.
+type GroupView struct {
+	Cursor    *Cursor
+	Partition *Partition
+	Lane      *LaneRecord
+	Limits    *Destination
+}
+
+// room is how many more leases may be out now. If it is 0, wake is when time alone changes that.
+func (v *GroupView) room(now policy.Time) (n uint64, wake policy.Time) {
+	target := v.Lane.Target(groupTarget)
+	if target == nil || v.Lane.Gate != lane.GateOpen {
+		return 0, policy.MaxTime
+	}
+	circuit, _ := target.Circuit.On(lane.EventReadyToTry, v.Limits.Circuit, now, 0)
+	switch {
+	case circuit.Phase == lane.CircuitOpen:
+		return 0, circuit.OpenUntil
+	case !circuit.Allows(now):
+		return 0, policy.MaxTime
+	}
+	spread := max(v.Limits.Spread, 1)
+	share := (v.Limits.Limits.MaxInFlight + spread - 1 - v.Lane.Slot%spread) / spread
+	limit := uint64(circuit.InFlightLimit(share))
+	return limit - min(limit, v.Lane.Counts.OpenAttempts), policy.MaxTime
+}
+
+// Full reports whether the lane takes no more entries until some of its messages are settled.
+func (v *GroupView) Full() bool { return checkRoom(v.Lane, v.Limits, 0) != nil }
+
+// Ready estimates how many messages a Lease would return now. It is 0 only if a Lease would do nothing, and then wake is
+// when time alone changes that.
+func (v *GroupView) Ready(now policy.Time) (n uint64, wake policy.Time) {
+	room, wake := v.room(now)
+	if room == 0 {
+		return 0, wake
+	}
+	if !v.Full() {
+		n = v.Partition.Head - v.Cursor.Offset
+	}
+	if v.Cursor.dueFrom <= now {
+		n += max(v.Lane.Counts.Scheduled+v.Lane.Counts.Uncertain, 1)
+	}
+	return min(n, room), v.Cursor.dueFrom
+}
+
+// leasing is one Lease at work.
+type leasing struct {
+	*tx
+	GroupView
+	c    *Lease
+	hash [32]byte
+	left uint64 // leases that it may still grant
+	out  encoder
+}
+
+func (t *tx) lease(c *Lease) (Result, error) {
+	h, p, err := t.subscribed(c.Part, stream.Group)
+	if h == nil {
+		return Result{Rejected: c.notFound()}, err
+	}
+	l, errLane := t.lane(h.cursor.Lane)
+	d, s, err := definition[stream.Subscription](t, c.Part)
+	if err := cmp.Or(errLane, err); err != nil {
+		return Result{}, err
+	}
+	w := &leasing{tx: t, GroupView: GroupView{h.cursor, p, l, d}, c: c, hash: c.Token.hash()}
+	room, _ := w.room(t.now)
+	w.left = min(room, uint64(c.Count), stream.MaxCount)
+	if c.Recall {
+		err = w.recall()
+	} else if w.left > 0 {
+		// There is no connection to check, so the circuit goes half-open as soon as a consumer asks.
+		err = cmp.Or(t.circuitEvent(l, groupTarget, lane.EventReadyToTry, 0), w.takeDue(), w.takeEntries(&s.Filter))
+	}
+	more, _ := w.Ready(t.now)
+	return Result{Stream: &StreamResult{Number: more, Leases: w.out.b}}, err
+}
+
+// fits charges one more message to the response and to the log entry, if both have room. The first one always fits a
+// response. One that is over the whole budget needs a log entry that writes little else.
+func (w *leasing) fits(e *StreamEntry) bool {
+	size, budget := e.Size(), &w.streams.budget
+	alone := *budget == entryBudget && (size <= 2*entryBudget || len(w.e.Commands) <= 16)
+	if len(w.out.b) > 0 && len(w.out.b)+size > int(w.c.MaxBytes) || size+leaseCost > *budget && !alone {
+		w.left = 0
+		return false
+	}
+	*budget -= size + leaseCost
+	return true
+}
+
+// takeDue leases retries, replays, and messages that have become the heads of their ordering keys.
+func (w *leasing) takeDue() error {
+	if w.Cursor.dueFrom > w.now {
+		return nil
+	}
+	limit := int(w.left) + 1
+	items, err := ScanDue(w.st, w.Lane.ID, groupTarget, dueAfter(w.Lane.ID, groupTarget, w.Cursor.dueFrom-1), limit)
+	if err != nil {
+		return err
+	}
+	w.Cursor.dueFrom = policy.MaxTime // an expiry below may make the next of its key due, which lowers it
+	for i, it := range items {
+		taken := false
+		if it.Due <= w.now && w.left > 0 && i+1 < limit {
+			if taken, err = w.takeMessage(it.Ref); err != nil {
+				return err
+			}
+		}
+		if !taken {
+			w.Cursor.dueFrom = min(w.Cursor.dueFrom, it.Due)
+			break
+		}
+	}
+	return nil
+}
+
+func (w *leasing) takeMessage(ref Ref) (taken bool, err error) {
+	g, errGeneration := w.pendingGeneration(ref)
+	e, err := w.entryOf(ref.ID)
+	if err := cmp.Or(errGeneration, err); err != nil || !w.fits(e) {
+		return false, err
+	}
+	if g.Deadline <= w.now {
+		_, err := w.expire(&Expire{ID: ref.ID, Generation: ref.Generation})
+		return true, err
+	}
+	return true, w.grant(ref.ID, g, e)
+}
+
+func (w *leasing) entryOf(id MessageID) (*StreamEntry, error) {
+	m, err := w.existingMessage(id)
+	if err != nil {
+		return nil, err
+	}
+	return m.entry(w.st)
+}
+
+// takeEntries advances the cursor, and makes a message of each entry that the filter selects.
+func (w *leasing) takeEntries(filter *stream.Filter) error {
+	if w.left == 0 {
+		return nil
+	}
+	parked := 0
+	return w.Partition.ScanEntries(w.st, w.Cursor.Offset, func(e *StreamEntry) (bool, error) {
+		if !filter.Matches(e.Labels) {
+			w.Cursor.Offset = e.Offset
+			w.streams.budget -= skipCost
+			return w.streams.budget > 0, nil
+		}
+		if w.Full() || !w.fits(e) {
+			return false, nil
+		}
+		if err := w.Partition.LoadPayload(w.st, e); err != nil {
+			return false, err
+		}
+		m, g, err := w.messageOf(w.Cursor, e, e.submit(), w.Limits, w.Lane)
+		if err != nil {
+			return false, err
+		}
+		w.Cursor.Offset = e.Offset
+		head, err := w.enterLane(m, g)
+		switch {
+		case err != nil:
+		case head:
+			w.claimed = claimed{m.ID, g} // it never enters the due index
+			err = w.grant(m.ID, g, e)
+		default:
+			parked++
+			err = w.saveGeneration(m.ID, g) // its lifetime has not begun, so it has no deadline
+		}
+		return w.left > 0 && parked < lookAhead, err
+	})
+}
+
+// grant admits the generation's next attempt as a lease.
+func (w *leasing) grant(id MessageID, g *Generation, e *StreamEntry) error {
+	admit := Admit{Attempt: g.Attempts + 1, RequestHash: w.hash}
+	info := &LeaseInfo{Consumer: cut(cmp.Or(w.c.Consumer, "anonymous")), term: w.e.Owner.Term}
+	if _, err := w.admitNow(&admit, Ref{id, g.Number}, g, w.Limits, &w.Lane.Target(groupTarget).Circuit, info); err != nil {
+		return err
+	}
+	w.left--
+	w.out.leased(id, g, e)
+	return nil
+}
+
+// recall finds the open leases that an earlier command with the same token granted.
+func (w *leasing) recall() error {
+	var found []Ref
+	scanned := 0
+	upper := newKey(keyDeadline).time(w.now.Add(w.Limits.Timeout + 1))
+	err := w.st.Scan(newKey(keyDeadline), upper, true, func(k, v []byte) (bool, error) {
+		ref, in, hash, err := decodeLeaseDeadline(k, v)
+		if in == w.Lane.ID && bytes.HasPrefix(w.hash[:], hash) {
+			found = append(found, ref)
+		}
+		scanned++
+		return scanned < recallScan && len(found) < int(min(w.c.Count, stream.MaxCount)), err
+	})
+	if err != nil {
+		return err
+	}
+	for _, ref := range slices.Backward(found) {
+		g, errGeneration := w.leasedGeneration(ref)
+		e, err := w.entryOf(ref.ID)
+		if err = cmp.Or(errGeneration, err); err == nil {
+			err = w.moveLease(ref, g, w.Limits.Timeout)
+		}
+		if err != nil {
+			return err
+		}
+		w.out.leased(ref.ID, g, e)
+	}
+	return nil
+}
+
+// noteDue keeps Cursor.dueFrom for a generation that enters the due index.
+func (t *tx) noteDue(g *Generation) error {
+	l, err := t.lane(g.Lane)
+	if err != nil || !l.Leased() {
+		return err
+	}
+	c, err := t.groupCursor(l)
+	c.dueFrom = min(c.dueFrom, g.NextAt)
+	return err
+}

@@ -1,0 +1,159 @@
+package shard
+
+import (
+	"fmt"
+	"hash/crc32"
+
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/policy"
+)
+
+// publish appends an entry. As for a submit, the order is shape, deduplication, validation, quota.
+func (t *tx) publish(c *Publish) (Result, error) {
+	e := c.Entry
+	if rej := e.shape(); rej != nil {
+		return Result{Rejected: rej}, nil
+	}
+	h, err := t.livePartition(c.Part)
+	if h == nil {
+		return Result{Rejected: c.notFound()}, err
+	}
+	p := h.partition
+	var key []byte
+	if e.IdempotencyKey != "" {
+		key = p.dedupKey(&e)
+		first, err := getRecord(t.st, key, decodePublished)
+		if err != nil {
+			return Result{}, err
+		}
+		if first != nil && t.now <= first.until {
+			return first.repeat(p, &e), nil
+		}
+	}
+	if c.SubmitBy != 0 && t.now > c.SubmitBy {
+		return Result{Rejected: ErrSubmitByPassed.with("submit_by", "the shard clock has passed it by %s", t.now.Sub(c.SubmitBy))}, nil
+	}
+	d, s, err := definition[stream.Stream](t, c.Part)
+	if err != nil {
+		return Result{}, err
+	}
+	if e.PayloadBytes = uint64(len(e.Payload)); s.MaxBytes > 0 && p.Bytes+e.PayloadBytes > s.MaxBytes {
+		rej, err := t.refuseFull(h, s, &e)
+		return Result{Rejected: rej}, err
+	}
+	p.Head++
+	p.Bytes += e.PayloadBytes
+	h.dirty, h.announce = true, true
+	e.Offset, e.At = p.Head, t.now
+	if key != nil {
+		e.keyUntil = t.now.Add(d.IdempotencyWindow)
+		first := published{e.Offset, t.e.Index, e.keyUntil, e.fingerprints()}
+		if err := t.st.Set(key, first.encode(t.record())); err != nil {
+			return Result{}, err
+		}
+	}
+	return numbered(e.Offset), t.saveEntry(p, &e)
+}
+
+func (e *StreamEntry) shape() *Rejection {
+	switch {
+	case len(e.EventType) > MaxKeyBytes:
+		return tooLong("event_type", MaxKeyBytes)
+	case len(e.Origin) > MaxKeyBytes:
+		return tooLong("origin_stream", MaxKeyBytes)
+	}
+	c := e.submit()
+	c.IdempotencyKey = e.IdempotencyKey
+	return c.shape()
+}
+
+// saveEntry stores a large payload apart, so that filters and trimming do not read it.
+func (t *tx) saveEntry(p *Partition, e *StreamEntry) error {
+	small := e.Payload
+	if len(small) > smallPayload {
+		if err := t.st.Set(p.key(t.key(), keyEntryPayload).u64(e.Offset), e.Payload); err != nil {
+			return err
+		}
+		small = nil
+	}
+	record := recordIn(t.record(), 0)
+	record.entry(e, small)
+	return t.st.Set(p.key(t.key(), keyEntry).u64(e.Offset), record.b)
+}
+
+// refuseFull says what keeps a partition full. That takes a walk over its cursors, so it is done once per log entry.
+func (t *tx) refuseFull(h *heldPart, s *stream.Stream, e *StreamEntry) (*Rejection, error) {
+	if e.PayloadBytes > s.MaxBytes {
+		return ErrInvalidArgument.with("payload", "has %d bytes, and the stream's max_bytes is %d", e.PayloadBytes, s.MaxBytes), nil
+	}
+	if h.full != nil {
+		return h.full, nil
+	}
+	if err := t.writeParts(); err != nil {
+		return nil, err
+	}
+	plan, err := PlanTrim(t.st, h.partition, t.now, 1)
+	why := ""
+	if plan.Oldest != "" {
+		why = fmt.Sprintf("; subscription %q holds its oldest entry", stream.Name(plan.Oldest))
+	}
+	switch plan.Rule {
+	case stream.KeepAll:
+		why += "; nothing is trimmed without retention_maxlen, or with an event_store subscription"
+	case stream.KeepNewest:
+		why += fmt.Sprintf("; retention_maxlen keeps the newest %d entries", plan.Maxlen)
+	}
+	h.full = ErrStreamFull.with("stream", "partition %d of %q holds its max_bytes of %d%s", h.name.Partition, s.Name, s.MaxBytes, why)
+	return h.full, err
+}
+
+// published is what an idempotency key remembers. It outlives the entry, so it has its own fingerprints.
+type published struct {
+	offset, index uint64
+	until         policy.Time
+	fingerprints  [len(comparedFields)]uint64
+}
+
+var comparedFields = [...]string{"payload", "content_type", "event_type", "origin_stream", "attributes"}
+
+func (e *StreamEntry) fingerprints() (out [len(comparedFields)]uint64) {
+	var attributes encoder
+	for _, a := range e.Attributes {
+		attributes.texts(a.Name, a.Value)
+	}
+	out[0] = be64(e.PayloadHash[:])
+	for i, text := range [...]string{e.ContentType, e.EventType, e.Origin, string(attributes.b)} {
+		out[i+1] = uint64(crc32.Checksum([]byte(text), idSums))
+	}
+	return out
+}
+
+func (p *Partition) dedupKey(e *StreamEntry) []byte {
+	return p.key(nil, keyEntryDedup).text(e.OrderingKey).text(e.IdempotencyKey)
+}
+
+func (f *published) repeat(p *Partition, e *StreamEntry) Result {
+	for i, sum := range e.fingerprints() {
+		if field := comparedFields[i]; sum != f.fingerprints[i] {
+			return Result{Rejected: ErrIdempotencyConflict.with(field, "the key was first used for entry %d-%d with another %s", p.Partition, f.offset, field)}
+		}
+	}
+	return Result{Stream: &StreamResult{Number: f.offset}, Index: f.index, Deduplicated: true}
+}
+
+func (f *published) encode(space []byte) []byte {
+	e := recordIn(space, 64)
+	e.uints(f.offset, f.index)
+	e.time(f.until)
+	e.uints(f.fingerprints[:]...)
+	return e.b
+}
+
+func decodePublished(b []byte) (*published, error) {
+	d := openRecord("entry key", b)
+	f := &published{offset: d.uint(), index: d.uint(), until: d.time()}
+	for i := range f.fingerprints {
+		f.fingerprints[i] = d.uint()
+	}
+	return f, d.finish()
+}

@@ -1,0 +1,218 @@
+package shard
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/policy"
+)
+
+// TrimPlan is what retention allows in one partition.
+type TrimPlan struct {
+	TrimEntries
+	Readers stream.Readers
+	Rule    stream.Retention
+	Maxlen  uint64
+	Due     bool        // TrimEntries would remove something
+	Wake    policy.Time // when time alone makes something due
+	Oldest  string      // the key of a subscription that still needs the entry after Through
+}
+
+// Holder returns the key of the subscription that keeps the partition from being trimmed further, if any.
+func (p *TrimPlan) Holder() string {
+	if p.Rule == stream.KeepUnsettled || p.Readers.EventStores > 0 {
+		return p.Oldest
+	}
+	return ""
+}
+
+// PlanTrim applies the retention rules to at most limit of a partition's oldest entries. The leader plans from a state
+// that does not move, so that the replicas need not walk over the subscriptions.
+func PlanTrim(r Reader, p *Partition, now policy.Time, limit uint64) (plan TrimPlan, err error) {
+	plan = TrimPlan{TrimEntries: TrimEntries{Part: p.Part, Revision: p.Revision, Through: p.Trimmed}, Wake: policy.MaxTime}
+	err = p.scanKeptKeys(r, policy.MaxTime, func(until policy.Time, _, _ []byte) (bool, error) {
+		plan.Wake = until.Add(1)
+		return false, nil
+	})
+	if err == nil {
+		err = plan.choose(r, p, min(p.Head, p.Trimmed+limit))
+	}
+	if err != nil {
+		return plan, err
+	}
+	if p.Deleted {
+		plan.Through, plan.Overtake = p.Head, ""
+		plan.Due = p.Head > p.Trimmed || plan.Wake < policy.MaxTime || plan.Readers != stream.Readers{}
+		return plan, nil
+	}
+	held, err := heldUntil(r)
+	if plan.Readers.Pushes > 0 && held > now {
+		plan.Through, plan.Wake = p.Trimmed, min(plan.Wake, held)
+	}
+	plan.Due = plan.Through > p.Trimmed || plan.Wake <= now
+	return plan, err
+}
+
+func (plan *TrimPlan) choose(r Reader, p *Partition, most uint64) error {
+	s, err := Definition[stream.Stream](r, p.Part)
+	if err != nil {
+		return err
+	}
+	floor, pending := p.Head, false
+	err = p.ScanCursors(r, func(c *Cursor) (bool, error) {
+		plan.Readers.Add(c.Type, c.Maxlen)
+		if c.Type == stream.EventStore {
+			floor, plan.Oldest = 0, c.Key
+		} else if at := c.Position(p); at < floor {
+			floor, plan.Oldest = at, c.Key
+		}
+		if c.Type != stream.Group || pending {
+			return true, nil
+		}
+		l, _, err := GetLane(r, c.Lane)
+		pending = l.Counts.Pending() > 0
+		return true, err
+	})
+	if err != nil {
+		return err
+	}
+	switch plan.Rule, plan.Maxlen = plan.Readers.Retention(s); plan.Rule {
+	case stream.KeepNewest:
+		plan.Through, plan.Overtake = max(min(most, p.Head-min(p.Head, plan.Maxlen)), p.Trimmed), plan.Oldest
+	case stream.KeepUnsettled:
+		if plan.Through = max(min(most, floor), p.Trimmed); pending {
+			return plan.keepUnsettled(r, p)
+		}
+	}
+	return nil
+}
+
+// keepUnsettled stops the plan before the first entry of which a group has a pending message.
+func (plan *TrimPlan) keepUnsettled(r Reader, p *Partition) error {
+	return ScanEntryMessages(r, p.Part, p.Trimmed+1, plan.Through, func(m *Message) (bool, error) {
+		if !stream.IsSubscription(m.Destination) {
+			return true, nil // a push subscription is done with an entry once its lane has it
+		}
+		g, err := GetGeneration(r, Ref{m.ID, m.Current})
+		if g == nil || g.State.Terminal() {
+			return true, err
+		}
+		plan.Through, plan.Oldest = m.Source.Entry.Offset-1, m.Destination
+		return false, err
+	})
+}
+
+// trimEntries carries out a plan, unless a subscription was added or moved since it was made.
+func (t *tx) trimEntries(c *TrimEntries) (Result, error) {
+	h, err := t.part(c.Part)
+	if err != nil || h.partition == nil || h.partition.Revision != c.Revision {
+		return Result{Rejected: ErrStale.with("revision", "the partition has changed")}, err
+	}
+	p, removed := h.partition, 0
+	room := func(cost int) bool {
+		if removed == 2*MaxTrim || t.streams.budget <= 0 {
+			return false
+		}
+		removed, t.streams.budget = removed+1, t.streams.budget-cost
+		return true
+	}
+	err = p.ScanEntries(t.st, 0, func(e *StreamEntry) (bool, error) {
+		if e.Offset > c.Through || !room(e.Size()-int(e.PayloadBytes)) {
+			return false, nil
+		}
+		return true, t.removeEntry(p, e)
+	})
+	if err = cmp.Or(err, t.removeKeptKeys(p, room)); err == nil && p.Deleted {
+		err = t.removeCursors(p, room)
+	}
+	group, of, errGroup := t.subscribed(Part{c.Namespace, c.Overtake, c.Partition}, stream.Group)
+	var dropped uint64
+	if of == p && group.cursor.Offset < p.Trimmed {
+		dropped, group.cursor.Offset = p.Trimmed-group.cursor.Offset, p.Trimmed
+	}
+	p.DroppedUnread += dropped
+	h.dirty = true
+	return numbered(dropped), cmp.Or(err, errGroup)
+}
+
+// removeEntry leaves an idempotency key that has not expired, and lists it for later removal.
+func (t *tx) removeEntry(p *Partition, e *StreamEntry) (err error) {
+	p.Trimmed = e.Offset
+	p.Bytes -= e.PayloadBytes
+	switch {
+	case e.IdempotencyKey == "":
+	case e.keyUntil < t.now || p.Deleted:
+		err = t.forgetKey(p, p.dedupKey(e))
+	default:
+		err = t.st.Set(p.key(t.key(), keyKeptEntryKey).time(e.keyUntil).u64(e.Offset), p.dedupKey(e))
+	}
+	if err == nil && e.PayloadBytes > smallPayload {
+		err = t.st.Delete(p.key(t.key(), keyEntryPayload).u64(e.Offset))
+	}
+	return cmp.Or(err, t.st.Delete(p.key(t.key(), keyEntry).u64(e.Offset)))
+}
+
+// forgetKey removes an idempotency key, unless it was used again and has not expired.
+func (t *tx) forgetKey(p *Partition, key []byte) error {
+	first, err := getRecord(t.st, key, decodePublished)
+	if err != nil || first == nil || t.now <= first.until && !p.Deleted {
+		return err
+	}
+	return t.st.Delete(key)
+}
+
+// scanKeptKeys walks over the idempotency keys of trimmed entries that expire before a time, earliest first.
+func (p *Partition) scanKeptKeys(r Reader, before policy.Time, fn func(until policy.Time, k, dedupKey []byte) (bool, error)) error {
+	prefix := p.key(nil, keyKeptEntryKey)
+	return r.Scan(prefix, p.key(nil, keyKeptEntryKey).time(before), false, func(k, v []byte) (bool, error) {
+		if len(k) != len(prefix)+16 {
+			return false, fmt.Errorf("%w: kept key of %d bytes", ErrCorrupt, len(k))
+		}
+		return fn(timeFromOrdered(be64(k[len(prefix):])), k, v)
+	})
+}
+
+func (t *tx) removeKeptKeys(p *Partition, room func(cost int) bool) error {
+	before := t.now
+	if p.Deleted {
+		before = policy.MaxTime
+	}
+	return p.scanKeptKeys(t.st, before, func(_ policy.Time, k, key []byte) (bool, error) {
+		if !room(len(k) + len(key)) {
+			return false, nil
+		}
+		return true, errors.Join(t.forgetKey(p, key), t.st.Delete(k))
+	})
+}
+
+func (t *tx) removeCursors(p *Partition, room func(cost int) bool) error {
+	if err := t.writeParts(); err != nil {
+		return err
+	}
+	return p.ScanCursors(t.st, func(c *Cursor) (bool, error) {
+		if !room(leaseCost) {
+			return false, nil
+		}
+		h, err := t.part(c.Part)
+		h.cursor, h.dirty = nil, true
+		return true, err
+	})
+}
+
+func (t *tx) holdEntries(c *HoldEntries) error {
+	held, err := heldUntil(t.st)
+	e := newRecord(16)
+	e.time(max(held, t.now.Add(c.For)))
+	return cmp.Or(err, t.st.Set(newKey(keyEntryHold), e.b))
+}
+
+func heldUntil(r Reader) (policy.Time, error) {
+	b, ok, err := r.Get(newKey(keyEntryHold))
+	if err != nil || !ok {
+		return 0, err
+	}
+	d := openRecord("entry hold", b)
+	return d.time(), d.finish()
+}
