@@ -68,7 +68,7 @@ func (d Destination) Validate(shards uint32) []policy.Problem {
 	v.between("retention", d.Retention, time.Minute, MaxRetention)
 	v.between("idempotency_window", d.IdempotencyWindow, MinIdempotencyWindow, MaxRetention)
 	v.between("dead_letter.retention", d.DeadLetter.Retention, time.Minute, MaxRetention)
-	v.check(d.DeadLetter.Export == "" || ValidName(d.DeadLetter.Export), "dead_letter.export.destination", "must be a destination name")
+	v.check(d.DeadLetter.Export == "" || ValidName(strings.TrimSuffix(d.DeadLetter.Export, ":")), "dead_letter.export.destination", "must be a destination name")
 	v.check(d.DeadLetter.Export == "" || d.DeadLetter.Export != d.Name, "dead_letter.export.destination", "must not be the destination itself")
 	v.check(d.DeadLetter.ExportAttempts <= policy.MaxExportAttempts, "dead_letter.export.max_attempts", fmt.Sprintf("must be at most %d", policy.MaxExportAttempts))
 	return v.problems

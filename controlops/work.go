@@ -217,7 +217,7 @@ func (w *Work) Targets(slots []uint16, shards uint32) []uint16 {
 		for i := range shards {
 			out = append(out, uint16(i))
 		}
-	case w.Kind.OnLanes() && !w.AllSlots:
+	case (w.Kind.OnLanes() || w.Kind == Seek) && !w.AllSlots:
 		if int(w.Slot) < len(slots) {
 			out = append(out, slots[w.Slot])
 		}

@@ -6,6 +6,7 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/server/internal/admin"
 	"github.com/sealane/sealane/server/internal/cluster"
+	"github.com/sealane/sealane/server/internal/consume"
 	"github.com/sealane/sealane/server/internal/controller"
 	"github.com/sealane/sealane/server/internal/destinations"
 	"github.com/sealane/sealane/server/internal/frontend"
@@ -15,23 +16,29 @@ import (
 	"github.com/sealane/sealane/server/internal/peers"
 	"github.com/sealane/sealane/server/internal/query"
 	"github.com/sealane/sealane/server/internal/read"
+	"github.com/sealane/sealane/server/internal/relay"
 	"github.com/sealane/sealane/server/internal/scrape"
+	"github.com/sealane/sealane/server/internal/streams"
 	"github.com/sealane/sealane/server/internal/survey"
 	"github.com/sealane/sealane/server/internal/upgrade"
 	"github.com/sealane/sealane/server/tracing"
+	"github.com/sealane/sealane/shard"
 )
 
 // assemble makes the components, lowest first. Nothing runs yet, so the events that go upwards can name later ones.
 func (n *Node) assemble() {
 	carrier := n.cfg.Seams.Carrier
 	if carrier == nil {
-		carrier = outbound.New(n.cfg, n.log, n.tracer)
+		carrier = outbound.New(n.cfg, n.log, n.tracer, func(ctx context.Context, namespace, name string, c *shard.Publish) (string, error) {
+			return n.ingest.Publisher().Append(ctx, namespace, name, c)
+		})
 	}
 	events := group.Events{
 		ControlLed:             func(term uint64) { n.member.LeadControl(term) },
 		ControlLost:            func() { n.controller.Lost() },
 		DestinationChanged:     func(v catalog.Version) { n.installer.NoteVersion(v) },
-		ShardNeedsDestinations: func(number uint16) { n.installer.CompareShard(number) },
+		ShardNeedsDestinations: func(number uint16) { n.installer.CompareShard(number); n.relay.Wake() },
+		StreamChanged:          func(number uint16, e *shard.Effect) { n.relay.Changed(number, e) },
 	}
 	addresses := cluster.ClientAddresses{
 		GRPC: frontend.Advertised(n.cfg, n.cfg.GRPCAddr, n.bound.GRPC.Addr()),
@@ -46,21 +53,40 @@ func (n *Node) assemble() {
 	n.controller = controller.New(n.proc, n.metrics, n.peers, n.groups, n.installer, n.upgrader)
 	n.member = cluster.NewMember(n.proc, n.store, n.peers, n.groups, n.installer, n.controller, addresses)
 	n.surveyor = survey.New(n.proc, n.peers, n.groups)
+	n.ingest = ingest.New(n.cfg, n.metrics, n.groups, n.reader, n.upgrader, n.refusing)
+	n.relay = relay.New(n.log, n.groups)
+	n.metrics.Registry.MustRegister(streams.Collector{Groups: n.groups, Reader: n.reader})
 	n.metrics.Registry.MustRegister(scrape.New(n.proc, n.store, n.security, n.peers, n.groups, n.surveyor))
 }
 
 // services makes the public API.
 func (n *Node) services() *frontend.Services {
+	control := admin.NewControlService(n.proc, n.groups, n.reader, n.controller, n.upgrader)
+	logs, subscriptions := streams.New(n.cfg, n.groups, n.reader, n.installer, n.upgrader, control)
 	return &frontend.Services{
-		Delivery:    ingest.New(n.cfg, n.metrics, n.groups, n.reader, n.upgrader, n.refusing),
-		Query:       query.New(n.groups, n.reader, n.refusing),
-		Destination: admin.NewDestinationService(n.cfg, n.groups, n.installer, n.upgrader),
-		Control:     admin.NewControlService(n.proc, n.groups, n.reader, n.controller, n.upgrader),
-		Cluster:     admin.NewClusterService(n.groups, n.reader, n.surveyor),
-		Failures:    n.failures,
-		Unready:     n.unready,
+		Delivery:     n.ingest,
+		Query:        query.New(n.groups, n.reader, n.refusing),
+		Destination:  admin.NewDestinationService(n.cfg, n.groups, n.installer, n.upgrader),
+		Control:      control,
+		Stream:       streamService{logs, n.ingest.Publisher()},
+		Subscription: subscriptionService{subscriptions, consume.New(n.proc, n.groups, n.reader, n.upgrader, n.refusing)},
+		Cluster:      admin.NewClusterService(n.groups, n.reader, n.surveyor),
+		Failures:     n.failures,
+		Unready:      n.unready,
 	}
 }
+
+// These two services have their definitions and their traffic in different packages.
+type (
+	streamService struct {
+		*streams.Streams
+		ingest.Publisher
+	}
+	subscriptionService struct {
+		*streams.Subscriptions
+		*consume.Service
+	}
+)
 
 // openTracer makes the node's tracer, or none where no collector is named.
 func (n *Node) openTracer(ctx context.Context) (err error) {

@@ -6,6 +6,8 @@ import (
 
 // Errors of a node. docs/errors.md says for each reason what the caller should do.
 var (
+	// ErrSubscriptionInUse means that a subscription has unsettled work. Settle it, or force the deletion.
+	ErrSubscriptionInUse = apierr.ErrSubscriptionInUse
 	// ErrBackupRunning: the node that holds the state reads out another one for a backup. Try again when that is done.
 	ErrBackupRunning = apierr.ErrBackupRunning
 	// ErrWallClock: this node started with a wall clock that most of the cluster does not agree with. It stops: set the clock, and start it again.

@@ -22,11 +22,13 @@ import (
 	"github.com/sealane/sealane/server/internal/disk"
 	"github.com/sealane/sealane/server/internal/frontend"
 	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/ingest"
 	"github.com/sealane/sealane/server/internal/metrics"
 	"github.com/sealane/sealane/server/internal/peerapi"
 	"github.com/sealane/sealane/server/internal/peers"
 	"github.com/sealane/sealane/server/internal/process"
 	"github.com/sealane/sealane/server/internal/read"
+	"github.com/sealane/sealane/server/internal/relay"
 	"github.com/sealane/sealane/server/internal/survey"
 	"github.com/sealane/sealane/server/internal/upgrade"
 	"github.com/sealane/sealane/server/tracing"
@@ -61,6 +63,8 @@ type Node struct {
 	controller *controller.Controller
 	member     *cluster.Member
 	surveyor   *survey.Surveyor
+	ingest     *ingest.Service
+	relay      *relay.Runner
 	frontend   *frontend.Server
 
 	refusing  chan struct{} // closed when the node stops taking calls
@@ -122,6 +126,7 @@ func (n *Node) open(ctx context.Context) error {
 		n.peers.Greet(n.proc.Running, peers.Observer{Leads: n.groups.NoteLeader, RoundDone: n.member.CompareClocks})
 	})
 	n.proc.Background.Go(func() { n.member.Follow(n.proc.Running) })
+	n.proc.Background.Go(func() { n.relay.Run(n.proc.Running) })
 	if n.frontend, err = frontend.Serve(n.proc, n.security, n.metrics, n.bound, n.services()); err != nil {
 		return err
 	}

@@ -42,7 +42,8 @@ func (k Token) hash() [32]byte { return sha256.Sum256(k[:]) }
 type Publish struct {
 	Part
 	Entry    StreamEntry
-	SubmitBy policy.Time // 0: no bound
+	SubmitBy policy.Time   // 0: no bound
+	KeepKey  time.Duration // remember the idempotency key at least so long
 }
 
 // Lease admits up to Count attempts for one consumer of a group: what is due first, then messages that it makes of the

@@ -45,7 +45,7 @@ func CountConsumers(r Reader, p Part, now policy.Time) (int, error) {
 func (t *tx) noteConsumers(c *NoteConsumers) (Result, error) {
 	h, _, err := t.subscribed(c.Part, stream.Group)
 	if h == nil {
-		return Result{Rejected: c.notFound()}, err
+		return Result{Rejected: c.NotFound()}, err
 	}
 	seen, err := readConsumers(t.st, c.Part, t.now)
 	if err != nil || t.streams.budget <= 0 {

@@ -26,7 +26,7 @@ func (t *tx) checkDefinition(d *Destination) (*Rejection, error) {
 		return ErrInvalidArgument.with("target", "is not the definition of a subscription"), nil
 	}
 	if of, err := t.newest(d.Namespace, stream.Of(d.Name)); err != nil || of == nil {
-		return Part{Key: stream.Of(d.Name)}.notFound(), err
+		return Part{Key: stream.Of(d.Name)}.NotFound(), err
 	}
 	return nil, nil
 }
@@ -156,7 +156,7 @@ func (t *tx) seekStep(p *page) (*Rejection, error) {
 		return ErrInvalidArgument.with("to", "must be beginning, end, a time or an entry ID"), nil
 	}
 	if d, err := t.newest(name.Namespace, name.Key); err != nil || d == nil || !stream.IsSubscription(name.Key) {
-		return name.notFound(), err
+		return name.NotFound(), err
 	}
 	p.op.Done = true
 	return nil, t.eachPart(name.Namespace, name.Key, func(h *heldPart, of *Partition) error {
@@ -167,11 +167,11 @@ func (t *tx) seekStep(p *page) (*Rejection, error) {
 			}
 			offset = named.Offset - 1
 		}
-		switch c := h.cursor; {
+		switch c, outside := h.cursor, of.CheckSeek(offset+1); {
 		case c == nil || of.Deleted:
-			p.note(OperationItem{}, name.notFound())
-		case offset < of.Trimmed || offset > of.Head:
-			p.note(OperationItem{}, ErrOffsetOutOfRange.with("to", "must be from %d-%d to %[1]d-%[3]d", of.Partition, of.Trimmed+1, of.Head+1))
+			p.note(OperationItem{}, name.NotFound())
+		case outside != nil:
+			p.note(OperationItem{}, outside)
 		default:
 			c.Repeats = max(c.Repeats, c.Position(of))
 			c.Offset, c.origin, c.SeekID = offset, offset, p.OperationID

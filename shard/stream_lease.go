@@ -88,7 +88,7 @@ type leasing struct {
 func (t *tx) lease(c *Lease) (Result, error) {
 	h, p, err := t.subscribed(c.Part, stream.Group)
 	if h == nil {
-		return Result{Rejected: c.notFound()}, err
+		return Result{Rejected: c.NotFound()}, err
 	}
 	l, errLane := t.lane(h.cursor.Lane)
 	d, s, err := definition[stream.Subscription](t, c.Part)

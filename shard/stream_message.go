@@ -23,7 +23,7 @@ func (e *StreamEntry) submit() *Submit {
 // The message has its own copy of the payload, so trimming the stream cannot affect it.
 func (t *tx) messageOf(from *Cursor, e *StreamEntry, c *Submit, d *Destination, l *LaneRecord) (*Message, *Generation, error) {
 	// The counter is unique, and it orders the messages of one command, which share their position in the log.
-	var serial [10]byte
+	serial := [10]byte{0xff, 0xff}
 	binary.BigEndian.PutUint64(serial[2:], t.meta.Submitted)
 	c.ID = NewMessageID(t.m.incarnation, t.m.shard, int64(t.now)/int64(time.Millisecond), serial)
 	c.Namespace, c.Destination, c.Slot = l.Namespace, l.Destination, l.Slot

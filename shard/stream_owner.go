@@ -10,7 +10,7 @@ import (
 func (t *tx) own(c *Own) (Result, error) {
 	h, p, err := t.subscribed(c.Part, stream.EventStore)
 	if h == nil {
-		return Result{Rejected: c.notFound()}, err
+		return Result{Rejected: c.NotFound()}, err
 	}
 	d, _, err := definition[stream.Subscription](t, c.Part)
 	if err != nil {
@@ -38,11 +38,11 @@ func (t *tx) own(c *Own) (Result, error) {
 func (t *tx) claim(cursor *Cursor, c *Own) *Rejection {
 	switch {
 	case c.Partition > 0 && c.Fence <= cursor.fence:
-		return ErrAlreadyOwned.with("consumer", "a later consumer has claimed the subscription")
+		return ErrAlreadyOwned.with("consumer", "was overtaken by a later claim")
 	case c.Partition > 0:
 		cursor.fence = c.Fence
 	case t.now < cursor.OwnedUntil && (c.Consumer == "" || c.Consumer != cursor.Owner):
-		return ErrAlreadyOwned.with("consumer", "%q owns the subscription; its lease ends in %s unless it is renewed",
+		return ErrAlreadyOwned.with("consumer", "%q has it, and its lease ends in %s unless it is renewed",
 			cursor.Owner, cursor.OwnedUntil.Sub(t.now).Round(time.Millisecond))
 	default:
 		cursor.fence++
@@ -55,7 +55,7 @@ func (t *tx) claim(cursor *Cursor, c *Own) *Rejection {
 // CheckOwner refuses a token that is not the present owner's.
 func (c *Cursor) CheckOwner(token Token) *Rejection {
 	if hash := token.hash(); c.ownerHash != string(hash[:]) {
-		return ErrNotOwner.with("owner_token", "is not the owner's: another consumer took over, or the subscription was moved; read without it to claim it again")
+		return ErrNotOwner.with("owner_token", "is out of date: another consumer took over, or the subscription was moved; read without it to claim it again")
 	}
 	return nil
 }

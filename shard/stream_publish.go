@@ -16,7 +16,7 @@ func (t *tx) publish(c *Publish) (Result, error) {
 	}
 	h, err := t.livePartition(c.Part)
 	if h == nil {
-		return Result{Rejected: c.notFound()}, err
+		return Result{Rejected: c.NotFound()}, err
 	}
 	p := h.partition
 	var key []byte
@@ -46,7 +46,7 @@ func (t *tx) publish(c *Publish) (Result, error) {
 	h.dirty, h.announce = true, true
 	e.Offset, e.At = p.Head, t.now
 	if key != nil {
-		e.keyUntil = t.now.Add(d.IdempotencyWindow)
+		e.keyUntil = t.now.Add(max(d.IdempotencyWindow, c.KeepKey))
 		first := published{e.Offset, t.e.Index, e.keyUntil, e.fingerprints()}
 		if err := t.st.Set(key, first.encode(t.record())); err != nil {
 			return Result{}, err
@@ -103,7 +103,7 @@ func (t *tx) refuseFull(h *heldPart, s *stream.Stream, e *StreamEntry) (*Rejecti
 	case stream.KeepNewest:
 		why += fmt.Sprintf("; retention_maxlen keeps the newest %d entries", plan.Maxlen)
 	}
-	h.full = ErrStreamFull.with("stream", "partition %d of %q holds its max_bytes of %d%s", h.name.Partition, s.Name, s.MaxBytes, why)
+	h.full = ErrStreamFull.with("stream", "%q holds its max_bytes of %d in partition %d%s", s.Name, s.MaxBytes, h.name.Partition, why)
 	return h.full, err
 }
 

@@ -42,7 +42,7 @@ func GetCursor(r Reader, p Part) (*Cursor, error) {
 func OpenPartition(r Reader, name Part) (*Partition, error) {
 	p, err := GetPartition(r, name)
 	if err == nil && (p == nil || p.Deleted) {
-		return nil, name.notFound()
+		return nil, name.NotFound()
 	}
 	return p, err
 }
@@ -52,17 +52,18 @@ func OpenPartition(r Reader, name Part) (*Partition, error) {
 func OpenSubscription(r Reader, name Part) (*Cursor, *Partition, error) {
 	c, err := GetCursor(r, name)
 	if err != nil || c == nil {
-		return nil, nil, cmp.Or(err, error(name.notFound()))
+		return nil, nil, cmp.Or(err, error(name.NotFound()))
 	}
 	p, err := OpenPartition(r, name.Stream())
 	return c, p, err
 }
 
-func (p Part) notFound() *Rejection {
+// NotFound is the rejection for a stream or subscription that does not exist.
+func (p Part) NotFound() *Rejection {
 	if stream.IsStream(p.Key) {
-		return ErrStreamNotFound.with("stream", "there is no stream %q", stream.Name(p.Key))
+		return ErrStreamNotFound.with("stream", "%q", stream.Name(p.Key))
 	}
-	return ErrSubscriptionNotFound.with("subscription", "there is no subscription %q", stream.Name(p.Key))
+	return ErrSubscriptionNotFound.with("subscription", "%q", stream.Name(p.Key))
 }
 
 // ScanPartitions calls fn for the shard's partitions until it returns false.
@@ -107,7 +108,15 @@ func (p *Partition) LoadPayload(r Reader, e *StreamEntry) (err error) {
 // CheckOffset refuses an offset past the head.
 func (p *Partition) CheckOffset(field string, offset uint64) *Rejection {
 	if offset > p.Head {
-		return ErrOffsetOutOfRange.with(field, "offset %d is past the head of partition %d, which is %d", offset, p.Partition, p.Head)
+		return ErrOffsetOutOfRange.with(field, "has offset %d, past the head of partition %d, which is %d", offset, p.Partition, p.Head)
+	}
+	return nil
+}
+
+// CheckSeek refuses an offset that cannot be the next one to read.
+func (p *Partition) CheckSeek(next uint64) *Rejection {
+	if next <= p.Trimmed || next > p.Head+1 {
+		return ErrOffsetOutOfRange.with("to", "must be from %d-%d to %[1]d-%[3]d", p.Partition, p.Trimmed+1, p.Head+1)
 	}
 	return nil
 }

@@ -111,7 +111,7 @@ func (t *tx) relayEntry(from *Cursor, e *StreamEntry, d *Destination, l *LaneRec
 func (t *tx) saveRelay(c *SaveRelay) (Result, error) {
 	h, err := t.livePartition(c.Part)
 	if h == nil {
-		return Result{Rejected: c.notFound()}, err
+		return Result{Rejected: c.NotFound()}, err
 	}
 	if c.Term != t.e.Owner.Term || len(c.Cursors) > MaxRelay {
 		return Result{Rejected: ErrStale.with("term", "%d is over", c.Term)}, nil

@@ -52,7 +52,7 @@ func (t *tx) settle(c *Settle) (Result, error) {
 	ref := c.Receipt.Ref
 	g, a, l, err := t.findLease(c)
 	if l == nil {
-		return Result{Rejected: ErrInvalidReceipt.with("receipts", "subscription %q has no such lease", stream.Name(c.Subscription))}, err
+		return Result{Rejected: ErrInvalidReceipt.with("receipt", "names no lease of subscription %q", stream.Name(c.Subscription))}, err
 	}
 	o := c.outcome(t.now)
 	switch extend := c.Verdict == VerdictExtend; {
@@ -68,7 +68,7 @@ func (t *tx) settle(c *Settle) (Result, error) {
 	case a.SideEffect == o.SideEffect || a.SideEffect == policy.Unknown && c.Verdict == VerdictAck:
 		return t.lateOutcome(ref, g, a, &o)
 	}
-	return Result{Ref: ref, Rejected: ErrLeaseEnded.with("receipts", "the lease of attempt %d of %s has ended: %s", a.Number, ref.ID, a.now())}, nil
+	return Result{Ref: ref, Rejected: ErrLeaseEnded.with("receipt", "is for attempt %d of %s, which is %s", a.Number, ref.ID, a.now())}, nil
 }
 
 // findLease returns a nil lane unless the subscription issued the receipt.

@@ -87,7 +87,7 @@ func parse(b []byte) (*table, error) {
 				p.check(false, "%s: roles: %q is none of %s", at, clip(name), strings.Join(roleNames[:], ", "))
 				continue
 			}
-			who.Roles |= 1 << n
+			who.Roles |= namedRoles[n]
 		}
 		p.check(len(e.Keys) <= MaxKeys, "%s: keys: there are %d, the limit is %d", at, len(e.Keys), MaxKeys)
 		p.keys(at, who, e.Keys)

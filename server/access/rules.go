@@ -20,11 +20,17 @@ const (
 	// Everybody needs no credential.
 	Everybody
 
-	allRoles = Everybody - 1
+	// Consumer reads through subscriptions and settles what it read, in its namespace.
+	Consumer
+
+	allRoles = ^Everybody
 	lookers  = Reader | Operator | Admin
 )
 
-var roleNames = [...]string{"submitter", "reader", "operator", "admin", "monitor", "cluster"}
+var roleNames = [...]string{"submitter", "reader", "operator", "admin", "monitor", "cluster", "consumer"}
+
+// namedRoles are the roles of roleNames.
+var namedRoles = [len(roleNames)]Roles{Submitter, Reader, Operator, Admin, Monitor, Cluster, Consumer}
 
 // RoleNames are the names of all roles, in their order.
 func RoleNames() []string { return roleNames[:] }
@@ -35,7 +41,7 @@ func (r Roles) String() string {
 	}
 	var names []string
 	for i, name := range roleNames {
-		if r&(1<<i) != 0 {
+		if r&namedRoles[i] != 0 {
 			names = append(names, name)
 		}
 	}
@@ -66,6 +72,27 @@ var calls = map[string]Roles{
 	sealanev1.DestinationService_ListDestinations_FullMethodName:  lookers,
 	sealanev1.DestinationService_DeleteDestination_FullMethodName: Admin,
 
+	sealanev1.StreamService_ApplyStream_FullMethodName:              Admin,
+	sealanev1.StreamService_DeleteStream_FullMethodName:             Admin,
+	sealanev1.StreamService_GetStream_FullMethodName:                lookers,
+	sealanev1.StreamService_ListStreams_FullMethodName:              lookers,
+	sealanev1.StreamService_ListEntries_FullMethodName:              lookers,
+	sealanev1.StreamService_GetEntry_FullMethodName:                 lookers,
+	sealanev1.StreamService_Publish_FullMethodName:                  Submitter,
+	sealanev1.StreamService_PublishBatch_FullMethodName:             Submitter,
+	sealanev1.StreamService_PublishStream_FullMethodName:            Submitter,
+	sealanev1.SubscriptionService_ApplySubscription_FullMethodName:  Admin,
+	sealanev1.SubscriptionService_DeleteSubscription_FullMethodName: Admin,
+	sealanev1.SubscriptionService_GetSubscription_FullMethodName:    lookers | Consumer,
+	sealanev1.SubscriptionService_ListSubscriptions_FullMethodName:  lookers,
+	sealanev1.SubscriptionService_ListProfiles_FullMethodName:       lookers,
+	sealanev1.SubscriptionService_Read_FullMethodName:               Consumer,
+	sealanev1.SubscriptionService_Ack_FullMethodName:                Consumer,
+	sealanev1.SubscriptionService_Nack_FullMethodName:               Consumer,
+	sealanev1.SubscriptionService_Extend_FullMethodName:             Consumer,
+	sealanev1.SubscriptionService_Commit_FullMethodName:             Consumer,
+	sealanev1.SubscriptionService_Consume_FullMethodName:            Consumer,
+
 	sealanev1.ControlService_CreateOperation_FullMethodName: Operator | Admin | Cluster, // and then by kind: operations
 	sealanev1.ControlService_GetOperation_FullMethodName:    lookers | Monitor | Cluster,
 	sealanev1.ControlService_ListOperations_FullMethodName:  lookers | Monitor | Cluster,
@@ -87,6 +114,7 @@ var operations = map[string]Roles{
 	"replay": Operator | Admin, "resolve": Operator | Admin, "pause_lane": Operator | Admin, "resume_lane": Operator | Admin,
 	"reset_circuit": Operator | Admin, "repin_messages": Operator | Admin, "cancel_operation": Operator | Admin | Cluster,
 	"purge": Admin, "abandon_export": Admin, "close_lane": Admin,
+	"seek": Operator | Admin, "delete_subscription": Admin, "delete_stream": Admin,
 	"add_node": Cluster, "remove_node": Cluster, "move_replica": Cluster, "transfer_leadership": Cluster, "snapshot": Cluster, "resume_cluster": Cluster,
 	"verify_digests": Cluster, "drain_node": Cluster, "activate_node": Cluster, "upgrade_cluster": Cluster,
 	"repair_replicas": Cluster,
@@ -96,6 +124,7 @@ var operations = map[string]Roles{
 var paths = map[string]Roles{
 	"GET /{$}": Everybody, "GET /healthz": Everybody, "GET /readyz": Everybody, "GET /openapi.json": allRoles, "GET /metrics": Monitor,
 	"/v1/": allRoles, "POST /v1/destinations/{name}/messages": Submitter, "GET /v1/messages/{id}": allRoles, "/": allRoles,
+	"POST /v1/streams/{name}/entries": Submitter,
 }
 
 // OfCall are the roles a gRPC method is for; none if it has no rule.

@@ -17,7 +17,9 @@ func streamToLog(c shard.Command) (*logv1.Command, error) {
 	m := &logv1.Command{}
 	switch c := c.(type) {
 	case *shard.Publish:
-		m.Kind = &logv1.Command_Publish{Publish: &logv1.Publish{Part: partToLog(c.Part), Entry: entryToLog(&c.Entry), SubmitBy: int64(c.SubmitBy)}}
+		m.Kind = &logv1.Command_Publish{Publish: &logv1.Publish{
+			Part: partToLog(c.Part), Entry: entryToLog(&c.Entry), SubmitBy: int64(c.SubmitBy), KeepKey: int64(c.KeepKey),
+		}}
 	case *shard.Lease:
 		m.Kind = &logv1.Command_Lease{Lease: &logv1.Lease{
 			Part: partToLog(c.Part), Consumer: c.Consumer, Count: c.Count, MaxBytes: c.MaxBytes, Token: c.Token[:], Recall: c.Recall,
@@ -87,7 +89,7 @@ func (r *streamReader) command(m *logv1.Command) shard.Command {
 	switch k := m.Kind.(type) {
 	case *logv1.Command_Publish:
 		v := k.Publish
-		return &shard.Publish{Part: r.part(v, v.Part), Entry: r.entry(v.Entry), SubmitBy: stamp(v.SubmitBy)}
+		return &shard.Publish{Part: r.part(v, v.Part), Entry: r.entry(v.Entry), SubmitBy: stamp(v.SubmitBy), KeepKey: duration(v.KeepKey)}
 	case *logv1.Command_Lease:
 		v := k.Lease
 		return &shard.Lease{Part: r.part(v, v.Part), Consumer: v.Consumer, Count: v.Count, MaxBytes: v.MaxBytes, Token: r.token(v.Token), Recall: v.Recall}

@@ -33,6 +33,7 @@ var serverRules = []room{
 	component("adapter/httpkind", "./adapter", "./request", "delivery", "delivery/http"),
 	component("adapter/brokerkind", "./adapter", "./request", "delivery/..."),
 	component("adapter/kinds", "./adapter/...", "./request", "delivery", "delivery/endpoint"),
+	component("adapter/streamkind", "./adapter", "./request", "delivery", "replication"),
 	component("outbound", "./adapter", "./adapter/kinds", "./auth", "./spanattr", "delivery", "server/fault",
 		"server/files", "server/tracing", "shard/host"),
 	component("convert", "./adapter/kinds", "./request", "delivery", "shard/host"),
@@ -54,7 +55,11 @@ var serverRules = []room{
 	component("ingest", "./adapter/kinds", "./upgrade", "./auth", "./convert", "./group", "./metrics", "./read", "./request", "replication"),
 	component("query", "./adapter/kinds", "./auth", "./convert", "./group", "./read", "./request", "shard/host"),
 	component("preflight", "./auth", "./convert", "./group", "./query", "./read", "./request"),
-	component("admin", "internal/newfields",
+	component("relay", "./group", "delivery", "replication"),
+	component("streams", "./auth", "./convert", "./destinations", "./group", "./read", "./request", "./upgrade"),
+	component("consume", "./auth", "./convert", "./destinations", "./group", "./read", "./request", "./upgrade", "delivery",
+		"replication", "server/access"),
+	component("admin", "./streams", "internal/newfields",
 		"./adapter/kinds", "./upgrade", "./auth", "./controller", "./convert", "./destinations", "./group", "./preflight",
 		"./read", "./request", "./survey", "replication", "server/access", "server/secret", "shard/logcodec"),
 	component("frontend", "./auth", "./metrics", "./request", "server/access"),
@@ -68,7 +73,7 @@ var serverRules = []room{
 // library is a package that may import the pure core, the generated API and the given paths.
 func library(path string, may ...string) room {
 	r := room{path: path, may: []string{
-		"internal/rules", "policy", "lane", "shard", "catalog", "catalog/plan", "controlops", "api/...",
+		"internal/rules", "internal/stream", "policy", "lane", "shard", "catalog", "catalog/plan", "controlops", "api/...",
 	}}
 	for _, p := range may {
 		if name, ok := strings.CutPrefix(p, "./"); ok {

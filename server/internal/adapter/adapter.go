@@ -5,6 +5,7 @@
 package adapter
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"net/url"
@@ -14,6 +15,7 @@ import (
 	"github.com/sealane/sealane/delivery/endpoint"
 	"github.com/sealane/sealane/server/internal/config"
 	"github.com/sealane/sealane/server/internal/request"
+	"github.com/sealane/sealane/shard"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -66,6 +68,8 @@ type Node struct {
 	Network *endpoint.Network
 	// Log takes warnings that only the sending node can give. It may be nil.
 	Log *slog.Logger
+	// Append publishes to a stream of this cluster.
+	Append Append
 }
 
 // Proxy returns the node's egress proxy, or nil. With an error nothing may be sent: it would bypass the proxy.
@@ -79,3 +83,6 @@ func (n Node) Proxy() (*url.URL, error) {
 	}
 	return proxy, nil
 }
+
+// Append publishes an entry. After any error but replication.ErrMaybeAccepted, nothing was appended.
+type Append func(ctx context.Context, namespace, stream string, c *shard.Publish) (entryID string, err error)

@@ -1,6 +1,8 @@
 package admin
 
 import (
+	"cmp"
+	"context"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -32,12 +34,17 @@ func (s *ClusterService) Backup(m *sealanev1.BackupRequest, stream sealanev1.Clu
 	if r := m.GetBytesPerSecond(); r != 0 && r < read.MinBackupRate {
 		return apierr.Response(apierr.Invalid("bytes_per_second", "is %d, want at least %d, or 0 for no bound", r, read.MinBackupRate))
 	}
-	err := s.reader.ReadOut(stream.Context(), number, m.GetBytesPerSecond(), out)
+	ctx, cancel := context.WithCancelCause(stream.Context())
+	defer cancel(nil)
+	if err := s.holdEntries(ctx, cancel); err != nil {
+		return apierr.Response(err)
+	}
+	err := s.reader.ReadOut(ctx, number, m.GetBytesPerSecond(), out)
 	if errors.Is(err, group.ErrNoSuchGroup) {
-		err = s.reader.RelayBackup(stream.Context(), number, m.GetBytesPerSecond(), out)
+		err = s.reader.RelayBackup(ctx, number, m.GetBytesPerSecond(), out)
 	}
 	if err != nil {
-		return apierr.Response(err)
+		return apierr.Response(cmp.Or(context.Cause(ctx), err))
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -23,6 +24,7 @@ type ClusterService struct {
 	groups   *group.Set
 	reader   *read.Reader
 	surveyor *survey.Surveyor
+	held     atomic.Pointer[time.Time] // when a backup last suspended trimming
 
 	mu      sync.Mutex // held while one looks: those who ask meanwhile get what it finds
 	last    *sealanev1.Cluster

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/controlops"
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/convert"
@@ -148,6 +149,8 @@ func setWorkParameters(out *sealanev1.Operation, w *controlops.Work) {
 		}}
 	case controlops.ResetCircuit:
 		out.Parameters = &sealanev1.Operation_ResetCircuit{ResetCircuit: &sealanev1.ResetCircuit{Destination: w.Destination, Slot: slot}}
+	case controlops.Seek, controlops.DeleteSubscription, controlops.DeleteStream:
+		setStreamParameters(out, w)
 	case controlops.RepinMessages:
 		out.Parameters = &sealanev1.Operation_RepinMessages{RepinMessages: &sealanev1.RepinMessages{
 			Destination: w.Destination, FromVersion: uint32(w.FromVersion), Version: versionText(w.Version), RatePerSecond: w.Rate, DryRun: w.DryRun,
@@ -179,10 +182,16 @@ func filterOf(w *controlops.Work) *sealanev1.DeadLetterFilter {
 	if w.Named > 0 {
 		return nil
 	}
-	return &sealanev1.DeadLetterFilter{
+	out := &sealanev1.DeadLetterFilter{
 		Destination: f.Destination, Reason: sealanev1.TerminalReason_Value(f.Reason), ErrorClass: f.ErrorClass, FailedAfter: convert.Timestamp(f.FailedAfter),
 		FailedBefore: convert.Timestamp(f.FailedBefore), State: sealanev1.GenerationState_Value(f.State),
 	}
+	if stream.IsStream(f.Destination) {
+		out.Destination, out.Stream = "", stream.Name(f.Destination)
+	} else if stream.IsKey(f.Destination) {
+		out.Destination, out.Subscription = "", stream.Name(f.Destination)
+	}
+	return out
 }
 
 func versionText(v uint64) string {

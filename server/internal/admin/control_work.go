@@ -48,10 +48,15 @@ func (s *ControlService) workOf(ctx context.Context, m *sealanev1.CreateOperatio
 		r.lanes(controlops.ResetCircuit, p.ResetCircuit.GetDestination(), p.ResetCircuit.Slot)
 	case *sealanev1.CreateOperationRequest_RepinMessages:
 		r.repin(p.RepinMessages)
+	case *sealanev1.CreateOperationRequest_Seek, *sealanev1.CreateOperationRequest_DeleteSubscription, *sealanev1.CreateOperationRequest_DeleteStream:
+		return r.w, s.streamWork(ctx, m, r)
 	default:
 		return nil, fmt.Errorf("%w: %s operations are in the contract and will come", apierr.ErrUnimplemented, request.KindOf(m))
 	}
 	if len(r.Violations) == 0 {
+		if err := s.findGroups(ctx, m, r.w); err != nil {
+			return nil, err
+		}
 		if v := r.w.Check(); v != nil {
 			r.Fail(r.field(v.Field), "%s", v.Text)
 		}
@@ -66,7 +71,7 @@ func (r *workReader) lanes(kind controlops.Kind, destination string, slot *uint3
 	if slot != nil {
 		r.w.Slot = *slot
 	}
-	r.Destination(r.field("destination"), destination)
+	r.Lanes(r.field("destination"), destination)
 }
 
 func (r *workReader) closeLane(p *sealanev1.CloseLane) {
@@ -90,7 +95,7 @@ func (r *workReader) replay(p *sealanev1.Replay) {
 func (r *workReader) repin(p *sealanev1.RepinMessages) {
 	r.w.Kind, r.w.Destination, r.w.AllSlots = controlops.RepinMessages, p.GetDestination(), true
 	r.w.FromVersion, r.w.Rate, r.w.DryRun = uint64(p.GetFromVersion()), p.GetRatePerSecond(), p.GetDryRun()
-	r.Destination(r.field("destination"), p.GetDestination())
+	r.Lanes(r.field("destination"), p.GetDestination())
 	if p.GetVersion() == "" {
 		r.w.Version = controlops.VersionLatest
 		return
@@ -124,7 +129,7 @@ func (r *workReader) resolve(p *sealanev1.Resolve) {
 		r.w.Filter = controlops.Filter{Destination: f.GetDestination(), ErrorClass: f.GetErrorClass()}
 		r.times("since", f.GetSinceAfter(), f.GetSinceBefore())
 		if f.GetDestination() != "" {
-			r.Destination(r.field("filter.destination"), f.GetDestination())
+			r.Lanes(r.field("filter.destination"), f.GetDestination())
 		}
 	}
 }
@@ -153,7 +158,7 @@ func (r *workReader) selection(kind controlops.Kind, f *sealanev1.DeadLetterFilt
 	}
 	r.times("failed", f.GetFailedAfter(), f.GetFailedBefore())
 	if f.GetDestination() != "" {
-		r.Destination(r.field("filter.destination"), f.GetDestination())
+		r.Lanes(r.field("filter.destination"), f.GetDestination())
 	}
 	if _, ok := sealanev1.TerminalReason_Value_name[int32(f.GetReason())]; !ok {
 		r.Fail(r.field("filter.reason"), "is %d, which is none", f.GetReason())

@@ -28,6 +28,7 @@ var (
 	ErrRemoved             = errors.New("server: this node was removed from the cluster")
 	ErrLeaderUnreachable   = errors.New("server: leader cannot be reached")
 	ErrDestinationInUse    = errors.New("server: destination still has pending messages")
+	ErrSubscriptionInUse   = errors.New("server: the subscription has unsettled work")
 	ErrPeer                = errors.New("server: another node answered")
 	ErrShardCount          = errors.New("server: number of shards is fixed when a cluster is founded")
 	ErrNoPeers             = errors.New("server: node has no peer port")

@@ -7,6 +7,7 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/controlops/coordinator"
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/membership"
 	"github.com/sealane/sealane/shard"
@@ -42,6 +43,11 @@ func (p operatorPorts) Step(ctx context.Context, number uint16, c *shard.Control
 	}
 	if c.Step == 1 && !c.End && c.Version != 0 && c.Version != shard.NewestVersion && c.Selection.Destination != "" {
 		if err := p.installer.InstallBefore(ctx, sh, c); err != nil {
+			return shard.Result{}, err
+		}
+	}
+	if c.Step == 1 && stream.IsKey(c.Selection.Destination) {
+		if err := p.installer.InstallNewest(ctx, sh, c.Namespace, c.Selection.Destination); err != nil {
 			return shard.Result{}, err
 		}
 	}

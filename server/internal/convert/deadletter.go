@@ -17,6 +17,10 @@ func DeadLetterOf(m *shard.Message, g *shard.GenerationView, d *shard.DeadLetter
 		PossibleDuplicate: d.PossibleDuplicate || g.Generation.PossibleDuplicate, ReplayedAs: d.ReplayedAs, OrderingKey: m.OrderingKey,
 		PayloadSize: uint32(m.PayloadBytes), Held: g.Export != nil && g.Export.State.Held(), Export: exportOf(d, g.Export, number, withAttempts),
 	}
+	if m.Source != nil {
+		out.OriginalStream, out.OriginalId, out.ConsumerGroup = sourceOf(m.Source)
+		out.Consumer = g.Generation.Consumer()
+	}
 	if withAttempts {
 		for _, a := range g.Attempts {
 			out.Attempts = append(out.Attempts, AttemptOf(a, number))

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/internal/adapter/kinds"
 	"github.com/sealane/sealane/server/internal/request"
@@ -49,6 +50,12 @@ func DestinationSpec(d *sealanev1.Destination) (catalog.Destination, error) {
 		out.DeadLetter = catalog.DeadLetter{
 			Retention: r.Duration("dead_letter.retention", l.GetRetention()), Export: l.GetExport().GetDestination(),
 			ExportAttempts: l.GetExport().GetMaxAttempts(),
+		}
+		if name := l.GetExport().GetStream(); name != "" {
+			if r.Destination("dead_letter.export.stream", name); out.DeadLetter.Export != "" {
+				r.Fail("dead_letter.export.stream", "excludes destination")
+			}
+			out.DeadLetter.Export = stream.Key(name, 1) // the installer finds the stream that has the name now
 		}
 		if l.GetExport() != nil && out.DeadLetter.Export == "" {
 			r.Fail("dead_letter.export.destination", "is required")
@@ -148,6 +155,9 @@ func DestinationOf(v *catalog.Version) (*sealanev1.Destination, error) {
 	out.RetrySpan = RetrySpan(d)
 	if d.DeadLetter.Export != "" {
 		out.DeadLetter.Export = &sealanev1.DeadLetterExportPolicy{Destination: d.DeadLetter.Export, MaxAttempts: d.DeadLetter.ExportAttempts}
+		if e := out.DeadLetter.Export; stream.IsStream(e.Destination) {
+			e.Stream, e.Destination = stream.Name(e.Destination), ""
+		}
 	}
 	target.Show(out)
 	out.TargetDescription = kinds.Describe(target.LaneKey())

@@ -32,6 +32,10 @@ func MessageOf(v *shard.MessageView, number uint16, withPayload bool) *sealanev1
 		TrimmedUnknownAttempts: m.TrimmedUnknown,
 		Attributes:             pairsOf(m.Attributes), Headers: pairsOf(m.Headers), Tracestate: m.TraceState,
 	}
+	if s := v.Message.Source; s != nil {
+		out.Stream, out.EntryId, out.Subscription = sourceOf(s)
+		out.EventType = s.EventType
+	}
 	if withPayload {
 		out.Payload = v.Payload
 	}
@@ -98,6 +102,9 @@ func AttemptOf(a *shard.Attempt, number uint16) *sealanev1.Attempt {
 		RequestSha256: hex.EncodeToString(a.RequestHash[:]), Deadline: Timestamp(a.Deadline), Work: sealanev1.Work_Value(a.Work),
 		HalfOpenTrial: a.Trial, DuplicateSafe: a.DuplicateSafe, SideEffect: sealanev1.SideEffect_Value(a.SideEffect), Decision: a.Decision,
 		NextAttemptAt: Timestamp(a.NextAt), CredentialsVersion: uint32(a.CredentialsVersion), FailedAlone: a.FailedAlone,
+	}
+	if a.Lease != nil {
+		out.Consumer, out.RequestSha256 = a.Lease.Consumer, "" // no request was made
 	}
 	if a.Settled {
 		out.Outcome = outcomeOf(a, number)

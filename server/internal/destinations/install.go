@@ -47,6 +47,9 @@ func New(log *slog.Logger, groups *group.Set, reader *read.Reader, upgrader *upg
 // before it answers: whoever got the answer can submit.
 func (ins *Installer) Apply(ctx context.Context, namespace string, spec catalog.Destination) (catalog.Version, bool, error) {
 	actor, err := ins.recordedActor(ctx)
+	if err == nil {
+		err = ins.findStreams(ctx, namespace, &spec)
+	}
 	if err != nil {
 		return catalog.Version{}, false, err
 	}
@@ -183,7 +186,7 @@ func (ins *Installer) installTo(ctx context.Context, sh *group.Shard, v catalog.
 	if err != nil || !wanted {
 		return err
 	}
-	d, err := shardDestination(v)
+	d, err := ShardDestination(v)
 	if err != nil {
 		return err
 	}
@@ -277,7 +280,7 @@ func (ins *Installer) installIn(ctx context.Context, sh *group.Shard, v catalog.
 	if err := ins.pauseExports(ctx, sh, &v, read.Freshness{Consistency: sealanev1.Consistency_local}); err != nil {
 		return err
 	}
-	d, err := shardDestination(v)
+	d, err := ShardDestination(v)
 	if err != nil {
 		return err
 	}
@@ -285,9 +288,9 @@ func (ins *Installer) installIn(ctx context.Context, sh *group.Shard, v catalog.
 	return cmp.Or(err, res.Err())
 }
 
-// shardDestination turns a recorded version into what the shards hold. Of its limits, those of what waits are split over the slots here; rate and
+// ShardDestination turns a recorded version into what the shards hold. Of its limits, those of what waits are split over the slots here; rate and
 // concurrency are split where a lane is led.
-func shardDestination(v catalog.Version) (shard.Destination, error) {
+func ShardDestination(v catalog.Version) (shard.Destination, error) {
 	s := v.Spec
 	target, err := kinds.TargetOf(&s)
 	if err != nil {

@@ -58,6 +58,8 @@ func newGateway(cfg *config.Config, s *Services, guard *guard) (http.Handler, er
 		sealanev1.RegisterDestinationServiceHandlerClient(ctx, g.rest, sealanev1.NewDestinationServiceClient(calls)),
 		sealanev1.RegisterControlServiceHandlerClient(ctx, g.rest, sealanev1.NewControlServiceClient(calls)),
 		sealanev1.RegisterClusterServiceHandlerClient(ctx, g.rest, sealanev1.NewClusterServiceClient(calls)),
+		sealanev1.RegisterStreamServiceHandlerClient(ctx, g.rest, sealanev1.NewStreamServiceClient(calls)),
+		sealanev1.RegisterSubscriptionServiceHandlerClient(ctx, g.rest, sealanev1.NewSubscriptionServiceClient(calls)),
 	} {
 		if err != nil {
 			return nil, err
@@ -69,6 +71,7 @@ func newGateway(cfg *config.Config, s *Services, guard *guard) (http.Handler, er
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /v1/destinations/{name}/messages", g.submitRaw)
+	mux.HandleFunc("POST /v1/streams/{name}/entries", g.publishRaw)
 	mux.HandleFunc("GET /v1/messages/{id}", g.watchOrRest)
 	mux.Handle("/v1/", g.bodyOnly(g.rest))
 	mux.HandleFunc("GET /openapi.json", static("application/json", document))
@@ -172,16 +175,17 @@ func (g *gateway) bodyLimit(r *http.Request) int64 {
 	switch {
 	case isRawSubmit(r.URL.Path):
 		return int64(g.cfg.MaxPayloadBytes)
-	case r.URL.Path == "/v1/messages:batch":
+	case r.URL.Path == "/v1/messages:batch", r.URL.Path == "/v1/entries:batch":
 		return request.MaxBatchBytes/3*4 + 4<<20
-	case r.URL.Path == "/v1/messages":
+	case r.URL.Path == "/v1/messages", r.URL.Path == "/v1/entries":
 		return int64(g.cfg.MaxPayloadBytes)/3*4 + around
 	}
 	return around
 }
 
 func isRawSubmit(path string) bool {
-	return strings.HasPrefix(path, "/v1/destinations/") && strings.HasSuffix(path, "/messages")
+	return strings.HasPrefix(path, "/v1/destinations/") && strings.HasSuffix(path, "/messages") ||
+		strings.HasPrefix(path, "/v1/streams/") && strings.HasSuffix(path, "/entries")
 }
 
 // restHeader passes on the headers of a REST call that services look at.
@@ -232,7 +236,8 @@ func (g *gateway) unread(w http.ResponseWriter, r *http.Request, err error) {
 
 // failCall says to a submit what became of its message; certain: it was not accepted.
 func (g *gateway) failCall(w http.ResponseWriter, r *http.Request, err error, certain bool) {
-	submits := r.URL.Path == "/v1/messages" || r.URL.Path == "/v1/messages:batch" || isRawSubmit(r.URL.Path)
+	path := strings.TrimSuffix(r.URL.Path, ":batch")
+	submits := path == "/v1/messages" || path == "/v1/entries" || isRawSubmit(r.URL.Path)
 	if submits && r.Method == http.MethodPost {
 		g.answerError(w, r, apierr.WithStatus(err, apierr.SubmitStatus(err, certain)))
 		return
@@ -293,5 +298,8 @@ func openAPI() ([]byte, error) {
 		return nil, fmt.Errorf("openapi document has no paths")
 	}
 	paths["/v1/destinations/{name}/messages"] = map[string]any{"post": rawSubmitOperation()}
+	if entries, ok := paths["/v1/streams/{name}/entries"].(map[string]any); ok {
+		entries["post"] = rawPublishOperation()
+	}
 	return json.MarshalIndent(doc, "", "  ")
 }

@@ -1,14 +1,17 @@
 package frontend
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/sealane/sealane/server/internal/apierr"
@@ -25,11 +28,31 @@ const (
 	headerExpireAt       = "Sealane-Expire-At"
 	headerSubmitBy       = "Sealane-Submit-By"
 	headerAttribute      = "Sealane-Attr-"
+	headerEventType      = "Sealane-Event-Type"
+	headerOrigin         = "Sealane-Origin-Stream"
 )
 
 // submitRaw takes the request's body as the payload, byte for byte: nothing parses it, and nothing looks at its encoding.
 func (g *gateway) submitRaw(w http.ResponseWriter, r *http.Request) {
-	m, err := g.rawRequest(r)
+	g.serveRaw(w, r, []string{headerDeliverAt, headerExpireAt}, func(ctx context.Context, m *sealanev1.SubmitRequest) (proto.Message, error) {
+		return g.delivery.Submit(ctx, m)
+	})
+}
+
+// publishRaw is submitRaw for a stream.
+func (g *gateway) publishRaw(w http.ResponseWriter, r *http.Request) {
+	g.serveRaw(w, r, []string{headerEventType, headerOrigin}, func(ctx context.Context, m *sealanev1.SubmitRequest) (proto.Message, error) {
+		return sealanev1.NewStreamServiceClient(g.calls).Publish(ctx, &sealanev1.PublishRequest{
+			Stream: m.Destination, Payload: m.Payload, ContentType: m.ContentType, IdempotencyKey: m.IdempotencyKey,
+			OrderingKey: m.OrderingKey, SubmitBy: m.SubmitBy, Attributes: m.Attributes,
+			EventType: r.Header.Get(headerEventType), OriginStream: r.Header.Get(headerOrigin),
+		})
+	})
+}
+
+// serveRaw reads a raw request and answers with the result of call. own are the headers that only this call has.
+func (g *gateway) serveRaw(w http.ResponseWriter, r *http.Request, own []string, call func(context.Context, *sealanev1.SubmitRequest) (proto.Message, error)) {
+	m, err := g.rawRequest(r, own)
 	if err != nil {
 		g.guard.metrics.InvalidSubmits(1)
 		g.answerError(w, r, apierr.WithStatus(err, apierr.SubmitStatus(err, true)))
@@ -39,7 +62,7 @@ func (g *gateway) submitRaw(w http.ResponseWriter, r *http.Request) {
 	if v := r.Header.Values("Traceparent"); len(v) == 1 {
 		ctx = metadata.NewOutgoingContext(ctx, metadata.MD{"traceparent": v, "tracestate": r.Header.Values("Tracestate")})
 	}
-	out, err := g.delivery.Submit(ctx, m)
+	out, err := call(ctx, m)
 	if err != nil {
 		g.fail(w, r, err)
 		return
@@ -54,7 +77,7 @@ func (g *gateway) submitRaw(w http.ResponseWriter, r *http.Request) {
 }
 
 // rawRequest reads headers and body of a raw submit.
-func (g *gateway) rawRequest(r *http.Request) (*sealanev1.SubmitRequest, error) {
+func (g *gateway) rawRequest(r *http.Request, own []string) (*sealanev1.SubmitRequest, error) {
 	c := &request.Checker{}
 	noParameters(c, r)
 	m := &sealanev1.SubmitRequest{
@@ -76,9 +99,9 @@ func (g *gateway) rawRequest(r *http.Request) (*sealanev1.SubmitRequest, error) 
 				m.Attributes = make(map[string]string)
 			}
 			m.Attributes[strings.ToLower(attribute)] = values[0]
-		case isAttribute:
+		case isAttribute, len(values) > 1 && (name == headerEventType || name == headerOrigin):
 			c.Fail(request.Clipped(name), "appears %d times, want once", len(values))
-		case name != headerOrderingKey && name != headerDeliverAt && name != headerExpireAt && name != headerSubmitBy:
+		case name != headerOrderingKey && name != headerSubmitBy && !slices.Contains(own, name):
 			c.Fail(request.Clipped(name), "is not a header of this call")
 		}
 	}
@@ -173,4 +196,26 @@ func rawSubmitOperation() map[string]any {
 			"default": answer("An error.", "Status"),
 		},
 	}
+}
+
+// rawPublishOperation describes the raw publish by its differences from the raw submit.
+func rawPublishOperation() map[string]any {
+	op := rawSubmitOperation()
+	op["summary"] = "Appends the body of the request to a stream, byte for byte."
+	op["description"] = "Attributes are given as headers Sealane-Attr-<name>. Errors mean what those of a raw submit mean."
+	op["operationId"], op["tags"] = "StreamService_PublishRaw", []string{"StreamService"}
+	for _, p := range op["parameters"].([]map[string]any) {
+		switch p["name"] {
+		case "name":
+			p["description"] = "Name of the stream."
+		case headerDeliverAt:
+			p["name"], p["description"] = headerEventType, "The event type, for the filters of subscriptions."
+		case headerExpireAt:
+			p["name"], p["description"] = headerOrigin, "What caused the entry, for the filters of subscriptions."
+		}
+	}
+	op["responses"].(map[string]any)["200"] = map[string]any{
+		"description": "The entry is durable.", "schema": map[string]any{"$ref": "#/definitions/PublishResponse"},
+	}
+	return op
 }

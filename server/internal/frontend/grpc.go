@@ -38,11 +38,13 @@ const (
 
 // Services are the implementations behind the gRPC and HTTP listeners.
 type Services struct {
-	Delivery    sealanev1.DeliveryServiceServer
-	Query       queryServer
-	Destination sealanev1.DestinationServiceServer
-	Control     sealanev1.ControlServiceServer
-	Cluster     sealanev1.ClusterServiceServer
+	Delivery     sealanev1.DeliveryServiceServer
+	Query        queryServer
+	Destination  sealanev1.DestinationServiceServer
+	Control      sealanev1.ControlServiceServer
+	Cluster      sealanev1.ClusterServiceServer
+	Stream       sealanev1.StreamServiceServer
+	Subscription sealanev1.SubscriptionServiceServer
 
 	// Failures and Unready give the reasons for which /healthz and /readyz fail; none when all is well.
 	Failures, Unready func() []string
@@ -65,7 +67,8 @@ func (s *Services) all() []served {
 	return []served{
 		{&sealanev1.DeliveryService_ServiceDesc, s.Delivery}, {&sealanev1.QueryService_ServiceDesc, s.Query},
 		{&sealanev1.DestinationService_ServiceDesc, s.Destination}, {&sealanev1.ControlService_ServiceDesc, s.Control},
-		{&sealanev1.ClusterService_ServiceDesc, s.Cluster},
+		{&sealanev1.ClusterService_ServiceDesc, s.Cluster}, {&sealanev1.StreamService_ServiceDesc, s.Stream},
+		{&sealanev1.SubscriptionService_ServiceDesc, s.Subscription},
 	}
 }
 
@@ -159,7 +162,8 @@ func (g *guard) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServe
 func refused(method string, err error) error {
 	switch method {
 	case sealanev1.DeliveryService_Submit_FullMethodName, sealanev1.DeliveryService_SubmitBatch_FullMethodName,
-		sealanev1.DeliveryService_SubmitStream_FullMethodName:
+		sealanev1.DeliveryService_SubmitStream_FullMethodName, sealanev1.StreamService_Publish_FullMethodName,
+		sealanev1.StreamService_PublishBatch_FullMethodName, sealanev1.StreamService_PublishStream_FullMethodName:
 		return apierr.WithStatus(err, apierr.SubmitStatus(err, true))
 	}
 	return apierr.Response(err)

@@ -113,6 +113,9 @@ func shardResultOf(r *shard.Result) (*peerv1.ShardResult, error) {
 	if r.Rejected != nil {
 		out.Rejected, out.Field, out.Detail = string(r.Rejected.Reason), r.Rejected.Field, r.Rejected.Detail
 	}
+	if r.Stream != nil {
+		out.StreamNumber, out.Leases = &r.Stream.Number, r.Stream.Leases
+	}
 	if r.Operation == nil {
 		return out, nil
 	}
@@ -139,6 +142,9 @@ func shardResult(m *peerv1.CommandResult) (any, error) {
 	}
 	if in.GetRejected() != "" {
 		r.Rejected = &shard.Rejection{Reason: shard.Reason(in.GetRejected()), Field: in.GetField(), Detail: in.GetDetail()}
+	}
+	if in.StreamNumber != nil {
+		r.Stream = &shard.StreamResult{Number: in.GetStreamNumber(), Leases: in.GetLeases()}
 	}
 	if b := in.GetOperation(); len(b) > 0 {
 		if err := json.Unmarshal(b, &r.Operation); err != nil {

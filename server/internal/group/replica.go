@@ -23,19 +23,20 @@ import (
 // Replica is one shard on this node: its replication group, the machine that gives entries their meaning, and the host that delivers
 // while this node leads. It is the group's state machine.
 type Replica struct {
-	Shard   uint16
-	Ref     *Ref
-	state   *storage.State
-	machine *shard.Machine
-	Host    *host.Host
-	Stamper *host.Stamper
-	Group   *replication.Group
-	Unplug  func() error // takes the closed group off the peers, so that it can be opened again
-	Watch   *Watchers
-	metrics *metrics.Metrics
-	notices *notice.Log
-	took    func(*Replica) // a leadership began
-	filled  atomic.Bool    // it had, once, everything that was committed before
+	Shard         uint16
+	Ref           *Ref
+	state         *storage.State
+	machine       *shard.Machine
+	Host          *host.Host
+	Stamper       *host.Stamper
+	Group         *replication.Group
+	Unplug        func() error // takes the closed group off the peers, so that it can be opened again
+	Watch         *Watchers
+	metrics       *metrics.Metrics
+	notices       *notice.Log
+	took          func(*Replica) // a leadership began
+	streamChanged func(uint16, *shard.Effect)
+	filled        atomic.Bool // it had, once, everything that was committed before
 
 	paused     func() bool // the cluster is (pause.go)
 	leadership sync.Mutex  // the host hears of one change at a time
@@ -91,6 +92,11 @@ func (r *Replica) Committed(uint64) {
 		r.metrics.Count(effects)
 		r.circuits.Observe(r.metrics, r.state, effects, r.notices.Circuit)
 		r.notices.Held(r.state, effects)
+		for i := range effects {
+			if effects[i].Kind == shard.EffectStream {
+				r.streamChanged(r.Shard, &effects[i])
+			}
+		}
 	}
 	r.Watch.notify(effects)
 	fault.Stall(fault.PointEffects)
@@ -147,20 +153,37 @@ var logClasses = map[host.Class]replication.Class{
 // Propose is the host's log. A host that leads proposes here; one that was deposed has outcomes of its requests left, and hands them to the
 // leader, wherever that is.
 func (r *Replica) Propose(cmds []shard.Command, class host.Class, done func([]shard.Result, error)) error {
-	encoded := make([][]byte, len(cmds))
+	encoded, err := encodeCommands(cmds)
+	if err != nil {
+		return err
+	}
+	to, answer := logClasses[class], withResults(done)
+	fault.Stall(fault.PointPropose)
+	if r.Leading() {
+		return r.Group.ProposeVector(context.Background(), to, encoded, answer)
+	}
+	if class == host.ClassAdmission {
+		return replication.ErrNotLeader
+	}
+	r.Ref.propose(&proposal{class: to, cmds: encoded, until: time.Now().Add(holdFor), done: answer})
+	return nil
+}
+
+func encodeCommands(cmds []shard.Command) (encoded [][]byte, err error) {
+	encoded = make([][]byte, len(cmds))
 	for i, c := range cmds {
 		if s, ok := c.(*host.Submitted); ok {
 			encoded[i] = s.Encoded
-			continue
+		} else if encoded[i], err = logcodec.Append(nil, c); err != nil {
+			return nil, err
 		}
-		b, err := logcodec.Append(nil, c)
-		if err != nil {
-			return err
-		}
-		encoded[i] = b
 	}
-	to := logClasses[class]
-	answer := func(results []any, _ uint64, err error) {
+	return encoded, nil
+}
+
+// withResults adapts a callback to the log's untyped results.
+func withResults(done func([]shard.Result, error)) func([]any, uint64, error) {
+	return func(results []any, _ uint64, err error) {
 		if err != nil {
 			done(nil, err)
 			return
@@ -171,15 +194,6 @@ func (r *Replica) Propose(cmds []shard.Command, class host.Class, done func([]sh
 		}
 		done(out, nil)
 	}
-	fault.Stall(fault.PointPropose)
-	if r.Leading() {
-		return r.Group.ProposeVector(context.Background(), to, encoded, answer)
-	}
-	if class == host.ClassAdmission {
-		return replication.ErrNotLeader
-	}
-	r.Ref.propose(&proposal{class: to, cmds: encoded, until: time.Now().Add(holdFor), done: answer})
-	return nil
 }
 
 // Submit proposes a new message of which nobody is told yet; done is called once, unless an error is returned. Messages that need no order and are due go through the
@@ -237,4 +251,10 @@ func CountUncertain(r *Replica) (n uint64, err error) {
 		}
 		cursor = page[len(page)-1].Cursor
 	}
+}
+
+// Applied is the index that Reader includes. Unlike the group's, it is current when watchers are notified.
+func (r *Replica) Applied() uint64 {
+	index, _ := r.state.Applied() // a closed store fails the reads that follow
+	return index
 }

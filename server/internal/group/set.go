@@ -20,6 +20,7 @@ import (
 	"github.com/sealane/sealane/server/internal/peers"
 	"github.com/sealane/sealane/server/internal/process"
 	"github.com/sealane/sealane/server/tracing"
+	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/host"
 	"github.com/sealane/sealane/storage"
 
@@ -45,6 +46,7 @@ type Set struct {
 	Cluster      catalog.Cluster // set before shardRefs
 	shardRefs    atomic.Pointer[[]*Shard]
 	destinations destinationCache
+	definitions  definitionCache
 	Paused       atomic.Bool // the cluster was restored and not resumed yet
 	caring       sync.Mutex  // one change of the set of replicas here at a time
 	checking     sync.Mutex  // one digest check is recorded at a time
@@ -55,7 +57,8 @@ type Events struct {
 	ControlLed             func(term uint64)
 	ControlLost            func()
 	DestinationChanged     func(catalog.Version)
-	ShardNeedsDestinations func(number uint16) // the shard may lack any version
+	ShardNeedsDestinations func(number uint16)                  // the shard may lack any version
+	StreamChanged          func(number uint16, e *shard.Effect) // in a shard that this node leads
 }
 
 // NewSet makes the control group's place, so that it is there before other nodes ask for it. No replica runs yet.
@@ -70,7 +73,11 @@ func NewSet(
 	gs.Control = &Control{
 		Ref: gs.newRef(catalog.ControlGroup, catalogResult), Local: store.State(catalog.ControlGroup), Changed: make(chan struct{}, 1),
 		State: trustedControl{gs}, took: events.ControlLed, lost: events.ControlLost, replaced: gs.controlReplaced,
-		made: func(v catalog.Version) { gs.destinations.put(v); events.DestinationChanged(v) },
+		made: func(v catalog.Version) {
+			gs.destinations.put(v)
+			gs.definitions.forget(&v)
+			events.DestinationChanged(v)
+		},
 	}
 	return gs
 }
@@ -83,6 +90,7 @@ func (gs *Set) newRef(number uint32, decode func(*peerv1.CommandResult) (any, er
 // controlReplaced: the control group's state came as a snapshot, with versions of destinations that this node was not told of one by one.
 func (gs *Set) controlReplaced() {
 	gs.destinations.clear()
+	gs.definitions.forget(nil)
 	for _, sh := range gs.Shards() {
 		gs.events.ShardNeedsDestinations(sh.Number)
 	}

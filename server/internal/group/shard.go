@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -118,4 +119,34 @@ func (s *Shard) Submit(ctx context.Context, c *shard.Submit) (shard.Result, erro
 	case <-ctx.Done():
 		return shard.Result{}, fmt.Errorf("%w: %w", replication.ErrMaybeAccepted, ctx.Err())
 	}
+}
+
+// Propose proposes commands without waiting. done is called once, possibly before Propose returns, and must be cheap.
+// The class replication.Client is for new data, which a leader with a full disk refuses.
+func (s *Shard) Propose(class replication.Class, cmds []shard.Command, done func([]shard.Result, error)) {
+	p := &proposal{class: class, submit: class == replication.Client, until: time.Now().Add(holdFor), done: withResults(done)}
+	if p.submit && s.Ref.Leads() && s.space.Low.Load() {
+		done(nil, apierr.ErrNoSpace)
+		return
+	}
+	var err error
+	if p.cmds, err = encodeCommands(cmds); err != nil {
+		done(nil, err)
+		return
+	}
+	s.Ref.propose(p)
+}
+
+// Must is Do for an engine command, with a rejection as the error.
+func (s *Shard) Must(ctx context.Context, c shard.Command) (shard.Result, error) {
+	r, err := s.Do(ctx, replication.Engine, c)
+	return r, cmp.Or(err, r.Err())
+}
+
+// HasLeader reports whether this node knows of a leader. A replica here knows better than what was last heard.
+func (s *Shard) HasLeader() bool {
+	if r := s.Here(); r != nil {
+		return r.Leading() || r.Group.LeaderNode() != ""
+	}
+	return s.Ref.Leader() != ""
 }

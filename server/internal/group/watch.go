@@ -25,11 +25,12 @@ const (
 type Watchers struct {
 	Count atomic.Int64 // so that notifying without watchers takes no lock
 
-	mu   sync.Mutex
-	m    map[shard.MessageID][]*Watcher
-	gone chan struct{} // closed when the replica leaves this node: nothing is told of here any more
-	away chan struct{} // closed then too, and during a quarantine
-	once sync.Once
+	mu     sync.Mutex
+	topics int64 // watchers of topics; each node has at most two for a subscription, so they need no limit
+	m      map[shard.MessageID][]*Watcher
+	gone   chan struct{} // closed when the replica leaves this node: nothing is told of here any more
+	away   chan struct{} // closed then too, and during a quarantine
+	once   sync.Once
 }
 
 // leave sends everybody elsewhere.
@@ -78,7 +79,9 @@ func newWatchers() *Watchers {
 func (w *Watchers) Subscribe(id shard.MessageID) (s *Watcher, stop func(), err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.Count.Load() >= maxWatchers || len(w.m[id]) >= maxMessageWatchers {
+	if isTopic(id) {
+		w.topics++
+	} else if w.Count.Load()-w.topics >= maxWatchers || len(w.m[id]) >= maxMessageWatchers {
 		return nil, nil, apierr.ErrTooManyWatchers
 	}
 	s = &Watcher{Changed: make(chan struct{}, 1), Gone: w.away}
@@ -95,6 +98,9 @@ func (w *Watchers) unsubscribe(id shard.MessageID, s *Watcher) {
 		if list[i] == s {
 			list = append(list[:i:i], list[i+1:]...)
 			w.Count.Add(-1)
+			if isTopic(id) {
+				w.topics--
+			}
 			break
 		}
 	}
@@ -144,3 +150,6 @@ func (s *Watcher) Poke() {
 
 // Seen marks everything up to now as read; false means that the watcher had fallen too far behind.
 func (s *Watcher) Seen() bool { return s.unread.Swap(0) <= maxUnread }
+
+// isTopic tells a shard.Topic from the ID of a message.
+func isTopic(id shard.MessageID) bool { return id.Incarnation() == 0 }

@@ -33,15 +33,16 @@ func envelopeOf(ctx context.Context) envelope {
 	return e
 }
 
-// setTrace gives a message without a trace context that of its call. A tracestate means nothing without its parent, and
+// traceOf gives a message without a trace context that of its call. A tracestate means nothing without its parent, and
 // is dropped until the cluster can store it.
-func (s *Service) setTrace(cmd *shard.Submit, e *envelope) {
-	if cmd.TraceParent == "" {
-		cmd.TraceParent, cmd.TraceState = e.traceParent, cmp.Or(cmd.TraceState, e.traceState)
+func (s *Service) traceOf(parent, state string, e *envelope) (string, string) {
+	if parent == "" {
+		parent, state = e.traceParent, cmp.Or(state, e.traceState)
 	}
-	if cmd.TraceState != "" && (cmd.TraceParent == "" || !s.upgrader.Available(rules.MessageHeaders)) {
-		cmd.TraceState = ""
+	if state != "" && (parent == "" || !s.upgrader.Available(rules.MessageHeaders)) {
+		state = ""
 	}
+	return parent, state
 }
 
 // setHeaders applies the destination's allow-list. A header that a client names must be allowed; of a raw submit the

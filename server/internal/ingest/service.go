@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"fmt"
 	"time"
 
 	"google.golang.org/grpc/status"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/auth"
@@ -62,7 +62,7 @@ func (s *Service) prepare(ctx context.Context, lookup *group.Lookup, e *envelope
 	if err != nil {
 		return nil, nil, apierr.FieldError("destination", err)
 	}
-	if err := checkSubmitBy(cmd, d, now); err != nil {
+	if err := checkSubmitBy(cmd.SubmitBy, cmd.IdempotencyKey, d.Spec.IdempotencyWindow, now); err != nil {
 		return nil, nil, err
 	}
 	if err := setHeaders(cmd, &d.Spec, e.rawHeaders); err != nil {
@@ -74,7 +74,7 @@ func (s *Service) prepare(ctx context.Context, lookup *group.Lookup, e *envelope
 		}
 	}
 	cmd.Namespace = e.namespace
-	s.setTrace(cmd, e)
+	cmd.TraceParent, cmd.TraceState = s.traceOf(cmd.TraceParent, cmd.TraceState, e)
 	var random [10]byte
 	s.random.read(random[:])
 	cmd.Slot = catalog.SlotOf(cmd.OrderingKey, cmd.IdempotencyKey, random[:], d.Spec.Lane.Spread)
@@ -85,12 +85,12 @@ func (s *Service) prepare(ctx context.Context, lookup *group.Lookup, e *envelope
 }
 
 // checkSubmitBy refuses a submit_by that outlives the idempotency key: a retry between the two would make a second message.
-func checkSubmitBy(cmd *shard.Submit, d catalog.Version, now time.Time) error {
-	if cmd.SubmitBy == 0 || cmd.IdempotencyKey == "" {
+func checkSubmitBy(submitBy policy.Time, key string, window time.Duration, now time.Time) error {
+	if submitBy == 0 || key == "" {
 		return nil
 	}
-	if window := d.Spec.IdempotencyWindow; time.Duration(int64(cmd.SubmitBy)-now.UnixNano()) > window {
-		return apierr.WithMetadata(apierr.Invalid("submit_by", "is more than the destination's idempotency_window, %s, from now", window), "idempotency_window", window.String())
+	if time.Duration(int64(submitBy)-now.UnixNano()) > window {
+		return apierr.WithMetadata(apierr.Invalid("submit_by", "is more than the idempotency_window, %s, from now", window), "idempotency_window", window.String())
 	}
 	return nil
 }
@@ -127,63 +127,34 @@ func submitAnswer(r *group.Shard, res shard.Result, err error) (*sealanev1.Submi
 
 // SubmitBatch submits several messages at once; each has its own result, in the order of the request.
 func (s *Service) SubmitBatch(ctx context.Context, b *sealanev1.SubmitBatchRequest) (*sealanev1.SubmitBatchResponse, error) {
-	if err := checkBatch(b.GetMessages()); err != nil {
+	if err := checkBatch("messages", b.GetMessages()); err != nil {
 		s.metrics.InvalidSubmits(max(len(b.GetMessages()), 1))
 		return nil, apierr.SubmitStatus(err, true).Err()
 	}
-	type verdict struct {
-		i   int
-		r   *group.Shard
-		res shard.Result
-		err error
+	results, err := runBatch(ctx, s.groups, b.Messages, func(ctx context.Context, lookup *group.Lookup, e *envelope, m *sealanev1.SubmitRequest, done func(*sealanev1.SubmitResult)) {
+		s.start(ctx, lookup, e, m, func(ok *sealanev1.SubmitResponse, st *status.Status) { done(submitResult(ok, st)) })
+	})
+	if err != nil {
+		return nil, err
 	}
-	answers := make(chan verdict, len(b.Messages)) // room for all: a callback never blocks
-	out := &sealanev1.SubmitBatchResponse{Results: make([]*sealanev1.SubmitResult, len(b.Messages))}
-	e := envelopeOf(ctx)
-	waiting, lookup := 0, s.groups.NewLookup()
-	for i, m := range b.Messages {
-		cmd, r, err := s.prepare(ctx, &lookup, &e, m)
-		if err != nil {
-			s.metrics.InvalidSubmits(1)
-			out.Results[i] = submitResult(nil, apierr.SubmitStatus(err, true))
-			continue
-		}
-		err = r.SubmitAsync(cmd, func(res shard.Result, err error) { answers <- verdict{i, r, res, err} })
-		if err != nil {
-			s.metrics.Submitted(shard.Result{}, err)
-			out.Results[i] = submitResult(submitAnswer(r, shard.Result{}, err))
-			continue
-		}
-		waiting++
-	}
-	for ; waiting > 0; waiting-- {
-		select {
-		case a := <-answers:
-			s.metrics.Submitted(a.res, a.err)
-			out.Results[a.i] = submitResult(submitAnswer(a.r, a.res, a.err))
-		case <-ctx.Done():
-			// Nobody waits for this answer any more; what is still open may be accepted, and the call's own status says so.
-			return nil, apierr.SubmitStatus(fmt.Errorf("%w: %w", replication.ErrMaybeAccepted, ctx.Err()), false).Err()
-		}
-	}
-	return out, nil
+	return &sealanev1.SubmitBatchResponse{Results: results}, nil
 }
 
-func checkBatch(messages []*sealanev1.SubmitRequest) error {
-	if n := len(messages); n == 0 || n > request.MaxBatch {
-		return apierr.Invalid("messages", "has %d entries, want 1 to %d", n, request.MaxBatch)
+// start is a starter for one message, whose result is that of submitAnswer.
+func (s *Service) start(ctx context.Context, lookup *group.Lookup, e *envelope, m *sealanev1.SubmitRequest, done func(*sealanev1.SubmitResponse, *status.Status)) {
+	cmd, r, err := s.prepare(ctx, lookup, e, m)
+	if err != nil {
+		s.metrics.InvalidSubmits(1)
+		done(nil, apierr.SubmitStatus(err, true))
+		return
 	}
-	total := 0
-	for i, m := range messages {
-		if m == nil {
-			return apierr.Invalid(fmt.Sprintf("messages[%d]", i), "is missing")
-		}
-		total += len(m.GetPayload())
+	answer := func(res shard.Result, err error) {
+		s.metrics.Submitted(res, err)
+		done(submitAnswer(r, res, err))
 	}
-	if total > request.MaxBatchBytes && len(messages) > 1 {
-		return apierr.Violated(apierr.ErrTooLarge, "messages", fmt.Sprintf("have %d bytes of payload together, the limit is %d", total, request.MaxBatchBytes))
+	if err := r.SubmitAsync(cmd, answer); err != nil {
+		answer(shard.Result{}, err)
 	}
-	return nil
 }
 
 func submitResult(ok *sealanev1.SubmitResponse, st *status.Status) *sealanev1.SubmitResult {

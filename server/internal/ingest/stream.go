@@ -12,7 +12,6 @@ import (
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/request"
 	"github.com/sealane/sealane/server/internal/wait"
-	"github.com/sealane/sealane/shard"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -22,34 +21,61 @@ import (
 // commands), so that a single stream can fill it.
 const MaxStreamInFlight = 2048
 
-// SubmitStream submits continuously. Two goroutines per stream: one reads and proposes, the handler's own sends what is ready. A message
-// costs neither a goroutine nor a channel operation of its own.
-func (s *Service) SubmitStream(stream sealanev1.DeliveryService_SubmitStreamServer) error {
-	ctx := stream.Context()
-	st := &submitStream{s: s, envelope: envelopeOf(ctx), wake: make(chan struct{}, 1), room: make(chan struct{}, 1)}
-	go st.receive(ctx, stream)
-	return st.send(ctx, stream)
+// SubmitStream submits continuously.
+func (s *Service) SubmitStream(call sealanev1.DeliveryService_SubmitStreamServer) error {
+	type result = sealanev1.SubmitStreamResult
+	pipe := &pipeline[*sealanev1.SubmitStreamItem, *result]{
+		s: s,
+		read: func() ([]*sealanev1.SubmitStreamItem, error) {
+			m, err := call.Recv()
+			return m.GetItems(), err
+		},
+		write: func(results []*result) error { return call.Send(&sealanev1.SubmitStreamResponse{Results: results}) },
+		start: func(ctx context.Context, lookup *group.Lookup, e *envelope, item *sealanev1.SubmitStreamItem, done func(*result)) {
+			sequence := item.GetSequence()
+			s.start(ctx, lookup, e, item.GetMessage(), func(ok *sealanev1.SubmitResponse, st *status.Status) { done(streamResult(sequence, ok, st)) })
+		},
+	}
+	return pipe.run(call.Context())
 }
 
-// submitStream is one stream under way.
-type submitStream struct {
-	s          *Service
+func streamResult(sequence uint64, ok *sealanev1.SubmitResponse, st *status.Status) *sealanev1.SubmitStreamResult {
+	if ok != nil {
+		return &sealanev1.SubmitStreamResult{Sequence: sequence, Result: &sealanev1.SubmitStreamResult_Submitted{Submitted: ok}}
+	}
+	return &sealanev1.SubmitStreamResult{Sequence: sequence, Result: &sealanev1.SubmitStreamResult_Error{Error: st.Proto()}}
+}
+
+// pipeline is one streaming call under way. It has two goroutines: one reads and proposes, the handler's own sends what
+// is ready. An item costs neither a goroutine nor a channel operation of its own.
+type pipeline[In, Out any] struct {
+	s     *Service
+	read  func() ([]In, error)
+	start starter[In, Out]
+	write func([]Out) error
+
 	envelope   envelope
 	wake, room chan struct{} // hold one: results are ready, in flight went down
 
 	mu       sync.Mutex
-	ready    []*sealanev1.SubmitStreamResult
+	ready    []Out
 	inFlight int   // read and not yet answered to the client
 	ended    error // why nothing more is read; io.EOF when the client is done
 	stopped  bool  // the sending side has ended; nothing more is proposed
 }
 
+func (st *pipeline[In, Out]) run(ctx context.Context) error {
+	st.envelope, st.wake, st.room = envelopeOf(ctx), make(chan struct{}, 1), make(chan struct{}, 1)
+	go st.receive(ctx)
+	return st.send(ctx)
+}
+
 // receive reads until the client, the stream or the sending side ends.
-func (st *submitStream) receive(ctx context.Context, stream sealanev1.DeliveryService_SubmitStreamServer) {
+func (st *pipeline[In, Out]) receive(ctx context.Context) {
 	for {
-		req, err := stream.Recv()
+		items, err := st.read()
 		if err == nil {
-			err = st.take(ctx, req.GetItems())
+			err = st.take(ctx, items)
 		}
 		if err != nil {
 			st.mu.Lock()
@@ -62,22 +88,22 @@ func (st *submitStream) receive(ctx context.Context, stream sealanev1.DeliverySe
 }
 
 // take proposes the items of one request, in order.
-func (st *submitStream) take(ctx context.Context, items []*sealanev1.SubmitStreamItem) error {
+func (st *pipeline[In, Out]) take(ctx context.Context, items []In) error {
 	if len(items) == 0 || len(items) > request.MaxBatch {
 		return apierr.SubmitStatus(apierr.Invalid("items", "has %d entries, want 1 to %d", len(items), request.MaxBatch), true).Err()
 	}
-	lookup := st.s.groups.NewLookup()
+	lookup, answer := st.s.groups.NewLookup(), st.answer
 	for _, item := range items {
 		if err := st.enter(ctx); err != nil {
 			return err
 		}
-		st.propose(ctx, &lookup, item.GetSequence(), item.GetMessage())
+		st.start(ctx, &lookup, &st.envelope, item, answer)
 	}
 	return nil
 }
 
 // enter waits for room for one more message.
-func (st *submitStream) enter(ctx context.Context) error {
+func (st *pipeline[In, Out]) enter(ctx context.Context) error {
 	for {
 		st.mu.Lock()
 		switch {
@@ -98,34 +124,7 @@ func (st *submitStream) enter(ctx context.Context) error {
 	}
 }
 
-func (st *submitStream) propose(ctx context.Context, lookup *group.Lookup, sequence uint64, m *sealanev1.SubmitRequest) {
-	cmd, r, err := st.s.prepare(ctx, lookup, &st.envelope, m)
-	if err != nil {
-		st.s.metrics.InvalidSubmits(1)
-		st.answer(streamResult(sequence, nil, apierr.SubmitStatus(err, true)))
-		return
-	}
-	err = r.SubmitAsync(cmd, func(res shard.Result, err error) { st.done(sequence, r, res, err) })
-	if err != nil {
-		st.done(sequence, r, shard.Result{}, err)
-	}
-}
-
-// done is called by the log; it must be cheap.
-func (st *submitStream) done(sequence uint64, r *group.Shard, res shard.Result, err error) {
-	st.s.metrics.Submitted(res, err)
-	ok, bad := submitAnswer(r, res, err)
-	st.answer(streamResult(sequence, ok, bad))
-}
-
-func streamResult(sequence uint64, ok *sealanev1.SubmitResponse, st *status.Status) *sealanev1.SubmitStreamResult {
-	if ok != nil {
-		return &sealanev1.SubmitStreamResult{Sequence: sequence, Result: &sealanev1.SubmitStreamResult_Submitted{Submitted: ok}}
-	}
-	return &sealanev1.SubmitStreamResult{Sequence: sequence, Result: &sealanev1.SubmitStreamResult_Error{Error: st.Proto()}}
-}
-
-func (st *submitStream) answer(r *sealanev1.SubmitStreamResult) {
+func (st *pipeline[In, Out]) answer(r Out) {
 	st.mu.Lock()
 	st.ready = append(st.ready, r)
 	first := len(st.ready) == 1
@@ -136,10 +135,10 @@ func (st *submitStream) answer(r *sealanev1.SubmitStreamResult) {
 }
 
 // send hands out what is ready, several results in one response, until everything that was read is answered.
-func (st *submitStream) send(ctx context.Context, stream sealanev1.DeliveryService_SubmitStreamServer) error {
+func (st *pipeline[In, Out]) send(ctx context.Context) error {
 	defer st.stop()
 	draining := st.s.draining
-	var spare []*sealanev1.SubmitStreamResult
+	var spare []Out
 	for {
 		st.mu.Lock()
 		batch := st.ready
@@ -147,7 +146,7 @@ func (st *submitStream) send(ctx context.Context, stream sealanev1.DeliveryServi
 		left, ended, stopped := st.inFlight, st.ended, st.stopped
 		st.mu.Unlock()
 		if len(batch) > 0 {
-			if err := st.give(stream, batch); err != nil {
+			if err := st.give(batch); err != nil {
 				return err
 			}
 			spare = batch
@@ -169,10 +168,10 @@ func (st *submitStream) send(ctx context.Context, stream sealanev1.DeliveryServi
 }
 
 // give sends results in responses of at most maxBatch and makes room for as many messages.
-func (st *submitStream) give(stream sealanev1.DeliveryService_SubmitStreamServer, batch []*sealanev1.SubmitStreamResult) error {
+func (st *pipeline[In, Out]) give(batch []Out) error {
 	for part := batch; len(part) > 0; {
 		n := min(len(part), request.MaxBatch)
-		if err := stream.Send(&sealanev1.SubmitStreamResponse{Results: part[:n]}); err != nil {
+		if err := st.write(part[:n]); err != nil {
 			return err
 		}
 		part = part[n:]
@@ -186,7 +185,7 @@ func (st *submitStream) give(stream sealanev1.DeliveryService_SubmitStreamServer
 }
 
 // stop ends the reading side at its next message.
-func (st *submitStream) stop() {
+func (st *pipeline[In, Out]) stop() {
 	st.mu.Lock()
 	st.stopped = true
 	st.mu.Unlock()

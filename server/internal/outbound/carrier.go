@@ -29,8 +29,8 @@ type Carrier struct {
 }
 
 // New opens the adapters of a node.
-func New(cfg *config.Config, log *slog.Logger, t *tracing.Tracer) *Carrier {
-	node := adapter.Node{Config: cfg, Log: log, Secret: SecretsOf(cfg.ClusterKey), MaxConns: connectionRoom()}
+func New(cfg *config.Config, log *slog.Logger, t *tracing.Tracer, publish adapter.Append) *Carrier {
+	node := adapter.Node{Config: cfg, Log: log, Append: publish, Secret: SecretsOf(cfg.ClusterKey), MaxConns: connectionRoom()}
 	return &Carrier{adapters: kinds.Registry(node), tracer: t}
 }
 

@@ -109,6 +109,9 @@ type answers struct {
 // maxPackedAnswers bounds one message back.
 const maxPackedAnswers = 1024
 
+// maxPackedLeases ends a message that holds so many bytes of leased payloads.
+const maxPackedLeases = 1 << 20
+
 func (a *answers) refuse(p *peerv1.Proposal, err error) { a.answer(p, nil, 0, err) }
 
 func (a *answers) answer(p *peerv1.Proposal, results []any, index uint64, err error) {
@@ -131,7 +134,12 @@ func (a *answers) answer(p *peerv1.Proposal, results []any, index uint64, err er
 func (a *answers) take() *peerv1.ProposeResponse {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	n := min(len(a.ready), maxPackedAnswers)
+	n := 0
+	for size := 0; n < min(len(a.ready), maxPackedAnswers) && size < maxPackedLeases; n++ {
+		for _, r := range a.ready[n].GetResults() {
+			size += len(r.GetShard().GetLeases())
+		}
+	}
 	if n == 0 {
 		return nil
 	}

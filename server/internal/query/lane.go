@@ -71,6 +71,9 @@ func LaneOf(ctx context.Context, v *read.View, l *shard.LaneRecord) (*sealanev1.
 		out.BehindUncertain, out.UncertainHead = behind, head.ID.String()
 	}
 	out.HoldExplanation = convert.HoldText(out, v.Now)
+	if l.Leased() {
+		showGroup(out)
+	}
 	if v.Paused() {
 		out.Hold, out.HoldExplanation = sealanev1.SendHold_PAUSED, "the whole cluster is paused since it was restored from a backup, until it is resumed"
 	}
@@ -123,4 +126,15 @@ func versionOfTarget(r shard.Reader, l *shard.LaneRecord, key string, newest uin
 		}
 	}
 	return 0, nil
+}
+
+// showGroup corrects what the leader's runtime, which sends nothing for a consumer group, says about its lane.
+func showGroup(out *sealanev1.Lane) {
+	out.Readiness = sealanev1.Readiness_READY
+	for _, t := range out.Targets {
+		t.Readiness, t.InFlight = out.Readiness, uint32(out.OpenAttempts)
+	}
+	if out.Hold == sealanev1.SendHold_NOTHING_DUE {
+		out.HoldExplanation = "consumers fetch its messages; the subscription's status shows its lag"
+	}
 }

@@ -76,7 +76,7 @@ func (s *Service) laneRequest(ctx context.Context, m *sealanev1.ListLanesRequest
 	l := &laneLister{req: m, namespace: auth.NamespaceOf(ctx)}
 	var c request.Checker
 	if m.GetDestination() != "" {
-		c.Destination("destination", m.GetDestination())
+		c.Lanes("destination", m.GetDestination())
 	}
 	if m.Slot != nil && m.GetDestination() == "" {
 		c.Fail("slot", "needs a destination")

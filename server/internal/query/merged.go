@@ -157,6 +157,9 @@ func (p *mergedPage) rows(vs []*read.View, f *filter, scan func(*read.View, *fil
 func (s *Service) ListDeadLetters(ctx context.Context, m *sealanev1.ListDeadLettersRequest) (*sealanev1.ListDeadLettersResponse, error) {
 	f := &filter{namespace: auth.NamespaceOf(ctx), destination: m.GetDestination(), errorClass: m.GetErrorClass()}
 	page, err := s.deadLetterRequest(m, f)
+	if err == nil {
+		f.destination, err = s.groups.ScopeOf(ctx, f.namespace, m)
+	}
 	if err != nil {
 		return nil, apierr.Response(err)
 	}
@@ -199,7 +202,7 @@ func GenerationNumber(mv *shard.MessageView, number uint32) *shard.GenerationVie
 func (s *Service) deadLetterRequest(m *sealanev1.ListDeadLettersRequest, f *filter) (page mergedPage, err error) {
 	var c request.Checker
 	if f.destination != "" {
-		c.Destination("destination", f.destination)
+		c.Lanes("destination", f.destination)
 	}
 	switch m.GetState() {
 	case sealanev1.GenerationState_STATE_UNSPECIFIED, sealanev1.GenerationState_DEAD_LETTERED:

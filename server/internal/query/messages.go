@@ -107,7 +107,7 @@ func (s *Service) messageLister(ctx context.Context, m *sealanev1.ListMessagesRe
 	l := &messageLister{req: m, namespace: auth.NamespaceOf(ctx), state: shard.GenerationState(m.GetState()), lanesLeft: maxPageLanes, scanLeft: maxPageScan}
 	var c request.Checker
 	if m.GetDestination() != "" {
-		c.Destination("destination", m.GetDestination())
+		c.Lanes("destination", m.GetDestination())
 	}
 	if m.GetState() < 0 || l.state > shard.StateSuperseded {
 		c.Fail("state", "is %d, which is no state", int32(m.GetState()))

@@ -108,7 +108,7 @@ func readDeadLetter(v *read.View, namespace string, id shard.MessageID, generati
 // GetLane reads one lane.
 func (s *Service) GetLane(ctx context.Context, m *sealanev1.GetLaneRequest) (*sealanev1.GetLaneResponse, error) {
 	var c request.Checker
-	c.Destination("destination", m.GetDestination())
+	c.Lanes("destination", m.GetDestination())
 	if _, exports := shard.ExportShard(m.GetSlot()); !exports && m.GetSlot() >= config.MaxShards {
 		c.Fail("slot", "is %d, want 0 to %d", m.GetSlot(), config.MaxShards-1)
 	}

@@ -91,7 +91,7 @@ func uncertainRow(row found) (*sealanev1.UncertainAttempt, error) {
 func (s *Service) uncertainRequest(m *sealanev1.ListUncertainAttemptsRequest, f *filter) (page mergedPage, err error) {
 	var c request.Checker
 	if f.destination != "" {
-		c.Destination("destination", f.destination)
+		c.Lanes("destination", f.destination)
 	}
 	c.Key("cause", f.errorClass)
 	if d := m.GetMinAge(); d != nil {

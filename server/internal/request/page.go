@@ -26,12 +26,14 @@ type Listing byte
 
 // Listings. A token names its own, so that it cannot go on another one.
 const (
-	ListMessages     Listing = 1
-	ListDeadLetters  Listing = 2
-	ListUncertain    Listing = 3
-	ListLanes        Listing = 4
-	ListDestinations Listing = 5
-	ListOperations   Listing = 6
+	ListMessages      Listing = 1
+	ListDeadLetters   Listing = 2
+	ListUncertain     Listing = 3
+	ListLanes         Listing = 4
+	ListDestinations  Listing = 5
+	ListOperations    Listing = 6
+	ListStreams       Listing = 7
+	ListSubscriptions Listing = 8
 )
 
 // PageSize reads how many rows a page may have.

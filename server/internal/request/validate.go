@@ -266,10 +266,15 @@ func (c *Checker) Submit(m *sealanev1.SubmitRequest, limit int) *shard.Submit {
 	cmd.Attributes = c.attributes("attributes", m.GetAttributes())
 	c.traceparent("traceparent", cmd.TraceParent)
 	cmd.Headers = c.Headers(m.GetHeaders())
-	if cmd.TraceState = m.GetTracestate(); len(cmd.TraceState) > shard.MaxTraceStateBytes || !printable(cmd.TraceState) {
+	cmd.TraceState = m.GetTracestate()
+	c.tracestate(cmd.TraceState)
+	return cmd
+}
+
+func (c *Checker) tracestate(s string) {
+	if len(s) > shard.MaxTraceStateBytes || !printable(s) {
 		c.Fail("tracestate", "must be at most %d bytes of printable ASCII", shard.MaxTraceStateBytes)
 	}
-	return cmd
 }
 
 // MessageID reads the id a request names.

@@ -11,13 +11,16 @@ import (
 	"github.com/sealane/sealane/server/internal/adapter"
 	"github.com/sealane/sealane/server/internal/adapter/brokerkind"
 	"github.com/sealane/sealane/server/internal/adapter/httpkind"
+	"github.com/sealane/sealane/server/internal/adapter/streamkind"
 	"github.com/sealane/sealane/server/internal/request"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
 // all is the one place where an adapter is added to the server.
-var all = []adapter.Kind{httpkind.Kind{}, brokerkind.Kafka, brokerkind.NATS, brokerkind.Redis, brokerkind.GRPC}
+var all = []adapter.Kind{
+	httpkind.Kind{}, brokerkind.Kafka, brokerkind.NATS, brokerkind.Redis, brokerkind.GRPC, streamkind.Stream{}, streamkind.Subscription{},
+}
 
 func find(name string) (adapter.Kind, error) {
 	for _, k := range all {

@@ -1,0 +1,196 @@
+package consume
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/wait"
+	"github.com/sealane/sealane/shard"
+)
+
+const (
+	// noteEvery is how often consumers are noted again and idle feeds are dropped; notePause gathers newcomers.
+	noteEvery = shard.ConsumerMemory / 3
+	notePause = 100 * time.Millisecond
+	// retryPause is the wait for a leader or a replica that is missing, which no apply reports.
+	retryPause = 100 * time.Millisecond
+	forever    = time.Duration(math.MaxInt64)
+)
+
+// feed is what the readers of one subscription share on this node. Only the reader that has the turn waits for changes
+// and the others queue behind it, so an entry wakes one reader and not a thousand.
+type feed struct {
+	s       *Service
+	first   *group.Shard // of partition 0
+	isGroup bool
+	turn    chan struct{} // holds one
+	changed chan struct{} // holds one
+	stop    context.CancelFunc
+	next    atomic.Uint32 // the partition that the next read begins with
+
+	consumers map[string]*presence // guarded by Service.mu
+
+	mu      sync.Mutex
+	leasing []leasing // by partition
+	limits  *shard.Destination
+}
+
+// presence is a consumer that has read through this node lately.
+type presence struct {
+	reads         int
+	recent, noted bool
+}
+
+// enter joins a read to its feed.
+func (s *Service) enter(r *reading) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.reads >= maxReads {
+		return fmt.Errorf("%w: this node serves %d reads already", apierr.ErrTooManyWatchers, maxReads)
+	}
+	s.reads++
+	if r.feed = s.feeds[r.d.Part(0)]; r.feed == nil {
+		r.feed = s.newFeed(r.d)
+		s.feeds[r.d.Part(0)] = r.feed
+	}
+	p := r.consumers[r.consumer]
+	if p == nil {
+		p = &presence{}
+		r.consumers[r.consumer] = p
+		wait.Signal(s.newcomer)
+	}
+	p.reads, p.recent = p.reads+1, true
+	return nil
+}
+
+func (s *Service) leave(r *reading) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.reads--
+	p := r.consumers[r.consumer]
+	if p.reads--; p.reads == 0 && len(r.consumers) > shard.MaxConsumers {
+		delete(r.consumers, r.consumer)
+	}
+}
+
+func (s *Service) newFeed(d *group.Definition) *feed {
+	ctx, stop := context.WithCancel(s.proc.Running)
+	f := &feed{
+		s: s, first: d.Shards[0], isGroup: d.Subscription.Type == stream.Group, turn: make(chan struct{}, 1),
+		changed: make(chan struct{}, 1), stop: stop, consumers: map[string]*presence{}, leasing: make([]leasing, len(d.Shards)),
+	}
+	for i, sh := range d.Shards {
+		for _, key := range []string{d.Spec.Name, stream.Of(d.Spec.Name)} {
+			if slices.Index(d.Shards, sh) == i {
+				s.proc.Background.Go(func() { f.watch(ctx, sh, shard.Topic(d.Namespace, key)) })
+			}
+		}
+	}
+	return f
+}
+
+// watch passes on what a replica of the shard applies about a topic, wherever that replica is.
+func (f *feed) watch(ctx context.Context, sh *group.Shard, topic shard.MessageID) {
+	for ok := true; ok; ok = wait.Idle(ctx, nil, retryPause) {
+		w, stop, err := f.s.reader.Subscribe(ctx, sh, topic)
+		if err != nil {
+			continue
+		}
+		for ctx.Err() == nil && !wait.IsClosed(w.Gone) && !(w.Remote() && sh.Here() != nil) {
+			wait.Signal(f.changed)
+			select {
+			case <-w.Changed:
+			case <-w.Again():
+			case <-w.Gone:
+			case <-ctx.Done():
+			}
+		}
+		stop()
+	}
+}
+
+// await calls look until that returns a pause of 0 or an error, the deadline passes, or the node begins to stop. A pause
+// is how long nothing can change unless something is applied.
+func (f *feed) await(ctx context.Context, deadline time.Time, look func() (pause time.Duration, err error)) error {
+	pause, err := look()
+	if pause == 0 || err != nil || !time.Now().Before(deadline) {
+		return err
+	}
+	timeout, retry := time.NewTimer(time.Until(deadline)), time.NewTimer(forever)
+	defer timeout.Stop()
+	defer retry.Stop()
+	turn, changed := f.turn, chan struct{}(nil)
+	defer func() {
+		if turn == nil {
+			<-f.turn
+		}
+	}()
+	for {
+		select {
+		case turn <- struct{}{}:
+			turn, changed = nil, f.changed
+		case <-changed:
+		case <-retry.C:
+		case <-timeout.C:
+			return nil
+		case <-f.s.draining:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		if pause, err = look(); pause == 0 || err != nil {
+			return err
+		}
+		retry.Reset(pause)
+	}
+}
+
+// tend notes consumers in the log, so that every node counts the same ones, and drops what is idle.
+func (s *Service) tend() {
+	ctx := s.proc.Running
+	for due := time.Now().Add(noteEvery); wait.Idle(ctx, s.newcomer, time.Until(due)); _ = wait.Pause(ctx, notePause) {
+		all := !time.Now().Before(due)
+		if all {
+			due = time.Now().Add(noteEvery)
+		}
+		for sh, notes := range s.notes(all) {
+			sh.Propose(replication.Engine, notes, func([]shard.Result, error) {}) // the next round repeats a lost note
+		}
+	}
+}
+
+func (s *Service) notes(all bool) map[*group.Shard][]shard.Command {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	notes := map[*group.Shard][]shard.Command{}
+	for part, f := range s.feeds {
+		note := &shard.NoteConsumers{Part: part}
+		for name, p := range f.consumers {
+			if all && p.reads == 0 && !p.recent {
+				delete(f.consumers, name)
+			} else if all || !p.noted {
+				sum := sha256.Sum256([]byte(name))
+				note.Consumers = append(note.Consumers, binary.BigEndian.Uint64(sum[:]))
+				p.noted, p.recent = true, false
+			}
+		}
+		if len(f.consumers) == 0 {
+			f.stop()
+			delete(s.feeds, part)
+		} else if f.isGroup && len(note.Consumers) > 0 {
+			notes[f.first] = append(notes[f.first], note)
+		}
+	}
+	return notes
+}

@@ -1,0 +1,134 @@
+// Package consume reads through subscriptions and settles what was read. Any node serves any call: it waits on its own
+// replica, or on another node's, and proposes to the leaders. It keeps nothing that a lease depends on.
+package consume
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/auth"
+	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/process"
+	"github.com/sealane/sealane/server/internal/read"
+	"github.com/sealane/sealane/server/internal/request"
+	"github.com/sealane/sealane/server/internal/upgrade"
+	"github.com/sealane/sealane/server/internal/wait"
+	"github.com/sealane/sealane/shard"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+const (
+	// maxReads bounds the reads that one node serves at a time.
+	maxReads = 16 << 10
+	// maxSettling bounds the receipts that one node has in the logs. They use the engine's room there, so that an
+	// overload of publishes ends no lease.
+	maxSettling = 8 << 10
+)
+
+// Service is the part of the SubscriptionService that consumers use.
+type Service struct {
+	proc     *process.Process
+	groups   *group.Set
+	reader   *read.Reader
+	upgrader *upgrade.Upgrader
+	draining <-chan struct{} // closed when the node begins to stop
+	settling *semaphore.Weighted
+	newcomer chan struct{} // holds one: a consumer has not been noted yet
+
+	mu    sync.Mutex
+	feeds map[shard.Part]*feed
+	reads int
+}
+
+// New returns the service. Its background work ends with the process.
+func New(proc *process.Process, groups *group.Set, reader *read.Reader, upgrader *upgrade.Upgrader, draining <-chan struct{}) *Service {
+	s := &Service{
+		proc: proc, groups: groups, reader: reader, upgrader: upgrader, draining: draining,
+		settling: semaphore.NewWeighted(maxSettling), newcomer: make(chan struct{}, 1), feeds: map[shard.Part]*feed{},
+	}
+	proc.Background.Go(s.tend)
+	return s
+}
+
+// find returns a subscription that has one of the types which a call is for.
+func (s *Service) find(ctx context.Context, name string, types ...stream.Type) (*group.Definition, error) {
+	if err := s.upgrader.Require(ctx, rules.Streams, "a subscription"); err != nil {
+		return nil, err
+	}
+	d, err := s.groups.Definition(ctx, catalog.Subscriptions, auth.NamespaceOf(ctx), name)
+	if err == nil && !slices.Contains(types, d.Subscription.Type) {
+		err = apierr.Invalid("name", "is a subscription of type %s, and this call needs type %s", d.Subscription.Type, types[0])
+	}
+	return d, err
+}
+
+// reading is one read under way.
+type reading struct {
+	*feed
+	d        *group.Definition
+	consumer string
+	count    uint32
+	timeout  time.Duration
+}
+
+// Read leases messages of a group, or reads entries of an event_store subscription.
+func (s *Service) Read(ctx context.Context, m *sealanev1.ReadRequest) (*sealanev1.ReadResponse, error) {
+	r, err := s.begin(ctx, m)
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	defer s.leave(r)
+	out := &sealanev1.ReadResponse{}
+	if r.d.Subscription.Type == stream.Group {
+		out.Deliveries, err = r.lease(ctx)
+	} else {
+		out, err = r.follow(ctx, m)
+	}
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	return out, nil
+}
+
+func (s *Service) begin(ctx context.Context, m *sealanev1.ReadRequest) (*reading, error) {
+	if wait.IsClosed(s.draining) {
+		return nil, apierr.ErrDraining
+	}
+	d, err := s.find(ctx, m.GetName(), stream.Group, stream.EventStore)
+	if err != nil {
+		return nil, err
+	}
+	r := &reading{d: d, consumer: m.GetConsumer(), count: cmp.Or(m.GetCount(), d.Options.GetMessagesPerTick())}
+	timeout := cmp.Or(m.TimeoutMs, d.Options.BlockingTimeoutMs, new(uint32))
+	r.timeout = time.Duration(*timeout) * time.Millisecond
+	var c request.Checker
+	c.Key("consumer", r.consumer)
+	request.Between(&c, "count", &r.count, 1, stream.MaxCount)
+	request.Between(&c, "timeout_ms", timeout, 0, request.MaxReadTimeout)
+	if d.Subscription.Type == stream.Group && m.GetOwnerToken() != "" {
+		c.Fail("owner_token", "is only for a subscription of type event_store")
+	}
+	if d.Subscription.Type == stream.Group && len(m.GetAfter()) > 0 {
+		c.Fail("after", "is only for a subscription of type event_store")
+	}
+	if err := c.Err(); err != nil {
+		return nil, err
+	}
+	return r, s.enter(r)
+}
+
+func newToken() (token shard.Token) {
+	rand.Read(token[:]) // never fails: the runtime ends the process instead
+	return token
+}

@@ -1,0 +1,158 @@
+package ingest
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"time"
+
+	"google.golang.org/grpc/status"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/convert"
+	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/request"
+	"github.com/sealane/sealane/server/internal/wait"
+	"github.com/sealane/sealane/shard"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// Publisher is the part of the StreamService that appends entries.
+type Publisher struct{ s *Service }
+
+// Publisher returns the service's counterpart for streams.
+func (s *Service) Publisher() Publisher { return Publisher{s} }
+
+// Publish appends one entry.
+func (p Publisher) Publish(ctx context.Context, m *sealanev1.PublishRequest) (*sealanev1.PublishResponse, error) {
+	results, err := runBatch(ctx, p.s.groups, []*sealanev1.PublishRequest{m}, p.start)
+	if err != nil {
+		return nil, err
+	}
+	return results[0].GetPublished(), status.ErrorProto(results[0].GetError())
+}
+
+// PublishBatch appends several entries, each with its own result.
+func (p Publisher) PublishBatch(ctx context.Context, b *sealanev1.PublishBatchRequest) (*sealanev1.PublishBatchResponse, error) {
+	if err := checkBatch("entries", b.GetEntries()); err != nil {
+		return nil, apierr.SubmitStatus(err, true).Err()
+	}
+	results, err := runBatch(ctx, p.s.groups, b.GetEntries(), p.start)
+	return &sealanev1.PublishBatchResponse{Results: results}, err
+}
+
+// PublishStream publishes continuously.
+func (p Publisher) PublishStream(call sealanev1.StreamService_PublishStreamServer) error {
+	type result = sealanev1.PublishStreamResult
+	pipe := &pipeline[*sealanev1.PublishStreamItem, *result]{
+		s: p.s,
+		read: func() ([]*sealanev1.PublishStreamItem, error) {
+			m, err := call.Recv()
+			return m.GetItems(), err
+		},
+		write: func(results []*result) error { return call.Send(&sealanev1.PublishStreamResponse{Results: results}) },
+		start: func(ctx context.Context, lookup *group.Lookup, e *envelope, item *sealanev1.PublishStreamItem, done func(*result)) {
+			out := &result{Sequence: item.GetSequence()}
+			p.start(ctx, lookup, e, item.GetEntry(), func(r *sealanev1.PublishResult) {
+				if out.Result = (&sealanev1.PublishStreamResult_Published{Published: r.GetPublished()}); r.GetError() != nil {
+					out.Result = &sealanev1.PublishStreamResult_Error{Error: r.GetError()}
+				}
+				done(out)
+			})
+		},
+	}
+	return pipe.run(call.Context())
+}
+
+func (p Publisher) start(ctx context.Context, lookup *group.Lookup, e *envelope, m *sealanev1.PublishRequest, done func(*sealanev1.PublishResult)) {
+	fail := func(err error, certain bool) {
+		done(&sealanev1.PublishResult{Result: &sealanev1.PublishResult_Error{Error: apierr.SubmitStatus(err, certain).Proto()}})
+	}
+	cmd, d, err := p.prepare(ctx, lookup, e, m)
+	if err != nil {
+		fail(err, true)
+		return
+	}
+	p.propose(d, cmd, func(out *sealanev1.PublishResponse, err error) {
+		if err != nil {
+			fail(err, false)
+			return
+		}
+		done(&sealanev1.PublishResult{Result: &sealanev1.PublishResult_Published{Published: out}})
+	})
+}
+
+// prepare checks a request. Its errors are certain: nothing was proposed.
+func (p Publisher) prepare(ctx context.Context, lookup *group.Lookup, e *envelope, m *sealanev1.PublishRequest) (*shard.Publish, *group.Definition, error) {
+	if wait.IsClosed(p.s.draining) {
+		return nil, nil, apierr.ErrDraining
+	}
+	var c request.Checker
+	cmd := c.Publish(m, p.s.cfg.MaxPayloadBytes)
+	if err := c.Err(); err != nil {
+		return nil, nil, err
+	}
+	d, err := p.find(ctx, lookup, e.namespace, m.GetStream())
+	if err != nil {
+		return nil, nil, err
+	}
+	entry := &cmd.Entry
+	entry.TraceParent, entry.TraceState = p.s.traceOf(entry.TraceParent, entry.TraceState, e)
+	return cmd, d, checkSubmitBy(cmd.SubmitBy, entry.IdempotencyKey, d.Spec.IdempotencyWindow, time.Now())
+}
+
+func (p Publisher) find(ctx context.Context, lookup *group.Lookup, namespace, name string) (*group.Definition, error) {
+	if err := p.s.upgrader.Require(ctx, rules.Streams, "a stream"); err != nil {
+		return nil, err
+	}
+	return lookup.Definition(ctx, catalog.Streams, namespace, name)
+}
+
+func (p Publisher) propose(d *group.Definition, cmd *shard.Publish, done func(*sealanev1.PublishResponse, error)) {
+	var random [4]byte
+	p.s.random.read(random[:])
+	partition := catalog.SlotOf(cmd.Entry.OrderingKey, cmd.Entry.IdempotencyKey, random[:], uint32(len(d.Shards)))
+	cmd.Part, cmd.Entry.PayloadHash = d.Part(partition), sha256.Sum256(cmd.Entry.Payload)
+	sh := d.Shards[partition]
+	sh.Propose(replication.Client, []shard.Command{cmd}, func(results []shard.Result, err error) {
+		if err == nil {
+			err = results[0].Err()
+		}
+		if err != nil {
+			done(nil, err)
+			return
+		}
+		r := &results[0]
+		done(&sealanev1.PublishResponse{
+			EntryId:  stream.EntryID{Partition: partition, Offset: r.Stream.Number}.String(),
+			Position: convert.PositionText(sh.Number, r.Index), Deduplicated: r.Deduplicated,
+		}, nil)
+	})
+}
+
+// Append publishes for a destination or an export whose target is a stream. Unless the error is
+// replication.ErrMaybeAccepted, nothing was appended.
+func (p Publisher) Append(ctx context.Context, namespace, name string, cmd *shard.Publish) (entryID string, err error) {
+	lookup := p.s.groups.NewLookup()
+	d, err := p.find(ctx, &lookup, namespace, name)
+	if err != nil {
+		return "", err
+	}
+	var out *sealanev1.PublishResponse
+	done := make(chan error, 1)
+	p.propose(d, cmd, func(r *sealanev1.PublishResponse, err error) { out = r; done <- err })
+	select {
+	case err = <-done:
+		if err == nil || apierr.NotAccepted(err) {
+			return out.GetEntryId(), err
+		}
+	case <-ctx.Done():
+		err = ctx.Err()
+	}
+	return "", fmt.Errorf("%w: %w", replication.ErrMaybeAccepted, err)
+}

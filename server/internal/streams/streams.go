@@ -1,0 +1,63 @@
+package streams
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/auth"
+	"github.com/sealane/sealane/server/internal/request"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// Streams is the StreamService, apart from publishing.
+type Streams struct {
+	sealanev1.UnimplementedStreamServiceServer
+	*service
+}
+
+// ApplyStream creates or changes a stream, and returns once its partitions take entries.
+func (s *Streams) ApplyStream(ctx context.Context, m *sealanev1.ApplyStreamRequest) (*sealanev1.ApplyStreamResponse, error) {
+	given, namespace := cmp.Or(m.GetStream(), &sealanev1.Stream{}), auth.NamespaceOf(ctx)
+	t, err := s.targetOf(ctx, catalog.Streams, m.GetName(), given.GetName())
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	spec, err := streamSpec(given, t.last, namespace, t.named.NextKey("", t.name), s.groups.Cluster.Shards)
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	v, changed, err := s.installer.Apply(ctx, namespace, spec)
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	return &sealanev1.ApplyStreamResponse{Name: t.name, Version: uint32(v.Version), Unchanged: !changed, Warnings: s.lossWarning(ctx, t.name)}, nil
+}
+
+// GetStream returns a stream with its status.
+func (s *Streams) GetStream(ctx context.Context, m *sealanev1.GetStreamRequest) (*sealanev1.GetStreamResponse, error) {
+	d, err := s.find(ctx, catalog.Streams, m.GetName())
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	return &sealanev1.GetStreamResponse{Stream: Describe(ctx, s.reader, (*Survey).Stream, d)[0]}, nil
+}
+
+// ListStreams lists streams by name.
+func (s *Streams) ListStreams(ctx context.Context, m *sealanev1.ListStreamsRequest) (*sealanev1.ListStreamsResponse, error) {
+	page, next, err := s.page(ctx, catalog.Streams, request.ListStreams, m, "")
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	return &sealanev1.ListStreamsResponse{Streams: Describe(ctx, s.reader, (*Survey).Stream, page...), NextPageToken: next}, nil
+}
+
+// DeleteStream deletes a stream by a control operation.
+func (s *Streams) DeleteStream(ctx context.Context, m *sealanev1.DeleteStreamRequest) (*sealanev1.DeleteStreamResponse, error) {
+	op, err := s.delete(ctx, m, &sealanev1.CreateOperationRequest{Parameters: &sealanev1.CreateOperationRequest_DeleteStream{
+		DeleteStream: &sealanev1.DeleteStream{Stream: m.GetName(), Force: m.GetForce()},
+	}})
+	return &sealanev1.DeleteStreamResponse{Operation: op}, err
+}

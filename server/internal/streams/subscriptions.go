@@ -1,0 +1,120 @@
+package streams
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/auth"
+	"github.com/sealane/sealane/server/internal/request"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// Subscriptions is the SubscriptionService, apart from reading and settling.
+type Subscriptions struct {
+	sealanev1.UnimplementedSubscriptionServiceServer
+	*service
+}
+
+// ApplySubscription creates or changes a subscription, and returns once every partition has it.
+func (s *Subscriptions) ApplySubscription(ctx context.Context, m *sealanev1.ApplySubscriptionRequest) (*sealanev1.ApplySubscriptionResponse, error) {
+	given := cmp.Or(m.GetSubscription(), &sealanev1.Subscription{})
+	t, err := s.targetOf(ctx, catalog.Subscriptions, m.GetName(), given.GetName())
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	spec, warnings, err := s.spec(ctx, t, given)
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	v, changed, err := s.installer.Apply(ctx, auth.NamespaceOf(ctx), spec)
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	return &sealanev1.ApplySubscriptionResponse{
+		Name: t.name, Version: uint32(v.Version), Unchanged: !changed, Warnings: append(warnings, s.lossWarning(ctx, given.GetStream())...),
+	}, nil
+}
+
+func (s *Subscriptions) spec(ctx context.Context, t target, given *sealanev1.Subscription) (d catalog.Destination, warnings []string, err error) {
+	var c request.Checker
+	if t.name == stream.DeadLetterView {
+		c.Fail("name", "is reserved: <stream>:%s names the dead letters of a stream", t.name)
+	}
+	o := resolve(&c, given, s.cfg)
+	o.Name = t.name
+	if c.Destination("stream", o.Stream); t.last != nil && c.Err() == nil {
+		warnings = keepFixed(&c, t.last.Options, o)
+	}
+	if err := c.Err(); err != nil {
+		return d, nil, err
+	}
+	of, err := s.groups.Definition(ctx, catalog.Streams, auth.NamespaceOf(ctx), o.Stream)
+	if err != nil {
+		return d, nil, err
+	}
+	if d, err = subscriptionSpec(&c, o, of.Spec.Lane.Spread); err == nil && o.Destination != "" {
+		_, err = s.groups.Destination(ctx, auth.NamespaceOf(ctx), o.Destination)
+		err = apierr.FieldError("destination", err)
+	}
+	if o.EnableDlq != nil && !*o.EnableDlq {
+		warnings = append(warnings, "enable_dlq is false: a message that fails for good is discarded with its payload")
+	}
+	d.Name = t.named.NextKey(of.Spec.Name, t.name)
+	return d, warnings, err
+}
+
+// keepFixed compares the next options of a subscription with what was fixed at its creation.
+func keepFixed(c *request.Checker, was, next *sealanev1.Subscription) (warnings []string) {
+	fixed(c, "stream", was.Stream, next.Stream)
+	if fixed(c, "type", was.Type, next.Type); was.Type == next.Type {
+		fixed(c, "destination", was.Destination, next.Destination)
+	}
+	if next.Sources["start"] == sourceExplicit && c.Start("start", next.Start).String() != was.Start {
+		warnings = append(warnings, "start has no effect on a subscription that exists; seek moves it")
+	}
+	next.Start, next.Sources["start"] = was.Start, was.Sources["start"]
+	return warnings
+}
+
+// GetSubscription returns a subscription with its status.
+func (s *Subscriptions) GetSubscription(ctx context.Context, m *sealanev1.GetSubscriptionRequest) (*sealanev1.GetSubscriptionResponse, error) {
+	d, err := s.find(ctx, catalog.Subscriptions, m.GetName())
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	return &sealanev1.GetSubscriptionResponse{Subscription: Describe(ctx, s.reader, (*Survey).Subscription, d)[0]}, nil
+}
+
+// ListSubscriptions lists subscriptions by name.
+func (s *Subscriptions) ListSubscriptions(ctx context.Context, m *sealanev1.ListSubscriptionsRequest) (*sealanev1.ListSubscriptionsResponse, error) {
+	prefix := ""
+	if m.GetStream() != "" {
+		of, err := s.find(ctx, catalog.Streams, m.GetStream())
+		if err != nil {
+			return nil, apierr.Response(err)
+		}
+		prefix = of.Spec.Name
+	}
+	page, next, err := s.page(ctx, catalog.Subscriptions, request.ListSubscriptions, m, prefix)
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	return &sealanev1.ListSubscriptionsResponse{Subscriptions: Describe(ctx, s.reader, (*Survey).Subscription, page...), NextPageToken: next}, nil
+}
+
+// DeleteSubscription deletes a subscription by a control operation.
+func (s *Subscriptions) DeleteSubscription(ctx context.Context, m *sealanev1.DeleteSubscriptionRequest) (*sealanev1.DeleteSubscriptionResponse, error) {
+	op, err := s.delete(ctx, m, &sealanev1.CreateOperationRequest{Parameters: &sealanev1.CreateOperationRequest_DeleteSubscription{
+		DeleteSubscription: &sealanev1.DeleteSubscription{Subscription: m.GetName(), Force: m.GetForce()},
+	}})
+	return &sealanev1.DeleteSubscriptionResponse{Operation: op}, err
+}
+
+// ListProfiles lists the built-in profiles.
+func (*Subscriptions) ListProfiles(context.Context, *sealanev1.ListProfilesRequest) (*sealanev1.ListProfilesResponse, error) {
+	return &sealanev1.ListProfilesResponse{Profiles: profiles}, nil
+}
