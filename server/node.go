@@ -127,10 +127,14 @@ func (n *Node) open(ctx context.Context) error {
 	})
 	n.proc.Background.Go(func() { n.member.Follow(n.proc.Running) })
 	n.proc.Background.Go(func() { n.relay.Run(n.proc.Running) })
-	if n.frontend, err = frontend.Serve(n.proc, n.security, n.metrics, n.bound, n.services()); err != nil {
+	services := n.services()
+	if n.frontend, err = frontend.Serve(n.proc, n.security, n.metrics, n.bound, services); err != nil {
 		return err
 	}
 	if err := n.member.AwaitLeaders(ctx); err != nil {
+		return err
+	}
+	if err := n.startOutbox(services); err != nil {
 		return err
 	}
 	if _, err = n.upgrader.Settle(ctx); errors.Is(err, ErrNoReplica) {

@@ -58,7 +58,7 @@ func (a *app) root() *cobra.Command {
 	root.AddCommand(
 		a.serveCommand(), a.devCommand(), a.demoCommand(), a.sinkCommand(), a.destinationCommand(), a.messageCommand(), a.deadLetterCommand(),
 		a.uncertainCommand(), a.laneCommand(), a.operationCommand(), a.clusterCommand(), a.backupCommand(), a.certsCommand(),
-		a.apiKeyCommand(), a.secretCommand(), a.verifyCommand(), a.versionCommand(), exitCodesTopic(),
+		a.outboxCommand(), a.apiKeyCommand(), a.secretCommand(), a.verifyCommand(), a.versionCommand(), exitCodesTopic(),
 	)
 	return root
 }

@@ -101,6 +101,10 @@ func nodeFlags(f *pflag.FlagSet, cfg *server.Config) {
 		"type of a subscription that names no type or profile: stream or event_store")
 	f.StringVar(&cfg.DefaultSubscriptionProfile, "default-subscription-profile", "",
 		"profile of a subscription that names none: production, fast, batch, debug or projection")
+	f.StringVar(&cfg.OutboxDatabase, "outbox-database", "",
+		"relay the outbox of this PostgreSQL database: postgres://user@host/database")
+	f.StringVar(&cfg.OutboxNamespace, "outbox-namespace", "", "namespace that outbox rows are published into; none: default")
+	f.DurationVar(&cfg.OutboxRetention, "outbox-retention", 0, "how long published outbox rows are kept, at least 1s; 0s: 168h")
 	f.DurationVar(&cfg.DrainTimeout, "drain-timeout", cfg.DrainTimeout, "longest wait for requests in flight at the end, 0s to 10m")
 	f.StringVar(&cfg.TraceEndpoint, "trace-endpoint", "", "collector of OpenTelemetry spans, OTLP over gRPC: https://host:port, or http://host:port without TLS; none: no spans")
 	f.Float64Var(&cfg.TraceRatio, "trace-ratio", 0, "share of the messages without a trace context that get a trace, 0 to 1")

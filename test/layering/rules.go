@@ -33,11 +33,13 @@ var house = []room{
 	{path: "sink"},
 	{path: "internal/newfields", may: []string{"api/gen/sealane/v1"}},
 	{path: "client", may: []string{"internal/newfields", "internal/rules", "api/gen/sealane/v1"}},
+	{path: "outbox"},
+	{path: "internal/outboxrelay", may: []string{"outbox", "catalog", "client", "api/gen/sealane/v1"}},
 	{path: "api/openapi"},
 	{path: "api/gen/...", may: []string{"api/gen/..."}},
 	{path: "api/...", may: []string{"api/..."}},
-	{path: "cmd/sealane/...", may: []string{"server/...", "client", "sink", "api/...", "cmd/sealane/..."}},
-	{path: "examples/...", may: []string{"client", "api/gen/sealane/v1"}},
+	{path: "cmd/sealane/...", may: []string{"outbox", "internal/outboxrelay", "server/...", "client", "sink", "api/...", "cmd/sealane/..."}},
+	{path: "examples/...", may: []string{"outbox", "client", "api/gen/sealane/v1"}},
 	{path: "test/...", may: []string{"..."}},
 }
 
@@ -47,7 +49,7 @@ var otherModules = []string{"test/bench"}
 // testsMay is what test files may import beyond their room's rule.
 var testsMay = []string{
 	"shard/shardtest", "storage/storagetest", "delivery/deliverytest", "replication/peer/peertest", "replication",
-	"server/internal/metrics/metricstest", "shard/host", "shard/logcodec", "delivery/http", "server",
+	"server/internal/metrics/metricstest", "shard/host", "shard/logcodec", "delivery/http", "server", "internal/outboxrelay",
 	"sink", "storage", "shard", "policy", "lane", "client", "api/..."}
 
 // impure are the standard packages that no pure room imports.

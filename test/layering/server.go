@@ -20,7 +20,7 @@ var serverRules = []room{
 	library("server/internal/wait"),
 	library("server/internal/apierr", "delivery", "replication", "server/access", "server/certificate",
 		"server/secret", "shard/host", "shard/logcodec", "storage"),
-	library("server/internal/config", "./apierr", "replication/peer", "shard/host"),
+	library("server/internal/config", "internal/outboxrelay", "./apierr", "replication/peer", "shard/host"),
 	library("server/internal/process", "./config", "server/fault", "shard/host"),
 
 	// Components, lowest first.
@@ -67,7 +67,7 @@ var serverRules = []room{
 	component("metrics/metricstest"),
 
 	// The root assembles them.
-	library("server", "server/...", "replication", "storage"),
+	library("server", "internal/outboxrelay", "server/...", "replication", "storage"),
 }
 
 // library is a package that may import the pure core, the generated API and the given paths.

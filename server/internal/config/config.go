@@ -78,6 +78,13 @@ type Config struct {
 	// default-subscription-type, default-subscription-profile.
 	DefaultSubscriptionType    string `koanf:"default-subscription-type"`
 	DefaultSubscriptionProfile string `koanf:"default-subscription-profile"`
+	// OutboxDatabase is the connection string of a PostgreSQL database whose outbox this node relays. Empty: none.
+	// Key outbox-database.
+	OutboxDatabase string `koanf:"outbox-database"`
+	// OutboxNamespace holds the streams and destinations that outbox rows name. Empty: default. Key outbox-namespace.
+	OutboxNamespace string `koanf:"outbox-namespace"`
+	// OutboxRetention is how long published rows are kept, at least a second. 0: seven days. Key outbox-retention.
+	OutboxRetention time.Duration `koanf:"outbox-retention"`
 	// MaxPayloadBytes bounds a payload, 1 to 16 MiB. Key max-payload-bytes.
 	MaxPayloadBytes int `koanf:"max-payload-bytes"`
 	// MinFreeBytes is the free space of the data directory's disk below which new messages are refused: 0 to look at

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/outboxrelay"
 	"github.com/sealane/sealane/server/internal/apierr"
 )
 
@@ -35,6 +37,14 @@ func (c Config) Validate() error {
 	v.check(c.CacheBytes >= 1<<20, "cache-bytes", "must be at least 1048576")
 	c.validateTracing(&v)
 	c.validateSubscriptionDefaults(&v)
+	if c.OutboxDatabase != "" {
+		_, err := outboxrelay.Parse(c.OutboxDatabase)
+		v.check(err == nil, "outbox-database", fmt.Sprint(err))
+	}
+	v.check(c.OutboxNamespace == "" || catalog.ValidName(c.OutboxNamespace),
+		"outbox-namespace", "must match [a-z0-9][a-z0-9._-]{0,62}")
+	v.check(c.OutboxRetention == 0 || c.OutboxRetention >= time.Second,
+		"outbox-retention", "must be at least 1s, or 0s for the default")
 	// The URL is not quoted, since it may hold a password.
 	v.check(c.EgressProxy == "" || validProxy(c.EgressProxy), "egress-proxy",
 		"must be http:// or https://, then [user:password@]host[:port]; percent-encode special characters in the password")

@@ -1,0 +1,141 @@
+package outboxrelay
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+)
+
+// The wait after a temporary failure doubles from minBackoff to maxBackoff.
+const (
+	minBackoff = 250 * time.Millisecond
+	maxBackoff = 15 * time.Second
+)
+
+// result is what became of a claimed row. The values appear in SQL and as metric labels.
+type result string
+
+const (
+	unsent    result = "unsent"
+	published result = "published"
+	failed    result = "failed"
+	parked    result = "parked"
+)
+
+// row is a claimed row.
+type row struct {
+	ID, Stream, Destination  string
+	Payload                  []byte
+	ContentType, OrderingKey string
+	Attributes, Headers      map[string]string
+	Traceparent, Tracestate  string
+	EventType, OriginStream  string
+	DeliverAt, ExpireAt      *time.Time
+	Tries                    int
+	PossibleDuplicate        bool
+	SinceFirstTry            time.Duration
+
+	firstTry time.Time  // on this process's clock
+	submitBy *time.Time // of the next request
+	result   result
+	detail   string // the entry or message ID if published, else the error
+}
+
+// claim records the try of a batch's rows and keeps other relays off them for a time. It returns every row that it got,
+// and the runs that may be sent: another relay may have taken some since the scan, and a run ends at the first gap.
+func (d *Database) claim(ctx context.Context, b batch, timeout time.Duration) (rows []row, runs [][]*row, err error) {
+	now := time.Now()
+	// The content is read separately: PostgreSQL would hold the row locks while it waits to send a large result to a
+	// relay that has frozen.
+	claimed, err := query[struct {
+		ID    string
+		Tries int
+	}](ctx, d, `
+UPDATE sealane_outbox
+SET tries = tries + 1, first_tried_at = coalesce(first_tried_at, now()), next_try_at = now() + $2::interval
+WHERE id = ANY (ARRAY(
+  SELECT id FROM sealane_outbox
+  WHERE id = ANY ($1) AND published_at IS NULL AND parked_at IS NULL AND next_try_at <= now()
+  FOR NO KEY UPDATE SKIP LOCKED))
+RETURNING id, tries`, slices.Concat(b.runs...), timeout)
+	if len(claimed) == 0 {
+		return nil, nil, err
+	}
+	ids, tries := make([]string, len(claimed)), make([]int, len(claimed))
+	for i, c := range claimed {
+		ids[i], tries[i] = c.ID, c.Tries
+	}
+	rows, err = query[row](ctx, d, `
+SELECT id, coalesce(stream, ''), coalesce(destination, ''), payload, content_type, ordering_key, attributes, headers,
+  traceparent, tracestate, event_type, origin_stream, deliver_at, expire_at, tries, possible_duplicate,
+  now() - first_tried_at
+FROM unnest($1::uuid[], $2::int[]) r(id, tries) JOIN sealane_outbox USING (id, tries)`, ids, tries)
+	byID := make(map[string]*row, len(rows))
+	for i := range rows {
+		r := &rows[i]
+		r.firstTry, r.result = now.Add(-r.SinceFirstTry), unsent
+		byID[r.ID] = r
+	}
+	for _, ids := range b.runs {
+		var run []*row
+		for ; len(ids) > 0 && byID[ids[0]] != nil; ids = ids[1:] {
+			run = append(run, byID[ids[0]])
+		}
+		if len(run) > 0 {
+			runs = append(runs, run)
+		}
+	}
+	return rows, runs, err
+}
+
+// flag records that rows are about to be sent without the protection of their idempotency keys. It returns those that
+// are still unpublished and claimed by this relay.
+func (d *Database) flag(ctx context.Context, rows []*row) (flagged []*row, err error) {
+	ids, tries := make([]string, len(rows)), make([]int, len(rows))
+	for i, r := range rows {
+		ids[i], tries[i] = r.ID, r.Tries
+	}
+	changed, err := query[struct{ Index int }](ctx, d, `
+UPDATE sealane_outbox o SET possible_duplicate = true
+FROM unnest($1::uuid[], $2::int[]) WITH ORDINALITY r(id, tries, n)
+WHERE o.id = r.id AND o.tries = r.tries AND published_at IS NULL RETURNING n - 1`, ids, tries)
+	for _, c := range changed {
+		rows[c.Index].PossibleDuplicate = true
+		flagged = append(flagged, rows[c.Index])
+	}
+	return flagged, err
+}
+
+// settle stores the results of claimed rows, and takes back the try of an unsent one. Once another relay has claimed a
+// row, which changes tries, only an acknowledgement still counts.
+func (d *Database) settle(ctx context.Context, rows []row) error {
+	n := len(rows)
+	ids, results, details := make([]string, n), make([]string, n), make([]string, n)
+	tries, backoffs := make([]int, n), make([]time.Duration, n)
+	for i, r := range rows {
+		ids[i], results[i], details[i] = r.ID, string(r.result), strings.Map(storable, r.detail)
+		tries[i], backoffs[i] = r.Tries, min(minBackoff<<min(max(r.Tries-1, 0), 16), maxBackoff)
+	}
+	_, err := d.exec(ctx, `
+UPDATE sealane_outbox o SET
+  published_at   = CASE result WHEN 'published' THEN now() END,
+  published_id   = CASE result WHEN 'published' THEN detail END,
+  parked_at      = CASE result WHEN 'parked' THEN now() END,
+  last_error     = CASE result WHEN 'published' THEN NULL WHEN 'unsent' THEN last_error ELSE detail END,
+  next_try_at    = CASE WHEN result = 'unsent' AND o.tries = 1 THEN '-infinity'
+                        WHEN result = 'failed' THEN now() + backoff ELSE now() END,
+  tries          = CASE result WHEN 'unsent' THEN o.tries - 1 ELSE o.tries END,
+  first_tried_at = CASE WHEN result = 'unsent' AND o.tries = 1 THEN NULL ELSE first_tried_at END
+FROM unnest($1::uuid[], $2::text[], $3::text[], $4::int[], $5::interval[]) r(id, result, detail, tries, backoff)
+WHERE o.id = r.id AND (o.tries = r.tries OR result = 'published') AND published_at IS NULL`, ids, results, details, tries, backoffs)
+	return err
+}
+
+// storable keeps to characters that every database encoding has, so that no error text can fail a whole batch.
+func storable(r rune) rune {
+	if r < ' ' || r > '~' {
+		return '?'
+	}
+	return r
+}

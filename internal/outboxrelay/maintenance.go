@@ -1,0 +1,101 @@
+package outboxrelay
+
+import (
+	"context"
+	"time"
+)
+
+// chunkRows bounds the rows that one statement of a retry or a clean-up changes.
+const chunkRows = 5000
+
+// Lag is how far the relays are behind.
+type Lag struct {
+	// Pending counts unpublished rows that are not parked, including those behind a parked row.
+	Pending int64 `json:"pending"`
+	// Seconds is the age of the oldest pending row.
+	Seconds float64 `json:"lag_seconds"`
+	Parked  int64   `json:"parked"`
+	// PossibleDuplicates counts the flagged rows that are still in the table.
+	PossibleDuplicates int64 `json:"possible_duplicates"`
+}
+
+// Failure is an unpublished row whose last try failed.
+type Failure struct {
+	ID          string `json:"id"`
+	Target      string `json:"target"`
+	OrderingKey string `json:"ordering_key"`
+	Parked      bool   `json:"parked"`
+	Tries       int    `json:"tries"`
+	Error       string `json:"error"`
+}
+
+// Status is the state of an outbox.
+type Status struct {
+	Lag
+	Failures []Failure `json:"failures"`
+}
+
+const pendingRows = `
+SELECT * FROM sealane_outbox WHERE ` + keyed + ` AND parked_at IS NULL
+UNION ALL SELECT * FROM sealane_outbox WHERE ` + unkeyed
+
+func (d *Database) lag(ctx context.Context) (*Lag, error) {
+	rows, err := query[Lag](ctx, d, `
+SELECT count(*), greatest(extract(epoch FROM now() - min(created_at)), 0)::float8,
+  (SELECT count(*) FROM sealane_outbox WHERE parked_at IS NOT NULL),
+  (SELECT count(*) FROM sealane_outbox WHERE possible_duplicate)
+FROM (`+pendingRows+`) pending`)
+	if err != nil {
+		return nil, err
+	}
+	return &rows[0], nil
+}
+
+// Status reads the lag and up to limit failures: parked rows first, and the oldest first.
+func (d *Database) Status(ctx context.Context, limit int) (Status, error) {
+	lag, err := d.lag(ctx)
+	if err != nil {
+		return Status{}, err
+	}
+	failures, err := query[Failure](ctx, d, `
+SELECT id, target, ordering_key, parked_at IS NOT NULL, tries, last_error
+FROM (`+pendingRows+` UNION ALL SELECT * FROM sealane_outbox WHERE parked_at IS NOT NULL) unpublished
+WHERE last_error IS NOT NULL ORDER BY parked_at IS NULL, seq LIMIT $1`, limit)
+	return Status{*lag, failures}, err
+}
+
+// Retry releases the parked rows with the given IDs, or all if there are none, and returns their number. A row keeps
+// the time of its first try. progress gets the number so far while there are more.
+func (d *Database) Retry(ctx context.Context, ids []string, progress func(int)) (total int, err error) {
+	// The cursor passes over rows that a relay parks again in the meantime.
+	for after := int64(0); ; progress(total) {
+		released, err := query[struct{ Seq int64 }](ctx, d, `
+UPDATE sealane_outbox SET parked_at = NULL WHERE id = ANY (ARRAY(
+  SELECT id FROM sealane_outbox
+  WHERE parked_at IS NOT NULL AND seq > $1 AND ($2 OR id = ANY ($3)) ORDER BY seq LIMIT $4))
+RETURNING seq`, after, len(ids) == 0, ids, chunkRows)
+		if err != nil {
+			return total, err
+		}
+		total += len(released)
+		if _, err := d.exec(ctx, "NOTIFY sealane_outbox"); err != nil || len(released) < chunkRows {
+			return total, err
+		}
+		for _, r := range released {
+			after = max(after, r.Seq)
+		}
+	}
+}
+
+// cleanUp deletes the rows that were published longer ago than the retention.
+func (d *Database) cleanUp(ctx context.Context, retention time.Duration) error {
+	for {
+		n, err := d.exec(ctx, `
+DELETE FROM sealane_outbox WHERE id = ANY (ARRAY(
+  SELECT id FROM sealane_outbox WHERE published_at < now() - $1::interval
+  ORDER BY published_at LIMIT $2 FOR UPDATE SKIP LOCKED))`, retention, chunkRows)
+		if err != nil || n < chunkRows {
+			return err
+		}
+	}
+}

@@ -1,0 +1,62 @@
+package outboxrelay
+
+import (
+	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+var (
+	upDesc      = prometheus.NewDesc("sealane_outbox_up", "1 if this relay can read the outbox table.", nil, nil)
+	pendingDesc = prometheus.NewDesc("sealane_outbox_pending", "Unpublished outbox rows that are not parked.", nil, nil)
+	parkedDesc  = prometheus.NewDesc("sealane_outbox_parked", "Outbox rows that were refused permanently.", nil, nil)
+	lagDesc     = prometheus.NewDesc("sealane_outbox_lag_seconds", "Age of the oldest pending outbox row.", nil, nil)
+)
+
+// Metrics is a relay's Prometheus collector. The counters are this relay's own; the lag is that of the whole table.
+type Metrics struct {
+	rows    *prometheus.CounterVec
+	flagged prometheus.Counter
+	lag     atomic.Pointer[Lag] // nil while the table cannot be read
+}
+
+// NewMetrics returns a collector with every counter at zero.
+func NewMetrics() *Metrics {
+	m := &Metrics{
+		rows: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "sealane_outbox_rows_total", Help: "Tries of outbox rows: published, failed (to be retried) or parked.",
+		}, []string{"result"}),
+		flagged: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "sealane_outbox_possible_duplicates_total", Help: "Outbox rows retried past the idempotency window.",
+		}),
+	}
+	for _, r := range []result{published, failed, parked} {
+		m.rows.WithLabelValues(string(r))
+	}
+	return m
+}
+
+// Describe implements prometheus.Collector.
+func (m *Metrics) Describe(ch chan<- *prometheus.Desc) {
+	m.rows.Describe(ch)
+	m.flagged.Describe(ch)
+	for _, d := range []*prometheus.Desc{upDesc, pendingDesc, parkedDesc, lagDesc} {
+		ch <- d
+	}
+}
+
+// Collect implements prometheus.Collector. Lag that cannot be read is absent, never zero.
+func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
+	m.rows.Collect(ch)
+	m.flagged.Collect(ch)
+	gauge := func(d *prometheus.Desc, v float64) { ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v) }
+	lag := m.lag.Load()
+	if lag == nil {
+		gauge(upDesc, 0)
+		return
+	}
+	gauge(upDesc, 1)
+	gauge(pendingDesc, float64(lag.Pending))
+	gauge(parkedDesc, float64(lag.Parked))
+	gauge(lagDesc, lag.Seconds)
+}

@@ -1,0 +1,167 @@
+package outboxrelay
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+)
+
+// Defaults of Options.
+const (
+	DefaultPollInterval = time.Second
+	DefaultClaimTimeout = 10 * time.Second
+	DefaultRetention    = 7 * 24 * time.Hour
+)
+
+const (
+	// maxBytesInFlight bounds the size of all claimed rows.
+	maxBytesInFlight = 128 << 20
+	// maxWorkers bounds the queues that are served at once; more wait for a worker to end.
+	maxWorkers = 1 << 15
+	// logInterval is the least time between two equal warnings, and between two reports of a backlog.
+	logInterval = 10 * time.Second
+)
+
+// Options tune a relay. A zero field takes its default.
+type Options struct {
+	// PollInterval is the time between two looks at the table while no notification arrives.
+	PollInterval time.Duration
+	// ClaimTimeout is how long the rows of a relay that died wait for another.
+	ClaimTimeout time.Duration
+	// Retention is how long a published row stays in the table.
+	Retention time.Duration
+}
+
+// Relay publishes the rows of one outbox table.
+type Relay struct {
+	db      *Database
+	cluster Cluster
+	options Options
+	log     *slog.Logger
+	metrics *Metrics
+	memory  *semaphore.Weighted
+	running sync.WaitGroup
+
+	mu      sync.Mutex
+	workers map[queue]*worker
+	warned  map[string]time.Time // by message
+}
+
+// New returns a relay that is not running yet.
+func New(db *Database, cluster Cluster, log *slog.Logger, o Options) *Relay {
+	o.PollInterval = cmp.Or(o.PollInterval, DefaultPollInterval)
+	o.ClaimTimeout = cmp.Or(o.ClaimTimeout, DefaultClaimTimeout)
+	o.Retention = cmp.Or(o.Retention, DefaultRetention)
+	return &Relay{
+		db: db, cluster: cluster, options: o, log: log, metrics: NewMetrics(),
+		memory: semaphore.NewWeighted(maxBytesInFlight), workers: map[queue]*worker{}, warned: map[string]time.Time{},
+	}
+}
+
+// Metrics returns the relay's Prometheus collector.
+func (r *Relay) Metrics() *Metrics { return r.metrics }
+
+// Run relays until the context ends. It logs and outlasts every failure of the database or the cluster.
+func (r *Relay) Run(ctx context.Context) {
+	defer r.running.Wait()
+	committed := newSignal()
+	r.running.Go(func() {
+		for ; ctx.Err() == nil; pause(ctx, time.Second, nil) {
+			r.databaseFailed(ctx, r.db.listen(ctx, committed.send))
+		}
+	})
+	r.running.Go(func() { r.measureLag(ctx) })
+	r.running.Go(func() {
+		for ; ctx.Err() == nil; pause(ctx, min(r.options.Retention, time.Minute), nil) {
+			r.databaseFailed(ctx, r.db.cleanUp(ctx, r.options.Retention))
+		}
+	})
+	for ; ctx.Err() == nil; pause(ctx, r.options.PollInterval, committed) {
+		targets, err := r.db.targets(ctx)
+		r.databaseFailed(ctx, err)
+		for _, t := range targets {
+			r.wakeWorkers(ctx, t.Name)
+		}
+	}
+}
+
+// wakeWorkers may reach a worker that is just ending; the next poll then starts another.
+func (r *Relay) wakeWorkers(ctx context.Context, target string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, q := range []queue{{target, false}, {target, true}} {
+		if w := r.workers[q]; w != nil {
+			w.wake.send()
+		} else if len(r.workers) < maxWorkers {
+			w = &worker{Relay: r, queue: q, wake: newSignal(), slots: make(chan struct{}, workerBatches)}
+			r.workers[q] = w
+			r.running.Go(func() {
+				w.run(ctx)
+				r.mu.Lock()
+				defer r.mu.Unlock()
+				delete(r.workers, q)
+			})
+		}
+	}
+}
+
+// measureLag works in the background, so that a scrape never waits for the database.
+func (r *Relay) measureLag(ctx context.Context) {
+	var reported time.Time
+	for ctx.Err() == nil {
+		start := time.Now()
+		lag, err := r.db.lag(ctx)
+		r.metrics.lag.Store(lag)
+		if !r.databaseFailed(ctx, err) && lag.Seconds > logInterval.Seconds() && time.Since(reported) > logInterval {
+			r.log.Info("outbox backlog", "pending", lag.Pending, "parked", lag.Parked, "lag_seconds", int64(lag.Seconds))
+			reported = start
+		}
+		// Counting reads the whole backlog, so a large one is counted less often.
+		pause(ctx, min(time.Second+10*time.Since(start), queryTimeout), nil)
+	}
+}
+
+// databaseFailed tells whether there is an error, and logs it.
+func (r *Relay) databaseFailed(ctx context.Context, err error) bool {
+	if err != nil {
+		r.warn(ctx, "outbox database failed; retrying", "error", err.Error())
+	}
+	return err != nil
+}
+
+// warn logs each message at most once per logInterval, and nothing once the relay is stopping.
+func (r *Relay) warn(ctx context.Context, message string, args ...any) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if ctx.Err() == nil && time.Since(r.warned[message]) > logInterval {
+		r.warned[message] = time.Now()
+		r.log.Warn(message, args...)
+	}
+}
+
+// signal remembers one wake-up.
+type signal chan struct{}
+
+func newSignal() signal { return make(signal, 1) }
+
+func (s signal) send() {
+	select {
+	case s <- struct{}{}:
+	default:
+	}
+}
+
+// pause waits for the duration, the end of the context or the signal, which may be nil. It tells if the signal came.
+func pause(ctx context.Context, d time.Duration, s signal) bool {
+	select {
+	case <-s:
+		return true
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+	return false
+}

@@ -1,0 +1,132 @@
+package outboxrelay
+
+import (
+	"context"
+	"time"
+)
+
+const (
+	// slowBatch is how long a worker waits for a batch before it goes on with other rows.
+	slowBatch = 250 * time.Millisecond
+	// workerBatches bounds the batches that one worker has in flight.
+	workerBatches = 4
+	// failurePause, for each row of a batch of retries that failed as a whole, keeps an outage from rewriting a large
+	// backlog again and again at full speed.
+	failurePause = 4 * time.Millisecond
+	// workerIdle is how long a worker outlives the last unpublished row of its target.
+	workerIdle = 5 * time.Second
+)
+
+// queue is the rows that one worker publishes. Targets are kept apart so that one that hangs delays no other, and
+// retries are kept apart so that a failing key does not delay the other keys of its target.
+type queue struct {
+	target  string
+	retries bool
+}
+
+type worker struct {
+	*Relay
+	queue
+	wake  signal
+	slots chan struct{} // one element for each batch in flight
+}
+
+func (w *worker) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		start := time.Now()
+		started, err := w.sweep(ctx)
+		if w.databaseFailed(ctx, err) || started == 0 {
+			// Every commit wakes the worker, and many stuck keys make a sweep costly.
+			rest := min(time.Since(start), time.Second)
+			if w.retries {
+				rest = min(minBackoff+10*time.Since(start), maxBackoff)
+			}
+			pause(ctx, rest, nil)
+		}
+		if !pause(ctx, workerIdle, w.wake) && len(w.slots) == 0 {
+			return
+		}
+	}
+}
+
+// sweep visits every key once, alternating with rows that have none, and returns how many batches it started. The
+// next sweep begins from the start, so it finds rows whenever they commit.
+func (w *worker) sweep(ctx context.Context) (started int, err error) {
+	for after := ""; ; {
+		runs, err := w.db.scanUnkeyed(ctx, w.queue)
+		if err != nil {
+			return started, err
+		}
+		started += w.startBatches(ctx, runs)
+		if runs, err = w.db.scanKeys(ctx, w.target, after); err != nil {
+			return started, err
+		}
+		started += w.startBatches(ctx, runs)
+		if len(runs) < batchRows {
+			return started, nil
+		}
+		after = runs[len(runs)-1][0].Key
+	}
+}
+
+func (w *worker) startBatches(ctx context.Context, runs [][]candidate) int {
+	batches := makeBatches(runs, w.retries)
+	for _, b := range batches {
+		w.start(ctx, b)
+	}
+	return len(batches)
+}
+
+// start relays a batch once it has a slot and memory, and waits for it unless it is slow.
+func (w *worker) start(ctx context.Context, b batch) {
+	w.slots <- struct{}{}
+	if w.memory.Acquire(ctx, b.bytes) != nil {
+		<-w.slots
+		return
+	}
+	done := newSignal()
+	w.running.Go(func() {
+		counts := w.relay(ctx, b)
+		w.memory.Release(b.bytes)
+		if w.retries && counts[published] == 0 {
+			pause(ctx, time.Duration(counts[failed])*failurePause, nil)
+		}
+		<-w.slots
+		if counts[published]+counts[parked]+counts[failed] > 0 {
+			w.wakeWorkers(ctx, w.target)
+		}
+		done.send()
+	})
+	pause(ctx, slowBatch, done)
+}
+
+// relay claims, sends and settles one batch, and counts the results.
+func (w *worker) relay(ctx context.Context, b batch) map[result]int {
+	// A relay that is stopping still settles what it has claimed, so that the next need not wait for the claims.
+	finishing, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(stopGrace, cancel) })()
+
+	rows, runs, err := w.db.claim(finishing, b, w.options.ClaimTimeout)
+	if w.databaseFailed(ctx, err) || len(rows) == 0 {
+		return nil
+	}
+	w.publishRuns(ctx, runs, time.Now().Add(w.options.ClaimTimeout/4))
+	if w.databaseFailed(ctx, w.db.settle(finishing, rows)) {
+		return nil
+	}
+	counts := map[result]int{}
+	for _, r := range rows {
+		counts[r.result]++
+		switch r.result {
+		case unsent:
+			continue
+		case parked:
+			w.warn(ctx, "outbox row parked; see `sealane outbox status`", "id", r.ID, "target", w.target, "error", r.detail)
+		case failed:
+			w.warn(ctx, "outbox row not published; retrying", "id", r.ID, "target", w.target, "error", r.detail)
+		}
+		w.metrics.rows.WithLabelValues(string(r.result)).Inc()
+	}
+	return counts
+}

@@ -1,0 +1,100 @@
+// Package outbox writes messages for Sealane inside an application's own PostgreSQL transaction, so that a message is
+// published if and only if the transaction commits.
+//
+// Create the table with [Schema] or `sealane outbox init`, and add rows with [Insert] or [InsertSQL]. They are
+// published by `sealane outbox relay`, or by a node that has an outbox database. See docs/outbox.md.
+package outbox
+
+import (
+	"context"
+	"database/sql"
+	_ "embed"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
+)
+
+//go:embed schema.sql
+var schema string
+
+// Schema returns one SQL statement that creates the table sealane_outbox in the current schema, unless it exists.
+func Schema() string { return schema }
+
+// Message is one row of the outbox. It needs either Stream or Destination; the rest is optional.
+type Message struct {
+	// ID is a UUID, and becomes the idempotency key. Empty: a new one is made.
+	ID string
+	// Stream or Destination names where the message goes, in the relay's namespace.
+	Stream, Destination string
+	// Payload is published byte for byte.
+	Payload []byte
+	// ContentType is the payload's media type.
+	ContentType string
+	// OrderingKey orders the rows of one stream or destination: a row is published after every row with the same key
+	// that was committed, or inserted by the same transaction, before it was inserted.
+	OrderingKey string
+	// Attributes are passed on. The relay adds outbox-id, and outbox-possible-duplicate where that applies.
+	Attributes map[string]string
+	// Traceparent and Tracestate are the W3C trace context.
+	Traceparent, Tracestate string
+
+	// EventType and OriginStream are what subscriptions filter by. For a stream only.
+	EventType, OriginStream string
+
+	// Headers are sent with every attempt. For a destination only, which must allow them.
+	Headers map[string]string
+	// DeliverAt and ExpireAt bound the time of delivery. For a destination only.
+	DeliverAt, ExpireAt time.Time
+}
+
+// Insert adds a message to a pgx transaction and returns the row's ID. After an error, roll the transaction back.
+func Insert(ctx context.Context, tx pgx.Tx, m Message) (string, error) {
+	return insert(ctx, tx.Exec, m)
+}
+
+// InsertSQL is [Insert] for a database/sql transaction.
+func InsertSQL(ctx context.Context, tx *sql.Tx, m Message) (string, error) {
+	return insert(ctx, tx.ExecContext, m)
+}
+
+// There is no RETURNING, so that the application needs only the INSERT privilege.
+const insertRow = `
+INSERT INTO sealane_outbox (id, stream, destination, payload, content_type, ordering_key, attributes,
+  traceparent, tracestate, event_type, origin_stream, headers, deliver_at, expire_at)
+VALUES ($1, nullif($2, ''), nullif($3, ''), coalesce($4::bytea, ''), $5, $6, $7, $8, $9, $10, $11, $12, $13, $14)`
+
+func insert[R any](
+	ctx context.Context, exec func(context.Context, string, ...any) (R, error), m Message,
+) (string, error) {
+	id, err := rowID(m.ID)
+	if err != nil {
+		return "", fmt.Errorf("outbox: ID: %w", err)
+	}
+	_, err = exec(ctx, insertRow, id.String(), m.Stream, m.Destination, m.Payload, m.ContentType, m.OrderingKey,
+		jsonObject(m.Attributes), m.Traceparent, m.Tracestate, m.EventType, m.OriginStream, jsonObject(m.Headers),
+		nullTime(m.DeliverAt), nullTime(m.ExpireAt))
+	if err != nil {
+		return "", fmt.Errorf("outbox: insert: %w", err)
+	}
+	return id.String(), nil
+}
+
+func rowID(given string) (uuid.UUID, error) {
+	if given == "" {
+		return uuid.NewV7() // ordered by time, which keeps the indexes of both PostgreSQL and Sealane compact
+	}
+	return uuid.Parse(given)
+}
+
+func jsonObject(m map[string]string) string {
+	if m == nil {
+		return "{}"
+	}
+	b, _ := json.Marshal(m) // a map of strings cannot fail
+	return string(b)
+}
+
+func nullTime(t time.Time) sql.NullTime { return sql.NullTime{Time: t, Valid: !t.IsZero()} }

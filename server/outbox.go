@@ -1,0 +1,42 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/outboxrelay"
+	"github.com/sealane/sealane/server/access"
+	"github.com/sealane/sealane/server/internal/frontend"
+)
+
+// startOutbox runs an outbox relay until the node stops taking calls. It does not wait for the database.
+func (n *Node) startOutbox(services *frontend.Services) error {
+	if n.cfg.OutboxDatabase == "" {
+		if n.cfg.DefaultSubscriptionType == "stream" {
+			n.log.Warn("the outbox is idle: default-subscription-type is stream, but this node has no outbox-database")
+		}
+		return nil
+	}
+	db, err := outboxrelay.Open(n.cfg.OutboxDatabase)
+	if err != nil {
+		return fmt.Errorf("%w: outbox-database %w", ErrConfig, err)
+	}
+	local := outboxrelay.Cluster{SubmitBatch: services.Delivery.SubmitBatch, PublishBatch: services.Stream.PublishBatch}
+	relay := outboxrelay.New(db, local, n.log, outboxrelay.Options{Retention: n.cfg.OutboxRetention})
+	n.metrics.Registry.MustRegister(relay.Metrics())
+
+	namespace := cmp.Or(n.cfg.OutboxNamespace, catalog.DefaultNamespace)
+	ctx, stop := context.WithCancel(access.With(n.proc.Running, access.Local(namespace)))
+	n.proc.Background.Go(func() {
+		<-n.refusing
+		stop()
+	})
+	n.proc.Background.Go(func() {
+		defer db.Close()
+		relay.Run(ctx)
+	})
+	n.log.Info("outbox relay started", "namespace", namespace)
+	return nil
+}

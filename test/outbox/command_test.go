@@ -1,0 +1,134 @@
+//go:build linux
+
+package outbox
+
+import (
+	"context"
+	"net"
+	"os/exec"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"google.golang.org/grpc"
+
+	"github.com/sealane/sealane/outbox"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+func (f *fixture) startRelayProcess(addr string) (cmd *exec.Cmd, metricsAddr string) {
+	cmd, out := f.command("sealane", "outbox", "relay", "--addr", addr, "--metrics-addr=127.0.0.1:0",
+		"--claim-timeout=1s", "--poll-interval=50ms")
+	check(f.t, cmd.Start())
+	f.t.Cleanup(func() { _ = cmd.Wait() })
+	out.await(f.t, "relay started")
+	return cmd, regexp.MustCompile(`metrics=(\S+)`).FindStringSubmatch(out.String())[1]
+}
+
+// withholder passes publishes on to a node. While hold is set, it keeps the acknowledgements back.
+type withholder struct {
+	sealanev1.UnimplementedStreamServiceServer
+	node       sealanev1.StreamServiceClient
+	hold, held atomic.Bool
+}
+
+func (w *withholder) PublishBatch(ctx context.Context, r *publishRequest) (*publishResponse, error) {
+	resp, err := w.node.PublishBatch(ctx, r)
+	if err == nil && w.hold.Load() {
+		w.held.Store(true)
+		<-ctx.Done()
+	}
+	return resp, err
+}
+
+// The relay is killed at the worst moment: its rows are in the stream, and not marked.
+func TestTwoRelaysAndOneKilled(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t).startNode()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	check(t, err)
+	proxy, w := grpc.NewServer(), &withholder{node: f.client.Streams()}
+	sealanev1.RegisterStreamServiceServer(proxy, w)
+	go proxy.Serve(l)
+	defer proxy.Stop()
+	victim, _ := f.startRelayProcess(l.Addr().String())
+	survivor, _ := f.startRelayProcess(f.node.GRPCAddr())
+
+	for range 30 {
+		f.fill(60, mixedKeys)
+	}
+	f.awaitPublished()
+	w.hold.Store(true)
+	eventually(t, "an acknowledgement to be withheld", func() bool {
+		f.fill(30, "'shared' || i % 10")
+		return w.held.Load()
+	})
+	check(t, victim.Process.Kill())
+	f.fill(300, mixedKeys)
+	f.audit()
+	if f.count("tries > 1") == 0 {
+		t.Error("no row was taken over")
+	}
+	check(t, survivor.Process.Signal(syscall.SIGTERM))
+	check(t, survivor.Wait())
+}
+
+func TestParkStatusAndRetry(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t).startNode()
+	bad := order("a", "2")
+	bad.ID, bad.EventType = someID, "has spaces"
+	f.commit(order("a", "1"), bad, order("a", "3"), order("b", "1"), outbox.Message{Destination: "hook"})
+	f.exec(`UPDATE sealane_outbox SET created_at = now() - interval '5 hours'`)
+	_, metrics := f.startRelayProcess(f.node.GRPCAddr())
+	f.awaitMetric(metrics, "sealane_outbox_parked 2")
+	contains(t, f.awaitMetric(metrics, "sealane_outbox_pending 1"), "sealane_outbox_lag_seconds 18")
+	f.wantPayloads("a", "1")
+	f.wantPayloads("b", "1")
+	contains(t, f.cli(0, "outbox status"), "5h", someID, "stream/orders", "event_type", "DESTINATION_NOT_FOUND")
+	contains(t, f.cli(0, "outbox status -o json --limit 0"), `"pending": 1,`, `"parked": 2,`, `"failures": []`)
+
+	f.exec("UPDATE sealane_outbox SET event_type = 'fixed' WHERE id = $1", someID)
+	f.destination(`"retention": "3600s"`)
+	contains(t, f.cli(0, "outbox retry "+someID), "rows released: 1")
+	f.audit()
+	contains(t, f.cli(1, "outbox retry "+someID), "released 0 of 1")
+	contains(t, f.cli(0, "outbox retry --all -o json"), `"released": 1`)
+	f.awaitPublished()
+}
+
+func TestInitAndRetryOfManyRows(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.exec("DROP TABLE sealane_outbox")
+	contains(t, f.cli(1, "outbox status"), "`sealane outbox init` creates it")
+	f.cli(0, "outbox init")
+	f.exec(`INSERT INTO sealane_outbox (stream, parked_at) SELECT 'orders', now() FROM generate_series(1, 5100)`)
+	f.cli(0, "outbox init")
+	contains(t, f.cli(0, "outbox init --print"), outbox.Schema())
+	contains(t, f.cli(0, "outbox retry --all"), "5000 rows so far", "rows released: 5100")
+}
+
+// The fixture also checks that none of these prints the password.
+func TestBadCommandLines(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	for line, want := range map[string]string{
+		"outbox init " + f.url:                  "--database",
+		"outbox retry " + f.url:                 "want a UUID",
+		"outbox retry":                          "either row IDs or --all",
+		"outbox status --limit -1":              "want 0 to 10000",
+		"outbox relay --retention 0s":           "want at least 1s",
+		"outbox init --database " + f.url + "x": "database is not a PostgreSQL connection string",
+		"dev --outbox-database " + f.url + "x":  "outbox-database is not a PostgreSQL connection string",
+		"dev --outbox-namespace Billing":        "outbox-namespace must match",
+		"dev --outbox-retention -1s":            "outbox-retention must be at least 1s",
+	} {
+		contains(t, f.cli(2, line), want)
+	}
+	wrong := strings.Replace(f.url, password, password+"x", 1)
+	contains(t, f.cli(1, "outbox status --database "+wrong), "authentication failed")
+}

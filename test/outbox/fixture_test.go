@@ -1,0 +1,343 @@
+//go:build linux
+
+package outbox
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/outboxrelay"
+	"github.com/sealane/sealane/outbox"
+	"github.com/sealane/sealane/server"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func eventually(t *testing.T, what string, done func() bool) {
+	t.Helper()
+	for deadline := time.After(2 * time.Minute); !done(); {
+		select {
+		case <-deadline:
+			t.Fatalf("timed out waiting for %s", what)
+		case <-time.After(20 * time.Millisecond):
+		}
+	}
+}
+
+func contains(t *testing.T, got string, wants ...string) {
+	t.Helper()
+	for _, want := range wants {
+		if !strings.Contains(got, want) {
+			t.Errorf("want %q in:\n%s", want, got)
+		}
+	}
+}
+
+// output can be read while it is written.
+type output struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (o *output) Write(b []byte) (int, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.text.Write(b)
+}
+
+func (o *output) String() string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.text.String()
+}
+
+func (o *output) await(t *testing.T, text string) {
+	t.Helper()
+	eventually(t, text, func() bool { return strings.Contains(o.String(), text) })
+}
+
+func logIfFailed(t *testing.T, o *output) {
+	if t.Failed() {
+		t.Log(o)
+	}
+}
+
+// fixture is a database with an outbox table and, after startNode, a node with the stream "orders".
+type fixture struct {
+	t        *testing.T
+	postgres *postgres
+	url      string
+	db       *pgxpool.Pool
+	node     *server.Node
+	client   *client.Client
+	log      output // of every node, relay and command
+}
+
+func newFixture(t *testing.T) *fixture {
+	f := &fixture{t: t, postgres: sharedPostgres(t)}
+	f.url = f.postgres.newDatabase(t)
+	var err error
+	f.db, err = pgxpool.New(context.Background(), f.url)
+	check(t, err)
+	t.Cleanup(func() {
+		f.db.Close()
+		if strings.Contains(f.log.String(), password) {
+			t.Error("the database password was printed")
+		}
+		logIfFailed(t, &f.log)
+	})
+	f.exec(outbox.Schema())
+	return f
+}
+
+func (f *fixture) logger() *slog.Logger { return slog.New(slog.NewTextHandler(&f.log, nil)) }
+
+const partitions = 2
+
+func (f *fixture) startNode(changes ...func(*server.Config)) *fixture {
+	cfg := server.DefaultConfig()
+	cfg.InMemory, cfg.Shards, cfg.AllowLoopbackDestinations = true, partitions, true
+	cfg.GRPCAddr, cfg.HTTPAddr, cfg.PeerAddr = "127.0.0.1:0", "127.0.0.1:0", ""
+	for _, change := range changes {
+		change(&cfg)
+	}
+	var err error
+	f.node, err = server.Open(f.t.Context(), cfg, f.logger())
+	check(f.t, err)
+	f.t.Cleanup(func() { check(f.t, f.node.Close(context.Background())) })
+	f.client, err = client.Dial(f.node.GRPCAddr(), client.Options{})
+	check(f.t, err)
+	f.t.Cleanup(func() { check(f.t, f.client.Close()) })
+	f.put("streams/orders", fmt.Sprintf(`{"partitions": %d}`, partitions))
+	return f
+}
+
+func (f *fixture) http(method, url, body string) string {
+	f.t.Helper()
+	req, err := http.NewRequestWithContext(f.t.Context(), method, url, strings.NewReader(body))
+	check(f.t, err)
+	req.Close = true
+	resp, err := http.DefaultClient.Do(req)
+	check(f.t, err)
+	defer resp.Body.Close()
+	b, err := io.ReadAll(resp.Body)
+	if err != nil || resp.StatusCode != http.StatusOK {
+		f.t.Fatalf("%s %s: %v %s", method, url, err, b)
+	}
+	return string(b)
+}
+
+func (f *fixture) put(resource, body string) {
+	f.t.Helper()
+	f.http(http.MethodPut, "http://"+f.node.HTTPAddr()+"/v1/"+resource, body)
+}
+
+// awaitMetric returns the first scrape that has the line.
+func (f *fixture) awaitMetric(addr, line string) (scrape string) {
+	f.t.Helper()
+	eventually(f.t, line, func() bool {
+		scrape = f.http(http.MethodGet, "http://"+addr+"/metrics", "")
+		return strings.Contains(scrape, "\n"+line+"\n")
+	})
+	return scrape
+}
+
+// destination applies the destination "hook" with one more setting, and returns the requests that it receives.
+func (f *fixture) destination(setting string) *output {
+	received := &output{}
+	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { _ = r.Write(received) }))
+	f.t.Cleanup(receiver.Close)
+	f.put("destinations/hook", fmt.Sprintf(`{"http": {"url": %q, "forward_headers": ["x-tenant"]}, %s}`, receiver.URL, setting))
+	return received
+}
+
+type (
+	publishRequest  = sealanev1.PublishBatchRequest
+	publishResponse = sealanev1.PublishBatchResponse
+	publishFunc     = func(context.Context, *publishRequest) (*publishResponse, error)
+)
+
+// startRelay runs a relay in this process. publish, unless nil, stands between it and the node's streams.
+func (f *fixture) startRelay(o outboxrelay.Options, publish publishFunc) (stop func()) {
+	db, err := outboxrelay.Open(f.url)
+	check(f.t, err)
+	cluster := outboxrelay.Remote(f.client)
+	if publish != nil {
+		cluster.PublishBatch = publish
+	}
+	ctx, cancel := context.WithCancel(f.t.Context())
+	var running sync.WaitGroup
+	running.Go(func() {
+		defer db.Close()
+		outboxrelay.New(db, cluster, f.logger(), o).Run(ctx)
+	})
+	f.t.Cleanup(running.Wait)
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+var quickly = outboxrelay.Options{PollInterval: 50 * time.Millisecond, ClaimTimeout: time.Second}
+
+var build = sync.OnceValues(func() ([]byte, error) {
+	return exec.Command("go", "build", "-ldflags=-s -w", "-o", shared.dir, "../../cmd/sealane", "../../examples/outbox").
+		CombinedOutput()
+})
+
+// command prepares "sealane" or the example "outbox".
+func (f *fixture) command(program string, args ...string) (*exec.Cmd, *output) {
+	if out, err := build(); err != nil {
+		f.t.Fatalf("build: %v\n%s", err, out)
+	}
+	cmd, out := exec.CommandContext(f.t.Context(), filepath.Join(shared.dir, program), args...), &output{}
+	cmd.Env = []string{"SEALANE_OUTBOX_DATABASE=" + f.url}
+	cmd.Stdout = io.MultiWriter(out, &f.log)
+	cmd.Stderr = cmd.Stdout
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	return cmd, out
+}
+
+func (f *fixture) cli(wantExit int, line string) string {
+	f.t.Helper()
+	cmd, out := f.command("sealane", strings.Fields(line)...)
+	if err := cmd.Run(); cmd.ProcessState.ExitCode() != wantExit {
+		f.t.Fatalf("%s: %v, want exit code %d", line, err, wantExit)
+	}
+	return out.String()
+}
+
+func (f *fixture) exec(sql string, args ...any) {
+	f.t.Helper()
+	_, err := f.db.Exec(f.t.Context(), sql, args...)
+	check(f.t, err)
+}
+
+func (f *fixture) count(where string) (n int) {
+	f.t.Helper()
+	check(f.t, f.db.QueryRow(f.t.Context(), "SELECT count(*) FROM sealane_outbox WHERE "+where).Scan(&n))
+	return n
+}
+
+func (f *fixture) awaitRows(n int, where string) {
+	f.t.Helper()
+	eventually(f.t, fmt.Sprint(n, " rows where ", where), func() bool { return f.count(where) == n })
+}
+
+func (f *fixture) awaitPublished() {
+	f.t.Helper()
+	f.awaitRows(0, "published_at IS NULL")
+}
+
+func order(key, payload string) outbox.Message {
+	return outbox.Message{Stream: "orders", OrderingKey: key, Payload: []byte(payload)}
+}
+
+// begin inserts messages and leaves the transaction open.
+func (f *fixture) begin(messages ...outbox.Message) pgx.Tx {
+	f.t.Helper()
+	tx, err := f.db.Begin(f.t.Context())
+	check(f.t, err)
+	f.t.Cleanup(func() { _ = tx.Rollback(context.Background()) })
+	for _, m := range messages {
+		_, err := outbox.Insert(f.t.Context(), tx, m)
+		check(f.t, err)
+	}
+	return tx
+}
+
+func (f *fixture) commit(messages ...outbox.Message) {
+	f.t.Helper()
+	check(f.t, f.begin(messages...).Commit(f.t.Context()))
+}
+
+// fill inserts rows with plain SQL. key is an expression of the row's number i.
+func (f *fixture) fill(rows int, key string) {
+	f.t.Helper()
+	f.exec(`INSERT INTO sealane_outbox (stream, ordering_key, payload)
+		SELECT 'orders', `+key+`, convert_to(i::text, 'UTF8') FROM generate_series(1, $1::int) i`, rows)
+}
+
+// entries reads all of "orders", one partition after the other.
+func (f *fixture) entries() (entries []*sealanev1.Entry) {
+	for p := range uint32(partitions) {
+		for req := (&sealanev1.ListEntriesRequest{Name: "orders", Partition: p, PageSize: 1000}); ; {
+			page, err := f.client.Streams().ListEntries(f.t.Context(), req)
+			check(f.t, err)
+			entries = append(entries, page.Entries...)
+			if req.After = page.NextAfter; len(page.Entries) == 0 {
+				break
+			}
+		}
+	}
+	return entries
+}
+
+func (f *fixture) wantPayloads(key, want string) {
+	f.t.Helper()
+	var got []string
+	for _, e := range f.entries() {
+		if e.OrderingKey == key {
+			got = append(got, string(e.Payload))
+		}
+	}
+	if strings.Join(got, " ") != want {
+		f.t.Errorf("key %q has %q, want %q", key, got, want)
+	}
+}
+
+// audit checks that "orders" gets exactly one entry for each of its rows, in the order of each key.
+func (f *fixture) audit() {
+	f.t.Helper()
+	f.awaitRows(0, "stream = 'orders' AND published_at IS NULL")
+	type row struct {
+		id, payload string
+		seq         int64
+	}
+	var r row
+	var entryID string
+	byEntry, last := map[string]row{}, map[string]int64{}
+	rows, _ := f.db.Query(f.t.Context(),
+		`SELECT published_id, id, convert_from(payload, 'UTF8'), seq FROM sealane_outbox WHERE stream = 'orders'`)
+	tag, err := pgx.ForEachRow(rows, []any{&entryID, &r.id, &r.payload, &r.seq}, func() error {
+		byEntry[entryID] = r
+		return nil
+	})
+	check(f.t, err)
+	entries := f.entries()
+	if len(entries) == 0 || int64(len(entries)) != tag.RowsAffected() {
+		f.t.Fatalf("%d entries for %d rows", len(entries), tag.RowsAffected())
+	}
+	for _, e := range entries {
+		r := byEntry[e.EntryId]
+		if r.id != e.IdempotencyKey || r.payload != string(e.Payload) {
+			f.t.Fatalf("entry %s of row %s does not match row %q", e.EntryId, e.IdempotencyKey, r.id)
+		}
+		if e.OrderingKey != "" && r.seq <= last[e.OrderingKey] {
+			f.t.Fatalf("key %s has row %d after row %d", e.OrderingKey, r.seq, last[e.OrderingKey])
+		}
+		last[e.OrderingKey] = r.seq
+	}
+}

@@ -1,0 +1,127 @@
+//go:build linux
+
+package outbox
+
+import (
+	"database/sql"
+	"fmt"
+	"testing"
+	"time"
+
+	_ "github.com/jackc/pgx/v5/stdlib"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/sealane/sealane/internal/outboxrelay"
+	"github.com/sealane/sealane/outbox"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+func TestRollbackAndLateCommit(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t).startNode()
+	f.startRelay(quickly, nil)
+	late := f.begin(order("a", "late"), order("", "late"))
+	undone := f.begin(order("a", "undone"), order("", "undone"))
+	f.commit(order("a", "early"), order("", "early"))
+	f.awaitPublished()
+	check(t, undone.Rollback(t.Context()))
+	check(t, late.Commit(t.Context()))
+	f.awaitPublished()
+	f.wantPayloads("a", "early late")
+	if n := len(f.entries()); n != 4 {
+		t.Errorf("%d entries, want 4", n)
+	}
+}
+
+func TestNotifyAndPolling(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t).startNode()
+	for round, poll := range []time.Duration{time.Hour, quickly.PollInterval} {
+		stop := f.startRelay(outboxrelay.Options{PollInterval: poll}, nil)
+		for i := range 3 { // each to a new stream, for which no worker is running
+			name := fmt.Sprintf("s%d-%d", round, i)
+			f.put("streams/"+name, "{}")
+			f.commit(outbox.Message{Stream: name})
+			f.awaitPublished()
+		}
+		stop()
+		f.exec("ALTER TABLE sealane_outbox DISABLE TRIGGER sealane_outbox_notify")
+	}
+}
+
+func TestEveryFieldThroughDatabaseSQL(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t).startNode()
+	received := f.destination(`"retention": "3600s"`)
+	f.startRelay(quickly, nil)
+	db, err := sql.Open("pgx", f.url)
+	check(t, err)
+	defer db.Close()
+	tx, err := db.BeginTx(t.Context(), nil)
+	check(t, err)
+
+	m := outbox.Message{
+		Payload: []byte("\x00\xff body"), ContentType: "image/png", OrderingKey: "k", Attributes: map[string]string{"a": "b"},
+		Traceparent: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01", Tracestate: "v=1",
+	}
+	entry, hook := m, m
+	entry.Stream, entry.EventType, entry.OriginStream = "orders", "order.created", "shop"
+	hook.ID, hook.Destination, hook.Headers = someID, "hook", map[string]string{"x-tenant": "acme"}
+	expired := outbox.Message{Destination: "hook", ExpireAt: time.Unix(1, 0)}
+	var id string
+	for _, m := range []outbox.Message{hook, expired, entry} {
+		id, err = outbox.InsertSQL(t.Context(), tx, m)
+		check(t, err)
+	}
+	check(t, tx.Commit())
+
+	received.await(t, string(m.Payload))
+	contains(t, received.String(), "X-Tenant: acme", "image/png", "Sealane-Attr-A: b", "Sealane-Attr-Outbox-Id: "+someID,
+		m.Traceparent, m.Tracestate)
+	f.awaitRows(1, "parked_at IS NOT NULL AND last_error LIKE '%expire_at%'")
+	f.awaitRows(2, "published_at IS NOT NULL")
+	got := f.entries()[0]
+	want := &sealanev1.Entry{
+		EntryId: got.EntryId, PublishedAt: got.PublishedAt, IdempotencyKey: id, Payload: m.Payload, ContentType: m.ContentType,
+		OrderingKey: "k", EventType: "order.created", OriginStream: "shop", Traceparent: m.Traceparent, Tracestate: m.Tracestate,
+		Attributes: map[string]string{"a": "b", "outbox-id": id},
+	}
+	if !proto.Equal(got, want) {
+		t.Errorf("got %v\nwant %v", got, want)
+	}
+}
+
+const someID = "7d444840-9dc0-41d1-b245-5ffdce74fad2"
+
+func TestBadRowsAreRefusedAtInsert(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	for row, constraint := range map[string]string{
+		`(payload) VALUES ('x')`:                                "either_stream_or_destination",
+		`(stream, destination) VALUES ('a', 'b')`:               "either_stream_or_destination",
+		`(stream) VALUES ('Orders')`:                            "valid_name",
+		`(destination, event_type) VALUES ('a', 'b')`:           "need_a_stream",
+		`(stream, deliver_at) VALUES ('a', now())`:              "need_a_destination",
+		`(destination, deliver_at) VALUES ('a', 'infinity')`:    "finite",
+		`(stream, ordering_key) VALUES ('a', repeat('k', 256))`: "255_bytes",
+		`(stream, attributes) VALUES ('a', '{"n": 1}')`:         "attributes_is_an_object",
+		`(stream, attributes) VALUES ('a', '{"n": ["x"]}')`:     "attributes_is_an_object",
+		`(destination, headers) VALUES ('a', '[]')`:             "headers_is_an_object",
+	} {
+		_, err := f.db.Exec(t.Context(), "INSERT INTO sealane_outbox "+row)
+		contains(t, fmt.Sprint(row, err), constraint)
+	}
+	_, err := outbox.Insert(t.Context(), f.begin(), outbox.Message{Stream: "a", ID: "7"})
+	contains(t, fmt.Sprint(err), "ID: invalid UUID")
+}
+
+func TestInsertPrivilegeIsEnough(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	tx := f.begin()
+	_, err := tx.Exec(t.Context(), "CREATE ROLE writer; GRANT INSERT ON sealane_outbox TO writer; SET LOCAL ROLE writer")
+	check(t, err)
+	_, err = outbox.Insert(t.Context(), tx, order("a", "1"))
+	check(t, err)
+}
