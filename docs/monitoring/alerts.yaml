@@ -16,8 +16,9 @@ groups:
         annotations:
           summary: "{{ $labels.destination }} has been failing for 15 minutes."
           description: "`sealane lane get {{ $labels.destination }}` says why. Messages wait and are sent when the receiver recovers."
+      # A name with a colon is the lane of a consumer group. It waits for consumers, which sealane-streams covers.
       - alert: SealaneDestinationBlocked
-        expr: max by (destination) (sealane_destination_blocked) == 1
+        expr: max by (destination) (sealane_destination_blocked{destination!~".*:.*"}) == 1
         for: 5m
         labels: {severity: ticket}
         annotations:
@@ -25,7 +26,7 @@ groups:
           description: "`sealane lane get {{ $labels.destination }}` names the cause."
       - alert: SealaneMessagesOverdue
         expr: >-
-          max by (destination) (sealane_destination_oldest_due_seconds) > 3600
+          max by (destination) (sealane_destination_oldest_due_seconds{destination!~".*:.*"}) > 3600
           unless max by (destination) (sealane_destination_circuit_open + sealane_destination_blocked) > 0
         for: 10m
         labels: {severity: ticket}
@@ -33,7 +34,7 @@ groups:
           summary: A message to {{ $labels.destination }} has been due for over an hour.
           description: "`sealane lane get {{ $labels.destination }}` shows whether it is paused or at one of its limits."
       - alert: SealaneBacklogGrows
-        expr: sum by (destination) (sealane_lane_messages{state="scheduled"}) > 10000 and sum by (destination) (deriv(sealane_lane_messages{state="scheduled"}[30m])) > 0
+        expr: sum by (destination) (sealane_lane_messages{state="scheduled",destination!~".*:.*"}) > 10000 and sum by (destination) (deriv(sealane_lane_messages{state="scheduled"}[30m])) > 0
         for: 30m
         labels: {severity: ticket}
         annotations:
@@ -58,6 +59,88 @@ groups:
         annotations:
           summary: A receiver refused a message that it had taken, or the other way round.
           description: The message's ledger has both statements. Such a receiver answers before it knows; its answers cannot be relied on.
+  # Every node exports the same cluster-wide values, so these take the maximum.
+  - name: sealane-streams
+    rules:
+      - alert: SealaneSubscriptionLagging
+        expr: >-
+          max by (namespace, stream, subscription) (sealane_subscription_lag_seconds) > 900
+          unless max by (namespace, stream, subscription) (sealane_subscription_blocked) == 1
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Subscription {{ $labels.subscription }} is over 15 minutes behind."
+          description: "See `sealane subscription get {{ $labels.subscription }}`. Start more consumers, or delete it if it is unused: it may hold back retention."
+      - alert: SealaneGroupWithoutConsumers
+        expr: >-
+          max by (namespace, stream, subscription) (sealane_subscription_pending) > 0
+          and max by (namespace, stream, subscription) (sealane_subscription_consumers) == 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Group {{ $labels.subscription }} has unfinished messages and no consumer."
+          description: "Start a consumer. These messages were read before, so they do not count as lag."
+      - alert: SealaneSubscriptionBlocked
+        expr: max by (namespace, stream, subscription) (sealane_subscription_blocked) == 1
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Subscription {{ $labels.subscription }} is blocked."
+          description: "`sealane subscription get {{ $labels.subscription }}` names the cause. Its entries wait in the stream."
+      - alert: SealaneSubscriptionLagUnknown
+        expr: >-
+          max by (namespace, stream, subscription) (sealane_subscription_status{status="unknown"})
+          unless max by (namespace, stream, subscription) (sealane_subscription_lag)
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "No node can read the lag of subscription {{ $labels.subscription }}."
+          description: "Its other alerts cannot fire. `sealane cluster status` shows which shard is unavailable."
+      - alert: SealaneGroupGivesUp
+        expr: max by (namespace, stream, subscription, result) (increase(sealane_subscription_failed_total[15m])) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Group {{ $labels.subscription }} gave up on entries: {{ $labels.result }}."
+          description: "Fix the handler, then replay what `sealane deadletter list --subscription {{ $labels.subscription }}` shows. With enable_dlq off there are no dead letters."
+      - alert: SealaneStreamDropsUnread
+        expr: max by (namespace, stream) (increase(sealane_stream_dropped_unread_total[15m])) > 0
+        labels: {severity: page}
+        annotations:
+          summary: "Retention removed unread entries of stream {{ $labels.stream }}."
+          description: "They are lost to its only group. Add consumers, or raise retention_maxlen."
+  # Every relay of a table reports the same lag. Give the relays of each database a job of their own.
+  - name: sealane-outbox
+    rules:
+      - alert: SealaneOutboxUnreadable
+        expr: sealane_outbox_up == 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The relay on {{ $labels.instance }} cannot read its outbox table."
+          description: "Its log says why. Committed rows wait in PostgreSQL."
+      - alert: SealaneOutboxLagging
+        expr: max by (job) (sealane_outbox_lag_seconds) > 300
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "An outbox row has waited for {{ $value | humanizeDuration }}."
+          description: "`sealane outbox status` lists failing and parked rows. Each holds the later rows of its key."
+      - alert: SealaneOutboxRowsParked
+        expr: max by (job) (sealane_outbox_parked) > 0
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $value }} outbox rows were refused permanently."
+          description: "`sealane outbox status` gives the reasons. Fix the row or its target, then run `sealane outbox retry`."
+      - alert: SealaneOutboxPossibleDuplicates
+        # A relay that returns from a long stop flags rows before its first scrape, which increase() does not see.
+        expr: >-
+          sum by (job) (increase(sealane_outbox_possible_duplicates_total[1h])) > 0
+          or sum by (job) (sealane_outbox_possible_duplicates_total unless sealane_outbox_possible_duplicates_total offset 1h) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Outbox rows were retried past the idempotency window."
+          description: "They may be published twice. Select the rows of sealane_outbox where possible_duplicate is true."
   - name: sealane-cluster
     rules:
       - alert: SealaneShardWithoutLeader

@@ -105,3 +105,122 @@ tests:
       - eval_time: 3m
         expr: count without (alertname, alertstate, severity) (ALERTS{alertname="SealaneReplicaQuarantined", alertstate="firing"})
         exp_samples: []
+
+  - name: a group's lane is not taken for a slow destination
+    interval: 1m
+    input_series:
+      - {series: 'sealane_destination_oldest_due_seconds{destination="orders:workers"}', values: '4000+60x60'}
+      - {series: 'sealane_destination_blocked{destination="orders:workers"}', values: '1x60'}
+      - {series: 'sealane_lane_messages{state="scheduled",destination="orders:workers"}', values: '20000+10x60'}
+      - {series: 'sealane_lane_messages{state="scheduled",destination="a"}', values: '20000+10x60'}
+    promql_expr_test:
+      - eval_time: 50m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneBacklogGrows",destination="a"}', value: 1}
+
+  - name: lag is not summed over nodes, and a blocked subscription fires one alert
+    interval: 1m
+    input_series:
+      - {series: 'sealane_subscription_lag_seconds{subscription="a",instance="n1"}', values: '600x19 1000x14 0x5'}
+      - {series: 'sealane_subscription_lag_seconds{subscription="a",instance="n2"}', values: '600x19 1000x14 0x5'}
+      - {series: 'sealane_subscription_lag_seconds{subscription="b"}', values: '1000x19 0x20'}
+      - {series: 'sealane_subscription_blocked{subscription="b"}', values: '1x19 0x20'}
+    promql_expr_test:
+      - eval_time: 15m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneSubscriptionBlocked",subscription="b"}', value: 1}
+      - eval_time: 32m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneSubscriptionLagging",subscription="a"}', value: 1}
+      - eval_time: 37m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples: []
+
+  - name: a group needs consumers only while it has work
+    interval: 1m
+    input_series:
+      - {series: 'sealane_subscription_pending{subscription="a"}', values: '3x30'}
+      - {series: 'sealane_subscription_consumers{subscription="a"}', values: '0x20 1x9'}
+      - {series: 'sealane_subscription_pending{subscription="b"}', values: '0x30'}
+      - {series: 'sealane_subscription_consumers{subscription="b"}', values: '0x30'}
+    promql_expr_test:
+      - eval_time: 18m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneGroupWithoutConsumers",subscription="a"}', value: 1}
+      - eval_time: 25m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples: []
+
+  - name: lag is unknown only if no node can read it
+    interval: 1m
+    input_series:
+      - {series: 'sealane_subscription_status{subscription="a",instance="n1",status="unknown"}', values: '1x20'}
+      - {series: 'sealane_subscription_lag{subscription="a",instance="n2"}', values: '0x9 stale'}
+    promql_expr_test:
+      - eval_time: 8m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      - eval_time: 17m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneSubscriptionLagUnknown",subscription="a"}', value: 1}
+
+  - name: new losses fire, and old ones do not
+    interval: 1m
+    input_series:
+      - {series: 'sealane_stream_dropped_unread_total{stream="orders"}', values: '5x5 9x30'}
+      - {series: 'sealane_subscription_failed_total{subscription="a",result="discarded"}', values: '5x5 9x30'}
+    promql_expr_test:
+      - eval_time: 4m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      - eval_time: 8m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneStreamDropsUnread",stream="orders"}', value: 1}
+          - {labels: '{alertname="SealaneGroupGivesUp",subscription="a",result="discarded"}', value: 1}
+      - eval_time: 30m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples: []
+
+  - name: an outbox with a parked row, whose database then goes away
+    interval: 1m
+    input_series:
+      - {series: 'sealane_outbox_up{job="shop"}', values: '1x19 0x10'}
+      - {series: 'sealane_outbox_parked{job="shop"}', values: '0x4 1x14 stale'}
+      - {series: 'sealane_outbox_lag_seconds{job="shop"}', values: '0x4 0+60x14 stale'}
+    promql_expr_test:
+      - eval_time: 3m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      - eval_time: 18m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneOutboxRowsParked",job="shop"}', value: 1}
+          - {labels: '{alertname="SealaneOutboxLagging",job="shop"}', value: 1}
+      - eval_time: 27m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneOutboxUnreadable",job="shop"}', value: 1}
+
+  - name: possible duplicates fire, also if they precede the first scrape
+    interval: 1m
+    input_series:
+      - {series: 'sealane_outbox_possible_duplicates_total{job="shop"}', values: '2x70 3x10'}
+      - {series: 'sealane_outbox_possible_duplicates_total{job="other"}', values: '0x80'}
+    promql_expr_test:
+      - eval_time: 2m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneOutboxPossibleDuplicates",job="shop"}', value: 1}
+      - eval_time: 65m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      - eval_time: 75m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneOutboxPossibleDuplicates",job="shop"}', value: 1}

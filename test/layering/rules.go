@@ -50,7 +50,7 @@ var otherModules = []string{"test/bench"}
 var testsMay = []string{
 	"shard/shardtest", "storage/storagetest", "delivery/deliverytest", "replication/peer/peertest", "replication",
 	"server/internal/metrics/metricstest", "shard/host", "shard/logcodec", "delivery/http", "server", "internal/outboxrelay",
-	"sink", "storage", "shard", "policy", "lane", "client", "api/..."}
+	"server/internal/streams", "sink", "storage", "shard", "policy", "lane", "client", "api/..."}
 
 // impure are the standard packages that no pure room imports.
 var impure = []string{

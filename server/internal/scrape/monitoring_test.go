@@ -10,7 +10,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/sealane/sealane/internal/outboxrelay"
 	"github.com/sealane/sealane/server/internal/metrics"
+	"github.com/sealane/sealane/server/internal/streams"
 )
 
 // described gathers the names and labels of every family that is registered with it.
@@ -40,7 +42,7 @@ func (d described) Unregister(prometheus.Collector) bool { return false }
 
 var (
 	metricUse = regexp.MustCompile(`(sealane_[a-z_]+)(?:\{([^}]*)\})?`)
-	matcher   = regexp.MustCompile(`([a-z_]+)=~?"`)
+	matcher   = regexp.MustCompile(`([a-z_]+)(?:=~?|![=~])"`)
 )
 
 // check finds names and labels that no node has.
@@ -70,7 +72,7 @@ func (d described) check(t *testing.T, where, expr string) {
 func TestMonitoringFilesFitTheMetrics(t *testing.T) {
 	d := described{}
 	(&metrics.Metrics{}).Register(d)
-	d.MustRegister(&Collector{descs: describeFamilies()})
+	d.MustRegister(&Collector{descs: describeFamilies()}, streams.Collector{}, outboxrelay.NewMetrics())
 	if len(d) < len(families) {
 		t.Fatalf("only %d families found", len(d))
 	}
