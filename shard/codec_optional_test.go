@@ -25,9 +25,10 @@ func extendedCodecs() []recordCodec {
 	g.Refused, g.LifetimeFromHead, g.mayArriveAgain = true, true, true
 	target.Circuit.OutageSince, target.Circuit.SlowOpenings, target.Circuit.Indefinite = 5, 6, true
 	target.lastPublished, target.wakeIndex, target.wakeCursor = 7, 8, "cursor"
+	m.Source, a.Lease, g.ackedLate = fullSource(), &LeaseInfo{"ada", 9}, true
 	samples := map[string]any{
 		"message": m, "generation": g, "lane": l, "export": x, "operation": o, "attempt": a, "destination": d,
-		"meta": &ShardMeta{Clock: -1, NextLane: 2, Submitted: 300, Contradictions: 4, version: 8},
+		"meta": &ShardMeta{Clock: -1, NextLane: 2, Submitted: 300, Contradictions: 4, version: 8, partitions: 5},
 	}
 	head := &orderHead{ref: Ref{goldenID, 2}, afterUnknown: true, causeState: causeOpen, cause: Ref{goldenID, 1}}
 	codecs := []recordCodec{codecOf("order head", head, func(h *orderHead) { *h = *head }, encodeOrderHead, decodeOrderHead)}

@@ -67,7 +67,7 @@ func hashFrom(first byte) (h [32]byte) {
 	return h
 }
 
-var recordCodecs = append(plainCodecs, extendedCodecs()...)
+var recordCodecs = slices.Concat(plainCodecs, extendedCodecs(), streamCodecs())
 
 var plainCodecs = []recordCodec{
 	codecOf("message", fullMessage(), fixMessage, own(encodeMessage), decodeMessage),
@@ -195,7 +195,7 @@ func fixGeneration(g *Generation) {
 	}
 	g.State = StateScheduled + g.State%StateSuperseded
 	g.Work %= WorkOperatorRetry + 1
-	g.TerminalReason %= ReasonReplayed + 1
+	g.TerminalReason %= ReasonDiscarded + 1
 }
 
 func fullEvidence(rule string) Evidence {
@@ -216,6 +216,9 @@ func fullAttempt() *Attempt {
 
 // fixAttempt clears what an attempt in flight does not have.
 func fixAttempt(a *Attempt) {
+	if a.Lease != nil && a.Lease.Consumer == "" {
+		a.Lease = nil
+	}
 	if !a.Settled {
 		a.Outcome, a.OutcomeAt, a.OutcomeIndex, a.Decision, a.NextAt = Outcome{}, 0, 0, "", 0
 	}

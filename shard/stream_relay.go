@@ -24,6 +24,12 @@ type relayMark struct {
 	restores uint32 // of this shard when it was written
 }
 
+func encodeRelayMark(space []byte, m *relayMark) []byte {
+	e := recordIn(space, 0)
+	e.uints(m.offset, m.highest, uint64(m.seeks), uint64(m.restores))
+	return e.b
+}
+
 func decodeRelayMark(b []byte) (*relayMark, error) {
 	d := openRecord("relay mark", b)
 	m := &relayMark{d.uint(), d.uint(), d.u32(), d.u32()}
@@ -88,9 +94,8 @@ func (t *tx) relay(c *Relay) (Result, error) {
 		}
 		mark.offset = e.Offset
 	}
-	record := recordIn(t.record(), 0)
-	record.uints(mark.offset, max(mark.highest, mark.offset), uint64(mark.seeks), uint64(mark.restores))
-	return Result{Rejected: rej, Stream: &StreamResult{Number: mark.offset}}, t.st.Set(key, record.b)
+	mark.highest = max(mark.highest, mark.offset)
+	return Result{Rejected: rej, Stream: &StreamResult{Number: mark.offset}}, t.st.Set(key, encodeRelayMark(t.record(), mark))
 }
 
 func (t *tx) relayEntry(from *Cursor, e *StreamEntry, d *Destination, l *LaneRecord) error {

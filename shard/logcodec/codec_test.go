@@ -38,7 +38,7 @@ func sampleEvidence() shard.Evidence {
 
 // samples has one command of every kind, with every field set.
 func samples() []shard.Command {
-	return []shard.Command{
+	return append([]shard.Command{
 		&shard.Submit{
 			ID: sampleID, Namespace: "ns", Destination: "billing", Slot: 1, OrderingKey: "order", IdempotencyKey: "idem", ContentType: "text/plain", TraceParent: "00-trace",
 			Attributes: []shard.Attribute{{Name: "a", Value: "1"}, {Name: "b", Value: "2"}}, Payload: []byte("payload"), PayloadHash: hashFrom(1), DeliverAt: 2, ExpireAt: 3, SubmitBy: 4,
@@ -67,7 +67,7 @@ func samples() []shard.Command {
 		&shard.Trim{Lane: 1, State: shard.StateExpired, Before: 2, Max: 3, After: []byte{4, 5}},
 		&shard.Tick{},
 		&shard.RaiseVersion{To: 8},
-	}
+	}, streamSamples()...)
 }
 
 func sampleDestination() shard.Destination {
@@ -103,12 +103,12 @@ func TestSamplesAreFull(t *testing.T) {
 		v := reflect.ValueOf(c).Elem()
 		for i := range v.NumField() {
 			// The samples are of version 7; TestRoundTrip covers the fields that came later.
-			if v.Field(i).IsZero() && !slices.Contains([]string{"TraceState", "Headers", "CredentialsVersion", "Checkpoint"}, v.Type().Field(i).Name) {
+			if v.Field(i).IsZero() && !slices.Contains([]string{"TraceState", "Headers", "CredentialsVersion", "Checkpoint", "SeekTo"}, v.Type().Field(i).Name) {
 				t.Errorf("the sample of %T leaves out %s", c, v.Type().Field(i).Name)
 			}
 		}
 	}
-	for k := shard.KindSubmit; k <= shard.KindRaiseVersion; k++ {
+	for k := shard.KindSubmit; k <= shard.KindNoteConsumers; k++ {
 		if !seen[k] {
 			t.Errorf("there is no sample of kind %d", k)
 		}
@@ -127,7 +127,7 @@ func TestKindNumbers(t *testing.T) {
 			t.Errorf("kind %d is %T in package shard and %q in the log", c.Kind(), c, got)
 		}
 	}
-	if len(names) != int(shard.KindRaiseVersion) {
+	if len(names) != int(shard.KindNoteConsumers) {
 		t.Errorf("the log has %d kinds", len(names))
 	}
 }
@@ -164,7 +164,7 @@ func TestEnumNumbers(t *testing.T) {
 	check(logv1.LaneEventKind(shard.LaneWake), "LANE_EVENT_KIND_WAKE")
 	check(logv1.LaneEventKind(shard.LaneIdentified), "LANE_EVENT_KIND_IDENTIFIED")
 	check(logv1.RetryPreset(policy.PresetStandard), "RETRY_PRESET_STANDARD")
-	for a := shard.ActionPauseLane; a <= shard.ActionAbandonExport; a++ {
+	for a := shard.ActionPauseLane; a <= shard.ActionSeek; a++ {
 		check(logv1.ControlAction(a), "CONTROL_ACTION_"+a.String())
 	}
 	check(logv1.ResolveVerdict(shard.ResolvePublished), "RESOLVE_VERDICT_PUBLISHED")
@@ -267,7 +267,7 @@ func generators() map[string]func(t *rapid.T) shard.Command {
 		},
 		"control": func(t *rapid.T) shard.Command {
 			c := rapid.Make[shard.ControlStep]().Draw(t, "command")
-			c.Action %= 10
+			c.Action %= shard.ActionSeek + 1
 			c.Verdict %= 5
 			s := &c.Selection
 			s.State %= 10

@@ -1,0 +1,79 @@
+package logcodec_test
+
+import (
+	"errors"
+	"reflect"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/shard"
+	"github.com/sealane/sealane/shard/logcodec"
+
+	logv1 "github.com/sealane/sealane/api/gen/sealane/log/v1"
+)
+
+// streamSamples give every field another value, so a round trip shows any that is lost or swapped.
+func streamSamples() []shard.Command {
+	part, token := shard.Part{Namespace: "ns", Key: "orders:workers", Partition: 1}, shard.Token{2, 11: 3}
+	entry := shard.StreamEntry{
+		Offset: 20, At: 21, OrderingKey: "order", IdempotencyKey: "idem", ContentType: "text/plain", TraceParent: "00-trace",
+		Labels:     stream.Labels{EventType: "order.paid", Origin: "shop", Attributes: []stream.Attribute{{Name: "a", Value: "1"}}},
+		TraceState: "a=b", PayloadHash: hashFrom(22), PayloadBytes: 7, Payload: []byte("payload"),
+	}
+	return []shard.Command{
+		&shard.Publish{Part: part.Stream(), Entry: entry, SubmitBy: 4, KeepKey: 5},
+		&shard.Lease{Part: part, Consumer: "ada", Count: 4, MaxBytes: 5, Token: token, Recall: true},
+		&shard.Settle{
+			Namespace: "ns", Subscription: part.Key, Verdict: shard.VerdictExtend, Error: "why", Extension: 4,
+			Receipt: shard.Receipt{Ref: shard.Ref{ID: sampleID, Generation: 6}, Attempt: 7, Token: token},
+		},
+		&shard.Own{Part: part, Token: token, Claim: true, Consumer: "ada", Fence: 4, Offset: 5, Release: true},
+		&shard.Relay{
+			Part: part, Destination: "billing", Slot: 4, Seeks: 5, SeekID: "op", After: 6, Repeats: 7, Restored: []uint64{8, 9},
+			Entries: []shard.StreamEntry{entry},
+		},
+		&shard.SaveRelay{Part: part.Stream(), Term: 4, Through: 5, Cursors: []shard.RelayProgress{
+			{Key: part.Key, Seeks: 6, Offset: 7, Following: true, Blocked: "why"},
+		}},
+		&shard.TrimEntries{Part: part.Stream(), Revision: 4, Through: 5, Overtake: part.Key},
+		&shard.HoldEntries{For: 4},
+		&shard.NoteConsumers{Part: part, Consumers: []uint64{4, 1 << 63}},
+	}
+}
+
+// TestSparseStreamCommands round-trips each sample with one field at a time left out.
+func TestSparseStreamCommands(t *testing.T) {
+	for n, sample := range streamSamples() {
+		for i := range reflect.TypeOf(sample).Elem().NumField() {
+			c := streamSamples()[n]
+			v := reflect.ValueOf(c).Elem()
+			v.Field(i).SetZero()
+			name := v.Type().Field(i).Name
+			want := map[string]error{"Receipt": logcodec.ErrMalformed}[name]
+			if got, err := logcodec.Decode(mustAppend(t, c)); !errors.Is(err, want) || err == nil && !reflect.DeepEqual(got, c) {
+				t.Errorf("%T without %s: %+v, %v", c, name, got, err)
+			}
+		}
+	}
+}
+
+func TestBadStreamCommands(t *testing.T) {
+	receipt := shard.Receipt{Ref: shard.Ref{ID: sampleID}}.Bytes()
+	for m, want := range map[*logv1.Command]error{
+		{Kind: &logv1.Command_Publish{Publish: &logv1.Publish{}}}:                            logcodec.ErrMalformed,
+		{Kind: &logv1.Command_Lease{Lease: &logv1.Lease{Token: make([]byte, 13)}}}:           logcodec.ErrMalformed,
+		{Kind: &logv1.Command_Own{Own: &logv1.Own{}}}:                                        logcodec.ErrMalformed,
+		{Kind: &logv1.Command_Relay{Relay: &logv1.Relay{Entries: []*logv1.StreamEntry{{}}}}}: logcodec.ErrMalformed,
+		{Kind: &logv1.Command_Settle{Settle: &logv1.Settle{Receipt: receipt, Verdict: 257}}}: logcodec.ErrUnknown,
+	} {
+		b, err := proto.Marshal(m)
+		if err == nil {
+			_, err = logcodec.Decode(b)
+		}
+		if !errors.Is(err, want) {
+			t.Errorf("%v: %v, want %v", m, err, want)
+		}
+	}
+}

@@ -1,0 +1,80 @@
+package shard
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/sealane/sealane/internal/stream"
+)
+
+var goldenPart = Part{"ns", "orders@2:workers", 3}
+
+func fullSource() *Source {
+	return &Source{goldenPart.Key, stream.EntryID{Partition: 3, Offset: 300}, 4, "order.paid", "shop"}
+}
+
+func nilIfEmpty[T any](list *[]T) {
+	if len(*list) == 0 {
+		*list = nil
+	}
+}
+
+// streamCodecs join the golden, round-trip, damage and fuzz tests of all records.
+func streamCodecs() []recordCodec {
+	entry := &StreamEntry{
+		Offset: 1, At: 2, OrderingKey: "order", IdempotencyKey: "idem", ContentType: "text/plain", TraceParent: "00-trace",
+		Labels:     stream.Labels{EventType: "order.paid", Origin: "shop", Attributes: []stream.Attribute{{Name: "a", Value: "1"}}},
+		TraceState: "a=b", PayloadHash: hashFrom(3), PayloadBytes: 5, Payload: []byte("small"), keyUntil: 4,
+	}
+	key, mark := &published{1, 2, 3, [...]uint64{4, 5, 6, 7, 8}}, &relayMark{1, 2, 3, 4}
+	return []recordCodec{
+		codecOf("partition", &Partition{goldenPart.Stream(), 300, 1, 2, 4, 5, 6, []uint64{7, 8}, true, 9},
+			func(p *Partition) { nilIfEmpty(&p.Restored) }, own(encodePartition), decodePartition),
+		codecOf("cursor", &Cursor{
+			Part: goldenPart, Type: stream.Group, Maxlen: 1, Offset: 2, Seeks: 4, SeekID: "op", Repeats: 5, Lane: 6,
+			Totals: GroupTotals{7, 8, 9, 10, 11}, dueFrom: 12, Owner: "ada", OwnedUntil: 13, fence: 14, ownerHash: "hash",
+			Following: true, Blocked: "why", origin: 15,
+		}, nil, own(encodeCursor), decodeCursor),
+		codecOf("entry", entry, func(v *StreamEntry) {
+			nilIfEmpty(&v.Attributes)
+			v.Payload = append([]byte{}, v.Payload...)
+		}, func(v *StreamEntry) []byte {
+			e := newRecord(0)
+			e.entry(v, v.Payload)
+			return e.b
+		}, decodeEntry),
+		codecOf("entry dedup", key, func(v *published) { *v = *key },
+			func(v *published) []byte { return v.encode(nil) }, decodePublished),
+		codecOf("relay mark", mark, func(v *relayMark) { *v = *mark }, own(encodeRelayMark), decodeRelayMark),
+	}
+}
+
+func FuzzReceipt(f *testing.F) {
+	want := Receipt{Ref{goldenID, 2}, 3, Token{4, 11: 5}}
+	text := want.String()
+	if got, err := ParseReceipt(text); got != want || err != nil {
+		f.Fatalf("%+v, %v", got, err)
+	}
+	for _, seed := range []string{text, "", text[1:], text + "A", "B" + text[1:], text[:66] + "\n", text[:66] + "B"} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		if r, err := ParseReceipt(text); err == nil && r.String() != text || err != nil && !errors.Is(err, ErrInvalidReceipt) {
+			t.Fatalf("read as %s, %v", r, err)
+		}
+	})
+}
+
+func FuzzDecodeLeases(f *testing.F) {
+	var e encoder
+	e.leased(goldenID, fullGeneration(), &StreamEntry{Offset: 1, Payload: []byte("payload")})
+	for n := 0; n < len(e.b); n += 7 {
+		f.Add(e.b[:len(e.b)-n])
+	}
+	f.Fuzz(func(t *testing.T, b []byte) {
+		out, err := DecodeLeases(b, Token{})
+		if err != nil && !errors.Is(err, ErrCorrupt) || len(out) > len(b)/idBytes+1 {
+			t.Fatalf("%d leases, %v", len(out), err)
+		}
+	})
+}
