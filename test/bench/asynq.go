@@ -48,16 +48,33 @@ func openAsynq(ctx context.Context, s site) (engine, error) {
 }
 
 func (e *asynqEngine) open(ctx context.Context, s site) error {
-	port, err := freePort()
-	if err != nil {
-		return err
-	}
-	c, err := start(exec.Command("redis-server", "--port", strconv.Itoa(port), "--bind", "127.0.0.1", "--dir", s.dir, "--appendonly", "yes", "--appendfsync", "always",
-		"--save", "", "--auto-aof-rewrite-percentage", "0"))
+	c, addr, err := startDurableRedis(ctx, s.dir)
 	if err != nil {
 		return err
 	}
 	e.children = append(e.children, c)
+	e.client, e.inspector = asynq.NewClient(redisOf(addr)), asynq.NewInspector(redisOf(addr))
+	if s.deliver {
+		c, _, err := startRole(ctx, "forward-asynq", addr, s.receiver)
+		if err != nil {
+			return err
+		}
+		e.children = append(e.children, c)
+	}
+	return nil
+}
+
+// startDurableRedis starts a server that syncs every write, and returns its address once it answers.
+func startDurableRedis(ctx context.Context, dir string) (*child, string, error) {
+	port, err := freePort()
+	if err != nil {
+		return nil, "", err
+	}
+	c, err := start(exec.Command("redis-server", "--port", strconv.Itoa(port), "--bind", "127.0.0.1", "--dir", dir, "--appendonly", "yes", "--appendfsync", "always",
+		"--save", "", "--auto-aof-rewrite-percentage", "0"))
+	if err != nil {
+		return nil, "", err
+	}
 	addr := fmt.Sprintf("127.0.0.1:%d", port)
 	probe := redis.NewClient(&redis.Options{Addr: addr})
 	defer probe.Close()
@@ -68,17 +85,9 @@ func (e *asynqEngine) open(ctx context.Context, s site) error {
 		return probe.Ping(ctx).Err() == nil, nil // it is starting
 	})
 	if err != nil {
-		return err
+		return nil, "", errors.Join(err, c.stop())
 	}
-	e.client, e.inspector = asynq.NewClient(redisOf(addr)), asynq.NewInspector(redisOf(addr))
-	if s.deliver {
-		c, _, err := startRole(ctx, "forward-asynq", addr, s.receiver)
-		if err != nil {
-			return err
-		}
-		e.children = append(e.children, c)
-	}
-	return nil
+	return c, addr, nil
 }
 
 func redisOf(addr string) asynq.RedisClientOpt {

@@ -13,6 +13,7 @@ type contender struct {
 	peer     bool     // not ours, and not the bound
 	absent   string   // why it cannot run here; empty where it can
 	holds    bool     // it stores messages: it takes part in `accept` and `latency`
+	group    bool     // it is a consumer group: it takes part in `streams` only
 	open     func(context.Context, site) (engine, error)
 }
 

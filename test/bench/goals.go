@@ -46,6 +46,7 @@ func (r *results) goals() (out []goal) {
 	add("until requested, p50 ms", late("sealane", func(x run) float64 { return x.Requested.P50 }), "%.2f", 1.5, false)
 	add("until requested, p99 ms", late("sealane", func(x run) float64 { return x.Requested.P99 }), "%.2f", 5, false)
 	add("from due to requested, p99 ms", late(sealaneDue, func(x run) float64 { return x.Requested.P99 }), "%.2f", 10, false)
+	r.groupGoals(add)
 	for _, f := range r.Scale {
 		if f.Limit != nil {
 			add(f.What+", "+f.Unit, f.estimate, "%.2f", *f.Limit, f.AtLeast)

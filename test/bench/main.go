@@ -44,15 +44,17 @@ type options struct {
 	keep    time.Duration
 
 	profiles bool
+	streams  streamOptions
 }
 
 func (o *options) register(f *flag.FlagSet) {
+	o.streams.register(f)
 	f.StringVar(&o.binary, "binary", "bin/sealane", "the node's binary")
 	f.StringVar(&o.dir, "dir", "", "where the systems keep their data while they run; default a temporary directory")
 	f.StringVar(&o.out, "out", "bin/bench-results", "where the results are written")
 	f.BoolVar(&o.peers, "peers", false, "measure the other systems too")
 	f.StringVar(&o.only, "only", "", "comma-separated systems; default all. -only list names them")
-	f.StringVar(&o.parts, "parts", "deliver,accept,latency,scale", "comma-separated parts; the others are soak and adapters")
+	f.StringVar(&o.parts, "parts", "deliver,accept,latency,scale,streams", "comma-separated parts; the others are soak and adapters")
 	f.IntVar(&o.rounds, "rounds", 10, "alternating rounds; part latency has half as many")
 	f.DurationVar(&o.run, "run", 5*time.Second, "length of each measured run")
 	f.DurationVar(&o.warmup, "warmup", 2*time.Second, "load before each measured run")
@@ -63,11 +65,11 @@ func (o *options) register(f *flag.FlagSet) {
 	f.IntVar(&o.backlog, "backlog", 1_000_000, "part scale: messages pending beside the load; 0 leaves it out")
 	f.DurationVar(&o.soak, "soak", time.Hour, "part soak: how long")
 	f.DurationVar(&o.keep, "keep", 0, "part soak: how long what was delivered is kept; default a quarter of -soak")
-	f.BoolVar(&o.profiles, "profiles", false, "write profiles of Sealane's first node, of parts deliver, accept and latency, to -out; costs a few percent of its speed")
+	f.BoolVar(&o.profiles, "profiles", false, "write profiles of Sealane's first node, of parts deliver, accept, latency and streams, to -out; costs a few percent of its speed")
 }
 
 func (o *options) validate() error {
-	var errs []error
+	errs := []error{o.streams.validate()}
 	if o.rounds < 1 || o.rounds > 100 {
 		errs = append(errs, errors.New("-rounds: 1 to 100"))
 	}
@@ -90,8 +92,8 @@ func (o *options) validate() error {
 		errs = append(errs, errors.New("-window: at least 1; -rate: 1 to 100000"))
 	}
 	for _, p := range strings.Split(o.parts, ",") {
-		if !slices.Contains([]string{partDeliver, partAccept, partLatency, partScale, partSoak, partAdapters}, p) {
-			errs = append(errs, fmt.Errorf("-parts: %q is none of deliver, accept, latency, scale, soak, adapters", p))
+		if !slices.Contains([]string{partDeliver, partAccept, partLatency, partScale, partSoak, partAdapters, partStreams}, p) {
+			errs = append(errs, fmt.Errorf("-parts: %q is none of deliver, accept, latency, scale, soak, adapters, streams", p))
 		}
 	}
 	return errors.Join(errs...)
@@ -123,7 +125,7 @@ func benchmark(ctx context.Context, o options) error {
 	if err := o.validate(); err != nil {
 		return err
 	}
-	all := contenders(o)
+	all := append(contenders(o), groupContenders(o)...)
 	if o.only == "list" {
 		for _, c := range all {
 			fmt.Printf("%-18s %s\n", c.name, c.title)
@@ -148,11 +150,12 @@ func benchmark(ctx context.Context, o options) error {
 	for _, part := range []struct {
 		name string
 		run  func(context.Context, []*contender) error
-	}{{partDeliver, b.deliver}, {partAccept, b.accept}, {partLatency, b.latency}, {partScale, b.scale}, {partSoak, b.soak}, {partAdapters, b.adapters}} {
+	}{{partDeliver, b.deliver}, {partAccept, b.accept}, {partLatency, b.latency}, {partScale, b.scale}, {partSoak, b.soak}, {partAdapters, b.adapters},
+		{partStreams, b.streams}} {
 		if !o.wants(part.name) {
 			continue
 		}
-		if err := part.run(ctx, present(chosen)); err != nil {
+		if err := part.run(ctx, takingPart(part.name, chosen)); err != nil {
 			return errors.Join(fmt.Errorf("%s: %w", part.name, err), b.results.write(o.out))
 		}
 	}

@@ -32,6 +32,7 @@ func (r *results) page() string {
 	r.adapterRates(&b)
 	r.latencies(&b)
 	r.tails(&b)
+	r.groupTables(&b)
 	r.facts(&b)
 	r.goalTable(&b)
 	r.notes(&b)

@@ -58,6 +58,7 @@ type sealane struct {
 	arrangement
 	args     [][]string // of each node
 	nodes    []*child
+	grpc     []string
 	http     []string
 	profiles string // where the first node serves them
 	client   *client.Client
@@ -95,7 +96,7 @@ func openSealane(ctx context.Context, s site, a arrangement) (engine, error) {
 
 // open starts the nodes and waits until they lead.
 func (e *sealane) open(ctx context.Context, s site) error {
-	var founders, grpcs []string
+	var founders []string
 	for i := range e.arrangement.nodes {
 		var at [3]string
 		for p := range at {
@@ -106,7 +107,7 @@ func (e *sealane) open(ctx context.Context, s site) error {
 			at[p] = fmt.Sprintf("127.0.0.1:%d", port)
 		}
 		id := fmt.Sprintf("n%d", i+1)
-		founders, grpcs, e.http = append(founders, id+"="+at[2]), append(grpcs, at[0]), append(e.http, at[1])
+		founders, e.grpc, e.http = append(founders, id+"="+at[2]), append(e.grpc, at[0]), append(e.http, at[1])
 		e.args = append(e.args, []string{"serve", "--node-id", id, "--data-dir", filepath.Join(s.dir, id), "--grpc-addr", at[0], "--http-addr", at[1],
 			"--peer-addr", at[2], "--shards", fmt.Sprint(e.shards), "--allow-private-destinations", "--log-level", "warn"})
 	}
@@ -129,7 +130,7 @@ func (e *sealane) open(ctx context.Context, s site) error {
 		e.nodes = append(e.nodes, c)
 	}
 	var err error
-	if e.client, err = client.Dial(strings.Join(grpcs, ","), client.Options{}); err != nil {
+	if e.client, err = client.Dial(strings.Join(e.grpc, ","), client.Options{}); err != nil {
 		return err
 	}
 	return e.awaitLeaders(ctx)

@@ -1,0 +1,76 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync/atomic"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+func natsConsumers(o options, replicas, streams int) *contender {
+	a := natsArrangement{replicas: replicas, streams: streams}
+	start := func(ctx context.Context, s site, g *group) (err error) {
+		if g.engine, err = openNATS(ctx, s, a); err != nil {
+			return err
+		}
+		e := &natsGroup{natsEngine: g.engine.(*natsEngine)}
+		g.engine = e
+		for i := range max(o.streams.consumers, streams) {
+			g.spawn(func(ctx context.Context) error { return e.consume(ctx, g, natsStream(i%streams), o.streams.batch) })
+		}
+		return nil
+	}
+	plain := a.contender()
+	return &contender{
+		name: "group-" + plain.name, title: plain.title + ", pull consumers", peer: true, open: openGroup(o, start),
+		settings: []string{fmt.Sprintf("nats-server %s with sync_interval always, file storage, limits retention, "+
+			"asynchronous publishes without deduplication, explicit acks by DoubleAck, at least one consumer for each stream",
+			server.VERSION)},
+	}
+}
+
+type natsGroup struct {
+	*natsEngine
+	acked atomic.Uint64
+}
+
+func (e *natsGroup) consume(ctx context.Context, g *group, stream string, batch int) error {
+	conn, err := nats.Connect(strings.Join(e.conn.Servers(), ","))
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	js, err := jetstream.New(conn)
+	if err != nil {
+		return err
+	}
+	c, err := js.Consumer(ctx, stream, "forward")
+	if err != nil {
+		return err
+	}
+	// The client pulls when half of its buffer is free: one batch at a time with two ahead, as Sealane's does.
+	consuming, err := c.Consume(func(m jetstream.Msg) {
+		g.handle(m.Data())
+		go func() {
+			if err := m.DoubleAck(ctx); err != nil {
+				g.stop(err)
+				return
+			}
+			e.acked.Add(1)
+		}()
+	}, jetstream.PullMaxMessages(2*batch))
+	if err != nil {
+		return err
+	}
+	defer consuming.Stop()
+	<-ctx.Done()
+	return nil
+}
+
+func (e *natsGroup) settled(_ context.Context, n uint64) (bool, error) {
+	return e.acked.Load() >= n, nil
+}

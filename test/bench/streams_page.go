@@ -1,0 +1,60 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+)
+
+func handlerP99(x run) *float64 { return &x.Requested.P99 }
+
+// counterpart is the arrangement of Sealane with as many nodes as a system has.
+func counterpart(name string) string {
+	if name == sealaneGroupOfThree || strings.HasPrefix(name, "group-nats-r3") {
+		return sealaneGroupOfThree
+	}
+	return sealaneGroup
+}
+
+func (r *results) groupTables(b *strings.Builder) {
+	rates := table{
+		title: "CONSUMER GROUP: published durably, read, ack confirmed. Closed loop; ratios between equal numbers of nodes.",
+		head:  []string{"entries/s", "sealane/it", "[low, high]", "server CPU s/1000", "clients", "bytes", "flushes", "peak MiB"},
+	}
+	latencies := table{
+		title: "CONSUMER GROUP LATENCY in ms at a fixed rate: until published durably | until the handler ran.",
+		head:  []string{"p50", "p99", "|", "p50", "p99", "max"},
+	}
+	for _, s := range r.Systems {
+		if r.has(groupRate, s.Name) {
+			median := func(format string, f func(run) *float64) string {
+				return fmt.Sprintf(format, r.figure(groupRate, s.Name, f).Median)
+			}
+			ours := r.ratio(groupRate, counterpart(s.Name), s.Name, rate)
+			rates.add(s.Title, median("%.0f", rate), ours.median(), ours.interval(), median("%.3f", engineCPU),
+				median("%.3f", clientCPU), median("%.0f", written), r.figure(groupRate, s.Name, flushes).orNot(),
+				median("%.0f", memory))
+		}
+		if r.has(groupLatency, s.Name) {
+			median := func(f func(run) *float64) string { return r.figure(groupLatency, s.Name, f).median() }
+			latencies.add(s.Title, median(func(x run) *float64 { return &x.Accepted.P50 }),
+				median(func(x run) *float64 { return &x.Accepted.P99 }), "|",
+				median(func(x run) *float64 { return &x.Requested.P50 }), median(handlerP99),
+				median(func(x run) *float64 { return &x.Requested.Max }))
+		}
+	}
+	rates.write(b)
+	latencies.write(b)
+}
+
+func (r *results) groupGoals(add func(what string, e estimate, format string, limit float64, atLeast bool)) {
+	for _, s := range r.Systems {
+		limit := 1.3
+		if s.Name == redisGroup {
+			limit = 0.5
+		}
+		if s.Peer {
+			add("publish, read and ack, to "+s.Title, r.ratio(groupRate, counterpart(s.Name), s.Name, rate), "%.2f", limit, true)
+		}
+	}
+	add("from publish to handler, p99 ms", r.figure(groupLatency, sealaneGroup, handlerP99), "%.2f", 10, false)
+}
