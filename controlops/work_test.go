@@ -26,12 +26,13 @@ func TestHashCountsEveryParameter(t *testing.T) {
 		}
 		seen[h] = what
 	}
-	add("nothing", &controlops.Work{}, "")
-	add("the reason", &controlops.Work{}, "x")
+	add("nothing", &controlops.Work{Kind: controlops.Seek}, "")
+	add("the reason", &controlops.Work{Kind: controlops.Seek}, "x")
 	var set func(prefix string, w *controlops.Work, v reflect.Value)
 	set = func(prefix string, w *controlops.Work, v reflect.Value) {
 		for i := range v.NumField() {
 			name, f := prefix+v.Type().Field(i).Name, v.Field(i)
+			w.Kind = controlops.Seek // older kinds keep their hashes, and so leave out the newer fields
 			switch f.Kind() {
 			case reflect.String:
 				f.SetString("x")
@@ -49,7 +50,7 @@ func TestHashCountsEveryParameter(t *testing.T) {
 			}
 			if name != "Latest" && name != "Named" {
 				add(name, w, "")
-			} else if w.Hash("") != (&controlops.Work{}).Hash("") {
+			} else if w.Hash("") != (&controlops.Work{Kind: w.Kind}).Hash("") {
 				t.Errorf("%s is part of the hash, and not of the request", name)
 			}
 			f.SetZero()
