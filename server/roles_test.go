@@ -103,7 +103,8 @@ func everyCall(t *testing.T, n *Node) []cell {
 	for _, path := range []string{"/", "/healthz", "/readyz", "/openapi.json", "/metrics", "/no/such/path"} {
 		out = append(out, cell{"GET " + path, overHTTP("GET", path, "")})
 	}
-	return append(out, cell{"POST /v1/destinations/{name}/messages", overHTTP("POST", "/v1/destinations/none/messages", "x")})
+	return append(out, cell{"POST /v1/destinations/{name}/messages", overHTTP("POST", "/v1/destinations/none/messages", "x")},
+		cell{"POST /v1/streams/{name}/entries", overHTTP("POST", "/v1/streams/none/entries", "x")})
 }
 
 // overGRPC makes any call with a request of one message and reads the first answer.

@@ -74,7 +74,7 @@ var calls = map[string]Roles{
 
 	sealanev1.StreamService_ApplyStream_FullMethodName:              Admin,
 	sealanev1.StreamService_DeleteStream_FullMethodName:             Admin,
-	sealanev1.StreamService_GetStream_FullMethodName:                lookers,
+	sealanev1.StreamService_GetStream_FullMethodName:                lookers | Consumer,
 	sealanev1.StreamService_ListStreams_FullMethodName:              lookers,
 	sealanev1.StreamService_ListEntries_FullMethodName:              lookers,
 	sealanev1.StreamService_GetEntry_FullMethodName:                 lookers,

@@ -143,7 +143,8 @@ func (f *feed) await(ctx context.Context, deadline time.Time, look func() (pause
 		case <-changed:
 		case <-retry.C:
 		case <-timeout.C:
-			return nil
+			_, err = look() // a reader that never had the turn has not looked since it began
+			return err
 		case <-f.s.draining:
 			return nil
 		case <-ctx.Done():

@@ -237,10 +237,10 @@ func receipts(deliveries []*sealanev1.Delivery) (out []string) {
 func (r *reading) propose(ctx context.Context, c *claim, maxBytes uint32) {
 	cmd := &shard.Lease{Part: r.d.Part(c.partition), Consumer: r.consumer, Count: uint32(c.count), MaxBytes: maxBytes, Token: newToken()}
 	sh := r.d.Shards[c.partition]
-	result, err := sh.Do(ctx, replication.Engine, cmd)
+	result, err := sh.Await(ctx, replication.Engine, cmd)
 	for err != nil && (cmd.Recall || !apierr.NotAccepted(err)) && !wait.IsClosed(r.s.draining) && wait.Idle(ctx, nil, retryPause) {
 		cmd.Recall = true
-		result, err = sh.Do(ctx, replication.Engine, cmd)
+		result, err = sh.Await(ctx, replication.Engine, cmd)
 	}
 	if c.err = cmp.Or(err, result.Err()); c.err != nil {
 		r.unreserve(c, 0)

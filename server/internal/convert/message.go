@@ -237,6 +237,9 @@ func generationLines(v *shard.GenerationView, add func(line)) {
 
 func admissionText(g *shard.Generation, a *shard.Attempt) string {
 	s := fmt.Sprintf("%s by %s under version %d", sealanev1.Work_Value(a.Work), a.Owner.Node, g.DestinationVersion)
+	if a.Lease != nil {
+		s += fmt.Sprintf(", leased to %q", a.Lease.Consumer)
+	}
 	if a.Trial {
 		s += ", trial of a half-open circuit"
 	}

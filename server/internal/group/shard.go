@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -102,6 +103,10 @@ func (s *Shard) Do(ctx context.Context, class replication.Class, c shard.Command
 
 // Submit is do for a submit, which a node with a full disk refuses.
 func (s *Shard) Submit(ctx context.Context, c *shard.Submit) (shard.Result, error) {
+	return awaitResult(ctx, func(done func(shard.Result, error)) error { return s.SubmitAsync(c, done) })
+}
+
+func awaitResult(ctx context.Context, start func(done func(shard.Result, error)) error) (shard.Result, error) {
 	type verdict struct {
 		res shard.Result
 		err error
@@ -110,7 +115,7 @@ func (s *Shard) Submit(ctx context.Context, c *shard.Submit) (shard.Result, erro
 		return shard.Result{}, fmt.Errorf("%w: %w", replication.ErrContext, err)
 	}
 	out := make(chan verdict, 1)
-	if err := s.SubmitAsync(c, func(res shard.Result, err error) { out <- verdict{res, err} }); err != nil {
+	if err := start(func(res shard.Result, err error) { out <- verdict{res, err} }); err != nil {
 		return shard.Result{}, err
 	}
 	select {
@@ -122,9 +127,8 @@ func (s *Shard) Submit(ctx context.Context, c *shard.Submit) (shard.Result, erro
 }
 
 // Propose proposes commands without waiting. done is called once, possibly before Propose returns, and must be cheap.
-// The class replication.Client is for new data, which a leader with a full disk refuses.
 func (s *Shard) Propose(class replication.Class, cmds []shard.Command, done func([]shard.Result, error)) {
-	p := &proposal{class: class, submit: class == replication.Client, until: time.Now().Add(holdFor), done: withResults(done)}
+	p := &proposal{class: class, submit: slices.ContainsFunc(cmds, storesPayloads), until: time.Now().Add(holdFor), done: withResults(done)}
 	if p.submit && s.Ref.Leads() && s.space.Low.Load() {
 		done(nil, apierr.ErrNoSpace)
 		return
@@ -135,6 +139,26 @@ func (s *Shard) Propose(class replication.Class, cmds []shard.Command, done func
 		return
 	}
 	s.Ref.propose(p)
+}
+
+// storesPayloads reports whether a leader with a full disk refuses the command, as it does a submit. A lease copies
+// entries, so a new group could otherwise fill the room that outcomes need.
+func storesPayloads(c shard.Command) bool {
+	lease, ok := c.(*shard.Lease)
+	return ok && !lease.Recall || c.Kind() == shard.KindPublish || c.Kind() == shard.KindRelay
+}
+
+// Await is Propose for one command, and waits for its result.
+func (s *Shard) Await(ctx context.Context, class replication.Class, c shard.Command) (shard.Result, error) {
+	return awaitResult(ctx, func(done func(shard.Result, error)) error {
+		s.Propose(class, []shard.Command{c}, func(results []shard.Result, err error) {
+			if err != nil {
+				results = []shard.Result{{}}
+			}
+			done(results[0], err)
+		})
+		return nil
+	})
 }
 
 // Must is Do for an engine command, with a rejection as the error.

@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -78,12 +79,20 @@ func (p Publisher) start(ctx context.Context, lookup *group.Lookup, e *envelope,
 		fail(err, true)
 		return
 	}
-	p.propose(d, cmd, func(out *sealanev1.PublishResponse, err error) {
+	sh := p.route(d, cmd)
+	sh.Propose(replication.Client, []shard.Command{cmd}, func(results []shard.Result, err error) {
+		if err == nil {
+			err = results[0].Err()
+		}
 		if err != nil {
 			fail(err, false)
 			return
 		}
-		done(&sealanev1.PublishResult{Result: &sealanev1.PublishResult_Published{Published: out}})
+		r := &results[0]
+		done(&sealanev1.PublishResult{Result: &sealanev1.PublishResult_Published{Published: &sealanev1.PublishResponse{
+			EntryId:  stream.EntryID{Partition: cmd.Partition, Offset: r.Stream.Number}.String(),
+			Position: convert.PositionText(sh.Number, r.Index), Deduplicated: r.Deduplicated,
+		}}})
 	})
 }
 
@@ -113,26 +122,13 @@ func (p Publisher) find(ctx context.Context, lookup *group.Lookup, namespace, na
 	return lookup.Definition(ctx, catalog.Streams, namespace, name)
 }
 
-func (p Publisher) propose(d *group.Definition, cmd *shard.Publish, done func(*sealanev1.PublishResponse, error)) {
+// route completes a command, and returns the shard of its partition.
+func (p Publisher) route(d *group.Definition, cmd *shard.Publish) *group.Shard {
 	var random [4]byte
 	p.s.random.read(random[:])
 	partition := catalog.SlotOf(cmd.Entry.OrderingKey, cmd.Entry.IdempotencyKey, random[:], uint32(len(d.Shards)))
 	cmd.Part, cmd.Entry.PayloadHash = d.Part(partition), sha256.Sum256(cmd.Entry.Payload)
-	sh := d.Shards[partition]
-	sh.Propose(replication.Client, []shard.Command{cmd}, func(results []shard.Result, err error) {
-		if err == nil {
-			err = results[0].Err()
-		}
-		if err != nil {
-			done(nil, err)
-			return
-		}
-		r := &results[0]
-		done(&sealanev1.PublishResponse{
-			EntryId:  stream.EntryID{Partition: partition, Offset: r.Stream.Number}.String(),
-			Position: convert.PositionText(sh.Number, r.Index), Deduplicated: r.Deduplicated,
-		}, nil)
-	})
+	return d.Shards[partition]
 }
 
 // Append publishes for a destination or an export whose target is a stream. Unless the error is
@@ -143,16 +139,12 @@ func (p Publisher) Append(ctx context.Context, namespace, name string, cmd *shar
 	if err != nil {
 		return "", err
 	}
-	var out *sealanev1.PublishResponse
-	done := make(chan error, 1)
-	p.propose(d, cmd, func(r *sealanev1.PublishResponse, err error) { out = r; done <- err })
-	select {
-	case err = <-done:
-		if err == nil || apierr.NotAccepted(err) {
-			return out.GetEntryId(), err
-		}
-	case <-ctx.Done():
-		err = ctx.Err()
+	r, err := p.route(d, cmd).Await(ctx, replication.Client, cmd)
+	if err = cmp.Or(err, r.Err()); err == nil {
+		return stream.EntryID{Partition: cmd.Partition, Offset: r.Stream.Number}.String(), nil
 	}
-	return "", fmt.Errorf("%w: %w", replication.ErrMaybeAccepted, err)
+	if !apierr.NotAccepted(err) {
+		err = fmt.Errorf("%w: %w", replication.ErrMaybeAccepted, err)
+	}
+	return "", err
 }

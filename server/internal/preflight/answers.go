@@ -102,12 +102,14 @@ func (p *preflight) withinPolicy() (*sealanev1.PreflightAnswer, error) {
 		return p.say(q, sealanev1.PreflightVerdict_NOT_APPLICABLE, []uint64{g.TerminalIndex}, "It has ended; a replay gets a fresh budget and a fresh lifetime."), nil
 	case g.State.Terminal():
 		return p.say(q, sealanev1.PreflightVerdict_NO, []uint64{g.TerminalIndex}, "Generation %d has ended %s.", g.Number, g.State), nil
-	case !g.HasDeadline():
+	case !g.HasDeadline() && g.Ordered && !g.OrderHead:
 		return p.say(q, sealanev1.PreflightVerdict_YES, made, "Its lifetime starts when it becomes the head of its ordering key."), nil
 	case g.Deadline <= p.v.Now:
 		return p.say(q, sealanev1.PreflightVerdict_NO, made, "Its admission window closed at %s.", until), nil
 	case known && used >= d.Retry.MaxAttempts:
 		return p.say(q, sealanev1.PreflightVerdict_NO, made, "All %d attempts that version %d permits are used.", d.Retry.MaxAttempts, d.Version), nil
+	case !g.HasDeadline():
+		return p.say(q, sealanev1.PreflightVerdict_YES, made, "It has no lifetime, and has used %d of %d attempts.", used, d.Retry.MaxAttempts), nil
 	default:
 		return p.say(q, sealanev1.PreflightVerdict_YES, made, "%d of %d attempts are used, and attempts may begin until %s.", used, d.Retry.MaxAttempts, until), nil
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/server/internal/adapter"
 	"github.com/sealane/sealane/server/internal/config"
 
@@ -27,7 +28,7 @@ func TestDescribeTarget(t *testing.T) {
 
 func TestEveryAdapterOfTheAPIIsRegistered(t *testing.T) {
 	fields := (&sealanev1.Destination{}).ProtoReflect().Descriptor().Oneofs().ByName("adapter").Fields()
-	var want []string
+	want := []string{stream.KindSubscription} // it has its own service
 	for i := range fields.Len() {
 		want = append(want, string(fields.Get(i).Name()))
 	}
