@@ -14,10 +14,10 @@ import (
 type lease struct {
 	receipt, entryID string
 	size             int
-	length           time.Duration
 
-	delivery  *Delivery // nil once it has a result
-	renewed   time.Time // when it was granted or last extended
+	delivery  *Delivery     // nil once it has a result
+	renewed   time.Time     // when it was granted or last extended
+	length    time.Duration // from then
 	extending bool
 	lost      bool
 	cancel    context.CancelCauseFunc // of its handler, once that has begun
@@ -28,8 +28,7 @@ func (l *lease) due() time.Time { return l.renewed.Add(l.length / renewalsPerLea
 func (m *member) holdLocked(d *Delivery, now time.Time) *lease {
 	l := &lease{
 		receipt: d.GetReceipt(), entryID: d.GetEntryId(), size: len(d.GetPayload()), delivery: d, renewed: now,
-		// Rounded, because leases share an extend only if their lengths are equal.
-		length: max(d.GetLease().AsDuration().Round(shortestLease), shortestLease),
+		length: d.GetLease().AsDuration(),
 	}
 	m.leases[l] = struct{}{}
 	m.heldBytes += l.size
@@ -67,7 +66,9 @@ func (m *member) renew() {
 			m.renewByLocked(l.due())
 		default:
 			l.extending = true
-			byLength[l.length] = append(byLength[l.length], l)
+			// A lease may have arrived partly used. Rounding lets such leases share a call.
+			length := max(l.length.Truncate(shortestLease), m.definition.GetLease().AsDuration(), shortestLease)
+			byLength[length] = append(byLength[length], l)
 		}
 	}
 	for length, due := range byLength {
@@ -98,7 +99,7 @@ func (m *member) extend(batch []*lease, length time.Duration) {
 		l.extending = false
 		switch err := receiptError(resp.GetResults(), i); {
 		case err == nil:
-			l.renewed = sent
+			l.renewed, l.length = sent, length
 			m.renewByLocked(l.due())
 		case leaseIsGone(err):
 			l.lose()

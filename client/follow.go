@@ -103,7 +103,7 @@ func (o *owner) run(ctx context.Context, first *sealanev1.ReadResponse) (deposed
 	}
 	last, cancel := context.WithTimeout(detached, o.client.options.RetryFor)
 	defer cancel()
-	// NOT_OWNER is also the answer to a release that was repeated after a lost response.
+	// NOT_OWNER leaves nothing to store: the position is now the next owner's.
 	if failed := o.commit(last, true); failed != nil && reasonOf(failed) != reasonNotOwner {
 		if err == nil || errors.As(err, new(*HandlerError)) {
 			err = errors.Join(err, fmt.Errorf("the position was not stored, so entries may be repeated: %w", failed))

@@ -159,6 +159,9 @@ func (c *Client) wanted(args any) string {
 	switch r := args.(type) {
 	case writeRequest:
 		return c.view.leaderFor(targetOf(r), r.GetOrderingKey())
+	case *sealanev1.ReadRequest, *sealanev1.AckRequest, *sealanev1.NackRequest, *sealanev1.ExtendRequest,
+		*sealanev1.CommitRequest:
+		return c.view.leaderFor(subscriptionTarget(r.(interface{ GetName() string }).GetName()), "")
 	case interface{ GetPosition() string }:
 		if p := r.GetPosition(); p != "" {
 			return c.view.leaderAt(p)

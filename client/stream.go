@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
-	"google.golang.org/protobuf/proto"
 )
 
 // ErrStreamClosed: Submit was called on a Stream after Close. Open another one.
@@ -99,8 +98,8 @@ func (s *Stream) Submit(m Message, done func(Accepted, error)) error {
 
 // add puts a request into the window. chosen says that submit_by is the client's choice.
 func (s *Stream) add(req writeRequest, chosen bool, done func(writeResponse, error)) error {
-	if proto.Size(req) > maxMessageBytes {
-		return &NotAcceptedError{tooLarge(len(req.GetPayload()))}
+	if refusal := unsendable(req); refusal != nil {
+		return &NotAcceptedError{refusal}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -91,8 +90,8 @@ func (c *Client) send(ctx context.Context, req writeRequest, chosen bool) (write
 	if err := ctx.Err(); err != nil {
 		return nil, notSent(err)
 	}
-	if proto.Size(req) > maxMessageBytes {
-		return nil, &NotAcceptedError{tooLarge(len(req.GetPayload()))}
+	if refusal := unsendable(req); refusal != nil {
+		return nil, &NotAcceptedError{refusal}
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.options.RetryFor)
 	defer cancel()

@@ -7,6 +7,7 @@ import (
 	"math"
 	"sync/atomic"
 	"time"
+	"unicode/utf8"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
@@ -56,6 +57,9 @@ func (c *Client) subscribe(
 	if h == nil {
 		return fmt.Errorf("%w: the handler is nil", ErrOptions)
 	}
+	if !utf8.ValidString(name) {
+		return fmt.Errorf("%w: the subscription's name is not valid UTF-8", ErrOptions)
+	}
 	s := &subscriber{
 		client: c, name: name, kind: kind, handler: h, consumer: consumerName(name), concurrency: 1, prefetch: -1,
 		remaining: math.MaxInt64, log: slog.Default(),
@@ -72,7 +76,20 @@ func (c *Client) subscribe(
 		return err
 	}
 	c.refreshDue() // the other nodes must be known before this one is gone
+	stream := s.definition.GetStream()
+	c.inBackground(func() { c.locate(name, stream) })
 	return run(s)
+}
+
+func subscriptionTarget(name string) string { return "subscription/" + name }
+
+// locate learns the shards of a subscription. If there is only one, its calls go straight to that leader. A failure
+// costs a hop and nothing else.
+func (c *Client) locate(subscription, stream string) {
+	resp, _ := c.streams.GetStream(c.ctx, &sealanev1.GetStreamRequest{Name: stream})
+	for _, p := range resp.GetStream().GetPartitionStatus() {
+		c.view.learnShard(subscriptionTarget(subscription), "", p.GetShard())
+	}
 }
 
 // load reads the definition and takes the defaults from it.

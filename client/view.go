@@ -92,10 +92,12 @@ func shardOf(position string) (uint32, bool) {
 
 // learn notes where a message went.
 func (v *view) learn(destination, orderingKey, position string) {
-	shard, ok := shardOf(position)
-	if !ok {
-		return
+	if shard, ok := shardOf(position); ok {
+		v.learnShard(destination, orderingKey, shard)
 	}
+}
+
+func (v *view) learnShard(destination, orderingKey string, shard uint32) {
 	v.mu.RLock()
 	h, known := v.shards[destination]
 	k, keyKnown := v.shards[keyed(destination, orderingKey)]

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"time"
+	"unicode/utf8"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -21,6 +22,10 @@ type writeRequest interface {
 	GetPayload() []byte
 	GetIdempotencyKey() string
 	GetOrderingKey() string
+	GetContentType() string
+	GetAttributes() map[string]string
+	GetTraceparent() string
+	GetTracestate() string
 	GetSubmitBy() *timestamppb.Timestamp
 }
 
@@ -48,6 +53,44 @@ func withSubmitBy(req writeRequest, by time.Time) writeRequest {
 		r.SubmitBy = timestamppb.New(by)
 	}
 	return req
+}
+
+// unsendable refuses a request that gRPC cannot encode. It would otherwise be retried as if its response had been
+// lost, and break the call of every request that is packed with it.
+func unsendable(req writeRequest) (refusal *Error) {
+	if proto.Size(req) > maxMessageBytes {
+		return tooLarge(len(req.GetPayload()))
+	}
+	text := func(field, value string) {
+		if !utf8.ValidString(value) {
+			refusal = &Error{
+				Code: codes.InvalidArgument, Reason: "INVALID_REQUEST", Field: field, Message: field + " is not valid UTF-8",
+				Acceptance: sealanev1.Acceptance_NOT_ACCEPTED,
+			}
+		}
+	}
+	pairs := func(field string, m map[string]string) {
+		for name, value := range m {
+			text(field, name)
+			text(field, value)
+		}
+	}
+	text("content_type", req.GetContentType())
+	text("idempotency_key", req.GetIdempotencyKey())
+	text("ordering_key", req.GetOrderingKey())
+	text("traceparent", req.GetTraceparent())
+	text("tracestate", req.GetTracestate())
+	pairs("attributes", req.GetAttributes())
+	switch r := req.(type) {
+	case *sealanev1.PublishRequest:
+		text("stream", r.GetStream())
+		text("event_type", r.GetEventType())
+		text("origin_stream", r.GetOriginStream())
+	case *sealanev1.SubmitRequest:
+		text("destination", r.GetDestination())
+		pairs("headers", r.GetHeaders())
+	}
+	return refusal
 }
 
 func writeOnce(ctx context.Context, l link, req writeRequest) (writeResponse, error) {

@@ -1,0 +1,44 @@
+package client
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+func TestEveryTextOfAWriteIsChecked(t *testing.T) {
+	bad := protoreflect.ValueOfString("\xff")
+	for _, req := range []writeRequest{&sealanev1.SubmitRequest{}, &sealanev1.PublishRequest{}} {
+		m := req.ProtoReflect()
+		for i := range m.Descriptor().Fields().Len() {
+			fd := m.Descriptor().Fields().Get(i)
+			switch {
+			case fd.IsMap():
+				m.Mutable(fd).Map().Set(bad.MapKey(), bad)
+			case fd.Kind() == protoreflect.StringKind:
+				m.Set(fd, bad)
+			default:
+				continue
+			}
+			if e := unsendable(req); e == nil || e.Field != string(fd.Name()) {
+				t.Errorf("%s: %v", fd.FullName(), e)
+			}
+			m.Clear(fd)
+		}
+	}
+}
+
+func TestPublisherGivesUpOnANodeWithoutStreams(t *testing.T) {
+	old := newFakeCluster(t, 1)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	_, err := old.dial(old.addrs(), Options{RetryFor: time.Hour}).PublishBatch(ctx, []Entry{{Stream: "orders"}})
+	if e, ok := AsError(err); !ok || e.Code != codes.Unimplemented || ctx.Err() != nil {
+		t.Errorf("got %v; context: %v", err, ctx.Err())
+	}
+}
