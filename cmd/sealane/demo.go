@@ -13,7 +13,8 @@ import (
 )
 
 const demoHelp = `Shows in under a minute, with a real node in a process of its own and a real receiver: messages delivered, retried, dead-lettered and replayed, held as
-uncertain and resolved; a circuit that opens and recovers; the node killed in the middle of its work and started again; and at the end an
+uncertain and resolved; a circuit that opens and recovers; a stream that two consumer groups read;
+the node killed in the middle of its work and started again; and at the end an
 audit of the receiver's own record against the ledger. Exits with 1 if the audit does not hold. Everything is removed afterwards.`
 
 func (a *app) demoCommand() *cobra.Command {

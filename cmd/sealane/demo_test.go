@@ -30,6 +30,7 @@ func TestDemo(t *testing.T) {
 	for _, want := range []string{
 		"1. Delivered", "Retry-After 1s", "DEAD_LETTERED, reason PERMANENT_FAILURE", "generation 2 got status 200", "UNCERTAIN: it may be paid or not", "resolved as PUBLISHED",
 		"the circuit is OPEN", "the circuit is CLOSED: all 10 parcels delivered", "SIGKILL after", "exits with 0",
+		"Group mailers: 19 acked, 4 nacked, 1 dead-lettered", "Group analytics: 20 acked, 0 nacked", "of mailers after 3 retries",
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("the story does not say %q", want)

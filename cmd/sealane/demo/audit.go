@@ -90,7 +90,9 @@ func (d *demo) audit(ctx context.Context) error {
 	}
 	f := newFindings()
 	rows := judge(d.sent, l, record, f)
+	judgeGroups(&d.consumed, l, rows, f)
 	d.out.tell("Every request in the receiver's own record is looked up in the ledger, and every acknowledged message in both.")
+	d.out.tell("So is every call of a consumer's handler.")
 	d.out.blank()
 	d.printRows(rows)
 	d.out.blank()
@@ -170,7 +172,7 @@ func judge(all []sent, l *ledger, record []sink.Record, f *findings) map[string]
 		if n != 1 {
 			f.states.add("%s is listed %d times", id, n)
 		}
-		if !acknowledged[id] {
+		if !acknowledged[id] && l.messages[id].GetStream() == "" {
 			f.states.add("%s is in the ledger, and no submit got it as an answer", id)
 		}
 	}
@@ -258,7 +260,7 @@ func (d *demo) printRows(rows map[string]*row) {
 	line := func(args ...any) { d.out.tell("%s", strings.TrimRight(fmt.Sprintf(layout, args...), " ")) }
 	line("destination", "acknowledged", "delivered", "dead-lettered", "other", "requests", "after refusal", "permitted again")
 	total := row{}
-	for _, name := range []string{orders, stock, invoices, payments, shipping, events} {
+	for _, name := range []string{orders, stock, invoices, payments, shipping, mailers, analytics, events} {
 		r := rows[name]
 		if r == nil {
 			r = &row{}

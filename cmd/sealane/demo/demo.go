@@ -48,6 +48,7 @@ type demo struct {
 	client   *client.Client
 	sent     []sent // every acknowledged message, in the order of the answers
 	dead     string // the message that was dead-lettered
+	consumed consumed
 }
 
 // sent is one acknowledged message.
@@ -93,6 +94,7 @@ func Run(ctx context.Context, o Options) (err error) {
 		{"Replayed: the receiver is corrected, and an operator sends it again", d.replayed},
 		{"Uncertain: the receiver takes the message and drops the connection", d.uncertain},
 		{"A failing destination stops its own lane, and recovers by itself", d.circuit},
+		{"A stream: every consumer group gets every entry", d.streamed},
 		{"The node is killed in the middle of its work", d.killed},
 		{"The audit", d.audit},
 	} {
