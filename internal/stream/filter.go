@@ -91,7 +91,7 @@ func (f *Filter) conditions() (all [][]Attribute) {
 	var types []Attribute
 	for _, pattern := range f.EventTypes {
 		if prefix, wild := strings.CutSuffix(pattern, "*"); wild {
-			types = append(types, Attribute{termPrefix, prefix})
+			types = append(types, Attribute{termPrefix, prefix[:strings.LastIndexByte(prefix, '.')+1]})
 		} else {
 			types = append(types, Attribute{termType, pattern})
 		}
