@@ -185,7 +185,11 @@ func applyDestination(st State, m *meta, c *ApplyDestination) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	if ok && !last.Deleted {
+	gone, err := retired(st, c.Namespace, c.Spec.Name)
+	if err != nil {
+		return Result{}, err
+	}
+	if ok && !last.Deleted && !gone {
 		same, err := equal(last.Spec, c.Spec)
 		if err != nil || same {
 			return Result{Version: last}, err
@@ -221,7 +225,11 @@ func deleteDestination(st State, m *meta, c *DeleteDestination, force bool) (Res
 	if err != nil {
 		return Result{}, err
 	}
-	if !ok || last.Deleted {
+	gone, err := retired(st, c.Namespace, c.Name)
+	if err != nil {
+		return Result{}, err
+	}
+	if !ok || last.Deleted || gone {
 		return Result{Err: fmt.Errorf("%w: %q", ErrNotFound, c.Name)}, nil
 	}
 	exporter, err := Exporter(st, c.Namespace, c.Name)

@@ -6,7 +6,6 @@ import (
 
 	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/rules"
-	"github.com/sealane/sealane/internal/stream"
 )
 
 // ErrBeingRemoved means that the lanes of a deleted destination are still being closed. Try again later.
@@ -20,11 +19,6 @@ func (c *RegisterOperation) removes(m *meta) bool {
 // deleteFor deletes the destination of a removal. One that is deleted already stays so, and a removal that was
 // cancelled can be finished by another.
 func deleteFor(st State, m *meta, c *RegisterOperation) (Result, error) {
-	if w := c.Work; stream.IsKey(w.Destination) { // a subscription that went with its stream has no version that says so
-		if n, err := lookupKey(st, w.Namespace, w.Destination); err != nil || !n.Live || n.Key != w.Destination {
-			return Result{}, err
-		}
-	}
 	r, err := deleteDestination(st, m, &DeleteDestination{Namespace: c.Work.Namespace, Name: c.Work.Destination, Actor: c.Actor}, c.Work.Force)
 	if errors.Is(r.Err, ErrNotFound) {
 		r.Err = nil

@@ -59,6 +59,16 @@ func lookupKey(r Reader, namespace, key string) (Named, error) {
 	return ObjectOf(key).Lookup(r, namespace, stream.Name(key))
 }
 
+// retired reports whether a name is the key of a stream or subscription that was deleted. A subscription that
+// went with its stream has no version that says so.
+func retired(r Reader, namespace, name string) (bool, error) {
+	if !stream.IsKey(name) {
+		return false, nil
+	}
+	n, err := lookupKey(r, namespace, name)
+	return n.Uses > 0 && (!n.Live || n.Key != name), err
+}
+
 func (n Named) save(st State, namespace string) error {
 	return put(st, nameKey(byte(ObjectOf(n.Key)), namespace, stream.Name(n.Key)), n)
 }
@@ -83,8 +93,8 @@ func (o Object) Scan(r Reader, namespace, after string, fn func(namespace, key s
 func ValidKey(key string) bool {
 	valid := func(part string) bool {
 		name, number, numbered := strings.Cut(part, "@")
-		_, err := strconv.ParseUint(number, 10, 32)
-		return ValidName(name) && (!numbered || err == nil && number[0] != '0')
+		use, err := strconv.ParseUint(number, 10, 32)
+		return ValidName(name) && (!numbered || err == nil && use > 1 && number[0] != '0')
 	}
 	of, subscription, ok := strings.Cut(key, ":")
 	return ok && valid(of) && (subscription == "" || valid(subscription))
