@@ -12,7 +12,7 @@ import (
 // controlStep executes one page of a control operation, once, and answers with the operation's record (R043). What becomes of each thing is
 // counted there; a rejection means that the step itself was refused, and nothing is stored for it.
 func (t *tx) controlStep(c *ControlStep) (Result, error) {
-	if c.Action == 0 || int(c.Action) >= len(actionNames) || c.Action == ActionSeek && !t.follows(rules.Streams) {
+	if c.Action == 0 || int(c.Action) >= len(actionNames) || (c.Action == ActionSeek || c.SeekTo != "") && !t.follows(rules.Streams) {
 		return Result{}, fmt.Errorf("%w: control action %d", ErrUnknownCommand, c.Action)
 	}
 	if rej := c.shape(); rej != nil {
@@ -66,7 +66,7 @@ type page struct {
 	items []OperationItem
 	// listed is the generation that the filter selected; 0 for messages that are named.
 	listed uint32
-	queued int // messages that this page put into the replay queue
+	queued int // messages that this page put into the replay queue, or lanes of a stream that it wrote
 }
 
 // controlPage executes the next page. A rejection here says that the operation can do nothing in this version, and has done nothing.

@@ -5,16 +5,24 @@ import (
 	"slices"
 
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/lane"
 )
 
 // closeStep closes lanes for ever (R217). Every page finds the gates closed, so that nothing is admitted or accepted from the first one on, and they
 // dead-letter what was never admitted or certainly had no effect. What is in flight or UNCERTAIN ends by its outcome, without a retry.
 func (t *tx) closeStep(p *page) error {
+	if stream.IsStream(p.Selection.Destination) && p.Verdict == ResolveDeadLetter && t.follows(rules.Streams) {
+		return t.closeGroups(p)
+	}
 	lanes, err := t.selectedLanes(p)
 	if err != nil {
 		return err
 	}
+	return t.closeLanes(p, lanes)
+}
+
+func (t *tx) closeLanes(p *page, lanes []*LaneRecord) (err error) {
 	slices.SortFunc(lanes, func(a, b *LaneRecord) int { return cmp.Compare(a.ID, b.ID) })
 	if p.DryRun {
 		p.closeDry(lanes)

@@ -3,6 +3,7 @@ package shard
 import (
 	"errors"
 
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/lane"
 )
 
@@ -70,6 +71,9 @@ func (t *tx) selectedLane(p *page, name laneName) (*LaneRecord, error) {
 
 // lanesOf are the lanes of a destination that exist, by slot.
 func (t *tx) lanesOf(namespace, destination string) ([]*LaneRecord, error) {
+	if stream.IsStream(destination) {
+		return nil, nil // those of its groups may be too many to write back; see closeGroups
+	}
 	ids, err := laneIDs(t.st, namespace, destination)
 	if err != nil {
 		return nil, err

@@ -44,7 +44,8 @@ func (c *checker) deadlineIndex() error {
 		}
 		return c.explained("deadline", ref, func(g *Generation) bool {
 			if a := g.openLease(); a != nil {
-				return bytes.Equal(a.openKey(nil, ref), k)
+				_, in, hash, _ := decodeLeaseDeadline(k, v)
+				return bytes.Equal(a.openKey(nil, ref), k) && in == g.Lane && bytes.HasPrefix(a.RequestHash[:], hash)
 			}
 			return g.DeadlineArmed && !g.State.Terminal() && g.Deadline == timeFromOrdered(be64(k[1:]))
 		})

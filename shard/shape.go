@@ -2,6 +2,7 @@ package shard
 
 import (
 	"cmp"
+
 	"github.com/sealane/sealane/internal/stream"
 )
 

@@ -172,6 +172,8 @@ func (t *tx) seekStep(p *page) (*Rejection, error) {
 			p.note(OperationItem{}, name.NotFound())
 		case outside != nil:
 			p.note(OperationItem{}, outside)
+		case p.DryRun:
+			p.note(OperationItem{Lane: c.Lane}, nil)
 		default:
 			c.Repeats = max(c.Repeats, c.Position(of))
 			c.Offset, c.origin, c.SeekID = offset, offset, p.OperationID

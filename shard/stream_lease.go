@@ -16,6 +16,8 @@ const (
 	// leaseCost is what a message is charged to the entry's budget beside its content; skipCost is that of a filtered entry.
 	leaseCost = 1024
 	skipCost  = 256
+	// exportCost covers the frozen body of one dead letter, in which escaping can make a text six times as long.
+	exportCost = 128 << 10
 	// lookAhead bounds the messages that one Lease puts behind the heads of their ordering keys.
 	lookAhead = 256
 	// recallScan bounds the deadlines that a recall examines. A lease that it misses ends like any other.
@@ -112,13 +114,19 @@ func (t *tx) lease(c *Lease) (Result, error) {
 // response. One that is over the whole budget needs a log entry that writes little else.
 func (w *leasing) fits(e *StreamEntry) bool {
 	size, budget := e.Size(), &w.streams.budget
-	alone := *budget == entryBudget && (size <= 2*entryBudget || len(w.e.Commands) <= 16)
-	if len(w.out.b) > 0 && len(w.out.b)+size > int(w.c.MaxBytes) || size+leaseCost > *budget && !alone {
+	if len(w.out.b) > 0 && len(w.out.b)+size > int(w.c.MaxBytes) || size+leaseCost > *budget && !w.alone(size) {
 		w.left = 0
 		return false
 	}
 	*budget -= size + leaseCost
 	return true
+}
+
+// alone reports whether the log entry has room for one message that is over the budget. A page of a control operation
+// may fill half a storage batch by itself.
+func (w *leasing) alone(size int) bool {
+	return w.streams.budget == entryBudget && (size <= 2*entryBudget || len(w.e.Commands) <= 16) &&
+		!slices.ContainsFunc(w.e.Commands, func(c Command) bool { _, page := c.(*ControlStep); return page })
 }
 
 // takeDue leases retries, replays, and messages that have become the heads of their ordering keys.
@@ -154,6 +162,9 @@ func (w *leasing) takeMessage(ref Ref) (taken bool, err error) {
 		return false, err
 	}
 	if g.Deadline <= w.now {
+		if w.Limits.ExportTo != "" {
+			w.streams.budget -= exportCost
+		}
 		_, err := w.expire(&Expire{ID: ref.ID, Generation: ref.Generation})
 		return true, err
 	}
@@ -170,7 +181,7 @@ func (w *leasing) entryOf(id MessageID) (*StreamEntry, error) {
 
 // takeEntries advances the cursor, and makes a message of each entry that the filter selects.
 func (w *leasing) takeEntries(filter *stream.Filter) error {
-	if w.left == 0 {
+	if w.left == 0 || w.Full() {
 		return nil
 	}
 	parked := 0
@@ -221,7 +232,7 @@ func (w *leasing) grant(id MessageID, g *Generation, e *StreamEntry) error {
 func (w *leasing) recall() error {
 	var found []Ref
 	scanned := 0
-	upper := newKey(keyDeadline).time(w.now.Add(w.Limits.Timeout + 1))
+	upper := newKey(keyDeadline).time(w.now.Add(max(w.Limits.Timeout, maxFailoverGrace)).Add(1))
 	err := w.st.Scan(newKey(keyDeadline), upper, true, func(k, v []byte) (bool, error) {
 		ref, in, hash, err := decodeLeaseDeadline(k, v)
 		if in == w.Lane.ID && bytes.HasPrefix(w.hash[:], hash) {
@@ -236,7 +247,8 @@ func (w *leasing) recall() error {
 	for _, ref := range slices.Backward(found) {
 		g, errGeneration := w.leasedGeneration(ref)
 		e, err := w.entryOf(ref.ID)
-		if err = cmp.Or(errGeneration, err); err == nil {
+		if err = cmp.Or(errGeneration, err); err == nil && w.streams.budget > 0 { // else it keeps its deadline
+			w.streams.budget -= leaseCost
 			err = w.moveLease(ref, g, w.Limits.Timeout)
 		}
 		if err != nil {

@@ -46,7 +46,7 @@ func (t *tx) publish(c *Publish) (Result, error) {
 	h.dirty, h.announce = true, true
 	e.Offset, e.At = p.Head, t.now
 	if key != nil {
-		e.keyUntil = t.now.Add(max(d.IdempotencyWindow, c.KeepKey))
+		e.keyUntil = min(t.now.Add(max(d.IdempotencyWindow, c.KeepKey)), policy.MaxTime-1) // scans end before MaxTime
 		first := published{e.Offset, t.e.Index, e.keyUntil, e.fingerprints()}
 		if err := t.st.Set(key, first.encode(t.record())); err != nil {
 			return Result{}, err

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"encoding/base64"
+
 	"github.com/sealane/sealane/policy"
 )
 

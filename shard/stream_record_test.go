@@ -78,3 +78,16 @@ func FuzzDecodeLeases(f *testing.F) {
 		}
 	})
 }
+
+// Rewrite changes the stored record of a partition or a cursor, as damage might.
+func Rewrite(st State, name Part, change func(*Partition, *Cursor)) error {
+	c, p, err := OpenSubscription(st, name)
+	if err != nil {
+		return err
+	}
+	change(p, c)
+	return errors.Join(st.Set(partitionKey(name.Stream()), encodePartition(nil, p)), st.Set(cursorKey(keyCursor, name), encodeCursor(nil, c)))
+}
+
+// ForgetDue makes leases overlook what is due.
+func (c *Cursor) ForgetDue() { c.dueFrom = 1<<63 - 1 }

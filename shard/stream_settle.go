@@ -46,7 +46,10 @@ func (c *Settle) outcome(now policy.Time) Outcome {
 
 // settle applies a consumer's verdict. Once a lease has ended only an ack counts, as evidence for its own attempt.
 func (t *tx) settle(c *Settle) (Result, error) {
-	if c.Verdict < VerdictAck || c.Verdict > VerdictExtend {
+	if c.Verdict == 0 {
+		return Result{Rejected: ErrInvalidArgument.with("verdict", "is missing")}, nil
+	}
+	if c.Verdict > VerdictExtend {
 		return Result{}, fmt.Errorf("%w: verdict %d", ErrUnknownCommand, c.Verdict)
 	}
 	ref := c.Receipt.Ref
@@ -168,7 +171,10 @@ func (t *tx) endLease(ref Ref, g *Generation, why string) (Result, error) {
 func (t *tx) endLeases(p *page, lanes []*LaneRecord, left int) error {
 	var found []Ref
 	scanned := 0
-	lower := from(newKey(keyDeadline), p.op.Cursor)
+	lower := []byte(newKey(keyDeadline))
+	if bytes.HasPrefix(p.op.Cursor, lower) { // the other stages keep their places in it too
+		lower = from(lower, p.op.Cursor)
+	}
 	p.op.Cursor = nil
 	err := t.st.Scan(lower, newKey(keyDeadline+1), false, func(k, v []byte) (bool, error) {
 		ref, in, _, err := decodeLeaseDeadline(k, v)

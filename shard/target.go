@@ -36,6 +36,9 @@ func (l *LaneRecord) LastTarget() TargetID {
 
 // target finds or numbers the target that a destination version points at.
 func (t *tx) target(l *LaneRecord, key string) TargetID {
+	if len(l.Targets) > 0 && l.Leased() {
+		return groupTarget
+	}
 	if id := l.TargetOf(key); id != 0 {
 		return id
 	}

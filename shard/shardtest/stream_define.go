@@ -1,0 +1,51 @@
+package shardtest
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"time"
+
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard"
+)
+
+func definition(key, kind string, spec any) shard.Destination {
+	d := Destination(key)
+	d.Adapter, d.TargetKey = kind, kind
+	d.Target, _ = json.Marshal(spec) // both kinds hold only texts and numbers
+	return d
+}
+
+// Stream defines a stream. Without Shards it has one partition, in a Shard.
+func Stream(key string, s stream.Stream) shard.Destination {
+	if s.Name = stream.Name(key); s.Shards == nil {
+		s.Shards = []uint16{ShardNumber}
+	}
+	return definition(key, stream.KindStream, s)
+}
+
+// Subscription defines a subscription with the default options of a group, apart from max_retries.
+func Subscription(key string, s stream.Subscription, retries uint32) shard.Destination {
+	d := definition(key, stream.KindSubscription, s)
+	d.Timeout, d.Circuit, d.Limits.MaxInFlight, d.IdempotencyWindow = 30*time.Second, policy.Circuit{}, 1000, 0
+	d.Retry = policy.Retry{
+		MaxAttempts: retries + 1, Schedule: []time.Duration{time.Second}, Multiplier: 1, Jitter: policy.JitterNone,
+		Lifetime: time.Duration(policy.MaxTime),
+	}
+	d.Uncertainty = policy.Uncertainty{
+		OnUncertain: policy.UncertainRetry, MaxRetries: retries, AcceptDuplicates: true, WhenExhausted: policy.ExhaustedDeadLetter,
+	}
+	return d
+}
+
+// Part names a partition or cursor of the namespace "default".
+func Part(key string, partition uint32) shard.Part {
+	return shard.Part{Namespace: "default", Key: key, Partition: partition}
+}
+
+// Publish makes a publish of a payload.
+func Publish(to shard.Part, payload string) *shard.Publish {
+	b := []byte(payload)
+	return &shard.Publish{Part: to, Entry: shard.StreamEntry{Payload: b, PayloadBytes: uint64(len(b)), PayloadHash: sha256.Sum256(b)}}
+}

@@ -1,0 +1,278 @@
+package shardtest
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/lane"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard"
+)
+
+// StreamModel predicts the results and the state that StreamTraffic leads to. It keeps plain lists where the shard has
+// indexes and counters. Of the shard's rules it shares only the circuit and the filter, which have their own tests.
+type StreamModel struct {
+	// Seen counts what happened, so that a test can show that its histories reach every case.
+	Seen map[string]int
+
+	now        policy.Time
+	term       uint64
+	held       policy.Time
+	serial     int
+	newest     map[string]*shard.Destination
+	partitions map[shard.Part]*refPartition
+	cursors    map[shard.Part]*refCursor
+	messages   map[shard.MessageID]*refMessage
+	made       uint64
+	pushed     uint64 // pending in the lane that push subscriptions send to
+	err        error
+}
+
+type refPartition struct {
+	stream.Stream
+	entries                   []shard.StreamEntry // trimmed ones too
+	keys                      map[[2]string]refKey
+	trimmed, dropped, relayed uint64
+	revision                  uint64
+	deleted                   bool
+	cursors                   []*refCursor
+}
+
+type refKey struct {
+	offset uint64
+	until  policy.Time
+}
+
+type refCursor struct {
+	shard.Part
+	stream.Subscription
+	of              *refPartition
+	offset, repeats uint64
+	seeks           uint32
+	deleted         bool
+
+	pending []*refGeneration // by deliver_at, then by age
+	heads   map[string]*refGeneration
+	open    uint32
+	paused  bool
+	closed  bool
+	circuit lane.CircuitState
+	changed policy.Time
+	totals  shard.GroupTotals
+
+	owner      *shard.Own
+	ownedUntil policy.Time
+	fence      uint64
+
+	following         bool
+	mark, highestMark uint64
+	markSeeks         uint32
+}
+
+// NewStreamModel returns the model of an empty shard.
+func NewStreamModel() *StreamModel {
+	return &StreamModel{
+		Seen: map[string]int{}, newest: map[string]*shard.Destination{}, partitions: map[shard.Part]*refPartition{},
+		cursors: map[shard.Part]*refCursor{}, messages: map[shard.MessageID]*refMessage{},
+	}
+}
+
+// Step follows an entry that was applied, and returns the first difference.
+func (m *StreamModel) Step(e *shard.Entry, results []shard.Result, r shard.Reader) error {
+	m.now, m.term = max(m.now, e.Stamp), e.Owner.Term
+	for i, c := range e.Commands {
+		res := results[i]
+		res.Stream = cmp.Or(res.Stream, &shard.StreamResult{})
+		none := &shard.Rejection{Reason: "accepted"}
+		want := cmp.Or(m.command(c, &res, r), none).Reason
+		m.Seen[string(want)]++
+		if agree(m, "result", cmp.Or(res.Rejected, none).Reason, want); m.err != nil {
+			return fmt.Errorf("command %d: %w", i, m.err)
+		}
+	}
+	return m.compare(r)
+}
+
+func agree[T comparable](m *StreamModel, what string, got, want T) {
+	if got != want && m.err == nil {
+		m.err = fmt.Errorf("%s: the shard has %+v, the model %+v", what, got, want)
+	}
+}
+
+// ok keeps an error of reading the state.
+func (m *StreamModel) ok(err error) bool {
+	m.err = cmp.Or(m.err, err)
+	return m.err == nil
+}
+
+func (m *StreamModel) command(c shard.Command, res *shard.Result, r shard.Reader) *shard.Rejection {
+	switch c := c.(type) {
+	case *shard.InstallDestination:
+		m.install(&c.Destination)
+	case *shard.Publish:
+		return m.publish(c, res)
+	case *shard.Lease:
+		return m.lease(c, res)
+	case *shard.Settle:
+		return m.settle(c, res)
+	case *shard.Own:
+		return m.own(c, res)
+	case *shard.Relay:
+		return m.relay(c, res)
+	case *shard.SaveRelay:
+		return m.saveRelay(c)
+	case *shard.TrimEntries:
+		return m.trimEntries(c, res)
+	case *shard.HoldEntries:
+		m.held = max(m.held, m.now.Add(c.For))
+	case *shard.NoteConsumers:
+		if m.live(c.Part, stream.Group) == nil {
+			return shard.ErrSubscriptionNotFound
+		}
+	case *shard.Expire:
+		return m.expire(c, res)
+	case *shard.Cancel:
+		return m.withdraw(c.ID, nil, res)
+	case *shard.Reschedule:
+		return m.withdraw(c.ID, c, res)
+	case *shard.ControlStep:
+		m.control(c, res, r)
+	case *shard.Trim:
+		m.followTrim(r)
+	default:
+		return res.Rejected // exports, which Model judges
+	}
+	return nil
+}
+
+func (m *StreamModel) live(name shard.Part, kind stream.Type) *refCursor {
+	if c := m.cursors[name]; c != nil && !c.deleted && !c.of.deleted && c.Type == kind {
+		return c
+	}
+	return nil
+}
+
+func (m *StreamModel) install(d *shard.Destination) {
+	if m.newest[d.Name] = d; !stream.IsKey(d.Name) {
+		return
+	}
+	s, err := stream.Decode[stream.Stream](m.newest[stream.Of(d.Name)].Target)
+	m.ok(err)
+	for n := range s.Shards {
+		name := Part(d.Name, uint32(n))
+		p := cmp.Or(m.partitions[name.Stream()], &refPartition{keys: map[[2]string]refKey{}})
+		m.partitions[name.Stream()] = p
+		if p.revision++; stream.IsStream(d.Name) {
+			p.Stream, p.deleted = *s, d.Deleted
+			continue
+		}
+		sub, err := stream.Decode[stream.Subscription](d.Target)
+		m.ok(err)
+		c := m.cursors[name]
+		if c == nil {
+			c = &refCursor{Part: name, of: p, offset: p.before(sub.Start.At), heads: map[string]*refGeneration{}}
+			m.cursors[name], p.cursors = c, append(p.cursors, c)
+		}
+		if c.Subscription, c.deleted = *sub, d.Deleted; d.Circuit.FailureThreshold == 0 {
+			c.circuit, c.changed = lane.CircuitState{}, m.now
+		}
+	}
+}
+
+func (p *refPartition) head() uint64 { return uint64(len(p.entries)) }
+
+func (p *refPartition) before(at policy.Time) uint64 {
+	n := p.trimmed
+	for n < p.head() && p.entries[n].At < at {
+		n++
+	}
+	return n
+}
+
+func (p *refPartition) bytes() (n uint64) {
+	for i := p.trimmed; i < p.head(); i++ {
+		n += p.entries[i].PayloadBytes
+	}
+	return n
+}
+
+func sameEntry(a, b *shard.StreamEntry) bool {
+	return bytes.Equal(a.Payload, b.Payload) && a.EventType == b.EventType && a.Origin == b.Origin &&
+		a.OrderingKey == b.OrderingKey && slices.Equal(a.Attributes, b.Attributes)
+}
+
+func (m *StreamModel) publish(c *shard.Publish, res *shard.Result) *shard.Rejection {
+	p, e := m.partitions[c.Part], c.Entry
+	if p == nil || p.deleted {
+		return shard.ErrStreamNotFound
+	}
+	key := [2]string{e.OrderingKey, e.IdempotencyKey}
+	first := p.keys[key]
+	repeat := e.IdempotencyKey != "" && m.now <= first.until
+	switch {
+	case repeat && !sameEntry(&e, &p.entries[first.offset-1]):
+		return shard.ErrIdempotencyConflict
+	case repeat:
+		m.Seen[fmt.Sprint("repeat, trimmed ", first.offset <= p.trimmed)]++
+	case c.SubmitBy != 0 && c.SubmitBy < m.now:
+		return shard.ErrSubmitByPassed
+	case p.MaxBytes > 0 && p.bytes()+e.PayloadBytes > p.MaxBytes:
+		return shard.ErrStreamFull
+	default:
+		e.Offset, e.At = p.head()+1, m.now
+		p.entries = append(p.entries, e)
+		p.keys[key] = refKey{e.Offset, m.now.Add(max(m.newest[c.Key].IdempotencyWindow, c.KeepKey))}
+	}
+	agree(m, "offset", res.Stream.Number, p.keys[key].offset)
+	agree(m, "deduplicated", res.Deduplicated, repeat)
+	return nil
+}
+
+// trimmable is the offset through which retention may remove entries, and the rule that says so.
+func (m *StreamModel) trimmable(p *refPartition) (uint64, string) {
+	var maxlen uint64
+	floor, types := p.head(), map[stream.Type]int{}
+	for _, c := range p.cursors {
+		if !c.deleted {
+			types[c.Type]++
+			floor, maxlen = min(floor, c.offset), max(maxlen, c.Maxlen)
+		}
+		for _, g := range c.pending {
+			if g.entry.Offset > p.trimmed {
+				floor = min(floor, g.entry.Offset-1)
+			}
+		}
+	}
+	switch maxlen = *cmp.Or(p.Maxlen, &maxlen); {
+	case maxlen == 0:
+		return 0, "no cap"
+	case types[stream.EventStore] > 0:
+		return 0, "event store"
+	case types[stream.Push] > 0 && m.now < m.held:
+		return 0, "backup"
+	case types[stream.Push] > 0 || types[stream.Group] > 1:
+		return floor, "slowest"
+	}
+	return p.head() - min(p.head(), maxlen), "newest"
+}
+
+func (m *StreamModel) trimEntries(c *shard.TrimEntries, res *shard.Result) *shard.Rejection {
+	p := m.partitions[c.Part]
+	if c.Revision != p.revision {
+		return shard.ErrStale
+	}
+	p.trimmed = max(p.trimmed, c.Through)
+	var dropped uint64
+	for _, cursor := range p.cursors {
+		if m.live(cursor.Part, stream.Group) != nil && cursor.offset < p.trimmed {
+			dropped, cursor.offset = p.trimmed-cursor.offset, p.trimmed
+			m.Seen["dropped unread"]++
+		}
+	}
+	p.dropped += dropped
+	agree(m, "dropped", res.Stream.Number, dropped)
+	return nil
+}

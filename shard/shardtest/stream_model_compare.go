@@ -1,0 +1,94 @@
+package shardtest
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard"
+)
+
+func (m *StreamModel) compare(r shard.Reader) error {
+	meta, err := shard.ReadMeta(r)
+	if agree(m, "messages made", meta.Submitted, m.made); !m.ok(err) {
+		return m.err
+	}
+	for _, v := range m.messages {
+		if m.compareMessage(r, v); m.err != nil {
+			return fmt.Errorf("%s, entry %d of %v: %w", v.id, v.entry.Offset, v.group.Part, m.err)
+		}
+	}
+	for name, p := range m.partitions {
+		if m.comparePartition(r, name, p); m.err != nil {
+			return fmt.Errorf("%v: %w", name, m.err)
+		}
+	}
+	return nil
+}
+
+func (m *StreamModel) comparePartition(r shard.Reader, name shard.Part, want *refPartition) {
+	p, err := shard.OpenPartition(r, name)
+	if agree(m, "deleted", p == nil, want.deleted); want.deleted || !m.ok(err) {
+		return
+	}
+	agree(m, "head, trimmed, bytes, dropped", [...]uint64{p.Head, p.Trimmed, p.Bytes, p.DroppedUnread},
+		[...]uint64{want.head(), want.trimmed, want.bytes(), want.dropped})
+	for _, c := range want.cursors {
+		have, err := shard.GetCursor(r, c.Part)
+		if agree(m, "cursor deleted", have == nil, c.deleted); m.ok(err) && have != nil {
+			agree(m, "position", have.Position(p), c.offset)
+			agree(m, "totals", have.Totals, c.totals)
+		}
+	}
+	if slices.ContainsFunc(want.cursors, func(c *refCursor) bool { return c.deleted && len(c.pending) > 0 }) {
+		return // a group that is being deleted may or may not hold entries
+	}
+	through, rule := m.trimmable(want)
+	if plan, err := shard.PlanTrim(r, p, m.now, shard.MaxTrim); m.ok(err) {
+		agree(m, "retention: "+rule, plan.Through, max(through, want.trimmed))
+		m.Seen["retention: "+rule]++
+	}
+}
+
+func (m *StreamModel) compareMessage(r shard.Reader, want *refMessage) {
+	if want.group.closed {
+		return
+	}
+	v, err := shard.GetMessage(r, want.id, true)
+	if agree(m, "exists", v != nil, true); !m.ok(err) {
+		return
+	}
+	agree(m, "offset", v.Message.Source.Entry.Offset, want.entry.Offset)
+	payload := want.entry.Payload
+	if want.group.Type == stream.Push {
+		agree(m, "possible duplicate", v.Generations[0].Generation.PossibleDuplicate, want.repeated)
+	} else if agree(m, "generations", len(v.Generations), len(want.generations)); want.current().discarded {
+		payload = nil
+	}
+	agree(m, "payload", string(v.Payload), string(payload))
+	for i := 0; i < len(want.generations) && m.err == nil; i++ {
+		m.compareGeneration(&v.Generations[i], want.generations[i])
+	}
+}
+
+func (m *StreamModel) compareGeneration(v *shard.GenerationView, want *refGeneration) {
+	g := v.Generation
+	if g.State.Terminal() || want.end != 0 {
+		agree(m, "end", g.State, want.end)
+	} else if agree(m, "deadline", g.Deadline, want.deadline); !g.Ordered || g.OrderHead {
+		agree(m, "due", cmp.Or(g.NextAt, policy.MaxTime), want.due)
+	}
+	if g.Ordered && want.leased() {
+		agree(m, "a lease holds its ordering key", g.OrderHead, true)
+	}
+	if v.DeadLetter != nil && !want.permanent {
+		agree(m, "retry count", v.DeadLetter.RetryCount, max(want.used, 1)-1)
+	}
+	agree(m, "attempts", len(v.Attempts), len(want.leases))
+	for i := 0; i < len(want.leases) && m.err == nil; i++ {
+		agree(m, "side effect", v.Attempts[i].SideEffect, want.leases[i].effect)
+		agree(m, "end of a lease", v.Attempts[i].Deadline, want.leases[i].until)
+	}
+}

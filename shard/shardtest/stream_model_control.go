@@ -1,0 +1,140 @@
+package shardtest
+
+import (
+	"slices"
+
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard"
+)
+
+// withdraw is a Reschedule, or without one a Cancel.
+func (m *StreamModel) withdraw(id shard.MessageID, c *shard.Reschedule, res *shard.Result) *shard.Rejection {
+	v := m.messages[id]
+	if v == nil {
+		return shard.ErrMessageNotFound
+	} else if v.group.closed {
+		return res.Rejected
+	}
+	switch g := v.current(); {
+	case g.end != 0:
+		return shard.ErrAlreadyTerminal
+	case g.leased() || g.has(policy.Unknown):
+		return shard.ErrTooLate
+	case c == nil:
+		m.finish(g, shard.StateCancelled)
+	default:
+		m.finish(g, shard.StateSuperseded)
+		m.begin(v, g.number+1, g.pinned, max(c.DeliverAt, m.now)).replay = g.replay
+	}
+	return nil
+}
+
+func (m *StreamModel) control(c *shard.ControlStep, res *shard.Result, r shard.Reader) {
+	if c.DryRun && c.Action != shard.ActionSeek || res.Deduplicated || res.Rejected != nil {
+		return
+	}
+	for _, id := range c.Selection.Messages {
+		if v := m.messages[id]; v != nil && !v.group.closed {
+			m.controlMessage(c, v.current(), res)
+		}
+	}
+	for name, cursor := range m.cursors {
+		if key := c.Selection.Destination; name.Key != key && name.Stream().Key != key {
+			continue
+		}
+		switch c.Action {
+		case shard.ActionPauseLane, shard.ActionResumeLane:
+			cursor.paused = c.Action == shard.ActionPauseLane
+		case shard.ActionSeek:
+			if cursor.of.revision++; !c.DryRun {
+				m.seek(cursor, c.SeekTo)
+			}
+		case shard.ActionRepin:
+			for _, g := range cursor.pending {
+				if d := m.newest[name.Key]; !g.leased() && !g.has(policy.Unknown) && g.used < d.Retry.MaxAttempts {
+					g.pinned = d
+					m.Seen["repinned"]++
+				}
+			}
+		case shard.ActionCloseLane:
+			cursor.closed = true
+			if l, _, err := shard.LaneByName(r, name.Namespace, name.Key, name.Partition); m.ok(err) && res.Operation.Done {
+				agree(m, "pending after a deletion", l.Counts.Pending(), 0)
+				m.Seen["ended by a deletion"] += len(cursor.pending)
+				cursor.pending = nil
+			}
+		}
+	}
+}
+
+func (m *StreamModel) seek(c *refCursor, text string) {
+	to, _ := stream.ParseStart(text)
+	offset := c.of.before(to.At)
+	if to.Entry.Offset > 0 {
+		if offset = to.Entry.Offset - 1; to.Entry.Partition != c.Partition {
+			return
+		}
+	}
+	if m.live(c.Part, c.Type) != nil && c.of.trimmed <= offset && offset <= c.of.head() {
+		c.repeats, c.offset, c.seeks = max(c.repeats, c.offset), offset, c.seeks+1
+		c.owner, c.ownedUntil, c.following = nil, 0, false
+		m.Seen["seek"]++
+	}
+}
+
+func (m *StreamModel) controlMessage(c *shard.ControlStep, g *refGeneration, res *shard.Result) {
+	switch c.Action {
+	case shard.ActionReplay:
+		if g.end != 0 && (g.end != shard.StateCancelled || g.replay) && !g.group.deleted && !m.full(g.group) {
+			m.begin(g.refMessage, g.number+1, g.pinned, m.now).replay = true
+			m.Seen["replayed"]++
+		}
+	case shard.ActionPurge:
+		if res.Operation.Applied > 0 {
+			m.remove(g.refMessage, func(*refGeneration) bool { return true })
+			m.Seen["purged"]++
+		}
+	case shard.ActionResolve:
+		for _, l := range g.leases {
+			if l.effect == policy.Unknown {
+				m.resolve(g, l, c.Verdict)
+			}
+		}
+	}
+}
+
+func (m *StreamModel) resolve(g *refGeneration, l *refLease, v shard.ResolveVerdict) {
+	m.Seen["resolved"]++
+	switch {
+	case v == shard.ResolvePublished:
+		m.learn(g, l, policy.Published)
+	case v == shard.ResolveNotPublished:
+		m.learn(g, l, policy.NotPublished)
+	case g.end != 0 || g.leased():
+	case v == shard.ResolveDeadLetter:
+		m.finish(g, shard.StateDeadLettered)
+	case m.now < g.deadline && g.used < g.pinned.Retry.MaxAttempts:
+		g.due = m.now
+	}
+}
+
+// followTrim learns from the state what a Trim removed, so the Trim must be the last command of its entry.
+func (m *StreamModel) followTrim(r shard.Reader) {
+	for _, v := range m.messages {
+		if len(v.generations) > 0 && !v.group.closed {
+			m.remove(v, func(g *refGeneration) bool {
+				have, err := shard.GetGeneration(r, shard.Ref{ID: v.id, Generation: g.number})
+				return m.ok(err) && have == nil
+			})
+		}
+	}
+}
+
+// remove keeps what is pending or leased, so that the comparison finds it missing.
+func (m *StreamModel) remove(v *refMessage, gone func(*refGeneration) bool) {
+	v.generations = slices.DeleteFunc(v.generations, func(g *refGeneration) bool { return g.end != 0 && !g.leased() && gone(g) })
+	if len(v.generations) == 0 {
+		delete(m.messages, v.id)
+	}
+}

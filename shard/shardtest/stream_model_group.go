@@ -1,0 +1,222 @@
+package shardtest
+
+import (
+	"cmp"
+	"encoding/binary"
+	"slices"
+	"time"
+
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/lane"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard"
+)
+
+type refMessage struct {
+	id          shard.MessageID
+	group       *refCursor
+	entry       shard.StreamEntry
+	repeated    bool
+	generations []*refGeneration // those that are kept
+}
+
+type refGeneration struct {
+	*refMessage
+	number                   uint32
+	serial                   int
+	pinned                   *shard.Destination
+	deliverAt, due, deadline policy.Time // due is MaxTime while no lease is planned
+	leases                   []*refLease
+	used                     uint32 // by nacks and ended leases
+	permanent, replay        bool
+	discarded                bool
+	end                      shard.GenerationState
+}
+
+type refLease struct {
+	token        shard.Token
+	since, until policy.Time
+	term         uint64
+	trial        bool
+	effect       policy.SideEffect // 0 while it is open
+}
+
+func (g *refGeneration) has(effect policy.SideEffect) bool {
+	return slices.ContainsFunc(g.leases, func(l *refLease) bool { return l.effect == effect })
+}
+
+func (g *refGeneration) leased() bool         { return g.has(0) }
+func (g *refGeneration) last() *refLease      { return g.leases[len(g.leases)-1] }
+func (v *refMessage) current() *refGeneration { return v.generations[len(v.generations)-1] }
+
+func (m *StreamModel) generation(ref shard.Ref) *refGeneration {
+	for _, g := range cmp.Or(m.messages[ref.ID], &refMessage{}).generations {
+		if g.number == ref.Generation {
+			return g
+		}
+	}
+	return nil
+}
+
+func (m *StreamModel) newMessage(c *refCursor, e shard.StreamEntry, repeats uint64) *refMessage {
+	serial := [10]byte{0xff, 0xff}
+	binary.BigEndian.PutUint64(serial[2:], m.made)
+	m.made++
+	id := shard.NewMessageID(Incarnation, ShardNumber, int64(m.now)/1_000_000, serial)
+	m.messages[id] = &refMessage{id: id, group: c, entry: e, repeated: e.Offset <= repeats}
+	return m.messages[id]
+}
+
+func (m *StreamModel) begin(v *refMessage, number uint32, d *shard.Destination, at policy.Time) *refGeneration {
+	m.serial++
+	c := v.group
+	g := &refGeneration{refMessage: v, number: number, serial: m.serial, pinned: d, deliverAt: at, due: policy.MaxTime, deadline: policy.MaxTime}
+	v.generations, c.pending = append(v.generations, g), append(c.pending, g)
+	slices.SortStableFunc(c.pending, func(a, b *refGeneration) int { return cmp.Compare(a.deliverAt, b.deliverAt) })
+	if head := c.heads[v.entry.OrderingKey]; head != nil {
+		if len(head.leases) > 0 || head.deliverAt <= at {
+			m.Seen["behind a head"]++
+			return g
+		}
+		head.due, head.deadline = policy.MaxTime, policy.MaxTime
+	}
+	m.lead(g)
+	return g
+}
+
+// lead lets a generation be leased, and starts its lifetime.
+func (m *StreamModel) lead(g *refGeneration) {
+	if key := g.entry.OrderingKey; key != "" {
+		g.group.heads[key] = g
+	}
+	g.due, g.deadline = g.deliverAt, max(m.now, g.deliverAt).Add(g.pinned.Retry.Lifetime)
+}
+
+func (m *StreamModel) finish(g *refGeneration, state shard.GenerationState) {
+	c, key := g.group, g.entry.OrderingKey
+	if state == shard.StateDeadLettered && c.Discard && len(g.generations) == 1 {
+		state, g.discarded, g.replay = shard.StateCancelled, true, false
+		c.totals.Discarded++
+		m.Seen["discarded"]++
+	} else if state == shard.StateDeadLettered {
+		c.totals.DeadLettered++
+	}
+	m.Seen[state.String()]++
+	g.end, g.due = state, policy.MaxTime
+	c.pending = slices.DeleteFunc(c.pending, func(o *refGeneration) bool { return o == g })
+	if c.heads[key] == g {
+		delete(c.heads, key)
+		if i := slices.IndexFunc(c.pending, func(o *refGeneration) bool { return o.entry.OrderingKey == key }); i >= 0 {
+			m.lead(c.pending[i])
+		}
+	}
+}
+
+func (m *StreamModel) circuitEvent(c *refCursor, ev lane.CircuitEvent) {
+	next, changed := c.circuit.On(ev, m.newest[c.Key].Circuit, m.now, 0)
+	if c.circuit = next; changed {
+		c.changed = m.now
+		m.Seen["circuit "+next.Phase.String()]++
+	}
+}
+
+func (m *StreamModel) room(c *refCursor) uint32 {
+	d := m.newest[c.Key]
+	share := d.Limits.MaxInFlight / d.Spread
+	if c.Partition < d.Limits.MaxInFlight%d.Spread {
+		share++
+	}
+	circuit, _ := c.circuit.On(lane.EventReadyToTry, d.Circuit, m.now, 0)
+	if limit := circuit.InFlightLimit(share); !c.paused && limit > c.open {
+		return limit - c.open
+	}
+	return 0
+}
+
+func (m *StreamModel) full(c *refCursor) bool {
+	return uint64(len(c.pending)) >= m.newest[c.Key].Limits.MaxPending
+}
+
+func (m *StreamModel) lease(cmd *shard.Lease, res *shard.Result) *shard.Rejection {
+	c := m.live(cmd.Part, stream.Group)
+	if c == nil {
+		return shard.ErrSubscriptionNotFound
+	}
+	got, err := shard.DecodeLeases(res.Stream.Leases, cmd.Token)
+	var want []*refGeneration
+	if cmd.Recall {
+		want = m.recall(c, cmd, got)
+	} else if n := min(m.room(c), cmd.Count); n > 0 {
+		want = m.take(c, cmd, int(n))
+	}
+	if agree(m, "leases", len(got), len(want)); !m.ok(err) {
+		return nil
+	}
+	for i, g := range want {
+		l := &got[i]
+		agree(m, "leased offset", l.Entry.Offset, g.entry.Offset)
+		agree(m, "leased generation", l.Receipt.Ref, shard.Ref{ID: g.id, Generation: g.number})
+		agree(m, "attempt", int(l.Receipt.Attempt), len(g.leases))
+		agree(m, "content", sameEntry(&l.Entry, &g.entry), true)
+		agree(m, "end of the lease", l.Deadline, g.last().until)
+		agree(m, "redelivered", l.Redelivered, g.number > 1 || g.used > 0 || g.repeated)
+	}
+	return nil
+}
+
+// take hands out up to n messages: those that are due, oldest first, and then new ones.
+func (m *StreamModel) take(c *refCursor, cmd *shard.Lease, n int) (out []*refGeneration) {
+	d := m.newest[c.Key]
+	m.circuitEvent(c, lane.EventReadyToTry)
+	offer := func(g *refGeneration) {
+		if g.due > m.now {
+			return
+		} else if g.deadline <= m.now {
+			m.outlive(g)
+			return
+		}
+		l := &refLease{token: cmd.Token, since: m.now, until: m.now.Add(d.Timeout), term: m.term, trial: c.circuit.Phase == lane.CircuitHalfOpen}
+		g.leases, g.due, out = append(g.leases, l), policy.MaxTime, append(out, g)
+		c.open++
+		m.circuitEvent(c, lane.EventTrialStarted)
+	}
+	more := func() bool { return len(out) == 0 || len(out) < n && cmd.MaxBytes > 0 }
+	due := slices.DeleteFunc(slices.Clone(c.pending), func(g *refGeneration) bool { return g.due > m.now })
+	slices.SortFunc(due, func(a, b *refGeneration) int { return cmp.Or(cmp.Compare(a.due, b.due), a.serial-b.serial) })
+	for _, g := range due[:min(n, len(due))] {
+		if !more() {
+			return out
+		}
+		offer(g)
+	}
+	for full := m.full(c); !full && len(out) < n && c.offset < c.of.head(); c.offset++ {
+		if e := c.of.entries[c.offset]; !c.Filter.Matches(e.Labels) {
+			m.Seen["filtered"]++
+		} else if m.full(c) || !more() {
+			break
+		} else {
+			offer(m.begin(m.newMessage(c, e, c.repeats), 1, d, m.now))
+		}
+	}
+	return out
+}
+
+// recall takes the order from the shard. It may miss only a lease that runs for longer than a new one or a grace.
+func (m *StreamModel) recall(c *refCursor, cmd *shard.Lease, got []shard.Leased) (out []*refGeneration) {
+	mine := func(g *refGeneration) bool {
+		return g != nil && g.group == c && g.leased() && g.last().token == cmd.Token
+	}
+	until := m.now.Add(m.newest[c.Key].Timeout)
+	for _, l := range got {
+		if g := m.generation(l.Receipt.Ref); mine(g) && !slices.Contains(out, g) {
+			g.last().until, g.last().term, out = until, m.term, append(out, g)
+			m.Seen["recalled"]++
+		}
+	}
+	for _, g := range c.pending {
+		if mine(g) && g.last().until <= max(until, m.now.Add(10*time.Second)) {
+			agree(m, "recalled", slices.Contains(out, g), true)
+		}
+	}
+	return out
+}

@@ -1,0 +1,246 @@
+package shardtest
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard"
+)
+
+// StreamTraffic makes the log of publishers, consumers, a leader and operators around one stream name.
+type StreamTraffic struct {
+	// Wild adds what StreamModel does not follow: operations by filter, and commands that no node proposes for a group.
+	Wild bool
+
+	base     *Traffic // has the source and the clock, and counts operations
+	term     uint64
+	r        shard.Reader
+	stream   string
+	spread   uint32
+	uses     map[string]uint32
+	newest   map[string]shard.Destination
+	types    map[string]stream.Type
+	live     []string // subscriptions
+	closing  []*shard.ControlStep
+	receipts []shard.Settle
+	leases   []shard.Lease
+	earlier  []shard.Command // that may arrive late, or again
+	err      error
+}
+
+// NewStreamTraffic starts a history for an empty shard.
+func NewStreamTraffic(src Source) *StreamTraffic {
+	return &StreamTraffic{
+		base: NewTraffic(src), term: 1, uses: map[string]uint32{}, newest: map[string]shard.Destination{},
+		types: map[string]stream.Type{},
+	}
+}
+
+func anyOf[T any](t *StreamTraffic, values ...T) T { return values[t.base.pick(len(values))] }
+
+// recent favours the end of a list.
+func recent[T any](t *StreamTraffic, list []T) T {
+	return anyOf(t, list[max(len(list)-anyOf(t, 2, 4, 8, 100), 0):]...)
+}
+
+func (t *StreamTraffic) check(err error) { t.err = cmp.Or(t.err, err) }
+
+// Next makes the entry after the shard's last one, and moves the shard's index and clock.
+func (t *StreamTraffic) Next(s *Shard) (*shard.Entry, error) {
+	s.Index++
+	s.Advance(anyOf(t, 0, 0, 0, 500*time.Millisecond, 500*time.Millisecond, time.Second))
+	if t.base.one(25) {
+		s.Owner.Term++
+	}
+	t.r, t.base.now, t.term = s.State, s.Now, s.Owner.Term
+	e := &shard.Entry{Index: s.Index, Stamp: s.Now, Owner: s.Owner}
+	if t.stream == "" {
+		e.Commands = t.setUp()
+		return e, nil
+	}
+	for range 1 + t.base.pick(8) {
+		e.Commands = append(e.Commands, t.command()...)
+	}
+	if t.base.one(3) {
+		e.Commands = append(e.Commands, t.lastCommand()...)
+	}
+	return e, t.err
+}
+
+// Learn hands the results of an entry to the consumers and operators.
+func (t *StreamTraffic) Learn(e *shard.Entry, results []shard.Result) {
+	for i, res := range results {
+		if c, ok := e.Commands[i].(*shard.Lease); ok && res.Stream != nil {
+			leased, err := shard.DecodeLeases(res.Stream.Leases, c.Token)
+			t.check(err)
+			for _, l := range leased {
+				t.receipts = append(t.receipts, shard.Settle{Namespace: c.Namespace, Subscription: c.Key, Receipt: l.Receipt})
+			}
+		}
+		if op := res.Operation; op != nil && len(t.closing) > 0 && op.ID == t.closing[0].OperationID {
+			if t.closing[0].Step = op.Steps + 1; op.Done {
+				t.closing = t.closing[1:]
+			}
+		}
+	}
+}
+
+func just(c shard.Command) []shard.Command { return []shard.Command{c} }
+
+func (t *StreamTraffic) command() []shard.Command {
+	switch n := t.base.pick(100); {
+	case n < 17:
+		return just(t.publish())
+	case n < 45:
+		return t.read()
+	case n < 63:
+		return t.settle()
+	case n < 75:
+		return t.expire()
+	case n < 80:
+		return t.trimEntries()
+	case n < 85 && len(t.earlier) > 0:
+		return just(recent(t, t.earlier))
+	case n < 88:
+		return t.define()
+	case n < 94 && t.Wild:
+		return t.wild()
+	}
+	return t.operate()
+}
+
+func (t *StreamTraffic) part(key string) shard.Part {
+	return Part(key, uint32(t.base.pick(int(t.spread))))
+}
+
+func (t *StreamTraffic) remember(c shard.Command) shard.Command {
+	t.earlier = append(t.earlier, c)
+	return c
+}
+
+func (t *StreamTraffic) publish() shard.Command {
+	c := Publish(t.part(t.stream), anyOf(t, "", "one", "two", "three", strings.Repeat("x", 513)))
+	e := &c.Entry
+	e.OrderingKey, e.IdempotencyKey = anyOf(t, "", "", "a", "a", "b"), anyOf(t, "", "", "k1", "k2")
+	e.EventType, e.Origin = anyOf(t, "order.paid", "order.sent", "user"), anyOf(t, "", "shop")
+	e.Attributes = anyOf(t, nil, []stream.Attribute{{Name: "region", Value: "eu"}})
+	c.SubmitBy, c.KeepKey = anyOf(t, 0, t.base.now), anyOf(t, 0, 20*time.Second)
+	return t.remember(c)
+}
+
+// read is a step of a subscription's reader, of whichever type.
+func (t *StreamTraffic) read() []shard.Command {
+	if len(t.live) == 0 {
+		return t.define()
+	}
+	name := t.part(anyOf(t, t.live...))
+	switch kind := t.types[name.Key]; {
+	case t.base.one(30):
+		return just(t.remember(&shard.NoteConsumers{Part: name, Consumers: []uint64{uint64(t.base.pick(4))}}))
+	case kind == stream.Push:
+		return t.relay(name)
+	case kind == stream.EventStore:
+		return just(t.remember(&shard.Own{
+			Part: name, Token: shard.Token{byte(t.base.pick(3))}, Claim: t.base.one(2), Consumer: anyOf(t, "", "ada", "bob"),
+			Fence: uint64(t.base.pick(8)), Offset: uint64(t.base.pick(12)), Release: t.base.one(5),
+		}))
+	case len(t.leases) > 0 && t.base.one(8):
+		c := recent(t, t.leases)
+		c.Recall = true
+		return just(&c)
+	}
+	n := len(t.leases)
+	c := shard.Lease{
+		Part: name, Consumer: anyOf(t, "", "ada"), Count: anyOf[uint32](t, 1, 2, 10), Token: shard.Token{byte(n), byte(n >> 8)},
+		MaxBytes: anyOf[uint32](t, 0, 1<<20, 1<<20),
+	}
+	t.leases = append(t.leases, c)
+	return just(&c)
+}
+
+func (t *StreamTraffic) settle() []shard.Command {
+	if len(t.receipts) == 0 {
+		return nil
+	}
+	c := recent(t, t.receipts)
+	c.Verdict = anyOf(t, shard.VerdictAck, shard.VerdictAck, shard.VerdictNack, shard.VerdictNack, shard.VerdictNack,
+		shard.VerdictPermanent, shard.VerdictRelease, shard.VerdictExtend)
+	c.Extension = anyOf(t, 0, time.Second, 12*time.Second)
+	switch t.base.pick(40) {
+	case 0:
+		c.Receipt.Token[11]++
+	case 1:
+		c.Receipt.Attempt = uint32(t.base.pick(4))
+	case 2:
+		c.Receipt.Generation++
+	case 3:
+		c.Subscription = anyOf(t, t.receipts...).Subscription
+	case 4:
+		c.Namespace = "other"
+	}
+	return just(&c)
+}
+
+func (t *StreamTraffic) expire() (out []shard.Command) {
+	items, err := shard.ScanDeadlines(t.r, t.base.now.Add(anyOf(t, 0, time.Second)), 4)
+	t.check(err)
+	for _, it := range items {
+		out = append(out, &shard.Expire{ID: it.Ref.ID, Generation: it.Ref.Generation})
+	}
+	return out
+}
+
+func (t *StreamTraffic) trimEntries() (out []shard.Command) {
+	t.check(shard.ScanPartitions(t.r, func(p *shard.Partition) (bool, error) {
+		plan, err := shard.PlanTrim(t.r, p, t.base.now, anyOf[uint64](t, 1, 100))
+		if plan.Due {
+			out = append(out, t.remember(&plan.TrimEntries))
+		}
+		return true, err
+	}))
+	return out
+}
+
+func (t *StreamTraffic) relay(name shard.Part) []shard.Command {
+	cursor, p, err := shard.OpenSubscription(t.r, name)
+	if err != nil {
+		return nil // it is defined in this entry
+	}
+	at := cursor.Position(p)
+	c := &shard.Relay{
+		Part: name, Destination: "push", Seeks: cursor.Seeks, SeekID: cursor.SeekID, After: anyOf(t, 0, at), Repeats: cursor.Repeats,
+		Restored: p.Restored,
+	}
+	t.check(p.ScanEntries(t.r, at, func(e *shard.StreamEntry) (bool, error) {
+		err := p.LoadPayload(t.r, e)
+		c.Entries, at = append(c.Entries, *e), e.Offset
+		return t.base.one(2), err
+	}))
+	save := &shard.SaveRelay{Part: p.Part, Term: t.term, Through: anyOf(t, 0, at, at+1), Cursors: []shard.RelayProgress{
+		{Key: name.Key, Seeks: cursor.Seeks, Offset: at, Following: t.base.one(2)},
+	}}
+	return []shard.Command{t.remember(c), t.remember(save)}[:anyOf(t, 1, 2)]
+}
+
+// message picks a message of a group, also one that no consumer has seen.
+func (t *StreamTraffic) message() shard.MessageID {
+	if len(t.receipts) > 0 && !t.base.one(3) {
+		return recent(t, t.receipts).Receipt.ID
+	}
+	ids := []shard.MessageID{shard.NewMessageID(Incarnation, ShardNumber, 1, [10]byte{})}
+	t.check(shard.ScanEntryMessages(t.r, t.part(t.stream), 1, 1<<32, func(m *shard.Message) (bool, error) {
+		if slices.Contains(t.live, m.Destination) {
+			ids = append(ids, m.ID)
+		}
+		return true, nil
+	}))
+	return recent(t, ids)
+}
+
+func (t *StreamTraffic) soon() policy.Time {
+	return t.base.now.Add(anyOf(t, -2*time.Second, 0, time.Second))
+}

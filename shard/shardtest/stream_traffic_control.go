@@ -1,0 +1,186 @@
+package shardtest
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard"
+)
+
+func (t *StreamTraffic) setUp() []shard.Command {
+	push := Destination("push")
+	push.Limits.MaxPending = 12
+	return []shard.Command{
+		&shard.RaiseVersion{To: uint32(rules.Newest)}, t.install(push), t.install(Destination("archive")), t.newStream(),
+		t.subscribe("a", stream.Group),
+	}
+}
+
+func (t *StreamTraffic) install(d shard.Destination) shard.Command {
+	d.Version = t.newest[d.Name].Version + 1
+	t.newest[d.Name] = d
+	return &shard.InstallDestination{Destination: d}
+}
+
+func (t *StreamTraffic) newStream() shard.Command {
+	t.uses["orders"]++
+	t.stream, t.spread, t.live = stream.Key("orders", t.uses["orders"]), anyOf[uint32](t, 1, 1, 2), nil
+	return t.defineStream()
+}
+
+func (t *StreamTraffic) defineStream() shard.Command {
+	maxlen := anyOf[uint64](t, 0, 1, 3)
+	d := Stream(t.stream, stream.Stream{
+		Shards: slices.Repeat([]uint16{ShardNumber}, int(t.spread)), Maxlen: anyOf(t, nil, &maxlen), MaxBytes: anyOf[uint64](t, 0, 0, 1040),
+	})
+	d.IdempotencyWindow = 3 * time.Second
+	return t.install(d)
+}
+
+// subscribe creates a subscription, or gives the one with that name other options.
+func (t *StreamTraffic) subscribe(name string, kind stream.Type) shard.Command {
+	key := stream.SubscriptionKey(t.stream, name, t.uses[name])
+	if !slices.Contains(t.live, key) {
+		t.uses[name]++
+		key = stream.SubscriptionKey(t.stream, name, t.uses[name])
+		t.live, t.types[key] = append(t.live, key), kind
+	}
+	s := stream.Subscription{
+		Type: t.types[key], Start: stream.Start{At: anyOf(t, 0, t.soon(), policy.MaxTime)}, Maxlen: anyOf[uint64](t, 0, 2, 4),
+		Discard: t.base.one(4),
+	}
+	if t.base.one(3) {
+		s.Filter = anyOf(t, stream.Filter{EventTypes: []string{"order.*"}}, stream.Filter{Origin: "shop"},
+			stream.Filter{Attributes: []stream.Attribute{{Name: "region", Value: "eu"}}})
+	}
+	d := Subscription(key, s, anyOf[uint32](t, 0, 1, 3, 3))
+	d.Spread, d.Timeout, d.Retry.Schedule[0] = t.spread, anyOf(t, time.Second/2, time.Second, 3*time.Second), anyOf(t, 0, time.Second)
+	d.Limits = shard.LaneLimits{MaxInFlight: anyOf[uint32](t, 3, 20), MaxPending: anyOf[uint64](t, 4, 20)}
+	if t.base.one(3) {
+		d.Retry.Lifetime = anyOf(t, time.Second, 3*time.Second)
+	}
+	if t.base.one(5) {
+		d.Uncertainty = policy.Uncertainty{}
+	}
+	d.Uncertainty.WhenExhausted = anyOf(t, policy.ExhaustedHold, policy.ExhaustedDeadLetter, policy.ExhaustedDeadLetter)
+	if t.base.one(4) {
+		d.Circuit = policy.Circuit{FailureThreshold: 2, OpenFor: time.Second, MaxOpenFor: 2 * time.Second, HalfOpenSuccesses: 1}
+	}
+	if !s.Discard && t.base.one(3) {
+		d.ExportTo = "archive"
+	}
+	if t.Wild {
+		d.TargetKey = anyOf(t, d.TargetKey, "other")
+	}
+	return t.install(d)
+}
+
+func (t *StreamTraffic) define() []shard.Command {
+	switch n := t.base.pick(20); {
+	case n == 0:
+		return []shard.Command{t.remove(t.stream), t.newStream()}
+	case n < 5 && len(t.live) > 0:
+		return just(t.remove(anyOf(t, t.live...)))
+	case n < 8:
+		return just(t.defineStream())
+	}
+	return just(t.subscribe(anyOf(t, "a", "a", "b", "c"), anyOf(t, stream.Group, stream.Group, stream.Push, stream.EventStore)))
+}
+
+func (t *StreamTraffic) remove(key string) shard.Command {
+	d, c := t.newest[key], t.step(shard.ActionCloseLane, key)
+	d.Deleted, c.Verdict, c.Max, c.DryRun = true, shard.ResolveDeadLetter, anyOf[uint32](t, 0, 1, 2), false
+	t.closing, t.live = append(t.closing, c), slices.DeleteFunc(t.live, func(k string) bool { return k == key })
+	return t.install(d)
+}
+
+func (t *StreamTraffic) step(a shard.ControlAction, key string, ids ...shard.MessageID) *shard.ControlStep {
+	t.base.ops++
+	return &shard.ControlStep{
+		OperationID: fmt.Sprint("op", t.base.ops), Actor: "ada", Namespace: "default", Step: 1, Action: a, AllowDuplicate: true,
+		Verdict: shard.ResolveVerdict(1 + t.base.pick(4)), DryRun: t.base.one(10), Selection: shard.Selection{Destination: key, Messages: ids},
+	}
+}
+
+func (t *StreamTraffic) operate() []shard.Command {
+	switch n := t.base.pick(20); {
+	case n < 8 && len(t.closing) > 0:
+		c := *t.closing[0]
+		return just(&c)
+	case n < 1:
+		return just(&shard.HoldEntries{For: 2 * time.Second})
+	case n < 4:
+		return t.export()
+	case n < 6:
+		return just(&shard.Cancel{ID: t.message()})
+	case n < 9:
+		return just(&shard.Reschedule{ID: t.message(), DeliverAt: t.soon()})
+	case n < 13 || len(t.live) == 0:
+		return just(t.step(anyOf(t, shard.ActionResolve, shard.ActionResolve, shard.ActionPurge), "", t.message()))
+	}
+	key := anyOf(t, t.live...)
+	c := t.step(anyOf(t, shard.ActionSeek, shard.ActionRepin, shard.ActionResumeLane), key)
+	if c.Version = t.newest[key].Version; t.base.one(20) {
+		c.Action = shard.ActionPauseLane
+	} else if c.Action == shard.ActionSeek {
+		entry := stream.EntryID{Partition: t.part(key).Partition, Offset: uint64(1 + t.base.pick(20))}
+		c.SeekTo = anyOf(t, "beginning", "end", entry.String(), stream.Start{At: t.soon()}.String())
+	}
+	return just(c)
+}
+
+// lastCommand makes what the model can follow only at the end of an entry.
+func (t *StreamTraffic) lastCommand() []shard.Command {
+	if t.base.one(3) {
+		return just(t.step(shard.ActionReplay, "", t.message()))
+	}
+	state := shard.StateDelivered + shard.GenerationState(t.base.pick(5))
+	return just(&shard.Trim{Lane: t.lane().ID, State: state, Before: t.soon(), Max: 10})
+}
+
+func (t *StreamTraffic) lane() shard.LaneRecord {
+	lanes, err := shard.ScanLanes(t.r, 0, 100)
+	t.check(err)
+	return recent(t, lanes)
+}
+
+func (t *StreamTraffic) export() (out []shard.Command) {
+	l, _, err := shard.LaneByName(t.r, "default", "archive", shard.ExportSlot(ShardNumber))
+	t.check(err)
+	items, err := shard.ScanLatestDue(t.r, l.ID, 1, t.base.now, 2)
+	t.check(err)
+	for _, it := range items {
+		c, err := t.base.exportAdmit(t.r, &l, &it)
+		if t.check(err); err == nil {
+			a := c.(*shard.ExportAdmit)
+			out = append(out, a, &shard.ExportOutcome{ID: a.ID, Generation: a.Generation, Attempt: a.Attempt, Outcome: t.base.anyOutcome()})
+		}
+	}
+	return out
+}
+
+func (t *StreamTraffic) wild() []shard.Command {
+	id, attempt := t.message(), uint32(1+t.base.pick(2))
+	key := anyOf(t, append([]string{t.stream, t.stream + "none", "push", ":", ""}, t.live...)...)
+	name := Part(key, anyOf[uint32](t, 0, 1, 1<<32-1))
+	op := t.step(shard.ControlAction(1+t.base.pick(int(shard.ActionSeek))), key)
+	op.Version, op.SeekTo, op.Selection.Slots = uint64(t.base.pick(3)), anyOf(t, "end", "x"), anyOf(t, nil, []uint32{name.Partition})
+	return just(anyOf[shard.Command](t, op, op, op, t.lastCommand()[0], Publish(name, "x"),
+		&shard.Admit{ID: id, Generation: 1, Attempt: attempt},
+		&shard.RecordOutcome{ID: id, Generation: 1, Attempt: attempt, Outcome: t.base.anyOutcome()},
+		&shard.AttachEvidence{ID: id, Generation: 1, Attempt: attempt, SideEffect: anyOf(t, policy.Published, policy.NotPublished)},
+		&shard.Reschedule{ID: id, ExpireAt: t.soon()},
+		&shard.LaneEvent{Lane: t.lane().ID, Target: 1, Event: shard.LaneEventKind(t.base.pick(7))},
+		&shard.Lease{Part: name, Count: anyOf[uint32](t, 0, 1<<32-1), Recall: t.base.one(2)},
+		&shard.Settle{Namespace: "default", Subscription: key, Verdict: shard.Verdict(t.base.pick(6)), Extension: -1,
+			Receipt: shard.Receipt{Ref: shard.Ref{ID: id, Generation: 1}, Attempt: attempt}},
+		&shard.Own{Part: name, Claim: true, Fence: 1<<64 - 1},
+		&shard.Relay{Part: name, Destination: anyOf(t, key, "push"), Slot: name.Partition},
+		&shard.SaveRelay{Part: name, Term: t.term, Through: 1<<64 - 1, Cursors: []shard.RelayProgress{{Key: key}}},
+		&shard.TrimEntries{Part: name, Revision: uint64(t.base.pick(8)), Overtake: key},
+	))
+}

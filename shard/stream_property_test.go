@@ -1,0 +1,154 @@
+package shard_test
+
+import (
+	"errors"
+	"math/rand/v2"
+	"os"
+	"reflect"
+	"strconv"
+	"testing"
+
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard"
+	"github.com/sealane/sealane/shard/shardtest"
+)
+
+const streamSteps = 60
+
+// streamSeeds can be raised with SEALANE_TEST_STREAM_SEEDS.
+func streamSeeds(least uint64) uint64 {
+	n, _ := strconv.ParseUint(os.Getenv("SEALANE_TEST_STREAM_SEEDS"), 10, 64)
+	return max(n, least)
+}
+
+func noError(t fataler, errs ...error) {
+	if err := errors.Join(errs...); err != nil {
+		t.Helper()
+		t.Fatalf("%v", err)
+	}
+}
+
+func TestStreamModel(t *testing.T) {
+	seen := map[string]int{}
+	for seed := range streamSeeds(80) {
+		t, s := seeded{t, seed}, shardtest.NewShard()
+		traffic, model := shardtest.NewStreamTraffic(rand.New(rand.NewPCG(seed, 1))), shardtest.NewStreamModel()
+		model.Seen = seen
+		for range streamSteps {
+			e, results := streamStep(t, traffic, s, shardtest.Incarnation)
+			if err := model.Step(e, results, s.State); err != nil {
+				t.Fatalf("index %d: %v\n%s", e.Index, err, describe(e, results))
+			}
+		}
+	}
+	t.Log(seen)
+	for _, want := range []string{
+		"repeat, trimmed true", "repeat, trimmed false", "IDEMPOTENCY_CONFLICT", "SUBMIT_BY_PASSED", "STREAM_FULL", "STREAM_NOT_FOUND",
+		"SUBSCRIPTION_NOT_FOUND", "INVALID_RECEIPT", "LEASE_ENDED", "ALREADY_OWNED", "NOT_OWNER", "OFFSET_OUT_OF_RANGE",
+		"LANE_BACKLOG_FULL", "DELIVERED", "DEAD_LETTERED", "EXPIRED", "SUPERSEDED", "CANCELLED", "discarded", "held", "filtered",
+		"behind a head", "late ack", "acked, key still leased", "recalled", "grace", "circuit OPEN", "circuit CLOSED", "seek",
+		"replayed", "purged", "resolved", "repinned", "ended by a deletion", "stale batch", "relayed again", "dropped unread",
+		"retention: no cap", "retention: event store", "retention: backup", "retention: slowest", "retention: newest",
+	} {
+		if seen[want] == 0 {
+			t.Errorf("no history reaches %q", want)
+		}
+	}
+}
+
+// TestWildStreamTraffic also restores the shard twice in each history.
+func TestWildStreamTraffic(t *testing.T) {
+	for seed := range streamSeeds(25) {
+		t, s, incarnation := seeded{t, seed}, shardtest.NewShard(), uint64(shardtest.Incarnation)
+		traffic := shardtest.NewStreamTraffic(rand.New(rand.NewPCG(seed, 2)))
+		traffic.Wild = true
+		for i := range streamSteps {
+			if streamStep(t, traffic, s, incarnation); i%25 == 24 {
+				last := s.Index
+				s, _ = restored(t, s, incarnation, incarnation+1, last)
+				s.Index += last
+				incarnation++
+			}
+		}
+	}
+}
+
+// streamStep applies the next entry, also by a machine with cold caches, and checks what needs no model.
+func streamStep(t fataler, traffic *shardtest.StreamTraffic, s *shardtest.Shard, incarnation uint64) (*shard.Entry, []shard.Result) {
+	e, err := traffic.Next(s)
+	noError(t, err)
+	cold, replica := shard.NewMachine(shardtest.ShardNumber, incarnation), s.State.Clone()
+	before := groupViews(t, s.State)
+	results, effects := apply(t, s.Machine, s.State, e)
+	if again, _ := apply(t, cold, replica, e); !replica.Equal(s.State) || !reflect.DeepEqual(again, results) {
+		t.Fatalf("index %d: cold caches give another state or result\n%s", e.Index, describe(e, results))
+	}
+	recount(t, s.State, e)
+	traffic.Learn(e, results)
+	woken := map[shard.Part]bool{}
+	for _, f := range effects {
+		if f.Kind == shard.EffectStream {
+			woken[shardtest.Part(f.Destination, f.Attempt)] = true
+		}
+	}
+	for _, was := range before {
+		name := was.Cursor.Part
+		if v := groupView(t, replica, name); v != nil {
+			if readyAt(v, s.Now) < readyAt(was, s.Now) && !woken[name] && !woken[name.Stream()] {
+				t.Fatalf("index %d: blocked readers of %v are not woken\n%s", e.Index, name, describe(e, results))
+			}
+			probeReady(t, cold, replica, *e, v)
+		}
+	}
+	return e, results
+}
+
+func readyAt(v *shard.GroupView, now policy.Time) policy.Time {
+	if n, wake := v.Ready(now); n == 0 {
+		return wake
+	}
+	return now
+}
+
+func groupView(t fataler, r shard.Reader, name shard.Part) *shard.GroupView {
+	c, p, err := shard.OpenSubscription(r, name)
+	if _, gone := errors.AsType[*shard.Rejection](err); gone {
+		return nil
+	}
+	noError(t, err)
+	l, _, errLane := shard.GetLane(r, c.Lane)
+	d, _, err := shard.NewestDestination(r, name.Namespace, name.Key)
+	noError(t, errLane, err)
+	return &shard.GroupView{Cursor: c, Partition: p, Lane: &l, Limits: &d}
+}
+
+func groupViews(t fataler, r shard.Reader) (views []*shard.GroupView) {
+	noError(t, shard.ScanPartitions(r, func(p *shard.Partition) (bool, error) {
+		return true, p.ScanCursors(r, func(c *shard.Cursor) (bool, error) {
+			if c.Type == stream.Group && !p.Deleted {
+				views = append(views, groupView(t, r, c.Part))
+			}
+			return true, nil
+		})
+	}))
+	return views
+}
+
+// probeReady leases in a state that is thrown away: readers must neither sleep on work nor spin without any.
+func probeReady(t fataler, m *shard.Machine, st shard.State, e shard.Entry, v *shard.GroupView) {
+	name := v.Cursor.Part
+	e.Index, e.Commands = e.Index+1, []shard.Command{&shard.Lease{Part: name, Count: 1}}
+	ready, wake := v.Ready(e.Stamp)
+	if early, _ := v.Ready(wake - 1); ready == 0 && (wake <= e.Stamp || early > 0) {
+		t.Fatalf("index %d: %v wakes at %d, and has %d ready before", e.Index, name, wake, early)
+	}
+	results, effects := apply(t, m, st, &e)
+	did := groupView(t, st, name).Cursor.Offset != v.Cursor.Offset
+	for _, f := range effects {
+		did = did || f.Kind == shard.EffectAdmitted || f.Kind == shard.EffectWorkGone
+	}
+	if more := results[0].Stream.Number; did && ready == 0 || !did && more > 0 {
+		t.Fatalf("index %d: %v had %d ready and now has %d; the lease did something: %v", e.Index, name, ready, more, did)
+	}
+}

@@ -1,0 +1,157 @@
+package shard_test
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/shard"
+	"github.com/sealane/sealane/shard/shardtest"
+)
+
+// batch is what a new leader relays: every entry after the stored cursor.
+func (s *streamShard) batch() *shard.Relay {
+	cursor, p, err := shard.OpenSubscription(s.State, hooks)
+	noError(s.t, err)
+	c := &shard.Relay{Part: hooks, Destination: "d", Seeks: cursor.Seeks, SeekID: cursor.SeekID, Repeats: cursor.Repeats, Restored: p.Restored}
+	noError(s.t, p.ScanEntries(s.State, cursor.Position(p), func(e *shard.StreamEntry) (bool, error) {
+		err := p.LoadPayload(s.State, e)
+		c.Entries = append(c.Entries, *e)
+		return true, err
+	}))
+	return c
+}
+
+func (s *streamShard) restore(backup *shardtest.Shard, before uint64) {
+	s.Shard, _ = restored(s.t, backup, shardtest.Incarnation+before, shardtest.Incarnation+before+1, backup.Index)
+	s.Index += backup.Index
+	s.recount()
+}
+
+// relayPair is a partition and, in another shard, the lane that it relays to.
+type relayPair struct {
+	source, sink *streamShard
+	random       *rand.Rand
+	seeks        bool
+	published    int
+	earlier      []*shard.Relay
+	relayed      map[string]bool // payloads that a cluster has made a message of, even one that is lost since
+}
+
+func (p *relayPair) messages() (all []*shard.Message) {
+	noError(p.sink.t, shard.ScanEntryMessages(p.sink.State, orders, 1, 1<<32, func(m *shard.Message) (bool, error) {
+		all = append(all, m)
+		return true, nil
+	}))
+	return all
+}
+
+// send returns how many messages the batch made. Those that repeat an earlier one must say so.
+func (p *relayPair) send(c *shard.Relay) (made int, err error) {
+	err = p.sink.run(c)[0].Err()
+	for _, m := range p.messages() {
+		if m.AcceptedIndex == p.sink.Index {
+			g, err := shard.GetGeneration(p.sink.State, shard.Ref{ID: m.ID, Generation: 1})
+			if noError(p.sink.t, err); p.relayed[string(m.Small)] && !g.PossibleDuplicate {
+				p.sink.t.Fatalf("%s is relayed again, and is no possible duplicate", m.Small)
+			}
+			p.relayed[string(m.Small)], made = true, made+1
+		}
+	}
+	return made, err
+}
+
+func (p *relayPair) relay() (made, entries int) {
+	c := p.source.batch()
+	made, err := p.send(c)
+	noError(p.sink.t, err)
+	if p.earlier = append(p.earlier, c); len(c.Entries) > 0 && p.random.IntN(2) == 0 {
+		last := c.Entries[len(c.Entries)-1].Offset
+		p.source.must(&shard.SaveRelay{Part: orders, Term: 1, Through: last, Cursors: []shard.RelayProgress{
+			{Key: hooks.Key, Seeks: c.Seeks, Offset: last, Following: true},
+		}})
+	}
+	return made, len(c.Entries)
+}
+
+func (p *relayPair) work() {
+	for range p.random.IntN(7) {
+		switch n := p.random.IntN(8); {
+		case n < 3:
+			p.published++
+			p.source.must(shardtest.Publish(orders, fmt.Sprint("entry ", p.published)))
+		case n < 5 && p.seeks:
+			c := p.source.operation(shard.ActionSeek, hooks.Key)
+			c.SeekTo = "beginning"
+			if p.source.must(c); n == 3 {
+				if made, entries := p.relay(); made != entries {
+					p.sink.t.Fatalf("a seek repeats %d of %d entries", made, entries)
+				}
+			}
+		case n == 5 && len(p.earlier) > 0:
+			if made, _ := p.send(p.earlier[p.random.IntN(len(p.earlier))]); made > 0 {
+				p.sink.t.Fatalf("an old batch makes %d messages", made)
+			}
+		default:
+			p.relay()
+		}
+	}
+}
+
+// TestRelayAcrossRestores backs up the partition and the lane at different moments, in either order, up to three times.
+// No entry may be lost, and without seeks the lane has each exactly once.
+func TestRelayAcrossRestores(t *testing.T) {
+	for seed := range streamSeeds(300) {
+		t := seeded{t, seed}
+		p := &relayPair{
+			source: newStreamShard(t, pushToD()), sink: newStreamShard(t), random: rand.New(rand.NewPCG(seed, 3)), seeks: seed%2 == 0,
+			relayed: map[string]bool{},
+		}
+		for restores := range 1 + seed%3 {
+			shards, order := []*streamShard{p.source, p.sink}, p.random.Perm(2)
+			var backups [2]*shardtest.Shard
+			for _, i := range order {
+				p.work()
+				backups[i] = shards[i].Clone()
+			}
+			p.work()
+			for i, s := range shards {
+				s.restore(backups[i], restores)
+			}
+			p.earlier = nil
+		}
+		p.work()
+		p.relay()
+		have := map[string]int{}
+		for _, m := range p.messages() {
+			have[string(m.Small)]++
+		}
+		partition, err := shard.OpenPartition(p.source.State, orders)
+		noError(t, err, partition.ScanEntries(p.source.State, 0, func(e *shard.StreamEntry) (bool, error) {
+			if n := have[string(e.Payload)]; n == 0 || n > 1 && !p.seeks {
+				t.Fatalf("%s has %d messages", e.Payload, n)
+			}
+			return true, nil
+		}))
+	}
+}
+
+func TestRestoreOfGroupsAndOwners(t *testing.T) {
+	view := shardtest.Part("orders:view", 0)
+	s := newStreamShard(t, workerGroup(), shardtest.Subscription(view.Key, stream.Subscription{Type: stream.EventStore}, 0))
+	publish := shardtest.Publish(orders, "x")
+	s.must(publish, publish, &shard.Own{Part: view, Claim: true, Offset: 1})
+	old := s.lease(1)
+	s.restore(s.Shard, 0)
+	s.settle(shard.VerdictAck, old...)
+	s.must(publish)
+	if l := s.lease(5); len(l) != 2 || !l[0].Redelivered || l[1].Redelivered {
+		t.Errorf("only the entry from before the backup may have been handled: %+v", l)
+	}
+	if err := s.run(&shard.Own{Part: view, Offset: 2})[0].Err(); !errors.Is(err, shard.ErrNotOwner) {
+		t.Errorf("a commit of the old cluster's owner: %v", err)
+	}
+	s.must(&shard.Own{Part: view, Claim: true, Token: shard.Token{1}})
+}

@@ -1,0 +1,286 @@
+package shard_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/datadriven"
+
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard"
+	"github.com/sealane/sealane/shard/shardtest"
+	"github.com/sealane/sealane/storage"
+)
+
+var (
+	orders  = shardtest.Part("orders:", 0)
+	workers = shardtest.Part("orders:workers", 0)
+	hooks   = shardtest.Part("orders:hooks", 0)
+)
+
+// streamShard is a shard at version 8 with the stream "orders" and the destination "d".
+type streamShard struct {
+	*shardtest.Shard
+	t       fataler
+	written int // by the last entry
+}
+
+func newStreamShard(t fataler, definitions ...shard.Destination) *streamShard {
+	s := &streamShard{Shard: shardtest.NewShard(), t: t}
+	s.must(&shard.RaiseVersion{To: 8})
+	s.install(shardtest.Destination("d"), shardtest.Stream(orders.Key, stream.Stream{}))
+	s.install(definitions...)
+	return s
+}
+
+func workerGroup() shard.Destination {
+	return shardtest.Subscription(workers.Key, stream.Subscription{Type: stream.Group}, 3)
+}
+
+func pushToD() shard.Destination {
+	return shardtest.Subscription(hooks.Key, stream.Subscription{Type: stream.Push, Destination: "d"}, 0)
+}
+
+// run applies one entry, which must fit a storage batch.
+func (s *streamShard) run(cmds ...shard.Command) []shard.Result {
+	s.t.Helper()
+	s.Index++
+	st := &meter{Mem: s.State, written: map[string]int{}}
+	results, _ := apply(s.t, s.Machine, st, &shard.Entry{Index: s.Index, Stamp: s.Now, Owner: s.Owner, Commands: cmds})
+	if s.written = st.bytes(); s.written > storage.MaxBatchBytes || st.longestKey > storage.MaxKeyBytes {
+		s.t.Fatalf("an entry with a %T writes %d bytes and uses a key of %d", cmds[0], s.written, st.longestKey)
+	}
+	return results
+}
+
+func (s *streamShard) must(cmds ...shard.Command) (last shard.Result) {
+	s.t.Helper()
+	for _, last = range s.run(cmds...) {
+		noError(s.t, last.Err())
+	}
+	return last
+}
+
+func (s *streamShard) install(definitions ...shard.Destination) {
+	for _, d := range definitions {
+		s.must(&shard.InstallDestination{Destination: d})
+	}
+}
+
+func (s *streamShard) lease(count uint32) []shard.Leased {
+	leased, err := shard.DecodeLeases(s.must(&shard.Lease{Part: workers, Count: count, MaxBytes: 1 << 30}).Stream.Leases, shard.Token{})
+	noError(s.t, err)
+	return leased
+}
+
+func (s *streamShard) settle(v shard.Verdict, leased ...shard.Leased) {
+	for _, l := range leased {
+		s.must(&shard.Settle{Namespace: "default", Subscription: workers.Key, Receipt: l.Receipt, Verdict: v})
+	}
+}
+
+func (s *streamShard) operation(a shard.ControlAction, key string) *shard.ControlStep {
+	return &shard.ControlStep{
+		OperationID: fmt.Sprint("op", s.Index), Action: a, Namespace: "default", Step: 1, Verdict: shard.ResolveDeadLetter,
+		Selection: shard.Selection{Destination: key},
+	}
+}
+
+// trim carries out one plan for each partition, and reports whether any was due.
+func (s *streamShard) trim() (due bool) {
+	noError(s.t, shard.ScanPartitions(s.State, func(p *shard.Partition) (bool, error) {
+		plan, err := shard.PlanTrim(s.State, p, s.Now, shard.MaxTrim)
+		if due = due || plan.Due; plan.Due {
+			s.must(&plan.TrimEntries)
+		}
+		return true, err
+	}))
+	return due
+}
+
+func (s *streamShard) recount() { recount(s.t, s.State, &shard.Entry{Index: s.Index}) }
+
+func TestStreamCommandsStopVersion7(t *testing.T) {
+	for _, c := range []shard.Command{
+		&shard.Publish{}, &shard.Lease{}, &shard.Settle{}, &shard.Own{}, &shard.Relay{}, &shard.SaveRelay{}, &shard.TrimEntries{},
+		&shard.HoldEntries{}, &shard.NoteConsumers{}, &shard.ControlStep{Action: shard.ActionSeek},
+		&shard.ControlStep{Action: shard.ActionPauseLane, SeekTo: "end"},
+	} {
+		if _, _, err := shardtest.NewShard().Apply(c); !errors.Is(err, shard.ErrUnknownCommand) {
+			t.Errorf("%T at version 7: %v", c, err)
+		}
+		if _, _, err := shardtest.NewShard().Apply(&shard.RaiseVersion{To: 8}, c); err != nil {
+			t.Errorf("%T at version 8: %v", c, err)
+		}
+	}
+	r, _, err := shardtest.NewShard().Apply(&shard.InstallDestination{Destination: shardtest.Stream(orders.Key, stream.Stream{})})
+	if err != nil || !errors.Is(r[0].Err(), shard.ErrNotSupported) {
+		t.Errorf("a definition at version 7: %+v, %v", r, err)
+	}
+}
+
+func TestGroupDeadLetterWaitsForItsExport(t *testing.T) {
+	group := workerGroup()
+	group.ExportTo = "d"
+	s := newStreamShard(t, group)
+	s.must(shardtest.Publish(orders, "poison"))
+	var ref shard.Ref
+	for range 10 {
+		for _, l := range s.lease(1) {
+			ref = l.Receipt.Ref
+			s.settle(shard.VerdictNack, l)
+		}
+		s.Advance(time.Second)
+	}
+	letter, err := shard.GetDeadLetter(s.State, ref)
+	if err != nil || letter == nil || letter.Attempts != 4 || letter.RetryCount != 3 {
+		t.Fatalf("%+v, %v", letter, err)
+	}
+	exports, _, err := shard.LaneByName(s.State, "default", "d", shard.ExportSlot(shardtest.ShardNumber))
+	noError(t, err)
+	export := func(n uint32, o shard.Outcome) (removed uint32, size int) {
+		s.Advance(24 * time.Hour)
+		removed = s.must(&shard.LaneEvent{Lane: exports.ID, Target: 1, Event: shard.LaneReadyToTry},
+			&shard.ExportAdmit{ID: ref.ID, Generation: 1, Attempt: n, Version: 1},
+			&shard.ExportOutcome{ID: ref.ID, Generation: 1, Attempt: n, Outcome: o},
+			&shard.Trim{Lane: letter.Lane, State: shard.StateDeadLettered, Before: s.Now, Max: 1}).Removed
+		noError(t, s.State.Scan(nil, nil, false, func(k, v []byte) (bool, error) { size += len(k) + len(v); return true, nil }))
+		return removed, size
+	}
+	steady := 0
+	for n := uint32(1); n < 100; n++ {
+		removed, size := export(n, shard.Outcome{SideEffect: policy.NotPublished, Disposition: policy.LaneUnavailable})
+		if n <= 20 {
+			steady = size + 8 // numbers get longer
+		}
+		if removed > 0 || size > steady || len(s.lease(1)) > 0 {
+			t.Fatalf("export %d: removed %d; %d bytes, at first %d", n, removed, size, steady)
+		}
+	}
+	if removed, _ := export(100, shard.Outcome{SideEffect: policy.Published, Disposition: policy.OK}); removed != 1 {
+		t.Error("the dead letter is still held after its export")
+	}
+	s.recount()
+}
+
+const firstStreamKind, relayMarkKind, holdKind = 0x1d, 0x26, 0x27
+
+// everyStreamKey leaves at least one key of each kind that streams have.
+func everyStreamKey(t fataler) *streamShard {
+	s := newStreamShard(t, shardtest.Subscription(workers.Key, stream.Subscription{Type: stream.Group, Maxlen: 2}, 3))
+	for i, payload := range []string{"trimmed", "small", strings.Repeat("x", 513)} {
+		c := shardtest.Publish(orders, payload)
+		c.Entry.IdempotencyKey = fmt.Sprint("k", i)
+		s.must(c)
+	}
+	s.settle(shard.VerdictNack, s.lease(2)[0])
+	s.trim()
+	s.install(pushToD(), shardtest.Stream("quiet:", stream.Stream{}))
+	s.must(s.batch(), &shard.HoldEntries{For: time.Minute}, &shard.NoteConsumers{Part: workers, Consumers: []uint64{7, 5, 7}})
+	s.recount()
+	return s
+}
+
+func TestGoldenStreamState(t *testing.T) {
+	s := everyStreamKey(t)
+	datadriven.RunTest(t, "testdata/golden/streams", func(t *testing.T, _ *datadriven.TestData) (out string) {
+		for kind := byte(firstStreamKind); kind <= holdKind; kind++ {
+			noError(t, s.State.Scan([]byte{kind}, []byte{kind + 1}, false, func(k, v []byte) (bool, error) {
+				out += fmt.Sprintf("key   %x\nvalue %.128x\n", k, v)
+				return false, nil
+			}))
+		}
+		return out
+	})
+}
+
+func TestConsumersAreForgotten(t *testing.T) {
+	s := everyStreamKey(t)
+	for after, want := range map[time.Duration]int{shard.ConsumerMemory - 1: 2, shard.ConsumerMemory: 0} {
+		if n, err := shard.CountConsumers(s.State, workers, s.Now.Add(after)); n != want || err != nil {
+			t.Errorf("after %s: %d, %v", after, n, err)
+		}
+	}
+}
+
+func TestCheckFindsStreamDamage(t *testing.T) {
+	const deadlineKind, consumersKind, groupLaneKind = 0x0c, 0x1f, 0x25
+	base := everyStreamKey(t).State
+	try := func(what string, damage func(st *shardtest.Mem) error) {
+		st := base.Clone()
+		noError(t, damage(st))
+		if problems, err := shard.Check(st); err == nil && len(problems) == 0 {
+			t.Errorf("not found: %s", what)
+		}
+	}
+	for n := range base.Len() {
+		k, v := nthKey(t, base, n)
+		if k[0] < firstStreamKind && k[0] != deadlineKind {
+			continue
+		}
+		if k[0] != consumersKind && k[0] < relayMarkKind { // nothing else implies these records
+			try(fmt.Sprintf("%x is missing", k), func(st *shardtest.Mem) error { return st.Delete(k) })
+		}
+		if k[0] != groupLaneKind { // its value is never read
+			try(fmt.Sprintf("%x is cut short", k), func(st *shardtest.Mem) error { return st.Set(k, v[:len(v)-1]) })
+		}
+		if k[0] != holdKind {
+			k[3]++
+			try(fmt.Sprintf("%x is stray", k), func(st *shardtest.Mem) error { return st.Set(k, v) })
+		}
+	}
+	for what, change := range map[string]func(*shard.Partition, *shard.Cursor){
+		"head":          func(p *shard.Partition, _ *shard.Cursor) { p.Head++ },
+		"trimmed":       func(p *shard.Partition, _ *shard.Cursor) { p.Trimmed-- },
+		"bytes":         func(p *shard.Partition, _ *shard.Cursor) { p.Bytes++ },
+		"relayed":       func(p *shard.Partition, _ *shard.Cursor) { p.Relayed = p.Head + 1 },
+		"deleted":       func(p *shard.Partition, _ *shard.Cursor) { p.Deleted = true },
+		"cursor ahead":  func(p *shard.Partition, c *shard.Cursor) { c.Offset = p.Head + 1 },
+		"cursor behind": func(_ *shard.Partition, c *shard.Cursor) { c.Offset = 0 },
+		"lane":          func(_ *shard.Partition, c *shard.Cursor) { c.Lane++ },
+		"due":           func(_ *shard.Partition, c *shard.Cursor) { c.ForgetDue() },
+	} {
+		try(what, func(st *shardtest.Mem) error { return shard.Rewrite(st, workers, change) })
+	}
+}
+
+func TestDeletedStreamLeavesNoEntries(t *testing.T) {
+	s := everyStreamKey(t)
+	forever := shardtest.Publish(orders, "x")
+	forever.Entry.IdempotencyKey, forever.KeepKey = "forever", 1<<63-1
+	s.must(forever)
+	s.must(&shard.TrimEntries{Part: orders, Revision: 3, Through: 4}, shardtest.Publish(orders, strings.Repeat("x", 513)))
+	d := shardtest.Stream(orders.Key, stream.Stream{})
+	d.Version, d.Deleted = 2, true
+	if s.install(d); !s.trim() || s.trim() {
+		t.Error("one plan should be due, and then none")
+	}
+	for kind := byte(0x1e); kind <= 0x23; kind++ {
+		if n := keysOfKind(t, s.State, kind); n > 0 {
+			t.Errorf("%d keys of kind %#x are left", n, kind)
+		}
+	}
+	s.recount()
+}
+
+// FuzzStreamState damages one key or value. Check and apply may report it or not, but must not panic.
+func FuzzStreamState(f *testing.F) {
+	base := everyStreamKey(f)
+	commands := []shard.Command{
+		shardtest.Publish(orders, "x"), &shard.Lease{Part: workers, Count: 5}, &shard.Lease{Part: workers, Count: 5, Recall: true},
+		base.batch(), &shard.TrimEntries{Part: orders, Revision: 3, Through: 3}, base.operation(shard.ActionCloseLane, orders.Key),
+	}
+	addDamage(f, base.State.Len())
+	f.Fuzz(func(t *testing.T, nth, at uint16, with []byte, key bool, which uint8) {
+		s := base.Clone()
+		if s.State = damaged(t, base.State, nth, at, with, key); !manyAttempts(s.State) {
+			readEverything(t, s.State)
+			s.Advance(time.Second)
+			_, _, _ = s.Apply(commands[int(which)%len(commands):]...)
+		}
+	})
+}
