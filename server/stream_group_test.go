@@ -117,6 +117,11 @@ func endedLeases(s *streamer) {
 	s.settle("slow:nack", `"release":true,`, s.take("slow", 1)...)
 	next := s.take("slow", 1)[0]
 	s.equal("after a release", []any{string(next.Payload), next.Redelivered}, "[a2 false]")
+
+	s.publish("slow", "unseen")
+	s.read("slow", `{"request_id":"0123456789abcdef","timeout_ms":60000}`)
+	found := s.read("slow", `{"lost":["0123456789abcdef"],"timeout_ms":60000}`).Deliveries
+	s.equal("after a lost response", []any{payloadsOf(found), found[0].Redelivered}, "[[unseen] false]")
 }
 
 func streamingConsumer(s *streamer) {
@@ -216,4 +221,17 @@ func TestFullDiskTakesAcksAndNoPayloads(t *testing.T) {
 	s.refused("POST streams/orders/entries", "x", "DISK_LOW", "disk")
 	s.refused("POST subscriptions/workers:read", "{}", "DISK_LOW", "disk")
 	s.equal("ack", s.settle("workers:ack", "", held...), "ok")
+}
+
+func TestOnlyHeldLeasesAgeAsUncertain(t *testing.T) {
+	b := startNode(t, func(c *Config) { c.Shards = 1 })
+	s := newStreamer(t, b.n)
+	s.put("streams/orders", `{}`)
+	s.publish("orders", "x")
+	for _, name := range []string{"retry", "hold"} {
+		s.put("subscriptions/"+name, `{"stream":"orders","lease":"0.1s","on_uncertain":"`+name+`"}`)
+		b.await(t, s.take(name, 1)[0].MessageId, sealanev1.GenerationState_UNCERTAIN)
+		_, page := b.raw(t, "GET", "/metrics", nil)
+		s.equal("no age with "+name, strings.Contains(string(page), `sealane_uncertain_oldest_seconds{shard="0"} 0`+"\n"), name == "retry")
+	}
 }

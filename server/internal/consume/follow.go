@@ -25,7 +25,6 @@ const maxScan = 20_000
 // following is one read of an event_store subscription.
 type following struct {
 	*reading
-	token   shard.Token
 	after   map[uint32]uint64 // by partition; it grows as the read scans
 	out     []*sealanev1.Delivery
 	size    int
@@ -36,7 +35,7 @@ type following struct {
 // follow returns the entries after the given offsets or the stored positions. It writes only to claim or renew.
 func (r *reading) follow(ctx context.Context, m *sealanev1.ReadRequest) (*sealanev1.ReadResponse, error) {
 	var c request.Checker
-	f := &following{reading: r, token: newToken(), after: offsets(&c, "after", m.GetAfter(), r.d)}
+	f := &following{reading: r, after: offsets(&c, "after", m.GetAfter(), r.d)}
 	claim := m.GetOwnerToken() == ""
 	if !claim {
 		f.token = ownerToken(&c, m.GetOwnerToken())

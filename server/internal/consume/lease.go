@@ -189,11 +189,13 @@ func (r *reading) take(ctx context.Context, claims []claim) (out []*sealanev1.De
 	detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaseWait)
 	defer cancel()
 	var others sync.WaitGroup
-	share := uint32(convert.ResponseBytes / len(claims))
-	for i := 1; i < len(claims); i++ {
-		others.Go(func() { r.propose(detached, &claims[i], share) })
+	propose := func(c *claim) {
+		r.propose(detached, c, shard.Lease{Count: uint32(c.count), MaxBytes: uint32(convert.ResponseBytes / len(claims)), Token: r.token})
 	}
-	r.propose(detached, &claims[0], share)
+	for i := 1; i < len(claims); i++ {
+		others.Go(func() { propose(&claims[i]) })
+	}
+	propose(&claims[0])
 	others.Wait()
 	var unseen []string
 	size := 0
@@ -234,13 +236,13 @@ func receipts(deliveries []*sealanev1.Delivery) (out []string) {
 
 // propose leases in one partition. If the leader fails before its result arrives, the next one is asked what was
 // granted: those messages would otherwise wait for their leases to end, and lose a retry.
-func (r *reading) propose(ctx context.Context, c *claim, maxBytes uint32) {
-	cmd := &shard.Lease{Part: r.d.Part(c.partition), Consumer: r.consumer, Count: uint32(c.count), MaxBytes: maxBytes, Token: newToken()}
+func (r *reading) propose(ctx context.Context, c *claim, cmd shard.Lease) {
+	cmd.Part, cmd.Consumer = r.d.Part(c.partition), r.consumer
 	sh := r.d.Shards[c.partition]
-	result, err := sh.Await(ctx, replication.Engine, cmd)
+	result, err := sh.Await(ctx, replication.Engine, &cmd)
 	for err != nil && (cmd.Recall || !apierr.NotAccepted(err)) && !wait.IsClosed(r.s.draining) && wait.Idle(ctx, nil, retryPause) {
 		cmd.Recall = true
-		result, err = sh.Await(ctx, replication.Engine, cmd)
+		result, err = sh.Await(ctx, replication.Engine, &cmd)
 	}
 	if c.err = cmp.Or(err, result.Err()); c.err != nil {
 		r.unreserve(c, 0)

@@ -80,6 +80,7 @@ type reading struct {
 	consumer string
 	count    uint32
 	timeout  time.Duration
+	token    shard.Token // of its leases, or of the owner
 }
 
 // Read leases messages of a group, or reads entries of an event_store subscription.
@@ -91,6 +92,7 @@ func (s *Service) Read(ctx context.Context, m *sealanev1.ReadRequest) (*sealanev
 	defer s.leave(r)
 	out := &sealanev1.ReadResponse{}
 	if r.d.Subscription.Type == stream.Group {
+		r.releaseLost(ctx, m.GetLost())
 		out.Deliveries, err = r.lease(ctx)
 	} else {
 		out, err = r.follow(ctx, m)
@@ -113,6 +115,15 @@ func (s *Service) begin(ctx context.Context, m *sealanev1.ReadRequest) (*reading
 	timeout := cmp.Or(m.TimeoutMs, d.Options.BlockingTimeoutMs, new(uint32))
 	r.timeout = time.Duration(*timeout) * time.Millisecond
 	var c request.Checker
+	if r.token = newToken(); m.GetRequestId() != "" {
+		r.token = tokenOf(m.GetRequestId())
+	}
+	if n := len(m.GetRequestId()); n > 0 && n < minRequestID || n > shard.MaxKeyBytes {
+		c.Fail("request_id", "has %d bytes, want %d to %d", n, minRequestID, shard.MaxKeyBytes)
+	}
+	if n := len(m.GetLost()); n > maxLost {
+		c.Fail("lost", "has %d entries, the limit is %d", n, maxLost)
+	}
 	c.Key("consumer", r.consumer)
 	request.Between(&c, "count", &r.count, 1, stream.MaxCount)
 	request.Between(&c, "timeout_ms", timeout, 0, request.MaxReadTimeout)

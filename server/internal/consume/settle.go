@@ -72,7 +72,7 @@ func (s *Service) release(d *group.Definition, receipts []string) {
 	if len(receipts) > 0 {
 		ctx, cancel := context.WithTimeout(s.proc.Running, leaseWait)
 		defer cancel()
-		_, _ = s.settle(ctx, d, receipts, shard.Settle{Verdict: shard.VerdictRelease, Error: "the node did not send it to the consumer"})
+		_, _ = s.settle(ctx, d, receipts, shard.Settle{Verdict: shard.VerdictRelease, Error: "it never reached the consumer"})
 	}
 }
 

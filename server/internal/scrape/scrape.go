@@ -242,7 +242,7 @@ func (sh *sheet) shards() {
 			continue
 		}
 		sh.counter("shard_submitted_total", float64(meta.Submitted), label)
-		oldest, err := shard.ScanUncertain(r.Reader(), nil, 1)
+		oldest, err := oldestUncertain(r.Reader())
 		if sh.failed(err) {
 			continue
 		}

@@ -581,7 +581,13 @@ type ReadRequest struct {
 	OwnerToken string `protobuf:"bytes,5,opt,name=owner_token,json=ownerToken,proto3" json:"owner_token,omitempty"`
 	// event_store: at most one entry ID per partition, usually the previous scanned_through. Other partitions are read
 	// from their stored positions.
-	After         []string `protobuf:"bytes,6,rep,name=after,proto3" json:"after,omitempty"`
+	After []string `protobuf:"bytes,6,rep,name=after,proto3" json:"after,omitempty"`
+	// stream: optional, 16 to 255 bytes. It must be random, secret and new for each read, since the receipts derive from
+	// it.
+	RequestId string `protobuf:"bytes,7,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// stream: the request_id of up to 4 earlier reads that gave no response. What they leased is released first, so that
+	// it neither waits for its lease to end nor loses a retry.
+	Lost          []string `protobuf:"bytes,8,rep,name=lost,proto3" json:"lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -654,6 +660,20 @@ func (x *ReadRequest) GetOwnerToken() string {
 func (x *ReadRequest) GetAfter() []string {
 	if x != nil {
 		return x.After
+	}
+	return nil
+}
+
+func (x *ReadRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *ReadRequest) GetLost() []string {
+	if x != nil {
+		return x.Lost
 	}
 	return nil
 }
@@ -1398,7 +1418,7 @@ const file_sealane_v1_subscription_calls_proto_rawDesc = "" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x15\n" +
 	"\x13ListProfilesRequest\"L\n" +
 	"\x14ListProfilesResponse\x124\n" +
-	"\bprofiles\x18\x01 \x03(\v2\x18.sealane.v1.SubscriptionR\bprofiles\"\xbd\x01\n" +
+	"\bprofiles\x18\x01 \x03(\v2\x18.sealane.v1.SubscriptionR\bprofiles\"\xf0\x01\n" +
 	"\vReadRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bconsumer\x18\x02 \x01(\tR\bconsumer\x12\x14\n" +
@@ -1407,7 +1427,10 @@ const file_sealane_v1_subscription_calls_proto_rawDesc = "" +
 	"timeout_ms\x18\x04 \x01(\rH\x00R\ttimeoutMs\x88\x01\x01\x12\x1f\n" +
 	"\vowner_token\x18\x05 \x01(\tR\n" +
 	"ownerToken\x12\x14\n" +
-	"\x05after\x18\x06 \x03(\tR\x05afterB\r\n" +
+	"\x05after\x18\x06 \x03(\tR\x05after\x12\x1d\n" +
+	"\n" +
+	"request_id\x18\a \x01(\tR\trequestId\x12\x12\n" +
+	"\x04lost\x18\b \x03(\tR\x04lostB\r\n" +
 	"\v_timeout_ms\"\x8e\x01\n" +
 	"\fReadResponse\x124\n" +
 	"\n" +

@@ -1,0 +1,42 @@
+package consume
+
+import (
+	"context"
+	"crypto/sha256"
+	"sync"
+
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/shard"
+)
+
+const (
+	minRequestID = 16
+	maxLost      = 4
+)
+
+func tokenOf(requestID string) shard.Token {
+	sum := sha256.Sum256([]byte(requestID))
+	return shard.Token(sum[:])
+}
+
+// releaseLost gives back what earlier reads leased if their responses never arrived, because the node that served them
+// died. Whatever it cannot reach ends like any other lease.
+func (r *reading) releaseLost(ctx context.Context, requestIDs []string) {
+	var all sync.WaitGroup
+	for _, id := range requestIDs {
+		for partition := range uint32(len(r.d.Shards)) {
+			all.Go(func() {
+				ctx, cancel := context.WithTimeout(ctx, leaseWait)
+				defer cancel()
+				c := claim{partition: partition}
+				r.propose(ctx, &c, shard.Lease{Count: stream.MaxCount, Token: tokenOf(id), Recall: true})
+				var receipts []string
+				for _, l := range c.leased {
+					receipts = append(receipts, l.Receipt.String())
+				}
+				r.s.release(r.d, receipts)
+			})
+		}
+	}
+	all.Wait()
+}
