@@ -24,7 +24,11 @@ import (
 	"github.com/sealane/sealane/delivery/internal/session"
 )
 
-const maxHeaderBytes = 64 << 10
+const (
+	maxHeaderBytes = 64 << 10
+	// windowBytes is fixed: responses are discarded, so measuring the link for them would only cost pings.
+	windowBytes = 256 << 10
+)
 
 // channel is a session.
 type channel struct {
@@ -55,7 +59,8 @@ func (s *Spec) open(ctx context.Context, l *session.Link) (session.Session, erro
 		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return dial() }),
 		grpc.WithTransportCredentials(security), grpc.WithPerRPCCredentials(newGate(token)), grpc.WithStatsHandler(observer{}),
 		grpc.WithDisableRetry(), grpc.WithDisableServiceConfig(), grpc.WithNoProxy(), grpc.WithIdleTimeout(0),
-		grpc.WithUserAgent("sealane"), grpc.WithMaxHeaderListSize(maxHeaderBytes))
+		grpc.WithUserAgent("sealane"), grpc.WithMaxHeaderListSize(maxHeaderBytes),
+		grpc.WithStaticStreamWindowSize(windowBytes), grpc.WithStaticConnWindowSize(windowBytes))
 	if err != nil {
 		return nil, err
 	}

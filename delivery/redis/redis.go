@@ -17,7 +17,7 @@ import (
 const Kind = "redis"
 
 // DefaultReceiptTTL holds where a Spec names none.
-const DefaultReceiptTTL = time.Hour
+const DefaultReceiptTTL = 15 * time.Minute
 
 // Spec describes a target.
 type Spec struct {

@@ -69,7 +69,7 @@ func TestDefaultsAreShownAndCanBeAppliedAgain(t *testing.T) {
 	n := startNode(t, nil)
 	for i, c := range []struct{ text, want string }{
 		{kafkaFields + `tls {} }`, "hold 0 0s []"},
-		{redisFields + `}`, "hold 0 0s []"},
+		{redisFields + `timeout { seconds: 600 } }`, "hold 0 0s []"},
 		{grpcFields + `token { env: "SEALANE_SECRET_T" } status { method: "a.B/D" } }`, "hold 0 0s [grpc.token: is used without"},
 		{natsFields + `}`, "retry 5 2m0s []"},
 		{natsFields + `} retry { max_attempts: 3 }`, "retry 2 2m0s"},

@@ -30,11 +30,11 @@ type redisBroker struct {
 	spec  toredis.Spec
 }
 
-func startRedis(t *testing.T, secure bool, args ...string) *redisBroker {
+func startRedis(t *testing.T, secure bool) *redisBroker {
 	address, dir := must(peertest.FreeAddress()), t.TempDir()
 	_, port, _ := net.SplitHostPort(address)
 	b := &redisBroker{spec: toredis.Spec{Address: address, Database: 2, Stream: "orders"}}
-	b.args = append(args, "--bind", "127.0.0.1", "--port", port, "--dir", dir, "--save", "", "--proto-max-bulk-len", fmt.Sprint(sizeLimit))
+	b.args = []string{"--bind", "127.0.0.1", "--port", port, "--dir", dir, "--save", "", "--proto-max-bulk-len", fmt.Sprint(sizeLimit)}
 	options := &redis.Options{Addr: address, DB: 2, ReadTimeout: time.Minute, Protocol: 2}
 	if secure {
 		cert, key := identity()

@@ -1156,7 +1156,7 @@ type RedisTarget struct {
 	// `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_. Absent: no authentication.
 	Password *SecretReference `protobuf:"bytes,6,opt,name=password,proto3" json:"password,omitempty"`
 	// How long Redis keeps the receipt that settles a lost response: 1 min to 30 days, and at least twice the timeout.
-	// Absent: 1 h.
+	// Absent: 15 min, or twice the timeout if that is longer.
 	ReceiptTtl    *durationpb.Duration `protobuf:"bytes,7,opt,name=receipt_ttl,json=receiptTtl,proto3" json:"receipt_ttl,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

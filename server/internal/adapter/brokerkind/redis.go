@@ -39,7 +39,7 @@ func (t redisTarget) check(c *request.Checker) {
 	checkName(c, "redis.stream", t.Stream, keyName, "have no control characters")
 	checkLogin(c, "redis", t.Username, t.Password, false)
 	t.Timeout = durationOr(c, "redis.timeout", t.Timeout, catalog.DefaultTimeout)
-	t.ReceiptTtl = durationOr(c, "redis.receipt_ttl", t.ReceiptTtl, redis.DefaultReceiptTTL)
+	t.ReceiptTtl = durationOr(c, "redis.receipt_ttl", t.ReceiptTtl, max(redis.DefaultReceiptTTL, 2*t.Timeout.AsDuration()))
 	if ttl := t.ReceiptTtl.AsDuration(); ttl < time.Minute || ttl > maxReceiptTTL || ttl/2 < t.Timeout.AsDuration() {
 		c.Fail("redis.receipt_ttl", "must be from 1m to 720h, and at least twice redis.timeout")
 	}
