@@ -21,6 +21,8 @@ type Probe struct {
 	InFlightBound time.Duration
 	// Fences: absence is reported only of an attempt that can no longer take effect, so it is proof at once.
 	Fences bool
+	// Interval spaces the questions of a lane; 0 is the host's pace for a webhook.
+	Interval time.Duration
 }
 
 // ProbeAnswer is what a receiver said about a message.

@@ -151,6 +151,12 @@ func AfterUnknown(u Uncertainty, r Retry, in UnknownInput) UncertainDecision {
 		Now: in.Now, Counted: failures, RetryAfter: in.RetryAfter, HasRetryAfter: in.HasRetryAfter, Key: in.Key,
 		MinDelay: in.MinDelay,
 	})
+	if safe && r.Preset != PresetNone && !in.HasRetryAfter {
+		// A preset's waits soon outgrow a short window. Retrying sooner is better than leaving it to an operator.
+		if last := in.FirstAdmittedAt.Add(u.ReceiverDedupWindow - max(in.Timeout, 0)); in.Now < last && last < next.At {
+			next.At = in.Now.Add(max(last.Sub(in.Now)/4, in.MinDelay))
+		}
+	}
 	switch {
 	case next.Exhausted: // only where the caller counted fewer attempts than uncertain retries
 		return stop(WhyAttemptsUsed)

@@ -49,6 +49,7 @@ func Open(n *endpoint.Network, s Spec) delivery.Target {
 	t.batchBytes.Store(session.BatchBytes)
 	return session.New(session.Config{
 		Network: n, TLS: s.TLS, Resource: Kind + " " + s.Topic, Open: t.open,
-		Probe: &policy.Probe{Fences: true}, RuleUnsent: "KAFKA_KA9", RuleLost: "KAFKA_KA8",
+		Probe:      &policy.Probe{Fences: true, Interval: session.BrokerProbeInterval},
+		RuleUnsent: "KAFKA_KA9", RuleLost: "KAFKA_KA8",
 	})
 }

@@ -39,6 +39,6 @@ func Open(n *endpoint.Network, s Spec) delivery.Target {
 	t := &target{Spec: s}
 	return session.New(session.Config{
 		Network: n, TLS: cmp.Or(s.TLS, &endpoint.TLS{}), Resource: Kind + " " + s.Stream + " " + s.Subject, Open: t.open,
-		Probe: &policy.Probe{}, RuleUnsent: "NATS_J11", RuleLost: "NATS_J10",
+		Probe: &policy.Probe{Interval: session.BrokerProbeInterval}, RuleUnsent: "NATS_J11", RuleLost: "NATS_J10",
 	})
 }

@@ -35,7 +35,8 @@ func Open(n *endpoint.Network, s Spec) delivery.Target {
 	s.ReceiptTTL = cmp.Or(s.ReceiptTTL, DefaultReceiptTTL)
 	return session.New(session.Config{
 		Network: n, TLS: s.TLS, Resource: Kind + " " + s.Stream, Open: s.open,
-		Probe: &policy.Probe{Fences: true}, RuleUnsent: "REDIS_R9", RuleLost: "REDIS_R8",
+		Probe:      &policy.Probe{Fences: true, Interval: session.BrokerProbeInterval},
+		RuleUnsent: "REDIS_R9", RuleLost: "REDIS_R8",
 	})
 }
 

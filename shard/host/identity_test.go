@@ -46,7 +46,9 @@ func (t topicTarget) Connect(ctx context.Context) (Conn, error) {
 	return topicConn{conn, t.topic}, err
 }
 
-func (t topicTarget) Probes() (policy.Probe, bool) { return policy.Probe{Fences: true}, true }
+func (t topicTarget) Probes() (policy.Probe, bool) {
+	return policy.Probe{Fences: true, Interval: time.Millisecond}, true
+}
 
 func (t topicTarget) ProbeAttempts(_ context.Context, _ string, _ uint32, attempts []UnknownAttempt) ProbeResult {
 	return t.find(attempts)
@@ -146,6 +148,16 @@ func TestRetryInsideDedupWindowPassesTheBacklog(t *testing.T) {
 		ids := r.submit("a", 1500, nil)
 		elapse(3 * time.Minute)
 		if !r.delivered(ids) {
+			r.Errorf("left over: %+v", r.lane("a").Counts)
+		}
+	})
+}
+
+func TestTargetSetsThePaceOfProbes(t *testing.T) {
+	withTopic(t, func([]UnknownAttempt) ProbeResult { return ProbeResult{Answer: policy.ProbeFound} }, func(r *rig, _ *topic) {
+		r.destination("a", func(d *shard.Destination) { d.Circuit.FailureThreshold = 1000 }).answer = loseResponses(100)
+		ids := r.submit("a", 100, nil)
+		if elapse(time.Second); !r.delivered(ids) {
 			r.Errorf("left over: %+v", r.lane("a").Counts)
 		}
 	})

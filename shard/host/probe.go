@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -110,6 +111,7 @@ func (h *Host) probe(q *inquiry) {
 	ask := &question{of: q, among: s, rules: proves, asked: h.stamp, mono: h.mono, c: c}
 	h.noteDone(q, view.Attempts)
 	q.attempts = g.Attempts
+	q.lane.pace.set(cmp.Or(proves.Interval, probeEvery))
 	q.lane.pace.take(h.mono)
 	q.lane.asking++
 	s.asking++

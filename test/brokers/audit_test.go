@@ -75,12 +75,12 @@ func audit(t *testing.T, n *node, ids []string, records []record, requests int) 
 		}
 		for _, a := range g.GetAttempts() {
 			e := a.GetOutcome().GetEvidence()
+			count[e.GetRule()]++
 			if e.GetStatement() != delivery.StatementBefore {
 				count["sent"]++
 			}
 			if a.GetOutcome().GetSideEffect() == sealanev1.SideEffect_UNKNOWN {
 				count["unknown"]++
-				count[e.GetRule()]++
 				if r := a.GetResolutions(); len(r) > 0 {
 					e = r[0].GetEvidence()
 					count[e.GetRule()]++
@@ -96,10 +96,11 @@ func audit(t *testing.T, n *node, ids []string, records []record, requests int) 
 			}
 		}
 	}
-	if len(records) != count["delivered"] || requests > count["sent"] || count["PROBE_FOUND"] == 0 {
+	if len(records) != count["delivered"] || requests > count["sent"] || count["PROBE_FOUND"]+count["NATS_J2"] == 0 {
 		t.Errorf("%d records and %d requests, and the ledger has %v", len(records), requests, count)
 	}
-	t.Logf("%d messages, %d stored once; %d unknown attempts (%d by kills): %d found, %d proved absent, %d resent safely, %d held",
+	t.Logf("%d messages, %d stored once; %d unknown attempts (%d by kills): %d found, %d proved absent, "+
+		"%d resent (%d of them dropped as duplicates), %d held",
 		len(ids), len(records), count["unknown"], count["RECOVERY"], count["PROBE_FOUND"], count["PROBE_ABSENT"], count["resent"],
-		len(ids)-count["delivered"])
+		count["NATS_J2"], len(ids)-count["delivered"])
 }

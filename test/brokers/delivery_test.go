@@ -121,3 +121,18 @@ func TestRecreatedResourceBlocksAfterARestart(t *testing.T) {
 		n.wantDelivered("d", 2)
 	}, "grpc")
 }
+
+func TestBehindAPushSubscription(t *testing.T) {
+	eachBroker(t, false, func(t *testing.T, b *broker) {
+		n := startNode(t, nil)
+		n.apply("d", b, "", "")
+		must(n.Streams().ApplyStream(t.Context(), &sealanev1.ApplyStreamRequest{Stream: &sealanev1.Stream{Name: "events"}}))
+		push := &sealanev1.Subscription{Name: "push", Stream: "events", Destination: "d"}
+		must(n.Subscriptions().ApplySubscription(t.Context(), &sealanev1.ApplySubscriptionRequest{Subscription: push}))
+		must(n.Streams().Publish(t.Context(), &sealanev1.PublishRequest{Stream: "events", Payload: []byte("paid"), EventType: "Paid"}))
+		n.wantDelivered("d", 1)
+		if r := b.records()[0]; string(r.payload) != "paid" || r.headers["sealane-attr-event-type"] != "Paid" {
+			t.Errorf("stored as %v", r)
+		}
+	})
+}

@@ -14,6 +14,9 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
+// BrokerProbeInterval is short, because one broken connection leaves all the attempts in flight to be asked about.
+const BrokerProbeInterval = 5 * time.Millisecond
+
 // Probes says how much the driver's findings prove.
 func (t *Target) Probes() (policy.Probe, bool) {
 	if t.cfg.Probe == nil {
