@@ -55,6 +55,14 @@ var adviceByReason = map[string]string{
 	"LANE_ALREADY_PAUSED":        "nothing to do",
 	"LANE_ALREADY_OPEN":          "nothing to do",
 	"ORDERING_KEY_NOT_SUPPORTED": "give the destination's uncertainty policy a receiver_dedup_window, or hold, or submit without an ordering key",
+
+	"STREAM_NOT_FOUND":       "`sealane stream list` shows what there is; `sealane stream apply NAME` creates one",
+	"SUBSCRIPTION_NOT_FOUND": "`sealane subscription list` shows what there is; `sealane subscription apply` creates one",
+	"STREAM_FULL":            "`sealane stream get` shows what holds its oldest entry; or raise max_bytes, or set retention_maxlen",
+	"STREAM_IN_USE":          "remove what uses it first; --force deletes its subscriptions with it",
+	"SUBSCRIPTION_IN_USE":    "wait until `sealane subscription status` shows no work left, or delete it with --force",
+	"ALREADY_OWNED":          "stop the other consumer, or wait for it with --standby",
+	"OFFSET_OUT_OF_RANGE":    "`sealane stream get` shows the first and the last offset of each partition",
 }
 
 // adviceByField is the same where it depends on the field that the refusal names, which follows the reason.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -15,13 +16,21 @@ import (
 func (a *app) deadLetterCommand() *cobra.Command {
 	commands := []*cobra.Command{a.deadLetterList(), a.deadLetterCount(), a.deadLetterGet(), a.deadLetterReplay(), a.deadLetterPurge(), a.deadLetterAbandon()}
 	a.clientFlags(commands...)
-	return group("deadletter", "Messages that failed for good", commands...)
+	c := group("deadletter", "Messages that failed for good", commands...)
+	c.Aliases = []string{"dlq"}
+	return c
+}
+
+// groupFlags select the dead letters of consumer groups.
+func groupFlags(c *cobra.Command, subscription, stream *string) {
+	c.Flags().StringVar(subscription, "subscription", "", "only of this consumer group")
+	c.Flags().StringVar(stream, "stream", "", "only of the consumer groups of this stream")
 }
 
 func (a *app) deadLetterList() *cobra.Command {
 	var r reading
 	var p paging
-	var destination, state, why, class, after, before string
+	var destination, subscription, stream, state, why, class, after, before string
 	c := &cobra.Command{
 		Use: "list", Short: "List dead letters, newest first", Args: args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -32,7 +41,7 @@ func (a *app) deadLetterList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			req.Destination, req.ErrorClass = destination, class
+			req.Destination, req.Subscription, req.Stream, req.ErrorClass = destination, subscription, stream, class
 			return a.call(cmd, func(ctx context.Context, c *client.Client) error {
 				rows, next, err := fetch(p, func(size int32, token string) ([]*sealanev1.DeadLetter, string, error) {
 					req.PageSize, req.PageToken = size, token
@@ -54,6 +63,7 @@ func (a *app) deadLetterList() *cobra.Command {
 					t.add(d.GetMessageId(), number(d.GetGeneration()), d.GetDestination(), d.GetReason().String(), or(d.GetLastErrorClass(), "-"),
 						number(d.GetAttemptCount()), at(d.GetFailedAt()), yesNo(mayBeDelivered(d)), replayedAs(d), d.GetExport().GetState().String())
 				}
+				addEntryColumns(t, rows)
 				a.printRows(t, len(rows), "no dead letters", next)
 				return nil
 			})
@@ -61,6 +71,7 @@ func (a *app) deadLetterList() *cobra.Command {
 	}
 	r.flags(c)
 	p.flags(c)
+	groupFlags(c, &subscription, &stream)
 	c.Flags().StringVar(&destination, "destination", "", "only of this destination")
 	c.Flags().StringVar(&state, "state", "", "DEAD_LETTERED (default) or EXPIRED")
 	c.Flags().StringVar(&why, "reason", "", "only with this reason, for example EXHAUSTED or PERMANENT_FAILURE")
@@ -68,6 +79,18 @@ func (a *app) deadLetterList() *cobra.Command {
 	c.Flags().StringVar(&after, "failed-after", "", "only failed at or after this time, or this long from now, for example -1h")
 	c.Flags().StringVar(&before, "failed-before", "", "only failed before this time")
 	return c
+}
+
+// addEntryColumns widens the table if any dead letter came from a stream.
+func addEntryColumns(t *table, rows []*sealanev1.DeadLetter) {
+	if !slices.ContainsFunc(rows, func(d *sealanev1.DeadLetter) bool { return d.GetOriginalStream() != "" }) {
+		return
+	}
+	t.rows[0] = append(t.rows[0], "STREAM", "ENTRY", "SUBSCRIPTION", "RETRIES", "CONSUMER")
+	for i, d := range rows {
+		t.rows[i+1] = append(t.rows[i+1], or(d.GetOriginalStream(), "-"), or(d.GetOriginalId(), "-"),
+			or(d.GetConsumerGroup(), "-"), number(d.GetRetryCount()), or(printable(d.GetConsumer()), "-"))
+	}
 }
 
 func (a *app) listDeadLetters(state, why, after, before string, r reading) (*sealanev1.ListDeadLettersRequest, error) {
@@ -144,6 +167,10 @@ func printExport(line func(string, ...any), x *sealanev1.DeadLetterExport) {
 func printDeadLetter(w io.Writer, d *sealanev1.DeadLetter) {
 	line := func(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
 	line("%s generation %d to %s (version %d)", d.GetMessageId(), d.GetGeneration(), d.GetDestination(), d.GetDestinationVersion())
+	printOrigin(line, d.GetOriginalStream(), d.GetOriginalId(), d.GetConsumerGroup())
+	if d.GetConsumer() != "" {
+		line("  consumer   %s", printable(d.GetConsumer()))
+	}
 	line("  failed     %s at %s: %s", at(d.GetFailedAt()), d.GetFailedPosition(), d.GetState())
 	line("  why        %s: %s", d.GetReason(), reasonMeans[d.GetReason()])
 	line("  accepted   %s, %s", at(d.GetAcceptedAt()), size(d.GetPayloadSize()))

@@ -15,8 +15,10 @@ import (
 
 const replayHelp = `Delivers failed messages again: each gets a new generation with a fresh budget and lifetime. Nothing old is changed.
 
-Name the messages, or select dead letters by destination, why they failed, last error class and time; --all means every one. Look first with
---dry-run. What the receiver may already have is refused unless --allow-duplicate is given. The work is done page by page at --rate, whichever node
+Name the messages, or select dead letters by destination, consumer group, stream, why they failed, last error class and time;
+--all means every one. Look first with --dry-run.
+
+What the receiver may already have is refused unless --allow-duplicate is given. The work is done page by page at --rate, whichever node
 leads, goes on after a crash where it was, and never replays one twice: repeating the command with its --operation-id is safe.
 
 A message that was delivered can be sent again by its id.`
@@ -28,12 +30,14 @@ Name the messages, or select dead letters as with replay; --all means every one.
 // deadLetterChoice is which dead letters an operation means: some messages, or what a filter finds.
 type deadLetterChoice struct {
 	destination, state, failure, class, after, before string
+	subscription, stream                              string
 	all                                               bool
 }
 
 func (d *deadLetterChoice) flags(c *cobra.Command) {
 	f := c.Flags()
 	f.StringVar(&d.destination, "destination", "", "only of this destination")
+	groupFlags(c, &d.subscription, &d.stream)
 	f.StringVar(&d.state, "state", "", "DEAD_LETTERED (default) or EXPIRED")
 	f.StringVar(&d.failure, "failed-for", "", "only those that failed for this reason, for example EXHAUSTED or PERMANENT_FAILURE")
 	f.StringVar(&d.class, "error-class", "", "only with this last error class, for example TIMEOUT")
@@ -55,7 +59,8 @@ func (a *app) deadLetterFilter(cmd *cobra.Command, d *deadLetterChoice, ids []st
 	case chosen && d.all:
 		return nil, usagef("all means every dead letter; leave it out, or the flags that select some")
 	case !chosen && !d.all:
-		return nil, usagef("which? name messages, select dead letters with --destination, --failed-for, --error-class, --state or --failed-after, or say --all")
+		return nil, usagef("which? name messages, select dead letters with --destination, --subscription, --stream, " +
+			"--failed-for, --error-class, --state or --failed-after, or say --all")
 	}
 	// The listing reads the same flags in the same way.
 	req, err := a.listDeadLetters(d.state, d.failure, d.after, d.before, reading{})
@@ -64,7 +69,7 @@ func (a *app) deadLetterFilter(cmd *cobra.Command, d *deadLetterChoice, ids []st
 	}
 	return &sealanev1.DeadLetterFilter{
 		Destination: d.destination, Reason: req.GetReason(), ErrorClass: d.class, FailedAfter: req.GetFailedAfter(), FailedBefore: req.GetFailedBefore(),
-		State: req.GetState(),
+		State: req.GetState(), Subscription: d.subscription, Stream: d.stream,
 	}, nil
 }
 
@@ -118,6 +123,9 @@ func (a *app) hintNewest(ctx context.Context, c *client.Client, p *sealanev1.Rep
 	newest := map[string]uint32{}
 	for _, m := range replayedMessages(ctx, c, p) {
 		name := m.GetDestination()
+		if groupOf(name) != "" {
+			continue // it has no URL to correct
+		}
 		if _, known := newest[name]; !known {
 			resp, err := c.Destinations().GetDestination(ctx, &sealanev1.GetDestinationRequest{Name: name})
 			if err != nil {
@@ -139,6 +147,7 @@ func replayedMessages(ctx context.Context, c *client.Client, p *sealanev1.Replay
 		resp, err := c.Query().ListDeadLetters(ctx, &sealanev1.ListDeadLettersRequest{
 			Destination: f.GetDestination(), State: f.GetState(), Reason: f.GetReason(), ErrorClass: f.GetErrorClass(),
 			FailedAfter: f.GetFailedAfter(), FailedBefore: f.GetFailedBefore(), PageSize: maxHinted,
+			Subscription: f.GetSubscription(), Stream: f.GetStream(),
 		})
 		if err != nil {
 			return nil

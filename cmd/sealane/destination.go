@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
 
 	"github.com/spf13/cobra"
 
@@ -44,7 +43,7 @@ func (a *app) destinationApply() *cobra.Command {
 			if path == "" {
 				return &usageError{fmt.Errorf("file is missing"), "name one with -f FILE, or -f - for standard input"}
 			}
-			all, err := a.openDestinations(path)
+			all, err := openDefinitions(a, path, &sealanev1.Destination{})
 			if err != nil {
 				return err
 			}
@@ -55,18 +54,6 @@ func (a *app) destinationApply() *cobra.Command {
 	return c
 }
 
-func (a *app) openDestinations(path string) ([]*sealanev1.Destination, error) {
-	if path == "-" {
-		return readDestinations("standard input", a.in)
-	}
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, usagef("file: %s: %w", path, cause(err))
-	}
-	defer f.Close()
-	return readDestinations(path, f)
-}
-
 // apply registers one after the other and says what became of each before the first refusal.
 func (a *app) apply(ctx context.Context, c *client.Client, all []*sealanev1.Destination) error {
 	for _, d := range all {
@@ -74,22 +61,12 @@ func (a *app) apply(ctx context.Context, c *client.Client, all []*sealanev1.Dest
 		if err != nil {
 			return &aboutError{"destination " + d.GetName(), err}
 		}
-		if a.output == outputJSON {
-			if err := a.printJSON(resp); err != nil {
-				return err
-			}
-			continue
-		}
-		what := "applied"
-		if resp.GetUnchanged() {
-			what = "unchanged"
-		}
-		fmt.Fprintf(a.out, "destination %s: version %d %s\n", resp.GetName(), resp.GetVersion(), what)
+		var notes []string
 		if span := resp.GetRetrySpan(); span != nil {
-			fmt.Fprintf(a.err, "destination %s: retries last about %s\n", resp.GetName(), spanText(span))
+			notes = append(notes, "retries last about "+spanText(span))
 		}
-		for _, w := range resp.GetWarnings() {
-			fmt.Fprintf(a.err, "destination %s: warning: %s\n", resp.GetName(), printable(w))
+		if err := a.printApplied("destination", resp, notes...); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"regexp"
 	"strconv"
 	"strings"
@@ -16,12 +17,11 @@ import (
 	"go.yaml.in/yaml/v3"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/durationpb"
-
-	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
 // A destination file is YAML in the shape of the Destination message: the fields, the words of its enums and the nesting are those of the
 // contract, so a field that the contract gains can be written at once. Durations are `1h30m`.
+// Files of streams and subscriptions are read in the same way.
 //
 // Reading is strict. An unknown field, a field that stands twice and a value of another kind are refused with the line and the whole path.
 
@@ -36,8 +36,8 @@ var outputOnly = map[string]bool{
 	"retry_span": true,
 }
 
-// readDestinations reads all documents of a file.
-func readDestinations(name string, r io.Reader) ([]*sealanev1.Destination, error) {
+// readDefinitions reads all documents of a file as messages of the type of empty.
+func readDefinitions[D definition](name string, r io.Reader, empty D) ([]D, error) {
 	data, err := io.ReadAll(io.LimitReader(r, maxFileBytes+1))
 	if err != nil {
 		return nil, usagef("%s: %w", name, cause(err))
@@ -45,7 +45,7 @@ func readDestinations(name string, r io.Reader) ([]*sealanev1.Destination, error
 	if len(data) > maxFileBytes {
 		return nil, usagef("%s: has more than %d bytes", name, maxFileBytes)
 	}
-	var all []*sealanev1.Destination
+	var all []D
 	dec := yaml.NewDecoder(bytes.NewReader(jsonAsYAML(data)))
 	for {
 		var doc yaml.Node
@@ -58,9 +58,9 @@ func readDestinations(name string, r io.Reader) ([]*sealanev1.Destination, error
 			continue
 		}
 		if len(all) == maxDestinations {
-			return nil, usagef("%s: holds more than %d destinations", name, maxDestinations)
+			return nil, usagef("%s: holds more than %d %ss", name, maxDestinations, nounOf(empty))
 		}
-		d := &sealanev1.Destination{}
+		d := empty.ProtoReflect().New().Interface().(D)
 		f := fileReader{}
 		f.message(doc.Content[0], "", d.ProtoReflect())
 		if d.GetName() == "" && len(f.problems) == 0 {
@@ -72,7 +72,7 @@ func readDestinations(name string, r io.Reader) ([]*sealanev1.Destination, error
 		all = append(all, d)
 	}
 	if len(all) == 0 {
-		return nil, usagef("%s: holds no destination", name)
+		return nil, usagef("%s: holds no %s", name, nounOf(empty))
 	}
 	return all, nil
 }
@@ -130,7 +130,7 @@ func (f *fileReader) message(n *yaml.Node, path string, m protoreflect.Message) 
 			f.problem(key, at, "is not a known field; known here: %s", fieldNames(m.Descriptor()))
 		case seen[key.Value]:
 			f.problem(key, at, "stands twice")
-		case path == "" && outputOnly[key.Value]:
+		case isOutputOnly(fd):
 		case fd.ContainingOneof() != nil && m.WhichOneof(fd.ContainingOneof()) != nil:
 			f.problem(key, at, "excludes %s: only one of them", m.WhichOneof(fd.ContainingOneof()).Name())
 		default:
@@ -143,8 +143,8 @@ func (f *fileReader) message(n *yaml.Node, path string, m protoreflect.Message) 
 func fieldNames(d protoreflect.MessageDescriptor) string {
 	var names []string
 	for i := range d.Fields().Len() {
-		if n := string(d.Fields().Get(i).Name()); d.Name() != "Destination" || !outputOnly[n] {
-			names = append(names, n)
+		if fd := d.Fields().Get(i); !isOutputOnly(fd) {
+			names = append(names, string(fd.Name()))
 		}
 	}
 	return strings.Join(names, ", ")
@@ -250,6 +250,12 @@ func scalar(n *yaml.Node, fd protoreflect.FieldDescriptor) (v protoreflect.Value
 			return v, "a whole number from 0 to 18446744073709551615"
 		}
 		return protoreflect.ValueOfUint64(u), ""
+	case protoreflect.DoubleKind:
+		x, err := strconv.ParseFloat(n.Value, 64)
+		if err != nil || math.IsNaN(x) || math.IsInf(x, 0) {
+			return v, "a number like 1 or 0.5"
+		}
+		return protoreflect.ValueOfFloat64(x), ""
 	case protoreflect.BytesKind:
 		b, err := base64.StdEncoding.DecodeString(n.Value)
 		if err != nil {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"io"
 	"strings"
 	"testing"
 	"time"
@@ -173,4 +174,8 @@ func TestTLSOfABrokerIsNeverLostInAFile(t *testing.T) {
 			}
 		}
 	}
+}
+
+func readDestinations(name string, r io.Reader) ([]*sealanev1.Destination, error) {
+	return readDefinitions(name, r, &sealanev1.Destination{})
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"go.yaml.in/yaml/v3"
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -17,7 +16,6 @@ import (
 
 // writeDestination prints a destination as a file that can be applied again, with what the node added as a comment.
 func writeDestination(w io.Writer, d *sealanev1.Destination) error {
-	d = proto.CloneOf(d)
 	by := ""
 	if d.GetCreatedBy() != "" {
 		by = " by " + printable(d.GetCreatedBy())
@@ -26,15 +24,7 @@ func writeDestination(w io.Writer, d *sealanev1.Destination) error {
 	if span := d.GetRetrySpan(); span != nil {
 		fmt.Fprintf(w, "# retries last about %s\n", spanText(span))
 	}
-	for name := range outputOnly {
-		d.ProtoReflect().Clear(d.ProtoReflect().Descriptor().Fields().ByName(protoreflect.Name(name)))
-	}
-	enc := yaml.NewEncoder(w)
-	enc.SetIndent(2)
-	if err := enc.Encode(yamlMessage(d.ProtoReflect())); err != nil {
-		return err
-	}
-	return enc.Close()
+	return writeDefinition(w, d, nil)
 }
 
 // shortRetries is the span below which retries are unlikely to outlast an ordinary outage. Apply warns at the same one.

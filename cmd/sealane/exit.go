@@ -100,10 +100,13 @@ func (a *app) report(err error) int {
 }
 
 func (f failure) print(w io.Writer) {
-	fmt.Fprintf(w, "error: %s\n", strings.ReplaceAll(strings.TrimSpace(f.Message), "\n", "\n       "))
+	// An error can quote what others wrote, such as the name of a consumer.
+	for i, text := range strings.Split(strings.TrimSpace(f.Message), "\n") {
+		fmt.Fprintf(w, "%-6s %s\n", first(i, "error:"), printable(text))
+	}
 	line := func(name, value string) {
 		if value != "" {
-			fmt.Fprintf(w, "  %-11s %s\n", name, value)
+			fmt.Fprintf(w, "  %-11s %s\n", name, printable(value))
 		}
 	}
 	line("reason:", f.Reason)

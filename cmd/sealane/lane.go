@@ -15,7 +15,9 @@ import (
 func (a *app) laneCommand() *cobra.Command {
 	commands := []*cobra.Command{a.laneList(), a.laneGet(), a.lanePause(), a.laneResume(), a.laneClose(), a.laneReset()}
 	a.clientFlags(commands...)
-	return group("lane", "Queues of destinations: whether they send, and if not, why", commands...)
+	c := group("lane", "Queues of destinations: whether they send, and if not, why", commands...)
+	c.Long = c.Short + ".\n\nA consumer group is named STREAM:SUBSCRIPTION here, and has one slot for each partition."
+	return c
 }
 
 func (a *app) laneList() *cobra.Command {

@@ -29,7 +29,11 @@ func (s *story) tell() {
 		return
 	}
 	s.line("%s to %s (version %d)", m.GetId(), printable(m.GetDestination()), m.GetDestinationVersion())
-	s.line("  state      %s: %s", m.GetState(), stateMeans[m.GetState()])
+	printOrigin(s.line, m.GetStream(), m.GetEntryId(), m.GetSubscription())
+	if t := m.GetEventType(); t != "" {
+		s.line("  event type %s", printable(t))
+	}
+	s.line("  state      %s: %s", m.GetState(), stateText(m))
 	if why := reasonMeans[m.GetReason()]; why != "" {
 		s.line("  why        %s: %s", m.GetReason(), why)
 	}
@@ -73,7 +77,7 @@ func (s *story) removed() {
 
 func (s *story) generation(g *sealanev1.Generation) {
 	s.line("")
-	s.line("Generation %d, %s%s, %s", g.GetNumber(), originMeans[g.GetOrigin()], prefixed(" ", printable(g.GetOriginId())), s.attempts(g))
+	s.line("Generation %d, %s%s, %s", g.GetNumber(), originText(s.m, g), prefixed(" ", printable(g.GetOriginId())), s.attempts(g))
 	if d := g.GetDeliverAt(); d != nil && d.AsTime().After(g.GetCreatedAt().AsTime()) {
 		s.line("  not before %s", at(d))
 	}
@@ -107,12 +111,14 @@ func (s *story) attempt(t *sealanev1.Attempt) {
 	o := t.GetOutcome()
 	if o == nil {
 		s.line("  attempt %d  in flight since %s (admitted at %s); its answer is due by %s", t.GetNumber(), at(t.GetAdmittedAt()), t.GetAdmittedPosition(), at(t.GetDeadline()))
+		s.consumer(t)
 		return
 	}
 	e := o.GetEvidence()
 	took := o.GetRecordedAt().AsTime().Sub(t.GetAdmittedAt().AsTime())
 	s.line("  attempt %d  %s, %s", t.GetNumber(), o.GetSideEffect(), outcomeMeans(t))
 	s.line("    admitted %s at %s%s, settled after %s at %s", at(t.GetAdmittedAt()), t.GetAdmittedPosition(), workMeans[t.GetWork()], span(took), o.GetPosition())
+	s.consumer(t)
 	s.line("    evidence %s", evidence(e))
 	if d := printable(e.GetDetail()); d != "" {
 		s.line("    detail   %s", d)
@@ -130,6 +136,12 @@ func (s *story) attempt(t *sealanev1.Attempt) {
 	s.line("    decision %s%s", or(t.GetDecision(), "-"), prefixed(", next attempt ", timeOr(t)))
 	for _, r := range t.GetResolutions() {
 		s.resolution(r)
+	}
+}
+
+func (s *story) consumer(t *sealanev1.Attempt) {
+	if name := t.GetConsumer(); name != "" {
+		s.line("    consumer %s", printable(name))
 	}
 }
 
@@ -209,6 +221,10 @@ func (s *story) next() {
 			cause = "" // due from the start
 		}
 		s.line("Next: %s %s (%s)%s.", workNext[g.GetNextWork()], at(due), from(due, s.now), cause)
+		if group := groupOf(s.m.GetDestination()); group != "" {
+			s.line("      Leased when a consumer reads: `sealane subscription status %s%s` says whether one does.", group, s.addr)
+			break
+		}
 		s.line("      Sent when its lane can: `sealane lane get %s%s` says whether it can.", printable(s.m.GetDestination()), s.addr)
 	case s.m.GetState() == sealanev1.GenerationState_UNCERTAIN:
 		s.line("Next: nothing by itself. It stays as it is until evidence comes or an operator decides; time decides nothing.")
@@ -249,6 +265,8 @@ func (s *story) safe() {
 		case replay:
 			s.line("Safe: sending it again once the cause is mended. Every attempt is known not to have been accepted.")
 			s.line("      sealane deadletter replay %s --reason \"...\"%s", id, addr)
+		case s.m.GetStream() != "":
+			s.line("It cannot be replayed. Publishing the entry again would reach every subscription of the stream.")
 		default:
 			s.line("Safe: submitting it again as a new message. Every attempt is known not to have been accepted.")
 		}

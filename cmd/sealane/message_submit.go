@@ -160,6 +160,9 @@ func (a *app) writePayload(path string, m *sealanev1.Message) error {
 	if m.GetTombstone() != nil {
 		return fmt.Errorf("the payload was removed (%s, %s)", m.GetTombstone().GetReason(), at(m.GetTombstone().GetRemovedAt()))
 	}
+	if m.GetReason() == sealanev1.TerminalReason_DISCARDED {
+		return fmt.Errorf("the payload was discarded; `sealane stream entry %s %s` may still show it", m.GetStream(), m.GetEntryId())
+	}
 	if path == "-" {
 		_, err := io.Copy(a.out, bytes.NewReader(m.GetPayload()))
 		return err

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"strings"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -24,6 +25,22 @@ var stateMeans = map[sealanev1.GenerationState_Value]string{
 	sealanev1.GenerationState_SUPERSEDED:    "a later generation took its place",
 }
 
+// groupStateMeans replaces the words that do not fit a consumer group.
+var groupStateMeans = map[sealanev1.GenerationState_Value]string{
+	sealanev1.GenerationState_IN_FLIGHT:  "a consumer holds its lease",
+	sealanev1.GenerationState_RETRY_WAIT: "a consumer gave it back; it is delivered again",
+	sealanev1.GenerationState_UNCERTAIN:  "a lease ran out, and nobody can tell whether its consumer handled it",
+	sealanev1.GenerationState_DELIVERED:  "a consumer handled it",
+	sealanev1.GenerationState_CANCELLED:  "it ended without being handled",
+}
+
+func stateText(m *sealanev1.Message) string {
+	if text := groupStateMeans[m.GetState()]; text != "" && groupOf(m.GetDestination()) != "" {
+		return text
+	}
+	return stateMeans[m.GetState()]
+}
+
 var reasonMeans = map[sealanev1.TerminalReason_Value]string{
 	sealanev1.TerminalReason_PUBLISHED:            "the receiver accepted an attempt",
 	sealanev1.TerminalReason_EVIDENCE:             "later evidence showed that an unknown attempt had been accepted",
@@ -37,6 +54,7 @@ var reasonMeans = map[sealanev1.TerminalReason_Value]string{
 	sealanev1.TerminalReason_CANCELLED:            "a client cancelled it",
 	sealanev1.TerminalReason_RESCHEDULED:          "a client gave it another time",
 	sealanev1.TerminalReason_REPLAYED:             "a replay made the next generation",
+	sealanev1.TerminalReason_DISCARDED:            "it failed for good in a consumer group that keeps no dead letters",
 }
 
 var dispositionMeans = map[sealanev1.Disposition_Value]string{
@@ -54,6 +72,13 @@ var originMeans = map[sealanev1.GenerationOrigin_Value]string{
 	sealanev1.GenerationOrigin_SUBMIT:     "made by its submit",
 	sealanev1.GenerationOrigin_RESCHEDULE: "made by a reschedule",
 	sealanev1.GenerationOrigin_REPLAY:     "made by a replay",
+}
+
+func originText(m *sealanev1.Message, g *sealanev1.Generation) string {
+	if m.GetStream() != "" && g.GetOrigin() == sealanev1.GenerationOrigin_SUBMIT {
+		return "made from its entry"
+	}
+	return originMeans[g.GetOrigin()]
 }
 
 // workMeans is what permitted an attempt, where it was not simply the first or the next.
@@ -91,6 +116,19 @@ var deadlineMeans = map[sealanev1.DeadlineReason_Value]string{
 	sealanev1.DeadlineReason_DEADLINE_REASON_UNSPECIFIED: "its deadline",
 	sealanev1.DeadlineReason_EXPIRE_AT:                   "the client's expire_at",
 	sealanev1.DeadlineReason_LIFETIME:                    "the policy's lifetime",
+}
+
+// groupOf is the subscription in the name of a consumer group's lane, stream:subscription. It is empty for a destination.
+func groupOf(destination string) string {
+	_, subscription, _ := strings.Cut(destination, ":")
+	return subscription
+}
+
+// printOrigin names the entry that a message was made of, if any.
+func printOrigin(line func(string, ...any), stream, entry, subscription string) {
+	if stream != "" {
+		line("  entry      %s of stream %s, for subscription %s", entry, stream, subscription)
+	}
 }
 
 // keyed is a message, a dead letter or an uncertain attempt.

@@ -39,6 +39,19 @@ func (o *order) flags(c *cobra.Command) {
 	f.BoolVar(&o.noWait, "no-wait", false, "return when it is registered; the default elsewhere")
 }
 
+// waitByDefault is for short operations on which a script's next command depends.
+func waitByDefault(c *cobra.Command) *cobra.Command {
+	wait, noWait := c.Flags().Lookup("wait"), c.Flags().Lookup("no-wait")
+	wait.Usage, noWait.Usage = "wait until it is done; the default", "return when it is registered"
+	c.PreRunE = func(*cobra.Command, []string) error {
+		if wait.Changed || noWait.Changed {
+			return nil
+		}
+		return wait.Value.Set("true")
+	}
+	return c
+}
+
 func (o *order) check() error {
 	if o.wait && o.noWait {
 		return usagef("wait and no-wait exclude each other")

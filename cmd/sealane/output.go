@@ -137,6 +137,14 @@ func or(s, otherwise string) string {
 
 func number[N ~int | ~int32 | ~uint32 | ~uint64](n N) string { return fmt.Sprint(n) }
 
+// optional shows a dash for a number that is not known, which is not the same as zero.
+func optional[N uint32 | uint64](n *N) string {
+	if n == nil {
+		return "-"
+	}
+	return number(*n)
+}
+
 func yesNo(b bool) string {
 	if b {
 		return "yes"

@@ -1,9 +1,13 @@
 package main
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/sealane/sealane/client"
 )
 
 // Bounds of a list's --limit.
@@ -58,4 +62,38 @@ func (a *app) printRows(t *table, rows int, none, next string) {
 	if next != "" {
 		fmt.Fprintf(a.err, "there is more: --page-token %s\n", next)
 	}
+}
+
+// listCommand makes a list command that shows one row for each of the things that page returns.
+func listCommand[M proto.Message](
+	a *app, things string, page func(ctx context.Context, c *client.Client, size int32, token string) ([]M, string, error),
+	head []string, row func(M) []string,
+) *cobra.Command {
+	var p paging
+	c := &cobra.Command{
+		Use: "list", Short: "List " + things, Args: args(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := p.check(); err != nil {
+				return err
+			}
+			return a.call(cmd, func(ctx context.Context, c *client.Client) error {
+				rows, next, err := fetch(p, func(size int32, token string) ([]M, string, error) { return page(ctx, c, size, token) })
+				if err != nil {
+					return err
+				}
+				if a.output == outputJSON {
+					return rowsJSON(a, things, rows, next)
+				}
+				t := &table{}
+				t.add(head...)
+				for _, r := range rows {
+					t.add(row(r)...)
+				}
+				a.printRows(t, len(rows), "no "+things, next)
+				return nil
+			})
+		},
+	}
+	p.flags(c)
+	return c
 }

@@ -36,6 +36,12 @@ func startProcess(t *testing.T, ready string, args ...string) *process {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return startProgram(t, binary, ready, args...)
+}
+
+// startProgram does the same for any executable.
+func startProgram(t *testing.T, binary, ready string, args ...string) *process {
+	t.Helper()
 	p := &process{cmd: exec.Command(binary, args...), lines: make(chan string, 100), err: &strings.Builder{}}
 	p.cmd.Env = append(withoutOurs(os.Environ()), asBinary)
 	p.cmd.Stderr = p.err

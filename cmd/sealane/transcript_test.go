@@ -186,6 +186,9 @@ func (s *scene) stable(text string) string {
 	for _, u := range unstable {
 		text = u.find.ReplaceAllString(text, u.word)
 	}
+	if s.addr == s.node { // whether a real operation has ended when its registration returns depends on the load
+		text = strings.ReplaceAll(text, "operation UUID registered; it goes on if you leave\n", "")
+	}
 	// A blank line would end the expectation early.
 	return strings.ReplaceAll(text, "\n\n", "\n.\n")
 }

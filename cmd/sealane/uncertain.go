@@ -167,6 +167,9 @@ func printUncertain(w io.Writer, u *sealanev1.UncertainAttempt) {
 	line("  age     %s, since %s", span(u.GetAge().AsDuration()), at(u.GetSince()))
 	line("  cause   %s; its message is %s", or(u.GetCause(), "-"), u.GetGenerationState())
 	line("  at the receiver look for %s", receiverKey(u.GetMessageId(), u))
+	if name := u.GetLedger().GetConsumer(); name != "" {
+		line("  lease   was held by consumer %s", printable(name))
+	}
 	if k := u.GetHoldsOrderingKey(); k != "" {
 		line("  holds   everything behind it under ordering key %s", printable(k))
 	}
