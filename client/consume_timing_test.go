@@ -42,6 +42,7 @@ type fakeSubscription struct {
 	deadlines                map[string]time.Time // by receipt or owner token
 	settled                  map[string]int       // by verb
 	commits                  []string
+	sent                     []*sealanev1.ReadRequest // answered or not
 }
 
 func (s *fakeSubscription) client(t *testing.T) *Client {
@@ -61,6 +62,11 @@ type subscriptionLink struct {
 }
 
 func (l *subscriptionLink) Invoke(ctx context.Context, _ string, args, reply any, _ ...grpc.CallOption) error {
+	if r, ok := args.(*sealanev1.ReadRequest); ok {
+		l.s.mu.Lock()
+		l.s.sent = append(l.s.sent, r)
+		l.s.mu.Unlock()
+	}
 	took := 24 * time.Hour
 	if !l.silent.Load() && ctx.Err() == nil {
 		took = time.Millisecond + l.s.answer(args, reply)
@@ -193,6 +199,26 @@ func TestLostLeasesAreNotHandled(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRepeatedReadNamesTheLostOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, req := &fakeSubscription{kind: typeGroup}, &sealanev1.ReadRequest{TimeoutMs: proto.Uint32(0)}
+		s.silent[0].Store(true)
+		if _, err := s.client(t).subscriptions.Read(t.Context(), req); err != nil || len(s.sent) != 2 {
+			t.Fatalf("%v after %d tries", err, len(s.sent))
+		}
+		first, next := s.sent[0].RequestId, s.sent[1]
+		if req.RequestId != "" || first == "" || next.RequestId == first || !slices.Equal(next.Lost, []string{first}) {
+			t.Errorf("the caller has %v; sent %v", req, s.sent)
+		}
+		for range 10 {
+			next = nextRead(next, true)
+		}
+		if len(next.Lost) != maxLostReads || next.Lost[0] != first {
+			t.Errorf("after many tries: %v", next.Lost)
+		}
+	})
 }
 
 func TestConsumeBoundsWhatItHolds(t *testing.T) {

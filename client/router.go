@@ -68,7 +68,7 @@ func (r *router) Invoke(ctx context.Context, method string, args, reply any, opt
 	within, cancel := context.WithTimeout(ctx, c.options.RetryFor)
 	defer cancel()
 	may := repeatOf(method, args)
-	p := pace{}
+	p, tried := pace{}, false
 	var last error
 	for {
 		e, err := c.nodes.acquire(notAfter(ctx, within, p.tries), c.wanted(args), p.last)
@@ -78,6 +78,9 @@ func (r *router) Invoke(ctx context.Context, method string, args, reply any, opt
 				return last
 			}
 			continue
+		}
+		if read, ok := args.(*sealanev1.ReadRequest); ok {
+			args, tried = nextRead(read, tried), true
 		}
 		err = c.try(ctx, e, may, p.tries, method, args, reply, options)
 		if err == nil && !c.options.FailFast {

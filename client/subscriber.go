@@ -2,9 +2,11 @@ package client
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"log/slog"
 	"math"
+	"slices"
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
@@ -173,6 +175,24 @@ func (s *subscriber) read(
 		return err
 	})
 	return resp, err
+}
+
+// maxLostReads is the server's limit on ReadRequest.lost.
+const maxLostReads = 4
+
+// nextRead gives a try of a read its own ID, and names the failed try before it, so that what that one leased is
+// released at once.
+func nextRead(before *sealanev1.ReadRequest, failed bool) *sealanev1.ReadRequest {
+	next := proto.CloneOf(before)
+	if failed {
+		if next.Lost = append(next.Lost, before.GetRequestId()); len(next.Lost) > maxLostReads {
+			next.Lost = slices.Delete(next.Lost, 1, 2) // the first is the likeliest to have reached a leader
+		}
+	}
+	if failed || next.GetRequestId() == "" {
+		next.RequestId = rand.Text()
+	}
+	return next
 }
 
 // blockFor is the timeout_ms of a read.

@@ -135,6 +135,9 @@ func retentionRules(s *streamer) {
 	s.complete("DELETE subscriptions/parked?force=true", "")
 	length("shared", 5)
 	s.equal("with an event_store subscription", s.stream("history").GetLength(), 20)
+	s.equal("it holds retention", s.subscription("historian").HoldsRetention, true)
+	s.put("streams/history", `{"retention_maxlen":0}`)
+	s.until("nothing to hold", func() bool { return !s.subscription("historian").HoldsRetention })
 }
 
 func streamDeletion(s *streamer) {

@@ -182,6 +182,7 @@ func eventStore(s *streamer) {
 	s.refused(call, fmt.Sprintf(`{"owner_token":%q,"entry_ids":["1-21"]}`, first.OwnerToken), "OFFSET_OUT_OF_RANGE", "past the head")
 	s.refused("POST subscriptions/view:read", fmt.Sprintf(`{"owner_token":%q,"after":["0-21"]}`, first.OwnerToken), "OFFSET_OUT_OF_RANGE", "after")
 	rest(s, &sealanev1.CommitResponse{}, call, commit(first, `"release":true,`))
+	rest(s, &sealanev1.CommitResponse{}, call, commit(first, "")) // a late renewal
 
 	second := s.read("view", `{"consumer":"b"}`)
 	s.equal("after the stored position", payloadsOf(second.Deliveries), "[3]")
@@ -234,4 +235,23 @@ func TestOnlyHeldLeasesAgeAsUncertain(t *testing.T) {
 		_, page := b.raw(t, "GET", "/metrics", nil)
 		s.equal("no age with "+name, strings.Contains(string(page), `sealane_uncertain_oldest_seconds{shard="0"} 0`+"\n"), name == "retry")
 	}
+}
+
+func adviceOnLeases(s *streamer) {
+	s.put("streams/advice", `{}`)
+	s.put("subscriptions/advice", `{"stream":"advice","lease":"0.1s","on_uncertain":"hold"}`)
+	s.publish("advice", "x", "Sealane-Ordering-Key", "k")
+	id := s.take("advice", 1)[0].MessageId
+	says := func(path, words string) {
+		s.t.Helper()
+		s.until(path+" says "+words, func() bool {
+			_, page := s.node().raw(s.t, "GET", "/v1/"+path, nil)
+			return strings.Contains(string(page), words)
+		})
+	}
+	says("uncertainAttempts?message_id="+id, "The lease ended without an ack")
+	says("messages/"+id+":preflight?action=resolve_retry", "It has no lifetime")
+	says("messages/"+id+":preflight?action=resolve_retry", "open to the group's consumers")
+	s.complete("DELETE subscriptions/advice?force=true", "")
+	says("messages/"+id+":preflight?action=replay", "SUBSCRIPTION_NOT_FOUND")
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
 )
@@ -62,6 +63,9 @@ func (t *tx) mayReplay(p *page, m *Message, g *Generation, ref Ref) (*Destinatio
 		return nil, nil, err
 	}
 	if newest == nil || newest.Deleted {
+		if stream.IsSubscription(m.Destination) {
+			return nil, Part{Key: m.Destination}.NotFound(), nil
+		}
 		return nil, ErrDestinationUnknown.with("destination", "%q was deleted", m.Destination), nil
 	}
 	version := p.Version

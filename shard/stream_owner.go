@@ -28,9 +28,12 @@ func (t *tx) own(c *Own) (Result, error) {
 	if rej != nil {
 		return Result{Rejected: rej}, nil
 	}
-	cursor.Offset, cursor.OwnedUntil = max(cursor.Offset, c.Offset), t.now.Add(d.Timeout)
-	if c.Release {
+	cursor.Offset = max(cursor.Offset, c.Offset)
+	switch {
+	case c.Release:
 		cursor.OwnedUntil = 0 // the token stays valid until the next claim, so the call can be repeated
+	case c.Claim || cursor.OwnedUntil != 0: // a renewal that the release overtook must not lock the next owner out
+		cursor.OwnedUntil = t.now.Add(d.Timeout)
 	}
 	return numbered(cursor.fence), nil
 }

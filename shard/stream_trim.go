@@ -18,11 +18,13 @@ type TrimPlan struct {
 	Due     bool        // TrimEntries would remove something
 	Wake    policy.Time // when time alone makes something due
 	Oldest  string      // the key of a subscription that still needs the entry after Through
+
+	limited bool // a length is asked for, though the rule may keep everything
 }
 
 // Holder returns the key of the subscription that keeps the partition from being trimmed further, if any.
 func (p *TrimPlan) Holder() string {
-	if p.Rule == stream.KeepUnsettled || p.Readers.EventStores > 0 {
+	if p.limited && p.Rule != stream.KeepNewest {
 		return p.Oldest
 	}
 	return ""
@@ -78,6 +80,7 @@ func (plan *TrimPlan) choose(r Reader, p *Partition, most uint64) error {
 	if err != nil {
 		return err
 	}
+	plan.limited = plan.Readers.Maxlen(s) > 0
 	switch plan.Rule, plan.Maxlen = plan.Readers.Retention(s); plan.Rule {
 	case stream.KeepNewest:
 		plan.Through, plan.Overtake = max(min(most, p.Head-min(p.Head, plan.Maxlen)), p.Trimmed), plan.Oldest

@@ -31,10 +31,7 @@ func (r *Readers) Add(t Type, maxlen uint64) {
 
 // Retention returns the rule for a stream with these subscriptions, and the cap that turned it on.
 func (r *Readers) Retention(s *Stream) (Retention, uint64) {
-	maxlen := r.maxlen
-	if s.Maxlen != nil {
-		maxlen = *s.Maxlen
-	}
+	maxlen := r.Maxlen(s)
 	switch {
 	case maxlen == 0 || r.EventStores > 0:
 		return KeepAll, 0
@@ -42,4 +39,12 @@ func (r *Readers) Retention(s *Stream) (Retention, uint64) {
 		return KeepNewest, maxlen
 	}
 	return KeepUnsettled, maxlen
+}
+
+// Maxlen returns the length that the stream, or else its subscriptions, ask for. It is 0 if there is none.
+func (r *Readers) Maxlen(s *Stream) uint64 {
+	if s.Maxlen != nil {
+		return *s.Maxlen
+	}
+	return r.maxlen
 }

@@ -24,7 +24,8 @@ func (m *StreamModel) own(cmd *shard.Own, res *shard.Result) *shard.Rejection {
 	default:
 		return shard.ErrAlreadyOwned
 	}
-	if c.offset, c.ownedUntil = max(c.offset, cmd.Offset), m.now.Add(m.newest[c.Key].Timeout); cmd.Release {
+	released := cmd.Release || !cmd.Claim && c.ownedUntil == 0
+	if c.offset, c.ownedUntil = max(c.offset, cmd.Offset), m.now.Add(m.newest[c.Key].Timeout); released {
 		c.ownedUntil = 0
 	}
 	agree(m, "fence", res.Stream.Number, c.fence)

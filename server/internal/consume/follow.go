@@ -145,7 +145,7 @@ func (f *following) scan(v *read.View, partition uint32) error {
 	if !given {
 		from, f.after[partition] = c.Offset, c.Offset
 	}
-	f.renew = f.renew || partition == 0 && c.OwnedUntil.Sub(v.Now) < f.d.Spec.Target.Timeout*3/4
+	f.renew = f.renew || partition == 0 && c.OwnedUntil != 0 && c.OwnedUntil.Sub(v.Now) < f.d.Spec.Target.Timeout*3/4
 	if v.Paused() || len(f.out) == int(f.count) {
 		return nil
 	}

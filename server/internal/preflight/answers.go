@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/internal/convert"
 	"github.com/sealane/sealane/server/internal/query"
@@ -102,7 +103,7 @@ func (p *preflight) withinPolicy() (*sealanev1.PreflightAnswer, error) {
 		return p.say(q, sealanev1.PreflightVerdict_NOT_APPLICABLE, []uint64{g.TerminalIndex}, "It has ended; a replay gets a fresh budget and a fresh lifetime."), nil
 	case g.State.Terminal():
 		return p.say(q, sealanev1.PreflightVerdict_NO, []uint64{g.TerminalIndex}, "Generation %d has ended %s.", g.Number, g.State), nil
-	case !g.HasDeadline() && g.Ordered && !g.OrderHead:
+	case !g.HasDeadline() && g.Ordered && !g.OrderHead && !stream.IsSubscription(m.Destination):
 		return p.say(q, sealanev1.PreflightVerdict_YES, made, "Its lifetime starts when it becomes the head of its ordering key."), nil
 	case g.Deadline <= p.v.Now:
 		return p.say(q, sealanev1.PreflightVerdict_NO, made, "Its admission window closed at %s.", until), nil
@@ -139,6 +140,8 @@ func (p *preflight) laneReady() (*sealanev1.PreflightAnswer, error) {
 	switch {
 	case l.GetGate() != sealanev1.Gate_OPEN:
 		return p.say(q, no, nil, "The lane is %s: %s.", l.GetGate(), cmp.Or(l.GetGateReason(), "no reason was given")), nil
+	case stream.IsSubscription(p.before.Message.Destination):
+		return p.say(q, sealanev1.PreflightVerdict_YES, nil, "The lane is open to the group's consumers."), nil
 	case t.GetBlocked() != nil:
 		return p.say(q, no, nil, "The target is not as the destination says: %s %s.", t.GetBlocked().GetClass(), t.GetBlocked().GetDetail()), nil
 	case t.GetCircuit().GetPhase() != sealanev1.CircuitPhase_CLOSED:

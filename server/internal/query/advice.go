@@ -54,13 +54,15 @@ func knownAbout(g *shard.Generation, a *shard.Attempt) []string {
 		out = append(out, "The process that sent it ended before it recorded an outcome; the request may or may not have left it.")
 	case e.Rule == shard.RuleRestored:
 		out = append(out, "The cluster was restored from a backup; the one that sent it may know the answer.")
+	case e.Rule == shard.RuleLeaseEnded:
+		out = append(out, "The lease ended without an ack or a nack ("+e.Detail+"); the handler may or may not have run.")
 	default:
 		out = append(out, "No complete answer was received.")
 	}
 	if e.RemoteAddr != "" {
 		out = append(out, "The receiver was "+e.RemoteAddr+".")
 	}
-	if e.Detail != "" {
+	if e.Detail != "" && e.Rule != shard.RuleLeaseEnded {
 		out = append(out, "The sender noted: "+e.Detail)
 	}
 	if g.OpenUnknown > 1 {
