@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/http"
@@ -11,6 +12,7 @@ import (
 	"testing"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protojson"
@@ -44,7 +46,12 @@ func (s *streamer) node() *bench { return s.nodes[int(s.calls.Add(1))%len(s.node
 func rest[M proto.Message](s *streamer, out M, call, body string, header ...string) M {
 	s.t.Helper()
 	method, path, _ := strings.Cut(call, " ")
-	code, raw := s.node().raw(s.t, method, "/v1/"+path, strings.NewReader(body), header...)
+	var code int
+	var raw []byte
+	s.until(call, func() bool { // a loaded machine can cause an election
+		code, raw = s.node().raw(s.t, method, "/v1/"+path, strings.NewReader(body), header...)
+		return code != http.StatusServiceUnavailable
+	})
 	if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(raw, out); code != http.StatusOK || err != nil {
 		s.t.Fatalf("%s: %d %.500s %v", call, code, raw, err)
 	}
@@ -60,7 +67,12 @@ func (s *streamer) put(path, body string) (warnings string) {
 func (s *streamer) refused(call, body, reason, words string, header ...string) {
 	s.t.Helper()
 	method, path, _ := strings.Cut(call, " ")
-	_, out := s.node().call(s.t, method, "/v1/"+path, body, header...)
+	var code int
+	var out map[string]any
+	s.until(call, func() bool {
+		code, out = s.node().call(s.t, method, "/v1/"+path, body, header...)
+		return code != http.StatusServiceUnavailable || problemIn(out).reason == reason
+	})
 	if text, _ := out["message"].(string); problemIn(out).reason != reason || !strings.Contains(text, words) {
 		s.t.Errorf("%s %.100s: %.300v, want %s with %q", call, body, fmt.Sprint(out), reason, words)
 	}
@@ -68,29 +80,39 @@ func (s *streamer) refused(call, body, reason, words string, header ...string) {
 
 func (s *streamer) publish(name, payload string, header ...string) *sealanev1.PublishResponse {
 	s.t.Helper()
+	if !slices.Contains(header, "Idempotency-Key") {
+		header = append(header, "Idempotency-Key", fmt.Sprint(process.Draw()))
+	}
 	return rest(s, &sealanev1.PublishResponse{}, "POST streams/"+name+"/entries", payload, header...)
 }
 
 // fill publishes n entries whose payloads count from 0, through the streaming call.
 func (s *streamer) fill(name string, n int, change ...func(int, *sealanev1.PublishRequest)) {
 	s.t.Helper()
-	call, err := sealanev1.NewStreamServiceClient(s.node().conn).PublishStream(s.t.Context())
-	s.must(err)
-	for i := range n {
-		m := &sealanev1.PublishRequest{Stream: name, Payload: []byte(strconv.Itoa(i))}
-		for _, f := range change {
-			f(i, m)
-		}
-		s.must(call.Send(&sealanev1.PublishStreamRequest{Items: []*sealanev1.PublishStreamItem{{Entry: m}}}))
-	}
-	for s.must(call.CloseSend()); n > 0; {
-		out, err := call.Recv()
+	run := process.Draw()
+	s.until("publishing to "+name, func() bool {
+		call, err := sealanev1.NewStreamServiceClient(s.node().conn).PublishStream(s.t.Context())
 		s.must(err)
-		for _, r := range out.Results {
-			n--
-			s.must(status.ErrorProto(r.GetError()))
+		for i := range n {
+			m := &sealanev1.PublishRequest{Stream: name, Payload: []byte(strconv.Itoa(i)), IdempotencyKey: fmt.Sprint(run, "-", i)}
+			for _, f := range change {
+				f(i, m)
+			}
+			s.must(call.Send(&sealanev1.PublishStreamRequest{Items: []*sealanev1.PublishStreamItem{{Entry: m}}}))
 		}
-	}
+		s.must(call.CloseSend())
+		for left := n; left > 0; {
+			out, err := call.Recv()
+			for _, r := range out.GetResults() {
+				left, err = left-1, cmp.Or(err, status.ErrorProto(r.GetError()))
+			}
+			if status.Code(err) == codes.Unavailable {
+				return false
+			}
+			s.must(err)
+		}
+		return true
+	})
 }
 
 func (s *streamer) must(err error) {
