@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"crypto/rand"
 	"sync"
 	"time"
 
@@ -121,7 +122,8 @@ func (m *member) fillLocked() {
 func (m *member) fetch(count int) {
 	begun := time.Now()
 	timeout := blockFor(time.Duration(m.definition.GetBlockingTimeoutMs()) * time.Millisecond)
-	resp, err := m.read(m.running, &sealanev1.ReadRequest{Count: uint32(count), TimeoutMs: timeout}, readGrace)
+	req := &sealanev1.ReadRequest{Count: uint32(count), TimeoutMs: timeout, RequestId: rand.Text()}
+	resp, err := m.read(m.running, req, readGrace)
 	if resp.GetOwnerToken() != "" { // the name was used again for another type
 		resp, err = nil, m.wrongType(typeEventStore)
 	}

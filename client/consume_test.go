@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -166,6 +167,24 @@ func TestConsumeDrains(t *testing.T) {
 	Until(t, "reads go to the leader", func() bool {
 		return r.Wanted(&sealanev1.ReadRequest{Name: "sub"}) == "dev"
 	})
+}
+
+func TestLostReadsCostNoRetry(t *testing.T) {
+	r := newRealStream(t, &sealanev1.Stream{},
+		&sealanev1.Subscription{MaxRetries: proto.Uint32(0), Lease: durationpb.New(time.Hour)})
+	r.publish(3, 0)
+	// More than one request can name. The router repeats after UNAVAILABLE, and Consume after INTERNAL.
+	losses := []codes.Code{codes.Unavailable, codes.Internal, codes.Unavailable, codes.Internal, codes.Unavailable}
+	c := r.lossyClient(sealanev1.SubscriptionService_Read_FullMethodName, func() (code codes.Code) {
+		if len(losses) > 0 {
+			code, losses = losses[0], losses[1:]
+		}
+		return code
+	})
+	must(t, c.Consume(r.ctx, "sub", Succeed, Quiet, WithLimit(3)))
+	if s := r.status(); s.GetTotals().GetAcked() != 3 {
+		t.Errorf("got %v", s)
+	}
 }
 
 func TestConsumeReturnsWhatWaitingCannotCure(t *testing.T) {

@@ -16,27 +16,35 @@ import (
 	. "github.com/sealane/sealane/client"
 )
 
+// lossyClient replaces each success of a method with the code that lose returns, unless that is OK.
+func (r *realStream) lossyClient(lossy string, lose func() codes.Code) *Client {
+	intercept := func(
+		ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, call grpc.UnaryInvoker, o ...grpc.CallOption,
+	) error {
+		err := call(ctx, method, req, reply, cc, o...)
+		if err == nil && method == lossy {
+			return status.Error(lose(), "the response was lost")
+		}
+		return err
+	}
+	c, err := Dial(r.addr, Options{DialOptions: []grpc.DialOption{grpc.WithUnaryInterceptor(intercept)}})
+	must(r.t, err)
+	r.t.Cleanup(func() { must(r.t, c.Close()) })
+	return c
+}
+
 func TestPublishAnswers(t *testing.T) {
 	// The window is shorter than the default submit_by, which the client has to notice.
 	r := newRealStream(t, &sealanev1.Stream{IdempotencyWindow: durationpb.New(2 * time.Minute)}, &sealanev1.Subscription{})
 	var failNext atomic.Uint32 // the code that replaces the next success
-	c, err := Dial(r.addr, Options{DialOptions: []grpc.DialOption{grpc.WithUnaryInterceptor(
-		func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, call grpc.UnaryInvoker, o ...grpc.CallOption) error {
-			err := call(ctx, method, req, reply, cc, o...)
-			if err == nil && method == sealanev1.StreamService_Publish_FullMethodName {
-				return status.Error(codes.Code(failNext.Swap(0)), "the response was lost")
-			}
-			return err
-		})}})
-	must(t, err)
-	defer c.Close()
+	c := r.lossyClient(sealanev1.StreamService_Publish_FullMethodName, func() codes.Code { return codes.Code(failNext.Swap(0)) })
 
 	failNext.Store(uint32(codes.Unavailable))
 	if p, err := c.Publish(r.ctx, Entry{Stream: "orders"}); err != nil || p.EntryID != "0-1" || !p.Deduplicated {
 		t.Fatalf("after a lost response: %+v, %v", p, err)
 	}
 	failNext.Store(uint32(codes.Unauthenticated))
-	_, err = c.Publish(r.ctx, Entry{Stream: "orders"})
+	_, err := c.Publish(r.ctx, Entry{Stream: "orders"})
 	maybe, ok := errors.AsType[*MaybeAcceptedError](err)
 	if !ok {
 		t.Fatalf("without a verdict: %v", err)

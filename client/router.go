@@ -83,7 +83,9 @@ func (r *router) Invoke(ctx context.Context, method string, args, reply any, opt
 			args, tried = nextRead(read, tried), true
 		}
 		err = c.try(ctx, e, may, p.tries, method, args, reply, options)
-		if err == nil && !c.options.FailFast {
+		if err != nil {
+			args = afterFailure(args, options)
+		} else if !c.options.FailFast {
 			c.refreshDue() // the other nodes must be known before this one is gone
 		}
 		if err == nil || ctx.Err() != nil || !may.allows(err) {

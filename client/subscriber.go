@@ -171,7 +171,7 @@ func (s *subscriber) read(
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(grace, cancel) })()
 	err = s.retry(ctx, func() error {
-		resp, err = s.client.subscriptions.Read(call, req)
+		resp, err = s.client.subscriptions.Read(call, req, inPlace{})
 		return err
 	})
 	return resp, err
