@@ -135,8 +135,7 @@ func (c *Client) Cluster() sealanev1.ClusterServiceClient { return c.cluster }
 func (c *Client) Streams() sealanev1.StreamServiceClient { return c.streams }
 
 // Subscriptions is the generated client for subscriptions, with the same rule. A Read whose response was lost is
-// repeated. What it leased comes back at once if it had a request ID, and otherwise when the leases end.
-// To read, prefer Consume and Follow.
+// repeated, which releases what it had leased. To read, prefer Consume and Follow.
 func (c *Client) Subscriptions() sealanev1.SubscriptionServiceClient { return c.subscriptions }
 
 // NewKey draws a random key, in the form of a version 7 UUID: an idempotency key, a request id or an operation id. It begins with the time, so that keys which

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"crypto/rand"
 	"sync"
 	"time"
 
@@ -122,8 +121,7 @@ func (m *member) fillLocked() {
 func (m *member) fetch(count int) {
 	begun := time.Now()
 	timeout := blockFor(time.Duration(m.definition.GetBlockingTimeoutMs()) * time.Millisecond)
-	req := &sealanev1.ReadRequest{Count: uint32(count), TimeoutMs: timeout, RequestId: rand.Text()}
-	resp, err := m.read(m.running, req, readGrace)
+	resp, err := m.read(m.running, &sealanev1.ReadRequest{Count: uint32(count), TimeoutMs: timeout}, readGrace)
 	if resp.GetOwnerToken() != "" { // the name was used again for another type
 		resp, err = nil, m.wrongType(typeEventStore)
 	}

@@ -83,9 +83,7 @@ func (r *router) Invoke(ctx context.Context, method string, args, reply any, opt
 			args, tried = nextRead(read, tried), true
 		}
 		err = c.try(ctx, e, may, p.tries, method, args, reply, options)
-		if err != nil {
-			args = afterFailure(args, options)
-		} else if !c.options.FailFast {
+		if err == nil && !c.options.FailFast {
 			c.refreshDue() // the other nodes must be known before this one is gone
 		}
 		if err == nil || ctx.Err() != nil || !may.allows(err) {
@@ -120,9 +118,20 @@ func (c *Client) try(ctx context.Context, e *endpoint, may repeat, tries int, me
 	if err := c.checkUnderstood(ctx, e, args); err != nil {
 		return err
 	}
+	for _, o := range options {
+		if last, ok := o.(*lastTry); ok {
+			last.request = args
+		}
+	}
 	err := e.link.Invoke(ctx, method, args, reply, options...)
 	c.note(e, err)
 	return err
+}
+
+// lastTry is a call option that receives the request as it was last sent.
+type lastTry struct {
+	grpc.EmptyCallOption
+	request any
 }
 
 // note learns from the end of a call.

@@ -171,7 +171,11 @@ func (s *subscriber) read(
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(grace, cancel) })()
 	err = s.retry(ctx, func() error {
-		resp, err = s.client.subscriptions.Read(call, req, inPlace{})
+		var last lastTry
+		resp, err = s.client.subscriptions.Read(call, req, &last)
+		if sent, ok := last.request.(*sealanev1.ReadRequest); ok && err != nil {
+			req = nextRead(sent, true) // the router has given up, and its lost reads must still be named
+		}
 		return err
 	})
 	return resp, err
