@@ -53,3 +53,17 @@ type Effect struct {
 	Namespace   string
 	Destination string
 }
+
+// usualEffects sizes an entry's effects, which are the largest allocation of apply.
+func usualEffects(commands []Command) (n int) {
+	for _, c := range commands {
+		switch c.(type) {
+		case *Publish: // one for the whole entry
+		case *Admit:
+			n++
+		default:
+			n += 2
+		}
+	}
+	return n
+}

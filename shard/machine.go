@@ -165,7 +165,7 @@ type tx struct {
 }
 
 func (m *Machine) begin(st State, e *Entry) (*tx, error) {
-	t := &tx{m: m, e: e, lanes: make(map[LaneID]*LaneRecord, 8), effects: make([]Effect, 0, 2*len(e.Commands))}
+	t := &tx{m: m, e: e, lanes: make(map[LaneID]*LaneRecord, 8), effects: make([]Effect, 0, usualEffects(e.Commands))}
 	t.gated = gatedState{st, &t.meta}
 	t.st = &t.gated
 	if err := m.bind(st); err != nil {

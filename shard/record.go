@@ -175,6 +175,7 @@ type Attempt struct {
 	DuplicateSafe bool        // it repeated an unknown attempt inside the receiver's dedup window
 
 	Settled      bool // it has its initial outcome
+	FailedAlone  bool // it used the budget because other messages were published while it was refused
 	Outcome      Outcome
 	OutcomeAt    policy.Time
 	OutcomeIndex uint64
@@ -185,7 +186,6 @@ type Attempt struct {
 	Resolutions []Resolution      // later evidence, oldest first
 
 	CredentialsVersion uint64     // the newer version that supplied its credentials; 0: Version did
-	FailedAlone        bool       // it used the budget because other messages were published while it was refused
 	Checkpoint         string     // of its admission; dropped by an initial outcome that is not UNKNOWN
 	Lease              *LeaseInfo // nil unless a consumer was given it
 }
