@@ -43,7 +43,7 @@ test-compat:
 
 .PHONY: race
 race: ## the tests of the concurrent packages under the race detector
-	$(GO) test -race -timeout 20m ./storage/... ./replication/... ./shard/... ./delivery/... ./server/... ./sink/...
+	$(GO) test -race -timeout 20m ./storage/... ./replication/... ./shard/... ./delivery/... ./server/... ./sink/... ./client/... ./test/brokers
 
 .PHONY: check
 check: verify-format verify-vet verify-lint verify-proto verify-proto-compat verify-go-compat verify-generated verify-bench test ## all that CI runs
@@ -123,6 +123,7 @@ nightly: check race fuzz bench-guard ## what takes longer: race, fuzzing, a mill
 	SEALANE_TEST_ROUNDS=300 SEALANE_TEST_TRAILING=1 $(GO) test -count=1 -timeout 60m -run '^TestPartitions$$' -v ./replication
 	GOMAXPROCS=4 $(GO) test -count=1 -timeout 120m -v ./test/sim/whole -seeds=50
 	SEALANE_TEST_STREAM_SEEDS=2000 $(GO) test -count=1 -timeout 60m -run 'Stream|RelayAcross' ./shard
+	SEALANE_TEST_BROKER_MESSAGES=20000 $(GO) test -count=1 -timeout 30m -v ./test/brokers
 	SEALANE_TEST_OUTBOX_ROWS=200000 $(GO) test -count=1 -timeout 30m -run TestBacklog -v ./test/outbox
 	$(GO) test -count=1 -race -tags faults ./server/fault
 	SEALANE_TEST_ROUNDS=20 $(GO) test -count=1 -timeout 90m -run '$(SCENARIOS)' -v ./test/robustness

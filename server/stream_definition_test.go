@@ -132,12 +132,31 @@ func retentionRules(s *streamer) {
 	s.settle("parked:ack", "", slices.Delete(s.take("parked", 8), 3, 4)...)
 	length("shared", 17)
 	s.equal("holder", []any{s.stream("shared").PartitionStatus[0].HeldBy, s.subscription("parked").HoldsRetention}, "[parked true]")
+	s.refused("DELETE subscriptions/shared", "", "SUBSCRIPTION_IN_USE", `7 entries of partition 0 that "parked" has not read`)
+	s.refused("GET streams/capped/entries/0-1", "", "OFFSET_OUT_OF_RANGE", "kept is 16")
 	s.complete("DELETE subscriptions/parked?force=true", "")
+	s.refused("POST operations", `{"operation_id":"gone","reason":"x","replay":{"filter":{"subscription":"parked"}}}`, "SUBSCRIPTION_NOT_FOUND", "parked")
 	length("shared", 5)
 	s.equal("with an event_store subscription", s.stream("history").GetLength(), 20)
 	s.equal("it holds retention", s.subscription("historian").HoldsRetention, true)
 	s.put("streams/history", `{"retention_maxlen":0}`)
 	s.until("nothing to hold", func() bool { return !s.subscription("historian").HoldsRetention })
+}
+
+func profileOnSharedHistory(s *streamer) {
+	s.put("streams/kept", `{}`)
+	s.fill("kept", 1010)
+	s.put("subscriptions/kept", `{"stream":"kept","start":"end"}`)
+	warnings := s.put("subscriptions/peek", `{"stream":"kept","start":"end","profile":"debug"}`)
+	s.equal("warned", strings.Contains(warnings, "turns on retention"), true)
+	s.until("trimming", func() bool { return s.stream("kept").GetLength() <= 1000 })
+	s.equal("the newest stay", s.stream("kept").GetLength(), 1000)
+
+	s.refused("POST destinations/kept/messages", "x", "DESTINATION_NOT_FOUND", "a stream has that name")
+	s.refused("POST operations", `{"operation_id":"peek","reason":"x","pause_lane":{"destination":"peek"}}`, "DESTINATION_NOT_FOUND", "kept:peek")
+	s.put("subscriptions/kept-view", `{"stream":"kept","type":"event_store"}`)
+	s.put("subscriptions/kept-view", `{"stream":"kept","lease":"1m"}`)
+	s.equal("a type that is left out", s.subscription("kept-view").Type, "event_store")
 }
 
 func streamDeletion(s *streamer) {

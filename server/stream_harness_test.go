@@ -229,7 +229,7 @@ func TestStreams(t *testing.T) {
 			"publish": publishing, "blocking": blockingReads, "failing": failingHandler, "leases": endedLeases, "streaming": streamingConsumer,
 			"large": largeEntries, "options": subscriptionOptions, "bad input": badStreamInput, "retention": retentionRules,
 			"event store": eventStore, "fan-out": fanOut, "full lane": fullLane, "deletion": streamDeletion, "destination": streamDestination,
-			"advice": adviceOnLeases,
+			"advice": adviceOnLeases, "shared history": profileOnSharedHistory,
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()

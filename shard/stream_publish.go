@@ -100,7 +100,7 @@ func (t *tx) refuseFull(h *heldPart, s *stream.Stream, e *StreamEntry) (*Rejecti
 	switch plan.Rule {
 	case stream.KeepAll:
 		why += "; nothing is trimmed without retention_maxlen, or with an event_store subscription"
-	case stream.KeepNewest:
+	default:
 		why += fmt.Sprintf("; retention_maxlen keeps the newest %d entries", plan.Maxlen)
 	}
 	h.full = ErrStreamFull.with("stream", "%q holds its max_bytes of %d in partition %d%s", s.Name, s.MaxBytes, h.name.Partition, why)
@@ -135,7 +135,7 @@ func (p *Partition) dedupKey(e *StreamEntry) []byte {
 func (f *published) repeat(p *Partition, e *StreamEntry) Result {
 	for i, sum := range e.fingerprints() {
 		if field := comparedFields[i]; sum != f.fingerprints[i] {
-			return Result{Rejected: ErrIdempotencyConflict.with(field, "the key was first used for entry %d-%d with another %s", p.Partition, f.offset, field)}
+			return Result{Rejected: ErrIdempotencyConflict.with(field, "differs from that of entry %d-%d", p.Partition, f.offset)}
 		}
 	}
 	return Result{Stream: &StreamResult{Number: f.offset}, Index: f.index, Deduplicated: true}

@@ -19,12 +19,12 @@ type TrimPlan struct {
 	Wake    policy.Time // when time alone makes something due
 	Oldest  string      // the key of a subscription that still needs the entry after Through
 
-	limited bool // a length is asked for, though the rule may keep everything
+	tooLong bool // the partition has more entries than are asked for
 }
 
 // Holder returns the key of the subscription that keeps the partition from being trimmed further, if any.
 func (p *TrimPlan) Holder() string {
-	if p.limited && p.Rule != stream.KeepNewest {
+	if p.tooLong && p.Rule != stream.KeepNewest {
 		return p.Oldest
 	}
 	return ""
@@ -80,16 +80,37 @@ func (plan *TrimPlan) choose(r Reader, p *Partition, most uint64) error {
 	if err != nil {
 		return err
 	}
-	plan.limited = plan.Readers.Maxlen(s) > 0
+	maxlen := plan.Readers.Maxlen(s)
+	most, plan.tooLong = min(most, p.Head-min(p.Head, maxlen)), maxlen > 0 && p.Head-p.Trimmed > maxlen
 	switch plan.Rule, plan.Maxlen = plan.Readers.Retention(s); plan.Rule {
 	case stream.KeepNewest:
-		plan.Through, plan.Overtake = max(min(most, p.Head-min(p.Head, plan.Maxlen)), p.Trimmed), plan.Oldest
+		plan.Through, plan.Overtake = max(most, p.Trimmed), plan.Oldest
 	case stream.KeepUnsettled:
-		if plan.Through = max(min(most, floor), p.Trimmed); pending {
+		if plan.Through = max(min(most, floor), p.Trimmed); pending && plan.Through > p.Trimmed {
 			return plan.keepUnsettled(r, p)
 		}
 	}
 	return nil
+}
+
+// LossWithout returns the group whose unread entries retention would remove if a subscription were deleted, and how many.
+func (p *Partition) LossWithout(r Reader, key string) (group string, lost uint64, err error) {
+	s, err := Definition[stream.Stream](r, p.Part)
+	if err != nil {
+		return "", 0, err
+	}
+	var others stream.Readers
+	err = p.ScanCursors(r, func(c *Cursor) (bool, error) {
+		if c.Key != key {
+			others.Add(c.Type, c.Maxlen)
+			group, lost = c.Key, p.Head-c.Position(p)
+		}
+		return others.Pushes == 0 && others.Groups < 2, nil
+	})
+	if rule, maxlen := others.Retention(s); rule == stream.KeepNewest && lost > maxlen {
+		return group, lost - maxlen, err
+	}
+	return "", 0, err
 }
 
 // keepUnsettled stops the plan before the first entry of which a group has a pending message.

@@ -192,7 +192,7 @@ func (a *app) confirm(yes bool, question string) error {
 	fmt.Fprintf(a.err, "%s [y/N] ", question)
 	answer, err := bufio.NewReader(a.in).ReadString('\n')
 	if err != nil || !strings.EqualFold(strings.TrimSpace(answer), "y") {
-		return usagef("not confirmed; nothing was done")
+		return usagef("not confirmed; nothing was done (--yes confirms without asking)")
 	}
 	return nil
 }

@@ -288,7 +288,7 @@ func (a *app) laneClose() *cobra.Command {
 }
 
 func (a *app) laneReset() *cobra.Command {
-	return a.moveGate("reset", "Close the circuit at once and forget its failures", "circuit reset", func(name string, slot *uint32) *sealanev1.CreateOperationRequest {
+	return a.moveGate("reset", "Close the circuit at once, forget its failures and accept a recreated topic or stream", "circuit reset", func(name string, slot *uint32) *sealanev1.CreateOperationRequest {
 		return &sealanev1.CreateOperationRequest{
 			Parameters: &sealanev1.CreateOperationRequest_ResetCircuit{ResetCircuit: &sealanev1.ResetCircuit{Destination: name, Slot: slot}},
 		}

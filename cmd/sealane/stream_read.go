@@ -53,9 +53,13 @@ func (a *app) streamRead() *cobra.Command {
 			}
 			req.Name = args[0]
 			return a.call(cmd, func(ctx context.Context, c *client.Client) error {
+				after := req.GetAfter()
 				found, err := browse(ctx, c, &req, p.limit)
 				if err != nil {
 					return err
+				}
+				if trimmed := found.GetNextAfter() - uint64(len(found.GetEntries())); after > 0 && trimmed > after {
+					fmt.Fprintf(a.err, "offsets up to %d were trimmed\n", trimmed)
 				}
 				if a.output == outputJSON {
 					return a.printJSON(found)

@@ -66,18 +66,24 @@ func selectSubscriptions(
 }
 
 func printLag(w io.Writer, rows []*sealanev1.Subscription) {
-	t := &table{}
+	t, pushed := &table{}, false
 	t.add("NAME", "TYPE", "STREAM", "LAG", "OLDEST", "PENDING", "DEAD LETTERS", "CONSUMERS", "STATUS")
 	for _, s := range rows {
 		oldest := "-"
 		if s.LagSeconds != nil {
 			oldest = span(time.Duration(s.GetLagSeconds() * float64(time.Second)))
 		}
-		t.add(s.GetName(), s.GetType(), s.GetStream(), optional(s.Lag), oldest, optional(s.Pending), optional(s.DlqDepth),
-			optional(s.ConsumerCount), s.GetStatus())
+		pending, dead := optional(s.Pending), optional(s.DlqDepth)
+		if s.GetDestination() != "" {
+			pending, dead, pushed = "*", "*", true
+		}
+		t.add(s.GetName(), s.GetType(), s.GetStream(), optional(s.Lag), oldest, pending, dead, optional(s.ConsumerCount), s.GetStatus())
 	}
 	t.print(w)
 	fmt.Fprintln(w, lagTotals(rows))
+	if pushed {
+		fmt.Fprintln(w, "* pushed messages belong to their destination: see `sealane lane list` and `sealane dlq list`")
+	}
 	for _, s := range rows {
 		if s.GetBlocked() != "" {
 			fmt.Fprintf(w, "%s is blocked: %s\n", s.GetName(), printable(s.GetBlocked()))

@@ -11,6 +11,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/stream"
 )
 
 func (a *app) uncertainCommand() *cobra.Command {
@@ -148,6 +149,8 @@ func probeSays(p *sealanev1.ProbeReport) string {
 // byItself is what comes without a person.
 func byItself(u *sealanev1.UncertainAttempt) string {
 	switch {
+	case u.GetNextAttemptAt() != nil && stream.IsSubscription(u.GetDestination()):
+		return "goes to the next reader"
 	case u.GetNextAttemptAt() != nil:
 		return "sent again " + at(u.GetNextAttemptAt())
 	case u.GetLastProbe() == nil:

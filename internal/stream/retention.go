@@ -7,7 +7,7 @@ type Retention uint8
 const (
 	KeepAll       Retention = iota
 	KeepNewest              // the newest Maxlen entries, even if unread ones go
-	KeepUnsettled           // from the slowest subscription's first unsettled entry on
+	KeepUnsettled           // those, and all from the slowest subscription's first unsettled entry on
 )
 
 // Readers sums up the subscriptions of a partition.

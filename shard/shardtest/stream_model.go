@@ -254,7 +254,7 @@ func (m *StreamModel) trimmable(p *refPartition) (uint64, string) {
 	case types[stream.Push] > 0 && m.now < m.held:
 		return 0, "backup"
 	case types[stream.Push] > 0 || types[stream.Group] > 1:
-		return floor, "slowest"
+		return min(floor, p.head()-min(p.head(), maxlen)), "slowest"
 	}
 	return p.head() - min(p.head(), maxlen), "newest"
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/auth"
 	"github.com/sealane/sealane/server/internal/config"
@@ -119,7 +120,10 @@ func (s *ControlService) registerWork(ctx context.Context, m *sealanev1.CreateOp
 		ID: stored, Hash: w.Hash(m.GetReason()), Kind: catalog.OperationKind(w.Kind), Work: w, Actor: auth.ActorOf(ctx), Reason: m.GetReason(),
 	})
 	switch {
+	case errors.Is(err, catalog.ErrNotFound) && stream.IsKey(w.OnDestination()):
+		return nil, shard.Part{Key: w.OnDestination()}.NotFound()
 	case errors.Is(err, catalog.ErrNotFound):
+		err = fmt.Errorf("%w%s", err, s.groups.Namesake(w.Namespace, w.OnDestination()))
 		return nil, apierr.FieldError(w.Kind.String()+"."+destinationField(w), err)
 	case errors.Is(err, catalog.ErrExportedTo):
 		return nil, apierr.FieldError("dead_letter.export.destination", err)

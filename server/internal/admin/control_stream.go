@@ -60,7 +60,7 @@ func (s *ControlService) streamWork(ctx context.Context, m *sealanev1.CreateOper
 	case !w.AllSlots:
 		return s.checkSeek(ctx, r, d)
 	case w.Kind == controlops.DeleteSubscription && !w.Force:
-		return s.checkSettled(ctx, d)
+		return cmp.Or(s.checkSettled(ctx, d), s.checkNoLoss(ctx, d))
 	}
 	return nil
 }
@@ -102,6 +102,28 @@ func (s *ControlService) checkSettled(ctx context.Context, d *group.Definition) 
 	}
 }
 
+// checkNoLoss refuses a deletion that leaves a single group, if retention would then overtake it.
+func (s *ControlService) checkNoLoss(ctx context.Context, d *group.Definition) error {
+	for partition, sh := range d.Shards {
+		err := s.reader.Confirmed(ctx, sh, false, func(v *read.View) error {
+			p, err := shard.OpenPartition(v.State, d.Part(uint32(partition)).Stream())
+			if err != nil {
+				return err
+			}
+			left, lost, err := p.LossWithout(v.State, d.Spec.Name)
+			if err == nil && lost > 0 {
+				err = fmt.Errorf("%w: without it, retention_maxlen removes %d entries of partition %d that %q has not read",
+					apierr.ErrSubscriptionInUse, lost, partition, stream.Name(left))
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // findGroups resolves what an operation on lanes or dead letters says about consumer groups.
 func (s *ControlService) findGroups(ctx context.Context, m *sealanev1.CreateOperationRequest, w *controlops.Work) (err error) {
 	if f := cmp.Or(m.GetReplay().GetFilter(), m.GetPurge().GetFilter(), m.GetAbandonExport().GetFilter()); f != nil {
@@ -122,7 +144,9 @@ func (s *ControlService) checkGroup(ctx context.Context, w *controlops.Work) err
 	switch field := w.Kind.String() + ".destination"; {
 	case err != nil:
 		return err
-	case d.Spec.Name != w.Destination || d.Subscription.Type != stream.Group:
+	case d.Spec.Name != w.Destination && d.Subscription.Type == stream.Group:
+		return apierr.Invalid(field, "is %q, but the lane of that consumer group is %q", w.Destination, d.Spec.Name)
+	case d.Subscription.Type != stream.Group:
 		return apierr.Invalid(field, "is %q, which is not the lane of a consumer group", w.Destination)
 	case w.Kind == controlops.CloseLane:
 		return apierr.Invalid(field, "is the lane of a consumer group; delete the subscription instead")

@@ -68,7 +68,7 @@ func (s *Service) find(ctx context.Context, name string, types ...stream.Type) (
 	}
 	d, err := s.groups.Definition(ctx, catalog.Subscriptions, auth.NamespaceOf(ctx), name)
 	if err == nil && !slices.Contains(types, d.Subscription.Type) {
-		err = apierr.Invalid("name", "is a subscription of type %s, and this call needs type %s", d.Subscription.Type, types[0])
+		err = apierr.Invalid("name", "%q has type %s, and this call needs type %s", name, d.Subscription.Type, types[0])
 	}
 	return d, err
 }

@@ -110,7 +110,7 @@ func (l *Lookup) Destination(ctx context.Context, namespace, name string) (catal
 		return catalog.Version{}, err
 	}
 	if !ok || v.Deleted {
-		return catalog.Version{}, fmt.Errorf("%w: %q", apierr.ErrDestinationNotFound, name)
+		return catalog.Version{}, fmt.Errorf("%w: %q%s", apierr.ErrDestinationNotFound, name, gs.Namesake(namespace, name))
 	}
 	gs.destinations.putRead(v, clears)
 	return v, nil

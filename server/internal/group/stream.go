@@ -3,6 +3,7 @@ package group
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"strings"
 	"sync"
 
@@ -171,4 +172,15 @@ func (gs *Set) ScopeOf(ctx context.Context, namespace string, f DeadLetterScope)
 		return gs.LastKey(ctx, catalog.Streams, namespace, strings.TrimSuffix(one, view))
 	}
 	return destination, nil
+}
+
+// Namesake is a remark for the error about an unknown destination, if a stream or subscription has its name.
+func (gs *Set) Namesake(namespace, name string) string {
+	if n, err := catalog.Streams.Lookup(gs.ControlState(), namespace, name); err == nil && n.Live {
+		return "; a stream has that name, and takes publishes"
+	}
+	if n, err := catalog.Subscriptions.Lookup(gs.ControlState(), namespace, name); err == nil && n.Live {
+		return fmt.Sprintf("; a subscription has that name, and the lane of a consumer group is written %q", n.Key)
+	}
+	return ""
 }

@@ -71,7 +71,9 @@ func knownAbout(g *shard.Generation, a *shard.Attempt) []string {
 	if g.OpenInFlight > 0 {
 		out = append(out, "Another attempt is in flight.")
 	}
-	if g.Work != shard.WorkNone && !g.State.Terminal() {
+	if again := g.Work != shard.WorkNone && !g.State.Terminal(); again && a.Lease != nil {
+		out = append(out, "It goes to the next consumer that reads.")
+	} else if again {
 		out = append(out, "It is sent again at "+time.Unix(0, int64(g.NextAt)).UTC().Format(time.RFC3339)+" ("+g.NextReason+").")
 	} else if a.Decision != "" {
 		out = append(out, "Nothing is sent again by itself: "+a.Decision+".")

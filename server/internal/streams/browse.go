@@ -94,7 +94,9 @@ func (s *Streams) GetEntry(ctx context.Context, m *sealanev1.GetEntryRequest) (*
 		if len(out.Messages) > 0 {
 			return nil
 		}
-		return apierr.Violated(shard.ErrOffsetOutOfRange, "entry_id", fmt.Sprintf("is before the oldest offset that is kept, %d", p.Trimmed+1))
+		return &shard.Rejection{
+			Reason: shard.ErrOffsetOutOfRange.Reason, Field: "entry_id", Detail: fmt.Sprintf("was trimmed; the oldest offset that is kept is %d", p.Trimmed+1),
+		}
 	})
 	if err != nil {
 		return nil, apierr.Response(err)

@@ -3,6 +3,9 @@ package streams
 import (
 	"cmp"
 	"context"
+	"fmt"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/stream"
@@ -44,6 +47,10 @@ func (s *Subscriptions) spec(ctx context.Context, t target, given *sealanev1.Sub
 	if t.name == stream.DeadLetterView {
 		c.Fail("name", "is reserved: <stream>:%s names the dead letters of a stream", t.name)
 	}
+	if t.last != nil && given.Type == "" && t.last.Options.Sources["type"] == sourceExplicit {
+		given = proto.CloneOf(given)
+		given.Type = t.last.Options.Type // it is fixed, so it need not be repeated
+	}
 	o := resolve(&c, given, s.cfg)
 	o.Name = t.name
 	if c.Destination("stream", o.Stream); t.last != nil && c.Err() == nil {
@@ -62,6 +69,10 @@ func (s *Subscriptions) spec(ctx context.Context, t target, given *sealanev1.Sub
 	}
 	if o.EnableDlq != nil && !*o.EnableDlq {
 		warnings = append(warnings, "enable_dlq is false: a message that fails for good is discarded with its payload")
+	}
+	if of.Stream.Maxlen == nil && o.GetRetentionMaxlen() > 0 && o.Sources["retention_maxlen"] != sourceExplicit {
+		warnings = append(warnings, fmt.Sprintf("the profile turns on retention for all of stream %q, at %d entries per partition; "+
+			"retention_maxlen 0 on the stream keeps its history", o.Stream, o.GetRetentionMaxlen()))
 	}
 	d.Name = t.named.NextKey(of.Spec.Name, t.name)
 	return d, warnings, err
