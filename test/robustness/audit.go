@@ -10,6 +10,7 @@ import (
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/test/internal/streamload"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 )
@@ -29,7 +30,8 @@ type ledgerAttempt struct {
 
 // auditor reads the ledger and compares.
 type auditor struct {
-	query sealanev1.QueryServiceClient
+	query   sealanev1.QueryServiceClient
+	entries *streamload.Audit // nil in a run without subscriptions
 
 	mu       sync.Mutex
 	report   *Report
@@ -43,9 +45,15 @@ type auditor struct {
 // Audit reads the ledger of all messages, page by page, and compares it with what the submitters were told and what the receiver saw. The
 // cluster must have come to rest.
 func Audit(ctx context.Context, query sealanev1.QueryServiceClient, submitted []Submitted, seen []Seen) (*Report, error) {
+	return auditLedger(ctx, query, submitted, seen, nil)
+}
+
+func auditLedger(
+	ctx context.Context, query sealanev1.QueryServiceClient, submitted []Submitted, seen []Seen, entries *streamload.Audit,
+) (*Report, error) {
 	a := &auditor{
 		query: query, report: newReport(), byID: map[string]*Submitted{}, byKey: map[string]*Submitted{}, idOfKey: map[string]string{},
-		admitted: map[attemptKey]ledgerAttempt{}, ordered: map[string][]orderedMessage{},
+		admitted: map[attemptKey]ledgerAttempt{}, ordered: map[string][]orderedMessage{}, entries: entries,
 	}
 	a.report.Requests = len(seen)
 	a.answers(submitted)
@@ -174,7 +182,11 @@ func (a *auditor) message(id string, m *sealanev1.Message) {
 		return
 	}
 	payload := sha256.Sum256(m.GetPayload())
-	a.belongs(id, m, payload)
+	if a.entries == nil || m.GetStream() == "" {
+		a.belongs(id, m, payload)
+	} else if m.GetStream() != streamload.Stream || !a.entries.Message(m) {
+		return // the receiver sees nothing of it
+	}
 	if m.GetState() == sealanev1.GenerationState_STATE_UNSPECIFIED {
 		r.Lost = append(r.Lost, id+": in no state")
 	}

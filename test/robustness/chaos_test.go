@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/server/fault"
+	"github.com/sealane/sealane/test/internal/streamload"
 )
 
 // chaosFor is how long the chaos test harms: a short mix in every run, SEALANE_TEST_CHAOS in nightly.
@@ -115,6 +116,13 @@ func TestChaos(t *testing.T) {
 	r := startRun(ctx, t, chaosNodes(t), func(o *RunOptions) {
 		o.Env = []string{fault.SnapshotVariable + "=500", fault.TrailingVariable + "=200"}
 	})
+	err := r.subscribe(ctx, streamload.Options{
+		Partitions: 4, Publishers: 2, Batch: 5, Pause: 400 * time.Millisecond,
+		Groups: 1, Consumers: 2, Lease: 2 * time.Second, KillEvery: 151, Pushes: map[string]string{"ordered": ""},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
 	random := rand.New(rand.NewPCG(s, 3))
 	events := r.Harm(ctx, chaosFaults(t, chaosNodes(t) > 1), random, time.Now().Add(d))
 	finish(ctx, t, r, events, random)

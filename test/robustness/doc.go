@@ -17,5 +17,5 @@
 //
 // Where to start. kill_test.go is one node that is killed, replay_test.go one that is killed while it replays dead letters; chaos_test.go is a
 // cluster and every fault, with the schedule in nemesis.go; planned_test.go and unplanned_test.go are the scenarios whose figures are goals;
-// audit.go is the judge.
+// audit.go is the judge. stream_test.go kills leaders and consumers under the load of test/internal/streamload.
 package robustness

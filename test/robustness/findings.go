@@ -8,7 +8,7 @@ import (
 
 // Findings lists what a finished run must never show, whichever faults it had.
 func (r *Run) Findings(e *Ending) []string {
-	found := slices.Concat(r.Registers.Violations(), r.Readers.Violations(), r.Load.conflict, r.Problems())
+	found := slices.Concat(r.Registers.Violations(), r.Readers.Violations(), r.Load.conflict, r.Problems(), e.subscribers.Problems)
 	if e.Audit.Failed() {
 		found = append(found, "the audit failed")
 	}

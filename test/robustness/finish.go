@@ -11,6 +11,7 @@ import (
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/test/internal/streamload"
 )
 
 // moveWithin is how long a due message may wait once the faults have stopped (I22).
@@ -25,6 +26,8 @@ type Ending struct {
 	WorstLane string        // where, and what the lane said about it
 	Digests   string
 	Footprint []Footprint
+
+	subscribers streamload.Report
 }
 
 // Footprint is what a node uses.
@@ -48,6 +51,11 @@ func (r *Run) Finish(ctx context.Context, random *rand.Rand) (*Ending, error) {
 	if err := r.drain(ctx, e, true); err != nil {
 		return e, err
 	}
+	if r.subscribers != nil {
+		if err := r.subscribers.AwaitRest(ctx, subscriptionStall, ""); err != nil {
+			return e, err
+		}
+	}
 	r.Silence()
 	if err := r.drain(ctx, e, false); err != nil {
 		return e, err
@@ -63,6 +71,9 @@ func (r *Run) Finish(ctx context.Context, random *rand.Rand) (*Ending, error) {
 		e.Footprint = append(e.Footprint, f)
 	}
 	r.o.Log("audit")
+	if r.subscribers != nil {
+		return e, r.auditWithSubscribers(ctx, e)
+	}
 	e.Audit, err = Audit(ctx, r.Admin.Query(), r.Submitted(), r.Receiver.Requests())
 	return e, err
 }

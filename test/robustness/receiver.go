@@ -55,11 +55,12 @@ type Receiver struct {
 
 // behaviours are the answers by the beginning of the last part of the path; the rest is 200.
 var behaviours = map[string][]share{
-	"":        {{3, Dropped}, {5, 500}, {1, 422}, {1, 502}, {1, Truncated}, {1, Doubled}, {1, Dripping}},
-	"probe":   {},
-	"late":    {{40, Late}, {10, Hung}, {10, Dropped}},
-	"refused": {{100, 422}},
-	"flaky":   {{30, 503}, {10, 500}, {5, Dropped}},
+	"":           {{3, Dropped}, {5, 500}, {1, 422}, {1, 502}, {1, Truncated}, {1, Doubled}, {1, Dripping}},
+	"probe":      {},
+	"late":       {{40, Late}, {10, Hung}, {10, Dropped}},
+	"refused":    {{100, 422}},
+	"unanswered": {{100, Hung}},
+	"flaky":      {{30, 503}, {10, 500}, {5, Dropped}},
 }
 
 // StartReceiver listens on loopback.

@@ -11,6 +11,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/test/internal/streamload"
 	"google.golang.org/protobuf/types/known/durationpb"
 )
 
@@ -43,6 +44,8 @@ type Run struct {
 	loaded  time.Duration // how long there was load
 	stop    []func()      // of load, readers and registers, last first
 	probing context.CancelFunc
+
+	subscribers *streamload.Load // nil unless subscribe was called
 
 	mu       sync.Mutex
 	recorded []Submitted // of probes and registers
@@ -254,6 +257,9 @@ func (r *Run) SendGap(from, to time.Time) (worst time.Duration) {
 func (r *Run) Close() error {
 	r.Quiet()
 	r.Silence()
+	if r.subscribers != nil {
+		r.subscribers.Close()
+	}
 	var errs []error
 	if r.Admin != nil {
 		errs = append(errs, r.Admin.Close())

@@ -1,0 +1,159 @@
+package robustness
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os/exec"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/test/internal/streamload"
+)
+
+// TestStreamAudit kills leaders and consumers under three groups, a follower and three push subscriptions. One of these
+// leads to an endpoint that stays dead until all the others have finished.
+func TestStreamAudit(t *testing.T) {
+	n := number(t, "SEALANE_TEST_ENTRIES", 600, 1_000_000)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute+time.Duration(n)*20*time.Millisecond)
+	defer cancel()
+	r := startRun(ctx, t, 3, func(o *RunOptions) {
+		o.PerSecond, o.ProbeEvery, o.Registers, o.Readers = 10, 250*time.Millisecond, 0, 0
+	})
+	t.Logf("repeat with: SEALANE_TEST_ENTRIES=%d SEALANE_TEST_SEED=%d go test -count=1 -timeout 1h -run TestStreamAudit -v "+
+		"./test/robustness", n, r.o.Seed)
+	applyDeadEndpoint(ctx, t, r, uint64(max(1, n/50)))
+	release := holdLeases(ctx, t, r)
+	err := r.subscribe(ctx, streamload.Options{
+		Partitions: 6, Publishers: 4, Batch: max(10, n/500), Pause: 250 * time.Millisecond,
+		Groups: 3, Consumers: 4, Lease: 6 * time.Second, KillEvery: max(200, n/25) + 1, LeasesHold: true,
+		Pushes: map[string]string{"ordered": "", "dead": streamload.Rare}, Mirror: true,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	random := rand.New(rand.NewPCG(r.o.Seed, 4))
+	var events []Event
+	for kills := uint32(0); kills < 3 || r.subscribers.Acknowledged() < n; kills++ {
+		// Progress between kills, so that a slow machine does not spend all its time in elections.
+		goal := r.subscribers.Acknowledged() + max(120, n/25)
+		awaitCondition(ctx, t, "more publishes", func() bool { return r.subscribers.Acknowledged() >= goal })
+		events = append(events, r.round(ctx, []Fault{killLeaderOf(kills % r.o.Shards)}, random)...)
+		r.o.Log("%d entries: %s", r.subscribers.Acknowledged(), events[kills])
+		for _, m := range r.Members() { // or the next kill would be a second fault
+			if err := r.AwaitCaughtUp(ctx, m); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	r.Quiet()
+	if err := r.subscribers.AwaitRest(ctx, subscriptionStall, "dead"); err != nil {
+		t.Fatalf("beside a dead endpoint: %v\n%s", err, r.Describe(ctx))
+	}
+	if s := subscriptionStatus(ctx, t, r, "dead"); s.GetLag() == 0 {
+		t.Errorf("the dead endpoint's lane never filled: %v", s)
+	}
+	release()
+	got := finish(ctx, t, r, events, random).subscribers
+	if got.Kills == 0 || got.Leases[streamload.Nacked] == 0 || got.Leases[streamload.LeaseEnded] == 0 {
+		t.Errorf("the run needs kills, nacks and ended leases to prove anything: %s", got)
+	}
+	if _, _, err := r.killSeveral(random, len(r.Members())); err != nil {
+		t.Fatal(err)
+	}
+	for _, m := range r.Members() {
+		verify := exec.CommandContext(ctx, r.o.Binary, "verify", "--data-dir", m.Dir)
+		verify.Env = Environment()
+		if out, err := verify.CombinedOutput(); err != nil {
+			t.Errorf("verify %s: %v\n%s", m.ID, err, out)
+		}
+	}
+}
+
+func killLeaderOf(shard uint32) Fault {
+	kill := func(ctx context.Context, r *Run, _ *rand.Rand) (string, func(context.Context) error, error) {
+		for pause(ctx, 10*time.Millisecond) {
+			if m := r.Leader(ctx, shard); m != nil {
+				return fmt.Sprintf("%s, leader of shard %d", m.ID, shard), nil, r.Kill(m)
+			}
+		}
+		return "", nil, errNobody
+	}
+	return Fault{Name: "kill a leader", Hold: span2(0, time.Second), Do: kill}
+}
+
+// applyDeadEndpoint adds a destination like "ordered" with one small lane, which the receiver never answers.
+func applyDeadEndpoint(ctx context.Context, t *testing.T, r *Run, maxPending uint64) {
+	t.Helper()
+	all := r.destinations()
+	d := all[slices.IndexFunc(all, func(d *sealanev1.Destination) bool { return d.Name == "ordered" })]
+	d.Name, d.GetHttp().Url, d.Lane = "dead", r.Receiver.URL()+"/unanswered", &sealanev1.LaneLimits{MaxPending: maxPending}
+	if _, err := r.Admin.Destinations().ApplyDestination(ctx, &sealanev1.ApplyDestinationRequest{Destination: d}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// holdLeases has a consumer hold leases in every partition of another stream. The returned function lets it ack, and
+// checks that no lease has ended.
+func holdLeases(ctx context.Context, t *testing.T, r *Run) (release func()) {
+	t.Helper()
+	const name, leases = "held", 64
+	_, errStream := r.Admin.Streams().ApplyStream(ctx, &sealanev1.ApplyStreamRequest{
+		Stream: &sealanev1.Stream{Name: name, Partitions: r.o.Shards},
+	})
+	_, errGroup := r.Admin.Subscriptions().ApplySubscription(ctx, &sealanev1.ApplySubscriptionRequest{
+		Subscription: &sealanev1.Subscription{Name: name, Stream: name, Lease: durationpb.New(10 * time.Second)},
+	})
+	_, err := r.Admin.PublishBatch(ctx, slices.Repeat([]client.Entry{{Stream: name}}, leases))
+	if err := errors.Join(errStream, errGroup, err); err != nil {
+		t.Fatal(err)
+	}
+	holding, stop := context.WithCancel(ctx)
+	var calls atomic.Int64
+	var consumer sync.WaitGroup
+	consumer.Go(func() {
+		err = r.Admin.Consume(holding, name, func(context.Context, *client.Delivery) error {
+			calls.Add(1)
+			<-holding.Done()
+			return nil
+		}, client.WithConcurrency(leases))
+	})
+	end := func() { stop(); consumer.Wait() }
+	t.Cleanup(end)
+	awaitCondition(ctx, t, "the leases", func() bool { return calls.Load() == leases })
+	before := subscriptionStatus(ctx, t, r, name).GetTotals().GetLeasesEnded()
+	return func() {
+		end()
+		totals := subscriptionStatus(ctx, t, r, name).GetTotals()
+		if err != nil || totals.GetAcked() != leases || totals.GetLeasesEnded() != before {
+			t.Errorf("%d leases were held through every failover: totals %v, error %v", leases, totals, err)
+		}
+	}
+}
+
+func subscriptionStatus(ctx context.Context, t *testing.T, r *Run, name string) (s *sealanev1.Subscription) {
+	t.Helper()
+	awaitCondition(ctx, t, "the status of "+name, func() bool {
+		got, err := r.Admin.Subscriptions().GetSubscription(ctx, &sealanev1.GetSubscriptionRequest{Name: name})
+		s = got.GetSubscription()
+		return err == nil && s.Lag != nil
+	})
+	return s
+}
+
+func awaitCondition(ctx context.Context, t *testing.T, what string, met func() bool) {
+	t.Helper()
+	for !met() {
+		if !pause(ctx, 20*time.Millisecond) {
+			t.Fatalf("waiting for %s: %v", what, ctx.Err())
+		}
+	}
+}
