@@ -29,6 +29,9 @@ func outcomeOf(err error) outcome {
 	if err == nil {
 		return outcome{}
 	}
+	if errors.Is(err, ErrNotHandled) {
+		return released
+	}
 	// Sprint survives an Error method that panics, such as that of a nil pointer.
 	text := validPrefix(fmt.Sprint(err), maxNackBytes)
 	return outcome{nack: true, permanent: errors.As(err, new(permanentError)), text: text}

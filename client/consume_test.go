@@ -147,6 +147,16 @@ func TestHandlerFailures(t *testing.T) {
 }
 
 // Without retries and with a long lease, only a release can bring the prefetched messages to the second consumer.
+func TestNotHandledUsesNoRetry(t *testing.T) {
+	r := newRealStream(t, &sealanev1.Stream{}, &sealanev1.Subscription{MaxRetries: proto.Uint32(0)})
+	r.publish(1, 0)
+	runs := 0
+	must(t, r.Consume(r.ctx, "sub", func(context.Context, *Delivery) error { runs++; return ErrNotHandled }, Quiet, WithLimit(3)))
+	if runs != 3 {
+		t.Errorf("the handler ran %d times, want 3", runs)
+	}
+}
+
 func TestConsumeDrains(t *testing.T) {
 	r := newRealStream(t, &sealanev1.Stream{},
 		&sealanev1.Subscription{MaxRetries: proto.Uint32(0), Lease: durationpb.New(time.Hour)})

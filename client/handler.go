@@ -21,6 +21,10 @@ type Handler func(ctx context.Context, d *Delivery) error
 // ErrLeaseEnded is why a handler's context is cancelled: another consumer may have the entry now.
 var ErrLeaseEnded = errors.New("client: the lease has ended")
 
+// ErrNotHandled is what a handler returns if it cannot work at all, whatever the entry. Consume then gives the message
+// back without using a retry. It can be read again at once, so stop consuming too.
+var ErrNotHandled = errors.New("client: the entry was not handled")
+
 type permanentError struct{ error }
 
 func (e permanentError) Unwrap() error { return e.error }

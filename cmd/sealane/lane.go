@@ -213,6 +213,9 @@ func printLane(w io.Writer, l *sealanev1.Lane) {
 			if b.GetExpected() != "" || b.GetFound() != "" {
 				line("             expected %s, found %s", printable(b.GetExpected()), printable(b.GetFound()))
 			}
+			if !t.GetCurrent() || t.GetDestinationVersion() > 1 {
+				line("             waiting messages keep the version that accepted them; `sealane destination repin` moves them to the newest")
+			}
 		}
 		printCircuit(line, t.GetCircuit())
 	}
@@ -238,7 +241,11 @@ func printCircuit(line func(string, ...any), c *sealanev1.Circuit) {
 	}
 	line("    circuit  %s", text)
 	if c.GetLastErrorClass() != "" {
-		line("    trouble  %s%s", c.GetLastErrorClass(), prefixed(": ", printable(c.GetLastErrorDetail())))
+		label := "trouble"
+		if c.GetPhase() == sealanev1.CircuitPhase_CLOSED && c.GetConsecutiveFailures() == 0 {
+			label = "earlier"
+		}
+		line("    %s  %s%s", label, c.GetLastErrorClass(), prefixed(": ", printable(c.GetLastErrorDetail())))
 	}
 }
 

@@ -67,3 +67,14 @@ func TestByItself(t *testing.T) {
 		}
 	}
 }
+
+func TestLaneAdviceAfterACorrection(t *testing.T) {
+	var out strings.Builder
+	printLane(&out, &sealanev1.Lane{Targets: []*sealanev1.LaneTarget{
+		{DestinationVersion: 1, Blocked: &sealanev1.BlockedReason{}},
+		{Current: true, Circuit: &sealanev1.Circuit{Phase: sealanev1.CircuitPhase_CLOSED, LastErrorClass: "AUTHENTICATION"}},
+	}})
+	if text := out.String(); strings.Count(text, "destination repin") != 1 || !strings.Contains(text, "earlier  AUTHENTICATION") {
+		t.Error(text)
+	}
+}

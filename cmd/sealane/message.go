@@ -100,6 +100,7 @@ func (a *app) messageGet() *cobra.Command {
 					return a.printJSON(resp)
 				}
 				story := story{w: a.out, now: readAt(resp.GetRead(), a.now()), m: resp.GetMessage(), addr: a.addrFlag(a.addr)}
+				story.probe = nextProbe(ctx, c, story.m)
 				story.tell()
 				return nil
 			})

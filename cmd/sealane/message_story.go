@@ -14,10 +14,11 @@ import (
 
 // story tells what became of one message, from what the node answered. It adds no knowledge of its own: only words.
 type story struct {
-	w    io.Writer
-	now  time.Time
-	m    *sealanev1.Message
-	addr string // what a command needs to reach the same node
+	w     io.Writer
+	now   time.Time
+	m     *sealanev1.Message
+	addr  string // what a command needs to reach the same node
+	probe string // when the receiver is asked for evidence, if it is
 }
 
 func (s *story) line(format string, args ...any) { fmt.Fprintf(s.w, format+"\n", args...) }
@@ -159,7 +160,7 @@ func outcomeMeans(t *sealanev1.Attempt) string {
 }
 
 func timeOr(t *sealanev1.Attempt) string {
-	if t.GetNextAttemptAt() == nil {
+	if t.GetNextAttemptAt() == nil || strings.HasPrefix(t.GetDecision(), "DELIVERED") { // evidence overtook the retry
 		return ""
 	}
 	return at(t.GetNextAttemptAt())
@@ -226,6 +227,8 @@ func (s *story) next() {
 			break
 		}
 		s.line("      Sent when its lane can: `sealane lane get %s%s` says whether it can.", printable(s.m.GetDestination()), s.addr)
+	case s.probe != "":
+		s.line("Next: the receiver is %s. Its answer may settle the message without an operator.", s.probe)
 	case s.m.GetState() == sealanev1.GenerationState_UNCERTAIN:
 		s.line("Next: nothing by itself. It stays as it is until evidence comes or an operator decides; time decides nothing.")
 	default:

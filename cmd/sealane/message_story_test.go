@@ -23,3 +23,12 @@ func TestStoryOfRemovedMessagePromisesNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestStoryNamesTheNextProbe(t *testing.T) {
+	var out strings.Builder
+	m := &sealanev1.Message{State: sealanev1.GenerationState_UNCERTAIN, Generations: []*sealanev1.Generation{{}}}
+	(&story{w: &out, m: m, probe: "being asked now"}).next()
+	if !strings.Contains(out.String(), "the receiver is being asked now") {
+		t.Error(out.String())
+	}
+}

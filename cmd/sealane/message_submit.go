@@ -48,7 +48,7 @@ func (a *app) messageSubmit() *cobra.Command {
 	f := c.Flags()
 	f.StringVar(&s.payload, "payload", "", "the payload itself")
 	f.StringVarP(&s.file, "file", "f", "", "file with the payload; - is standard input")
-	f.StringVar(&s.contentType, "content-type", "", "media type that is passed on (default application/octet-stream)")
+	f.StringVar(&s.contentType, "content-type", "", "media type that is passed on (without one, webhooks get application/octet-stream)")
 	f.StringVar(&s.key, "idempotency-key", "", "makes repeated submits one message, up to 255 bytes; default: a new random one")
 	f.StringVar(&s.ordering, "ordering-key", "", "messages with the same key are delivered one after the other, up to 255 bytes")
 	f.StringVar(&s.deliver, "deliver-at", "", "earliest delivery: a time, or a duration from now like 90s")

@@ -15,7 +15,7 @@ import (
 	"github.com/sealane/sealane/client"
 )
 
-const about = `Sealane delivers messages to webhooks and can always say, with evidence, what happened to each.
+const about = `Sealane delivers messages to webhooks, brokers and consumers, and can always say, with evidence, what happened to each.
 
   sealane dev       starts one node in memory to try things with
   sealane demo      shows the whole story in under a minute

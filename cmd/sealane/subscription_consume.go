@@ -100,6 +100,9 @@ func (a *app) consume(ctx context.Context, c *client.Client, s *sealanev1.Subscr
 		}
 		run = c.Follow
 	}
+	if s.GetBlocked() != "" {
+		fmt.Fprintf(a.err, "waiting: %s\n", printable(s.GetBlocked()))
+	}
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal ends the process at once
@@ -112,7 +115,7 @@ func (a *app) consume(ctx context.Context, c *client.Client, s *sealanev1.Subscr
 	err := run(ctx, s.GetName(), func(_ context.Context, d *client.Delivery) error {
 		if writeErr = a.printDelivery(d); writeErr != nil {
 			stop()
-			return writeErr
+			return client.ErrNotHandled
 		}
 		return o.result()
 	}, o.options(slog.New(slog.NewTextHandler(a.err, nil)))...)

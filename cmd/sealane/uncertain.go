@@ -146,6 +146,20 @@ func probeSays(p *sealanev1.ProbeReport) string {
 	return "not asked"
 }
 
+// nextProbe says when the receiver of an uncertain message is asked about it. It is only advice, so an error gives none.
+func nextProbe(ctx context.Context, c *client.Client, m *sealanev1.Message) string {
+	if m.GetState() != sealanev1.GenerationState_UNCERTAIN {
+		return ""
+	}
+	resp, _ := c.Query().ListUncertainAttempts(ctx, &sealanev1.ListUncertainAttemptsRequest{MessageId: m.GetId()})
+	for _, u := range resp.GetUncertainAttempts() {
+		if u.GetLastProbe() != nil {
+			return byItself(u)
+		}
+	}
+	return ""
+}
+
 // byItself is what comes without a person.
 func byItself(u *sealanev1.UncertainAttempt) string {
 	switch {

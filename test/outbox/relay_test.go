@@ -221,3 +221,13 @@ func TestCleanUp(t *testing.T) {
 		t.Errorf("%d rows are left, want the recent one, the parked one and the pending one", n)
 	}
 }
+
+func TestRowsCanBeSentAgainAfterARestore(t *testing.T) {
+	f := newFixture(t).startNode()
+	f.fill(20, mixedKeys)
+	f.startRelay(quickly, nil)
+	f.awaitPublished()
+	f.exec("UPDATE sealane_outbox SET published_at = NULL, published_id = NULL")
+	f.awaitPublished()
+	f.audit()
+}

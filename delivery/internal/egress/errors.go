@@ -91,7 +91,7 @@ func tlsError(err error) *delivery.ConnectError {
 	case errors.Is(err, context.Canceled):
 		out.Class = ClassCancelled
 	case IsTimeout(err):
-		out.Class = ClassDialTimeout
+		out.Class, out.Detail = ClassDialTimeout, "connected, but the TLS handshake timed out"
 	}
 	return out
 }

@@ -97,7 +97,7 @@ func oneValue(b []byte) error {
 func plainError(err error) string {
 	s := err.Error()
 	if before, token, ok := strings.Cut(s, "unexpected token "); ok && strings.HasPrefix(token, `"`) {
-		s = before + "unexpected text"
+		s = before + "unexpected text where an object or list belongs"
 	}
 	for _, mark := range []string{"proto:\u00a0", "proto: "} {
 		if rest, ok := bytes.CutPrefix([]byte(s), []byte(mark)); ok {

@@ -35,7 +35,7 @@ func validAddress(address string) bool {
 
 func checkAddress(c *request.Checker, field, address string) {
 	if !validAddress(address) {
-		c.Fail(field, "must be host:port, without a scheme")
+		c.Fail(field, "must be one host:port, without a scheme")
 	}
 }
 
