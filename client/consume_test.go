@@ -146,7 +146,6 @@ func TestHandlerFailures(t *testing.T) {
 	}
 }
 
-// Without retries and with a long lease, only a release can bring the prefetched messages to the second consumer.
 func TestNotHandledUsesNoRetry(t *testing.T) {
 	r := newRealStream(t, &sealanev1.Stream{}, &sealanev1.Subscription{MaxRetries: proto.Uint32(0)})
 	r.publish(1, 0)
@@ -157,6 +156,7 @@ func TestNotHandledUsesNoRetry(t *testing.T) {
 	}
 }
 
+// Without retries and with a long lease, only a release can bring the prefetched messages to the second consumer.
 func TestConsumeDrains(t *testing.T) {
 	r := newRealStream(t, &sealanev1.Stream{},
 		&sealanev1.Subscription{MaxRetries: proto.Uint32(0), Lease: durationpb.New(time.Hour)})
