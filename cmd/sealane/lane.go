@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
 func (a *app) laneCommand() *cobra.Command {
@@ -156,10 +158,25 @@ func (a *app) otherLanes(ctx context.Context, c *client.Client, destination stri
 	if a.output != outputJSON {
 		fmt.Fprintln(a.out)
 		laneTable(others).print(a.out)
+		printStoppedExports(a.out, others)
 	}
 	_, err := fmt.Fprintf(a.err, "%s has %d more %s; `sealane lane get %s --slot N%s` shows one\n", destination, len(others), plural(len(others), "lane"),
 		destination, a.addrFlag(a.addr))
 	return err
+}
+
+// printStoppedExports shows the first export lane that cannot reach its target, since the table gives no slot to ask for.
+func printStoppedExports(w io.Writer, lanes []*sealanev1.Lane) {
+	stopped := func(t *sealanev1.LaneTarget) bool {
+		return t.GetBlocked() != nil || t.GetCircuit().GetPhase() == sealanev1.CircuitPhase_OPEN
+	}
+	for _, l := range lanes {
+		if l.GetExports() && slices.ContainsFunc(l.GetTargets(), stopped) {
+			fmt.Fprintln(w)
+			printLane(w, l)
+			return
+		}
+	}
 }
 
 // knownLanes shows the lanes of a destination whose slot 0 had no message yet: other slots, and those that carry dead letters to it.
@@ -213,7 +230,7 @@ func printLane(w io.Writer, l *sealanev1.Lane) {
 			if b.GetExpected() != "" || b.GetFound() != "" {
 				line("             expected %s, found %s", printable(b.GetExpected()), printable(b.GetFound()))
 			}
-			if !t.GetCurrent() || t.GetDestinationVersion() > 1 {
+			if !l.GetExports() && (!t.GetCurrent() || t.GetDestinationVersion() > 1) {
 				line("             waiting messages keep the version that accepted them; `sealane destination repin` moves them to the newest")
 			}
 		}

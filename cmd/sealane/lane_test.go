@@ -78,3 +78,12 @@ func TestLaneAdviceAfterACorrection(t *testing.T) {
 		t.Error(text)
 	}
 }
+
+func TestBlockedExportLaneSaysWhy(t *testing.T) {
+	var out strings.Builder
+	blocked := []*sealanev1.LaneTarget{{Blocked: &sealanev1.BlockedReason{Class: "IDENTITY_CHANGED"}}}
+	printStoppedExports(&out, []*sealanev1.Lane{{Exports: true}, {Exports: true, Targets: blocked}})
+	if !strings.Contains(out.String(), "IDENTITY_CHANGED") {
+		t.Error(out.String())
+	}
+}
