@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -26,7 +25,7 @@ type ClusterService struct {
 	surveyor *survey.Surveyor
 	held     atomic.Pointer[time.Time] // when a backup last suspended trimming
 
-	mu      sync.Mutex // held while one looks: those who ask meanwhile get what it finds
+	lock    chan struct{} // held while one looks: those who ask meanwhile get what it finds
 	last    *sealanev1.Cluster
 	at      time.Time
 	applied uint64 // index of the control group when last was made
@@ -34,7 +33,7 @@ type ClusterService struct {
 
 // NewClusterService returns the service.
 func NewClusterService(groups *group.Set, reader *read.Reader, surveyor *survey.Surveyor) *ClusterService {
-	return &ClusterService{groups: groups, reader: reader, surveyor: surveyor}
+	return &ClusterService{groups: groups, reader: reader, surveyor: surveyor, lock: make(chan struct{}, 1)}
 }
 
 // surveyFor is how long a look at the cluster serves others. Clients look every few seconds to find the leaders, and a look asks every node.
@@ -42,8 +41,12 @@ const surveyFor = 500 * time.Millisecond
 
 // GetCluster reads nodes and shards.
 func (s *ClusterService) GetCluster(ctx context.Context, _ *sealanev1.GetClusterRequest) (*sealanev1.GetClusterResponse, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	select { // not a mutex: the holder waits for other nodes, and a caller must be able to give up
+	case s.lock <- struct{}{}:
+		defer func() { <-s.lock }()
+	case <-ctx.Done():
+		return nil, apierr.Response(ctx.Err())
+	}
 	// A caller that has just seen an operation end must not get the cluster as it was before.
 	applied := s.groups.Control.Group.Applied()
 	if s.last != nil && s.applied == applied && time.Since(s.at) < surveyFor {
