@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/shard/host"
+	"github.com/sealane/sealane/test/internal/streamload"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -29,6 +30,7 @@ type report struct {
 	histories, operations          int // of registers
 	undecided                      int // histories that porcupine gave up on
 	rest                           time.Duration
+	subscribers                    streamload.Report
 }
 
 func (r *report) String() string {
@@ -82,6 +84,7 @@ func (r *Run) audit() {
 		}
 	}
 	a.readAll(ids)
+	a.subscriptions()
 	for _, id := range slices.Sorted(keys(a.messages)) {
 		a.message(a.messages[id])
 	}
@@ -151,7 +154,9 @@ func (a *audit) message(m *sealanev1.Message) {
 	if other := a.byKey[m.GetIdempotencyKey()]; other != "" {
 		r.problem("one key and two messages: %s is %s and %s", m.GetIdempotencyKey(), other, m.GetId())
 	}
-	a.byKey[m.GetIdempotencyKey()] = m.GetId()
+	if m.GetSubscription() == "" {
+		a.byKey[m.GetIdempotencyKey()] = m.GetId()
+	}
 	if int(m.GetGeneration()) != len(m.GetGenerations()) {
 		r.problem("%s is at generation %d and has %d", m.GetId(), m.GetGeneration(), len(m.GetGenerations()))
 	}

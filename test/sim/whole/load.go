@@ -38,15 +38,22 @@ type load struct {
 	stop   chan struct{}
 }
 
-func newLoad(run *Run) *load {
-	addresses := ""
-	for _, id := range run.cluster.all() {
-		addresses += "," + run.cluster.members[id].address(doorGRPC)
+// dialClient makes a client of the present members.
+func (c *cluster) dialClient() (*client.Client, error) {
+	ids, addresses := c.all(), ""
+	c.mu.Lock()
+	for _, id := range ids {
+		addresses += "," + c.members[id].address(doorGRPC)
 	}
-	c, err := client.Dial(addresses[1:], client.Options{
+	c.mu.Unlock()
+	return client.Dial(addresses[1:], client.Options{
 		RetryFor: submitWait, SubmitBy: 6 * time.Hour, // clocks may be off by hours
-		DialOptions: []grpc.DialOption{grpc.WithContextDialer(run.cluster.clients.dial)},
+		DialOptions: []grpc.DialOption{grpc.WithContextDialer(c.clients.dial)},
 	})
+}
+
+func newLoad(run *Run) *load {
+	c, err := run.cluster.dialClient()
 	if err != nil {
 		panic(err) // only a programmer's error can be the cause
 	}
@@ -57,7 +64,7 @@ func newLoad(run *Run) *load {
 func (l *load) apply() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	for _, name := range append([]string{spare, archive}, destinations...) {
+	for _, name := range append([]string{spare, archive, pushTarget}, destinations...) {
 		d := destination(name, l.run.plan.shards)
 		for {
 			_, err := l.client.Destinations().ApplyDestination(ctx, &sealanev1.ApplyDestinationRequest{Destination: d})
@@ -93,6 +100,12 @@ func destination(name string, shards uint32) *sealanev1.Destination {
 	switch name {
 	case "good-wide", spare:
 		d.Lane = &sealanev1.LaneLimits{Spread: shards}
+	case pushTarget:
+		d.Lane = &sealanev1.LaneLimits{Spread: shards}
+		d.Uncertainty = &sealanev1.UncertaintyPolicy{
+			OnUncertain: sealanev1.OnUncertain_retry, MaxRetries: 5, ReceiverDedupWindow: durationpb.New(24 * time.Hour),
+			WhenExhausted: sealanev1.WhenExhausted_dead_letter,
+		}
 	case "drop-retry", "slow-retry", "drop-ask-retry":
 		d.Uncertainty = &sealanev1.UncertaintyPolicy{
 			OnUncertain: sealanev1.OnUncertain_retry, MaxRetries: 3, AcceptDuplicates: true, WhenExhausted: sealanev1.WhenExhausted_hold,

@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/test/internal/streamload"
 )
 
 // operate lets operators pause lanes and resolve unknown attempts until the load is stopped.
@@ -98,6 +100,9 @@ func (l *load) resolveSome(random *rand.Rand, most int, all bool) (open int) {
 	for u, err := range l.client.UncertainAttempts(ctx, &sealanev1.ListUncertainAttemptsRequest{PageSize: 200}) {
 		if err != nil {
 			return max(open, 1)
+		}
+		if strings.HasPrefix(u.GetDestination(), streamload.Stream+":") {
+			continue // no receiver knows what became of a lease
 		}
 		if all && u.GetHoldsOrderingKey() == "" {
 			continue

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/server"
+	"github.com/sealane/sealane/test/internal/streamload"
 )
 
 // plan is what a run is made of. Everything else follows from the seed.
@@ -42,6 +43,8 @@ type Run struct {
 	reads      atomic.Int64
 	operations atomic.Int64 // of the nemesis
 	report     report
+
+	subscribers *streamload.Load
 
 	mu           sync.Mutex
 	problems     []string
@@ -145,6 +148,11 @@ func (r *Run) execute() {
 
 // perform does what the run is for: load and faults, then rest, then judgement.
 func (r *Run) perform() {
+	if err := r.subscribe(); err != nil {
+		r.problem("start the subscribers: %v", err)
+		return
+	}
+	defer r.subscribers.Close()
 	r.load.work(r.plan.workers)
 	r.load.operate()
 	r.registers.begin()
@@ -153,8 +161,9 @@ func (r *Run) perform() {
 	alive := r.awaitLife()
 	time.Sleep(2 * time.Second)
 	close(r.load.stop)
+	r.subscribers.Quiet()
 	r.registers.end()
-	if !alive || !r.awaitRest() {
+	if !alive || !r.awaitRest() || !r.awaitSubscribers() {
 		return
 	}
 	r.compareDigests()

@@ -91,6 +91,7 @@ func once(t *testing.T, kind string, seed uint64) {
 	})
 	watch()
 	t.Logf("%s in %s: %s, reads %d, faults %v", kind, time.Since(began).Round(time.Millisecond), r.report.String(), r.reads.Load(), r.did)
+	t.Logf("stream: %s", r.report.subscribers)
 	for _, problem := range r.problems {
 		t.Error(problem)
 	}

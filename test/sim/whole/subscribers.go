@@ -1,0 +1,50 @@
+package whole
+
+import (
+	"context"
+	"time"
+
+	"github.com/sealane/sealane/test/internal/streamload"
+)
+
+// pushTarget gets its messages from a push subscription only.
+const pushTarget = "good-push"
+
+// subscribe starts publishers, a group, a follower and a push subscription.
+func (r *Run) subscribe() (err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	r.subscribers, err = streamload.Start(ctx, streamload.Options{
+		Partitions: 2, Publishers: 2, Batch: 2, Pause: 2500 * time.Millisecond,
+		Groups: 1, Consumers: 2, Lease: 3 * time.Second, KillEvery: 23, Pushes: map[string]string{pushTarget: ""},
+	}, r.load.client, r.cluster.dialClient)
+	return err
+}
+
+func (r *Run) awaitSubscribers() bool {
+	err := r.subscribers.AwaitRest(context.Background(), restWithin, "")
+	if err != nil {
+		r.problem("%v", err)
+	}
+	return err == nil
+}
+
+// subscriptions audits the stream. It removes the group's messages, which no receiver sees, from the other checks.
+func (a *audit) subscriptions() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	entries, err := a.r.subscribers.Audit(ctx)
+	if err != nil {
+		a.r.problem("%v", err)
+		return
+	}
+	for id, m := range a.messages {
+		if m.GetSubscription() != "" && !entries.Message(m) {
+			delete(a.messages, id)
+		}
+	}
+	a.r.report.subscribers = entries.Report()
+	for _, problem := range a.r.report.subscribers.Problems {
+		a.r.problem("%s", problem)
+	}
+}
