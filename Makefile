@@ -124,6 +124,7 @@ nightly: check race fuzz bench-guard ## what takes longer: race, fuzzing, a mill
 	GOMAXPROCS=4 $(GO) test -count=1 -timeout 120m -v ./test/sim/whole -seeds=50
 	SEALANE_TEST_STREAM_SEEDS=2000 $(GO) test -count=1 -timeout 60m -run 'Stream|RelayAcross' ./shard
 	SEALANE_TEST_BROKER_MESSAGES=20000 $(GO) test -count=1 -timeout 30m -v ./test/brokers
+	SEALANE_TEST_ENTRIES=100000 $(GO) test -count=1 -timeout 60m -run TestStreamAudit -v ./test/robustness
 	SEALANE_TEST_OUTBOX_ROWS=200000 $(GO) test -count=1 -timeout 30m -run TestBacklog -v ./test/outbox
 	$(GO) test -count=1 -race -tags faults ./server/fault
 	SEALANE_TEST_ROUNDS=20 $(GO) test -count=1 -timeout 90m -run '$(SCENARIOS)' -v ./test/robustness
