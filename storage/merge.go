@@ -14,9 +14,9 @@ type merge struct {
 	lower, upper []byte           // without prefix; empty is open
 	reverse      bool
 
-	order  []*entry
-	at     int // next candidate in order; outside when there is none
-	writes uint64
+	order []*entry
+	at    int // next candidate in order; outside when there is none
+	seen  int // written keys that are in order, or known not to lie ahead
 }
 
 // walk calls fn for each present key until it returns false or an error.
@@ -53,10 +53,24 @@ func (m *merge) walk(fn func(k, v []byte) (bool, error)) error {
 		if !more || err != nil {
 			return err
 		}
-		if m.over.writes != m.writes {
-			m.seek(key) // fn has written: find the place again
+		if m.displaced(key) {
+			m.seek(key)
 		}
 	}
+}
+
+// displaced reports whether the scan must find its place again: a key was added ahead of it, or a nested scan has sorted.
+// Keys elsewhere are left to be sorted once, at the commit.
+func (m *merge) displaced(last []byte) bool {
+	added := m.over.dirty[m.seen:]
+	m.seen = len(m.over.dirty)
+	lower, upper := last, m.upper
+	if m.reverse {
+		lower, upper = m.lower, last
+	}
+	return len(m.order) != len(m.over.order) || slices.ContainsFunc(added, func(e *entry) bool {
+		return bytes.Compare(e.key(), lower) >= 0 && (len(upper) == 0 || bytes.Compare(e.key(), upper) < 0)
+	})
 }
 
 type take uint8
@@ -115,7 +129,7 @@ func (m *merge) step() {
 
 // seek puts at behind the key that was handed out last, or at the start of the range.
 func (m *merge) seek(last []byte) {
-	m.order, m.writes = m.over.sorted(), m.over.writes
+	m.order, m.seen = m.over.sorted(), len(m.over.dirty)
 	from := func(key []byte) int { // first entry at or above key
 		at, _ := slices.BinarySearchFunc(m.order, key, func(e *entry, k []byte) int { return bytes.Compare(e.key(), k) })
 		return at

@@ -48,7 +48,6 @@ type overlay struct {
 	read    []*entry // found in the tables, of kinds that recent keeps
 	order   []*entry // a prefix of dirty, sorted by key
 	bytes   int
-	writes  uint64 // rises with every write; tells a running scan to look again
 }
 
 func (o *overlay) init() { o.index = map[string]*entry{} }
@@ -69,7 +68,6 @@ func (o *overlay) add(prefix, key []byte) *entry {
 func (o *overlay) forget(key []byte) { delete(o.index, string(key)) }
 
 func (o *overlay) set(e *entry, value []byte, deleted bool) {
-	o.writes++
 	if e.dirty {
 		o.bytes -= len(e.value)
 	} else {
@@ -115,7 +113,7 @@ func (o *overlay) reset() {
 	clear(o.read)
 	clear(o.order)
 	o.dirty, o.read, o.order = o.dirty[:0], o.read[:0], o.order[:0]
-	o.bytes, o.writes = 0, 0
+	o.bytes = 0
 }
 
 func byKey(a, b *entry) int { return bytes.Compare(a.full, b.full) }
@@ -132,10 +130,23 @@ func (o *overlay) sorted() []*entry {
 			o.order = slices.Insert(o.order, at, e)
 		}
 	default:
+		old := len(o.order)
 		o.order = append(o.order, fresh...)
-		slices.SortFunc(o.order, byKey)
+		if slices.SortFunc(o.order[old:], byKey); old > 0 {
+			mergeRuns(o.order, old)
+		}
 	}
 	return o.order
+}
+
+// mergeRuns sorts a slice whose parts before and from split are sorted.
+func mergeRuns(all []*entry, split int) {
+	for i, e := range slices.Backward(slices.Clone(all[split:])) {
+		for ; split > 0 && byKey(all[split-1], e) > 0; split-- {
+			all[split+i] = all[split-1]
+		}
+		all[split+i] = e
+	}
 }
 
 // entrySlab allocates entries in blocks and reuses them.
