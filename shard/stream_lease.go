@@ -184,6 +184,7 @@ func (w *leasing) takeEntries(filter *stream.Filter) error {
 	if w.left == 0 || w.Full() {
 		return nil
 	}
+	w.reserve(min(w.left, w.Partition.Head-w.Cursor.Offset))
 	parked := 0
 	return w.Partition.ScanEntries(w.st, w.Cursor.Offset, func(e *StreamEntry) (bool, error) {
 		if !filter.Matches(e.Labels) {
@@ -214,6 +215,14 @@ func (w *leasing) takeEntries(filter *stream.Filter) error {
 		}
 		return w.left > 0 && parked < lookAhead, err
 	})
+}
+
+// reserve makes room for n leases of average size, so that neither the result nor the effects grow by copying.
+func (w *leasing) reserve(n uint64) {
+	const overhead = 160 // of an encoded lease
+	size := w.Partition.Bytes/max(w.Partition.Head-w.Partition.Trimmed, 1) + overhead
+	w.out.b = slices.Grow(w.out.b, int(min(n*size, uint64(w.c.MaxBytes), uint64(max(w.streams.budget, 0)))))
+	w.effects = slices.Grow(w.effects, 2*int(n)+2)
 }
 
 // grant admits the generation's next attempt as a lease.

@@ -143,14 +143,16 @@ func (f *feed) await(ctx context.Context, deadline time.Time, look func() (pause
 		case <-changed:
 		case <-retry.C:
 		case <-timeout.C:
-			_, err = look() // a reader that never had the turn has not looked since it began
-			return err
 		case <-f.s.draining:
 			return nil
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		if pause, err = look(); pause == 0 || err != nil {
+		over := !time.Now().Before(deadline)
+		if over && pause == forever {
+			return nil // its last look met no trouble to confirm, and whoever gets the turn next looks again
+		}
+		if pause, err = look(); pause == 0 || err != nil || over {
 			return err
 		}
 		retry.Reset(pause)
