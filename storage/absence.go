@@ -34,6 +34,10 @@ type unwrittenKind struct {
 // ExpectAbsent says which keys, by their first byte, are mostly read before they are first written. Call it before the first batch. It changes the speed of
 // a batch's reads and nothing else.
 func (s *State) ExpectAbsent(kinds ...byte) error {
+	if !s.store.users.enter() {
+		return ErrClosed
+	}
+	defer s.store.users.leave()
 	a := &s.absence
 	if err := a.restart(s.visible.Load()); err != nil {
 		return s.scanFailed(err)

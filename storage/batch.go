@@ -60,7 +60,7 @@ func (b *Batch) begin() error {
 	if b.done {
 		return ErrBatchDone
 	}
-	if b.state.store.closed.Load() {
+	if b.state.store.users.closed() {
 		return ErrClosed
 	}
 	if !b.begun {
@@ -80,6 +80,10 @@ func (b *Batch) Get(key []byte) (value []byte, ok bool, err error) {
 	if e := b.over.find(key); e != nil {
 		return e.value, e.present(), nil
 	}
+	if !b.state.store.users.enter() {
+		return nil, false, ErrClosed
+	}
+	defer b.state.store.users.leave()
 	e := b.over.add(b.state.prefix, key)
 	if e.value, e.was = b.state.absence.answers(b.state, e.full, &b.over.memory); e.was != baseUnknown {
 		return e.value, e.was == basePresent, nil
@@ -111,6 +115,10 @@ func (b *Batch) Fetch(keys [][]byte) error {
 	if err := b.begin(); err != nil {
 		return err
 	}
+	if !b.state.store.users.enter() {
+		return ErrClosed
+	}
+	defer b.state.store.users.leave()
 	slices.SortFunc(keys, bytes.Compare)
 	it, giveBack, err := b.iterator(nil, nil)
 	if err != nil {
@@ -185,6 +193,10 @@ func (b *Batch) Scan(lower, upper []byte, reverse bool, fn func(k, v []byte) (mo
 	if emptyRange(lower, upper) {
 		return nil
 	}
+	if !b.state.store.users.enter() {
+		return ErrClosed
+	}
+	defer b.state.store.users.leave()
 	base, giveBack, err := b.iterator(lower, upper)
 	if err != nil {
 		return b.state.scanFailed(err)
@@ -214,6 +226,7 @@ func (b *Batch) iterator(lower, upper []byte) (it *pebble.Iterator, giveBack fun
 			return it, it.Close, nil
 		}
 		b.iter = it
+		b.state.store.users.track(it)
 	}
 	b.lent = true
 	return b.iter, func() error { b.lent = false; return nil }, nil
@@ -243,9 +256,10 @@ func (b *Batch) Commit() error {
 		return b.releaseIterator()
 	}
 	st := b.state
-	if err := st.store.usable(); err != nil {
+	if err := st.store.enter(); err != nil {
 		return err
 	}
+	defer st.store.users.leave()
 	out := st.store.state.NewBatchWithSize(b.over.bytes + len(b.over.dirty)*(prefixBytes+16) + 64)
 	if err := errors.Join(b.over.writeTo(out), out.Set(st.prefix, binary.BigEndian.AppendUint64(nil, b.applied), nil)); err != nil {
 		return errors.Join(fmt.Errorf("commit state of group %d: %w", st.group, err), out.Close())
@@ -308,5 +322,5 @@ func (b *Batch) releaseIterator() error {
 	}
 	it := b.iter
 	b.iter, b.lent = nil, false
-	return it.Close()
+	return b.state.store.users.closeHandle(it)
 }

@@ -11,9 +11,10 @@ import (
 
 // Groups lists every group with a log, stable values or state, in order.
 func (s *Store) Groups() ([]uint32, error) {
-	if err := s.usable(); err != nil {
+	if err := s.enter(); err != nil {
 		return nil, err
 	}
+	defer s.users.leave()
 	return listGroups(s.logDB, s.state)
 }
 
@@ -60,9 +61,10 @@ func eachGroup(r pebble.Reader, kind byte, fn func(group uint32)) error {
 // committed elsewhere; nothing here ever calls it by itself. The group's RaftLog, State and batches must not be in use. It is durable
 // when it returns; after a crash in between, the next Open finishes it.
 func (s *Store) DestroyGroup(group uint32) error {
-	if err := s.usable(); err != nil {
+	if err := s.enter(); err != nil {
 		return err
 	}
+	defer s.users.leave()
 	s.groupsMu.Lock()
 	defer s.groupsMu.Unlock()
 	if st := s.states[group]; st != nil {

@@ -78,6 +78,10 @@ func (s *Store) export(ctx context.Context, group uint32, progress func(ExportPr
 
 func (e *Export) write(ctx context.Context, progress func(ExportProgress)) (err error) {
 	s, group := e.store, e.header.group
+	if !s.users.enter() {
+		return ErrClosed
+	}
+	defer s.users.leave()
 	from, to := groupKey(kindGroup, group), groupEnd(kindGroup, group)
 	size, err := s.state.EstimateDiskUsage(from, to)
 	if err != nil {
@@ -135,6 +139,9 @@ func (e *Export) writeTable(ctx context.Context, it *pebble.Iterator, done *Expo
 	w := sstable.NewWriter(out, tableOptions())
 	fill := func() error {
 		for size := uint64(0); it.Valid() && size < e.store.spool.tableBytes; it.Next() {
+			if e.store.users.closed() {
+				return ErrClosed
+			}
 			value, err := it.ValueAndErr()
 			if err != nil {
 				return err

@@ -30,9 +30,10 @@ func (s *Store) flushed() {
 // Flush makes all state that was committed before the call durable, and then DurableApplied of every group says so. It returns early
 // with the context's error, or with ErrFailed; the flush itself goes on.
 func (s *Store) Flush(ctx context.Context) error {
-	if err := s.usable(); err != nil {
+	if err := s.enter(); err != nil {
 		return err
 	}
+	defer s.users.leave()
 	s.flush.dirty.Store(false)
 	if err := s.flushInstance(ctx, s.state); err != nil {
 		s.flush.dirty.Store(true)
@@ -52,6 +53,8 @@ func (s *Store) flushInstance(ctx context.Context, db *pebble.DB) error {
 		return s.Failed()
 	case <-s.health.failedCh:
 		return s.Failed()
+	case <-s.users.closing:
+		return ErrClosed
 	case <-ctx.Done():
 		return ctx.Err()
 	}

@@ -32,9 +32,10 @@ func (s *Store) Install(group uint32) (applied uint64, err error) {
 
 // install checks what was received once more unless this process did.
 func (s *Store) install(group uint32, checked bool) (uint64, error) {
-	if err := s.usable(); err != nil {
+	if err := s.enter(); err != nil {
 		return 0, err
 	}
+	defer s.users.leave()
 	p, ok := s.pendingOf(group)
 	if !ok {
 		return 0, fmt.Errorf("%w: group %d", ErrNoInstall, group)

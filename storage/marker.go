@@ -122,8 +122,9 @@ func (s *Store) SaveSnapshotMarker(group uint32, m SnapshotMarker) error {
 
 // LoadSnapshotMarker gives the newest marker; ok is false without one. A damaged one is ErrCorrupt.
 func (s *Store) LoadSnapshotMarker(group uint32) (m SnapshotMarker, ok bool, err error) {
-	if err := s.usable(); err != nil {
+	if err := s.enter(); err != nil {
 		return SnapshotMarker{}, false, err
 	}
+	defer s.users.leave()
 	return readMarker(s.logDB, group)
 }

@@ -58,9 +58,10 @@ func (s *Store) Metrics() Metrics {
 		ReceivedBytes:    s.spool.receivedBytes.Load(),
 		Installs:         s.spool.installed.Load(),
 	}
-	if s.closed.Load() {
+	if !s.users.enter() {
 		return m
 	}
+	defer s.users.leave()
 	log, state := s.logDB.Metrics(), s.state.Metrics()
 	m.Log, m.State = instanceMetrics(log), instanceMetrics(state)
 	m.CacheHits, m.CacheMisses, m.CacheBytes = log.BlockCache.Hits, log.BlockCache.Misses, log.BlockCache.Size

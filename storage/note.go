@@ -7,9 +7,10 @@ import (
 
 // Note reads a number that the node keeps for itself, of no group; ok is false before SetNote.
 func (s *Store) Note(name string) (value uint64, ok bool, err error) {
-	if err := s.usable(); err != nil {
+	if err := s.enter(); err != nil {
 		return 0, false, err
 	}
+	defer s.users.leave()
 	b, ok, err := getCopy(s.logDB, noteKey(name))
 	if err == nil && ok && len(b) != 8 {
 		err = fmt.Errorf("%w: note %.80q has %d bytes, want 8", ErrCorrupt, name, len(b))

@@ -56,9 +56,10 @@ func (e edge) before(other edge) bool {
 // RaftLog opens the log of a group; the same one every time. The first call repairs what a crash has left between a snapshot and its log
 // (truncate.go) and checks that log and state meet: ErrLogGap, ErrCorrupt. A pending install was finished or dropped when the store opened.
 func (s *Store) RaftLog(group uint32) (*RaftLog, error) {
-	if err := s.usable(); err != nil {
+	if err := s.enter(); err != nil {
 		return nil, err
 	}
+	defer s.users.leave()
 	state := s.State(group)
 	s.groupsMu.Lock()
 	defer s.groupsMu.Unlock()
@@ -168,9 +169,10 @@ func (l *RaftLog) GetLog(index uint64, log *raft.Log) error {
 		}
 		return raft.ErrLogNotFound
 	}
-	if l.store.closed.Load() {
+	if !l.store.users.enter() {
 		return ErrClosed
 	}
+	defer l.store.users.leave()
 	value, closer, err := l.store.logDB.Get(entryKey(l.group, index))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return l.vanished(index)
@@ -287,9 +289,10 @@ func (l *RaftLog) writeEntries(logs []*raft.Log, size int, sync bool) error {
 // commitLog writes one batch to the log instance and, with sync, returns when it is durable. An error or a late success is fatal for
 // the store. It closes the batch.
 func (s *Store) commitLog(group uint32, b *pebble.Batch, sync bool) error {
-	if err := s.usable(); err != nil {
+	if err := s.enter(); err != nil {
 		return errors.Join(err, b.Close())
 	}
+	defer s.users.leave()
 	defer bePatient(s.opts.LogWriteDeadline, func() {
 		s.fail(fmt.Errorf("%w of %v: group %d", ErrLogWriteDeadline, s.opts.LogWriteDeadline, group))
 	}).end()

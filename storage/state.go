@@ -43,7 +43,7 @@ func (s *Store) State(group uint32) *State {
 
 // Applied gives the index of the last entry whose effects are committed. It may be ahead of DurableApplied.
 func (s *State) Applied() (uint64, error) {
-	if s.store.closed.Load() {
+	if s.store.users.closed() {
 		return 0, ErrClosed
 	}
 	return s.visible.Load(), nil
@@ -55,7 +55,7 @@ func (s *State) DurableApplied() uint64 { return s.durable.Load() }
 
 // Get reads one key.
 func (s *State) Get(key []byte) (value []byte, ok bool, err error) {
-	if s.store.closed.Load() {
+	if s.store.users.closed() {
 		return nil, false, ErrClosed
 	}
 	if v, ok := s.recent.get(key); ok {
@@ -67,13 +67,14 @@ func (s *State) Get(key []byte) (value []byte, ok bool, err error) {
 // Scan calls fn for each key in [lower, upper), in order or in reverse, until fn returns false or an error, which Scan returns. An empty
 // bound is open. It sees the state as of its start.
 func (s *State) Scan(lower, upper []byte, reverse bool, fn func(k, v []byte) (more bool, err error)) error {
-	if s.store.closed.Load() {
-		return ErrClosed
-	}
 	return s.scan(s.store.state, lower, upper, reverse, fn)
 }
 
 func (s *State) get(r pebble.Reader, key []byte) ([]byte, bool, error) {
+	if !s.store.users.enter() {
+		return nil, false, ErrClosed
+	}
+	defer s.store.users.leave()
 	if err := s.checkKey(key); err != nil {
 		return nil, false, err
 	}
@@ -86,6 +87,10 @@ func (s *State) get(r pebble.Reader, key []byte) ([]byte, bool, error) {
 }
 
 func (s *State) scan(r pebble.Reader, lower, upper []byte, reverse bool, fn func(k, v []byte) (bool, error)) error {
+	if !s.store.users.enter() {
+		return ErrClosed
+	}
+	defer s.store.users.leave()
 	if emptyRange(lower, upper) {
 		return nil
 	}
@@ -101,6 +106,10 @@ func (s *State) scan(r pebble.Reader, lower, upper []byte, reverse bool, fn func
 	}
 	var stop error
 	for ok := start(); ok; ok = step() {
+		if s.store.users.closed() { // Close does not wait for the rest of a long scan
+			stop = ErrClosed
+			break
+		}
 		value, err := it.ValueAndErr()
 		if err != nil {
 			return errors.Join(s.scanFailed(err), it.Close())
@@ -152,10 +161,16 @@ type Snapshot struct {
 	replaced uint64
 }
 
-// NewSnapshot takes one. The store must be open.
+// NewSnapshot takes one. Once the store is closed, its reads return ErrClosed.
 func (s *State) NewSnapshot() *Snapshot {
+	if !s.store.users.enter() {
+		return &Snapshot{state: s}
+	}
+	defer s.store.users.leave()
 	replaced := s.replaced.Load() // first: an install in between is found at the first read
-	return &Snapshot{state: s, snap: s.store.state.NewSnapshot(), replaced: replaced}
+	snap := s.store.state.NewSnapshot()
+	s.store.users.track(snap)
+	return &Snapshot{state: s, snap: snap, replaced: replaced}
 }
 
 // intact tells whether what was read is of the snapshot's moment. Asked after the read began: the count rises before tables go.
@@ -184,6 +199,10 @@ func (s *Snapshot) Scan(lower, upper []byte, reverse bool, fn func(k, v []byte) 
 
 // Applied gives the applied index of exactly this state. Error: ErrStateReplaced.
 func (s *Snapshot) Applied() (uint64, error) {
+	if !s.state.store.users.enter() {
+		return 0, ErrClosed
+	}
+	defer s.state.store.users.leave()
 	v, found, err := getCopy(s.snap, s.state.prefix)
 	if err == nil {
 		err = s.intact()
@@ -195,7 +214,7 @@ func (s *Snapshot) Applied() (uint64, error) {
 }
 
 // Close releases the snapshot.
-func (s *Snapshot) Close() error { return s.snap.Close() }
+func (s *Snapshot) Close() error { return s.state.store.users.closeHandle(s.snap) }
 
 // guarded makes iterators that are whole: an iterator holds the tables that it began with.
 type guarded struct {

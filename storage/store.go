@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -21,7 +20,7 @@ import (
 var (
 	// ErrLocked means that another process, or another Store of this one, has the directory open. Stop it first.
 	ErrLocked = errors.New("storage: directory is in use")
-	// ErrClosed means that Close was called. A programming error: whoever uses the store must be stopped before.
+	// ErrClosed means that Close was called.
 	ErrClosed = errors.New("storage: store is closed")
 )
 
@@ -42,7 +41,7 @@ type Store struct {
 	logDB  *pebble.DB
 	state  *pebble.DB
 	health health
-	closed atomic.Bool
+	users  users
 
 	identityMu sync.Mutex
 	identity   identityFile
@@ -69,6 +68,7 @@ func Open(opts Options) (*Store, error) {
 	s.health.failedCh = make(chan struct{})
 	s.flush.wake = make(chan struct{}, 1)
 	s.spool.init()
+	s.users.init()
 	if err := s.open(); err != nil {
 		return nil, errors.Join(s.annotate(err), s.release())
 	}
@@ -288,7 +288,7 @@ func (s *Store) markInstance(db *pebble.DB) error {
 
 // usable gives why the store cannot be used, if so.
 func (s *Store) usable() error {
-	if s.closed.Load() {
+	if s.users.closed() {
 		return ErrClosed
 	}
 	return s.Failed()
@@ -300,10 +300,11 @@ const closeFlushLimit = time.Minute
 // abandonLimit bounds the closing of a failed store.
 const abandonLimit = 5 * time.Second
 
-// Close flushes the state, stops the background loop and closes both instances. Everybody who uses the store, its snapshots and batches
-// included, must have stopped. A failed store is closed without a flush. Closing twice gives ErrClosed.
+// Close flushes the state, stops the background loop and closes both instances. It waits for calls under way, so it must not be
+// called from a scan. Later calls, also of snapshots and batches that are still open, return ErrClosed.
+// A failed store is closed without a flush. Closing twice gives ErrClosed.
 func (s *Store) Close() error {
-	if s.closed.Load() {
+	if s.users.closed() {
 		return ErrClosed
 	}
 	s.stopLoops()
@@ -314,7 +315,7 @@ func (s *Store) Close() error {
 		err = s.Flush(ctx)
 		cancel()
 	}
-	if s.closed.Swap(true) {
+	if !s.users.close() {
 		return ErrClosed
 	}
 	if s.Failed() == nil {
@@ -339,7 +340,7 @@ func (s *Store) abandon() error {
 
 // release closes whatever is open, in reverse order.
 func (s *Store) release() error {
-	errs := []error{s.dropViews()}
+	errs := []error{s.users.drain(), s.dropViews()}
 	for _, db := range []*pebble.DB{s.state, s.logDB} {
 		if db != nil {
 			errs = append(errs, recovered(db.Close))
