@@ -19,10 +19,12 @@ func (t *tx) submit(c *Submit) (Result, error) {
 	if rej := c.shape(); rej != nil {
 		return Result{Rejected: rej}, nil
 	}
-	if c.IdempotencyKey != "" {
-		if r, done, err := t.deduplicate(c); done || err != nil {
-			return r, err
-		}
+	first, displaced, err := t.deduplicate(c)
+	if err != nil {
+		return Result{}, err
+	}
+	if first != nil {
+		return *first, nil
 	}
 	if r, done, err := t.repeatedID(c); done || err != nil {
 		return r, err
@@ -52,6 +54,9 @@ func (t *tx) submit(c *Submit) (Result, error) {
 		if l, err = t.createLane(name); err != nil {
 			return Result{}, err
 		}
+	}
+	if err := t.indexDisplaced(displaced); err != nil {
+		return Result{}, err
 	}
 	return t.accept(c, d, l)
 }
@@ -149,6 +154,9 @@ func (t *tx) newMessage(c *Submit, d *Destination, l *LaneRecord, source *Source
 	if len(c.Payload) <= smallPayload {
 		m.Small = c.Payload
 	} else if err := t.st.Set(payloadKey(t.key(), id), c.Payload); err != nil {
+		return nil, nil, err
+	}
+	if err := t.indexMessage(l, m); err != nil {
 		return nil, nil, err
 	}
 	if err := t.saveMessage(m); err != nil {

@@ -305,6 +305,11 @@ func (t *tx) removeRecords(m *Message) error {
 			return err
 		}
 	}
+	if m.keyIndexed {
+		if err := t.st.Delete(messageByKey(m)); err != nil {
+			return err
+		}
+	}
 	if m.Source != nil {
 		if err := t.st.Delete(entryMessageKey(t.key(), m)); err != nil {
 			return err

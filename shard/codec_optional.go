@@ -63,6 +63,9 @@ const (
 	tagConsumer         fieldTag = 33 // Attempt
 	tagLeaseTerm        fieldTag = 34 // Attempt
 	tagAckedLate        fieldTag = 35 // Generation
+	tagListedFrom       fieldTag = 36 // LaneRecord
+	tagIDSkew           fieldTag = 37 // LaneRecord
+	tagKeyIndexed       fieldTag = 38 // Message
 )
 
 // optional adds a field at the current position, unless its value is empty.

@@ -24,36 +24,39 @@ func decodeDedup(b []byte) (id MessageID, until policy.Time, err error) {
 	return id, until, d.finish()
 }
 
-// deduplicate answers a submit whose key is remembered.
-func (t *tx) deduplicate(c *Submit) (r Result, done bool, err error) {
+// deduplicate answers a submit whose key is remembered. If the key has expired, it returns the message that had it.
+func (t *tx) deduplicate(c *Submit) (answer *Result, displaced *Message, err error) {
+	if c.IdempotencyKey == "" {
+		return nil, nil, nil
+	}
 	b, ok, err := t.st.Get(dedupKey(t.key(), c.Namespace, c.Destination, c.OrderingKey, c.IdempotencyKey))
 	if err != nil || !ok {
-		return Result{}, false, err
+		return nil, nil, err
 	}
 	id, until, err := decodeDedup(b)
 	if err != nil {
-		return Result{}, false, err
+		return nil, nil, err
 	}
 	m, err := t.message(id)
 	if err != nil {
-		return Result{}, false, err
+		return nil, nil, err
 	}
 	if m == nil {
 		if t.now > until {
-			return Result{}, false, nil
+			return nil, nil, nil
 		}
-		r, err = t.repeatPurged(c, id)
-		return r, true, err
+		r, err := t.repeatPurged(c, id)
+		return &r, nil, err
 	}
 	g, err := t.current(m)
 	if err != nil {
-		return Result{}, false, err
+		return nil, nil, err
 	}
 	if g.State.Terminal() && t.now > until {
-		return Result{}, false, nil
+		return nil, m, nil
 	}
-	r, err = t.repeat(c, m)
-	return r, true, err
+	r, err := t.repeat(c, m)
+	return &r, nil, err
 }
 
 // repeatedID answers a submit whose id exists: the same command proposed twice, or a caller that reused an id.

@@ -110,6 +110,8 @@ type Message struct {
 
 	Source *Source // nil unless a subscription made it
 	place  string  // see originalPlace; stored by the first replay, since retention may remove the original generation
+
+	keyIndexed bool // it has an entry in the index by idempotency key
 }
 
 // Generation is one delivery of a message.
@@ -226,6 +228,7 @@ type LaneRecord struct {
 	Counts         LaneCounts
 
 	lastDropped TargetID // the highest ID of a target that was dropped
+	listing     listing
 }
 
 // TargetRecord is one target that messages of a lane are pinned to.

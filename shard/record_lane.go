@@ -61,6 +61,8 @@ func encodeLane(space []byte, l *LaneRecord) []byte {
 		}
 	}
 	e.optionalUint(tagLastDropped, uint64(l.lastDropped))
+	e.optionalUint(tagListedFrom, l.listing.from)
+	e.optionalUint(tagIDSkew, l.listing.skew)
 	c := &l.Counts
 	e.uint(c.Scheduled)
 	e.uint(c.InFlight)
@@ -104,6 +106,7 @@ func decodeLane(b []byte) (*LaneRecord, error) {
 		}
 	}
 	l.lastDropped = TargetID(d.optionalUint(tagLastDropped, 1<<32-1))
+	l.listing = listing{d.optionalUint(tagListedFrom, endOfIDs), d.optionalUint(tagIDSkew, 2*endOfIDs)}
 	c := &l.Counts
 	c.Scheduled = d.uint()
 	c.InFlight = d.uint()

@@ -47,6 +47,7 @@ const (
 	keyGroupLane        byte = 0x25 // namespace, stream, lane -> nothing
 	keyRelayMark        byte = 0x26 // lane, subscription, partition -> relayMark
 	keyEntryHold        byte = 0x27 // -> until when a backup suspends trimming
+	keyMessageByKey     byte = 0x28 // lane, idempotency key, local id -> nothing
 )
 
 // NewKinds are the first bytes of the keys that are nearly always asked for before they are first written: an idempotency key and a message id that nobody

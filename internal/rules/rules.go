@@ -60,6 +60,8 @@ const (
 	ResourceIdentities Rule = 8
 	// Streams adds streams, subscriptions and the operations on them.
 	Streams Rule = 8
+	// MessageLookups records what finds a message by its idempotency key and by its time of acceptance.
+	MessageLookups Rule = 8
 )
 
 // Has reports whether a group at this version follows the rule.

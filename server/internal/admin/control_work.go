@@ -124,6 +124,9 @@ func (r *workReader) resolve(p *sealanev1.Resolve) {
 	r.w.Verdict, r.w.Rate, r.w.DryRun = shard.ResolveVerdict(p.GetVerdict()), p.GetRatePerSecond(), p.GetDryRun()
 	if p.GetFilter() == nil || p.GetMessageId() != "" {
 		r.message("message_id", p.GetMessageId())
+		if r.w.Generation == 0 {
+			_, r.w.Generation = request.CutGeneration(p.GetMessageId())
+		}
 	}
 	if f := p.GetFilter(); f != nil {
 		r.w.Filter = controlops.Filter{Destination: f.GetDestination(), ErrorClass: f.GetErrorClass()}
@@ -175,6 +178,7 @@ func (r *workReader) message(field, text string) {
 		r.Fail(r.field(field), "is required")
 		return
 	}
+	text, _ = request.CutGeneration(text)
 	id, err := shard.ParseID(text)
 	if err == nil {
 		_, err = r.groups.ShardFor(id)

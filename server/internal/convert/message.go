@@ -290,7 +290,7 @@ func SummaryOf(v *shard.MessageView) *sealanev1.MessageSummary {
 	m := v.Message
 	out := &sealanev1.MessageSummary{
 		Id: m.ID.String(), Destination: m.Destination, Slot: m.Slot, Generation: m.Current, AcceptedAt: Timestamp(m.AcceptedAt),
-		PayloadSize: uint32(m.PayloadBytes), OrderingKey: m.OrderingKey,
+		PayloadSize: uint32(m.PayloadBytes), OrderingKey: m.OrderingKey, IdempotencyKey: m.IdempotencyKey,
 	}
 	for i := range v.Generations {
 		g := v.Generations[i].Generation

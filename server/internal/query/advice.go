@@ -24,7 +24,7 @@ func uncertainOf(v *read.View, mv *shard.MessageView, g *shard.GenerationView, a
 		MessageId: m.ID.String(), Generation: gen.Number, Attempt: a.Number, Namespace: m.Namespace, Destination: m.Destination,
 		DestinationVersion: uint32(gen.DestinationVersion), Slot: m.Slot, Shard: uint32(v.Shard.Number), Since: convert.Timestamp(a.OutcomeAt),
 		Age: durationpb.New(max(v.Now.Sub(a.OutcomeAt), 0)), Cause: a.Cause(), Ledger: convert.AttemptOf(a, v.Shard.Number),
-		GenerationState: sealanev1.GenerationState_Value(gen.State), Known: knownAbout(gen, a),
+		GenerationState: sealanev1.GenerationState_Value(gen.State), Known: knownAbout(gen, a), IdempotencyKey: m.IdempotencyKey,
 	}
 	if gen.Work != shard.WorkNone && !gen.State.Terminal() {
 		out.NextAttemptAt = convert.Timestamp(gen.NextAt)

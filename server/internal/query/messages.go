@@ -1,12 +1,13 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/sealane/sealane/catalog"
-	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/auth"
 	"github.com/sealane/sealane/server/internal/convert"
@@ -22,6 +23,8 @@ import (
 const (
 	// maxPageLanes bounds the lanes that a page looks into.
 	maxPageLanes = 1000
+	// maxKeyLanes is the same for a lookup by key, which costs two reads in a lane.
+	maxKeyLanes = 20_000
 	// maxPageScan bounds the index entries it looks at.
 	maxPageScan = 2 * shard.MaxListScan
 	lanePage    = 256
@@ -52,15 +55,14 @@ func messagesPlaceOf(b []byte) (messagesPlace, error) {
 
 // messageLister fills one page.
 type messageLister struct {
-	req         *sealanev1.ListMessagesRequest
-	namespace   string
-	state       shard.GenerationState
-	after, till policy.Time
-	limit       int
-	lanesLeft   int
-	scanLeft    int
-	rows        []*sealanev1.MessageSummary
-	next        *messagesPlace
+	req       *sealanev1.ListMessagesRequest
+	namespace string
+	filter    shard.MessageFilter
+	limit     int
+	lanesLeft int
+	scanLeft  int
+	rows      []*sealanev1.MessageSummary
+	next      *messagesPlace
 }
 
 // ListMessages lists messages, shard by shard and lane by lane, newest first inside each lane.
@@ -104,16 +106,22 @@ func (s *Service) ListMessages(ctx context.Context, m *sealanev1.ListMessagesReq
 }
 
 func (s *Service) messageLister(ctx context.Context, m *sealanev1.ListMessagesRequest) (*messageLister, messagesPlace, read.Freshness, error) {
-	l := &messageLister{req: m, namespace: auth.NamespaceOf(ctx), state: shard.GenerationState(m.GetState()), lanesLeft: maxPageLanes, scanLeft: maxPageScan}
+	l := &messageLister{req: m, namespace: auth.NamespaceOf(ctx), lanesLeft: maxPageLanes, scanLeft: maxPageScan}
+	l.filter = shard.MessageFilter{State: shard.GenerationState(m.GetState()), IdempotencyKey: m.GetIdempotencyKey()}
 	var c request.Checker
 	if m.GetDestination() != "" {
 		c.Lanes("destination", m.GetDestination())
 	}
-	if m.GetState() < 0 || l.state > shard.StateSuperseded {
+	if m.GetState() < 0 || l.filter.State > shard.StateSuperseded {
 		c.Fail("state", "is %d, which is no state", int32(m.GetState()))
 	}
-	l.after = c.Time("accepted_after", m.GetAcceptedAfter(), false)
-	l.till = c.Time("accepted_before", m.GetAcceptedBefore(), false)
+	if n := len(m.GetIdempotencyKey()); n > shard.MaxKeyBytes {
+		c.Fail("idempotency_key", "has %d bytes, the limit is %d", n, shard.MaxKeyBytes)
+	} else if n > 0 {
+		l.lanesLeft = maxKeyLanes
+	}
+	l.filter.After = c.Time("accepted_after", m.GetAcceptedAfter(), false)
+	l.filter.Before = c.Time("accepted_before", m.GetAcceptedBefore(), false)
 	if err := c.Err(); err != nil {
 		return nil, messagesPlace{}, read.Freshness{}, err
 	}
@@ -140,6 +148,7 @@ func (l *messageLister) fill(v *read.View, place messagesPlace) error {
 		if err != nil {
 			return err
 		}
+		slices.SortFunc(lanes, func(a, b shard.LaneRecord) int { return cmp.Compare(a.ID, b.ID) }) // page tokens rely on it
 		_, err = l.lanes(v, lanes, &place)
 		return err
 	}
@@ -195,33 +204,25 @@ func (l *messageLister) lanes(v *read.View, lanes []shard.LaneRecord, place *mes
 
 // one looks into one lane; false means that the page is full.
 func (l *messageLister) one(v *read.View, rec *shard.LaneRecord, cursor []byte) (bool, error) {
-	for holds(rec, l.state) {
+	for holds(rec, l.filter.State) {
 		if len(l.rows) >= l.limit || l.scanLeft <= 0 {
 			l.next = &messagesPlace{shard: v.Shard.Number, lane: rec.ID, cursor: cursor}
 			return false, nil
 		}
-		items, more, err := shard.ListMessages(v.State, rec.ID, l.state, cursor, l.limit-len(l.rows))
+		page, err := shard.FindMessages(v.State, rec, l.filter, cursor, l.limit-len(l.rows))
 		if err != nil {
 			return false, err
 		}
-		// Only the shard knows how many entries it looked at; a short answer with more behind it stands for a full scan.
-		looked := len(items)
-		if len(items) < l.limit-len(l.rows) {
-			looked = shard.MaxListScan
-			if more == nil {
-				looked = int(min(rec.Counts.Pending(), shard.MaxListScan)) + len(items)
-			}
-		}
-		l.scanLeft -= looked
-		for _, it := range items {
+		l.scanLeft -= page.Looked
+		for _, it := range page.Items {
 			if err := l.add(v, it); err != nil {
 				return false, err
 			}
 		}
-		if more == nil {
+		if page.More == nil {
 			return true, nil
 		}
-		cursor = more
+		cursor = page.More
 	}
 	return true, nil
 }
@@ -249,9 +250,6 @@ func (l *messageLister) add(v *read.View, it shard.ListItem) error {
 	}
 	m := mv.Message
 	if it.Ref.Generation != m.Current { // an older generation that ended in this state
-		return nil
-	}
-	if l.after != 0 && m.AcceptedAt < l.after || l.till != 0 && m.AcceptedAt >= l.till {
 		return nil
 	}
 	l.rows = append(l.rows, convert.SummaryOf(mv))

@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -77,7 +78,8 @@ func (s *Service) GetDeadLetter(ctx context.Context, m *sealanev1.GetDeadLetterR
 	out.Read, err = s.reader.ReadOne(ctx, "message_id", m.GetMessageId(), func(r *group.Shard) (read.Freshness, error) {
 		return s.reader.Single(r, m.GetConsistency(), m.GetPosition(), m.GetWait())
 	}, func(v *read.View, id shard.MessageID) (err error) {
-		out.DeadLetter, err = readDeadLetter(v, auth.NamespaceOf(ctx), id, m.GetGeneration())
+		_, quoted := request.CutGeneration(m.GetMessageId())
+		out.DeadLetter, err = readDeadLetter(v, auth.NamespaceOf(ctx), id, cmp.Or(m.GetGeneration(), quoted))
 		return err
 	})
 	if err != nil {

@@ -277,15 +277,6 @@ func (c *Checker) tracestate(s string) {
 	}
 }
 
-// MessageID reads the id a request names.
-func MessageID(field, s string) (shard.MessageID, error) {
-	if s == "" {
-		return shard.MessageID{}, apierr.Invalid(field, "is required")
-	}
-	id, err := shard.ParseID(s)
-	return id, apierr.FieldError(field, err)
-}
-
 // Text checks something that people wrote for the record. Longer texts are cut by the shard, as the contract says.
 func (c *Checker) Text(field, s string) {
 	if !utf8.ValidString(s) {

@@ -84,9 +84,11 @@ type DeadLetter struct {
 	// The subscription that made the message.
 	ConsumerGroup string `protobuf:"bytes,28,opt,name=consumer_group,json=consumerGroup,proto3" json:"consumer_group,omitempty"`
 	// Who held the last lease.
-	Consumer      string `protobuf:"bytes,29,opt,name=consumer,proto3" json:"consumer,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Consumer string `protobuf:"bytes,29,opt,name=consumer,proto3" json:"consumer,omitempty"`
+	// As submitted; empty where none was given.
+	IdempotencyKey string `protobuf:"bytes,30,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *DeadLetter) Reset() {
@@ -322,6 +324,13 @@ func (x *DeadLetter) GetConsumer() string {
 	return ""
 }
 
+func (x *DeadLetter) GetIdempotencyKey() string {
+	if x != nil {
+		return x.IdempotencyKey
+	}
+	return ""
+}
+
 // Where a dead letter's export stands.
 type DeadLetterExport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -507,9 +516,11 @@ type UncertainAttempt struct {
 	// What the receiver said when the leader last asked it. Absent: nobody asks it, or the leader could not be reached. Kept in the leader's memory, since an answer that settles nothing changes nothing: a new leader asks again.
 	LastProbe *ProbeReport `protobuf:"bytes,18,opt,name=last_probe,json=lastProbe,proto3" json:"last_probe,omitempty"`
 	// How to find this generation at the receiver.
-	ReceiverKey   *ReceiverKey `protobuf:"bytes,19,opt,name=receiver_key,json=receiverKey,proto3" json:"receiver_key,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ReceiverKey *ReceiverKey `protobuf:"bytes,19,opt,name=receiver_key,json=receiverKey,proto3" json:"receiver_key,omitempty"`
+	// As submitted; empty where none was given.
+	IdempotencyKey string `protobuf:"bytes,20,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *UncertainAttempt) Reset() {
@@ -673,6 +684,13 @@ func (x *UncertainAttempt) GetReceiverKey() *ReceiverKey {
 		return x.ReceiverKey
 	}
 	return nil
+}
+
+func (x *UncertainAttempt) GetIdempotencyKey() string {
+	if x != nil {
+		return x.IdempotencyKey
+	}
+	return ""
 }
 
 // One answer of a receiver to the question whether it has a message (`uncertainty.probe`).
@@ -953,7 +971,7 @@ var File_sealane_v1_dead_letter_proto protoreflect.FileDescriptor
 const file_sealane_v1_dead_letter_proto_rawDesc = "" +
 	"\n" +
 	"\x1csealane/v1/dead_letter.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/message.proto\x1a\x17sealane/v1/states.proto\"\x99\t\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/message.proto\x1a\x17sealane/v1/states.proto\"\xc2\t\n" +
 	"\n" +
 	"DeadLetter\x12\x1d\n" +
 	"\n" +
@@ -992,7 +1010,8 @@ const file_sealane_v1_dead_letter_proto_rawDesc = "" +
 	"\voriginal_id\x18\x1b \x01(\tR\n" +
 	"originalId\x12%\n" +
 	"\x0econsumer_group\x18\x1c \x01(\tR\rconsumerGroup\x12\x1a\n" +
-	"\bconsumer\x18\x1d \x01(\tR\bconsumer\"\xc2\x04\n" +
+	"\bconsumer\x18\x1d \x01(\tR\bconsumer\x12'\n" +
+	"\x0fidempotency_key\x18\x1e \x01(\tR\x0eidempotencyKey\"\xc2\x04\n" +
 	"\x10DeadLetterExport\x123\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1d.sealane.v1.ExportState.ValueR\x05state\x12\x1b\n" +
 	"\texport_id\x18\x02 \x01(\tR\bexportId\x12 \n" +
@@ -1007,7 +1026,7 @@ const file_sealane_v1_dead_letter_proto_rawDesc = "" +
 	"settled_at\x18\n" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\tsettledAt\x12!\n" +
 	"\fabandoned_by\x18\v \x01(\tR\vabandonedBy\x12)\n" +
-	"\x10abandoned_reason\x18\f \x01(\tR\x0fabandonedReason\"\xa4\x06\n" +
+	"\x10abandoned_reason\x18\f \x01(\tR\x0fabandonedReason\"\xcd\x06\n" +
 	"\x10UncertainAttempt\x12\x1d\n" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x1e\n" +
@@ -1032,7 +1051,8 @@ const file_sealane_v1_dead_letter_proto_rawDesc = "" +
 	"\aactions\x18\x11 \x03(\v2\x16.sealane.v1.SafeActionR\aactions\x126\n" +
 	"\n" +
 	"last_probe\x18\x12 \x01(\v2\x17.sealane.v1.ProbeReportR\tlastProbe\x12:\n" +
-	"\freceiver_key\x18\x13 \x01(\v2\x17.sealane.v1.ReceiverKeyR\vreceiverKey\"\xff\x02\n" +
+	"\freceiver_key\x18\x13 \x01(\v2\x17.sealane.v1.ReceiverKeyR\vreceiverKey\x12'\n" +
+	"\x0fidempotency_key\x18\x14 \x01(\tR\x0eidempotencyKey\"\xff\x02\n" +
 	"\vProbeReport\x125\n" +
 	"\basked_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\aaskedAt\x125\n" +
 	"\x06answer\x18\x02 \x01(\x0e2\x1d.sealane.v1.ProbeAnswer.ValueR\x06answer\x12\x16\n" +

@@ -385,6 +385,8 @@ type MessageSummary struct {
 	OrderingKey string `protobuf:"bytes,15,opt,name=ordering_key,json=orderingKey,proto3" json:"ordering_key,omitempty"`
 	// Error class of the last attempt that was not published; empty where there was none.
 	LastErrorClass string `protobuf:"bytes,16,opt,name=last_error_class,json=lastErrorClass,proto3" json:"last_error_class,omitempty"`
+	// As submitted; empty where none was given.
+	IdempotencyKey string `protobuf:"bytes,17,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -527,6 +529,13 @@ func (x *MessageSummary) GetOrderingKey() string {
 func (x *MessageSummary) GetLastErrorClass() string {
 	if x != nil {
 		return x.LastErrorClass
+	}
+	return ""
+}
+
+func (x *MessageSummary) GetIdempotencyKey() string {
+	if x != nil {
+		return x.IdempotencyKey
 	}
 	return ""
 }
@@ -1730,7 +1739,7 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc8\x05\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf1\x05\n" +
 	"\x0eMessageSummary\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x12\n" +
@@ -1752,7 +1761,8 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\bended_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\x12!\n" +
 	"\fpayload_size\x18\x0e \x01(\rR\vpayloadSize\x12!\n" +
 	"\fordering_key\x18\x0f \x01(\tR\vorderingKey\x12(\n" +
-	"\x10last_error_class\x18\x10 \x01(\tR\x0elastErrorClass\"\xf5\v\n" +
+	"\x10last_error_class\x18\x10 \x01(\tR\x0elastErrorClass\x12'\n" +
+	"\x0fidempotency_key\x18\x11 \x01(\tR\x0eidempotencyKey\"\xf5\v\n" +
 	"\n" +
 	"Generation\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x127\n" +

@@ -117,7 +117,7 @@ func (x *ReadMetadata) GetLeaderContact() *durationpb.Duration {
 // Which message to read.
 type GetMessageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Message id.
+	// Message id, or the webhook id of one of its requests.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// Return the payload as well.
 	IncludePayload bool `protobuf:"varint,2,opt,name=include_payload,json=includePayload,proto3" json:"include_payload,omitempty"`
@@ -271,9 +271,12 @@ type ListMessagesRequest struct {
 	// Most rows of a page, 1 to 1 000. 0: 100.
 	PageSize int32 `protobuf:"varint,8,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// next_page_token of the page before, unchanged and with the same filters. Empty: the first page.
-	PageToken     string `protobuf:"bytes,9,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	PageToken string `protobuf:"bytes,9,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// Only those that were submitted with this key, for as long as they are kept. Several can match: of other destinations
+	// or ordering keys, or after the key had expired. Empty: all.
+	IdempotencyKey string `protobuf:"bytes,10,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ListMessagesRequest) Reset() {
@@ -365,6 +368,13 @@ func (x *ListMessagesRequest) GetPageSize() int32 {
 func (x *ListMessagesRequest) GetPageToken() string {
 	if x != nil {
 		return x.PageToken
+	}
+	return ""
+}
+
+func (x *ListMessagesRequest) GetIdempotencyKey() string {
+	if x != nil {
+		return x.IdempotencyKey
 	}
 	return ""
 }
@@ -656,7 +666,7 @@ func (x *ListDeadLettersResponse) GetNextPageToken() string {
 // Which dead letter to read.
 type GetDeadLetterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Message id.
+	// Message id, or the webhook id of one of its requests.
 	MessageId string `protobuf:"bytes,1,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
 	// The generation, from 1. 0: the newest that failed.
 	Generation uint32 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
@@ -1322,7 +1332,7 @@ func (x *GetLaneResponse) GetRead() *ReadMetadata {
 // Which message to watch.
 type WatchMessageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Message id.
+	// Message id, or the webhook id of one of its requests.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// `shard:index`: send nothing that was already so at this position. Empty: send the present state first.
 	Position string `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
@@ -1561,7 +1571,7 @@ const file_sealane_v1_query_calls_proto_rawDesc = "" +
 	"\x04wait\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"q\n" +
 	"\x12GetMessageResponse\x12-\n" +
 	"\amessage\x18\x01 \x01(\v2\x13.sealane.v1.MessageR\amessage\x12,\n" +
-	"\x04read\x18\x02 \x01(\v2\x18.sealane.v1.ReadMetadataR\x04read\"\xc2\x03\n" +
+	"\x04read\x18\x02 \x01(\v2\x18.sealane.v1.ReadMetadataR\x04read\"\xeb\x03\n" +
 	"\x13ListMessagesRequest\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x127\n" +
 	"\x05state\x18\x02 \x01(\x0e2!.sealane.v1.GenerationState.ValueR\x05state\x12A\n" +
@@ -1572,7 +1582,9 @@ const file_sealane_v1_query_calls_proto_rawDesc = "" +
 	"\x04wait\x18\a \x01(\v2\x19.google.protobuf.DurationR\x04wait\x12\x1b\n" +
 	"\tpage_size\x18\b \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\t \x01(\tR\tpageToken\"\xa6\x01\n" +
+	"page_token\x18\t \x01(\tR\tpageToken\x12'\n" +
+	"\x0fidempotency_key\x18\n" +
+	" \x01(\tR\x0eidempotencyKey\"\xa6\x01\n" +
 	"\x14ListMessagesResponse\x126\n" +
 	"\bmessages\x18\x01 \x03(\v2\x1a.sealane.v1.MessageSummaryR\bmessages\x12.\n" +
 	"\x05reads\x18\x02 \x03(\v2\x18.sealane.v1.ReadMetadataR\x05reads\x12&\n" +

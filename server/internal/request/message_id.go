@@ -1,0 +1,32 @@
+package request
+
+import (
+	"strconv"
+	"strings"
+
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/shard"
+)
+
+// MessageID reads the id that a request names. A webhook id stands for its message.
+func MessageID(field, s string) (shard.MessageID, error) {
+	if s == "" {
+		return shard.MessageID{}, apierr.Invalid(field, "is required")
+	}
+	text, _ := CutGeneration(s)
+	id, err := shard.ParseID(text)
+	return id, apierr.FieldError(field, err)
+}
+
+// CutGeneration splits a webhook id into its message id and generation. Any other text is returned with generation 0.
+func CutGeneration(s string) (id string, generation uint32) {
+	id, suffix, _ := strings.Cut(s, "-")
+	n, err := strconv.ParseUint(suffix, 10, 32)
+	if err != nil || n == 0 {
+		return s, 0
+	}
+	if rest, export := strings.CutPrefix(id, "exp_"); export {
+		id = shard.IDPrefix + rest
+	}
+	return id, uint32(n)
+}

@@ -1,0 +1,252 @@
+package shard
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+
+	"github.com/sealane/sealane/policy"
+)
+
+// MessageFilter selects messages of a lane. Fields that are set must all match.
+type MessageFilter struct {
+	State          GenerationState
+	IdempotencyKey string
+	After          policy.Time // accepted at or after
+	Before         policy.Time // accepted before
+}
+
+// MessagePage is a part of a listing. It may be short and still have a successor.
+type MessagePage struct {
+	Items  []ListItem
+	More   []byte // the cursor to go on from; nil at the end
+	Looked int    // messages that were read for it, at most MaxListScan
+}
+
+// ListMessages returns up to limit messages of a lane, newest first, with the state of their current generation; only those in the state
+// asked for, unless it is StateUnspecified. Terminal states are found by their own index.
+func ListMessages(r Reader, l LaneID, state GenerationState, cursor []byte, limit int) (items []ListItem, more []byte, err error) {
+	f := &finder{r: r, lane: &LaneRecord{ID: l}, MessageFilter: MessageFilter{State: state}, cursor: cursor, limit: limit}
+	err = f.run()
+	return f.Items, f.More, err
+}
+
+// FindMessages is ListMessages with more filters. Keys and times are looked up in indexes, except among the messages
+// that the lane accepted before apply version 8, which are read one by one.
+func FindMessages(r Reader, l *LaneRecord, filter MessageFilter, cursor []byte, limit int) (MessagePage, error) {
+	if l.Counts.keepsNothing() {
+		return MessagePage{}, nil
+	}
+	f := &finder{r: r, lane: l, MessageFilter: filter, cursor: cursor, limit: limit}
+	err := f.run()
+	return f.MessagePage, err
+}
+
+// finder fills one MessagePage.
+type finder struct {
+	MessageFilter
+	MessagePage
+	r      Reader
+	lane   *LaneRecord
+	cursor []byte
+	limit  int
+	holder MessageID // what the deduplication record of the key names
+}
+
+// idRange is the ids whose milliseconds are in [from, to).
+type idRange struct{ from, to int64 }
+
+const endOfIDs = 1 << 48
+
+func (r idRange) holds(id MessageID) bool { return id.UnixMillis() >= r.from && id.UnixMillis() < r.to }
+
+// idBound is where a millisecond begins in an index whose keys end in a local id.
+func idBound(prefix []byte, ms int64) []byte {
+	if ms >= endOfIDs {
+		return after(prefix)
+	}
+	return slices.Concat(prefix, newKey(0).u64(uint64(ms))[3:])
+}
+
+// ranges returns the covered ids that can match the times, and the ids that the indexes do not cover.
+func (f *finder) ranges() (covered, old idRange) {
+	l := f.lane.listing
+	if l.skew == 0 {
+		return idRange{}, idRange{0, endOfIDs}
+	}
+	covered = idRange{int64(l.from), endOfIDs}
+	if f.After != 0 {
+		covered.from = max(covered.from, millis(f.After)-int64(l.skew))
+	}
+	if f.Before != 0 {
+		covered.to = min(covered.to, millis(f.Before)+int64(l.skew))
+	}
+	return covered, idRange{0, int64(l.from)}
+}
+
+func (f *finder) run() error {
+	all := laneMessagePrefix(f.lane.ID)
+	index := all
+	if f.IdempotencyKey != "" {
+		index = messageByKeyPrefix(f.lane.ID, f.IdempotencyKey)
+		if err := f.addHolder(after(all)); err != nil {
+			return err
+		}
+	} else if f.State.Terminal() {
+		return f.ended()
+	}
+	covered, old := f.ranges()
+	if err := f.scan(index, covered); err != nil {
+		return err
+	}
+	return f.scan(all, old)
+}
+
+// keyHolder returns the newest message without an ordering key that used the key, or the zero id.
+func keyHolder(r Reader, l *LaneRecord, key string) (MessageID, error) {
+	b, ok, err := r.Get(dedupKey(nil, l.Namespace, l.Destination, "", key))
+	if err != nil || !ok {
+		return MessageID{}, err
+	}
+	id, _, err := decodeDedup(b)
+	return id, err
+}
+
+// addHolder begins the first page with the key's holder, so that it is found at once however old it is.
+func (f *finder) addHolder(start []byte) (err error) {
+	if f.holder, err = keyHolder(f.r, f.lane, f.IdempotencyKey); err != nil || f.holder.IsZero() || len(f.cursor) > 0 {
+		return err
+	}
+	m, err := loadMessage(f.r, nil, f.holder)
+	if err != nil || m == nil || m.Lane != f.lane.ID { // purged, or in another lane of the destination
+		return err
+	}
+	return f.consider(m, start)
+}
+
+// scan walks a range of an index downwards. The cursor is a place in the lane's list, whichever index is read.
+func (f *finder) scan(index []byte, ids idRange) error {
+	if f.More != nil || ids.from >= ids.to {
+		return nil
+	}
+	all := laneMessagePrefix(f.lane.ID)
+	lower, upper := idBound(index, ids.from), idBound(index, ids.to)
+	if place, ok := bytes.CutPrefix(f.cursor, all); ok {
+		upper = slices.MinFunc([][]byte{upper, slices.Concat(index, place)}, bytes.Compare)
+	} else if len(f.cursor) > 0 && bytes.Compare(f.cursor, all) < 0 {
+		return nil
+	}
+	if bytes.Compare(lower, upper) >= 0 {
+		return nil
+	}
+	return f.r.Scan(lower, upper, true, func(k, v []byte) (bool, error) {
+		id, err := idFromTail(k[len(index):], v)
+		if err != nil || id == f.holder {
+			return true, err
+		}
+		m, err := f.listed(id)
+		if err == nil {
+			err = f.consider(m, slices.Concat(all, k[len(index):]))
+		}
+		return f.More == nil, err
+	})
+}
+
+func (f *finder) listed(id MessageID) (*Message, error) {
+	m, err := loadMessage(f.r, nil, id)
+	if err == nil && m == nil {
+		err = fmt.Errorf("%w: %s is listed but missing", ErrCorrupt, id)
+	}
+	return m, err
+}
+
+func (f *MessageFilter) matches(m *Message) bool {
+	return (f.After == 0 || m.AcceptedAt >= f.After) && (f.Before == 0 || m.AcceptedAt < f.Before) &&
+		(f.IdempotencyKey == "" || m.IdempotencyKey == f.IdempotencyKey)
+}
+
+// consider adds a message if it matches.
+func (f *finder) consider(m *Message, place []byte) error {
+	defer f.count(place)
+	if !f.matches(m) {
+		return nil
+	}
+	g, err := loadGeneration(f.r, nil, m.ID.Local(), m.Current)
+	if err != nil {
+		return err
+	}
+	if g == nil {
+		return fmt.Errorf("%w: generation %d of %s is missing", ErrCorrupt, m.Current, m.ID)
+	}
+	if f.State == StateUnspecified || g.State == f.State {
+		f.Items = append(f.Items, ListItem{
+			Ref: Ref{m.ID, g.Number}, Lane: m.Lane, At: policy.Time(m.ID.UnixMillis()) * 1_000_000, State: g.State,
+			Reason: g.TerminalReason, Cursor: place,
+		})
+	}
+	return nil
+}
+
+// count notes that a message was read, and ends the page there if it is full or has cost enough.
+func (f *finder) count(place []byte) {
+	if f.Looked++; len(f.Items) >= f.limit || f.Looked >= MaxListScan {
+		f.More = bytes.Clone(place)
+	}
+}
+
+// skipsPerRead is how many index entries can be passed over for the cost of reading one message.
+const skipsPerRead = 32
+
+// ended lists by the time of the end. Nothing ends before it is accepted, but it may end any time later: what was
+// accepted too late is passed over by its id.
+func (f *finder) ended() error {
+	covered, old := f.ranges()
+	timed := f.After != 0 || f.Before != 0
+	if timed {
+		if found, err := f.anyIn(covered, old); err != nil || !found {
+			return err
+		}
+	}
+	prefix, skipped := terminalPrefix(f.lane.ID, f.State), 0
+	return scanDown(f.r, prefix, f.cursor, func(k, v []byte) (bool, error) {
+		if len(k) != len(prefix)+terminalPlaceLen {
+			return false, fmt.Errorf("%w: terminal key of %d bytes", ErrCorrupt, len(k))
+		}
+		at := timeFromOrdered(be64(k[len(prefix):]))
+		ref, err := refFromIndex(k[len(prefix)+8:], v)
+		if err != nil || f.After != 0 && at < f.After {
+			return false, err
+		}
+		if !covered.holds(ref.ID) && !old.holds(ref.ID) {
+			if skipped++; skipped%skipsPerRead == 0 {
+				f.count(k)
+			}
+			return f.More == nil, nil
+		}
+		var m *Message
+		if timed {
+			if m, err = f.listed(ref.ID); err != nil {
+				return false, err
+			}
+		}
+		if !timed || f.matches(m) {
+			f.Items = append(f.Items, ListItem{Ref: ref, Lane: f.lane.ID, At: at, State: f.State, Cursor: bytes.Clone(k)})
+		}
+		f.count(k)
+		return f.More == nil, nil
+	})
+}
+
+// anyIn reports whether the lane has a message in one of the ranges.
+func (f *finder) anyIn(ranges ...idRange) (found bool, err error) {
+	all := laneMessagePrefix(f.lane.ID)
+	for _, ids := range ranges {
+		if ids.from < ids.to && !found && err == nil {
+			err = f.r.Scan(idBound(all, ids.from), idBound(all, ids.to), false, func(_, _ []byte) (bool, error) {
+				found = true
+				return false, nil
+			})
+		}
+	}
+	return found, err
+}
