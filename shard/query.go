@@ -254,3 +254,16 @@ func ScanUncertain(r Reader, cursor []byte, limit int) ([]UncertainItem, error) 
 	})
 	return items, err
 }
+
+// EachNewestVersion calls fn with the newest installed version of every destination.
+func EachNewestVersion(r Reader, fn func(namespace, name string, version uint64) error) error {
+	var last *Destination
+	return r.Scan(newKey(keyDestination), newKey(keyDestination+1), true, func(_, v []byte) (bool, error) {
+		d, err := decodeDestination(v)
+		if err != nil || last != nil && last.Namespace == d.Namespace && last.Name == d.Name {
+			return true, err
+		}
+		last = d
+		return true, fn(d.Namespace, d.Name, d.Version)
+	})
+}

@@ -27,16 +27,23 @@ const defaultBackupRate = 64
 
 func (a *app) backupCreate() *cobra.Command {
 	var rate uint32
+	var stopped backup.SalvageOptions
 	c := &cobra.Command{
-		Use: "create DIR", Short: "Write a backup of the running cluster", Args: args("DIR"),
+		Use: "create DIR", Short: "Write a backup of the running cluster, or of stopped nodes", Args: args("DIR"),
 		Long: `Reads the state of every shard and of the control group through the node at --addr and writes it into DIR on this machine, which must be empty or
 missing. The cluster goes on meanwhile. Everything acknowledged before the command began is in the backup.
 
 DIR is a backup once it has a MANIFEST, which is written last. Meanwhile it belongs to this command: a second one is refused. An interrupted command removes what it
-wrote and nothing else.`,
+wrote and nothing else.` + salvageHelp,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
 			defer stop()
+			if len(stopped.DataDirs) > 0 {
+				return a.salvage(ctx, args[0], stopped)
+			}
+			if stopped.AllowLostShards {
+				return usagef("allow-lost-shards needs from-data-dir")
+			}
 			return a.dial(cmd, func(c *client.Client) error {
 				m, err := backup.Take(ctx, c.Cluster(), args[0], backup.TakeOptions{
 					CreatedBy: "sealane " + server.Version, BytesPerSecond: uint64(rate) << 20, Progress: a.backupProgress(),
@@ -54,6 +61,8 @@ wrote and nothing else.`,
 		},
 	}
 	c.Flags().Uint32Var(&rate, "rate", defaultBackupRate, "most MiB read and sent in a second; 0: no bound")
+	c.Flags().StringArrayVar(&stopped.DataDirs, "from-data-dir", nil, "data directory of a stopped node; repeat it for each survivor")
+	c.Flags().BoolVar(&stopped.AllowLostShards, "allow-lost-shards", false, "leave a shard empty if no survivor has a replica of it")
 	return c
 }
 

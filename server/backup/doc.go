@@ -1,7 +1,8 @@
 // Package backup writes, checks and restores backups.
 //
 // What it is. A backup is a directory: one file for each shard and one for the control group, each the verified stream that a replica is filled with, and
-// a manifest that names them with their positions, lengths, sums and digests. Take makes one of what the nodes of a cluster send, Verify checks one without
+// a manifest that names them with their positions, lengths, sums and digests. Take makes one of what the nodes of a cluster send,
+// Salvage one of the directories of stopped nodes, Verify checks one without
 // a cluster, and Restore makes it the data directory of the first node of a new cluster.
 //
 // What it may not do. It does not decide what a restore means: shard.Restore and catalog.Restore do.

@@ -14,7 +14,7 @@ var serverRules = []room{
 	library("server/tracing"),
 	library("server/membership"),
 	library("server/internal/stateversion", "storage"),
-	library("server/backup", "./stateversion", "replication", "shard/logcodec", "storage"),
+	library("server/backup", "./group", "./stateversion", "replication", "shard/logcodec", "storage"),
 
 	// What every component may import.
 	library("server/internal/wait"),

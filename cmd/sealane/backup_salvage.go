@@ -1,0 +1,63 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/sealane/sealane/server"
+	"github.com/sealane/sealane/server/backup"
+)
+
+const salvageHelp = `
+
+If the cluster has lost its majority for good, stop the surviving nodes and name each one's directory with
+--from-data-dir. They are not changed; DIR needs room for a temporary copy of them. The result is an ordinary backup, and
+the command says what may be missing from it.`
+
+// salvage makes a backup from stopped nodes.
+func (a *app) salvage(ctx context.Context, dir string, o backup.SalvageOptions) error {
+	o.CreatedBy, o.Progress = "sealane "+server.Version, a.backupProgress()
+	s, err := backup.Salvage(ctx, dir, o)
+	a.statusLine("")
+	switch {
+	case errors.Is(err, backup.ErrShardsLost):
+		return fmt.Errorf("%w; add --from-data-dir for a node that has them, or give them up with --allow-lost-shards", err)
+	case errors.Is(err, context.Canceled):
+		return fmt.Errorf("the backup was interrupted: %w", err)
+	case err != nil:
+		return err
+	case a.output == outputJSON:
+		return a.printRaw(s)
+	}
+	fmt.Fprintf(a.out, "%s: backup %s of cluster %s\n\n", dir, s.ID, s.Incarnation)
+	t, complete := &table{}, true
+	t.add("POSITION", "FROM", "LAST ENTRY", "PENDING", "REPLICAS NOT READ")
+	for i, src := range s.Sources {
+		last, pending := "-", "-"
+		if !src.LastEntry.IsZero() {
+			last, pending = src.LastEntry.Format(time.RFC3339), strconv.FormatUint(src.Pending, 10)
+		}
+		t.add(s.States[i].Position, cmp.Or(src.Node, "-"), last, pending, cmp.Or(strings.Join(src.Unread, ", "), "-"))
+		complete = complete && len(src.Unread) == 0
+	}
+	t.print(a.out)
+	if complete {
+		fmt.Fprintln(a.out, "\nEvery replica was read: nothing that was acknowledged is missing.")
+	} else {
+		fmt.Fprint(a.out, `
+May be missing: messages, outcomes and changes that the replicas not read acknowledged after a group's last entry.
+Have senders repeat what they submitted since then, with the same idempotency keys.
+`)
+	}
+	fmt.Fprintln(a.out, "May be included: submits that got no answer.")
+	for _, w := range s.Warnings {
+		fmt.Fprintln(a.out, "warning:", printable(w))
+	}
+	fmt.Fprintf(a.out, "\nnext: sealane backup restore %s --data-dir NEW-DIR\n", dir)
+	return nil
+}

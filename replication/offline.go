@@ -1,0 +1,83 @@
+package replication
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/sealane/sealane/storage"
+)
+
+// Stopped is the replica of a group in a store that no node runs.
+type Stopped struct {
+	// Term and Index are those of the newest entry that it has; Index is 0 if it has nothing.
+	Term, Index uint64
+	// Quarantined says that its state was found to differ from that of the other replicas.
+	Quarantined bool
+
+	log   *storage.RaftLog
+	state *storage.State
+}
+
+// OpenStopped reads how far a replica came.
+func OpenStopped(store *storage.Store, group uint32) (*Stopped, error) {
+	log, err := store.RaftLog(group)
+	if err != nil {
+		return nil, err
+	}
+	s := &Stopped{log: log, state: store.State(group)}
+	marker, _, errMarker := store.LoadSnapshotMarker(group)
+	applied, errApplied := s.state.Applied()
+	last, err := log.LastIndex()
+	var newest raft.Log
+	if err == nil && last > 0 {
+		err = log.GetLog(last, &newest)
+	}
+	g := &Group{log: log}
+	if err := errors.Join(err, errMarker, errApplied, g.loadCheck()); err != nil {
+		return nil, err
+	}
+	s.Term, s.Index, s.Quarantined = max(marker.Term, newest.Term), max(applied, last), g.Quarantined()
+	return s, nil
+}
+
+// Compare orders replicas as an election does: the greater one has every committed entry that the other has.
+func (s *Stopped) Compare(o *Stopped) int {
+	return cmp.Or(cmp.Compare(s.Term, o.Term), cmp.Compare(s.Index, o.Index))
+}
+
+// ApplyLog applies the whole log, because a stopped replica cannot tell which entries were committed. Afterwards the
+// replica must never return to its group: use it on a copy. apply is as StateMachine.Apply.
+func (s *Stopped) ApplyLog(ctx context.Context, apply func(*storage.Batch, Entry) ([]any, error)) error {
+	applied, err := s.state.Applied()
+	for index := applied + 1; index <= s.Index && err == nil; index++ {
+		if err = cmp.Or(ctx.Err(), s.applyEntry(index, apply)); err != nil {
+			err = fmt.Errorf("apply entry %d: %w", index, err)
+		}
+	}
+	return err
+}
+
+func (s *Stopped) applyEntry(index uint64, apply func(*storage.Batch, Entry) ([]any, error)) error {
+	var l raft.Log
+	if err := s.log.GetLog(index, &l); err != nil || storage.Removed(&l) {
+		return cmp.Or(err, raft.ErrLogNotFound)
+	}
+	b := s.state.NewBatch()
+	defer b.Close()
+	if l.Type == raft.LogCommand {
+		var e Entry
+		err := decodeEntry(l.Data, &e)
+		if e.Index, e.Term = l.Index, l.Term; err == nil && e.Digest == 0 {
+			_, err = apply(b, e)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	b.SetApplied(index)
+	return b.Commit()
+}

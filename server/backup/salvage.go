@@ -1,0 +1,245 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/stateversion"
+	"github.com/sealane/sealane/shard/logcodec"
+	"github.com/sealane/sealane/storage"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// ErrShardsLost means that no given data directory has a usable replica of some shards.
+var ErrShardsLost = errors.New("backup: no usable replica")
+
+// SalvageOptions say what a backup of a stopped cluster is made from.
+type SalvageOptions struct {
+	// DataDirs belong to stopped nodes of one cluster. They are not changed.
+	DataDirs []string
+	// AllowLostShards writes an empty state for a shard of which no directory has a usable replica.
+	AllowLostShards bool
+	// CreatedBy names the program.
+	CreatedBy string
+	// Progress may be nil.
+	Progress func(Progress)
+}
+
+// workName holds the copies of the data directories while a backup is made from them.
+const workName = "work"
+
+// Salvage writes an ordinary backup from the data directories of stopped nodes, for a cluster that has lost its
+// majority. Each group is taken from the replica that came furthest. After an error nothing of the backup is left.
+// Errors: ErrNotEmpty, ErrShardsLost, storage.ErrLocked, and those of the disk and the context.
+func Salvage(ctx context.Context, dir string, o SalvageOptions) (*Salvaged, error) {
+	w, err := create(dir, o.CreatedBy)
+	if err != nil {
+		return nil, err
+	}
+	if o.Progress == nil {
+		o.Progress = func(Progress) {}
+	}
+	s := &salvaging{SalvageOptions: o, w: w}
+	err = s.run(ctx)
+	for _, store := range s.stores {
+		err = errors.Join(err, store.Close())
+	}
+	if err = errors.Join(err, os.RemoveAll(filepath.Join(dir, workName))); err == nil {
+		w.manifest.Began = s.out.completeUntil(time.Unix(0, int64(s.cluster.FoundedAt)).UTC())
+		s.out.Manifest, err = w.finish(time.Now())
+	}
+	if err != nil {
+		return nil, errors.Join(cmp.Or(ctx.Err(), err), w.abandon())
+	}
+	return &s.out, nil
+}
+
+type salvaging struct {
+	SalvageOptions
+	w       *writer
+	stores  []*storage.Store // the copies
+	control catalog.Reader
+	cluster catalog.Cluster
+	out     Salvaged
+}
+
+// survivor is the replica that a group is taken from.
+type survivor struct {
+	*replication.Stopped
+	store *storage.Store
+	nodes []string // all that have a usable replica
+}
+
+func (s *salvaging) run(ctx context.Context) error {
+	for _, dir := range s.DataDirs {
+		if err := s.openCopy(ctx, dir); err != nil {
+			return err
+		}
+	}
+	chosen, err := s.chooseAll(ctx)
+	if err != nil {
+		return err
+	}
+	for i, from := range chosen {
+		number := uint32(i)
+		if from.Stopped == nil {
+			from.store, err = s.emptyShard(number)
+		} else {
+			err = s.applyLog(ctx, number, from)
+		}
+		if err == nil {
+			err = errors.Join(s.describe(number, from), s.write(ctx, number, from.store))
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", catalog.GroupName(number), err)
+		}
+	}
+	return nil
+}
+
+func (s *salvaging) openCopy(ctx context.Context, dir string) error {
+	to, copied := filepath.Join(s.w.dir, workName, strconv.Itoa(len(s.stores))), int64(0)
+	err := storage.Clone(ctx, dir, to, func(n int64) {
+		copied += n
+		s.Progress(Progress{File: dir, Done: copied})
+	})
+	if err != nil {
+		return err
+	}
+	store, err := storage.Open(storage.Options{
+		Dir: to, CreatedBy: s.CreatedBy, Logger: slog.New(slog.DiscardHandler), OnFatal: func(error) {}, // the next call gives it
+	})
+	if err != nil {
+		return fmt.Errorf("open the copy of %s: %w", dir, err)
+	}
+	s.stores = append(s.stores, store)
+	_, first, _ := s.stores[0].Node()
+	switch _, incarnation, _ := store.Node(); incarnation {
+	case 0:
+		return fmt.Errorf("%s never belonged to a cluster", dir)
+	case first:
+		return nil
+	default:
+		return fmt.Errorf("%s belongs to cluster %016x, but %s to cluster %016x", dir, incarnation, s.DataDirs[0], first)
+	}
+}
+
+// chooseAll reads the cluster from the control group, and returns a survivor for each group by number.
+func (s *salvaging) chooseAll(ctx context.Context) ([]survivor, error) {
+	control, err := s.choose(catalog.ControlGroup)
+	if err != nil || control.Stopped == nil {
+		return nil, cmp.Or(err, errors.New("no data directory has a usable replica of the control group"))
+	}
+	if err := s.applyLog(ctx, catalog.ControlGroup, control); err != nil {
+		return nil, fmt.Errorf("control group: %w", err)
+	}
+	s.control = control.store.State(catalog.ControlGroup)
+	var founded bool
+	if s.cluster, founded, err = catalog.GetCluster(s.control); !founded {
+		return nil, cmp.Or(err, errors.New("the cluster was never founded"))
+	}
+	chosen := []survivor{control}
+	var lost []string
+	for number := uint32(1); number <= s.cluster.Shards; number++ {
+		from, err := s.choose(number)
+		if err != nil {
+			return nil, err
+		}
+		if chosen = append(chosen, from); from.Stopped == nil {
+			lost = append(lost, catalog.GroupName(number))
+		}
+	}
+	if len(lost) > 0 && !s.AllowLostShards {
+		return nil, fmt.Errorf("%w of %s", ErrShardsLost, strings.Join(lost, ", "))
+	}
+	return chosen, nil
+}
+
+func (s *salvaging) choose(number uint32) (best survivor, err error) {
+	for _, store := range s.stores {
+		node, _, _ := store.Node()
+		r, err := replication.OpenStopped(store, number)
+		if err != nil {
+			return best, fmt.Errorf("%s on %s: %w", catalog.GroupName(number), node, err)
+		}
+		if r.Quarantined {
+			s.out.warn("%s on %s was not used: its state differs from the other replicas", catalog.GroupName(number), node)
+		}
+		if r.Index == 0 || r.Quarantined {
+			continue
+		}
+		if best.nodes = append(best.nodes, node); best.Stopped == nil || r.Compare(best.Stopped) > 0 {
+			best.Stopped, best.store = r, store
+		}
+	}
+	return best, nil
+}
+
+func (s *salvaging) applyLog(ctx context.Context, number uint32, from survivor) error {
+	apply, p := group.OfflineApply(number, s.cluster.Incarnation), Progress{File: "log of " + catalog.GroupName(number)}
+	return from.ApplyLog(ctx, func(b *storage.Batch, e replication.Entry) ([]any, error) {
+		for _, c := range e.Commands {
+			p.Done += int64(len(c))
+		}
+		s.Progress(p)
+		return apply(b, e)
+	})
+}
+
+// emptyShard makes the state of a shard that has applied one entry without commands.
+func (s *salvaging) emptyShard(number uint32) (*storage.Store, error) {
+	store := s.stores[0]
+	if err := store.DestroyGroup(number); err != nil { // it may have a quarantined replica
+		return nil, err
+	}
+	b := store.State(number).NewBatch()
+	defer b.Close()
+	if _, err := group.OfflineApply(number, s.cluster.Incarnation)(b, replication.Entry{Index: 1, Term: 1}); err != nil {
+		return nil, err
+	}
+	b.SetApplied(1)
+	return store, b.Commit()
+}
+
+func (s *salvaging) write(ctx context.Context, number uint32, store *storage.Store) (err error) {
+	version, err := stateversion.Read(store, number)
+	if err != nil {
+		return err
+	}
+	e, digest, err := store.ExportWithDigest(ctx, number, func(p storage.ExportProgress) {
+		s.Progress(Progress{File: fileOf(number), Done: int64(p.Bytes)})
+	})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, e.Close()) }()
+	h := &sealanev1.BackupHeader{
+		Incarnation: fmt.Sprintf("%016x", s.cluster.Incarnation), Shards: s.cluster.Shards, Index: e.Applied(),
+		Bytes: uint64(e.Size()), Digest: hex.EncodeToString(digest[:]), LogVersion: logcodec.Version,
+	}
+	if version == rules.Oldest {
+		h.LogVersion = logcodec.VersionSecrets // the newest that the first release restores
+	}
+	if err := s.w.begin(number, h); err != nil {
+		return err
+	}
+	if _, err := io.Copy(s.w, &interruptible{ctx, e}); err != nil {
+		return err
+	}
+	return s.w.end()
+}

@@ -1,0 +1,106 @@
+package backup
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/shard"
+)
+
+// Salvaged is a backup that was made from stopped nodes, and what may be missing from it.
+type Salvaged struct {
+	*Manifest
+	// Sources are by group, like the manifest's states.
+	Sources []Source `json:"sources"`
+	// Warnings name what is known to be missing, and replicas that could not be used.
+	Warnings []string `json:"warnings"`
+}
+
+// Source says where the state of a group came from.
+type Source struct {
+	Group uint32 `json:"group"`
+	// Node had the newest replica. It is empty for a shard that was lost.
+	Node string `json:"node"`
+	// Unread are the other nodes with a replica. They may have acknowledged entries that Node never received.
+	Unread []string `json:"unread"`
+	// LastEntry is the time of a shard's newest entry. Only what came later can be missing.
+	LastEntry time.Time `json:"last_entry,omitzero"`
+	// Pending counts a shard's messages that have not ended.
+	Pending uint64 `json:"pending"`
+}
+
+func (s *Salvaged) warn(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(s.Warnings, text) {
+		s.Warnings = append(s.Warnings, text)
+	}
+}
+
+// completeUntil is the time before which no surviving shard lacks anything.
+func (s *Salvaged) completeUntil(founded time.Time) time.Time {
+	var until time.Time
+	for _, src := range s.Sources {
+		if t := src.LastEntry; !t.IsZero() && (until.IsZero() || t.Before(until)) {
+			until = t
+		}
+	}
+	if until.IsZero() {
+		return founded
+	}
+	return until
+}
+
+func (s *salvaging) describe(number uint32, from survivor) error {
+	src := Source{Group: number}
+	placement, _, err := catalog.GetPlacement(s.control, number)
+	if err != nil {
+		return err
+	}
+	for _, r := range placement.Replicas {
+		if node := catalog.NodeOf(r.ID); !slices.Contains(from.nodes, node) {
+			src.Unread = append(src.Unread, node)
+		}
+	}
+	if from.Stopped == nil {
+		s.out.warn("%s is empty: all its messages and stream entries are lost", catalog.GroupName(number))
+	} else if src.Node, _, _ = from.store.Node(); number != catalog.ControlGroup {
+		err = s.describeShard(&src, from.store.State(number))
+	}
+	s.out.Sources = append(s.out.Sources, src)
+	return err
+}
+
+func (s *salvaging) describeShard(src *Source, state shard.Reader) error {
+	meta, err := shard.ReadMeta(state)
+	if err != nil {
+		return err
+	}
+	if meta.Clock != 0 {
+		src.LastEntry = time.Unix(0, int64(meta.Clock)).UTC()
+	}
+	for at := shard.LaneID(0); ; {
+		lanes, err := shard.ScanLanes(state, at, group.WalkPage)
+		if err != nil {
+			return err
+		}
+		if len(lanes) == 0 {
+			return shard.EachNewestVersion(state, s.compareDefinition)
+		}
+		for i := range lanes {
+			at, src.Pending = lanes[i].ID, src.Pending+lanes[i].Counts.Pending()
+		}
+	}
+}
+
+// compareDefinition finds a change that reached a surviving shard but not the surviving control group. A shard never
+// replaces a version that it has, so the operator must know.
+func (s *salvaging) compareDefinition(namespace, name string, version uint64) error {
+	known, _, err := catalog.Newest(s.control, namespace, name)
+	if err == nil && known.Version < version {
+		s.out.warn("%s/%s is delivered by its version %d, which the control group lacks: after the restore, apply changes "+
+			"to it until its version is higher", namespace, name, version)
+	}
+	return err
+}

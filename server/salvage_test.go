@@ -1,0 +1,169 @@
+package server
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/sealane/sealane/server/backup"
+	"github.com/sealane/sealane/storage"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// afterPowerLoss writes what a node has synced to a directory, once the node has caught up with its leaders.
+func (c *trio) afterPowerLoss(t *testing.T, id string) string {
+	s := newStreamer(t, c.nodes[id])
+	rest(s, &sealanev1.ListLanesResponse{}, "GET lanes?consistency=linearizable&wait=60s", "")
+	s.until("the control group", func() bool { return c.nodes[id].groups.Control.Refresh(t.Context()) == nil })
+	dir := t.TempDir()
+	if _, err := vfs.Clone(c.disks[id].CrashClone(vfs.CrashCloneCfg{}), vfs.Default, "memory", dir); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+func contentsOf(t *testing.T, dir string) map[string][32]byte {
+	sums := map[string][32]byte{}
+	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
+		if err != nil || e.IsDir() || e.Name() == "LOCK" {
+			return err
+		}
+		b, err := os.ReadFile(path)
+		sums[path] = sha256.Sum256(b)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return sums
+}
+
+// salvageAndRestore starts a new cluster from the survivors, and resumes it.
+func (c *trio) salvageAndRestore(t *testing.T, o backup.SalvageOptions) (*backup.Salvaged, *streamer, string) {
+	dir, cfg := t.TempDir(), c.config("new")
+	cfg.InMemory, cfg.DataDir = false, t.TempDir()
+	out, err := backup.Salvage(t.Context(), dir, o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, problems, err := backup.Verify(t.Context(), dir, nil); err != nil {
+		t.Fatal(problems, err)
+	}
+	if _, err := backup.Restore(t.Context(), dir, backup.RestoreOptions{DataDir: cfg.DataDir, NodeID: "new", Logger: testLog("new")}); err != nil {
+		t.Fatal(err)
+	}
+	n, err := Open(t.Context(), cfg, testLog("new"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = n.Close(context.Background()) })
+	s := newStreamer(t, n)
+	s.operate(`"resume_cluster":{}`)
+	return out, s, cfg.DataDir
+}
+
+func destroyGroup(t *testing.T, dir string, group uint32) {
+	store, err := storage.Open(storage.Options{Dir: dir, Logger: testLog("destroy"), OnFatal: func(error) {}})
+	if err == nil {
+		err = errors.Join(store.DestroyGroup(group), store.Close())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestBackupFromSurvivors(t *testing.T) {
+	var received sync.Map
+	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		received.Store(string(body), true)
+	}))
+	t.Cleanup(receiver.Close)
+	c := startCluster(t, 3)
+	for id := range c.cfg {
+		c.stop(id)
+		disk := vfs.NewCrashableMem()
+		if _, err := vfs.Clone(c.disks[id], disk, "/", "/", vfs.CloneSync); err != nil {
+			t.Fatal(err)
+		}
+		c.disks[id] = disk
+		c.start(id)
+	}
+	s := newStreamer(t, slices.Collect(maps.Values(c.nodes))...)
+	definition := `{"http":{"url":"` + receiver.URL + `"},"lane":{"spread":4}}`
+	s.put("destinations/d", definition)
+	s.operate(`"pause_lane":{"destination":"d"}`)
+	submit := func(s *streamer, from, to int) {
+		for i := from; i < to; i++ {
+			rest(s, &sealanev1.SubmitResponse{}, "POST destinations/d/messages", fmt.Sprint(i), "Idempotency-Key", fmt.Sprint(i))
+		}
+	}
+	delivered := func(s *streamer, from, to int) {
+		s.operate(`"resume_lane":{"destination":"d"}`)
+		for i := from; i < to; i++ {
+			s.until(fmt.Sprint("message ", i), func() bool { _, ok := received.Load(fmt.Sprint(i)); return ok })
+		}
+	}
+	submit(s, 0, 20)
+	behind := c.afterPowerLoss(t, "n2")
+	submit(s, 20, 40)
+	s.put("destinations/late", definition)
+	survivor := c.afterPowerLoss(t, "n3")
+	c.stopAll()
+
+	t.Run("pending messages are delivered", func(t *testing.T) {
+		before := contentsOf(t, survivor)
+		out, restored, running := c.salvageAndRestore(t, backup.SalvageOptions{DataDirs: []string{behind, survivor}})
+		delivered(restored, 0, 40)
+		pending := uint64(0)
+		for _, src := range out.Sources {
+			if pending += src.Pending; !slices.Equal(src.Unread, []string{"n1"}) {
+				t.Errorf("source %+v", src)
+			}
+		}
+		if pending != 40 || len(out.Warnings) > 0 || !maps.Equal(before, contentsOf(t, survivor)) {
+			t.Errorf("%d pending, warnings %q, or the survivor was changed", pending, out.Warnings)
+		}
+		if _, err := backup.Salvage(t.Context(), t.TempDir(), backup.SalvageOptions{DataDirs: []string{running}}); !errors.Is(err, storage.ErrLocked) {
+			t.Errorf("from a running node: %v", err)
+		}
+	})
+	t.Run("a lost definition is named", func(t *testing.T) {
+		destroyGroup(t, survivor, 0)
+		out, err := backup.Salvage(t.Context(), t.TempDir(), backup.SalvageOptions{DataDirs: []string{survivor, behind}})
+		if err != nil || len(out.Warnings) != 1 || !strings.Contains(out.Warnings[0], "default/late") {
+			t.Errorf("%+v, %v", out, err)
+		}
+	})
+	t.Run("a lost shard needs consent", func(t *testing.T) {
+		destroyGroup(t, behind, 2)
+		dir, o := t.TempDir(), backup.SalvageOptions{DataDirs: []string{behind}}
+		_, err := backup.Salvage(t.Context(), dir, o)
+		if !errors.Is(err, backup.ErrShardsLost) || !strings.Contains(err.Error(), "shard 1") || len(contentsOf(t, dir)) > 0 {
+			t.Fatalf("%v, left %v", err, contentsOf(t, dir))
+		}
+		o.AllowLostShards = true
+		out, restored, _ := c.salvageAndRestore(t, o)
+		if len(out.Warnings) != 1 || !strings.Contains(out.Warnings[0], "shard 1 is empty") {
+			t.Errorf("warnings %q", out.Warnings)
+		}
+		restored.put("destinations/d", definition)
+		submit(restored, 100, 140)
+		delivered(restored, 100, 140)
+	})
+}
