@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/sealane/sealane/catalog"
@@ -41,8 +42,8 @@ func (n *Node) assemble() {
 		StreamChanged:          func(number uint16, e *shard.Effect) { n.relay.Changed(number, e) },
 	}
 	addresses := cluster.ClientAddresses{
-		GRPC: frontend.Advertised(n.cfg, n.cfg.GRPCAddr, n.bound.GRPC.Addr()),
-		HTTP: frontend.Advertised(n.cfg, n.cfg.HTTPAddr, n.bound.HTTP.Addr()),
+		GRPC: cmp.Or(n.cfg.AdvertiseGRPCAddr, frontend.Advertised(n.cfg, n.cfg.GRPCAddr, n.bound.GRPC.Addr())),
+		HTTP: cmp.Or(n.cfg.AdvertiseHTTPAddr, frontend.Advertised(n.cfg, n.cfg.HTTPAddr, n.bound.HTTP.Addr())),
 	}
 	n.peers = peers.New(n.proc, n.store)
 	n.groups = group.NewSet(n.proc, n.store, n.metrics, n.tracer, n.space, carrier, n.peers, events)

@@ -35,9 +35,6 @@ import (
 	"github.com/sealane/sealane/storage"
 )
 
-// Version is the build's version, set by the linker.
-var Version = "unknown"
-
 // startTimeout bounds the start of a node that needs no other. A node with much log to replay needs longer than an election. A node of a
 // cluster waits for the others without a bound.
 const startTimeout = 2 * time.Minute
@@ -105,12 +102,13 @@ func (n *Node) open(ctx context.Context) error {
 	if n.security, err = auth.Open(n.cfg); err != nil {
 		return err
 	}
-	if n.bound, err = frontend.Listen(n.cfg); err != nil {
+	if n.bound, err = frontend.Listen(ctx, n.cfg, n.log); err != nil {
 		return err
 	}
 	n.assemble()
+	n.frontend = frontend.Start(n.proc, n.security, n.metrics, n.bound)
 	service := peerapi.New(n.proc, n.space, n.peers, n.groups, n.reader, n.member, n.upgrader)
-	if err := n.peers.Listen(n.security.Peers(), service); err != nil {
+	if err := n.peers.Listen(ctx, n.security.Peers(), service); err != nil {
 		return err
 	}
 	if n.member.Alone() {
@@ -128,7 +126,7 @@ func (n *Node) open(ctx context.Context) error {
 	n.proc.Background.Go(func() { n.member.Follow(n.proc.Running) })
 	n.proc.Background.Go(func() { n.relay.Run(n.proc.Running) })
 	services := n.services()
-	if n.frontend, err = frontend.Serve(n.proc, n.security, n.metrics, n.bound, services); err != nil {
+	if err := n.frontend.Serve(services); err != nil {
 		return err
 	}
 	if err := n.member.AwaitLeaders(ctx); err != nil {

@@ -28,13 +28,7 @@ func (n *Node) close(ctx context.Context) error {
 	}
 	n.groups.HandOver(ctx)
 	close(n.refusing)
-	var errs []error
-	if n.frontend != nil {
-		errs = append(errs, n.frontend.Close(ctx))
-	} else {
-		errs = append(errs, n.bound.Close())
-	}
-	errs = append(errs, n.closeProfiles())
+	errs := []error{n.frontend.Close(ctx), n.closeProfiles()}
 	n.groups.Drain(ctx)
 	n.proc.Stop() // before the controller: none starts after it
 	n.controller.Stop()

@@ -29,15 +29,20 @@ const (
 
 // root builds the tree of commands.
 func (a *app) root() *cobra.Command {
+	var version bool
 	root := &cobra.Command{
 		Use: "sealane", Short: "Durable delivery with evidence", Long: about, Args: cobra.ArbitraryArgs, SilenceErrors: true, SilenceUsage: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				return unknownCommand(cmd, args[0])
 			}
+			if version {
+				return a.versionCommand().RunE(cmd, nil)
+			}
 			return cmd.Help()
 		},
 	}
+	root.Flags().BoolVar(&version, "version", false, "print the version of this binary")
 	root.SetIn(a.in)
 	root.SetOut(a.out)
 	root.SetErr(a.err)

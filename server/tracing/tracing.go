@@ -15,6 +15,9 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"os"
+	"slices"
+	"strings"
 
 	"github.com/go-logr/logr"
 	"go.opentelemetry.io/otel"
@@ -41,14 +44,19 @@ type Options struct {
 
 // Tracer makes spans. It is safe for concurrent use.
 type Tracer struct {
-	roots    bool
-	provider *sdk.TracerProvider
-	tracer   trace.Tracer
-	exporter *exporter
+	roots     bool
+	anyParent bool // the sampler may overrule a parent that is not sampled
+	provider  *sdk.TracerProvider
+	tracer    trace.Tracer
+	exporter  *exporter
 }
 
 // Open makes a tracer. It does not wait for the collector, which may come and go. The standard OTEL_… variables count where Options say nothing.
+// With OTEL_SDK_DISABLED=true the tracer is nil.
 func Open(ctx context.Context, o Options) (*Tracer, error) {
+	if strings.EqualFold(strings.TrimSpace(os.Getenv("OTEL_SDK_DISABLED")), "true") {
+		return nil, nil
+	}
 	// The library would print what it cannot read in OTEL_EXPORTER_OTLP_HEADERS, and that is where credentials are.
 	otel.SetLogger(logr.Discard())
 	about, err := resource.New(ctx, resource.WithTelemetrySDK(), resource.WithAttributes(attribute.String("service.name", "sealane"),
@@ -65,8 +73,24 @@ func Open(ctx context.Context, o Options) (*Tracer, error) {
 
 func newTracer(about *resource.Resource, out sdk.SpanExporter, o Options) *Tracer {
 	e := newExporter(out, o)
-	p := sdk.NewTracerProvider(sdk.WithResource(about), sdk.WithSampler(sdk.ParentBased(sdk.TraceIDRatioBased(o.Ratio))), sdk.WithSpanProcessor(newQueue(e)))
-	return &Tracer{roots: o.Ratio > 0, provider: p, tracer: p.Tracer("github.com/sealane/sealane"), exporter: e}
+	options := []sdk.TracerProviderOption{sdk.WithResource(about), sdk.WithSpanProcessor(newQueue(e))}
+	standard := o.Ratio == 0 && standardSampler(o.Logger)
+	if !standard {
+		options = append(options, sdk.WithSampler(sdk.ParentBased(sdk.TraceIDRatioBased(o.Ratio))))
+	}
+	p := sdk.NewTracerProvider(options...)
+	return &Tracer{roots: o.Ratio > 0 || standard, anyParent: standard, provider: p, tracer: p.Tracer("github.com/sealane/sealane"), exporter: e}
+}
+
+// standardSampler reports whether OTEL_TRACES_SAMPLER names a sampler, which the library then sets up itself. For a
+// name that it does not know, it would sample everything.
+func standardSampler(log *slog.Logger) bool {
+	name := strings.ToLower(strings.TrimSpace(os.Getenv("OTEL_TRACES_SAMPLER")))
+	known := slices.Contains([]string{"always_on", "always_off", "traceidratio"}, strings.TrimPrefix(name, "parentbased_"))
+	if !known && name != "" {
+		log.Warn("OTEL_TRACES_SAMPLER is ignored: want always_on, always_off or traceidratio, or one of them after parentbased_", "value", name)
+	}
+	return known
 }
 
 // Close hands over what is left, until the context ends.
@@ -92,7 +116,7 @@ func (t *Tracer) Child(parent, name string, kind trace.SpanKind) *Span {
 	}
 	h := header(parent)
 	ctx := propagation.TraceContext{}.Extract(context.Background(), &h)
-	if !trace.SpanContextFromContext(ctx).IsSampled() {
+	if c := trace.SpanContextFromContext(ctx); !c.IsSampled() && !(t.anyParent && c.IsValid()) {
 		return nil
 	}
 	return t.start(ctx, name, kind)

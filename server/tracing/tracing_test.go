@@ -125,3 +125,34 @@ func TestCollectorHangs(t *testing.T) {
 		t.Errorf("logged %d times:\n%s", got, log.String())
 	}
 }
+
+func TestStandardVariables(t *testing.T) {
+	const parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-0"
+	for _, c := range []struct {
+		sampler, argument string
+		ratio             float64
+		want              [3]bool // without a parent, under a sampled one, under one that is not
+	}{
+		{"always_on", "", 0, [3]bool{true, true, true}},
+		{"always_off", "", 0, [3]bool{}},
+		{"ParentBased_TraceIdRatio", "1", 0, [3]bool{true, true, false}},
+		{"traceidratio", "0", 0, [3]bool{}},
+		{"misspelt", "", 0, [3]bool{false, true, false}},
+		{"always_off", "", 1, [3]bool{true, true, false}},
+	} {
+		t.Setenv("OTEL_TRACES_SAMPLER", c.sampler)
+		t.Setenv("OTEL_TRACES_SAMPLER_ARG", c.argument)
+		tracer, _ := open(&collector{}, c.ratio, slog.New(slog.DiscardHandler))
+		var got [3]bool
+		for i, p := range []string{"", parent + "1", parent + "0"} {
+			got[i] = tracer.ChildOrRoot(p, "submit", trace.SpanKindServer) != nil
+		}
+		if err := tracer.Close(t.Context()); err != nil || got != c.want {
+			t.Errorf("%+v: got %v, %v", c, got, err)
+		}
+	}
+	t.Setenv("OTEL_SDK_DISABLED", "TRUE")
+	if tracer, err := Open(t.Context(), Options{Ratio: 1}); tracer != nil || err != nil {
+		t.Errorf("disabled: %v, %v", tracer, err)
+	}
+}

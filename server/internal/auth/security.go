@@ -35,7 +35,7 @@ func Open(cfg *config.Config) (*Security, error) {
 	var err error
 	if cfg.TLSCert != "" {
 		p := certificate.Paths{Cert: cfg.TLSCert, Key: cfg.TLSKey, CA: cfg.TLSCA, ClientCA: cfg.ClientCA}
-		p.Host, _, _ = net.SplitHostPort(cfg.PeerAddr) // Validate has parsed it; a node without peers has none
+		p.Host, _, _ = net.SplitHostPort(config.PeerAddress(cfg)) // Validate has parsed it; a node without peers has none
 		if s.Certificates, err = certificate.Load(p); err != nil {
 			return nil, fmt.Errorf("%w: %w", apierr.ErrConfig, err)
 		}

@@ -42,6 +42,11 @@ type Config struct {
 	GRPCAddr string `koanf:"grpc-addr"`
 	HTTPAddr string `koanf:"http-addr"`
 	PeerAddr string `koanf:"peer-addr"`
+	// AdvertiseGRPCAddr, AdvertiseHTTPAddr and AdvertisePeerAddr are the host:port at which others reach those ports.
+	// Empty: where they listen. Keys advertise-grpc-addr, advertise-http-addr, advertise-peer-addr.
+	AdvertiseGRPCAddr string `koanf:"advertise-grpc-addr"`
+	AdvertiseHTTPAddr string `koanf:"advertise-http-addr"`
+	AdvertisePeerAddr string `koanf:"advertise-peer-addr"`
 	// InitialCluster names every node of a new cluster with its peer address, this one included; the same on each. Empty on a node that is
 	// alone or joins. Ignored once the data directory belongs to a cluster. Key initial-cluster.
 	InitialCluster []string `koanf:"initial-cluster"`

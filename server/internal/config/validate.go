@@ -27,6 +27,8 @@ func (c Config) Validate() error {
 	v.check(c.ClientCA == "" || c.AuthConfig != "", "client-ca", "needs auth-config: without it no caller is known by a certificate")
 	v.address("grpc-addr", c.GRPCAddr, c.AuthConfig != "")
 	v.address("http-addr", c.HTTPAddr, c.AuthConfig != "")
+	v.advertised("advertise-grpc-addr", c.AdvertiseGRPCAddr)
+	v.advertised("advertise-http-addr", c.AdvertiseHTTPAddr)
 	c.validatePeers(&v)
 	v.check(c.GRPCAddr != c.HTTPAddr || strings.HasSuffix(c.GRPCAddr, ":0"), "http-addr", "must not be the same as grpc-addr")
 	v.check(c.Shards <= MaxShards, "shards", fmt.Sprintf("must be from 1 to %d", MaxShards))
@@ -136,14 +138,22 @@ func (c Config) validatePeers(v *configProblems) {
 	v.check(len(c.InitialCluster) == 0 || c.Join == "", "join", "must not be set together with initial-cluster: a node founds a cluster or joins one")
 	v.check(c.Shards == 0 || c.Join == "", "shards", "must not be set together with join: the cluster has its number")
 	if c.PeerAddr == "" {
-		v.check(len(c.InitialCluster) == 0 && c.Join == "", "peer-addr", "is required in a cluster")
+		v.check(len(c.InitialCluster) == 0 && c.Join == "" && c.AdvertisePeerAddr == "", "peer-addr", "is required in a cluster")
 		return
 	}
 	const alone = "is %q: without tls-cert, tls-key and tls-ca peers are reached on loopback only"
 	v.check(v.hostPort("peer-addr", c.PeerAddr) || secure, "peer-addr", fmt.Sprintf(alone, c.PeerAddr))
 	host, _, err := net.SplitHostPort(c.PeerAddr)
 	everywhere := err == nil && (host == "" || net.ParseIP(host) != nil && net.ParseIP(host).IsUnspecified())
-	v.check(!everywhere, "peer-addr", fmt.Sprintf("is %q: it must name the one address at which the other nodes reach this one", c.PeerAddr))
+	own := "peer-addr"
+	if c.AdvertisePeerAddr != "" {
+		own = "advertise-peer-addr"
+		problem := PeerAddressProblem(c.AdvertisePeerAddr, secure)
+		v.check(problem == "", own, problem)
+	} else {
+		v.check(!everywhere, own, fmt.Sprintf(
+			"is %q: it must name the one address at which the other nodes reach this one, unless advertise-peer-addr does", c.PeerAddr))
+	}
 	if c.Join != "" {
 		v.check(v.hostPort("join", c.Join) || secure, "join", fmt.Sprintf(alone, c.Join))
 	}
@@ -161,8 +171,8 @@ func (c Config) validatePeers(v *configProblems) {
 	}
 	if len(c.InitialCluster) > 0 {
 		v.check(seen[c.NodeID], "initial-cluster", fmt.Sprintf("does not name this node, node-id %q", c.NodeID))
-		v.check(Founders(&c)[c.NodeID] == "" || Founders(&c)[c.NodeID] == c.PeerAddr, "initial-cluster",
-			fmt.Sprintf("says that this node is at %s, peer-addr says %s", Founders(&c)[c.NodeID], c.PeerAddr))
+		v.check(Founders(&c)[c.NodeID] == "" || Founders(&c)[c.NodeID] == PeerAddress(&c), "initial-cluster",
+			fmt.Sprintf("says that this node is at %s, %s says %s", Founders(&c)[c.NodeID], own, PeerAddress(&c)))
 	}
 }
 

@@ -34,6 +34,8 @@ const (
 	// streamWindow and connWindow let a stream of submits run ahead of its acknowledgements.
 	streamWindow = 1 << 20
 	connWindow   = 8 << 20
+	// minPingInterval leaves room below the 10 s of the most eager clients, whose pings do not arrive evenly.
+	minPingInterval = 2 * time.Second
 )
 
 // Services are the implementations behind the gRPC and HTTP listeners.
@@ -78,7 +80,7 @@ func newGRPC(guard *guard, s *Services) (*grpc.Server, *health.Server) {
 		grpc.MaxRecvMsgSize(maxRequestBytes), grpc.MaxConcurrentStreams(maxStreams), grpc.InitialWindowSize(streamWindow),
 		grpc.InitialConnWindowSize(connWindow), grpc.ConnectionTimeout(20 * time.Second), grpc.MaxHeaderListSize(maxHeaderBytes),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: time.Minute, Timeout: 20 * time.Second}),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 10 * time.Second, PermitWithoutStream: true}),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPingInterval, PermitWithoutStream: true}),
 		grpc.UnaryInterceptor(guard.unary), grpc.StreamInterceptor(guard.stream),
 	}
 	if guard.security.Callers != nil {
@@ -88,13 +90,13 @@ func newGRPC(guard *guard, s *Services) (*grpc.Server, *health.Server) {
 	for _, one := range s.all() {
 		srv.RegisterService(guard.early(one.desc), one.server)
 	}
-	reporter := health.NewServer()
+	reporter := &readiness{Server: health.NewServer(), services: []string{""}, unready: s.Unready}
 	for name := range srv.GetServiceInfo() {
-		reporter.SetServingStatus(name, healthpb.HealthCheckResponse_SERVING)
+		reporter.services = append(reporter.services, name)
 	}
 	srv.RegisterService(guard.early(&healthpb.Health_ServiceDesc), reporter)
 	reflection.Register(srv)
-	return srv, reporter
+	return srv, reporter.Server
 }
 
 // guard stands before every call: it knows who calls and what that caller may do, turns panics into INTERNAL, counts, and logs what an operator

@@ -25,26 +25,26 @@ type Server struct {
 	health  *health.Server
 	http    *http.Server
 	serving sync.WaitGroup
+	proc    *process.Process
+	bound   *Listeners
+	early   *starting
 }
 
-// Listeners are the ports of the doors. They are bound before the node begins, so that a port that is taken is an error at once, and serve
-// once the node knows its cluster.
+// Listeners are the ports of the doors. They are bound before the node begins, so that a port that is taken is an error at once.
 type Listeners struct{ GRPC, HTTP net.Listener }
 
 // Listen binds the client ports.
-func Listen(cfg *config.Config) (*Listeners, error) {
+func Listen(ctx context.Context, cfg *config.Config, log *slog.Logger) (*Listeners, error) {
 	l := &Listeners{}
 	var err error
-	if l.GRPC, err = config.Listen(cfg, cfg.GRPCAddr); err != nil {
-		return nil, fmt.Errorf("grpc-addr: %w", err)
+	if l.GRPC, err = config.AwaitListen(ctx, cfg, log, "grpc-addr", cfg.GRPCAddr); err != nil {
+		return nil, err
 	}
-	if l.HTTP, err = config.Listen(cfg, cfg.HTTPAddr); err != nil {
-		return nil, errors.Join(fmt.Errorf("http-addr: %w", err), l.GRPC.Close())
+	if l.HTTP, err = config.AwaitListen(ctx, cfg, log, "http-addr", cfg.HTTPAddr); err != nil {
+		return nil, errors.Join(err, l.GRPC.Close())
 	}
 	return l, nil
 }
-
-func (l *Listeners) Close() error { return errors.Join(l.GRPC.Close(), l.HTTP.Close()) }
 
 // Limits of the HTTP door.
 const (
@@ -55,24 +55,14 @@ const (
 	IdleTimeout = 2 * time.Minute
 )
 
-// Serve begins to serve.
-func Serve(proc *process.Process, sec *auth.Security, m *metrics.Metrics, bound *Listeners, s *Services) (*Server, error) {
-	d := &Server{}
+// Start begins to answer health probes. Everything else waits for Serve.
+func Start(proc *process.Process, sec *auth.Security, m *metrics.Metrics, bound *Listeners) *Server {
 	guard := &guard{log: proc.Log, metrics: m, security: sec}
-	d.GRPC, d.health = newGRPC(guard, s)
-	handler, err := newGateway(proc.Config, s, guard)
-	if err != nil {
-		return nil, err
-	}
+	d := &Server{proc: proc, bound: bound, early: &starting{guard: guard, decided: make(chan struct{})}}
 	d.http = &http.Server{
-		Handler: handler, ReadHeaderTimeout: ReadHeaderTimeout, ReadTimeout: readTimeout, IdleTimeout: IdleTimeout, MaxHeaderBytes: maxHeaderBytes,
+		Handler: d.early, ReadHeaderTimeout: ReadHeaderTimeout, ReadTimeout: readTimeout, IdleTimeout: IdleTimeout, MaxHeaderBytes: maxHeaderBytes,
 		ErrorLog: slog.NewLogLogger(proc.Log.Handler(), slog.LevelDebug), // what it reports is about clients
 	}
-	d.serving.Go(func() {
-		if err := d.GRPC.Serve(bound.GRPC); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
-			proc.Fail(fmt.Errorf("grpc door: %w", err))
-		}
-	})
 	serve := d.http.Serve
 	if sec.Callers != nil {
 		d.http.TLSConfig = sec.Certificates.HTTP()
@@ -83,12 +73,32 @@ func Serve(proc *process.Process, sec *auth.Security, m *metrics.Metrics, bound 
 			proc.Fail(fmt.Errorf("http door: %w", err))
 		}
 	})
-	return d, nil
+	return d
+}
+
+// Serve begins to serve calls.
+func (d *Server) Serve(s *Services) (err error) {
+	if d.early.handler, err = newGateway(d.proc.Config, s, d.early.guard); err != nil {
+		return err
+	}
+	d.GRPC, d.health = newGRPC(d.early.guard, s)
+	close(d.early.decided)
+	d.serving.Go(func() {
+		if err := d.GRPC.Serve(d.bound.GRPC); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
+			d.proc.Fail(fmt.Errorf("grpc door: %w", err))
+		}
+	})
+	return nil
 }
 
 // Close tells clients that the node is stopping, ends the streams, waits for calls under way until the context ends, and then cuts what is
 // left. What is cut is maybe accepted for its callers.
 func (d *Server) Close(ctx context.Context) error {
+	if d.GRPC == nil {
+		close(d.early.decided)
+		defer d.serving.Wait()
+		return errors.Join(d.bound.GRPC.Close(), d.http.Close())
+	}
 	d.health.Shutdown()
 	stopped := make(chan struct{})
 	go func() {
@@ -119,7 +129,7 @@ func Advertised(cfg *config.Config, configured string, bound net.Addr) string {
 		return bound.String()
 	}
 	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
-		if host, _, err = net.SplitHostPort(cfg.PeerAddr); err != nil || host == "" {
+		if host, _, err = net.SplitHostPort(config.PeerAddress(cfg)); err != nil || host == "" {
 			return bound.String()
 		}
 	}

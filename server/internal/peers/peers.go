@@ -1,8 +1,8 @@
 package peers
 
 import (
+	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"sync"
@@ -65,13 +65,13 @@ func New(proc *process.Process, store *storage.Store) *Peers {
 }
 
 // Listen binds the peer port and begins to talk.
-func (p *Peers) Listen(creds credentials.TransportCredentials, service peerv1.PeerServiceServer) error {
+func (p *Peers) Listen(ctx context.Context, creds credentials.TransportCredentials, service peerv1.PeerServiceServer) error {
 	if p.cfg.PeerAddr == "" {
 		return nil
 	}
-	listener, err := config.Listen(p.cfg, p.cfg.PeerAddr)
+	listener, err := config.AwaitListen(ctx, p.cfg, p.log, "peer-addr", p.cfg.PeerAddr)
 	if err != nil {
-		return fmt.Errorf("peer-addr: %w", err)
+		return err
 	}
 	p.listener = listener
 	p.Network, err = peer.New(peer.Options{
@@ -182,6 +182,9 @@ const NoPeerAddress = "none:0"
 func (p *Peers) Address() string {
 	if p.listener == nil {
 		return NoPeerAddress
+	}
+	if p.cfg.AdvertisePeerAddr != "" {
+		return p.cfg.AdvertisePeerAddr
 	}
 	// The host as it was configured: certificates name it, and its address may be another after the next start.
 	host, _, err := net.SplitHostPort(p.cfg.PeerAddr)

@@ -1,0 +1,56 @@
+package config
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"strconv"
+	"syscall"
+	"time"
+)
+
+// PeerAddress is where the other nodes reach this one, as configured.
+func PeerAddress(c *Config) string { return cmp.Or(c.AdvertisePeerAddr, c.PeerAddr) }
+
+// advertised accepts nothing, or an address that can be dialled.
+func (v *configProblems) advertised(key, address string) {
+	host, port, _ := net.SplitHostPort(address)
+	n, err := strconv.ParseUint(port, 10, 16)
+	v.check(address == "" || err == nil && n > 0 && host != "" && !net.ParseIP(host).IsUnspecified(), key,
+		fmt.Sprintf("is %q, want the host:port at which others reach this node, with a port from 1 to 65535", address))
+}
+
+const (
+	nameRetry = 500 * time.Millisecond
+	// nameReminder is the number of tries between two lines of the log.
+	nameReminder = 20
+)
+
+// AwaitListen is Listen, but waits while the host is a name that does not lead to this machine. An orchestrator may
+// publish a node's name, or replace its old address, only after the node has started.
+func AwaitListen(ctx context.Context, c *Config, log *slog.Logger, key, address string) (net.Listener, error) {
+	host, _, _ := net.SplitHostPort(address)
+	_, notLiteral := netip.ParseAddr(host)
+	for try := 0; ; try++ {
+		l, err := Listen(c, address)
+		if err == nil {
+			return l, nil
+		}
+		_, unresolved := errors.AsType[*net.DNSError](err)
+		if notLiteral == nil || !unresolved && !errors.Is(err, syscall.EADDRNOTAVAIL) {
+			return nil, fmt.Errorf("%s: %w", key, err)
+		}
+		if try%nameReminder == 0 {
+			log.Warn("waiting for this node's name to lead to this machine", key, address, "error", err)
+		}
+		select {
+		case <-ctx.Done():
+			return nil, fmt.Errorf("%s: %w: %w", key, err, ctx.Err())
+		case <-time.After(nameRetry):
+		}
+	}
+}

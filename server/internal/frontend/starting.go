@@ -1,0 +1,61 @@
+package frontend
+
+import (
+	"net/http"
+	"time"
+
+	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/server/access"
+	"github.com/sealane/sealane/server/internal/apierr"
+)
+
+// startWait bounds how long a call is held while the node has not found its cluster.
+const startWait = 30 * time.Second
+
+// starting answers probes from the moment that the HTTP port is bound. A node that waits for its peers is alive, and
+// must not be restarted for it. Other calls wait for the services.
+type starting struct {
+	guard   *guard
+	decided chan struct{} // closed once handler is set, or never will be
+	handler http.Handler
+}
+
+func (s *starting) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	select {
+	case <-s.decided:
+	default:
+		if r.URL.Path == "/healthz" || r.URL.Path == "/readyz" {
+			s.probe(w, r)
+			return
+		}
+		select {
+		case <-s.decided:
+		case <-r.Context().Done():
+			return
+		case <-time.After(startWait):
+			refuseStarting(w)
+			return
+		}
+	}
+	if s.handler == nil {
+		refuseStarting(w)
+		return
+	}
+	s.handler.ServeHTTP(w, r)
+}
+
+func (s *starting) probe(w http.ResponseWriter, r *http.Request) {
+	var reasons []string
+	if r.URL.Path == "/readyz" {
+		reasons = []string{"the node is starting, and has not found its cluster yet"}
+	}
+	caller := &access.Caller{} // keys cannot be checked yet, and strangers are not told reasons
+	if s.guard.security.Callers == nil {
+		caller, _ = s.guard.security.Admit(access.OfPath("GET /readyz"), nil, nil)
+	}
+	writeHealth(w, r.WithContext(access.With(r.Context(), caller)), reasons)
+}
+
+func refuseStarting(w http.ResponseWriter) {
+	writeStatus(w, apierr.SubmitStatus(replication.ErrNotLeader, true), http.StatusServiceUnavailable)
+}
