@@ -13,8 +13,9 @@ STATICCHECK_VERSION := v0.8.2
 PROTOBUF_VERSION := v1.36.12
 GRPC_PLUGIN_VERSION := v1.6.2
 GATEWAY_VERSION := v2.33.0
+NFPM_VERSION := v2.48.0
 BENCHSTAT_VERSION := v0.0.0-20260908200009-22c9c6c9d4da
-VERSION ?= $(shell git describe --always --dirty 2>/dev/null || echo unknown)
+VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 LDFLAGS := -X github.com/sealane/sealane/server.Version=$(VERSION)
 
 .PHONY: help
@@ -29,9 +30,20 @@ build: ## build bin/sealane
 demo: build ## see one node deliver, retry, hold, recover and account for everything
 	$(BIN)/sealane demo
 
+.PHONY: dist
+dist: $(TOOLS)/nfpm ## archives, Debian packages and checksums in dist/; PLATFORMS=linux/amd64 builds only that
+	deploy/dist $(VERSION)
+
+.PHONY: test-dist
+test-dist: dist ## run the demo from an archive, from a Debian package and after go install
+	SEALANE_TEST_DIST=$(VERSION) $(GO) test -count=1 -timeout 20m -run TestPackages -v ./test/deploy
+
+$(TOOLS)/nfpm:
+	GOBIN=$(TOOLS) $(GO) install github.com/goreleaser/nfpm/v2/cmd/nfpm@$(NFPM_VERSION)
+
 .PHONY: test
 test: ## every test, the crash audit included
-	@test/internal/programs/install promtool nginx node tinyproxy postgres redis-server
+	@test/internal/programs/install promtool nginx node tinyproxy postgres redis-server helm
 	$(GO) test -timeout 20m $$($(GO) list ./... | grep -v /test/compat)
 	@$(MAKE) --no-print-directory test-compat
 
@@ -46,7 +58,7 @@ race: ## the tests of the concurrent packages under the race detector
 	$(GO) test -race -timeout 20m ./storage/... ./replication/... ./shard/... ./delivery/... ./server/... ./sink/... ./client/... ./test/brokers
 
 .PHONY: check
-check: verify-format verify-vet verify-lint verify-proto verify-proto-compat verify-go-compat verify-generated verify-bench test ## all that CI runs
+check: verify-format verify-vet verify-lint verify-shell verify-proto verify-proto-compat verify-go-compat verify-generated verify-bench test ## all that CI runs
 
 .PHONY: verify-format
 verify-format: ## is the code formatted? (fix: make fix-format)
@@ -63,6 +75,12 @@ verify-vet: ## go vet
 .PHONY: verify-lint
 verify-lint: $(TOOLS)/staticcheck ## staticcheck; the house's own rules are in test/layering
 	$(TOOLS)/staticcheck ./...
+
+.PHONY: verify-shell
+verify-shell: ## shellcheck
+	@test/internal/programs/install shellcheck
+	@PATH=$(BIN)/programs:$$PATH; if command -v shellcheck >/dev/null; then set -x; \
+	  shellcheck -S warning deploy/dist deploy/debian/{postinst,prerm} test/compat/{record,release} test/internal/programs/install; fi
 
 .PHONY: verify-proto
 verify-proto: $(TOOLS)/buf ## lint the protos
@@ -115,7 +133,7 @@ fuzz: ## thirty seconds of each fuzz target
 SCENARIOS := TestTransfers|TestRollingRestart|TestGrowAndShrink|TestLeaderKilled|TestMinority|TestPausedLeader|TestReplaceDead
 
 .PHONY: nightly
-nightly: check race fuzz bench-guard ## what takes longer: race, fuzzing, a million overdue, many seeds, two hundred kills, 100 000 replays, twenty minutes of chaos
+nightly: check race fuzz bench-guard test-dist ## what takes longer: race, fuzzing, a million overdue, many seeds, two hundred kills, 100 000 replays, twenty minutes of chaos
 	SEALANE_TEST_OVERDUE=1000000 $(GO) test -count=1 -timeout 30m -run TestIsolation -v ./test/integration
 	$(GO) test -count=1 -timeout 30m -run TestSimulation ./test/sim -seeds=300
 	SEALANE_TEST_KILLS=200 $(GO) test -count=1 -timeout 90m -run TestKillAudit -v ./test/robustness

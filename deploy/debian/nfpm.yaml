@@ -1,0 +1,24 @@
+# deploy/dist sets the variables.
+name: sealane
+arch: ${ARCH}
+version: ${DEB_VERSION}
+version_schema: none
+section: net
+maintainer: The Sealane project
+homepage: https://github.com/sealane/sealane
+description: Durable delivery to webhooks, brokers and consumers
+depends: [ca-certificates, passwd]
+umask: 0o022
+contents:
+  - {src: "${STAGE}/sealane", dst: /usr/bin/sealane, expand: true}
+  - {src: "${STAGE}/completions/sealane.bash", dst: /usr/share/bash-completion/completions/sealane, expand: true}
+  - {src: "${STAGE}/completions/sealane.zsh", dst: /usr/share/zsh/vendor-completions/_sealane, expand: true}
+  - {src: "${STAGE}/completions/sealane.fish", dst: /usr/share/fish/vendor_completions.d/sealane.fish, expand: true}
+  - {src: deploy/debian/sealane.service, dst: /usr/lib/systemd/system/sealane.service}
+  - {src: deploy/debian/sealane.yaml, dst: /etc/sealane/sealane.yaml, type: config|noreplace}
+  - {src: README.md, dst: /usr/share/doc/sealane/README.md}
+  - {src: CHANGELOG.md, dst: /usr/share/doc/sealane/CHANGELOG.md}
+  - {src: docs, dst: /usr/share/doc/sealane/docs, type: tree}
+scripts:
+  postinstall: deploy/debian/postinst
+  preremove: deploy/debian/prerm

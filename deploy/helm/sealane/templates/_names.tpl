@@ -1,0 +1,17 @@
+{{- define "sealane.labels" -}}
+{{ dict "app.kubernetes.io/name" "sealane" "app.kubernetes.io/instance" .Release.Name | toJson }}
+{{- end }}
+
+{{- define "sealane.service" -}}
+{{ .Release.Name }}.{{ .Release.Namespace }}.svc
+{{- end }}
+
+{{- define "sealane.peers" -}}
+{{ .Release.Name }}-peers.{{ .Release.Namespace }}.svc
+{{- end }}
+
+{{- define "sealane.founders" -}}
+{{- range $i := until (int .Values.founders) -}}
+{{ if $i }},{{ end }}{{ $.Release.Name }}-{{ $i }}={{ $.Release.Name }}-{{ $i }}.{{ include "sealane.peers" $ }}:7452
+{{- end }}
+{{- end }}

@@ -1,0 +1,117 @@
+{{- if and (not .Values.join) (ne (int .Values.replicas) (int .Values.founders)) }}
+{{- fail "replicas must equal founders for a new cluster; to change the size of one that exists, set join=true" }}
+{{- end }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{ include "sealane.labels" . }}
+spec:
+  serviceName: {{ .Release.Name }}-peers
+  replicas: {{ .Values.replicas }}
+  # No founder is ready before all have started. Updates still go one pod at a time.
+  podManagementPolicy: Parallel
+  # Time for a restarted node to catch up before the next one stops.
+  minReadySeconds: 30
+  selector:
+    matchLabels: {{ include "sealane.labels" . }}
+  template:
+    metadata:
+      labels: {{ include "sealane.labels" . }}
+      annotations: {{ toJson .Values.podAnnotations }}
+    spec:
+      automountServiceAccountToken: false
+      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
+      imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
+      nodeSelector: {{ toJson .Values.nodeSelector }}
+      tolerations: {{ toJson .Values.tolerations }}
+      {{- with .Values.spreadBy }}
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: {{ quote . }}
+              labelSelector:
+                matchLabels: {{ include "sealane.labels" $ }}
+      {{- end }}
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
+      containers:
+        - name: sealane
+          image: {{ required "image is required: build deploy/Dockerfile, push it, and name it with its tag" .Values.image | quote }}
+          args:
+            - serve
+            - --node-id=$(POD_NAME)
+            - --data-dir=/var/lib/sealane/data
+            - --grpc-addr=:7450
+            - --http-addr=:7451
+            - --peer-addr=:7452
+            - --advertise-peer-addr=$(POD_NAME).{{ include "sealane.peers" . }}:7452
+            {{- if .Values.join }}
+            - --join={{ include "sealane.service" . }}:7452
+            {{- else }}
+            - --initial-cluster={{ include "sealane.founders" . }}
+            - --shards={{ .Values.shards }}
+            {{- end }}
+            - --tls-cert=/etc/sealane/node.pem
+            - --tls-key=/etc/sealane/node.key
+            - --tls-ca=/etc/sealane/ca.pem
+            - --auth-config=/etc/sealane/auth.yaml
+            - --cluster-key=/etc/sealane/cluster.key
+            - --log-format=json
+            {{- /* Printed as JSON, a large number does not get an exponent. */}}
+            {{- range $key, $value := .Values.settings }}
+            - {{ printf "--%s=%s" $key (ternary $value (toJson $value) (kindIs "string" $value)) | quote }}
+            {{- end }}
+          env:
+            - name: POD_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            {{- range .Values.env }}
+            - {{ toJson . }}
+            {{- end }}
+          envFrom: {{ toJson .Values.envFrom }}
+          ports:
+            - {name: grpc, containerPort: 7450}
+            - {name: https, containerPort: 7451}
+            - {name: peer, containerPort: 7452}
+          startupProbe:
+            httpGet: {path: /healthz, port: 7451, scheme: HTTPS}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 300
+          livenessProbe:
+            httpGet: {path: /healthz, port: 7451, scheme: HTTPS}
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: 7451, scheme: HTTPS}
+            periodSeconds: 5
+            timeoutSeconds: 5
+          resources: {{ toJson .Values.resources }}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/sealane}
+            - {name: credentials, mountPath: /etc/sealane, readOnly: true}
+      volumes:
+        - name: credentials
+          secret:
+            secretName: {{ .Values.credentialsSecret | default .Release.Name | quote }}
+            defaultMode: 0440
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ quote .Values.storage.size }}

@@ -1,0 +1,90 @@
+package deploy
+
+import (
+	"debug/elf"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/sealane/sealane/test/internal/programs"
+)
+
+// The unit's command starts a cluster from the packaged settings, once their example lines are taken into use.
+func TestSystemdSettings(t *testing.T) {
+	hosts := []string{"n1.example.com", "n2.example.com", "n3.example.com"}
+	s := newSite(t, []string{"certs", "dev", "/etc/sealane", "--host", strings.Join(hosts, ",")}, hosts...)
+	unit := string(must(os.ReadFile(root + "/deploy/debian/sealane.service")))
+	command := regexp.MustCompile(`ExecStart=/usr/bin/sealane (.*)`).FindStringSubmatch(unit)[1]
+	settings := regexp.MustCompile(`(?m)^#\b`).ReplaceAllString(string(must(os.ReadFile(root+"/deploy/debian/sealane.yaml"))), "")
+	for _, host := range hosts {
+		own := strings.NewReplacer("id: n1", "id: "+host[:2], "addr: n1", "addr: "+host[:2]).Replace(settings)
+		if err := os.WriteFile(s.dir+"/etc/sealane.yaml", []byte(s.localize(host, []string{own})[0]), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		s.start(host, strings.Fields(command), []string{"SEALANE_ALLOW_LOOPBACK_DESTINATIONS=true"})
+		s.awaitOK(host+":7451", "", "GET", "/healthz", "")
+	}
+	s.deliver(hosts[0], hosts[2])
+}
+
+func commandIn(dir, name string, args ...string) *exec.Cmd {
+	c := exec.Command(name, args...)
+	c.Dir = dir
+	return c
+}
+
+// checkInstalled runs a binary outside the checkout.
+func checkInstalled(t *testing.T, path, version string) {
+	if got := output(t, commandIn(t.TempDir(), path, "--version")); !strings.HasPrefix(got, "sealane "+version+" ") {
+		t.Errorf("--version: %q, want %s", got, version)
+	}
+	output(t, commandIn(t.TempDir(), path, "demo")) // it fails if its audit does
+}
+
+func TestPackages(t *testing.T) {
+	version := os.Getenv("SEALANE_TEST_DIST")
+	if version == "" || runtime.GOOS != "linux" {
+		t.Skip("make test-dist builds the packages and runs this on Linux")
+	}
+	dist, name := must(filepath.Abs(root+"/dist")), "sealane_"+version+"_linux_"+runtime.GOARCH
+	output(t, commandIn(dist, "sha256sum", "--check", "SHA256SUMS"))
+	t.Run("archive", func(t *testing.T) {
+		dir := t.TempDir()
+		output(t, commandIn(dist, "tar", "-C", dir, "-xzf", name+".tar.gz"))
+		path := filepath.Join(dir, name, "sealane")
+		file := must(elf.Open(path))
+		defer file.Close()
+		if file.Section(".interp") != nil {
+			t.Error("the binary is not static")
+		}
+		checkInstalled(t, path, version)
+	})
+	t.Run("deb", func(t *testing.T) {
+		dir := t.TempDir()
+		output(t, commandIn(dist, programs.Find(t, "dpkg-deb"), "--extract", name+".deb", dir))
+		output(t, commandIn(dir, "bash", "-ec", "test -s usr/lib/systemd/system/sealane.service; test -s etc/sealane/sealane.yaml; "+
+			". usr/share/bash-completion/completions/sealane; complete -p sealane"))
+		checkInstalled(t, dir+"/usr/bin/sealane", version)
+	})
+	t.Run("go install", goInstall)
+}
+
+// goInstall fetches a tagged clone by a local git URL. Its own module cache keeps that tag out of the user's, from
+// which it takes the dependencies.
+func goInstall(t *testing.T) {
+	const module, tag = "github.com/sealane/sealane", "v0.99.0"
+	dir := t.TempDir()
+	output(t, exec.Command("git", "clone", "--quiet", "--bare", root, dir+"/repo"))
+	output(t, commandIn(dir+"/repo", "git", "tag", tag))
+	settings := strings.Fields(output(t, exec.Command("go", "env", "GOMODCACHE", "GOPROXY")))
+	install := commandIn(dir, "go", "install", "-modcacherw", "-trimpath", module+"/cmd/sealane@"+tag)
+	install.Env = append(os.Environ(), "GOBIN="+dir, "GOMODCACHE="+dir+"/modules", "GOPRIVATE="+module, "GONOPROXY="+module,
+		"GOPROXY=file://"+settings[0]+"/cache/download,"+settings[1], "GIT_ALLOW_PROTOCOL=file", "GIT_CONFIG_COUNT=1",
+		"GIT_CONFIG_KEY_0=url.file://"+dir+"/repo.insteadOf", "GIT_CONFIG_VALUE_0=https://"+module)
+	output(t, install)
+	checkInstalled(t, dir+"/sealane", tag)
+}

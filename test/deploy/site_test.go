@@ -1,0 +1,173 @@
+package deploy
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/sealane/sealane/replication/peer/peertest"
+)
+
+const (
+	root     = "../.."
+	patience = 3 * time.Minute
+)
+
+// binary is the sealane command, built once.
+var binary string
+
+func TestMain(m *testing.M) {
+	dir, err := os.MkdirTemp("", "sealane-deploy-")
+	if err != nil {
+		panic(err)
+	}
+	defer os.RemoveAll(dir)
+	binary = filepath.Join(dir, "sealane")
+	if out, err := exec.Command("go", "build", "-o", binary, root+"/cmd/sealane").CombinedOutput(); err != nil {
+		panic(fmt.Sprintf("%v: %s", err, out))
+	}
+	m.Run()
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+// output runs a command that must succeed.
+func output(t *testing.T, c *exec.Cmd) string {
+	t.Helper()
+	var errs strings.Builder
+	c.Stderr = &errs
+	out, err := c.Output()
+	if err != nil {
+		t.Fatalf("%v: %v\n%s%s", c.Args, err, out, &errs)
+	}
+	return string(out)
+}
+
+func eventually(t *testing.T, what string, done func() bool) {
+	t.Helper()
+	for end := time.Now().Add(patience); !done(); time.Sleep(100 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("gave up waiting for %s", what)
+		}
+	}
+}
+
+// site stands for a network of hosts that share /etc/sealane and each have their own /var/lib/sealane.
+type site struct {
+	t         *testing.T
+	dir       string
+	addresses map[string]string // host:port to a loopback address
+	client    *http.Client
+}
+
+// newSite makes credentials with the given command, and checks that they are good for the hosts.
+func newSite(t *testing.T, setup []string, hosts ...string) *site {
+	s := &site{t: t, dir: t.TempDir(), addresses: map[string]string{}}
+	output(t, exec.Command(binary, s.localize("", setup)...))
+	etc := s.dir + "/etc/"
+	node := must(tls.LoadX509KeyPair(etc+"node.pem", etc+"node.key"))
+	for _, host := range hosts {
+		if err := node.Leaf.VerifyHostname(host); err != nil {
+			t.Fatal(err)
+		}
+		for port := 7450; port <= 7452; port++ {
+			s.addresses[fmt.Sprint(host, ":", port)] = must(peertest.FreeAddress())
+		}
+	}
+	trusted := x509.NewCertPool()
+	trusted.AppendCertsFromPEM(must(os.ReadFile(etc + "ca.pem")))
+	s.client = &http.Client{Timeout: patience, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: trusted}}}
+	return s
+}
+
+var hostPort = regexp.MustCompile(`[a-z0-9.-]*:7[45]\d\d\b`)
+
+func (s *site) localize(host string, texts []string) (out []string) {
+	paths := strings.NewReplacer("/etc/sealane", s.dir+"/etc", "/var/lib/sealane", filepath.Join(s.dir, host))
+	for _, text := range texts {
+		out = append(out, paths.Replace(hostPort.ReplaceAllStringFunc(text, func(address string) string {
+			if address[0] == ':' {
+				address = host + address
+			}
+			if s.addresses[address] == "" {
+				s.t.Fatalf("%q names %s, which nothing provides", text, address)
+			}
+			return s.addresses[address]
+		})))
+	}
+	return out
+}
+
+func (s *site) start(host string, args, env []string) {
+	ctx, kill := context.WithCancel(context.Background())
+	c := exec.CommandContext(ctx, binary, s.localize(host, args)...)
+	var log strings.Builder
+	c.Env, c.Stdout, c.Stderr = s.localize(host, env), &log, &log
+	if err := c.Start(); err != nil {
+		s.t.Fatal(err)
+	}
+	s.t.Cleanup(func() {
+		kill()
+		if err := c.Wait(); s.t.Failed() {
+			s.t.Logf("%s: %v\n%s", host, err, &log)
+		}
+	})
+}
+
+// call returns status 0 if there is no response. Without a role it shows no key, like a probe.
+func (s *site) call(address, role, method, path, body string) (int, string) {
+	r := must(http.NewRequest(method, "https://"+s.addresses[address]+path, strings.NewReader(body)))
+	if role != "" {
+		r.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(must(os.ReadFile(s.dir+"/etc/keys/"+role)))))
+	}
+	response, err := s.client.Do(r)
+	if err != nil {
+		return 0, err.Error()
+	}
+	defer response.Body.Close()
+	text, _ := io.ReadAll(response.Body)
+	return response.StatusCode, string(text)
+}
+
+func (s *site) awaitOK(address, role, method, path, body string) {
+	s.t.Helper()
+	eventually(s.t, address+path, func() bool {
+		code, text := s.call(address, role, method, path, body)
+		if code/100 == 4 {
+			s.t.Fatalf("%s %s: %d %s", method, path, code, text)
+		}
+		return code == http.StatusOK
+	})
+}
+
+// deliver defines a signed destination through one host and submits through another.
+func (s *site) deliver(define, submit string) {
+	var signed atomic.Bool
+	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		signed.Store(r.Header.Get("Webhook-Signature") != "")
+	}))
+	defer receiver.Close()
+	s.awaitOK(define+":7451", "admin", "PUT", "/v1/destinations/d", `{"http":{"url":"`+receiver.URL+
+		`","signing":{"standard_webhooks":{"secret":{"generate":true}}}}}`)
+	eventually(s.t, "a signed request", func() bool { // again and again, since an election can leave one message held
+		s.awaitOK(submit+":7451", "submitter", "POST", "/v1/destinations/d/messages", "hello")
+		return signed.Load()
+	})
+}
