@@ -73,7 +73,7 @@ func TestStartUnderAnOrchestrator(t *testing.T) {
 	}
 	s := newStreamer(t, c.nodes["n1"])
 	s.until("the advertised addresses", func() bool {
-		text := rest(s, &sealanev1.GetClusterResponse{}, "GET cluster", "").String()
+		text := rest(s, &sealanev1.Cluster{}, "GET cluster", "").String()
 		return strings.Contains(text, "n2.example:1") && strings.Contains(text, "n3.example:2") && !strings.Contains(text, "localhost")
 	})
 
