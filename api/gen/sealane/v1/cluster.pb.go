@@ -253,7 +253,9 @@ type Node struct {
 	// The highest apply version that its binary supports; 0 when it cannot be reached.
 	MaxApplyVersion uint32 `protobuf:"varint,13,opt,name=max_apply_version,json=maxApplyVersion,proto3" json:"max_apply_version,omitempty"`
 	// It runs with --hold-upgrade.
-	HoldUpgrade   bool `protobuf:"varint,14,opt,name=hold_upgrade,json=holdUpgrade,proto3" json:"hold_upgrade,omitempty"`
+	HoldUpgrade bool `protobuf:"varint,14,opt,name=hold_upgrade,json=holdUpgrade,proto3" json:"hold_upgrade,omitempty"`
+	// Why it refuses new messages, such as a disk that is nearly full; empty while it accepts them.
+	SubmitRefusal string `protobuf:"bytes,15,opt,name=submit_refusal,json=submitRefusal,proto3" json:"submit_refusal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -384,6 +386,13 @@ func (x *Node) GetHoldUpgrade() bool {
 		return x.HoldUpgrade
 	}
 	return false
+}
+
+func (x *Node) GetSubmitRefusal() string {
+	if x != nil {
+		return x.SubmitRefusal
+	}
+	return ""
 }
 
 // A shard's Raft group.
@@ -664,7 +673,7 @@ const file_sealane_v1_cluster_proto_rawDesc = "" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x120\n" +
 	"\x05began\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05began\x12;\n" +
 	"\vrestored_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"restoredAt\"\xf2\x03\n" +
+	"restoredAt\"\x99\x04\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12!\n" +
 	"\fgrpc_address\x18\x02 \x01(\tR\vgrpcAddress\x12!\n" +
@@ -682,7 +691,8 @@ const file_sealane_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"replica_id\x18\f \x01(\tR\treplicaId\x12*\n" +
 	"\x11max_apply_version\x18\r \x01(\rR\x0fmaxApplyVersion\x12!\n" +
-	"\fhold_upgrade\x18\x0e \x01(\bR\vholdUpgrade\"\xe3\x03\n" +
+	"\fhold_upgrade\x18\x0e \x01(\bR\vholdUpgrade\x12%\n" +
+	"\x0esubmit_refusal\x18\x0f \x01(\tR\rsubmitRefusal\"\xe3\x03\n" +
 	"\x05Shard\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\x12\x12\n" +

@@ -245,7 +245,9 @@ type ReportResponse struct {
 	// How the node gets on with each other one.
 	Contacts []*Contact `protobuf:"bytes,3,rep,name=contacts,proto3" json:"contacts,omitempty"`
 	// Absent from a binary that supports only apply version 7.
-	Upgrade       *UpgradeSupport `protobuf:"bytes,4,opt,name=upgrade,proto3" json:"upgrade,omitempty"`
+	Upgrade *UpgradeSupport `protobuf:"bytes,4,opt,name=upgrade,proto3" json:"upgrade,omitempty"`
+	// Why the node refuses new messages; empty while it accepts them.
+	SubmitRefusal string `protobuf:"bytes,5,opt,name=submit_refusal,json=submitRefusal,proto3" json:"submit_refusal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -306,6 +308,13 @@ func (x *ReportResponse) GetUpgrade() *UpgradeSupport {
 		return x.Upgrade
 	}
 	return nil
+}
+
+func (x *ReportResponse) GetSubmitRefusal() string {
+	if x != nil {
+		return x.SubmitRefusal
+	}
+	return ""
 }
 
 // What a node says about its part in an upgrade.
@@ -1019,13 +1028,14 @@ const file_sealane_peer_v1_group_proto_rawDesc = "" +
 	"\x05group\x18\x01 \x01(\rR\x05group\")\n" +
 	"\x11ReadIndexResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\"\x0f\n" +
-	"\rReportRequest\"\xd6\x01\n" +
+	"\rReportRequest\"\xfd\x01\n" +
 	"\x0eReportResponse\x124\n" +
 	"\x06groups\x18\x01 \x03(\v2\x1c.sealane.peer.v1.GroupReportR\x06groups\x12\x1d\n" +
 	"\n" +
 	"free_bytes\x18\x02 \x01(\x04R\tfreeBytes\x124\n" +
 	"\bcontacts\x18\x03 \x03(\v2\x18.sealane.peer.v1.ContactR\bcontacts\x129\n" +
-	"\aupgrade\x18\x04 \x01(\v2\x1f.sealane.peer.v1.UpgradeSupportR\aupgrade\"\x91\x01\n" +
+	"\aupgrade\x18\x04 \x01(\v2\x1f.sealane.peer.v1.UpgradeSupportR\aupgrade\x12%\n" +
+	"\x0esubmit_refusal\x18\x05 \x01(\tR\rsubmitRefusal\"\x91\x01\n" +
 	"\x0eUpgradeSupport\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\tR\areplica\x12*\n" +
 	"\x11max_apply_version\x18\x02 \x01(\rR\x0fmaxApplyVersion\x12%\n" +
