@@ -272,7 +272,7 @@ func (b *Batch) Commit() error {
 	if err := st.store.Failed(); err != nil {
 		return err
 	}
-	st.recent.commit(b.over.dirty, b.over.read)
+	st.recent.commit(b.over.dirty, b.over.read, min(recentBytes, st.store.cacheShare()))
 	st.generation.Add(1)
 	st.visible.Store(b.applied)
 	st.store.flush.dirty.Store(true)

@@ -95,3 +95,6 @@ func (b *Batch) ProvesAbsent(key []byte) bool {
 
 // DropViews does what the flush loop does after each flush.
 func (s *Store) DropViews() error { return s.dropViews() }
+
+// StateListener returns a listener like the one that Pebble reports the state's background work to.
+func (s *Store) StateListener() pebble.EventListener { return s.listener(stateName) }

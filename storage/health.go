@@ -89,12 +89,18 @@ func (s *Store) listener(name string) pebble.EventListener {
 			s.health.errorsSince[slot].Store(0)
 		}
 	}
+	var compactions failureStreak
 	return pebble.EventListener{
 		BackgroundError: func(err error) { s.backgroundError(name, err) },
 		DataCorruption: func(info pebble.DataCorruptionInfo) {
 			s.fail(fmt.Errorf("%w: %s instance, file %s: %w", ErrCorrupt, name, info.Path, info.Details))
 		},
-		CompactionEnd: func(info pebble.CompactionInfo) { succeeded(info.Err) },
+		CompactionEnd: func(info pebble.CompactionInfo) {
+			succeeded(info.Err)
+			if compactions.note(info.Err, s.opts.BackgroundErrorLimit) && s.Failed() == nil {
+				s.fail(fmt.Errorf("%s instance: %d compactions failed in a row: %w", name, compactions.count, info.Err))
+			}
+		},
 		FlushEnd: func(info pebble.FlushInfo) {
 			succeeded(info.Err)
 			if name == stateName {
@@ -111,7 +117,30 @@ func (s *Store) listener(name string) pebble.EventListener {
 	}
 }
 
-// backgroundError counts a failed flush or compaction. Pebble tries again at once and for ever; we do not let it.
+// failureStreak counts compactions that failed with no successful one in between. Below the first level Pebble waits
+// 30 s before it tries again, and flushes may succeed meanwhile, so backgroundError sees no streak. Guarded by Pebble's lock.
+type failureStreak struct {
+	count int
+	since time.Time
+}
+
+const fatalCompactionFailures = 3
+
+// note reports whether the streak has become fatal.
+func (f *failureStreak) note(err error, limit time.Duration) bool {
+	if err == nil {
+		f.count = 0
+	}
+	if err == nil || errors.Is(err, pebble.ErrCancelledCompaction) {
+		return false
+	}
+	if f.count++; f.count == 1 {
+		f.since = time.Now()
+	}
+	return f.count >= fatalCompactionFailures && time.Since(f.since) >= limit
+}
+
+// backgroundError counts a failed flush or compaction, and ends those that Pebble would retry at once and for ever.
 func (s *Store) backgroundError(name string, cause error) {
 	count := s.health.background.Add(1)
 	now := time.Now().UnixNano()
@@ -124,18 +153,18 @@ func (s *Store) backgroundError(name string, cause error) {
 	if count == 1 || count%100 == 0 {
 		s.opts.Logger.Error("background work failed", "instance", name, "count", count, "error", cause)
 	}
-	if first != 0 && time.Duration(now-first) >= s.opts.BackgroundErrorLimit {
+	if first != 0 && s.Failed() == nil && time.Duration(now-first) >= s.opts.BackgroundErrorLimit {
 		s.fail(fmt.Errorf("%s instance: flushes or compactions fail since %v: %w", name, time.Duration(now-first), cause))
-		return
 	}
 	time.Sleep(backgroundPause)
 }
 
-// engineLogger carries Pebble's messages. Pebble believes that Fatalf does not return; ours does, after the store was marked as failed,
-// and every caller looks at that mark before it believes a success.
+// engineLogger carries Pebble's messages. Pebble believes that Fatalf does not return; ours does, after the store was marked as failed
+// and the instance's files were frozen. Every caller looks at that mark before it believes a success.
 type engineLogger struct {
 	store    *Store
 	instance string
+	fs       *engineFS
 }
 
 func (l *engineLogger) Infof(string, ...any) {}
@@ -145,6 +174,7 @@ func (l *engineLogger) Errorf(format string, args ...any) {
 }
 
 func (l *engineLogger) Fatalf(format string, args ...any) {
+	l.fs.frozen.Store(true)
 	cause := fmt.Errorf("%s instance: %s", l.instance, fmt.Sprintf(format, args...))
 	for _, a := range args {
 		if err, ok := a.(error); ok {

@@ -37,7 +37,7 @@ type InstanceMetrics struct {
 	Flushes          int64
 	Compactions      int64
 	CompactionDebt   uint64 // bytes that compactions should still rewrite
-	DiskBytes        uint64
+	DiskBytes        uint64 // allocated by the file system
 	MemTableBytes    uint64
 	ReadAmp          int // tables that a point read may have to look at
 	BlobBytes        uint64
@@ -64,6 +64,11 @@ func (s *Store) Metrics() Metrics {
 	defer s.users.leave()
 	log, state := s.logDB.Metrics(), s.state.Metrics()
 	m.Log, m.State = instanceMetrics(log), instanceMetrics(state)
+	for name, instance := range map[string]*InstanceMetrics{logName: &m.Log, stateName: &m.State} {
+		if allocated, err := s.allocatedBytes(name); err == nil { // else Pebble's count, which leaves out preallocation
+			instance.DiskBytes = allocated
+		}
+	}
 	m.CacheHits, m.CacheMisses, m.CacheBytes = log.BlockCache.Hits, log.BlockCache.Misses, log.BlockCache.Size
 	if log.LogWriter.FsyncLatency != nil {
 		var out dto.Metric

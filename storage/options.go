@@ -60,6 +60,9 @@ type Options struct {
 	// entries and 4 MiB; the newest entry is always kept.
 	RingEntries int
 	RingBytes   int
+	// GroupCacheBytes bounds what all groups together keep of recent entries, the newest included, and of recently
+	// written state. They share it equally. Default: only the bounds of each group apply.
+	GroupCacheBytes int
 	// OnFatal is told, once and on its own goroutine, why the store has failed. The process must stop: nothing written after that
 	// is kept. Default: panic.
 	OnFatal func(error)
@@ -107,6 +110,9 @@ func (o Options) Validate() error {
 	}
 	if o.RingBytes < 0 {
 		complain("RingBytes is %d, want 0 (default) or more", o.RingBytes)
+	}
+	if o.GroupCacheBytes < 0 {
+		complain("GroupCacheBytes is %d, want 0 (default) or more", o.GroupCacheBytes)
 	}
 	if len(o.CreatedBy) > 255 || !printable(o.CreatedBy) {
 		complain("CreatedBy is %q, want at most 255 bytes of printable ASCII", o.CreatedBy)

@@ -41,6 +41,9 @@ type RaftLog struct {
 	marker   edge // newest snapshot marker, zero without one
 	ring     *ring
 
+	described [describedEntries]EntryInfo // by index; under mu
+	rewrites  uint64                      // removals after which an index may get another entry; under mu
+
 	stableMu sync.Mutex
 	stable   map[string][]byte
 	heldVote []byte // LastVoteTerm, waiting for its LastVoteCand
@@ -227,7 +230,9 @@ func (l *RaftLog) StoreLogs(logs []*raft.Log) error {
 	for _, e := range logs {
 		l.written += uint64(logBytes(e))
 		l.ring.put(e)
+		l.described[e.Index%describedEntries] = infoOf(e)
 	}
+	l.ring.shrink(l.store.cacheShare())
 	if l.last == 0 {
 		l.first = logs[0].Index
 	}

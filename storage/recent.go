@@ -67,7 +67,7 @@ func (r *recent) get(key []byte) ([]byte, bool) {
 
 // commit takes over what a batch wrote, after it is visible in the tables and before anybody is told; and what it read from the tables, which no other
 // batch can have changed.
-func (r *recent) commit(written, read []*entry) {
+func (r *recent) commit(written, read []*entry, limit int) {
 	if !r.used {
 		return
 	}
@@ -95,7 +95,7 @@ func (r *recent) commit(written, read []*entry) {
 			memory = r.put(e, memory)
 		}
 	}
-	if r.bytes > recentBytes {
+	if r.bytes > limit {
 		r.old, r.young, r.bytes = r.young, make(map[string][]byte, len(r.young)), 0
 	}
 }

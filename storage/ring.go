@@ -67,3 +67,10 @@ func (r *ring) removeFrom(index uint64) {
 }
 
 func (r *ring) clear() { r.removeFrom(0); r.lo, r.hi = 1, 0 }
+
+// shrink drops the oldest entries until at most limit bytes are held.
+func (r *ring) shrink(limit int) {
+	for r.bytes > limit {
+		r.removeTo(r.lo)
+	}
+}

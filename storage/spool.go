@@ -25,6 +25,7 @@ const (
 	installPrefix = "install-"
 	headerName    = "HEADER"
 	// spoolReserve is the room that must be left on the disk when a state is written to it: the log must be able to go on.
+	// On a small volume a quarter of it is enough.
 	spoolReserve = 256 << 20
 	// defaultTableBytes is what an export aims at for one table.
 	defaultTableBytes = 64 << 20
@@ -106,8 +107,12 @@ func (s *Store) checkRoom(bytes uint64) error {
 	if err != nil {
 		return err
 	}
-	if free < spoolReserve || free-spoolReserve < bytes {
-		return fmt.Errorf("%w: %s: %d bytes free, a state needs %d and %d must stay", ErrDiskFull, s.opts.Dir, free, bytes, uint64(spoolReserve))
+	reserve := uint64(spoolReserve)
+	if usage, err := s.opts.fs().GetDiskUsage(s.opts.Dir); err == nil && usage.TotalBytes > 0 {
+		reserve = min(reserve, usage.TotalBytes/4)
+	}
+	if free < reserve || free-reserve < bytes {
+		return fmt.Errorf("%w: %s: %d bytes free, a state needs %d and %d must stay", ErrDiskFull, s.opts.Dir, free, bytes, reserve)
 	}
 	return nil
 }

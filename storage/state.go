@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"sync/atomic"
 
@@ -37,8 +38,17 @@ func (s *Store) State(group uint32) *State {
 	if st == nil {
 		st = &State{store: s, group: group, prefix: groupKey(kindGroup, group), end: groupEnd(kindGroup, group)}
 		s.states[group] = st
+		s.groups.Store(int64(len(s.states)))
 	}
 	return st
+}
+
+// cacheShare bounds each of a group's three caches: the ring and the two halves of recent.
+func (s *Store) cacheShare() int {
+	if s.opts.GroupCacheBytes == 0 {
+		return math.MaxInt
+	}
+	return s.opts.GroupCacheBytes / 3 / int(s.groups.Load())
 }
 
 // Applied gives the index of the last entry whose effects are committed. It may be ahead of DurableApplied.

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -49,6 +50,7 @@ type Store struct {
 	groupsMu sync.Mutex
 	logs     map[uint32]*RaftLog
 	states   map[uint32]*State
+	groups   atomic.Int64 // len(states) when the last one was added
 
 	flush     flusher
 	spool     spool

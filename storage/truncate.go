@@ -90,6 +90,7 @@ func (l *RaftLog) removeConflict(from, first uint64) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.rewrites++
 	l.ring.removeFrom(from)
 	if l.last = from - 1; l.last < l.first {
 		l.first, l.last = 0, 0
@@ -149,6 +150,7 @@ func (l *RaftLog) resetTo(b *pebble.Batch, e edge, index uint64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.sentinel = e
+	l.rewrites++
 	l.ring.removeTo(index)
 	switch {
 	case l.last <= index:

@@ -32,11 +32,15 @@ func (s *Store) commonOptions(name string) *pebble.Options {
 		MemTableStopWritesThreshold: 4,
 		L0StopWritesThreshold:       stopWritesTables,
 		LBaseMaxBytes:               64 << 20,
-		Logger:                      &engineLogger{store: s, instance: name},
 		ErrorIfNotExists:            s.identity.ready,
 	}
 	listener := s.listener(name)
 	o.EventListener = &listener
+	if o.FS == nil {
+		o.WithFSDefaults()
+	}
+	fs := &engineFS{FS: o.FS}
+	o.FS, o.Logger = fs, &engineLogger{store: s, instance: name, fs: fs}
 	o.Experimental.ValueSeparationPolicy = func() pebble.ValueSeparationPolicy {
 		return pebble.ValueSeparationPolicy{Enabled: true, MinimumSize: separateFrom, MaxBlobReferenceDepth: blobDepth,
 			RewriteMinimumAge: blobMinimumAge, TargetGarbageRatio: blobGarbageRatio}

@@ -1,0 +1,7 @@
+//go:build !unix
+
+package storage
+
+import "io/fs"
+
+func allocatedSize(info fs.FileInfo) uint64 { return uint64(info.Size()) }
