@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
@@ -75,10 +74,7 @@ func (o Options) withDefaults() Options {
 		o.ApplyVersions = func() ApplyVersions { return ApplyVersions{} }
 	}
 	if o.Dial == nil {
-		dialer := &net.Dialer{KeepAlive: 5 * time.Second}
-		o.Dial = func(ctx context.Context, address string) (net.Conn, error) {
-			return dialer.DialContext(ctx, "tcp", address)
-		}
+		o.Dial = newDialer().dial
 	}
 	if o.Heard == nil {
 		o.Heard = func(Peer) {}
