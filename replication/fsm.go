@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -36,6 +37,8 @@ type fsm struct {
 	state    *storage.State
 	store    *storage.Store
 	snaps    *snapshots
+	log      lazyLog
+	maxBatch int             // Options.BatchBytes
 	ctx      context.Context // ends when the group stops; bounds flushes
 	watch    Observer
 	index    *appliedIndex
@@ -105,7 +108,7 @@ func (m *fsm) applyLogs(logs []*raft.Log) []any {
 		if l.Type == raft.LogConfiguration {
 			m.members.set(raft.DecodeConfiguration(l.Data), l.Index)
 		}
-		m.logBytes += uint64(len(l.Data))
+		m.logBytes += uint64(dataBytes(l))
 		m.logCount++
 		if l.Index <= m.applied {
 			answers[i].err = errAlreadyApplied // nobody waits: Raft replays these after a restart
@@ -114,7 +117,7 @@ func (m *fsm) applyLogs(logs []*raft.Log) []any {
 		results, err := m.applyOne(&r, i, l)
 		if err == nil {
 			answers[i].results = results
-			if r.mark != nil || r.batch.Bytes() >= applyBatchBytes {
+			if r.mark != nil || r.batch.Bytes() >= cmp.Or(m.maxBatch, applyBatchBytes) {
 				err = m.commit(&r)
 			}
 		}
@@ -134,7 +137,12 @@ func (m *fsm) applyLogs(logs []*raft.Log) []any {
 // applyOne adds one entry to the open batch, opening it if needed.
 func (m *fsm) applyOne(r *run, position int, l *raft.Log) ([]any, error) {
 	if l.Type == raft.LogCommand {
-		if err := decodeEntry(l.Data, &m.entry); err != nil {
+		defer func() { clear(m.entry.Commands) }() // they would keep the entry's data in memory
+		whole, err := m.log.load(l)
+		if err == nil {
+			err = decodeEntry(whole.Data, &m.entry)
+		}
+		if err != nil {
 			// What came before is sound: keep it, so that the state stands exactly below the unreadable entry.
 			if cerr := m.commit(r); cerr != nil {
 				return nil, cerr

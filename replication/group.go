@@ -119,7 +119,7 @@ func (g *Group) open() error {
 	g.fsm = &fsm{
 		machine: o.Machine, state: g.state, store: o.Store, snaps: g.snaps, ctx: flushing, watch: o.Observer, index: &g.index,
 		onTerm: g.wakeSupervisor, onFail: g.fail, onGrow: g.wakeSnapshotter, onCommit: g.announceCommit,
-		applied: applied, maxBytes: o.SnapshotBytes, maxCount: o.SnapshotEntries,
+		applied: applied, maxBytes: o.SnapshotBytes, maxCount: o.SnapshotEntries, log: lazyLog{g.log}, maxBatch: o.BatchBytes,
 	}
 	g.fsm.digests.open()
 	if err := g.knownConfiguration(); err != nil {

@@ -91,8 +91,10 @@ func (g *Group) finishBootstrap(c raft.Configuration) error {
 
 // startInstance begins a run of Raft.
 func (g *Group) startInstance() error {
-	notifier := newCommitNotifier(shield{g.opts.Transport, g.opts.Store.LogStalled}, g.committedIn)
-	r, err := raft.NewRaft(g.raftConfig(), g.fsm, g.log, g.log, g.snaps, electionWatcher{notifier, &g.events.unplanned})
+	log := lazyLog{g.log}
+	transport := loadingTransport{shield{g.opts.Transport, g.opts.Store.LogStalled}, log, g.opts.BatchBytes}
+	notifier := newCommitNotifier(transport, g.committedIn)
+	r, err := raft.NewRaft(g.raftConfig(), g.fsm, log, g.log, g.snaps, electionWatcher{notifier, &g.events.unplanned})
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}

@@ -1,9 +1,11 @@
 package replication
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -205,6 +207,12 @@ type Options struct {
 	// SnapshotBytes and SnapshotEntries: a snapshot is taken when the log grew by either since the last. Defaults 64 MiB and 16384.
 	SnapshotBytes   uint64
 	SnapshotEntries uint64
+	// BatchBytes bounds the entries that are in memory at a time for one append or one batch of state. One larger entry
+	// goes alone. Default and at most 4 MiB.
+	BatchBytes int
+	// LogBytes is about how large the log should get. It lowers the defaults of SnapshotBytes and TrailingEntries.
+	// Default: no such limit.
+	LogBytes uint64
 }
 
 // withDefaults fills what was left zero.
@@ -215,11 +223,15 @@ func (o Options) withDefaults() Options {
 	if o.Logger == nil {
 		o.Logger = slog.Default()
 	}
+	if o.BatchBytes <= 0 || o.BatchBytes > applyBatchBytes {
+		o.BatchBytes = applyBatchBytes
+	}
+	half := cmp.Or(o.LogBytes/2, math.MaxUint64)
 	if o.TrailingEntries == 0 {
-		o.TrailingEntries = defaultTrailingEntries
+		o.TrailingEntries = min(defaultTrailingEntries, max(half/MaxEntryBytes, 4*MaxEntriesInFlight))
 	}
 	if o.SnapshotBytes == 0 {
-		o.SnapshotBytes = defaultSnapshotBytes
+		o.SnapshotBytes = min(defaultSnapshotBytes, half)
 	}
 	if o.SnapshotEntries == 0 {
 		o.SnapshotEntries = defaultSnapshotEntries

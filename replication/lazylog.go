@@ -1,0 +1,108 @@
+package replication
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/sealane/sealane/storage"
+)
+
+// lazyBytes is the size above which Raft gets a reference in place of a command entry.
+const lazyBytes = 1 << 10
+
+// lazyLog is the log as Raft sees it. Raft counts entries and not bytes: it reads 128 for every append, and after a
+// restart or behind a slow state machine it queues thousands. It never looks into a command, so it gets references, and
+// the data is loaded when it is sent (loadingTransport) or applied (fsm).
+type lazyLog struct{ *storage.RaftLog }
+
+func (l lazyLog) GetLog(index uint64, e *raft.Log) error {
+	info, err := l.Describe(index)
+	if err != nil {
+		return err
+	}
+	if info.Type != raft.LogCommand || info.Bytes <= lazyBytes {
+		return l.RaftLog.GetLog(index, e)
+	}
+	size := binary.BigEndian.AppendUint32(nil, uint32(info.Bytes))
+	*e = raft.Log{Index: index, Term: info.Term, Type: info.Type, Extensions: size}
+	return nil
+}
+
+// isReference relies on real commands having data, at least their header.
+func isReference(e *raft.Log) bool {
+	return e.Type == raft.LogCommand && e.Data == nil && len(e.Extensions) == 4
+}
+
+// dataBytes is the size of an entry, or of the one that it refers to.
+func dataBytes(e *raft.Log) int {
+	if isReference(e) {
+		return int(binary.BigEndian.Uint32(e.Extensions))
+	}
+	return len(e.Data)
+}
+
+// load resolves a reference. Any other entry is returned as it is.
+func (l lazyLog) load(e *raft.Log) (*raft.Log, error) {
+	if !isReference(e) {
+		return e, nil
+	}
+	whole := new(raft.Log)
+	err := l.RaftLog.GetLog(e.Index, whole)
+	if err == nil && (whole.Term != e.Term || storage.Removed(whole)) {
+		err = errTruncated
+	}
+	if err != nil {
+		return nil, fmt.Errorf("load index %d term %d: %w", e.Index, e.Term, err)
+	}
+	return whole, nil
+}
+
+// loadingTransport resolves the references of an append, and cuts it at a size. Raft sees the cut in its request and
+// sends the rest next.
+type loadingTransport struct {
+	Transport
+	log      lazyLog
+	maxBytes int
+}
+
+func (t loadingTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, in *raft.AppendEntriesRequest,
+	out *raft.AppendEntriesResponse) (err error) {
+	size := 0
+	for i, e := range in.Entries {
+		if size += dataBytes(e); i > 0 && size > t.maxBytes {
+			// Beyond the last entry sent, the follower may have an old leader's entries, which it must not commit.
+			in.Entries, in.LeaderCommitIndex = in.Entries[:i], min(in.LeaderCommitIndex, e.Index-1)
+			break
+		}
+		if in.Entries[i], err = t.log.load(e); err != nil {
+			return err
+		}
+	}
+	return t.Transport.AppendEntries(id, to, in, out)
+}
+
+func (t loadingTransport) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddress) (raft.AppendPipeline, error) {
+	p, err := t.Transport.AppendEntriesPipeline(id, to)
+	if err != nil {
+		return nil, err
+	}
+	return loadingPipeline{p, t.log}, nil
+}
+
+// loadingPipeline does not cut, since Raft would not send the rest until the next write.
+type loadingPipeline struct {
+	raft.AppendPipeline
+	log lazyLog
+}
+
+func (p loadingPipeline) AppendEntries(in *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) (
+	_ raft.AppendFuture, err error) {
+	for i, e := range in.Entries {
+		if in.Entries[i], err = p.log.load(e); err != nil {
+			return nil, err
+		}
+	}
+	return p.AppendPipeline.AppendEntries(in, out)
+}
