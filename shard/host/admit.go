@@ -82,6 +82,7 @@ func (h *Host) letGo(c *claim) {
 	t.inFlight--
 	t.lane.inFlight--
 	t.lane.bytes -= c.size
+	h.countPayload(-int64(c.size))
 	h.sending--
 	if h.lanes[t.lane.id] == t.lane {
 		h.pokeLane(t.lane)

@@ -183,6 +183,12 @@ func (h *Host) claim(t *target) (*claim, Why, time.Duration) {
 		carried.users--
 		return nil, WhyMaxInFlight, never
 	}
+	if !h.opt.Payloads.allows(t.lane, c.size) {
+		conn.Release()
+		carried.users--
+		t.lane.wants = c.size
+		return nil, WhyMaxInFlight, h.mono + payloadRetry
+	}
 	c.describe()
 	t.noteClaim(c)
 	h.take(it)
@@ -200,6 +206,8 @@ func (h *Host) occupy(c *claim) {
 	t.lane.inFlight++
 	t.lane.served = t.id
 	t.lane.bytes += c.size
+	t.lane.wants = 0
+	h.countPayload(int64(c.size))
 	t.lane.rate.take(h.mono)
 	t.lane.usedAt = h.mono
 	h.sending++

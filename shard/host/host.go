@@ -74,13 +74,14 @@ type Host struct {
 	admitAfter time.Duration // no admissions before, after the log refused some
 	admitPause time.Duration
 
-	flight   map[attemptKey]*claim
-	sending  int // claims that hold a connection
-	outbox   []*settlement
-	refused  []*settlement // to be proposed again at resettle
-	resettle time.Duration
-	pause    time.Duration // between the last two tries
-	events   []*laneEvent
+	flight       map[attemptKey]*claim
+	sending      int   // claims that hold a connection
+	payloadBytes int64 // its part of Options.Payloads
+	outbox       []*settlement
+	refused      []*settlement // to be proposed again at resettle
+	resettle     time.Duration
+	pause        time.Duration // between the last two tries
+	events       []*laneEvent
 
 	dialing      int
 	dialingFresh int

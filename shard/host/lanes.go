@@ -32,6 +32,7 @@ type laneState struct {
 
 	inFlight  int    // connections in hand: claimed or sending
 	bytes     uint64 // payload bytes of those
+	wants     uint64 // size of the payload that last found no memory, so that it is not read again in vain
 	unsettled int    // returned, and without a verdict of the log
 	open      int    // attempts of earlier terms without an outcome
 

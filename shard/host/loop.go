@@ -52,6 +52,7 @@ func (h *Host) end() {
 		}
 	}
 	h.proposeSubmits()
+	h.countPayload(-h.payloadBytes) // requests that return from now on are not seen
 }
 
 // turn gives every class of work its bounded share, in the order of what must not wait: what happened, outcomes, expiry, claims, retention

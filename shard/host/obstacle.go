@@ -96,6 +96,9 @@ func (h *Host) permitObstacle(l *laneState) (Why, time.Duration) {
 	if l.inFlight > 0 && !policy.HasRoom(h.opt.MaxInFlight, h.sending, l.inFlight) {
 		return WhyMaxInFlight, h.mono + roomLook
 	}
+	if !h.opt.Payloads.allows(l, l.wants) {
+		return WhyMaxInFlight, h.mono + payloadRetry
+	}
 	if at := l.rate.ready(); at > h.mono {
 		return WhyRate, at
 	}

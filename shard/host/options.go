@@ -151,6 +151,8 @@ type Options struct {
 	// MaxHeldBytes bounds the payload bytes of just submitted messages that are kept so that they need not be read back. Default 32 MiB, 0
 	// is the default, negative keeps none.
 	MaxHeldBytes int
+	// Payloads bounds the payload bytes in flight, together with other hosts. Default: no bound.
+	Payloads *PayloadBudget
 	// MaxQueued bounds work effects waiting for the loop; beyond it the work is found by index. Default 65536, at least 16.
 	MaxQueued int
 }

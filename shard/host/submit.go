@@ -121,7 +121,8 @@ func (h *Host) claimNew(s *shard.Submit) *claim {
 	if t.active || t.win.next() <= h.stamp || t.blocked(h.mono) || t.circuit.Phase != lane.CircuitClosed || t.closedObstacle() != WhySending {
 		return nil
 	}
-	if why, _ := h.permitObstacle(l); why != WhySending || l.tooLarge(uint64(len(s.Payload))) {
+	size := uint64(len(s.Payload))
+	if why, _ := h.permitObstacle(l); why != WhySending || l.tooLarge(size) || !h.opt.Payloads.allows(l, size) {
 		return nil
 	}
 	carried := h.carriers[versionName{destinationName{s.Namespace, s.Destination}, l.newest, 0}]
