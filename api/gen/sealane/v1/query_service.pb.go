@@ -26,7 +26,7 @@ var File_sealane_v1_query_service_proto protoreflect.FileDescriptor
 const file_sealane_v1_query_service_proto_rawDesc = "" +
 	"\n" +
 	"\x1esealane/v1/query_service.proto\x12\n" +
-	"sealane.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1csealane/v1/query_calls.proto2\xc8\a\n" +
+	"sealane.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1fsealane/v1/overview_calls.proto\x1a\x1csealane/v1/query_calls.proto2\x89\v\n" +
 	"\fQueryService\x12f\n" +
 	"\n" +
 	"GetMessage\x12\x1d.sealane.v1.GetMessageRequest\x1a\x1e.sealane.v1.GetMessageResponse\"\x19\x82\xd3\xe4\x93\x02\x13\x12\x11/v1/messages/{id}\x12g\n" +
@@ -37,27 +37,40 @@ const file_sealane_v1_query_service_proto_rawDesc = "" +
 	"\tListLanes\x12\x1c.sealane.v1.ListLanesRequest\x1a\x1d.sealane.v1.ListLanesResponse\"\x11\x82\xd3\xe4\x93\x02\v\x12\t/v1/lanes\x12B\n" +
 	"\aGetLane\x12\x1a.sealane.v1.GetLaneRequest\x1a\x1b.sealane.v1.GetLaneResponse\x12t\n" +
 	"\fWatchMessage\x12\x1f.sealane.v1.WatchMessageRequest\x1a .sealane.v1.WatchMessageResponse\"\x1f\x82\xd3\xe4\x93\x02\x19\x12\x17/v1/messages/{id}:watch0\x01\x12Q\n" +
-	"\fWaitPosition\x12\x1f.sealane.v1.WaitPositionRequest\x1a .sealane.v1.WaitPositionResponseB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\fWaitPosition\x12\x1f.sealane.v1.WaitPositionRequest\x1a .sealane.v1.WaitPositionResponse\x12\\\n" +
+	"\tGetCaller\x12\x1c.sealane.v1.GetCallerRequest\x1a\x1d.sealane.v1.GetCallerResponse\"\x12\x82\xd3\xe4\x93\x02\f\x12\n" +
+	"/v1/caller\x12d\n" +
+	"\vGetOverview\x12\x1e.sealane.v1.GetOverviewRequest\x1a\x1f.sealane.v1.GetOverviewResponse\"\x14\x82\xd3\xe4\x93\x02\x0e\x12\f/v1/overview\x12\x97\x01\n" +
+	"\x18ListDestinationSummaries\x12+.sealane.v1.ListDestinationSummariesRequest\x1a,.sealane.v1.ListDestinationSummariesResponse\" \x82\xd3\xe4\x93\x02\x1a\x12\x18/v1/destinationSummaries\x12a\n" +
+	"\vSearchNames\x12\x1e.sealane.v1.SearchNamesRequest\x1a\x1f.sealane.v1.SearchNamesResponse\"\x11\x82\xd3\xe4\x93\x02\v\x12\t/v1/namesB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var file_sealane_v1_query_service_proto_goTypes = []any{
-	(*GetMessageRequest)(nil),             // 0: sealane.v1.GetMessageRequest
-	(*ListMessagesRequest)(nil),           // 1: sealane.v1.ListMessagesRequest
-	(*ListDeadLettersRequest)(nil),        // 2: sealane.v1.ListDeadLettersRequest
-	(*GetDeadLetterRequest)(nil),          // 3: sealane.v1.GetDeadLetterRequest
-	(*ListUncertainAttemptsRequest)(nil),  // 4: sealane.v1.ListUncertainAttemptsRequest
-	(*ListLanesRequest)(nil),              // 5: sealane.v1.ListLanesRequest
-	(*GetLaneRequest)(nil),                // 6: sealane.v1.GetLaneRequest
-	(*WatchMessageRequest)(nil),           // 7: sealane.v1.WatchMessageRequest
-	(*WaitPositionRequest)(nil),           // 8: sealane.v1.WaitPositionRequest
-	(*GetMessageResponse)(nil),            // 9: sealane.v1.GetMessageResponse
-	(*ListMessagesResponse)(nil),          // 10: sealane.v1.ListMessagesResponse
-	(*ListDeadLettersResponse)(nil),       // 11: sealane.v1.ListDeadLettersResponse
-	(*GetDeadLetterResponse)(nil),         // 12: sealane.v1.GetDeadLetterResponse
-	(*ListUncertainAttemptsResponse)(nil), // 13: sealane.v1.ListUncertainAttemptsResponse
-	(*ListLanesResponse)(nil),             // 14: sealane.v1.ListLanesResponse
-	(*GetLaneResponse)(nil),               // 15: sealane.v1.GetLaneResponse
-	(*WatchMessageResponse)(nil),          // 16: sealane.v1.WatchMessageResponse
-	(*WaitPositionResponse)(nil),          // 17: sealane.v1.WaitPositionResponse
+	(*GetMessageRequest)(nil),                // 0: sealane.v1.GetMessageRequest
+	(*ListMessagesRequest)(nil),              // 1: sealane.v1.ListMessagesRequest
+	(*ListDeadLettersRequest)(nil),           // 2: sealane.v1.ListDeadLettersRequest
+	(*GetDeadLetterRequest)(nil),             // 3: sealane.v1.GetDeadLetterRequest
+	(*ListUncertainAttemptsRequest)(nil),     // 4: sealane.v1.ListUncertainAttemptsRequest
+	(*ListLanesRequest)(nil),                 // 5: sealane.v1.ListLanesRequest
+	(*GetLaneRequest)(nil),                   // 6: sealane.v1.GetLaneRequest
+	(*WatchMessageRequest)(nil),              // 7: sealane.v1.WatchMessageRequest
+	(*WaitPositionRequest)(nil),              // 8: sealane.v1.WaitPositionRequest
+	(*GetCallerRequest)(nil),                 // 9: sealane.v1.GetCallerRequest
+	(*GetOverviewRequest)(nil),               // 10: sealane.v1.GetOverviewRequest
+	(*ListDestinationSummariesRequest)(nil),  // 11: sealane.v1.ListDestinationSummariesRequest
+	(*SearchNamesRequest)(nil),               // 12: sealane.v1.SearchNamesRequest
+	(*GetMessageResponse)(nil),               // 13: sealane.v1.GetMessageResponse
+	(*ListMessagesResponse)(nil),             // 14: sealane.v1.ListMessagesResponse
+	(*ListDeadLettersResponse)(nil),          // 15: sealane.v1.ListDeadLettersResponse
+	(*GetDeadLetterResponse)(nil),            // 16: sealane.v1.GetDeadLetterResponse
+	(*ListUncertainAttemptsResponse)(nil),    // 17: sealane.v1.ListUncertainAttemptsResponse
+	(*ListLanesResponse)(nil),                // 18: sealane.v1.ListLanesResponse
+	(*GetLaneResponse)(nil),                  // 19: sealane.v1.GetLaneResponse
+	(*WatchMessageResponse)(nil),             // 20: sealane.v1.WatchMessageResponse
+	(*WaitPositionResponse)(nil),             // 21: sealane.v1.WaitPositionResponse
+	(*GetCallerResponse)(nil),                // 22: sealane.v1.GetCallerResponse
+	(*GetOverviewResponse)(nil),              // 23: sealane.v1.GetOverviewResponse
+	(*ListDestinationSummariesResponse)(nil), // 24: sealane.v1.ListDestinationSummariesResponse
+	(*SearchNamesResponse)(nil),              // 25: sealane.v1.SearchNamesResponse
 }
 var file_sealane_v1_query_service_proto_depIdxs = []int32{
 	0,  // 0: sealane.v1.QueryService.GetMessage:input_type -> sealane.v1.GetMessageRequest
@@ -69,17 +82,25 @@ var file_sealane_v1_query_service_proto_depIdxs = []int32{
 	6,  // 6: sealane.v1.QueryService.GetLane:input_type -> sealane.v1.GetLaneRequest
 	7,  // 7: sealane.v1.QueryService.WatchMessage:input_type -> sealane.v1.WatchMessageRequest
 	8,  // 8: sealane.v1.QueryService.WaitPosition:input_type -> sealane.v1.WaitPositionRequest
-	9,  // 9: sealane.v1.QueryService.GetMessage:output_type -> sealane.v1.GetMessageResponse
-	10, // 10: sealane.v1.QueryService.ListMessages:output_type -> sealane.v1.ListMessagesResponse
-	11, // 11: sealane.v1.QueryService.ListDeadLetters:output_type -> sealane.v1.ListDeadLettersResponse
-	12, // 12: sealane.v1.QueryService.GetDeadLetter:output_type -> sealane.v1.GetDeadLetterResponse
-	13, // 13: sealane.v1.QueryService.ListUncertainAttempts:output_type -> sealane.v1.ListUncertainAttemptsResponse
-	14, // 14: sealane.v1.QueryService.ListLanes:output_type -> sealane.v1.ListLanesResponse
-	15, // 15: sealane.v1.QueryService.GetLane:output_type -> sealane.v1.GetLaneResponse
-	16, // 16: sealane.v1.QueryService.WatchMessage:output_type -> sealane.v1.WatchMessageResponse
-	17, // 17: sealane.v1.QueryService.WaitPosition:output_type -> sealane.v1.WaitPositionResponse
-	9,  // [9:18] is the sub-list for method output_type
-	0,  // [0:9] is the sub-list for method input_type
+	9,  // 9: sealane.v1.QueryService.GetCaller:input_type -> sealane.v1.GetCallerRequest
+	10, // 10: sealane.v1.QueryService.GetOverview:input_type -> sealane.v1.GetOverviewRequest
+	11, // 11: sealane.v1.QueryService.ListDestinationSummaries:input_type -> sealane.v1.ListDestinationSummariesRequest
+	12, // 12: sealane.v1.QueryService.SearchNames:input_type -> sealane.v1.SearchNamesRequest
+	13, // 13: sealane.v1.QueryService.GetMessage:output_type -> sealane.v1.GetMessageResponse
+	14, // 14: sealane.v1.QueryService.ListMessages:output_type -> sealane.v1.ListMessagesResponse
+	15, // 15: sealane.v1.QueryService.ListDeadLetters:output_type -> sealane.v1.ListDeadLettersResponse
+	16, // 16: sealane.v1.QueryService.GetDeadLetter:output_type -> sealane.v1.GetDeadLetterResponse
+	17, // 17: sealane.v1.QueryService.ListUncertainAttempts:output_type -> sealane.v1.ListUncertainAttemptsResponse
+	18, // 18: sealane.v1.QueryService.ListLanes:output_type -> sealane.v1.ListLanesResponse
+	19, // 19: sealane.v1.QueryService.GetLane:output_type -> sealane.v1.GetLaneResponse
+	20, // 20: sealane.v1.QueryService.WatchMessage:output_type -> sealane.v1.WatchMessageResponse
+	21, // 21: sealane.v1.QueryService.WaitPosition:output_type -> sealane.v1.WaitPositionResponse
+	22, // 22: sealane.v1.QueryService.GetCaller:output_type -> sealane.v1.GetCallerResponse
+	23, // 23: sealane.v1.QueryService.GetOverview:output_type -> sealane.v1.GetOverviewResponse
+	24, // 24: sealane.v1.QueryService.ListDestinationSummaries:output_type -> sealane.v1.ListDestinationSummariesResponse
+	25, // 25: sealane.v1.QueryService.SearchNames:output_type -> sealane.v1.SearchNamesResponse
+	13, // [13:26] is the sub-list for method output_type
+	0,  // [0:13] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name
@@ -90,6 +111,7 @@ func file_sealane_v1_query_service_proto_init() {
 	if File_sealane_v1_query_service_proto != nil {
 		return
 	}
+	file_sealane_v1_overview_calls_proto_init()
 	file_sealane_v1_query_calls_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -19,15 +19,19 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	QueryService_GetMessage_FullMethodName            = "/sealane.v1.QueryService/GetMessage"
-	QueryService_ListMessages_FullMethodName          = "/sealane.v1.QueryService/ListMessages"
-	QueryService_ListDeadLetters_FullMethodName       = "/sealane.v1.QueryService/ListDeadLetters"
-	QueryService_GetDeadLetter_FullMethodName         = "/sealane.v1.QueryService/GetDeadLetter"
-	QueryService_ListUncertainAttempts_FullMethodName = "/sealane.v1.QueryService/ListUncertainAttempts"
-	QueryService_ListLanes_FullMethodName             = "/sealane.v1.QueryService/ListLanes"
-	QueryService_GetLane_FullMethodName               = "/sealane.v1.QueryService/GetLane"
-	QueryService_WatchMessage_FullMethodName          = "/sealane.v1.QueryService/WatchMessage"
-	QueryService_WaitPosition_FullMethodName          = "/sealane.v1.QueryService/WaitPosition"
+	QueryService_GetMessage_FullMethodName               = "/sealane.v1.QueryService/GetMessage"
+	QueryService_ListMessages_FullMethodName             = "/sealane.v1.QueryService/ListMessages"
+	QueryService_ListDeadLetters_FullMethodName          = "/sealane.v1.QueryService/ListDeadLetters"
+	QueryService_GetDeadLetter_FullMethodName            = "/sealane.v1.QueryService/GetDeadLetter"
+	QueryService_ListUncertainAttempts_FullMethodName    = "/sealane.v1.QueryService/ListUncertainAttempts"
+	QueryService_ListLanes_FullMethodName                = "/sealane.v1.QueryService/ListLanes"
+	QueryService_GetLane_FullMethodName                  = "/sealane.v1.QueryService/GetLane"
+	QueryService_WatchMessage_FullMethodName             = "/sealane.v1.QueryService/WatchMessage"
+	QueryService_WaitPosition_FullMethodName             = "/sealane.v1.QueryService/WaitPosition"
+	QueryService_GetCaller_FullMethodName                = "/sealane.v1.QueryService/GetCaller"
+	QueryService_GetOverview_FullMethodName              = "/sealane.v1.QueryService/GetOverview"
+	QueryService_ListDestinationSummaries_FullMethodName = "/sealane.v1.QueryService/ListDestinationSummaries"
+	QueryService_SearchNames_FullMethodName              = "/sealane.v1.QueryService/SearchNames"
 )
 
 // QueryServiceClient is the client API for QueryService service.
@@ -54,6 +58,14 @@ type QueryServiceClient interface {
 	WatchMessage(ctx context.Context, in *WatchMessageRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchMessageResponse], error)
 	// Waits until a position is applied on the answering replica. Not available over REST.
 	WaitPosition(ctx context.Context, in *WaitPositionRequest, opts ...grpc.CallOption) (*WaitPositionResponse, error)
+	// The caller's name, namespace and roles. Every role may ask.
+	GetCaller(ctx context.Context, in *GetCallerRequest, opts ...grpc.CallOption) (*GetCallerResponse, error)
+	// Totals, troubled lanes and recent traffic of the namespace.
+	GetOverview(ctx context.Context, in *GetOverviewRequest, opts ...grpc.CallOption) (*GetOverviewResponse, error)
+	// Destinations with their counts and the state of their lanes.
+	ListDestinationSummaries(ctx context.Context, in *ListDestinationSummariesRequest, opts ...grpc.CallOption) (*ListDestinationSummariesResponse, error)
+	// Destinations, streams and subscriptions whose names begin with a prefix.
+	SearchNames(ctx context.Context, in *SearchNamesRequest, opts ...grpc.CallOption) (*SearchNamesResponse, error)
 }
 
 type queryServiceClient struct {
@@ -163,6 +175,46 @@ func (c *queryServiceClient) WaitPosition(ctx context.Context, in *WaitPositionR
 	return out, nil
 }
 
+func (c *queryServiceClient) GetCaller(ctx context.Context, in *GetCallerRequest, opts ...grpc.CallOption) (*GetCallerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetCallerResponse)
+	err := c.cc.Invoke(ctx, QueryService_GetCaller_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *queryServiceClient) GetOverview(ctx context.Context, in *GetOverviewRequest, opts ...grpc.CallOption) (*GetOverviewResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetOverviewResponse)
+	err := c.cc.Invoke(ctx, QueryService_GetOverview_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *queryServiceClient) ListDestinationSummaries(ctx context.Context, in *ListDestinationSummariesRequest, opts ...grpc.CallOption) (*ListDestinationSummariesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListDestinationSummariesResponse)
+	err := c.cc.Invoke(ctx, QueryService_ListDestinationSummaries_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *queryServiceClient) SearchNames(ctx context.Context, in *SearchNamesRequest, opts ...grpc.CallOption) (*SearchNamesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SearchNamesResponse)
+	err := c.cc.Invoke(ctx, QueryService_SearchNames_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // QueryServiceServer is the server API for QueryService service.
 // All implementations must embed UnimplementedQueryServiceServer
 // for forward compatibility.
@@ -187,6 +239,14 @@ type QueryServiceServer interface {
 	WatchMessage(*WatchMessageRequest, grpc.ServerStreamingServer[WatchMessageResponse]) error
 	// Waits until a position is applied on the answering replica. Not available over REST.
 	WaitPosition(context.Context, *WaitPositionRequest) (*WaitPositionResponse, error)
+	// The caller's name, namespace and roles. Every role may ask.
+	GetCaller(context.Context, *GetCallerRequest) (*GetCallerResponse, error)
+	// Totals, troubled lanes and recent traffic of the namespace.
+	GetOverview(context.Context, *GetOverviewRequest) (*GetOverviewResponse, error)
+	// Destinations with their counts and the state of their lanes.
+	ListDestinationSummaries(context.Context, *ListDestinationSummariesRequest) (*ListDestinationSummariesResponse, error)
+	// Destinations, streams and subscriptions whose names begin with a prefix.
+	SearchNames(context.Context, *SearchNamesRequest) (*SearchNamesResponse, error)
 	mustEmbedUnimplementedQueryServiceServer()
 }
 
@@ -223,6 +283,18 @@ func (UnimplementedQueryServiceServer) WatchMessage(*WatchMessageRequest, grpc.S
 }
 func (UnimplementedQueryServiceServer) WaitPosition(context.Context, *WaitPositionRequest) (*WaitPositionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method WaitPosition not implemented")
+}
+func (UnimplementedQueryServiceServer) GetCaller(context.Context, *GetCallerRequest) (*GetCallerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetCaller not implemented")
+}
+func (UnimplementedQueryServiceServer) GetOverview(context.Context, *GetOverviewRequest) (*GetOverviewResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetOverview not implemented")
+}
+func (UnimplementedQueryServiceServer) ListDestinationSummaries(context.Context, *ListDestinationSummariesRequest) (*ListDestinationSummariesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListDestinationSummaries not implemented")
+}
+func (UnimplementedQueryServiceServer) SearchNames(context.Context, *SearchNamesRequest) (*SearchNamesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SearchNames not implemented")
 }
 func (UnimplementedQueryServiceServer) mustEmbedUnimplementedQueryServiceServer() {}
 func (UnimplementedQueryServiceServer) testEmbeddedByValue()                      {}
@@ -400,6 +472,78 @@ func _QueryService_WaitPosition_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
+func _QueryService_GetCaller_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetCallerRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueryServiceServer).GetCaller(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: QueryService_GetCaller_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueryServiceServer).GetCaller(ctx, req.(*GetCallerRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _QueryService_GetOverview_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetOverviewRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueryServiceServer).GetOverview(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: QueryService_GetOverview_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueryServiceServer).GetOverview(ctx, req.(*GetOverviewRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _QueryService_ListDestinationSummaries_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListDestinationSummariesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueryServiceServer).ListDestinationSummaries(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: QueryService_ListDestinationSummaries_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueryServiceServer).ListDestinationSummaries(ctx, req.(*ListDestinationSummariesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _QueryService_SearchNames_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SearchNamesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueryServiceServer).SearchNames(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: QueryService_SearchNames_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueryServiceServer).SearchNames(ctx, req.(*SearchNamesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // QueryService_ServiceDesc is the grpc.ServiceDesc for QueryService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -438,6 +582,22 @@ var QueryService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "WaitPosition",
 			Handler:    _QueryService_WaitPosition_Handler,
+		},
+		{
+			MethodName: "GetCaller",
+			Handler:    _QueryService_GetCaller_Handler,
+		},
+		{
+			MethodName: "GetOverview",
+			Handler:    _QueryService_GetOverview_Handler,
+		},
+		{
+			MethodName: "ListDestinationSummaries",
+			Handler:    _QueryService_ListDestinationSummaries_Handler,
+		},
+		{
+			MethodName: "SearchNames",
+			Handler:    _QueryService_SearchNames_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

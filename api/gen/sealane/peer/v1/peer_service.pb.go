@@ -24,7 +24,7 @@ var File_sealane_peer_v1_peer_service_proto protoreflect.FileDescriptor
 
 const file_sealane_peer_v1_peer_service_proto_rawDesc = "" +
 	"\n" +
-	"\"sealane/peer/v1/peer_service.proto\x12\x0fsealane.peer.v1\x1a\x1csealane/peer/v1/backup.proto\x1a\x1esealane/peer/v1/founding.proto\x1a\x1bsealane/peer/v1/group.proto\x1a\x1esealane/peer/v1/proposal.proto\x1a\x1asealane/peer/v1/read.proto2\xca\a\n" +
+	"\"sealane/peer/v1/peer_service.proto\x12\x0fsealane.peer.v1\x1a\x1esealane/peer/v1/activity.proto\x1a\x1csealane/peer/v1/backup.proto\x1a\x1esealane/peer/v1/founding.proto\x1a\x1bsealane/peer/v1/group.proto\x1a\x1esealane/peer/v1/proposal.proto\x1a\x1asealane/peer/v1/read.proto2\x9b\b\n" +
 	"\vPeerService\x12F\n" +
 	"\x05Hello\x12\x1d.sealane.peer.v1.HelloRequest\x1a\x1e.sealane.peer.v1.HelloResponse\x12O\n" +
 	"\bRegister\x12 .sealane.peer.v1.RegisterRequest\x1a!.sealane.peer.v1.RegisterResponse\x12P\n" +
@@ -37,7 +37,8 @@ const file_sealane_peer_v1_peer_service_proto_rawDesc = "" +
 	"\n" +
 	"LaneStatus\x12\".sealane.peer.v1.LaneStatusRequest\x1a#.sealane.peer.v1.LaneStatusResponse\x12K\n" +
 	"\x06Backup\x12\x1e.sealane.peer.v1.BackupRequest\x1a\x1f.sealane.peer.v1.BackupResponse0\x01\x12I\n" +
-	"\x06Probes\x12\x1e.sealane.peer.v1.ProbesRequest\x1a\x1f.sealane.peer.v1.ProbesResponse\x12U\n" +
+	"\x06Probes\x12\x1e.sealane.peer.v1.ProbesRequest\x1a\x1f.sealane.peer.v1.ProbesResponse\x12O\n" +
+	"\bActivity\x12 .sealane.peer.v1.ActivityRequest\x1a!.sealane.peer.v1.ActivityResponse\x12U\n" +
 	"\n" +
 	"MarkFormat\x12\".sealane.peer.v1.MarkFormatRequest\x1a#.sealane.peer.v1.MarkFormatResponseB;Z9github.com/sealane/sealane/api/gen/sealane/peer/v1;peerv1b\x06proto3"
 
@@ -53,19 +54,21 @@ var file_sealane_peer_v1_peer_service_proto_goTypes = []any{
 	(*LaneStatusRequest)(nil),   // 8: sealane.peer.v1.LaneStatusRequest
 	(*BackupRequest)(nil),       // 9: sealane.peer.v1.BackupRequest
 	(*ProbesRequest)(nil),       // 10: sealane.peer.v1.ProbesRequest
-	(*MarkFormatRequest)(nil),   // 11: sealane.peer.v1.MarkFormatRequest
-	(*HelloResponse)(nil),       // 12: sealane.peer.v1.HelloResponse
-	(*RegisterResponse)(nil),    // 13: sealane.peer.v1.RegisterResponse
-	(*ProposeResponse)(nil),     // 14: sealane.peer.v1.ProposeResponse
-	(*ReadIndexResponse)(nil),   // 15: sealane.peer.v1.ReadIndexResponse
-	(*ReportResponse)(nil),      // 16: sealane.peer.v1.ReportResponse
-	(*ChangeGroupResponse)(nil), // 17: sealane.peer.v1.ChangeGroupResponse
-	(*ViewResponse)(nil),        // 18: sealane.peer.v1.ViewResponse
-	(*WatchResponse)(nil),       // 19: sealane.peer.v1.WatchResponse
-	(*LaneStatusResponse)(nil),  // 20: sealane.peer.v1.LaneStatusResponse
-	(*BackupResponse)(nil),      // 21: sealane.peer.v1.BackupResponse
-	(*ProbesResponse)(nil),      // 22: sealane.peer.v1.ProbesResponse
-	(*MarkFormatResponse)(nil),  // 23: sealane.peer.v1.MarkFormatResponse
+	(*ActivityRequest)(nil),     // 11: sealane.peer.v1.ActivityRequest
+	(*MarkFormatRequest)(nil),   // 12: sealane.peer.v1.MarkFormatRequest
+	(*HelloResponse)(nil),       // 13: sealane.peer.v1.HelloResponse
+	(*RegisterResponse)(nil),    // 14: sealane.peer.v1.RegisterResponse
+	(*ProposeResponse)(nil),     // 15: sealane.peer.v1.ProposeResponse
+	(*ReadIndexResponse)(nil),   // 16: sealane.peer.v1.ReadIndexResponse
+	(*ReportResponse)(nil),      // 17: sealane.peer.v1.ReportResponse
+	(*ChangeGroupResponse)(nil), // 18: sealane.peer.v1.ChangeGroupResponse
+	(*ViewResponse)(nil),        // 19: sealane.peer.v1.ViewResponse
+	(*WatchResponse)(nil),       // 20: sealane.peer.v1.WatchResponse
+	(*LaneStatusResponse)(nil),  // 21: sealane.peer.v1.LaneStatusResponse
+	(*BackupResponse)(nil),      // 22: sealane.peer.v1.BackupResponse
+	(*ProbesResponse)(nil),      // 23: sealane.peer.v1.ProbesResponse
+	(*ActivityResponse)(nil),    // 24: sealane.peer.v1.ActivityResponse
+	(*MarkFormatResponse)(nil),  // 25: sealane.peer.v1.MarkFormatResponse
 }
 var file_sealane_peer_v1_peer_service_proto_depIdxs = []int32{
 	0,  // 0: sealane.peer.v1.PeerService.Hello:input_type -> sealane.peer.v1.HelloRequest
@@ -79,21 +82,23 @@ var file_sealane_peer_v1_peer_service_proto_depIdxs = []int32{
 	8,  // 8: sealane.peer.v1.PeerService.LaneStatus:input_type -> sealane.peer.v1.LaneStatusRequest
 	9,  // 9: sealane.peer.v1.PeerService.Backup:input_type -> sealane.peer.v1.BackupRequest
 	10, // 10: sealane.peer.v1.PeerService.Probes:input_type -> sealane.peer.v1.ProbesRequest
-	11, // 11: sealane.peer.v1.PeerService.MarkFormat:input_type -> sealane.peer.v1.MarkFormatRequest
-	12, // 12: sealane.peer.v1.PeerService.Hello:output_type -> sealane.peer.v1.HelloResponse
-	13, // 13: sealane.peer.v1.PeerService.Register:output_type -> sealane.peer.v1.RegisterResponse
-	14, // 14: sealane.peer.v1.PeerService.Propose:output_type -> sealane.peer.v1.ProposeResponse
-	15, // 15: sealane.peer.v1.PeerService.ReadIndex:output_type -> sealane.peer.v1.ReadIndexResponse
-	16, // 16: sealane.peer.v1.PeerService.Report:output_type -> sealane.peer.v1.ReportResponse
-	17, // 17: sealane.peer.v1.PeerService.ChangeGroup:output_type -> sealane.peer.v1.ChangeGroupResponse
-	18, // 18: sealane.peer.v1.PeerService.View:output_type -> sealane.peer.v1.ViewResponse
-	19, // 19: sealane.peer.v1.PeerService.Watch:output_type -> sealane.peer.v1.WatchResponse
-	20, // 20: sealane.peer.v1.PeerService.LaneStatus:output_type -> sealane.peer.v1.LaneStatusResponse
-	21, // 21: sealane.peer.v1.PeerService.Backup:output_type -> sealane.peer.v1.BackupResponse
-	22, // 22: sealane.peer.v1.PeerService.Probes:output_type -> sealane.peer.v1.ProbesResponse
-	23, // 23: sealane.peer.v1.PeerService.MarkFormat:output_type -> sealane.peer.v1.MarkFormatResponse
-	12, // [12:24] is the sub-list for method output_type
-	0,  // [0:12] is the sub-list for method input_type
+	11, // 11: sealane.peer.v1.PeerService.Activity:input_type -> sealane.peer.v1.ActivityRequest
+	12, // 12: sealane.peer.v1.PeerService.MarkFormat:input_type -> sealane.peer.v1.MarkFormatRequest
+	13, // 13: sealane.peer.v1.PeerService.Hello:output_type -> sealane.peer.v1.HelloResponse
+	14, // 14: sealane.peer.v1.PeerService.Register:output_type -> sealane.peer.v1.RegisterResponse
+	15, // 15: sealane.peer.v1.PeerService.Propose:output_type -> sealane.peer.v1.ProposeResponse
+	16, // 16: sealane.peer.v1.PeerService.ReadIndex:output_type -> sealane.peer.v1.ReadIndexResponse
+	17, // 17: sealane.peer.v1.PeerService.Report:output_type -> sealane.peer.v1.ReportResponse
+	18, // 18: sealane.peer.v1.PeerService.ChangeGroup:output_type -> sealane.peer.v1.ChangeGroupResponse
+	19, // 19: sealane.peer.v1.PeerService.View:output_type -> sealane.peer.v1.ViewResponse
+	20, // 20: sealane.peer.v1.PeerService.Watch:output_type -> sealane.peer.v1.WatchResponse
+	21, // 21: sealane.peer.v1.PeerService.LaneStatus:output_type -> sealane.peer.v1.LaneStatusResponse
+	22, // 22: sealane.peer.v1.PeerService.Backup:output_type -> sealane.peer.v1.BackupResponse
+	23, // 23: sealane.peer.v1.PeerService.Probes:output_type -> sealane.peer.v1.ProbesResponse
+	24, // 24: sealane.peer.v1.PeerService.Activity:output_type -> sealane.peer.v1.ActivityResponse
+	25, // 25: sealane.peer.v1.PeerService.MarkFormat:output_type -> sealane.peer.v1.MarkFormatResponse
+	13, // [13:26] is the sub-list for method output_type
+	0,  // [0:13] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name
@@ -104,6 +109,7 @@ func file_sealane_peer_v1_peer_service_proto_init() {
 	if File_sealane_peer_v1_peer_service_proto != nil {
 		return
 	}
+	file_sealane_peer_v1_activity_proto_init()
 	file_sealane_peer_v1_backup_proto_init()
 	file_sealane_peer_v1_founding_proto_init()
 	file_sealane_peer_v1_group_proto_init()

@@ -30,6 +30,7 @@ const (
 	PeerService_LaneStatus_FullMethodName  = "/sealane.peer.v1.PeerService/LaneStatus"
 	PeerService_Backup_FullMethodName      = "/sealane.peer.v1.PeerService/Backup"
 	PeerService_Probes_FullMethodName      = "/sealane.peer.v1.PeerService/Probes"
+	PeerService_Activity_FullMethodName    = "/sealane.peer.v1.PeerService/Activity"
 	PeerService_MarkFormat_FullMethodName  = "/sealane.peer.v1.PeerService/MarkFormat"
 )
 
@@ -62,6 +63,8 @@ type PeerServiceClient interface {
 	Backup(ctx context.Context, in *BackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupResponse], error)
 	// What receivers last said about generations with UNKNOWN attempts, at the leader.
 	Probes(ctx context.Context, in *ProbesRequest, opts ...grpc.CallOption) (*ProbesResponse, error)
+	// The recent traffic of a namespace, at any replica.
+	Activity(ctx context.Context, in *ActivityRequest, opts ...grpc.CallOption) (*ActivityResponse, error)
 	// Marks the data directory, so that a binary without support for an apply version refuses to open it.
 	MarkFormat(ctx context.Context, in *MarkFormatRequest, opts ...grpc.CallOption) (*MarkFormatResponse, error)
 }
@@ -208,6 +211,16 @@ func (c *peerServiceClient) Probes(ctx context.Context, in *ProbesRequest, opts 
 	return out, nil
 }
 
+func (c *peerServiceClient) Activity(ctx context.Context, in *ActivityRequest, opts ...grpc.CallOption) (*ActivityResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ActivityResponse)
+	err := c.cc.Invoke(ctx, PeerService_Activity_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *peerServiceClient) MarkFormat(ctx context.Context, in *MarkFormatRequest, opts ...grpc.CallOption) (*MarkFormatResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(MarkFormatResponse)
@@ -247,6 +260,8 @@ type PeerServiceServer interface {
 	Backup(*BackupRequest, grpc.ServerStreamingServer[BackupResponse]) error
 	// What receivers last said about generations with UNKNOWN attempts, at the leader.
 	Probes(context.Context, *ProbesRequest) (*ProbesResponse, error)
+	// The recent traffic of a namespace, at any replica.
+	Activity(context.Context, *ActivityRequest) (*ActivityResponse, error)
 	// Marks the data directory, so that a binary without support for an apply version refuses to open it.
 	MarkFormat(context.Context, *MarkFormatRequest) (*MarkFormatResponse, error)
 	mustEmbedUnimplementedPeerServiceServer()
@@ -291,6 +306,9 @@ func (UnimplementedPeerServiceServer) Backup(*BackupRequest, grpc.ServerStreamin
 }
 func (UnimplementedPeerServiceServer) Probes(context.Context, *ProbesRequest) (*ProbesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Probes not implemented")
+}
+func (UnimplementedPeerServiceServer) Activity(context.Context, *ActivityRequest) (*ActivityResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Activity not implemented")
 }
 func (UnimplementedPeerServiceServer) MarkFormat(context.Context, *MarkFormatRequest) (*MarkFormatResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method MarkFormat not implemented")
@@ -478,6 +496,24 @@ func _PeerService_Probes_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _PeerService_Activity_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ActivityRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServiceServer).Activity(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: PeerService_Activity_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServiceServer).Activity(ctx, req.(*ActivityRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _PeerService_MarkFormat_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(MarkFormatRequest)
 	if err := dec(in); err != nil {
@@ -530,6 +566,10 @@ var PeerService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Probes",
 			Handler:    _PeerService_Probes_Handler,
+		},
+		{
+			MethodName: "Activity",
+			Handler:    _PeerService_Activity_Handler,
 		},
 		{
 			MethodName: "MarkFormat",

@@ -1,0 +1,131 @@
+// Package activity keeps the last minutes of a shard's traffic in memory, by namespace. Every replica counts the
+// entries that it applies under their own timestamps, so all replicas agree, whichever of them leads.
+package activity
+
+import (
+	"sync"
+	"time"
+
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard"
+)
+
+// The resolution and length of a history.
+const (
+	Step  = 5 * time.Second
+	Steps = 180
+)
+
+// StepAt returns the number of the step that holds a time.
+func StepAt(t policy.Time) int64 { return max(int64(t), 0) / int64(Step) }
+
+// Counts is what happened in one step.
+type Counts struct {
+	Created, Ended, Delivered        uint32 // generations
+	Published, NotPublished, Unknown uint32 // attempts
+}
+
+// History is the activity of one namespace in one shard.
+type History struct {
+	From  int64            // the first step of which nothing was missed
+	Steps map[int64]Counts // idle steps are left out
+}
+
+// Recorder counts for one replica. Its zero value is right for an empty shard.
+type Recorder struct {
+	mu         sync.Mutex
+	from       int64
+	ring       [Steps]slot
+	namespaces map[shard.LaneID]string // lanes keep their namespace, and their IDs are not reused
+}
+
+type slot struct {
+	step   int64
+	counts map[string]*Counts
+}
+
+// Reset starts again from a state whose entries, up to its clock, this recorder has not seen.
+func (r *Recorder) Reset(clock policy.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.from, r.ring, r.namespaces = StepAt(clock)+1, [Steps]slot{}, nil
+}
+
+// Record counts an applied entry. created has the lane of each new generation, and state must include the entry.
+func (r *Recorder) Record(state shard.Reader, at policy.Time, created []shard.LaneID, effects []shard.Effect) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	step := StepAt(at)
+	s := &r.ring[step%Steps]
+	if s.step != step || s.counts == nil {
+		*s = slot{step, map[string]*Counts{}}
+	}
+	for _, lane := range created {
+		c, err := r.counts(state, s, lane)
+		if err != nil {
+			return err
+		}
+		c.Created++
+	}
+	for i := range effects {
+		e := &effects[i]
+		if counted := e.Kind == shard.EffectTerminal || e.Kind == shard.EffectSettled && e.First; !counted || e.Export {
+			continue
+		}
+		c, err := r.counts(state, s, e.Lane)
+		if err != nil {
+			return err
+		}
+		c.add(e)
+	}
+	return nil
+}
+
+func (c *Counts) add(e *shard.Effect) {
+	switch {
+	case e.Kind == shard.EffectTerminal:
+		c.Ended++
+		if e.State == shard.StateDelivered {
+			c.Delivered++
+		}
+	case e.SideEffect == policy.Published:
+		c.Published++
+	case e.SideEffect == policy.NotPublished:
+		c.NotPublished++
+	default:
+		c.Unknown++
+	}
+}
+
+func (r *Recorder) counts(state shard.Reader, s *slot, lane shard.LaneID) (*Counts, error) {
+	namespace, known := r.namespaces[lane]
+	if !known {
+		l, _, err := shard.GetLane(state, lane)
+		if err != nil {
+			return nil, err
+		}
+		if r.namespaces == nil {
+			r.namespaces = map[shard.LaneID]string{}
+		}
+		namespace, r.namespaces[lane] = l.Namespace, l.Namespace
+	}
+	c := s.counts[namespace]
+	if c == nil {
+		c = &Counts{}
+		s.counts[namespace] = c
+	}
+	return c, nil
+}
+
+// History returns a copy of what is kept for a namespace.
+func (r *Recorder) History(namespace string) History {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	h := History{From: r.from, Steps: map[int64]Counts{}}
+	for _, s := range &r.ring {
+		if c := s.counts[namespace]; c != nil {
+			h.Steps[s.step] = *c
+		}
+	}
+	return h
+}

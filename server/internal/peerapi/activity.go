@@ -1,0 +1,24 @@
+package peerapi
+
+import (
+	"context"
+	"encoding/json"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
+)
+
+// Activity gives a node without a replica the recent history of a namespace.
+func (s *Service) Activity(_ context.Context, m *peerv1.ActivityRequest) (*peerv1.ActivityResponse, error) {
+	r, err := s.groups.ReplicaOfGroup(m.GetGroup())
+	if err != nil {
+		return nil, status.Error(codes.NotFound, err.Error())
+	}
+	history, err := json.Marshal(r.Activity.History(m.GetNamespace()))
+	if err != nil {
+		return nil, status.Error(codes.Internal, err.Error())
+	}
+	return &peerv1.ActivityResponse{History: history}, nil
+}

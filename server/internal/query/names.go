@@ -1,0 +1,69 @@
+package query
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/auth"
+	"github.com/sealane/sealane/server/internal/request"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+const namesPerKind = 10
+
+// SearchNames finds destinations, streams and subscriptions by the beginning of their names.
+func (s *Service) SearchNames(ctx context.Context, m *sealanev1.SearchNamesRequest) (*sealanev1.SearchNamesResponse, error) {
+	var c request.Checker
+	c.Key("prefix", m.GetPrefix())
+	if err := c.Err(); err != nil {
+		return nil, apierr.Response(err)
+	}
+	s.groups.Control.CatchUp(ctx)
+	out := &sealanev1.SearchNamesResponse{}
+	destinations, err := s.destinationsByPrefix(ctx, m.GetPrefix(), "", namesPerKind)
+	for i := range destinations {
+		out.Destinations = append(out.Destinations, destinations[i].Spec.Name)
+	}
+	if err == nil {
+		out.Streams, err = s.namesByPrefix(ctx, catalog.Streams, m.GetPrefix())
+	}
+	if err == nil {
+		out.Subscriptions, err = s.namesByPrefix(ctx, catalog.Subscriptions, m.GetPrefix())
+	}
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	return out, nil
+}
+
+// justBefore returns the cursor after which the names with a prefix begin. Names are ASCII, and a prefix has no NUL.
+func justBefore(prefix string) string {
+	if prefix == "" {
+		return ""
+	}
+	cursor := []byte(prefix)
+	cursor[len(cursor)-1]--
+	return string(cursor) + "\xff"
+}
+
+func (s *Service) destinationsByPrefix(ctx context.Context, prefix, after string, limit int) ([]catalog.Version, error) {
+	page, err := catalog.List(s.groups.Control.State, auth.NamespaceOf(ctx), max(after, justBefore(prefix)), limit)
+	return slices.DeleteFunc(page, func(v catalog.Version) bool { return !strings.HasPrefix(v.Spec.Name, prefix) }), err
+}
+
+func (s *Service) namesByPrefix(ctx context.Context, kind catalog.Object, prefix string) (names []string, err error) {
+	err = kind.Scan(s.groups.Control.State, auth.NamespaceOf(ctx), justBefore(prefix), func(_, key string) (bool, error) {
+		name := stream.Name(key)
+		if !strings.HasPrefix(name, prefix) {
+			return false, nil
+		}
+		names = append(names, name)
+		return len(names) < namesPerKind, nil
+	})
+	return names, err
+}
