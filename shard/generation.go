@@ -37,6 +37,7 @@ func (t *tx) beginGeneration(m *Message, g *Generation, sub *Submit) error {
 
 // enterLane counts a new generation and queues it under its ordering key. head is false if it must wait there.
 func (t *tx) enterLane(m *Message, g *Generation) (head bool, err error) {
+	t.m.created = append(t.m.created, g.Lane)
 	l, err := t.lane(g.Lane)
 	if err != nil {
 		return false, err

@@ -29,7 +29,12 @@ type Machine struct {
 	// Space for the key and the record that are being written; see tx.key.
 	keySpace    [256]byte
 	recordSpace [4 << 10]byte
+
+	created []LaneID
 }
+
+// Created returns the lane of each generation that the last entry created. It is valid until the next entry.
+func (m *Machine) Created() []LaneID { return m.created }
 
 type destinationName struct {
 	namespace, name string
@@ -60,6 +65,7 @@ func (m *Machine) Reset() {
 // entry's index. Results has one item per command. An error means that the shard must stop at this index: the state is corrupt, or
 // the entry holds what this build does not know. Whoever gets an error must not commit st.
 func (m *Machine) ApplyEntry(st State, e *Entry) (results []Result, effects []Effect, err error) {
+	m.created = m.created[:0]
 	defer func() {
 		if err != nil {
 			m.Reset() // what the entry taught the caches is not committed

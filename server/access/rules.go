@@ -67,6 +67,11 @@ var calls = map[string]Roles{
 	sealanev1.QueryService_WatchMessage_FullMethodName:          lookers,
 	sealanev1.QueryService_WaitPosition_FullMethodName:          lookers | Submitter,
 
+	sealanev1.QueryService_GetCaller_FullMethodName:                allRoles,
+	sealanev1.QueryService_GetOverview_FullMethodName:              lookers,
+	sealanev1.QueryService_ListDestinationSummaries_FullMethodName: lookers,
+	sealanev1.QueryService_SearchNames_FullMethodName:              lookers,
+
 	sealanev1.DestinationService_ApplyDestination_FullMethodName:  Admin,
 	sealanev1.DestinationService_GetDestination_FullMethodName:    lookers,
 	sealanev1.DestinationService_ListDestinations_FullMethodName:  lookers,

@@ -85,6 +85,7 @@ func (gs *Set) openReplica(sh *Shard, voters []string) error {
 		notices: gs.notices, streamChanged: gs.events.StreamChanged,
 		Stamper: gs.proc.Stamper.ForShard(meta.Clock), metrics: gs.metrics, took: func(*Replica) { gs.events.ShardNeedsDestinations(sh.Number) }, paused: gs.Paused.Load,
 	}
+	r.Activity.Reset(meta.Clock)
 	r.Host, err = host.New(host.Options{
 		Log: r, Store: r, Carrier: gs.carrier, Stamper: r.Stamper, Observer: gs.metrics.Host(), Node: gs.cfg.NodeID, Boot: gs.proc.Boot,
 		StillLeads: r.stillLeads, ProcessGone: gs.processGone, Failed: gs.proc.Fail, Shards: gs.Cluster.Shards, Probed: gs.metrics.Probed,

@@ -11,6 +11,7 @@ import (
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/fault"
+	"github.com/sealane/sealane/server/internal/activity"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/metrics"
 	"github.com/sealane/sealane/server/internal/notice"
@@ -32,6 +33,7 @@ type Replica struct {
 	Group         *replication.Group
 	Unplug        func() error // takes the closed group off the peers, so that it can be opened again
 	Watch         *Watchers
+	Activity      activity.Recorder
 	metrics       *metrics.Metrics
 	notices       *notice.Log
 	took          func(*Replica) // a leadership began
@@ -65,6 +67,9 @@ func (r *Replica) Apply(b *storage.Batch, e replication.Entry) ([]any, error) {
 		entry.Commands[i] = cmd
 	}
 	results, effects, err := r.machine.ApplyEntry(b, &entry)
+	if err == nil {
+		err = r.Activity.Record(b, entry.Stamp, r.machine.Created(), effects)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -106,6 +111,7 @@ func (r *Replica) Committed(uint64) {
 // Installed drops what was derived from a state that another replica's has replaced.
 func (r *Replica) Installed(uint64) {
 	r.machine.Reset()
+	r.Activity.Reset(r.Stamper.Stamp())
 	r.pending = nil
 	r.circuits = metrics.Circuits{}
 	r.Watch.all()
