@@ -104,6 +104,9 @@ type Version struct {
 	CreatedBy string      `json:"created_by,omitempty"`
 	Deleted   bool        `json:"deleted,omitempty"`
 	Spec      Destination `json:"spec"`
+	// Reason and Request are those of the Edit that made the version, if any.
+	Reason  string `json:"reason,omitempty"`
+	Request string `json:"request,omitempty"`
 }
 
 // Defaults where a definition says nothing (DESIGN 5, 7, 8).

@@ -7,5 +7,6 @@ func Errors() []error {
 		ErrNodeInUse, ErrNoSuchGroup, ErrIllegalStep, ErrLastVoter, ErrInvalid, ErrStale,
 		ErrTooManyNamespaces, ErrOperationNotFound, ErrOperationConflict, ErrTooManyOperations, ErrAddressConflict, ErrIllegalTransition, ErrNotPaused,
 		ErrUpgradeRequired, ErrBeingRemoved, ErrStreamInUse, ErrSubscribed, ErrCycle,
+		ErrNamespaceNotFound, ErrNamespaceRevoked, ErrAPIKeyNotFound, ErrAPIKeyExists, ErrTooManyAPIKeys, ErrConcurrentEdit,
 	}
 }

@@ -65,6 +65,7 @@ type ApplyDestination struct {
 	Namespace string
 	Spec      Destination
 	Actor     string // for the audit
+	Edit      Edit
 }
 
 // DeleteDestination makes a version that takes no new messages and hides the destination from listings.
@@ -86,6 +87,8 @@ type Result struct {
 	Operation *Operation
 	Changed   bool // the command changed the state
 	Index     uint64
+	Namespace *Namespace `json:",omitempty"`
+	APIKey    *APIKey    `json:",omitempty"`
 }
 
 type meta struct {
@@ -125,6 +128,8 @@ const (
 	keySubscriptionName byte = 0x11 // namespace, name -> Named
 	keyReader           byte = 0x12 // namespace, stream, subscription -> nothing
 	keySender           byte = 0x13 // namespace, target, name -> nothing: name pushes or publishes to target
+	keyAPIKey           byte = 0x14 // id -> APIKey
+	keyAPIKeyIndex      byte = 0x15 // namespace, id -> nothing
 )
 
 // Apply runs an entry's commands in order. An error means that the control group must stop at this index.
@@ -156,6 +161,12 @@ func apply(st State, m *meta, c Command) (Result, error) {
 		return deleteDestination(st, m, c, false)
 	case *CreateNamespace:
 		return createNamespace(st, m, c)
+	case *RevokeNamespace:
+		return revokeNamespace(st, m, c)
+	case *CreateAPIKey:
+		return createAPIKey(st, m, c)
+	case *RevokeAPIKey:
+		return revokeAPIKey(st, m, c)
 	case *RegisterNode:
 		return registerNode(st, m, c)
 	case *SetNodeState:
@@ -198,7 +209,7 @@ func applyDestination(st State, m *meta, c *ApplyDestination) (Result, error) {
 	if verdict, err := checkReuse(st, m, &last); verdict != nil || err != nil {
 		return Result{Err: verdict}, err
 	}
-	if verdict := checkTarget(m.version, &last, &c.Spec); verdict != nil {
+	if verdict := cmp.Or(c.Edit.check(m, &last), checkTarget(m.version, &last, &c.Spec)); verdict != nil {
 		return Result{Err: verdict}, nil
 	}
 	if ok && last.Spec.Lane.Spread != c.Spec.Lane.Spread {
@@ -217,6 +228,7 @@ func applyDestination(st State, m *meta, c *ApplyDestination) (Result, error) {
 		m.Destinations++
 	}
 	next := Version{Namespace: c.Namespace, Version: last.Version + 1, CreatedAt: m.Clock, CreatedBy: c.Actor, Spec: c.Spec}
+	next.Reason, next.Request = c.Edit.Reason, c.Edit.Request
 	return Result{Version: next, Changed: true}, save(st, &last, next)
 }
 

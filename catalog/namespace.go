@@ -11,6 +11,12 @@ import (
 // ErrTooManyNamespaces: the cluster has MaxNamespaces namespaces.
 var ErrTooManyNamespaces = errors.New("catalog: too many namespaces")
 
+// ErrNamespaceNotFound means that the namespace was never created.
+var ErrNamespaceNotFound = errors.New("catalog: namespace not found")
+
+// ErrNamespaceRevoked means that the namespace was revoked and has not been reopened.
+var ErrNamespaceRevoked = errors.New("catalog: namespace is revoked")
+
 const (
 	// DefaultNamespace is always there and is not stored.
 	DefaultNamespace = "default"
@@ -22,25 +28,82 @@ const (
 type Namespace struct {
 	Name      string      `json:"name"`
 	CreatedAt policy.Time `json:"created_at,omitempty"`
+	CreatedBy string      `json:"created_by,omitempty"`
+	Reason    string      `json:"reason,omitempty"`
+	// Revoked is the latest revocation, and Reopened what undid it.
+	Revoked  Audit `json:"revoked,omitzero"`
+	Reopened Audit `json:"reopened,omitzero"`
 }
 
+// Active reports whether the namespace can have API keys.
+func (n Namespace) Active() bool { return n.Revoked.IsZero() || !n.Reopened.IsZero() }
+
 // CreateNamespace makes a namespace; one that is there stays as it is.
-type CreateNamespace struct{ Name string }
+type CreateNamespace struct {
+	Name string
+	// The other fields need apply version 8.
+	Actor, Reason string
+	// Reopen accepts a revoked namespace. That must be asked for, or a new tenant could get an old one's data.
+	Reopen bool
+}
+
+// RevokeNamespace revokes a namespace and all its API keys. Its data stays.
+type RevokeNamespace struct{ Name, Actor, Reason string }
 
 func (*CreateNamespace) command() {}
+func (*RevokeNamespace) command() {}
 
 func createNamespace(st State, m *meta, c *CreateNamespace) (Result, error) {
 	if !ValidName(c.Name) {
 		return Result{Err: fmt.Errorf("%w: namespace must match [a-z0-9][a-z0-9._-]{0,62}", ErrInvalid)}, nil
 	}
-	if _, ok, err := GetNamespace(st, c.Name); err != nil || ok {
-		return Result{}, err
+	if verdict := m.requireOnboarding(); verdict != nil && *c != (CreateNamespace{Name: c.Name}) {
+		return Result{Err: verdict}, nil
+	}
+	switch n, ok, err := GetNamespace(st, c.Name); {
+	case err != nil || ok && n.Active():
+		return Result{Namespace: &n}, err
+	case ok && !c.Reopen:
+		return Result{Err: fmt.Errorf("%w: %q still has its data; set reopen to use it again", ErrNamespaceRevoked, c.Name)}, nil
+	case ok:
+		n.Reopened = m.audit(c.Actor, c.Reason)
+		return saveNamespace(st, n)
 	}
 	if m.Namespaces >= MaxNamespaces {
 		return Result{Err: fmt.Errorf("%w: the limit is %d", ErrTooManyNamespaces, MaxNamespaces)}, nil
 	}
 	m.Namespaces++
-	return Result{Changed: true}, put(st, namespaceKey(c.Name), Namespace{Name: c.Name, CreatedAt: m.Clock})
+	return saveNamespace(st, Namespace{Name: c.Name, CreatedAt: m.Clock, CreatedBy: c.Actor, Reason: c.Reason})
+}
+
+func revokeNamespace(st State, m *meta, c *RevokeNamespace) (Result, error) {
+	if verdict := m.requireOnboarding(); verdict != nil {
+		return Result{Err: verdict}, nil
+	}
+	n, ok, err := GetNamespace(st, c.Name)
+	switch {
+	case err != nil || !ok:
+		return Result{Err: fmt.Errorf("%w: %q", ErrNamespaceNotFound, c.Name)}, err
+	case c.Name == DefaultNamespace:
+		return Result{Err: fmt.Errorf("%w: the default namespace cannot be revoked", ErrInvalid)}, nil
+	case !n.Active():
+		return Result{Namespace: &n}, nil
+	}
+	keys, err := APIKeys(st, c.Name, "", MaxAPIKeys)
+	if err != nil {
+		return Result{}, err
+	}
+	for _, k := range keys {
+		if _, err := revokeAPIKey(st, m, &RevokeAPIKey{k.ID, c.Actor, c.Reason}); err != nil {
+			return Result{}, err
+		}
+	}
+	n.Revoked, n.Reopened = m.audit(c.Actor, c.Reason), Audit{}
+	return saveNamespace(st, n)
+}
+
+func saveNamespace(st State, n Namespace) (Result, error) {
+	return Result{Namespace: &n, Changed: true}, put(st, namespaceKey(n.Name), n)
 }
 
 // GetNamespace reads a namespace; the default one is always found.

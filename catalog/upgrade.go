@@ -96,3 +96,10 @@ func (k OperationKind) checkAvailable(v rules.Version) error {
 	}
 	return nil
 }
+
+func (m *meta) requireOnboarding() error {
+	if m.version.Has(rules.Onboarding) {
+		return nil
+	}
+	return fmt.Errorf("%w: the command needs apply version %d, the cluster is at %d", ErrUpgradeRequired, rules.Onboarding, m.version)
+}

@@ -36,13 +36,18 @@ var mutations = map[string]bool{
 	sealanev1.StreamService_DeleteStream_FullMethodName:             true,
 	sealanev1.SubscriptionService_ApplySubscription_FullMethodName:  true,
 	sealanev1.SubscriptionService_DeleteSubscription_FullMethodName: true,
+	sealanev1.AccessService_CreateApiKey_FullMethodName:             true,
+	sealanev1.AccessService_RotateSecret_FullMethodName:             true,
 }
 
 func repeatOf(method string, args any) repeat {
-	if r, ok := args.(*sealanev1.RescheduleRequest); ok && r.GetRequestId() != "" {
+	if r, ok := args.(interface{ GetRequestId() string }); ok && r.GetRequestId() != "" {
 		return harmless
 	}
 	if r, ok := args.(interface{ GetOperationId() string }); ok && r.GetOperationId() != "" {
+		return harmless
+	}
+	if r, ok := args.(*sealanev1.CreateApiKeyRequest); ok && r.GetSha256() != "" {
 		return harmless
 	}
 	if mutations[method] {

@@ -13,10 +13,12 @@ import (
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/certificate"
+	"github.com/sealane/sealane/server/secret"
 )
 
 const certsHelp = `Makes everything that TLS and authentication need, to try them with: an authority, a certificate for nodes that are reached as localhost (and
-as whatever --host names), one for a client, a file of principals, and an API key for each role.
+as whatever --host names), one for a client, a file of principals, an API key for each role, and a cluster key.
+All nodes of a cluster can use the same directory.
 
 The authority's own key is thrown away, so nothing can be signed with it later. Everything is good for a year. For more than trying, take
 certificates from an authority of your own, and keys from ` + "`sealane api-key new`" + `.`
@@ -38,10 +40,10 @@ func (a *app) certsCommand() *cobra.Command {
 			if err := makeDevCerts(args[0], hosts); err != nil {
 				return err
 			}
-			fmt.Fprintf(a.out, `%[1]s holds an authority, certificates, principals, and an API key for each role.
+			fmt.Fprintf(a.out, `%[1]s holds an authority, certificates, principals, an API key for each role, and a cluster key.
 
 Start a node:
-  sealane serve --data-dir DATA --tls-cert %[1]s/node.pem --tls-key %[1]s/node.key --tls-ca %[1]s/ca.pem --auth-config %[1]s/auth.yaml
+  sealane serve --data-dir DATA --tls-cert %[1]s/node.pem --tls-key %[1]s/node.key --tls-ca %[1]s/ca.pem --auth-config %[1]s/auth.yaml --cluster-key %[1]s/cluster.keys
 
 `, args[0])
 			a.howToCall(args[0], "127.0.0.1:7451")
@@ -80,6 +82,7 @@ func makeDevCerts(dir string, hosts []string) error {
 	}
 	contents := map[string][]byte{
 		devCA: authority.PEM, devNode + ".pem": node.Cert, devNode + ".key": node.Key, devClient + ".pem": client.Cert, devClient + ".key": client.Key,
+		secret.KeyFileName: []byte(secret.NewKey()),
 	}
 	principals := "# Who may call: docs/security.md. A change of this file counts within a second.\nprincipals:\n"
 	for _, role := range access.RoleNames() {
@@ -118,7 +121,7 @@ no more than its hash. A principal may have several keys: add the new one, let i
 
 func (a *app) apiKeyCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use: "new FILE", Short: "Draw an API key", Long: keyHelp, Args: args("FILE"),
+		Use: "new FILE", Short: "Make an API key for the file of principals", Long: keyHelp, Args: args("FILE"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			k := access.NewKey()
 			f, err := os.OpenFile(args[0], os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
@@ -139,7 +142,7 @@ func (a *app) apiKeyCommand() *cobra.Command {
 			return nil
 		},
 	}
-	return group("api-key", "Keys of callers", c)
+	return group("api-key", "Keys of callers", append(a.storedKeyCommands(), c)...)
 }
 
 // isSecured tells whether a directory holds what makeDevCerts makes.

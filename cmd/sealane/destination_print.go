@@ -10,6 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -21,6 +22,9 @@ func writeDestination(w io.Writer, d *sealanev1.Destination) error {
 		by = " by " + printable(d.GetCreatedBy())
 	}
 	fmt.Fprintf(w, "# version %d, applied %s%s, namespace %s\n", d.GetVersion(), at(d.GetCreatedAt()), by, d.GetNamespace())
+	if reason := d.GetRotationReason(); reason != "" {
+		fmt.Fprintf(w, "# the signing secret was rotated: %s\n", printable(reason))
+	}
 	if span := d.GetRetrySpan(); span != nil {
 		fmt.Fprintf(w, "# retries last about %s\n", spanText(span))
 	}
@@ -96,6 +100,9 @@ func yamlValue(v protoreflect.Value, fd protoreflect.FieldDescriptor) *yaml.Node
 	case protoreflect.MessageKind:
 		if d, ok := v.Message().Interface().(*durationpb.Duration); ok {
 			return &yaml.Node{Kind: yaml.ScalarNode, Value: fileDuration(d.AsDuration())}
+		}
+		if t, ok := v.Message().Interface().(*timestamppb.Timestamp); ok {
+			return yamlText(t.AsTime().Format(time.RFC3339Nano))
 		}
 		return yamlMessage(v.Message())
 	case protoreflect.EnumKind:

@@ -34,7 +34,7 @@ func (a *app) secretCommand() *cobra.Command {
 		Use: "new-key FILE", Short: "Draw a cluster key", Long: newKeyHelp, Args: args("FILE"),
 		RunE: func(_ *cobra.Command, args []string) error { return addClusterKey(args[0]) },
 	}
-	return group("secret", "Secrets of destinations", encrypt, key)
+	return group("secret", "Secrets of destinations", encrypt, key, a.secretRotate())
 }
 
 func (a *app) encrypt(path, namespace string) error {
@@ -49,11 +49,11 @@ func (a *app) encrypt(path, namespace string) error {
 	if err != nil {
 		return usagef("cluster-key: %w", err)
 	}
-	plain, err := io.ReadAll(io.LimitReader(a.in, secret.MaxPEMBytes+3))
+	plain, err := a.readSecret()
 	if err != nil {
 		return err
 	}
-	text, err := ring.Seal(namespace, strings.TrimRight(string(plain), "\r\n"))
+	text, err := ring.Seal(namespace, plain)
 	if err != nil {
 		return usagef("standard input: %w", err)
 	}
@@ -62,6 +62,12 @@ func (a *app) encrypt(path, namespace string) error {
 	}
 	fmt.Fprintln(a.out, text)
 	return nil
+}
+
+// readSecret reads standard input, a little past the limit so that what is too long is refused and not cut.
+func (a *app) readSecret() (string, error) {
+	b, err := io.ReadAll(io.LimitReader(a.in, secret.MaxPEMBytes+3))
+	return strings.TrimRight(string(b), "\r\n"), err
 }
 
 // addClusterKey puts a new key first. The file is replaced at once, so that no node reads half of it. The new one is made exclusively, before the old one is

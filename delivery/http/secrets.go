@@ -19,6 +19,8 @@ type secrets struct {
 	common  []Header    // what every request has, these headers included
 	until   time.Time
 
+	previousUntil time.Time // see Spec.PreviousUntil
+
 	clientSecret string
 	certificates []tls.Certificate     // the client's, if any
 	roots        *x509.CertPool        // the destination's own, or nil
@@ -38,8 +40,10 @@ func (t *Target) resolve(now time.Time) (*secrets, error) {
 		return s, nil
 	}
 	s := &secrets{until: now.Add(SecretTime), headers: make(http.Header, len(t.spec.SecretHeaders))}
+	s.previousUntil = t.spec.PreviousUntil
 	for _, step := range []func(*secrets) error{
-		t.resolveSigners, t.resolveHeaders, t.resolveLogin, t.resolveCA, t.resolveClientCert,
+		func(s *secrets) error { return t.resolveSigners(s, now) },
+		t.resolveHeaders, t.resolveLogin, t.resolveCA, t.resolveClientCert,
 	} {
 		if err := step(s); err != nil {
 			return nil, err

@@ -2,6 +2,7 @@ package webhook
 
 import (
 	"crypto/hmac"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
 	"errors"
@@ -63,6 +64,9 @@ func (s *secrets) signature(id string, now time.Time, payload []byte) string {
 	timestamp := strconv.FormatInt(now.Unix(), 10)
 	b := make([]byte, 0, len(s.signers)*48)
 	for i, one := range s.signers {
+		if s.retired(i, now) {
+			break
+		}
 		if i > 0 {
 			b = append(b, ' ')
 		}
@@ -71,8 +75,16 @@ func (s *secrets) signature(id string, now time.Time, payload []byte) string {
 	return string(b)
 }
 
-func (t *Target) resolveSigners(s *secrets) error {
-	for _, ref := range t.spec.Secrets {
+// retired reports whether the i-th signing secret is past its grace time.
+func (s *secrets) retired(i int, now time.Time) bool {
+	return i > 0 && !s.previousUntil.IsZero() && !now.Before(s.previousUntil)
+}
+
+func (t *Target) resolveSigners(s *secrets, now time.Time) error {
+	for i, ref := range t.spec.Secrets {
+		if s.retired(i, now) {
+			break // its variable or file may be gone, which must not block the lane
+		}
 		value, err := t.secret(ref)
 		if err != nil {
 			return err
@@ -89,6 +101,19 @@ func (t *Target) resolveSigners(s *secrets) error {
 		}
 	}
 	return nil
+}
+
+// NewSigningSecret generates a Standard Webhooks secret of 32 bytes.
+func NewSigningSecret() string {
+	var key [32]byte
+	rand.Read(key[:]) // never fails
+	return secretPrefix + base64.StdEncoding.EncodeToString(key[:])
+}
+
+// IsSigningSecret reports whether requests can be signed with a secret.
+func IsSigningSecret(secret string) bool {
+	_, err := newSigner(secret)
+	return err == nil
 }
 
 // minKeyBytes is the least that Standard Webhooks asks for.

@@ -126,6 +126,8 @@ type Spec struct {
 	StatusRules map[int]Verdict
 	HealthURL   string // empty: no health check
 	OmitBody    bool   // keep response bodies out of the evidence
+	// PreviousUntil is when all of Secrets but the first stop signing. Zero: never.
+	PreviousUntil time.Time
 }
 
 // sendsSecrets reports whether requests hold a secret that a response could echo.

@@ -36,8 +36,9 @@ type Principal struct {
 
 // Callers are the principals of a node, taken over whole when their file changes.
 type Callers struct {
-	set *files.Set
-	now atomic.Pointer[table]
+	set   *files.Set
+	now   atomic.Pointer[table]
+	store KeyStore // nil: only the file counts
 }
 
 // Load reads the file of principals for the first time.
@@ -72,6 +73,8 @@ type Caller struct {
 	from    *Callers // nil while authentication is off
 	shown   credential
 	checked atomic.Pointer[table]
+	stored  bool      // the key is from the store, not the file
+	expires time.Time // of the key; zero: never, or a certificate
 }
 
 // credential is what a call showed: a key, or else a certificate.
@@ -109,11 +112,18 @@ func (c *Callers) Caller(authorization []string, certificate *x509.Certificate) 
 		return nil, ErrNoCredential
 	}
 	t := c.now.Load()
+	inFile := t.keys[shown.key]
+	if inFile == nil && shown.key != "" && c.store != nil {
+		return c.storedCaller(shown)
+	}
 	who, err := t.judge(&shown, time.Now())
 	if err != nil {
 		return nil, err
 	}
 	caller := &Caller{Principal: *who, from: c, shown: shown}
+	if inFile != nil {
+		caller.expires = inFile.expires
+	}
 	caller.checked.Store(t)
 	return caller, nil
 }
@@ -170,6 +180,9 @@ func (t *table) judgeCertificate(c *x509.Certificate, now time.Time) (*Principal
 func (c *Caller) Still() error {
 	if c.from == nil {
 		return nil
+	}
+	if c.stored {
+		return c.stillStored()
 	}
 	t, now := c.from.now.Load(), time.Now()
 	if t == c.checked.Load() && !t.lapsed(&c.shown, now) {

@@ -35,6 +35,9 @@ func NewKey() Key {
 // IsKey tells whether a text has the form of an API key.
 func IsKey(text string) bool { return keyID(text) != "" }
 
+// IsKeyID tells whether a text has the form of a key's id.
+func IsKeyID(text string) bool { return validKeyID(text) }
+
 // keyID takes the id out of a key, "" if it is none.
 func keyID(text string) string {
 	if len(text) != keyBytes || !strings.HasPrefix(text, keyPrefix) {

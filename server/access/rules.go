@@ -39,13 +39,17 @@ func (r Roles) String() string {
 	if r&allRoles == 0 {
 		return "a role that nobody has"
 	}
-	var names []string
+	return strings.Join(r.Names(), " or ")
+}
+
+// Names lists the roles of the set, in the order of RoleNames.
+func (r Roles) Names() (names []string) {
 	for i, name := range roleNames {
 		if r&namedRoles[i] != 0 {
 			names = append(names, name)
 		}
 	}
-	return strings.Join(names, " or ")
+	return names
 }
 
 // calls are the roles that each call is for. What is not here is for nobody; TestEveryCall walks the services' descriptors and finds what is
@@ -76,6 +80,14 @@ var calls = map[string]Roles{
 	sealanev1.DestinationService_GetDestination_FullMethodName:    lookers,
 	sealanev1.DestinationService_ListDestinations_FullMethodName:  lookers,
 	sealanev1.DestinationService_DeleteDestination_FullMethodName: Admin,
+
+	sealanev1.AccessService_CreateNamespace_FullMethodName: Cluster,
+	sealanev1.AccessService_ListNamespaces_FullMethodName:  Cluster,
+	sealanev1.AccessService_RevokeNamespace_FullMethodName: Cluster,
+	sealanev1.AccessService_CreateApiKey_FullMethodName:    Admin | Cluster,
+	sealanev1.AccessService_ListApiKeys_FullMethodName:     Admin | Cluster,
+	sealanev1.AccessService_RevokeApiKey_FullMethodName:    Admin | Cluster,
+	sealanev1.AccessService_RotateSecret_FullMethodName:    Admin,
 
 	sealanev1.StreamService_ApplyStream_FullMethodName:              Admin,
 	sealanev1.StreamService_DeleteStream_FullMethodName:             Admin,

@@ -122,6 +122,11 @@ func (r *Ring) Seal(namespace, secret string) (string, error) {
 	return sealedPrefix + k.id + ":" + base64.RawURLEncoding.EncodeToString(sum), nil
 }
 
+// IsCurrent reports whether a text was encrypted with the newest key.
+func (r *Ring) IsCurrent(text string) bool {
+	return strings.HasPrefix(text, sealedPrefix+r.keys[0].id+":")
+}
+
 // Open decrypts a secret of a namespace.
 func (r *Ring) Open(namespace, text string) (string, error) {
 	id, sum, ok := strings.Cut(strings.TrimPrefix(text, sealedPrefix), ":")

@@ -56,7 +56,7 @@ func ParsePEMSecret(c *request.Checker, field string, s *sealanev1.SecretReferen
 			c.Fail(field+".encrypted", "is not what `sealane secret encrypt` prints")
 		}
 	default:
-		c.Fail(field, "must name exactly one of env, file and encrypted")
+		c.Fail(field, "must name exactly one of env, file, encrypted and value")
 	}
 	return ref
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/controlops"
@@ -88,9 +87,7 @@ func checkOperation(m *sealanev1.CreateOperationRequest) error {
 	if !validOperationID(m.GetOperationId()) {
 		c.Fail("operation_id", "must be 1 to %d of A-Z, a-z, 0-9, '.', '_', ':' and '-'", shard.MaxKeyBytes)
 	}
-	if r := m.GetReason(); r == "" || len(r) > request.MaxReasonBytes || !utf8.ValidString(r) {
-		c.Fail("reason", "must be 1 to %d bytes of UTF-8", request.MaxReasonBytes)
-	}
+	checkReason(&c, m.GetReason())
 	if m.GetParameters() == nil {
 		c.Fail("parameters", "exactly one kind of operation is required, for example pause_lane")
 	}

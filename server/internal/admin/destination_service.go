@@ -19,6 +19,7 @@ import (
 	"github.com/sealane/sealane/server/internal/destinations"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/request"
+	"github.com/sealane/sealane/server/internal/sealing"
 	"github.com/sealane/sealane/server/internal/upgrade"
 	"github.com/sealane/sealane/server/secret"
 
@@ -46,6 +47,16 @@ func NewDestinationService(
 
 // ApplyDestination registers a destination or its next version. When it answers, every shard that can hold its lanes knows the version.
 func (s *DestinationService) ApplyDestination(ctx context.Context, m *sealanev1.ApplyDestinationRequest) (*sealanev1.ApplyDestinationResponse, error) {
+	if sealing.Needed(m.GetDestination()) {
+		return respond(s.applySealed(ctx, m))
+	}
+	return respond(s.apply(ctx, m, catalog.Edit{}))
+}
+
+// apply takes a definition without plain secrets.
+func (s *DestinationService) apply(
+	ctx context.Context, m *sealanev1.ApplyDestinationRequest, edit catalog.Edit,
+) (*sealanev1.ApplyDestinationResponse, error) {
 	spec, err := s.spec(ctx, m)
 	if err == nil {
 		err = s.secrets(auth.NamespaceOf(ctx), &spec)
@@ -54,18 +65,25 @@ func (s *DestinationService) ApplyDestination(ctx context.Context, m *sealanev1.
 		err = s.upgrader.Require(ctx, rules.AdapterTargets, cmp.Or(strings.Join(newfields.In(m), " with "), spec.Target.Kind))
 	}
 	if err != nil {
-		return nil, apierr.Response(err)
+		return nil, err
 	}
 	if err := s.installer.NotClosed(ctx, auth.NamespaceOf(ctx), spec.Name); err != nil {
-		return nil, apierr.Response(err)
+		return nil, err
 	}
+	return s.record(ctx, spec, edit)
+}
+
+// record stores and installs a definition that has been checked.
+func (s *DestinationService) record(
+	ctx context.Context, spec catalog.Destination, edit catalog.Edit,
+) (*sealanev1.ApplyDestinationResponse, error) {
 	warnings, err := s.warnings(auth.NamespaceOf(ctx), &spec)
 	if err != nil {
-		return nil, apierr.Response(err)
+		return nil, err
 	}
-	v, changed, err := s.installer.Apply(ctx, auth.NamespaceOf(ctx), spec)
+	v, changed, err := s.installer.ApplyEdit(ctx, auth.NamespaceOf(ctx), spec, edit)
 	if err != nil {
-		return nil, apierr.Response(err)
+		return nil, err
 	}
 	return &sealanev1.ApplyDestinationResponse{
 		Name: v.Spec.Name, Version: uint32(v.Version), Unchanged: !changed, CreatedAt: convert.Timestamp(v.CreatedAt),
@@ -169,7 +187,7 @@ func (s *DestinationService) secrets(namespace string, d *catalog.Destination) e
 		if errors.Is(err, secret.ErrSealed) {
 			c.Fail(field, "cannot be opened: it is damaged, its key is not among the node's cluster keys, or it was made for another namespace")
 		} else if err != nil {
-			c.Fail(field, "cannot be opened: this node has no usable cluster-key")
+			c.Fail(field, "cannot be opened: this node has no usable cluster-key; start it with --cluster-key and the file that encrypted the secret")
 		}
 	}
 	for _, one := range target.Secrets() {
@@ -210,24 +228,15 @@ func (s *DestinationService) read(ctx context.Context, namespace, name string, v
 
 // ListDestinations lists the newest versions by name.
 func (s *DestinationService) ListDestinations(ctx context.Context, m *sealanev1.ListDestinationsRequest) (*sealanev1.ListDestinationsResponse, error) {
-	limit, err := request.PageSize(m.GetPageSize())
+	page, next, err := pageOf(request.ListDestinations, m, func(v *catalog.Version) string { return v.Spec.Name },
+		func(after string, limit int) ([]catalog.Version, error) {
+			s.groups.Control.CatchUp(ctx)
+			return catalog.List(s.groups.Control.State, auth.NamespaceOf(ctx), after, limit)
+		})
 	if err != nil {
 		return nil, apierr.Response(err)
 	}
-	after, err := request.ParsePageToken(request.ListDestinations, request.FiltersOf(m), m.GetPageToken())
-	if err != nil {
-		return nil, apierr.Response(err)
-	}
-	s.groups.Control.CatchUp(ctx)
-	page, err := catalog.List(s.groups.Control.State, auth.NamespaceOf(ctx), string(after), limit+1)
-	if err != nil {
-		return nil, apierr.Response(err)
-	}
-	out := &sealanev1.ListDestinationsResponse{}
-	if len(page) > limit {
-		page = page[:limit]
-		out.NextPageToken = request.PageToken(request.ListDestinations, request.FiltersOf(m), []byte(page[limit-1].Spec.Name))
-	}
+	out := &sealanev1.ListDestinationsResponse{NextPageToken: next}
 	for i := range page {
 		d, err := convert.DestinationOf(&page[i])
 		if err != nil {

@@ -144,7 +144,7 @@ func DestinationOf(v *catalog.Version) (*sealanev1.Destination, error) {
 		},
 		DeadLetter: &sealanev1.DeadLetterPolicy{Retention: durationpb.New(d.DeadLetter.Retention)},
 		Retention:  durationpb.New(d.Retention), IdempotencyWindow: durationpb.New(d.IdempotencyWindow), Version: uint32(v.Version),
-		CreatedAt: Timestamp(v.CreatedAt), Namespace: v.Namespace, CreatedBy: v.CreatedBy,
+		CreatedAt: Timestamp(v.CreatedAt), Namespace: v.Namespace, CreatedBy: v.CreatedBy, RotationReason: v.Reason,
 	}
 	if d.Circuit.Adaptive {
 		out.Circuit.OpenFor = nil

@@ -34,7 +34,7 @@ func (ins *Installer) installExportTarget(ctx context.Context, v *catalog.Versio
 	if err != nil || !ok {
 		return err
 	}
-	return ins.install(ctx, target)
+	return ins.Install(ctx, target)
 }
 
 // pauseExports has the dead letters of a destination wait from the first one on, in a shard that is about to learn where they go, if the lanes of that

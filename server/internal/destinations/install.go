@@ -46,6 +46,13 @@ func New(log *slog.Logger, groups *group.Set, reader *read.Reader, upgrader *upg
 // Apply records a definition in the control group and brings the version it makes into every shard that can hold its lanes
 // before it answers: whoever got the answer can submit.
 func (ins *Installer) Apply(ctx context.Context, namespace string, spec catalog.Destination) (catalog.Version, bool, error) {
+	return ins.ApplyEdit(ctx, namespace, spec, catalog.Edit{})
+}
+
+// ApplyEdit is Apply for a definition that was derived from the newest version.
+func (ins *Installer) ApplyEdit(
+	ctx context.Context, namespace string, spec catalog.Destination, edit catalog.Edit,
+) (catalog.Version, bool, error) {
 	actor, err := ins.recordedActor(ctx)
 	if err == nil {
 		err = ins.findStreams(ctx, namespace, &spec)
@@ -53,14 +60,14 @@ func (ins *Installer) Apply(ctx context.Context, namespace string, spec catalog.
 	if err != nil {
 		return catalog.Version{}, false, err
 	}
-	r, err := ins.groups.Control.Do(ctx, &catalog.ApplyDestination{Namespace: namespace, Spec: spec, Actor: actor})
+	r, err := ins.groups.Control.Do(ctx, &catalog.ApplyDestination{Namespace: namespace, Spec: spec, Actor: actor, Edit: edit})
 	if err != nil {
 		return catalog.Version{}, false, err
 	}
 	if err := ins.installExportTarget(ctx, &r.Version); err != nil {
 		return catalog.Version{}, false, err
 	}
-	if err := ins.install(ctx, r.Version); err != nil {
+	if err := ins.Install(ctx, r.Version); err != nil {
 		return catalog.Version{}, false, err
 	}
 	return r.Version, r.Changed, nil
@@ -129,7 +136,7 @@ func (ins *Installer) Delete(ctx context.Context, namespace, name string) error 
 	if err != nil {
 		return err
 	}
-	if err := ins.install(ctx, r.Version); err != nil {
+	if err := ins.Install(ctx, r.Version); err != nil {
 		return err
 	}
 	// A message accepted between the check and the install keeps its pinned version and is delivered; the destination opens again, so that
@@ -170,8 +177,8 @@ func (ins *Installer) nothingPending(ctx context.Context, v catalog.Version) err
 	return ins.nothingExported(ctx, v, fresh)
 }
 
-// install makes a version known to the shards that want it.
-func (ins *Installer) install(ctx context.Context, v catalog.Version) error {
+// Install makes a version known to the shards that want it.
+func (ins *Installer) Install(ctx context.Context, v catalog.Version) error {
 	for _, sh := range ins.groups.Shards() {
 		if err := ins.installTo(ctx, sh, v); err != nil {
 			return err

@@ -68,9 +68,11 @@ type Destination struct {
 	// Output only, ignored in a request. Where messages go, in the adapter's words and without credentials.
 	TargetDescription string `protobuf:"bytes,34,opt,name=target_description,json=targetDescription,proto3" json:"target_description,omitempty"`
 	// Output only, ignored in a request. How long a message that keeps failing is retried.
-	RetrySpan     *durationpb.Duration `protobuf:"bytes,35,opt,name=retry_span,json=retrySpan,proto3" json:"retry_span,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RetrySpan *durationpb.Duration `protobuf:"bytes,35,opt,name=retry_span,json=retrySpan,proto3" json:"retry_span,omitempty"`
+	// Output only, ignored in a request. The reason of the secret rotation that made this version, if one did.
+	RotationReason string `protobuf:"bytes,36,opt,name=rotation_reason,json=rotationReason,proto3" json:"rotation_reason,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Destination) Reset() {
@@ -260,6 +262,13 @@ func (x *Destination) GetRetrySpan() *durationpb.Duration {
 		return x.RetrySpan
 	}
 	return nil
+}
+
+func (x *Destination) GetRotationReason() string {
+	if x != nil {
+		return x.RotationReason
+	}
+	return ""
 }
 
 type isDestination_Adapter interface {
@@ -827,8 +836,10 @@ type StandardWebhooks struct {
 	Secret *SecretReference `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
 	// During a rotation: signs as well, so that receivers with either secret accept. Absent: only one signature.
 	PreviousSecret *SecretReference `protobuf:"bytes,2,opt,name=previous_secret,json=previousSecret,proto3" json:"previous_secret,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// When previous_secret stops signing; a rotation sets it. Absent: when it is removed.
+	PreviousSecretExpiresAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=previous_secret_expires_at,json=previousSecretExpiresAt,proto3" json:"previous_secret_expires_at,omitempty"`
+	unknownFields           protoimpl.UnknownFields
+	sizeCache               protoimpl.SizeCache
 }
 
 func (x *StandardWebhooks) Reset() {
@@ -871,6 +882,13 @@ func (x *StandardWebhooks) GetSecret() *SecretReference {
 func (x *StandardWebhooks) GetPreviousSecret() *SecretReference {
 	if x != nil {
 		return x.PreviousSecret
+	}
+	return nil
+}
+
+func (x *StandardWebhooks) GetPreviousSecretExpiresAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.PreviousSecretExpiresAt
 	}
 	return nil
 }
@@ -1536,6 +1554,8 @@ type SecretReference struct {
 	//	*SecretReference_Env
 	//	*SecretReference_File
 	//	*SecretReference_Encrypted
+	//	*SecretReference_Value
+	//	*SecretReference_Generate
 	Source        isSecretReference_Source `protobuf_oneof:"source"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1605,6 +1625,24 @@ func (x *SecretReference) GetEncrypted() string {
 	return ""
 }
 
+func (x *SecretReference) GetValue() string {
+	if x != nil {
+		if x, ok := x.Source.(*SecretReference_Value); ok {
+			return x.Value
+		}
+	}
+	return ""
+}
+
+func (x *SecretReference) GetGenerate() bool {
+	if x != nil {
+		if x, ok := x.Source.(*SecretReference_Generate); ok {
+			return x.Generate
+		}
+	}
+	return false
+}
+
 type isSecretReference_Source interface {
 	isSecretReference_Source()
 }
@@ -1624,11 +1662,27 @@ type SecretReference_Encrypted struct {
 	Encrypted string `protobuf:"bytes,3,opt,name=encrypted,proto3,oneof"`
 }
 
+type SecretReference_Value struct {
+	// Write only, wherever `encrypted` is accepted: the secret itself, up to 4 KiB, or 16 KiB of PEM. Line breaks at its
+	// end are dropped. The node encrypts it, and reads show it as `encrypted`.
+	Value string `protobuf:"bytes,4,opt,name=value,proto3,oneof"`
+}
+
+type SecretReference_Generate struct {
+	// Write only, for a webhook's signing secret: the node generates one and returns it once, as generated_secret.
+	// A destination that has an encrypted signing secret keeps it.
+	Generate bool `protobuf:"varint,5,opt,name=generate,proto3,oneof"`
+}
+
 func (*SecretReference_Env) isSecretReference_Source() {}
 
 func (*SecretReference_File) isSecretReference_Source() {}
 
 func (*SecretReference_Encrypted) isSecretReference_Source() {}
+
+func (*SecretReference_Value) isSecretReference_Source() {}
+
+func (*SecretReference_Generate) isSecretReference_Source() {}
 
 // When and how often to try again. A delay never exceeds max_backoff, and Retry-After is honoured up to it.
 type RetryPolicy struct {
@@ -2223,7 +2277,7 @@ var File_sealane_v1_destination_proto protoreflect.FileDescriptor
 const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\n" +
 	"\x1csealane/v1/destination.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16sealane/v1/words.proto\"\xda\a\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16sealane/v1/words.proto\"\x83\b\n" +
 	"\vDestination\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12,\n" +
 	"\x04http\x18\x02 \x01(\v2\x16.sealane.v1.HttpTargetH\x00R\x04http\x12/\n" +
@@ -2249,7 +2303,8 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"created_by\x18! \x01(\tR\tcreatedBy\x12-\n" +
 	"\x12target_description\x18\" \x01(\tR\x11targetDescription\x128\n" +
 	"\n" +
-	"retry_span\x18# \x01(\v2\x19.google.protobuf.DurationR\tretrySpanB\t\n" +
+	"retry_span\x18# \x01(\v2\x19.google.protobuf.DurationR\tretrySpan\x12'\n" +
+	"\x0frotation_reason\x18$ \x01(\tR\x0erotationReasonB\t\n" +
 	"\aadapter\"\xbd\b\n" +
 	"\n" +
 	"HttpTarget\x12\x10\n" +
@@ -2305,10 +2360,11 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"client_key\x18\x04 \x01(\v2\x1b.sealane.v1.SecretReferenceR\tclientKey\"d\n" +
 	"\vHttpSigning\x12K\n" +
 	"\x11standard_webhooks\x18\x01 \x01(\v2\x1c.sealane.v1.StandardWebhooksH\x00R\x10standardWebhooksB\b\n" +
-	"\x06scheme\"\x8d\x01\n" +
+	"\x06scheme\"\xe6\x01\n" +
 	"\x10StandardWebhooks\x123\n" +
 	"\x06secret\x18\x01 \x01(\v2\x1b.sealane.v1.SecretReferenceR\x06secret\x12D\n" +
-	"\x0fprevious_secret\x18\x02 \x01(\v2\x1b.sealane.v1.SecretReferenceR\x0epreviousSecret\"\xc6\x01\n" +
+	"\x0fprevious_secret\x18\x02 \x01(\v2\x1b.sealane.v1.SecretReferenceR\x0epreviousSecret\x12W\n" +
+	"\x1aprevious_secret_expires_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x17previousSecretExpiresAt\"\xc6\x01\n" +
 	"\vKafkaTarget\x12\x18\n" +
 	"\abrokers\x18\x01 \x03(\tR\abrokers\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x123\n" +
@@ -2360,11 +2416,13 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\vclient_cert\x18\x02 \x01(\v2\x1b.sealane.v1.SecretReferenceR\n" +
 	"clientCert\x12:\n" +
 	"\n" +
-	"client_key\x18\x03 \x01(\v2\x1b.sealane.v1.SecretReferenceR\tclientKey\"e\n" +
+	"client_key\x18\x03 \x01(\v2\x1b.sealane.v1.SecretReferenceR\tclientKey\"\x9b\x01\n" +
 	"\x0fSecretReference\x12\x12\n" +
 	"\x03env\x18\x01 \x01(\tH\x00R\x03env\x12\x14\n" +
 	"\x04file\x18\x02 \x01(\tH\x00R\x04file\x12\x1e\n" +
-	"\tencrypted\x18\x03 \x01(\tH\x00R\tencryptedB\b\n" +
+	"\tencrypted\x18\x03 \x01(\tH\x00R\tencrypted\x12\x16\n" +
+	"\x05value\x18\x04 \x01(\tH\x00R\x05value\x12\x1c\n" +
+	"\bgenerate\x18\x05 \x01(\bH\x00R\bgenerateB\b\n" +
 	"\x06source\"\xa7\x03\n" +
 	"\vRetryPolicy\x12!\n" +
 	"\fmax_attempts\x18\x01 \x01(\rR\vmaxAttempts\x12B\n" +
@@ -2506,50 +2564,51 @@ var file_sealane_v1_destination_proto_depIdxs = []int32{
 	7,  // 32: sealane.v1.HttpSigning.standard_webhooks:type_name -> sealane.v1.StandardWebhooks
 	16, // 33: sealane.v1.StandardWebhooks.secret:type_name -> sealane.v1.SecretReference
 	16, // 34: sealane.v1.StandardWebhooks.previous_secret:type_name -> sealane.v1.SecretReference
-	28, // 35: sealane.v1.KafkaTarget.timeout:type_name -> google.protobuf.Duration
-	15, // 36: sealane.v1.KafkaTarget.tls:type_name -> sealane.v1.TargetTls
-	9,  // 37: sealane.v1.KafkaTarget.sasl:type_name -> sealane.v1.KafkaSasl
-	16, // 38: sealane.v1.KafkaSasl.password:type_name -> sealane.v1.SecretReference
-	28, // 39: sealane.v1.NatsTarget.timeout:type_name -> google.protobuf.Duration
-	15, // 40: sealane.v1.NatsTarget.tls:type_name -> sealane.v1.TargetTls
-	16, // 41: sealane.v1.NatsTarget.password:type_name -> sealane.v1.SecretReference
-	16, // 42: sealane.v1.NatsTarget.token:type_name -> sealane.v1.SecretReference
-	16, // 43: sealane.v1.NatsTarget.credentials:type_name -> sealane.v1.SecretReference
-	28, // 44: sealane.v1.RedisTarget.timeout:type_name -> google.protobuf.Duration
-	15, // 45: sealane.v1.RedisTarget.tls:type_name -> sealane.v1.TargetTls
-	16, // 46: sealane.v1.RedisTarget.password:type_name -> sealane.v1.SecretReference
-	28, // 47: sealane.v1.RedisTarget.receipt_ttl:type_name -> google.protobuf.Duration
-	28, // 48: sealane.v1.GrpcTarget.timeout:type_name -> google.protobuf.Duration
-	15, // 49: sealane.v1.GrpcTarget.tls:type_name -> sealane.v1.TargetTls
-	16, // 50: sealane.v1.GrpcTarget.token:type_name -> sealane.v1.SecretReference
-	13, // 51: sealane.v1.GrpcTarget.status:type_name -> sealane.v1.GrpcStatusMethod
-	28, // 52: sealane.v1.GrpcStatusMethod.in_flight_bound:type_name -> google.protobuf.Duration
-	16, // 53: sealane.v1.TargetTls.ca:type_name -> sealane.v1.SecretReference
-	16, // 54: sealane.v1.TargetTls.client_cert:type_name -> sealane.v1.SecretReference
-	16, // 55: sealane.v1.TargetTls.client_key:type_name -> sealane.v1.SecretReference
-	28, // 56: sealane.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
-	28, // 57: sealane.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
-	32, // 58: sealane.v1.RetryPolicy.jitter:type_name -> sealane.v1.Jitter.Value
-	28, // 59: sealane.v1.RetryPolicy.schedule:type_name -> google.protobuf.Duration
-	28, // 60: sealane.v1.RetryPolicy.lifetime:type_name -> google.protobuf.Duration
-	33, // 61: sealane.v1.RetryPolicy.preset:type_name -> sealane.v1.RetryPreset.Value
-	34, // 62: sealane.v1.UncertaintyPolicy.on_uncertain:type_name -> sealane.v1.OnUncertain.Value
-	28, // 63: sealane.v1.UncertaintyPolicy.receiver_dedup_window:type_name -> google.protobuf.Duration
-	35, // 64: sealane.v1.UncertaintyPolicy.when_exhausted:type_name -> sealane.v1.WhenExhausted.Value
-	19, // 65: sealane.v1.UncertaintyPolicy.probe:type_name -> sealane.v1.HttpProbe
-	28, // 66: sealane.v1.HttpProbe.in_flight_bound:type_name -> google.protobuf.Duration
-	28, // 67: sealane.v1.CircuitPolicy.open_for:type_name -> google.protobuf.Duration
-	28, // 68: sealane.v1.CircuitPolicy.max_open_for:type_name -> google.protobuf.Duration
-	28, // 69: sealane.v1.CircuitPolicy.trial_timeout:type_name -> google.protobuf.Duration
-	28, // 70: sealane.v1.DeadLetterPolicy.retention:type_name -> google.protobuf.Duration
-	23, // 71: sealane.v1.DeadLetterPolicy.export:type_name -> sealane.v1.DeadLetterExportPolicy
-	16, // 72: sealane.v1.HttpTarget.SecretHeadersEntry.value:type_name -> sealane.v1.SecretReference
-	36, // 73: sealane.v1.HttpTarget.StatusRulesEntry.value:type_name -> sealane.v1.StatusRule.Value
-	74, // [74:74] is the sub-list for method output_type
-	74, // [74:74] is the sub-list for method input_type
-	74, // [74:74] is the sub-list for extension type_name
-	74, // [74:74] is the sub-list for extension extendee
-	0,  // [0:74] is the sub-list for field type_name
+	29, // 35: sealane.v1.StandardWebhooks.previous_secret_expires_at:type_name -> google.protobuf.Timestamp
+	28, // 36: sealane.v1.KafkaTarget.timeout:type_name -> google.protobuf.Duration
+	15, // 37: sealane.v1.KafkaTarget.tls:type_name -> sealane.v1.TargetTls
+	9,  // 38: sealane.v1.KafkaTarget.sasl:type_name -> sealane.v1.KafkaSasl
+	16, // 39: sealane.v1.KafkaSasl.password:type_name -> sealane.v1.SecretReference
+	28, // 40: sealane.v1.NatsTarget.timeout:type_name -> google.protobuf.Duration
+	15, // 41: sealane.v1.NatsTarget.tls:type_name -> sealane.v1.TargetTls
+	16, // 42: sealane.v1.NatsTarget.password:type_name -> sealane.v1.SecretReference
+	16, // 43: sealane.v1.NatsTarget.token:type_name -> sealane.v1.SecretReference
+	16, // 44: sealane.v1.NatsTarget.credentials:type_name -> sealane.v1.SecretReference
+	28, // 45: sealane.v1.RedisTarget.timeout:type_name -> google.protobuf.Duration
+	15, // 46: sealane.v1.RedisTarget.tls:type_name -> sealane.v1.TargetTls
+	16, // 47: sealane.v1.RedisTarget.password:type_name -> sealane.v1.SecretReference
+	28, // 48: sealane.v1.RedisTarget.receipt_ttl:type_name -> google.protobuf.Duration
+	28, // 49: sealane.v1.GrpcTarget.timeout:type_name -> google.protobuf.Duration
+	15, // 50: sealane.v1.GrpcTarget.tls:type_name -> sealane.v1.TargetTls
+	16, // 51: sealane.v1.GrpcTarget.token:type_name -> sealane.v1.SecretReference
+	13, // 52: sealane.v1.GrpcTarget.status:type_name -> sealane.v1.GrpcStatusMethod
+	28, // 53: sealane.v1.GrpcStatusMethod.in_flight_bound:type_name -> google.protobuf.Duration
+	16, // 54: sealane.v1.TargetTls.ca:type_name -> sealane.v1.SecretReference
+	16, // 55: sealane.v1.TargetTls.client_cert:type_name -> sealane.v1.SecretReference
+	16, // 56: sealane.v1.TargetTls.client_key:type_name -> sealane.v1.SecretReference
+	28, // 57: sealane.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
+	28, // 58: sealane.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
+	32, // 59: sealane.v1.RetryPolicy.jitter:type_name -> sealane.v1.Jitter.Value
+	28, // 60: sealane.v1.RetryPolicy.schedule:type_name -> google.protobuf.Duration
+	28, // 61: sealane.v1.RetryPolicy.lifetime:type_name -> google.protobuf.Duration
+	33, // 62: sealane.v1.RetryPolicy.preset:type_name -> sealane.v1.RetryPreset.Value
+	34, // 63: sealane.v1.UncertaintyPolicy.on_uncertain:type_name -> sealane.v1.OnUncertain.Value
+	28, // 64: sealane.v1.UncertaintyPolicy.receiver_dedup_window:type_name -> google.protobuf.Duration
+	35, // 65: sealane.v1.UncertaintyPolicy.when_exhausted:type_name -> sealane.v1.WhenExhausted.Value
+	19, // 66: sealane.v1.UncertaintyPolicy.probe:type_name -> sealane.v1.HttpProbe
+	28, // 67: sealane.v1.HttpProbe.in_flight_bound:type_name -> google.protobuf.Duration
+	28, // 68: sealane.v1.CircuitPolicy.open_for:type_name -> google.protobuf.Duration
+	28, // 69: sealane.v1.CircuitPolicy.max_open_for:type_name -> google.protobuf.Duration
+	28, // 70: sealane.v1.CircuitPolicy.trial_timeout:type_name -> google.protobuf.Duration
+	28, // 71: sealane.v1.DeadLetterPolicy.retention:type_name -> google.protobuf.Duration
+	23, // 72: sealane.v1.DeadLetterPolicy.export:type_name -> sealane.v1.DeadLetterExportPolicy
+	16, // 73: sealane.v1.HttpTarget.SecretHeadersEntry.value:type_name -> sealane.v1.SecretReference
+	36, // 74: sealane.v1.HttpTarget.StatusRulesEntry.value:type_name -> sealane.v1.StatusRule.Value
+	75, // [75:75] is the sub-list for method output_type
+	75, // [75:75] is the sub-list for method input_type
+	75, // [75:75] is the sub-list for extension type_name
+	75, // [75:75] is the sub-list for extension extendee
+	0,  // [0:75] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_destination_proto_init() }
@@ -2573,6 +2632,8 @@ func file_sealane_v1_destination_proto_init() {
 		(*SecretReference_Env)(nil),
 		(*SecretReference_File)(nil),
 		(*SecretReference_Encrypted)(nil),
+		(*SecretReference_Value)(nil),
+		(*SecretReference_Generate)(nil),
 	}
 	file_sealane_v1_destination_proto_msgTypes[21].OneofWrappers = []any{}
 	type x struct{}

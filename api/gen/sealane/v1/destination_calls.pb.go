@@ -92,9 +92,11 @@ type ApplyDestinationResponse struct {
 	// What is legal and probably not intended. Each begins with its field.
 	Warnings []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// How long a message that keeps failing is retried.
-	RetrySpan     *durationpb.Duration `protobuf:"bytes,6,opt,name=retry_span,json=retrySpan,proto3" json:"retry_span,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RetrySpan *durationpb.Duration `protobuf:"bytes,6,opt,name=retry_span,json=retrySpan,proto3" json:"retry_span,omitempty"`
+	// The signing secret, if this call generated one. It is not shown again.
+	GeneratedSecret string `protobuf:"bytes,7,opt,name=generated_secret,json=generatedSecret,proto3" json:"generated_secret,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ApplyDestinationResponse) Reset() {
@@ -167,6 +169,13 @@ func (x *ApplyDestinationResponse) GetRetrySpan() *durationpb.Duration {
 		return x.RetrySpan
 	}
 	return nil
+}
+
+func (x *ApplyDestinationResponse) GetGeneratedSecret() string {
+	if x != nil {
+		return x.GeneratedSecret
+	}
+	return ""
 }
 
 // Which destination to read.
@@ -471,7 +480,7 @@ const file_sealane_v1_destination_calls_proto_rawDesc = "" +
 	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1csealane/v1/destination.proto\"h\n" +
 	"\x17ApplyDestinationRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x129\n" +
-	"\vdestination\x18\x02 \x01(\v2\x17.sealane.v1.DestinationR\vdestination\"\xf7\x01\n" +
+	"\vdestination\x18\x02 \x01(\v2\x17.sealane.v1.DestinationR\vdestination\"\xa2\x02\n" +
 	"\x18ApplyDestinationResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12\x1c\n" +
@@ -480,7 +489,8 @@ const file_sealane_v1_destination_calls_proto_rawDesc = "" +
 	"created_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x1a\n" +
 	"\bwarnings\x18\x05 \x03(\tR\bwarnings\x128\n" +
 	"\n" +
-	"retry_span\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\tretrySpan\"E\n" +
+	"retry_span\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\tretrySpan\x12)\n" +
+	"\x10generated_secret\x18\a \x01(\tR\x0fgeneratedSecret\"E\n" +
 	"\x15GetDestinationRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\"S\n" +

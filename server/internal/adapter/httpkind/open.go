@@ -44,7 +44,7 @@ func (d *definition) takeCredentials(newer *definition) {
 	if newer.URL != d.URL {
 		return
 	}
-	d.SigningSecrets, d.SecretHeaders = newer.SigningSecrets, newer.SecretHeaders
+	d.SigningSecrets, d.PreviousUntil, d.SecretHeaders = newer.SigningSecrets, newer.PreviousUntil, newer.SecretHeaders
 	d.BasicAuth, d.OAuth2 = newer.BasicAuth, newer.OAuth2
 	d.CA, d.ClientCert, d.ClientKey = newer.CA, newer.ClientCert, newer.ClientKey
 }

@@ -6,6 +6,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/server/internal/adapter"
@@ -32,6 +35,8 @@ type settings struct {
 	StatusRules    map[int]webhook.Verdict `json:"status_rules,omitempty"` // encoding/json sorts the keys
 	HealthURL      string                  `json:"health_url,omitempty"`
 	OmitBody       bool                    `json:"omit_response_body,omitempty"`
+	// PreviousUntil is when the second signing secret stops signing.
+	PreviousUntil time.Time `json:"previous_secret_expires_at,omitzero"`
 }
 
 type basicAuth struct {
@@ -74,6 +79,10 @@ func parseSettings(c *request.Checker, h *sealanev1.HttpTarget) settings {
 	}
 	for _, pattern := range h.GetForwardHeaders() {
 		s.ForwardHeaders = append(s.ForwardHeaders, strings.ToLower(pattern))
+	}
+	if w := h.GetSigning().GetStandardWebhooks(); w.GetPreviousSecret() != nil && w.PreviousSecretExpiresAt != nil {
+		c.Time("http.signing.standard_webhooks.previous_secret_expires_at", w.PreviousSecretExpiresAt, false)
+		s.PreviousUntil = w.PreviousSecretExpiresAt.AsTime()
 	}
 	if b := h.GetBasicAuth(); b != nil {
 		s.BasicAuth = &basicAuth{b.GetUsername(), adapter.ParseSecret(c, "http.basic_auth.password", b.GetPassword())}
@@ -123,6 +132,9 @@ func (s *settings) credentials() (list []adapter.Secret) {
 
 func (s *settings) show(out *sealanev1.HttpTarget) {
 	out.Method, out.Version, out.ForwardHeaders, out.OmitResponseBody = s.Method, s.Version, s.ForwardHeaders, s.OmitBody
+	if w := out.GetSigning().GetStandardWebhooks(); w != nil && !s.PreviousUntil.IsZero() {
+		w.PreviousSecretExpiresAt = timestamppb.New(s.PreviousUntil)
+	}
 	if s.IDPerMessage {
 		out.WebhookId = sealanev1.WebhookId_message
 	}
@@ -153,7 +165,7 @@ func (s *settings) show(out *sealanev1.HttpTarget) {
 func (s *settings) fill(spec *webhook.Spec, namespace string) {
 	spec.Method, spec.HTTP1Only, spec.IDPerMessage = s.Method, s.Version == version11, s.IDPerMessage
 	spec.ForwardHeaders, spec.StatusRules = s.ForwardHeaders, s.StatusRules
-	spec.HealthURL, spec.OmitBody = s.HealthURL, s.OmitBody
+	spec.HealthURL, spec.OmitBody, spec.PreviousUntil = s.HealthURL, s.OmitBody, s.PreviousUntil
 	spec.CA = secretRef(namespace, s.CA)
 	spec.ClientCert, spec.ClientKey = secretRef(namespace, s.ClientCert), secretRef(namespace, s.ClientKey)
 	if b := s.BasicAuth; b != nil {

@@ -42,6 +42,9 @@ type CatalogCommand struct {
 	//	*CatalogCommand_RecordTargets
 	//	*CatalogCommand_RaiseVersion
 	//	*CatalogCommand_OpenFeatures
+	//	*CatalogCommand_RevokeNamespace
+	//	*CatalogCommand_CreateApiKey
+	//	*CatalogCommand_RevokeApiKey
 	Kind          isCatalogCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -210,6 +213,33 @@ func (x *CatalogCommand) GetOpenFeatures() *OpenFeatures {
 	return nil
 }
 
+func (x *CatalogCommand) GetRevokeNamespace() *Revocation {
+	if x != nil {
+		if x, ok := x.Kind.(*CatalogCommand_RevokeNamespace); ok {
+			return x.RevokeNamespace
+		}
+	}
+	return nil
+}
+
+func (x *CatalogCommand) GetCreateApiKey() *CreateApiKey {
+	if x != nil {
+		if x, ok := x.Kind.(*CatalogCommand_CreateApiKey); ok {
+			return x.CreateApiKey
+		}
+	}
+	return nil
+}
+
+func (x *CatalogCommand) GetRevokeApiKey() *Revocation {
+	if x != nil {
+		if x, ok := x.Kind.(*CatalogCommand_RevokeApiKey); ok {
+			return x.RevokeApiKey
+		}
+	}
+	return nil
+}
+
 type isCatalogCommand_Kind interface {
 	isCatalogCommand_Kind()
 }
@@ -284,6 +314,21 @@ type CatalogCommand_OpenFeatures struct {
 	OpenFeatures *OpenFeatures `protobuf:"bytes,14,opt,name=open_features,json=openFeatures,proto3,oneof"`
 }
 
+type CatalogCommand_RevokeNamespace struct {
+	// Revokes a tenant and its API keys.
+	RevokeNamespace *Revocation `protobuf:"bytes,15,opt,name=revoke_namespace,json=revokeNamespace,proto3,oneof"`
+}
+
+type CatalogCommand_CreateApiKey struct {
+	// Records the hash of an API key.
+	CreateApiKey *CreateApiKey `protobuf:"bytes,16,opt,name=create_api_key,json=createApiKey,proto3,oneof"`
+}
+
+type CatalogCommand_RevokeApiKey struct {
+	// Revokes an API key.
+	RevokeApiKey *Revocation `protobuf:"bytes,17,opt,name=revoke_api_key,json=revokeApiKey,proto3,oneof"`
+}
+
 func (*CatalogCommand_FoundCluster) isCatalogCommand_Kind() {}
 
 func (*CatalogCommand_ApplyDestination) isCatalogCommand_Kind() {}
@@ -311,6 +356,12 @@ func (*CatalogCommand_RecordTargets) isCatalogCommand_Kind() {}
 func (*CatalogCommand_RaiseVersion) isCatalogCommand_Kind() {}
 
 func (*CatalogCommand_OpenFeatures) isCatalogCommand_Kind() {}
+
+func (*CatalogCommand_RevokeNamespace) isCatalogCommand_Kind() {}
+
+func (*CatalogCommand_CreateApiKey) isCatalogCommand_Kind() {}
+
+func (*CatalogCommand_RevokeApiKey) isCatalogCommand_Kind() {}
 
 // Fixes what the cluster is. The first command of the log.
 type FoundCluster struct {
@@ -389,7 +440,13 @@ func (x *FoundCluster) GetFounders() []*ClusterNode {
 type CreateNamespace struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Its name, up to 63 bytes.
-	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// From apply version 8, like the fields below: who asked for it.
+	Actor string `protobuf:"bytes,2,opt,name=actor,proto3" json:"actor,omitempty"`
+	// Why.
+	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Makes a revoked tenant active again.
+	Reopen        bool `protobuf:"varint,4,opt,name=reopen,proto3" json:"reopen,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -431,6 +488,27 @@ func (x *CreateNamespace) GetName() string {
 	return ""
 }
 
+func (x *CreateNamespace) GetActor() string {
+	if x != nil {
+		return x.Actor
+	}
+	return ""
+}
+
+func (x *CreateNamespace) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *CreateNamespace) GetReopen() bool {
+	if x != nil {
+		return x.Reopen
+	}
+	return false
+}
+
 // Makes the next version of a destination, unless the newest one has the same definition.
 type ApplyDestination struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -439,7 +517,13 @@ type ApplyDestination struct {
 	// The definition, with its defaults filled in.
 	Spec *DestinationSpec `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
 	// Who asked for it.
-	Actor         string `protobuf:"bytes,3,opt,name=actor,proto3" json:"actor,omitempty"`
+	Actor string `protobuf:"bytes,3,opt,name=actor,proto3" json:"actor,omitempty"`
+	// From apply version 8, like the fields below: the number that the new version must get; 0: any.
+	Version uint64 `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
+	// Why it is made.
+	Reason string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Fingerprint by which a retry is recognised.
+	Request       string `protobuf:"bytes,6,opt,name=request,proto3" json:"request,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -491,6 +575,27 @@ func (x *ApplyDestination) GetSpec() *DestinationSpec {
 func (x *ApplyDestination) GetActor() string {
 	if x != nil {
 		return x.Actor
+	}
+	return ""
+}
+
+func (x *ApplyDestination) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *ApplyDestination) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *ApplyDestination) GetRequest() string {
+	if x != nil {
+		return x.Request
 	}
 	return ""
 }
@@ -1228,7 +1333,8 @@ var File_sealane_log_v1_catalog_command_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_catalog_command_proto_rawDesc = "" +
 	"\n" +
-	"$sealane/log/v1/catalog_command.proto\x12\x0esealane.log.v1\x1a$sealane/log/v1/catalog_cluster.proto\x1a&sealane/log/v1/catalog_operation.proto\x1a\x1bsealane/log/v1/policy.proto\"\xba\b\n" +
+	"$sealane/log/v1/catalog_command.proto\x12\x0esealane.log.v1\x1a#sealane/log/v1/catalog_access.proto\x1a$sealane/log/v1/catalog_cluster.proto\x1a&sealane/log/v1/catalog_operation.proto\x1a\x1bsealane/log/v1/policy.proto\"\x8d\n" +
+	"\n" +
 	"\x0eCatalogCommand\x12C\n" +
 	"\rfound_cluster\x18\x01 \x01(\v2\x1c.sealane.log.v1.FoundClusterH\x00R\ffoundCluster\x12O\n" +
 	"\x11apply_destination\x18\x02 \x01(\v2 .sealane.log.v1.ApplyDestinationH\x00R\x10applyDestination\x12R\n" +
@@ -1244,19 +1350,28 @@ const file_sealane_log_v1_catalog_command_proto_rawDesc = "" +
 	"\x10finish_operation\x18\v \x01(\v2\x1f.sealane.log.v1.FinishOperationH\x00R\x0ffinishOperation\x12F\n" +
 	"\x0erecord_targets\x18\f \x01(\v2\x1d.sealane.log.v1.RecordTargetsH\x00R\rrecordTargets\x12J\n" +
 	"\rraise_version\x18\r \x01(\v2#.sealane.log.v1.RaiseClusterVersionH\x00R\fraiseVersion\x12C\n" +
-	"\ropen_features\x18\x0e \x01(\v2\x1c.sealane.log.v1.OpenFeaturesH\x00R\fopenFeaturesB\x06\n" +
+	"\ropen_features\x18\x0e \x01(\v2\x1c.sealane.log.v1.OpenFeaturesH\x00R\fopenFeatures\x12G\n" +
+	"\x10revoke_namespace\x18\x0f \x01(\v2\x1a.sealane.log.v1.RevocationH\x00R\x0frevokeNamespace\x12D\n" +
+	"\x0ecreate_api_key\x18\x10 \x01(\v2\x1c.sealane.log.v1.CreateApiKeyH\x00R\fcreateApiKey\x12B\n" +
+	"\x0erevoke_api_key\x18\x11 \x01(\v2\x1a.sealane.log.v1.RevocationH\x00R\frevokeApiKeyB\x06\n" +
 	"\x04kind\"\xb0\x01\n" +
 	"\fFoundCluster\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x06R\vincarnation\x12\x16\n" +
 	"\x06shards\x18\x02 \x01(\rR\x06shards\x12-\n" +
 	"\x12replication_factor\x18\x03 \x01(\rR\x11replicationFactor\x127\n" +
-	"\bfounders\x18\x04 \x03(\v2\x1b.sealane.log.v1.ClusterNodeR\bfounders\"%\n" +
+	"\bfounders\x18\x04 \x03(\v2\x1b.sealane.log.v1.ClusterNodeR\bfounders\"k\n" +
 	"\x0fCreateNamespace\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"{\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05actor\x18\x02 \x01(\tR\x05actor\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x16\n" +
+	"\x06reopen\x18\x04 \x01(\bR\x06reopen\"\xc7\x01\n" +
 	"\x10ApplyDestination\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x123\n" +
 	"\x04spec\x18\x02 \x01(\v2\x1f.sealane.log.v1.DestinationSpecR\x04spec\x12\x14\n" +
-	"\x05actor\x18\x03 \x01(\tR\x05actor\"[\n" +
+	"\x05actor\x18\x03 \x01(\tR\x05actor\x12\x18\n" +
+	"\aversion\x18\x04 \x01(\x04R\aversion\x12\x16\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x18\n" +
+	"\arequest\x18\x06 \x01(\tR\arequest\"[\n" +
 	"\x11DeleteDestination\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -1351,10 +1466,12 @@ var file_sealane_log_v1_catalog_command_proto_goTypes = []any{
 	(*RecordTargets)(nil),       // 20: sealane.log.v1.RecordTargets
 	(*RaiseClusterVersion)(nil), // 21: sealane.log.v1.RaiseClusterVersion
 	(*OpenFeatures)(nil),        // 22: sealane.log.v1.OpenFeatures
-	(*ClusterNode)(nil),         // 23: sealane.log.v1.ClusterNode
-	(*Retry)(nil),               // 24: sealane.log.v1.Retry
-	(*Uncertainty)(nil),         // 25: sealane.log.v1.Uncertainty
-	(*Circuit)(nil),             // 26: sealane.log.v1.Circuit
+	(*Revocation)(nil),          // 23: sealane.log.v1.Revocation
+	(*CreateApiKey)(nil),        // 24: sealane.log.v1.CreateApiKey
+	(*ClusterNode)(nil),         // 25: sealane.log.v1.ClusterNode
+	(*Retry)(nil),               // 26: sealane.log.v1.Retry
+	(*Uncertainty)(nil),         // 27: sealane.log.v1.Uncertainty
+	(*Circuit)(nil),             // 28: sealane.log.v1.Circuit
 }
 var file_sealane_log_v1_catalog_command_proto_depIdxs = []int32{
 	1,  // 0: sealane.log.v1.CatalogCommand.found_cluster:type_name -> sealane.log.v1.FoundCluster
@@ -1371,24 +1488,27 @@ var file_sealane_log_v1_catalog_command_proto_depIdxs = []int32{
 	20, // 11: sealane.log.v1.CatalogCommand.record_targets:type_name -> sealane.log.v1.RecordTargets
 	21, // 12: sealane.log.v1.CatalogCommand.raise_version:type_name -> sealane.log.v1.RaiseClusterVersion
 	22, // 13: sealane.log.v1.CatalogCommand.open_features:type_name -> sealane.log.v1.OpenFeatures
-	23, // 14: sealane.log.v1.FoundCluster.founders:type_name -> sealane.log.v1.ClusterNode
-	5,  // 15: sealane.log.v1.ApplyDestination.spec:type_name -> sealane.log.v1.DestinationSpec
-	7,  // 16: sealane.log.v1.DestinationSpec.http:type_name -> sealane.log.v1.HttpTarget
-	24, // 17: sealane.log.v1.DestinationSpec.retry:type_name -> sealane.log.v1.Retry
-	25, // 18: sealane.log.v1.DestinationSpec.uncertainty:type_name -> sealane.log.v1.Uncertainty
-	11, // 19: sealane.log.v1.DestinationSpec.probe:type_name -> sealane.log.v1.Probe
-	12, // 20: sealane.log.v1.DestinationSpec.lane:type_name -> sealane.log.v1.DestinationLimits
-	26, // 21: sealane.log.v1.DestinationSpec.circuit:type_name -> sealane.log.v1.Circuit
-	6,  // 22: sealane.log.v1.DestinationSpec.target:type_name -> sealane.log.v1.AdapterTarget
-	9,  // 23: sealane.log.v1.HttpTarget.headers:type_name -> sealane.log.v1.Header
-	10, // 24: sealane.log.v1.HttpTarget.signing_secrets:type_name -> sealane.log.v1.SecretRef
-	8,  // 25: sealane.log.v1.HttpTarget.secret_headers:type_name -> sealane.log.v1.SecretHeader
-	10, // 26: sealane.log.v1.SecretHeader.value:type_name -> sealane.log.v1.SecretRef
-	27, // [27:27] is the sub-list for method output_type
-	27, // [27:27] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	23, // 14: sealane.log.v1.CatalogCommand.revoke_namespace:type_name -> sealane.log.v1.Revocation
+	24, // 15: sealane.log.v1.CatalogCommand.create_api_key:type_name -> sealane.log.v1.CreateApiKey
+	23, // 16: sealane.log.v1.CatalogCommand.revoke_api_key:type_name -> sealane.log.v1.Revocation
+	25, // 17: sealane.log.v1.FoundCluster.founders:type_name -> sealane.log.v1.ClusterNode
+	5,  // 18: sealane.log.v1.ApplyDestination.spec:type_name -> sealane.log.v1.DestinationSpec
+	7,  // 19: sealane.log.v1.DestinationSpec.http:type_name -> sealane.log.v1.HttpTarget
+	26, // 20: sealane.log.v1.DestinationSpec.retry:type_name -> sealane.log.v1.Retry
+	27, // 21: sealane.log.v1.DestinationSpec.uncertainty:type_name -> sealane.log.v1.Uncertainty
+	11, // 22: sealane.log.v1.DestinationSpec.probe:type_name -> sealane.log.v1.Probe
+	12, // 23: sealane.log.v1.DestinationSpec.lane:type_name -> sealane.log.v1.DestinationLimits
+	28, // 24: sealane.log.v1.DestinationSpec.circuit:type_name -> sealane.log.v1.Circuit
+	6,  // 25: sealane.log.v1.DestinationSpec.target:type_name -> sealane.log.v1.AdapterTarget
+	9,  // 26: sealane.log.v1.HttpTarget.headers:type_name -> sealane.log.v1.Header
+	10, // 27: sealane.log.v1.HttpTarget.signing_secrets:type_name -> sealane.log.v1.SecretRef
+	8,  // 28: sealane.log.v1.HttpTarget.secret_headers:type_name -> sealane.log.v1.SecretHeader
+	10, // 29: sealane.log.v1.SecretHeader.value:type_name -> sealane.log.v1.SecretRef
+	30, // [30:30] is the sub-list for method output_type
+	30, // [30:30] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_sealane_log_v1_catalog_command_proto_init() }
@@ -1396,6 +1516,7 @@ func file_sealane_log_v1_catalog_command_proto_init() {
 	if File_sealane_log_v1_catalog_command_proto != nil {
 		return
 	}
+	file_sealane_log_v1_catalog_access_proto_init()
 	file_sealane_log_v1_catalog_cluster_proto_init()
 	file_sealane_log_v1_catalog_operation_proto_init()
 	file_sealane_log_v1_policy_proto_init()
@@ -1414,6 +1535,9 @@ func file_sealane_log_v1_catalog_command_proto_init() {
 		(*CatalogCommand_RecordTargets)(nil),
 		(*CatalogCommand_RaiseVersion)(nil),
 		(*CatalogCommand_OpenFeatures)(nil),
+		(*CatalogCommand_RevokeNamespace)(nil),
+		(*CatalogCommand_CreateApiKey)(nil),
+		(*CatalogCommand_RevokeApiKey)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -1,0 +1,150 @@
+package catalog
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/sealane/sealane/policy"
+)
+
+// Verdicts on API keys.
+var (
+	// ErrAPIKeyNotFound means that no stored key has the id.
+	ErrAPIKeyNotFound = errors.New("catalog: API key not found")
+	// ErrAPIKeyExists means that another key has the id, or that an active key of the namespace has the name.
+	ErrAPIKeyExists = errors.New("catalog: API key exists")
+	// ErrTooManyAPIKeys means that the namespace has MaxAPIKeys active keys.
+	ErrTooManyAPIKeys = errors.New("catalog: too many API keys")
+)
+
+// MaxAPIKeys bounds the keys that are stored for one namespace. At the limit, a new key replaces the one that has been
+// revoked or expired the longest.
+const MaxAPIKeys = 1000
+
+// Grant is what an API key stands for. It has the key's hash, never the key.
+type Grant struct {
+	ID        string      `json:"id"`
+	SHA256    string      `json:"sha256"` // lower-case hex
+	Name      string      `json:"name"`
+	Namespace string      `json:"namespace"`
+	Roles     []string    `json:"roles"`
+	ExpiresAt policy.Time `json:"expires_at,omitempty"` // 0: never
+}
+
+func (g *Grant) equal(o *Grant) bool {
+	return g.ID == o.ID && g.SHA256 == o.SHA256 && g.Name == o.Name && g.Namespace == o.Namespace &&
+		slices.Equal(g.Roles, o.Roles) && g.ExpiresAt == o.ExpiresAt
+}
+
+// APIKey is a stored key.
+type APIKey struct {
+	Grant
+	Created Audit `json:"created"`
+	Revoked Audit `json:"revoked,omitzero"`
+}
+
+// Active reports whether the key is neither revoked nor expired.
+func (k *APIKey) Active(now policy.Time) bool {
+	return k.Revoked.IsZero() && (k.ExpiresAt == 0 || now < k.ExpiresAt)
+}
+
+// CreateAPIKey stores a key, unless the same one is active already. The proposer has checked the form of the grant and
+// the actor's right to make it.
+type CreateAPIKey struct {
+	Grant
+	Actor, Reason string
+}
+
+// RevokeAPIKey ends a key. One that is revoked already keeps its audit record.
+type RevokeAPIKey struct{ ID, Actor, Reason string }
+
+func (*CreateAPIKey) command() {}
+func (*RevokeAPIKey) command() {}
+
+func createAPIKey(st State, m *meta, c *CreateAPIKey) (Result, error) {
+	if verdict := m.requireOnboarding(); verdict != nil {
+		return Result{Err: verdict}, nil
+	}
+	switch n, ok, err := GetNamespace(st, c.Namespace); {
+	case err != nil || !ok:
+		return Result{Err: fmt.Errorf("%w: %q; create it first", ErrNamespaceNotFound, c.Namespace)}, err
+	case !n.Active():
+		return Result{Err: fmt.Errorf("%w: %q", ErrNamespaceRevoked, c.Namespace)}, nil
+	}
+	switch old, ok, err := GetAPIKey(st, c.ID); {
+	case err != nil:
+		return Result{}, err
+	case ok && old.equal(&c.Grant) && old.Active(m.Clock):
+		return Result{APIKey: &old}, nil
+	case ok:
+		return Result{Err: fmt.Errorf("%w: the id %s is taken", ErrAPIKeyExists, c.ID)}, nil
+	}
+	if verdict, err := reserveAPIKey(st, m.Clock, &c.Grant); verdict != nil || err != nil {
+		return Result{Err: verdict}, err
+	}
+	k := APIKey{Grant: c.Grant, Created: m.audit(c.Actor, c.Reason)}
+	err := cmp.Or(put(st, apiKeyKey(k.ID), k), st.Set(nameKey(keyAPIKeyIndex, k.Namespace, k.ID), nil))
+	return Result{APIKey: &k, Changed: true}, err
+}
+
+// reserveAPIKey checks that a new key's name is free, and makes space for it.
+func reserveAPIKey(st State, now policy.Time, g *Grant) (verdict, err error) {
+	keys, err := APIKeys(st, g.Namespace, "", MaxAPIKeys)
+	if err != nil {
+		return nil, err
+	}
+	var oldest string
+	var oldestEnd policy.Time
+	for _, k := range keys {
+		switch end := cmp.Or(k.Revoked.At, k.ExpiresAt); {
+		case k.Active(now) && k.Name == g.Name:
+			return fmt.Errorf("%w: %q is key %s; choose another name, or revoke that key if it was lost",
+				ErrAPIKeyExists, k.Name, k.ID), nil
+		case !k.Active(now) && (oldest == "" || end < oldestEnd):
+			oldest, oldestEnd = k.ID, end
+		}
+	}
+	if len(keys) < MaxAPIKeys {
+		return nil, nil
+	}
+	if oldest == "" {
+		return fmt.Errorf("%w: the limit is %d active keys in a namespace", ErrTooManyAPIKeys, MaxAPIKeys), nil
+	}
+	return nil, cmp.Or(st.Delete(apiKeyKey(oldest)), st.Delete(nameKey(keyAPIKeyIndex, g.Namespace, oldest)))
+}
+
+func revokeAPIKey(st State, m *meta, c *RevokeAPIKey) (Result, error) {
+	if verdict := m.requireOnboarding(); verdict != nil {
+		return Result{Err: verdict}, nil
+	}
+	k, ok, err := GetAPIKey(st, c.ID)
+	if err != nil || !ok {
+		return Result{Err: fmt.Errorf("%w: %s", ErrAPIKeyNotFound, c.ID)}, err
+	}
+	if !k.Revoked.IsZero() {
+		return Result{APIKey: &k}, nil
+	}
+	k.Revoked = m.audit(c.Actor, c.Reason)
+	return Result{APIKey: &k, Changed: true}, put(st, apiKeyKey(k.ID), k)
+}
+
+// GetAPIKey reads a key, active or not.
+func GetAPIKey(r Reader, id string) (APIKey, bool, error) { return get[APIKey](r, apiKeyKey(id)) }
+
+// APIKeys returns up to limit keys of a namespace in the order of their ids, after the id given; "" starts.
+func APIKeys(r Reader, namespace, after string, limit int) (out []APIKey, err error) {
+	prefix := len(nameKey(keyAPIKeyIndex, namespace, ""))
+	lower, upper := nameKey(keyAPIKeyIndex, namespace, after+"\x00"), nameKey(keyAPIKeyIndex, namespace, "\xff")
+	err = r.Scan(lower, upper, false, func(key, _ []byte) (bool, error) {
+		k, ok, err := GetAPIKey(r, string(key[prefix:]))
+		if ok { // outside apply, it may have been replaced since the scan began
+			out = append(out, k)
+		}
+		return len(out) < limit, err
+	})
+	return out, err
+}
+
+func apiKeyKey(id string) []byte { return append([]byte{keyAPIKey}, id...) }

@@ -1,0 +1,15 @@
+package catalog
+
+import "github.com/sealane/sealane/policy"
+
+// Audit says who made a change, when and why.
+type Audit struct {
+	Actor  string      `json:"actor"`
+	At     policy.Time `json:"at"`
+	Reason string      `json:"reason"`
+}
+
+// IsZero reports whether the change has not happened.
+func (a Audit) IsZero() bool { return a == Audit{} }
+
+func (m *meta) audit(actor, reason string) Audit { return Audit{actor, m.Clock, reason} }

@@ -1,0 +1,66 @@
+package client
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"fmt"
+	"iter"
+
+	"google.golang.org/protobuf/proto"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// Access is the generated client for namespaces, API keys and signing secrets. Its calls are repeated on other nodes,
+// unless that could lose a generated secret. CreateAPIKey and RotateSecret can always be repeated, so prefer them.
+func (c *Client) Access() sealanev1.AccessServiceClient {
+	return sealanev1.NewAccessServiceClient(&router{c})
+}
+
+// CreateAPIKey generates a key and sends only its hash, so that a lost response does not lose the key. The response
+// has the key, unless the request brought an id and a hash of its own.
+func (c *Client) CreateAPIKey(ctx context.Context, req *sealanev1.CreateApiKeyRequest) (*sealanev1.CreateApiKeyResponse, error) {
+	if req.GetId() != "" || req.GetSha256() != "" {
+		return c.Access().CreateApiKey(ctx, req)
+	}
+	const idBytes, secretBytes = 5, 32
+	var b [idBytes + secretBytes]byte
+	rand.Read(b[:]) // never fails
+	key := fmt.Sprintf("slk_%x_%x", b[:idBytes], b[idBytes:])
+	hashed := &sealanev1.CreateApiKeyRequest{Id: fmt.Sprintf("%x", b[:idBytes]), Sha256: fmt.Sprintf("%x", sha256.Sum256([]byte(key)))}
+	proto.Merge(hashed, req)
+	resp, err := c.Access().CreateApiKey(ctx, hashed)
+	if err == nil {
+		resp.Key = key
+	}
+	return resp, err
+}
+
+// RotateSecret replaces the signing secret of a webhook. It adds a request id if there is none, so that retries rotate
+// once and still return the generated secret.
+func (c *Client) RotateSecret(ctx context.Context, req *sealanev1.RotateSecretRequest) (*sealanev1.RotateSecretResponse, error) {
+	withID := &sealanev1.RotateSecretRequest{RequestId: NewKey()}
+	proto.Merge(withID, req)
+	return c.Access().RotateSecret(ctx, withID)
+}
+
+// Namespaces walks over all namespaces. It ends at the first error.
+func (c *Client) Namespaces(ctx context.Context) iter.Seq2[*sealanev1.Namespace, error] {
+	req := &sealanev1.ListNamespacesRequest{}
+	return pages(func() ([]*sealanev1.Namespace, string, error) {
+		resp, err := c.Access().ListNamespaces(ctx, req)
+		req.PageToken = resp.GetNextPageToken()
+		return resp.GetNamespaces(), req.PageToken, err
+	})
+}
+
+// APIKeys walks over the keys of a namespace; "" is the caller's. It ends at the first error.
+func (c *Client) APIKeys(ctx context.Context, namespace string) iter.Seq2[*sealanev1.ApiKey, error] {
+	req := &sealanev1.ListApiKeysRequest{Namespace: namespace}
+	return pages(func() ([]*sealanev1.ApiKey, string, error) {
+		resp, err := c.Access().ListApiKeys(ctx, req)
+		req.PageToken = resp.GetNextPageToken()
+		return resp.GetApiKeys(), req.PageToken, err
+	})
+}

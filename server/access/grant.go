@@ -1,0 +1,53 @@
+package access
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// RoleNamed returns the role that has a name, or 0.
+func RoleNamed(name string) Roles {
+	if i := slices.Index(roleNames[:], name); i >= 0 {
+		return namedRoles[i]
+	}
+	return 0
+}
+
+// MayManage tells whether the caller may create, list and revoke the keys of a namespace.
+func (c *Caller) MayManage(namespace string) error {
+	if namespace == c.Namespace {
+		return c.May(Admin | Cluster)
+	}
+	if c.May(Cluster) != nil {
+		return fmt.Errorf("%w: the keys of another namespace need cluster", ErrRole)
+	}
+	return nil
+}
+
+// MayGrant refuses a key that could do more than the caller, or for longer. A zero time means no expiry.
+func (c *Caller) MayGrant(namespace string, roles Roles, expires time.Time) error {
+	if err := c.MayManage(namespace); err != nil {
+		return err
+	}
+	if missing := roles &^ c.Roles; missing != 0 {
+		return fmt.Errorf("%w: only roles that the caller has can be granted, and it lacks %s",
+			ErrRole, strings.Join(missing.Names(), ", "))
+	}
+	if !c.expires.IsZero() && (expires.IsZero() || expires.After(c.expires)) {
+		return fmt.Errorf("%w: the caller's key expires at %s, so expires_at is required and cannot be later",
+			ErrRole, c.expires.UTC().Format(time.RFC3339))
+	}
+	return nil
+}
+
+// MayRevoke keeps the admin of a namespace from locking out those who run the nodes.
+func (c *Caller) MayRevoke(roles []string) error {
+	for _, name := range roles {
+		if role := RoleNamed(name) & (Monitor | Cluster); role != 0 && c.May(role|Cluster) != nil {
+			return fmt.Errorf("%w: a key with the role %s is revoked by %s", ErrRole, name, role|Cluster)
+		}
+	}
+	return nil
+}

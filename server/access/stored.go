@@ -1,0 +1,89 @@
+package access
+
+import (
+	"crypto/subtle"
+	"encoding/hex"
+	"slices"
+	"time"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/policy"
+)
+
+// KeyStore has the keys that were created through the API. Both methods return nil for an unknown id.
+type KeyStore interface {
+	// Find knows every key that was created before the call, through any node. It may wait for that.
+	Find(id string) (*catalog.APIKey, error)
+	// Read returns what this node knows now.
+	Read(id string) (*catalog.APIKey, error)
+}
+
+// UseStore adds the keys of a store to those of the file. It must be called before the first call is served.
+func (c *Callers) UseStore(s KeyStore) { c.store = s }
+
+func (c *Callers) storedCaller(shown credential) (*Caller, error) {
+	k, err := c.store.Find(shown.key)
+	if err != nil {
+		return nil, err
+	}
+	if !shown.matches(k) {
+		return nil, ErrCredential
+	}
+	// No name in the file has a #, so a key cannot be named to pass for somebody else in the audit.
+	caller := &Caller{Principal: Principal{Name: k.Name + "#" + k.ID, Namespace: k.Namespace}, from: c, shown: shown, stored: true}
+	for _, name := range k.Roles {
+		caller.Roles |= RoleNamed(name)
+	}
+	if k.ExpiresAt != 0 {
+		caller.expires = time.Unix(0, int64(k.ExpiresAt))
+	}
+	return caller, nil
+}
+
+func (c *credential) matches(k *catalog.APIKey) bool {
+	var sum [2 * len(c.sum)]byte
+	hex.Encode(sum[:], c.sum[:])
+	return k != nil && subtle.ConstantTimeCompare(sum[:], []byte(k.SHA256)) == 1 && k.Active(policy.Time(time.Now().UnixNano()))
+}
+
+// stillStored is Still for a stored key. A failed read is no revocation: the call may have taken effect, and its
+// response must not be withheld for that.
+func (c *Caller) stillStored() error {
+	if k, err := c.from.store.Read(c.shown.key); err == nil && !c.shown.matches(k) {
+		return ErrCredential
+	}
+	return nil
+}
+
+// Revoked notes that this call has revoked a key. If that is the caller's own, the response is still sent.
+func (c *Caller) Revoked(id string) {
+	if c.shown.key == id {
+		c.from = nil
+	}
+}
+
+// FileKey returns the principal that has a key in the file, or nil. c may be nil.
+func (c *Callers) FileKey(id string) *Principal {
+	if c != nil {
+		if k := c.now.Load().keys[id]; k != nil {
+			return k.who
+		}
+	}
+	return nil
+}
+
+// FileNamespaces returns the namespaces that have a credential in the file, sorted. c may be nil.
+func (c *Callers) FileNamespaces() (names []string) {
+	if c == nil {
+		return nil
+	}
+	t := c.now.Load()
+	for _, k := range t.keys {
+		names = append(names, k.who.Namespace)
+	}
+	for _, who := range t.certificates {
+		names = append(names, who.Namespace)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}

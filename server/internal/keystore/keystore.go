@@ -1,0 +1,91 @@
+// Package keystore reads API keys from this node's replica of the control group.
+//
+// A key that was just created elsewhere may not have arrived, so an unknown id makes the node catch up with the leader.
+// Anybody can send unknown ids; they share their round trips, and nothing is remembered about them.
+package keystore
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/group"
+)
+
+const (
+	// cacheFor bounds the cache's size, and its age where the state changes without a new index, as in a repair.
+	cacheFor = time.Second
+	// maxRemoteReads bounds the lookups that a quarantined replica has under way on other nodes.
+	maxRemoteReads = 32
+)
+
+// errUnsure has no details, because the caller is not authenticated.
+var errUnsure = fmt.Errorf("%w: this node cannot check the API key now; try again, or use another node", apierr.ErrLeaderUnreachable)
+
+// Store implements access.KeyStore.
+type Store struct {
+	control *group.Control
+	refresh *sharedRefresh
+	// caughtUp is false until the first refresh: after a restart the state may be older than a revocation.
+	caughtUp    atomic.Bool
+	cache       atomic.Pointer[cache]
+	remoteReads atomic.Int32
+}
+
+// cache has keys that were read at or after one applied index.
+type cache struct {
+	applied uint64
+	made    time.Time
+	keys    sync.Map // id to *catalog.APIKey
+}
+
+// New returns the store of a node that runs until ctx ends.
+func New(ctx context.Context, control *group.Control) *Store {
+	return &Store{control: control, refresh: newSharedRefresh(ctx, control.Refresh)}
+}
+
+// Find is part of access.KeyStore.
+func (s *Store) Find(id string) (*catalog.APIKey, error) {
+	if s.caughtUp.Load() {
+		leads := s.control.Ref.Leads()
+		if k, err := s.Read(id); k != nil || err != nil || leads {
+			return k, err
+		}
+	}
+	if !s.refresh.do() {
+		return nil, errUnsure
+	}
+	s.caughtUp.Store(true)
+	return s.Read(id)
+}
+
+// Read is part of access.KeyStore.
+func (s *Store) Read(id string) (*catalog.APIKey, error) {
+	c, applied := s.cache.Load(), s.control.Group.Applied()
+	if c == nil || c.applied != applied || time.Since(c.made) > cacheFor {
+		c = &cache{applied: applied, made: time.Now()}
+		s.cache.Store(c)
+	}
+	if k, ok := c.keys.Load(id); ok {
+		return k.(*catalog.APIKey), nil
+	}
+	if s.control.Ref.Quarantined() {
+		defer s.remoteReads.Add(-1)
+		if s.remoteReads.Add(1) > maxRemoteReads {
+			return nil, errUnsure
+		}
+	}
+	k, ok, err := catalog.GetAPIKey(s.control.State, id)
+	if err != nil {
+		return nil, errUnsure
+	}
+	if !ok {
+		return nil, nil
+	}
+	c.keys.Store(id, &k)
+	return &k, nil
+}

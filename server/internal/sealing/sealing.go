@@ -1,0 +1,161 @@
+// Package sealing encrypts the secrets that a request gives as values, and generates signing secrets.
+//
+// It works on the public message, before any adapter reads it, so nothing below the API ever sees a plain secret.
+package sealing
+
+import (
+	"crypto/subtle"
+	"maps"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/request"
+	"github.com/sealane/sealane/server/secret"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	webhook "github.com/sealane/sealane/delivery/http"
+)
+
+const (
+	signingPrefix = "http.signing.standard_webhooks."
+	signingField  = signingPrefix + "secret"
+	// maxSecrets is more than any kind of destination accepts. It bounds the work before the kind has checked.
+	maxSecrets = 64
+)
+
+// Sealer encrypts for one namespace.
+type Sealer struct {
+	Ring      *secret.Ring
+	Namespace string
+}
+
+// Sealed is a definition that has only references and encrypted secrets.
+type Sealed struct {
+	Destination *sealanev1.Destination
+	// Generated is the signing secret, if a new one was generated.
+	Generated string
+	Warnings  []string
+}
+
+// references returns every secret of a destination, of any kind, by the path of its field.
+func references(d *sealanev1.Destination) map[string]*sealanev1.SecretReference {
+	found := map[string]*sealanev1.SecretReference{}
+	var visit func(string, protoreflect.Message)
+	visit = func(path string, m protoreflect.Message) {
+		if ref, ok := m.Interface().(*sealanev1.SecretReference); ok {
+			found[path[1:]] = ref
+			return
+		}
+		for f, v := range m.Range {
+			switch path := path + "." + string(f.Name()); {
+			case f.IsMap() && f.MapValue().Message() != nil:
+				for name, entry := range v.Map().Range {
+					visit(path+"."+name.String(), entry.Message())
+				}
+			case f.Message() != nil && f.Cardinality() != protoreflect.Repeated:
+				visit(path, v.Message())
+			}
+		}
+	}
+	visit("", d.ProtoReflect())
+	return found
+}
+
+func writeOnly(ref *sealanev1.SecretReference) bool {
+	_, isValue := ref.GetSource().(*sealanev1.SecretReference_Value)
+	return isValue || ref.GetGenerate()
+}
+
+// Needed reports whether a definition has a secret with value or generate.
+func Needed(d *sealanev1.Destination) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(references(d))), writeOnly)
+}
+
+// Signing returns the signing secrets of a destination, or nil.
+func Signing(d *sealanev1.Destination) *sealanev1.StandardWebhooks {
+	return d.GetHttp().GetSigning().GetStandardWebhooks()
+}
+
+// Seal returns an encrypted copy of d. A secret that is the same as in current, the newest version or nil, keeps its
+// ciphertext, so that an unchanged file makes no new version.
+func (s Sealer) Seal(d, current *sealanev1.Destination) (Sealed, error) {
+	if n := len(references(d)); n > maxSecrets {
+		return Sealed{}, apierr.Invalid("destination", "has %d secrets, the limit is %d", n, maxSecrets)
+	}
+	out := Sealed{Destination: proto.CloneOf(d)}
+	s.resolveSigning(&out, Signing(current))
+	var c request.Checker
+	refs, stored := references(out.Destination), references(current)
+	for _, field := range slices.Sorted(maps.Keys(refs)) {
+		switch ref := refs[field]; {
+		case ref.GetGenerate():
+			c.Fail(field+".generate", "is only for %s; give this secret as value", signingField)
+		case writeOnly(ref):
+			ref.Source = &sealanev1.SecretReference_Encrypted{Encrypted: s.encrypt(&c, field, ref.GetValue(), stored[field])}
+		}
+	}
+	return out, c.Err()
+}
+
+// resolveSigning turns generate into a value, and keeps a rotation that the definition does not mention.
+func (s Sealer) resolveSigning(out *Sealed, stored *sealanev1.StandardWebhooks) {
+	given := Signing(out.Destination)
+	if !writeOnly(given.GetSecret()) {
+		return
+	}
+	if given.Secret.GetGenerate() {
+		if stored.GetSecret().GetEncrypted() != "" {
+			given.Secret = s.reopen(stored.Secret)
+		} else {
+			out.Generated = webhook.NewSigningSecret()
+			given.Secret = plain(out.Generated)
+		}
+	}
+	switch value := given.Secret.GetValue(); {
+	case given.PreviousSecret != nil || given.PreviousSecretExpiresAt != nil || stored.GetPreviousSecretExpiresAt() == nil:
+	case s.Holds(stored.Secret, value):
+		given.PreviousSecret, given.PreviousSecretExpiresAt = s.reopen(stored.PreviousSecret), stored.PreviousSecretExpiresAt
+	case s.Holds(stored.PreviousSecret, value):
+		out.Warnings = append(out.Warnings, signingField+" is the secret from before the last rotation, which is now undone")
+	}
+}
+
+func plain(value string) *sealanev1.SecretReference {
+	return &sealanev1.SecretReference{Source: &sealanev1.SecretReference_Value{Value: value}}
+}
+
+// reopen turns a stored secret back into a value if it can, so that it moves to the newest cluster key like any other.
+func (s Sealer) reopen(stored *sealanev1.SecretReference) *sealanev1.SecretReference {
+	if value, err := s.Ring.Open(s.Namespace, stored.GetEncrypted()); err == nil {
+		return plain(value)
+	}
+	return stored
+}
+
+// trim drops the line break that files and YAML blocks end with, as `sealane secret encrypt` does.
+func trim(value string) string { return strings.TrimRight(value, "\r\n") }
+
+// Holds reports whether a stored secret is the encryption of value.
+func (s Sealer) Holds(stored *sealanev1.SecretReference, value string) bool {
+	have, err := s.Ring.Open(s.Namespace, stored.GetEncrypted())
+	return err == nil && subtle.ConstantTimeCompare([]byte(have), []byte(trim(value))) == 1
+}
+
+// encrypt takes the path of the reference, or "" for the value of a rotation.
+func (s Sealer) encrypt(c *request.Checker, path, value string, stored *sealanev1.SecretReference) string {
+	if s.Holds(stored, value) && s.Ring.IsCurrent(stored.GetEncrypted()) {
+		return stored.GetEncrypted()
+	}
+	field, signs := strings.TrimPrefix(path+".value", "."), path == "" || strings.HasPrefix(path, signingPrefix)
+	text, err := s.Ring.Seal(s.Namespace, trim(value))
+	if err != nil {
+		c.Fail(field, "must have 1 to %d bytes, or up to %d in PEM", secret.MaxBytes, secret.MaxPEMBytes)
+	} else if signs && !webhook.IsSigningSecret(value) {
+		c.Fail(field, "must be whsec_ and base64")
+	}
+	return text
+}
