@@ -74,7 +74,7 @@ func TestLogCommandNumbers(t *testing.T) {
 		{(&logv1.CatalogCommand{}).ProtoReflect().Descriptor(), map[protoreflect.Name]protoreflect.FieldNumber{
 			"found_cluster": 1, "apply_destination": 2, "delete_destination": 3, "create_namespace": 4, "register_node": 5, "set_node_state": 6,
 			"change_placement": 7, "prefer_leader": 8, "register_operation": 9, "advance_operation": 10, "finish_operation": 11, "record_targets": 12,
-			"raise_version": 13, "open_features": 14,
+			"raise_version": 13, "open_features": 14, "revoke_namespace": 15, "create_api_key": 16, "revoke_api_key": 17,
 		}},
 	} {
 		kinds := c.of.Oneofs().ByName("kind")

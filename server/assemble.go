@@ -13,6 +13,7 @@ import (
 	"github.com/sealane/sealane/server/internal/frontend"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/ingest"
+	"github.com/sealane/sealane/server/internal/keystore"
 	"github.com/sealane/sealane/server/internal/outbound"
 	"github.com/sealane/sealane/server/internal/peers"
 	"github.com/sealane/sealane/server/internal/query"
@@ -49,6 +50,9 @@ func (n *Node) assemble() {
 	n.groups = group.NewSet(n.proc, n.store, n.metrics, n.tracer, n.space, carrier, n.peers, events)
 	n.reader = read.New(n.proc, n.store, n.peers, n.groups)
 	n.groups.SetRemote(n.reader)
+	if callers := n.security.Callers; callers != nil {
+		callers.UseStore(keystore.New(n.proc.Running, n.groups.Control))
+	}
 	n.upgrader = upgrade.New(n.proc, n.store, n.peers, n.groups)
 	n.installer = destinations.New(n.log, n.groups, n.reader, n.upgrader)
 	n.controller = controller.New(n.proc, n.metrics, n.peers, n.groups, n.installer, n.upgrader)
@@ -64,10 +68,12 @@ func (n *Node) assemble() {
 func (n *Node) services() *frontend.Services {
 	control := admin.NewControlService(n.proc, n.groups, n.reader, n.controller, n.upgrader)
 	logs, subscriptions := streams.New(n.cfg, n.groups, n.reader, n.installer, n.upgrader, control)
+	destination := admin.NewDestinationService(n.cfg, n.groups, n.installer, n.upgrader)
 	return &frontend.Services{
 		Delivery:     n.ingest,
 		Query:        query.New(n.groups, n.reader, n.refusing),
-		Destination:  admin.NewDestinationService(n.cfg, n.groups, n.installer, n.upgrader),
+		Destination:  destination,
+		Access:       admin.NewAccessService(n.log, n.security.Callers, n.reader, destination),
 		Control:      control,
 		Stream:       streamService{logs, n.ingest.Publisher()},
 		Subscription: subscriptionService{subscriptions, consume.New(n.proc, n.groups, n.reader, n.upgrader, n.refusing)},

@@ -71,6 +71,10 @@ var (
 	ErrNotInBackup = apierr.ErrNotInBackup
 	// ErrDestinationNotFound: the control group knows no such destination in the caller's namespace.
 	ErrDestinationNotFound = apierr.ErrDestinationNotFound
+	// ErrNoClusterKey means that a secret must be encrypted and the node has no usable cluster key.
+	ErrNoClusterKey = apierr.ErrNoClusterKey
+	// ErrRotationInProgress means that another rotation would drop a secret that still signs.
+	ErrRotationInProgress = apierr.ErrRotationInProgress
 	// ErrNoReplica: no node that holds a replica of the shard could be reached for a read. Try again, or ask another node.
 	ErrNoReplica = apierr.ErrNoReplica
 	// ErrNoSpace: the data directory's disk has less free space than min-free-bytes. New messages are refused, certainly not accepted, so that the

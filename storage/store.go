@@ -29,8 +29,10 @@ const (
 	lockName = "LOCK"
 	// lostAndFound is what a file system puts in its own root.
 	lostAndFound = "lost+found"
-	logName      = "log"
-	stateName    = "state"
+	// clusterKeysName is where a development node keeps its key, which it makes before it opens the store.
+	clusterKeysName = "cluster.keys"
+	logName         = "log"
+	stateName       = "state"
 )
 
 // Store is a node's directory. All methods may be called from any goroutine; what a single group's RaftLog and Batch allow is said there.
@@ -220,7 +222,7 @@ func refuseForeign(fs vfs.FS, dir string) error {
 	}
 	slices.Sort(names)
 	for _, name := range names {
-		if name != lockName && name != identityName+".new" && name != lostAndFound && name != restoringName {
+		if name != lockName && name != identityName+".new" && name != lostAndFound && name != restoringName && name != clusterKeysName {
 			return fmt.Errorf("%w: %s holds %q and no %s file", ErrNotEmpty, dir, name, identityName)
 		}
 	}

@@ -31,7 +31,7 @@ func nounOf(d definition) string {
 func isOutputOnly(fd protoreflect.FieldDescriptor) bool {
 	switch m := fd.ContainingMessage(); m.Name() {
 	case "Destination":
-		return outputOnly[string(fd.Name())]
+		return outputOnly[string(fd.Name())] || fd.Name() == "rotation_reason"
 	case "Stream", "Subscription": // their output begins with the version
 		return fd.Number() >= m.Fields().ByName("version").Number()
 	}
@@ -175,6 +175,9 @@ func (a *app) printApplied(noun string, resp applied, notes ...string) error {
 		what = "unchanged"
 	}
 	_, err := fmt.Fprintf(a.out, "%s %s: version %d %s\n", noun, resp.GetName(), resp.GetVersion(), what)
+	if err == nil {
+		err = a.printGeneratedSecret(resp.GetName(), resp)
+	}
 	for _, w := range resp.GetWarnings() {
 		notes = append(notes, "warning: "+printable(w))
 	}

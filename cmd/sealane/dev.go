@@ -12,7 +12,7 @@ import (
 const devHelp = `Starts one node to try things with. It needs no configuration and permits destinations on this machine.
 
 Without --data-dir everything is kept in memory, and nothing is promised once the process ends. With it the node keeps what it has on disk and
-comes back with it.
+comes back with it. It makes its own cluster key for the secrets of destinations, and keeps it with its data.
 
 With --tls DIR it has TLS and authentication, as a node beyond this machine must: DIR is made if it is not there, as ` + "`sealane certs dev`" + ` does.`
 
@@ -42,6 +42,11 @@ func (a *app) devCommand() *cobra.Command {
 			if err := cfg.Validate(); err != nil {
 				return configError(err)
 			}
+			cleanup, err := ownClusterKey(&cfg, dir)
+			if err != nil {
+				return err
+			}
+			defer cleanup()
 			return a.serve(cmd.Context(), cfg, func(n *server.Node) {
 				if dir != "" {
 					fmt.Fprintf(a.out, "sealane dev is ready with TLS and authentication: gRPC %s, HTTP https://%s\n\n", n.GRPCAddr(), n.HTTPAddr())

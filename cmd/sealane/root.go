@@ -61,7 +61,7 @@ func (a *app) root() *cobra.Command {
 	root.PersistentFlags().StringVarP(&a.output, "output", "o", outputTable, "table, or json: what the API answered (SEALANE_OUTPUT)")
 	root.PersistentPreRunE = func(*cobra.Command, []string) error { return a.settle(root) }
 	root.AddCommand(
-		a.streamCommand(), a.subscriptionCommand(),
+		a.streamCommand(), a.subscriptionCommand(), a.namespaceCommand(),
 		a.serveCommand(), a.devCommand(), a.demoCommand(), a.sinkCommand(), a.destinationCommand(), a.messageCommand(), a.deadLetterCommand(),
 		a.uncertainCommand(), a.laneCommand(), a.operationCommand(), a.clusterCommand(), a.backupCommand(), a.certsCommand(),
 		a.outboxCommand(), a.apiKeyCommand(), a.secretCommand(), a.verifyCommand(), a.versionCommand(), exitCodesTopic(),

@@ -14,6 +14,7 @@ import (
 // lastReleased is the highest field number of the first release, for each request message that has grown since.
 var lastReleased = map[protoreflect.Name]protoreflect.FieldNumber{
 	"HttpTarget": 7, "HttpTls": 1, "RetryPolicy": 7, "CircuitPolicy": 5, "CloseLane": 2, "CreateOperationRequest": 39,
+	"SecretReference": 3, "StandardWebhooks": 2,
 	"DeadLetterFilter": 6, "DeadLetterExportPolicy": 2, "ListDeadLettersRequest": 11,
 }
 

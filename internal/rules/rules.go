@@ -58,6 +58,8 @@ const (
 	AttemptCheckpoints Rule = 8
 	// ResourceIdentities stores with a lane's target which topic or stream it first reached.
 	ResourceIdentities Rule = 8
+	// Onboarding stores API keys and audited namespaces, and lets an edit of a destination name the version that it makes.
+	Onboarding Rule = 8
 	// Streams adds streams, subscriptions and the operations on them.
 	Streams Rule = 8
 	// MessageLookups records what finds a message by its idempotency key and by its time of acceptance.

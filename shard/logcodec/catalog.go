@@ -16,11 +16,14 @@ func AppendCatalog(dst []byte, c catalog.Command) ([]byte, error) {
 	case *catalog.FoundCluster:
 		m.Kind = &logv1.CatalogCommand_FoundCluster{FoundCluster: foundToLog(c)}
 	case *catalog.ApplyDestination:
-		m.Kind = &logv1.CatalogCommand_ApplyDestination{ApplyDestination: &logv1.ApplyDestination{Namespace: c.Namespace, Spec: specToLog(&c.Spec), Actor: c.Actor}}
+		m.Kind = &logv1.CatalogCommand_ApplyDestination{ApplyDestination: &logv1.ApplyDestination{
+			Namespace: c.Namespace, Spec: specToLog(&c.Spec), Actor: c.Actor,
+			Version: c.Edit.Version, Reason: c.Edit.Reason, Request: c.Edit.Request,
+		}}
 	case *catalog.DeleteDestination:
 		m.Kind = &logv1.CatalogCommand_DeleteDestination{DeleteDestination: &logv1.DeleteDestination{Namespace: c.Namespace, Name: c.Name, Actor: c.Actor}}
 	default:
-		if !clusterToLog(m, c) && !operationToLog(m, c) {
+		if !clusterToLog(m, c) && !operationToLog(m, c) && !accessToLog(m, c) {
 			return dst, fmt.Errorf("%w: %T", ErrUnknown, c)
 		}
 	}
@@ -45,12 +48,11 @@ func DecodeCatalog(b []byte) (catalog.Command, error) {
 			return nil, err
 		}
 		spec, err := specFromLog(v.Spec)
-		return &catalog.ApplyDestination{Namespace: v.Namespace, Spec: spec, Actor: v.Actor}, err
+		edit := catalog.Edit{Version: v.Version, Reason: v.Reason, Request: v.Request}
+		return &catalog.ApplyDestination{Namespace: v.Namespace, Spec: spec, Actor: v.Actor, Edit: edit}, err
 	case *logv1.CatalogCommand_DeleteDestination:
 		v := k.DeleteDestination
 		return &catalog.DeleteDestination{Namespace: v.Namespace, Name: v.Name, Actor: v.Actor}, known(v)
-	case *logv1.CatalogCommand_CreateNamespace:
-		return &catalog.CreateNamespace{Name: k.CreateNamespace.Name}, known(k.CreateNamespace)
 	case *logv1.CatalogCommand_RegisterNode:
 		n, err := nodeFromLog(k.RegisterNode.Node)
 		return &catalog.RegisterNode{Node: n}, errors.Join(known(k.RegisterNode), err)
@@ -81,7 +83,7 @@ func DecodeCatalog(b []byte) (catalog.Command, error) {
 			ID: v.Id, ExpectVersion: v.ExpectVersion, State: catalog.OperationState(v.State), Detail: v.Detail,
 		}, known(v, v.State)
 	}
-	return nil, fmt.Errorf("%w: unknown kind", ErrUnknown)
+	return accessFromLog(&m)
 }
 
 func specToLog(s *catalog.Destination) *logv1.DestinationSpec {

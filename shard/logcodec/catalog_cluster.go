@@ -7,11 +7,9 @@ import (
 	"github.com/sealane/sealane/catalog"
 )
 
-// clusterToLog sets the kind for a command about nodes, placement or namespaces; false for any other.
+// clusterToLog sets the kind for a command about nodes or placement; false for any other.
 func clusterToLog(m *logv1.CatalogCommand, c catalog.Command) bool {
 	switch c := c.(type) {
-	case *catalog.CreateNamespace:
-		m.Kind = &logv1.CatalogCommand_CreateNamespace{CreateNamespace: &logv1.CreateNamespace{Name: c.Name}}
 	case *catalog.RegisterNode:
 		m.Kind = &logv1.CatalogCommand_RegisterNode{RegisterNode: &logv1.RegisterNode{Node: nodeToLog(&c.Node)}}
 	case *catalog.SetNodeState:

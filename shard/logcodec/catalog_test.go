@@ -96,10 +96,17 @@ func mustAppendCatalog(t testing.TB, c catalog.Command) []byte {
 	return b
 }
 
-// catalogUpgradeSamples are the control group's upgrade commands, by their bytes in the log.
+// catalogUpgradeSamples are the control group's commands of version 8, by their bytes in the log.
 var catalogUpgradeSamples = map[string]catalog.Command{
 	"\x6a\x06\x08\x08\x12\x02n1": &catalog.RaiseVersion{To: 8, Confirmed: []string{"n1"}},
 	"\x72\x02\x08\x08":           &catalog.OpenFeatures{Version: 8},
+
+	"\x7a\x09\x0a\x01n\x12\x01a\x1a\x01r":     &catalog.RevokeNamespace{Name: "n", Actor: "a", Reason: "r"},
+	"\x8a\x01\x09\x0a\x01i\x12\x01a\x1a\x01r": &catalog.RevokeAPIKey{ID: "i", Actor: "a", Reason: "r"},
+	"\x82\x01\x17\x0a\x01i\x12\x01s\x1a\x01k\x22\x01n\x2a\x01o\x30\x07\x3a\x01a\x42\x01r": &catalog.CreateAPIKey{
+		Grant: catalog.Grant{ID: "i", SHA256: "s", Name: "k", Namespace: "n", Roles: []string{"o"}, ExpiresAt: 7},
+		Actor: "a", Reason: "r",
+	},
 }
 
 func TestCatalogUpgradeCommands(t *testing.T) {
@@ -119,7 +126,9 @@ func TestCatalogSamplesAreFull(t *testing.T) {
 	for _, c := range catalogSamples() {
 		v := reflect.ValueOf(c).Elem()
 		for i := range v.NumField() {
-			if v.Field(i).IsZero() {
+			_, namespace := c.(*catalog.CreateNamespace)
+			ofVersion8 := namespace && i > 0 || v.Type().Field(i).Name == "Edit" // TestCatalogRoundTrip has these
+			if v.Field(i).IsZero() && !ofVersion8 {
 				t.Errorf("the sample of %T leaves out %s", c, v.Type().Field(i).Name)
 			}
 		}

@@ -29,6 +29,8 @@ var (
 	ErrLeaderUnreachable   = errors.New("server: leader cannot be reached")
 	ErrDestinationInUse    = errors.New("server: destination still has pending messages")
 	ErrSubscriptionInUse   = errors.New("server: the subscription has unsettled work")
+	ErrNoClusterKey        = errors.New("server: no cluster key")
+	ErrRotationInProgress  = errors.New("server: a rotation is in progress")
 	ErrPeer                = errors.New("server: another node answered")
 	ErrShardCount          = errors.New("server: number of shards is fixed when a cluster is founded")
 	ErrNoPeers             = errors.New("server: node has no peer port")

@@ -15,6 +15,7 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/auth"
 	"github.com/sealane/sealane/server/internal/group"
@@ -96,6 +97,11 @@ func (s *Service) Read(ctx context.Context, m *sealanev1.ReadRequest) (*sealanev
 		out.Deliveries, err = r.lease(ctx)
 	} else {
 		out, err = r.follow(ctx, m)
+	}
+	if err == nil { // the key may have been revoked while the read waited
+		if err = access.From(ctx).Still(); err != nil && r.d.Subscription.Type == stream.Group {
+			s.release(r.d, receipts(out.Deliveries))
+		}
 	}
 	if err != nil {
 		return nil, apierr.Response(err)

@@ -56,6 +56,7 @@ func newGateway(cfg *config.Config, s *Services, guard *guard) (http.Handler, er
 		sealanev1.RegisterDeliveryServiceHandlerClient(ctx, g.rest, sealanev1.NewDeliveryServiceClient(calls)),
 		sealanev1.RegisterQueryServiceHandlerClient(ctx, g.rest, sealanev1.NewQueryServiceClient(calls)),
 		sealanev1.RegisterDestinationServiceHandlerClient(ctx, g.rest, sealanev1.NewDestinationServiceClient(calls)),
+		sealanev1.RegisterAccessServiceHandlerClient(ctx, g.rest, sealanev1.NewAccessServiceClient(calls)),
 		sealanev1.RegisterControlServiceHandlerClient(ctx, g.rest, sealanev1.NewControlServiceClient(calls)),
 		sealanev1.RegisterClusterServiceHandlerClient(ctx, g.rest, sealanev1.NewClusterServiceClient(calls)),
 		sealanev1.RegisterStreamServiceHandlerClient(ctx, g.rest, sealanev1.NewStreamServiceClient(calls)),

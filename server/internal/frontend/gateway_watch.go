@@ -1,6 +1,7 @@
 package frontend
 
 import (
+	"context"
 	"maps"
 	"net/http"
 	"slices"
@@ -50,7 +51,7 @@ func (g *gateway) watchOrRest(w http.ResponseWriter, r *http.Request) {
 	// A watch outlives the time that reading a request may take. A connection without deadlines has none to lift.
 	_ = out.SetReadDeadline(time.Time{})
 	started, caller := false, access.From(r.Context())
-	err := g.services.Query.Watch(r.Context(), m, func(now *sealanev1.WatchMessageResponse) error {
+	send := func(now *sealanev1.WatchMessageResponse) error {
 		if err := caller.Still(); err != nil {
 			return err
 		}
@@ -62,7 +63,8 @@ func (g *gateway) watchOrRest(w http.ResponseWriter, r *http.Request) {
 			return err
 		}
 		return out.Flush()
-	})
+	}
+	err := caller.WhileValid(r.Context(), func(ctx context.Context) error { return g.services.Query.Watch(ctx, m, send) })
 	switch {
 	case err == nil || r.Context().Err() != nil:
 	case started:

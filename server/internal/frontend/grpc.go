@@ -47,6 +47,7 @@ type Services struct {
 	Cluster      sealanev1.ClusterServiceServer
 	Stream       sealanev1.StreamServiceServer
 	Subscription sealanev1.SubscriptionServiceServer
+	Access       sealanev1.AccessServiceServer
 
 	// Failures and Unready give the reasons for which /healthz and /readyz fail; none when all is well.
 	Failures, Unready func() []string
@@ -70,7 +71,7 @@ func (s *Services) all() []served {
 		{&sealanev1.DeliveryService_ServiceDesc, s.Delivery}, {&sealanev1.QueryService_ServiceDesc, s.Query},
 		{&sealanev1.DestinationService_ServiceDesc, s.Destination}, {&sealanev1.ControlService_ServiceDesc, s.Control},
 		{&sealanev1.ClusterService_ServiceDesc, s.Cluster}, {&sealanev1.StreamService_ServiceDesc, s.Stream},
-		{&sealanev1.SubscriptionService_ServiceDesc, s.Subscription},
+		{&sealanev1.SubscriptionService_ServiceDesc, s.Subscription}, {&sealanev1.AccessService_ServiceDesc, s.Access},
 	}
 }
 
@@ -142,7 +143,10 @@ func (g *guard) unary(_ context.Context, _ any, info *grpc.UnaryServerInfo, _ gr
 }
 
 // request judges what only the request shows: an operation is for the roles of its kind.
-func (g *guard) request(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+func (g *guard) request(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+	if err := access.From(ctx).Still(); err != nil { // the request may arrive long after its headers
+		return nil, refused(info.FullMethod, err)
+	}
 	if m, ok := req.(*sealanev1.CreateOperationRequest); ok && m.GetParameters() != nil {
 		if err := access.From(ctx).May(access.OfOperation(request.KindOf(m))); err != nil {
 			return nil, apierr.Response(err)
@@ -157,7 +161,16 @@ func (g *guard) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServe
 	if err != nil {
 		return refused(info.FullMethod, err)
 	}
-	return handler(srv, &admitted{stream, access.With(stream.Context(), caller), caller, info.IsClientStream})
+	serve := func(ctx context.Context) error {
+		return handler(srv, &admitted{stream, access.With(ctx, caller), caller, info.IsClientStream})
+	}
+	if !info.IsClientStream && !info.IsServerStream {
+		return serve(stream.Context())
+	}
+	if err = caller.WhileValid(stream.Context(), serve); errors.Is(err, access.ErrCredential) {
+		return apierr.Response(err)
+	}
+	return err
 }
 
 // refused answers a call that its caller may not make. A submit among them was certainly not accepted.

@@ -34,6 +34,8 @@ const (
 	ListOperations    Listing = 6
 	ListStreams       Listing = 7
 	ListSubscriptions Listing = 8
+	ListNamespaces    Listing = 9
+	ListAPIKeys       Listing = 10
 )
 
 // PageSize reads how many rows a page may have.
