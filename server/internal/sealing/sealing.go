@@ -118,7 +118,10 @@ func (s Sealer) resolveSigning(out *Sealed, stored *sealanev1.StandardWebhooks) 
 	switch value := given.Secret.GetValue(); {
 	case given.PreviousSecret != nil || given.PreviousSecretExpiresAt != nil || stored.GetPreviousSecretExpiresAt() == nil:
 	case s.Holds(stored.Secret, value):
-		given.PreviousSecret, given.PreviousSecretExpiresAt = s.reopen(stored.PreviousSecret), stored.PreviousSecretExpiresAt
+		// One whose cluster key is gone cannot sign, and would get the definition refused for a field that it lacks.
+		if previous := s.reopen(stored.PreviousSecret); previous.GetEncrypted() == "" {
+			given.PreviousSecret, given.PreviousSecretExpiresAt = previous, stored.PreviousSecretExpiresAt
+		}
 	case s.Holds(stored.PreviousSecret, value):
 		out.Warnings = append(out.Warnings, signingField+" is the secret from before the last rotation, which is now undone")
 	}
