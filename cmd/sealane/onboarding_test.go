@@ -1,0 +1,76 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/sealane/sealane/server"
+)
+
+func TestOnboardingCommands(t *testing.T) {
+	dir, data := t.TempDir(), filepath.Join(t.TempDir(), "data")
+	if err := makeDevCerts(dir, nil); err != nil {
+		t.Fatal(err)
+	}
+	start := func() *server.Node {
+		return startNode(t, func(cfg *server.Config) {
+			secure(cfg, dir)
+			cfg.InMemory, cfg.DataDir = false, data
+			if _, err := ownClusterKey(cfg, dir); err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
+	n := start()
+	run := func(as []string, stdin, line, want string) string {
+		t.Helper()
+		env := append([]string{"SEALANE_ADDR=" + n.GRPCAddr(), varCA + "=" + dir + "/ca.pem"}, as...)
+		_, out, errOut := cli(t, env, stdin, strings.Fields(line+" --timeout 1m")...)
+		if !regexp.MustCompile(want).MatchString(out + errOut) {
+			t.Fatalf("%s: want %s, got\n%s%s", line, want, out, errOut)
+		}
+		return out
+	}
+	platform := []string{varCert + "=" + dir + "/client.pem", varKey + "=" + dir + "/client.key"}
+	run(platform, "", "namespace create acme", "reason is required")
+	run(platform, "", "namespace create acme --reason new", "namespace acme: created")
+	key := run(platform, "", "api-key create app --namespace acme --role admin,reader --expires-at 1h --reason new", "shown only once")
+	tenant, id := []string{varAPIKey + "=" + key}, strings.Split(key, "_")[1]
+	_, sinkAddr := startSink(t)
+	file := "{name: hook, http: {url: 'http://" + sinkAddr + "', signing: {standard_webhooks: {secret: {generate: true}}}}}"
+	run(tenant, file, "destination apply -f -", "shown only once: whsec_")
+	run(tenant, "", "secret rotate hook --grace 1h --reason routine", "version 2; the old secret signs until .*\n.*whsec_")
+
+	if err := n.Close(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	n = start()
+	run(tenant, file, "destination apply -f -", "version 2 unchanged")
+	run(tenant, "", "destination get hook", "(?s)rotated: routine.*previous_secret_expires_at")
+	run(tenant, "whsec_c2hvcnQ=\n", "secret rotate hook --stdin --grace 0s --reason leak", "no longer signs\n.*shorter than")
+	run(tenant, "", "api-key revoke "+id+" --reason done", "key "+id+": revoked")
+	run(tenant, "", "destination list", "CREDENTIAL_INVALID")
+	run(platform, "", "api-key list --namespace acme", id+" +app +reader,admin +no .* app#"+id+" +done")
+	run(platform, "", "namespace revoke acme --reason left", "namespace acme: revoked")
+	run(platform, "", "namespace list", "acme +no +no .* dev +left")
+	run(platform, "", "namespace create acme --reopen --reason back", "namespace acme: reopened")
+}
+
+func TestOwnClusterKeyLeavesNothingBehind(t *testing.T) {
+	var memory server.Config
+	cleanup, err := ownClusterKey(&memory, "")
+	if _, missing := os.Stat(memory.ClusterKey); err != nil || missing != nil {
+		t.Fatal(err, missing)
+	}
+	cleanup()
+	if _, err := os.Stat(memory.ClusterKey); err == nil {
+		t.Error("the temporary key is still there")
+	}
+	mistyped := server.Config{DataDir: filepath.Dir(t.TempDir())}
+	if _, err := ownClusterKey(&mistyped, ""); err != nil || mistyped.ClusterKey != "" {
+		t.Errorf("in a directory with other contents: %q, %v", mistyped.ClusterKey, err)
+	}
+}
