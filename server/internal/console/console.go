@@ -1,0 +1,78 @@
+// Package console serves the web console: one static document that calls the public REST API with the user's own key.
+// Its source is in web; `make console` builds that into dist.
+package console
+
+import (
+	"bytes"
+	"compress/gzip"
+	"crypto/sha256"
+	_ "embed"
+	"encoding/base64"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+)
+
+var (
+	//go:embed page.html
+	page string
+	//go:embed dist/console.min.js
+	script string
+	//go:embed dist/console.min.css
+	style string
+)
+
+type document struct {
+	plain, gzipped []byte
+	etag, policy   string
+}
+
+// The script and style are inline, so that nodes of different versions behind one address cannot mix their files, and
+// so that the policy can allow exactly these bytes.
+var assembled = sync.OnceValue(func() document {
+	html := strings.NewReplacer("/*script*/", script, "/*style*/", style).Replace(page)
+	var gzipped bytes.Buffer
+	w := gzip.NewWriter(&gzipped)
+	_, _ = w.Write([]byte(html)) // writing to memory cannot fail
+	_ = w.Close()
+	return document{
+		plain: []byte(html), gzipped: gzipped.Bytes(), etag: `W/"` + digest(html) + `"`,
+		policy: "default-src 'none'; script-src '" + digest(script) + "'; style-src '" + digest(style) + "'; " +
+			"connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; " +
+			"require-trusted-types-for 'script'; trusted-types 'none'",
+	}
+})
+
+func digest(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return "sha256-" + base64.StdEncoding.EncodeToString(sum[:])
+}
+
+// Serve writes the console. It holds no data, so it needs no credential.
+func Serve(w http.ResponseWriter, r *http.Request) {
+	doc, h := assembled(), w.Header()
+	h.Set("Content-Type", "text/html; charset=utf-8")
+	h.Set("Content-Security-Policy", doc.policy)
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Referrer-Policy", "same-origin")
+	h.Set("Cache-Control", "no-cache")
+	h.Set("ETag", doc.etag)
+	h.Add("Vary", "Accept-Encoding")
+	body := doc.plain
+	if acceptsGzip(r) {
+		body = doc.gzipped
+		h.Set("Content-Encoding", "gzip")
+	}
+	http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(body))
+}
+
+// acceptsGzip ignores codings that have a weight: browsers send none, and the plain document is always acceptable.
+func acceptsGzip(r *http.Request) bool {
+	for coding := range strings.SplitSeq(r.Header.Get("Accept-Encoding"), ",") {
+		if strings.TrimSpace(coding) == "gzip" {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,69 @@
+import { useEffect, useState } from "preact/hooks";
+import { asError } from "../api/client";
+import { createOperation, follow, isOpen, newId, type Order } from "../api/operations";
+import type { Operation } from "../api/schema";
+import { count, plural, sentence } from "../lib/format";
+import { Notice } from "../ui/states";
+import { ProgressBar, Refusals } from "./Progress";
+
+/** Parameters that make an operation only count, at the highest rate. */
+export const counting = { dry_run: true, rate_per_second: 100_000 };
+
+type Result = { operation?: Operation; error?: Error };
+
+/**
+ * Runs a dry run, and cancels it when it is no longer wanted. `total` is 0 until it is done. `before` is the time with
+ * which the real operation leaves out whatever arrived after the count.
+ */
+export function useDryRun(order: Order | undefined) {
+  const key = JSON.stringify(order);
+  const [state, setState] = useState<Result & { key?: string }>({});
+  useEffect(() => {
+    if (!key) return;
+    let wanted = true;
+    let latest: Operation | undefined;
+    async function run() {
+      const created = await createOperation(newId(), "Count before confirming", JSON.parse(key));
+      const last = await follow(created, (operation) => {
+        latest = operation;
+        if (wanted) setState({ key, operation });
+        return wanted;
+      });
+      if (isOpen(last))
+        await createOperation(newId(), "The count is no longer needed", {
+          cancel_operation: { operation_id: last.operation_id },
+        });
+    }
+    run().catch((error) => wanted && setState({ key, operation: latest, error: asError(error) }));
+    return () => {
+      wanted = false;
+    };
+  }, [key]);
+  const { operation, error }: Result = state.key === key ? state : {};
+  const total = operation?.state.startsWith("COMPLETED") ? Number(operation.progress?.applied ?? 0) : 0;
+  return { operation, error, total, before: operation?.registered_at };
+}
+
+export function DryRun({ result: { operation, error }, noun, verb }: { result: Result; noun: string; verb: string }) {
+  if (operation?.error) {
+    return (
+      <Notice tone="warn">
+        <strong>Nothing</strong> would be {verb}.<small>{sentence(operation.error.message)}</small>
+      </Notice>
+    );
+  }
+  if (error) return <Notice tone="bad">{sentence(error.message)}</Notice>;
+  if (operation?.state === "CANCELLED") return <Notice tone="warn">The count was cancelled.</Notice>;
+  const applied = operation?.progress?.applied ?? 0;
+  if (!operation || isOpen(operation))
+    return (
+      <Notice tone="plain">
+        Counting… {count(applied)} so far{operation && <ProgressBar operation={operation} />}
+      </Notice>
+    );
+  return (
+    <Notice tone="info">
+      <strong>{plural(applied, noun)}</strong> would be {verb}.<Refusals operation={operation} />
+    </Notice>
+  );
+}

@@ -1,0 +1,78 @@
+import { isOpen, kindOf } from "../api/operations";
+import type { Operation } from "../api/schema";
+import { count, sentence, sum, words } from "../lib/format";
+import { toneOf } from "../ui/Badge";
+import { Notice } from "../ui/states";
+import { Time } from "../ui/values";
+
+export function progressText(operation: Operation) {
+  const { applied, skipped, failed } = operation.progress ?? {};
+  const parts = {
+    [kindOf(operation).parameters.dry_run ? "would change" : "applied"]: applied,
+    skipped,
+    refused: failed,
+  };
+  return Object.entries(parts)
+    .filter(([, n]) => Number(n))
+    .map(([what, n]) => `${count(n)} ${what}`)
+    .join(", ");
+}
+
+export function ProgressBar({ operation: { progress } }: { operation: Operation }) {
+  const total = Number(progress?.total);
+  return total ? (
+    <progress aria-label="Progress" max={total} value={Number(progress?.matched)} />
+  ) : (
+    <progress aria-label="Progress" />
+  );
+}
+
+/** Says why things were skipped or refused, summed over the shards. */
+export function Refusals({ operation }: { operation: Operation }) {
+  const all = operation.targets.flatMap((target) => target.refusals);
+  const reasons = [...new Set(all.map(({ reason }) => reason))];
+  const total = (reason: string) => sum(all, (refusal) => (refusal.reason === reason ? refusal.count : 0));
+  return (
+    <>
+      {reasons.map((reason) => (
+        <small key={reason}>
+          {count(total(reason))} left out: {words(reason).toLowerCase()}
+        </small>
+      ))}
+    </>
+  );
+}
+
+/** The three stages of an operation and what it has done. */
+export function Progress({ operation }: { operation: Operation }) {
+  const { state, targets, error } = operation;
+  const open = isOpen(operation);
+  const finished = targets.filter((target) => target.state === "COMPLETED").length;
+  return (
+    <>
+      <ol class="stages">
+        <li class="good">
+          Registered
+          <small>
+            <Time at={operation.registered_at} />
+          </small>
+        </li>
+        <li class={state === "REGISTERED" ? "" : toneOf(state)}>
+          Applying<small>{targets.length > 0 && `${finished} of ${targets.length} shards done`}</small>
+        </li>
+        <li class={open ? "" : toneOf(state)}>
+          {open ? "Completion" : words(state)}
+          <small>
+            <Time at={operation.completed_at} />
+          </small>
+        </li>
+      </ol>
+      {open && <ProgressBar operation={operation} />}
+      <div role="status">
+        <strong>{progressText(operation)}</strong>
+        <Refusals operation={operation} />
+      </div>
+      {error && <Notice tone="bad">{sentence(error.message)}</Notice>}
+    </>
+  );
+}

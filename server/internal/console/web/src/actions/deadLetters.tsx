@@ -1,0 +1,73 @@
+import { useState } from "preact/hooks";
+import type { DeadLetterFilter } from "../api/schema";
+import { plural } from "../lib/format";
+import { CheckField, SelectField, TextField } from "../ui/controls";
+import { counting, DryRun, useDryRun } from "./DryRun";
+import { OperationDialog } from "./OperationDialog";
+
+type Scope = { message_ids: string[] } | { filter: Partial<DeadLetterFilter> };
+type Props = { scope: Scope; onCreated?: () => void };
+
+const failedBefore = (scope: Scope, time?: string) =>
+  "filter" in scope ? { filter: { ...scope.filter, failed_before: time } } : scope;
+
+function describe(scope: Scope) {
+  if ("message_ids" in scope) return plural(scope.message_ids.length, "message");
+  const { destination, subscription, state } = scope.filter;
+  return `${state === "EXPIRED" ? "expired messages" : "dead letters"} of ${destination || subscription || "all destinations"}`;
+}
+
+const versions = { latest: "The current settings", pinned: "The settings that each message had" };
+
+export function ReplayDialog({ scope, onCreated }: Props) {
+  const [version, setVersion] = useState("latest");
+  const [duplicates, setDuplicates] = useState(false);
+  const [rate, setRate] = useState("100");
+  const options = { version, allow_duplicate: duplicates };
+  const dryRun = useDryRun({ replay: { ...scope, ...options, ...counting } });
+  const validRate = /^[1-9]\d*$/.test(rate);
+  return (
+    <OperationDialog
+      title={`Replay ${describe(scope)}`}
+      label="Replay"
+      disabled={!dryRun.total || !validRate}
+      onCreated={onCreated}
+      order={{ replay: { ...failedBefore(scope, dryRun.before), ...options, rate_per_second: Number(rate) } }}
+    >
+      <DryRun result={dryRun} noun="message" verb="sent again" />
+      <div class="fields">
+        <SelectField label="Send with" options={versions} value={version} onValue={setVersion} />
+        {"filter" in scope && (
+          <TextField
+            label="Messages per second"
+            hint={validRate ? "" : "Enter a whole number from 1."}
+            value={rate}
+            onValue={setRate}
+          />
+        )}
+      </div>
+      <CheckField
+        label="Include messages that the receiver may already have"
+        value={duplicates}
+        onValue={setDuplicates}
+      />
+    </OperationDialog>
+  );
+}
+
+export function PurgeDialog({ scope, onCreated }: Props) {
+  const dryRun = useDryRun({ purge: { ...scope, ...counting } });
+  return (
+    <OperationDialog
+      title={`Purge ${describe(scope)}`}
+      label="Purge"
+      danger
+      disabled={!dryRun.total}
+      onCreated={onCreated}
+      order={{ purge: failedBefore(scope, dryRun.before) }}
+    >
+      <DryRun result={dryRun} noun="message" verb="purged" />
+      <p>Purging removes payloads and attempts. It cannot be undone.</p>
+    </OperationDialog>
+  );
+}

@@ -1,0 +1,35 @@
+import { api, get, request } from "./client";
+import type { CreateOperationRequest, Operation } from "./schema";
+
+type Loose<T> = T extends string[] ? T : { [Field in keyof T]?: Loose<T[Field]> };
+
+/** The kind of an operation with its parameters, for example `{ pause_lane: { destination } }`. */
+export type Order = Loose<Omit<CreateOperationRequest, "operation_id" | "reason">>;
+
+const pollMs = 200;
+
+export const newId = () =>
+  `console-${Array.from(crypto.getRandomValues(new Uint8Array(8)), (byte) => byte.toString(16).padStart(2, "0")).join("")}`;
+
+export const isOpen = (operation: Operation) => operation.state === "REGISTERED" || operation.state === "APPLYING";
+
+export const createOperation = (id: string, reason: string, order: Order) =>
+  request<Operation>("POST", api(["operations"]), { operation_id: id, reason, ...order });
+
+/** Polls until an operation is done, or `watch` returns false. It throws if the operation is rejected. */
+export async function follow(created: Operation, watch: (operation: Operation) => boolean = () => true) {
+  let operation = created;
+  while (watch(operation) && isOpen(operation)) {
+    await new Promise((resolve) => setTimeout(resolve, pollMs));
+    operation = await get<Operation>(api(["operations", operation.operation_id]));
+  }
+  if (operation.error) throw new Error(operation.error.message);
+  return operation;
+}
+
+/** Finds the one parameter field that is set. */
+export function kindOf(operation: Operation) {
+  const { targets, progress, error, ...rest } = operation;
+  const [kind = "operation", parameters] = Object.entries(rest).find(([, value]) => typeof value === "object") ?? [];
+  return { kind, parameters: Object.fromEntries<unknown>(Object.entries(parameters ?? {})) };
+}

@@ -1,0 +1,38 @@
+/** The API writes 64-bit integers as strings, and leaves out those that it does not know. */
+export type Count = string | number | undefined;
+
+const numbers = new Intl.NumberFormat("en");
+export const count = (n: Count) => (n === undefined ? "–" : numbers.format(Number(n)));
+export const plural = (n: Count, noun: string) => `${count(n)} ${noun}${Number(n) === 1 ? "" : "s"}`;
+export const sum = <T>(items: T[], value: (item: T) => Count) =>
+  items.reduce((total, item) => total + Number(value(item) ?? 0), 0);
+export const sentence = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);
+
+/** Turns DEAD_LETTERED into "Dead lettered". */
+export const words = (name = "") =>
+  name.endsWith("UNSPECIFIED") ? "" : sentence(name.toLowerCase().replaceAll("_", " "));
+
+export function bytes(size: Count) {
+  if (size === undefined) return "–";
+  const power = Math.min(4, Math.floor(Math.log2(Math.max(1, Number(size))) / 10));
+  return `${Number((Number(size) / 1024 ** power).toFixed(1))} ${["B", "KiB", "MiB", "GiB", "TiB"][power]}`;
+}
+
+/** Rounds seconds, or a duration of the API such as "1.5s", to one unit. */
+export function duration(value: Count) {
+  if (value === undefined) return "";
+  const seconds = Number.parseFloat(String(value));
+  if (seconds < 1) return `${Number((seconds * 1000).toPrecision(2))} ms`;
+  if (seconds < 120) return `${Number(seconds.toFixed(seconds < 10 ? 1 : 0))} s`;
+  if (seconds < 7200) return `${Math.round(seconds / 60)} min`;
+  if (seconds < 172800) return `${Math.round(seconds / 3600)} h`;
+  return `${Math.round(seconds / 86400)} days`;
+}
+
+export function relativeTime(at: string) {
+  const seconds = Math.round((Date.parse(at) - Date.now()) / 1000);
+  if (seconds === 0) return "now";
+  return seconds < 0 ? `${duration(-seconds)} ago` : `in ${duration(seconds)}`;
+}
+
+export const shortId = (id: string) => (id.length > 24 ? `${id.slice(0, 4)}…${id.slice(-12)}` : id);

@@ -1,0 +1,115 @@
+import { api } from "../api/client";
+import { useQuery } from "../api/query";
+import type { Cluster, Node, Replica, Shard } from "../api/schema";
+import { count, plural, sentence, words } from "../lib/format";
+import { useRights } from "../shell/session";
+import { Badge } from "../ui/Badge";
+import { Card, PageHeader } from "../ui/layout";
+import { Loaded, Notice } from "../ui/states";
+import { type Column, Table } from "../ui/Table";
+import { Amount, Time } from "../ui/values";
+
+type Props = { cluster: Cluster };
+type Group = Shard & { name: string };
+
+export const useCluster = () => useQuery<Cluster>(api(["cluster"]));
+
+const groupsOf = ({ control_group, shards }: Cluster): Group[] => [
+  ...(control_group ? [{ ...control_group, name: "Control group" }] : []),
+  ...shards.map((shard) => ({ ...shard, name: `Shard ${shard.number}` })),
+];
+
+export function clusterProblems(cluster: Cluster) {
+  const problems = cluster.paused
+    ? ["The cluster was restored from a backup and sends nothing until it is resumed."]
+    : [];
+  for (const node of cluster.nodes.filter(({ state }) => state !== "REMOVED")) {
+    if (!node.reachable) problems.push(`Node ${node.id} cannot be reached.`);
+    if (node.clock_gate_closed) problems.push(`The clock of node ${node.id} is not trusted.`);
+  }
+  const unavailable = groupsOf(cluster).filter((group) => !group.available).length;
+  if (unavailable) problems.push(`${plural(unavailable, "shard")} cannot take writes.`);
+  const troubled = groupsOf(cluster).find((group) => group.trouble);
+  if (troubled) problems.push(`${troubled.name}: ${troubled.trouble}`);
+  return problems;
+}
+
+export const ClusterHealth = ({ cluster }: Props) =>
+  clusterProblems(cluster).length ? <Badge tone="bad">Degraded</Badge> : <Badge tone="good">Healthy</Badge>;
+
+export function ClusterPage() {
+  return (
+    <Loaded query={useCluster()}>
+      {(cluster) => (
+        <>
+          <PageHeader
+            title="Cluster"
+            badge={<ClusterHealth cluster={cluster} />}
+            about={`As node ${cluster.answered_by} sees it. Replication factor ${cluster.replication_factor}, apply version ${cluster.apply_version}.`}
+          />
+          {clusterProblems(cluster).map((problem) => (
+            <Notice key={problem} tone="warn">
+              {problem}
+            </Notice>
+          ))}
+          {cluster.upgrade_status && <Notice tone="info">{sentence(cluster.upgrade_status)}</Notice>}
+          <Card title="Nodes">
+            <Nodes cluster={cluster} />
+          </Card>
+          <Card title="Shards">
+            <Shards cluster={cluster} />
+          </Card>
+        </>
+      )}
+    </Loaded>
+  );
+}
+
+function nodeState({ state, reachable }: Node) {
+  if (!reachable && state !== "REMOVED") return <Badge tone="bad">Unreachable</Badge>;
+  return <Badge tone={state === "ACTIVE" ? "good" : "plain"}>{words(state) || "Unknown"}</Badge>;
+}
+
+export function Nodes({ cluster }: Props) {
+  const columns: Column<Node>[] = [
+    { title: "Node", cell: (node) => <strong>{node.id}</strong> },
+    { title: "State", cell: nodeState },
+    { title: "Address", minor: true, cell: (node) => <code>{node.http_address}</code> },
+    { title: "Version", minor: true, cell: (node) => node.version },
+    { title: "Started", minor: true, cell: (node) => <Time at={node.started_at} /> },
+    { title: "Leads", numeric: true, cell: (node) => plural(node.leading, "shard") },
+  ];
+  return <Table rows={cluster.nodes} id={(node) => node.id} columns={columns} />;
+}
+
+function replicaBadge({ node_id, role, lag, quarantined }: Replica) {
+  if (quarantined) return <Badge tone="bad">{node_id}: quarantined</Badge>;
+  return (
+    <Badge tone={role === "LEADER" ? "info" : "plain"}>
+      {node_id}: {words(role).toLowerCase() || "unknown"}
+      {Number(lag) > 0 && `, ${count(lag)} behind`}
+    </Badge>
+  );
+}
+
+function Shards({ cluster }: Props) {
+  const columns: Column<Group>[] = [
+    { title: "Group", cell: (group) => <strong>{group.name}</strong> },
+    {
+      title: "State",
+      cell: ({ available, trouble }) => (
+        <>
+          <Badge tone={available ? "good" : "bad"}>{available ? "Available" : "Unavailable"}</Badge>
+          <small>{trouble}</small>
+        </>
+      ),
+    },
+    { title: "Replicas", cell: (group) => <div class="inline">{group.replicas.map(replicaBadge)}</div> },
+    { title: "Position", minor: true, cell: (group) => <code>{group.applied_position}</code> },
+    { title: "Verified", minor: true, cell: (group) => <Time at={group.verified_at} /> },
+    { title: "Term", minor: true, numeric: true, cell: (group) => group.term },
+  ];
+  if (useRights().hasRole("monitor", "cluster"))
+    columns.push({ title: "Pending", minor: true, numeric: true, cell: (group) => <Amount of={group.pending} /> });
+  return <Table rows={groupsOf(cluster)} id={(group) => group.name} columns={columns} />;
+}

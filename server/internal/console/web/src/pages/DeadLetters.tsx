@@ -1,0 +1,109 @@
+import { useState } from "preact/hooks";
+import { PurgeDialog, ReplayDialog } from "../actions/deadLetters";
+import { usePage } from "../api/query";
+import type { DeadLetter, ListDeadLettersResponse, TerminalReason } from "../api/schema";
+import { words } from "../lib/format";
+import { useParams } from "../lib/router";
+import { useRights } from "../shell/session";
+import { Badge } from "../ui/Badge";
+import { Button } from "../ui/controls";
+import { openDialog } from "../ui/Dialog";
+import { SelectFilter, Tabs, TextFilter } from "../ui/filters";
+import { Card, PageHeader } from "../ui/layout";
+import { Empty } from "../ui/states";
+import { type Column, PagedTable } from "../ui/Table";
+import { LaneLink, MessageLink, Time } from "../ui/values";
+
+export const deadLetterReasons: TerminalReason[] = [
+  "PERMANENT_FAILURE",
+  "EXHAUSTED",
+  "UNCERTAINTY_GIVEN_UP",
+  "OPERATOR_GAVE_UP",
+  "LANE_CLOSED",
+];
+
+const columns: Column<DeadLetter>[] = [
+  { title: "Message", cell: (row) => <MessageLink id={row.message_id} note={row.idempotency_key} /> },
+  { title: "Destination", minor: true, cell: (row) => <LaneLink name={row.destination} /> },
+  {
+    title: "Reason",
+    cell: (row) => (
+      <div class="inline">
+        <div>
+          {words(row.reason)}
+          <small>{row.last_error_class}</small>
+        </div>
+        {row.replayed_as > 0 && <Badge tone="info">Replayed</Badge>}
+        {row.possible_duplicate && <Badge tone="warn">May have arrived</Badge>}
+        {row.held && <Badge tone="plain">Export pending</Badge>}
+      </div>
+    ),
+  },
+  { title: "Attempts", numeric: true, minor: true, cell: (row) => row.attempt_count },
+  { title: "Failed", numeric: true, minor: true, cell: (row) => <Time at={row.failed_at} /> },
+];
+
+export function DeadLettersPage() {
+  const { destination, subscription, state, reason, page } = useParams();
+  const expired = state === "EXPIRED";
+  const filter = {
+    destination,
+    subscription,
+    ...(expired ? { state: "EXPIRED" as const } : { reason: deadLetterReasons.find((known) => known === reason) }),
+  };
+  const query = usePage("deadLetters", filter, (response: ListDeadLettersResponse) => response.dead_letters);
+  const { may } = useRights();
+
+  // A selection belongs to the view that it was made in.
+  const view = JSON.stringify([filter, page]);
+  const [selections, setSelections] = useState<Record<string, DeadLetter[]>>({});
+  const selected = selections[view] ?? [];
+  const select = (rows: DeadLetter[]) => setSelections({ [view]: rows });
+
+  const which = selected.length ? `${selected.length} selected` : "all";
+  const dialog = {
+    scope: selected.length ? { message_ids: [...new Set(selected.map((row) => row.message_id))] } : { filter },
+    onCreated: () => select([]),
+  };
+  const none = !query.data?.rows.length;
+  const empty = (
+    <Empty icon="check" title={expired ? "No expired messages" : "No dead letters"}>
+      {destination || subscription || reason
+        ? "None match these filters."
+        : "Messages that cannot be delivered appear here."}
+    </Empty>
+  );
+  return (
+    <>
+      <PageHeader title="Dead letters" about="Messages that failed for good, newest first.">
+        {selected.length > 0 && <Button onClick={() => select([])}>Clear selection</Button>}
+        {may("purge") && (
+          <Button look="danger" disabled={none} onClick={() => openDialog(<PurgeDialog {...dialog} />)}>
+            Purge {which}
+          </Button>
+        )}
+        {may("replay") && (
+          <Button look="primary" disabled={none} onClick={() => openDialog(<ReplayDialog {...dialog} />)}>
+            Replay {which}
+          </Button>
+        )}
+      </PageHeader>
+      <div class="filters">
+        <Tabs param="state" options={{ "": "Failed", EXPIRED: "Expired" }} />
+        <TextFilter param="destination" label="Destination" excludes="subscription" />
+        <TextFilter param="subscription" label="Subscription" excludes="destination" />
+        {!expired && <SelectFilter param="reason" all="Any reason" values={deadLetterReasons} />}
+      </div>
+      <Card>
+        <PagedTable
+          query={query}
+          id={(row) => `${row.message_id}-${row.generation}`}
+          columns={columns}
+          empty={empty}
+          selected={selected}
+          onSelect={may("replay") ? select : undefined}
+        />
+      </Card>
+    </>
+  );
+}

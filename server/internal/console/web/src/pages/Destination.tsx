@@ -1,0 +1,121 @@
+import { LaneButtons } from "../actions/LaneButtons";
+import { TestMessageDialog } from "../actions/TestMessage";
+import { api } from "../api/client";
+import { useQuery } from "../api/query";
+import type { Destination, Lane } from "../api/schema";
+import { count, duration, plural, sum } from "../lib/format";
+import { link } from "../lib/router";
+import { useRights } from "../shell/session";
+import { Button } from "../ui/controls";
+import { openDialog } from "../ui/Dialog";
+import { Card, Facts, PageHeader, Stat } from "../ui/layout";
+import { Empty, Loaded } from "../ui/states";
+import { Time } from "../ui/values";
+import { deadLetterReasons } from "./DeadLetters";
+import { LaneCard, useLanes } from "./Lanes";
+import { RecentMessages } from "./Messages";
+
+export function DestinationPage({ name }: { name: string }) {
+  const query = useQuery<Destination>(api(["destinations", name]));
+  const state = useLanes(name);
+  const { hasRole } = useRights();
+  return (
+    <Loaded query={query}>
+      {(destination) => (
+        <>
+          <PageHeader title={name} parent="destinations" about={<code>{destination.target_description}</code>}>
+            {state.data && <LaneButtons destination={name} lanes={state.data.lanes} />}
+            {hasRole("admin") && (
+              <a class="button" href={link(["destinations", name, "edit"])}>
+                Edit
+              </a>
+            )}
+            {hasRole("submitter") && (
+              <Button look="primary" onClick={() => openDialog(<TestMessageDialog destination={name} />)}>
+                Send a test message
+              </Button>
+            )}
+          </PageHeader>
+          <Loaded query={state}>
+            {({ lanes }) => (
+              <>
+                <Totals destination={name} lanes={lanes.filter((lane) => !lane.exports)} />
+                <div class="halves">
+                  <div class="stack">
+                    {lanes.map((lane) => (
+                      <LaneCard key={lane.slot} lane={lane} />
+                    ))}
+                    {!lanes.length && (
+                      <Card>
+                        <Empty icon="waves" title="No lanes yet">
+                          The first message opens one.
+                        </Empty>
+                      </Card>
+                    )}
+                  </div>
+                  <Settings destination={destination} />
+                </div>
+              </>
+            )}
+          </Loaded>
+          <RecentMessages destination={name} />
+        </>
+      )}
+    </Loaded>
+  );
+}
+
+function Totals({ destination, lanes }: { destination: string; lanes: Lane[] }) {
+  const failed = lanes
+    .flatMap((lane) => lane.kept?.failed ?? [])
+    .filter(({ reason }) => deadLetterReasons.includes(reason));
+  return (
+    <div class="stats">
+      <Stat
+        label="Delivered"
+        value={sum(lanes, (lane) => lane.kept?.delivered)}
+        href={link(["messages"], { destination, state: "DELIVERED" })}
+      />
+      <Stat label="Pending" value={sum(lanes, (lane) => lane.pending)} href={link(["messages"], { destination })} />
+      <Stat
+        label="Uncertain"
+        value={sum(lanes, (lane) => lane.uncertain)}
+        href={link(["uncertain"], { destination })}
+      />
+      <Stat
+        label="Dead letters"
+        value={sum(failed, ({ kept, replayed }) => Number(kept) - Number(replayed))}
+        href={link(["dead-letters"], { destination })}
+      />
+    </div>
+  );
+}
+
+function Settings({ destination }: { destination: Destination }) {
+  const { http, retry, lane, uncertainty } = destination;
+  return (
+    <Card
+      title="Settings"
+      aside={
+        <small>
+          Version {destination.version}, by {destination.created_by}, <Time at={destination.created_at} />
+        </small>
+      }
+      padded
+    >
+      <Facts
+        of={{
+          Retries: `${plural(retry?.max_attempts, "attempt")} over ${duration(destination.retry_span)}`,
+          "If uncertain": uncertainty?.on_uncertain === "retry" ? "Send again" : "Hold for a decision",
+          Signing: http && (http.signing ? "Standard Webhooks" : "None"),
+          "Rate limit": lane?.rate_per_second ? `${count(lane.rate_per_second)} per second` : "None",
+          Retention: `${duration(destination.retention)}; dead letters ${duration(destination.dead_letter?.retention)}`,
+        }}
+      />
+      <details>
+        <summary>Full definition</summary>
+        <pre>{JSON.stringify(destination, null, 2)}</pre>
+      </details>
+    </Card>
+  );
+}

@@ -1,0 +1,200 @@
+import { useState } from "preact/hooks";
+import { type Draft, isDraft, valueAt, withValue } from "../lib/draft";
+import { SelectField, TextField } from "../ui/controls";
+import { Card } from "../ui/layout";
+
+type Props = { draft: Draft; onDraft: (draft: Draft) => void };
+type Field = {
+  path: string;
+  label: string;
+  placeholder?: string;
+  hint?: string;
+  required?: boolean;
+  list?: boolean;
+  type?: "password";
+};
+
+const kinds = {
+  http: "Webhook",
+  kafka: "Kafka",
+  nats: "NATS JetStream",
+  redis: "Redis stream",
+  grpc: "gRPC",
+  stream: "Sealane stream",
+};
+
+const targetFields: Field[] = [
+  { path: "http.url", label: "URL", placeholder: "https://example.com/webhooks" },
+  { path: "kafka.brokers", label: "Brokers", placeholder: "host:9092,host:9093", list: true },
+  { path: "kafka.topic", label: "Topic" },
+  { path: "nats.url", label: "URL", placeholder: "nats://host:4222" },
+  { path: "nats.subject", label: "Subject" },
+  { path: "nats.stream", label: "Stream" },
+  { path: "redis.url", label: "URL", placeholder: "redis://host:6379" },
+  { path: "redis.stream", label: "Stream key" },
+  { path: "grpc.address", label: "Address", placeholder: "host:443" },
+  { path: "grpc.method", label: "Method", placeholder: "/package.Service/Method" },
+  { path: "stream.name", label: "Stream" },
+];
+
+/** Numbers and durations are sent as typed. The server parses them, and its errors name the field. */
+function Input({ draft, onDraft, path, list, ...field }: Props & Field) {
+  const parse = (text: string) => (list ? text.split(",").map((item) => item.trim()) : text || undefined);
+  return (
+    <TextField
+      {...field}
+      value={String(valueAt(draft, path) || "")}
+      onValue={(text) => onDraft(withValue(draft, path, parse(text)))}
+    />
+  );
+}
+
+export function DestinationFields({ isNew, ...form }: Props & { isNew: boolean }) {
+  const { draft, onDraft } = form;
+  const kind = Object.keys(kinds).find((name) => draft[name]) ?? "http";
+  return (
+    <>
+      <Card title="Target" padded>
+        {isNew && (
+          <div class="fields">
+            <Input
+              {...form}
+              path="name"
+              label="Name"
+              hint="Lower-case letters, digits, dots, dashes and underscores."
+              required
+            />
+            <SelectField
+              label="Kind"
+              options={kinds}
+              value={kind}
+              onValue={(next) => onDraft({ ...draft, [kind]: undefined, [next]: {} })}
+            />
+          </div>
+        )}
+        {targetFields
+          .filter(({ path }) => path.startsWith(`${kind}.`))
+          .map((field) => (
+            <Input key={field.path} {...form} {...field} required />
+          ))}
+        {kind === "http" && <Signing {...form} />}
+      </Card>
+      <Card title="Delivery" padded>
+        <div class="fields">
+          {kind !== "stream" && <Input {...form} path={`${kind}.timeout`} label="Timeout" placeholder="15s" />}
+          {/* Without the preset, a number of attempts would also select the much shorter default backoff. */}
+          <Input
+            draft={{ retry: { preset: "standard" }, ...draft }}
+            onDraft={onDraft}
+            path="retry.max_attempts"
+            label="Attempts"
+            placeholder="12, over two days"
+          />
+          <Input {...form} path="lane.max_in_flight" label="Requests in flight" placeholder="32" />
+          <Input {...form} path="lane.rate_per_second" label="Requests per second" placeholder="No limit" />
+        </div>
+        <Uncertainty {...form} />
+      </Card>
+    </>
+  );
+}
+
+const secretPath = "http.signing.standard_webhooks.secret";
+
+function Signing(form: Props) {
+  const [before] = useState(valueAt(form.draft, "http.signing"));
+  const [mode, setMode] = useState(before ? "keep" : "none");
+  function choose(next: string) {
+    setMode(next);
+    const restored = withValue(form.draft, "http.signing", next === "none" ? undefined : before);
+    form.onDraft(
+      next === "none" || next === "keep"
+        ? restored
+        : withValue(restored, secretPath, next === "generate" ? { generate: true } : {}),
+    );
+  }
+  const options = {
+    ...(isDraft(before) && { keep: "Keep the current secret" }),
+    none: "Do not sign",
+    // The server generates none for a destination that has an encrypted secret.
+    ...(!(isDraft(before) && valueAt(before, "standard_webhooks.secret.encrypted")) && {
+      generate: "Generate a secret",
+    }),
+    value: "Enter a secret",
+    env: "Use an environment variable",
+  };
+  const hint =
+    before && mode !== "keep"
+      ? "The current secret stops signing at once."
+      : "Requests are signed as Standard Webhooks.";
+  return (
+    <div class="fields">
+      <SelectField label="Signing" hint={hint} options={options} value={mode} onValue={choose} />
+      {mode === "value" && (
+        <Input
+          {...form}
+          path={`${secretPath}.value`}
+          label="Secret"
+          type="password"
+          placeholder="whsec_…"
+          hint="It is stored encrypted and not shown again."
+          required
+        />
+      )}
+      {mode === "env" && (
+        <Input {...form} path={`${secretPath}.env`} label="Variable" hint="It must be set on every node." required />
+      )}
+    </div>
+  );
+}
+
+const uncertaintyModes = {
+  hold: "Hold it for a decision",
+  dedup: "Send again; the receiver ignores repeats",
+  duplicates: "Send again and accept duplicates",
+};
+
+function Uncertainty(form: Props) {
+  const { draft, onDraft } = form;
+  const [before] = useState(isDraft(draft.uncertainty) ? draft.uncertainty : undefined);
+  const retryMode = before?.accept_duplicates ? "duplicates" : "dedup";
+  const initial = before?.on_uncertain === "retry" ? retryMode : "hold";
+  const [mode, setMode] = useState(before ? initial : "");
+  function choose(next: string) {
+    setMode(next);
+    const retry = {
+      ...before,
+      on_uncertain: "retry",
+      accept_duplicates: next === "duplicates",
+      receiver_dedup_window: undefined,
+    };
+    const policies: Draft = {
+      hold: { on_uncertain: "hold", probe: before?.probe },
+      dedup: { ...retry, max_retries: before?.max_retries || 3 },
+      duplicates: retry,
+    };
+    onDraft({ ...draft, uncertainty: (next === initial && before) || policies[next] });
+  }
+  return (
+    <div class="fields">
+      <SelectField
+        label="If the outcome is unknown"
+        options={before ? uncertaintyModes : { "": "The default for this kind", ...uncertaintyModes }}
+        value={mode}
+        onValue={choose}
+      />
+      {mode === "dedup" && (
+        <Input
+          {...form}
+          path="uncertainty.receiver_dedup_window"
+          label="Repeats are ignored for"
+          placeholder="3600s"
+          required
+        />
+      )}
+      {(mode === "dedup" || mode === "duplicates") && (
+        <Input {...form} path="uncertainty.max_retries" label="Resends" hint="Fewer than the attempts." />
+      )}
+    </div>
+  );
+}

@@ -1,0 +1,62 @@
+import { api } from "../api/client";
+import { useQuery } from "../api/query";
+import type { EntryMessage, GetEntryResponse } from "../api/schema";
+import { link } from "../lib/router";
+import { Card, Facts, PageHeader } from "../ui/layout";
+import { Loaded, Notice } from "../ui/states";
+import { type Column, Table } from "../ui/Table";
+import { MessageLink, Payload, Time } from "../ui/values";
+
+const columns: Column<EntryMessage>[] = [
+  { title: "Message", cell: (row) => <MessageLink id={row.message_id} /> },
+  {
+    title: "Subscription",
+    cell: ({ subscription }) => <a href={link(["subscriptions", subscription])}>{subscription}</a>,
+  },
+];
+
+export function EntryPage({ stream, id }: { stream: string; id: string }) {
+  return (
+    <>
+      <PageHeader
+        title={`Entry ${id}`}
+        parent="streams"
+        about={
+          <>
+            In <a href={link(["streams", stream])}>{stream}</a>
+          </>
+        }
+      />
+      <Loaded query={useQuery<GetEntryResponse>(api(["streams", stream, "entries", id]), { live: false })}>
+        {({ entry, messages }) => (
+          <div class="halves">
+            {entry ? (
+              <Card title="Content" padded>
+                <Facts
+                  of={{
+                    Published: <Time at={entry.published_at} exact />,
+                    "Event type": entry.event_type,
+                    "Ordering key": entry.ordering_key,
+                    "Idempotency key": entry.idempotency_key,
+                    ...entry.attributes,
+                  }}
+                />
+                <Payload base64={entry.payload} name={`${stream}-${id}`} />
+              </Card>
+            ) : (
+              <Notice tone="plain">Retention has removed this entry.</Notice>
+            )}
+            <Card title="Messages made of it">
+              <Table
+                rows={messages}
+                id={(row) => row.message_id}
+                columns={columns}
+                empty={<p class="padded muted">There are none.</p>}
+              />
+            </Card>
+          </div>
+        )}
+      </Loaded>
+    </>
+  );
+}

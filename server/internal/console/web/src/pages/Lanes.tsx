@@ -1,0 +1,75 @@
+import { api } from "../api/client";
+import { useQuery } from "../api/query";
+import type { Lane, LaneTarget, ListLanesResponse } from "../api/schema";
+import { bytes, count, plural, relativeTime, sentence, words } from "../lib/format";
+import { link } from "../lib/router";
+import { LaneState } from "../ui/Badge";
+import { Card, Facts } from "../ui/layout";
+import { Time } from "../ui/values";
+
+export const useLanes = (destination = "") =>
+  useQuery<ListLanesResponse>(destination && api(["lanes"], { destination, page_size: 1000 }));
+
+/** The server's explanation with relative times, and with the failure of a lane that is between two retries. */
+export function whyWaiting(lane: Lane) {
+  const circuit = lane.targets.find(
+    ({ circuit }) => circuit?.consecutive_failures || circuit?.phase === "OPEN",
+  )?.circuit;
+  if (!circuit || lane.gate !== "OPEN" || lane.blocked) return sentence(lane.hold_explanation);
+  const trial =
+    circuit.phase === "OPEN" && circuit.open_until && Date.parse(circuit.open_until) > Date.now()
+      ? ` Next trial ${relativeTime(circuit.open_until)}.`
+      : "";
+  return `The target is failing: ${circuit.last_error_detail || circuit.last_error_class || circuit.reason}.${trial}`;
+}
+
+export function LaneCard({ lane }: { lane: Lane }) {
+  const { limits } = lane;
+  return (
+    <Card
+      title={`${lane.exports ? "Export lane" : `Lane ${lane.slot}`} on shard ${lane.shard}`}
+      aside={<LaneState lane={lane} />}
+      padded
+    >
+      <strong>{whyWaiting(lane)}</strong>
+      <Facts
+        of={{
+          Pending: `${count(lane.pending)} of ${count(limits?.max_pending)} (${bytes(lane.pending_bytes)})`,
+          "In flight": `${count(lane.in_flight)} of ${count(limits?.max_in_flight)}`,
+          "Oldest due": lane.oldest_due_at && <Time at={lane.oldest_due_at} />,
+          "Held up": lane.uncertain_head && (
+            <a href={link(["uncertain"], { message: lane.uncertain_head })}>
+              {count(lane.behind_uncertain)} behind an uncertain message
+            </a>
+          ),
+        }}
+      />
+      {lane.targets.map((target) => (
+        <Target key={target.destination_version} target={target} />
+      ))}
+    </Card>
+  );
+}
+
+function Target({ target: { circuit, blocked, current, description, destination_version } }: { target: LaneTarget }) {
+  const failures = circuit?.consecutive_failures ? `, ${plural(circuit.consecutive_failures, "failure")} in a row` : "";
+  return (
+    <Facts
+      of={{
+        "Earlier target": !current && `${description} (version ${destination_version})`,
+        Circuit: words(circuit?.phase) + failures,
+        "Open until": circuit?.phase === "OPEN" && <Time at={circuit.open_until} exact />,
+        "Trials passed": circuit?.phase === "HALF_OPEN" && circuit.trial_successes,
+        "Last error": circuit?.last_error_class && (
+          <>
+            {circuit.last_error_class}
+            <small>{circuit.last_error_detail}</small>
+          </>
+        ),
+        Blocked: blocked && `${blocked.class}: ${blocked.detail}`,
+        Expected: blocked?.expected,
+        Found: blocked?.found,
+      }}
+    />
+  );
+}

@@ -1,0 +1,145 @@
+import { PurgeDialog, ReplayDialog } from "../actions/deadLetters";
+import { api } from "../api/client";
+import { useQuery } from "../api/query";
+import type { GetMessageResponse, Message } from "../api/schema";
+import { bytes } from "../lib/format";
+import { link } from "../lib/router";
+import { useRights } from "../shell/session";
+import { State } from "../ui/Badge";
+import { Button } from "../ui/controls";
+import { openDialog } from "../ui/Dialog";
+import { Card, Facts, PageHeader } from "../ui/layout";
+import { Empty, Loaded, Notice } from "../ui/states";
+import { Copyable, LaneLink, Payload, Time } from "../ui/values";
+import { Timeline } from "./Timeline";
+
+export function MessagePage({ id }: { id: string }) {
+  return (
+    <Loaded query={useQuery<GetMessageResponse>(api(["messages", id]))}>
+      {({ message }) => message && <MessageView message={message} />}
+    </Loaded>
+  );
+}
+
+type Props = { message: Message };
+
+function MessageView({ message }: Props) {
+  const { id, state, tombstone } = message;
+  return (
+    <>
+      <PageHeader
+        title={message.destination ? `Message to ${message.destination}` : "Message"}
+        parent="messages"
+        badge={<State of={state} />}
+        about={<Copyable text={id} />}
+      >
+        {!tombstone && <Actions message={message} />}
+      </PageHeader>
+      {message.possible_duplicate && (
+        <Notice tone="warn">
+          Possible duplicate: an attempt without a definite outcome, or an earlier delivery, may have reached the
+          receiver.
+        </Notice>
+      )}
+      {tombstone ? (
+        <Card>
+          <Empty icon="failed" title={tombstone.actor ? `Purged by ${tombstone.actor}` : "Removed by retention"}>
+            <Time at={tombstone.removed_at} exact />
+          </Empty>
+        </Card>
+      ) : (
+        <div class="halves">
+          <div class="stack">
+            {message.generations.toReversed().map((generation) => (
+              <Timeline key={generation.number} generation={generation} history={message.history} />
+            ))}
+          </div>
+          <div class="stack">
+            <Details message={message} />
+            <PayloadCard message={message} />
+          </div>
+        </div>
+      )}
+    </>
+  );
+}
+
+function Actions({ message: { id, state } }: Props) {
+  const { may } = useRights();
+  const scope = { message_ids: [id] };
+  const ended = ["DEAD_LETTERED", "EXPIRED", "DELIVERED"].includes(state);
+  return (
+    <>
+      {ended && may("purge") && (
+        <Button look="danger" onClick={() => openDialog(<PurgeDialog scope={scope} />)}>
+          Purge
+        </Button>
+      )}
+      {ended && may("replay") && (
+        <Button look="primary" onClick={() => openDialog(<ReplayDialog scope={scope} />)}>
+          Replay
+        </Button>
+      )}
+      {state === "UNCERTAIN" && (
+        <a class="button primary" href={link(["uncertain"], { message: id })}>
+          Open in the inbox
+        </a>
+      )}
+    </>
+  );
+}
+
+function Details({ message }: Props) {
+  const { receiver_key, stream, entry_id, attributes, headers } = message;
+  return (
+    <Card title="Details" padded>
+      <Facts
+        of={{
+          Destination: <LaneLink name={message.destination} />,
+          Accepted: <Time at={message.accepted_at} exact />,
+          "Idempotency key": message.idempotency_key && <Copyable text={message.idempotency_key} />,
+          ...(receiver_key && { [receiver_key.name]: <Copyable text={receiver_key.value} /> }),
+          "Ordering key": message.ordering_key,
+          Entry: stream && (
+            <a href={link(["streams", stream, entry_id])}>
+              {entry_id} of {stream}
+            </a>
+          ),
+          "Event type": message.event_type,
+          Trace: message.traceparent && <Copyable text={message.traceparent} />,
+        }}
+      />
+      {Object.keys(attributes).length > 0 && (
+        <>
+          <h3>Attributes</h3>
+          <Facts of={attributes} />
+        </>
+      )}
+      {Object.keys(headers).length > 0 && (
+        <>
+          <h3>Headers</h3>
+          <Facts of={headers} />
+        </>
+      )}
+    </Card>
+  );
+}
+
+// The payload never changes and may be large, so it is not part of the refresh.
+function PayloadCard({ message: { id, content_type, payload_size } }: Props) {
+  const query = useQuery<GetMessageResponse>(api(["messages", id], { include_payload: true }), { live: false });
+  return (
+    <Card
+      title="Payload"
+      aside={
+        <small>
+          {content_type && `${content_type}, `}
+          {bytes(payload_size)}
+        </small>
+      }
+      padded
+    >
+      <Loaded query={query}>{({ message }) => <Payload base64={message?.payload ?? ""} name={id} />}</Loaded>
+    </Card>
+  );
+}

@@ -1,0 +1,77 @@
+import { usePage } from "../api/query";
+import type { GenerationState, ListMessagesResponse, MessageSummary } from "../api/schema";
+import { link, useParams } from "../lib/router";
+import type { Params } from "../lib/url";
+import { State } from "../ui/Badge";
+import { SelectFilter, TextFilter } from "../ui/filters";
+import { Card, PageHeader } from "../ui/layout";
+import { Empty, Loaded } from "../ui/states";
+import { type Column, PagedTable, Table } from "../ui/Table";
+import { LaneLink, MessageLink, Time } from "../ui/values";
+
+const states: GenerationState[] = [
+  "SCHEDULED",
+  "IN_FLIGHT",
+  "RETRY_WAIT",
+  "UNCERTAIN",
+  "DELIVERED",
+  "DEAD_LETTERED",
+  "EXPIRED",
+  "CANCELLED",
+];
+
+const messageColumns: Column<MessageSummary>[] = [
+  { title: "Message", cell: (row) => <MessageLink id={row.id} note={row.idempotency_key} /> },
+  { title: "Destination", minor: true, cell: (row) => <LaneLink name={row.destination} /> },
+  { title: "State", cell: (row) => <State of={row.state} /> },
+  { title: "Last error", minor: true, cell: (row) => <code>{row.last_error_class}</code> },
+  { title: "Attempts", numeric: true, minor: true, cell: (row) => row.attempts },
+  { title: "Accepted", numeric: true, cell: (row) => <Time at={row.accepted_at} /> },
+];
+
+const useMessages = (filters: Params) => usePage("messages", filters, (page: ListMessagesResponse) => page.messages);
+
+export function MessagesPage() {
+  const { destination, state, key } = useParams();
+  const empty = (
+    <Empty icon="mail" title="No messages">
+      {destination || state || key ? "None match these filters." : "Messages appear here as soon as they are accepted."}
+    </Empty>
+  );
+  return (
+    <>
+      <PageHeader title="Messages" about="Listed lane by lane, with the newest of each lane first." />
+      <div class="filters">
+        <TextFilter param="destination" label="Destination" />
+        <TextFilter param="key" label="Idempotency key" />
+        <SelectFilter param="state" all="Any state" values={states} />
+      </div>
+      <Card>
+        <PagedTable
+          query={useMessages({ destination, state, idempotency_key: key })}
+          id={(row) => row.id}
+          columns={messageColumns}
+          empty={empty}
+        />
+      </Card>
+    </>
+  );
+}
+
+export function RecentMessages({ destination }: { destination: string }) {
+  const columns = messageColumns.filter(({ title }) => title !== "Destination");
+  return (
+    <Card title="Recent messages" aside={<a href={link(["messages"], { destination })}>View all</a>}>
+      <Loaded query={useMessages({ destination, page_size: 10 })}>
+        {({ rows }) => (
+          <Table
+            rows={rows}
+            id={(row) => row.id}
+            columns={columns}
+            empty={<p class="padded muted">There are none.</p>}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}

@@ -1,0 +1,216 @@
+import type { ComponentChildren } from "preact";
+import { useContext } from "preact/hooks";
+import type { ActivityStep, Cluster, GetOverviewResponse } from "../api/schema";
+import { count, plural, sentence } from "../lib/format";
+import { laneLink, link } from "../lib/router";
+import { NamespaceOverview, useRights } from "../shell/session";
+import { LaneState, type Tone } from "../ui/Badge";
+import { Chart } from "../ui/Chart";
+import { Icon, type IconName } from "../ui/Icon";
+import { Card, PageHeader, Stat } from "../ui/layout";
+import { Empty, Loaded } from "../ui/states";
+import { Table } from "../ui/Table";
+import { ClusterHealth, clusterProblems, Nodes, useCluster } from "./Cluster";
+import { whyWaiting } from "./Lanes";
+
+export function OverviewPage() {
+  const cluster = useCluster();
+  return (
+    <>
+      <PageHeader title="Overview" />
+      <Loaded query={useContext(NamespaceOverview)}>
+        {(overview) => (
+          <>
+            <Attention overview={overview} cluster={cluster.data} />
+            <Totals overview={overview} />
+            <Charts overview={overview} />
+            <div class="halves">
+              <Card title="Most dead letters">
+                <Table
+                  rows={overview.most_dead_letters}
+                  id={(row) => row.destination}
+                  empty={<p class="padded muted">There are none.</p>}
+                  columns={[
+                    {
+                      title: "Destination",
+                      cell: ({ destination }) => <a href={link(["dead-letters"], { destination })}>{destination}</a>,
+                    },
+                    { title: "Not replayed", numeric: true, cell: (row) => count(row.count) },
+                  ]}
+                />
+              </Card>
+              <Card
+                title="Cluster"
+                aside={
+                  cluster.data &&
+                  !cluster.error && (
+                    <a href={link(["cluster"])}>
+                      <ClusterHealth cluster={cluster.data} />
+                    </a>
+                  )
+                }
+              >
+                <Loaded query={cluster}>{(data) => <Nodes cluster={data} />}</Loaded>
+              </Card>
+            </div>
+          </>
+        )}
+      </Loaded>
+    </>
+  );
+}
+
+type Props = { overview: GetOverviewResponse };
+type Item = { icon: IconName; tone: Tone; title: string; detail: string; href: string; badge?: ComponentChildren };
+
+function* attentionItems(
+  { totals, troubled_lanes, unreadable_shards }: GetOverviewResponse,
+  cluster?: Cluster,
+): Generator<Item> {
+  const problems = cluster ? clusterProblems(cluster) : [];
+  if (unreadable_shards.length)
+    problems.unshift(`The numbers leave out ${plural(unreadable_shards.length, "shard")} that cannot be read.`);
+  if (problems.length)
+    yield {
+      icon: "servers",
+      tone: "bad",
+      title: "The cluster is degraded",
+      detail: problems.slice(0, 2).join(" "),
+      href: link(["cluster"]),
+    };
+  if (Number(totals?.uncertain))
+    yield {
+      icon: "question",
+      tone: "warn",
+      title: plural(totals?.uncertain, "uncertain message"),
+      detail: "Sent without a definite answer. The receiver may or may not have them.",
+      href: link(["uncertain"]),
+    };
+  for (const lane of troubled_lanes) {
+    const look =
+      lane.gate === "PAUSED" ? ({ icon: "pause", tone: "warn" } as const) : ({ icon: "warning", tone: "bad" } as const);
+    yield {
+      ...look,
+      title: lane.destination,
+      detail: `${count(lane.pending)} pending. ${sentence(whyWaiting(lane))}`,
+      href: laneLink(lane.destination),
+      badge: <LaneState lane={lane} />,
+    };
+  }
+  if (Number(totals?.dead_letters))
+    yield {
+      icon: "failed",
+      tone: "bad",
+      title: plural(totals?.dead_letters, "dead letter"),
+      detail: "Refused by the receiver or out of retries.",
+      href: link(["dead-letters"]),
+    };
+  if (Number(totals?.expired))
+    yield {
+      icon: "clock",
+      tone: "bad",
+      title: plural(totals?.expired, "expired message"),
+      detail: "Their lifetime ended before delivery.",
+      href: link(["dead-letters"], { state: "EXPIRED" }),
+    };
+}
+
+function Attention({ overview, cluster }: Props & { cluster?: Cluster }) {
+  const { hasRole } = useRights();
+  const items = [...attentionItems(overview, cluster)];
+  if (!items.length && !Object.values(overview.totals ?? {}).some(Number)) {
+    return (
+      <Card>
+        <Empty icon="send" title="No messages yet">
+          <p>Send one to a destination and follow it here.</p>
+          {hasRole("admin") && (
+            <a class="button primary" href={link(["new-destination"])}>
+              New destination
+            </a>
+          )}
+        </Empty>
+      </Card>
+    );
+  }
+  if (!items.length) {
+    const detail = overview.troubled_lanes_capped
+      ? "The 500 lanes with the largest backlogs were examined."
+      : "No lane is in trouble, and no message needs a decision.";
+    items.push({ icon: "check", tone: "good", title: "All clear", detail, href: link(["destinations"]) });
+  }
+  return (
+    <Card
+      title="Needs attention"
+      aside={overview.troubled_lanes_capped && <a href={link(["destinations"], { show: "troubled" })}>More lanes</a>}
+    >
+      {items.map(({ icon, tone, title, detail, href, badge }, i) => (
+        <a key={`${href} ${i}`} class={`attention ${tone}`} href={href}>
+          <Icon name={icon} />
+          <strong>{title}</strong>
+          <span class="muted">{detail}</span>
+          {badge}
+        </a>
+      ))}
+    </Card>
+  );
+}
+
+function Totals({ overview: { totals } }: Props) {
+  return (
+    <div class="stats">
+      <Stat
+        label="Delivered"
+        value={totals?.delivered}
+        note="within retention"
+        href={link(["messages"], { state: "DELIVERED" })}
+      />
+      <Stat
+        label="Pending"
+        value={totals?.pending}
+        note={`${count(totals?.in_flight)} in flight`}
+        href={link(["destinations"])}
+      />
+      <Stat label="Uncertain" value={totals?.uncertain} note="outcome unknown" href={link(["uncertain"])} />
+      <Stat label="Dead letters" value={totals?.dead_letters} note="not replayed" href={link(["dead-letters"])} />
+    </div>
+  );
+}
+
+const fewestSteps = 12;
+
+function Charts({ overview: { activity, step } }: Props) {
+  // The last step is incomplete, and the quiet before the first message would only squeeze the rest.
+  const firstBusy = activity.findIndex(({ start, ...counts }) => Object.values(counts).some(Number));
+  const steps = activity.slice(Math.max(0, Math.min(firstBusy - 1, activity.length - fewestSteps)), -1);
+  const times = steps.map(({ start = "" }) => start);
+  const rate = (field: keyof ActivityStep) => steps.map((counts) => Number(counts[field]) / Number.parseFloat(step));
+  return (
+    <div class="charts">
+      <Chart
+        title="Throughput"
+        unit="messages per second"
+        times={times}
+        series={[
+          { name: "Queued", tone: "info", values: rate("created") },
+          { name: "Delivered", tone: "good", values: rate("delivered") },
+        ]}
+      />
+      <Chart
+        title="Backlog"
+        unit="messages"
+        times={times}
+        series={[{ name: "Pending", tone: "info", values: steps.map(({ pending }) => Number(pending)) }]}
+      />
+      <Chart
+        title="Outcomes"
+        unit="attempts per second"
+        times={times}
+        series={[
+          { name: "Published", tone: "good", values: rate("published") },
+          { name: "Not published", tone: "bad", values: rate("not_published") },
+          { name: "Unknown", tone: "warn", values: rate("unknown") },
+        ]}
+      />
+    </div>
+  );
+}

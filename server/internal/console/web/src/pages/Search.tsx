@@ -1,0 +1,86 @@
+import { api, find } from "../api/client";
+import { useQuery } from "../api/query";
+import type {
+  GetMessageResponse,
+  ListMessagesResponse,
+  MessageSummary,
+  Operation,
+  SearchNamesResponse,
+} from "../api/schema";
+import { shortId, words } from "../lib/format";
+import { link, useParams } from "../lib/router";
+import { Badge } from "../ui/Badge";
+import { Card, PageHeader } from "../ui/layout";
+import { Empty, Loaded } from "../ui/states";
+import { type Column, Table } from "../ui/Table";
+
+type Result = { kind: string; title: string; note?: string; href: string };
+
+function messageResult({ id, state, destination }: Pick<MessageSummary, "id" | "state" | "destination">): Result {
+  return {
+    kind: "message",
+    title: shortId(id),
+    note: `${words(state)}, to ${destination}`,
+    href: link(["messages", id]),
+  };
+}
+
+/** A sender's key can look like anything else, so every lookup that could match is made. */
+async function search(text: string) {
+  const [names, byKey, byId, operation] = await Promise.all([
+    find<SearchNamesResponse>(api(["names"], { prefix: text.toLowerCase() })),
+    find<ListMessagesResponse>(api(["messages"], { idempotency_key: text, page_size: 20 })),
+    /^msg_[\w-]+$/i.test(text) ? find<GetMessageResponse>(api(["messages", text])) : undefined,
+    /^\w[\w.:-]*$/.test(text) ? find<Operation>(api(["operations", text])) : undefined,
+  ]);
+  const named = (kind: string, list: string[] = []) =>
+    list.map((title) => ({ kind, title, href: link([`${kind}s`, title]) }));
+  return [
+    ...(byId?.message ? [messageResult(byId.message)] : []),
+    ...(byKey?.messages.map(messageResult) ?? []),
+    ...(byKey?.next_page_token
+      ? [{ kind: "message", title: "All messages with this key", href: link(["messages"], { key: text }) }]
+      : []),
+    ...named("destination", names?.destinations),
+    ...named("stream", names?.streams),
+    ...named("subscription", names?.subscriptions),
+    ...named("operation", operation && [operation.operation_id]),
+  ];
+}
+
+const columns: Column<Result>[] = [
+  {
+    title: "Result",
+    cell: ({ href, title, note }) => (
+      <>
+        <a href={href}>{title}</a>
+        <small>{note}</small>
+      </>
+    ),
+  },
+  { title: "Kind", numeric: true, cell: ({ kind }) => <Badge tone="plain">{words(kind)}</Badge> },
+];
+
+export function SearchPage() {
+  const text = useParams().q?.trim() ?? "";
+  const query = useQuery<Result[]>(text, { load: search, live: false });
+  const empty = (
+    <Empty icon="search" title={text ? "Nothing found" : "Type to search"}>
+      Names match by their beginning. IDs and idempotency keys must be complete.
+    </Empty>
+  );
+  return (
+    <>
+      <PageHeader title="Search" about={text && `Results for “${text}”, with up to ten names of each kind.`} />
+      <Card>
+        {text ? (
+          <Loaded query={query}>
+            {(rows) => <Table rows={rows} id={(row) => row.href} columns={columns} empty={empty} />}
+          </Loaded>
+        ) : (
+          empty
+        )}
+      </Card>
+    </>
+  );
+}

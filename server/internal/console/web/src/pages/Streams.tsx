@@ -1,0 +1,131 @@
+import { api, get } from "../api/client";
+import { usePage, useQuery } from "../api/query";
+import type { Entry, ListEntriesResponse, ListStreamsResponse, PartitionStatus, Stream } from "../api/schema";
+import { bytes, count } from "../lib/format";
+import { link, useParams, withParams } from "../lib/router";
+import { Card, PageHeader } from "../ui/layout";
+import { Empty, Loaded } from "../ui/states";
+import { type Column, PagedTable, Table } from "../ui/Table";
+import { Amount, Time } from "../ui/values";
+import { SubscriptionTable } from "./Subscriptions";
+
+const columns: Column<Stream>[] = [
+  { title: "Stream", cell: ({ name }) => <a href={link(["streams", name])}>{name}</a> },
+  { title: "Partitions", numeric: true, minor: true, cell: (row) => row.partitions },
+  { title: "Entries", numeric: true, cell: (row) => <Amount of={row.length} /> },
+  { title: "Size", numeric: true, cell: (row) => bytes(row.bytes) },
+  { title: "Dropped unread", numeric: true, minor: true, cell: (row) => <Amount of={row.dropped_unread} /> },
+];
+
+export function StreamsPage() {
+  const query = usePage("streams", {}, (page: ListStreamsResponse) => page.streams);
+  const empty = (
+    <Empty icon="waves" title="No streams">
+      Create one with <code>sealane stream apply</code>.
+    </Empty>
+  );
+  return (
+    <>
+      <PageHeader title="Streams" about="Append-only histories that subscriptions read." />
+      <Card>
+        <PagedTable query={query} id={(row) => row.name} columns={columns} empty={empty} />
+      </Card>
+    </>
+  );
+}
+
+const partitionColumns: Column<PartitionStatus>[] = [
+  {
+    title: "Partition",
+    cell: ({ partition, held_by }) => (
+      <>
+        <a href={withParams({ partition, last: undefined })}>Partition {partition}</a>
+        {held_by && <small>Retention is held by {held_by}</small>}
+      </>
+    ),
+  },
+  { title: "Shard", numeric: true, cell: (row) => row.shard },
+  { title: "Head", numeric: true, cell: (row) => count(row.head) },
+  { title: "Size", numeric: true, cell: (row) => bytes(row.bytes) },
+];
+
+export function StreamPage({ name }: { name: string }) {
+  const number = Number(useParams().partition ?? 0);
+  return (
+    <Loaded query={useQuery<Stream>(api(["streams", name]))}>
+      {(stream) => {
+        const shown = stream.partition_status.filter(({ partition }) => partition === number);
+        return (
+          <>
+            <PageHeader
+              title={name}
+              parent="streams"
+              about={`Entries: ${count(stream.length)} · Size: ${bytes(stream.bytes)} · Partitions: ${stream.partitions}`}
+            />
+            <Card title="Subscriptions">
+              <SubscriptionTable stream={name} />
+            </Card>
+            <div class="halves">
+              <Card title="Partitions">
+                <Table
+                  rows={stream.partition_status}
+                  selected={shown}
+                  id={(row) => row.partition}
+                  columns={partitionColumns}
+                />
+              </Card>
+              {shown[0] && <Entries stream={name} status={shown[0]} />}
+            </div>
+          </>
+        );
+      }}
+    </Loaded>
+  );
+}
+
+const entriesShown = 10;
+
+function Entries({ stream, status: { partition, first, head } }: { stream: string; status: PartitionStatus }) {
+  const { last } = useParams();
+  const oldest = Math.max(0, Number(first) - 1);
+  const after = Math.max(oldest, (Number(last) || Number(head)) - entriesShown);
+  // The key leaves out the head, so that the list does not blank whenever the stream grows.
+  const query = useQuery(`${partition}/${last}`, {
+    load: () =>
+      get<ListEntriesResponse>(api(["streams", stream, "entries"], { partition, after, page_size: entriesShown })),
+  });
+  const entryColumns: Column<Entry>[] = [
+    {
+      title: "Entry",
+      cell: ({ entry_id }) => (
+        <a class="id" href={link(["streams", stream, entry_id])}>
+          {entry_id}
+        </a>
+      ),
+    },
+    { title: "Event type", cell: (entry) => entry.event_type },
+    { title: "Published", numeric: true, cell: (entry) => <Time at={entry.published_at} /> },
+  ];
+  return (
+    <Card
+      title={`Entries of partition ${partition}`}
+      aside={
+        <div class="inline">
+          {last && <a href={withParams({ last: undefined })}>Newest</a>}
+          {after > oldest && <a href={withParams({ last: after })}>Older</a>}
+        </div>
+      }
+    >
+      <Loaded query={query}>
+        {({ entries }) => (
+          <Table
+            rows={entries.toReversed()}
+            id={(entry) => entry.entry_id}
+            columns={entryColumns}
+            empty={<p class="padded muted">There are none.</p>}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}

@@ -1,0 +1,144 @@
+import { LaneButtons } from "../actions/LaneButtons";
+import { api } from "../api/client";
+import { usePage, useQuery } from "../api/query";
+import type { ListSubscriptionsResponse, Subscription, SubscriptionPosition } from "../api/schema";
+import { count, duration, sentence } from "../lib/format";
+import { link } from "../lib/router";
+import { Badge } from "../ui/Badge";
+import { Card, Facts, PageHeader, Stat } from "../ui/layout";
+import { Empty, Loaded, Notice } from "../ui/states";
+import { type Column, PagedTable, Table } from "../ui/Table";
+import { Amount, LaneLink } from "../ui/values";
+import { useLanes } from "./Lanes";
+import { RecentMessages } from "./Messages";
+
+const types: Record<string, string> = {
+  stream: "Consumer group",
+  event_store: "Event store reader",
+  push: "Push subscription",
+};
+const behind = ({ lag_seconds }: Subscription) => (lag_seconds ? `${duration(lag_seconds)} behind` : "");
+
+function statusBadge({ status, blocked }: Subscription) {
+  if (blocked) return <Badge tone="bad">Blocked</Badge>;
+  return status === "ok" ? <Badge tone="good">Caught up</Badge> : <Badge tone="warn">{sentence(status)}</Badge>;
+}
+
+const columns: Column<Subscription>[] = [
+  {
+    title: "Subscription",
+    cell: ({ name, type }) => (
+      <>
+        <a href={link(["subscriptions", name])}>{name}</a>
+        <small>{types[type]}</small>
+      </>
+    ),
+  },
+  { title: "Stream", minor: true, cell: ({ stream }) => <a href={link(["streams", stream])}>{stream}</a> },
+  { title: "Status", cell: statusBadge },
+  {
+    title: "Lag",
+    numeric: true,
+    cell: (row) => (
+      <>
+        <Amount of={row.lag} />
+        <small>{behind(row)}</small>
+      </>
+    ),
+  },
+  { title: "Pending", numeric: true, minor: true, cell: (row) => <Amount of={row.pending} /> },
+  { title: "Dead letters", numeric: true, minor: true, cell: (row) => <Amount of={row.dlq_depth} /> },
+  { title: "Consumers", numeric: true, minor: true, cell: (row) => <Amount of={row.consumer_count} /> },
+];
+
+export function SubscriptionTable({ stream }: { stream?: string }) {
+  const query = usePage("subscriptions", { stream }, (page: ListSubscriptionsResponse) => page.subscriptions);
+  const empty = (
+    <Empty icon="fork" title="No subscriptions">
+      Create one with <code>sealane subscription apply</code>.
+    </Empty>
+  );
+  return <PagedTable query={query} id={(row) => row.name} columns={columns} empty={empty} />;
+}
+
+export const SubscriptionsPage = () => (
+  <>
+    <PageHeader title="Subscriptions" about="The readers of streams, and how far behind they are." />
+    <Card>
+      <SubscriptionTable />
+    </Card>
+  </>
+);
+
+export function SubscriptionPage({ name }: { name: string }) {
+  return (
+    <Loaded query={useQuery<Subscription>(api(["subscriptions", name]))}>
+      {(subscription) => <SubscriptionView subscription={subscription} />}
+    </Loaded>
+  );
+}
+
+const positionColumns: Column<SubscriptionPosition>[] = [
+  { title: "Partition", cell: (row) => row.partition },
+  { title: "Position", numeric: true, cell: (row) => count(row.position) },
+  { title: "Head", numeric: true, cell: (row) => count(row.head) },
+  { title: "Lag", numeric: true, cell: (row) => <Amount of={Number(row.head) - Number(row.position)} /> },
+];
+
+function SubscriptionView({ subscription }: { subscription: Subscription }) {
+  const { name, stream, type, lane, destination, totals, blocked } = subscription;
+  const lanes = useLanes(lane).data?.lanes;
+  return (
+    <>
+      <PageHeader
+        title={name}
+        parent="subscriptions"
+        badge={statusBadge(subscription)}
+        about={
+          <>
+            {types[type]} on <a href={link(["streams", stream])}>{stream}</a>
+          </>
+        }
+      >
+        {lanes && <LaneButtons destination={lane} lanes={lanes} />}
+      </PageHeader>
+      {blocked && <Notice tone="warn">{sentence(blocked)}</Notice>}
+      <div class="stats">
+        <Stat label="Lag" value={subscription.lag} note={behind(subscription)} />
+        {!destination && <Stat label="Consumers" value={subscription.consumer_count} note={subscription.owner} />}
+        {lane && <Stat label="Pending" value={subscription.pending} href={link(["messages"], { destination: lane })} />}
+        {lane && (
+          <Stat
+            label="Dead letters"
+            value={subscription.dlq_depth}
+            href={link(["dead-letters"], { subscription: name })}
+          />
+        )}
+      </div>
+      <div class="halves">
+        <Card title="Positions">
+          <Table rows={subscription.positions} id={(row) => row.partition} columns={positionColumns} />
+        </Card>
+        <Card title="Details" padded>
+          <Facts
+            of={{
+              Destination: destination && <LaneLink name={destination} />,
+              "Event types": subscription.event_types.join(", ") || "All",
+              Lease: duration(subscription.lease),
+              Retries: subscription.max_retries,
+              "Leases so far":
+                totals &&
+                `${count(totals.acked)} acked, ${count(totals.nacked)} nacked, ${count(totals.leases_ended)} ran out`,
+              Retention: subscription.holds_retention && "It keeps old entries from being trimmed",
+            }}
+          />
+          <details>
+            <summary>Full definition</summary>
+            <pre>{JSON.stringify(subscription, null, 2)}</pre>
+          </details>
+        </Card>
+      </div>
+      {lane && <RecentMessages destination={lane} />}
+    </>
+  );
+}

@@ -1,0 +1,146 @@
+import type { ComponentChildren } from "preact";
+import { useState } from "preact/hooks";
+import type { Attempt, Generation, HistoryEntry, Resolution } from "../api/schema";
+import { bytes, duration, plural, sentence, words } from "../lib/format";
+import { indentJson } from "../lib/payload";
+import { link } from "../lib/router";
+import { State, type Tone, toneOf } from "../ui/Badge";
+import { Button } from "../ui/controls";
+import { Card, Facts } from "../ui/layout";
+import { Time } from "../ui/values";
+
+const origins: Record<string, string> = { SUBMIT: "Accepted", RESCHEDULE: "Rescheduled", REPLAY: "Replayed" };
+const attemptsShown = 20;
+
+function Step({ tone, title, at, children }: { tone: Tone; title: string; at?: string; children?: ComponentChildren }) {
+  return (
+    <li class={tone}>
+      <div class="spread">
+        <strong>{title}</strong>
+        <small>
+          <Time at={at} exact />
+        </small>
+      </div>
+      {children}
+    </li>
+  );
+}
+
+export function Timeline({ generation, history }: { generation: Generation; history: HistoryEntry[] }) {
+  const { number, state, origin, origin_id, attempts, next_attempt_at, ended_at } = generation;
+  const [shown, setShown] = useState(attemptsShown);
+  const ender = history.find((entry) => entry.generation === number && entry.event === "ENDED")?.actor;
+  return (
+    <Card title={`Generation ${number}`} aside={<State of={state} />} padded>
+      <ol class="timeline">
+        <Step tone="plain" title={origins[origin] ?? "Created"} at={generation.created_at}>
+          <small>
+            For version {generation.destination_version} of the destination
+            {origin === "REPLAY" && (
+              <>
+                , by <a href={link(["operations", origin_id])}>{origin_id}</a>
+              </>
+            )}
+          </small>
+        </Step>
+        {attempts.length > shown && (
+          <li class="plain">
+            <Button onClick={() => setShown(Infinity)}>
+              Show {plural(attempts.length - shown, "earlier attempt")}
+            </Button>
+          </li>
+        )}
+        {attempts.slice(-shown).map((attempt) => (
+          <AttemptStep key={attempt.number} attempt={attempt} />
+        ))}
+        {next_attempt_at && (
+          <Step tone="info" title="Next attempt" at={next_attempt_at}>
+            <small>
+              Due <Time at={next_attempt_at} />, and sent when its lane is ready
+            </small>
+          </Step>
+        )}
+        {ended_at && (
+          <Step tone={toneOf(state)} title={words(state)} at={ended_at}>
+            <small>
+              {words(generation.reason)}
+              {ender && `, by ${ender}`}
+            </small>
+          </Step>
+        )}
+      </ol>
+    </Card>
+  );
+}
+
+function AttemptStep({ attempt }: { attempt: Attempt }) {
+  const { outcome } = attempt;
+  const evidence = outcome?.evidence;
+  const result = outcome?.side_effect ?? "IN_FLIGHT";
+  const summary = [
+    evidence?.status && `Status ${evidence.status}`,
+    evidence?.error_class !== `HTTP_${evidence?.status}` && evidence?.error_class,
+    duration(evidence?.duration),
+  ];
+  return (
+    <>
+      <Step
+        tone={toneOf(result)}
+        title={`Attempt ${attempt.number}: ${words(result).toLowerCase()}`}
+        at={attempt.admitted_at}
+      >
+        <p>{summary.filter(Boolean).join(" · ")}</p>
+        {evidence?.response_body ? (
+          <pre>{indentJson(evidence.response_body)}</pre>
+        ) : (
+          evidence?.detail && <small>{sentence(evidence.detail)}</small>
+        )}
+        <details>
+          <summary>Evidence</summary>
+          <Facts
+            of={{
+              Decision: attempt.decision,
+              Disposition: words(outcome?.disposition),
+              Statement: words(evidence?.statement),
+              Rule: evidence?.rule,
+              Detail: evidence?.detail,
+              Address: evidence?.remote_address,
+              Written: evidence && bytes(evidence.bytes_written),
+              Node: attempt.owner?.node,
+              Consumer: attempt.consumer,
+              Position: attempt.admitted_position,
+              "Request SHA-256": attempt.request_sha256 && <code>{attempt.request_sha256}</code>,
+            }}
+          />
+          <Facts of={evidence?.details ?? {}} />
+        </details>
+      </Step>
+      {attempt.resolutions.map((resolution) => (
+        <ResolutionStep key={resolution.position} resolution={resolution} />
+      ))}
+    </>
+  );
+}
+
+function ResolutionStep({
+  resolution: { side_effect, actor, reason, operation_id, evidence, recorded_at, override, effect },
+}: {
+  resolution: Resolution;
+}) {
+  return (
+    <Step
+      tone={toneOf(side_effect)}
+      title={`${actor ? `Decision by ${actor}` : "Later evidence"}: ${words(side_effect).toLowerCase()}`}
+      at={recorded_at}
+    >
+      <Facts
+        of={{
+          Reason: reason,
+          Evidence: evidence?.detail,
+          Effect: words(effect) + (override ? " (an unverified override)" : ""),
+          Operation: operation_id && <a href={link(["operations", operation_id])}>{operation_id}</a>,
+        }}
+      />
+    </Step>
+  );
+}

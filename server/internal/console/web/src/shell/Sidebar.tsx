@@ -1,0 +1,46 @@
+import { useContext } from "preact/hooks";
+import { apiKey } from "../api/client";
+import { count } from "../lib/format";
+import { link, route } from "../lib/router";
+import { useStore } from "../lib/store";
+import { Button } from "../ui/controls";
+import { Icon } from "../ui/Icon";
+import { sections } from "./sections";
+import { Caller, NamespaceOverview, useRights } from "./session";
+
+export const Brand = () => (
+  <a class="brand" href="#/">
+    <Icon name="waves" />
+    Sealane
+  </a>
+);
+
+export function Sidebar() {
+  const [current = ""] = useStore(route).path;
+  const caller = useContext(Caller);
+  const totals = useContext(NamespaceOverview).data?.totals;
+  const { hasRole } = useRights();
+  return (
+    <aside class="sidebar">
+      <Brand />
+      <nav aria-label="Sections">
+        {sections
+          .filter(({ roles }) => !roles || hasRole(...roles))
+          .map(({ path, title, icon, total }) => (
+            <a key={path} href={link([path])} aria-current={path === current && "page"}>
+              <Icon name={icon} />
+              {title}
+              {total && Number(totals?.[total]) > 0 && <span class="tally">{count(totals?.[total])}</span>}
+            </a>
+          ))}
+      </nav>
+      <div class="caller">
+        <div title={`Roles: ${caller.roles.join(", ")}`}>
+          <strong>{caller.name}</strong>
+          <small>Namespace {caller.namespace}</small>
+        </div>
+        {apiKey.value && <Button onClick={() => apiKey.set("")}>Sign out</Button>}
+      </div>
+    </aside>
+  );
+}

@@ -1,0 +1,51 @@
+import type { ComponentChildren } from "preact";
+import type { GenerationState, Lane, OperationState, SendHold, SideEffect } from "../api/schema";
+import { words } from "../lib/format";
+
+export type Tone = "good" | "bad" | "warn" | "info" | "plain";
+
+export const Badge = ({ tone, children }: { tone: Tone; children: ComponentChildren }) => (
+  <span class={`badge ${tone}`}>{children}</span>
+);
+
+const tones: Record<string, Tone> = {
+  DELIVERED: "good",
+  PUBLISHED: "good",
+  COMPLETED: "good",
+  SENDING: "good",
+  DEAD_LETTERED: "bad",
+  EXPIRED: "bad",
+  NOT_PUBLISHED: "bad",
+  REJECTED: "bad",
+  CIRCUIT_OPEN: "bad",
+  BLOCKED: "bad",
+  FAILED: "bad",
+  UNCERTAIN: "warn",
+  UNKNOWN: "warn",
+  COMPLETED_WITH_OUTSTANDING: "warn",
+  PAUSED: "warn",
+  TRIAL: "warn",
+  CLOCK_GATE: "warn",
+  IN_FLIGHT: "info",
+  RETRY_WAIT: "info",
+  REGISTERED: "info",
+  APPLYING: "info",
+  RATE_LIMITED: "info",
+  AT_MAX_IN_FLIGHT: "info",
+} satisfies Partial<Record<GenerationState | SideEffect | OperationState | SendHold, Tone>>;
+
+export const toneOf = (state: string) => tones[state] ?? "plain";
+export const State = ({ of }: { of: string }) => <Badge tone={toneOf(of)}>{words(of)}</Badge>;
+
+export function LaneState({ lane }: { lane?: Lane }) {
+  if (!lane) return <Badge tone="plain">No messages yet</Badge>;
+  if (lane.gate !== "OPEN") return <State of={lane.gate} />;
+  if (lane.blocked) return <State of="BLOCKED" />;
+  const circuit = lane.targets.find((target) => target.current)?.circuit;
+  if (circuit?.phase === "OPEN") return <State of="CIRCUIT_OPEN" />;
+  if (circuit?.phase === "HALF_OPEN") return <State of="TRIAL" />;
+  if (Number(lane.behind_uncertain)) return <Badge tone="warn">Held up</Badge>;
+  if (circuit?.consecutive_failures) return <Badge tone="warn">Failing</Badge>;
+  if (lane.hold === "NOT_LEADING") return <Badge tone="warn">No leader</Badge>;
+  return lane.hold === "NOTHING_DUE" ? <Badge tone="good">Ready</Badge> : <State of={lane.hold} />;
+}

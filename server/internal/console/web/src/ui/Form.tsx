@@ -1,0 +1,62 @@
+import type { ComponentChildren } from "preact";
+import { useRef, useState } from "preact/hooks";
+import { asError } from "../api/client";
+import { newId } from "../api/operations";
+import { refreshAll } from "../api/query";
+import { Button } from "./controls";
+import { Notice } from "./states";
+
+/** Gives equal requests the same ID, so that trying again after a lost response does not act twice. */
+export type IdFor = (request: unknown) => string;
+
+type Props = {
+  label: string;
+  submit: (idFor: IdFor) => Promise<void>;
+  cancel?: () => void;
+  danger?: boolean;
+  disabled?: boolean;
+  children: ComponentChildren;
+};
+
+/** A form that succeeds at most once, however often it is submitted. */
+export function Form({ label, submit, cancel, danger, disabled, children }: Props) {
+  const locked = useRef(false);
+  const ids = useRef<Record<string, string>>({});
+  const [busy, setBusy] = useState(false);
+  const [error, setError] = useState<Error>();
+
+  function idFor(request: unknown) {
+    const key = JSON.stringify(request);
+    ids.current[key] ??= newId();
+    return ids.current[key];
+  }
+
+  async function onSubmit(event: Event) {
+    event.preventDefault();
+    if (locked.current || disabled) return;
+    locked.current = true;
+    setBusy(true);
+    setError(undefined);
+    try {
+      await submit(idFor);
+      refreshAll();
+    } catch (failure) {
+      locked.current = false;
+      setBusy(false);
+      setError(asError(failure));
+    }
+  }
+
+  return (
+    <form class="stack" onSubmit={onSubmit}>
+      {children}
+      {error && <Notice tone="bad">{error.message}</Notice>}
+      <div class="buttons">
+        {cancel && <Button onClick={cancel}>Cancel</Button>}
+        <button type="submit" class={`button primary ${danger ? "danger" : ""}`} disabled={busy || disabled}>
+          {busy ? "Working…" : label}
+        </button>
+      </div>
+    </form>
+  );
+}

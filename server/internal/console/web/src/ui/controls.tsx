@@ -1,0 +1,88 @@
+import type { ComponentChildren } from "preact";
+import { Icon, type IconName } from "./Icon";
+
+type ButtonProps = {
+  look?: "primary" | "danger";
+  disabled?: boolean;
+  onClick: () => void;
+  children: ComponentChildren;
+};
+
+export const Button = ({ look, ...props }: ButtonProps) => (
+  <button type="button" class={`button ${look ?? ""}`} {...props} />
+);
+
+export function IconButton({ icon, label, onClick }: { icon: IconName; label: string; onClick: () => void }) {
+  return (
+    <button type="button" class="icon-button" aria-label={label} title={label} onClick={onClick}>
+      <Icon name={icon} />
+    </button>
+  );
+}
+
+type FieldProps<T> = { label: string; hint?: string; value: T; onValue: (value: T) => void };
+type TextProps = FieldProps<string> & {
+  type?: "password";
+  placeholder?: string;
+  required?: boolean;
+  focused?: boolean;
+  maxLength?: number;
+};
+
+const focus = (input: HTMLElement | null) => queueMicrotask(() => input?.focus());
+
+export function TextField({ label, hint, onValue, focused, ...props }: TextProps) {
+  return (
+    <label class="field">
+      <span>{label}</span>
+      <input
+        {...props}
+        autocomplete="off"
+        ref={focused ? focus : undefined}
+        onInput={(event) => onValue(event.currentTarget.value)}
+      />
+      {hint && <small>{hint}</small>}
+    </label>
+  );
+}
+
+export function CodeField({ label, hint, value, onValue, rows }: FieldProps<string> & { rows: number }) {
+  return (
+    <label class="field">
+      <span>{label}</span>
+      <textarea rows={rows} spellcheck={false} value={value} onInput={(event) => onValue(event.currentTarget.value)} />
+      {hint && <small>{hint}</small>}
+    </label>
+  );
+}
+
+export function SelectField({
+  label,
+  hint,
+  value,
+  onValue,
+  options,
+}: FieldProps<string> & { options: Record<string, string> }) {
+  return (
+    <label class="field">
+      <span>{label}</span>
+      <select value={value} onChange={(event) => onValue(event.currentTarget.value)}>
+        {Object.entries(options).map(([option, text]) => (
+          <option key={option} value={option}>
+            {text}
+          </option>
+        ))}
+      </select>
+      {hint && <small>{hint}</small>}
+    </label>
+  );
+}
+
+export function CheckField({ label, value, onValue }: FieldProps<boolean>) {
+  return (
+    <label class="check">
+      <input type="checkbox" checked={value} onChange={() => onValue(!value)} />
+      <span>{label}</span>
+    </label>
+  );
+}

@@ -1,0 +1,100 @@
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { api } from "../api/client";
+import { useQuery } from "../api/query";
+import type { SearchNamesResponse } from "../api/schema";
+import { words } from "../lib/format";
+import { navigate, route, useParams, withParams } from "../lib/router";
+
+type LiveProps = {
+  id?: string;
+  list?: string;
+  label: string;
+  value?: string;
+  onSettled: (value: string) => void;
+  onKeyDown?: (event: KeyboardEvent) => void;
+};
+
+const typingPauseMs = 250;
+
+/** Edits a value of the location, and reports it when the typing pauses. */
+export function LiveInput({ label, value = "", onSettled, ...props }: LiveProps) {
+  const [typed, setTyped] = useState<string>();
+  const timer = useRef<number>();
+  useLayoutEffect(
+    () =>
+      route.subscribe(() => {
+        clearTimeout(timer.current);
+        setTyped(undefined);
+      }),
+    [],
+  );
+  function onInput(text: string) {
+    setTyped(text);
+    clearTimeout(timer.current);
+    timer.current = setTimeout(() => onSettled(text), typingPauseMs);
+  }
+  return (
+    <input
+      {...props}
+      type="search"
+      autocomplete="off"
+      spellcheck={false}
+      aria-label={label}
+      placeholder={label}
+      value={typed ?? value}
+      onInput={(event) => onInput(event.currentTarget.value)}
+    />
+  );
+}
+
+/** `excludes` names a filter that the API does not take together with this one. */
+export function TextFilter({ param, label, excludes = param }: { param: string; label: string; excludes?: string }) {
+  const apply = (value: string) =>
+    navigate(withParams({ [excludes]: undefined, [param]: value.trim() }), { replace: true });
+  const value = useParams()[param];
+  // These filters need a whole name, so the names that begin with the input are suggested.
+  const kind = param === "destination" || param === "subscription" ? (`${param}s` as const) : undefined;
+  const names = useQuery<SearchNamesResponse>(kind && value ? api(["names"], { prefix: value }) : "", { live: false });
+  return (
+    <>
+      <LiveInput label={label} list={kind} value={value} onSettled={apply} />
+      {kind && (
+        <datalist id={kind}>
+          {names.data?.[kind].map((name) => (
+            <option key={name} value={name} />
+          ))}
+        </datalist>
+      )}
+    </>
+  );
+}
+
+export function SelectFilter({ param, all, values }: { param: string; all: string; values: string[] }) {
+  return (
+    <select
+      aria-label={words(param)}
+      value={useParams()[param] ?? ""}
+      onChange={(event) => navigate(withParams({ [param]: event.currentTarget.value }))}
+    >
+      <option value="">{all}</option>
+      {values.map((value) => (
+        <option key={value} value={value}>
+          {words(value)}
+        </option>
+      ))}
+    </select>
+  );
+}
+
+export function Tabs({ param, options }: { param: string; options: Record<string, string> }) {
+  const current = useParams()[param] ?? "";
+  return (
+    <div class="tabs">
+      {Object.entries(options).map(([value, text]) => (
+        <a key={value} href={withParams({ [param]: value })} aria-current={value === current}>
+          {text}
+        </a>
+      ))}
+    </div>
+  );
+}

@@ -1,0 +1,71 @@
+import { useMemo, useState } from "preact/hooks";
+import { bytes, type Count, count, relativeTime, shortId } from "../lib/format";
+import { asHex, asText, fromBase64, indentJson } from "../lib/payload";
+import { laneLink, link } from "../lib/router";
+import { Button, IconButton } from "./controls";
+
+export function Time({ at, exact }: { at?: string; exact?: boolean }) {
+  if (!at) return <span class="muted">–</span>;
+  return (
+    <time dateTime={at} title={at}>
+      {exact ? new Date(at).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "medium" }) : relativeTime(at)}
+    </time>
+  );
+}
+
+export const Amount = ({ of }: { of: Count }) => <span class={Number(of) ? "" : "muted"}>{count(of)}</span>;
+export const LaneLink = ({ name }: { name: string }) => <a href={laneLink(name)}>{name}</a>;
+
+export function MessageLink({ id, note }: { id: string; note?: string }) {
+  return (
+    <>
+      <a class="id" href={link(["messages", id])} title={id}>
+        {shortId(id)}
+      </a>
+      {note && <small class="clipped">{note}</small>}
+    </>
+  );
+}
+
+export function Copyable({ text }: { text: string }) {
+  const [result, setResult] = useState<"check" | "failed">();
+  function copy() {
+    navigator.clipboard.writeText(text).then(
+      () => setResult("check"),
+      () => setResult("failed"),
+    );
+    setTimeout(() => setResult(undefined), 1500);
+  }
+  return (
+    <span class="copyable">
+      <code>{text}</code>
+      {isSecureContext && <IconButton icon={result ?? "copy"} label="Copy" onClick={copy} />}
+    </span>
+  );
+}
+
+const shownBytes = 48 << 10;
+
+export function Payload({ base64, name }: { base64: string; name: string }) {
+  const shown = base64.slice(0, (shownBytes / 3) * 4);
+  const cut = shown.length < base64.length;
+  const text = useMemo(() => {
+    const data = fromBase64(shown);
+    return indentJson(asText(data, cut) ?? asHex(data));
+  }, [shown, cut]);
+  function download() {
+    const href = URL.createObjectURL(new Blob([fromBase64(base64)], { type: "application/octet-stream" }));
+    Object.assign(document.createElement("a"), { href, download: `${name}.bin` }).click();
+    URL.revokeObjectURL(href);
+  }
+  if (!base64) return <p class="muted">No payload is stored.</p>;
+  return (
+    <>
+      <pre>{text}</pre>
+      <div class="spread">
+        <small>{cut && `Only the first ${bytes(shownBytes)} are shown.`}</small>
+        <Button onClick={download}>Download</Button>
+      </div>
+    </>
+  );
+}

@@ -1,0 +1,109 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+	"golang.org/x/sync/errgroup"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/server"
+)
+
+var (
+	destinations = flag.Int("destinations", 10_000, "destinations of the benchmark")
+	deadLetters  = flag.Int("dead-letters", 1_000_000, "dead letters of the benchmark")
+	dataDir      = flag.String("data-dir", "", "keeps the benchmark's data for the next run; empty is a temporary directory")
+)
+
+// BenchmarkFirstRows loads each page from its URL, and measures from the start of the navigation until the frame with
+// its first rows is drawn. That includes loading the console itself and checking the key.
+func BenchmarkFirstRows(b *testing.B) {
+	if *destinations < 1 || *deadLetters < 0 {
+		b.Fatal("-destinations must be at least 1, and -dead-letters at least 0")
+	}
+	dir := cmp.Or(*dataDir, b.TempDir())
+	n := startNode(b, func(cfg *server.Config) { cfg.DataDir = dir })
+	n.seed()
+	pages := views(n.populate())
+	signedIn := n.signIn("admin", "")
+	for _, v := range pages {
+		b.Run(v.name, func(b *testing.B) {
+			u := &tab{b, signedIn.ctx}
+			u.open(v.path)
+			u.sees(v.full)
+			u.step("timeUntil", v.full)
+			var took []float64
+			for b.Loop() {
+				u.run(chromedp.Reload())
+				u.until("user.took")
+				took = append(took, evaluate[float64](u, "user.took"))
+			}
+			slices.Sort(took)
+			b.ReportMetric(0, "ns/op")
+			b.ReportMetric(took[len(took)/2], "median-ms")
+			b.ReportMetric(took[len(took)-1], "max-ms")
+		})
+	}
+}
+
+func (n *node) totals() *sealanev1.MessageTotals {
+	overview, err := n.Query().GetOverview(n.t.Context(), &sealanev1.GetOverviewRequest{})
+	n.ok(nil, err)
+	return overview.Totals
+}
+
+// seed makes the dead letters by real deliveries that the receiver refuses, unless an earlier run has made them.
+func (n *node) seed() {
+	if have := n.totals(); have.DeadLetters+have.Pending > 0 {
+		if have.DeadLetters < uint64(*deadLetters) {
+			n.t.Fatalf("%s has only %d dead letters; name an empty directory", *dataDir, have.DeadLetters)
+		}
+		return
+	}
+	const round = 500
+	for from := 0; from < *destinations; from += round {
+		group, ctx := errgroup.WithContext(n.t.Context())
+		group.SetLimit(32)
+		for i := from; i < min(from+round, *destinations); i++ {
+			group.Go(func() error {
+				return n.seedDestination(ctx, fmt.Sprintf("refusing-customer-%05d", i), (*deadLetters+i) / *destinations)
+			})
+		}
+		n.ok(nil, group.Wait())
+		for range time.Tick(2 * time.Second) {
+			have := n.totals()
+			fmt.Fprintf(os.Stderr, "seeding: %d of %d dead letters\n", have.DeadLetters, *deadLetters)
+			if have.Pending == have.Uncertain {
+				break
+			}
+		}
+		n.receiver.CloseClientConnections() // both ends of 10,000 idle connections would exceed the limit of open files
+	}
+}
+
+func (n *node) seedDestination(ctx context.Context, name string, messages int) error {
+	if _, err := n.Destinations().ApplyDestination(ctx, n.webhook(name)); err != nil {
+		return err
+	}
+	one := []*sealanev1.SubmitRequest{{Destination: name, Payload: []byte(`{"type":"invoice.issued"}`)}}
+	for batch := range slices.Chunk(slices.Repeat(one, messages), 1000) {
+		resp, err := n.Delivery().SubmitBatch(ctx, &sealanev1.SubmitBatchRequest{Messages: batch})
+		if err != nil {
+			return err
+		}
+		for _, result := range resp.Results {
+			if result.GetError() != nil {
+				return fmt.Errorf("submit to %s: %s", name, result.GetError().Message)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,145 @@
+package console
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/tls"
+	_ "embed"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"os"
+	"testing"
+
+	"github.com/chromedp/cdproto/page"
+	"github.com/chromedp/chromedp"
+
+	"github.com/sealane/sealane/test/internal/programs"
+)
+
+//go:embed testdata/user.js
+var userScript string
+
+// The tests share one browser and do not run in parallel: the console does not refresh in a background tab.
+var (
+	sharedBrowser context.Context
+	stopBrowser   = func() {}
+)
+
+func TestMain(m *testing.M) {
+	defer func() { stopBrowser() }()
+	m.Run()
+}
+
+func browser(t testing.TB) context.Context {
+	t.Helper()
+	if sharedBrowser != nil {
+		return sharedBrowser
+	}
+	publicKey := sha256.Sum256(must(tls.X509KeyPair(nodeCert.Cert, nodeCert.Key)).Leaf.RawSubjectPublicKeyInfo)
+	allocator, stop := chromedp.NewExecAllocator(context.Background(), append(chromedp.DefaultExecAllocatorOptions[:],
+		chromedp.ExecPath(programs.Find(t, "chromium")), chromedp.DisableGPU,
+		chromedp.Flag("no-sandbox", os.Geteuid() == 0), // as root, Chromium does not start otherwise
+		chromedp.Flag("disable-background-networking", true), chromedp.Flag("disable-component-update", true),
+		chromedp.Flag("disable-quic", true), chromedp.Flag("no-proxy-server", true),
+		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"),
+		chromedp.Flag("ignore-certificate-errors-spki-list", base64.StdEncoding.EncodeToString(publicKey[:])),
+	)...)
+	ctx, _ := chromedp.NewContext(allocator)
+	if err := chromedp.Do(ctx); err != nil {
+		stop()
+		t.Fatal(err)
+	}
+	sharedBrowser, stopBrowser = ctx, func() { _ = chromedp.Cancel(ctx); stop() }
+	return ctx
+}
+
+// tab is a user's tab. Its steps are the functions of testdata/user.js, each repeated until it succeeds.
+type tab struct {
+	t   testing.TB
+	ctx context.Context
+}
+
+// visit opens the console at a path, without signing in. The test fails if a script throws or violates the policy.
+func (n *node) visit(path string) *tab {
+	n.t.Helper()
+	ctx, cancel := chromedp.NewContext(browser(n.t))
+	n.t.Cleanup(cancel)
+	u := &tab{n.t, ctx}
+	n.ok(chromedp.Call(ctx, page.AddScriptToEvaluateOnNewDocument, page.AddScriptToEvaluateOnNewDocumentParams{Source: userScript}))
+	u.run(chromedp.EmulateViewport(1440, 900), chromedp.Navigate("https://"+n.server.HTTPAddr()+"/#/"+path))
+	n.t.Cleanup(func() {
+		if problems := evaluate[string](u, `sessionStorage.problems ?? ""`); problems != "" {
+			n.t.Errorf("the page had problems: %s", problems)
+		}
+	})
+	return u
+}
+
+func (n *node) signIn(principal, path string) *tab {
+	n.t.Helper()
+	u := n.visit(path)
+	u.fill("API key", n.keys[principal].Text)
+	u.click("Sign in")
+	u.sees("Sign out")
+	return u
+}
+
+func result[T any](u *tab, action chromedp.Action[T]) T {
+	u.t.Helper()
+	ctx, cancel := context.WithTimeout(u.ctx, deadline)
+	defer cancel()
+	value, err := chromedp.Run(ctx, action)
+	if err != nil {
+		u.t.Fatal(err)
+	}
+	return value
+}
+
+func (u *tab) run(actions ...chromedp.Action[chromedp.Void]) {
+	u.t.Helper()
+	for _, action := range actions {
+		result(u, action)
+	}
+}
+
+func evaluate[T any](u *tab, expression string) T {
+	u.t.Helper()
+	return result(u, chromedp.Evaluate[T](expression))
+}
+
+func (u *tab) until(condition string) {
+	u.t.Helper()
+	if !eventually(func() bool { return evaluate[bool](u, "Boolean("+condition+")") }) {
+		u.t.Fatalf("never true: %s\nThe page says:\n%s", condition, evaluate[string](u, "document.body.innerText"))
+	}
+}
+
+func (u *tab) step(name string, args ...string) {
+	u.t.Helper()
+	u.until(fmt.Sprintf("user.%s(...%s)", name, must(json.Marshal(args))))
+}
+
+func (u *tab) open(path string)         { u.t.Helper(); u.step("open", path) }
+func (u *tab) sees(texts ...string)     { u.t.Helper(); u.step("sees", texts...) }
+func (u *tab) click(name string)        { u.t.Helper(); u.step("click", name) }
+func (u *tab) fill(label, value string) { u.t.Helper(); u.step("fill", label, value) }
+func (u *tab) press(keys string)        { u.t.Helper(); u.run(chromedp.KeyEvent(keys)) }
+func (u *tab) rows(count int)           { u.t.Helper(); u.step("rows", fmt.Sprint(count)) }
+
+// confirm completes the dialog of an operation.
+func (u *tab) confirm(button, reason string) {
+	u.t.Helper()
+	u.fill("Reason", reason)
+	u.click(button)
+	u.click("Done")
+}
+
+func (u *tab) isNotOffered(names ...string) {
+	u.t.Helper()
+	for _, name := range names {
+		if evaluate[bool](u, fmt.Sprintf("Boolean(user.control(%q))", name)) {
+			u.t.Errorf("%q is offered", name)
+		}
+	}
+}

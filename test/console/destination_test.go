@@ -1,0 +1,81 @@
+package console
+
+import (
+	"testing"
+
+	webhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
+	"google.golang.org/protobuf/proto"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+func TestCreateASignedDestination(t *testing.T) {
+	n := startNode(t, inMemory)
+	n.send("taken", 0, "")
+	u := n.signIn("admin", "new-destination")
+	u.fill("Name", "taken")
+	u.fill("URL", "not a URL")
+	u.click("Create")
+	u.sees("already exists")
+	u.fill("Name", "hook")
+	u.click("Create")
+	u.sees("http.url")
+	u.fill("URL", n.receiver.URL)
+	u.fill("Timeout", "300s")
+	u.fill("Attempts", "11")
+	u.fill("Signing", "generate")
+	u.fill("If the outcome is unknown", "duplicates")
+	u.click("Create")
+	u.sees("shown only once")
+	verifier := must(webhooks.NewWebhook(evaluate[string](u, `document.querySelector("dialog code").innerText`)))
+	u.click("Done")
+	u.until(`/11 attempts over \d\d h/.test(document.body.innerText)`)
+
+	u.click("Send a test message")
+	u.fill("Payload", "grüße")
+	u.click("Send")
+	u.sees("Status 200", "grüße")
+	if got := n.last.Load(); string(got.body) != "grüße" || verifier.Verify(got.body, got.header) != nil {
+		t.Errorf("the secret that was shown does not verify %q with %v", got.body, got.header)
+	}
+}
+
+func TestEditingKeepsWhatTheFormDoesNotShow(t *testing.T) {
+	n := startNode(t, inMemory)
+	read := func(name string) *sealanev1.Destination {
+		resp, err := n.Destinations().GetDestination(t.Context(), &sealanev1.GetDestinationRequest{Name: name})
+		n.ok(nil, err)
+		resp.Destination.CreatedAt = nil
+		return resp.Destination
+	}
+	u := n.signIn("admin", "")
+	for name, settings := range map[string]string{
+		"plain": `"http": {"url": "http://%s"}`,
+		"broker": `"kafka": {"brokers": ["%s"], "topic": "t", "tls": {},
+			"sasl": {"mechanism": "PLAIN", "username": "u", "password": {"value": "password"}}}`,
+		"elaborate": `"http": {"url": "http://%s", "method": "PUT", "headers": {"X-Team": "a"}, "status_rules": {"409": "delivered"},
+				"secret_headers": {"X-Token": {"value": "token"}}, "signing": {"standard_webhooks": {"secret": {"generate": true}}}},
+			"retry": {"initial_backoff": "0s", "max_attempts": 5}, "circuit": {"on_server_errors": false}, "lane": {"spread": 2},
+			"uncertainty": {"on_uncertain": "retry", "max_retries": 2, "receiver_dedup_window": "3600s"}, "retention": "90000s"`,
+	} {
+		definition := parse(&sealanev1.Destination{}, "{"+settings+"}", n.receiver.Listener.Addr())
+		n.ok(n.Destinations().ApplyDestination(t.Context(), &sealanev1.ApplyDestinationRequest{Name: name, Destination: definition}))
+		want := read(name)
+		want.Version, want.Lane.RatePerSecond = 2, 40
+		u.open("destinations/" + name + "/edit")
+		u.fill("Requests per second", "40")
+		u.click("Edit as JSON")
+		u.click("Back to the form")
+		u.click("Save")
+		u.sees("Version 2")
+		if got := read(name); !proto.Equal(got, want) {
+			t.Errorf("%s:\n got %v\nwant %v", name, got, want)
+		}
+	}
+
+	u.open("destinations/plain/edit")
+	u.fill("Requests per second", "50")
+	n.send("plain", 0, "")
+	u.click("Save")
+	u.sees("has changed since you opened it")
+}

@@ -1,0 +1,218 @@
+package console
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/server"
+	"github.com/sealane/sealane/server/access"
+	"github.com/sealane/sealane/server/certificate"
+	"github.com/sealane/sealane/server/secret"
+)
+
+const (
+	deadline = 2 * time.Minute
+	// markup would add an element if any page took it for HTML.
+	markup = `<b id=injected>bold</b><img src=x onerror=alert(1)>`
+)
+
+var (
+	authority = must(certificate.NewAuthority("test"))
+	nodeCert  = must(authority.Node("node", "localhost", "127.0.0.1"))
+	roles     = map[string]string{
+		"admin": "admin, submitter, consumer", "operator": "operator", "reader": "reader", "monitor": "monitor",
+	}
+)
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+// node is a running node, a client with the admin's key, and a receiver.
+type node struct {
+	*client.Client
+	t        testing.TB
+	server   *server.Node
+	files    string
+	keys     map[string]access.Key
+	receiver *httptest.Server
+	repaired atomic.Bool // the receiver accepts everything
+	last     atomic.Pointer[received]
+}
+
+type received struct {
+	header http.Header
+	body   []byte
+}
+
+func inMemory(cfg *server.Config) { cfg.InMemory, cfg.Shards = true, 2 }
+
+func startNode(t testing.TB, configure func(*server.Config)) *node {
+	t.Helper()
+	browser(t) // skips before anything is started
+	n := &node{t: t, files: t.TempDir(), keys: map[string]access.Key{}}
+	n.receiver = httptest.NewServer(n)
+	t.Cleanup(n.receiver.Close)
+	for name := range roles {
+		n.keys[name] = access.NewKey()
+	}
+	cfg := server.DefaultConfig()
+	cfg.GRPCAddr, cfg.HTTPAddr, cfg.PeerAddr = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
+	cfg.AllowLoopbackDestinations, cfg.MinFreeBytes = true, 0
+	cfg.TLSCert, cfg.TLSKey = n.write("node.pem", nodeCert.Cert), n.write("node.key", nodeCert.Key)
+	cfg.TLSCA, cfg.AuthConfig = n.write("ca.pem", authority.PEM), n.writePrincipals()
+	cfg.ClusterKey = n.write("cluster.keys", []byte(secret.NewKey()))
+	configure(&cfg)
+	var err error
+	n.server, err = server.Open(t.Context(), cfg, slog.New(slog.DiscardHandler))
+	n.ok(nil, err)
+	t.Cleanup(n.stop)
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(authority.PEM)
+	n.Client, err = client.Dial(n.server.GRPCAddr(), client.Options{
+		TLS: &tls.Config{RootCAs: roots}, APIKey: n.keys["admin"].Text, Static: true, RetryFor: deadline, TryFor: deadline,
+	})
+	n.ok(nil, err)
+	t.Cleanup(func() { n.Close() })
+	return n
+}
+
+func (n *node) stop() {
+	ctx, cancel := context.WithTimeout(context.Background(), deadline)
+	defer cancel()
+	n.ok(nil, n.server.Close(ctx))
+}
+
+func (n *node) ok(_ any, err error) {
+	n.t.Helper()
+	if err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+func (n *node) write(name string, content []byte) string {
+	path := filepath.Join(n.files, name)
+	n.ok(nil, os.WriteFile(path+".new", content, 0o600))
+	n.ok(nil, os.Rename(path+".new", path))
+	return path
+}
+
+func (n *node) writePrincipals() string {
+	text := []byte("principals:\n")
+	for name, key := range n.keys {
+		text = fmt.Appendf(text, "- {name: %s, roles: [%s], keys: [{id: %q, sha256: %q}]}\n", name, roles[name], key.ID, key.SHA256)
+	}
+	return n.write("auth.yaml", text)
+}
+
+// ServeHTTP is the receiver. The beginning of a destination's name says how it behaves.
+func (n *node) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	body, _ := io.ReadAll(r.Body)
+	n.last.Store(&received{r.Header, body})
+	switch {
+	case n.repaired.Load():
+	case strings.HasPrefix(r.URL.Path, "/refusing"):
+		http.Error(w, "response "+markup, http.StatusUnprocessableEntity)
+	case strings.HasPrefix(r.URL.Path, "/dropping"):
+		panic(http.ErrAbortHandler)
+	}
+}
+
+func parse[M proto.Message](m M, format string, args ...any) M {
+	return must(m, protojson.Unmarshal(fmt.Appendf(nil, format, args...), m))
+}
+
+func (n *node) webhook(name string) *sealanev1.ApplyDestinationRequest {
+	return parse(&sealanev1.ApplyDestinationRequest{}, `{"destination": {"name": %q, "circuit": {"failure_threshold": 1000},
+		"http": {"url": "%s/%[1]s", "timeout": "300s"}, "lane": {"max_in_flight": 1}}}`, name, n.receiver.URL)
+}
+
+// send creates a destination, submits messages with the keys NAME-0 and up, and waits until they are in a state.
+func (n *node) send(destination string, count int, state string) (ids []string) {
+	n.t.Helper()
+	n.ok(n.Destinations().ApplyDestination(n.t.Context(), n.webhook(destination)))
+	for i := range count {
+		ids = append(ids, n.submit(destination, fmt.Sprint(destination, "-", i), `{"id":12345678901234567891}`))
+	}
+	n.await(state, ids...)
+	return ids
+}
+
+func (n *node) submit(destination, key, payload string) string {
+	n.t.Helper()
+	accepted, err := n.Submit(n.t.Context(), client.Message{Destination: destination, IdempotencyKey: key, Payload: []byte(payload)})
+	n.ok(nil, err)
+	return accepted.MessageID
+}
+
+func (n *node) message(id string) *sealanev1.Message {
+	n.t.Helper()
+	resp, err := n.Query().GetMessage(n.t.Context(), &sealanev1.GetMessageRequest{Id: id})
+	n.ok(nil, err)
+	return resp.Message
+}
+
+func (n *node) await(state string, ids ...string) {
+	n.t.Helper()
+	for _, id := range ids {
+		if !eventually(func() bool { return n.message(id).State.String() == state }) {
+			n.t.Fatalf("%s is %s, want %s", id, n.message(id).State, state)
+		}
+	}
+}
+
+// operations returns those that were made for a reason.
+func (n *node) operations(reason string) (found []*sealanev1.Operation) {
+	resp, err := n.Control().ListOperations(n.t.Context(), &sealanev1.ListOperationsRequest{})
+	n.ok(nil, err)
+	for _, op := range resp.Operations {
+		if op.Reason == reason {
+			found = append(found, op)
+		}
+	}
+	return found
+}
+
+// populate gives every page something to show, and returns the ID of a dead letter. It can be repeated.
+func (n *node) populate() string {
+	ctx := n.t.Context()
+	n.send("paused", 1, "DELIVERED")
+	n.send("dropping", 2, "UNCERTAIN")
+	n.ok(n.Control().CreateOperation(ctx, parse(&sealanev1.CreateOperationRequest{},
+		`{"operation_id": "pause-1", "reason": "maintenance", "pause_lane": {"destination": "paused"}}`)))
+	n.ok(n.Streams().ApplyStream(ctx, parse(&sealanev1.ApplyStreamRequest{}, `{"stream": {"name": "events"}}`)))
+	n.ok(n.Subscriptions().ApplySubscription(ctx, parse(&sealanev1.ApplySubscriptionRequest{},
+		`{"subscription": {"name": "workers", "stream": "events"}}`)))
+	n.ok(n.Publish(ctx, client.Entry{Stream: "events", EventType: "user.created", Payload: []byte{0xff, 0, 1}}))
+	return n.send("refusing", 2, "DEAD_LETTERED")[0]
+}
+
+func eventually(holds func() bool) bool {
+	tick := time.Tick(25 * time.Millisecond)
+	for end := time.Now().Add(deadline); !holds(); <-tick {
+		if time.Now().After(end) {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,132 @@
+package console
+
+import (
+	"fmt"
+	"testing"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+func TestReplay(t *testing.T) {
+	n := startNode(t, inMemory)
+	u := n.signIn("operator", "dead-letters")
+	u.sees("No dead letters")
+	ids, other := n.send("refusing", 3, "DEAD_LETTERED"), n.send("refusing-too", 1, "DEAD_LETTERED")
+	u.rows(4) // without a reload
+	u.isNotOffered("Purge all")
+	n.repaired.Store(true)
+
+	u.fill("Destination", "refusing")
+	u.until(`document.querySelector("datalist [value=refusing-too]")`)
+	u.rows(3)
+	u.click("Select " + ids[0] + "-1")
+	u.click("Replay 1 selected")
+	u.sees("1 message would be sent again")
+	u.confirm("Replay", "one")
+	n.await("DELIVERED", ids[0])
+
+	u.click("Replay all")
+	u.sees("2 messages would be sent again")
+	n.await("DEAD_LETTERED", ids[1:]...)
+	u.confirm("Replay", "the rest")
+	n.await("DELIVERED", ids...)
+	n.await("DEAD_LETTERED", other...)
+	u.open("messages/" + ids[1])
+	u.sees("Generation 2", "Status 200", "Generation 1", "Status 422")
+}
+
+func TestReplayOfASubscription(t *testing.T) {
+	n := startNode(t, inMemory)
+	n.populate()
+	subscriptions := n.Subscriptions()
+	n.ok(subscriptions.ApplySubscription(t.Context(), parse(&sealanev1.ApplySubscriptionRequest{},
+		`{"subscription": {"name": "strict", "stream": "events", "max_retries": 0, "lease": "0.1s", "blocking_timeout_ms": 60000}}`)))
+	n.ok(subscriptions.Read(t.Context(), &sealanev1.ReadRequest{Name: "strict", Consumer: "silent"}))
+	u := n.signIn("operator", "dead-letters")
+	u.rows(3)
+	u.fill("Subscription", "strict")
+	u.rows(1)
+	u.click("Replay all")
+	u.sees("Nothing would be sent again")
+	u.click("Include messages that the receiver may already have")
+	u.confirm("Replay", "again")
+	u.sees("Replayed")
+	u.click("events:strict")
+	u.sees("Consumer group on events")
+}
+
+func TestPurgeTakesOnlyWhatWasCounted(t *testing.T) {
+	n := startNode(t, inMemory)
+	ids := n.send("refusing", 52, "DEAD_LETTERED")
+	u := n.signIn("admin", "dead-letters")
+	u.rows(50)
+	u.click("Next")
+	u.rows(2)
+	u.click("First page")
+	u.rows(50)
+	u.click("Purge all")
+	u.sees("52 messages would be purged")
+	n.await("DEAD_LETTERED", n.submit("refusing", "after-the-count", ""))
+	u.confirm("Purge", "test data")
+	u.rows(1)
+	u.sees("after-the-count")
+	u.open("messages/" + ids[0])
+	u.sees("Purged by admin")
+}
+
+func TestResolve(t *testing.T) {
+	n := startNode(t, inMemory)
+	ids, others := n.send("dropping", 7, "UNCERTAIN"), n.send("dropping-too", 2, "UNCERTAIN")
+	n.repaired.Store(true)
+	u := n.signIn("operator", "uncertain")
+	resolve := func(selection, verdict string) { // three clicks and a reason
+		t.Helper()
+		u.click(selection)
+		u.click(verdict)
+		u.until(`document.querySelectorAll(".preflight > li:has(.badge)").length === 5`)
+		u.fill("Reason", "checked "+markup)
+		u.click("Resolve")
+	}
+	resolve(fmt.Sprintf("Select %s-1/%d", ids[0], n.message(ids[0]).Generations[0].AttemptsAdmitted), "It arrived")
+	u.sees("Resolved 1 attempt.")
+	n.await("DELIVERED", ids[0])
+
+	u.open("uncertain?destination=dropping-too")
+	u.rows(2)
+	resolve("Select all matching", "Give up")
+	u.click("Done")
+	n.await("DEAD_LETTERED", others...)
+
+	u.open("uncertain")
+	u.rows(6)
+	resolve("Select this page", "It did not arrive")
+	u.sees("Resolved 6 attempts.", "Nothing is uncertain")
+	n.await("DELIVERED", ids...)
+	u.open("messages/" + ids[0])
+	u.sees("Decision by operator", "checked "+markup)
+}
+
+func TestRepeatedClicksMakeOneOperation(t *testing.T) {
+	n := startNode(t, inMemory)
+	n.send("hook", 1, "DELIVERED")
+	u := n.signIn("operator", "destinations/hook")
+	u.click("Pause")
+	u.fill("Reason", "double click")
+	u.step("doubleClick", "Pause")
+	u.click("Done")
+	u.sees("Paused by operator")
+	waiting := n.submit("hook", "", "")
+
+	u.click("Resume")
+	u.fill("Reason", "lost response")
+	u.step("loseNextResponse", "POST")
+	u.click("Resume")
+	u.sees("The node did not answer")
+	u.confirm("Resume", "lost response")
+	n.await("DELIVERED", waiting)
+	for _, reason := range []string{"double click", "lost response"} {
+		if made := n.operations(reason); len(made) != 1 {
+			t.Errorf("a %s made %d operations", reason, len(made))
+		}
+	}
+}

@@ -1,0 +1,135 @@
+package console
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/chromedp/cdproto/emulation"
+	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
+)
+
+const searchBox = "Search by name, message ID, webhook-id or idempotency key"
+
+// view is a page with a text that it shows on an empty node, and one that it shows after populate.
+type view struct{ name, path, empty, full string }
+
+func views(message string) []view {
+	return []view{
+		{"overview", "", "No messages yet", "2 uncertain messages"},
+		{"destinations", "destinations", "No destinations", "/paused"},
+		{"troubled-lanes", "destinations?show=troubled", "No troubled lanes", "maintenance"},
+		{"destination", "destinations/refusing", "Not found", "refusing-1"},
+		{"edit-destination", "destinations/refusing/edit", "Not found", "Requests in flight"},
+		{"messages", "messages", "No messages", "Last error"},
+		{"message", "messages/" + message, "could not be loaded", `"id": 12345678901234567891`},
+		{"dead-letters", "dead-letters", "No dead letters", "refusing-1"},
+		{"dead-letters-of-one", "dead-letters?destination=refusing", "None match", "refusing-1"},
+		{"uncertain", "uncertain", "Nothing is uncertain", "dropping-1"},
+		{"streams", "streams", "No streams", "events"},
+		{"stream", "streams/events", "Not found", "user.created"},
+		{"entry", "streams/events/0-1", "Not found", "ff 00 01"},
+		{"subscriptions", "subscriptions", "No subscriptions", "Lagging"},
+		{"subscription", "subscriptions/workers", "Not found", "Lagging"},
+		{"operations", "operations", "No operations", "maintenance"},
+		{"operation", "operations/pause-1", "Not found", "Completed"},
+		{"cluster", "cluster", "Shard 1", "Healthy"},
+		{"search", "search?q=refusing-1", "Nothing found", "to refusing"},
+	}
+}
+
+func TestEveryPage(t *testing.T) {
+	n := startNode(t, inMemory)
+	u := n.signIn("admin", "no/such/%page")
+	u.sees("No such page")
+	for _, v := range views("malformed") {
+		u.open(v.path)
+		u.sees(v.empty)
+		u.checkLayout("empty-" + v.name)
+	}
+	for _, v := range views(n.populate()) {
+		u.open(v.path)
+		u.sees(v.full)
+		u.checkLayout("full-" + v.name)
+	}
+
+	u.open("dead-letters")
+	u.rows(2)
+	n.stop()
+	u.sees("This may be out of date", "refusing-1")
+	u.open("streams")
+	u.sees("The node did not answer", "Try again")
+}
+
+// checkLayout fails if the page is wider than a phone or a desktop. SEALANE_TEST_SCREENSHOTS names a directory for
+// pictures of both, in both themes.
+func (u *tab) checkLayout(name string) {
+	u.t.Helper()
+	for _, width := range []int64{390, 1440} {
+		u.run(chromedp.EmulateViewport(width, 900))
+		u.until(fmt.Sprintf("innerWidth === %d && document.documentElement.scrollWidth <= innerWidth", width))
+		dir := os.Getenv("SEALANE_TEST_SCREENSHOTS")
+		if dir == "" {
+			continue
+		}
+		for _, theme := range []string{"dark", "light"} {
+			u.prefer(theme)
+			png := result(u, chromedp.FullScreenshot(100))
+			if err := os.WriteFile(filepath.Join(dir, fmt.Sprintf("%s-%d-%s.png", name, width, theme)), png, 0o644); err != nil {
+				u.t.Fatal(err)
+			}
+		}
+	}
+}
+
+func (u *tab) prefer(theme string) {
+	media := emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: theme}}}
+	must(chromedp.Call(u.ctx, emulation.SetEmulatedMedia, media))
+}
+
+func TestSearch(t *testing.T) {
+	n := startNode(t, inMemory)
+	id := n.populate()
+	u := n.signIn("reader", "")
+	for text, path := range map[string]string{
+		id: "messages/" + id, n.message(id).ReceiverKey.Value: "messages/" + id, " refusing-0 ": "messages/" + id,
+		"DROP": "destinations/dropping", "ev": "streams/events", "work": "subscriptions/workers", "pause-1": "operations/pause-1",
+	} {
+		u.open("cluster")
+		u.fill(searchBox, text)
+		u.until(fmt.Sprintf(`document.querySelector('td a[href="#/%s"]')`, path))
+	}
+	for _, text := range []string{"..", "a/b?c#d%", "a:b", "msg_0"} {
+		u.fill(searchBox, text)
+		u.sees("“"+text+"”", "Nothing found")
+	}
+}
+
+func TestKeyboardAndTheme(t *testing.T) {
+	n := startNode(t, inMemory)
+	n.send("refusing", 1, "DEAD_LETTERED")
+	u := n.signIn("operator", "")
+	u.press("gl")
+	u.sees("refusing-0")
+	u.press("jx")
+	u.sees("Replay 1 selected")
+	u.press(kb.Enter)
+	u.sees("Generation 1")
+	u.press("?")
+	u.sees("Next row")
+	u.press(kb.Escape)
+	u.until(`!document.querySelector("dialog")`)
+	u.press("/" + kb.Backspace + "ref") // unlike a keyboard, chromedp types a key whose default was prevented
+	u.sees("“ref”", "refusing")
+	u.press(kb.ArrowDown + kb.Enter)
+	u.sees("Recent messages")
+
+	const dark = `parseInt(getComputedStyle(document.body).backgroundColor.slice(4)) < 128`
+	u.prefer("dark")
+	u.until(dark)
+	u.click("Switch theme")
+	u.run(chromedp.Reload())
+	u.until("!(" + dark + ")")
+}

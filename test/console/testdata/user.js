@@ -1,0 +1,80 @@
+// Runs before the console in every tab of the tests. Each step finds its control by the name that a user sees and acts
+// in the same task, so a refresh cannot move the control in between. A step returns false if it cannot be done yet.
+window.user = {
+  control(name, selector = "a, button, label, input") {
+    const scope = document.querySelector("dialog[open]") ?? document;
+    const nameOf = (element) => element.ariaLabel ?? element.innerText.trim().split("\n")[0];
+    return [...scope.querySelectorAll(selector)].find((element) => element.checkVisibility() && nameOf(element) === name);
+  },
+
+  click(name) {
+    const element = this.control(name);
+    if (!element || element.disabled) return false;
+    element.scrollIntoView({ block: "center" });
+    const { x, y, width, height } = element.getClientRects()[0];
+    if (!element.contains(document.elementFromPoint(x + width / 2, y + height / 2))) return false;
+    element.click();
+    return true;
+  },
+
+  // The second click comes before the page can disable the button.
+  doubleClick(name) {
+    return this.click(name) && this.click(name);
+  },
+
+  fill(label, value) {
+    const element = this.control(label, "label, input");
+    if (!element) return false;
+    const input = element.control ?? element;
+    input.value = value;
+    return input.dispatchEvent(new Event(input.matches("select") ? "change" : "input", { bubbles: true }));
+  },
+
+  open(path) {
+    history.pushState(null, "", `#/${path}`);
+    return dispatchEvent(new HashChangeEvent("hashchange"));
+  },
+
+  sees: (...texts) => texts.every((text) => document.body?.innerText.includes(text)),
+  rows: (count) => document.querySelectorAll("main tbody tr").length === Number(count),
+
+  isKnownAs(name) {
+    const request = new XMLHttpRequest();
+    request.open("GET", "v1/caller", false);
+    request.setRequestHeader("Authorization", `Bearer ${sessionStorage.getItem("sealane.key")}`);
+    request.send();
+    return JSON.parse(request.responseText).name === name;
+  },
+
+  loseNextResponse(method) {
+    const real = fetch;
+    window.fetch = async (url, options) => {
+      const response = await real(url, options);
+      if (options.method !== method) return response;
+      window.fetch = real;
+      throw new TypeError("connection lost");
+    };
+    return true;
+  },
+
+  // From the next load on, user.took is the time at which a frame with this text was drawn.
+  timeUntil(text) {
+    sessionStorage.awaited = text;
+    return true;
+  },
+};
+
+function problem(text) {
+  sessionStorage.problems = `${sessionStorage.problems ?? ""}\n${text}`;
+}
+
+addEventListener("error", (event) => problem(event.message));
+addEventListener("unhandledrejection", (event) => problem(event.reason));
+addEventListener("securitypolicyviolation", (event) => problem(`violated ${event.violatedDirective}`));
+
+new MutationObserver(() => {
+  if (document.getElementById("injected")) problem("markup became an element");
+  if (sessionStorage.awaited && document.querySelector("main")?.textContent.includes(sessionStorage.awaited)) {
+    requestAnimationFrame(() => setTimeout(() => (user.took ??= performance.now())));
+  }
+}).observe(document, { childList: true, subtree: true });
