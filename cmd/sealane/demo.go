@@ -15,10 +15,13 @@ import (
 const demoHelp = `Shows in under a minute, with a real node in a process of its own and a real receiver: messages delivered, retried, dead-lettered and replayed, held as
 uncertain and resolved; a circuit that opens and recovers; a stream that two consumer groups read;
 the node killed in the middle of its work and started again; and at the end an
-audit of the receiver's own record against the ledger. Exits with 1 if the audit does not hold. Everything is removed afterwards.`
+audit of the receiver's own record against the ledger. Exits with 1 if the audit does not hold. Everything is removed afterwards.
+
+With --keep it runs a node with lifelike traffic instead, and prints the address of its web console. Ctrl-C stops it.`
 
 func (a *app) demoCommand() *cobra.Command {
-	return &cobra.Command{
+	var keep bool
+	c := &cobra.Command{
 		Use: "demo", Short: "See the whole story in under a minute", Long: demoHelp, Args: args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			binary, err := os.Executable()
@@ -30,9 +33,15 @@ func (a *app) demoCommand() *cobra.Command {
 			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
 			defer stop()
 			_, plain := a.lookup("NO_COLOR")
-			return demo.Run(ctx, demo.Options{Binary: binary, Env: withoutOurs(a.env), Out: a.out, Bold: isTerminal(a.out) && !plain})
+			run := demo.Run
+			if keep {
+				run = demo.Keep
+			}
+			return run(ctx, demo.Options{Binary: binary, Env: withoutOurs(a.env), Out: a.out, Bold: isTerminal(a.out) && !plain})
 		},
 	}
+	c.Flags().BoolVar(&keep, "keep", false, "keep a node running with lifelike traffic, to explore in the console")
+	return c
 }
 
 // withoutOurs leaves our own variables out of an environment, so that the demo's node is configured by the demo alone.

@@ -79,7 +79,7 @@ func Run(ctx context.Context, o Options) (err error) {
 	if d.receiver, err = startReceiver(filepath.Join(dir, "received.jsonl")); err != nil {
 		return err
 	}
-	d.node = &node{binary: o.Binary, env: o.Env, dataDir: filepath.Join(dir, "node"), logPath: filepath.Join(dir, "node.log"), grpc: "127.0.0.1:0", http: "127.0.0.1:0"}
+	d.node = newNode(o, dir)
 	started := time.Now()
 	if err := d.begin(ctx); err != nil {
 		return err

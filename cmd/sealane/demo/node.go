@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
@@ -25,8 +26,15 @@ type node struct {
 	exited chan error // gets the one result of the process
 }
 
+func newNode(o Options, dir string) *node {
+	return &node{
+		binary: o.Binary, env: o.Env, dataDir: filepath.Join(dir, "node"), logPath: filepath.Join(dir, "node.log"),
+		grpc: "127.0.0.1:0", http: "127.0.0.1:0",
+	}
+}
+
 // start runs the process until it says that it is ready.
-func (n *node) start(ctx context.Context) error {
+func (n *node) start(ctx context.Context, flags ...string) error {
 	log, err := os.OpenFile(n.logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return fmt.Errorf("demo: log of the node: %w", err)
@@ -34,6 +42,7 @@ func (n *node) start(ctx context.Context) error {
 	defer log.Close() // the child has its own
 	cmd := exec.Command(n.binary, "serve", "--node-id", nodeID, "--data-dir", n.dataDir, "--grpc-addr", n.grpc, "--http-addr", n.http,
 		"--peer-addr", "127.0.0.1:0", "--shards", "4", "--allow-loopback-destinations")
+	cmd.Args = append(cmd.Args, flags...)
 	cmd.Env, cmd.Stderr = n.env, log
 	out, err := cmd.StdoutPipe()
 	if err != nil {

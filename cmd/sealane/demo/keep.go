@@ -1,0 +1,62 @@
+package demo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http/httptest"
+	"os"
+	"time"
+
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/server/secret"
+)
+
+// interruptGrace is how long a failure waits to be explained by an interrupt: Ctrl-C may reach the node first.
+const interruptGrace = time.Second
+
+// Keep runs a node with the traffic of an imaginary shop until the context ends, and prints the console's address.
+// Its temporary directory is kept only after a failure.
+func Keep(ctx context.Context, o Options) error {
+	dir, err := os.MkdirTemp(o.Parent, "sealane-demo-")
+	if err != nil {
+		return fmt.Errorf("demo: temporary directory: %w", err)
+	}
+	d := &demo{out: &narrator{w: o.Out}, dir: dir, node: newNode(o, dir)}
+	receivers := httptest.NewServer(shopReceivers(time.Now()))
+	defer receivers.Close()
+	failure := d.keep(ctx, receivers.URL)
+	closeErr := d.close()
+	select {
+	case <-ctx.Done():
+		return errors.Join(closeErr, os.RemoveAll(dir))
+	case <-time.After(interruptGrace):
+		return fmt.Errorf("%w (see %s)", errors.Join(failure, closeErr), dir)
+	}
+}
+
+func (d *demo) keep(ctx context.Context, receivers string) (err error) {
+	d.out.say("Starting a node with the traffic of an imaginary shop.")
+	keyFile, err := secret.EnsureKeyFile(d.dir) // for secrets that are entered in the console
+	if err != nil {
+		return err
+	}
+	if err := d.node.start(ctx, "--cluster-key", keyFile); err != nil {
+		return err
+	}
+	if d.client, err = client.Dial(d.node.grpc, client.Options{}); err != nil {
+		return err
+	}
+	s := &shop{client: d.client}
+	if err := s.define(ctx, receivers); err != nil {
+		return fmt.Errorf("demo: set up the shop: %w", err)
+	}
+	d.out.blank()
+	d.out.tell("Console  http://%s/", d.node.http)
+	d.out.tell("gRPC     %s", d.node.grpc)
+	d.out.blank()
+	d.out.say("Things to try: replay the dead letters of invoices, resolve an uncertain payment, resume crm-sync,")
+	d.out.say("watch shipping go down and recover, or search for the key order-%d.", firstOrder)
+	d.out.say("Ctrl-C stops the node and removes its data.")
+	return s.run(ctx, d.node.exited)
+}

@@ -1,0 +1,124 @@
+package demo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+)
+
+const (
+	firstOrder = 1001
+	crmSync    = "crm-sync"
+	storefront = "storefront"
+)
+
+// shopRoutes says what each destination gets, and for one in how many orders.
+var shopRoutes = []struct {
+	destination, event string
+	every              int
+}{
+	{orders, "order.created", 1}, {payments, "payment.requested", 2}, {invoices, "invoice.issued", 2},
+	{stock, "stock.reserved", 1}, {shipping, "parcel.ready", 3}, {crmSync, "customer.updated", 20},
+	{"partner-harbor", "order.created", 3}, {"partner-lumen", "order.created", 5},
+}
+
+// shop makes a few orders a second.
+type shop struct{ client *client.Client }
+
+// define creates what the shop uses. Short retention bounds the disk of a demo that is left running.
+func (s *shop) define(ctx context.Context, receivers string) error {
+	ctx, cancel := context.WithTimeout(ctx, 3*stepBound)
+	defer cancel()
+	hour := durationpb.New(time.Hour)
+	var errs []error
+	check := func(_ any, err error) { errs = append(errs, err) }
+	for _, route := range shopRoutes {
+		d := destination(route.destination, receivers+"/hooks/"+route.destination)
+		d.Retry, d.Retention, d.IdempotencyWindow = nil, hour, hour
+		check(s.client.Destinations().ApplyDestination(ctx, &sealanev1.ApplyDestinationRequest{Destination: d}))
+	}
+	stream := &sealanev1.Stream{Name: storefront, Partitions: 2, RetentionMaxlen: proto.Uint64(10_000), IdempotencyWindow: hour}
+	check(s.client.Streams().ApplyStream(ctx, &sealanev1.ApplyStreamRequest{Stream: stream}))
+	for _, group := range groups {
+		sub := &sealanev1.Subscription{Name: group, Stream: storefront, Retention: hour}
+		check(s.client.Subscriptions().ApplySubscription(ctx, &sealanev1.ApplySubscriptionRequest{Subscription: sub}))
+	}
+	check(s.client.Control().CreateOperation(ctx, &sealanev1.CreateOperationRequest{
+		OperationId: "crm-migration", Reason: "the CRM is being migrated",
+		Parameters: &sealanev1.CreateOperationRequest_PauseLane{PauseLane: &sealanev1.PauseLane{Destination: crmSync}},
+	}))
+	return errors.Join(errs...)
+}
+
+// run places orders until the context or the node ends. It ignores refusals, because the user is free to close or
+// delete whatever the shop uses.
+func (s *shop) run(ctx context.Context, exited chan error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var workers sync.WaitGroup
+	defer workers.Wait()
+	defer cancel()
+	workers.Go(func() { _ = s.client.Consume(ctx, mailers, sendMail) })
+	workers.Go(func() { s.analyze(ctx) })
+	started := time.Now()
+	for n := 0; ; n++ {
+		s.order(ctx, n)
+		perSecond := 6 + 2*math.Sin(time.Since(started).Seconds()/20)
+		select {
+		case <-time.After(time.Duration((0.5 + rand.Float64()) / perSecond * float64(time.Second))):
+		case err := <-exited:
+			exited <- err
+			return fmt.Errorf("demo: the node ended by itself: %v", err)
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+func (s *shop) order(ctx context.Context, n int) {
+	key, total := fmt.Sprint("order-", firstOrder+n), 500+rand.IntN(20_000)
+	payload := func(event string) []byte {
+		return fmt.Appendf(nil, `{"type":%q,"order":%d,"customer":"c-%d","total":{"cents":%d,"currency":"EUR"}}`,
+			event, firstOrder+n, 100+n*37%400, total)
+	}
+	batch := &sealanev1.SubmitBatchRequest{}
+	for _, route := range shopRoutes {
+		if n%route.every == 0 {
+			batch.Messages = append(batch.Messages, &sealanev1.SubmitRequest{
+				Destination: route.destination, Payload: payload(route.event), ContentType: "application/json", IdempotencyKey: key,
+			})
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, stepBound)
+	defer cancel()
+	_, _ = s.client.Delivery().SubmitBatch(ctx, batch)
+	if n%4 == 0 {
+		const event = "cart.checked_out"
+		_, _ = s.client.Publish(ctx, client.Entry{
+			Stream: storefront, EventType: event, Payload: payload(event), ContentType: "application/json", IdempotencyKey: key,
+		})
+	}
+}
+
+// analyze works for a few seconds each minute, so that its subscription shows lag.
+func (s *shop) analyze(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(time.Minute):
+		}
+		working, stop := context.WithTimeout(ctx, 5*time.Second)
+		_ = s.client.Consume(working, analytics, func(context.Context, *client.Delivery) error { return nil })
+		stop()
+	}
+}

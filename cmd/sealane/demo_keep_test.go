@@ -1,0 +1,70 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/encoding/protojson"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+func TestDemoKeep(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	parent := t.TempDir()
+	cmd := exec.CommandContext(ctx, os.Args[0], "demo", "--keep")
+	cmd.Env, cmd.Stderr = append(withoutOurs(os.Environ()), asBinary, "TMPDIR="+parent), t.Output()
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
+	out, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		cancel()
+		if err := cmd.Wait(); !cmd.ProcessState.Success() {
+			t.Errorf("after an interrupt: %v", err)
+		}
+		if left, err := os.ReadDir(parent); err != nil || len(left) != 0 {
+			t.Errorf("left behind: %v, %v", left, err)
+		}
+	}()
+	var address string
+	for lines := bufio.NewScanner(out); address == "" && lines.Scan(); {
+		_, address, _ = strings.Cut(lines.Text(), "Console  ")
+	}
+	for range time.Tick(100 * time.Millisecond) { // the deadline stops the node, and the next request fails
+		o := overviewAt(t, address)
+		if n := o.Totals; n.Delivered > 0 && n.DeadLetters > 0 && n.Uncertain > 0 && len(o.TroubledLanes) > 0 {
+			return
+		}
+	}
+}
+
+func overviewAt(t *testing.T, address string) *sealanev1.GetOverviewResponse {
+	t.Helper()
+	resp, err := http.Get(address + "v1/overview")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	overview := &sealanev1.GetOverviewResponse{}
+	body, err := io.ReadAll(resp.Body)
+	if err == nil {
+		err = protojson.Unmarshal(body, overview)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return overview
+}
