@@ -11,12 +11,7 @@ import (
 // GetCaller tells callers who they are, so that a user interface can offer only what they may do.
 func (*Service) GetCaller(ctx context.Context, _ *sealanev1.GetCallerRequest) (*sealanev1.GetCallerResponse, error) {
 	caller := access.From(ctx)
-	out := &sealanev1.GetCallerResponse{Name: caller.Name, Namespace: caller.Namespace}
-	for role := access.Roles(1); role != 0; role <<= 1 {
-		if role != access.Everybody && caller.Roles&role != 0 {
-			out.Roles = append(out.Roles, role.String())
-		}
-	}
+	out := &sealanev1.GetCallerResponse{Name: caller.Name, Namespace: caller.Namespace, Roles: caller.Roles.Names()}
 	kinds := new(sealanev1.CreateOperationRequest).ProtoReflect().Descriptor().Oneofs().ByName("parameters").Fields()
 	for i := range kinds.Len() {
 		if kind := string(kinds.Get(i).Name()); caller.May(access.OfOperation(kind)) == nil {
