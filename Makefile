@@ -43,7 +43,7 @@ $(TOOLS)/nfpm:
 
 .PHONY: test
 test: ## every test, the crash audit included
-	@test/internal/programs/install promtool nginx node tinyproxy postgres redis-server helm
+	@test/internal/programs/install chromium promtool nginx node tinyproxy postgres redis-server helm
 	$(GO) test -timeout 20m $$($(GO) list ./... | grep -v /test/compat)
 	@$(MAKE) --no-print-directory test-compat
 
@@ -58,7 +58,7 @@ race: ## the tests of the concurrent packages under the race detector
 	$(GO) test -race -timeout 20m ./storage/... ./replication/... ./shard/... ./delivery/... ./server/... ./sink/... ./client/... ./test/brokers
 
 .PHONY: check
-check: verify-format verify-vet verify-lint verify-shell verify-proto verify-proto-compat verify-go-compat verify-generated verify-bench test ## all that CI runs
+check: verify-format verify-vet verify-lint verify-shell verify-proto verify-proto-compat verify-go-compat verify-generated verify-bench verify-console test ## all that CI runs
 
 .PHONY: verify-format
 verify-format: ## is the code formatted? (fix: make fix-format)
@@ -125,6 +125,28 @@ $(TOOLS)/buf:
 $(TOOLS)/staticcheck:
 	GOBIN=$(TOOLS) $(GO) install honnef.co/go/tools/cmd/staticcheck@$(STATICCHECK_VERSION)
 
+WEB := server/internal/console/web
+
+$(WEB)/node_modules/.package-lock.json: $(WEB)/package-lock.json
+	cd $(WEB) && npm ci --ignore-scripts --no-audit --no-fund
+
+.PHONY: console
+console: $(WEB)/node_modules/.package-lock.json ## regenerate the console's API types, format its source and bundle it
+	cd $(WEB) && npm run -s schema && npm run -s format && npm run -s build
+
+.PHONY: verify-console console-typecheck console-lint console-verify-bundle
+verify-console: ## the console's types, its lint, and is its bundle current? (fix: make console)
+	@test/internal/programs/install node npm
+	@if command -v npm >/dev/null; then $(MAKE) --no-print-directory console-typecheck console-lint console-verify-bundle; fi
+
+console-typecheck console-lint console-verify-bundle: $(WEB)/node_modules/.package-lock.json
+	cd $(WEB) && npm run -s $(@:console-%=%)
+
+.PHONY: bench-console
+bench-console: ## time to each console page's first rows, with 10,000 destinations and a million dead letters
+	@test/internal/programs/install chromium
+	$(GO) test ./test/console -timeout 2h -run '^$$' -bench FirstRows -benchtime 15x $(CONSOLE_BENCH)
+
 .PHONY: fuzz
 fuzz: ## thirty seconds of each fuzz target
 	@for pkg in $$($(GO) list ./... | grep -v /api/gen/); do \
@@ -133,7 +155,7 @@ fuzz: ## thirty seconds of each fuzz target
 SCENARIOS := TestTransfers|TestRollingRestart|TestGrowAndShrink|TestLeaderKilled|TestMinority|TestPausedLeader|TestReplaceDead
 
 .PHONY: nightly
-nightly: check race fuzz bench-guard test-dist ## what takes longer: race, fuzzing, a million overdue, many seeds, two hundred kills, 100 000 replays, twenty minutes of chaos
+nightly: check race fuzz bench-guard bench-console test-dist ## what takes longer: race, fuzzing, a million overdue, many seeds, two hundred kills, 100 000 replays, twenty minutes of chaos
 	SEALANE_TEST_OVERDUE=1000000 $(GO) test -count=1 -timeout 30m -run TestIsolation -v ./test/integration
 	$(GO) test -count=1 -timeout 30m -run TestSimulation ./test/sim -seeds=300
 	SEALANE_TEST_KILLS=200 $(GO) test -count=1 -timeout 90m -run TestKillAudit -v ./test/robustness

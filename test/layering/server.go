@@ -15,6 +15,7 @@ var serverRules = []room{
 	library("server/membership"),
 	library("server/internal/stateversion", "storage"),
 	library("server/internal/activity"),
+	library("server/internal/console"),
 	library("server/backup", "./group", "./stateversion", "replication", "shard/logcodec", "storage"),
 
 	// What every component may import.
@@ -66,7 +67,7 @@ var serverRules = []room{
 	component("admin", "./streams", "./sealing", "internal/newfields",
 		"./adapter/kinds", "./upgrade", "./auth", "./controller", "./convert", "./destinations", "./group", "./preflight",
 		"./read", "./request", "./survey", "replication", "server/access", "server/secret", "shard/logcodec"),
-	component("frontend", "./auth", "./metrics", "./request", "server/access"),
+	component("frontend", "./console", "./auth", "./metrics", "./request", "server/access"),
 	component("scrape", "./auth", "./group", "./metrics", "./peers", "./survey", "replication", "storage"),
 	component("metrics/metricstest"),
 

@@ -24,6 +24,7 @@ import (
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/config"
+	"github.com/sealane/sealane/server/internal/console"
 	"github.com/sealane/sealane/server/internal/request"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -79,7 +80,7 @@ func newGateway(cfg *config.Config, s *Services, guard *guard) (http.Handler, er
 	mux.Handle("GET /metrics", promhttp.HandlerFor(guard.metrics.Registry, promhttp.HandlerOpts{}))
 	mux.HandleFunc("GET /healthz", g.healthz)
 	mux.HandleFunc("GET /readyz", g.readyz)
-	mux.HandleFunc("GET /{$}", static("text/html; charset=utf-8", []byte(frontPage)))
+	mux.HandleFunc("GET /{$}", console.Serve)
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		g.fail(w, r, fmt.Errorf("%w: %s", apierr.ErrNoRoute, request.Clipped(r.URL.Path)))
 	})

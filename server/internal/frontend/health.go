@@ -39,22 +39,3 @@ func writeHealth(w http.ResponseWriter, r *http.Request, reasons []string) {
 	w.WriteHeader(code)
 	_, _ = w.Write(append(body, '\n')) // the prober may be gone
 }
-
-// frontPage links what HTTP serves.
-const frontPage = `<!doctype html>
-<html lang="en"><head><meta charset="utf-8"><title>Sealane</title></head>
-<body>
-<h1>Sealane</h1>
-<p>A durable delivery engine. This is the HTTP door of one node.</p>
-<ul>
-<li><a href="/v1/cluster">/v1/cluster</a>: nodes and shards</li>
-<li><a href="/v1/destinations">/v1/destinations</a>: where messages go</li>
-<li><a href="/v1/lanes">/v1/lanes</a>: queues, gates and circuits</li>
-<li><a href="/v1/messages">/v1/messages</a>: messages</li>
-<li><a href="/v1/deadLetters">/v1/deadLetters</a>: dead letters</li>
-<li><a href="/v1/uncertainAttempts">/v1/uncertainAttempts</a>: attempts of which nobody can tell whether they arrived</li>
-<li><a href="/openapi.json">/openapi.json</a>: the API as a document</li>
-<li><a href="/metrics">/metrics</a>, <a href="/healthz">/healthz</a>, <a href="/readyz">/readyz</a></li>
-</ul>
-</body></html>
-`
