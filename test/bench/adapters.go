@@ -24,7 +24,7 @@ func (b *bench) adapters(ctx context.Context, _ []*contender) error {
 		{name: "to-grpc", title: "Sealane to gRPC", settings: []string{"the server stores nothing"}},
 	}
 	b.results.addContenders(all)
-	return b.each(ctx, partAdapters, b.o.rounds, present(all), func(ctx context.Context, c *contender) (out run, err error) {
+	return b.each(ctx, partAdapters, b.rounds(), present(all), func(ctx context.Context, c *contender) (out run, err error) {
 		s, err := b.openStage(ctx, sealanes(b.o)[0], true)
 		if err != nil {
 			return out, err
@@ -46,13 +46,13 @@ func (s *stage) sendTo(ctx context.Context, kind string) error {
 		return err
 	}
 	url, fields, _ := strings.Cut(line, " ")
-	old, target := s.receiver, &sealanev1.Destination{}
+	old, to := s.receiver, &sealanev1.Destination{}
 	s.receiver = &receiver{child: c, url: url}
-	if err := errors.Join(old.stop(), prototext.Unmarshal([]byte(kind+"{"+fields+"}"), target)); err != nil {
+	if err := errors.Join(old.stop(), prototext.Unmarshal([]byte(kind+"{"+fields+"}"), to)); err != nil {
 		return err
 	}
 	e := s.engine.(*sealane)
-	e.names, err = e.destinations(ctx, "", kind, sealaneLanes, func(d *sealanev1.Destination) { d.Adapter = target.Adapter })
+	e.names, err = e.destinations(ctx, target{}, kind, sealaneLanes, func(d *sealanev1.Destination) { d.Adapter = to.Adapter })
 	return err
 }
 

@@ -55,7 +55,7 @@ func (e *asynqEngine) open(ctx context.Context, s site) error {
 	e.children = append(e.children, c)
 	e.client, e.inspector = asynq.NewClient(redisOf(addr)), asynq.NewInspector(redisOf(addr))
 	if s.deliver {
-		c, _, err := startRole(ctx, "forward-asynq", addr, s.receiver)
+		c, _, err := startRole(ctx, "forward-asynq", addr, s.receiver.String())
 		if err != nil {
 			return err
 		}
@@ -113,7 +113,7 @@ func (e *asynqEngine) settled(_ context.Context, n uint64) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	return uint64(q.ProcessedTotal) >= n, nil
+	return uint64(q.ProcessedTotal-q.FailedTotal) >= n, nil
 }
 
 func (e *asynqEngine) processes() []int                                     { return pids(e.children) }
@@ -129,10 +129,20 @@ func (e *asynqEngine) close() error {
 
 // forwardAsynq is the role of the worker: address of Redis, receiver.
 func forwardAsynq(ctx context.Context, args []string, ready func(string)) error {
-	poster := newPoster(args[1], forwardWorkers)
+	poster, err := newPoster(args[1], forwardWorkers)
+	if err != nil {
+		return err
+	}
 	work := asynq.HandlerFunc(func(ctx context.Context, t *asynq.Task) error { return poster.post(ctx, t.Payload()) })
-	for range asynqServers {
-		s := asynq.NewServer(asynq.RedisClientOpt{Addr: args[0]}, asynq.Config{Concurrency: forwardWorkers / asynqServers, TaskCheckInterval: asynqCheck, LogLevel: asynq.ErrorLevel})
+	for i := range asynqServers {
+		config := asynq.Config{
+			Concurrency: poster.workers / asynqServers, TaskCheckInterval: asynqCheck, LogLevel: asynq.ErrorLevel,
+			RetryDelayFunc: func(int, error, *asynq.Task) time.Duration { return retryAfter },
+		}
+		if i == 0 { // one server is enough to find the retries that are due
+			config.DelayedTaskCheckInterval = retryAfter
+		}
+		s := asynq.NewServer(asynq.RedisClientOpt{Addr: args[0]}, config)
 		if err := s.Start(work); err != nil {
 			return err
 		}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"sync"
 )
 
@@ -11,11 +12,15 @@ const bareWorkers = 32
 // bareLoop is the bound: the same POSTs from a plain loop that stores nothing.
 func bareLoop() *contender {
 	return &contender{
-		name: "bare", title: "bare Go POST loop",
+		name: "bare", title: "bare Go POST loop", product: productBare,
 		settings: []string{"32 workers with a kept connection each; nothing is stored, so this is no competitor but the bound"},
 		open: func(_ context.Context, s site) (engine, error) {
-			b := &bareEngine{poster: newPoster(s.receiver, bareWorkers), work: make(chan bareJob, bareWorkers)}
-			for range bareWorkers {
+			p, err := newPoster(s.receiver.String(), bareWorkers)
+			if err != nil {
+				return nil, err
+			}
+			b := &bareEngine{poster: p, work: make(chan bareJob, bareWorkers)}
+			for range p.workers {
 				b.workers.Go(b.run)
 			}
 			return b, nil
@@ -37,7 +42,11 @@ type bareEngine struct {
 
 func (b *bareEngine) run() {
 	for j := range b.work {
-		j.done(b.poster.post(j.ctx, j.payload))
+		err := b.poster.post(j.ctx, j.payload)
+		if errors.Is(err, errRetry) && pause(j.ctx, retryAfter) {
+			err = b.poster.post(j.ctx, j.payload)
+		}
+		j.done(err)
 	}
 }
 
@@ -57,6 +66,6 @@ func (b *bareEngine) syncs(context.Context) (n float64, k bool, err error) { ret
 func (b *bareEngine) close() error {
 	close(b.work)
 	b.workers.Wait()
-	b.poster.client.CloseIdleConnections()
+	b.poster.close()
 	return nil
 }

@@ -9,6 +9,8 @@ import (
 type contender struct {
 	name     string   // in flags and in results.json
 	title    string   // on the page
+	product  string   // what its other configurations have in common; empty if it has none
+	nodes    int      // 0 means one
 	settings []string // what was set, and why; printed with the results
 	peer     bool     // not ours, and not the bound
 	absent   string   // why it cannot run here; empty where it can
@@ -21,7 +23,7 @@ type contender struct {
 // wait for their turn take no CPU from the one that is measured.
 type site struct {
 	dir      string // empty; removed afterwards
-	receiver string // URL for the POSTs
+	receiver target // of the POSTs
 	deliver  bool   // false: messages are accepted and stay where they are
 }
 
@@ -45,7 +47,7 @@ func contenders(o options) []*contender {
 	out := []*contender{bareLoop()}
 	out = append(out, sealanes(o)...)
 	out = append(out, jetStreams()...)
-	return append(out, rabbitMQ(1), rabbitMQ(8), riverQueue(), asynqQueue())
+	return append(out, rabbitMQ(1, 1), rabbitMQ(1, 8), rabbitMQ(3, 1), rabbitMQ(3, 8), riverQueue(), asynqQueue())
 }
 
 // needs says what is missing when a program is not to be found.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 )
@@ -20,19 +21,28 @@ type forwarding struct {
 	ack, nack func() error
 }
 
-func newForwarder(url string) *forwarder {
-	f := &forwarder{poster: newPoster(url, forwardWorkers), work: make(chan forwarding)}
-	for range forwardWorkers {
+func newForwarder(to string) (*forwarder, error) {
+	p, err := newPoster(to, forwardWorkers)
+	if err != nil {
+		return nil, err
+	}
+	f := &forwarder{poster: p, work: make(chan forwarding)}
+	for range p.workers {
 		go f.run()
 	}
-	return f
+	return f, nil
 }
+
+// ahead is how many messages each queue's consumer fetches ahead: the usual number, or more if workers would starve.
+func (f *forwarder) ahead(usual, queues int) int { return max(usual, 2*f.poster.workers/queues) }
 
 func (f *forwarder) run() {
 	for w := range f.work {
 		then := w.ack
 		if err := f.poster.post(context.Background(), w.payload); err != nil {
-			complain("POST", err)
+			if !errors.Is(err, errRetry) {
+				complain("POST", err)
+			}
 			then = w.nack
 		}
 		complain("acknowledging", then())

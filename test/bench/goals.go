@@ -1,68 +1,183 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 )
 
-// goal is one number that Sealane is meant to reach, with what was measured.
-type goal struct {
-	what     string
-	want     string
-	measured string
-	met      bool
+// Products. Each runs in one or more configurations.
+const (
+	productSealane   = "Sealane"
+	productBare      = "bare loop"
+	productJetStream = "JetStream"
+	productRabbitMQ  = "RabbitMQ"
+	productRedis     = "Redis Streams"
+)
+
+// goalRate is the rate, in messages a second, for which the goals on latency are set.
+const goalRate = 1000
+
+// measure is a number of one part's runs.
+type measure struct {
+	title  string
+	part   string
+	number func(run) *float64
+	cost   bool     // less is better
+	rankBy *measure // what picks a peer's configuration, if not this measure
 }
 
-// goals compares the results with what Sealane is meant to reach. What was not measured in this run is left out.
-func (r *results) goals() (out []goal) {
-	add := func(what string, e estimate, format string, limit float64, atLeast bool) {
-		if e.Rounds == 0 {
-			return
+var (
+	deliverRate   = measure{title: "messages/s end to end", part: partDeliver, number: rate}
+	lifelikeRate  = measure{title: "messages/s, lifelike load", part: partLifelike, number: rate}
+	acceptRate    = measure{title: "messages/s accepted", part: partAccept, number: acceptedRate}
+	consumeRate   = measure{title: "entries/s through a consumer group", part: groupRate, number: rate}
+	deliverCPU    = measure{title: "CPU s for 1 000 messages, all processes", part: partDeliver, number: allCPU, cost: true}
+	peakMemory    = measure{title: "peak memory, MiB", part: partDeliver, number: memory, cost: true, rankBy: &deliverRate}
+	acceptedTail  = measure{title: "p99 ms until accepted", part: partLatency, number: acceptedP99, cost: true}
+	requestedTail = measure{title: "p99 ms until requested", part: partLatency, number: requestedP99, cost: true}
+)
+
+func acceptedP99(x run) *float64  { return &x.Accepted.P99 }
+func requestedP99(x run) *float64 { return &x.Requested.P99 }
+
+// ranked lists the systems of so many nodes that were measured, the best median first.
+func (r *results) ranked(m measure, nodes int) []system {
+	out := slices.DeleteFunc(slices.Clone(r.Systems), func(s system) bool { return s.Nodes != nodes || !r.has(m.part, s.Name) })
+	slices.SortStableFunc(out, func(a, b system) int {
+		if !m.cost {
+			a, b = b, a
 		}
-		sign, met := "<", e.Median < limit
-		if atLeast {
-			sign, met = ">", e.Median > limit
-		}
-		out = append(out, goal{what, sign + " " + fmt.Sprintf(format, limit), fmt.Sprintf(format, e.Median), met})
-	}
-	add("end to end, one node, to the bare loop", r.ratio(partDeliver, "sealane", "bare", rate), "%.2f", 0.5, true)
-	for _, s := range r.Systems {
-		if s.Peer && !strings.HasPrefix(s.Name, "nats-r3") {
-			add("end to end, one node, to "+s.Title, r.ratio(partDeliver, "sealane", s.Name, rate), "%.2f", 1, true)
-		}
-	}
-	add("CPU s for 1 000 messages, all parts", r.figure(partDeliver, "sealane", allCPU), "%.3f", 0.1, false)
-	for _, s := range r.Systems {
-		if strings.HasPrefix(s.Name, "nats-r3") {
-			add("end to end, three nodes, to "+s.Title, r.ratio(partDeliver, "sealane-3", s.Name, rate), "%.2f", 1, true)
-		}
-	}
-	add("accepted, one node, to NATS JetStream R1, 1 stream", r.ratio(partAccept, "sealane", "nats-r1-1", acceptedRate), "%.2f", 5, true)
-	add("accepted, one node, to NATS JetStream R1, 8 streams", r.ratio(partAccept, "sealane", "nats-r1-8", acceptedRate), "%.2f", 1.5, true)
-	late := func(name string, of func(run) float64) estimate {
-		return r.figure(partLatency, name, func(x run) *float64 { return ptr(of(x)) })
-	}
-	add("until accepted, p99 ms", late("sealane", func(x run) float64 { return x.Accepted.P99 }), "%.2f", 5, false)
-	add("until requested, p50 ms", late("sealane", func(x run) float64 { return x.Requested.P50 }), "%.2f", 1.5, false)
-	add("until requested, p99 ms", late("sealane", func(x run) float64 { return x.Requested.P99 }), "%.2f", 5, false)
-	add("from due to requested, p99 ms", late(sealaneDue, func(x run) float64 { return x.Requested.P99 }), "%.2f", 10, false)
-	r.groupGoals(add)
-	for _, f := range r.Scale {
-		if f.Limit != nil {
-			add(f.What+", "+f.Unit, f.estimate, "%.2f", *f.Limit, f.AtLeast)
+		return cmp.Compare(r.figure(m.part, a.Name, m.number).Median, r.figure(m.part, b.Name, m.number).Median)
+	})
+	return out
+}
+
+// best gives each product's best configuration among those that match. The median over all rounds decides: taking the
+// best of each round would reward a product for having many configurations.
+func (r *results) best(m measure, nodes int, match func(system) bool) (out []system) {
+	for _, s := range r.ranked(*cmp.Or(m.rankBy, &m), nodes) {
+		if match(s) && !slices.ContainsFunc(out, func(o system) bool { return o.Product == s.Product }) {
+			out = append(out, s)
 		}
 	}
 	return out
 }
 
-func (r *results) goalTable(b *strings.Builder) {
-	t := table{title: "GOALS", head: []string{"goal", "measured", ""}}
-	for _, g := range r.goals() {
-		verdict := "met"
-		if !g.met {
-			verdict = "NOT MET"
+func isPeer(s system) bool { return s.Peer }
+
+func ofProduct(product string) func(system) bool {
+	return func(s system) bool { return s.Product == product }
+}
+
+func named(names ...string) func(system) bool {
+	return func(s system) bool { return slices.Contains(names, s.Name) }
+}
+
+// ratioGoal bounds the ratio of Sealane's figure to that of each matching product's best configuration.
+type ratioGoal struct {
+	measure
+	nodes int
+	to    func(system) bool
+	limit float64
+}
+
+var mainGoals = []ratioGoal{
+	{deliverRate, 3, isPeer, 1},
+	{deliverRate, 3, named("nats-r3-1"), 1},
+	{deliverRate, 3, named("nats-r3-8"), 1},
+	{deliverRate, 1, isPeer, 1.3},
+	{deliverRate, 1, ofProduct(productBare), 0.5},
+	{peakMemory, 1, ofProduct(productRabbitMQ), 1},
+	{consumeRate, 1, ofProduct(productJetStream), 1.3},
+	{consumeRate, 3, ofProduct(productJetStream), 1.3},
+	{consumeRate, 1, ofProduct(productRedis), 0.5},
+	{acceptedTail, 1, ofProduct(productRabbitMQ), 1},
+	{requestedTail, 1, ofProduct(productRabbitMQ), 1},
+	{acceptedTail, 3, ofProduct(productJetStream), 1},
+	{requestedTail, 3, ofProduct(productJetStream), 1},
+}
+
+var furtherGoals = []ratioGoal{
+	{deliverRate, 3, named("nats-r3-1-double", "nats-r3-8-double"), 1.3},
+	{acceptRate, 1, named("nats-r1-1"), 5},
+	{acceptRate, 1, named("nats-r1-8"), 1.5},
+}
+
+// judged are the configurations of Sealane that goals apply to: those that submit through a stream.
+var judged = named("sealane", "sealane-16", "sealane-3", "sealane-3-16", sealaneGroup, sealaneGroupOfThree)
+
+// goal is one number that Sealane is meant to reach, with what was measured.
+type goal struct {
+	what     string
+	measured estimate
+	limit    float64
+	atLeast  bool
+}
+
+func (g goal) verdict() string {
+	meets := func(v float64) bool { return v == g.limit || (v > g.limit) == g.atLeast }
+	verdict := "NOT MET"
+	if meets(g.measured.Median) {
+		verdict = "met"
+	}
+	if meets(g.measured.Low) != meets(g.measured.High) {
+		verdict += ", within noise"
+	}
+	return verdict
+}
+
+// judge leaves out what this run did not measure.
+func (r *results) judge(goals []ratioGoal) (out []goal) {
+	for _, ours := range r.Systems {
+		for _, g := range goals {
+			if !judged(ours) || ours.Nodes != g.nodes || g.part == partLatency && r.Rate != goalRate {
+				continue
+			}
+			for _, peer := range r.best(g.measure, g.nodes, g.to) {
+				what := fmt.Sprintf("%s / %s: %s", ours.Title, peer.Title, g.title)
+				row := goal{what, r.ratio(g.part, ours.Name, peer.Name, g.number), g.limit, !g.cost}
+				if row.measured.Rounds > 0 && !slices.Contains(out, row) {
+					out = append(out, row)
+				}
+			}
 		}
-		t.add(g.what, g.want, g.measured, verdict)
+	}
+	return out
+}
+
+func (r *results) goalTables(b *strings.Builder) {
+	first, further := r.judge(mainGoals), r.judge(furtherGoals)
+	if r.Rate == goalRate {
+		further = append(further,
+			goal{"p99 ms from due to requested", r.figure(partLatency, sealaneDue, requestedP99), 10, false},
+			goal{"p99 ms from publish to handler", r.figure(groupLatency, sealaneGroup, requestedP99), 10, false})
+	}
+	for _, f := range r.Scale {
+		if f.Limit == nil {
+			continue
+		}
+		if g := (goal{f.What + ", " + f.Unit, f.estimate, *f.Limit, f.AtLeast}); f.Part == partIdle {
+			first = append(first, g)
+		} else {
+			further = append(further, g)
+		}
+	}
+	writeGoals(b, "GOALS: ratios to each peer's fastest durable configuration in this run, with as many nodes.", first)
+	writeGoals(b, "FURTHER GOALS", further)
+}
+
+func writeGoals(b *strings.Builder, title string, goals []goal) {
+	t := table{title: title, head: []string{"goal", "measured", "[low, high]", "rounds", ""}}
+	for _, g := range goals {
+		sign := "<="
+		if g.atLeast {
+			sign = ">="
+		}
+		if e := g.measured; e.Rounds > 0 {
+			t.add(g.what, fmt.Sprintf("%s %.2f", sign, g.limit), e.median(), e.interval(), fmt.Sprint(e.Rounds), g.verdict())
+		}
 	}
 	t.write(b)
 }

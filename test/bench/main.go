@@ -29,6 +29,7 @@ type options struct {
 	binary  string
 	dir     string
 	out     string
+	from    string
 	peers   bool
 	only    string
 	parts   string
@@ -54,24 +55,26 @@ func (o *options) register(f *flag.FlagSet) {
 	f.StringVar(&o.out, "out", "bin/bench-results", "where the results are written")
 	f.BoolVar(&o.peers, "peers", false, "measure the other systems too")
 	f.StringVar(&o.only, "only", "", "comma-separated systems; default all. -only list names them")
-	f.StringVar(&o.parts, "parts", "deliver,accept,latency,scale,streams", "comma-separated parts; the others are soak and adapters")
-	f.IntVar(&o.rounds, "rounds", 10, "alternating rounds; part latency has half as many")
+	f.StringVar(&o.parts, "parts", "deliver,lifelike,accept,latency,idle,scale,streams",
+		"comma-separated parts, run in this order, each as NAME or NAME:ROUNDS; the others are soak and adapters")
+	f.IntVar(&o.rounds, "rounds", 10, "alternating rounds of a part that names none; latencies have half as many, idle has one")
+	f.StringVar(&o.from, "from", "", "measure nothing: make one page and its charts from the results in these comma-separated directories")
 	f.DurationVar(&o.run, "run", 5*time.Second, "length of each measured run")
 	f.DurationVar(&o.warmup, "warmup", 2*time.Second, "load before each measured run")
 	f.IntVar(&o.window, "window", 8192, "closed loop: messages that may be under way, from submit to request")
 	f.IntVar(&o.rate, "rate", 1000, "open loop: messages a second")
-	f.IntVar(&o.shards, "shards", 4, "Sealane's shards, 1 to 64")
+	f.IntVar(&o.shards, "shards", 4, "Sealane's shards, 1 to 64; sealane-16 and sealane-3-16 always have 16")
 	f.IntVar(&o.lanes, "lanes", 10_000, "part scale: lanes that exist beside the load; 0 leaves it out")
 	f.IntVar(&o.backlog, "backlog", 1_000_000, "part scale: messages pending beside the load; 0 leaves it out")
 	f.DurationVar(&o.soak, "soak", time.Hour, "part soak: how long")
 	f.DurationVar(&o.keep, "keep", 0, "part soak: how long what was delivered is kept; default a quarter of -soak")
-	f.BoolVar(&o.profiles, "profiles", false, "write profiles of Sealane's first node, of parts deliver, accept, latency and streams, to -out; costs a few percent of its speed")
+	f.BoolVar(&o.profiles, "profiles", false, "write the last round's profiles to -out as PART-SYSTEM-NODE-KIND.pprof; slows Sealane a little")
 }
 
 func (o *options) validate() error {
 	errs := []error{o.streams.validate()}
-	if o.rounds < 1 || o.rounds > 100 {
-		errs = append(errs, errors.New("-rounds: 1 to 100"))
+	if o.rounds < 1 || o.rounds > maxRounds {
+		errs = append(errs, fmt.Errorf("-rounds: 1 to %d", maxRounds))
 	}
 	if o.run < 100*time.Millisecond || o.run > 10*time.Minute {
 		errs = append(errs, errors.New("-run: 100ms to 10m"))
@@ -91,15 +94,8 @@ func (o *options) validate() error {
 	if o.window < 1 || o.rate < 1 || o.rate > 100_000 {
 		errs = append(errs, errors.New("-window: at least 1; -rate: 1 to 100000"))
 	}
-	for _, p := range strings.Split(o.parts, ",") {
-		if !slices.Contains([]string{partDeliver, partAccept, partLatency, partScale, partSoak, partAdapters, partStreams}, p) {
-			errs = append(errs, fmt.Errorf("-parts: %q is none of deliver, accept, latency, scale, soak, adapters, streams", p))
-		}
-	}
 	return errors.Join(errs...)
 }
-
-func (o *options) wants(part string) bool { return slices.Contains(strings.Split(o.parts, ","), part) }
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -122,8 +118,16 @@ func exit(who string, err error) {
 }
 
 func benchmark(ctx context.Context, o options) error {
-	if err := o.validate(); err != nil {
+	parts, err := parseParts(o.parts)
+	if err := errors.Join(err, o.validate()); err != nil {
 		return err
+	}
+	if o.from != "" {
+		r, err := readResults(strings.Split(o.from, ","))
+		if err != nil {
+			return err
+		}
+		return r.report(o.out)
 	}
 	all := append(contenders(o), groupContenders(o)...)
 	if o.only == "list" {
@@ -144,25 +148,24 @@ func benchmark(ctx context.Context, o options) error {
 	if err := os.Chmod(dir, 0o755); err != nil { // PostgreSQL runs as another user
 		return err
 	}
-	b := &bench{o: o, dir: dir, results: &results{Started: time.Now().UTC(), Machine: machineOf(), Options: fmt.Sprintf("%+v", o)}}
+	b := &bench{o: o, dir: dir, results: &results{
+		Started: time.Now().UTC(), Machine: machineOf(ctx), Options: fmt.Sprintf("%+v", o), Rate: o.rate,
+	}}
 	b.results.addContenders(chosen)
 	fmt.Printf("%s\n\n", b.results.Machine)
-	for _, part := range []struct {
-		name string
-		run  func(context.Context, []*contender) error
-	}{{partDeliver, b.deliver}, {partAccept, b.accept}, {partLatency, b.latency}, {partScale, b.scale}, {partSoak, b.soak}, {partAdapters, b.adapters},
-		{partStreams, b.streams}} {
-		if !o.wants(part.name) {
-			continue
-		}
-		if err := part.run(ctx, takingPart(part.name, chosen)); err != nil {
-			return errors.Join(fmt.Errorf("%s: %w", part.name, err), b.results.write(o.out))
+	for _, b.part = range parts {
+		if err := b.part.run(b, ctx, takingPart(b.part.name, chosen)); err != nil {
+			return errors.Join(fmt.Errorf("%s: %w", b.part.name, err), b.results.write(o.out))
 		}
 	}
-	if err := b.results.write(o.out); err != nil {
+	return b.results.report(o.out)
+}
+
+func (r *results) report(dir string) error {
+	if err := r.write(dir); err != nil {
 		return err
 	}
-	fmt.Printf("\n%s\nwritten to %s\n", b.results.page(), filepath.Clean(o.out))
+	fmt.Printf("\n%s\nwritten to %s\n", r.page(), filepath.Clean(dir))
 	return nil
 }
 

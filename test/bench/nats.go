@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,7 +18,7 @@ import (
 
 // jetStreams are the arrangements of NATS JetStream.
 func jetStreams() (out []*contender) {
-	for _, a := range []natsArrangement{{1, 1, false}, {1, 8, false}, {1, 8, true}, {3, 1, false}, {3, 8, false}, {3, 8, true}} {
+	for _, a := range []natsArrangement{{1, 1, false}, {1, 8, false}, {1, 8, true}, {3, 1, false}, {3, 1, true}, {3, 8, false}, {3, 8, true}} {
 		out = append(out, a.contender())
 	}
 	return out
@@ -44,9 +43,10 @@ func (a natsArrangement) contender() *contender {
 		acks = "every ack confirmed by the server; nobody waits for one before the next POST"
 	}
 	return &contender{
+		product: productJetStream, nodes: a.replicas,
 		name: name, title: title, peer: true, holds: !a.confirmed, // accepting is the same with both acks
 		settings: []string{fmt.Sprintf("nats-server %s with sync_interval always, file storage, limits retention (a work queue deletes on ack and costs more), "+
-			"asynchronous publishes, one connection to publish, one pull consumer for each stream, 512 messages fetched ahead, %d POSTs under way", server.VERSION, forwardWorkers), acks},
+			"asynchronous publishes, clients connected to the leader of each stream and consumer, one pull consumer for each stream, 512 messages fetched ahead, %d POSTs under way", server.VERSION, forwardWorkers), acks},
 		open: func(ctx context.Context, s site) (engine, error) { return openNATS(ctx, s, a) },
 	}
 }
@@ -78,14 +78,18 @@ type natsEngine struct {
 	natsArrangement
 	servers []*child
 	forward *child
-	conn    *nats.Conn
-	js      jetstream.JetStream
-	waiting sync.Map // *nats.Msg to func(error)
+	links   map[string]jetstream.JetStream // by the name of the server
+	leaders []natsLeaders                  // by stream
+	waiting sync.Map                       // *nats.Msg to func(error)
 	next    int
 }
 
+// natsLeaders are connections to the servers that lead a stream and its consumer. Using them saves a hop, as Sealane's
+// client does.
+type natsLeaders struct{ stream, consumer jetstream.JetStream }
+
 func openNATS(ctx context.Context, s site, a natsArrangement) (engine, error) {
-	e := &natsEngine{natsArrangement: a}
+	e := &natsEngine{natsArrangement: a, links: map[string]jetstream.JetStream{}, leaders: make([]natsLeaders, a.streams)}
 	if err := e.open(ctx, s); err != nil {
 		for _, c := range e.servers {
 			err = fmt.Errorf("%w\n%s", err, c.out)
@@ -100,24 +104,39 @@ func (e *natsEngine) open(ctx context.Context, s site) error {
 	if err != nil {
 		return err
 	}
-	if e.conn, err = nats.Connect(strings.Join(urls, ",")); err != nil {
-		return err
-	}
-	e.js, err = jetstream.New(e.conn, jetstream.WithPublishAsyncMaxPending(2*unanswered),
-		jetstream.WithPublishAsyncAckHandler(func(_ jetstream.JetStream, m *nats.Msg, _ *jetstream.PubAck) { e.answer(m, nil) }),
-		jetstream.WithPublishAsyncErrHandler(func(_ jetstream.JetStream, m *nats.Msg, err error) { e.answer(m, err) }))
-	if err != nil {
-		return err
-	}
-	for i := range e.streams {
-		if err := e.createStream(ctx, i); err != nil {
+	var js jetstream.JetStream
+	for _, url := range urls {
+		js, err = dialJetStream(url, jetstream.WithPublishAsyncMaxPending(2*unanswered),
+			jetstream.WithPublishAsyncAckHandler(func(_ jetstream.JetStream, m *nats.Msg, _ *jetstream.PubAck) { e.answer(m, nil) }),
+			jetstream.WithPublishAsyncErrHandler(func(_ jetstream.JetStream, m *nats.Msg, err error) { e.answer(m, err) }))
+		if err != nil {
 			return err
 		}
+		e.links[js.Conn().ConnectedServerName()] = js
+	}
+	args := []string{"forward-nats", s.receiver.String(), strconv.FormatBool(e.confirmed)}
+	for i := range e.streams {
+		if err := e.createStream(ctx, js, i); err != nil {
+			return err
+		}
+		args = append(args, e.leaders[i].consumer.Conn().ConnectedUrl())
 	}
 	if s.deliver {
-		e.forward, _, err = startRole(ctx, "forward-nats", strings.Join(urls, ","), s.receiver, strconv.Itoa(e.streams), strconv.FormatBool(e.confirmed))
+		e.forward, _, err = startRole(ctx, args...)
 	}
 	return err
+}
+
+func dialJetStream(url string, options ...jetstream.JetStreamOpt) (jetstream.JetStream, error) {
+	conn, err := nats.Connect(url)
+	if err != nil {
+		return nil, err
+	}
+	js, err := jetstream.New(conn, options...)
+	if err != nil {
+		conn.Close()
+	}
+	return js, err
 }
 
 // serve starts the servers.
@@ -157,19 +176,30 @@ func (e *natsEngine) serve(ctx context.Context, dir string) (urls []string, err 
 }
 
 // createStream makes a stream and its consumer; a cluster needs a moment until it can.
-func (e *natsEngine) createStream(ctx context.Context, i int) error {
+func (e *natsEngine) createStream(ctx context.Context, js jetstream.JetStream, i int) error {
+	leader := func(c *jetstream.ClusterInfo) jetstream.JetStream {
+		if e.replicas == 1 || c == nil {
+			return js
+		}
+		return e.links[c.Leader]
+	}
 	var last error
 	err := poll(ctx, 50*time.Millisecond, func() (bool, error) {
-		try, cancel := context.WithTimeout(ctx, 5*time.Second)
+		try, cancel := context.WithTimeout(ctx, 500*time.Millisecond) // a request before the election gets no answer
 		defer cancel()
-		s, err := e.js.CreateOrUpdateStream(try, jetstream.StreamConfig{
+		s, err := js.CreateOrUpdateStream(try, jetstream.StreamConfig{
 			Name: natsStream(i), Subjects: []string{natsStream(i)}, Storage: jetstream.FileStorage, Replicas: e.replicas, Retention: jetstream.LimitsPolicy,
 		})
+		var c jetstream.Consumer
 		if err == nil {
-			_, err = s.CreateOrUpdateConsumer(try, jetstream.ConsumerConfig{Durable: "forward", AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: 10_000, Replicas: e.replicas})
+			c, err = s.CreateOrUpdateConsumer(try, jetstream.ConsumerConfig{Durable: "forward", AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: 10_000, Replicas: e.replicas})
 		}
-		last = cmp.Or(err, last)
-		return err == nil, nil
+		if err != nil {
+			last = err
+			return false, nil
+		}
+		e.leaders[i] = natsLeaders{leader(s.CachedInfo().Cluster), leader(c.CachedInfo().Cluster)}
+		return e.leaders[i].stream != nil && e.leaders[i].consumer != nil, nil
 	})
 	if err != nil {
 		return errors.Join(err, last)
@@ -186,10 +216,11 @@ func (e *natsEngine) answer(m *nats.Msg, err error) {
 }
 
 func (e *natsEngine) submit(_ context.Context, payload []byte, done func(error)) error {
-	m := &nats.Msg{Subject: natsStream(e.next % e.streams), Data: payload}
+	i := e.next % e.streams
+	m := &nats.Msg{Subject: natsStream(i), Data: payload}
 	e.next++
 	e.waiting.Store(m, done)
-	if _, err := e.js.PublishMsgAsync(m); err != nil {
+	if _, err := e.leaders[i].stream.PublishMsgAsync(m); err != nil {
 		e.waiting.Delete(m)
 		return err
 	}
@@ -199,11 +230,11 @@ func (e *natsEngine) submit(_ context.Context, payload []byte, done func(error))
 func (e *natsEngine) settled(ctx context.Context, n uint64) (bool, error) {
 	var acked uint64
 	for i := range e.streams {
-		c, err := e.js.Consumer(ctx, natsStream(i), "forward")
+		c, err := e.leaders[i].consumer.Consumer(ctx, natsStream(i), "forward")
 		if err != nil {
 			return false, err
 		}
-		acked += c.CachedInfo().AckFloor.Consumer
+		acked += c.CachedInfo().AckFloor.Stream // the consumer's own sequence counts retries too
 	}
 	return acked >= n, nil
 }
@@ -219,8 +250,8 @@ func (e *natsEngine) processes() []int {
 func (e *natsEngine) syncs(context.Context) (float64, bool, error) { return 0, false, nil }
 
 func (e *natsEngine) close() error {
-	if e.conn != nil {
-		e.conn.Close()
+	for _, js := range e.links {
+		js.Conn().Close()
 	}
 	children := e.servers
 	if e.forward != nil {
@@ -229,25 +260,22 @@ func (e *natsEngine) close() error {
 	return stopAll(children)
 }
 
-// forwardNATS is the role of the consumer: URLs, receiver, number of streams, whether acks are confirmed.
+// forwardNATS is the role of the consumer: receiver, whether acks are confirmed, then a URL for each stream.
 func forwardNATS(ctx context.Context, args []string, ready func(string)) error {
-	streams, err := strconv.Atoi(args[2])
+	confirmed, urls := args[1] == "true", args[2:]
+	forward, err := newForwarder(args[0])
 	if err != nil {
 		return err
 	}
-	confirmed := args[3] == "true"
-	conn, err := nats.Connect(args[0])
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	js, err := jetstream.New(conn)
-	if err != nil {
-		return err
-	}
-	forward := newForwarder(args[1])
-	for i := range streams {
-		c, err := js.Consumer(ctx, natsStream(i), "forward")
+	links := map[string]jetstream.JetStream{}
+	for i, url := range urls {
+		if links[url] == nil {
+			if links[url], err = dialJetStream(url); err != nil {
+				return err
+			}
+			defer links[url].Conn().Close()
+		}
+		c, err := links[url].Consumer(ctx, natsStream(i), "forward")
 		if err != nil {
 			return err
 		}
@@ -259,8 +287,8 @@ func forwardNATS(ctx context.Context, args []string, ready func(string)) error {
 					return nil
 				}
 			}
-			forward.take(ctx, m.Data(), ack, m.Nak)
-		}, jetstream.PullMaxMessages(512))
+			forward.take(ctx, m.Data(), ack, func() error { return m.NakWithDelay(retryAfter) })
+		}, jetstream.PullMaxMessages(forward.ahead(512, len(urls))))
 		if err != nil {
 			return err
 		}

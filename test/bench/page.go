@@ -28,13 +28,14 @@ func (r *results) page() string {
 	}
 	b.WriteString("Messages of 256 bytes, every write synced. Medians of the rounds; [low, high] holds the true median with 95 % or more from six rounds on.\n")
 	r.rates(&b, partDeliver, "END TO END: accepted durably, POST made, result durable. Closed loop.", "bare", rate)
+	r.lifelikeTables(&b)
 	r.rates(&b, partAccept, "ACCEPTED: durable acknowledgement alone. Closed loop.", "sealane", acceptedRate)
 	r.adapterRates(&b)
 	r.latencies(&b)
 	r.tails(&b)
 	r.groupTables(&b)
 	r.facts(&b)
-	r.goalTable(&b)
+	r.goalTables(&b)
 	r.notes(&b)
 	return b.String()
 }
@@ -57,7 +58,7 @@ func (r *results) stolen() estimate {
 // rates is the table of a closed-loop part. bound is the system that the first ratio is taken to.
 func (r *results) rates(b *strings.Builder, part, title, bound string, number func(run) *float64) {
 	t := table{title: title, head: []string{
-		"messages/s", "of " + bound, "[low, high]", "sealane/it", "[low, high]", "CPU s/1000", "client", "engine", "receiver", "bytes", "syncs", "flushes", "peak MiB"}}
+		"messages/s", "[low, high]", "of " + bound, "[low, high]", "sealane/it", "[low, high]", "CPU s/1000", "client", "engine", "receiver", "bytes", "syncs", "flushes", "peak MiB"}}
 	for _, s := range r.Systems {
 		if !r.has(part, s.Name) {
 			continue
@@ -65,8 +66,10 @@ func (r *results) rates(b *strings.Builder, part, title, bound string, number fu
 		m := func(format string, f func(run) *float64) string {
 			return fmt.Sprintf(format, r.figure(part, s.Name, f).Median)
 		}
-		to, ours := r.ratio(part, s.Name, bound, number), r.ratio(part, "sealane", s.Name, number)
-		t.add(s.Title, m("%.0f", number), to.median(), to.interval(), ours.median(), ours.interval(), m("%.3f", allCPU), m("%.3f", clientCPU), m("%.3f", engineCPU),
+		to, ours := r.ratio(part, s.Name, bound, number), r.ratio(part, counterpart(part, s), s.Name, number)
+		e := r.figure(part, s.Name, number)
+		t.add(s.Title, m("%.0f", number), fmt.Sprintf("[%.0f, %.0f]", e.Low, e.High),
+			to.median(), to.interval(), ours.median(), ours.interval(), m("%.3f", allCPU), m("%.3f", clientCPU), m("%.3f", engineCPU),
 			m("%.3f", receiverCPU), m("%.0f", written), r.figure(part, s.Name, syncs).orNot(), r.figure(part, s.Name, flushes).orNot(), m("%.0f", memory))
 	}
 	t.write(b)
@@ -199,7 +202,7 @@ HOW
   that submits, engine all processes that store and forward, receiver the one that answers the POSTs. Bytes are those that the kernel
   had to bring to the disk, for one message. Syncs, for 1 000 messages, are as a system counts them itself; "?" is what cannot be told
   honestly. Flushes, for 1 000 messages, are those of the whole disk's cache: everybody's, also those of other programs. Memory counts
-  shared pages once.
+  shared pages once. Payloads are random hexadecimal text. "sealane/it" compares equal numbers of nodes, Sealane with -shards.
 `, unanswered)
 }
 

@@ -47,6 +47,7 @@ type child struct {
 	stdin io.Closer
 	out   *output
 	ended chan struct{}
+	quit  syscall.Signal // set if a kill would leave something behind
 }
 
 // output keeps the beginning of what a child printed, where a failure to start explains itself.
@@ -132,13 +133,15 @@ func (c *child) running() error {
 	}
 }
 
-// stop asks the process group to end, and ends it after three seconds: what it stored is thrown away.
+// stop ends the process group. What it stored is thrown away, so there is no reason to wait for a clean shutdown.
 func (c *child) stop() error {
-	c.stdin.Close()
-	_ = syscall.Kill(-c.cmd.Process.Pid, syscall.SIGTERM) // it may have ended
-	select {
-	case <-c.ended:
-	case <-time.After(3 * time.Second):
+	defer c.stdin.Close()
+	if c.quit != 0 {
+		_ = c.cmd.Process.Signal(c.quit) // it may have ended
+		select {
+		case <-c.ended:
+		case <-time.After(3 * time.Second):
+		}
 	}
 	return c.kill()
 }

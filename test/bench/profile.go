@@ -9,12 +9,14 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// profiled runs a load while the first node's processor time is profiled, and then reads what it allocated and where it waited. Taking profiles costs
+// profiled runs a load while each node's processor time is profiled, and then reads what it allocated and where it waited. Taking profiles costs
 // the node a few percent; the rates of such a run are no results.
-func (b *bench) profiled(ctx context.Context, c *contender, s *stage, load func() (run, error)) (run, error) {
-	e, ours := s.engine.(*sealane)
+func (b *bench) profiled(ctx context.Context, name string, system engine, load func() (run, error)) (run, error) {
+	e, ours := system.(*sealane)
 	if !b.o.profiles || !ours {
 		return load()
 	}
@@ -22,7 +24,10 @@ func (b *bench) profiled(ctx context.Context, c *contender, s *stage, load func(
 		return run{}, err
 	}
 	take := func(kind, query string) error {
-		return e.profile(ctx, kind+query, filepath.Join(b.o.out, fmt.Sprintf("%s-%s.pprof", c.name, kind)))
+		return parallel(len(e.profiles), len(e.profiles), func(i int) error {
+			file := filepath.Join(b.o.out, fmt.Sprintf("%s-n%d-%s.pprof", name, i+1, kind))
+			return saveProfile(ctx, e.profiles[i], kind+query, file)
+		})
 	}
 	taken := make(chan error, 1)
 	go func() { taken <- take("profile", fmt.Sprintf("?seconds=%d", max(1, int(b.o.run/time.Second)))) }()
@@ -31,12 +36,25 @@ func (b *bench) profiled(ctx context.Context, c *contender, s *stage, load func(
 	for _, kind := range []string{"allocs", "block", "mutex"} {
 		err = errors.Join(err, take(kind, ""))
 	}
-	return out, err
+	return out, errors.Join(err, e.saveLeaders(ctx, filepath.Join(b.o.out, name+"-leaders.txt")))
 }
 
-// profile writes one of the first node's profiles to a file.
-func (e *sealane) profile(ctx context.Context, what, file string) error {
-	q, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+e.profiles+"/debug/pprof/"+what, nil)
+// saveLeaders records who leads each shard, which tells a leader's profile from a follower's.
+func (e *sealane) saveLeaders(ctx context.Context, file string) error {
+	r, err := e.client.Cluster().GetCluster(ctx, &sealanev1.GetClusterRequest{})
+	if err != nil {
+		return err
+	}
+	var text []byte
+	for _, s := range r.GetCluster().GetShards() {
+		text = fmt.Appendf(text, "shard %d: %s\n", s.GetNumber(), s.GetLeader())
+	}
+	return os.WriteFile(file, text, 0o644)
+}
+
+// saveProfile writes one profile of the node at addr to a file.
+func saveProfile(ctx context.Context, addr, what, file string) error {
+	q, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/debug/pprof/"+what, nil)
 	if err != nil {
 		return err
 	}

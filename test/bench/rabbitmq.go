@@ -4,9 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strconv"
 	"time"
 
@@ -16,15 +13,17 @@ import (
 // rabbitPrefetch is how many messages a consumer may hold unacknowledged. RabbitMQ's own advice is 100 to 300 for throughput; twice the workers and some.
 const rabbitPrefetch = 256
 
-// rabbitScript starts a server in the foreground. The one on the PATH is a wrapper that changes the user.
-const rabbitScript = "/usr/lib/rabbitmq/bin/rabbitmq-server"
-
-func rabbitMQ(queues int) *contender {
+func rabbitMQ(nodes, queues int) *contender {
 	c := &contender{
 		name: fmt.Sprintf("rabbitmq-%d", queues), title: fmt.Sprintf("RabbitMQ, %d quorum queue", queues), peer: true, holds: true,
-		settings: []string{fmt.Sprintf("one node, publisher confirms, a channel for each queue, prefetch %d for each, %d POSTs under way; an ack has no answer in AMQP, so a run ends with the "+
+		product: productRabbitMQ, nodes: nodes,
+		settings: []string{fmt.Sprintf("publisher confirms, a channel for each queue, prefetch %d for each, %d POSTs under way; an ack has no answer in AMQP, so a run ends with the "+
 			"last request, which favours it a little", rabbitPrefetch, forwardWorkers)},
-		open: func(ctx context.Context, s site) (engine, error) { return openRabbit(ctx, s, queues) },
+		open: func(ctx context.Context, s site) (engine, error) { return openRabbit(ctx, s, nodes, queues) },
+	}
+	if nodes > 1 {
+		c.name, c.title = fmt.Sprintf("rabbitmq-r%d-%d", nodes, queues), fmt.Sprintf("RabbitMQ R%d, %d quorum queue", nodes, queues)
+		c.settings = append(c.settings, "a replica of each queue on each node; the clients connect to the node that leads them")
 	}
 	if queues > 1 {
 		c.title += "s"
@@ -38,6 +37,7 @@ func rabbitMQ(queues int) *contender {
 }
 
 type rabbitEngine struct {
+	nodes    int
 	queues   int
 	children []*child
 	conn     *amqp.Connection
@@ -56,8 +56,8 @@ type rabbitWaiting struct {
 	done    func(error)
 }
 
-func openRabbit(ctx context.Context, s site, queues int) (engine, error) {
-	e := &rabbitEngine{queues: queues}
+func openRabbit(ctx context.Context, s site, nodes, queues int) (engine, error) {
+	e := &rabbitEngine{nodes: nodes, queues: queues}
 	if err := e.open(ctx, s); err != nil {
 		for _, c := range e.children {
 			err = fmt.Errorf("%w\n%s", err, c.out)
@@ -72,16 +72,7 @@ func (e *rabbitEngine) open(ctx context.Context, s site) error {
 	if err != nil {
 		return err
 	}
-	err = poll(ctx, 50*time.Millisecond, func() (bool, error) {
-		for _, c := range e.children {
-			if err := c.running(); err != nil {
-				return false, err
-			}
-		}
-		e.conn, err = amqp.Dial(url)
-		return err == nil, nil // it is starting
-	})
-	if err != nil {
+	if e.conn, err = amqp.Dial(url); err != nil {
 		return err
 	}
 	for i := range e.queues {
@@ -100,46 +91,13 @@ func (e *rabbitEngine) open(ctx context.Context, s site) error {
 		go c.confirm()
 	}
 	if s.deliver {
-		c, _, err := startRole(ctx, "forward-rabbitmq", url, s.receiver, strconv.Itoa(e.queues))
+		c, _, err := startRole(ctx, "forward-rabbitmq", url, s.receiver.String(), strconv.Itoa(e.queues))
 		if err != nil {
 			return err
 		}
 		e.children = append(e.children, c)
 	}
-	return nil
-}
-
-// serve starts Erlang's port mapper and the server, both on ports of their own, so that neither meets a RabbitMQ that is on this machine anyway.
-func (e *rabbitEngine) serve(ctx context.Context, dir string) (url string, err error) {
-	var ports [3]string
-	for i := range ports {
-		port, err := freePort()
-		if err != nil {
-			return "", err
-		}
-		ports[i] = strconv.Itoa(port)
-	}
-	epmd := exec.Command("epmd", "-port", ports[0], "-address", "127.0.0.1")
-	c, err := start(epmd)
-	if err != nil {
-		return "", err
-	}
-	e.children = append(e.children, c)
-	plugins, conf := filepath.Join(dir, "plugins"), filepath.Join(dir, "rabbitmq.conf")
-	err = errors.Join(os.WriteFile(plugins, []byte("[].\n"), 0o644), os.WriteFile(conf, []byte("log.console.level = warning\nlog.file = false\n"), 0o644))
-	if err != nil {
-		return "", err
-	}
-	cmd := exec.Command(rabbitScript)
-	cmd.Env = append(os.Environ(), "HOME="+dir, "ERL_EPMD_PORT="+ports[0], "ERL_EPMD_ADDRESS=127.0.0.1", "RABBITMQ_NODENAME=bench"+ports[1]+"@localhost",
-		"RABBITMQ_NODE_IP_ADDRESS=127.0.0.1", "RABBITMQ_NODE_PORT="+ports[1], "RABBITMQ_DIST_PORT="+ports[2], "RABBITMQ_MNESIA_BASE="+filepath.Join(dir, "data"),
-		"RABBITMQ_LOG_BASE="+filepath.Join(dir, "log"), "RABBITMQ_ENABLED_PLUGINS_FILE="+plugins, "RABBITMQ_CONFIG_FILE="+conf,
-		"RABBITMQ_PID_FILE="+filepath.Join(dir, "pid"), "RABBITMQ_CONF_ENV_FILE="+filepath.Join(dir, "none"))
-	if c, err = start(cmd); err != nil {
-		return "", err
-	}
-	e.children = append(e.children, c)
-	return "amqp://guest:guest@127.0.0.1:" + ports[1] + "/", nil
+	return e.checkReplicas(s.dir)
 }
 
 func rabbitQueue(i int) string { return fmt.Sprintf("q%d", i) }
@@ -191,13 +149,16 @@ func forwardRabbitMQ(ctx context.Context, args []string, ready func(string)) err
 		return err
 	}
 	defer conn.Close()
-	forward := newForwarder(args[1])
+	forward, err := newForwarder(args[1])
+	if err != nil {
+		return err
+	}
 	for i := range queues {
 		ch, err := conn.Channel()
 		if err != nil {
 			return err
 		}
-		if err := ch.Qos(rabbitPrefetch, 0, false); err != nil {
+		if err := ch.Qos(forward.ahead(rabbitPrefetch, queues), 0, false); err != nil {
 			return err
 		}
 		deliveries, err := ch.Consume(rabbitQueue(i), "", false, false, false, false, nil)
@@ -206,7 +167,11 @@ func forwardRabbitMQ(ctx context.Context, args []string, ready func(string)) err
 		}
 		go func() {
 			for d := range deliveries {
-				forward.take(ctx, d.Body, func() error { return d.Ack(false) }, func() error { return d.Nack(false, true) })
+				forward.take(ctx, d.Body, func() error { return d.Ack(false) }, func() error {
+					// AMQP has no delayed requeue. Holding the message costs the broker less than a retry queue would.
+					time.AfterFunc(retryAfter, func() { complain("requeueing", d.Nack(false, true)) })
+					return nil
+				})
 			}
 		}()
 	}

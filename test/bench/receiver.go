@@ -1,44 +1,47 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 )
 
-// payloadBytes is the size of every message.
-const payloadBytes = 256
-
 // counts is what the receiver tells.
 type counts struct {
-	Requests uint64  `json:"requests"`
-	Lags     []int64 `json:"lags_ns"` // from the time in a payload to its request, of payloads that carry one; given once, to who asks for them
+	Requests   uint64  `json:"requests"` // answered with 200
+	Failed     uint64  `json:"failed"`   // on purpose
+	Invalid    uint64  `json:"invalid"`
+	Handshakes uint64  `json:"handshakes"`
+	Lags       []int64 `json:"lags_ns"` // from the time in a payload to its request, of payloads that carry one; given once, to who asks for them
 }
 
-// stamped makes a payload that carries a time.
-func stamped(t time.Time) []byte {
-	p := make([]byte, payloadBytes)
-	p[0] = 't'
-	binary.BigEndian.PutUint64(p[1:], uint64(t.UnixNano()))
-	return p
-}
+// arrivals are the receiver's counters.
+type arrivals struct{ requests, failed, invalid, handshakes atomic.Uint64 }
 
-// receive is the role of the receiver: it answers every POST with 200 and counts.
-func receive(ctx context.Context, _ []string, ready func(string)) error {
+// receive is the role of the receiver for the part that its argument names. It prints where it serves its counts, then
+// its target. In all parts but lifelike it answers every POST with 200 at once.
+func receive(ctx context.Context, args []string, ready func(string)) error {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return err
 	}
-	var n atomic.Uint64
+	defer l.Close()
+	var a arrivals
+	url := "http://" + l.Addr().String()
+	to := target{URL: url}
+	if args[0] == partLifelike {
+		if to, err = a.serveLifelike(ctx); err != nil {
+			return err
+		}
+	}
 	var mu sync.Mutex
 	var lags []int64
 	mux := http.NewServeMux()
@@ -48,15 +51,15 @@ func receive(ctx context.Context, _ []string, ready func(string)) error {
 		if err != nil {
 			return // cut off: the sender sees it
 		}
-		n.Add(1)
-		if len(body) > 9 && body[0] == 't' {
+		a.requests.Add(1)
+		if due, ok := markOf(body, markTime); ok {
 			mu.Lock()
-			lags = append(lags, now-int64(binary.BigEndian.Uint64(body[1:9])))
+			lags = append(lags, now-int64(due))
 			mu.Unlock()
 		}
 	})
 	mux.HandleFunc("GET /counts", func(w http.ResponseWriter, r *http.Request) {
-		c := counts{Requests: n.Load()}
+		c := counts{Requests: a.requests.Load(), Failed: a.failed.Load(), Invalid: a.invalid.Load(), Handshakes: a.handshakes.Load()}
 		if r.URL.Query().Has("lags") {
 			mu.Lock()
 			c.Lags, lags = lags, nil
@@ -66,7 +69,7 @@ func receive(ctx context.Context, _ []string, ready func(string)) error {
 	})
 	s := &http.Server{Handler: mux}
 	context.AfterFunc(ctx, func() { s.Close() })
-	ready("http://" + l.Addr().String())
+	ready(url + " " + to.String())
 	if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
@@ -76,15 +79,21 @@ func receive(ctx context.Context, _ []string, ready func(string)) error {
 // receiver is the running receiver process.
 type receiver struct {
 	*child
-	url string
+	url    string // of the counts
+	target target
 }
 
-func startReceiver(ctx context.Context) (*receiver, error) {
-	c, url, err := startRole(ctx, "receive")
+func startReceiver(ctx context.Context, part string) (*receiver, error) {
+	c, line, err := startRole(ctx, "receive", part)
 	if err != nil {
 		return nil, err
 	}
-	return &receiver{child: c, url: url}, nil
+	url, to, _ := strings.Cut(line, " ")
+	r := &receiver{child: c, url: url}
+	if err := json.Unmarshal([]byte(to), &r.target); err != nil {
+		return nil, errors.Join(err, c.stop())
+	}
+	return r, nil
 }
 
 // counts gives the number of requests so far.
@@ -110,36 +119,8 @@ func (r *receiver) ask(ctx context.Context, path string) (c counts, err error) {
 		return c, err
 	}
 	defer resp.Body.Close()
-	return c, json.NewDecoder(resp.Body).Decode(&c)
-}
-
-// poster makes the POSTs of the bare loop and of the forwarders, which all use this one.
-type poster struct {
-	client *http.Client
-	url    string
-}
-
-func newPoster(url string, connections int) *poster {
-	return &poster{client: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: connections}, Timeout: 15 * time.Second}, url: url}
-}
-
-// post sends one message. An answer other than 200 is an error.
-func (p *poster) post(ctx context.Context, payload []byte) error {
-	q, err := http.NewRequestWithContext(ctx, http.MethodPost, p.url, bytes.NewReader(payload))
-	if err != nil {
-		return err
+	if err = json.NewDecoder(resp.Body).Decode(&c); err == nil && c.Invalid > 0 {
+		err = fmt.Errorf("%d requests had a wrong signature, size or destination", c.Invalid)
 	}
-	q.Header.Set("Content-Type", "application/octet-stream")
-	resp, err := p.client.Do(q)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	if _, err := io.Copy(io.Discard, resp.Body); err != nil {
-		return err
-	}
-	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("the receiver answered %s", resp.Status)
-	}
-	return nil
+	return c, err
 }

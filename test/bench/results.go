@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +16,7 @@ type results struct {
 	Started  time.Time `json:"started"`
 	Machine  machine   `json:"machine"`
 	Options  string    `json:"options"`
+	Rate     int       `json:"rate"` // of the open loops
 	Systems  []system  `json:"systems"`
 	Runs     []run     `json:"runs"`
 	Scale    []fact    `json:"scale,omitempty"`
@@ -25,6 +28,8 @@ type results struct {
 type system struct {
 	Name     string   `json:"name"`
 	Title    string   `json:"title"`
+	Product  string   `json:"product"`
+	Nodes    int      `json:"nodes"`
 	Peer     bool     `json:"peer"`
 	Settings []string `json:"settings"`
 	NotHere  string   `json:"not_here,omitempty"`
@@ -32,6 +37,7 @@ type system struct {
 
 // fact is one figure of a part that looks at Sealane alone.
 type fact struct {
+	Part string `json:"part"`
 	What string `json:"what"`
 	estimate
 	Unit    string   `json:"unit"`
@@ -41,7 +47,10 @@ type fact struct {
 
 func (r *results) addContenders(all []*contender) {
 	for _, c := range all {
-		r.Systems = append(r.Systems, system{Name: c.name, Title: c.title, Peer: c.peer, Settings: c.settings, NotHere: c.absent})
+		r.Systems = append(r.Systems, system{
+			Name: c.name, Title: c.title, Product: cmp.Or(c.product, c.title), Nodes: max(c.nodes, 1),
+			Peer: c.peer, Settings: c.settings, NotHere: c.absent,
+		})
 	}
 }
 
@@ -67,7 +76,7 @@ func (r *results) figure(part, name string, number func(run) *float64) estimate 
 	return estimateOf(v)
 }
 
-// ratio is DESIGN 15's: the median, over the rounds, of one system's rate to the other's in the same round.
+// ratio is the median, over the rounds, of one system's rate to the other's in the same round.
 func (r *results) ratio(part, name, to string, number func(run) *float64) estimate {
 	below := r.of(part, to, number)
 	var v []float64
@@ -98,4 +107,46 @@ func (r *results) write(dir string) error {
 		os.WriteFile(filepath.Join(dir, "results.txt"), []byte(r.page()), 0o644),
 		r.draw(dir),
 	)
+}
+
+// readResults joins what earlier invocations wrote to some directories.
+func readResults(dirs []string) (all *results, err error) {
+	for _, dir := range dirs {
+		r := &results{}
+		raw, err := os.ReadFile(filepath.Join(dir, "results.json"))
+		if err == nil {
+			err = json.Unmarshal(raw, r)
+		}
+		if err == nil && all != nil {
+			err = all.join(r)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("-from: %s: %w", dir, err)
+		}
+		all = cmp.Or(all, r)
+	}
+	return all, nil
+}
+
+// join adds the results of other parts. It refuses a part that both have, since a ratio holds only within a round.
+func (r *results) join(o *results) error {
+	for _, x := range o.Runs {
+		if slices.ContainsFunc(r.Runs, func(y run) bool { return x.Part == y.Part }) {
+			return fmt.Errorf("part %s is in an earlier directory too", x.Part)
+		}
+	}
+	if o.Rate != r.Rate || o.Machine.CPU != r.Machine.CPU || o.Machine.Cores != r.Machine.Cores {
+		return errors.New("it was measured on another machine or with another -rate")
+	}
+	for _, s := range o.Systems {
+		if i := slices.IndexFunc(r.Systems, named(s.Name)); i < 0 {
+			r.Systems = append(r.Systems, s)
+		} else if !slices.Equal(r.Systems[i].Settings, s.Settings) {
+			return fmt.Errorf("%s has other settings than in an earlier directory", s.Name)
+		}
+	}
+	r.Machine.Busy, r.Options = max(r.Machine.Busy, o.Machine.Busy), r.Options+" "+o.Options
+	r.Runs, r.Scale = append(r.Runs, o.Runs...), append(r.Scale, o.Scale...)
+	r.Stolen, r.Failures = append(r.Stolen, o.Stolen...), append(r.Failures, o.Failures...)
+	return nil
 }

@@ -121,7 +121,7 @@ func (e *riverEngine) open(ctx context.Context, s site) error {
 		go e.insert(context.WithoutCancel(ctx))
 	}
 	if s.deliver {
-		c, _, err := startRole(ctx, "forward-river", url, s.receiver)
+		c, _, err := startRole(ctx, "forward-river", url, s.receiver.String())
 		if err != nil {
 			return err
 		}
@@ -171,6 +171,7 @@ func (e *riverEngine) serve(ctx context.Context, dir string) (url string, err er
 	if err != nil {
 		return "", err
 	}
+	c.quit = syscall.SIGQUIT // stops at once, but releases the shared memory
 	e.children = append(e.children, c)
 	return fmt.Sprintf("postgres://bench@127.0.0.1:%d/postgres?sslmode=disable", port), nil
 }
@@ -244,6 +245,8 @@ func (w *riverWorker) Work(ctx context.Context, job *river.Job[delivery]) error 
 	return w.poster.post(ctx, job.Args.Payload)
 }
 
+func (w *riverWorker) NextRetry(*river.Job[delivery]) time.Time { return time.Now().Add(retryAfter) }
+
 // forwardRiver is the role of the worker: URL, receiver.
 func forwardRiver(ctx context.Context, args []string, ready func(string)) error {
 	pool, err := pgxpool.New(ctx, args[0])
@@ -251,11 +254,15 @@ func forwardRiver(ctx context.Context, args []string, ready func(string)) error 
 		return err
 	}
 	defer pool.Close()
+	poster, err := newPoster(args[1], forwardWorkers)
+	if err != nil {
+		return err
+	}
 	workers := river.NewWorkers()
-	river.AddWorker(workers, &riverWorker{poster: newPoster(args[1], forwardWorkers), permits: make(chan struct{}, forwardWorkers)})
+	river.AddWorker(workers, &riverWorker{poster: poster, permits: make(chan struct{}, poster.workers)})
 	client, err := river.NewClient(riverpgxv5.New(pool), &river.Config{
 		Logger: riverLog(), Workers: workers, FetchCooldown: riverCooldown, FetchPollInterval: 10 * riverCooldown,
-		Queues: map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: riverWorkers}},
+		Queues: map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: max(riverWorkers, poster.workers)}},
 	})
 	if err != nil {
 		return err

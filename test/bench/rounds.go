@@ -1,8 +1,8 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"time"
@@ -13,7 +13,8 @@ const (
 	partDeliver = "deliver" // closed loop, from submit to the recorded result of the POST
 	partAccept  = "accept"  // closed loop, the durable acknowledgement alone
 	partLatency = "latency" // open loop at a fixed rate
-	partScale   = "scale"   // Sealane alone: many lanes, a backlog, a restart, doing nothing
+	partScale   = "scale"   // Sealane alone: many lanes, a backlog, a restart
+	partIdle    = "idle"    // Sealane alone: three nodes with nothing to do
 	partSoak    = "soak"    // Sealane alone: full load for a long time, and the history that it leaves
 )
 
@@ -25,6 +26,8 @@ type bench struct {
 	o       options
 	dir     string
 	results *results
+	part    part          // the one that is running
+	startUp time.Duration // of the system that was started last
 }
 
 // run is one measured run of one system.
@@ -42,8 +45,11 @@ type run struct {
 	Syncs        *float64     `json:"syncs,omitempty"`   // for 1 000 messages, as the system counts them
 	Flushes      *float64     `json:"flushes,omitempty"` // of the disk's cache, for 1 000 messages, whoever caused them
 	PeakMemory   float64      `json:"peak_memory_mib"`
-	Stolen       float64      `json:"stolen"`   // share of the processors' time that the host gave to other machines
-	Repeated     uint64       `json:"repeated"` // requests beyond one for each message
+	Stolen       float64      `json:"stolen"`     // share of the processors' time that the host gave to other machines
+	Repeated     uint64       `json:"repeated"`   // requests beyond one for each message
+	Retried      float64      `json:"retried"`    // requests failed on purpose, for 1 000 messages
+	Handshakes   float64      `json:"handshakes"` // of TLS at the receiver, for 1 000 messages
+	Wall         float64      `json:"wall_s"`     // from start-up to removal
 	Accepted     *percentiles `json:"accepted,omitempty"`
 	Requested    *percentiles `json:"requested,omitempty"`
 	// Steps are Sealane's own, by the name of their histogram.
@@ -59,6 +65,7 @@ func (b *bench) each(ctx context.Context, part string, rounds int, systems []*co
 			if round%2 == 1 {
 				c = systems[len(systems)-1-i]
 			}
+			began := time.Now()
 			r, err := one(ctx, c)
 			if ctx.Err() != nil {
 				return errors.Join(ctx.Err(), err)
@@ -68,9 +75,10 @@ func (b *bench) each(ctx context.Context, part string, rounds int, systems []*co
 				b.results.Failures = append(b.results.Failures, fmt.Sprintf("%s, part %s, round %d: %v", c.name, part, round+1, err))
 				continue
 			}
-			r.System, r.Part, r.Round = c.name, part, round+1
+			r.System, r.Part, r.Round, r.Wall = c.name, part, round+1, time.Since(began).Seconds()
 			b.results.Runs = append(b.results.Runs, r)
-			fmt.Printf("%-8s %2d/%d  %-16s %s\n", part, round+1, rounds, c.name, r.line())
+			fmt.Printf("%-8s %2d/%d  %-16s %s (took %.1f s, %.1f to start)\n",
+				part, round+1, rounds, c.name, r.line(), r.Wall, b.startUp.Seconds())
 		}
 	}
 	return nil
@@ -95,24 +103,29 @@ func (b *bench) closed(ctx context.Context, c *contender, deliver bool) (out run
 }
 
 func (b *bench) measureClosed(ctx context.Context, c *contender, s *stage) (run, error) {
+	if err := s.connect(ctx); err != nil {
+		return run{}, fmt.Errorf("opening connections: %w", err)
+	}
 	if _, err := s.closedLoop(ctx, b.o.warmup); err != nil {
 		return run{}, fmt.Errorf("warming up: %w", err)
 	}
-	return b.profiled(ctx, c, s, func() (run, error) {
+	return b.profiled(ctx, b.part.name+"-"+c.name, s.engine, func() (run, error) {
 		return s.meter(ctx, func() (span, error) { return s.closedLoop(ctx, b.o.run) })
 	})
 }
 
 func (b *bench) deliver(ctx context.Context, systems []*contender) error {
-	return b.each(ctx, partDeliver, b.o.rounds, systems, func(ctx context.Context, c *contender) (run, error) { return b.closed(ctx, c, true) })
+	return b.each(ctx, partDeliver, b.rounds(), systems, func(ctx context.Context, c *contender) (run, error) { return b.closed(ctx, c, true) })
 }
 
 func (b *bench) accept(ctx context.Context, systems []*contender) error {
-	return b.each(ctx, partAccept, b.o.rounds, holding(systems), func(ctx context.Context, c *contender) (run, error) { return b.closed(ctx, c, false) })
+	return b.each(ctx, partAccept, b.rounds(), holding(systems), func(ctx context.Context, c *contender) (run, error) { return b.closed(ctx, c, false) })
 }
 
-// fewer rounds are enough for percentiles, of which no goal is a ratio.
-func (b *bench) fewer() int { return (b.o.rounds + 1) / 2 }
+func (b *bench) rounds() int { return cmp.Or(b.part.rounds, b.o.rounds) }
+
+// fewer is the number of rounds for latencies.
+func (b *bench) fewer() int { return cmp.Or(b.part.rounds, (b.o.rounds+1)/2) }
 
 func holding(systems []*contender) (out []*contender) {
 	for _, c := range systems {
@@ -149,14 +162,6 @@ func (b *bench) latency(ctx context.Context, systems []*contender) error {
 	return nil
 }
 
-// dueOf reads the time in a payload.
-func dueOf(payload []byte) time.Time {
-	if payload[0] != 't' {
-		return time.Time{}
-	}
-	return time.Unix(0, int64(binary.BigEndian.Uint64(payload[1:])))
-}
-
 // open is an open-loop run.
 func (b *bench) open(ctx context.Context, c *contender, stamp func(time.Time) []byte) (out run, err error) {
 	s, err := b.openStage(ctx, c, true)
@@ -178,7 +183,7 @@ func (b *bench) open(ctx context.Context, c *contender, stamp func(time.Time) []
 		}
 	}
 	var accepted []time.Duration
-	out, err = b.profiled(ctx, c, s, func() (run, error) {
+	out, err = b.profiled(ctx, b.part.name+"-"+c.name, s.engine, func() (run, error) {
 		return s.meter(ctx, func() (span, error) {
 			began := time.Now()
 			accepted, err = s.openLoop(ctx, b.o.rate, b.o.run, stamp)

@@ -19,13 +19,15 @@ const (
 	// calmFor is how long a node that was filled may take until it has done its housekeeping; below calmCPU of a core it has.
 	calmFor = 10 * time.Minute
 	calmCPU = 0.05
+	// calmBetween is the same limit between two runs. A node that retention keeps busy never becomes calm.
+	calmBetween = 20 * time.Second
 	// restFor is how long lanes have had nothing to do before they count as idle: a node lets go of their targets after a minute.
 	restFor = 150 * time.Second
 )
 
-// scale looks at Sealane alone: what many lanes, a backlog and a history cost, how long a restart takes, and what doing nothing costs.
+// scale looks at Sealane alone: what many lanes, a backlog and a history cost, and how long a restart takes.
 func (b *bench) scale(ctx context.Context, systems []*contender) error {
-	return b.alone(ctx, partScale, systems, map[string]func(context.Context, *contender) error{"sealane": b.slopes, "sealane-3": b.idle})
+	return b.alone(ctx, partScale, systems, map[string]func(context.Context, *contender) error{"sealane": b.slopes})
 }
 
 // alone runs a part that looks at Sealane itself. What fails is reported and does not end the benchmark.
@@ -52,7 +54,7 @@ func (b *bench) note(value float64, unit, format string, args ...any) {
 
 // noteGoal is for a fact with a limit.
 func (b *bench) noteGoal(f fact, format string, args ...any) {
-	f.What = fmt.Sprintf(format, args...)
+	f.Part, f.What = b.part.name, fmt.Sprintf(format, args...)
 	b.results.Scale = append(b.results.Scale, f)
 	fmt.Printf("%-78s %s %s\n", f.What, f.value(), f.Unit)
 }
@@ -78,28 +80,60 @@ func (b *bench) openGround(ctx context.Context, c *contender) (ground, error) {
 
 // load makes new destinations and has the load go to them.
 func (g ground) load(ctx context.Context, prefix string, n int, set func(*sealanev1.Destination)) (err error) {
-	g.e.names, err = g.e.destinations(ctx, g.receiver.url, prefix, n, set)
+	g.e.names, err = g.e.destinations(ctx, g.receiver.target, prefix, n, set)
 	return err
 }
 
-// compare takes the ratio of the rate of one node to another's, which runs beside it and is idle meanwhile: in turn, each after a warm-up, so that
-// what drifts on the machine touches both alike.
-func (b *bench) compare(ctx context.Context, of, to ground) (ratio, base estimate, err error) {
+// side measures the rate of one side of a comparison once.
+type side func(context.Context) (float64, error)
+
+func (b *bench) warmRate(ctx context.Context, g ground) (float64, error) {
+	if _, err := g.closedLoop(ctx, b.o.warmup); err != nil {
+		return 0, err
+	}
+	sp, err := g.closedLoop(ctx, b.o.run)
+	return float64(sp.messages) / sp.finished.Seconds(), err
+}
+
+// kept measures a node that lives through all rounds, and then waits for its compactions, which would slow the other side.
+func (b *bench) kept(g ground) side {
+	return func(ctx context.Context) (float64, error) {
+		rate, err := b.warmRate(ctx, g)
+		if err != nil {
+			return 0, err
+		}
+		if used := g.awaitCalm(ctx, calmBetween); used >= calmCPU {
+			b.note(100*used, "% of a core", "a node still busy %v after its run, which slows the other side", calmBetween)
+		}
+		return rate, ctx.Err()
+	}
+}
+
+// empty measures a new node each time. One that is used again holds the earlier rounds, and flatters the other side.
+func (b *bench) empty(c *contender) side {
+	return func(ctx context.Context) (float64, error) {
+		g, err := b.openGround(ctx, c)
+		if err != nil {
+			return 0, err
+		}
+		rate, err := b.warmRate(ctx, g)
+		return rate, errors.Join(err, g.close())
+	}
+}
+
+// compare takes the ratio of two rates. The sides take turns, so that what drifts on the machine touches both alike.
+func (b *bench) compare(ctx context.Context, of, to side) (ratio, base estimate, err error) {
 	var ratios, rates []float64
-	for round := range b.o.rounds {
-		had, both := processorsNow(), []ground{of, to}
+	for round := range b.rounds() {
+		had, both := processorsNow(), []side{of, to}
 		var measured [2]float64
 		for i := range both {
 			i = (i + round) % 2
-			if _, err := both[i].closedLoop(ctx, b.o.warmup); err != nil {
+			if measured[i], err = both[i](ctx); err != nil {
 				return ratio, base, err
 			}
-			sp, err := both[i].closedLoop(ctx, b.o.run)
-			if err != nil {
-				return ratio, base, err
-			}
-			measured[i] = float64(sp.messages) / sp.finished.Seconds()
 		}
+		fmt.Printf("%-8s %2d/%d  %.0f/s to %.0f/s\n", b.part.name, round+1, b.rounds(), measured[0], measured[1])
 		b.results.Stolen = append(b.results.Stolen, processorsNow().stolenSince(had))
 		ratios, rates = append(ratios, measured[0]/measured[1]), append(rates, measured[1])
 	}
@@ -107,22 +141,17 @@ func (b *bench) compare(ctx context.Context, of, to ground) (ratio, base estimat
 }
 
 // slopes compares an empty node with one that has one busy lane, with one that has a backlog, and with one that has many lanes.
-func (b *bench) slopes(ctx context.Context, c *contender) (err error) {
-	empty, err := b.openGround(ctx, c)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, empty.close()) }()
-	for _, look := range []func(context.Context, *contender, ground) error{b.oneLane, b.backlog, b.manyLanes} {
-		if err := look(ctx, c, empty); err != nil {
+func (b *bench) slopes(ctx context.Context, c *contender) error {
+	for _, look := range []func(context.Context, *contender) error{b.oneLane, b.backlog, b.manyLanes} {
+		if err := look(ctx, c); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// beside opens a node, has it prepared, and compares it with the empty one. tell gets the ratio, while the node still runs.
-func (b *bench) beside(ctx context.Context, c *contender, empty ground, prepare func(ground) error, tell func(g ground, ratio, base estimate) error) (err error) {
+// beside opens a node, has it prepared, and compares it with an empty one. tell gets the ratio, while the node still runs.
+func (b *bench) beside(ctx context.Context, c *contender, prepare func(ground) error, tell func(g ground, ratio, base estimate) error) (err error) {
 	g, err := b.openGround(ctx, c)
 	if err != nil {
 		return err
@@ -131,7 +160,7 @@ func (b *bench) beside(ctx context.Context, c *contender, empty ground, prepare 
 	if err := prepare(g); err != nil {
 		return err
 	}
-	ratio, base, err := b.compare(ctx, g, empty)
+	ratio, base, err := b.compare(ctx, b.kept(g), b.empty(c))
 	if err != nil {
 		return err
 	}
@@ -139,10 +168,10 @@ func (b *bench) beside(ctx context.Context, c *contender, empty ground, prepare 
 }
 
 // oneLane gives everything to one lane, and with it to one shard. A lane may have 32 requests in flight unless it is told otherwise, which would be the limit.
-func (b *bench) oneLane(ctx context.Context, c *contender, empty ground) error {
+func (b *bench) oneLane(ctx context.Context, c *contender) error {
 	wide := func(d *sealanev1.Destination) { d.Lane = &sealanev1.LaneLimits{MaxInFlight: oneLaneRequests} }
 	prepare := func(g ground) error { return g.load(ctx, "one", 1, wide) }
-	return b.beside(ctx, c, empty, prepare, func(_ ground, ratio, base estimate) error {
+	return b.beside(ctx, c, prepare, func(_ ground, ratio, base estimate) error {
 		b.noteGoal(fact{estimate: base, Unit: "/s"}, "end to end over %d lanes", hundred)
 		b.noteGoal(fact{estimate: ratio, Unit: "of 100 lanes"}, "end to end over one lane with %d requests in flight", oneLaneRequests)
 		return nil
@@ -150,7 +179,7 @@ func (b *bench) oneLane(ctx context.Context, c *contender, empty ground) error {
 }
 
 // backlog fills a node with messages that are due in a year, and compares it, looks at its memory, and kills it.
-func (b *bench) backlog(ctx context.Context, c *contender, empty ground) error {
+func (b *bench) backlog(ctx context.Context, c *contender) error {
 	if b.o.backlog == 0 {
 		return nil
 	}
@@ -163,14 +192,14 @@ func (b *bench) backlog(ctx context.Context, c *contender, empty ground) error {
 		}
 		return g.load(ctx, "beside", hundred, nil)
 	}
-	return b.beside(ctx, c, empty, prepare, func(g ground, ratio, _ estimate) error {
+	return b.beside(ctx, c, prepare, func(g ground, ratio, _ estimate) error {
 		b.noteGoal(fact{estimate: ratio, Unit: "of empty", Limit: ptr(0.9), AtLeast: true}, "end to end over 100 lanes beside %d pending messages", b.o.backlog)
 		return b.weight(ctx, g, "with this backlog", true)
 	})
 }
 
 // manyLanes compares one percent of many lanes, with work, to a hundred lanes alone.
-func (b *bench) manyLanes(ctx context.Context, c *contender, empty ground) error {
+func (b *bench) manyLanes(ctx context.Context, c *contender) error {
 	if b.o.lanes == 0 {
 		return nil
 	}
@@ -183,7 +212,7 @@ func (b *bench) manyLanes(ctx context.Context, c *contender, empty ground) error
 		}
 		return g.load(ctx, "active", max(b.o.lanes/100, hundred), nil)
 	}
-	return b.beside(ctx, c, empty, prepare, func(g ground, ratio, _ estimate) error {
+	return b.beside(ctx, c, prepare, func(g ground, ratio, _ estimate) error {
 		b.noteGoal(fact{estimate: ratio, Unit: "of 100 lanes", Limit: ptr(0.9), AtLeast: true}, "end to end over one percent of %d lanes, at least 100", b.o.lanes)
 		return b.weight(ctx, g, "with these lanes", false)
 	})
@@ -246,9 +275,9 @@ func (b *bench) fill(ctx context.Context, g ground) error {
 // submitAll submits n messages and waits for their acknowledgements.
 func (s *stage) submitAll(ctx context.Context, n int) (time.Duration, error) {
 	t := &tally{permits: make(chan struct{}, unanswered)}
-	payload, began := make([]byte, payloadBytes), time.Now()
+	began := time.Now()
 	for range n {
-		if err := s.send(ctx, t, payload, nil); err != nil {
+		if err := s.send(ctx, t, s.payload(), nil); err != nil {
 			return 0, err
 		}
 	}
@@ -259,40 +288,49 @@ func (s *stage) submitAll(ctx context.Context, n int) (time.Duration, error) {
 // calm waits until a node that was filled has done its housekeeping, and notes how long that took.
 func (b *bench) calm(ctx context.Context, g ground) error {
 	began := time.Now()
-	for before := usageOf(g.e.processes()); time.Since(began) < calmFor; {
-		if !pause(ctx, time.Second) {
-			return ctx.Err()
-		}
-		now := usageOf(g.e.processes())
-		if now.since(before).cpu < calmCPU {
-			break
-		}
-		before = now
-	}
+	g.awaitCalm(ctx, calmFor)
 	b.note(time.Since(began).Seconds(), "s", "until the node was calm after that")
-	return nil
+	return ctx.Err()
 }
 
-// idle watches three nodes with sixteen shards that have nothing to do.
-func (b *bench) idle(ctx context.Context, c *contender) (err error) {
-	quiet := *c
-	quiet.open = func(ctx context.Context, s site) (engine, error) {
-		return openSealane(ctx, s, arrangement{binary: b.o.binary, nodes: 3, shards: 16})
+// awaitCalm waits until the node is calm or the time is over, and returns the cores that it used last.
+func (g ground) awaitCalm(ctx context.Context, limit time.Duration) float64 {
+	for began := time.Now(); ; {
+		used := coresUsed(ctx, g.e, 500*time.Millisecond)
+		if used < calmCPU || time.Since(began) > limit || ctx.Err() != nil {
+			return used
+		}
 	}
-	s, err := b.openStage(ctx, &quiet, true)
+}
+
+// coresUsed watches a system for a while.
+func coresUsed(ctx context.Context, e engine, d time.Duration) float64 {
+	before, began := usageOf(e.processes()), time.Now()
+	pause(ctx, d)
+	return usageOf(e.processes()).since(before).cpu / time.Since(began).Seconds()
+}
+
+// idle watches three nodes with the default shards that have nothing to do, whichever systems were chosen.
+func (b *bench) idle(ctx context.Context, _ []*contender) error {
+	c := arrangement{binary: b.o.binary, nodes: 3, shards: defaultShards}.contender("sealane-3-16")
+	return b.alone(ctx, partIdle, []*contender{c}, map[string]func(context.Context, *contender) error{c.name: b.watchIdle})
+}
+
+func (b *bench) watchIdle(ctx context.Context, c *contender) (err error) {
+	s, err := b.openStage(ctx, c, true)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, s.close()) }()
-	if !pause(ctx, idleFor/2) {
-		return ctx.Err()
+	pause(ctx, idleFor/2)
+	used := make([]float64, max(b.part.rounds, 1))
+	for i := range used {
+		if used[i] = 100 * coresUsed(ctx, s.engine, idleFor) / 3; ctx.Err() != nil {
+			return ctx.Err()
+		}
+		fmt.Printf("%-8s %2d/%d  %.2f %% of a core\n", partIdle, i+1, len(used), used[i])
 	}
-	before := usageOf(s.engine.processes())
-	if !pause(ctx, idleFor) {
-		return ctx.Err()
-	}
-	used := estimateOf([]float64{usageOf(s.engine.processes()).since(before).cpu / 3 / idleFor.Seconds() * 100})
-	b.noteGoal(fact{estimate: used, Unit: "% of a core", Limit: ptr(3.0)}, "a node of three that has nothing to do, 16 shards")
+	b.noteGoal(fact{estimate: estimateOf(used), Unit: "% of a core", Limit: ptr(3.0)}, "an idle node of three, %d shards", defaultShards)
 	b.note(memoryOf(s.engine.processes())/3, "MiB", "memory of it")
 	return nil
 }

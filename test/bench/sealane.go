@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -11,36 +13,62 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"google.golang.org/protobuf/types/known/durationpb"
 )
 
 // Of Sealane's runs.
 const (
+	defaultShards = 16
 	sealaneLanes  = 16
 	unaryCallers  = 64
 	farAway       = 300 * 24 * time.Hour // when messages are due that must only be accepted
 	settleLeaders = 20 * time.Second     // how long leaders may take to spread over the nodes
 )
 
-// sealanes are one node with a stream, one node with unary calls, and three nodes.
+// Ways to submit with one call for each message.
+const (
+	unaryGRPC = "unary gRPC"
+	unaryREST = "REST"
+)
+
+// The variables in which nodes find the lifelike receiver's certificate and signing secret.
+const (
+	envCA     = "SEALANE_SECRET_BENCH_CA"
+	envSecret = "SEALANE_SECRET_BENCH_SIGNING"
+)
+
+// sealanes are the configurations of Sealane. The first is one node with a stream.
 func sealanes(o options) []*contender {
-	absent := ""
-	if _, err := exec.LookPath(o.binary); err != nil {
-		absent = o.binary + " is not there (make build)"
+	with := func(name string, nodes, shards int, unary string) *contender {
+		return arrangement{binary: o.binary, nodes: nodes, shards: shards, unary: unary, profiled: o.profiles}.contender(name)
 	}
-	open := func(nodes int, unary bool) func(context.Context, site) (engine, error) {
-		return func(ctx context.Context, s site) (engine, error) {
-			return openSealane(ctx, s, arrangement{binary: o.binary, nodes: nodes, shards: o.shards, unary: unary, profiled: o.profiles})
-		}
-	}
-	defaults := fmt.Sprintf("%d destinations with one lane each, %d shards, every other setting its default", sealaneLanes, o.shards)
-	const stream = "the Go client with one Stream"
 	return []*contender{
-		{name: "sealane", title: "Sealane, one node", settings: []string{defaults, stream}, absent: absent, holds: true, open: open(1, false)},
-		{name: "sealane-unary", title: "Sealane, one node, unary submits", settings: []string{defaults, fmt.Sprintf("the Go client with %d callers", unaryCallers)}, absent: absent,
-			holds: true, open: open(1, true)},
-		{name: "sealane-3", title: "Sealane, three nodes", settings: []string{defaults, stream, "three voters a shard, all on this machine"},
-			absent: absent, holds: true, open: open(3, false)},
+		with("sealane", 1, o.shards, ""), with("sealane-16", 1, defaultShards, ""),
+		with("sealane-unary", 1, o.shards, unaryGRPC), with("sealane-rest", 1, o.shards, unaryREST),
+		with("sealane-3", 3, o.shards, ""), with("sealane-3-16", 3, defaultShards, ""),
 	}
+}
+
+func (a arrangement) contender(name string) *contender {
+	c := &contender{
+		name: name, title: fmt.Sprintf("Sealane, one node, %d shards", a.shards), product: productSealane, nodes: a.nodes, holds: true,
+		settings: []string{fmt.Sprintf("%d destinations with one lane each, %d shards, every other setting its default", sealaneLanes, a.shards)},
+		open:     func(ctx context.Context, s site) (engine, error) { return openSealane(ctx, s, a) },
+	}
+	if a.nodes > 1 {
+		c.title = fmt.Sprintf("Sealane, three nodes, %d shards", a.shards)
+		c.settings = append(c.settings, "three voters a shard, all on this machine")
+	}
+	submits := "the Go client with one Stream"
+	if a.unary != "" {
+		c.title += ", " + a.unary
+		submits = fmt.Sprintf("%d callers, one %s call with an idempotency key for each message", unaryCallers, a.unary)
+	}
+	c.settings = append(c.settings, submits)
+	if _, err := exec.LookPath(a.binary); err != nil {
+		c.absent = a.binary + " is not there (make build)"
+	}
+	return c
 }
 
 // arrangement is what a cluster is made of.
@@ -48,9 +76,9 @@ type arrangement struct {
 	binary string
 	nodes  int
 	shards int
-	unary  bool // unary submits instead of a stream
+	unary  string // how to submit; empty for a stream
 
-	profiled bool // the first node serves profiles
+	profiled bool // the nodes serve profiles
 }
 
 // sealane is some nodes and a client.
@@ -60,7 +88,8 @@ type sealane struct {
 	nodes    []*child
 	grpc     []string
 	http     []string
-	profiles string // where the first node serves them
+	profiles []string // where each node serves them
+	rest     *http.Client
 	client   *client.Client
 	stream   *client.Stream
 	names    []string
@@ -79,9 +108,14 @@ func openSealane(ctx context.Context, s site, a arrangement) (engine, error) {
 		at := time.Now().Add(farAway)
 		e.due = func([]byte) time.Time { return at }
 	}
+	e.rest = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: unaryCallers}, Timeout: drainFor}
+	lanes := sealaneLanes
+	if s.receiver.lifelike() {
+		lanes = lifelikeDestinations
+	}
 	err := e.open(ctx, s)
 	if err == nil {
-		e.names, err = e.destinations(ctx, s.receiver, "d", sealaneLanes, nil)
+		e.names, err = e.destinations(ctx, s.receiver, "d", lanes, nil)
 	}
 	if err != nil {
 		for _, n := range e.nodes {
@@ -98,7 +132,7 @@ func openSealane(ctx context.Context, s site, a arrangement) (engine, error) {
 func (e *sealane) open(ctx context.Context, s site) error {
 	var founders []string
 	for i := range e.arrangement.nodes {
-		var at [3]string
+		var at [4]string
 		for p := range at {
 			port, err := freePort()
 			if err != nil {
@@ -110,20 +144,19 @@ func (e *sealane) open(ctx context.Context, s site) error {
 		founders, e.grpc, e.http = append(founders, id+"="+at[2]), append(e.grpc, at[0]), append(e.http, at[1])
 		e.args = append(e.args, []string{"serve", "--node-id", id, "--data-dir", filepath.Join(s.dir, id), "--grpc-addr", at[0], "--http-addr", at[1],
 			"--peer-addr", at[2], "--shards", fmt.Sprint(e.shards), "--allow-private-destinations", "--log-level", "warn"})
-	}
-	if e.profiled {
-		port, err := freePort()
-		if err != nil {
-			return err
+		if e.profiled {
+			e.profiles, e.args[i] = append(e.profiles, at[3]), append(e.args[i], "--profile-addr", at[3])
 		}
-		e.profiles = fmt.Sprintf("127.0.0.1:%d", port)
-		e.args[0] = append(e.args[0], "--profile-addr", e.profiles)
 	}
 	for i := range e.args {
 		if len(e.args) > 1 {
 			e.args[i] = append(e.args[i], "--initial-cluster", strings.Join(founders, ","))
 		}
-		c, err := start(exec.Command(e.binary, e.args[i]...))
+		cmd := exec.Command(e.binary, e.args[i]...)
+		if s.receiver.lifelike() {
+			cmd.Env = append(os.Environ(), envCA+"="+s.receiver.CA, envSecret+"="+s.receiver.Secret)
+		}
+		c, err := start(cmd)
 		if err != nil {
 			return err
 		}
@@ -162,7 +195,7 @@ func (e *sealane) awaitLeaders(ctx context.Context) error {
 		for _, n := range leads {
 			most, least = max(most, n), min(least, n)
 		}
-		spread := len(leads) == len(e.nodes) && most-least <= 1
+		spread := len(leads) == min(len(e.nodes), e.shards) && most-least <= 1
 		return len(leads) > 0 && (spread || time.Since(began) > settleLeaders), nil
 	})
 }
@@ -181,14 +214,17 @@ func (e *sealane) restart(ctx context.Context) error {
 }
 
 // destinations registers n destinations that lead to the receiver, with the defaults but for what set changes.
-func (e *sealane) destinations(ctx context.Context, url, prefix string, n int, set func(*sealanev1.Destination)) ([]string, error) {
+func (e *sealane) destinations(ctx context.Context, to target, prefix string, n int, set func(*sealanev1.Destination)) ([]string, error) {
 	names := make([]string, n)
 	for i := range names {
 		names[i] = fmt.Sprintf("%s%d", prefix, i)
 	}
 	e.lanes += n
-	return names, parallel(n, 16, func(i int) error {
-		d := &sealanev1.Destination{Name: names[i], Adapter: &sealanev1.Destination_Http{Http: &sealanev1.HttpTarget{Url: url}}}
+	return names, parallel(n, 64, func(i int) error {
+		d := &sealanev1.Destination{Name: names[i], Adapter: &sealanev1.Destination_Http{Http: &sealanev1.HttpTarget{Url: to.urlOf(i)}}}
+		if to.lifelike() {
+			makeLifelike(d)
+		}
 		if set != nil {
 			set(d)
 		}
@@ -197,10 +233,22 @@ func (e *sealane) destinations(ctx context.Context, url, prefix string, n int, s
 	})
 }
 
+func makeLifelike(d *sealanev1.Destination) {
+	env := func(name string) *sealanev1.SecretReference {
+		return &sealanev1.SecretReference{Source: &sealanev1.SecretReference_Env{Env: name}}
+	}
+	d.GetHttp().Tls = &sealanev1.HttpTls{Ca: env(envCA)}
+	d.GetHttp().Signing = &sealanev1.HttpSigning{Scheme: &sealanev1.HttpSigning_StandardWebhooks{
+		StandardWebhooks: &sealanev1.StandardWebhooks{Secret: env(envSecret)},
+	}}
+	d.Uncertainty = &sealanev1.UncertaintyPolicy{OnUncertain: sealanev1.OnUncertain_retry, AcceptDuplicates: true}
+	d.Retry = &sealanev1.RetryPolicy{Schedule: []*durationpb.Duration{durationpb.New(retryAfter)}}
+}
+
 func (e *sealane) submit(ctx context.Context, payload []byte, done func(error)) error {
 	m := client.Message{Destination: e.names[e.next%len(e.names)], Payload: payload, DeliverAt: e.due(payload)}
 	e.next++
-	if !e.unary {
+	if e.unary == "" {
 		return e.stream.Submit(m, func(_ client.Accepted, err error) { done(err) })
 	}
 	select {
@@ -209,7 +257,12 @@ func (e *sealane) submit(ctx context.Context, payload []byte, done func(error)) 
 		return ctx.Err()
 	}
 	go func() {
-		_, err := e.client.Submit(ctx, m)
+		var err error
+		if e.unary == unaryREST {
+			err = e.submitREST(ctx, m)
+		} else {
+			_, err = e.client.Submit(ctx, m)
+		}
 		<-e.calls
 		done(err)
 	}()
@@ -251,6 +304,7 @@ func (e *sealane) syncs(ctx context.Context) (float64, bool, error) {
 }
 
 func (e *sealane) close() error {
+	e.rest.CloseIdleConnections()
 	var errs []error
 	if e.cancel != nil {
 		e.cancel()

@@ -35,12 +35,7 @@ func (b *bench) soakOne(ctx context.Context, c *contender) (err error) {
 		return err
 	}
 	b.noteSoak(steps)
-	empty, err := b.openGround(ctx, c)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, empty.close()) }()
-	ratio, _, err := b.compare(ctx, g, empty)
+	ratio, _, err := b.compare(ctx, b.kept(g), b.empty(c))
 	if err != nil {
 		return err
 	}

@@ -32,6 +32,7 @@ type stage struct {
 
 // openStage starts a system on an empty directory.
 func (b *bench) openStage(ctx context.Context, c *contender, deliver bool) (*stage, error) {
+	began := time.Now()
 	dir, err := os.MkdirTemp(b.dir, c.name+"-")
 	if err != nil {
 		return nil, err
@@ -39,21 +40,41 @@ func (b *bench) openStage(ctx context.Context, c *contender, deliver bool) (*sta
 	if err := os.Chmod(dir, 0o755); err != nil {
 		return nil, err
 	}
-	r, err := startReceiver(ctx)
+	r, err := startReceiver(ctx, b.part.name)
 	if err != nil {
 		return nil, err
 	}
 	begin, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	e, err := c.open(begin, site{dir: dir, receiver: r.url, deliver: deliver})
+	e, err := c.open(begin, site{dir: dir, receiver: r.target, deliver: deliver})
 	if err != nil {
 		return nil, errors.Join(err, r.stop(), os.RemoveAll(dir))
 	}
+	b.startUp = time.Since(began)
 	return &stage{engine: e, receiver: r, dir: dir, disk: diskOf(dir), deliver: deliver, window: b.o.window}, nil
 }
 
 func (s *stage) close() error {
 	return errors.Join(s.engine.close(), s.receiver.stop(), os.RemoveAll(s.dir))
+}
+
+// payload is that of the next message of a closed loop.
+func (s *stage) payload() []byte {
+	if s.receiver.target.lifelike() {
+		return marked(lifelikeBytes, markSerial, s.total)
+	}
+	return unmarked(payloadBytes)
+}
+
+// connect delivers one message to each lifelike destination. A short run would otherwise measure TLS handshakes.
+func (s *stage) connect(ctx context.Context) error {
+	if !s.receiver.target.lifelike() {
+		return nil
+	}
+	if _, err := s.submitAll(ctx, lifelikeDestinations); err != nil {
+		return err
+	}
+	return s.finish(ctx)
 }
 
 // tally follows the messages of one load. Each holds a permit until it has its acknowledgement.
@@ -132,7 +153,6 @@ func (s *stage) closedLoop(ctx context.Context, d time.Duration) (span, error) {
 	if s.deliver {
 		go s.watch(live, &arrived)
 	}
-	payload := make([]byte, payloadBytes)
 	n, began := 0, time.Now()
 	for time.Since(began) < d {
 		if s.deliver && s.total-min(s.total, arrived.Load()) >= uint64(s.window) {
@@ -141,7 +161,7 @@ func (s *stage) closedLoop(ctx context.Context, d time.Duration) (span, error) {
 			}
 			continue
 		}
-		if err := s.send(ctx, t, payload, nil); err != nil {
+		if err := s.send(ctx, t, s.payload(), nil); err != nil {
 			return span{}, err
 		}
 		n++
@@ -165,7 +185,7 @@ func (s *stage) watch(ctx context.Context, arrived *atomic.Uint64) {
 
 // finish waits until everything submitted so far is delivered and its result recorded.
 func (s *stage) finish(ctx context.Context) error {
-	if !s.deliver {
+	if !s.deliver || s.total == 0 {
 		return nil
 	}
 	drain, cancel := context.WithTimeout(ctx, drainFor)
@@ -214,6 +234,10 @@ func (s *stage) meter(ctx context.Context, fn func() (span, error)) (run, error)
 	if err != nil {
 		return run{}, err
 	}
+	before, err := s.receiver.counts(ctx)
+	if err != nil {
+		return run{}, err
+	}
 	flushes, _ := s.disk.flushes()
 	had := processorsNow()
 	client, engine, receiver := selfCPU(), usageOf(roots), usageOf(pids([]*child{s.receiver.child}))
@@ -240,6 +264,8 @@ func (s *stage) meter(ctx context.Context, fn func() (span, error)) (run, error)
 	out.PeakMemory = <-peak
 	c, err2 := s.receiver.counts(ctx)
 	out.Repeated = max(c.Requests, s.total) - s.total
+	out.Retried = float64(c.Failed-before.Failed) * perThousand
+	out.Handshakes = float64(c.Handshakes-before.Handshakes) * perThousand
 	return out, errors.Join(err, err2)
 }
 

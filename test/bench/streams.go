@@ -86,7 +86,7 @@ func (b *bench) streams(ctx context.Context, systems []*contender) (err error) {
 	for name := range strings.SplitSeq(b.o.streams.measurements, ",") {
 		switch name {
 		case groupRate:
-			err = b.each(ctx, name, b.o.rounds, systems, b.groupRun(name))
+			err = b.each(ctx, name, b.rounds(), systems, b.groupRun(name))
 		case groupLatency:
 			err = b.each(ctx, name, b.fewer(), systems, b.groupRun(name))
 		default:
@@ -144,6 +144,6 @@ func (b *bench) profiledAs(ctx context.Context, name string, e engine, load func
 	if p, ok := e.(*publisher); ok {
 		e = p.sealane
 	}
-	_, err := b.profiled(ctx, &contender{name: name}, &stage{engine: e}, func() (run, error) { return run{}, load() })
+	_, err := b.profiled(ctx, name, e, func() (run, error) { return run{}, load() })
 	return err
 }

@@ -3,11 +3,9 @@ package main
 import (
 	"context"
 	"fmt"
-	"strings"
 	"sync/atomic"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 )
 
@@ -20,13 +18,14 @@ func natsConsumers(o options, replicas, streams int) *contender {
 		e := &natsGroup{natsEngine: g.engine.(*natsEngine)}
 		g.engine = e
 		for i := range max(o.streams.consumers, streams) {
-			g.spawn(func(ctx context.Context) error { return e.consume(ctx, g, natsStream(i%streams), o.streams.batch) })
+			g.spawn(func(ctx context.Context) error { return e.consume(ctx, g, i%streams, o.streams.batch) })
 		}
 		return nil
 	}
 	plain := a.contender()
 	return &contender{
 		name: "group-" + plain.name, title: plain.title + ", pull consumers", peer: true, open: openGroup(o, start),
+		product: productJetStream, nodes: replicas,
 		settings: []string{fmt.Sprintf("nats-server %s with sync_interval always, file storage, limits retention, "+
 			"asynchronous publishes without deduplication, explicit acks by DoubleAck, at least one consumer for each stream",
 			server.VERSION)},
@@ -38,17 +37,13 @@ type natsGroup struct {
 	acked atomic.Uint64
 }
 
-func (e *natsGroup) consume(ctx context.Context, g *group, stream string, batch int) error {
-	conn, err := nats.Connect(strings.Join(e.conn.Servers(), ","))
+func (e *natsGroup) consume(ctx context.Context, g *group, stream, batch int) error {
+	js, err := dialJetStream(e.leaders[stream].consumer.Conn().ConnectedUrl())
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
-	js, err := jetstream.New(conn)
-	if err != nil {
-		return err
-	}
-	c, err := js.Consumer(ctx, stream, "forward")
+	defer js.Conn().Close()
+	c, err := js.Consumer(ctx, natsStream(stream), "forward")
 	if err != nil {
 		return err
 	}

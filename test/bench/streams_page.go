@@ -5,14 +5,16 @@ import (
 	"strings"
 )
 
-func handlerP99(x run) *float64 { return &x.Requested.P99 }
-
 // counterpart is the arrangement of Sealane with as many nodes as a system has.
-func counterpart(name string) string {
-	if name == sealaneGroupOfThree || strings.HasPrefix(name, "group-nats-r3") {
-		return sealaneGroupOfThree
+func counterpart(part string, s system) string {
+	one, three := "sealane", "sealane-3"
+	if part == groupRate {
+		one, three = sealaneGroup, sealaneGroupOfThree
 	}
-	return sealaneGroup
+	if s.Nodes > 1 {
+		return three
+	}
+	return one
 }
 
 func (r *results) groupTables(b *strings.Builder) {
@@ -29,7 +31,7 @@ func (r *results) groupTables(b *strings.Builder) {
 			median := func(format string, f func(run) *float64) string {
 				return fmt.Sprintf(format, r.figure(groupRate, s.Name, f).Median)
 			}
-			ours := r.ratio(groupRate, counterpart(s.Name), s.Name, rate)
+			ours := r.ratio(groupRate, counterpart(groupRate, s), s.Name, rate)
 			rates.add(s.Title, median("%.0f", rate), ours.median(), ours.interval(), median("%.3f", engineCPU),
 				median("%.3f", clientCPU), median("%.0f", written), r.figure(groupRate, s.Name, flushes).orNot(),
 				median("%.0f", memory))
@@ -38,23 +40,10 @@ func (r *results) groupTables(b *strings.Builder) {
 			median := func(f func(run) *float64) string { return r.figure(groupLatency, s.Name, f).median() }
 			latencies.add(s.Title, median(func(x run) *float64 { return &x.Accepted.P50 }),
 				median(func(x run) *float64 { return &x.Accepted.P99 }), "|",
-				median(func(x run) *float64 { return &x.Requested.P50 }), median(handlerP99),
+				median(func(x run) *float64 { return &x.Requested.P50 }), median(requestedP99),
 				median(func(x run) *float64 { return &x.Requested.Max }))
 		}
 	}
 	rates.write(b)
 	latencies.write(b)
-}
-
-func (r *results) groupGoals(add func(what string, e estimate, format string, limit float64, atLeast bool)) {
-	for _, s := range r.Systems {
-		limit := 1.3
-		if s.Name == redisGroup {
-			limit = 0.5
-		}
-		if s.Peer {
-			add("publish, read and ack, to "+s.Title, r.ratio(groupRate, counterpart(s.Name), s.Name, rate), "%.2f", limit, true)
-		}
-	}
-	add("from publish to handler, p99 ms", r.figure(groupLatency, sealaneGroup, handlerP99), "%.2f", 10, false)
 }

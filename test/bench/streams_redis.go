@@ -39,7 +39,8 @@ func redisConsumers(o options) *contender {
 		return nil
 	}
 	return &contender{
-		name: redisGroup, title: "Redis Streams group", peer: true, absent: needs("redis-server", "redis-server"),
+		product: productRedis,
+		name:    redisGroup, title: "Redis Streams group", peer: true, absent: needs("redis-server", "redis-server"),
 		open: openGroup(o, start),
 		settings: []string{fmt.Sprintf("Redis with appendfsync always and no snapshots or rewrites, one stream; %d pipelines "+
 			"of up to %d XADDs without deduplication, blocking XREADGROUP, one XACK for all acks that wait",

@@ -41,7 +41,7 @@ func (b *bench) withStream(ctx context.Context, deliver bool, use func(ground, *
 
 // compareAndProfile profiles a run of its own, because a node is idle for half of a comparison.
 func (b *bench) compareAndProfile(ctx context.Context, name string, of, to ground) (ratio, base estimate, err error) {
-	if ratio, base, err = b.compare(ctx, of, to); err != nil || !b.o.profiles {
+	if ratio, base, err = b.compare(ctx, b.kept(of), b.kept(to)); err != nil || !b.o.profiles {
 		return ratio, base, err
 	}
 	return ratio, base, b.profiledAs(ctx, name, of.e, func() error {
@@ -116,11 +116,7 @@ func (b *bench) blockedReaders(ctx context.Context, _ *contender) error {
 		defer readers.Wait()
 		ctx, stop := context.WithCancelCause(ctx)
 		defer stop(nil)
-		percent := func() float64 {
-			before, began := usageOf(p.processes()), time.Now()
-			pause(ctx, watch)
-			return 100 * usageOf(p.processes()).since(before).cpu / time.Since(began).Seconds()
-		}
+		percent := func() float64 { return 100 * coresUsed(ctx, p, watch) }
 		b.note(percent(), "% of a core", "a node with a group and no reader")
 		var c *client.Client
 		var served atomic.Int64

@@ -39,7 +39,7 @@ func sealaneConsumers(o options, nodes int, name, title string) *contender {
 		return nil
 	}
 	return &contender{
-		name: name, title: title, absent: sealanes(o)[0].absent, open: openGroup(o, start),
+		name: name, title: title, product: productSealane, nodes: nodes, absent: sealanes(o)[0].absent, open: openGroup(o, start),
 		settings: []string{fmt.Sprintf("one stream of %d partitions on %d shards, max_in_flight %d; the Go client with one "+
 			"Publisher, which gives each entry an idempotency key, and Consume", o.streams.partitions, o.shards, groupInFlight)},
 	}

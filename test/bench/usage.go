@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 )
 
 // usage is what process trees have used since they began. Linux tells it; elsewhere it stays zero and the page says "not measured".
@@ -88,7 +90,7 @@ func memoryOf(roots []int) (mib float64) {
 }
 
 // processors is the time that this machine's processors had so far, and how much of it its host gave to others, in ticks.
-type processors struct{ all, stolen float64 }
+type processors struct{ all, busy, stolen float64 }
 
 func processorsNow() (p processors) {
 	b, err := os.ReadFile("/proc/stat")
@@ -99,8 +101,12 @@ func processorsNow() (p processors) {
 	for i, f := range strings.Fields(line) {
 		if v, err := strconv.ParseFloat(f, 64); err == nil && i <= 8 { // guests' time is in the first two already
 			p.all += v
-			if i == 8 {
+			switch i {
+			case 4, 5: // idle, waiting for I/O
+			case 8:
 				p.stolen = v
+			default:
+				p.busy += v
 			}
 		}
 	}
@@ -163,16 +169,32 @@ func (d disk) flushes() (n float64, known bool) {
 
 // machine describes where the results were made.
 type machine struct {
-	CPU    string `json:"cpu"`
-	Cores  int    `json:"cores"`
-	Memory string `json:"memory"`
-	Kernel string `json:"kernel"`
-	Go     string `json:"go"`
-	Load   string `json:"load"` // average of the minute before the start
-	Quiet  bool   `json:"quiet"`
+	CPU    string  `json:"cpu"`
+	Cores  int     `json:"cores"`
+	Memory string  `json:"memory"`
+	Kernel string  `json:"kernel"`
+	Go     string  `json:"go"`
+	Busy   float64 `json:"busy_cores"` // used by other programs just before the start
 }
 
-func machineOf() machine {
+// quietCores is how much other programs may use on a machine that counts as quiet.
+const quietCores = 0.2
+
+// busyCores samples the processors, again if the kernel may still be cleaning up. The load average would not do: it
+// remembers the benchmark's own previous run for minutes.
+func busyCores(ctx context.Context) (cores float64) {
+	const window = 500 * time.Millisecond
+	for range 3 {
+		before := processorsNow()
+		pause(ctx, window)
+		if cores = (processorsNow().busy - before.busy) / ticksPerSecond / window.Seconds(); cores < quietCores {
+			break
+		}
+	}
+	return cores
+}
+
+func machineOf(ctx context.Context) machine {
 	m := machine{Cores: runtime.NumCPU(), Go: runtime.Version(), Memory: fmt.Sprintf("%.0f GiB", field("/proc/meminfo", "MemTotal:")/(1<<20))}
 	if b, err := os.ReadFile("/proc/cpuinfo"); err == nil {
 		for line := range strings.Lines(string(b)) {
@@ -184,18 +206,14 @@ func machineOf() machine {
 	if b, err := os.ReadFile("/proc/sys/kernel/osrelease"); err == nil {
 		m.Kernel = strings.TrimSpace(string(b))
 	}
-	if b, err := os.ReadFile("/proc/loadavg"); err == nil {
-		m.Load, _, _ = strings.Cut(string(b), " ")
-		v, err := strconv.ParseFloat(m.Load, 64)
-		m.Quiet = err == nil && v < 0.5
-	}
+	m.Busy = busyCores(ctx)
 	return m
 }
 
 func (m machine) String() string {
 	s := fmt.Sprintf("%d cores (%s), %s memory, Linux %s, %s", m.Cores, m.CPU, m.Memory, m.Kernel, m.Go)
-	if !m.Quiet {
-		s += fmt.Sprintf("\nTHE MACHINE WAS NOT QUIET: load average %s before the start. These figures say little.", m.Load)
+	if m.Busy >= quietCores {
+		s += fmt.Sprintf("\nTHE MACHINE WAS NOT QUIET: %.1f cores were busy before the start. These figures say little.", m.Busy)
 	}
 	return s
 }

@@ -1,0 +1,42 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/sealane/sealane/client"
+)
+
+// submitREST sends one message as JSON. It sets an idempotency key because the Go client does.
+func (e *sealane) submitREST(ctx context.Context, m client.Message) error {
+	body, err := json.Marshal(struct {
+		Destination string    `json:"destination"`
+		Payload     []byte    `json:"payload"`
+		Key         string    `json:"idempotency_key"`
+		DeliverAt   time.Time `json:"deliver_at,omitzero"`
+	}{m.Destination, m.Payload, rand.Text(), m.DeliverAt})
+	if err != nil {
+		return err
+	}
+	q, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+e.http[0]+"/v1/messages", bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	q.Header.Set("Content-Type", "application/json")
+	r, err := e.rest.Do(q)
+	if err != nil {
+		return err
+	}
+	defer r.Body.Close()
+	answer, err := io.ReadAll(r.Body)
+	if r.StatusCode/100 != 2 {
+		return fmt.Errorf("the node answered %s: %s", r.Status, answer)
+	}
+	return err
+}
