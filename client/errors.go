@@ -36,6 +36,9 @@ type Error struct {
 	Metadata map[string]string
 	// Acceptance is stated for submits only.
 	Acceptance sealanev1.Acceptance_Value
+	// RetryAfter is how long the node asks to wait before the next try; 0 without a hint. The client's own retries wait
+	// at least so long.
+	RetryAfter time.Duration
 
 	cause error
 }
@@ -109,6 +112,8 @@ func fromStatus(st *status.Status, cause error) *Error {
 			for _, v := range d.GetFieldViolations() {
 				e.Violations = append(e.Violations, Violation{v.GetField(), v.GetDescription()})
 			}
+		case *errdetails.RetryInfo:
+			e.RetryAfter = min(max(d.GetRetryDelay().AsDuration(), 0), MaxRetryFor)
 		case *sealanev1.SubmitErrorDetail:
 			e.Acceptance, e.Field = d.GetAcceptance(), d.GetField()
 		}

@@ -33,13 +33,22 @@ func (p *pace) again(ctx context.Context, e *endpoint, err error, nodes int, fai
 	if p.tries == 1 && nodes > 1 && !busy(err) {
 		return ctx.Err() == nil
 	}
-	return p.wait(ctx)
+	p.pause = min(max(2*p.pause, firstPause), longestPause)
+	return wait(ctx, max(p.pause, 2*retryHint(err))) // wait takes at least half
+}
+
+// retryHint is the pause that a refusal asks for, or 0.
+func retryHint(err error) time.Duration {
+	if e, ok := AsError(err); ok {
+		return e.RetryAfter
+	}
+	return 0
 }
 
 // busy: the shard has more to do than it can, wherever one asks.
 func busy(err error) bool {
 	e, ok := AsError(err)
-	return ok && e.Reason == reasonFull
+	return ok && (e.Reason == reasonFull || e.RetryAfter > 0)
 }
 
 // wait pauses, longer each time; false means that the context ended first.

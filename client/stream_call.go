@@ -245,7 +245,8 @@ func (k *streamCall) judgeLocked(it *item, r writeResult) (a answered, done bool
 	if elsewhere {
 		it.not = k.e
 	}
-	over := s.againLocked([]*item{it}, elsewhere && it.verdicts.tries == 1, retryPause(it.verdicts.tries))
+	pause := max(retryPause(it.verdicts.tries), retryHint(refusal))
+	over := s.againLocked([]*item{it}, elsewhere && it.verdicts.tries == 1, pause)
 	if len(over) > 0 {
 		return over[0], true
 	}

@@ -131,5 +131,5 @@ func (s *Stream) endedLocked(k *streamCall, err error) (over []answered) {
 		return over
 	}
 	s.failures++
-	return s.againLocked(open, s.failures < nodes, retryPause(max(1, s.failures-nodes+1)))
+	return s.againLocked(open, s.failures < nodes, max(retryPause(max(1, s.failures-nodes+1)), retryHint(err)))
 }
