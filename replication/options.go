@@ -231,7 +231,7 @@ func (o Options) withDefaults() Options {
 		o.TrailingEntries = min(defaultTrailingEntries, max(half/MaxEntryBytes, 4*MaxEntriesInFlight))
 	}
 	if o.SnapshotBytes == 0 {
-		o.SnapshotBytes = min(defaultSnapshotBytes, half)
+		o.SnapshotBytes = min(defaultSnapshotBytes, half/2) // the rest is for removed entries that await compaction
 	}
 	if o.SnapshotEntries == 0 {
 		o.SnapshotEntries = defaultSnapshotEntries

@@ -44,7 +44,7 @@ type Options struct {
 	// CacheBytes bounds the block cache that log and state share. Default 128 MiB; 1 MiB or more.
 	CacheBytes int64
 	// MemTableBytes is the size at which a memtable is flushed, in each of the two instances: it bounds what must be replayed after
-	// a crash. Default 64 MiB; 64 KiB to 1 GiB. Up to four exist per instance while the disk is slow.
+	// a crash. Default 64 MiB; 64 KiB to 1 GiB, and at most 32 MiB in the log. Up to four exist per instance while the disk is slow.
 	MemTableBytes uint64
 	// NoSync leaves out every fsync of the log. A crash of the machine then loses acknowledged writes. Only for tests, and for a
 	// development node without a data directory.

@@ -17,7 +17,8 @@ const (
 	blobDepth         = 10
 	blobMinimumAge    = 5 * time.Minute
 	blobGarbageRatio  = 0.20
-	stopWritesTables  = 1000 // L0 is watched (Metrics.ReadAmp), it must not stop writes
+	stopWritesTables  = 1000     // L0 is watched (Metrics.ReadAmp), it must not stop writes
+	maxLogMemTable    = 32 << 20 // entries are written once and in order, so a larger one saves no work
 	truncateFlushWait = 10 * time.Second
 )
 
@@ -52,6 +53,7 @@ func (s *Store) commonOptions(name string) *pebble.Options {
 // the first level is avoided.
 func (s *Store) logOptions() *pebble.Options {
 	o := s.commonOptions(logName)
+	o.MemTableSize = min(o.MemTableSize, maxLogMemTable)
 	o.L0CompactionThreshold = 8
 	o.CompactionConcurrencyRange = func() (int, int) { return 1, 1 }
 	o.FlushDelayDeleteRange = truncateFlushWait
