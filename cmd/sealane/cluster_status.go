@@ -145,6 +145,9 @@ func nodeTroubles(c *sealanev1.Cluster) (list []string) {
 		case n.GetClockGateClosed():
 			list = append(list, "the clock of node "+n.GetId()+" made a step: it admits nothing until its peers agree")
 		}
+		if why := n.GetSubmitRefusal(); why != "" {
+			list = append(list, "node "+n.GetId()+" refuses submits: "+printable(why))
+		}
 	}
 	return list
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/convert"
 	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/memory"
 	"github.com/sealane/sealane/server/internal/read"
 	"github.com/sealane/sealane/server/internal/request"
 	"github.com/sealane/sealane/shard"
@@ -30,6 +31,7 @@ type following struct {
 	size    int
 	scanned bool
 	renew   bool
+	large   bool // memory is reserved for a full response
 }
 
 // follow returns the entries after the given offsets or the stored positions. It writes only to claim or renew.
@@ -119,7 +121,7 @@ func (f *following) look(ctx context.Context) (pause time.Duration, err error) {
 		partition := (first + i) % partitions
 		// A stored position may have been committed through another node a moment ago.
 		_, given := f.after[partition]
-		err := f.s.reader.Confirmed(ctx, f.d.Shards[partition], !given, func(v *read.View) error { return f.scan(v, partition) })
+		err := f.s.reader.Confirmed(ctx, f.d.Shards[partition], !given, func(v *read.View) error { return f.scan(ctx, v, partition) })
 		if err != nil {
 			return 0, err
 		}
@@ -133,7 +135,7 @@ func (f *following) look(ctx context.Context) (pause time.Duration, err error) {
 	return f.d.Spec.Target.Timeout / 4, err
 }
 
-func (f *following) scan(v *read.View, partition uint32) error {
+func (f *following) scan(ctx context.Context, v *read.View, partition uint32) error {
 	c, p, err := shard.OpenSubscription(v.State, f.d.Part(partition))
 	if err != nil {
 		return err
@@ -153,6 +155,12 @@ func (f *following) scan(v *read.View, partition uint32) error {
 		if f.d.Subscription.Filter.Matches(e.Labels) {
 			if f.size += e.Size(); f.size > convert.ResponseBytes && len(f.out) > 0 {
 				return false, nil
+			}
+			if f.size > memory.SmallBytes && !f.large {
+				if err := memory.CallOf(ctx).ReserveResponse(ctx, int64(max(f.size, convert.ResponseBytes))); err != nil {
+					return false, err
+				}
+				f.large = true
 			}
 			if err := p.LoadPayload(v.State, e); err != nil {
 				return false, err

@@ -18,6 +18,7 @@ import (
 	"github.com/sealane/sealane/server/internal/convert"
 	"github.com/sealane/sealane/server/internal/destinations"
 	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/memory"
 	"github.com/sealane/sealane/server/internal/read"
 	"github.com/sealane/sealane/server/internal/wait"
 	"github.com/sealane/sealane/shard"
@@ -47,6 +48,7 @@ type leasing struct {
 type claim struct {
 	partition       uint32
 	reserved, count uint64
+	bytes           uint64 // expected, from the average size of an entry
 
 	leased    []shard.Leased
 	grantedAt policy.Time
@@ -74,16 +76,35 @@ func (r *reading) lease(ctx context.Context) ([]*sealanev1.Delivery, error) {
 		if len(claims) == 0 {
 			return nil, cmp.Or(err, unreadable) // an empty response would say that there is nothing
 		}
+		if err := r.reserveMemory(ctx, claims); err != nil {
+			return nil, err
+		}
 		out, err := r.take(ctx, claims)
 		if len(out) > 0 || err != nil || time.Since(began) > max(r.timeout, skipFor) || wait.IsClosed(r.s.draining) {
 			return out, err
 		}
+		memory.CallOf(ctx).TakeResponse(0) // nothing is held while it waits
 		if empty++; empty > emptyLeases && claims[0].more == 0 {
 			if err := wait.Pause(ctx, emptyPause); err != nil {
 				return nil, err
 			}
 		}
 	}
+}
+
+// reserveMemory reserves for the response before anything is leased, and gives the claims up if it cannot.
+func (r *reading) reserveMemory(ctx context.Context, claims []claim) error {
+	var bytes uint64
+	for _, c := range claims {
+		bytes += max(min(c.bytes, convert.ResponseBytes/uint64(len(claims))), c.bytes/c.reserved)
+	}
+	err := memory.CallOf(ctx).ReserveResponse(ctx, int64(bytes))
+	if err != nil {
+		for i := range claims {
+			r.unreserve(&claims[i], 0)
+		}
+	}
+	return err
 }
 
 // choose divides a read's count among the partitions that are ready, beginning after the one that was served last.
@@ -108,8 +129,9 @@ func (r *reading) choose(ctx context.Context, fresh bool) (claims []claim, pause
 			}
 			ready, wake := (&shard.GroupView{Cursor: c, Partition: p, Lane: &l, Limits: limits}).Ready(v.Now)
 			if n := r.reserve(partition, v.Applied, ready, left); n > 0 {
-				claims, left = append(claims, claim{partition: partition, reserved: n, count: n}), left-n
-				size += n * ((p.Bytes + l.Counts.PendingBytes) / max(p.Head-p.Trimmed+l.Counts.Pending(), 1))
+				bytes := n * ((p.Bytes + l.Counts.PendingBytes) / max(p.Head-p.Trimmed+l.Counts.Pending(), 1))
+				claims = append(claims, claim{partition: partition, reserved: n, count: n, bytes: bytes})
+				left, size = left-n, size+bytes
 			} else if wake > v.Now {
 				pause = min(pause, wake.Sub(v.Now))
 			}

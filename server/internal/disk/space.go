@@ -4,11 +4,8 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"path/filepath"
 	"sync/atomic"
 	"time"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/config"
@@ -27,17 +24,9 @@ func CheckStartSpace(cfg *config.Config) error {
 	if cfg.InMemory || cfg.MinFreeBytes == 0 {
 		return nil
 	}
-	dir, err := filepath.Abs(cfg.DataDir)
+	usage, err := usageOf(cfg.DataDir)
 	if err != nil {
 		return err
-	}
-	usage, err := vfs.Default.GetDiskUsage(dir)
-	for err != nil && filepath.Dir(dir) != dir { // the directory is made by the first start
-		dir = filepath.Dir(dir)
-		usage, err = vfs.Default.GetDiskUsage(dir)
-	}
-	if err != nil {
-		return fmt.Errorf("free space of %s: %w", cfg.DataDir, err)
 	}
 	if usage.AvailBytes < startFreeBytes {
 		return fmt.Errorf("%w: data-dir %s has %d bytes free, a start needs %d", apierr.ErrNoSpace, cfg.DataDir, usage.AvailBytes, startFreeBytes)
@@ -52,13 +41,17 @@ type Monitor struct {
 	proc  *process.Process
 	store *storage.Store
 
+	Volume  Volume
+	MinFree int64 // below it the disk is Low
+
 	Low  atomic.Bool
 	Free atomic.Uint64
 }
 
 // NewMonitor returns a monitor that reports enough space until Watch is called.
 func NewMonitor(proc *process.Process, store *storage.Store) *Monitor {
-	return &Monitor{cfg: proc.Config, log: proc.Log, proc: proc, store: store}
+	v := VolumeOf(proc.Config)
+	return &Monitor{cfg: proc.Config, log: proc.Log, proc: proc, store: store, Volume: v, MinFree: v.minFree(proc.Config)}
 }
 
 // lookAtSpace compares what is free with the floor and logs when it crosses it.
@@ -69,12 +62,12 @@ func (s *Monitor) lookAtSpace() {
 		return
 	}
 	s.Free.Store(free)
-	low := free < uint64(s.cfg.MinFreeBytes)
+	low := free < uint64(s.MinFree)
 	if s.Low.Swap(low) == low {
 		return
 	}
 	if low {
-		s.log.Error("disk is nearly full: new messages are refused", "free_bytes", free, "min_free_bytes", s.cfg.MinFreeBytes, "data_dir", s.cfg.DataDir)
+		s.log.Error("disk is nearly full: new messages are refused", "free_bytes", free, "min_free_bytes", s.MinFree, "data_dir", s.cfg.DataDir)
 		return
 	}
 	s.log.Info("disk has space again: new messages are taken", "free_bytes", free)

@@ -51,6 +51,9 @@ func (c *direct) Invoke(ctx context.Context, method string, args, reply any, _ .
 	if !ok {
 		return apierr.Response(apierr.ErrUnimplemented)
 	}
+	if err := c.guard.decoded(ctx, args); err != nil {
+		return apierr.Response(err)
+	}
 	if md, ok := metadata.FromOutgoingContext(ctx); ok {
 		ctx = metadata.NewIncomingContext(ctx, md)
 	}

@@ -54,8 +54,10 @@ func (g *gateway) publishRaw(w http.ResponseWriter, r *http.Request) {
 func (g *gateway) serveRaw(w http.ResponseWriter, r *http.Request, own []string, call func(context.Context, *sealanev1.SubmitRequest) (proto.Message, error)) {
 	m, err := g.rawRequest(r, own)
 	if err != nil {
-		g.guard.metrics.InvalidSubmits(1)
-		g.answerError(w, r, apierr.WithStatus(err, apierr.SubmitStatus(err, true)))
+		if bodyRefusal(r) == nil {
+			g.guard.metrics.InvalidSubmits(1)
+		}
+		g.unread(w, r, err)
 		return
 	}
 	ctx := request.WithRawHeaders(r.Context(), r.Header)

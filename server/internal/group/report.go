@@ -21,7 +21,7 @@ const NotOpen = "is not open"
 
 // Report is what this node knows of its groups.
 func (gs *Set) Report() *peerv1.ReportResponse {
-	out := &peerv1.ReportResponse{FreeBytes: gs.space.Free.Load(), Contacts: gs.peers.Contacts()}
+	out := &peerv1.ReportResponse{FreeBytes: gs.space.Free.Load(), Contacts: gs.peers.Contacts(), SubmitRefusal: gs.submitRefusal()}
 	out.Upgrade = &peerv1.UpgradeSupport{
 		Replica: gs.proc.Replica, MaxApplyVersion: uint32(rules.Newest), FormatVersion: gs.store.Identity().FormatVersion,
 		Hold: gs.cfg.HoldUpgrade,
@@ -58,6 +58,19 @@ func (gs *Set) Report() *peerv1.ReportResponse {
 		out.Groups = append(out.Groups, r)
 	}
 	return out
+}
+
+// submitRefusal says why this node refuses new messages, whatever their destination.
+func (gs *Set) submitRefusal() string {
+	switch {
+	case gs.space.Low.Load():
+		return fmt.Sprintf("its disk is nearly full (%d MiB free, min-free-bytes is %d MiB)", gs.space.Free.Load()>>20, gs.space.MinFree>>20)
+	case gs.proc.Draining.Load():
+		return "it is stopping"
+	case gs.proc.Memory.RefusesSubmits():
+		return "more arrive at once than its memory budgets hold"
+	}
+	return ""
 }
 
 func (gs *Set) ChangeGroup(ctx context.Context, m *peerv1.ChangeGroupRequest) (*peerv1.ChangeGroupResponse, error) {

@@ -99,6 +99,9 @@ func (gs *Set) controlReplaced() {
 // ControlState is the control group's committed state: see Control.State.
 func (gs *Set) ControlState() catalog.Reader { return gs.Control.State }
 
+// perShard divides bytes as if this node had a replica of every shard.
+func (gs *Set) perShard(bytes int64) int64 { return bytes / int64(gs.Cluster.Shards) }
+
 // openGroup starts this node's replica of one group. It is bootstrapped only where voters are given and it has no state. Unplug the group from the
 // peers once it is closed: it may be opened again.
 func (gs *Set) openGroup(number uint32, machine replication.StateMachine, stamper *host.Stamper, voters []string) (group *replication.Group, unplug func() error, err error) {
@@ -106,6 +109,10 @@ func (gs *Set) openGroup(number uint32, machine replication.StateMachine, stampe
 		Store: gs.store, Group: number, NodeID: gs.cfg.NodeID, ReplicaID: gs.proc.Replica, BootID: gs.proc.Boot, Machine: machine, Logger: gs.log,
 		Stamp: func() int64 { return int64(stamper.Stamp()) }, Bootstrap: voters, Observer: gs.metrics.Replication(number), OnFailure: gs.proc.Fail,
 		SnapshotEntries: fault.SnapshotEntries(), TrailingEntries: fault.TrailingEntries(),
+	}
+	if number != catalog.ControlGroup {
+		o.BatchBytes = max(int(gs.perShard(gs.proc.Memory.Plan.Batches)), replication.MaxEntryBytes)
+		o.LogBytes = uint64(gs.perShard(gs.space.Volume.LogBytes()))
 	}
 	if gs.cfg.Seams.SnapshotEntries != 0 {
 		o.SnapshotEntries = gs.cfg.Seams.SnapshotEntries
@@ -152,7 +159,7 @@ func (gs *Set) SetCluster(cluster catalog.Cluster) {
 	gs.Paused.Store(cluster.Paused)
 	refs := make([]*Shard, cluster.Shards)
 	for i := range refs {
-		refs[i] = &Shard{Number: uint16(i), space: gs.space, tracer: gs.tracer, Ref: gs.newRef(Of(uint16(i)), shardResult)}
+		refs[i] = &Shard{Number: uint16(i), space: gs.space, memory: gs.proc.Memory, tracer: gs.tracer, Ref: gs.newRef(Of(uint16(i)), shardResult)}
 		refs[i].unsure.Store(true)
 	}
 	gs.shardRefs.Store(&refs)

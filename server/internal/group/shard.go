@@ -12,6 +12,7 @@ import (
 	"github.com/sealane/sealane/server/fault"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/disk"
+	"github.com/sealane/sealane/server/internal/memory"
 	"github.com/sealane/sealane/server/tracing"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/logcodec"
@@ -21,6 +22,7 @@ import (
 type Shard struct {
 	Number  uint16
 	space   *disk.Monitor
+	memory  *memory.Node
 	tracer  *tracing.Tracer
 	Ref     *Ref
 	Replica atomic.Pointer[Replica] // nil without one
@@ -44,6 +46,22 @@ func (s *Shard) proposeSubmit(c *shard.Submit, done func(shard.Result, error)) e
 	if err != nil {
 		return err
 	}
+	size := int64(len(b))
+	if err := s.memory.Proposals.TryReserve(size); err != nil {
+		return err
+	}
+	err = s.routeSubmit(c, b, func(res shard.Result, err error) {
+		s.memory.Proposals.Release(size)
+		done(res, err)
+	})
+	if err != nil {
+		s.memory.Proposals.Release(size)
+	}
+	return err
+}
+
+// routeSubmit takes an encoded submit to the leader. done is called once, unless an error is returned.
+func (s *Shard) routeSubmit(c *shard.Submit, b []byte, done func(shard.Result, error)) error {
 	r := s.Replica.Load()
 	if r == nil || !r.Leading() {
 		s.submitElsewhere(b, done)
@@ -53,7 +71,7 @@ func (s *Shard) proposeSubmit(c *shard.Submit, done func(shard.Result, error)) e
 		return apierr.ErrNoSpace
 	}
 	fault.Stall(fault.PointPropose)
-	err = r.Submit(c, b, func(res *shard.Result, err error) {
+	err := r.Submit(c, b, func(res *shard.Result, err error) {
 		fault.Stall(fault.PointReply)
 		switch {
 		case err == nil:
@@ -137,6 +155,17 @@ func (s *Shard) Propose(class replication.Class, cmds []shard.Command, done func
 	if p.cmds, err = encodeCommands(cmds); err != nil {
 		done(nil, err)
 		return
+	}
+	if p.submit && class == replication.Client {
+		size := int64(p.size())
+		if err := s.memory.Proposals.TryReserve(size); err != nil {
+			done(nil, err)
+			return
+		}
+		p.done = withResults(func(results []shard.Result, err error) {
+			s.memory.Proposals.Release(size)
+			done(results, err)
+		})
 	}
 	s.Ref.propose(p)
 }

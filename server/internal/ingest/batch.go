@@ -8,6 +8,7 @@ import (
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/memory"
 	"github.com/sealane/sealane/server/internal/request"
 	"github.com/sealane/sealane/server/internal/wait"
 )
@@ -18,6 +19,7 @@ type starter[In, Out any] func(ctx context.Context, lookup *group.Lookup, e *env
 
 // runBatch proposes all items and waits for their results, which have the order of the items.
 func runBatch[In, Out any](ctx context.Context, groups *group.Set, items []In, start starter[In, Out]) ([]Out, error) {
+	defer memory.CallOf(ctx).TakeRequest(len(items))()
 	results := make([]Out, len(items))
 	var answered atomic.Int64
 	complete := make(chan struct{})

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"sync/atomic"
 
 	"google.golang.org/grpc/status"
 
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/memory"
 	"github.com/sealane/sealane/server/internal/request"
 	"github.com/sealane/sealane/server/internal/wait"
 
@@ -18,7 +20,7 @@ import (
 
 // MaxStreamInFlight bounds the messages of one stream whose results the client has not been sent. At the bound the stream is read no
 // further, so that back-pressure reaches the client through flow control. It is what one shard's log can have under way (eight entries of 256
-// commands), so that a single stream can fill it.
+// commands), so that a single stream can fill it. The request that reaches the bound is taken whole.
 const MaxStreamInFlight = 2048
 
 // SubmitStream submits continuously.
@@ -77,6 +79,9 @@ func (st *pipeline[In, Out]) receive(ctx context.Context) {
 		if err == nil {
 			err = st.take(ctx, items)
 		}
+		if err == nil { // between requests, so that a client that reads no results holds no reserved memory
+			err = st.awaitRoom(ctx)
+		}
 		if err != nil {
 			st.mu.Lock()
 			st.ended = err
@@ -89,33 +94,48 @@ func (st *pipeline[In, Out]) receive(ctx context.Context) {
 
 // take proposes the items of one request, in order.
 func (st *pipeline[In, Out]) take(ctx context.Context, items []In) error {
-	if len(items) == 0 || len(items) > request.MaxBatch {
-		return apierr.SubmitStatus(apierr.Invalid("items", "has %d entries, want 1 to %d", len(items), request.MaxBatch), true).Err()
+	release := memory.CallOf(ctx).TakeRequest(len(items))
+	if err := st.enter(len(items)); err != nil {
+		release()
+		return err
 	}
-	lookup, answer := st.s.groups.NewLookup(), st.answer
-	for _, item := range items {
-		if err := st.enter(ctx); err != nil {
-			return err
+	var open atomic.Int64
+	open.Store(int64(len(items)))
+	lookup, answer := st.s.groups.NewLookup(), func(r Out) {
+		if open.Add(-1) == 0 {
+			release()
 		}
+		st.answer(r)
+	}
+	for _, item := range items {
 		st.start(ctx, &lookup, &st.envelope, item, answer)
 	}
 	return nil
 }
 
-// enter waits for room for one more message.
-func (st *pipeline[In, Out]) enter(ctx context.Context) error {
+// enter counts the items of a request as in flight.
+func (st *pipeline[In, Out]) enter(items int) error {
+	if items == 0 || items > request.MaxBatch {
+		return apierr.SubmitStatus(apierr.Invalid("items", "has %d entries, want 1 to %d", items, request.MaxBatch), true).Err()
+	}
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	if st.stopped {
+		return apierr.Response(apierr.ErrDraining)
+	}
+	st.inFlight += items
+	return nil
+}
+
+// awaitRoom waits until another request may be read.
+func (st *pipeline[In, Out]) awaitRoom(ctx context.Context) error {
 	for {
 		st.mu.Lock()
-		switch {
-		case st.stopped:
-			st.mu.Unlock()
-			return apierr.Response(apierr.ErrDraining)
-		case st.inFlight < MaxStreamInFlight:
-			st.inFlight++
-			st.mu.Unlock()
+		full := st.inFlight >= MaxStreamInFlight && !st.stopped
+		st.mu.Unlock()
+		if !full {
 			return nil
 		}
-		st.mu.Unlock()
 		select {
 		case <-st.room:
 		case <-ctx.Done():

@@ -7,6 +7,7 @@ import (
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/memory"
 	"github.com/sealane/sealane/server/internal/wait"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/logcodec"
@@ -16,7 +17,7 @@ import (
 
 // Propose takes proposals of another node for groups that this one leads. It holds nothing back: the other node waits, and knows where to go.
 func (s *Service) Propose(stream peerv1.PeerService_ProposeServer) error {
-	a := &answers{wake: make(chan struct{}, 1), leader: s.groups.LeaderOf}
+	a := &answers{wake: make(chan struct{}, 1), leader: s.groups.LeaderOf, budget: &s.proc.Memory.Proposals}
 	ended := make(chan error, 1)
 	go func() {
 		for {
@@ -48,7 +49,23 @@ func (s *Service) Propose(stream peerv1.PeerService_ProposeServer) error {
 	}
 }
 
+// budgetedBytes is what a proposal takes of the memory budget. Those that settle work take nothing: they must get through.
+func budgetedBytes(p *peerv1.Proposal) (n int64) {
+	if p.GetSubmit() && !p.GetEngine() {
+		for _, c := range p.GetCommands() {
+			n += int64(len(c))
+		}
+	}
+	return n
+}
+
 func (s *Service) proposeHere(p *peerv1.Proposal, a *answers) {
+	if n := budgetedBytes(p); n > 0 {
+		if err := a.budget.TryReserve(n); err != nil {
+			a.enqueue(p, nil, 0, err)
+			return
+		}
+	}
 	group, err := s.groups.Group(p.GetGroup())
 	if err != nil {
 		a.refuse(p, fmt.Errorf("%w: %w", replication.ErrNotLeader, err)) // it has no replica here: the caller's idea of the leader is old
@@ -101,6 +118,7 @@ func (s *Service) submitHere(p *peerv1.Proposal, a *answers) bool {
 type answers struct {
 	wake   chan struct{}
 	leader func(group uint32) string
+	budget *memory.Budget
 
 	mu    sync.Mutex
 	ready []*peerv1.ProposalAnswer
@@ -114,7 +132,15 @@ const maxPackedLeases = 1 << 20
 
 func (a *answers) refuse(p *peerv1.Proposal, err error) { a.answer(p, nil, 0, err) }
 
+// answer ends a proposal that the budget has admitted.
 func (a *answers) answer(p *peerv1.Proposal, results []any, index uint64, err error) {
+	if n := budgetedBytes(p); n > 0 {
+		a.budget.Release(n)
+	}
+	a.enqueue(p, results, index, err)
+}
+
+func (a *answers) enqueue(p *peerv1.Proposal, results []any, index uint64, err error) {
 	out := &peerv1.ProposalAnswer{Id: p.GetId(), Index: index}
 	if err == nil {
 		out.Results, err = group.CommandResults(results)

@@ -84,7 +84,7 @@ var families = []family{
 	{"clock_steps_total", "Steps of the wall clock seen since the start.", nil},
 	{"clock_ahead_seconds", "How far the stamped time is ahead of the wall clock.", nil},
 	{"watches", "Watches of messages.", nil},
-	{"storage_disk_bytes", "Bytes on disk, by instance.", []string{"instance"}},
+	{"storage_disk_bytes", "Bytes allocated on disk, preallocation included, by instance.", []string{"instance"}},
 	{"storage_wal_bytes_total", "Bytes written to write-ahead logs, by instance.", []string{"instance"}},
 	{"storage_flushed_bytes_total", "Bytes written by flushes, by instance.", []string{"instance"}},
 	{"storage_compacted_bytes_total", "Bytes written by compactions, by instance.", []string{"instance"}},
@@ -122,6 +122,10 @@ var families = []family{
 	{"digests_compared_time_seconds", "Unix time of the last comparison of the group's replicas; 0 before the first.", []string{"group"}},
 	{"groups_short_of_voters", "Groups with fewer recorded voters than the replication factor, the control group included; 0 in a cluster of one node.", nil},
 	{"proposals_held", "Commands of callers that wait for a leader.", nil},
+	{"memory_limit_bytes", "The memory limit in effect, configured or detected.", nil},
+	{"memory_budget_bytes", "Size of each memory budget.", []string{"budget"}},
+	{"memory_reserved_bytes", "Bytes reserved of each memory budget.", []string{"budget"}},
+	{"memory_refusals_total", "Calls and proposals refused because a memory budget had no room.", []string{"budget"}},
 	{"scrape_errors", "Reads that failed in this scrape; its numbers are then incomplete.", nil},
 }
 
@@ -173,6 +177,7 @@ func (s *Collector) Collect(ch chan<- prometheus.Metric) {
 		sh.gauge("certificate_end_time_seconds", float64(end.Unix()))
 	}
 	sh.storage()
+	sh.memory()
 	sh.shards()
 	sh.lanes()
 	sh.cluster()
@@ -211,6 +216,15 @@ func (sh *sheet) storage() {
 		sh.counter("storage_compacted_bytes_total", float64(i.CompactedBytes), name)
 		sh.gauge("storage_read_amplification", float64(i.ReadAmp), name)
 		sh.gauge("storage_compaction_debt_bytes", float64(i.CompactionDebt), name)
+	}
+}
+
+func (sh *sheet) memory() {
+	sh.gauge("memory_limit_bytes", float64(sh.s.proc.Memory.Plan.Limit))
+	for name, u := range sh.s.proc.Memory.Usage() {
+		sh.gauge("memory_budget_bytes", float64(u.Limit), name)
+		sh.gauge("memory_reserved_bytes", float64(u.Used), name)
+		sh.counter("memory_refusals_total", float64(u.Refusals), name)
 	}
 }
 

@@ -110,6 +110,7 @@ func (c *survey) node(n *catalog.Node) *sealanev1.Node {
 		State: sealanev1.NodeState_Value(sealanev1.NodeState_Value_value[n.State.String()]),
 	}
 	if out.Reachable {
+		out.SubmitRefusal = c.reports[n.ID].GetSubmitRefusal()
 		support := c.reports[n.ID].GetUpgrade()
 		out.MaxApplyVersion, out.HoldUpgrade = uint32(rules.Stored(support.GetMaxApplyVersion())), support.GetHold()
 	}

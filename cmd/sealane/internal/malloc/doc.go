@@ -1,0 +1,2 @@
+// Package malloc configures the C allocator, from which Pebble takes its block cache and memtables in a build with cgo.
+package malloc

@@ -1,0 +1,19 @@
+//go:build linux && cgo
+
+package malloc
+
+/*
+#include <malloc.h>
+
+static void limit_retention(int arenas) {
+#ifdef __GLIBC__
+	mallopt(M_MMAP_THRESHOLD, 512 << 10);
+	mallopt(M_ARENA_MAX, arenas);
+#endif
+}
+*/
+import "C"
+
+// LimitRetention makes glibc return large blocks to the system when they are freed, and use at most so many arenas.
+// By default it keeps freed blocks of up to 32 MiB, in up to eight arenas for each core.
+func LimitRetention(arenas int) { C.limit_retention(C.int(arenas)) }

@@ -1,0 +1,6 @@
+//go:build !linux || !cgo
+
+package malloc
+
+// LimitRetention has nothing to do without glibc.
+func LimitRetention(int) {}

@@ -1,0 +1,55 @@
+package disk
+
+import (
+	"fmt"
+	"math"
+	"path/filepath"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/sealane/sealane/server/internal/config"
+)
+
+// Volume is the size in bytes of the file system that holds the data directory. What a node needs beside its messages
+// shrinks with it, so that default settings work on a small one.
+type Volume int64
+
+// VolumeOf measures the volume. One that cannot be measured counts as large.
+func VolumeOf(cfg *config.Config) Volume {
+	if !cfg.InMemory {
+		if usage, err := usageOf(cfg.DataDir); err == nil && int64(usage.TotalBytes) > 0 {
+			return Volume(usage.TotalBytes)
+		}
+	}
+	return math.MaxInt64
+}
+
+// MemTableBytes bounds a memtable: several write-ahead logs of that size are kept, and flushes must fit into minFree.
+func (v Volume) MemTableBytes() int64 { return max(int64(v)/64, 1<<20) }
+
+// LogBytes is the share of all Raft logs together.
+func (v Volume) LogBytes() int64 { return int64(v) / 4 }
+
+// minFree is min-free-bytes, whose default is lowered to an eighth of a small volume, but stays above what a start needs.
+func (v Volume) minFree(cfg *config.Config) int64 {
+	if cfg.MinFreeBytes == config.DefaultMinFreeBytes {
+		return min(cfg.MinFreeBytes, max(int64(v)/8, startFreeBytes*3/2))
+	}
+	return cfg.MinFreeBytes
+}
+
+func usageOf(dataDir string) (vfs.DiskUsage, error) {
+	dir, err := filepath.Abs(dataDir)
+	if err != nil {
+		return vfs.DiskUsage{}, err
+	}
+	usage, err := vfs.Default.GetDiskUsage(dir)
+	for err != nil && filepath.Dir(dir) != dir { // the directory is made by the first start
+		dir = filepath.Dir(dir)
+		usage, err = vfs.Default.GetDiskUsage(dir)
+	}
+	if err != nil {
+		return usage, fmt.Errorf("free space of %s: %w", dataDir, err)
+	}
+	return usage, nil
+}

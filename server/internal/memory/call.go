@@ -1,0 +1,187 @@
+package memory
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// SmallBytes is the size up to which a request is read, or a response is built, without a reservation. A
+	// connection's buffers are as large.
+	SmallBytes = 32 << 10
+	// itemBytes is what one message of a request is counted for beside its bytes: its records and its result.
+	itemBytes = 512
+	// reserveWait is how long a call waits for memory before it is refused.
+	reserveWait = 2 * time.Second
+	// slowAfter is how long a body may take to arrive before its reservation moves to the budget of slow requests.
+	slowAfter = 500 * time.Millisecond
+	// A body that reports its progress gets another slowAfter for each such part of it.
+	progressParts = 32
+	// responseHold is how long a response is counted at most, so that clients which do not read cannot stop the others.
+	responseHold = 5 * time.Second
+)
+
+// reservation is bytes of one budget. The zero value holds nothing.
+type reservation struct {
+	budget *Budget
+	bytes  int64
+}
+
+func (r *reservation) resize(bytes int64) {
+	if r.budget != nil && bytes != r.bytes {
+		r.budget.charge(bytes - r.bytes)
+		r.bytes = bytes
+	}
+}
+
+func (r *reservation) release() {
+	r.resize(0)
+	r.budget = nil
+}
+
+// Call is the memory of one API call: at most one request and one response at a time. Those of its methods that
+// services use accept nil, which stands for a call from within the process.
+type Call struct {
+	node     *Node
+	wait     time.Duration
+	write    bool
+	progress atomic.Int64 // bytes of the body since it was last looked at
+
+	mu       sync.Mutex
+	request  reservation
+	arriving *time.Timer // set between Expect and Arrived
+	refusal  error       // why the body was cut off
+	response *Response
+	ended    bool
+}
+
+type callKey struct{}
+
+// Begin starts a call, which the caller must End. write says that it submits or publishes. A streaming call is not
+// refused but waits, so that flow control slows its client down.
+func (n *Node) Begin(ctx context.Context, write, streaming bool) (context.Context, *Call) {
+	c := &Call{node: n, write: write, wait: reserveWait}
+	if streaming {
+		c.wait = forever
+	}
+	return context.WithValue(ctx, callKey{}, c), c
+}
+
+// CallOf returns the call of a context, or nil.
+func CallOf(ctx context.Context) *Call {
+	c, _ := ctx.Value(callKey{}).(*Call)
+	return c
+}
+
+// Expect reserves for a body of at most so many bytes before it is read. If the body is slow and there is no room among
+// the slow ones, abort is called on another goroutine; it must make the read fail, and must not use the Call.
+func (c *Call) Expect(ctx context.Context, bytes int64, abort func(error)) error {
+	if bytes <= SmallBytes {
+		return nil
+	}
+	if err := c.move(ctx, &c.node.large, bytes, c.wait); err != nil {
+		return err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var timer *time.Timer
+	timer = time.AfterFunc(slowAfter, func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if c.arriving != timer || c.ended {
+			return
+		}
+		if c.progress.Swap(0) >= max(bytes/progressParts, 8*SmallBytes) {
+			timer.Reset(slowAfter)
+			return
+		}
+		c.request.release()
+		if c.refusal = c.node.slow.TryReserve(bytes); c.refusal != nil {
+			abort(c.refusal)
+			return
+		}
+		c.request = reservation{&c.node.slow, bytes}
+	})
+	c.arriving = timer
+	return nil
+}
+
+// Progress says that so many more bytes of the body were read.
+func (c *Call) Progress(bytes int) { c.progress.Add(int64(bytes)) }
+
+// Arrived says that the body was read and has so many bytes. After nil it may be decoded.
+func (c *Call) Arrived(ctx context.Context, bytes int64) error {
+	c.mu.Lock()
+	if c.arriving != nil {
+		c.arriving.Stop()
+		c.arriving = nil
+	}
+	c.request.resize(bytes)
+	held, refusal := c.request.budget, c.refusal
+	c.mu.Unlock()
+	switch {
+	case refusal != nil || held == &c.node.large:
+		return refusal
+	case held == &c.node.slow: // its memory is counted, and a refusal would waste a long upload
+		return c.move(ctx, &c.node.large, bytes, forever)
+	case bytes > SmallBytes:
+		return c.move(ctx, &c.node.large, bytes, c.wait)
+	case c.write: // acks and administration must work during an overload
+		return c.move(ctx, &c.node.small, bytes, c.wait)
+	}
+	return nil
+}
+
+// Refusal returns the error that abort was given, or nil.
+func (c *Call) Refusal() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.refusal
+}
+
+// move replaces the request's reservation with one of another budget.
+func (c *Call) move(ctx context.Context, to *Budget, bytes int64, wait time.Duration) error {
+	if err := to.reserve(ctx, bytes, wait); err != nil {
+		return err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.request.release()
+	if c.ended { // a stream's reader can outlive its handler
+		to.Release(bytes)
+		return context.Canceled
+	}
+	c.request = reservation{to, bytes}
+	return nil
+}
+
+// Decoded ends the reservation of a request that is not a write: it may go on to wait for a long time.
+func (c *Call) Decoded() {
+	if c != nil && !c.write {
+		c.TakeRequest(0)()
+	}
+}
+
+// TakeRequest hands the reservation of the last request to the caller, enlarged for its number of items.
+func (c *Call) TakeRequest(items int) (release func()) {
+	if c == nil {
+		return func() {}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	r := c.request
+	c.request = reservation{}
+	r.resize(r.bytes + int64(items)*itemBytes)
+	return r.release
+}
+
+// End releases what nobody has taken.
+func (c *Call) End() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.ended = true
+	c.request.release()
+	c.response.Release()
+}
