@@ -165,6 +165,7 @@ nightly: check race fuzz bench-guard bench-console test-dist ## what takes longe
 	SEALANE_TEST_STREAM_SEEDS=2000 $(GO) test -count=1 -timeout 60m -run 'Stream|RelayAcross' ./shard
 	SEALANE_TEST_BROKER_MESSAGES=20000 $(GO) test -count=1 -timeout 30m -v ./test/brokers
 	SEALANE_TEST_ENTRIES=100000 $(GO) test -count=1 -timeout 60m -run TestStreamAudit -v ./test/robustness
+	SEALANE_TEST_FULL_SIZE=1 $(GO) test -count=1 -timeout 60m -v ./test/resources
 	SEALANE_TEST_OUTBOX_ROWS=200000 $(GO) test -count=1 -timeout 30m -run TestBacklog -v ./test/outbox
 	$(GO) test -count=1 -race -tags faults ./server/fault
 	SEALANE_TEST_ROUNDS=20 $(GO) test -count=1 -timeout 90m -run '$(SCENARIOS)' -v ./test/robustness

@@ -145,8 +145,11 @@ func (n *Node) openStore() error {
 	if err := disk.CheckStartSpace(n.cfg); err != nil {
 		return err
 	}
+	plan := n.proc.Memory.Plan
 	o := storage.Options{
-		Dir: n.cfg.DataDir, CacheBytes: n.cfg.CacheBytes, OnFatal: n.proc.Fail, Logger: n.log, CreatedBy: "sealane " + Version, FS: fault.FS(n.cfg.Seams.FS),
+		CacheBytes: plan.BlockCache, GroupCacheBytes: int(plan.GroupCaches),
+		MemTableBytes: uint64(min(plan.MemTable, disk.VolumeOf(n.cfg).MemTableBytes())),
+		Dir:           n.cfg.DataDir, OnFatal: n.proc.Fail, Logger: n.log, CreatedBy: "sealane " + Version, FS: fault.FS(n.cfg.Seams.FS),
 	}
 	if n.cfg.InMemory {
 		o.Dir = "memory"

@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
-	"runtime"
 	"strings"
 	"syscall"
 
@@ -69,19 +68,6 @@ func (a *app) serveCommand() *cobra.Command {
 	return c
 }
 
-// garbageRoom is how many bytes of garbage a node may gather between two collections beside as many as are in use.
-const garbageRoom = 128 << 20
-
-// roomForGarbage makes collections rare while little memory is in use: a node holds next to nothing on the heap and allocates for every message, so
-// that the runtime's own rule, collect when the heap has doubled, would have it collect many times a second. The memory that is returned counts as in
-// use and is never touched, so that the system never has to provide it. Whoever sets GOGC or GOMEMLIMIT has decided for himself.
-func roomForGarbage() []byte {
-	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
-		return nil
-	}
-	return make([]byte, garbageRoom)
-}
-
 // nodeFlags are those that serve and dev share.
 func nodeFlags(f *pflag.FlagSet, cfg *server.Config) {
 	f.StringVar(&cfg.TLSCert, "tls-cert", "", "this node's certificate, PEM; with key and authority nodes prove themselves to each other")
@@ -94,6 +80,8 @@ func nodeFlags(f *pflag.FlagSet, cfg *server.Config) {
 	f.StringVar(&cfg.HTTPAddr, "http-addr", cfg.HTTPAddr, "where clients reach REST, metrics and health; port 0 takes a free one")
 	f.Uint32Var(&cfg.Shards, "shards", cfg.Shards, "shards of a new cluster, 1 to 64, fixed for ever; 0: the default")
 	f.IntVar(&cfg.MaxPayloadBytes, "max-payload-bytes", cfg.MaxPayloadBytes, "largest payload, 1 to 16777216")
+	f.Int64Var(&cfg.MemoryLimit, "memory-limit", 0,
+		"bytes of memory to stay within, at least 256MiB; 0: the cgroup's limit, else the machine's memory")
 	f.BoolVar(&cfg.HoldUpgrade, "hold-upgrade", cfg.HoldUpgrade,
 		"keep the cluster at its apply version until 'sealane cluster upgrade', so that nodes can be rolled back")
 	f.DurationVar(&cfg.VerifyInterval, "verify-interval", cfg.VerifyInterval,
@@ -124,7 +112,7 @@ func configError(err error) error {
 
 // serve runs a node until a signal or a failure ends it.
 func (a *app) serve(ctx context.Context, cfg server.Config, ready func(*server.Node)) error {
-	defer runtime.KeepAlive(roomForGarbage())
+	defer limitHeap(server.GoMemoryLimit(cfg))()
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
 	defer signal.Stop(signals)

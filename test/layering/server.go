@@ -23,7 +23,8 @@ var serverRules = []room{
 	library("server/internal/apierr", "delivery", "replication", "server/access", "server/certificate",
 		"server/secret", "shard/host", "shard/logcodec", "storage"),
 	library("server/internal/config", "internal/outboxrelay", "./apierr", "replication/peer", "shard/host"),
-	library("server/internal/process", "./config", "server/fault", "shard/host"),
+	library("server/internal/memory", "./apierr", "./config", "shard/host"),
+	library("server/internal/process", "./config", "./memory", "server/fault", "shard/host"),
 
 	// Components, lowest first.
 	component("spanattr"),
@@ -67,7 +68,7 @@ var serverRules = []room{
 	component("admin", "./streams", "./sealing", "internal/newfields",
 		"./adapter/kinds", "./upgrade", "./auth", "./controller", "./convert", "./destinations", "./group", "./preflight",
 		"./read", "./request", "./survey", "replication", "server/access", "server/secret", "shard/logcodec"),
-	component("frontend", "./console", "./auth", "./metrics", "./request", "server/access"),
+	component("frontend", "./console", "./convert", "./auth", "./metrics", "./request", "server/access"),
 	component("scrape", "./auth", "./group", "./metrics", "./peers", "./survey", "replication", "storage"),
 	component("metrics/metricstest"),
 
@@ -91,5 +92,5 @@ func library(path string, may ...string) room {
 
 // component is a part of a running node. It may also import the node's errors, settings and lifetime.
 func component(name string, may ...string) room {
-	return library("server/internal/"+name, append(may, "./apierr", "./config", "./process", "./wait")...)
+	return library("server/internal/"+name, append(may, "./apierr", "./config", "./memory", "./process", "./wait")...)
 }

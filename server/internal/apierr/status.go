@@ -184,7 +184,7 @@ func withDetails(err error, more ...protoadapt.MessageV1) *status.Status {
 		text = "the node cannot do this now (" + row.Reason + "); its log says why"
 	}
 	info := &errdetails.ErrorInfo{Reason: row.Reason, Domain: Domain}
-	details := []protoadapt.MessageV1{info}
+	details := append([]protoadapt.MessageV1{info}, overloadHint(err)...)
 	violations := ViolationsOf(err)
 	if len(violations) > 0 {
 		info.Metadata = map[string]string{"field": valid(violations[0].Field)}

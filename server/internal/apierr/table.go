@@ -188,6 +188,7 @@ var errorTable = []Row{
 	{err: replication.ErrBarrier, code: codes.Unavailable, Reason: "READ_NOT_CONFIRMED"},
 	{err: replication.ErrContext, code: codes.DeadlineExceeded, Reason: reasonDeadline},
 	{err: replication.ErrNotLeader, code: codes.Unavailable, Reason: "NO_LEADER"},
+	{err: ErrMemoryFull, code: codes.Unavailable, Reason: "QUEUE_FULL"},
 	{err: replication.ErrQueueFull, code: codes.Unavailable, Reason: "QUEUE_FULL"},
 	{err: replication.ErrTransferring, code: codes.Unavailable, Reason: "LEADERSHIP_TRANSFER"},
 	{err: replication.ErrFailed, code: codes.Unavailable, Reason: reasonFailed, inside: true},

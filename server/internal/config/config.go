@@ -24,6 +24,8 @@ const (
 	DefaultVerifyInterval = 24 * time.Hour
 	// DefaultMinFreeBytes is the free space below which a node refuses new messages, so that outcomes can always be written.
 	DefaultMinFreeBytes = 256 << 20
+	// MinMemoryLimit is the lowest memory-limit.
+	MinMemoryLimit = 256 << 20
 	// ShardRequests bounds the requests in flight of a shard. One lane can have half of them, and so what a destination may be allowed, with others at
 	// work beside it.
 	ShardRequests = 4 * catalog.MaxInFlight
@@ -93,11 +95,14 @@ type Config struct {
 	// MaxPayloadBytes bounds a payload, 1 to 16 MiB. Key max-payload-bytes.
 	MaxPayloadBytes int `koanf:"max-payload-bytes"`
 	// MinFreeBytes is the free space of the data directory's disk below which new messages are refused: 0 to look at
-	// nothing, or at least MinFreeFloor. Key min-free-bytes.
+	// nothing, or at least MinFreeFloor. The default is lowered on a volume below 2 GiB. Key min-free-bytes.
 	MinFreeBytes int64 `koanf:"min-free-bytes"`
 	// DrainTimeout bounds the wait for requests in flight at the end, 0 to 10 minutes. Key drain-timeout.
 	DrainTimeout time.Duration `koanf:"drain-timeout"`
-	// CacheBytes is the block cache shared by log and state. Key cache-bytes.
+	// MemoryLimit is the memory that the node sizes its caches, memtables and budgets for, at least MinMemoryLimit.
+	// 0: the limit of the cgroup, else the machine's memory. Key memory-limit.
+	MemoryLimit int64 `koanf:"memory-limit"`
+	// CacheBytes is the block cache shared by log and state, up to a sixteenth of the memory limit. Key cache-bytes.
 	CacheBytes int64 `koanf:"cache-bytes"`
 	// TraceEndpoint is a collector's OTLP port for gRPC, https://host:port or http://host:port. Empty: nothing is traced. Key trace-endpoint.
 	TraceEndpoint string `koanf:"trace-endpoint"`

@@ -92,6 +92,7 @@ func newGateway(cfg *config.Config, s *Services, guard *guard) (http.Handler, er
 
 // admit finds out who calls and refuses what the path is not for, before anything of the body is read.
 func (g *gateway) admit(mux *http.ServeMux) http.Handler {
+	next := g.budgeted(mux)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, r.Pattern = mux.Handler(r)
 		caller, err := g.guard.security.Admit(access.OfPath(r.Pattern), r.Header.Values("Authorization"), r.TLS)
@@ -99,7 +100,7 @@ func (g *gateway) admit(mux *http.ServeMux) http.Handler {
 			g.unread(w, r, err)
 			return
 		}
-		mux.ServeHTTP(w, r.WithContext(access.With(r.Context(), caller)))
+		next.ServeHTTP(w, r.WithContext(access.With(r.Context(), caller)))
 	})
 }
 
@@ -233,14 +234,12 @@ func (g *gateway) restError(_ context.Context, _ *runtime.ServeMux, _ runtime.Ma
 
 // unread answers a call that did not reach its service: if it was a submit, it was certainly not accepted.
 func (g *gateway) unread(w http.ResponseWriter, r *http.Request, err error) {
-	g.failCall(w, r, err, true)
+	g.failCall(w, r, cmp.Or(bodyRefusal(r), err), true)
 }
 
 // failCall says to a submit what became of its message; certain: it was not accepted.
 func (g *gateway) failCall(w http.ResponseWriter, r *http.Request, err error, certain bool) {
-	path := strings.TrimSuffix(r.URL.Path, ":batch")
-	submits := path == "/v1/messages" || path == "/v1/entries" || isRawSubmit(r.URL.Path)
-	if submits && r.Method == http.MethodPost {
+	if isWriteRequest(r) {
 		g.answerError(w, r, apierr.WithStatus(err, apierr.SubmitStatus(err, certain)))
 		return
 	}
@@ -266,6 +265,9 @@ func (g *gateway) answerError(w http.ResponseWriter, r *http.Request, err error)
 	code := runtime.HTTPStatusFromCode(st.Code())
 	if apierr.ReasonOf(st) == "TOO_LARGE" {
 		code = http.StatusRequestEntityTooLarge
+	}
+	if errors.Is(err, apierr.ErrMemoryFull) {
+		code = http.StatusTooManyRequests
 	}
 	g.log(r, code, err)
 	writeStatus(w, st, code)

@@ -47,6 +47,10 @@ func (g *gateway) watchOrRest(w http.ResponseWriter, r *http.Request) {
 		g.fail(w, r, apierr.Invalid("include_payload", "is %q, want true or false", request.Clipped(q.Get("include_payload"))))
 		return
 	}
+	if err := g.guard.decoded(r.Context(), m); err != nil {
+		g.fail(w, r, err)
+		return
+	}
 	out := http.NewResponseController(w)
 	// A watch outlives the time that reading a request may take. A connection without deadlines has none to lift.
 	_ = out.SetReadDeadline(time.Time{})

@@ -19,6 +19,7 @@ import (
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/auth"
+	"github.com/sealane/sealane/server/internal/memory"
 	"github.com/sealane/sealane/server/internal/metrics"
 	"github.com/sealane/sealane/server/internal/request"
 
@@ -31,9 +32,8 @@ const (
 	maxRequestBytes = request.MaxBatchBytes + 4<<20
 	// maxStreams bounds the calls of one connection that run at the same time.
 	maxStreams = 1024
-	// streamWindow and connWindow let a stream of submits run ahead of its acknowledgements.
-	streamWindow = 1 << 20
-	connWindow   = 8 << 20
+	// connWindow lets streams of submits run ahead of their acknowledgements.
+	connWindow = 8 << 20
 	// minPingInterval leaves room below the 10 s of the most eager clients, whose pings do not arrive evenly.
 	minPingInterval = 2 * time.Second
 )
@@ -78,7 +78,8 @@ func (s *Services) all() []served {
 // newGRPC makes the public gRPC server with health and reflection.
 func newGRPC(guard *guard, s *Services) (*grpc.Server, *health.Server) {
 	options := []grpc.ServerOption{
-		grpc.MaxRecvMsgSize(maxRequestBytes), grpc.MaxConcurrentStreams(maxStreams), grpc.InitialWindowSize(streamWindow),
+		grpc.MaxRecvMsgSize(maxRequestBytes), grpc.MaxConcurrentStreams(maxStreams),
+		grpc.InitialWindowSize(int32(guard.memory.Plan.StreamWindow)), grpc.ForceServerCodecV2(newResponseCodec()),
 		grpc.InitialConnWindowSize(connWindow), grpc.ConnectionTimeout(20 * time.Second), grpc.MaxHeaderListSize(maxHeaderBytes),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: time.Minute, Timeout: 20 * time.Second}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPingInterval, PermitWithoutStream: true}),
@@ -106,6 +107,9 @@ type guard struct {
 	log      *slog.Logger
 	metrics  *metrics.Metrics
 	security *auth.Security
+
+	memory          *memory.Node
+	maxPayloadBytes int
 }
 
 // early makes a service's plain calls begin before their request is read, as streams do. gRPC would otherwise take in up to maxRequestBytes
@@ -161,6 +165,9 @@ func (g *guard) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServe
 	if err != nil {
 		return refused(info.FullMethod, err)
 	}
+	budgeted := g.budgeted(stream, info)
+	defer budgeted.call.End()
+	stream = budgeted
 	serve := func(ctx context.Context) error {
 		return handler(srv, &admitted{stream, access.With(ctx, caller), caller, info.IsClientStream})
 	}
@@ -175,10 +182,7 @@ func (g *guard) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServe
 
 // refused answers a call that its caller may not make. A submit among them was certainly not accepted.
 func refused(method string, err error) error {
-	switch method {
-	case sealanev1.DeliveryService_Submit_FullMethodName, sealanev1.DeliveryService_SubmitBatch_FullMethodName,
-		sealanev1.DeliveryService_SubmitStream_FullMethodName, sealanev1.StreamService_Publish_FullMethodName,
-		sealanev1.StreamService_PublishBatch_FullMethodName, sealanev1.StreamService_PublishStream_FullMethodName:
+	if isWriteMethod(method) {
 		return apierr.WithStatus(err, apierr.SubmitStatus(err, true))
 	}
 	return apierr.Response(err)

@@ -57,10 +57,11 @@ const (
 
 // Start begins to answer health probes. Everything else waits for Serve.
 func Start(proc *process.Process, sec *auth.Security, m *metrics.Metrics, bound *Listeners) *Server {
-	guard := &guard{log: proc.Log, metrics: m, security: sec}
+	guard := &guard{log: proc.Log, metrics: m, security: sec, memory: proc.Memory, maxPayloadBytes: proc.Config.MaxPayloadBytes}
 	d := &Server{proc: proc, bound: bound, early: &starting{guard: guard, decided: make(chan struct{})}}
 	d.http = &http.Server{
 		Handler: d.early, ReadHeaderTimeout: ReadHeaderTimeout, ReadTimeout: readTimeout, IdleTimeout: IdleTimeout, MaxHeaderBytes: maxHeaderBytes,
+		HTTP2:    http2Windows(proc.Memory.Plan),
 		ErrorLog: slog.NewLogLogger(proc.Log.Handler(), slog.LevelDebug), // what it reports is about clients
 	}
 	serve := d.http.Serve

@@ -12,6 +12,7 @@ import (
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/fault"
 	"github.com/sealane/sealane/server/internal/config"
+	"github.com/sealane/sealane/server/internal/memory"
 	"github.com/sealane/sealane/shard/host"
 )
 
@@ -23,6 +24,7 @@ type Process struct {
 	Started time.Time
 	clock   host.Clock
 	Stamper *host.Stamper
+	Memory  *memory.Node
 
 	// Set when the store is opened, before any component exists.
 	Boot     uint64
@@ -43,6 +45,7 @@ type Process struct {
 // New begins the lifetime of a node.
 func New(cfg *config.Config, log *slog.Logger, version string) *Process {
 	p := &Process{Config: cfg, Log: log, Version: version, Started: time.Now(), Failed: make(chan error, 1)}
+	p.Memory = memory.NewNode(memory.NewPlan(cfg))
 	p.Running, p.Stop = context.WithCancel(context.Background())
 	return p
 }
