@@ -63,7 +63,7 @@ func TestSealAndOpen(t *testing.T) {
 func TestParse(t *testing.T) {
 	k := NewKey()
 	for name, text := range map[string]string{
-		"empty": "", "only a comment": "# x\n", "no key": "secret\n", "short": k[:40], "twice": k + k, "no prefix": k[4:], "not hex": strings.Replace(k, k[20:22], "zz", 1),
+		"empty": "", "only a comment": "# x\n", "no key": "secret\n", "short": k[:40], "twice": k + k, "no prefix": k[4:], "not hex": k[:20] + "zz" + k[22:],
 		"too many": strings.Repeat("x", 0) + many(MaxKeys+1),
 	} {
 		_, err := Parse([]byte(text))
