@@ -27,5 +27,4 @@ plugins:
       - merge_file_name=sealane
       - json_names_for_fields=false
       - openapi_naming_strategy=simple
-      - omit_enum_default_value=true
       - openapi_configuration=api/openapi.yaml

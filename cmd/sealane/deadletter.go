@@ -30,11 +30,12 @@ func groupFlags(c *cobra.Command, subscription, stream *string) {
 func (a *app) deadLetterList() *cobra.Command {
 	var r reading
 	var p paging
-	var destination, subscription, stream, state, why, class, after, before string
+	var destination, subscription, stream, state, why, class string
+	var failed period
 	c := &cobra.Command{
 		Use: "list", Short: "List dead letters, newest first", Args: args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			req, err := a.listDeadLetters(state, why, after, before, r)
+			req, err := a.listDeadLetters(state, why, failed, r)
 			if err == nil {
 				err = p.check()
 			}
@@ -64,6 +65,7 @@ func (a *app) deadLetterList() *cobra.Command {
 						number(d.GetAttemptCount()), at(d.GetFailedAt()), yesNo(mayBeDelivered(d)), replayedAs(d), d.GetExport().GetState().String())
 				}
 				addEntryColumns(t, rows)
+				addKeyColumn(t, rows)
 				a.printRows(t, len(rows), "no dead letters", next)
 				return nil
 			})
@@ -76,8 +78,7 @@ func (a *app) deadLetterList() *cobra.Command {
 	c.Flags().StringVar(&state, "state", "", "DEAD_LETTERED (default) or EXPIRED")
 	c.Flags().StringVar(&why, "reason", "", "only with this reason, for example EXHAUSTED or PERMANENT_FAILURE")
 	c.Flags().StringVar(&class, "error-class", "", "only with this last error class, for example TIMEOUT")
-	c.Flags().StringVar(&after, "failed-after", "", "only failed at or after this time, or this long from now, for example -1h")
-	c.Flags().StringVar(&before, "failed-before", "", "only failed before this time")
+	failed.flags(c, "failed")
 	return c
 }
 
@@ -93,22 +94,19 @@ func addEntryColumns(t *table, rows []*sealanev1.DeadLetter) {
 	}
 }
 
-func (a *app) listDeadLetters(state, why, after, before string, r reading) (*sealanev1.ListDeadLettersRequest, error) {
+func (a *app) listDeadLetters(state, why string, failed period, r reading) (*sealanev1.ListDeadLettersRequest, error) {
 	req := &sealanev1.ListDeadLettersRequest{Positions: r.positions(), Wait: durationpb.New(r.wait)}
 	var err error
-	if req.State, err = word[sealanev1.GenerationState_Value]("state", state, sealanev1.GenerationState_Value_value, "DEAD_LETTERED or EXPIRED"); err != nil {
+	if req.State, err = word[sealanev1.GenerationState_Value]("state", state, "DEAD_LETTERED or EXPIRED"); err != nil {
 		return nil, err
 	}
-	if req.Reason, err = word[sealanev1.TerminalReason_Value]("reason", why, sealanev1.TerminalReason_Value_value, words(sealanev1.TerminalReason_REASON_UNSPECIFIED.Descriptor())); err != nil {
+	if req.Reason, err = word[sealanev1.TerminalReason_Value]("reason", why, words(sealanev1.TerminalReason_REASON_UNSPECIFIED.Descriptor())); err != nil {
 		return nil, err
 	}
 	if req.Consistency, err = r.level(); err != nil {
 		return nil, err
 	}
-	if req.FailedAfter, err = a.timeFlag("failed-after", after); err != nil {
-		return nil, err
-	}
-	req.FailedBefore, err = a.timeFlag("failed-before", before)
+	req.FailedAfter, req.FailedBefore, err = a.bounds(failed, "failed")
 	return req, err
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -29,9 +28,10 @@ Name the messages, or select dead letters as with replay; --all means every one.
 
 // deadLetterChoice is which dead letters an operation means: some messages, or what a filter finds.
 type deadLetterChoice struct {
-	destination, state, failure, class, after, before string
-	subscription, stream                              string
-	all                                               bool
+	destination, state, failure, class string
+	failed                             period
+	subscription, stream               string
+	all                                bool
 }
 
 func (d *deadLetterChoice) flags(c *cobra.Command) {
@@ -41,8 +41,7 @@ func (d *deadLetterChoice) flags(c *cobra.Command) {
 	f.StringVar(&d.state, "state", "", "DEAD_LETTERED (default) or EXPIRED")
 	f.StringVar(&d.failure, "failed-for", "", "only those that failed for this reason, for example EXHAUSTED or PERMANENT_FAILURE")
 	f.StringVar(&d.class, "error-class", "", "only with this last error class, for example TIMEOUT")
-	f.StringVar(&d.after, "failed-after", "", "only failed at or after this time, or this long from now, for example -1h")
-	f.StringVar(&d.before, "failed-before", "", "only failed before this time")
+	d.failed.flags(c, "failed")
 	f.BoolVar(&d.all, "all", false, "every dead letter there is")
 }
 
@@ -50,7 +49,7 @@ func (d *deadLetterChoice) flags(c *cobra.Command) {
 func (a *app) deadLetterFilter(cmd *cobra.Command, d *deadLetterChoice, ids []string) (*sealanev1.DeadLetterFilter, error) {
 	chosen := *d != deadLetterChoice{all: d.all}
 	switch {
-	case cmd.Flags().Changed("operation-id") && (fromNow(d.after) || fromNow(d.before)):
+	case cmd.Flags().Changed("operation-id") && d.failed.fromNow():
 		return nil, usagef("a time counted from now is another one in each repetition; with operation-id give it as 2006-01-02T15:04:05Z")
 	case len(ids) > 0 && (chosen || d.all):
 		return nil, usagef("name messages, or select dead letters with flags, not both")
@@ -63,7 +62,7 @@ func (a *app) deadLetterFilter(cmd *cobra.Command, d *deadLetterChoice, ids []st
 			"--failed-for, --error-class, --state or --failed-after, or say --all")
 	}
 	// The listing reads the same flags in the same way.
-	req, err := a.listDeadLetters(d.state, d.failure, d.after, d.before, reading{})
+	req, err := a.listDeadLetters(d.state, d.failure, d.failed, reading{})
 	if err != nil {
 		return nil, err
 	}
@@ -71,12 +70,6 @@ func (a *app) deadLetterFilter(cmd *cobra.Command, d *deadLetterChoice, ids []st
 		Destination: d.destination, Reason: req.GetReason(), ErrorClass: d.class, FailedAfter: req.GetFailedAfter(), FailedBefore: req.GetFailedBefore(),
 		State: req.GetState(), Subscription: d.subscription, Stream: d.stream,
 	}, nil
-}
-
-// fromNow tells whether a time is given as a duration.
-func fromNow(text string) bool {
-	_, err := time.ParseDuration(text)
-	return text != "" && err == nil
 }
 
 // orderingDeadLetters makes a command that gives an operation on dead letters, which are named or selected. build gets which.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,6 +13,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/input"
 )
 
 // definition is a destination, a stream or a subscription.
@@ -25,6 +25,12 @@ type definition interface {
 // nounOf is what people call a definition.
 func nounOf(d definition) string {
 	return strings.ToLower(string(d.ProtoReflect().Descriptor().Name()))
+}
+
+// outputOnly are the fields of a destination that only responses have.
+var outputOnly = map[string]bool{
+	"version": true, "created_at": true, "namespace": true, "created_by": true, "target_description": true,
+	"retry_span": true,
 }
 
 // isOutputOnly tells whether requests ignore a field, so that a printed definition can be applied again.
@@ -86,9 +92,9 @@ func (f fieldFlag) set(m protoreflect.Message, value pflag.Value) error {
 			m.Mutable(fd).List().Append(protoreflect.ValueOfString(strings.TrimSpace(v)))
 		}
 	default:
-		v, want := scalar(&yaml.Node{Tag: "!!" + value.Type(), Value: value.String()}, fd)
-		if want != "" {
-			return usagef("%s is %q, want %s", f.name(), value, want)
+		v, err := input.Scalar(fd, value.String())
+		if err != nil {
+			return usagef("%s %w", f.name(), err)
 		}
 		m.Set(fd, v)
 	}
@@ -107,23 +113,16 @@ func applyCommand[D definition](
 			if err != nil {
 				return err
 			}
-			return a.call(cmd, func(_ context.Context, c *client.Client) error {
-				for _, d := range all {
-					ctx, cancel := context.WithTimeout(cmd.Context(), a.timeout) // for each, since a file may hold many
-					resp, err := apply(ctx, c, d)
-					cancel()
-					if err != nil {
-						return &aboutError{noun + " " + d.GetName(), err}
-					}
-					if err := a.printApplied(noun, resp); err != nil {
-						return err
-					}
+			return applyEach(a, cmd, all, func(ctx context.Context, c *client.Client, d D) error {
+				resp, err := apply(ctx, c, d)
+				if err != nil {
+					return err
 				}
-				return nil
+				return a.printApplied(noun, resp)
 			})
 		},
 	}
-	c.Flags().StringP("file", "f", "", "YAML or JSON file; - is standard input")
+	c.Flags().StringArrayP("file", "f", nil, definitionFileUsage)
 	for _, f := range fields {
 		f.register(c.Flags(), empty.ProtoReflect())
 	}
@@ -145,7 +144,7 @@ func givenDefinitions[D definition](a *app, cmd *cobra.Command, names []string, 
 		if len(names) > 0 {
 			return nil, usagef("file and NAME exclude each other: the file has the names")
 		}
-		return openDefinitions(a, file.Value.String(), d)
+		return openDefinitions(a, file.Value.(pflag.SliceValue).GetSlice(), d)
 	}
 	if err := args("NAME")(cmd, names); err != nil {
 		return nil, err
@@ -154,16 +153,19 @@ func givenDefinitions[D definition](a *app, cmd *cobra.Command, names []string, 
 	return []D{d}, nil
 }
 
-func openDefinitions[D definition](a *app, path string, empty D) ([]D, error) {
-	if path == "-" {
-		return readDefinitions("standard input", a.in, empty)
-	}
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, usagef("file: %s: %w", path, cause(err))
-	}
-	defer f.Close()
-	return readDefinitions(path, f, empty)
+// applyEach applies definitions in order, each with a timeout of its own, and stops at the first refusal.
+func applyEach[D definition](a *app, cmd *cobra.Command, all []D, apply func(context.Context, *client.Client, D) error) error {
+	return a.call(cmd, func(_ context.Context, c *client.Client) error {
+		for _, d := range all {
+			ctx, cancel := context.WithTimeout(cmd.Context(), a.timeout)
+			err := apply(ctx, c, d)
+			cancel()
+			if err != nil {
+				return &aboutError{nounOf(d) + " " + d.GetName(), err}
+			}
+		}
+		return nil
+	})
 }
 
 func (a *app) printApplied(noun string, resp applied, notes ...string) error {

@@ -24,7 +24,7 @@ they were accepted, except for its credentials. An unchanged one makes none. "-"
   retry: {preset: standard}
   uncertainty: {on_uncertain: hold}
 
-Every field is optional but name and http.url. Durations are written 15s, 1h30m, 72h. In place of http:
+Every field is optional but name and http.url. Durations are written 15s, 1h30m, 7d. In place of http:
 
   kafka: {brokers: ["kafka-1:9092"], topic: orders}
   nats: {url: "nats://nats-1:4222", subject: orders.new, stream: ORDERS}
@@ -36,40 +36,34 @@ Without any retry field, a destination gets the preset: 12 attempts over two day
 values. Retry fields without the preset start from 8 attempts within about two minutes.`
 
 func (a *app) destinationApply() *cobra.Command {
-	var path string
+	var paths []string
 	c := &cobra.Command{
 		Use: "apply -f FILE", Short: "Register destinations, or new versions of them", Long: applyHelp, Args: args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if path == "" {
+			if len(paths) == 0 {
 				return &usageError{fmt.Errorf("file is missing"), "name one with -f FILE, or -f - for standard input"}
 			}
-			all, err := openDefinitions(a, path, &sealanev1.Destination{})
+			all, err := openDefinitions(a, paths, &sealanev1.Destination{})
 			if err != nil {
 				return err
 			}
-			return a.call(cmd, func(ctx context.Context, c *client.Client) error { return a.apply(ctx, c, all) })
+			return applyEach(a, cmd, all, a.applyDestination)
 		},
 	}
-	c.Flags().StringVarP(&path, "file", "f", "", "YAML file; - is standard input")
+	c.Flags().StringArrayVarP(&paths, "file", "f", nil, definitionFileUsage)
 	return c
 }
 
-// apply registers one after the other and says what became of each before the first refusal.
-func (a *app) apply(ctx context.Context, c *client.Client, all []*sealanev1.Destination) error {
-	for _, d := range all {
-		resp, err := c.Destinations().ApplyDestination(ctx, &sealanev1.ApplyDestinationRequest{Name: d.GetName(), Destination: d})
-		if err != nil {
-			return &aboutError{"destination " + d.GetName(), err}
-		}
-		var notes []string
-		if span := resp.GetRetrySpan(); span != nil {
-			notes = append(notes, "retries last about "+spanText(span))
-		}
-		if err := a.printApplied("destination", resp, notes...); err != nil {
-			return err
-		}
+func (a *app) applyDestination(ctx context.Context, c *client.Client, d *sealanev1.Destination) error {
+	resp, err := c.Destinations().ApplyDestination(ctx, &sealanev1.ApplyDestinationRequest{Name: d.GetName(), Destination: d})
+	if err != nil {
+		return err
 	}
-	return nil
+	var notes []string
+	if span := resp.GetRetrySpan(); span != nil {
+		notes = append(notes, "retries last about "+spanText(span))
+	}
+	return a.printApplied("destination", resp, notes...)
 }
 
 func (a *app) destinationList() *cobra.Command {

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/input"
 )
 
 // The example of DESIGN 12, as it stands there.
@@ -110,14 +111,14 @@ func TestReadDestinationRefuses(t *testing.T) {
 		{"name: a\nname: b\n", "line 2: name stands twice"},
 		{"name: a\nhttp: {headers: {X: 1, X: 2}}\n", "http.headers.X stands twice"},
 		{"http: {url: x}\n", "line 1: name is required"},
-		{"name: a\nhttp: {timeout: 15}\n", `line 2: http.timeout is "15", want a duration like 15s, 1h30m or 72h`},
+		{"name: a\nhttp: {timeout: 15}\n", `line 2: http.timeout is "15", want a duration with a unit, like "15s"`},
 		{"name: a\nretry: {schedule: [5s, never]}\n", `line 2: retry.schedule[1] is "never", want a duration`},
-		{"name: a\nretry: {schedule: 5s}\n", "line 2: retry.schedule must be a list"},
+		{"name: a\nretry: {schedule: {a: 5s}}\n", "line 2: retry.schedule must be a list"},
 		{"name: a\nretry: {jitter: some}\n", `retry.jitter is "some", want full or equal or none`},
-		{"name: a\nretry: {max_attempts: -1}\n", `retry.max_attempts is "-1", want a whole number from 0 to 4294967295`},
+		{"name: a\nretry: {max_attempts: -1}\n", `retry.max_attempts is "-1", want a whole number from 1 to 1000000`},
 		{"name: a\nretry: {max_attempts: 1.5}\n", `retry.max_attempts is "1.5"`},
-		{"name: a\nlane: {max_pending: x}\n", `lane.max_pending is "x", want a whole number from 0 to 18446744073709551615`},
-		{"name: a\nuncertainty: {accept_duplicates: yes}\n", `uncertainty.accept_duplicates is "yes", want true or false`},
+		{"name: a\nlane: {max_pending: x}\n", `lane.max_pending is "x", want a whole number`},
+		{"name: a\nuncertainty: {accept_duplicates: maybe}\n", `uncertainty.accept_duplicates is "maybe", want true or false`},
 		{"name: a\nhttp: {signing: {standard_webhooks: {secret: {env: A, file: /b}}}}\n", "http.signing.standard_webhooks.secret.file excludes env"},
 		{"name: a\nhttp: {headers: [a]}\n", "http.headers must be a mapping"},
 		{"name: a\nhttp: {headers: {X: [a]}}\n", "http.headers.X must be a text"},
@@ -125,8 +126,8 @@ func TestReadDestinationRefuses(t *testing.T) {
 		{"name: a\nhttp: x\n", "http must be a mapping with the fields url"},
 		{"- a\n", "the document must be a mapping"},
 		{"a: [", "line 1"},
-		{"name: a\n" + strings.Repeat("#", maxFileBytes), "more than 1048576 bytes"},
-		{strings.Repeat("name: a\n---\n", maxDestinations+1), "more than 1000 destinations"},
+		{"name: a\n" + strings.Repeat("#", input.MaxFileBytes), "more than 8388608 bytes"},
+		{strings.Repeat("name: a\n---\n", maxDefinitions+1), "more than 20000 destinations"},
 		{"name: a\nx: 1\ny: 2\n", "line 3: y is not"},
 	} {
 		_, err := readDestinations("f", strings.NewReader(c.file))

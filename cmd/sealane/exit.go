@@ -136,19 +136,27 @@ func (a *app) explain(err error) failure {
 	var refused *client.NotAcceptedError
 	var about *aboutError
 	var left *leftError
+	var rerun *rerunError
 	if errors.As(err, &about) {
 		f := a.explain(about.err)
 		f.Message = about.what + ": " + f.Message
 		return f
 	}
 	switch {
+	case errors.As(err, &rerun):
+		f := a.explain(rerun.error)
+		if f.IdempotencyKey != "" { // the command makes its keys itself
+			f.IdempotencyKey, f.Try = "", ""
+		}
+		f.Try = strings.TrimPrefix(f.Try+"; running the same command again submits only what is missing", "; ")
+		return f
 	case errors.As(err, &usage):
 		return failure{Message: usage.Error(), Try: usage.try, ExitCode: exitUsage}
 	case errors.As(err, &pending):
 		return failure{Message: pending.Error(), Reason: "PENDING", Try: "ask again, or wait longer with --wait", ExitCode: exitPending}
 	case errors.As(err, &left):
 		return failure{Message: left.Error(), Reason: "NOT_AWAITED", Try: "`sealane operation watch " + left.id + a.addrFlag(a.addr) + "` shows how it goes on", ExitCode: exitSignal}
-	case errors.Is(err, errSecondSignal), errors.Is(err, errNotWatched):
+	case errors.Is(err, errSecondSignal), errors.Is(err, errNotWatched), errors.Is(err, errInterrupted):
 		return failure{Message: err.Error(), ExitCode: exitSignal}
 	case errors.As(err, &maybe):
 		f := failure{

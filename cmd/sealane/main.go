@@ -29,6 +29,7 @@ type app struct {
 // run executes a command line and returns the process's exit code.
 func (a *app) run(args []string) int {
 	root := a.root()
+	a.acceptSpellings(root)
 	root.SetArgs(args)
 	return a.report(root.Execute())
 }

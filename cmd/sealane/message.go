@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
@@ -20,20 +19,6 @@ func (a *app) messageCommand() *cobra.Command {
 	cancel, reschedule, watch, preflight := a.messageCancel(), a.messageReschedule(), a.messageWatch(), a.messagePreflight()
 	a.clientFlags(submit, get, list, cancel, reschedule, watch, preflight)
 	return group("message", "Submit messages, and see what became of them", submit, get, list, cancel, reschedule, watch, preflight)
-}
-
-// timeFlag reads a time: RFC 3339, or a duration from now like 90s or +1h30m.
-func (a *app) timeFlag(name, text string) (*timestamppb.Timestamp, error) {
-	if text == "" {
-		return nil, nil
-	}
-	if t, err := time.Parse(time.RFC3339Nano, text); err == nil {
-		return timestamppb.New(t), nil
-	}
-	if d, err := time.ParseDuration(text); err == nil {
-		return timestamppb.New(a.now().Add(d)), nil
-	}
-	return nil, usagef("%s is %q, want a time like 2026-01-02T15:04:05Z or a duration from now like 90s", name, text)
 }
 
 // reading is how fresh a read must be.
@@ -50,7 +35,7 @@ func (r *reading) flags(c *cobra.Command) {
 }
 
 func (r reading) level() (sealanev1.Consistency_Value, error) {
-	return word[sealanev1.Consistency_Value]("consistency", r.consistency, sealanev1.Consistency_Value_value, "local, position or linearizable")
+	return word[sealanev1.Consistency_Value]("consistency", r.consistency, "local, position or linearizable")
 }
 
 // positions is the position as list calls take it.
@@ -61,23 +46,13 @@ func (r reading) positions() []string {
 	return []string{r.position}
 }
 
-// word reads an enum's word; empty is the unset value.
-func word[E ~int32](name, text string, values map[string]int32, want string) (E, error) {
-	if text == "" {
-		return 0, nil
-	}
-	if v, ok := values[text]; ok && v != 0 {
-		return E(v), nil
-	}
-	return 0, usagef("%s is %q, want %s", name, text, want)
-}
-
 func (a *app) messageGet() *cobra.Command {
 	var r reading
 	var payload string
 	c := &cobra.Command{
 		Use: "get ID", Short: "Tell the story of a message", Args: args("ID"),
-		Long: "Tells what became of a message: where it stands and why, every attempt with its evidence and the rule that decided, what comes next\nand why then, and what is safe to do. --output json prints everything the node knows.",
+		Long: "Tells what became of a message: where it stands and why, every attempt with its evidence and the rule that decided, what comes next\nand why then, and what is safe to do. --output json prints everything the node knows.\n\n" +
+			"ID is a message ID, or the webhook-id that a receiver saw. Every command that takes the one takes the other.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			level, err := r.level()
 			if err != nil {
@@ -147,11 +122,12 @@ func readAt(r *sealanev1.ReadMetadata, now time.Time) time.Time {
 func (a *app) messageList() *cobra.Command {
 	var r reading
 	var p paging
-	var destination, state, after, before string
+	var accepted period
+	var destination, state, key string
 	c := &cobra.Command{
 		Use: "list", Short: "List messages, newest first in each lane", Args: args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			req, err := a.listMessages(destination, state, after, before, r)
+			req, err := a.listMessages(destination, state, key, accepted, r)
 			if err == nil {
 				err = p.check()
 			}
@@ -179,6 +155,7 @@ func (a *app) messageList() *cobra.Command {
 					t.add(m.GetId(), m.GetDestination(), m.GetState().String(), reason(m.GetReason()), number(m.GetGeneration()), number(m.GetAttempts()),
 						at(m.GetAcceptedAt()), at(m.GetNextAttemptAt()), or(m.GetLastErrorClass(), "-"))
 				}
+				addKeyColumn(t, rows)
 				a.printRows(t, len(rows), "no messages", next)
 				return nil
 			})
@@ -188,13 +165,13 @@ func (a *app) messageList() *cobra.Command {
 	p.flags(c)
 	c.Flags().StringVar(&destination, "destination", "", "only of this destination")
 	c.Flags().StringVar(&state, "state", "", "only in this state: SCHEDULED, IN_FLIGHT, RETRY_WAIT, UNCERTAIN, DELIVERED, DEAD_LETTERED, CANCELLED, EXPIRED")
-	c.Flags().StringVar(&after, "accepted-after", "", "only accepted at or after this time, or this long from now, for example -1h")
-	c.Flags().StringVar(&before, "accepted-before", "", "only accepted before this time")
+	c.Flags().StringVar(&key, "idempotency-key", "", "only those submitted with this key")
+	accepted.flags(c, "accepted")
 	return c
 }
 
-func (a *app) listMessages(destination, state, after, before string, r reading) (*sealanev1.ListMessagesRequest, error) {
-	req := &sealanev1.ListMessagesRequest{Destination: destination, Positions: r.positions(), Wait: durationpb.New(r.wait)}
+func (a *app) listMessages(destination, state, key string, accepted period, r reading) (*sealanev1.ListMessagesRequest, error) {
+	req := &sealanev1.ListMessagesRequest{Destination: destination, IdempotencyKey: key, Positions: r.positions(), Wait: durationpb.New(r.wait)}
 	var err error
 	if req.State, err = stateFlag(state); err != nil {
 		return nil, err
@@ -202,15 +179,20 @@ func (a *app) listMessages(destination, state, after, before string, r reading) 
 	if req.Consistency, err = r.level(); err != nil {
 		return nil, err
 	}
-	if req.AcceptedAfter, err = a.timeFlag("accepted-after", after); err != nil {
-		return nil, err
-	}
-	req.AcceptedBefore, err = a.timeFlag("accepted-before", before)
+	req.AcceptedAfter, req.AcceptedBefore, err = a.bounds(accepted, "accepted")
 	return req, err
 }
 
+// addKeyColumn adds idempotency keys as the last column, since they can be long and contain spaces.
+func addKeyColumn[R interface{ GetIdempotencyKey() string }](t *table, rows []R) {
+	t.rows[0] = append(t.rows[0], "KEY")
+	for i, row := range rows {
+		t.rows[i+1] = append(t.rows[i+1], or(printable(row.GetIdempotencyKey()), "-"))
+	}
+}
+
 func stateFlag(state string) (sealanev1.GenerationState_Value, error) {
-	return word[sealanev1.GenerationState_Value]("state", state, sealanev1.GenerationState_Value_value,
+	return word[sealanev1.GenerationState_Value]("state", state,
 		"SCHEDULED, IN_FLIGHT, RETRY_WAIT, UNCERTAIN, DELIVERED, DEAD_LETTERED, CANCELLED, EXPIRED or SUPERSEDED")
 }
 

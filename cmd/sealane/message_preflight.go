@@ -34,7 +34,7 @@ func (a *app) messagePreflight() *cobra.Command {
 			if action == "" {
 				return usagef("action is missing: %s", words)
 			}
-			req.Action, err = word[sealanev1.IntendedAction_Value]("action", strings.ReplaceAll(action, "-", "_"), sealanev1.IntendedAction_Value_value, words)
+			req.Action, err = word[sealanev1.IntendedAction_Value]("action", action, words)
 			if err != nil {
 				return err
 			}

@@ -24,16 +24,23 @@ been accepted: the command says so, prints the key, and exits with 5.`
 
 type submission struct {
 	payload, file, contentType, key, ordering, deliver, expire, traceparent, tracestate string
+	lines                                                                               string
 	attributes, headers                                                                 []string
 }
 
 func (a *app) messageSubmit() *cobra.Command {
 	var s submission
 	c := &cobra.Command{
-		Use: "submit DESTINATION", Short: "Submit a message", Long: submitHelp, Args: args("DESTINATION"),
+		Use: "submit DESTINATION", Short: "Submit a message", Long: submitHelp + linesHelp, Args: args("DESTINATION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			m, err := a.submission(cmd, args[0], s)
+			m, err := a.submission(args[0], s)
 			if err != nil {
+				return err
+			}
+			if cmd.Flags().Changed("lines") {
+				return a.submitLines(cmd, m, s)
+			}
+			if m.Payload, err = a.payload(cmd, s); err != nil {
 				return err
 			}
 			return a.call(cmd, func(ctx context.Context, c *client.Client) error {
@@ -48,6 +55,7 @@ func (a *app) messageSubmit() *cobra.Command {
 	f := c.Flags()
 	f.StringVar(&s.payload, "payload", "", "the payload itself")
 	f.StringVarP(&s.file, "file", "f", "", "file with the payload; - is standard input")
+	f.StringVar(&s.lines, "lines", "", "`file` with one payload on each line; - is standard input")
 	f.StringVar(&s.contentType, "content-type", "", "media type that is passed on (without one, webhooks get application/octet-stream)")
 	f.StringVar(&s.key, "idempotency-key", "", "makes repeated submits one message, up to 255 bytes; default: a new random one")
 	f.StringVar(&s.ordering, "ordering-key", "", "messages with the same key are delivered one after the other, up to 255 bytes")
@@ -60,7 +68,7 @@ func (a *app) messageSubmit() *cobra.Command {
 	return c
 }
 
-func (a *app) submission(cmd *cobra.Command, destination string, s submission) (client.Message, error) {
+func (a *app) submission(destination string, s submission) (client.Message, error) {
 	m := client.Message{
 		Destination: destination, ContentType: s.contentType, IdempotencyKey: s.key, OrderingKey: s.ordering, Traceparent: s.traceparent,
 		Tracestate: s.tracestate,
@@ -82,10 +90,7 @@ func (a *app) submission(cmd *cobra.Command, destination string, s submission) (
 	if m.Attributes, err = pairsFlag("attribute", s.attributes); err != nil {
 		return m, err
 	}
-	if m.Headers, err = pairsFlag("header", s.headers); err != nil {
-		return m, err
-	}
-	m.Payload, err = a.payload(cmd, s)
+	m.Headers, err = pairsFlag("header", s.headers)
 	return m, err
 }
 

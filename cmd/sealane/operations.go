@@ -36,7 +36,7 @@ func (a *app) operationList() *cobra.Command {
 			if err := p.check(); err != nil {
 				return err
 			}
-			only, err := word[sealanev1.OperationState_Value]("state", state, sealanev1.OperationState_Value_value, words(sealanev1.OperationState_REGISTERED.Descriptor()))
+			only, err := word[sealanev1.OperationState_Value]("state", state, words(sealanev1.OperationState_REGISTERED.Descriptor()))
 			if err != nil {
 				return err
 			}

@@ -3,22 +3,18 @@ package main
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/knadh/koanf/parsers/yaml"
-	"github.com/knadh/koanf/providers/env/v2"
-	"github.com/knadh/koanf/providers/file"
-	"github.com/knadh/koanf/v2"
 	"github.com/spf13/pflag"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/sealane/sealane/internal/input"
 )
 
 const envPrefix = "SEALANE_"
-
-// keyDelimiter is what koanf splits nested keys with. No key of ours is nested: only the outermost names are looked at.
-const keyDelimiter = "."
 
 // envOfOthers are variables with our prefix that are not settings of a node: those of the client commands, and what Kubernetes sets in every
 // container beside a service named sealane.
@@ -28,50 +24,53 @@ func envOfOthers(name string) bool {
 		strings.HasPrefix(name, "SEALANE_SERVICE_") || strings.HasPrefix(name, "SEALANE_PORT_") || strings.HasPrefix(name, "SEALANE_TEST_")
 }
 
+var (
+	serviceLinkName  = regexp.MustCompile(`_SERVICE_(HOST|PORT(_\w+)?)$|_PORT_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?$`)
+	serviceLinkValue = regexp.MustCompile(`^(tcp|udp|sctp)://`)
+)
+
+// isServiceLink recognises the variables that Kubernetes sets for every Service, such as sealane-metrics. Only its
+// value tells such a NAME_PORT from a misspelt setting.
+func isServiceLink(name, value string) bool {
+	return serviceLinkName.MatchString(name) || strings.HasSuffix(name, "_PORT") && serviceLinkValue.MatchString(value)
+}
+
+// setting is a value for a flag, with the file or variable that it comes from.
+type setting struct {
+	source string
+	value  *yaml.Node
+}
+
+// settings gathers the values of a node's flags. A later source replaces an earlier one.
+type settings struct {
+	keys    []string
+	values  map[string]setting
+	badKeys []error
+}
+
 // fillFlags gives every flag that is not on the command line its value from the environment, or else from the file, or else leaves the
 // default. Every unknown key and every bad value is reported, each with its name and its source.
 func fillFlags(flags *pflag.FlagSet, path string, environ []string) error {
-	fromFile, fromEnv := koanf.New(keyDelimiter), koanf.New(keyDelimiter)
+	s := settings{values: map[string]setting{}}
+	flags.VisitAll(func(f *pflag.Flag) {
+		if isKey(f) {
+			s.keys = append(s.keys, f.Name)
+		}
+	})
 	if path != "" {
-		if err := fromFile.Load(file.Provider(path), yaml.Parser()); err != nil {
+		if err := s.readFile(path); err != nil {
 			return usagef("config: %s: %w", path, cause(err))
 		}
-		if err := acceptUnderscores(fromFile); err != nil {
-			return usagef("config: %s: %w", path, err)
-		}
 	}
-	variables := env.Provider(keyDelimiter, env.Opt{
-		Prefix: envPrefix, EnvironFunc: func() []string { return environ },
-		TransformFunc: func(name, value string) (string, any) {
-			if envOfOthers(name) {
-				return "", nil
-			}
-			return strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(name, envPrefix)), "_", "-"), value
-		},
-	})
-	if err := fromEnv.Load(variables, nil); err != nil {
-		return usagef("environment: %w", err)
-	}
-	unknown := errors.Join(unknownKeys(flags, path, fromFile), unknownVariables(flags, fromEnv))
-	if unknown != nil {
-		return &usageError{unknown, "the keys are the flags: `sealane serve --help` shows them"}
-	}
-	merged, source := koanf.New(keyDelimiter), map[string]string{}
-	for _, layer := range []struct {
-		from *koanf.Koanf
-		name func(key string) string
-	}{{fromFile, func(string) string { return path }}, {fromEnv, variableOf}} {
-		if err := merged.Merge(layer.from); err != nil {
-			return usagef("%w", err)
-		}
-		for k := range layer.from.Raw() {
-			source[k] = layer.name(k)
-		}
+	s.readVariables(environ)
+	if err := errors.Join(s.badKeys...); err != nil {
+		return &usageError{err, "the keys are the flags: `sealane serve --help` shows them"}
 	}
 	var problems []error
-	values := merged.Raw()
-	for _, key := range slices.Sorted(maps.Keys(values)) {
-		problems = append(problems, setFlag(flags.Lookup(key), values[key], source[key]))
+	for _, key := range s.keys {
+		if v, ok := s.values[key]; ok && !flags.Changed(key) {
+			problems = append(problems, v.applyTo(flags.Lookup(key)))
+		}
 	}
 	if err := errors.Join(problems...); err != nil {
 		return &usageError{err: err}
@@ -79,97 +78,78 @@ func fillFlags(flags *pflag.FlagSet, path string, environ []string) error {
 	return nil
 }
 
-// acceptUnderscores lets a file spell the subscription defaults the way that subscription options are spelled.
-func acceptUnderscores(k *koanf.Koanf) error {
-	for _, alias := range []string{"default_subscription_type", "default_subscription_profile"} {
-		if !k.Exists(alias) {
-			continue
+func (s *settings) readFile(path string) error {
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	doc, err := input.Document(file, maxFileItems)
+	if err != nil || input.IsNull(doc) {
+		return err
+	}
+	if doc.Kind != yaml.MappingNode || len(doc.Content) > 2*input.MaxEntries {
+		return fmt.Errorf("must be a mapping of at most %d settings, like log-level: info", input.MaxEntries)
+	}
+	spelled := map[string]string{}
+	for name, value := range input.Pairs(doc) {
+		key := input.Word(name.Value, s.keys...)
+		if !slices.Contains(s.keys, key) {
+			s.badKeys = append(s.badKeys, fmt.Errorf("%s: unknown key %.64q%s", path, key, s.nearest(key)))
+		} else if earlier, ok := spelled[key]; ok {
+			return fmt.Errorf("line %d: %s and %s are the same setting: keep one", name.Line, earlier, name.Value)
 		}
-		key := strings.ReplaceAll(alias, "_", "-")
-		if k.Exists(key) {
-			return fmt.Errorf("%s and %s are the same setting: keep one", key, alias)
-		}
-		if err := k.Set(key, k.Get(alias)); err != nil {
-			return err
-		}
-		k.Delete(alias)
+		spelled[key], s.values[key] = name.Value, setting{path, value}
 	}
 	return nil
 }
 
-// setFlag gives one flag its value, unless the command line did.
-func setFlag(f *pflag.Flag, value any, source string) error {
-	if f.Changed {
-		return nil
+func (s *settings) readVariables(environ []string) {
+	for _, pair := range environ {
+		name, value, _ := strings.Cut(pair, "=")
+		key, ours := strings.CutPrefix(name, envPrefix)
+		switch key = strings.ReplaceAll(strings.ToLower(key), "_", "-"); {
+		case !ours || key == "" || envOfOthers(name):
+		case slices.Contains(s.keys, key):
+			s.values[key] = setting{name, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: value}}
+		case !isServiceLink(name, value):
+			s.badKeys = append(s.badKeys, fmt.Errorf("environment: unknown variable %s%s", name, s.nearest(key)))
+		}
 	}
-	var text string
-	switch v := value.(type) {
-	case string, bool, int, int64, uint64, float64:
-		text = fmt.Sprint(v)
-	default:
-		return fmt.Errorf("%s: %s wants one value, not a list, a map or nothing", source, f.Name)
-	}
-	if err := f.Value.Set(text); err != nil {
-		return fmt.Errorf("%s: %s is %q, want %s", source, f.Name, text, kindOf(f))
-	}
-	return nil
 }
 
-func kindOf(f *pflag.Flag) string {
-	switch f.Value.Type() {
-	case "duration":
-		return "a duration like 10s or 1m30s"
-	case "bool":
-		return "true or false"
-	case "string":
-		return "text"
-	case "float64":
-		return "a number"
+// nearest offers the key that was probably meant: the same letters but for the separators.
+func (s *settings) nearest(key string) string {
+	if key = input.Word(strings.ReplaceAll(key, ".", ""), s.keys...); slices.Contains(s.keys, key) {
+		return fmt.Sprintf(", did you mean %s?", key)
 	}
-	return "a whole number"
+	return ""
+}
+
+func (s setting) applyTo(f *pflag.Flag) error {
+	items := []*yaml.Node{s.value}
+	if _, isList := f.Value.(pflag.SliceValue); isList {
+		items = input.Items(s.value)
+	}
+	for _, item := range items {
+		if item.Kind != yaml.ScalarNode || input.IsNull(item) {
+			return fmt.Errorf("%s: %s wants one value, not a list, a map or nothing", s.source, f.Name)
+		}
+		// YAML's reading comes first even for text: `node-id: 01` is node 1, and a node's ID is permanent.
+		var value any
+		if item.Tag == "!!str" || item.Tag == "!!timestamp" || item.Decode(&value) != nil {
+			value = item.Value
+		}
+		if err := f.Value.Set(fmt.Sprint(value)); err != nil {
+			return fmt.Errorf("%s: %s is %.64q, %w", s.source, f.Name, item.Value, err)
+		}
+	}
+	return nil
 }
 
 // isKey tells whether a flag can be set by file and environment; --config and --help cannot.
 func isKey(f *pflag.Flag) bool {
 	return f != nil && f.Name != "config" && f.Name != "help" && f.Name != "output"
-}
-
-func unknownKeys(flags *pflag.FlagSet, path string, k *koanf.Koanf) error {
-	var problems []error
-	for _, key := range slices.Sorted(maps.Keys(k.Raw())) {
-		if !isKey(flags.Lookup(key)) {
-			problems = append(problems, fmt.Errorf("%s: unknown key %q%s", path, key, nearest(flags, key)))
-		}
-	}
-	return errors.Join(problems...)
-}
-
-func unknownVariables(flags *pflag.FlagSet, k *koanf.Koanf) error {
-	var problems []error
-	for _, key := range slices.Sorted(maps.Keys(k.Raw())) {
-		if !isKey(flags.Lookup(key)) {
-			problems = append(problems, fmt.Errorf("environment: unknown variable %s%s", variableOf(key), nearest(flags, key)))
-		}
-	}
-	return errors.Join(problems...)
-}
-
-func variableOf(key string) string {
-	return envPrefix + strings.ToUpper(strings.ReplaceAll(key, "-", "_"))
-}
-
-// nearest offers the key that was probably meant: the same letters but for the separators.
-func nearest(flags *pflag.FlagSet, key string) string {
-	letters := func(s string) string {
-		return strings.NewReplacer("-", "", "_", "", ".", "").Replace(strings.ToLower(s))
-	}
-	found := ""
-	flags.VisitAll(func(f *pflag.Flag) {
-		if isKey(f) && letters(f.Name) == letters(key) {
-			found = fmt.Sprintf(", did you mean %s?", f.Name)
-		}
-	})
-	return found
 }
 
 // cause leaves out the path that the system's error repeats.

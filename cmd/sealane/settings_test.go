@@ -19,6 +19,7 @@ func testFlags(cfg *server.Config) *pflag.FlagSet {
 	f.StringVar(&cfg.DataDir, "data-dir", "", "")
 	f.BoolVar(&cfg.AllowPrivateDestinations, "allow-private-destinations", false, "")
 	nodeFlags(f, cfg)
+	(&app{}).wrapFlags(f)
 	return f
 }
 
@@ -50,13 +51,13 @@ func TestSettingsRefuse(t *testing.T) {
 		env        []string
 		want       []string
 	}{
-		{"unknown keys", "data_dir: x\nshard: 1\n", nil, []string{`unknown key "data_dir", did you mean data-dir?`, `unknown key "shard"`}},
+		{"unknown keys", "data.dir: x\nshard: 1\n", nil, []string{`unknown key "data.dir", did you mean data-dir?`, `unknown key "shard"`}},
 		{"unknown variable", "", []string{"SEALANE_DATADIR=x"}, []string{"unknown variable SEALANE_DATADIR, did you mean data-dir?"}},
 		{"config inside config", "config: x\n", nil, []string{`unknown key "config"`}},
 		{"nested", "grpc-addr: {host: x}\n", nil, []string{"grpc-addr"}},
 		{"a list", "log-level: [a]\n", nil, []string{"log-level wants one value"}},
-		{"several bad values", "shards: x\ndrain-timeout: 5\n", []string{"SEALANE_MAX_PAYLOAD_BYTES=1MiB"}, []string{
-			`shards is "x", want a whole number`, `drain-timeout is "5", want a duration`, `SEALANE_MAX_PAYLOAD_BYTES: max-payload-bytes is "1MiB", want a whole number`,
+		{"several bad values", "shards: x\ndrain-timeout: 5\n", []string{"SEALANE_MAX_PAYLOAD_BYTES=1M"}, []string{
+			`shards is "x", want a whole number`, `drain-timeout is "5", want a duration`, `SEALANE_MAX_PAYLOAD_BYTES: max-payload-bytes is "1M", want 1MiB`,
 		}},
 		{"a bad number", "trace-ratio: half\n", nil, []string{`trace-ratio is "half", want a number`}},
 		{"a bad truth", "allow-private-destinations: maybe\n", nil, []string{`is "maybe", want true or false`}},

@@ -9,6 +9,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/input"
 )
 
 func (a *app) subscriptionCommand() *cobra.Command {
@@ -167,13 +168,13 @@ func (a *app) subscriptionSeek() *cobra.Command {
 				return usagef("to is missing: %s", places)
 			}
 			// "0" is a duration too, but is likelier to mean the beginning than now: the node refuses it.
-			if d, err := time.ParseDuration(p.To); err == nil && d != 0 {
+			if d, err := input.Relative(p.To); err == nil && d != 0 {
 				if cmd.Flags().Changed("operation-id") {
 					return usagef("to is counted from now, so a repetition would differ; with operation-id give a time")
 				}
 				p.To = a.now().Add(d).UTC().Format(time.RFC3339Nano)
 			}
-			p.Subscription = args[0]
+			p.Subscription, p.To = args[0], input.Place(p.To)
 			req.Parameters = &sealanev1.CreateOperationRequest_Seek{Seek: &p}
 			return nil
 		})

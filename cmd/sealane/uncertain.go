@@ -89,6 +89,7 @@ func (a *app) printInbox(all *sealanev1.ListUncertainAttemptsResponse, full bool
 			t.add(span(u.GetAge().AsDuration())+" ago", u.GetDestination(), or(u.GetCause(), "-"), u.GetMessageId(), number(u.GetGeneration()), number(u.GetAttempt()),
 				probeSays(u.GetLastProbe()), byItself(u))
 		}
+		addKeyColumn(t, rows)
 	}
 	a.printRows(t, len(rows), "nothing is uncertain", all.GetNextPageToken())
 	if len(rows) == 0 {

@@ -3,11 +3,14 @@ package main
 import (
 	"context"
 	"fmt"
+	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/input"
 )
 
 const resolveHelp = `Decides about an attempt of which nobody can tell whether the receiver has the message. Look at the receiver first.
@@ -74,8 +77,8 @@ func (a *app) uncertainResolve() *cobra.Command {
 
 func (d *resolution) choose() error {
 	for _, v := range verdicts {
-		if v.word == d.verdict {
-			d.chosen = v.verdict
+		if input.Fold(v.word) == input.Fold(d.verdict) {
+			d.verdict, d.chosen = v.word, v.verdict
 			return nil
 		}
 	}
@@ -94,6 +97,10 @@ func (d *resolution) check() error {
 
 // findUncertain finds the one attempt that is meant. Its generation is named only where it is not the current one.
 func (a *app) findUncertain(ctx context.Context, c *client.Client, id string, d resolution) (*sealanev1.UncertainAttempt, error) {
+	_, suffix, _ := strings.Cut(id, "-") // a webhook ID ends in its generation
+	if n, err := strconv.ParseUint(suffix, 10, 32); err == nil && d.generation == 0 {
+		d.generation = uint32(n)
+	}
 	if d.attempt != 0 && !d.dryRun {
 		return &sealanev1.UncertainAttempt{MessageId: id, Generation: d.generation, Attempt: d.attempt}, nil
 	}

@@ -25,7 +25,7 @@ func TestFileOfPrincipals(t *testing.T) {
 		"principals: [{name: a}]":                                                                                    "at least one of submitter, reader",
 		"principals: [{name: a, roles: [king]}]":                                                                     `"king" is none of`,
 		"principals: [{name: a, namespace: A, roles: [reader]}]":                                                     "namespace must match",
-		"principals: [{name: a, role: reader}]":                                                                      "field role not found",
+		"principals: [{name: a, role: reader}]":                                                                      "principals[0].role is not a known field",
 		"principals: [{name: a, roles: [reader], keys: [{id: x, sha256: y}]}]":                                       "keys[0].id must be the 10 hex digits",
 		"principals: [{name: a, roles: [reader], certificates: [\"CN=\"]}]":                                          "a name is empty",
 		"principals: [{name: a, roles: [reader], certificates: [x]}, {name: b, roles: [reader], certificates: [x]}]": `"x" stands twice`,

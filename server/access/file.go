@@ -5,15 +5,13 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/input"
 )
 
 // ErrFile is wrapped by every problem of a file of principals; the text names the principal and the field.
@@ -24,6 +22,9 @@ const (
 	MaxPrincipals   = 10_000
 	MaxKeys         = 8 // of one principal: the old one, the new one, and room
 	MaxCertificates = 8
+
+	maxFileItems = 80 * MaxPrincipals // each with every role, key and certificate
+	maxProblems  = 100
 )
 
 // file is the form of the file.
@@ -60,14 +61,18 @@ var principalName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,127}$`)
 // parse reads a file and reports every problem at once.
 func parse(b []byte) (*table, error) {
 	var f file
-	dec := yaml.NewDecoder(bytes.NewReader(b))
-	dec.KnownFields(true)
-	if err := dec.Decode(&f); err != nil && !errors.Is(err, io.EOF) {
-		return nil, fmt.Errorf("%w: %s", ErrFile, strings.TrimPrefix(err.Error(), "yaml: "))
+	doc, err := input.Document(bytes.NewReader(b), maxFileItems)
+	if err == nil {
+		err = input.Struct(doc, &f)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrFile, err)
+	}
+	if n := len(f.Principals); n > MaxPrincipals {
+		return nil, fmt.Errorf("%w: principals: there are %d, the limit is %d", ErrFile, n, MaxPrincipals)
 	}
 	p := parser{table: &table{keys: map[string]*key{}, certificates: map[string]*Principal{}}}
 	p.check(len(f.Principals) > 0, "principals: there is none, so that nobody could call")
-	p.check(len(f.Principals) <= MaxPrincipals, "principals: there are %d, the limit is %d", len(f.Principals), MaxPrincipals)
 	seen := map[string]bool{}
 	for i := range f.Principals {
 		e := &f.Principals[i]
@@ -80,9 +85,12 @@ func parse(b []byte) (*table, error) {
 		p.check(!seen[e.Name], "%s: stands twice", at)
 		seen[e.Name] = true
 		p.check(catalog.ValidName(who.Namespace), "%s: namespace must match [a-z0-9][a-z0-9._-]{0,62}", at)
+		if len(e.Roles) == 1 {
+			e.Roles = strings.Split(e.Roles[0], ",")
+		}
 		p.check(len(e.Roles) > 0, "%s: roles: at least one of %s", at, strings.Join(roleNames[:], ", "))
 		for _, name := range e.Roles {
-			n := slices.Index(roleNames[:], name)
+			n := slices.Index(roleNames[:], input.Word(name, roleNames[:]...))
 			if n < 0 {
 				p.check(false, "%s: roles: %q is none of %s", at, clip(name), strings.Join(roleNames[:], ", "))
 				continue
@@ -102,7 +110,7 @@ type parser struct {
 }
 
 func (p *parser) check(ok bool, format string, args ...any) {
-	if !ok {
+	if !ok && len(p.problems) < maxProblems {
 		p.problems = append(p.problems, fmt.Errorf("%w: "+format, append([]any{ErrFile}, args...)...))
 	}
 }

@@ -1,28 +1,27 @@
 package frontend
 
 import (
-	"fmt"
+	"errors"
 	"maps"
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
 	"github.com/grpc-ecosystem/grpc-gateway/v2/utilities"
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/sealane/sealane/internal/input"
 	"github.com/sealane/sealane/server/internal/request"
 )
 
-// queryPrefix marks a complaint of strictQuery, which reaches the error handler only as text: the name of the parameter follows, and what is
-// wrong with it.
+// queryPrefix marks a complaint about a parameter or the length of a list, which reaches the error handler only as
+// text: the name follows, and what is wrong with it.
 const queryPrefix = "query parameter: "
 
 // strictQuery reads the query of a call, and refuses what the library reads over: a parameter that the call does not have would otherwise be a
 // filter that does not filter.
-type strictQuery struct{ runtime.DefaultQueryParser }
+type strictQuery struct{}
 
 // The library keeps its parser in a variable of the process, and sets it whenever a mux with this option is made. Once, before any node runs, is
 // the only time at which nobody reads it.
@@ -30,47 +29,11 @@ var _ = runtime.NewServeMux(runtime.SetQueryParameterParser(&strictQuery{}))
 
 // Parse implements runtime.QueryParameterParser.
 func (p *strictQuery) Parse(m proto.Message, values url.Values, filter *utilities.DoubleArray) error {
-	for _, name := range slices.Sorted(maps.Keys(values)) {
-		if err := checkParameter(m.ProtoReflect().Descriptor(), name, values[name]); err != nil {
-			return fmt.Errorf("%s%s %w", queryPrefix, request.Clipped(name), err)
-		}
+	if m.ProtoReflect().Descriptor().ParentFile().Package() != "sealane.v1" { // a gateway of a program that embeds a node
+		return (&runtime.DefaultQueryParser{}).Parse(m, values, filter)
 	}
-	return p.DefaultQueryParser.Parse(m, values, filter)
-}
-
-// checkParameter finds the field that a parameter sets, and looks at its values where the library does not say which are possible.
-func checkParameter(d protoreflect.MessageDescriptor, name string, values []string) error {
-	var field protoreflect.FieldDescriptor
-	for part := range strings.SplitSeq(name, ".") {
-		if d == nil {
-			return fmt.Errorf("is not known: %s has no fields", field.Name())
-		}
-		if field = d.Fields().ByTextName(part); field == nil {
-			field = d.Fields().ByJSONName(part)
-		}
-		if field == nil {
-			return fmt.Errorf("is not known, want one of %s", strings.Join(parameters(d), ", "))
-		}
-		d = field.Message()
-	}
-	if e := field.Enum(); e != nil {
-		return checkEnum(e, values)
-	}
-	return nil
-}
-
-func checkEnum(e protoreflect.EnumDescriptor, values []string) error {
-	var want []string
-	for i := range e.Values().Len() {
-		if v := e.Values().Get(i); v.Number() != 0 {
-			want = append(want, string(v.Name()))
-		}
-	}
-	for _, v := range values {
-		known := e.Values().ByName(protoreflect.Name(v)) != nil
-		if !known && strings.Trim(v, "0123456789") != "" {
-			return fmt.Errorf("is %q, want one of %s", request.Clipped(v), strings.Join(want, ", "))
-		}
+	if bad := input.Query(values, m, filter.HasCommonPrefix); bad != nil {
+		return errors.New(queryPrefix + bad.Error())
 	}
 	return nil
 }
@@ -93,11 +56,4 @@ func noParameters(c *request.Checker, r *http.Request) {
 	for _, name := range slices.Sorted(maps.Keys(r.URL.Query())) {
 		c.Fail(request.Clipped(name), "is a query parameter, and this call takes none")
 	}
-}
-
-func parameters(d protoreflect.MessageDescriptor) (names []string) {
-	for i := range d.Fields().Len() {
-		names = append(names, string(d.Fields().Get(i).Name()))
-	}
-	return names
 }

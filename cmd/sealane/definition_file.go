@@ -1,0 +1,119 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/sealane/sealane/internal/input"
+)
+
+const (
+	// maxFileItems bounds the keys and list items of a file of definitions or settings.
+	maxFileItems = 250_000
+	// maxDefinitions bounds one file, and all files of a command together.
+	maxDefinitions = 20_000
+
+	definitionFileUsage = "YAML or JSON `file`, or a directory of them; may be repeated; - is standard input"
+)
+
+// openDefinitions reads every file before anything is applied.
+func openDefinitions[D definition](a *app, paths []string, empty D) ([]D, error) {
+	files, err := definitionFiles(paths)
+	if err != nil {
+		return nil, err
+	}
+	var all []D
+	origin := map[string]string{}
+	for _, path := range files {
+		name, r, err := a.open("file", path)
+		if err != nil {
+			return nil, err
+		}
+		some, err := readDefinitions(name, r, empty)
+		r.Close()
+		if err != nil {
+			return nil, err
+		}
+		if all = append(all, some...); len(all) > maxDefinitions {
+			return nil, usagef("the files hold more than %d %ss", maxDefinitions, nounOf(empty))
+		}
+		for _, d := range some {
+			if earlier, ok := origin[d.GetName()]; ok {
+				a.warnf("%s %s is in %s and again in %s; the later one wins", nounOf(d), d.GetName(), earlier, name)
+			}
+			origin[d.GetName()] = name
+		}
+	}
+	return all, nil
+}
+
+// open opens the file that a flag names, or standard input for "-". name is what errors call it.
+func (a *app) open(flag, path string) (name string, r io.ReadCloser, err error) {
+	if path == "-" {
+		return "standard input", io.NopCloser(a.in), nil
+	}
+	if r, err = os.Open(path); err != nil {
+		return "", nil, usagef("%s: %s: %w", flag, path, cause(err))
+	}
+	return path, r, nil
+}
+
+// definitionFiles replaces each directory by its files, in order of name. Editors and mounted ConfigMaps leave hidden
+// files, which are skipped.
+func definitionFiles(paths []string) (files []string, err error) {
+	for _, path := range paths {
+		if info, err := os.Stat(path); path == "-" || err != nil || !info.IsDir() {
+			files = append(files, path)
+			continue
+		}
+		entries, err := os.ReadDir(path)
+		if err != nil {
+			return nil, usagef("file: %s: %w", path, cause(err))
+		}
+		before := len(files)
+		for _, e := range entries {
+			known := slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(e.Name())))
+			if known && !e.IsDir() && !strings.HasPrefix(e.Name(), ".") {
+				files = append(files, filepath.Join(path, e.Name()))
+			}
+		}
+		if len(files) == before {
+			return nil, usagef("file: %s: the directory has no .yaml, .yml or .json file", path)
+		}
+	}
+	return files, nil
+}
+
+// readDefinitions reads a file whose documents are messages of the type of empty, or lists of them.
+func readDefinitions[D definition](name string, r io.Reader, empty D) ([]D, error) {
+	var all []D
+	for doc, err := range input.Documents(r, maxFileItems) {
+		if err != nil {
+			return nil, usagef("%s: %w", name, cause(err))
+		}
+		for _, item := range input.Items(doc) {
+			if input.IsNull(item) {
+				continue
+			}
+			if len(all) == maxDefinitions {
+				return nil, usagef("%s: holds more than %d %ss", name, maxDefinitions, nounOf(empty))
+			}
+			d := empty.ProtoReflect().New().Interface().(D)
+			if err = input.Message(item, d, isOutputOnly); err == nil && d.GetName() == "" {
+				err = fmt.Errorf("line %d: name is required", item.Line)
+			}
+			if err != nil {
+				return nil, &usageError{fmt.Errorf("%s: %w", name, err), "nothing was applied; correct the file"}
+			}
+			all = append(all, d)
+		}
+	}
+	if len(all) == 0 {
+		return nil, usagef("%s: holds no %s", name, nounOf(empty))
+	}
+	return all, nil
+}

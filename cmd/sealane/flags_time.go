@@ -1,0 +1,62 @@
+package main
+
+import (
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/sealane/sealane/internal/input"
+)
+
+// timeFlag reads a time, or a duration from now.
+func (a *app) timeFlag(name, text string) (*timestamppb.Timestamp, error) {
+	if text == "" {
+		return nil, nil
+	}
+	t, err := input.Instant(text, a.now())
+	if err != nil {
+		return nil, usagef("%s is %q, %w", name, text, err)
+	}
+	return timestamppb.New(t), nil
+}
+
+// fromNow tells whether a time is given as a duration.
+func fromNow(text string) bool {
+	_, err := input.Relative(text)
+	return err == nil
+}
+
+// period is the flags that select by the time of a past event, such as "failed".
+type period struct{ after, before, since string }
+
+func (p *period) flags(c *cobra.Command, event string) {
+	f := c.Flags()
+	f.StringVar(&p.after, event+"-after", "", "only "+event+" at or after this time, or this long from now, for example -1h")
+	f.StringVar(&p.before, event+"-before", "", "only "+event+" before this time")
+	f.StringVar(&p.since, "since", "", "only "+event+" within this long before now, for example 1h, or since this time")
+}
+
+func (p period) fromNow() bool { return fromNow(p.after) || fromNow(p.before) || fromNow(p.since) }
+
+func (a *app) bounds(p period, event string) (after, before *timestamppb.Timestamp, err error) {
+	if p.since != "" && p.after != "" {
+		return nil, nil, usagef("since and %s-after exclude each other", event)
+	}
+	if d, err := input.Relative(p.after); err == nil && d > 0 {
+		a.warnf("--%s-after %s is in the future, so nothing matches; for the past use --since %[2]s", event, p.after)
+	}
+	if d, err := input.Relative(p.before); err == nil && d > 0 {
+		a.warnf("--%s-before %s is in the future, so it excludes nothing; a past time has a minus sign, as in -1h", event, p.before)
+	}
+	if d, err := input.Relative(p.since); err == nil {
+		p.since = (-d.Abs()).String()
+	}
+	if p.since != "" {
+		after, err = a.timeFlag("since", p.since)
+	} else {
+		after, err = a.timeFlag(event+"-after", p.after)
+	}
+	if err == nil {
+		before, err = a.timeFlag(event+"-before", p.before)
+	}
+	return after, before, err
+}

@@ -1,0 +1,273 @@
+package input
+
+import (
+	"bytes"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"math/big"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/policy"
+)
+
+const (
+	durationName  = "google.protobuf.Duration"
+	timestampName = "google.protobuf.Timestamp"
+)
+
+// FieldError is a problem with one field of a request.
+type FieldError struct {
+	Path    string // such as retry.schedule[1]; empty for the whole body
+	Problem string // continues a sentence that begins with the path
+	TooMany bool   // the input is well formed as far as it was read, but has too many entries
+}
+
+func (e *FieldError) Error() string {
+	if e.Path == "" {
+		return "the body " + e.Problem
+	}
+	return e.Path + " " + e.Problem
+}
+
+func problem(format string, args ...any) *FieldError {
+	return &FieldError{Problem: fmt.Sprintf(format, args...)}
+}
+
+// under puts the name of a field or an index before the path. Paths are built only for errors.
+func (e *FieldError) under(name string) *FieldError {
+	if e != nil {
+		e.Path = join(clip(name), e.Path)
+	}
+	return e
+}
+
+func join(path, name string) string {
+	if path == "" || name == "" || name[0] == '[' {
+		return path + name
+	}
+	return path + "." + name
+}
+
+// findField finds a field by any spelling of its name, or returns nil.
+func findField(d protoreflect.MessageDescriptor, name string) protoreflect.FieldDescriptor {
+	fields := d.Fields()
+	if fd := fields.ByTextName(name); fd != nil {
+		return fd
+	}
+	if fd := fields.ByJSONName(name); fd != nil {
+		return fd
+	}
+	return fields.ByTextName(Word(name, fieldNames(d, nil)...))
+}
+
+func fieldNames(d protoreflect.MessageDescriptor, omit func(protoreflect.FieldDescriptor) bool) (names []string) {
+	for i := range d.Fields().Len() {
+		if fd := d.Fields().Get(i); omit == nil || !omit(fd) {
+			names = append(names, string(fd.Name()))
+		}
+	}
+	return names
+}
+
+func unknownField(known []string) string {
+	return "is not a known field; known here: " + strings.Join(known, ", ")
+}
+
+// rival returns the field of the same oneof that is already set, or nil.
+func rival(m protoreflect.Message, fd protoreflect.FieldDescriptor) protoreflect.FieldDescriptor {
+	if oneof := fd.ContainingOneof(); oneof != nil {
+		return m.WhichOneof(oneof)
+	}
+	return nil
+}
+
+// isNested tells whether a value is written as an object and not as text.
+func isNested(fd protoreflect.FieldDescriptor) bool {
+	d := fd.Message()
+	return d != nil && d.FullName() != durationName && d.FullName() != timestampName
+}
+
+// isSwitch tells whether a message turns something on by being present, and so may be written as true or false.
+func isSwitch(fd protoreflect.FieldDescriptor) bool {
+	return fd.Message() != nil && fd.Message().Name() == "TargetTls"
+}
+
+// Scalar reads one value of a field. The error continues a sentence that begins with the field's name.
+func Scalar(fd protoreflect.FieldDescriptor, text string) (protoreflect.Value, error) {
+	if fd.Kind() == protoreflect.BytesKind {
+		return base64Value([]byte(text))
+	}
+	v, err := scalar(fd, text)
+	if err != nil {
+		return v, fmt.Errorf("is %q, %w", clip(text), err)
+	}
+	return v, nil
+}
+
+func scalar(fd protoreflect.FieldDescriptor, text string) (protoreflect.Value, error) {
+	switch kind := fd.Kind(); {
+	case kind == protoreflect.StringKind:
+		return protoreflect.ValueOfString(canonical(fd, text)), nil
+	case kind == protoreflect.BoolKind:
+		b, err := Bool(text)
+		return protoreflect.ValueOfBool(b), err
+	case kind == protoreflect.EnumKind:
+		n, err := Enum(fd.Enum(), text)
+		return protoreflect.ValueOfEnum(n), err
+	case kind == protoreflect.DoubleKind:
+		x, err := Float(text)
+		if n := inTimeUnits(fd, text); err != nil && n != nil {
+			x, _ = n.Float64()
+			err = nil
+		}
+		return protoreflect.ValueOfFloat64(x), err
+	case isInteger(fd):
+		return integer(fd, text)
+	case fd.Message() == nil || isNested(fd):
+		return protoreflect.Value{}, errors.New("want its fields, not a single value")
+	case fd.Message().FullName() == durationName:
+		d, err := Duration(text)
+		return protoreflect.ValueOfMessage(durationpb.New(d).ProtoReflect()), err
+	}
+	t, err := Time(text)
+	stamp := timestamppb.New(t)
+	if !stamp.IsValid() {
+		err = errTime
+	}
+	return protoreflect.ValueOfMessage(stamp.ProtoReflect()), err
+}
+
+func isInteger(fd protoreflect.FieldDescriptor) bool { return Ranges[fd.Kind().String()] != Range{} }
+
+// realRanges are named by the error for a value that is no whole number, where people expect a fraction or -1 to
+// work. The server checks whole numbers itself.
+var realRanges = map[protoreflect.FullName]Range{
+	"sealane.v1.RetryPolicy.multiplier":   {1, policy.MaxMultiplier},
+	"sealane.v1.RetryPolicy.max_attempts": {1, policy.MaxAttemptsLimit},
+}
+
+func integer(fd protoreflect.FieldDescriptor, text string) (protoreflect.Value, error) {
+	parse, limits := Whole, Ranges[fd.Kind().String()]
+	if strings.Contains(string(fd.Name()), "bytes") {
+		parse = Size
+	}
+	n, err := parse(text, limits)
+	if units := inTimeUnits(fd, text); units != nil {
+		n, err = limits.check(units)
+	}
+	if err != nil {
+		if r, ok := realRanges[fd.FullName()]; ok {
+			err = fmt.Errorf("want a whole number from %d to %d", r.Min, r.Max)
+		}
+		return protoreflect.Value{}, err
+	}
+	switch fd.Kind() {
+	case protoreflect.Int32Kind:
+		return protoreflect.ValueOfInt32(int32(n.Int64())), nil
+	case protoreflect.Int64Kind:
+		return protoreflect.ValueOfInt64(n.Int64()), nil
+	case protoreflect.Uint32Kind:
+		return protoreflect.ValueOfUint32(uint32(n.Uint64())), nil
+	}
+	return protoreflect.ValueOfUint64(n.Uint64()), nil
+}
+
+// inTimeUnits converts a duration for a field that counts seconds or milliseconds. Otherwise it returns nil.
+func inTimeUnits(fd protoreflect.FieldDescriptor, text string) *big.Rat {
+	unit, name := time.Second, string(fd.Name())
+	if strings.HasSuffix(name, "_ms") {
+		unit = time.Millisecond
+	} else if !strings.HasSuffix(name, "_seconds") && name != "tick_interval" {
+		return nil
+	}
+	d, err := Duration(text)
+	if err != nil {
+		return nil
+	}
+	return big.NewRat(int64(d), int64(unit))
+}
+
+// Enum reads the name of a value. That of the unset value counts too, since responses contain it.
+func Enum(e protoreflect.EnumDescriptor, text string) (protoreflect.EnumNumber, error) {
+	if v := e.Values().ByName(protoreflect.Name(Word(text, Choices(e)...))); v != nil {
+		return v.Number(), nil
+	}
+	return 0, errors.New("want " + strings.Join(Choices(e), " or "))
+}
+
+// Choices lists the values of an enum, without the unset one.
+func Choices(e protoreflect.EnumDescriptor) (names []string) {
+	for i := range e.Values().Len() {
+		if v := e.Values().Get(i); v.Number() != 0 {
+			names = append(names, string(v.Name()))
+		}
+	}
+	return names
+}
+
+// canonical respells the string fields that hold a word or a time. The server refuses what is neither.
+func canonical(fd protoreflect.FieldDescriptor, text string) string {
+	switch fd.FullName() {
+	case "sealane.v1.HttpTarget.method":
+		return Word(text, "POST", "PUT", "PATCH")
+	case "sealane.v1.KafkaSasl.mechanism":
+		return Word(text, "PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
+	case "sealane.v1.Subscription.type":
+		return SubscriptionType(text)
+	case "sealane.v1.Subscription.profile":
+		return Profile(text)
+	case "sealane.v1.Replay.version", "sealane.v1.RepinMessages.version", "sealane.v1.PreflightRequest.version":
+		return Version(text)
+	case "sealane.v1.ListOperationsRequest.kind":
+		return OperationKind(text)
+	case "sealane.v1.Subscription.start", "sealane.v1.Seek.to":
+		return Place(text)
+	}
+	return text
+}
+
+// SubscriptionType respells the type of a subscription.
+func SubscriptionType(text string) string { return Word(text, "stream", "event_store", "push") }
+
+// Profile respells the profile of a subscription.
+func Profile(text string) string {
+	return Word(text, "production", "fast", "batch", "debug", "projection")
+}
+
+// Version respells the choice of a destination's version.
+func Version(text string) string { return Word(text, "pinned", "latest") }
+
+// OperationKind respells the kind of an operation, which is the name of its parameter field.
+func OperationKind(text string) string {
+	return Word(text, fieldNames((*sealanev1.Operation)(nil).ProtoReflect().Descriptor(), nil)...)
+}
+
+// Place respells a place in a stream.
+func Place(text string) string {
+	if t, err := Time(text); err == nil {
+		return t.Format(time.RFC3339Nano)
+	}
+	return Word(text, "beginning", "end")
+}
+
+// base64Value reads either alphabet, with or without padding and line breaks.
+func base64Value(text []byte) (protoreflect.Value, error) {
+	encoding := base64.RawStdEncoding
+	if bytes.IndexByte(text, '-') >= 0 || bytes.IndexByte(text, '_') >= 0 {
+		encoding = base64.RawURLEncoding
+	}
+	text = bytes.TrimRight(text, "=\r\n")
+	out := make([]byte, encoding.DecodedLen(len(text)))
+	n, err := encoding.Decode(out, text)
+	if err != nil {
+		return protoreflect.Value{}, errors.New("must be base64")
+	}
+	return protoreflect.ValueOfBytes(out[:n]), nil
+}

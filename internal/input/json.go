@@ -1,0 +1,200 @@
+package input
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"sync"
+
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/known/durationpb"
+)
+
+const (
+	// MaxEntries bounds one list or map of a request. No call takes more.
+	MaxEntries = 1000
+	// maxTotalEntries bounds them together. A full batch with 64 attributes and 64 headers on each item fits.
+	maxTotalEntries = 150_000
+	maxDepth        = 32
+	jsonBufferBytes = 32 << 10
+)
+
+var jsonBuffers = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, jsonBufferBytes) }}
+
+// JSON reads one object into the empty message m: protobuf's JSON, and the spellings of this package. It decodes as it
+// reads and stops at the first problem, so the body is never held whole. The error is io.EOF for a blank body, that of
+// r, or a *FieldError.
+func JSON(r io.Reader, m proto.Message) error {
+	buffer := jsonBuffers.Get().(*bufio.Reader)
+	defer jsonBuffers.Put(buffer)
+	defer buffer.Reset(nil)
+	buffer.Reset(r)
+	d := jsonDecoder{scanner: scanner{r: buffer}}
+	if d.peek() >= 0xef { // every byte order mark begins so
+		d.r = bufio.NewReader(decoded(buffer))
+	}
+	if d.peek(); d.err != nil {
+		return d.err
+	}
+	bad := d.message(m.ProtoReflect(), 0)
+	if bad == nil {
+		if d.peek(); d.err == nil {
+			bad = problem("goes on after its first value")
+		}
+	}
+	if d.err != nil && !errors.Is(d.err, io.EOF) {
+		return d.err
+	}
+	if bad != nil {
+		return bad
+	}
+	return nil
+}
+
+type jsonDecoder struct {
+	scanner
+	entries int
+}
+
+func (d *jsonDecoder) message(m protoreflect.Message, depth int) *FieldError {
+	if depth > maxDepth {
+		return problem("is nested more than %d levels deep", maxDepth)
+	}
+	seen := make([]int, 0, 16)
+	return d.members(func(name string) *FieldError {
+		fd := findField(m.Descriptor(), name)
+		if fd == nil {
+			return problem("%s", unknownField(fieldNames(m.Descriptor(), nil))).under(name)
+		}
+		if slices.Contains(seen, fd.Index()) {
+			return problem("stands twice").under(name)
+		}
+		seen = append(seen, fd.Index())
+		return d.field(m, fd, depth+1).under(string(fd.Name()))
+	})
+}
+
+func (d *jsonDecoder) field(m protoreflect.Message, fd protoreflect.FieldDescriptor, depth int) *FieldError {
+	switch {
+	case d.takeWord("null"), isSwitch(fd) && d.takeWord("false"):
+		return nil
+	case rival(m, fd) != nil:
+		return problem("excludes %s: only one of them", rival(m, fd).Name())
+	case isSwitch(fd) && d.takeWord("true"):
+		m.Mutable(fd)
+		return nil
+	case fd.IsMap():
+		return d.mapping(m.Mutable(fd).Map(), fd.MapValue(), depth)
+	case fd.IsList():
+		return d.list(m.Mutable(fd).List(), fd, depth)
+	}
+	v, err := d.value(fd, func() protoreflect.Value { return m.NewField(fd) }, depth)
+	if err == nil {
+		m.Set(fd, v)
+	}
+	return err
+}
+
+// count admits one more entry to a list or map that has so many.
+func (d *jsonDecoder) count(has int) (err *FieldError) {
+	switch d.entries++; {
+	case has == MaxEntries:
+		err = problem("has more than %d entries", MaxEntries)
+	case d.entries > maxTotalEntries:
+		err = problem("brings the lists and maps of the body to more than %d entries", maxTotalEntries)
+	default:
+		return nil
+	}
+	err.TooMany = true
+	return err
+}
+
+func (d *jsonDecoder) list(list protoreflect.List, fd protoreflect.FieldDescriptor, depth int) *FieldError {
+	if !d.take('[') {
+		return d.expected("a list")
+	}
+	return d.elements(']', func() *FieldError {
+		if err := d.count(list.Len()); err != nil {
+			return err
+		}
+		v, err := d.value(fd, list.NewElement, depth)
+		if err != nil {
+			return err.under(fmt.Sprintf("[%d]", list.Len()))
+		}
+		list.Append(v)
+		return nil
+	})
+}
+
+// mapping reads a map with string keys; the API has no other.
+func (d *jsonDecoder) mapping(m protoreflect.Map, fd protoreflect.FieldDescriptor, depth int) *FieldError {
+	return d.members(func(name string) *FieldError {
+		if err := d.count(m.Len()); err != nil {
+			return err
+		}
+		key := protoreflect.ValueOfString(name).MapKey()
+		if m.Has(key) {
+			return problem("stands twice").under(name)
+		}
+		v, err := d.value(fd, m.NewValue, depth)
+		if err == nil {
+			m.Set(key, v)
+		}
+		return err.under(name)
+	})
+}
+
+func (d *jsonDecoder) value(
+	fd protoreflect.FieldDescriptor, empty func() protoreflect.Value, depth int,
+) (v protoreflect.Value, bad *FieldError) {
+	if isNested(fd) {
+		v = empty()
+		return v, d.message(v.Message(), depth)
+	}
+	if fd.Kind() == protoreflect.BytesKind && d.peek() != '"' {
+		return v, d.expected("a string of base64")
+	}
+	text, quoted, bad := d.single()
+	if bad != nil {
+		return v, bad
+	}
+	v, err := jsonScalar(fd, text, quoted)
+	if err != nil {
+		return v, problem("%v", err)
+	}
+	return v, nil
+}
+
+// jsonScalar is Scalar with the forms that only protobuf's JSON defines.
+func jsonScalar(fd protoreflect.FieldDescriptor, raw []byte, quoted bool) (protoreflect.Value, error) {
+	if fd.Kind() == protoreflect.BytesKind {
+		return base64Value(raw)
+	}
+	text := string(raw)
+	v, err := Scalar(fd, text)
+	switch {
+	case err == nil || len(text) > maxValueBytes:
+	case fd.Enum() != nil && !quoted:
+		if n, err := Ranges["int32"].check(exact(text)); err == nil {
+			return protoreflect.ValueOfEnum(protoreflect.EnumNumber(n.Int64())), nil
+		}
+	case isInteger(fd): // in JSON, 1.000 is one
+		if n := exact(text); n != nil && n.IsInt() {
+			return Scalar(fd, n.Num().String())
+		}
+	case fd.Kind() == protoreflect.DoubleKind: // NaN and Infinity
+		if x, err := strconv.ParseFloat(text, 64); err == nil {
+			return protoreflect.ValueOfFloat64(x), nil
+		}
+	case fd.Message() != nil && fd.Message().FullName() == durationName: // beyond the range of time.Duration
+		if d := new(durationpb.Duration); protojson.Unmarshal(strconv.AppendQuote(nil, text), d) == nil {
+			return protoreflect.ValueOfMessage(d.ProtoReflect()), nil
+		}
+	}
+	return v, err
+}

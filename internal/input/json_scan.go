@@ -1,0 +1,210 @@
+package input
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"io"
+	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// scanner reads the tokens of JSON from a stream. The standard decoder would copy each payload twice more, buffer
+// white space without a bound and replace invalid UTF-8 silently.
+type scanner struct {
+	r       *bufio.Reader
+	scratch []byte // for strings that are not in r's buffer in one piece
+	err     error  // why reading ended
+}
+
+// peek skips white space and returns the next byte, or 0 with err set.
+func (s *scanner) peek() byte {
+	for s.err == nil {
+		var c byte
+		if c, s.err = s.r.ReadByte(); s.err == nil && c != ' ' && c != '\n' && c != '\r' && c != '\t' {
+			_ = s.r.UnreadByte() // cannot fail after ReadByte
+			return c
+		}
+	}
+	return 0
+}
+
+// take consumes c if it comes next.
+func (s *scanner) take(c byte) bool {
+	if s.peek() != c {
+		return false
+	}
+	_, _ = s.r.Discard(1) // it is buffered
+	return true
+}
+
+// takeWord consumes null, true or false if it comes next.
+func (s *scanner) takeWord(word string) bool {
+	if s.peek() != word[0] {
+		return false
+	}
+	var next []byte
+	if next, s.err = s.r.Peek(len(word)); string(next) != word {
+		return false
+	}
+	_, _ = s.r.Discard(len(word)) // it is buffered
+	return true
+}
+
+// expected does not quote what it found: people write a secret where the reference to one belongs.
+func (s *scanner) expected(what string) *FieldError {
+	if errors.Is(s.err, io.EOF) {
+		return problem("ends early, want %s", what)
+	}
+	return problem("has unexpected text, want %s", what)
+}
+
+// elements calls each for every element, up to the closing bracket.
+func (s *scanner) elements(end byte, each func() *FieldError) *FieldError {
+	for first := true; !s.take(end); first = false {
+		if !first && !s.take(',') {
+			return s.expected("a comma or " + string(end))
+		}
+		if err := each(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// members calls each with the name of every member of an object, to read its value.
+func (s *scanner) members(each func(name string) *FieldError) *FieldError {
+	if !s.take('{') {
+		return s.expected("an object")
+	}
+	return s.elements('}', func() *FieldError {
+		if !s.take('"') {
+			return s.expected("a name in double quotes")
+		}
+		text, err := s.restOfString()
+		if err != nil {
+			return err
+		}
+		name := string(text)
+		if !s.take(':') {
+			return s.expected("a colon").under(name)
+		}
+		return each(name)
+	})
+}
+
+// single reads a string, a number, true or false. The text is valid until the next call of the scanner.
+func (s *scanner) single() (text []byte, quoted bool, err *FieldError) {
+	switch {
+	case s.take('"'):
+		text, err = s.restOfString()
+		return text, true, err
+	case s.takeWord("true"):
+		return []byte("true"), false, nil
+	case s.takeWord("false"):
+		return []byte("false"), false, nil
+	}
+	for s.err == nil && len(text) <= maxValueBytes {
+		var c byte
+		if c, s.err = s.r.ReadByte(); s.err == nil && strings.IndexByte("0123456789+-.eE", c) < 0 {
+			_ = s.r.UnreadByte() // cannot fail after ReadByte
+			if json.Valid(text) {
+				return text, false, nil
+			}
+			break
+		}
+		text = append(text, c)
+	}
+	return nil, false, s.expected("a string in double quotes, a number, true or false")
+}
+
+// restOfString reads a string after its opening quote. What does not fit the scratch space is gathered in pieces and
+// joined once, which leaves less garbage than growing a slice.
+func (s *scanner) restOfString() ([]byte, *FieldError) {
+	var pieces [][]byte
+	text, escaped := s.scratch[:0], false
+	for closed := false; !closed; {
+		part, err := s.r.ReadSlice('"')
+		if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
+			s.err = err
+			return nil, s.expected("a closing quote")
+		}
+		if err != nil {
+			escaped = endsInEscape(part, escaped)
+		} else if closed, escaped = !endsInEscape(part[:len(part)-1], escaped), false; closed {
+			if part = part[:len(part)-1]; len(text) == 0 {
+				return unescape(part)
+			}
+		}
+		if need := len(text) + len(part); need > cap(text) && need > s.r.Size() {
+			pieces, text = append(pieces, text), make([]byte, 0, s.r.Size())
+		}
+		text = append(text, part...)
+	}
+	if len(pieces) > 0 {
+		text = bytes.Join(append(pieces, text), nil)
+	}
+	s.scratch = text
+	return unescape(text)
+}
+
+// endsInEscape tells whether the byte after part is escaped. before says the same of its first byte.
+func endsInEscape(part []byte, before bool) bool {
+	rest := bytes.TrimRight(part, `\`)
+	odd := (len(part)-len(rest))%2 == 1
+	return odd != (len(rest) == 0 && before)
+}
+
+// unescape works in place, since no escape is shorter than what it stands for.
+func unescape(text []byte) ([]byte, *FieldError) {
+	if !utf8.Valid(text) {
+		return nil, problem("is not valid UTF-8")
+	}
+	for _, c := range text {
+		if c < ' ' {
+			return nil, problem("has a line break or control character that is not escaped")
+		}
+	}
+	out, rest, found := bytes.Cut(text, []byte{'\\'})
+	for found {
+		r, size := escape(rest)
+		if size == 0 {
+			return nil, problem("has an invalid escape")
+		}
+		var plain []byte
+		plain, rest, found = bytes.Cut(rest[size:], []byte{'\\'})
+		out = append(utf8.AppendRune(out, r), plain...)
+	}
+	return out, nil
+}
+
+// escape reads what follows a backslash, which is never empty. Its size is 0 if it is invalid.
+func escape(text []byte) (r rune, size int) {
+	if i := strings.IndexByte(`"\/bfnrt`, text[0]); i >= 0 {
+		return rune("\"\\/\b\f\n\r\t"[i]), 1
+	}
+	r, size = codeUnit(text, "u")
+	if !utf16.IsSurrogate(r) {
+		return r, size
+	}
+	low, more := codeUnit(text[size:], `\u`)
+	if r = utf16.DecodeRune(r, low); r == utf8.RuneError {
+		return 0, 0
+	}
+	return r, size + more
+}
+
+func codeUnit(text []byte, prefix string) (r rune, size int) {
+	digits, ok := bytes.CutPrefix(text, []byte(prefix))
+	if !ok || len(digits) < 4 {
+		return 0, 0
+	}
+	var unit [2]byte
+	if _, err := hex.Decode(unit[:], digits[:4]); err != nil {
+		return 0, 0
+	}
+	return rune(unit[0])<<8 | rune(unit[1]), len(prefix) + 4
+}

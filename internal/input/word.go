@@ -1,0 +1,48 @@
+package input
+
+import (
+	"errors"
+	"strings"
+	"unicode"
+)
+
+// Fold removes what does not distinguish names: letter case, hyphens, underscores and spaces.
+func Fold(name string) string {
+	return strings.Map(func(r rune) rune {
+		if r == '-' || r == '_' || r == ' ' {
+			return -1
+		}
+		return unicode.ToLower(r)
+	}, tidy(name))
+}
+
+// Word returns the choice that text spells. Any other text is returned as it is, for the caller's own check.
+func Word(text string, choices ...string) string {
+	folded := Fold(text)
+	for _, choice := range choices {
+		if Fold(choice) == folded {
+			return choice
+		}
+	}
+	return text
+}
+
+// Bool reads the truth values of Go and of YAML 1.1.
+func Bool(text string) (bool, error) {
+	switch strings.ToLower(tidy(text)) {
+	case "true", "t", "yes", "y", "on", "1":
+		return true, nil
+	case "false", "f", "no", "n", "off", "0":
+		return false, nil
+	}
+	return false, errors.New("want true or false")
+}
+
+// clip shortens input for an error.
+func clip(text string) string {
+	const most = 64
+	if len(text) > most {
+		text = text[:most] + "…"
+	}
+	return strings.ToValidUTF8(text, "?")
+}

@@ -1,0 +1,179 @@
+package input
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"regexp"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// MaxFileBytes bounds a YAML or JSON file.
+const MaxFileBytes = 8 << 20
+
+// Documents yields the documents of a YAML or JSON file, with aliases and merge keys resolved. maxItems bounds the
+// file's keys and list items before any is built. An error is the last thing yielded.
+func Documents(r io.Reader, maxItems int) iter.Seq2[*yaml.Node, error] {
+	return func(yield func(*yaml.Node, error) bool) {
+		data, err := Text(r, MaxFileBytes)
+		if err == nil && countItems(data) > maxItems {
+			err = fmt.Errorf("has more than %d keys and list items", maxItems)
+		}
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		dec, e := yaml.NewDecoder(bytes.NewReader(jsonAsYAML(data))), expander{limit: 5 * maxItems}
+		for {
+			var doc yaml.Node
+			if err := dec.Decode(&doc); errors.Is(err, io.EOF) {
+				return
+			} else if err != nil {
+				yield(nil, syntaxError(data, err))
+				return
+			}
+			if err := e.expand(&doc, 0); !yield(doc.Content[0], err) || err != nil {
+				return
+			}
+		}
+	}
+}
+
+// Document reads the first document of a file. That of an empty file is null.
+func Document(r io.Reader, maxItems int) (*yaml.Node, error) {
+	for doc, err := range Documents(r, maxItems) {
+		return doc, err
+	}
+	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!null"}, nil
+}
+
+// IsNull tells whether a value is null, ~ or missing.
+func IsNull(n *yaml.Node) bool { return n.Tag == "!!null" }
+
+// countItems estimates from above, by the punctuation that each item needs. The YAML library has no limit of its own,
+// and spends hundreds of bytes on an item of two.
+func countItems(data []byte) (n int) {
+	for i, c := range data {
+		switch c {
+		case ',', ':', '[', '{', '?':
+			n++
+		case '-':
+			if i+1 == len(data) || data[i+1] <= ' ' || data[i+1] >= utf8.RuneSelf { // some line breaks are not ASCII
+				n++
+			}
+		}
+	}
+	return n
+}
+
+var foreignLine = regexp.MustCompile("(?m)^[ \t]*(```|//)")
+
+// syntaxError adds the likely cause where the library's message does not give it.
+func syntaxError(data []byte, err error) error {
+	text := strings.TrimPrefix(err.Error(), "yaml: ")
+	if !utf8.Valid(data) || bytes.IndexByte(data, 0) >= 0 {
+		text += "; save the file as UTF-8"
+	} else if bytes.Contains(data, []byte("\n\t")) && !bytes.HasPrefix(data, []byte("{")) {
+		text += "; indent with spaces, not tabs"
+	} else if bytes.Contains(data, []byte("\u00a0")) {
+		text += "; the file has no-break spaces, which do not count as spaces"
+	} else if m := foreignLine.FindSubmatch(data); m != nil {
+		text += fmt.Sprintf("; remove the lines that begin with %s", m[1])
+	}
+	return errors.New(text)
+}
+
+var jsonStringOrTab = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\t+`)
+
+// jsonAsYAML rewrites what the YAML parser refuses in a JSON file: surrogate pairs and some tabs. Lines keep their
+// numbers, and any other file is returned as it is.
+func jsonAsYAML(data []byte) []byte {
+	if !json.Valid(data) || !utf8.Valid(data) {
+		return data
+	}
+	return jsonStringOrTab.ReplaceAllFunc(data, func(match []byte) []byte {
+		if match[0] == '\t' {
+			return []byte(" ")
+		}
+		var text string
+		_ = json.Unmarshal(match, &text) // the file is valid
+		return strconv.AppendQuote(nil, text)
+	})
+}
+
+// expander replaces aliases by what they name. Nodes are shared, but counted at each use.
+type expander struct{ values, limit int }
+
+func (e *expander) expand(n *yaml.Node, depth int) error {
+	const bytesPerValue = 16
+	if e.values += 1 + len(n.Value)/bytesPerValue + strings.Count(n.Value, ","); e.values > e.limit {
+		return fmt.Errorf("line %d: aliases expand the file beyond %d values or %d bytes", n.Line, e.limit, e.limit*bytesPerValue)
+	}
+	if depth > maxDepth {
+		return fmt.Errorf("line %d: a value contains itself, or is nested more than %d levels deep", n.Line, maxDepth)
+	}
+	for i, child := range n.Content {
+		if child.Kind == yaml.AliasNode {
+			n.Content[i] = child.Alias
+		}
+		if err := e.expand(n.Content[i], depth+1); err != nil {
+			return err
+		}
+	}
+	if n.Kind == yaml.MappingNode {
+		return merge(n)
+	}
+	return nil
+}
+
+// merge resolves the key <<. A mapping's own keys win, then those of the earlier source.
+func merge(n *yaml.Node) error {
+	var content, sources []*yaml.Node
+	for key, value := range Pairs(n) {
+		if key.Tag == "!!merge" {
+			sources = append(sources, Items(value)...)
+		}
+	}
+	if len(sources) == 0 {
+		return nil
+	}
+	has := map[string]bool{}
+	for i, source := range append([]*yaml.Node{n}, sources...) {
+		if source.Kind != yaml.MappingNode {
+			return fmt.Errorf("line %d: << must name a mapping or a list of mappings", n.Line)
+		}
+		for key, value := range Pairs(source) {
+			if key.Tag != "!!merge" && (i == 0 || !has[key.Value]) {
+				content, has[key.Value] = append(content, key, value), true
+			}
+		}
+	}
+	n.Content = content
+	return nil
+}
+
+// Pairs yields the keys and values of a mapping.
+func Pairs(n *yaml.Node) iter.Seq2[*yaml.Node, *yaml.Node] {
+	return func(yield func(key, value *yaml.Node) bool) {
+		for i := 0; i+1 < len(n.Content); i += 2 {
+			if !yield(n.Content[i], n.Content[i+1]) {
+				return
+			}
+		}
+	}
+}
+
+// Items returns the items of a list. Any other value is a list of one.
+func Items(n *yaml.Node) []*yaml.Node {
+	if n.Kind == yaml.SequenceNode {
+		return n.Content
+	}
+	return []*yaml.Node{n}
+}

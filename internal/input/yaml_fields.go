@@ -1,0 +1,191 @@
+package input
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"iter"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
+// maxProblems bounds how many problems of one document are reported.
+const maxProblems = 20
+
+// Message reads a document into m, and reports each problem with its line and path. The values of ignored fields are
+// not read.
+func Message(doc *yaml.Node, m proto.Message, ignored func(protoreflect.FieldDescriptor) bool) error {
+	f := fileReader{ignored: ignored}
+	f.message(doc, "", m.ProtoReflect())
+	return errors.Join(f.problems...)
+}
+
+// Struct is Message for a pointer to a struct of strings, times, slices and structs, with yaml tags. It never quotes a
+// value, which could be a credential.
+func Struct(doc *yaml.Node, pointer any) error {
+	var f fileReader
+	f.goValue(doc, "", reflect.ValueOf(pointer).Elem())
+	return errors.Join(f.problems...)
+}
+
+type fileReader struct {
+	ignored  func(protoreflect.FieldDescriptor) bool
+	problems []error
+}
+
+func (f *fileReader) problem(n *yaml.Node, path, format string, args ...any) {
+	if len(f.problems) < maxProblems {
+		text := fmt.Sprintf(format, args...)
+		f.problems = append(f.problems, fmt.Errorf("line %d: %s %s", n.Line, cmp.Or(path, "the document"), text))
+	}
+}
+
+// fields yields the values of a mapping, each with the index of its key in names. Errors offer the names in shown.
+func (f *fileReader) fields(n *yaml.Node, path string, names, shown []string) iter.Seq2[int, *yaml.Node] {
+	return func(yield func(int, *yaml.Node) bool) {
+		if n.Kind != yaml.MappingNode {
+			f.problem(n, path, "must be a mapping with the fields %s", strings.Join(shown, ", "))
+			return
+		}
+		seen := make([]bool, len(names))
+		for key, value := range Pairs(n) {
+			switch i := slices.Index(names, Word(key.Value, names...)); {
+			case len(f.problems) == maxProblems:
+				return
+			case i < 0:
+				f.problem(key, join(path, clip(key.Value)), "%s", unknownField(shown))
+			case seen[i]:
+				f.problem(key, join(path, names[i]), "stands twice")
+			default:
+				if seen[i] = true; !yield(i, value) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func (f *fileReader) message(n *yaml.Node, path string, m protoreflect.Message) {
+	d := m.Descriptor()
+	for i, value := range f.fields(n, path, fieldNames(d, nil), fieldNames(d, f.ignored)) {
+		if fd := d.Fields().Get(i); !f.ignored(fd) {
+			f.field(value, join(path, string(fd.Name())), m, fd)
+		}
+	}
+}
+
+func (f *fileReader) field(n *yaml.Node, path string, m protoreflect.Message, fd protoreflect.FieldDescriptor) {
+	switch {
+	case isSwitch(fd) && n.Kind == yaml.ScalarNode:
+		if on, err := Bool(n.Value); on || IsNull(n) { // a bare `tls:` must not silently mean no TLS
+			m.Mutable(fd)
+		} else if err != nil {
+			f.problem(n, path, "must be true, false or a mapping")
+		}
+	case IsNull(n):
+	case rival(m, fd) != nil:
+		f.problem(n, path, "excludes %s: only one of them", rival(m, fd).Name())
+	case fd.IsMap():
+		f.mapping(n, path, fd.MapValue(), m.Mutable(fd).Map())
+	case fd.IsList():
+		f.list(n, path, fd, m.Mutable(fd).List())
+	default:
+		if v, ok := f.value(n, path, fd, func() protoreflect.Value { return m.NewField(fd) }); ok {
+			m.Set(fd, v)
+		}
+	}
+}
+
+// list also takes values separated by commas, as flags do.
+func (f *fileReader) list(n *yaml.Node, path string, fd protoreflect.FieldDescriptor, list protoreflect.List) {
+	if n.Kind == yaml.MappingNode || max(len(n.Content), strings.Count(n.Value, ",")+1) > MaxEntries {
+		f.problem(n, path, "must be a list of at most %d entries", MaxEntries)
+		return
+	}
+	items := n.Content
+	if n.Kind == yaml.ScalarNode {
+		for text := range strings.SplitSeq(n.Value, ",") {
+			items = append(items, &yaml.Node{Kind: yaml.ScalarNode, Line: n.Line, Value: strings.TrimSpace(text)})
+		}
+	}
+	for i, item := range items {
+		if v, ok := f.value(item, fmt.Sprintf("%s[%d]", path, i), fd, list.NewElement); ok {
+			list.Append(v)
+		}
+	}
+}
+
+func (f *fileReader) mapping(n *yaml.Node, path string, fd protoreflect.FieldDescriptor, m protoreflect.Map) {
+	if n.Kind != yaml.MappingNode {
+		f.problem(n, path, "must be a mapping from names to texts")
+		return
+	}
+	for key, value := range Pairs(n) {
+		at, k := join(path, clip(key.Value)), protoreflect.ValueOfString(key.Value).MapKey()
+		switch {
+		case key.Kind != yaml.ScalarNode || !isNested(fd) && (value.Kind != yaml.ScalarNode || IsNull(value)):
+			f.problem(value, at, "must be a text")
+		case m.Has(k):
+			f.problem(key, at, "stands twice")
+		default:
+			if v, ok := f.value(value, at, fd, m.NewValue); ok {
+				m.Set(k, v)
+			}
+		}
+	}
+}
+
+func (f *fileReader) value(
+	n *yaml.Node, path string, fd protoreflect.FieldDescriptor, empty func() protoreflect.Value,
+) (protoreflect.Value, bool) {
+	if isNested(fd) {
+		v := empty()
+		f.message(n, path, v.Message())
+		return v, true
+	}
+	if n.Kind != yaml.ScalarNode {
+		f.problem(n, path, "must be a single value")
+		return protoreflect.Value{}, false
+	}
+	v, err := Scalar(fd, n.Value)
+	if err != nil {
+		f.problem(n, path, "%v", err)
+	}
+	return v, err == nil
+}
+
+func (f *fileReader) goValue(n *yaml.Node, path string, v reflect.Value) {
+	target := v.Addr().Interface()
+	switch t, isTime := target.(*time.Time); {
+	case IsNull(n), len(f.problems) == maxProblems:
+	case v.Kind() == reflect.Slice:
+		for i, item := range Items(n) {
+			if !IsNull(item) {
+				v.Set(reflect.Append(v, reflect.Zero(v.Type().Elem())))
+				f.goValue(item, fmt.Sprintf("%s[%d]", path, i), v.Index(v.Len()-1))
+			}
+		}
+	case v.Kind() == reflect.Struct && !isTime:
+		names := make([]string, v.NumField())
+		for i := range names {
+			names[i] = v.Type().Field(i).Tag.Get("yaml")
+		}
+		for i, value := range f.fields(n, path, names, names) {
+			f.goValue(value, join(path, names[i]), v.Field(i))
+		}
+	case n.Kind == yaml.ScalarNode && n.Decode(target) == nil: // YAML defines a timestamp without a zone as UTC
+	case isTime:
+		var err error
+		if *t, err = Time(n.Value); err != nil {
+			f.problem(n, path, "is not valid, %v", err)
+		}
+	default:
+		f.problem(n, path, "must be a single value")
+	}
+}

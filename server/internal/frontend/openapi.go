@@ -1,0 +1,106 @@
+package frontend
+
+import (
+	"encoding/json"
+	"iter"
+	"net/http"
+	"strings"
+	"sync"
+
+	"github.com/sealane/sealane/api/gen/openapi"
+)
+
+type object = map[string]any
+
+type apiDocuments struct {
+	v2, v3  []byte
+	methods map[string]string // by path template
+}
+
+// documents are made on first use, from constants alone: a failure is a fault of the build, and panics.
+var documents = sync.OnceValue(func() apiDocuments {
+	doc := decodeDocument(openapi.Document())
+	completeDocument(doc)
+	v2 := encodeDocument(doc)
+	return apiDocuments{v2: v2, v3: encodeDocument(toVersion3(decodeDocument(v2))), methods: methodsByPath(doc)}
+})
+
+func serveOpenAPI2(w http.ResponseWriter, _ *http.Request) { writeDocument(w, documents().v2) }
+func serveOpenAPI3(w http.ResponseWriter, _ *http.Request) { writeDocument(w, documents().v3) }
+
+func writeDocument(w http.ResponseWriter, body []byte) {
+	w.Header().Set("Content-Type", "application/json")
+	_, _ = w.Write(body) // the client may be gone
+}
+
+func decodeDocument(data []byte) (doc object) {
+	if err := json.Unmarshal(data, &doc); err != nil {
+		panic(err)
+	}
+	return doc
+}
+
+func encodeDocument(doc object) []byte {
+	data, err := json.MarshalIndent(doc, "", "  ")
+	if err != nil {
+		panic(err)
+	}
+	return data
+}
+
+// completeDocument adds what the protos cannot say: the raw calls, authentication, and how errors and watches look.
+func completeDocument(doc object) {
+	paths := doc["paths"].(object)
+	paths["/v1/destinations/{name}/messages"] = object{"post": rawSubmitOperation()}
+	paths["/v1/streams/{name}/entries"].(object)["post"] = rawPublishOperation()
+	doc["securityDefinitions"] = object{"bearer": object{
+		"type": "apiKey", "in": "header", "name": "Authorization", "description": "`Bearer`, a space and an API key.",
+	}}
+	// A caller with a client certificate sends no key, nor does one of a node without authentication.
+	doc["security"] = []any{object{"bearer": []any{}}, object{}}
+	for path, item := range children(paths) {
+		for _, op := range children(item) {
+			if strings.HasSuffix(path, watchSuffix) {
+				op["produces"] = []any{"application/x-ndjson", "application/json"}
+			}
+			op["responses"].(object)["default"].(object)["headers"] = object{
+				"Retry-After": object{"type": "integer", "description": "Seconds to wait before a retry. Every 429 has it."},
+			}
+		}
+	}
+	walk(doc, func(o object) {
+		if _, isEnum := o["enum"].([]any); isEnum {
+			delete(o, "default") // client generators make a field with a default required
+		}
+		if o["$ref"] != nil {
+			delete(o, "type")
+		}
+	})
+}
+
+// children yields the members of an object whose members are objects.
+func children(parent any) iter.Seq2[string, object] {
+	return func(yield func(string, object) bool) {
+		members, _ := parent.(object)
+		for name, child := range members {
+			if !yield(name, child.(object)) {
+				return
+			}
+		}
+	}
+}
+
+// walk visits every object, the inner ones first.
+func walk(value any, visit func(object)) {
+	switch v := value.(type) {
+	case []any:
+		for _, item := range v {
+			walk(item, visit)
+		}
+	case object:
+		for _, member := range v {
+			walk(member, visit)
+		}
+		visit(v)
+	}
+}

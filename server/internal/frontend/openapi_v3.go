@@ -1,0 +1,83 @@
+package frontend
+
+import "strings"
+
+// toVersion3 converts the OpenAPI 2 document, which it takes apart. It knows only what the generator writes; a test
+// validates the result with an independent library.
+func toVersion3(doc object) object {
+	walk(doc, func(o object) {
+		ref, ok := o["$ref"].(string)
+		if !ok {
+			return
+		}
+		o["$ref"] = strings.Replace(ref, "#/definitions/", "#/components/schemas/", 1)
+		if len(o) > 1 { // a description beside a reference would be ignored
+			o["allOf"] = []any{extract(o, "$ref")}
+		}
+	})
+	for _, item := range children(doc["paths"]) {
+		for _, op := range children(item) {
+			convertRequest(op)
+			convertResponses(op)
+		}
+	}
+	out := extract(doc, "info", "tags", "paths", "security")
+	out["openapi"], out["servers"] = "3.0.3", []any{object{"url": "/"}}
+	out["components"] = object{
+		"schemas":         doc["definitions"],
+		"securitySchemes": object{"bearer": object{"type": "http", "scheme": "bearer", "description": "An API key."}},
+	}
+	return out
+}
+
+func convertRequest(op object) {
+	media, kept := mediaType(op, "consumes"), []any{}
+	parameters, _ := op["parameters"].([]any)
+	for _, parameter := range parameters {
+		switch p := parameter.(object); {
+		case p["in"] == "body":
+			body := extract(p, "description", "required")
+			body["content"] = object{media: extract(p, "schema")}
+			op["requestBody"] = body
+		case p["name"] != "Content-Type": // version 3 has it in the body's media type
+			delete(p, "collectionFormat") // always multi, which is the default of version 3
+			p["schema"] = extract(p, "type", "format", "enum", "items", "pattern")
+			kept = append(kept, p)
+		}
+	}
+	op["parameters"] = kept
+}
+
+func convertResponses(op object) {
+	success := mediaType(op, "produces")
+	for code, response := range children(op["responses"]) {
+		media := "application/json"
+		if code == "200" {
+			media = success
+		}
+		response["content"] = object{media: extract(response, "schema")}
+		for _, header := range children(response["headers"]) {
+			header["schema"] = extract(header, "type")
+		}
+	}
+}
+
+// mediaType removes a list of media types from an operation, and returns its first.
+func mediaType(op object, key string) string {
+	if list, ok := extract(op, key)[key].([]any); ok {
+		return list[0].(string)
+	}
+	return "application/json"
+}
+
+// extract moves members to a new object.
+func extract(from object, keys ...string) object {
+	out := object{}
+	for _, key := range keys {
+		if value, ok := from[key]; ok {
+			out[key] = value
+			delete(from, key)
+		}
+	}
+	return out
+}
