@@ -466,7 +466,7 @@ func TestRefusals(t *testing.T) {
 		{"unknown parameter of a watch", "GET", "/v1/messages/" + id + ":watch?include=1", "", nil, 400, problem{"INVALID_REQUEST", "include", ""}},
 		{"parameter of a raw submit", "POST", "/v1/destinations/out/messages?idempotency_key=a", "x", nil, 400, problem{"INVALID_REQUEST", "idempotency_key", "NOT_ACCEPTED"}},
 		{"parameter beside a body", "POST", "/v1/messages?idempotency_key=a", `{"destination":"out"}`, nil, 400, problem{"INVALID_REQUEST", "idempotency_key", "NOT_ACCEPTED"}},
-		{"misspelt value", "GET", "/v1/messages?consistency=LOCAL", "", nil, 400, problem{"INVALID_REQUEST", "consistency", ""}},
+		{"misspelt value", "GET", "/v1/messages?consistency=locale", "", nil, 400, problem{"INVALID_REQUEST", "consistency", ""}},
 		{"a field of what has none", "GET", "/v1/messages?page_size.x=1", "", nil, 400, problem{"INVALID_REQUEST", "page_size.x", ""}},
 		{"page too large", "GET", "/v1/messages?page_size=1001", "", nil, 400, problem{"INVALID_REQUEST", "page_size", ""}},
 		{"no such path", "GET", "/v2/messages", "", nil, 404, problem{"NO_SUCH_PATH", "", ""}},

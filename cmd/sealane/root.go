@@ -50,7 +50,7 @@ func (a *app) root() *cobra.Command {
 		try := fmt.Sprintf("`%s --help` shows the flags", cmd.CommandPath())
 		var bad *pflag.InvalidValueError
 		if errors.As(err, &bad) {
-			err = fmt.Errorf("%s is %q, want %s", bad.GetFlag().Name, bad.GetValue(), kindOf(bad.GetFlag()))
+			err = fmt.Errorf("%s is %q, %w", bad.GetFlag().Name, bad.GetValue(), bad.Unwrap())
 		}
 		var short *pflag.NotExistError
 		if errors.As(err, &short) && strings.Trim(short.GetSpecifiedShortnames(), "0123456789") == "" && short.GetSpecifiedShortnames() != "" {
@@ -72,7 +72,7 @@ func (a *app) root() *cobra.Command {
 // settle fills the shared flags from the environment and checks them.
 func (a *app) settle(root *cobra.Command) error {
 	if v, ok := a.lookup("SEALANE_OUTPUT"); ok && !root.PersistentFlags().Changed("output") {
-		a.output = v
+		a.output = outputWord(v)
 	}
 	if a.output != outputTable && a.output != outputJSON {
 		bad := a.output

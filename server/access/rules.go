@@ -141,7 +141,7 @@ var operations = map[string]Roles{
 var paths = map[string]Roles{
 	"GET /{$}": Everybody, "GET /healthz": Everybody, "GET /readyz": Everybody, "GET /openapi.json": allRoles, "GET /metrics": Monitor,
 	"/v1/": allRoles, "POST /v1/destinations/{name}/messages": Submitter, "GET /v1/messages/{id}": allRoles, "/": allRoles,
-	"POST /v1/streams/{name}/entries": Submitter,
+	"POST /v1/streams/{name}/entries": Submitter, "GET /openapi.v3.json": allRoles,
 }
 
 // OfCall are the roles a gRPC method is for; none if it has no rule.

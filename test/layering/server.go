@@ -8,7 +8,7 @@ var serverRules = []room{
 	// Libraries that know nothing of a running node.
 	library("server/files"),
 	library("server/secret"),
-	library("server/access", "server/files"),
+	library("server/access", "internal/input", "server/files"),
 	library("server/certificate", "server/files"),
 	library("server/fault", "shard/host"),
 	library("server/tracing"),
@@ -68,7 +68,7 @@ var serverRules = []room{
 	component("admin", "./streams", "./sealing", "internal/newfields",
 		"./adapter/kinds", "./upgrade", "./auth", "./controller", "./convert", "./destinations", "./group", "./preflight",
 		"./read", "./request", "./survey", "replication", "server/access", "server/secret", "shard/logcodec"),
-	component("frontend", "./console", "./convert", "./auth", "./metrics", "./request", "server/access"),
+	component("frontend", "internal/input", "./console", "./convert", "./auth", "./metrics", "./request", "server/access"),
 	component("scrape", "./auth", "./group", "./metrics", "./peers", "./survey", "replication", "storage"),
 	component("metrics/metricstest"),
 

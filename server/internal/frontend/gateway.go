@@ -3,7 +3,6 @@ package frontend
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -20,7 +19,6 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protojson"
 
-	"github.com/sealane/sealane/api/gen/openapi"
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/config"
@@ -67,16 +65,13 @@ func newGateway(cfg *config.Config, s *Services, guard *guard) (http.Handler, er
 			return nil, err
 		}
 	}
-	document, err := openAPI()
-	if err != nil {
-		return nil, err
-	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /v1/destinations/{name}/messages", g.submitRaw)
 	mux.HandleFunc("POST /v1/streams/{name}/entries", g.publishRaw)
 	mux.HandleFunc("GET /v1/messages/{id}", g.watchOrRest)
 	mux.Handle("/v1/", g.bodyOnly(g.rest))
-	mux.HandleFunc("GET /openapi.json", static("application/json", document))
+	mux.HandleFunc("GET /openapi.json", serveOpenAPI2)
+	mux.HandleFunc("GET /openapi.v3.json", serveOpenAPI3)
 	mux.Handle("GET /metrics", promhttp.HandlerFor(guard.metrics.Registry, promhttp.HandlerOpts{}))
 	mux.HandleFunc("GET /healthz", g.healthz)
 	mux.HandleFunc("GET /readyz", g.readyz)
@@ -132,7 +127,6 @@ func (g *gateway) around(next http.Handler) http.Handler {
 		// cannot tell, it closes at once, and the reset may overtake a refusal.
 		r = r.WithContext(r.Context())
 		r.Body = body
-		expandDurations(r)
 		out := &recorder{ResponseWriter: w, code: http.StatusOK}
 		defer func() {
 			p := recover()
@@ -197,13 +191,6 @@ func restHeader(name string) (string, bool) {
 	return name, name == "traceparent" || name == "tracestate"
 }
 
-func static(contentType string, body []byte) http.HandlerFunc {
-	return func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", contentType)
-		_, _ = w.Write(body) // the client may be gone
-	}
-}
-
 // fail answers with an error made here.
 func (g *gateway) fail(w http.ResponseWriter, r *http.Request, err error) {
 	g.answerError(w, r, apierr.Response(err))
@@ -248,12 +235,13 @@ func (g *gateway) failCall(w http.ResponseWriter, r *http.Request, err error, ce
 
 // routingError answers where no call has this path, or not with this method.
 func (g *gateway) routingError(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, r *http.Request, code int) {
-	if code == http.StatusMethodNotAllowed {
+	if allow := allowedMethods(r.URL.Path); code == http.StatusMethodNotAllowed || allow != "" && isRawSubmit(r.URL.Path) {
 		st := status.New(codes.Unimplemented, r.Method+" is not a method of this path")
 		if full, err := st.WithDetails(&errdetails.ErrorInfo{Reason: apierr.ReasonMethod, Domain: apierr.Domain}); err == nil {
 			st = full
 		}
-		writeStatus(w, st, code)
+		w.Header().Set("Allow", allow)
+		writeStatus(w, st, http.StatusMethodNotAllowed)
 		return
 	}
 	g.fail(w, r, fmt.Errorf("%w: %s", apierr.ErrNoRoute, request.Clipped(r.URL.Path)))
@@ -281,6 +269,7 @@ func writeStatus(w http.ResponseWriter, st *status.Status, code int) {
 	}
 	h := w.Header()
 	h.Set("Content-Type", "application/json")
+	setRetryAfter(h, st, code)
 	if code == http.StatusUnauthorized {
 		h.Set("WWW-Authenticate", "Bearer")
 	}
@@ -289,21 +278,4 @@ func writeStatus(w http.ResponseWriter, st *status.Status, code int) {
 	}
 	w.WriteHeader(code)
 	_, _ = w.Write(append(body, '\n'))
-}
-
-// openAPI is the generated document with the endpoint that is no RPC added.
-func openAPI() ([]byte, error) {
-	var doc map[string]any
-	if err := json.Unmarshal(openapi.Document(), &doc); err != nil {
-		return nil, fmt.Errorf("openapi document: %w", err)
-	}
-	paths, ok := doc["paths"].(map[string]any)
-	if !ok {
-		return nil, fmt.Errorf("openapi document has no paths")
-	}
-	paths["/v1/destinations/{name}/messages"] = map[string]any{"post": rawSubmitOperation()}
-	if entries, ok := paths["/v1/streams/{name}/entries"].(map[string]any); ok {
-		entries["post"] = rawPublishOperation()
-	}
-	return json.MarshalIndent(doc, "", "  ")
 }

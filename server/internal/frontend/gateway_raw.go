@@ -8,12 +8,12 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/sealane/sealane/internal/input"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/request"
 
@@ -159,9 +159,9 @@ func headerTime(c *request.Checker, h http.Header, name string) *timestamppb.Tim
 	if s == "" {
 		return nil
 	}
-	t, err := time.Parse(time.RFC3339Nano, s)
+	t, err := input.Time(s)
 	if err != nil {
-		c.Fail(name, "is %q, want RFC 3339 such as 2030-01-02T15:04:05Z", request.Clipped(s))
+		c.Fail(name, "is %q, %v", request.Clipped(s), err)
 		return nil
 	}
 	return timestamppb.New(t)

@@ -2,17 +2,15 @@ package frontend
 
 import (
 	"context"
-	"maps"
 	"net/http"
-	"slices"
 	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/sealane/sealane/internal/input"
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/apierr"
-	"github.com/sealane/sealane/server/internal/request"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -31,20 +29,13 @@ func (g *gateway) watchOrRest(w http.ResponseWriter, r *http.Request) {
 		g.fail(w, r, err)
 		return
 	}
+	m := &sealanev1.WatchMessageRequest{Id: id}
 	q := r.URL.Query()
-	for _, name := range slices.Sorted(maps.Keys(q)) {
-		if err := checkParameter((&sealanev1.WatchMessageRequest{}).ProtoReflect().Descriptor(), name, q[name]); err != nil {
-			g.fail(w, r, apierr.Invalid(request.Clipped(name), "%v", err))
-			return
-		}
+	if q.Get("include_payload") == "" {
+		q.Del("include_payload")
 	}
-	m := &sealanev1.WatchMessageRequest{Id: id, Position: q.Get("position")}
-	switch q.Get("include_payload") {
-	case "", "false":
-	case "true":
-		m.IncludePayload = true
-	default:
-		g.fail(w, r, apierr.Invalid("include_payload", "is %q, want true or false", request.Clipped(q.Get("include_payload"))))
+	if bad := input.Query(q, m, func(path []string) bool { return path[0] == "id" }); bad != nil {
+		g.fail(w, r, apierr.Invalid(bad.Path, "%s", bad.Problem))
 		return
 	}
 	if err := g.guard.decoded(r.Context(), m); err != nil {
