@@ -69,7 +69,7 @@ func TestSecretValuesAreNeverStoredOrShown(t *testing.T) {
 	}
 	for _, bad := range []string{
 		`{"value": "$S!"}`, `{"value": "` + strings.Repeat("$S", 200) + `"}`, `{"value": "$S", "generate": true}`, `"$S"`,
-		`{"value": ""}`, `{"generate": false}`, `{"encrypted": "$S"}`, `{"value": ["$S"]}`, `{"value": $S}`,
+		`{"value": ""}`, `{"generate": false}`, `{"encrypted": "$S"}`, `{"value": ["$S"]}`, `{"generate": "$S"}`, `{"value": $S}`,
 	} {
 		code, text := tenant.node().raw(t, "PUT", "/v1/destinations/bad", strings.NewReader(signedHook(r.URL, fill(bad))))
 		tenant.equal(bad, code, 400)

@@ -10,7 +10,7 @@ import (
 var adviceByReason = map[string]string{
 	"DESTINATION_NOT_FOUND":      "`sealane destination list` shows what there is; `sealane destination apply -f FILE` registers one",
 	"CREDENTIAL_REQUIRED":        "say who calls: --api-key FILE or SEALANE_API_KEY, or a certificate with --tls-cert and --tls-key",
-	"CREDENTIAL_INVALID":         "the node's file of principals (--auth-config) does not have this key or certificate, or its time is over",
+	"CREDENTIAL_INVALID":         "the key or certificate is unknown, revoked or expired: see `sealane api-key list` and the file of principals (--auth-config)",
 	"ROLE_REQUIRED":              "use the credential of somebody who has that role",
 	"MESSAGE_NOT_FOUND":          "check the id; `sealane message list` shows messages",
 	"DEAD_LETTER_NOT_FOUND":      "it has not failed; `sealane message get` tells its story",

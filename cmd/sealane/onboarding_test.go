@@ -42,14 +42,15 @@ func TestOnboardingCommands(t *testing.T) {
 	_, sinkAddr := startSink(t)
 	file := "{name: hook, http: {url: 'http://" + sinkAddr + "', signing: {standard_webhooks: {secret: {generate: true}}}}}"
 	run(tenant, file, "destination apply -f -", "shown only once: whsec_")
-	run(tenant, "", "secret rotate hook --grace 1h --reason routine", "version 2; the old secret signs until .*\n.*whsec_")
+	run(tenant, "", "secret rotate hook --grace 7d --reason routine", "version 2; the old secret signs until .*\n.*whsec_")
 
 	if err := n.Close(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	n = start()
 	run(tenant, file, "destination apply -f -", "version 2 unchanged")
-	run(tenant, "", "destination get hook", "(?s)rotated: routine.*previous_secret_expires_at")
+	shown := run(tenant, "", "destination get hook", "(?s)rotated: routine.*previous_secret_expires_at")
+	run(tenant, shown, "destination apply -f -", "version 2 unchanged")
 	run(tenant, "whsec_c2hvcnQ=\n", "secret rotate hook --stdin --grace 0s --reason leak", "no longer signs\n.*shorter than")
 	run(tenant, "", "api-key revoke "+id+" --reason done", "key "+id+": revoked")
 	run(tenant, "", "destination list", "CREDENTIAL_INVALID")

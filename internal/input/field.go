@@ -105,6 +105,9 @@ func Scalar(fd protoreflect.FieldDescriptor, text string) (protoreflect.Value, e
 		return base64Value([]byte(text))
 	}
 	v, err := scalar(fd, text)
+	if err != nil && fd.ContainingMessage().Name() == "SecretReference" { // the text may be the secret itself
+		return v, fmt.Errorf("is not valid, %w", err)
+	}
 	if err != nil {
 		return v, fmt.Errorf("is %q, %w", clip(text), err)
 	}
