@@ -36,7 +36,8 @@ func views(message string) []view {
 		{"operations", "operations", "No operations", "maintenance"},
 		{"operation", "operations/pause-1", "Not found", "Completed"},
 		{"cluster", "cluster", "Shard 1", "Healthy"},
-		{"search", "search?q=refusing-1", "Nothing found", "to refusing"},
+		{"search-name", "search?q=drop", "Nothing found", "dropping"},
+		{"search-key", "search?q=refusing-1", "Nothing found", "to refusing"},
 	}
 }
 

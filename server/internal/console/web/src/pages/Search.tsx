@@ -25,11 +25,16 @@ function messageResult({ id, state, destination }: Pick<MessageSummary, "id" | "
   };
 }
 
-/** A sender's key can look like anything else, so every lookup that could match is made. */
+/** A sender's key can look like anything. This lookup visits every lane, so the other results do not wait for it. */
+async function searchKeys(key: string) {
+  const page = await find<ListMessagesResponse>(api(["messages"], { idempotency_key: key, page_size: 20 }));
+  const more = { kind: "message", title: "Look for more messages with this key", href: link(["messages"], { key }) };
+  return [...(page?.messages.map(messageResult) ?? []), ...(page?.next_page_token ? [more] : [])];
+}
+
 async function search(text: string) {
-  const [names, byKey, byId, operation] = await Promise.all([
+  const [names, byId, operation] = await Promise.all([
     find<SearchNamesResponse>(api(["names"], { prefix: text.toLowerCase() })),
-    find<ListMessagesResponse>(api(["messages"], { idempotency_key: text, page_size: 20 })),
     /^msg_[\w-]+$/i.test(text) ? find<GetMessageResponse>(api(["messages", text])) : undefined,
     /^\w[\w.:-]*$/.test(text) ? find<Operation>(api(["operations", text])) : undefined,
   ]);
@@ -37,10 +42,6 @@ async function search(text: string) {
     list.map((title) => ({ kind, title, href: link([`${kind}s`, title]) }));
   return [
     ...(byId?.message ? [messageResult(byId.message)] : []),
-    ...(byKey?.messages.map(messageResult) ?? []),
-    ...(byKey?.next_page_token
-      ? [{ kind: "message", title: "All messages with this key", href: link(["messages"], { key: text }) }]
-      : []),
     ...named("destination", names?.destinations),
     ...named("stream", names?.streams),
     ...named("subscription", names?.subscriptions),
@@ -63,7 +64,13 @@ const columns: Column<Result>[] = [
 
 export function SearchPage() {
   const text = useParams().q?.trim() ?? "";
-  const query = useQuery<Result[]>(text, { load: search, live: false });
+  const direct = useQuery<Result[]>(text, { load: search, live: false });
+  const byKey = useQuery<Result[]>(text, { load: searchKeys, live: false });
+  const found = [...(direct.data ?? []), ...(byKey.data ?? [])];
+  const query = {
+    data: found.length || (direct.data && byKey.data) ? found : undefined,
+    error: direct.error ?? byKey.error,
+  };
   const empty = (
     <Empty icon="search" title={text ? "Nothing found" : "Type to search"}>
       Names match by their beginning. IDs and idempotency keys must be complete.
