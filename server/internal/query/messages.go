@@ -152,6 +152,7 @@ func (l *messageLister) fill(v *read.View, place messagesPlace) error {
 		_, err = l.lanes(v, lanes, &place)
 		return err
 	}
+	v.State = shard.SkipKeyGaps(v.State)
 	// The lane that the place is in was not finished, so it is read again.
 	for at := max(place.lane, 1) - 1; ; {
 		lanes, err := shard.ScanLanes(v.State, at, lanePage)
