@@ -171,3 +171,32 @@ func TestRefusalForMemory(t *testing.T) {
 		t.Errorf("a small submit: %v", err)
 	}
 }
+
+// A sender that was cut off gets its refusal when it has sent the rest, and does not use that connection again.
+func TestSlowSenderThatGoesOn(t *testing.T) {
+	b := startSmallNode(t)
+	b.stall(t, false)
+	b.awaitReserved(t, "slow_requests", aboveBudget)
+	const size = 100 << 10
+	body, sender := io.Pipe()
+	go func() {
+		for b.n.proc.Memory.Usage()["slow_requests"].Refusals == 0 && t.Context().Err() == nil {
+			<-time.After(time.Millisecond)
+		}
+		_, err := sender.Write(make([]byte, size))
+		sender.CloseWithError(err)
+	}()
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, b.url+"/v1/destinations/out/messages", body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	req.ContentLength = size
+	resp, err := b.http.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusTooManyRequests || !resp.Close {
+		t.Errorf("%s, connection closed: %v; want 429 and a closed connection", resp.Status, resp.Close)
+	}
+}

@@ -111,6 +111,13 @@ type budgetedWriter struct {
 	call *memory.Call
 }
 
+func (w budgetedWriter) WriteHeader(code int) {
+	if w.call.Refusal() != nil { // the interrupted read has cancelled the context of every later request on the connection
+		w.Header().Set("Connection", "close")
+	}
+	w.ResponseWriter.WriteHeader(code)
+}
+
 func (w budgetedWriter) Write(p []byte) (int, error) {
 	w.call.TakeRequest(0)()
 	defer w.call.TakeResponse(int64(len(p))).Release()
