@@ -117,7 +117,7 @@ export type Circuit = {
   last_error_detail: string;
   changed_at?: string;
 };
-export type CircuitPhase = "CLOSED" | "OPEN" | "HALF_OPEN";
+export type CircuitPhase = "CIRCUIT_UNSPECIFIED" | "CLOSED" | "OPEN" | "HALF_OPEN";
 export type CircuitPolicy = {
   failure_threshold: number;
   open_for: string;
@@ -149,7 +149,7 @@ export type CommitBody = {
   release: boolean;
 };
 export type CommitResponse = Record<string, unknown>;
-export type Consistency = "local" | "position" | "linearizable";
+export type Consistency = "CONSISTENCY_UNSPECIFIED" | "local" | "position" | "linearizable";
 export type CreateApiKeyRequest = {
   name: string;
   namespace: string;
@@ -270,7 +270,7 @@ export type DeadLetterPolicy = {
   retention: string;
   export?: DeadLetterExportPolicy;
 };
-export type DeadlineReason = "EXPIRE_AT" | "LIFETIME";
+export type DeadlineReason = "DEADLINE_REASON_UNSPECIFIED" | "EXPIRE_AT" | "LIFETIME";
 export type DeleteDestinationResponse = Record<string, unknown>;
 export type DeleteStreamResponse = {
   operation?: Operation;
@@ -329,7 +329,7 @@ export type DestinationSummary = {
   totals?: MessageTotals;
   lane?: Lane;
 };
-export type Disposition = "OK" | "MESSAGE_RETRIABLE" | "MESSAGE_PERMANENT" | "LANE_UNAVAILABLE" | "LANE_THROTTLED" | "FENCED" | "ADAPTER_BUG";
+export type Disposition = "DISPOSITION_UNSPECIFIED" | "OK" | "MESSAGE_RETRIABLE" | "MESSAGE_PERMANENT" | "LANE_UNAVAILABLE" | "LANE_THROTTLED" | "FENCED" | "ADAPTER_BUG";
 export type DrainNode = {
   node_id: string;
 };
@@ -363,7 +363,7 @@ export type Evidence = {
   response_body: string;
   duration: string;
 };
-export type ExportState = "NOT_CONFIGURED" | "PENDING" | "PUBLISHED" | "UNCERTAIN" | "FAILED_PERMANENT" | "ABANDONED";
+export type ExportState = "EXPORT_STATE_UNSPECIFIED" | "NOT_CONFIGURED" | "PENDING" | "PUBLISHED" | "UNCERTAIN" | "FAILED_PERMANENT" | "ABANDONED";
 export type ExtendBody = {
   receipts: string[];
   lease: string;
@@ -376,7 +376,7 @@ export type FailedCount = {
   kept: string;
   replayed: string;
 };
-export type Gate = "OPEN" | "PAUSED" | "CLOSED";
+export type Gate = "GATE_UNSPECIFIED" | "OPEN" | "PAUSED" | "CLOSED";
 export type Generation = {
   number: number;
   state: GenerationState;
@@ -409,8 +409,8 @@ export type Generation = {
   given_up_by: string;
   attempts: Attempt[];
 };
-export type GenerationOrigin = "SUBMIT" | "RESCHEDULE" | "REPLAY";
-export type GenerationState = "SCHEDULED" | "IN_FLIGHT" | "RETRY_WAIT" | "UNCERTAIN" | "DELIVERED" | "DEAD_LETTERED" | "CANCELLED" | "EXPIRED" | "SUPERSEDED";
+export type GenerationOrigin = "ORIGIN_UNSPECIFIED" | "SUBMIT" | "RESCHEDULE" | "REPLAY";
+export type GenerationState = "STATE_UNSPECIFIED" | "SCHEDULED" | "IN_FLIGHT" | "RETRY_WAIT" | "UNCERTAIN" | "DELIVERED" | "DEAD_LETTERED" | "CANCELLED" | "EXPIRED" | "SUPERSEDED";
 export type GetCallerResponse = {
   name: string;
   namespace: string;
@@ -479,7 +479,7 @@ export type HistoryEntry = {
   actor: string;
   operation_id: string;
 };
-export type HistoryEvent = "ACCEPTED" | "GENERATION_CREATED" | "ADMITTED" | "OUTCOME" | "EVIDENCE" | "ENDED" | "REMOVED";
+export type HistoryEvent = "HISTORY_EVENT_UNSPECIFIED" | "ACCEPTED" | "GENERATION_CREATED" | "ADMITTED" | "OUTCOME" | "EVIDENCE" | "ENDED" | "REMOVED";
 export type HttpBasicAuth = {
   username: string;
   password?: SecretReference;
@@ -528,8 +528,8 @@ export type HttpTls = {
   client_cert?: SecretReference;
   client_key?: SecretReference;
 };
-export type IntendedAction = "cancel" | "reschedule" | "replay" | "resolve_published" | "resolve_not_published" | "resolve_retry" | "resolve_dead_letter" | "purge";
-export type Jitter = "full" | "equal" | "none";
+export type IntendedAction = "INTENDED_ACTION_UNSPECIFIED" | "cancel" | "reschedule" | "replay" | "resolve_published" | "resolve_not_published" | "resolve_retry" | "resolve_dead_letter" | "purge";
+export type Jitter = "JITTER_UNSPECIFIED" | "full" | "equal" | "none";
 export type KafkaSasl = {
   mechanism: string;
   username: string;
@@ -759,7 +759,7 @@ export type NatsTarget = {
   token?: SecretReference;
   credentials?: SecretReference;
 };
-export type NextAttemptReason = "DELIVER_AT" | "BACKOFF" | "SCHEDULE" | "RETRY_AFTER" | "RETRY_AFTER_CAPPED" | "LANE" | "UNCERTAIN_RETRY" | "OPERATOR";
+export type NextAttemptReason = "NEXT_ATTEMPT_REASON_UNSPECIFIED" | "DELIVER_AT" | "BACKOFF" | "SCHEDULE" | "RETRY_AFTER" | "RETRY_AFTER_CAPPED" | "LANE" | "UNCERTAIN_RETRY" | "OPERATOR";
 export type Node = {
   id: string;
   grpc_address: string;
@@ -777,8 +777,8 @@ export type Node = {
   hold_upgrade: boolean;
   submit_refusal: string;
 };
-export type NodeState = "ACTIVE" | "DRAINING" | "REMOVED";
-export type OnUncertain = "hold" | "retry";
+export type NodeState = "NODE_STATE_UNSPECIFIED" | "ACTIVE" | "DRAINING" | "REMOVED";
+export type OnUncertain = "ON_UNCERTAIN_UNSPECIFIED" | "hold" | "retry";
 export type Operation = {
   operation_id: string;
   reason: string;
@@ -837,7 +837,7 @@ export type OperationSample = {
   state: GenerationState;
   refused: string;
 };
-export type OperationState = "REGISTERED" | "APPLYING" | "COMPLETED" | "COMPLETED_WITH_OUTSTANDING" | "REJECTED" | "CANCELLED";
+export type OperationState = "OPERATION_STATE_UNSPECIFIED" | "REGISTERED" | "APPLYING" | "COMPLETED" | "COMPLETED_WITH_OUTSTANDING" | "REJECTED" | "CANCELLED";
 export type OperationTarget = {
   shard: number;
   state: TargetState;
@@ -884,7 +884,7 @@ export type PreflightAnswer = {
   explanation: string;
   positions: string[];
 };
-export type PreflightQuestion = "PRIOR_OUTCOME_DEFINITE" | "WITHIN_POLICY" | "LANE_READY" | "MAKES_NEW_GENERATION" | "DUPLICATE_POSSIBLE" | "REGISTERED_AND_AUDITED";
+export type PreflightQuestion = "QUESTION_UNSPECIFIED" | "PRIOR_OUTCOME_DEFINITE" | "WITHIN_POLICY" | "LANE_READY" | "MAKES_NEW_GENERATION" | "DUPLICATE_POSSIBLE" | "REGISTERED_AND_AUDITED";
 export type PreflightResponse = {
   allowed: boolean;
   refusal_reason: string;
@@ -896,8 +896,8 @@ export type PreflightResponse = {
   deadline?: string;
   read?: ReadMetadata;
 };
-export type PreflightVerdict = "YES" | "NO" | "NOT_KNOWN" | "NOT_APPLICABLE";
-export type ProbeAnswer = "NO_ANSWER" | "FOUND" | "ABSENT" | "NO_STATEMENT";
+export type PreflightVerdict = "PREFLIGHT_VERDICT_UNSPECIFIED" | "YES" | "NO" | "NOT_KNOWN" | "NOT_APPLICABLE";
+export type ProbeAnswer = "PROBE_ANSWER_UNSPECIFIED" | "NO_ANSWER" | "FOUND" | "ABSENT" | "NO_STATEMENT";
 export type ProbeReport = {
   asked_at?: string;
   answer: ProbeAnswer;
@@ -965,8 +965,8 @@ export type ReadResponse = {
   owner_token: string;
   scanned_through: string[];
 };
-export type ReadStatus = "ANSWERED" | "PENDING";
-export type Readiness = "RECOVERING" | "READY" | "BLOCKED";
+export type ReadStatus = "READ_STATUS_UNSPECIFIED" | "ANSWERED" | "PENDING";
+export type Readiness = "READINESS_UNSPECIFIED" | "RECOVERING" | "READY" | "BLOCKED";
 export type ReceiptResult = {
   ok: boolean;
   repeated: boolean;
@@ -1024,7 +1024,7 @@ export type ReplicaDigest = {
   sha256: string;
   state: string;
 };
-export type ReplicaRole = "LEADER" | "FOLLOWER" | "LEARNER";
+export type ReplicaRole = "ROLE_UNSPECIFIED" | "LEADER" | "FOLLOWER" | "LEARNER";
 export type RescheduleBody = {
   generation: number;
   deliver_at?: string;
@@ -1062,7 +1062,7 @@ export type Resolve = {
   rate_per_second: number;
   dry_run: boolean;
 };
-export type ResolveVerdict = "PUBLISHED" | "NOT_PUBLISHED" | "RETRY" | "DEAD_LETTER";
+export type ResolveVerdict = "VERDICT_UNSPECIFIED" | "PUBLISHED" | "NOT_PUBLISHED" | "RETRY" | "DEAD_LETTER";
 export type RestoredBackup = {
   backup_id: string;
   incarnation: string;
@@ -1084,7 +1084,7 @@ export type RetryPolicy = {
   lifetime: string;
   preset: RetryPreset;
 };
-export type RetryPreset = "standard";
+export type RetryPreset = "RETRY_PRESET_UNSPECIFIED" | "standard";
 export type RevokeApiKeyBody = {
   reason: string;
 };
@@ -1139,7 +1139,7 @@ export type Seek = {
   subscription: string;
   to: string;
 };
-export type SendHold = "SENDING" | "NOT_LEADING" | "FAILED" | "DRAINING" | "CLOSED" | "PAUSED" | "NOTHING_DUE" | "ORDER_WAIT" | "RECOVERING" | "CLOCK_GATE" | "CIRCUIT_OPEN" | "TRIAL" | "BLOCKED" | "CONNECTING" | "AT_MAX_IN_FLIGHT" | "RATE_LIMITED" | "LOG_BUSY";
+export type SendHold = "HOLD_UNSPECIFIED" | "SENDING" | "NOT_LEADING" | "FAILED" | "DRAINING" | "CLOSED" | "PAUSED" | "NOTHING_DUE" | "ORDER_WAIT" | "RECOVERING" | "CLOCK_GATE" | "CIRCUIT_OPEN" | "TRIAL" | "BLOCKED" | "CONNECTING" | "AT_MAX_IN_FLIGHT" | "RATE_LIMITED" | "LOG_BUSY";
 export type Shard = {
   number: number;
   leader: string;
@@ -1155,7 +1155,7 @@ export type Shard = {
   verified_at?: string;
   diverged: boolean;
 };
-export type SideEffect = "PUBLISHED" | "NOT_PUBLISHED" | "UNKNOWN";
+export type SideEffect = "SIDE_EFFECT_UNSPECIFIED" | "PUBLISHED" | "NOT_PUBLISHED" | "UNKNOWN";
 export type Snapshot = {
   shard: number;
 };
@@ -1169,8 +1169,8 @@ export type Status = {
   message: string;
   details: Any[];
 };
-export type StatusRule = "delivered" | "retry" | "dead_letter" | "lane" | "uncertain";
-export type StatusVerdicts = "receiver" | "strict";
+export type StatusRule = "STATUS_RULE_UNSPECIFIED" | "delivered" | "retry" | "dead_letter" | "lane" | "uncertain";
+export type StatusVerdicts = "STATUS_VERDICTS_UNSPECIFIED" | "receiver" | "strict";
 export type Stream = {
   name: string;
   partitions: number;
@@ -1274,13 +1274,13 @@ export type SubscriptionTotals = {
   dead_lettered: string;
   discarded: string;
 };
-export type TargetState = "PENDING" | "APPLYING" | "COMPLETED" | "REJECTED" | "CANCELLED";
+export type TargetState = "TARGET_STATE_UNSPECIFIED" | "PENDING" | "APPLYING" | "COMPLETED" | "REJECTED" | "CANCELLED";
 export type TargetTls = {
   ca?: SecretReference;
   client_cert?: SecretReference;
   client_key?: SecretReference;
 };
-export type TerminalReason = "PUBLISHED" | "EVIDENCE" | "PERMANENT_FAILURE" | "EXHAUSTED" | "UNCERTAINTY_GIVEN_UP" | "OPERATOR_GAVE_UP" | "LANE_CLOSED" | "EXPIRE_AT" | "LIFETIME" | "CANCELLED" | "RESCHEDULED" | "REPLAYED" | "DISCARDED";
+export type TerminalReason = "REASON_UNSPECIFIED" | "PUBLISHED" | "EVIDENCE" | "PERMANENT_FAILURE" | "EXHAUSTED" | "UNCERTAINTY_GIVEN_UP" | "OPERATOR_GAVE_UP" | "LANE_CLOSED" | "EXPIRE_AT" | "LIFETIME" | "CANCELLED" | "RESCHEDULED" | "REPLAYED" | "DISCARDED";
 export type Tombstone = {
   removed_at?: string;
   reason: string;
@@ -1341,9 +1341,9 @@ export type WatchMessageResponse = {
   message?: Message;
   read?: ReadMetadata;
 };
-export type WebhookId = "generation" | "message";
-export type WhenExhausted = "hold" | "dead_letter";
-export type Work = "INITIAL" | "RETRY" | "UNCERTAIN_RETRY" | "OPERATOR_RETRY" | "EXPORT";
+export type WebhookId = "WEBHOOK_ID_UNSPECIFIED" | "generation" | "message";
+export type WhenExhausted = "WHEN_EXHAUSTED_UNSPECIFIED" | "hold" | "dead_letter";
+export type Work = "WORK_UNSPECIFIED" | "INITIAL" | "RETRY" | "UNCERTAIN_RETRY" | "OPERATOR_RETRY" | "EXPORT";
 export type v1_DeleteStream = {
   stream: string;
   force: boolean;
