@@ -24,7 +24,8 @@ var (
 )
 
 // BenchmarkFirstRows loads each page from its URL, and measures from the start of the navigation until the frame with
-// its first rows is drawn. That includes loading the console itself and checking the key.
+// its first rows is drawn. That includes loading the console itself and checking the key. It measures the same
+// for a link that is followed in the open console.
 func BenchmarkFirstRows(b *testing.B) {
 	if *destinations < 1 || *deadLetters < 0 {
 		b.Fatal("-destinations must be at least 1, and -dead-letters at least 0")
@@ -40,18 +41,27 @@ func BenchmarkFirstRows(b *testing.B) {
 			u.open(v.path)
 			u.sees(v.full)
 			u.step("timeUntil", v.full)
-			var took []float64
+			var loads, links []float64
 			for b.Loop() {
 				u.run(chromedp.Reload())
-				u.until("user.took")
-				took = append(took, evaluate[float64](u, "user.took"))
+				loads = append(loads, u.took())
+				u.open("nowhere")
+				u.step("timeLink", v.path)
+				links = append(links, u.took())
 			}
-			slices.Sort(took)
 			b.ReportMetric(0, "ns/op")
-			b.ReportMetric(took[len(took)/2], "median-ms")
-			b.ReportMetric(took[len(took)-1], "max-ms")
+			for name, times := range map[string][]float64{"load": loads, "link": links} {
+				slices.Sort(times)
+				b.ReportMetric(times[len(times)/2], name+"-median-ms")
+				b.ReportMetric(times[len(times)-1], name+"-max-ms")
+			}
 		})
 	}
+}
+
+func (u *tab) took() float64 {
+	u.until("user.took")
+	return evaluate[float64](u, "user.took")
 }
 
 func (n *node) totals() *sealanev1.MessageTotals {

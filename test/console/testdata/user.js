@@ -62,6 +62,13 @@ window.user = {
     sessionStorage.awaited = text;
     return true;
   },
+
+  began: 0,
+  timeLink(path) {
+    this.began = performance.now();
+    this.took = undefined;
+    return this.open(path);
+  },
 };
 
 function problem(text) {
@@ -75,6 +82,8 @@ addEventListener("securitypolicyviolation", (event) => problem(`violated ${event
 new MutationObserver(() => {
   if (document.getElementById("injected")) problem("markup became an element");
   if (sessionStorage.awaited && document.querySelector("main")?.textContent.includes(sessionStorage.awaited)) {
-    requestAnimationFrame(() => setTimeout(() => (user.took ??= performance.now())));
+    const { began } = user;
+    const drawn = () => began === user.began && (user.took ??= performance.now() - began);
+    requestAnimationFrame(() => setTimeout(drawn));
   }
 }).observe(document, { childList: true, subtree: true });
