@@ -22,7 +22,7 @@ import (
 func TestFailedManifestSyncDeletesNoTable(t *testing.T) {
 	var ingesting atomic.Bool
 	s, armed, _, opts := faultyStore(t, func(op errorfs.Op) error {
-		if op.Kind == errorfs.OpLink {
+		if op.Kind == errorfs.OpOpen && strings.Contains(op.Path, "/ingest-") { // not the flush before it
 			ingesting.Store(true)
 		}
 		if ingesting.Load() && op.Kind == errorfs.OpFileSync && strings.Contains(op.Path, "/state/MANIFEST") {

@@ -45,8 +45,8 @@ func (s *Store) install(group uint32, checked bool) (uint64, error) {
 		return 0, err
 	}
 	if err := s.replaceState(l.state, p, checked); err != nil {
-		if s.Failed() != nil {
-			return 0, err
+		if failed := s.Failed(); failed != nil {
+			return 0, failed
 		}
 		return 0, errors.Join(fmt.Errorf("install state of group %d: %w", group, s.annotate(err)), s.DropInstall(group))
 	}
