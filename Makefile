@@ -108,6 +108,10 @@ compat-logs: ## record the logs of test/compat again, with the released source
 proto: $(TOOLS)/buf proto-plugins ## generate api/gen from api/proto
 	$(TOOLS)/buf generate
 
+.PHONY: docs
+docs: ## generate docs/reference from the code
+	SEALANE_TEST_WRITE_DOCS=1 $(GO) test -count=1 -run '^TestReferenceOf' ./cmd/sealane ./server
+
 .PHONY: proto-plugins
 proto-plugins:
 	GOBIN=$(TOOLS) $(GO) install google.golang.org/protobuf/cmd/protoc-gen-go@$(PROTOBUF_VERSION)

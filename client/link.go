@@ -47,7 +47,8 @@ func dialLink(addr string, o Options) (link, error) {
 			MinConnectTimeout: connectWithin,
 		}),
 	)
-	// passthrough: the address is dialled as it stands, so a proxy or a resolver of the environment cannot send it elsewhere.
+	// passthrough: the address is dialled as it stands, without gRPC's resolver. HTTPS_PROXY and NO_PROXY still apply;
+	// grpc.WithNoProxy in DialOptions turns them off.
 	conn, err := grpc.NewClient("passthrough:///"+addr, append(options, o.DialOptions...)...)
 	if err != nil {
 		return nil, err

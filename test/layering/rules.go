@@ -31,6 +31,7 @@ var house = []room{
 	{path: "replication/peer", may: []string{"replication"}},
 	{path: "replication/...", may: []string{"storage", "api/gen/sealane/log/v1"}},
 	{path: "sink"},
+	{path: "internal/doctest"},
 	{path: "internal/newfields", may: []string{"api/gen/sealane/v1"}},
 	{path: "internal/input", may: []string{"policy", "api/gen/sealane/v1"}},
 	{path: "client", may: []string{"internal/newfields", "internal/rules", "api/gen/sealane/v1"}},

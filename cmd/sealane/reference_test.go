@@ -1,0 +1,127 @@
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/sealane/sealane/api/gen/openapi"
+	"github.com/sealane/sealane/internal/doctest"
+)
+
+const referenceDir = "../../docs/reference/"
+
+// flagTable lists the flags, except those that a page has described already.
+func flagTable(p *doctest.Page, flags *pflag.FlagSet, described ...*pflag.FlagSet) {
+	begun := false
+	flags.VisitAll(func(f *pflag.Flag) {
+		same := func(s *pflag.FlagSet) bool { o := s.Lookup(f.Name); return o != nil && o.Usage == f.Usage }
+		if f.Hidden || slices.ContainsFunc(described, same) {
+			return
+		}
+		if !begun {
+			p.Table("Flag", "Default", "Meaning")
+			begun = true
+		}
+		name, value := "`--"+f.Name+"`", "`"+f.DefValue+"`"
+		if f.Shorthand != "" {
+			name += ", `-" + f.Shorthand + "`"
+		}
+		if slices.Contains([]string{"", "[]", "false", "0", "0s"}, f.DefValue) {
+			value = ""
+		}
+		p.Row(name, value, f.Usage)
+	})
+}
+
+func TestReferenceOfCommandsAndSettings(t *testing.T) {
+	a := &app{now: time.Now}
+	root, client, settings := a.root(), &cobra.Command{}, a.serveCommand().Flags()
+	a.clientFlags(client)
+	client.Flags().AddFlagSet(root.PersistentFlags())
+
+	var p doctest.Page
+	p.Text("# Settings of a node")
+	p.Text("`sealane serve` takes each setting from its flag, else from a variable (`--data-dir` is `SEALANE_DATA_DIR`), else from\n" +
+		"the YAML file of `--config` (`data-dir: DIR`). An unknown name is an error. Values may have [units](../input.md).")
+	flagTable(&p, settings)
+	p.Check(t, referenceDir+"configuration.md")
+
+	p.Reset()
+	p.Text("# Commands")
+	p.Text("`--help` explains each command, and `sealane help exit-codes` the exit codes. The flags of `serve`, which `dev` partly\n" +
+		"shares, are the [settings](configuration.md). Every command that calls a node takes these:")
+	flagTable(&p, client.LocalFlags())
+	var describe func(*cobra.Command)
+	describe = func(c *cobra.Command) {
+		if c.Runnable() && !c.HasSubCommands() && !c.Hidden {
+			p.Text("### `%s`\n\n%s.", strings.TrimSuffix(c.UseLine(), " [flags]"), c.Short)
+			flags := c.LocalFlags()
+			flags.AddFlagSet(c.InheritedFlags())
+			flagTable(&p, flags, client.LocalFlags(), settings)
+		}
+		for _, child := range c.Commands() {
+			describe(child)
+		}
+	}
+	describe(root)
+	p.Check(t, referenceDir+"cli.md")
+}
+
+// fieldSchema is the part of the OpenAPI document that carries the comments of the protos.
+type fieldSchema struct {
+	Ref                              string `json:"$ref"`
+	Type, Format, Title, Description string
+	Enum                             []string
+	Items, AdditionalProperties      *fieldSchema
+	Properties                       map[string]*fieldSchema
+}
+
+func TestReferenceOfDefinitions(t *testing.T) {
+	var document struct{ Definitions map[string]*fieldSchema }
+	if err := json.Unmarshal(openapi.Document(), &document); err != nil {
+		t.Fatal(err)
+	}
+	sections := []string{"Destination", "Stream", "Subscription"}
+	var typeOf func(*fieldSchema) string
+	typeOf = func(s *fieldSchema) string {
+		name := path.Base(s.Ref)
+		switch named := document.Definitions[name]; {
+		case s.Items != nil:
+			return "list of " + typeOf(s.Items)
+		case s.AdditionalProperties != nil:
+			return "map to " + typeOf(s.AdditionalProperties)
+		case strings.Contains(s.Format, "int"):
+			return "integer"
+		case named == nil:
+			return s.Type
+		case named.Enum != nil:
+			unset := func(v string) bool { return strings.HasSuffix(strings.ToLower(v), "unspecified") }
+			return "`" + strings.Join(slices.DeleteFunc(slices.Clone(named.Enum), unset), "`, `") + "`"
+		case !slices.Contains(sections, name):
+			sections = append(sections, name)
+		}
+		return "[" + name + "](#" + strings.ToLower(name) + ")"
+	}
+	var p doctest.Page
+	p.Text("# Fields of destinations, streams and subscriptions")
+	p.Text("The same fields are used in YAML files, over REST and over gRPC. Durations and sizes have [units](../input.md).")
+	for i := 0; i < len(sections); i++ {
+		s := document.Definitions[sections[i]]
+		p.Text("## %s\n\n%s", sections[i], cmp.Or(s.Description, s.Title))
+		p.Table("Field", "Type", "Meaning")
+		for _, name := range slices.Sorted(maps.Keys(s.Properties)) {
+			f := s.Properties[name]
+			p.Row("`"+name+"`", typeOf(f), cmp.Or(f.Description, f.Title))
+		}
+	}
+	p.Check(t, referenceDir+"definitions.md")
+}

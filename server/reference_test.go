@@ -1,0 +1,40 @@
+package server
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/sealane/sealane/internal/doctest"
+	"github.com/sealane/sealane/internal/outboxrelay"
+)
+
+func TestReferenceOfMetrics(t *testing.T) {
+	registry, descriptions := startCluster(t, 1).nodes["n1"].metrics.Registry, make(chan *prometheus.Desc)
+	go func() {
+		registry.Describe(descriptions)
+		outboxrelay.NewMetrics().Describe(descriptions)
+		close(descriptions)
+	}()
+	described := regexp.MustCompile(`fqName: "sealane_(\w+)", help: ("(?:[^"\\]|\\.)*").*variableLabels: \{(.*)\}\}$`)
+	var rows [][]string
+	for d := range descriptions {
+		if m := described.FindStringSubmatch(d.String()); m != nil {
+			help, _ := strconv.Unquote(m[2])
+			rows = append(rows, []string{"`" + m[1] + "`", strings.ReplaceAll(m[3], ",", ", "), help})
+		}
+	}
+	slices.SortFunc(rows, slices.Compare)
+	var p doctest.Page
+	p.Text("# Metrics")
+	p.Text("Each name begins with `sealane_`. [Monitoring](../monitoring.md) says how to scrape and aggregate them.")
+	p.Table("Metric", "Labels", "Meaning")
+	for _, row := range rows {
+		p.Row(row...)
+	}
+	p.Check(t, "../docs/reference/metrics.md")
+}
