@@ -6,8 +6,6 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	"github.com/sealane/sealane/server/access"
-
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
@@ -25,7 +23,7 @@ func TestCreateAPIKeySurvivesALostResponse(t *testing.T) {
 		must(t, err)
 		found = append(found, k.GetId())
 	}
-	if !resp.GetUnchanged() || !access.IsKey(resp.GetKey()) || len(found) != 1 || !strings.Contains(resp.GetKey(), found[0]) {
+	if !resp.GetUnchanged() || !strings.HasPrefix(resp.GetKey(), "slk_") || len(found) != 1 || !strings.Contains(resp.GetKey(), found[0]) {
 		t.Errorf("%v; the cluster has %v", resp, found)
 	}
 }

@@ -19,7 +19,7 @@ x-settings: &settings
   SEALANE_TLS_KEY: /etc/sealane/node.key
   SEALANE_TLS_CA: /etc/sealane/ca.pem
   SEALANE_AUTH_CONFIG: /etc/sealane/auth.yaml
-  SEALANE_CLUSTER_KEY: /etc/sealane/cluster.key
+  SEALANE_CLUSTER_KEY: /etc/sealane/cluster.keys
   # Receivers in other containers have private addresses.
   SEALANE_ALLOW_PRIVATE_DESTINATIONS: "true"
 

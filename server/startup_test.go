@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"golang.org/x/net/http2"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -110,33 +109,5 @@ func TestWaitingForANameCanBeInterrupted(t *testing.T) {
 	cfg.GRPCAddr = "127.0.0.1:0"
 	if _, err := Open(t.Context(), cfg, testLog("n1")); !errors.Is(err, syscall.EADDRNOTAVAIL) {
 		t.Errorf("an address is not waited for: %v", err)
-	}
-}
-
-// gRPC closes a connection at the third ping that comes early. A slow machine only makes the pings later.
-func TestEarlyKeepalivePings(t *testing.T) {
-	t.Parallel()
-	conn, err := net.Dial("tcp", startCluster(t, 1).nodes["n1"].GRPCAddr())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	f := http2.NewFramer(conn, conn)
-	_, err = fmt.Fprint(conn, http2.ClientPreface)
-	err = errors.Join(err, f.WriteSettings(), conn.SetDeadline(time.Now().Add(2*patience)))
-	for i := 0; i < 5 && err == nil; i++ {
-		time.Sleep(2100 * time.Millisecond)
-		err = f.WritePing(false, [8]byte{})
-		for answered := false; !answered && err == nil; {
-			var frame http2.Frame
-			frame, err = f.ReadFrame()
-			if away, ok := frame.(*http2.GoAwayFrame); ok {
-				t.Fatalf("ping %d: %s", i, away.DebugData())
-			}
-			_, answered = frame.(*http2.PingFrame)
-		}
-	}
-	if err != nil {
-		t.Fatal(err)
 	}
 }

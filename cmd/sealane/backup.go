@@ -116,7 +116,7 @@ func (a *app) printBackup(dir string, m *backup.Manifest) error {
 func (a *app) backupVerify() *cobra.Command {
 	return &cobra.Command{
 		Use: "verify DIR", Short: "Check a backup; needs no cluster", Args: args("DIR"),
-		Long: `Reads every byte of the backup: sums, keys, the digest of each state, and a recount of every shard's books. It changes nothing. Exits with 1 and names
+		Long: `Reads every byte of the backup: sums, keys, the digest of each state, and a recount of every shard's counters. It changes nothing. Exits with 1 and names
 the files if anything is not as it was written.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			m, problems, err := backup.Verify(cmd.Context(), args[0], a.backupProgress())

@@ -15,7 +15,7 @@ func (a *app) verifyCommand() *cobra.Command {
 	var dir string
 	c := &cobra.Command{
 		Use: "verify --data-dir DIR", Short: "Check the data directory of a stopped node", Args: args(),
-		Long: "Checks format and identity, every checksum, the continuity of the logs, and recounts every shard's books. It changes nothing.\n" +
+		Long: "Checks format and identity, every checksum, the continuity of the logs, and recounts every shard's counters and indexes. It changes nothing.\n" +
 			"Exits with an error if anything does not agree.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if dir == "" {

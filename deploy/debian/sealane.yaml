@@ -12,4 +12,4 @@ data-dir: /var/lib/sealane
 #tls-key: /etc/sealane/node.key
 #tls-ca: /etc/sealane/ca.pem
 #auth-config: /etc/sealane/auth.yaml
-#cluster-key: /etc/sealane/cluster.key
+#cluster-key: /etc/sealane/cluster.keys

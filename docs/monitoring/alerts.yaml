@@ -45,7 +45,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ printf \"%.0f\" $value }} messages were given up in 15 minutes."
-          description: "`sealane deadletter list` shows them with their reasons; `sealane deadletter replay` sends them again once the receiver is mended."
+          description: "`sealane deadletter list` shows them with their reasons; `sealane deadletter replay` sends them again once the receiver is fixed."
       - alert: SealaneExportsHeld
         expr: sum by (destination) (sealane_dead_letters_held) > 0
         for: 6h
@@ -228,7 +228,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: The clock of {{ $labels.instance }} jumped, and it sends nothing.
-          description: Mend its time service. The gate opens when its peers agree with it, or after a minute of steady time.
+          description: Fix its time service. The gate opens when its peers agree with it, or after a minute of steady time.
       - alert: SealaneCertificateEnds
         expr: min by (instance) (sealane_certificate_end_time_seconds) - time() < 14 * 86400
         for: 1h

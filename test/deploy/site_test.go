@@ -62,7 +62,8 @@ func output(t *testing.T, c *exec.Cmd) string {
 
 func eventually(t *testing.T, what string, done func() bool) {
 	t.Helper()
-	for end := time.Now().Add(patience); !done(); time.Sleep(100 * time.Millisecond) {
+	poll := time.Tick(100 * time.Millisecond)
+	for end := time.Now().Add(patience); !done(); <-poll {
 		if time.Now().After(end) {
 			t.Fatalf("gave up waiting for %s", what)
 		}

@@ -68,7 +68,7 @@ var serverRules = []room{
 	component("admin", "./streams", "./sealing", "internal/newfields",
 		"./adapter/kinds", "./upgrade", "./auth", "./controller", "./convert", "./destinations", "./group", "./preflight",
 		"./read", "./request", "./survey", "replication", "server/access", "server/secret", "shard/logcodec"),
-	component("frontend", "internal/input", "./console", "./convert", "./auth", "./metrics", "./request", "server/access"),
+	component("frontend", "replication", "internal/input", "./console", "./convert", "./auth", "./metrics", "./request", "server/access"),
 	component("scrape", "./auth", "./group", "./metrics", "./peers", "./survey", "replication", "storage"),
 	component("metrics/metricstest"),
 

@@ -2,7 +2,7 @@
 image: ""
 imagePullSecrets: []
 
-# The Secret with node.pem, node.key, ca.pem, auth.yaml and cluster.key. Empty: the release's name.
+# The Secret with node.pem, node.key, ca.pem, auth.yaml and cluster.keys. Empty: the release's name.
 credentialsSecret: ""
 
 replicas: 3

@@ -71,7 +71,7 @@ func Start(proc *process.Process, sec *auth.Security, m *metrics.Metrics, bound 
 	}
 	d.serving.Go(func() {
 		if err := serve(bound.HTTP); err != nil && !errors.Is(err, http.ErrServerClosed) {
-			proc.Fail(fmt.Errorf("http door: %w", err))
+			proc.Fail(fmt.Errorf("http listener: %w", err))
 		}
 	})
 	return d
@@ -86,7 +86,7 @@ func (d *Server) Serve(s *Services) (err error) {
 	close(d.early.decided)
 	d.serving.Go(func() {
 		if err := d.GRPC.Serve(d.bound.GRPC); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
-			d.proc.Fail(fmt.Errorf("grpc door: %w", err))
+			d.proc.Fail(fmt.Errorf("grpc listener: %w", err))
 		}
 	})
 	return nil
@@ -108,14 +108,14 @@ func (d *Server) Close(ctx context.Context) error {
 	}()
 	err := d.http.Shutdown(ctx)
 	if err != nil {
-		err = errors.Join(fmt.Errorf("http door: %w", err), d.http.Close())
+		err = errors.Join(fmt.Errorf("http listener: %w", err), d.http.Close())
 	}
 	select {
 	case <-stopped:
 	case <-ctx.Done():
 		d.GRPC.Stop()
 		<-stopped
-		err = errors.Join(err, fmt.Errorf("grpc door: calls were cut: %w", ctx.Err()))
+		err = errors.Join(err, fmt.Errorf("grpc listener: calls were cut: %w", ctx.Err()))
 	}
 	d.serving.Wait()
 	return err

@@ -108,7 +108,7 @@ func (m *Metrics) Register(r prometheus.Registerer) {
 	m.steps = vector("membership_steps_total", "Steps of the membership driver, by kind and result. Counted at the control group's leader.", "kind", "result")
 	m.filling = prometheus.NewGauge(prometheus.GaugeOpts{Name: "sealane_replicas_filling", Help: "Replicas that are being brought up, at the control group's leader."})
 	r.MustRegister(m.filling)
-	m.Calls = vector("calls_total", "Calls answered, by door, method and code.", "door", "method", "code")
+	m.Calls = vector("calls_total", "Calls answered, by protocol (the label door), method and code.", "door", "method", "code")
 	for _, class := range []replication.Class{replication.Client, replication.Engine} {
 		m.refused.WithLabelValues(class.String())
 	}

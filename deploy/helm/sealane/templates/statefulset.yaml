@@ -61,7 +61,7 @@ spec:
             - --tls-key=/etc/sealane/node.key
             - --tls-ca=/etc/sealane/ca.pem
             - --auth-config=/etc/sealane/auth.yaml
-            - --cluster-key=/etc/sealane/cluster.key
+            - --cluster-key=/etc/sealane/cluster.keys
             - --log-format=json
             {{- /* Printed as JSON, a large number does not get an exponent. */}}
             {{- range $key, $value := .Values.settings }}
