@@ -81,7 +81,8 @@ type fieldSchema struct {
 	Ref                              string `json:"$ref"`
 	Type, Format, Title, Description string
 	Enum                             []string
-	Items, AdditionalProperties      *fieldSchema
+	Items                            *fieldSchema
+	AdditionalProperties             json.RawMessage // a schema in a map, else false
 	Properties                       map[string]*fieldSchema
 }
 
@@ -93,12 +94,12 @@ func TestReferenceOfDefinitions(t *testing.T) {
 	sections := []string{"Destination", "Stream", "Subscription"}
 	var typeOf func(*fieldSchema) string
 	typeOf = func(s *fieldSchema) string {
-		name := path.Base(s.Ref)
+		name, values := path.Base(s.Ref), fieldSchema{}
 		switch named := document.Definitions[name]; {
 		case s.Items != nil:
 			return "list of " + typeOf(s.Items)
-		case s.AdditionalProperties != nil:
-			return "map to " + typeOf(s.AdditionalProperties)
+		case json.Unmarshal(s.AdditionalProperties, &values) == nil:
+			return "map to " + typeOf(&values)
 		case strings.Contains(s.Format, "int"):
 			return "integer"
 		case named == nil:

@@ -156,7 +156,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: Some node has not heard from {{ $labels.peer }} for five minutes.
-          description: One more failure may stop shards. Bring the node back, or replace it as docs/operations.md says.
+          description: One more failure may stop shards. Bring the node back, or replace it as docs/cluster.md says.
       - alert: SealaneTooFewCopies
         expr: max(sealane_groups_short_of_voters) > 0
         for: 30m
@@ -175,7 +175,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: The replicas of group {{ $labels.group }} differ, and no majority says which is right.
-          description: They keep serving. Start any node that is down, or choose one with `sealane cluster repair --from`, as docs/operations.md says.
+          description: They keep serving. Start any node that is down, or choose one with `sealane cluster repair --from`, as docs/cluster.md says.
       - alert: SealaneReplicaBehind
         # A follower that is behind does not know how much is committed, so the leader's index counts. It is taken from
         # a minute ago, because nodes are scraped at different moments.

@@ -11,13 +11,14 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/sealane/sealane/server/internal/auth"
+	"github.com/sealane/sealane/server/internal/memory"
 )
 
 // The pings of a 10 s keepalive sometimes arrive a little early, and gRPC closes a connection at the third that it
 // finds too early.
 func TestTenSecondKeepalive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		srv, _ := newGRPC(&guard{security: &auth.Security{}}, &Services{})
+		srv, _ := newGRPC(&guard{security: &auth.Security{}, memory: &memory.Node{}}, &Services{})
 		listener := bufconn.Listen(1 << 16)
 		go srv.Serve(listener)
 		defer srv.Stop()
