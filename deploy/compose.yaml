@@ -10,7 +10,7 @@ x-node: &node
   mem_limit: 1g
 
 x-settings: &settings
-  SEALANE_DATA_DIR: /var/lib/sealane
+  SEALANE_DATA_DIR: /var/lib/sealane/data
   SEALANE_INITIAL_CLUSTER: n1=n1:7452,n2=n2:7452,n3=n3:7452
   SEALANE_GRPC_ADDR: ":7450"
   SEALANE_HTTP_ADDR: ":7451"

@@ -26,8 +26,8 @@ type container struct {
 	Readiness probe `yaml:"readinessProbe"`
 }
 
-// render returns the container of the release's pods, and the service under which they have their names.
-func render(t *testing.T, values string) (container, string) {
+// render returns a template's containers in the order in which they start, and the service that names its pods.
+func render(t *testing.T, template, values string) ([]container, string) {
 	file := filepath.Join(t.TempDir(), "values.yaml")
 	values += "\nimage: sealane:test\nsettings: {allow-loopback-destinations: true, max-payload-bytes: 2000000, log-level: warn}"
 	if err := os.WriteFile(file, []byte(values), 0o600); err != nil {
@@ -36,23 +36,26 @@ func render(t *testing.T, values string) (container, string) {
 	helm := programs.Find(t, "helm")
 	output(t, exec.Command(helm, "lint", "--strict", chart, "-f", file))
 	text := output(t, exec.Command(helm, "template", "sealane", chart, "-n", "apps", "--kube-version", "1.33.0", "-f", file,
-		"--show-only", "templates/statefulset.yaml"))
+		"--show-only", "templates/"+template))
 	var set struct {
 		Spec struct {
 			ServiceName string `yaml:"serviceName"`
 			Template    struct {
-				Spec struct{ Containers []container }
+				Spec struct {
+					Containers []container
+					Init       []container `yaml:"initContainers"`
+				}
 			}
 		}
 	}
 	if err := yaml.Unmarshal([]byte(text), &set); err != nil {
 		t.Fatal(err)
 	}
-	return set.Spec.Template.Spec.Containers[0], set.Spec.ServiceName
+	return append(set.Spec.Template.Spec.Init, set.Spec.Template.Spec.Containers...), set.Spec.ServiceName
 }
 
 func TestHelmChart(t *testing.T) {
-	founder, peers := render(t, "")
+	founder, peers := render(t, "statefulset.yaml", "")
 	pod := func(i int) string { return fmt.Sprintf("sealane-%d.%s.apps.svc", i, peers) }
 	s := newSite(t, []string{"certs", "dev", "/etc/sealane", "--host", "sealane.apps.svc,*.sealane-peers.apps.svc"},
 		pod(0), pod(1), pod(2), pod(3), "sealane.apps.svc")
@@ -63,25 +66,38 @@ func TestHelmChart(t *testing.T) {
 		s.start(pod(i), strings.Split(args, "\n"), links)
 		s.awaitOK(pod(i)+":"+c.Liveness.Get.Port, "", "GET", c.Liveness.Get.Path, "")
 	}
-	ready := founder.Readiness.Get
-	start(0, founder)
+	ready := founder[0].Readiness.Get
+	start(0, founder[0])
 	if code, text := s.call(pod(0)+":"+ready.Port, "", "GET", ready.Path, ""); code != http.StatusServiceUnavailable {
 		t.Errorf("a founder that is alone: %d %s", code, text)
 	}
-	start(1, founder)
-	start(2, founder)
+	start(1, founder[0])
+	start(2, founder[0])
 	for i := range 3 {
 		s.awaitOK(pod(i)+":"+ready.Port, "", "GET", ready.Path, "")
 	}
-	joiner, _ := render(t, "join: true\nreplicas: 4")
-	start(3, joiner)
+	joiner, _ := render(t, "statefulset.yaml", "join: true\nreplicas: 4")
+	start(3, joiner[0])
 	s.awaitOK(pod(3)+":"+ready.Port, "", "GET", ready.Path, "")
 	s.deliver(pod(1), pod(3))
+	s.killAll()
+
+	// With four pods, no single one has every shard.
+	job, _ := render(t, "recover.yaml", "dataDir: restored\nrecover: {pod: sealane-1, allowLostShards: true}")
+	for _, c := range job {
+		output(t, exec.Command(binary, s.localize(pod(1), c.Args)...))
+	}
+	recovered, _ := render(t, "statefulset.yaml", "dataDir: restored\njoin: true")
+	start(0, recovered[0])
+	start(1, recovered[0])
+	s.awaitOK(pod(0)+":7451", "admin", "GET", "/v1/destinations/d", "")
 }
 
 func TestHelmChartRefusesWrongValues(t *testing.T) {
 	for values, want := range map[string]string{
 		"image=": "image is required", "image=x,replicas=5": "join=true", "image=x,replicaCount=5": "replicaCount", "image=x,shards=65": "64",
+		"image=x,join=true,replicas=1": "majority", "image=x,settings.http-addr=:9000": "http-addr",
+		"image=x,podAnnotations.port=7451": "string", "image=x,recover.pod=sealane-0": "dataDir",
 	} {
 		out, err := exec.Command(programs.Find(t, "helm"), "template", chart, "--kube-version", "1.33.0", "--set", values).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), want) {

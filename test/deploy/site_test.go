@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -76,6 +77,7 @@ type site struct {
 	dir       string
 	addresses map[string]string // host:port to a loopback address
 	client    *http.Client
+	kills     []func()
 }
 
 // newSite makes credentials with the given command, and checks that they are good for the hosts.
@@ -124,12 +126,19 @@ func (s *site) start(host string, args, env []string) {
 	if err := c.Start(); err != nil {
 		s.t.Fatal(err)
 	}
+	end := sync.OnceValue(func() error { kill(); return c.Wait() })
+	s.kills = append(s.kills, func() { _ = end() })
 	s.t.Cleanup(func() {
-		kill()
-		if err := c.Wait(); s.t.Failed() {
+		if err := end(); s.t.Failed() {
 			s.t.Logf("%s: %v\n%s", host, err, &log)
 		}
 	})
+}
+
+func (s *site) killAll() {
+	for _, kill := range s.kills {
+		kill()
+	}
 }
 
 // call returns status 0 if there is no response. Without a role it shows no key, like a probe.
@@ -151,7 +160,7 @@ func (s *site) awaitOK(address, role, method, path, body string) {
 	s.t.Helper()
 	eventually(s.t, address+path, func() bool {
 		code, text := s.call(address, role, method, path, body)
-		if code/100 == 4 {
+		if code/100 == 4 && code != http.StatusNotFound { // a node that has just joined may be behind
 			s.t.Fatalf("%s %s: %d %s", method, path, code, text)
 		}
 		return code == http.StatusOK

@@ -1,6 +1,14 @@
 {{- if and (not .Values.join) (ne (int .Values.replicas) (int .Values.founders)) }}
 {{- fail "replicas must equal founders for a new cluster; to change the size of one that exists, set join=true" }}
 {{- end }}
+{{- if lt (int .Values.replicas) (min 3 .Values.founders) }}
+{{- fail "replicas must stay at 3 or more: fewer can lose the majority" }}
+{{- end }}
+{{- range list "node-id" "data-dir" "grpc-addr" "http-addr" "peer-addr" "initial-cluster" "join" "shards" }}
+{{- if hasKey $.Values.settings . }}
+{{- fail (printf "settings.%s cannot be changed: the chart sets it" .) }}
+{{- end }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -8,7 +16,7 @@ metadata:
   labels: {{ include "sealane.labels" . }}
 spec:
   serviceName: {{ .Release.Name }}-peers
-  replicas: {{ .Values.replicas }}
+  replicas: {{ if .Values.recover.pod }}0{{ else }}{{ .Values.replicas }}{{ end }}
   # No founder is ready before all have started. Updates still go one pod at a time.
   podManagementPolicy: Parallel
   # Time for a restarted node to catch up before the next one stops.
@@ -17,14 +25,11 @@ spec:
     matchLabels: {{ include "sealane.labels" . }}
   template:
     metadata:
-      labels: {{ include "sealane.labels" . }}
+      labels: {{ merge (include "sealane.labels" . | fromJson) .Values.podLabels | toJson }}
       annotations: {{ toJson .Values.podAnnotations }}
     spec:
-      automountServiceAccountToken: false
+      {{- include "sealane.pod" . | nindent 6 }}
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
-      imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
-      nodeSelector: {{ toJson .Values.nodeSelector }}
-      tolerations: {{ toJson .Values.tolerations }}
       {{- with .Values.spreadBy }}
       affinity:
         podAntiAffinity:
@@ -33,20 +38,13 @@ spec:
               labelSelector:
                 matchLabels: {{ include "sealane.labels" $ }}
       {{- end }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
       containers:
         - name: sealane
-          image: {{ required "image is required: build deploy/Dockerfile, push it, and name it with its tag" .Values.image | quote }}
+          {{- include "sealane.container" . | nindent 10 }}
           args:
             - serve
             - --node-id=$(POD_NAME)
-            - --data-dir=/var/lib/sealane/data
+            - --data-dir=/var/lib/sealane/{{ .Values.dataDir }}
             - --grpc-addr=:7450
             - --http-addr=:7451
             - --peer-addr=:7452
@@ -91,11 +89,6 @@ spec:
             httpGet: {path: /readyz, port: 7451, scheme: HTTPS}
             periodSeconds: 5
             timeoutSeconds: 5
-          resources: {{ toJson .Values.resources }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /var/lib/sealane}
             - {name: credentials, mountPath: /etc/sealane, readOnly: true}

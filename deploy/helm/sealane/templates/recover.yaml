@@ -1,0 +1,45 @@
+{{- if .Values.recover.pod }}
+{{- $backup := printf "/var/lib/sealane/backup-for-%s" .Values.dataDir }}
+{{- if .Values.recover.backupClaim }}
+{{- $backup = printf "/backups/%s" .Values.recover.backupPath }}
+{{- else if eq .Values.dataDir .Values.recover.fromDataDir }}
+{{- fail "dataDir must differ from recover.fromDataDir: the new cluster needs empty directories" }}
+{{- end }}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ .Release.Name }}-recover
+spec:
+  template:
+    spec:
+      # The first tries fail until the survivor has stopped.
+      restartPolicy: OnFailure
+      {{- include "sealane.pod" . | nindent 6 }}
+      {{- if not .Values.recover.backupClaim }}
+      initContainers:
+        - name: backup
+          {{- include "sealane.container" . | nindent 10 }}
+          args:
+            - backup
+            - create
+            - {{ $backup }}
+            - --from-data-dir=/var/lib/sealane/{{ .Values.recover.fromDataDir }}
+            - --allow-lost-shards={{ .Values.recover.allowLostShards }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/sealane}
+      {{- end }}
+      containers:
+        - name: restore
+          {{- include "sealane.container" . | nindent 10 }}
+          args: [backup, restore, {{ quote $backup }}, "--data-dir=/var/lib/sealane/{{ .Values.dataDir }}", "--node-id={{ .Values.recover.pod }}"]
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/sealane}
+            {{- if .Values.recover.backupClaim }}
+            - {name: backups, mountPath: /backups}
+            {{- end }}
+      volumes:
+        - {name: data, persistentVolumeClaim: {claimName: "data-{{ .Values.recover.pod }}"}}
+        {{- with .Values.recover.backupClaim }}
+        - {name: backups, persistentVolumeClaim: {claimName: {{ quote . }}}}
+        {{- end }}
+{{- end }}
