@@ -6,8 +6,10 @@ import (
 	"io"
 	"log"
 	"log/slog"
+	"slices"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 )
 
 // raftLogger lets Raft log through slog. Only warnings and errors pass: below that Raft writes several lines per group and transition.
@@ -55,7 +57,8 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 		rendered = append(rendered, a)
 	}
 	at := levels[level]
-	if routine[msg] {
+	// A follower that needs entries from before the log begins gets a snapshot instead.
+	if routine[msg] || msg == "failed to get log" && slices.Contains(rendered, any(raft.ErrLogNotFound)) {
 		at = slog.LevelDebug
 	}
 	l.to.Log(context.Background(), at, msg, rendered...)

@@ -132,6 +132,7 @@ func (n *Node) open(ctx context.Context) error {
 	if err := n.member.AwaitLeaders(ctx); err != nil {
 		return err
 	}
+	n.proc.Background.Go(n.checkClusterKey)
 	if err := n.startOutbox(services); err != nil {
 		return err
 	}
@@ -139,6 +140,12 @@ func (n *Node) open(ctx context.Context) error {
 		return nil // the control replica is quarantined, and the others need this node's votes all the same
 	}
 	return err
+}
+
+func (n *Node) checkClusterKey() {
+	if err := n.installer.CheckClusterKey(n.proc.Running, n.cfg.ClusterKey); err != nil && n.proc.Running.Err() == nil {
+		n.log.Error("cluster-key does not decrypt every secret; give all nodes the same file", "error", err)
+	}
 }
 
 func (n *Node) openStore() error {

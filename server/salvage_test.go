@@ -20,6 +20,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/sealane/sealane/server/backup"
+	"github.com/sealane/sealane/server/secret"
 	"github.com/sealane/sealane/storage"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -94,7 +95,11 @@ func TestBackupFromSurvivors(t *testing.T) {
 		received.Store(string(body), true)
 	}))
 	t.Cleanup(receiver.Close)
-	c := startCluster(t, 3)
+	keys, err := secret.EnsureKeyFile(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := startCluster(t, 3, func(cfg *Config) { cfg.ClusterKey = keys })
 	for id := range c.cfg {
 		c.stop(id)
 		disk := vfs.NewCrashableMem()
@@ -119,6 +124,8 @@ func TestBackupFromSurvivors(t *testing.T) {
 			s.until(fmt.Sprint("message ", i), func() bool { _, ok := received.Load(fmt.Sprint(i)); return ok })
 		}
 	}
+	s.put("destinations/signed", `{"http":{"url":"`+receiver.URL+`","signing":{"standard_webhooks":{"secret":{"generate":true}}}}}`)
+	s.put("streams/orders", `{}`)
 	submit(s, 0, 20)
 	behind := c.afterPowerLoss(t, "n2")
 	submit(s, 20, 40)
@@ -143,6 +150,7 @@ func TestBackupFromSurvivors(t *testing.T) {
 			t.Errorf("from a running node: %v", err)
 		}
 	})
+	t.Run("mistakes", func(t *testing.T) { c.recoveryMistakes(t, survivor, keys) })
 	t.Run("a lost definition is named", func(t *testing.T) {
 		destroyGroup(t, survivor, 0)
 		out, err := backup.Salvage(t.Context(), t.TempDir(), backup.SalvageOptions{DataDirs: []string{survivor, behind}})
@@ -166,4 +174,45 @@ func TestBackupFromSurvivors(t *testing.T) {
 		submit(restored, 100, 140)
 		delivered(restored, 100, 140)
 	})
+}
+
+func (c *trio) recoveryMistakes(t *testing.T, survivor, keys string) {
+	dir, from := t.TempDir(), backup.SalvageOptions{DataDirs: []string{survivor}}
+	if _, err := backup.Salvage(t.Context(), filepath.Join(survivor, "backup"), from); err == nil {
+		t.Error("a backup was written into its data directory")
+	}
+	if _, err := backup.Salvage(t.Context(), dir, from); err != nil {
+		t.Fatal(err)
+	}
+	restore := func(id string) Config {
+		cfg := c.config(id)
+		cfg.InMemory, cfg.DataDir = false, t.TempDir()
+		if _, err := backup.Restore(t.Context(), dir, backup.RestoreOptions{DataDir: cfg.DataDir, NodeID: id, Logger: testLog(id)}); err != nil {
+			t.Fatal(err)
+		}
+		return cfg
+	}
+	first, err := Open(t.Context(), restore("a"), testLog("a"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer first.Close(context.Background())
+	wrong, _ := secret.EnsureKeyFile(t.TempDir())
+	for _, file := range []string{keys, wrong, ""} {
+		if err := first.installer.CheckClusterKey(t.Context(), file); strings.Contains(fmt.Sprint(err), "default/signed") == (file == keys) {
+			t.Errorf("cluster key %q: %v", file, err)
+		}
+	}
+	founder := restore("b")
+	joiner := founder
+	founder.InitialCluster, joiner.Join = []string{"a=" + first.cfg.PeerAddr, "b=" + founder.PeerAddr}, first.cfg.PeerAddr
+	for _, cfg := range []Config{founder, joiner} {
+		newStreamer(t, first).until("the refusal of a second restored node", func() bool { // it starts if the first is slow to answer
+			n, err := Open(t.Context(), cfg, testLog("b"))
+			if err == nil {
+				err = n.Close(t.Context())
+			}
+			return strings.Contains(fmt.Sprint(err), "restore on one node")
+		})
+	}
 }

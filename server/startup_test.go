@@ -65,6 +65,9 @@ func TestStartUnderAnOrchestrator(t *testing.T) {
 	if alive, ready := probeStatus(address, "/healthz"), probeStatus(address, "/readyz"); alive != 200 || ready != 503 {
 		t.Errorf("while it waits for the other founders: /healthz %d, /readyz %d", alive, ready)
 	}
+	if code := probeStatus(address, "/v1/messages"); code != 503 {
+		t.Errorf("a call while it waits: %d", code)
+	}
 	starting.Go(func() { c.start("n2") })
 	starting.Go(func() { c.start("n3") })
 	if starting.Wait(); t.Failed() {

@@ -53,6 +53,9 @@ wrote and nothing else.` + salvageHelp,
 				if err == context.Canceled { // itself: nothing went wrong when the files were removed
 					return errors.New("the backup was interrupted; nothing of it is left")
 				}
+				if errors.Is(err, backup.ErrNoState) {
+					return fmt.Errorf("%w; if the majority is lost for good, stop the survivors and use --from-data-dir", err)
+				}
 				if err != nil {
 					return err
 				}

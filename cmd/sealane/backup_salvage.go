@@ -58,6 +58,6 @@ Have senders repeat what they submitted since then, with the same idempotency ke
 	for _, w := range s.Warnings {
 		fmt.Fprintln(a.out, "warning:", printable(w))
 	}
-	fmt.Fprintf(a.out, "\nnext: sealane backup restore %s --data-dir NEW-DIR\n", dir)
+	fmt.Fprintf(a.out, "\nnext, on one node only: sealane backup restore %s --data-dir NEW-DIR --node-id ID\n", dir)
 	return nil
 }

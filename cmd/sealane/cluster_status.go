@@ -30,6 +30,9 @@ the cluster as the node that answered sees it.`,
 					return a.printJSON(resp.GetCluster())
 				}
 				printCluster(a.out, resp.GetCluster())
+				if strings.HasPrefix(verdict(resp.GetCluster()), "unavailable") {
+					fmt.Fprintln(a.out, "\nIf a majority is lost for good, `sealane backup create --help` says how to recover from the rest.")
+				}
 				return nil
 			})
 		},

@@ -92,6 +92,9 @@ func (t *Target) secret(ref SecretRef) (string, error) {
 		return "", egress.Blocked(ClassSecret, "secret ("+ref.String()+") cannot be resolved on this node")
 	}
 	value, err := t.a.opt.Secret(ref)
+	if err != nil && ref.Encrypted != "" {
+		return "", egress.Blocked(ClassSecret, "secret (encrypted) is not available: the cluster key of this node does not decrypt it")
+	}
 	if err != nil {
 		return "", egress.Blocked(ClassSecret, "secret ("+ref.String()+") is not available")
 	}

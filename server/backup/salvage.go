@@ -47,6 +47,11 @@ const workName = "work"
 // majority. Each group is taken from the replica that came furthest. After an error nothing of the backup is left.
 // Errors: ErrNotEmpty, ErrShardsLost, storage.ErrLocked, and those of the disk and the context.
 func Salvage(ctx context.Context, dir string, o SalvageOptions) (*Salvaged, error) {
+	for _, data := range o.DataDirs {
+		if within(dir, data) {
+			return nil, fmt.Errorf("%s is inside the data directory %s, and would be lost with it", dir, data)
+		}
+	}
 	w, err := create(dir, o.CreatedBy)
 	if err != nil {
 		return nil, err
@@ -67,6 +72,13 @@ func Salvage(ctx context.Context, dir string, o SalvageOptions) (*Salvaged, erro
 		return nil, errors.Join(cmp.Or(ctx.Err(), err), w.abandon())
 	}
 	return &s.out, nil
+}
+
+func within(path, dir string) bool {
+	path, _ = filepath.Abs(path)
+	dir, _ = filepath.Abs(dir)
+	relative, err := filepath.Rel(dir, path)
+	return err == nil && filepath.IsLocal(relative)
 }
 
 type salvaging struct {
@@ -118,6 +130,9 @@ func (s *salvaging) openCopy(ctx context.Context, dir string) error {
 		copied += n
 		s.Progress(Progress{File: dir, Done: copied})
 	})
+	if errors.Is(err, storage.ErrLocked) {
+		return fmt.Errorf("%w: stop the node of %s first", storage.ErrLocked, dir)
+	}
 	if err != nil {
 		return err
 	}

@@ -51,7 +51,7 @@ var serverRules = []room{
 	component("survey", "./upgrade", "./convert", "./group", "./peers"),
 	component("controller", "./upgrade", "./destinations", "./group", "./metrics", "./peers", "controlops/coordinator",
 		"replication", "server/membership", "storage"),
-	component("cluster", "./controller", "./destinations", "./group", "./peers", "replication", "shard/host",
+	component("cluster", "replication/peer", "./controller", "./destinations", "./group", "./peers", "replication", "shard/host",
 		"shard/logcodec", "storage"),
 	component("peerapi", "./upgrade", "./cluster", "./disk", "./group", "./peers", "./read", "./request", "replication",
 		"replication/peer", "shard/host", "shard/logcodec"),

@@ -76,13 +76,17 @@ func (mb *Member) OpenControl(ctx context.Context) error {
 	complain := time.Now().Add(complainEvery)
 	for {
 		known, err := mb.clusterKnown()
-		if err != nil || known {
+		if err != nil {
 			return err
+		}
+		if known {
+			return mb.checkNamedPeers(ctx)
 		}
 		if time.Now().After(complain) {
 			text := "waiting for the control group"
 			if mb.proc.Incarnation.Load() != 0 {
-				text += "; if every node has moved since, --join with the new peer address of one helps"
+				text += "; the other nodes must reach this one at " + mb.peers.Address() +
+					"; if every node has moved since, --join with the new peer address of one helps"
 			}
 			mb.log.Info(text, "leader", mb.groups.Control.Ref.Leader(), "asked", strings.Join(mb.acquaintances(), ","))
 			complain = time.Now().Add(complainEvery)

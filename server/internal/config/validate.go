@@ -151,6 +151,8 @@ func (c Config) validatePeers(v *configProblems) {
 		own = "advertise-peer-addr"
 		problem := PeerAddressProblem(c.AdvertisePeerAddr, secure)
 		v.check(problem == "", own, problem)
+		clients := []string{c.GRPCAddr, c.HTTPAddr, c.AdvertiseGRPCAddr, c.AdvertiseHTTPAddr}
+		v.check(!slices.Contains(clients, c.AdvertisePeerAddr), own, "must lead to peer-addr, not to a port for clients")
 	} else {
 		v.check(!everywhere, own, fmt.Sprintf(
 			"is %q: it must name the one address at which the other nodes reach this one, unless advertise-peer-addr does", c.PeerAddr))

@@ -7,10 +7,13 @@ import (
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/apierr"
+	"google.golang.org/grpc/status"
 )
 
 // startWait bounds how long a call is held while the node has not found its cluster.
-const startWait = 30 * time.Second
+const startWait = 3 * time.Second
+
+const startingText = "the node is starting, and has not found its cluster yet; its log says what it waits for"
 
 // starting answers probes from the moment that the HTTP port is bound. A node that waits for its peers is alive, and
 // must not be restarted for it. Other calls wait for the services.
@@ -47,7 +50,7 @@ func (s *starting) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (s *starting) probe(w http.ResponseWriter, r *http.Request) {
 	var reasons []string
 	if r.URL.Path == "/readyz" {
-		reasons = []string{"the node is starting, and has not found its cluster yet"}
+		reasons = []string{startingText}
 	}
 	caller := &access.Caller{} // keys cannot be checked yet, and strangers are not told reasons
 	if s.guard.security.Callers == nil {
@@ -57,5 +60,7 @@ func (s *starting) probe(w http.ResponseWriter, r *http.Request) {
 }
 
 func refuseStarting(w http.ResponseWriter) {
-	writeStatus(w, apierr.SubmitStatus(replication.ErrNotLeader, true), http.StatusServiceUnavailable)
+	refusal := apierr.SubmitStatus(replication.ErrNotLeader, true).Proto()
+	refusal.Message = startingText
+	writeStatus(w, status.FromProto(refusal), http.StatusServiceUnavailable)
 }

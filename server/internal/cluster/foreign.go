@@ -1,0 +1,42 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/sealane/sealane/replication/peer"
+	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/config"
+
+	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
+)
+
+// checkNamedPeers looks whether the settings lead to another cluster than this directory's.
+//
+// A restored node that is still alone and paused stops for that: a backup was probably restored on several nodes, and
+// each would deliver everything. Any other node only logs it, since an old address may have been given to others.
+func (mb *Member) checkNamedPeers(ctx context.Context) error {
+	if mb.groups.Cluster.Paused && len(mb.peers.Others()) == 0 {
+		for _, node := range mb.peers.Named() {
+			if node != mb.cfg.NodeID && mb.isForeign(ctx, node) {
+				return fmt.Errorf("%w: %s is of another cluster. Every restore makes a new cluster: restore on one node, start it "+
+					"without initial-cluster and join, and start the others with empty directories and join",
+					apierr.ErrConfig, nameOf(node, mb.cfg.Join))
+			}
+		}
+	} else if mb.proc.HadState && mb.cfg.Join != "" {
+		mb.proc.Background.Go(func() {
+			if mb.isForeign(mb.proc.Running, config.JoinName) {
+				mb.log.Error("join is ignored: the data directory belongs to another cluster; joining needs an empty one", "join", mb.cfg.Join)
+			}
+		})
+	}
+	return nil
+}
+
+// isForeign compares text, because that is all of the transport's refusal that crosses the connection.
+func (mb *Member) isForeign(ctx context.Context, node string) bool {
+	_, err := mb.hello(ctx, node, askTimeout, &peerv1.HelloRequest{})
+	return err != nil && strings.Contains(err.Error(), peer.ErrIncarnation.Error())
+}
