@@ -7,6 +7,8 @@ GO ?= go
 BIN := bin
 TOOLS := $(CURDIR)/bin/tools
 export PATH := $(TOOLS):$(PATH)
+# Property tests draw the same cases in every run. With 0, as in make nightly, they draw new ones.
+export RAPID_SEED ?= 9944218954477259810
 
 BUF_VERSION := v1.75.0
 STATICCHECK_VERSION := v0.8.2
@@ -159,6 +161,7 @@ fuzz: ## thirty seconds of each fuzz target
 SCENARIOS := TestTransfers|TestRollingRestart|TestGrowAndShrink|TestLeaderKilled|TestMinority|TestPausedLeader|TestReplaceDead
 
 .PHONY: nightly
+nightly: RAPID_SEED = 0
 nightly: check race fuzz bench-guard bench-console test-dist ## what takes longer: race, fuzzing, a million overdue, many seeds, two hundred kills, 100 000 replays, twenty minutes of chaos
 	SEALANE_TEST_OVERDUE=1000000 $(GO) test -count=1 -timeout 30m -run TestIsolation -v ./test/integration
 	$(GO) test -count=1 -timeout 30m -run TestSimulation ./test/sim -seeds=300

@@ -111,7 +111,8 @@ func (m *Model) outcome(c *shard.RecordOutcome, r shard.Result) {
 // evidence is what AttachEvidence, a late outcome and an operator's word have in common.
 func (m *Model) evidence(ref shard.Ref, number uint32, effect policy.SideEffect, disposition policy.Disposition, r shard.Result) {
 	_, g := m.find(ref.ID, ref.Generation)
-	if g == nil || g.attempt(number) == nil || !g.attempt(number).settled || effect != policy.Published && effect != policy.NotPublished {
+	if g == nil || ref.Generation == 0 || g.attempt(number) == nil || !g.attempt(number).settled ||
+		effect != policy.Published && effect != policy.NotPublished {
 		m.mustReject("evidence", r)
 		return
 	}
