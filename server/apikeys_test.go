@@ -102,6 +102,27 @@ func TestAPIKeysGrantNoMoreThanTheCallerHas(t *testing.T) {
 		[]any{"all#" + key.ID, "needed", "all", "ended", false})
 }
 
+func TestATakenNamespaceIsAConflict(t *testing.T) {
+	s := startTenancy(t)
+	platform := s.with(t, "all")
+	taken := func(caller *streamer, name, reason string) {
+		t.Helper()
+		caller.refused("POST namespaces", fmt.Sprintf(`{"name": %q, "reason": %q}`, name, reason), "NAMESPACE_EXISTS", name)
+	}
+	platform.newNamespace("acme")
+	taken(s.with(t, "cluster"), "acme", "signed up")
+	for _, name := range []string{"acme", "default", "elsewhere"} {
+		taken(platform, name, "another customer")
+	}
+	rest(platform, &sealanev1.RevokeNamespaceResponse{}, "POST namespaces/acme:revoke", withReason)
+	for _, retry := range []bool{false, true} {
+		resp := rest(platform, &sealanev1.CreateNamespaceResponse{}, "POST namespaces", `{"name": "acme", "reason": "back", "reopen": true}`)
+		platform.equal("unchanged", resp.Unchanged, retry)
+	}
+	taken(platform, "acme", "signed up")
+	taken(platform, "acme", "back")
+}
+
 func TestNamespaceRevocation(t *testing.T) {
 	s := startTenancy(t)
 	platform := s.with(t, "all")

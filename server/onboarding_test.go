@@ -107,7 +107,7 @@ func TestOnboardingWithCurl(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 4*patience)
 		defer cancel()
 		own := strings.ReplaceAll(script, "acme", fmt.Sprint("acme", first))
-		sh := exec.CommandContext(ctx, "sh", "-euc", own+`echo "secrets: $SECRET $NEW_SECRET"`)
+		sh := exec.CommandContext(ctx, "sh", "-euc", own+`KEY=$READER_KEY; tenant "$N1/v1/destinations"; echo "secrets: $SECRET $NEW_SECRET"`)
 		sh.Env, sh.WaitDelay = []string{"PATH=" + os.Getenv("PATH"), "TLS=" + s.dir, "ENDPOINT=" + r.URL}, patience
 		for i := range s.nodes {
 			sh.Env = append(sh.Env, fmt.Sprintf("N%d=https://%s", i+1, s.nodes[(first+i)%3].HTTPAddr()))

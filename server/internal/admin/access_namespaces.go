@@ -15,7 +15,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// CreateNamespace creates or reopens a namespace.
+// CreateNamespace creates or reopens a namespace. A name in use is refused, or two tenants would share their data.
 func (s *AccessService) CreateNamespace(
 	ctx context.Context, m *sealanev1.CreateNamespaceRequest,
 ) (*sealanev1.CreateNamespaceResponse, error) {
@@ -24,9 +24,18 @@ func (s *AccessService) CreateNamespace(
 	if err := s.begin(ctx, &c, "creating a namespace", m.GetReason()); err != nil {
 		return nil, apierr.Response(err)
 	}
-	r, err := s.groups.Control.Do(ctx, &catalog.CreateNamespace{
-		Name: m.GetName(), Actor: auth.ActorOf(ctx), Reason: m.GetReason(), Reopen: m.GetReopen(),
-	})
+	_, stored, err := catalog.GetNamespace(s.groups.ControlState(), m.GetName())
+	if err == nil && !stored && slices.Contains(s.callers.FileNamespaces(), m.GetName()) {
+		err = fmt.Errorf("%w: %q is in the file of principals; choose another name", apierr.ErrNamespaceExists, m.GetName())
+	}
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	create := &catalog.CreateNamespace{Name: m.GetName(), Actor: auth.ActorOf(ctx), Reason: m.GetReason(), Reopen: m.GetReopen()}
+	r, err := s.groups.Control.Do(ctx, create)
+	if err == nil && !activatedBy(r.Namespace, create) {
+		err = fmt.Errorf("%w: %q is taken; choose another name", apierr.ErrNamespaceExists, m.GetName())
+	}
 	if err != nil {
 		return nil, apierr.Response(err)
 	}
@@ -34,6 +43,14 @@ func (s *AccessService) CreateNamespace(
 		s.logChange(ctx, "a namespace was created", m.GetReason(), "namespace", m.GetName(), "reopened", !r.Namespace.Reopened.IsZero())
 	}
 	return &sealanev1.CreateNamespaceResponse{Namespace: namespaceOf(r.Namespace, s.callers.FileNamespaces()), Unchanged: !r.Changed}, nil
+}
+
+// activatedBy tells whether this command, or an earlier try of it, made the namespace active.
+func activatedBy(n *catalog.Namespace, c *catalog.CreateNamespace) bool {
+	if n.Reopened.IsZero() {
+		return n.CreatedBy == c.Actor && n.Reason == c.Reason
+	}
+	return c.Reopen && n.Reopened.Actor == c.Actor && n.Reopened.Reason == c.Reason
 }
 
 // RevokeNamespace revokes a namespace with all its stored keys.

@@ -29,6 +29,7 @@ var (
 	ErrLeaderUnreachable   = errors.New("server: leader cannot be reached")
 	ErrDestinationInUse    = errors.New("server: destination still has pending messages")
 	ErrSubscriptionInUse   = errors.New("server: the subscription has unsettled work")
+	ErrNamespaceExists     = errors.New("server: the namespace exists")
 	ErrNoClusterKey        = errors.New("server: no cluster key")
 	ErrRotationInProgress  = errors.New("server: a rotation is in progress")
 	ErrPeer                = errors.New("server: another node answered")

@@ -158,6 +158,7 @@ var errorTable = []Row{
 	{err: catalog.ErrTooManyNodes, code: codes.ResourceExhausted, Reason: ReasonTooManyNodes},
 	{err: catalog.ErrTooManyNamespaces, code: codes.ResourceExhausted, Reason: "TOO_MANY_NAMESPACES"},
 	{err: catalog.ErrNamespaceNotFound, code: codes.NotFound, Reason: "NAMESPACE_NOT_FOUND"},
+	{err: ErrNamespaceExists, code: codes.AlreadyExists, Reason: "NAMESPACE_EXISTS"},
 	{err: catalog.ErrNamespaceRevoked, code: codes.FailedPrecondition, Reason: "NAMESPACE_REVOKED"},
 	{err: catalog.ErrAPIKeyNotFound, code: codes.NotFound, Reason: "API_KEY_NOT_FOUND"},
 	{err: catalog.ErrAPIKeyExists, code: codes.AlreadyExists, Reason: "API_KEY_EXISTS"},
