@@ -29,7 +29,7 @@ func TestSignIn(t *testing.T) {
 
 	delete(n.keys, "monitor")
 	n.writePrincipals()
-	u.sees("API key")
+	u.sees("API key", "You were signed out because")
 }
 
 func TestReaderCannotAct(t *testing.T) {

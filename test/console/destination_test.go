@@ -20,7 +20,10 @@ func TestCreateASignedDestination(t *testing.T) {
 	u.fill("Name", "hook")
 	u.click("Create")
 	u.sees("http.url")
-	u.fill("URL", n.receiver.URL)
+	u.fill("URL", " "+n.receiver.URL+" ")
+	u.fill("Timeout", "soon")
+	u.click("Create")
+	u.until(`user.sees("http.timeout is") && !user.sees("invalid JSON")`)
 	u.fill("Timeout", "300s")
 	u.fill("Attempts", "11")
 	u.fill("Signing", "generate")
@@ -37,6 +40,29 @@ func TestCreateASignedDestination(t *testing.T) {
 	u.sees("Status 200", "grüße")
 	if got := n.last.Load(); string(got.body) != "grüße" || verifier.Verify(got.body, got.header) != nil {
 		t.Errorf("the secret that was shown does not verify %q with %v", got.body, got.header)
+	}
+}
+
+func TestRepinAfterCorrectingAURL(t *testing.T) {
+	n := startNode(t, inMemory)
+	n.ok(n.Destinations().ApplyDestination(t.Context(), parse(&sealanev1.ApplyDestinationRequest{},
+		`{"destination": {"name": "hook", "http": {"url": "%s/busy", "timeout": "300s"},
+		"circuit": {"failure_threshold": 1, "open_for": "1s", "on_server_errors": true},
+		"retry": {"initial_backoff": "3600s", "max_backoff": "3600s", "jitter": "none"}}}`, n.receiver.URL)))
+	id := n.submit("hook", "", "")
+	u := n.signIn("admin", "destinations/hook")
+	u.sees("The target is failing", "The next message is due")
+	u.isNotOffered("Move to the current target")
+	u.click("Edit")
+	u.fill("URL", n.receiver.URL)
+	u.click("Save")
+	u.sees("An earlier target is failing", "Circuit open")
+	u.click("Move to the current target")
+	u.sees("1 message would be moved")
+	u.confirm("Move", "wrong URL")
+	u.until(`user.sees("Waiting") && !user.sees("earlier target")`)
+	if version := n.message(id).Generations[0].DestinationVersion; version != 2 {
+		t.Errorf("the message is pinned to version %d", version)
 	}
 }
 

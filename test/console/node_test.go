@@ -133,6 +133,8 @@ func (n *node) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case n.repaired.Load():
 	case strings.HasPrefix(r.URL.Path, "/refusing"):
 		http.Error(w, "response "+markup, http.StatusUnprocessableEntity)
+	case strings.HasPrefix(r.URL.Path, "/busy"):
+		w.WriteHeader(http.StatusServiceUnavailable)
 	case strings.HasPrefix(r.URL.Path, "/dropping"):
 		panic(http.ErrAbortHandler)
 	}

@@ -3,6 +3,9 @@ package console
 import (
 	"fmt"
 	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -33,6 +36,52 @@ func TestReplay(t *testing.T) {
 	n.await("DEAD_LETTERED", other...)
 	u.open("messages/" + ids[1])
 	u.sees("Generation 2", "Status 200", "Generation 1", "Status 422")
+
+	u = n.signIn("admin", "dead-letters?destination=refusing")
+	u.click("Purge all")
+	u.sees("0 messages would be purged", "already replayed are left out")
+	u.click("Cancel")
+	u.click("Select " + ids[0] + "-1")
+	u.click("Purge 1 selected")
+	u.sees("1 replayed dead letter")
+	u.click("Cancel")
+	u.open("dead-letters")
+	u.rows(4)
+	u.click("Hide replayed")
+	u.rows(1)
+}
+
+func TestTimeFilters(t *testing.T) {
+	n := startNode(t, inMemory)
+	n.send("refusing", 1, "DEAD_LETTERED")
+	later := n.send("refusing-later", 1, "DEAD_LETTERED")[0]
+	failed := n.message(later).Generations[0].EndedAt.AsTime()
+	u := n.signIn("admin", "")
+	for path, label := range map[string]string{"messages": "Accepted from", "dead-letters": "Failed from"} {
+		u.open(path)
+		u.fill(label, failed.AddDate(0, 0, 2).Format("2006-01-02T15:04"))
+		u.sees("None match these filters")
+		u.fill(label, "")
+		u.rows(2)
+		u.fill("until", failed.AddDate(0, 0, -2).Format("2006-01-02T15:04"))
+		u.sees("None match these filters")
+	}
+	u.open("dead-letters?before=" + failed.Format(time.RFC3339Nano))
+	u.rows(1)
+	u.click("Purge all")
+	u.confirm("Purge", "only the earlier one")
+	u.open("dead-letters")
+	u.sees("refusing-later-0")
+	u.rows(1)
+}
+
+func TestSearchExplainsAShortenedID(t *testing.T) {
+	n := startNode(t, inMemory)
+	n.send("hook", 1, "DELIVERED")
+	u := n.signIn("reader", "messages")
+	u.rows(1)
+	u.fill(searchBox, evaluate[string](u, `document.querySelector("a.id").innerText`))
+	u.sees("The whole ID is needed")
 }
 
 func TestReplayOfASubscription(t *testing.T) {
@@ -47,7 +96,7 @@ func TestReplayOfASubscription(t *testing.T) {
 	u.fill("Subscription", "strict")
 	u.rows(1)
 	u.click("Replay all")
-	u.sees("Nothing would be sent again")
+	u.sees("Nothing would be sent again", "such messages were not included")
 	u.click("Include messages that the receiver may already have")
 	u.confirm("Replay", "again")
 	u.sees("Replayed")
@@ -79,9 +128,11 @@ func TestResolve(t *testing.T) {
 	ids, others := n.send("dropping", 7, "UNCERTAIN"), n.send("dropping-too", 2, "UNCERTAIN")
 	n.repaired.Store(true)
 	u := n.signIn("operator", "uncertain")
+	u.run(chromedp.EmulateViewport(1280, 720))
 	resolve := func(selection, verdict string) { // three clicks and a reason
 		t.Helper()
 		u.click(selection)
+		u.until(`(scrollTo(0, 0), user.control("Resolve")?.getBoundingClientRect().bottom <= innerHeight)`)
 		u.click(verdict)
 		u.until(`document.querySelectorAll(".preflight > li:has(.badge)").length === 5`)
 		u.fill("Reason", "checked "+markup)

@@ -1,5 +1,6 @@
 import { useEffect, useState } from "preact/hooks";
 import { asError } from "../api/client";
+import { errorText } from "../api/errors";
 import { createOperation, follow, isOpen, newId, type Order } from "../api/operations";
 import type { Operation } from "../api/schema";
 import { count, plural, sentence } from "../lib/format";
@@ -48,7 +49,7 @@ export function DryRun({ result: { operation, error }, noun, verb }: { result: R
   if (operation?.error) {
     return (
       <Notice tone="warn">
-        <strong>Nothing</strong> would be {verb}.<small>{sentence(operation.error.message)}</small>
+        <strong>Nothing</strong> would be {verb}.<small>{sentence(errorText(operation.error))}</small>
       </Notice>
     );
   }

@@ -1,4 +1,5 @@
 import type { Lane } from "../api/schema";
+import { targetsInUse } from "../lib/lanes";
 import { useRights } from "../shell/session";
 import { Button } from "../ui/controls";
 import { openDialog } from "../ui/Dialog";
@@ -9,7 +10,8 @@ const actions = [
     kind: "reset_circuit",
     label: "Reset circuit",
     effect: "The circuit closes and sending starts at once, without a trial.",
-    applies: (lanes: Lane[]) => lanes.some((lane) => lane.targets.some(({ circuit }) => circuit?.phase !== "CLOSED")),
+    applies: (lanes: Lane[]) =>
+      lanes.some((lane) => targetsInUse(lane).some(({ circuit }) => circuit?.phase !== "CLOSED")),
   },
   {
     kind: "resume_lane",

@@ -1,3 +1,4 @@
+import { errorText, refusalText } from "../api/errors";
 import { isOpen, kindOf } from "../api/operations";
 import type { Operation } from "../api/schema";
 import { count, sentence, sum, words } from "../lib/format";
@@ -36,7 +37,7 @@ export function Refusals({ operation }: { operation: Operation }) {
     <>
       {reasons.map((reason) => (
         <small key={reason}>
-          {count(total(reason))} left out: {words(reason).toLowerCase()}
+          {count(total(reason))} left out: {refusalText(reason)}
         </small>
       ))}
     </>
@@ -72,7 +73,7 @@ export function Progress({ operation }: { operation: Operation }) {
         <strong>{progressText(operation)}</strong>
         <Refusals operation={operation} />
       </div>
-      {error && <Notice tone="bad">{sentence(error.message)}</Notice>}
+      {error && <Notice tone="bad">{sentence(errorText(error))}</Notice>}
     </>
   );
 }

@@ -2,14 +2,24 @@ import { useState } from "preact/hooks";
 import type { DeadLetterFilter } from "../api/schema";
 import { plural } from "../lib/format";
 import { CheckField, SelectField, TextField } from "../ui/controls";
+import { Notice } from "../ui/states";
 import { counting, DryRun, useDryRun } from "./DryRun";
 import { OperationDialog } from "./OperationDialog";
 
 type Scope = { message_ids: string[] } | { filter: Partial<DeadLetterFilter> };
 type Props = { scope: Scope; onCreated?: () => void };
 
-const failedBefore = (scope: Scope, time?: string) =>
-  "filter" in scope ? { filter: { ...scope.filter, failed_before: time } } : scope;
+/** Narrows a filter to what failed before a time. It never widens the filter's own period. */
+function failedBefore(scope: Scope, time?: string) {
+  if (!("filter" in scope) || !time) return scope;
+  const own = scope.filter.failed_before;
+  return !own || Date.parse(time) < Date.parse(own) ? { filter: { ...scope.filter, failed_before: time } } : scope;
+}
+
+const ReplayedNote = ({ scope }: Props) =>
+  "filter" in scope ? (
+    <small>Dead letters that were already replayed are left out. To include one, select it in the list.</small>
+  ) : null;
 
 function describe(scope: Scope) {
   if ("message_ids" in scope) return plural(scope.message_ids.length, "message");
@@ -35,6 +45,7 @@ export function ReplayDialog({ scope, onCreated }: Props) {
       order={{ replay: { ...failedBefore(scope, dryRun.before), ...options, rate_per_second: Number(rate) } }}
     >
       <DryRun result={dryRun} noun="message" verb="sent again" />
+      <ReplayedNote scope={scope} />
       <div class="fields">
         <SelectField label="Send with" options={versions} value={version} onValue={setVersion} />
         {"filter" in scope && (
@@ -55,7 +66,7 @@ export function ReplayDialog({ scope, onCreated }: Props) {
   );
 }
 
-export function PurgeDialog({ scope, onCreated }: Props) {
+export function PurgeDialog({ scope, onCreated, replayed = 0 }: Props & { replayed?: number }) {
   const dryRun = useDryRun({ purge: { ...scope, ...counting } });
   return (
     <OperationDialog
@@ -67,6 +78,13 @@ export function PurgeDialog({ scope, onCreated }: Props) {
       order={{ purge: failedBefore(scope, dryRun.before) }}
     >
       <DryRun result={dryRun} noun="message" verb="purged" />
+      <ReplayedNote scope={scope} />
+      {replayed > 0 && (
+        <Notice tone="warn">
+          The selection has {plural(replayed, "replayed dead letter")}. Purging removes the whole message, including the
+          record of its replay and any delivery.
+        </Notice>
+      )}
       <p>Purging removes payloads and attempts. It cannot be undone.</p>
     </OperationDialog>
   );

@@ -1,5 +1,6 @@
 import { Store } from "../lib/store";
 import { buildUrl, type Params } from "../lib/url";
+import { errorText } from "./errors";
 
 const timeoutMs = 30_000;
 const keyItem = "sealane.key";
@@ -7,6 +8,9 @@ const keyItem = "sealane.key";
 /** The key lasts as long as the tab. It is not a cookie, so the browser never sends it on another site's behalf. */
 export const apiKey = new Store(sessionStorage.getItem(keyItem) ?? "");
 apiKey.subscribe((key) => (key ? sessionStorage.setItem(keyItem, key) : sessionStorage.removeItem(keyItem)));
+
+/** Whether the node ended the last session by refusing its key. */
+export const keyRefused = new Store(false);
 
 export class ApiError extends Error {
   constructor(
@@ -35,9 +39,15 @@ export async function request<T>(method: string, url: string, body?: unknown, ke
     throw new Error("The node did not answer.");
   });
   if (response.ok) return response.json();
-  if (response.status === 401 && key && key === apiKey.value) apiKey.set("");
+  if (response.status === 401 && key && key === apiKey.value) {
+    keyRefused.set(true);
+    apiKey.set("");
+  }
   const status = await response.json().catch(() => undefined);
-  throw new ApiError(response.status, status?.message ?? `The node answered with status ${response.status}.`);
+  throw new ApiError(
+    response.status,
+    status?.message ? errorText(status) : `The node answered with status ${response.status}.`,
+  );
 }
 
 export const get = <T>(url: string) => request<T>("GET", url);

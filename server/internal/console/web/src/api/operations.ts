@@ -1,4 +1,5 @@
 import { api, get, request } from "./client";
+import { errorText } from "./errors";
 import type { CreateOperationRequest, Operation } from "./schema";
 
 type Loose<T> = T extends string[] ? T : { [Field in keyof T]?: Loose<T[Field]> };
@@ -23,7 +24,7 @@ export async function follow(created: Operation, watch: (operation: Operation) =
     await new Promise((resolve) => setTimeout(resolve, pollMs));
     operation = await get<Operation>(api(["operations", operation.operation_id]));
   }
-  if (operation.error) throw new Error(operation.error.message);
+  if (operation.error) throw new Error(errorText(operation.error));
   return operation;
 }
 

@@ -3,12 +3,12 @@ import { PurgeDialog, ReplayDialog } from "../actions/deadLetters";
 import { usePage } from "../api/query";
 import type { DeadLetter, ListDeadLettersResponse, TerminalReason } from "../api/schema";
 import { words } from "../lib/format";
-import { useParams } from "../lib/router";
+import { navigate, useParams, withParams } from "../lib/router";
 import { useRights } from "../shell/session";
 import { Badge } from "../ui/Badge";
-import { Button } from "../ui/controls";
+import { Button, CheckField } from "../ui/controls";
 import { openDialog } from "../ui/Dialog";
-import { SelectFilter, Tabs, TextFilter } from "../ui/filters";
+import { PeriodFilter, SelectFilter, Tabs, TextFilter } from "../ui/filters";
 import { Card, PageHeader } from "../ui/layout";
 import { Empty } from "../ui/states";
 import { type Column, PagedTable } from "../ui/Table";
@@ -21,6 +21,8 @@ export const deadLetterReasons: TerminalReason[] = [
   "OPERATOR_GAVE_UP",
   "LANE_CLOSED",
 ];
+
+const idOf = (row: DeadLetter) => `${row.message_id}-${row.generation}`;
 
 const columns: Column<DeadLetter>[] = [
   { title: "Message", cell: (row) => <MessageLink id={row.message_id} note={row.idempotency_key} /> },
@@ -44,20 +46,27 @@ const columns: Column<DeadLetter>[] = [
 ];
 
 export function DeadLettersPage() {
-  const { destination, subscription, state, reason, page } = useParams();
+  const { destination, subscription, state, reason, after, before, hide_replayed, page } = useParams();
   const expired = state === "EXPIRED";
   const filter = {
     destination,
     subscription,
+    failed_after: after,
+    failed_before: before,
     ...(expired ? { state: "EXPIRED" as const } : { reason: deadLetterReasons.find((known) => known === reason) }),
   };
-  const query = usePage("deadLetters", filter, (response: ListDeadLettersResponse) => response.dead_letters);
+  const query = usePage("deadLetters", filter, (response: ListDeadLettersResponse) =>
+    response.dead_letters.filter((row) => !(hide_replayed && row.replayed_as)),
+  );
   const { may } = useRights();
 
   // A selection belongs to the view that it was made in.
-  const view = JSON.stringify([filter, page]);
+  const view = JSON.stringify([filter, hide_replayed, page]);
   const [selections, setSelections] = useState<Record<string, DeadLetter[]>>({});
-  const selected = selections[view] ?? [];
+  const selected = (selections[view] ?? []).map(
+    (row) => query.data?.rows.find((fresh) => idOf(fresh) === idOf(row)) ?? row,
+  );
+  const replayed = selected.filter((row) => row.replayed_as).length;
   const select = (rows: DeadLetter[]) => setSelections({ [view]: rows });
 
   const which = selected.length ? `${selected.length} selected` : "all";
@@ -68,7 +77,7 @@ export function DeadLettersPage() {
   const none = !query.data?.rows.length;
   const empty = (
     <Empty icon="check" title={expired ? "No expired messages" : "No dead letters"}>
-      {destination || subscription || reason
+      {destination || subscription || reason || after || before || hide_replayed
         ? "None match these filters."
         : "Messages that cannot be delivered appear here."}
     </Empty>
@@ -78,7 +87,11 @@ export function DeadLettersPage() {
       <PageHeader title="Dead letters" about="Messages that failed for good, newest first.">
         {selected.length > 0 && <Button onClick={() => select([])}>Clear selection</Button>}
         {may("purge") && (
-          <Button look="danger" disabled={none} onClick={() => openDialog(<PurgeDialog {...dialog} />)}>
+          <Button
+            look="danger"
+            disabled={none}
+            onClick={() => openDialog(<PurgeDialog {...dialog} replayed={replayed} />)}
+          >
             Purge {which}
           </Button>
         )}
@@ -93,11 +106,17 @@ export function DeadLettersPage() {
         <TextFilter param="destination" label="Destination" excludes="subscription" />
         <TextFilter param="subscription" label="Subscription" excludes="destination" />
         {!expired && <SelectFilter param="reason" all="Any reason" values={deadLetterReasons} />}
+        <PeriodFilter event="Failed" />
+        <CheckField
+          label="Hide replayed"
+          value={!!hide_replayed}
+          onValue={(hide) => navigate(withParams({ hide_replayed: hide }))}
+        />
       </div>
       <Card>
         <PagedTable
           query={query}
-          id={(row) => `${row.message_id}-${row.generation}`}
+          id={idOf}
           columns={columns}
           empty={empty}
           selected={selected}

@@ -1,4 +1,5 @@
 import { LaneButtons } from "../actions/LaneButtons";
+import { RepinNotice } from "../actions/Repin";
 import { TestMessageDialog } from "../actions/TestMessage";
 import { api } from "../api/client";
 import { useQuery } from "../api/query";
@@ -39,6 +40,7 @@ export function DestinationPage({ name }: { name: string }) {
           <Loaded query={state}>
             {({ lanes }) => (
               <>
+                <RepinNotice destination={destination} lanes={lanes} />
                 <Totals destination={name} lanes={lanes.filter((lane) => !lane.exports)} />
                 <div class="halves">
                   <div class="stack">

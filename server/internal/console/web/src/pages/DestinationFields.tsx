@@ -40,11 +40,17 @@ const targetFields: Field[] = [
 /** Numbers and durations are sent as typed. The server parses them, and its errors name the field. */
 function Input({ draft, onDraft, path, list, ...field }: Props & Field) {
   const parse = (text: string) => (list ? text.split(",").map((item) => item.trim()) : text || undefined);
+  // The draft is trimmed but the input is not, so that "2 min" can be typed.
+  const [typed, setTyped] = useState("");
+  const value = String(valueAt(draft, path) || "");
   return (
     <TextField
       {...field}
-      value={String(valueAt(draft, path) || "")}
-      onValue={(text) => onDraft(withValue(draft, path, parse(text)))}
+      value={typed.trim() === value ? typed : value}
+      onValue={(text) => {
+        setTyped(text);
+        onDraft(withValue(draft, path, parse(text.trim())));
+      }}
     />
   );
 }

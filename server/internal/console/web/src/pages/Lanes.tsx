@@ -2,6 +2,7 @@ import { api } from "../api/client";
 import { useQuery } from "../api/query";
 import type { Lane, LaneTarget, ListLanesResponse } from "../api/schema";
 import { bytes, count, plural, relativeTime, sentence, words } from "../lib/format";
+import { failingTarget, targetsInUse, trialTime } from "../lib/lanes";
 import { link } from "../lib/router";
 import { LaneState } from "../ui/Badge";
 import { Card, Facts } from "../ui/layout";
@@ -12,15 +13,12 @@ export const useLanes = (destination = "") =>
 
 /** The server's explanation with relative times, and with the failure of a lane that is between two retries. */
 export function whyWaiting(lane: Lane) {
-  const circuit = lane.targets.find(
-    ({ circuit }) => circuit?.consecutive_failures || circuit?.phase === "OPEN",
-  )?.circuit;
+  const target = failingTarget(lane);
+  const circuit = target?.circuit;
   if (!circuit || lane.gate !== "OPEN" || lane.blocked) return sentence(lane.hold_explanation);
-  const trial =
-    circuit.phase === "OPEN" && circuit.open_until && Date.parse(circuit.open_until) > Date.now()
-      ? ` Next trial ${relativeTime(circuit.open_until)}.`
-      : "";
-  return `The target is failing: ${circuit.last_error_detail || circuit.last_error_class || circuit.reason}.${trial}`;
+  const at = trialTime(target);
+  const trial = at ? ` Next trial ${relativeTime(at)}.` : "";
+  return `${target.current ? "The" : "An earlier"} target is failing: ${circuit.last_error_detail || circuit.last_error_class || circuit.reason}.${trial}`;
 }
 
 export function LaneCard({ lane }: { lane: Lane }) {
@@ -44,21 +42,24 @@ export function LaneCard({ lane }: { lane: Lane }) {
           ),
         }}
       />
-      {lane.targets.map((target) => (
+      {targetsInUse(lane).map((target) => (
         <Target key={target.destination_version} target={target} />
       ))}
     </Card>
   );
 }
 
-function Target({ target: { circuit, blocked, current, description, destination_version } }: { target: LaneTarget }) {
+function Target({ target }: { target: LaneTarget }) {
+  const { circuit, blocked, current, description, destination_version } = target;
   const failures = circuit?.consecutive_failures ? `, ${plural(circuit.consecutive_failures, "failure")} in a row` : "";
   return (
     <Facts
       of={{
         "Earlier target": !current && `${description} (version ${destination_version})`,
         Circuit: words(circuit?.phase) + failures,
-        "Open until": circuit?.phase === "OPEN" && <Time at={circuit.open_until} exact />,
+        "Open until":
+          circuit?.phase === "OPEN" &&
+          (trialTime(target) ? <Time at={circuit.open_until} exact /> : "The next message is due"),
         "Trials passed": circuit?.phase === "HALF_OPEN" && circuit.trial_successes,
         "Last error": circuit?.last_error_class && (
           <>

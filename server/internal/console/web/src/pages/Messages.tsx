@@ -3,7 +3,7 @@ import type { GenerationState, ListMessagesResponse, MessageSummary } from "../a
 import { link, useParams } from "../lib/router";
 import type { Params } from "../lib/url";
 import { State } from "../ui/Badge";
-import { SelectFilter, TextFilter } from "../ui/filters";
+import { PeriodFilter, SelectFilter, TextFilter } from "../ui/filters";
 import { Card, PageHeader } from "../ui/layout";
 import { Empty, Loaded } from "../ui/states";
 import { type Column, PagedTable, Table } from "../ui/Table";
@@ -32,10 +32,12 @@ const messageColumns: Column<MessageSummary>[] = [
 const useMessages = (filters: Params) => usePage("messages", filters, (page: ListMessagesResponse) => page.messages);
 
 export function MessagesPage() {
-  const { destination, state, key } = useParams();
+  const { destination, state, key, after, before } = useParams();
   const empty = (
     <Empty icon="mail" title="No messages">
-      {destination || state || key ? "None match these filters." : "Messages appear here as soon as they are accepted."}
+      {destination || state || key || after || before
+        ? "None match these filters."
+        : "Messages appear here as soon as they are accepted."}
     </Empty>
   );
   return (
@@ -45,10 +47,17 @@ export function MessagesPage() {
         <TextFilter param="destination" label="Destination" />
         <TextFilter param="key" label="Idempotency key" />
         <SelectFilter param="state" all="Any state" values={states} />
+        <PeriodFilter event="Accepted" />
       </div>
       <Card>
         <PagedTable
-          query={useMessages({ destination, state, idempotency_key: key })}
+          query={useMessages({
+            destination,
+            state,
+            idempotency_key: key,
+            accepted_after: after,
+            accepted_before: before,
+          })}
           id={(row) => row.id}
           columns={messageColumns}
           empty={empty}

@@ -1,6 +1,7 @@
 import { OperationDialog } from "../actions/OperationDialog";
 import { Progress, ProgressBar, progressText } from "../actions/Progress";
 import { api } from "../api/client";
+import { errorText, refusalText } from "../api/errors";
 import { isOpen, kindOf } from "../api/operations";
 import { usePage, useQuery } from "../api/query";
 import type {
@@ -11,7 +12,7 @@ import type {
   OperationTarget,
 } from "../api/schema";
 import { type Draft, isDraft } from "../lib/draft";
-import { words } from "../lib/format";
+import { sentence, words } from "../lib/format";
 import { link, useParams } from "../lib/router";
 import { useRights } from "../shell/session";
 import { State } from "../ui/Badge";
@@ -105,7 +106,7 @@ const targetColumns: Column<OperationTarget>[] = [
     cell: (row) => (
       <>
         {groupName(row)}
-        <small>{row.error?.message ?? row.note}</small>
+        <small>{row.error ? sentence(errorText(row.error)) : row.note}</small>
       </>
     ),
   },
@@ -118,7 +119,7 @@ const targetColumns: Column<OperationTarget>[] = [
 
 const sampleColumns: Column<OperationSample>[] = [
   { title: "Message", cell: (row) => <MessageLink id={row.message_id} /> },
-  { title: "Result", cell: (row) => words(row.refused) || <State of={row.state} /> },
+  { title: "Result", cell: (row) => sentence(refusalText(row.refused)) || <State of={row.state} /> },
 ];
 
 export function OperationPage({ id }: { id: string }) {

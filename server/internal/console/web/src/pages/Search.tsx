@@ -14,6 +14,9 @@ import { Card, PageHeader } from "../ui/layout";
 import { Empty, Loaded } from "../ui/states";
 import { type Column, Table } from "../ui/Table";
 
+/** What shortId shows, or only its end. */
+const shortenedId = /^(msg_)?(…|\.{3})|^(msg_)?(?=.*\d)[a-z\d]{12}$/i;
+
 type Result = { kind: string; title: string; note?: string; href: string };
 
 function messageResult({ id, state, destination }: Pick<MessageSummary, "id" | "state" | "destination">): Result {
@@ -73,7 +76,9 @@ export function SearchPage() {
   };
   const empty = (
     <Empty icon="search" title={text ? "Nothing found" : "Type to search"}>
-      Names match by their beginning. IDs and idempotency keys must be complete.
+      {shortenedId.test(text)
+        ? "This looks like a shortened message ID. The whole ID is needed: open the message from its list and copy the ID there."
+        : "Names match by their beginning. IDs and idempotency keys must be complete."}
     </Empty>
   );
   return (

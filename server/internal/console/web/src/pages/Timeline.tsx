@@ -99,7 +99,7 @@ function AttemptStep({ attempt }: { attempt: Attempt }) {
           <summary>Evidence</summary>
           <Facts
             of={{
-              Decision: attempt.decision,
+              Decision: words(attempt.decision.replace(" ", ": ")),
               Disposition: words(outcome?.disposition),
               Statement: words(evidence?.statement),
               Rule: evidence?.rule,

@@ -1,7 +1,8 @@
 import { useState } from "preact/hooks";
-import { api, apiKey, hasStatus, request } from "../api/client";
+import { api, apiKey, hasStatus, keyRefused, request } from "../api/client";
 import { TextField } from "../ui/controls";
 import { Form } from "../ui/Form";
+import { Notice } from "../ui/states";
 import { Brand } from "./Sidebar";
 
 export function SignIn() {
@@ -13,6 +14,7 @@ export function SignIn() {
     await request("GET", api(["caller"]), undefined, key).catch((error) =>
       Promise.reject(hasStatus(error, 401) ? invalid : error),
     );
+    keyRefused.set(false);
     apiKey.set(key);
   }
   return (
@@ -20,6 +22,9 @@ export function SignIn() {
       <Brand />
       <div class="card padded">
         <h1>Sign in</h1>
+        {keyRefused.value && (
+          <Notice tone="warn">You were signed out because your key has expired or was revoked.</Notice>
+        )}
         <Form label="Sign in" submit={signIn}>
           <TextField
             label="API key"

@@ -1,6 +1,7 @@
 import type { ComponentChildren } from "preact";
 import type { GenerationState, Lane, OperationState, SendHold, SideEffect } from "../api/schema";
 import { words } from "../lib/format";
+import { failingTarget, targetsInUse } from "../lib/lanes";
 
 export type Tone = "good" | "bad" | "warn" | "info" | "plain";
 
@@ -41,11 +42,13 @@ export function LaneState({ lane }: { lane?: Lane }) {
   if (!lane) return <Badge tone="plain">No messages yet</Badge>;
   if (lane.gate !== "OPEN") return <State of={lane.gate} />;
   if (lane.blocked) return <State of="BLOCKED" />;
-  const circuit = lane.targets.find((target) => target.current)?.circuit;
-  if (circuit?.phase === "OPEN") return <State of="CIRCUIT_OPEN" />;
-  if (circuit?.phase === "HALF_OPEN") return <State of="TRIAL" />;
+  const phases = targetsInUse(lane).map(({ circuit }) => circuit?.phase);
+  if (phases.includes("OPEN")) return <State of="CIRCUIT_OPEN" />;
+  if (phases.includes("HALF_OPEN")) return <State of="TRIAL" />;
   if (Number(lane.behind_uncertain)) return <Badge tone="warn">Held up</Badge>;
-  if (circuit?.consecutive_failures) return <Badge tone="warn">Failing</Badge>;
+  if (failingTarget(lane)) return <Badge tone="warn">Failing</Badge>;
   if (lane.hold === "NOT_LEADING") return <Badge tone="warn">No leader</Badge>;
+  // Not every failure counts towards the circuit, so these may be retries.
+  if (lane.hold === "NOTHING_DUE" && lane.oldest_due_at) return <Badge tone="plain">Waiting</Badge>;
   return lane.hold === "NOTHING_DUE" ? <Badge tone="good">Ready</Badge> : <State of={lane.hold} />;
 }

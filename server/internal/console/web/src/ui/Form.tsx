@@ -18,6 +18,8 @@ type Props = {
   children: ComponentChildren;
 };
 
+const reveal = (element: HTMLElement | null) => element?.scrollIntoView({ block: "nearest" });
+
 /** A form that succeeds at most once, however often it is submitted. */
 export function Form({ label, submit, cancel, danger, disabled, children }: Props) {
   const locked = useRef(false);
@@ -50,7 +52,11 @@ export function Form({ label, submit, cancel, danger, disabled, children }: Prop
   return (
     <form class="stack" onSubmit={onSubmit}>
       {children}
-      {error && <Notice tone="bad">{error.message}</Notice>}
+      {error && (
+        <div ref={reveal}>
+          <Notice tone="bad">{error.message}</Notice>
+        </div>
+      )}
       <div class="buttons">
         {cancel && <Button onClick={cancel}>Cancel</Button>}
         <button type="submit" class={`button primary ${danger ? "danger" : ""}`} disabled={busy || disabled}>

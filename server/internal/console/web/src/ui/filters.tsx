@@ -98,3 +98,34 @@ export function Tabs({ param, options }: { param: string; options: Record<string
     </div>
   );
 }
+
+/** Sets the parameters `after` and `before`. They are edited in local time, and kept in UTC so that links can be shared. */
+export const PeriodFilter = ({ event }: { event: string }) => (
+  <div class="inline">
+    <TimeFilter param="after" label={`${event} from`} />
+    <TimeFilter param="before" label="until" />
+  </div>
+);
+
+function localTime(time: Date) {
+  if (Number.isNaN(time.getTime())) return "";
+  const [month, day, hour, minute] = [time.getMonth() + 1, time.getDate(), time.getHours(), time.getMinutes()].map(
+    (n) => String(n).padStart(2, "0"),
+  );
+  return `${String(time.getFullYear()).padStart(4, "0")}-${month}-${day}T${hour}:${minute}`;
+}
+
+function TimeFilter({ param, label }: { param: string; label: string }) {
+  const apply = (text: string) => navigate(withParams({ [param]: new Date(text).toJSON() }), { replace: true });
+  return (
+    <label class="inline">
+      <small>{label}</small>
+      <input
+        type="datetime-local"
+        max="9999-12-31T23:59"
+        value={localTime(new Date(useParams()[param] ?? ""))}
+        onInput={(event) => apply(event.currentTarget.value)}
+      />
+    </label>
+  );
+}
