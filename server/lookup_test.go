@@ -43,6 +43,9 @@ func TestLookupByKeyAndWebhookID(t *testing.T) {
 			t.Errorf("%q: got %v, want %v", filter, got, want)
 		}
 	}
+	for _, query := range []string{"idempotency_key=", "idempotencyKey", "destination=a&idempotency_key="} {
+		s.refused("GET messages?"+query, "", "INVALID_REQUEST", "is empty")
+	}
 	s.refused("GET messages?idempotency_key="+strings.Repeat("k", 2000), "", "INVALID_REQUEST", "idempotency_key")
 
 	for _, quoted := range []string{plain + "-1", strings.Replace(plain, "msg_", "exp_", 1) + "-1"} {

@@ -70,6 +70,9 @@ func (a *app) apiKeyList() *cobra.Command {
 	var namespace string
 	page := func(ctx context.Context, c *client.Client, size int32, token string) ([]*sealanev1.ApiKey, string, error) {
 		resp, err := c.Access().ListApiKeys(ctx, &sealanev1.ListApiKeysRequest{Namespace: namespace, PageSize: size, PageToken: token})
+		if err == nil && namespace == "" && token == "" && len(resp.GetApiKeys()) == 0 {
+			fmt.Fprintln(a.err, "this lists your own namespace; --namespace NAME lists another")
+		}
 		return resp.GetApiKeys(), resp.GetNextPageToken(), err
 	}
 	head := []string{"ID", "NAME", "ROLES", "ACTIVE", "EXPIRES", "CHANGED", "BY", "REASON"}

@@ -20,8 +20,8 @@ func (a *app) auditedCommand(
 	c := &cobra.Command{
 		Use: verb + " " + argument + " --reason TEXT", Short: short, Args: args(argument),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if reason == "" {
-				return usagef("reason is required: say why with --reason, for the audit")
+			if err := checkReason(reason); err != nil {
+				return err
 			}
 			return a.call(cmd, func(ctx context.Context, c *client.Client) error { return run(ctx, c, args[0], reason) })
 		},

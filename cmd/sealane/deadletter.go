@@ -55,6 +55,7 @@ func (a *app) deadLetterList() *cobra.Command {
 				if err != nil {
 					return err
 				}
+				a.warnOfUnknownDestination(ctx, c, cmd, len(rows))
 				if a.output == outputJSON {
 					return rowsJSON(a, "dead_letters", rows, next)
 				}

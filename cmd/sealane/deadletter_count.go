@@ -39,6 +39,7 @@ func (a *app) deadLetterCount() *cobra.Command {
 						sums[key].Replayed += f.GetReplayed()
 					}
 				}
+				a.warnOfUnknownDestination(ctx, c, cmd, len(sums))
 				return a.printFailedCounts(sums)
 			})
 		},

@@ -141,6 +141,9 @@ func givenDefinitions[D definition](a *app, cmd *cobra.Command, names []string, 
 		}
 	}
 	if file.Changed {
+		if err := noFileArguments(cmd, names); err != nil {
+			return nil, err
+		}
 		if len(names) > 0 {
 			return nil, usagef("file and NAME exclude each other: the file has the names")
 		}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spf13/cobra"
+
 	"github.com/sealane/sealane/internal/input"
 )
 
@@ -19,6 +21,17 @@ const (
 
 	definitionFileUsage = "YAML or JSON `file`, or a directory of them; may be repeated; - is standard input"
 )
+
+// noFileArguments refuses the files that a shell pattern leaves as arguments, as in -f d/*.yml.
+func noFileArguments(_ *cobra.Command, got []string) error {
+	for _, path := range got {
+		if info, err := os.Stat(path); err == nil && !info.IsDir() {
+			try := fmt.Sprintf("put -f before each file, or apply the whole directory with -f %s", filepath.Dir(path))
+			return &usageError{fmt.Errorf("%q is a file without -f", path), try}
+		}
+	}
+	return nil
+}
 
 // openDefinitions reads every file before anything is applied.
 func openDefinitions[D definition](a *app, paths []string, empty D) ([]D, error) {

@@ -21,6 +21,7 @@ With --keep it runs a node with lifelike traffic instead, and prints the address
 
 func (a *app) demoCommand() *cobra.Command {
 	var keep bool
+	var grpcAddr, httpAddr string
 	c := &cobra.Command{
 		Use: "demo", Short: "See the whole story in under a minute", Long: demoHelp, Args: args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -37,10 +38,15 @@ func (a *app) demoCommand() *cobra.Command {
 			if keep {
 				run = demo.Keep
 			}
-			return run(ctx, demo.Options{Binary: binary, Env: withoutOurs(a.env), Out: a.out, Bold: isTerminal(a.out) && !plain})
+			return run(ctx, demo.Options{
+				Binary: binary, Env: withoutOurs(a.env), Out: a.out, Bold: isTerminal(a.out) && !plain,
+				GRPCAddr: grpcAddr, HTTPAddr: httpAddr,
+			})
 		},
 	}
 	c.Flags().BoolVar(&keep, "keep", false, "keep a node running with lifelike traffic, to explore in the console")
+	c.Flags().StringVar(&grpcAddr, "grpc-addr", "", "where the node serves gRPC; default: a free port of 127.0.0.1")
+	c.Flags().StringVar(&httpAddr, "http-addr", "", "where the node serves HTTP and the console; default: a free port of 127.0.0.1")
 	return c
 }
 

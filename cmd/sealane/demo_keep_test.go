@@ -5,6 +5,7 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"strings"
@@ -47,6 +48,23 @@ func TestDemoKeep(t *testing.T) {
 		o := overviewAt(t, address)
 		if n := o.Totals; n.Delivered > 0 && n.DeadLetters > 0 && n.Uncertain > 0 && len(o.TroubledLanes) > 0 {
 			return
+		}
+	}
+}
+
+// The address is occupied, since a free one could be taken by another test before the node starts.
+func TestDemoUsesTheGivenAddresses(t *testing.T) {
+	occupant := httptest.NewServer(http.NotFoundHandler())
+	defer occupant.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	for _, flag := range []string{"--http-addr", "--grpc-addr"} {
+		address := occupant.Listener.Addr().String()
+		cmd := exec.CommandContext(ctx, os.Args[0], "demo", "--keep", flag, address)
+		cmd.Env = append(withoutOurs(os.Environ()), asBinary, "TMPDIR="+t.TempDir())
+		cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
+		if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), address) {
+			t.Errorf("%s: %v\n%s", flag, err, out)
 		}
 	}
 }

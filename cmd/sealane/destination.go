@@ -38,7 +38,8 @@ values. Retry fields without the preset start from 8 attempts within about two m
 func (a *app) destinationApply() *cobra.Command {
 	var paths []string
 	c := &cobra.Command{
-		Use: "apply -f FILE", Short: "Register destinations, or new versions of them", Long: applyHelp, Args: args(),
+		Use: "apply -f FILE", Short: "Register destinations, or new versions of them", Long: applyHelp,
+		Args: cobra.MatchAll(noFileArguments, args()),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(paths) == 0 {
 				return &usageError{fmt.Errorf("file is missing"), "name one with -f FILE, or -f - for standard input"}

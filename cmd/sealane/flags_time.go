@@ -1,6 +1,8 @@
 package main
 
 import (
+	"errors"
+
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -17,6 +19,15 @@ func (a *app) timeFlag(name, text string) (*timestamppb.Timestamp, error) {
 		return nil, usagef("%s is %q, %w", name, text, err)
 	}
 	return timestamppb.New(t), nil
+}
+
+// pastFlag is timeFlag for past events. dayAgo is how the flag spells one day ago.
+func (a *app) pastFlag(name, text, dayAgo string) (*timestamppb.Timestamp, error) {
+	t, err := a.timeFlag(name, text)
+	if errors.Is(err, input.ErrInstant) {
+		err = usagef("%s is %q, want a time like 2026-01-02T15:04:05Z, a date, or how long ago, like %s", name, text, dayAgo)
+	}
+	return t, err
 }
 
 // fromNow tells whether a time is given as a duration.
@@ -51,12 +62,12 @@ func (a *app) bounds(p period, event string) (after, before *timestamppb.Timesta
 		p.since = (-d.Abs()).String()
 	}
 	if p.since != "" {
-		after, err = a.timeFlag("since", p.since)
+		after, err = a.pastFlag("since", p.since, "24h")
 	} else {
-		after, err = a.timeFlag(event+"-after", p.after)
+		after, err = a.pastFlag(event+"-after", p.after, "-24h")
 	}
 	if err == nil {
-		before, err = a.timeFlag(event+"-before", p.before)
+		before, err = a.pastFlag(event+"-before", p.before, "-24h")
 	}
 	return after, before, err
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -86,7 +87,7 @@ func (s *scene) prints(t *testing.T, stdin, line string, parts ...string) {
 func TestLinesResumeAfterAFailure(t *testing.T) {
 	s := newScene(t)
 	s.prints(t, "{name: d, http: {url: 'http://SINK/ok'}}", "destination apply -f -", "applied")
-	const submit = "message submit d --lines - --ordering-key k"
+	const submit = "message submit d --lines - --ordering-key k --idempotency-key run"
 	s.prints(t, "a\n\n"+strings.Repeat("x", 2<<20)+"\nb\n", submit, "1 accepted, 0 accepted before, 1 failed", "line 3:", "TOO_LARGE")
 	s.prints(t, "[\n{}\n]", submit+" --content-type application/json", "0 accepted,", "line 1 is not a JSON value")
 	s.prints(t, "a\nb\n", submit, "1 accepted, 1 accepted before, 0 failed")
@@ -99,6 +100,8 @@ func TestLinesResumeAfterASignal(t *testing.T) {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, os.Args[0], "message", "submit", "d", "--lines=-", "--timeout=1m", "--addr", s.node)
 	cmd.Env = append(withoutOurs(os.Environ()), asBinary)
+	var notes strings.Builder
+	cmd.Stderr = &notes
 	stdin, err := cmd.StdinPipe()
 	if err == nil {
 		err = cmd.Start()
@@ -118,10 +121,49 @@ func TestLinesResumeAfterASignal(t *testing.T) {
 	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != exitSignal {
 		t.Fatalf("ended with %v", err)
 	}
-	s.prints(t, "first\nsecond\n", "message submit d --lines -", "1 accepted, 1 accepted before")
+	if strings.Contains(notes.String(), "the same command") {
+		t.Errorf("this advice would send lines twice:\n%s", &notes)
+	}
+	key := regexp.MustCompile(`--idempotency-key \w+`).FindString(notes.String())
+	s.prints(t, "first\nsecond\n", "message submit d --lines - "+key, "1 accepted, 1 accepted before")
 	if list := s.run(t, "message list"); strings.Count(list, "msg_") != 2 {
 		t.Errorf("want two messages:\n%s", list)
 	}
+}
+
+func TestLinesOfAnotherSourceAreNotSkipped(t *testing.T) {
+	s := newScene(t)
+	s.prints(t, "{name: d, http: {url: 'http://SINK/ok'}}", "destination apply -f -", "applied")
+	const submit = "message submit d --lines "
+	for range 2 {
+		dir := t.TempDir()
+		if err := os.WriteFile(dir+"/e.jsonl", []byte("{}\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		s.prints(t, "", submit+dir+"/e.jsonl", "1 accepted, 0 accepted before")
+		s.prints(t, "", submit+dir+"/./e.jsonl", "0 accepted, 1 accepted before", "a new --idempotency-key")
+		s.prints(t, "", submit+dir, "name one file in it\nexit 2")
+	}
+	s.prints(t, "", "message list", "msg_1")
+	s.prints(t, "", "message get msg_1 -o json", "application/json")
+	for range 2 {
+		s.prints(t, "{}\n", submit+"-", "1 accepted, 0 accepted before")
+	}
+	s.prints(t, "", submit+os.DevNull, "add --idempotency-key")
+}
+
+func TestHints(t *testing.T) {
+	s := newScene(t)
+	for _, list := range []string{"message list", "lane list", "deadletter list -o json", "deadletter count", "uncertain list"} {
+		s.prints(t, "", list+" --destination ordrs", `! warning: there is no destination "ordrs"`)
+	}
+	for _, noun := range []string{"destination", "stream", "subscription"} {
+		s.prints(t, "", noun+" apply -f testdata/transcripts/input testdata/transcripts/usage", "-f testdata/transcripts\n")
+	}
+	s.prints(t, "{name: d, lane: {max_pending: 10,000}}", "destination apply -f -", "in quotes")
+	s.prints(t, "", "api-key list", "--namespace NAME")
+	s.prints(t, "", "message list --since yesterday", "how long ago, like 24h")
+	s.prints(t, "", "message list --idempotency-key=", "is empty", "exit 2")
 }
 
 func TestCommandsTakeAWebhookID(t *testing.T) {
@@ -157,7 +199,7 @@ func TestCommandsTakeAWebhookID(t *testing.T) {
 
 // A rerun with another release must make the same keys.
 func TestLineKeysAreStable(t *testing.T) {
-	if key, err := newLineKeys("", "dir/events.txt").next([]byte("a")); err != nil || key != "line-802fadfb61f8f32684a49ba8-1" {
+	if key, err := newLineKeys("", "events.txt").next([]byte("a")); err != nil || key != "line-802fadfb61f8f32684a49ba8-1" {
 		t.Error(key, err)
 	}
 }

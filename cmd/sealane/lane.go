@@ -42,6 +42,7 @@ func (a *app) laneList() *cobra.Command {
 				if err != nil {
 					return err
 				}
+				a.warnOfUnknownDestination(ctx, c, cmd, len(rows))
 				if a.output == outputJSON {
 					return rowsJSON(a, "lanes", rows, next)
 				}

@@ -127,6 +127,9 @@ func (a *app) messageList() *cobra.Command {
 	c := &cobra.Command{
 		Use: "list", Short: "List messages, newest first in each lane", Args: args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if key == "" && cmd.Flags().Changed("idempotency-key") {
+				return usagef("idempotency-key is empty: give a key, or leave the flag out")
+			}
 			req, err := a.listMessages(destination, state, key, accepted, r)
 			if err == nil {
 				err = p.check()
@@ -146,6 +149,7 @@ func (a *app) messageList() *cobra.Command {
 				if err != nil {
 					return err
 				}
+				a.warnOfUnknownDestination(ctx, c, cmd, len(rows))
 				if a.output == outputJSON {
 					return rowsJSON(a, "messages", rows, next)
 				}

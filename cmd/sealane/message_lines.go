@@ -3,11 +3,13 @@ package main
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"os/signal"
 	"path/filepath"
 	"strings"
@@ -25,8 +27,9 @@ import (
 const linesHelp = `
 
 --lines FILE submits each line that is not blank as one message, and stops at the first that is refused. Keys are made
-from the file's name, or from --idempotency-key, and the line's text. So within the destination's idempotency window, the
-same command can be run again after an interruption or an edit, and submits only what is missing.`
+from the file's path, or from --idempotency-key, and the line's text. So within the destination's idempotency window, the
+same command can be run again after an interruption or an edit, and submits only what is missing. For standard input
+or a pipe, a rerun needs the --idempotency-key that the first run prints. A .jsonl file is sent as application/json.`
 
 const (
 	// maxDistinctLines bounds the memory that tells equal lines apart.
@@ -44,15 +47,50 @@ type rerunError struct{ error }
 // rerun. Their form must not change, or a rerun with a newer binary would submit everything again.
 type lineKeys struct {
 	prefix, file string
+	generated    bool // a rerun makes other keys unless it is given the prefix
 	seen         map[[12]byte]uint32
 }
 
-func newLineKeys(prefix, path string) lineKeys {
-	k := lineKeys{prefix: cmp.Or(prefix, "line"), seen: map[[12]byte]uint32{}}
-	if prefix == "" {
-		k.file = filepath.Base(path)
+// newLineKeys takes the user's key and the file's identity. Either may be empty.
+func newLineKeys(prefix, file string) lineKeys {
+	k := lineKeys{prefix: prefix, seen: map[[12]byte]uint32{}}
+	if prefix == "" && file != "" {
+		k.prefix, k.file = "line", file
+	} else if prefix == "" {
+		k.prefix, k.generated = strings.ToLower(rand.Text()), true
 	}
 	return k
+}
+
+// fileIdentity is the real path of a regular file. It is empty for a pipe, whose name says nothing of its content.
+func fileIdentity(path string) (string, error) {
+	if path == "-" {
+		return "", nil
+	}
+	switch info, err := os.Stat(path); {
+	case err != nil:
+		return "", err
+	case info.IsDir():
+		return "", errors.New("is a directory; name one file in it")
+	case !info.Mode().IsRegular(), path == "/dev/stdin", strings.HasPrefix(path, "/dev/fd/"):
+		return "", nil
+	}
+	path, err := filepath.Abs(path)
+	if err != nil {
+		return "", err
+	}
+	return filepath.EvalSymlinks(path)
+}
+
+// withRerunAdvice adds to a failure how to submit the remaining lines.
+func (k lineKeys) withRerunAdvice(name string, err error) error {
+	if !k.generated {
+		return &aboutError{name, &rerunError{err}}
+	}
+	if maybe, ok := errors.AsType[*client.MaybeAcceptedError](err); ok {
+		maybe.IdempotencyKey = k.prefix // the rerun takes the key of the run, not that of the line
+	}
+	return &aboutError{name + " (resume with --idempotency-key " + k.prefix + ")", err}
 }
 
 func (k lineKeys) next(text []byte) (string, error) {
@@ -108,6 +146,14 @@ func (a *app) submitLines(cmd *cobra.Command, m client.Message, s submission) er
 	if fromNow(s.deliver) || fromNow(s.expire) {
 		return usagef("a time counted from now would differ in a rerun; with lines give it as 2030-01-02T15:04:05Z")
 	}
+	identity, err := fileIdentity(s.lines)
+	if err != nil {
+		return usagef("lines: %s: %w", s.lines, cause(err))
+	}
+	keys := newLineKeys(s.key, identity)
+	if m.ContentType == "" && namesJSON(filepath.Ext(s.lines)) {
+		m.ContentType = "application/json"
+	}
 	name, file, err := a.open("lines", s.lines)
 	if err != nil {
 		return err
@@ -120,8 +166,11 @@ func (a *app) submitLines(cmd *cobra.Command, m client.Message, s submission) er
 		ctx, stop := context.WithCancel(signalled)
 		defer stop()
 		results, stream := &lineResults{stop: stop}, c.Stream(cmd.Context())
+		if keys.generated {
+			fmt.Fprintf(a.err, "to resume this run without duplicates, add --idempotency-key %s\n", keys.prefix)
+		}
 		hide := a.showProgress(results)
-		err := feedLines(ctx, stream, m, file, s, results)
+		err := feedLines(ctx, stream, m, file, keys, results)
 		stream.Close()
 		hide()
 		var printed error
@@ -130,20 +179,22 @@ func (a *app) submitLines(cmd *cobra.Command, m client.Message, s submission) er
 		} else {
 			_, printed = fmt.Fprintf(a.out, "%s: %s\n", name, results)
 		}
+		if results.Deduplicated > 0 {
+			fmt.Fprintln(a.err, "lines accepted before were skipped; to send all lines again, give a new --idempotency-key")
+		}
 		if err = cmp.Or(results.err, err); err != nil {
-			return &aboutError{name, &rerunError{err}}
+			return keys.withRerunAdvice(name, err)
 		}
 		return printed
 	})
 }
 
-// linesAreJSON tells whether lines are checked, so that an indented document is not sent in fragments.
-func (s submission) linesAreJSON() bool {
-	return strings.Contains(strings.ToLower(cmp.Or(s.contentType, filepath.Ext(s.lines))), "json")
+func namesJSON(typeOrExtension string) bool {
+	return strings.Contains(strings.ToLower(typeOrExtension), "json")
 }
 
 // feedLines hands lines to the stream until they or ctx end.
-func feedLines(ctx context.Context, stream *client.Stream, m client.Message, file io.Reader, s submission, results *lineResults) error {
+func feedLines(ctx context.Context, stream *client.Stream, m client.Message, file io.Reader, keys lineKeys, results *lineResults) error {
 	// A read of standard input cannot be interrupted, but one of a pipe can.
 	r, w := io.Pipe()
 	context.AfterFunc(ctx, func() { w.CloseWithError(errInterrupted) })
@@ -151,13 +202,15 @@ func feedLines(ctx context.Context, stream *client.Stream, m client.Message, fil
 		_, err := io.Copy(w, file)
 		w.CloseWithError(err)
 	}()
-	window, keys, isJSON := semaphore.NewWeighted(linesWindow), newLineKeys(s.key, s.lines), s.linesAreJSON()
+	window, isJSON := semaphore.NewWeighted(linesWindow), namesJSON(m.ContentType)
 	for line, err := range input.Lines(r, maxPayload) {
-		if err != nil {
-			return cause(err)
+		if errors.Is(err, errInterrupted) {
+			return errInterrupted
+		} else if err != nil {
+			return fmt.Errorf("%w; correct the input first", cause(err))
 		}
-		if isJSON && !json.Valid(line.Text) {
-			return fmt.Errorf("line %d is not a JSON value; want one on each line, or another --content-type", line.Number)
+		if isJSON && !json.Valid(line.Text) { // or an indented document would be sent in fragments
+			return fmt.Errorf("line %d is not a JSON value; first correct or delete it, or give another --content-type", line.Number)
 		}
 		weight := int64(len(line.Text))
 		if m.OrderingKey != "" {

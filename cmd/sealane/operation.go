@@ -23,7 +23,10 @@ func operationFlags(c *cobra.Command, operation, why *string, dryRun *bool) {
 }
 
 func checkReason(why string) error {
-	if why == "" || len(why) > maxReason {
+	if why == "" {
+		return usagef("reason is required: say why with --reason, for the audit")
+	}
+	if len(why) > maxReason {
 		return usagef("reason has %d bytes, want 1 to %d: say why, for the audit", len(why), maxReason)
 	}
 	if !utf8.ValidString(why) {

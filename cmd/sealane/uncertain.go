@@ -56,6 +56,7 @@ func (a *app) uncertainList() *cobra.Command {
 				if err != nil {
 					return err
 				}
+				a.warnOfUnknownDestination(ctx, c, cmd, len(all.UncertainAttempts))
 				if a.output == outputJSON {
 					return a.printJSON(all)
 				}

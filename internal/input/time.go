@@ -90,6 +90,9 @@ func Relative(text string) (time.Duration, error) {
 	return Duration(strings.TrimPrefix(text, "in "))
 }
 
+// ErrInstant means that a text looks like neither a time nor a duration.
+var ErrInstant = errors.New("want a time like 2026-01-02T15:04:05Z or a duration from now like 90s")
+
 // Instant reads a Time, or a time Relative to now.
 func Instant(text string, now time.Time) (time.Time, error) {
 	if d, err := Relative(text); err == nil {
@@ -97,7 +100,7 @@ func Instant(text string, now time.Time) (time.Time, error) {
 	}
 	t, err := Time(text)
 	if errors.Is(err, errTime) {
-		err = errors.New("want a time like 2026-01-02T15:04:05Z or a duration from now like 90s")
+		err = ErrInstant
 	}
 	return t, err
 }

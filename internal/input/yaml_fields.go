@@ -58,6 +58,9 @@ func (f *fileReader) fields(n *yaml.Node, path string, names, shown []string) it
 			switch i := slices.Index(names, Word(key.Value, names...)); {
 			case len(f.problems) == maxProblems:
 				return
+			case i < 0 && n.Style&yaml.FlowStyle != 0 && IsNull(value):
+				const hint = "inside { } a comma ends a value, so put a value with commas in quotes"
+				f.problem(key, join(path, clip(key.Value)), "%s; %s", unknownField(shown), hint)
 			case i < 0:
 				f.problem(key, join(path, clip(key.Value)), "%s", unknownField(shown))
 			case seen[i]:

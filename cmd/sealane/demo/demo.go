@@ -37,6 +37,8 @@ type Options struct {
 	Bold bool
 	// Parent is where the temporary directory is made; empty is the system's.
 	Parent string
+	// GRPCAddr and HTTPAddr are where the node listens; empty is a free port of 127.0.0.1.
+	GRPCAddr, HTTPAddr string
 }
 
 // demo is one run.

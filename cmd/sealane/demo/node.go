@@ -2,6 +2,7 @@ package demo
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,7 +30,7 @@ type node struct {
 func newNode(o Options, dir string) *node {
 	return &node{
 		binary: o.Binary, env: o.Env, dataDir: filepath.Join(dir, "node"), logPath: filepath.Join(dir, "node.log"),
-		grpc: "127.0.0.1:0", http: "127.0.0.1:0",
+		grpc: cmp.Or(o.GRPCAddr, "127.0.0.1:0"), http: cmp.Or(o.HTTPAddr, "127.0.0.1:0"),
 	}
 }
 

@@ -2,6 +2,7 @@ package query
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -76,9 +77,26 @@ func knownAbout(g *shard.Generation, a *shard.Attempt) []string {
 	} else if again {
 		out = append(out, "It is sent again at "+time.Unix(0, int64(g.NextAt)).UTC().Format(time.RFC3339)+" ("+g.NextReason+").")
 	} else if a.Decision != "" {
-		out = append(out, "Nothing is sent again by itself: "+a.Decision+".")
+		out = append(out, "Nothing is sent again by itself: "+decisionText(a.Decision)+".")
 	}
 	return out
+}
+
+var whyNotResent = map[string]string{
+	policy.WhyHoldPolicy:        "the destination holds unknown outcomes for a decision",
+	policy.WhyRetriesUsed:       "the permitted resends are used up",
+	policy.WhyDedupWindowClosed: "the receiver would no longer recognize a repeat",
+	policy.WhyAttemptsUsed:      "the permitted attempts are used up",
+	policy.WhyDeadline:          "a resend would come after the message's deadline",
+	policy.WhyOrderingNeeds:     "it has an ordering key, and the receiver is not known to ignore repeats",
+}
+
+// decisionText puts a recorded decision into words. Its last code is its reason.
+func decisionText(decision string) string {
+	if text, ok := whyNotResent[decision[strings.LastIndex(decision, " ")+1:]]; ok {
+		return text
+	}
+	return strings.ToLower(strings.ReplaceAll(decision, "_", " "))
 }
 
 // actionsFor tells for each verdict whether the shard would take it now, by the checks that it makes at apply, and what it would mean.
