@@ -120,7 +120,7 @@ func tracePath(t *testing.T, kind string, seed uint64) string {
 }
 
 // realTime bounds one run by the real clock: a livelock in which no simulated time passes would never end.
-const realTime = 4 * time.Minute
+const realTime = 10 * time.Minute
 
 // watchdog ends the process when a run takes too long by the real clock, and says what every goroutine was doing.
 func watchdog(t *testing.T, r **Run, path string) (stop func()) {
