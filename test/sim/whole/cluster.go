@@ -55,6 +55,9 @@ type member struct {
 	process *process
 	gone    bool // removed from the cluster for ever
 	leaving bool // one fault at a time takes a node out
+
+	// joiningThrough is the only node that this one knows until it is open. That node must not be removed meanwhile.
+	joiningThrough string
 }
 
 // process is one run of a node on a machine.
@@ -159,6 +162,9 @@ func (c *cluster) live(ctx context.Context, p *process, cfg server.Config) {
 		}
 		return
 	}
+	c.mu.Lock()
+	p.m.joiningThrough = ""
+	c.mu.Unlock()
 	c.run.trace.note("cluster", "%s is open", cfg.NodeID)
 	c.count(p, false)
 	select {
@@ -482,6 +488,7 @@ func (c *cluster) joins(id, through string) {
 	defer c.mu.Unlock()
 	m := c.members[id]
 	m.peers, m.join = nil, c.members[through].address(doorPeer)
+	m.joiningThrough = through
 }
 
 // leave lets one fault take a node out; false where another one does already, or too few would stay.
@@ -498,7 +505,7 @@ func (c *cluster) leave(id string) bool {
 		return false
 	}
 	for _, m := range c.members {
-		if m.leaving && !m.gone {
+		if (m.leaving || m.joiningThrough == id) && !m.gone {
 			return false
 		}
 	}

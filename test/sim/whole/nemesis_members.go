@@ -169,7 +169,7 @@ func (n *nemesis) wiped() {
 	n.takeOut("gone", id, true)
 	n.expect(id)
 	n.cluster.returns(id)
-	if through := n.dice.pick(n.cluster.up()); through != "" {
+	if through := n.dice.pick(n.cluster.staying()); through != "" {
 		n.joinThrough(id, through)
 	}
 }
