@@ -19,7 +19,7 @@ const (
 	// maxDefinitions bounds one file, and all files of a command together.
 	maxDefinitions = 20_000
 
-	definitionFileUsage = "YAML or JSON `file`, or a directory of them; may be repeated; - is standard input"
+	definitionFileUsage = "YAML or JSON file, or a directory of them; may be repeated; - is standard input"
 )
 
 // noFileArguments refuses the files that a shell pattern leaves as arguments, as in -f d/*.yml.

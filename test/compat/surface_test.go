@@ -33,6 +33,9 @@ func commandsAndFlags(t *testing.T, p program, path ...string) []string {
 	items := []string{name}
 	for _, flag := range flagLine.FindAllStringSubmatch(help, -1) {
 		items = append(items, name+" "+flag[2])
+		if single, repeatable := strings.CutSuffix(flag[2], "Array"); repeatable { // it takes one value as before
+			items = append(items, name+" "+single, name+" "+single+" as "+flag[1])
+		}
 		if flag[1] != "" {
 			items = append(items, name+" "+flag[2]+" as "+flag[1])
 		}
