@@ -28,17 +28,7 @@ func GetMessage(r Reader, id MessageID, withPayload bool) (*MessageView, error) 
 		return nil, err
 	}
 	v := &MessageView{Message: m}
-	prefix := generationPrefix(id.Local()) // a scan: of many generations few may be kept
-	err = r.Scan(prefix, after(prefix), false, func(_, b []byte) (bool, error) {
-		g, err := decodeGeneration(b)
-		if err != nil {
-			return false, err
-		}
-		gv, err := generationView(r, id, g)
-		v.Generations = append(v.Generations, gv)
-		return true, err
-	})
-	if err != nil {
+	if v.Generations, err = generationViews(r, m); err != nil {
 		return nil, err
 	}
 	if withPayload {
@@ -47,6 +37,29 @@ func GetMessage(r Reader, id MessageID, withPayload bool) (*MessageView, error) 
 		}
 	}
 	return v, nil
+}
+
+func generationViews(r Reader, m *Message) (views []GenerationView, err error) {
+	if m.Current == 1 { // most messages are one record with its only attempt, and a scan costs several reads
+		g, err := GetGeneration(r, Ref{m.ID, 1})
+		if err != nil {
+			return nil, err
+		}
+		if g != nil && g.holds(1) && !g.State.failure() {
+			return []GenerationView{{Generation: g, Attempts: []*Attempt{g.Newest}}}, nil
+		}
+	}
+	prefix := generationPrefix(m.ID.Local()) // a scan: of many generations few may be kept
+	err = r.Scan(prefix, after(prefix), false, func(_, b []byte) (bool, error) {
+		g, err := decodeGeneration(b)
+		if err != nil {
+			return false, err
+		}
+		v, err := generationView(r, m.ID, g)
+		views = append(views, v)
+		return true, err
+	})
+	return views, err
 }
 
 // GetLedger reads one generation with its attempts; ok is false where there is none.
