@@ -4,9 +4,15 @@ import (
 	"io"
 	"os"
 	"time"
+
+	"google.golang.org/grpc/grpclog"
 )
 
 func main() {
+	// The REST gateway would print a line outside the node's log for every caller that hangs up early.
+	if os.Getenv("GRPC_GO_LOG_SEVERITY_LEVEL") == "" {
+		grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
+	}
 	a := &app{in: os.Stdin, out: os.Stdout, err: os.Stderr, env: os.Environ(), now: time.Now}
 	os.Exit(a.run(os.Args[1:]))
 }
