@@ -3,8 +3,10 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
+	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/replication/peer"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/config"
@@ -35,8 +37,12 @@ func (mb *Member) checkNamedPeers(ctx context.Context) error {
 	return nil
 }
 
-// isForeign compares text, because that is all of the transport's refusal that crosses the connection.
+// isForeign leaves out a cluster that this one was restored from: a restored node may keep its old settings.
+// It compares text, because that is all of the transport's refusal that crosses the connection.
 func (mb *Member) isForeign(ctx context.Context, node string) bool {
 	_, err := mb.hello(ctx, node, askTimeout, &peerv1.HelloRequest{})
-	return err != nil && strings.Contains(err.Error(), peer.ErrIncarnation.Error())
+	return err != nil && strings.Contains(err.Error(), peer.ErrIncarnation.Error()) &&
+		!slices.ContainsFunc(mb.groups.Cluster.Restores, func(r catalog.Restored) bool {
+			return strings.Contains(err.Error(), fmt.Sprintf("%016x", r.From))
+		})
 }
