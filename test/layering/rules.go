@@ -49,7 +49,7 @@ var house = []room{
 var otherModules = []string{"test/bench"}
 
 // testsMay is what test files may import beyond their room's rule.
-var testsMay = []string{"internal/doctest", 
+var testsMay = []string{"internal/doctest",
 	"shard/shardtest", "storage/storagetest", "delivery/deliverytest", "replication/peer/peertest", "replication",
 	"server/internal/metrics/metricstest", "shard/host", "shard/logcodec", "delivery/http", "server", "internal/outboxrelay",
 	"server/internal/streams", "sink", "storage", "shard", "policy", "lane", "client", "api/..."}
