@@ -2,7 +2,6 @@ package storage
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -27,7 +26,7 @@ var (
 // Slices passed in may be reused after the call. Slices that Get returns or a Scan callback is given stay valid, whatever is written
 // meanwhile, until Reset or Close; they must not be modified.
 //
-// Reads are remembered, so that repeated ones cost a map lookup; a batch's memory is bounded by what it touches.
+// Reads are remembered, so that repeated ones cost a hash lookup; a batch's memory is bounded by what it touches.
 type Batch struct {
 	state *State
 	over  overlay
@@ -49,7 +48,6 @@ func (s *State) NewBatch() *Batch {
 	b, ok := s.batches.Get().(*Batch)
 	if !ok {
 		b = &Batch{state: s}
-		b.over.init()
 	}
 	b.done, b.closed = false, false
 	return b
@@ -77,36 +75,38 @@ func (b *Batch) Get(key []byte) (value []byte, ok bool, err error) {
 	if err := b.state.checkKey(key); err != nil {
 		return nil, false, err
 	}
-	if e := b.over.find(key); e != nil {
-		return e.value, e.present(), nil
+	e := b.over.entry(b.state.prefix, key)
+	if !e.known() {
+		err = b.load(e)
 	}
+	return e.value, e.present(), err
+}
+
+// load reads an entry from the committed state. After an error it is still unknown.
+func (b *Batch) load(e *entry) error {
 	if !b.state.store.users.enter() {
-		return nil, false, ErrClosed
+		return ErrClosed
 	}
 	defer b.state.store.users.leave()
-	e := b.over.add(b.state.prefix, key)
-	if e.value, e.was = b.state.absence.answers(b.state, e.full, &b.over.memory); e.was != baseUnknown {
-		return e.value, e.was == basePresent, nil
+	if e.value, e.was = b.state.absence.answers(b.state, e.full, &b.over.memory); e.known() {
+		return nil
 	}
-	if v, ok := b.state.recent.get(key); ok {
-		e.was, e.value = basePresent, v
-		return v, true, nil
+	if e.value, e.was = b.state.recent.get(e.hash, e.key(), &b.over.memory); e.known() {
+		return nil
 	}
 	v, closer, err := b.state.store.state.Get(e.full)
 	switch {
 	case errors.Is(err, pebble.ErrNotFound):
 		e.was = baseAbsent
-		return nil, false, nil
+		return nil
 	case err != nil:
-		b.over.forget(key)
-		return nil, false, fmt.Errorf("read state of group %d: %w", b.state.group, damaged(err))
+		return fmt.Errorf("read state of group %d: %w", b.state.group, damaged(err))
 	}
-	e.was = basePresent
-	e.value = b.over.memory.copy(v)
-	if b.state.recent.keeps(key) {
+	e.was, e.value = basePresent, b.over.memory.copy(v)
+	if b.state.recent.kinds[e.key()[0]] {
 		b.over.read = append(b.over.read, e)
 	}
-	return e.value, true, closer.Close()
+	return closer.Close()
 }
 
 // Fetch reads keys that Get will be asked for. It sorts them, so that a read costs little more than the step from the key before, where Get searches every table
@@ -136,37 +136,40 @@ func (b *Batch) fetch(it *pebble.Iterator, key []byte) error {
 	if err := b.state.checkKey(key); err != nil {
 		return err
 	}
-	if b.over.find(key) != nil {
+	e := b.over.entry(b.state.prefix, key)
+	if e.known() {
 		return nil
 	}
-	e := b.over.add(b.state.prefix, key)
-	if v, ok := b.state.recent.get(key); ok {
-		e.was, e.value = basePresent, v
+	if e.value, e.was = b.state.recent.get(e.hash, key, &b.over.memory); e.known() {
 		return nil
 	}
 	e.was = baseAbsent
 	if it.SeekPrefixGE(e.full) {
 		v, err := it.ValueAndErr()
 		if err != nil {
-			b.over.forget(key)
+			e.was = baseUnknown
 			return fmt.Errorf("read state of group %d: %w", b.state.group, damaged(err))
 		}
 		e.was, e.value = basePresent, b.over.memory.copy(v)
 	}
 	if err := it.Error(); err != nil {
-		b.over.forget(key)
+		e.was = baseUnknown
 		return fmt.Errorf("read state of group %d: %w", b.state.group, damaged(err))
 	}
 	return nil
 }
 
 // Set writes a key. Both slices are copied.
-func (b *Batch) Set(key, value []byte) error { return b.write(key, value, false) }
+func (b *Batch) Set(key, value []byte) error { return b.write(key, value, false, baseUnknown) }
+
+// Insert is Set for a key that is certainly not there. If it is deleted soon, neither write reaches the disk. A key that
+// was there would come back with its old value.
+func (b *Batch) Insert(key, value []byte) error { return b.write(key, value, false, baseAbsent) }
 
 // Delete removes a key, if it is there.
-func (b *Batch) Delete(key []byte) error { return b.write(key, nil, true) }
+func (b *Batch) Delete(key []byte) error { return b.write(key, nil, true, baseUnknown) }
 
-func (b *Batch) write(key, value []byte, deleted bool) error {
+func (b *Batch) write(key, value []byte, deleted bool, was baseKnowledge) error {
 	if err := b.begin(); err != nil {
 		return err
 	}
@@ -176,9 +179,9 @@ func (b *Batch) write(key, value []byte, deleted bool) error {
 	if len(value) > MaxBatchBytes {
 		return fmt.Errorf("%w: state of group %d: value has %d bytes, limit MaxBatchBytes %d", ErrTooLarge, b.state.group, len(value), MaxBatchBytes)
 	}
-	e := b.over.find(key)
-	if e == nil {
-		e = b.over.add(b.state.prefix, key)
+	e := b.over.entry(b.state.prefix, key)
+	if !e.known() {
+		e.was = was
 	}
 	b.over.set(e, value, deleted)
 	return nil
@@ -197,16 +200,32 @@ func (b *Batch) Scan(lower, upper []byte, reverse bool, fn func(k, v []byte) (mo
 		return ErrClosed
 	}
 	defer b.state.store.users.leave()
+	cells, err := b.recentCells(lower, upper)
+	if err != nil {
+		return err
+	}
 	base, giveBack, err := b.iterator(lower, upper)
 	if err != nil {
 		return b.state.scanFailed(err)
 	}
-	m := merge{over: &b.over, base: base, lower: lower, upper: upper, reverse: reverse}
+	m := merge{over: &b.over, lower: lower, upper: upper, reverse: reverse}
+	m.base = committed{stored: base, table: &b.state.recent.young, cells: cells, reverse: reverse}
 	stop := m.walk(fn)
 	if err := errors.Join(base.Error(), giveBack()); err != nil {
 		return b.state.scanFailed(err)
 	}
 	return stop
+}
+
+// recentCells returns what Pebble may lack of a range. For a wide range, which is rare, it brings Pebble up to date.
+func (b *Batch) recentCells(lower, upper []byte) ([]uint32, error) {
+	if r := &b.state.recent; withinKind(lower, upper) {
+		return r.order.between(&r.young, lower, upper), nil
+	}
+	if err := b.state.writeOut(); err != nil || b.lent {
+		return nil, err
+	}
+	return nil, b.releaseIterator()
 }
 
 // iterator lends the kept iterator, or makes one for a Scan inside a Scan.
@@ -260,19 +279,11 @@ func (b *Batch) Commit() error {
 		return err
 	}
 	defer st.store.users.leave()
-	out := st.store.state.NewBatchWithSize(b.over.bytes + len(b.over.dirty)*(prefixBytes+16) + 64)
-	if err := errors.Join(b.over.writeTo(out), out.Set(st.prefix, binary.BigEndian.AppendUint64(nil, b.applied), nil)); err != nil {
-		return errors.Join(fmt.Errorf("commit state of group %d: %w", st.group, err), out.Close())
-	}
 	b.done = true
 	st.absence.write(b.over.dirty, b.applied)
-	if err := errors.Join(st.store.state.Apply(out, pebble.NoSync), out.Close()); err != nil {
-		return st.store.fail(fmt.Errorf("commit state of group %d: %w", st.group, err))
-	}
-	if err := st.store.Failed(); err != nil {
+	if err := st.commit(&b.over, b.applied); err != nil {
 		return err
 	}
-	st.recent.commit(b.over.dirty, b.over.read, min(recentBytes, st.store.cacheShare()))
 	st.generation.Add(1)
 	st.visible.Store(b.applied)
 	st.store.flush.dirty.Store(true)

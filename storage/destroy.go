@@ -69,6 +69,9 @@ func (s *Store) DestroyGroup(group uint32) error {
 	defer s.groupsMu.Unlock()
 	if st := s.states[group]; st != nil {
 		st.replaced.Add(1) // a snapshot that is still open must not read an empty state
+		if err := st.dropRecent(); err != nil {
+			return err
+		}
 	}
 	// The mark comes first: state and log cannot be removed in one write, and one without the other looks like a loss.
 	b := s.logDB.NewBatch()

@@ -3,7 +3,7 @@
 //
 // What it is. A Store is one directory with two Pebble instances. "log" holds the Raft logs, votes, terms and snapshot markers; it has a
 // write-ahead log and syncs before it answers, so that all groups share one fsync. "state" holds what the groups applied; it has no
-// write-ahead log, because the Raft log is one. Each batch of state carries the index it applied.
+// write-ahead log, because the Raft log is one. Each batch of state carries the index it applied, and many batches share one write (recent.go).
 //
 // What it may not do. It does not know what a key, a value or an entry means, imports nothing of ours, never deletes because something
 // is missing, and never answers success for a write that is not durable (a batch of state excepted: see DurableApplied).

@@ -93,6 +93,9 @@ func (e *Export) write(ctx context.Context, progress func(ExportProgress)) (err 
 	if e.dir, _, err = s.newSpoolDir(exportPrefix); err != nil {
 		return err
 	}
+	if err := s.State(group).writeOut(); err != nil {
+		return err
+	}
 	// One iterator is the state of one moment. Unlike a snapshot of Pebble's it also stays whole while an install replaces the range.
 	it, err := s.state.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
 	if err != nil {

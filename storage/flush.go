@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -35,6 +37,14 @@ func (s *Store) Flush(ctx context.Context) error {
 	}
 	defer s.users.leave()
 	s.flush.dirty.Store(false)
+	s.groupsMu.Lock()
+	states := slices.Collect(maps.Values(s.states))
+	s.groupsMu.Unlock()
+	for _, st := range states {
+		if err := st.writeOut(); err != nil {
+			return err
+		}
+	}
 	if err := s.flushInstance(ctx, s.state); err != nil {
 		s.flush.dirty.Store(true)
 		return err

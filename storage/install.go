@@ -75,6 +75,9 @@ func (s *Store) replaceState(st *State, p pendingInstall, checked bool) error {
 	if err != nil {
 		return err
 	}
+	if err := st.dropRecent(); err != nil {
+		return err
+	}
 	// Without a write-ahead log Pebble keeps an ingest over unflushed keys only in memory. There are none after a flush: the group is still.
 	if err := s.flushInstance(context.Background(), s.state); err != nil {
 		return err
@@ -90,7 +93,6 @@ func (s *Store) replaceState(st *State, p pendingInstall, checked bool) error {
 	if err := s.Failed(); err != nil {
 		return err
 	}
-	st.recent.clear()
 	st.generation.Add(1)
 	st.visible.Store(p.applied)
 	s.flush.dirty.Store(true)

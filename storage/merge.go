@@ -3,15 +3,13 @@ package storage
 import (
 	"bytes"
 	"slices"
-
-	"github.com/cockroachdb/pebble/v2"
 )
 
 // merge walks committed state and overlay together. Where both have a key, the overlay decides.
 type merge struct {
 	over         *overlay
-	base         *pebble.Iterator // bounded by lower and upper
-	lower, upper []byte           // without prefix; empty is open
+	base         committed // bounded by lower and upper
+	lower, upper []byte    // without prefix; empty is open
 	reverse      bool
 
 	order []*entry
@@ -23,10 +21,10 @@ type merge struct {
 func (m *merge) walk(fn func(k, v []byte) (bool, error)) error {
 	// The overlay is positioned first: fn may have kept lower and upper, and moving the base does not touch them.
 	m.seek(nil)
-	baseOK, stepBase := m.startBase(), false
+	baseOK, stepBase := m.base.first(), false
 	for {
 		if stepBase { // only now: most scans end early, and a step costs
-			baseOK, stepBase = m.stepBase(), false
+			baseOK, stepBase = m.base.next(), false
 		}
 		e := m.candidate()
 		var key, value []byte
@@ -35,11 +33,11 @@ func (m *merge) walk(fn func(k, v []byte) (bool, error)) error {
 		case takeNone:
 			return nil
 		case takeBase:
-			v, err := m.base.ValueAndErr()
+			v, err := m.base.value()
 			if err != nil {
 				return damaged(err)
 			}
-			key, value = m.over.memory.copy(m.base.Key()[prefixBytes:]), m.over.memory.copy(v)
+			key, value = m.over.memory.copy(m.base.key()), m.over.memory.copy(v)
 			stepBase = true
 		default:
 			key, value, present = e.key(), e.value, !e.deleted
@@ -60,7 +58,6 @@ func (m *merge) walk(fn func(k, v []byte) (bool, error)) error {
 }
 
 // displaced reports whether the scan must find its place again: a key was added ahead of it, or a nested scan has sorted.
-// Keys elsewhere are left to be sorted once, at the commit.
 func (m *merge) displaced(last []byte) bool {
 	added := m.over.dirty[m.seen:]
 	m.seen = len(m.over.dirty)
@@ -92,7 +89,7 @@ func (m *merge) side(baseOK bool, e *entry) take {
 	case !baseOK:
 		return takeOverlay
 	}
-	c := bytes.Compare(e.full, m.base.Key())
+	c := bytes.Compare(e.key(), m.base.key())
 	if m.reverse {
 		c = -c
 	}
@@ -105,20 +102,6 @@ func (m *merge) side(baseOK bool, e *entry) take {
 	return takeBase
 }
 
-func (m *merge) startBase() bool {
-	if m.reverse {
-		return m.base.Last()
-	}
-	return m.base.First()
-}
-
-func (m *merge) stepBase() bool {
-	if m.reverse {
-		return m.base.Prev()
-	}
-	return m.base.Next()
-}
-
 func (m *merge) step() {
 	if m.reverse {
 		m.at--
@@ -129,7 +112,7 @@ func (m *merge) step() {
 
 // seek puts at behind the key that was handed out last, or at the start of the range.
 func (m *merge) seek(last []byte) {
-	m.order, m.seen = m.over.sorted(), len(m.over.dirty)
+	m.order, m.seen = m.over.sorted(m.lower, m.upper), len(m.over.dirty)
 	from := func(key []byte) int { // first entry at or above key
 		at, _ := slices.BinarySearchFunc(m.order, key, func(e *entry, k []byte) int { return bytes.Compare(e.key(), k) })
 		return at

@@ -3,7 +3,6 @@ package storage
 import (
 	"bytes"
 	"slices"
-	"unsafe"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -17,19 +16,22 @@ const (
 	basePresent
 )
 
-// overlayKeep is the largest map that a pooled batch keeps: clearing costs what the map once held.
+// overlayKeep is the largest index that a pooled batch keeps.
 const overlayKeep = 1 << 14
 
 // entry is one key that the batch has read or written.
 type entry struct {
 	full    []byte // with group prefix, in the arena
 	value   []byte // current value; meaningless if deleted or absent
+	hash    uint32 // of the key
 	was     baseKnowledge
 	dirty   bool // written by the batch
 	deleted bool // dirty, and gone
 }
 
 func (e *entry) key() []byte { return e.full[prefixBytes:] }
+
+func (e *entry) known() bool { return e.dirty || e.was != baseUnknown }
 
 func (e *entry) present() bool {
 	if e.dirty {
@@ -38,34 +40,57 @@ func (e *entry) present() bool {
 	return e.was == basePresent
 }
 
-// overlay is the batch's view of what it touched. Point reads are a map lookup. Written keys are sorted only when a scan needs it: the
-// first sorted keys of dirty are ordered in order, the rest are merged in then.
+// overlay is the batch's view of what it touched. Written keys are sorted only when a scan needs their kind.
 type overlay struct {
 	memory  arena
-	index   map[string]*entry // the key's bytes are those of entry.full, which do not change until reset
+	index   []uint32 // open addressing, at most half full: an entry's number plus one
 	entries entrySlab
 	dirty   []*entry // in the order of their first write
 	read    []*entry // found in the tables, of kinds that recent keeps
-	order   []*entry // a prefix of dirty, sorted by key
+	order   []*entry // those of dirty[:listed] whose kinds are wanted, by key
+	listed  int
+	wanted  [256]bool
 	bytes   int
 }
 
-func (o *overlay) init() { o.index = map[string]*entry{} }
-
-func (o *overlay) find(key []byte) *entry { return o.index[string(key)] }
-
-// add starts an entry for a key that is not in the overlay.
-func (o *overlay) add(prefix, key []byte) *entry {
-	full := o.memory.alloc(len(prefix) + len(key))
-	copy(full[copy(full, prefix):], key)
+// entry returns the entry of a key, a new one if there is none.
+func (o *overlay) entry(prefix, key []byte) *entry {
+	if 2*o.entries.used >= len(o.index) {
+		o.grow()
+	}
+	hash := hashKey(key)
+	slot := o.slot(hash, key)
+	if *slot != 0 {
+		return o.entries.at(*slot - 1)
+	}
 	e := o.entries.next()
-	e.full = full
-	o.index[unsafe.String(&full[prefixBytes], len(key))] = e
+	*slot, e.hash, e.full = uint32(o.entries.used), hash, o.memory.alloc(len(prefix)+len(key))
+	copy(e.full[copy(e.full, prefix):], key)
 	return e
 }
 
-// forget takes an entry back whose read failed.
-func (o *overlay) forget(key []byte) { delete(o.index, string(key)) }
+// slot is where a key is in the index, or would be.
+func (o *overlay) slot(hash uint32, key []byte) *uint32 {
+	mask := uint32(len(o.index) - 1)
+	i := hash & mask
+	for ; o.index[i] != 0; i = (i + 1) & mask {
+		if e := o.entries.at(o.index[i] - 1); e.hash == hash && bytes.Equal(e.key(), key) {
+			break
+		}
+	}
+	return &o.index[i]
+}
+
+// grow enlarges the index. Every batch begins with a small one, so that a small batch has little to clear.
+func (o *overlay) grow() {
+	size := max(4*len(o.index), 256)
+	o.index = slices.Grow(o.index[:0], size)[:size]
+	clear(o.index)
+	for n := range uint32(o.entries.used) {
+		e := o.entries.at(n)
+		*o.slot(e.hash, e.key()) = n + 1
+	}
+}
 
 func (o *overlay) set(e *entry, value []byte, deleted bool) {
 	if e.dirty {
@@ -86,7 +111,7 @@ func (o *overlay) set(e *entry, value []byte, deleted bool) {
 // writeTo adds the writes to a Pebble batch, by key: a memtable finds the place of the next key from that of the last one. A key that was absent and is again
 // needs none.
 func (o *overlay) writeTo(b *pebble.Batch) error {
-	for _, e := range o.sorted() {
+	for _, e := range o.sorted(nil, nil) {
 		var err error
 		switch {
 		case !e.deleted:
@@ -102,11 +127,10 @@ func (o *overlay) writeTo(b *pebble.Batch) error {
 }
 
 func (o *overlay) reset() {
-	if len(o.index) > overlayKeep {
-		o.index = map[string]*entry{}
-	} else {
-		clear(o.index)
+	if o.index = o.index[:0]; cap(o.index) > overlayKeep {
+		o.index = nil
 	}
+	o.wanted, o.listed = [256]bool{}, 0
 	o.entries.reset()
 	o.memory.reset()
 	clear(o.dirty)
@@ -118,9 +142,30 @@ func (o *overlay) reset() {
 
 func byKey(a, b *entry) int { return bytes.Compare(a.full, b.full) }
 
-// sorted gives all written entries by key.
-func (o *overlay) sorted() []*entry {
-	fresh := o.dirty[len(o.order):]
+// unlisted returns the written entries that order lacks, now that it must cover the range too.
+func (o *overlay) unlisted(lower, upper []byte) (fresh []*entry) {
+	had, from := o.wanted, o.listed
+	first, last := 0, len(o.wanted)-1
+	if withinKind(lower, upper) {
+		first, last = int(lower[0]), int(lower[0])
+	}
+	for kind := first; kind <= last; kind++ {
+		if !had[kind] {
+			o.wanted[kind], from = true, 0
+		}
+	}
+	for i := from; i < len(o.dirty); i++ {
+		if kind := o.dirty[i].key()[0]; o.wanted[kind] && (i >= o.listed || !had[kind]) {
+			fresh = append(fresh, o.dirty[i])
+		}
+	}
+	o.listed = len(o.dirty)
+	return fresh
+}
+
+// sorted gives written entries by key, at least those of the range.
+func (o *overlay) sorted(lower, upper []byte) []*entry {
+	fresh := o.unlisted(lower, upper)
 	switch {
 	case len(fresh) == 0:
 	case len(fresh) <= 1+len(o.order)/64:
@@ -157,6 +202,8 @@ type entrySlab struct {
 
 const slabBlock = 256
 
+func (s *entrySlab) at(n uint32) *entry { return &s.blocks[n/slabBlock][n%slabBlock] }
+
 func (s *entrySlab) next() *entry {
 	block, at := s.used/slabBlock, s.used%slabBlock
 	if block == len(s.blocks) {
@@ -168,7 +215,7 @@ func (s *entrySlab) next() *entry {
 
 func (s *entrySlab) reset() {
 	for i := range min(len(s.blocks), (s.used+slabBlock-1)/slabBlock) {
-		clear(s.blocks[i])
+		clear(s.blocks[i][:min(s.used-i*slabBlock, slabBlock)])
 	}
 	if len(s.blocks) > overlayKeep/slabBlock {
 		s.blocks = s.blocks[:overlayKeep/slabBlock]

@@ -1,116 +1,224 @@
 package storage
 
 import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
 	"sync"
-	"unsafe"
+
+	"github.com/cockroachdb/pebble/v2"
 )
 
-// Limits of what a group keeps of its recent writes.
 const (
-	// recentBytes bounds one half of it: keys and values. Two halves are kept, so that a group holds at most twice this.
+	// recentBytes bounds each of a group's two tables of recent writes.
 	recentBytes = 4 << 20
-	// recentValue is the largest value kept.
-	recentValue = 4 << 10
-	// recentOverhead is what an entry is counted for beside its bytes.
-	recentOverhead = 64
+	// sharedCommits bounds the batches of one write to Pebble. Under a light load that write is then short, and does
+	// not show in the latency of the entry that has to wait for it.
+	sharedCommits = 64
 )
 
-// recent keeps the newest values of keys that are read again soon after they were written: most deliveries follow their submit at once,
-// and a read from here costs a map lookup where the tables cost several searches. It is filled by commits only, never by other readers, so that a
-// slow one cannot put an old value back. When the young half is full it becomes the old one and what was old is forgotten.
+// recent holds a group's newest commits, so that many of them share one write to Pebble. A record that changes meanwhile
+// is written once, and an index entry that comes and goes is not written at all. Pebble's state is always that of one
+// applied index, and the log has the rest.
+//
+// Point reads and a batch's scans look here first. Whatever else reads Pebble calls writeOut before. When the young table is full it is
+// written out and becomes the old one, which only serves reads.
 type recent struct {
-	mu    sync.RWMutex
-	kinds [256]bool
 	used  bool
-	young map[string][]byte // keys and values of one commit share memory, which is never written again
-	old   map[string][]byte
-	bytes int
+	kinds [256]bool // kept also when a batch has only read them
+
+	// turn is held while the tables change or are written out. Pebble may stall a write for long, and reads go on.
+	turn      chan struct{}
+	unwritten [256][]uint32 // cells of young by their key's first byte
+	commits   int           // batches that they come from
+	applied   uint64        // of the newest
+
+	order cellOrder // of young
+
+	mu         sync.RWMutex // for readers; writers also have the turn
+	young, old recentTable
+	behind     [256]bool // kinds with unwritten cells
 }
 
-// KeepRecent says which keys, by their first byte, are read again soon after they are written. Call it before the first batch. It changes the
-// speed of reads and nothing else.
+// KeepRecent lets the group's commits share writes, and keeps their keys in memory. Keys of the given kinds, by their
+// first byte, are also kept once a batch has read them. Call it before the first batch. It changes speed and nothing else.
 func (s *State) KeepRecent(kinds ...byte) {
-	s.recent.mu.Lock()
-	defer s.recent.mu.Unlock()
+	s.recent.used = true
 	for _, k := range kinds {
 		s.recent.kinds[k] = true
-		s.recent.used = true
 	}
-	s.recent.young, s.recent.old = map[string][]byte{}, map[string][]byte{}
 }
 
-// clear forgets everything: the state is another one.
-func (r *recent) clear() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	clear(r.young)
-	clear(r.old)
-	r.bytes = 0
-}
-
-// keeps tells whether keys like this one are kept.
-func (r *recent) keeps(key []byte) bool { return r.used && len(key) > 0 && r.kinds[key[0]] }
-
-// get returns a value that must not be changed.
-func (r *recent) get(key []byte) ([]byte, bool) {
-	if !r.keeps(key) {
-		return nil, false
-	}
+// get copies a value to memory, or to new memory if that is nil.
+func (r *recent) get(hash uint32, key []byte, memory *arena) ([]byte, baseKnowledge) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	if v, ok := r.young[string(key)]; ok {
-		return v, true
-	}
-	v, ok := r.old[string(key)]
-	return v, ok
-}
-
-// commit takes over what a batch wrote, after it is visible in the tables and before anybody is told; and what it read from the tables, which no other
-// batch can have changed.
-func (r *recent) commit(written, read []*entry, limit int) {
-	if !r.used {
-		return
-	}
-	size := 0
-	for _, entries := range [][]*entry{written, read} {
-		for _, e := range entries {
-			if r.takes(e) {
-				size += len(e.key()) + len(e.value)
-			}
+	for _, t := range [...]*recentTable{&r.young, &r.old} {
+		switch n := t.find(hash, key); {
+		case n < 0:
+		case t.cells[n].deleted:
+			return nil, baseAbsent
+		case memory == nil:
+			return append([]byte{}, t.valueOf(&t.cells[n])...), basePresent
+		default:
+			return memory.copy(t.valueOf(&t.cells[n])), basePresent
 		}
 	}
-	memory := make([]byte, 0, size)
+	return nil, baseUnknown
+}
+
+// commit makes a batch's writes visible.
+func (s *State) commit(o *overlay, applied uint64) error {
+	r := &s.recent
+	r.turn <- struct{}{}
+	defer func() { <-r.turn }()
+	size, limit := o.bytes+len(o.dirty)*cellBytes, min(recentBytes, s.store.cacheShare())
+	for _, e := range o.read {
+		size += len(e.full) + len(e.value) + cellBytes
+	}
+	if full := r.young.bytes()+size > limit; full || r.commits >= sharedCommits {
+		if err := s.writeUnwritten(); err != nil {
+			return err
+		}
+		if full {
+			r.rotate()
+		}
+	}
+	if !r.used || size > limit {
+		r.rotate() // neither table may outlive a write that passes them by
+		return s.write(size, applied, o.writeTo)
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, e := range written {
-		if r.takes(e) {
-			memory = r.put(e, memory)
-		} else if key := e.key(); r.keeps(key) {
-			delete(r.young, string(key))
-			delete(r.old, string(key))
+	r.young.reserve(size, limit)
+	for _, e := range o.dirty {
+		r.put(e)
+	}
+	for _, e := range o.read {
+		if !e.dirty {
+			r.put(e)
 		}
 	}
-	for _, e := range read {
-		if r.takes(e) && !e.dirty {
-			memory = r.put(e, memory)
-		}
+	r.commits, r.applied = r.commits+1, applied
+	return nil
+}
+
+func (r *recent) rotate() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.old, r.young = r.young, r.old
+	r.young.reset()
+	r.order.reset()
+}
+
+func (r *recent) put(e *entry) {
+	hash, key, t := e.hash, e.key(), &r.young
+	n := t.find(hash, key)
+	if n < 0 {
+		n = t.add(hash, key)
+		t.cells[n].stored = e.was != baseAbsent // without a cell, Pebble has what the batch saw
 	}
-	if r.bytes > limit {
-		r.old, r.young, r.bytes = r.young, make(map[string][]byte, len(r.young)), 0
+	c := &t.cells[n]
+	t.set(c, e.value)
+	if c.deleted = e.deleted; e.dirty && !c.unwritten {
+		c.unwritten, r.behind[key[0]] = true, true
+		r.unwritten[key[0]] = append(r.unwritten[key[0]], uint32(n))
 	}
 }
 
-// takes tells whether the entry has a value to keep.
-func (r *recent) takes(e *entry) bool {
-	return r.keeps(e.key()) && e.present() && len(e.value) <= recentValue
+// writeOut brings Pebble up to the last commit. The caller has entered the store.
+func (s *State) writeOut() error {
+	s.recent.turn <- struct{}{}
+	defer func() { <-s.recent.turn }()
+	return s.writeUnwritten()
 }
 
-// put keeps an entry in the given memory, which has room for it.
-func (r *recent) put(e *entry, memory []byte) []byte {
-	key := e.key()
-	at := len(memory)
-	memory = append(append(memory, key...), e.value...)
-	r.young[unsafe.String(&memory[at], len(key))] = memory[at+len(key) : len(memory) : len(memory)]
-	r.bytes += len(key) + len(e.value) + recentOverhead
-	return memory
+// writeOutRange is writeOut, if Pebble may lack something in the range.
+func (s *State) writeOutRange(lower, upper []byte) error {
+	end := len(s.recent.behind)
+	if len(upper) > 0 {
+		end = int(upper[0]) + min(len(upper)-1, 1)
+	}
+	s.recent.mu.RLock()
+	behind := slices.Contains(s.recent.behind[min(int(kindOf(lower)), end):end], true)
+	s.recent.mu.RUnlock()
+	if !behind {
+		return nil
+	}
+	return s.writeOut()
+}
+
+// dropRecent leaves Pebble with the only copy of the state, which is about to be replaced or removed.
+func (s *State) dropRecent() error {
+	s.recent.turn <- struct{}{}
+	defer func() { <-s.recent.turn }()
+	if err := s.writeUnwritten(); err != nil {
+		return err
+	}
+	s.recent.rotate()
+	s.recent.rotate()
+	return nil
+}
+
+func (s *State) writeUnwritten() error {
+	r := &s.recent
+	if r.commits == 0 {
+		return nil
+	}
+	size := 0
+	for kind := range r.unwritten {
+		r.unwritten[kind] = slices.DeleteFunc(r.unwritten[kind], func(n uint32) bool {
+			c := &r.young.cells[n]
+			if c.unwritten = c.stored || !c.deleted; c.unwritten {
+				size += int(c.keyLen+c.valueLen) + prefixBytes + 8
+			}
+			return !c.unwritten
+		})
+	}
+	if err := s.write(size, r.applied, s.moveUnwritten); err != nil {
+		return err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.commits, r.behind = 0, [256]bool{}
+	return nil
+}
+
+// moveUnwritten adds the cells by key: a memtable finds the place of the next key from that of the last one.
+func (s *State) moveUnwritten(b *pebble.Batch) (err error) {
+	t, full := &s.recent.young, append(make([]byte, 0, 128), s.prefix...)
+	for kind, cells := range &s.recent.unwritten {
+		t.sort(cells)
+		for _, n := range cells {
+			c := &t.cells[n]
+			c.unwritten, c.stored = false, !c.deleted
+			if full = append(full[:prefixBytes], t.keyOf(c)...); c.deleted {
+				err = b.Delete(full, nil)
+			} else {
+				err = b.Set(full, t.valueOf(c), nil)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		s.recent.unwritten[kind] = cells[:0]
+	}
+	return nil
+}
+
+// write gives Pebble some keys and the applied index, atomically. An error fails the store.
+func (s *State) write(size int, applied uint64, fill func(*pebble.Batch) error) error {
+	if err := s.store.Failed(); err != nil {
+		return err
+	}
+	b := s.store.state.NewBatchWithSize(size+64, pebble.WithMaxRetainedSizeBytes(recentBytes))
+	err := errors.Join(b.Set(s.prefix, binary.BigEndian.AppendUint64(nil, applied), nil), fill(b))
+	if err == nil {
+		err = s.store.state.Apply(b, pebble.NoSync)
+	}
+	if err = errors.Join(err, b.Close()); err != nil {
+		return s.store.fail(fmt.Errorf("commit state of group %d: %w", s.group, err))
+	}
+	return s.store.Failed()
 }

@@ -37,6 +37,7 @@ func (s *Store) State(group uint32) *State {
 	st := s.states[group]
 	if st == nil {
 		st = &State{store: s, group: group, prefix: groupKey(kindGroup, group), end: groupEnd(kindGroup, group)}
+		st.recent.turn = make(chan struct{}, 1)
 		s.states[group] = st
 		s.groups.Store(int64(len(s.states)))
 	}
@@ -68,8 +69,8 @@ func (s *State) Get(key []byte) (value []byte, ok bool, err error) {
 	if s.store.users.closed() {
 		return nil, false, ErrClosed
 	}
-	if v, ok := s.recent.get(key); ok {
-		return append([]byte(nil), v...), true, nil // the caller owns what it gets
+	if v, known := s.recent.get(hashKey(key), key, nil); known != baseUnknown {
+		return v, known == basePresent, nil
 	}
 	return s.get(s.store.state, key)
 }
@@ -77,6 +78,13 @@ func (s *State) Get(key []byte) (value []byte, ok bool, err error) {
 // Scan calls fn for each key in [lower, upper), in order or in reverse, until fn returns false or an error, which Scan returns. An empty
 // bound is open. It sees the state as of its start.
 func (s *State) Scan(lower, upper []byte, reverse bool, fn func(k, v []byte) (more bool, err error)) error {
+	if !s.store.users.enter() {
+		return ErrClosed
+	}
+	defer s.store.users.leave()
+	if err := s.writeOutRange(lower, upper); err != nil {
+		return err
+	}
 	return s.scan(s.store.state, lower, upper, reverse, fn)
 }
 
@@ -169,6 +177,7 @@ type Snapshot struct {
 	state    *State
 	snap     *pebble.Snapshot
 	replaced uint64
+	err      error // why it lacks the last commits
 }
 
 // NewSnapshot takes one. Once the store is closed, its reads return ErrClosed.
@@ -178,9 +187,10 @@ func (s *State) NewSnapshot() *Snapshot {
 	}
 	defer s.store.users.leave()
 	replaced := s.replaced.Load() // first: an install in between is found at the first read
+	err := s.writeOut()
 	snap := s.store.state.NewSnapshot()
 	s.store.users.track(snap)
-	return &Snapshot{state: s, snap: snap, replaced: replaced}
+	return &Snapshot{state: s, snap: snap, replaced: replaced, err: err}
 }
 
 // intact tells whether what was read is of the snapshot's moment. Asked after the read began: the count rises before tables go.
@@ -188,7 +198,7 @@ func (s *Snapshot) intact() error {
 	if s.state.replaced.Load() != s.replaced {
 		return fmt.Errorf("%w: group %d", ErrStateReplaced, s.state.group)
 	}
-	return nil
+	return s.err
 }
 
 // Get reads one key, as State.Get. Error: ErrStateReplaced.
