@@ -13,6 +13,7 @@ export RAPID_SEED ?= 9944218954477259810
 BUF_VERSION := v1.75.0
 STATICCHECK_VERSION := v0.8.2
 PROTOBUF_VERSION := v1.36.12
+VTPROTOBUF_VERSION := v0.6.0
 GRPC_PLUGIN_VERSION := v1.6.2
 GATEWAY_VERSION := v2.33.0
 NFPM_VERSION := v2.48.0
@@ -117,6 +118,7 @@ docs: ## generate docs/reference from the code
 .PHONY: proto-plugins
 proto-plugins:
 	GOBIN=$(TOOLS) $(GO) install google.golang.org/protobuf/cmd/protoc-gen-go@$(PROTOBUF_VERSION)
+	GOBIN=$(TOOLS) $(GO) install github.com/planetscale/vtprotobuf/cmd/protoc-gen-go-vtproto@$(VTPROTOBUF_VERSION)
 	GOBIN=$(TOOLS) $(GO) install google.golang.org/grpc/cmd/protoc-gen-go-grpc@$(GRPC_PLUGIN_VERSION)
 	GOBIN=$(TOOLS) $(GO) install github.com/grpc-ecosystem/grpc-gateway/v2/protoc-gen-grpc-gateway@$(GATEWAY_VERSION)
 	GOBIN=$(TOOLS) $(GO) install github.com/grpc-ecosystem/grpc-gateway/v2/protoc-gen-openapiv2@$(GATEWAY_VERSION)

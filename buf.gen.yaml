@@ -1,5 +1,5 @@
 version: v2
-# Local plugins from PATH: protoc-gen-go, protoc-gen-go-grpc, protoc-gen-grpc-gateway, protoc-gen-openapiv2.
+# Local plugins from PATH; `make proto` installs them.
 # No `clean`: api/gen/openapi also holds the hand-written package that embeds the document.
 inputs:
   - directory: .
@@ -9,6 +9,18 @@ plugins:
   - local: protoc-gen-go
     out: api/gen
     opt: paths=source_relative
+  - local: protoc-gen-go-vtproto
+    out: api/gen
+    # Only the commands that every replica decodes for every message.
+    types:
+      - sealane.log.v1.Submit
+      - sealane.log.v1.Admit
+      - sealane.log.v1.RecordOutcome
+      - sealane.log.v1.Publish
+      - sealane.log.v1.Settle
+    opt:
+      - paths=source_relative
+      - features=size+marshal+unmarshal_unsafe
   - local: protoc-gen-go-grpc
     out: api/gen
     opt: paths=source_relative

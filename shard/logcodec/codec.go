@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 
-	logv1 "github.com/sealane/sealane/api/gen/sealane/log/v1"
-	"github.com/sealane/sealane/shard"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/sealane/sealane/shard"
+
+	logv1 "github.com/sealane/sealane/api/gen/sealane/log/v1"
 )
 
 // ErrUnknown is returned for bytes that hold a command, a field or a value that this build does not know. The shard must stop at that
@@ -19,13 +21,11 @@ var ErrMalformed = errors.New("logcodec: malformed command")
 
 // Append appends the command's bytes to dst.
 func Append(dst []byte, c shard.Command) ([]byte, error) {
-	if b, ok := appendDirect(dst, c); ok {
-		return b, nil
+	f := frequents.Get().(*frequent)
+	defer f.free()
+	if body := f.toLog(c); body != nil {
+		return appendFrequent(dst, c.Kind(), body)
 	}
-	return appendGeneral(dst, c)
-}
-
-func appendGeneral(dst []byte, c shard.Command) ([]byte, error) {
 	m, err := toLog(c)
 	if err != nil {
 		return dst, err
@@ -35,7 +35,7 @@ func appendGeneral(dst []byte, c shard.Command) ([]byte, error) {
 
 // Decode reads one command. The result shares no memory with b.
 func Decode(b []byte) (shard.Command, error) {
-	if c, ok := decodeDirect(b); ok {
+	if c, ok := decodeFrequent(b); ok {
 		return c, nil
 	}
 	return decodeGeneral(b)
@@ -54,17 +54,6 @@ func decodeGeneral(b []byte) (shard.Command, error) {
 
 func toLog(c shard.Command) (*logv1.Command, error) {
 	switch c := c.(type) {
-	case *shard.Submit:
-		return &logv1.Command{Kind: &logv1.Command_Submit{Submit: submitToLog(c)}}, nil
-	case *shard.Admit:
-		return &logv1.Command{Kind: &logv1.Command_Admit{Admit: &logv1.Admit{
-			Id: c.ID[:], Generation: c.Generation, Attempt: c.Attempt, RequestHash: c.RequestHash[:], Version: c.Version,
-			CredentialsVersion: c.CredentialsVersion, Checkpoint: c.Checkpoint,
-		}}}, nil
-	case *shard.RecordOutcome:
-		return &logv1.Command{Kind: &logv1.Command_RecordOutcome{RecordOutcome: &logv1.RecordOutcome{
-			Id: c.ID[:], Generation: c.Generation, Attempt: c.Attempt, Outcome: outcomeToLog(&c.Outcome),
-		}}}, nil
 	case *shard.Cancel:
 		return &logv1.Command{Kind: &logv1.Command_Cancel{Cancel: &logv1.Cancel{Id: c.ID[:], Generation: c.Generation, Reason: c.Reason}}}, nil
 	case *shard.Reschedule:
@@ -89,7 +78,7 @@ func toLog(c shard.Command) (*logv1.Command, error) {
 		}}}, nil
 	case *shard.ExportOutcome:
 		return &logv1.Command{Kind: &logv1.Command_ExportOutcome{ExportOutcome: &logv1.ExportOutcome{
-			Id: c.ID[:], Generation: c.Generation, Attempt: c.Attempt, Outcome: outcomeToLog(&c.Outcome),
+			Id: c.ID[:], Generation: c.Generation, Attempt: c.Attempt, Outcome: outcomeToLog(&logv1.Outcome{}, &logv1.Evidence{}, &c.Outcome),
 		}}}, nil
 	case *shard.ControlStep:
 		return &logv1.Command{Kind: &logv1.Command_ControlStep{ControlStep: controlToLog(c)}}, nil

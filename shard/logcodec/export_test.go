@@ -1,7 +1,7 @@
 package logcodec
 
-// The general way, and the direct one by itself, for tests that compare them.
+// The two decoders, for tests that compare them.
 var (
-	AppendGeneral, DecodeGeneral = appendGeneral, decodeGeneral
-	DecodeDirect                 = decodeDirect
+	DecodeGeneral  = decodeGeneral
+	DecodeFrequent = decodeFrequent
 )

@@ -10,13 +10,14 @@ import (
 
 func stamp(ns int64) policy.Time { return policy.Time(ns) }
 
-func submitToLog(c *shard.Submit) *logv1.Submit {
-	return &logv1.Submit{
+func submitToLog(m *logv1.Submit, c *shard.Submit) *logv1.Submit {
+	*m = logv1.Submit{
 		Id: c.ID[:], Namespace: c.Namespace, Destination: c.Destination, Slot: c.Slot, OrderingKey: c.OrderingKey,
 		IdempotencyKey: c.IdempotencyKey, ContentType: c.ContentType, TraceParent: c.TraceParent, Payload: c.Payload,
 		PayloadHash: c.PayloadHash[:], DeliverAt: int64(c.DeliverAt), ExpireAt: int64(c.ExpireAt), SubmitBy: int64(c.SubmitBy),
 		Attributes: pairsToLog(c.Attributes), Headers: pairsToLog(c.Headers), TraceState: c.TraceState,
 	}
+	return m
 }
 
 func pairsToLog(list []shard.Attribute) (out []*logv1.Attribute) {
@@ -106,11 +107,12 @@ func exportOutcomeFromLog(m *logv1.ExportOutcome) (*shard.ExportOutcome, error) 
 	return &shard.ExportOutcome{ID: id, Generation: m.Generation, Attempt: m.Attempt, Outcome: o}, err
 }
 
-func outcomeToLog(o *shard.Outcome) *logv1.Outcome {
-	return &logv1.Outcome{
+func outcomeToLog(m *logv1.Outcome, e *logv1.Evidence, o *shard.Outcome) *logv1.Outcome {
+	*m = logv1.Outcome{
 		SideEffect: logv1.SideEffect(o.SideEffect), Disposition: logv1.Disposition(o.Disposition), RetryAfter: int64(o.RetryAfter),
-		HasRetryAfter: o.HasRetryAfter, Evidence: evidenceToLog(&o.Evidence),
+		HasRetryAfter: o.HasRetryAfter, Evidence: evidenceToLog(e, &o.Evidence),
 	}
+	return m
 }
 
 func outcomeFromLog(m *logv1.Outcome) (shard.Outcome, error) {
@@ -129,11 +131,12 @@ func outcomeFromLog(m *logv1.Outcome) (shard.Outcome, error) {
 	return o, err
 }
 
-func evidenceToLog(e *shard.Evidence) *logv1.Evidence {
-	return &logv1.Evidence{
+func evidenceToLog(m *logv1.Evidence, e *shard.Evidence) *logv1.Evidence {
+	*m = logv1.Evidence{
 		Rule: e.Rule, Statement: e.Statement, ErrorClass: e.ErrorClass, Detail: e.Detail, Status: e.Status, RemoteAddr: e.RemoteAddr,
 		BytesWritten: e.BytesWritten, At: int64(e.At), Details: e.Details.Encoded(), Body: e.Body, DurationMicros: e.DurationMicros,
 	}
+	return m
 }
 
 func evidenceFromLog(m *logv1.Evidence) (shard.Evidence, error) {
@@ -153,7 +156,7 @@ func evidenceFromLog(m *logv1.Evidence) (shard.Evidence, error) {
 func evidenceCommandToLog(c *shard.AttachEvidence) *logv1.AttachEvidence {
 	return &logv1.AttachEvidence{
 		Id: c.ID[:], Generation: c.Generation, Attempt: c.Attempt, SideEffect: logv1.SideEffect(c.SideEffect),
-		Evidence: evidenceToLog(&c.Evidence), Override: c.Override, Actor: c.Actor, Reason: c.Reason,
+		Evidence: evidenceToLog(&logv1.Evidence{}, &c.Evidence), Override: c.Override, Actor: c.Actor, Reason: c.Reason,
 	}
 }
 

@@ -16,18 +16,9 @@ import (
 func streamToLog(c shard.Command) (*logv1.Command, error) {
 	m := &logv1.Command{}
 	switch c := c.(type) {
-	case *shard.Publish:
-		m.Kind = &logv1.Command_Publish{Publish: &logv1.Publish{
-			Part: partToLog(c.Part), Entry: entryToLog(&c.Entry), SubmitBy: int64(c.SubmitBy), KeepKey: int64(c.KeepKey),
-		}}
 	case *shard.Lease:
 		m.Kind = &logv1.Command_Lease{Lease: &logv1.Lease{
 			Part: partToLog(c.Part), Consumer: c.Consumer, Count: c.Count, MaxBytes: c.MaxBytes, Token: c.Token[:], Recall: c.Recall,
-		}}
-	case *shard.Settle:
-		m.Kind = &logv1.Command_Settle{Settle: &logv1.Settle{
-			Namespace: c.Namespace, Subscription: c.Subscription, Receipt: c.Receipt.Bytes(), Verdict: uint32(c.Verdict),
-			Error: c.Error, Extension: int64(c.Extension),
 		}}
 	case *shard.Own:
 		m.Kind = &logv1.Command_Own{Own: &logv1.Own{
@@ -39,7 +30,7 @@ func streamToLog(c shard.Command) (*logv1.Command, error) {
 			Repeats: c.Repeats, Restored: c.Restored,
 		}
 		for i := range c.Entries {
-			v.Entries = append(v.Entries, entryToLog(&c.Entries[i]))
+			v.Entries = append(v.Entries, entryToLog(&logv1.StreamEntry{}, &c.Entries[i]))
 		}
 		m.Kind = &logv1.Command_Relay{Relay: v}
 	case *shard.SaveRelay:
@@ -66,12 +57,13 @@ func partToLog(p shard.Part) *logv1.Part {
 	return &logv1.Part{Namespace: p.Namespace, Key: p.Key, Partition: p.Partition}
 }
 
-func entryToLog(e *shard.StreamEntry) *logv1.StreamEntry {
-	return &logv1.StreamEntry{
+func entryToLog(m *logv1.StreamEntry, e *shard.StreamEntry) *logv1.StreamEntry {
+	*m = logv1.StreamEntry{
 		Offset: e.Offset, At: int64(e.At), EventType: e.EventType, Origin: e.Origin, OrderingKey: e.OrderingKey,
 		IdempotencyKey: e.IdempotencyKey, ContentType: e.ContentType, TraceParent: e.TraceParent, TraceState: e.TraceState,
 		Attributes: pairsToLog(shard.CastAttributes[shard.Attribute](e.Attributes)), Payload: e.Payload, PayloadHash: e.PayloadHash[:],
 	}
+	return m
 }
 
 // streamReader decodes those commands. It keeps the first fault.
@@ -88,8 +80,7 @@ func streamFromLog(m *logv1.Command) (shard.Command, error) {
 func (r *streamReader) command(m *logv1.Command) shard.Command {
 	switch k := m.Kind.(type) {
 	case *logv1.Command_Publish:
-		v := k.Publish
-		return &shard.Publish{Part: r.part(v, v.Part), Entry: r.entry(v.Entry), SubmitBy: stamp(v.SubmitBy), KeepKey: duration(v.KeepKey)}
+		return r.publish(k.Publish)
 	case *logv1.Command_Lease:
 		v := k.Lease
 		return &shard.Lease{Part: r.part(v, v.Part), Consumer: v.Consumer, Count: v.Count, MaxBytes: v.MaxBytes, Token: r.token(v.Token), Recall: v.Recall}
@@ -169,4 +160,8 @@ func (r *streamReader) settle(m *logv1.Settle) *shard.Settle {
 		Namespace: m.Namespace, Subscription: m.Subscription, Receipt: receipt, Verdict: shard.Verdict(m.Verdict),
 		Error: m.Error, Extension: duration(m.Extension),
 	}
+}
+
+func (r *streamReader) publish(v *logv1.Publish) *shard.Publish {
+	return &shard.Publish{Part: r.part(v, v.Part), Entry: r.entry(v.Entry), SubmitBy: stamp(v.SubmitBy), KeepKey: duration(v.KeepKey)}
 }

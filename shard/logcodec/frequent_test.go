@@ -8,8 +8,11 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 	"pgregory.net/rapid"
 
+	logv1 "github.com/sealane/sealane/api/gen/sealane/log/v1"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/logcodec"
@@ -60,11 +63,16 @@ func frequent(t *rapid.T) shard.Command {
 	}}
 }
 
-// TestDirect: the direct way writes the very bytes of the general one and reads what it reads.
-func TestDirect(t *testing.T) {
+// TestFrequent: the generated codecs write the same bytes as protobuf and read what it reads.
+func TestFrequent(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := frequent(t)
-		want, err := logcodec.AppendGeneral(nil, c)
+		var m logv1.Command
+		b, err := logcodec.Append(nil, c)
+		if err := errors.Join(err, proto.Unmarshal(b, &m)); err != nil {
+			t.Fatal(err)
+		}
+		want, err := proto.Marshal(&m)
 		if err != nil {
 			t.Fatalf("%v", err)
 		}
@@ -82,64 +90,87 @@ func TestDirect(t *testing.T) {
 	})
 }
 
-// TestDirectIsTaken: the samples do not all go the general way.
-func TestDirectIsTaken(t *testing.T) {
-	taken := 0
+func frequentSamples(t testing.TB) (out [][]byte) {
+	kinds := map[shard.Kind]bool{}
 	for _, c := range samples() {
-		b := mustAppend(t, c)
-		if _, ok := logcodec.DecodeDirect(b); ok {
-			taken++
+		b, err := logcodec.Append(nil, c)
+		if _, ok := logcodec.DecodeFrequent(b); ok && err == nil {
+			out, kinds[c.Kind()] = append(out, b), true
 		}
 	}
-	if taken != 3 {
-		t.Errorf("%d commands are read directly, want 3", taken)
+	if len(kinds) != 5 {
+		t.Fatalf("the generated decoders read kinds %v, want five", kinds)
+	}
+	return out
+}
+
+// eachText calls fn while one text field of the schema after another holds the text.
+func eachText(m protoreflect.Message, text string, fn func(protoreflect.FullName)) {
+	for i := range m.Descriptor().Fields().Len() {
+		switch field := m.Descriptor().Fields().Get(i); {
+		case field.ContainingOneof() != nil && !m.Has(field):
+		case field.IsList():
+			eachText(m.Mutable(field).List().AppendMutable().Message(), text, fn)
+		case field.Message() != nil:
+			eachText(m.Mutable(field).Message(), text, fn)
+		case field.Kind() == protoreflect.StringKind:
+			m.Set(field, protoreflect.ValueOfString(text))
+			fn(field.FullName())
+			m.Clear(field)
+		}
 	}
 }
 
-// FuzzDirect: what the direct way reads, the general one reads alike, whatever the bytes.
-func FuzzDirect(f *testing.F) {
-	for _, c := range samples() {
-		b, err := logcodec.Append(nil, c)
-		if err != nil {
-			f.Fatal(err)
+func TestEveryTextMustBeUTF8(t *testing.T) {
+	for _, b := range frequentSamples(t) {
+		var m logv1.Command
+		if err := proto.Unmarshal(b, &m); err != nil {
+			t.Fatal(err)
 		}
+		eachText(m.ProtoReflect(), "<text>", func(field protoreflect.FullName) {
+			b, _ := proto.Marshal(&m)
+			if _, err := logcodec.Decode(bytes.Replace(b, []byte("<text>"), []byte("<te\xfft>"), 1)); !errors.Is(err, logcodec.ErrMalformed) {
+				t.Errorf("%s: %v", field, err)
+			}
+		})
+	}
+	if _, err := logcodec.Append(nil, &shard.Admit{ID: sampleID, Checkpoint: "\xff"}); err == nil {
+		t.Error("a text that is not UTF-8 was written")
+	}
+}
+
+// FuzzFrequent: where protobuf can parse the bytes, both decoders agree. The generated ones also accept numbers of more
+// than 64 bits, which no writer makes.
+func FuzzFrequent(f *testing.F) {
+	for _, b := range frequentSamples(f) {
 		f.Add(b)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		direct, ok := logcodec.DecodeDirect(b)
-		if !ok {
+		got, ok := logcodec.DecodeFrequent(b)
+		if !ok || proto.Unmarshal(b, &logv1.Command{}) != nil {
 			return
 		}
-		general, err := logcodec.DecodeGeneral(b)
-		if err != nil || !reflect.DeepEqual(direct, general) {
-			t.Fatalf("%v\n%+v\n%+v", err, direct, general)
+		if want, err := logcodec.DecodeGeneral(b); err != nil || !reflect.DeepEqual(got, want) {
+			t.Fatalf("%v\n%+v\n%+v", err, got, want)
 		}
 	})
 }
 
 func BenchmarkCodec(b *testing.B) {
-	for _, c := range samples() {
-		name := strings.TrimPrefix(reflect.TypeOf(c).String(), "*shard.")
-		if name != "Submit" && name != "Admit" && name != "RecordOutcome" {
-			continue
-		}
-		for way, f := range map[string]struct {
-			write func([]byte, shard.Command) ([]byte, error)
-			read  func([]byte) (shard.Command, error)
-		}{"direct": {logcodec.Append, logcodec.Decode}, "general": {logcodec.AppendGeneral, logcodec.DecodeGeneral}} {
-			b.Run(name+"/"+way, func(b *testing.B) {
-				b.ReportAllocs()
-				for b.Loop() {
-					bytes, err := f.write(nil, c)
-					if err == nil {
-						_, err = f.read(bytes)
-					}
-					if err != nil {
-						b.Fatal(err)
-					}
+	for _, encoded := range frequentSamples(b) {
+		c, _ := logcodec.DecodeFrequent(encoded)
+		b.Run(reflect.TypeOf(c).Elem().Name(), func(b *testing.B) {
+			b.ReportAllocs()
+			for b.Loop() {
+				bytes, err := logcodec.Append(nil, c)
+				if err == nil {
+					_, err = logcodec.Decode(bytes)
 				}
-			})
-		}
+				if err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
 	}
 }
 

@@ -1,0 +1,185 @@
+package logcodec
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"sync"
+	"unicode/utf8"
+
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/sealane/sealane/shard"
+
+	logv1 "github.com/sealane/sealane/api/gen/sealane/log/v1"
+)
+
+// frequent holds reusable messages for the commands that every delivery goes through. Every replica decodes those, so
+// they also have generated codecs, which allocate nothing.
+type frequent struct {
+	submit   logv1.Submit
+	admit    logv1.Admit
+	record   logv1.RecordOutcome
+	outcome  logv1.Outcome
+	evidence logv1.Evidence
+	publish  logv1.Publish
+	part     logv1.Part
+	entry    logv1.StreamEntry
+	settle   logv1.Settle
+}
+
+var frequents = sync.Pool{New: func() any { return new(frequent) }}
+
+// maxShared bounds a command whose fields share one allocation: whoever keeps a name also keeps the payload.
+const maxShared = 8 << 10
+
+func (f *frequent) free() {
+	*f = frequent{}
+	frequents.Put(f)
+}
+
+// generated is one of the frequent commands.
+type generated interface {
+	SizeVT() int
+	MarshalToSizedBufferVT([]byte) (int, error)
+	UnmarshalVTUnsafe([]byte) error
+}
+
+// appendFrequent writes what protobuf would write for a Command with this body.
+func appendFrequent(dst []byte, kind shard.Kind, body generated) ([]byte, error) {
+	if !validTexts(body) {
+		return dst, fmt.Errorf("%w: a text of %T is not UTF-8", ErrMalformed, body)
+	}
+	field, size := protowire.Number(kind), body.SizeVT()
+	dst = slices.Grow(dst, protowire.SizeTag(field)+protowire.SizeBytes(size))
+	dst = protowire.AppendVarint(protowire.AppendTag(dst, field, protowire.BytesType), uint64(size))
+	_, err := body.MarshalToSizedBufferVT(dst[len(dst):][:size])
+	return dst[:len(dst)+size], err
+}
+
+// toLog returns the body of a frequent command, or nil for another.
+func (f *frequent) toLog(c shard.Command) generated {
+	switch c := c.(type) {
+	case *shard.Submit:
+		return submitToLog(&f.submit, c)
+	case *shard.Admit:
+		f.admit = logv1.Admit{
+			Id: c.ID[:], Generation: c.Generation, Attempt: c.Attempt, RequestHash: c.RequestHash[:], Version: c.Version,
+			CredentialsVersion: c.CredentialsVersion, Checkpoint: c.Checkpoint,
+		}
+		return &f.admit
+	case *shard.RecordOutcome:
+		f.record = logv1.RecordOutcome{
+			Id: c.ID[:], Generation: c.Generation, Attempt: c.Attempt, Outcome: outcomeToLog(&f.outcome, &f.evidence, &c.Outcome),
+		}
+		return &f.record
+	case *shard.Publish:
+		f.part = logv1.Part{Namespace: c.Namespace, Key: c.Key, Partition: c.Partition}
+		f.publish = logv1.Publish{Part: &f.part, Entry: entryToLog(&f.entry, &c.Entry), SubmitBy: int64(c.SubmitBy), KeepKey: int64(c.KeepKey)}
+		return &f.publish
+	case *shard.Settle:
+		f.settle = logv1.Settle{
+			Namespace: c.Namespace, Subscription: c.Subscription, Receipt: c.Receipt.Bytes(), Verdict: uint32(c.Verdict),
+			Error: c.Error, Extension: int64(c.Extension),
+		}
+		return &f.settle
+	}
+	return nil
+}
+
+// decodeFrequent reads a small command of a frequent kind. It leaves any other, and any error, to decodeGeneral.
+func decodeFrequent(b []byte) (shard.Command, bool) {
+	field, wire, n := protowire.ConsumeTag(b)
+	if n < 0 || wire != protowire.BytesType || len(b) > maxShared {
+		return nil, false
+	}
+	body, m := protowire.ConsumeBytes(b[n:])
+	if m < 0 || n+m != len(b) {
+		return nil, false
+	}
+	f := frequents.Get().(*frequent)
+	defer f.free()
+	c, err := f.decode(field, bytes.Clone(body))
+	return c, c != nil && err == nil
+}
+
+// decode returns a command that points into body, or nil.
+func (f *frequent) decode(field protowire.Number, body []byte) (shard.Command, error) {
+	read := func(m generated) bool { return m.UnmarshalVTUnsafe(body) == nil && validTexts(m) }
+	var r streamReader
+	var c shard.Command
+	switch field {
+	case protowire.Number(shard.KindSubmit):
+		if m := &f.submit; read(m) {
+			m.Payload = sealed(m.Payload)
+			return submitFromLog(m)
+		}
+	case protowire.Number(shard.KindAdmit):
+		if read(&f.admit) {
+			return admitFromLog(&f.admit)
+		}
+	case protowire.Number(shard.KindRecordOutcome):
+		f.record.Outcome, f.outcome.Evidence = &f.outcome, &f.evidence
+		if read(&f.record) {
+			return recordOutcomeFromLog(&f.record)
+		}
+	case protowire.Number(shard.KindPublish):
+		f.publish.Part, f.publish.Entry = &f.part, &f.entry
+		if e := &f.entry; read(&f.publish) {
+			e.Payload = sealed(e.Payload)
+			c = r.publish(&f.publish)
+		}
+	case protowire.Number(shard.KindSettle):
+		if m := &f.settle; read(m) {
+			c = r.settle(m)
+		}
+	}
+	return c, r.err
+}
+
+// sealed keeps an append to a payload from overwriting the texts behind it.
+func sealed(b []byte) []byte {
+	if len(b) == 0 {
+		return nil
+	}
+	return b[:len(b):len(b)]
+}
+
+// validTexts makes the check for UTF-8 that the generated codecs leave out. A replica stops at a text that fails it.
+func validTexts(body generated) bool {
+	switch m := body.(type) {
+	case *logv1.Submit:
+		return validPairs(m.Attributes) && validPairs(m.Headers) &&
+			valid(m.Namespace, m.Destination, m.OrderingKey, m.IdempotencyKey, m.ContentType, m.TraceParent, m.TraceState)
+	case *logv1.Admit:
+		return valid(m.Checkpoint)
+	case *logv1.RecordOutcome:
+		e := m.Outcome.Evidence
+		return valid(e.Rule, e.Statement, e.ErrorClass, e.Detail, e.RemoteAddr, e.Details, e.Body)
+	case *logv1.Publish:
+		e := m.Entry
+		return valid(m.Part.Namespace, m.Part.Key) && validPairs(e.Attributes) &&
+			valid(e.EventType, e.Origin, e.OrderingKey, e.IdempotencyKey, e.ContentType, e.TraceParent, e.TraceState)
+	case *logv1.Settle:
+		return valid(m.Namespace, m.Subscription, m.Error)
+	}
+	return false
+}
+
+func valid(texts ...string) bool {
+	for _, s := range texts {
+		if s != "" && !utf8.ValidString(s) {
+			return false
+		}
+	}
+	return true
+}
+
+func validPairs(list []*logv1.Attribute) bool {
+	for _, a := range list {
+		if !valid(a.Name, a.Value) {
+			return false
+		}
+	}
+	return true
+}
