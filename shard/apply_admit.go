@@ -109,7 +109,8 @@ func (t *tx) admitNow(c *Admit, ref Ref, g *Generation, d *Destination, circuit 
 	if err != nil {
 		return Result{}, err
 	}
-	a := &Attempt{
+	a := t.m.scratch.attempts.next()
+	*a = Attempt{
 		Number: c.Attempt, AdmittedAt: t.now, AdmittedIndex: t.e.Index, Owner: t.e.Owner, RequestHash: c.RequestHash, Version: g.DestinationVersion,
 		Deadline: t.now.Add(d.Timeout), Work: g.Work, Trial: circuit.Phase == lane.CircuitHalfOpen,
 		DuplicateSafe:      g.Work == WorkUncertainRetry && d.Uncertainty.ReceiverDedupWindow > 0,
@@ -168,7 +169,7 @@ func (t *tx) indexOpen(ref Ref, g *Generation, a *Attempt) error {
 		return t.armLease(ref, g, a)
 	}
 	open := OpenAttempt{Ref: ref, Attempt: a.Number, Lane: g.Lane, Target: g.Target, Owner: a.Owner, Deadline: a.Deadline, Trial: a.Trial}
-	return t.st.Set(a.openKey(t.key(), ref), encodeOpenAttempt(t.record(), &open))
+	return t.setIndex(a.openKey(t.key(), ref), encodeOpenAttempt(t.record(), &open), true)
 }
 
 // OpenAttempt is an admitted attempt without an outcome, as the index of open attempts holds it: of a generation, or of a dead letter's export.

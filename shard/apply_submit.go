@@ -41,11 +41,11 @@ func (t *tx) submit(c *Submit) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	l := &LaneRecord{Destination: c.Destination, Slot: c.Slot} // as empty as a lane that is not there yet
-	if known {
-		if l, err = t.lane(id); err != nil {
-			return Result{}, err
-		}
+	var l *LaneRecord
+	if !known {
+		l = &LaneRecord{Destination: c.Destination, Slot: c.Slot} // as empty as a lane that is not there yet
+	} else if l, err = t.lane(id); err != nil {
+		return Result{}, err
 	}
 	if rej := checkRoom(l, d, uint64(len(c.Payload))); rej != nil {
 		return Result{Rejected: rej}, nil
@@ -142,7 +142,8 @@ func (t *tx) accept(c *Submit, d *Destination, l *LaneRecord) (Result, error) {
 // newMessage stores a message and returns its first generation, which the caller begins.
 func (t *tx) newMessage(c *Submit, d *Destination, l *LaneRecord, source *Source) (*Message, *Generation, error) {
 	id := c.ID.Local()
-	m := &Message{
+	m := t.m.scratch.messages.next()
+	*m = Message{
 		ID: c.ID, Namespace: c.Namespace, Destination: c.Destination, Slot: c.Slot, Lane: l.ID, OrderingKey: c.OrderingKey,
 		IdempotencyKey: c.IdempotencyKey, ContentType: c.ContentType, TraceParent: c.TraceParent, Attributes: c.Attributes,
 		TraceState: c.TraceState, Headers: c.Headers,
@@ -177,7 +178,8 @@ func (t *tx) newMessage(c *Submit, d *Destination, l *LaneRecord, source *Source
 // newGeneration fills in what every origin has in common. A deliver_at in the past counts as the time of acceptance, so that generations
 // with one ordering key keep the order of their positions.
 func (t *tx) newGeneration(m *Message, d *Destination, target TargetID, number uint32) *Generation {
-	g := &Generation{
+	g := t.m.scratch.generations.next()
+	*g = Generation{
 		Number: number, Lane: m.Lane, Target: target, DestinationVersion: d.Version, CreatedAt: t.now, CreatedIndex: t.e.Index,
 		CreatedOrdinal: t.ordinal, DeliverAt: max(m.DeliverAt, t.now), ExpireAt: m.ExpireAt, Ordered: m.OrderingKey != "",
 		PayloadBytes: m.PayloadBytes, LifetimeFromHead: m.OrderingKey != "" && d.Retry.Preset != policy.PresetNone || stream.IsSubscription(d.Name),

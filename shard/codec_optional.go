@@ -148,7 +148,7 @@ func (d *decoder) splitOptional() {
 
 // optional returns the value of the field at the current position, not a copy; nil if the record has none.
 func (d *decoder) optional(tag fieldTag) []byte {
-	if len(d.list) == 0 {
+	if len(d.list) == 0 || d.list[0]&0x7f != byte(tag&0x7f) {
 		return nil
 	}
 	f, rest := cutField(d.list)

@@ -69,8 +69,9 @@ func (t *tx) armDeadline(id MessageID, g *Generation) error {
 	if !g.HasDeadline() {
 		return nil
 	}
+	isNew := !g.DeadlineArmed && g.Attempts == 0 // a lease has its key in the same index
 	g.DeadlineArmed = true
-	return t.st.Set(deadlineKey(t.key(), g.Deadline, id.Local(), g.Number), idTail(t.record(), id))
+	return t.setIndex(deadlineKey(t.key(), g.Deadline, id.Local(), g.Number), idTail(t.record(), id), isNew)
 }
 
 func (t *tx) disarmDeadline(id MessageID, g *Generation) error {
@@ -85,18 +86,18 @@ func (t *tx) disarmDeadline(id MessageID, g *Generation) error {
 func (t *tx) setDue(id MessageID, g *Generation, sub *Submit) error {
 	if sub != nil && t.admitsNext(id) {
 		t.claimed = claimed{id, g}
-	} else if err := t.writeDue(id, g); err != nil {
+	} else if err := t.writeDue(id, g, sub != nil); err != nil {
 		return err
 	}
 	t.emit(Effect{Kind: EffectWork, Ref: Ref{id, g.Number}, Lane: g.Lane, Target: g.Target, Due: g.NextAt, Attempt: g.Attempts + 1, Submit: sub})
 	return nil
 }
 
-func (t *tx) writeDue(id MessageID, g *Generation) error {
+func (t *tx) writeDue(id MessageID, g *Generation, isNew bool) error {
 	if err := t.noteDue(g); err != nil {
 		return err
 	}
-	return t.st.Set(dueKey(t.key(), g, id.Local()), append(idTail(t.record(), id), byte(g.Work)))
+	return t.setIndex(dueKey(t.key(), g, id.Local()), append(idTail(t.record(), id), byte(g.Work)), isNew)
 }
 
 func (t *tx) deleteDue(id MessageID, g *Generation) error {
@@ -135,7 +136,7 @@ func (t *tx) settleClaim(left claimed) error {
 	if err := t.saveGeneration(left.id, left.g); err != nil {
 		return err
 	}
-	return t.writeDue(left.id, left.g)
+	return t.writeDue(left.id, left.g, false)
 }
 
 // waiting tells whether an entry of the due index exists for the generation.

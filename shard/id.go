@@ -94,7 +94,11 @@ func (id MessageID) Validate() error {
 	return nil
 }
 
-func (id MessageID) String() string { return IDPrefix + idText.EncodeToString(id[:]) }
+func (id MessageID) String() string {
+	var text [IDTextLen]byte
+	idText.Encode(text[copy(text[:], IDPrefix):], id[:])
+	return string(text[:])
+}
 
 // Incarnation is the cluster incarnation the id was made in.
 func (id MessageID) Incarnation() uint64 { return binary.BigEndian.Uint64(id[1:]) }

@@ -108,7 +108,7 @@ func (t *tx) destination(namespace, name string, version uint64) (*Destination, 
 		clear(t.m.destinations)
 		clear(t.m.definitions)
 	}
-	t.m.destinations[n] = d
+	t.m.destinations[destinationName{strings.Clone(namespace), strings.Clone(name), version}] = d // as in rememberLane
 	return d, nil
 }
 
@@ -146,7 +146,12 @@ func (t *tx) generation(r Ref) (*Generation, error) {
 	if g := t.claimed.g; g != nil && t.claimed.id == r.ID && g.Number == r.Generation {
 		return g, nil
 	}
-	return loadGeneration(t.st, t.key(), r.ID.Local(), r.Generation)
+	b, ok, err := t.st.Get(generationKey(t.key(), r.ID.Local(), r.Generation))
+	if err != nil || !ok {
+		return nil, err
+	}
+	g := t.m.scratch.generations.next()
+	return g, g.decode(b, t.m.scratch.attempts.next)
 }
 
 func (t *tx) saveGeneration(id MessageID, g *Generation) error {

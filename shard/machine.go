@@ -3,6 +3,7 @@ package shard
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/sealane/sealane/policy"
 )
@@ -31,6 +32,9 @@ type Machine struct {
 	recordSpace [4 << 10]byte
 
 	created []LaneID
+	scratch scratch
+	results []Result // empty; see Recycle
+	effects []Effect
 }
 
 // Created returns the lane of each generation that the last entry created. It is valid until the next entry.
@@ -67,6 +71,7 @@ func (m *Machine) Reset() {
 func (m *Machine) ApplyEntry(st State, e *Entry) (results []Result, effects []Effect, err error) {
 	m.created = m.created[:0]
 	defer func() {
+		m.scratch.reset()
 		if err != nil {
 			m.Reset() // what the entry taught the caches is not committed
 		}
@@ -75,7 +80,7 @@ func (m *Machine) ApplyEntry(st State, e *Entry) (results []Result, effects []Ef
 	if err != nil {
 		return nil, nil, err
 	}
-	results = make([]Result, len(e.Commands))
+	results, m.results = slices.Grow(m.results, len(e.Commands))[:len(e.Commands)], nil
 	for i, c := range e.Commands {
 		r, err := t.command(i, c)
 		if err != nil {
@@ -171,7 +176,8 @@ type tx struct {
 }
 
 func (m *Machine) begin(st State, e *Entry) (*tx, error) {
-	t := &tx{m: m, e: e, lanes: make(map[LaneID]*LaneRecord, 8), effects: make([]Effect, 0, usualEffects(e.Commands))}
+	t := &tx{m: m, e: e, lanes: make(map[LaneID]*LaneRecord, 8), effects: slices.Grow(m.effects, usualEffects(e.Commands))}
+	m.effects = nil
 	t.gated = gatedState{st, &t.meta}
 	t.st = &t.gated
 	if err := m.bind(st); err != nil {

@@ -107,12 +107,11 @@ func (e *encoder) attempt(a *Attempt) {
 
 func decodeAttempt(b []byte) (*Attempt, error) {
 	d := openRecord("attempt", b)
-	a := d.attempt()
+	a := d.attempt(&Attempt{})
 	return a, d.finish()
 }
 
-func (d *decoder) attempt() *Attempt {
-	a := &Attempt{}
+func (d *decoder) attempt(a *Attempt) *Attempt {
 	a.Number = d.u32()
 	a.AdmittedAt = d.time()
 	a.AdmittedIndex = d.uint()

@@ -143,8 +143,13 @@ func encodeGeneration(space []byte, g *Generation) []byte {
 }
 
 func decodeGeneration(b []byte) (*Generation, error) {
-	d := openRecord("generation", b)
 	g := &Generation{}
+	return g, g.decode(b, func() *Attempt { return &Attempt{} })
+}
+
+// decode fills a zero generation.
+func (g *Generation) decode(b []byte, newAttempt func() *Attempt) error {
+	d := openRecord("generation", b)
 	g.Number = d.u32()
 	g.State = GenerationState(d.byte())
 	g.Work = Work(d.byte())
@@ -188,12 +193,12 @@ func decodeGeneration(b []byte) (*Generation, error) {
 	g.mayArriveAgain = d.optionalBool(tagMayArriveAgain)
 	g.ackedLate = d.optionalBool(tagAckedLate)
 	if d.bool() {
-		g.Newest = d.attempt()
+		g.Newest = d.attempt(newAttempt())
 	}
 	if g.State == StateUnspecified || g.State > StateSuperseded || g.Work > WorkOperatorRetry || int(g.TerminalReason) >= len(reasonNames) {
 		d.fail("state %d, work %d or reason %d is not known", g.State, g.Work, g.TerminalReason)
 	}
-	return g, d.finish()
+	return d.finish()
 }
 
 // intern saves an allocation for the words that nearly every record holds.

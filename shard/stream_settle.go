@@ -117,7 +117,7 @@ const leaseHashBytes = 8
 func (t *tx) armLease(ref Ref, g *Generation, a *Attempt) error {
 	t.emit(Effect{Kind: EffectDeadline, Ref: ref, Lane: g.Lane, Due: a.Deadline})
 	value := append(keyBuilder(idTail(t.record(), ref.ID)).lane(g.Lane), a.RequestHash[:leaseHashBytes]...)
-	return t.st.Set(a.openKey(t.key(), ref), value)
+	return t.setIndex(a.openKey(t.key(), ref), value, true)
 }
 
 // decodeLeaseDeadline reads an item of the deadline index. The lane is 0 unless it is that of a lease.

@@ -27,15 +27,14 @@ var ErrStillSending = errors.New("host: requests are still running")
 // Host runs one shard's deliveries while this process leads it. Make one with New, feed it with Lead, Depose and Effects, end it with Close.
 // All methods are safe for concurrent use; Lead, Depose and Effects must be called in the order in which things happened.
 type Host struct {
-	opt    Options
-	inbox  inbox
-	term   atomic.Uint64 // the term that may send, 0 when not leading
-	first  atomic.Uint64 // the first term that this Host led, 0 if none
-	listen atomic.Bool   // whether work effects are wanted
-	behind atomic.Int64  // new messages that wait for the loop
-	base   context.Context
-	// parents are what requests are bound to; all end with base.
-	parents [sendParents]context.Context
+	opt     Options
+	inbox   inbox
+	term    atomic.Uint64 // the term that may send, 0 when not leading
+	first   atomic.Uint64 // the first term that this Host led, 0 if none
+	listen  atomic.Bool   // whether work effects are wanted
+	behind  atomic.Int64  // new messages that wait for the loop
+	base    context.Context
+	limit   *timeLimit // of the requests that the loop is starting
 	stop    context.CancelFunc
 	done    chan struct{} // the loop has ended
 	sends   sync.WaitGroup
@@ -108,15 +107,6 @@ type laneTarget struct {
 	target shard.TargetID
 }
 
-// parent is the context that a request's own is made of: one of several, since making and ending a child locks its parent, and all requests of a shard
-// would meet there.
-func (h *Host) parent(id shard.MessageID) context.Context {
-	return h.parents[id[len(id)-4]%sendParents]
-}
-
-// sendParents is how many there are.
-const sendParents = 64
-
 // job is what an item or an attempt is about: the delivery of a generation, or the export of its dead letter.
 type job struct {
 	ref    shard.Ref
@@ -137,11 +127,6 @@ func New(o Options) (*Host, error) {
 	h := &Host{opt: o, done: make(chan struct{}), senders: make(chan sendJob), flight: map[attemptKey]*claim{}, carriers: map[versionName]*carried{}}
 	h.inbox.wake = make(chan struct{}, 1)
 	h.base, h.stop = context.WithCancel(context.Background())
-	for i := range h.parents {
-		parent, end := context.WithCancel(context.Background())
-		h.parents[i] = parent
-		context.AfterFunc(h.base, end)
-	}
 	h.forget()
 	go h.run()
 	return h, nil
@@ -165,7 +150,7 @@ func (h *Host) Depose() {
 }
 
 // Effects takes the effects of one applied entry, in the order of entries, after its state is committed. It is called on every replica and
-// never blocks. The slice belongs to the Host afterwards.
+// never blocks. The slice may be reused afterwards.
 func (h *Host) Effects(effects []shard.Effect) {
 	if !h.listen.Load() {
 		effects = h.mine(effects)
@@ -177,14 +162,12 @@ func (h *Host) Effects(effects []shard.Effect) {
 	h.inbox.putEffects(effects, mono, h.opt.MaxQueued)
 }
 
-// mine keeps what a process that does not lead must still hear: admissions of its own, and outcomes of what it may have in flight.
+// mine keeps what a process that does not lead must still hear: admissions of its own.
 func (h *Host) mine(effects []shard.Effect) []shard.Effect {
 	var own []shard.Effect
 	for i := range effects {
 		e := &effects[i]
-		switch {
-		case e.Leased:
-		case e.Kind == shard.EffectAdmitted && h.answersFor(e.Owner), e.Kind == shard.EffectSettled && e.First:
+		if e.Kind == shard.EffectAdmitted && !e.Leased && h.answersFor(e.Owner) {
 			own = append(own, *e)
 		}
 	}

@@ -30,7 +30,9 @@ type inbox struct {
 
 	mu       sync.Mutex
 	messages []message
-	work     int // work effects queued
+	effects  []shard.Effect // those of messages
+	taken    []shard.Effect // those that the loop is working on
+	work     int            // work effects queued
 	unseen   unseen
 	deadline policy.Time // earliest deadline among the effects that were not queued, 0 if none
 	closed   bool
@@ -69,7 +71,8 @@ func (b *inbox) putEffects(effects []shard.Effect, at time.Duration, limit int) 
 	}
 	b.work += work
 	if len(effects) > 0 {
-		b.messages = append(b.messages, message{effects: effects, at: at})
+		b.effects = append(b.effects, effects...)
+		b.messages = append(b.messages, message{effects: b.effects[len(b.effects)-len(effects):], at: at})
 	}
 	b.mu.Unlock()
 	b.rouse()
@@ -115,10 +118,21 @@ func (b *inbox) take(empty []message) (messages []message, missed unseen, deadli
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	messages, b.messages = b.messages, empty[:0]
+	b.effects, b.taken = b.taken[:0], b.effects
 	missed, b.unseen = b.unseen, nil
 	deadline, b.deadline = b.deadline, 0
 	b.work = 0
 	return messages, missed, deadline
+}
+
+// keptEffects bounds the room for effects that an inbox keeps.
+const keptEffects = 4096
+
+// handled lets go of the payloads that the effects of the last take point to. Only the loop calls it.
+func (b *inbox) handled() {
+	if clear(b.taken); cap(b.taken) > keptEffects {
+		b.taken = nil
+	}
 }
 
 func (b *inbox) close() {

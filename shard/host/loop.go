@@ -65,6 +65,7 @@ func (h *Host) turn(spare []message) []message {
 		h.handle(&messages[i])
 		messages[i] = message{}
 	}
+	h.inbox.handled()
 	h.missed(missed, deadline)
 	h.proposeSubmits()
 	h.settle()
@@ -99,6 +100,7 @@ func (h *Host) handle(m *message) {
 		for i := range m.effects {
 			h.effect(&m.effects[i], m.at)
 		}
+		h.closeTimeLimit()
 	case m.submit != nil:
 		h.submits = append(h.submits, m.submit)
 	case m.returned != nil:

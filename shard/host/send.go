@@ -1,7 +1,6 @@
 package host
 
 import (
-	"context"
 	"errors"
 	"strings"
 	"time"
@@ -58,13 +57,13 @@ func (h *Host) admitted(e *shard.Effect, at time.Duration) {
 	c.state = claimSending
 	c.expires = h.mono + timeout + sendGrace
 	h.opt.Observer.Sent(c.target.lane.name, h.stamp.Sub(c.due))
-	h.handOut(sendJob{c, timeout})
+	h.handOut(sendJob{c, h.timeLimit(timeout)})
 }
 
 // sendJob is one request and how long it may take.
 type sendJob struct {
-	claim   *claim
-	timeout time.Duration
+	claim *claim
+	limit *timeLimit
 }
 
 // handOut gives a request to a goroutine that has made one before, or to a new one.
@@ -79,7 +78,7 @@ func (h *Host) handOut(j sendJob) {
 // sender makes one request after another, and ends when enough others wait for work. A goroutine that has grown its stack once need not do it again.
 func (h *Host) sender(j sendJob) {
 	for more := true; more; h.resting.Add(-1) {
-		j.claim.send(j.timeout)
+		j.claim.send(j.limit)
 		j = sendJob{} // nothing is kept while it waits
 		if h.resting.Add(1) <= maxResting {
 			j, more = <-h.senders
@@ -123,12 +122,11 @@ func (c *claim) gate() error {
 }
 
 // send makes the request, on its own goroutine.
-func (c *claim) send(timeout time.Duration) {
+func (c *claim) send(limit *timeLimit) {
 	h := c.host
 	began, _ := h.opt.Stamper.clock.Read()
-	ctx, cancel := context.WithTimeout(h.parent(c.admit.ID), timeout)
-	c.outcome = c.conn.Send(ctx, &c.delivery, c.gate)
-	cancel()
+	c.outcome = c.conn.Send(limit.ctx, &c.delivery, c.gate)
+	limit.release()
 	ended, _ := h.opt.Stamper.clock.Read()
 	c.took = ended - began
 	c.conn.Release()

@@ -2,6 +2,7 @@ package shardtest
 
 import (
 	"bytes"
+	"fmt"
 	"maps"
 	"slices"
 	"sort"
@@ -23,6 +24,14 @@ func NewMem() *Mem { return &Mem{values: map[string][]byte{}, gone: map[string]b
 func (m *Mem) Get(key []byte) ([]byte, bool, error) {
 	v, ok := m.values[string(key)]
 	return v, ok, nil
+}
+
+// Insert is Set for a key that must not be there.
+func (m *Mem) Insert(key, value []byte) error {
+	if _, ok := m.values[string(key)]; ok {
+		return fmt.Errorf("key %x is inserted, but exists", key)
+	}
+	return m.Set(key, value)
 }
 
 // Set stores a copy of the value.

@@ -81,7 +81,7 @@ func (gs *Set) openReplica(sh *Shard, voters []string) error {
 		return err
 	}
 	r := &Replica{
-		Shard: sh.Number, Ref: sh.Ref, state: state, machine: shard.NewMachine(sh.Number, gs.Cluster.Incarnation), Watch: newWatchers(),
+		Shard: sh.Number, Ref: sh.Ref, boot: gs.proc.Boot, state: state, machine: shard.NewMachine(sh.Number, gs.Cluster.Incarnation), Watch: newWatchers(),
 		notices: gs.notices, streamChanged: gs.events.StreamChanged,
 		Stamper: gs.proc.Stamper.ForShard(meta.Clock), metrics: gs.metrics, took: func(*Replica) { gs.events.ShardNeedsDestinations(sh.Number) }, paused: gs.Paused.Load,
 	}

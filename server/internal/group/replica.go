@@ -26,6 +26,7 @@ import (
 type Replica struct {
 	Shard         uint16
 	Ref           *Ref
+	boot          uint64 // of this process
 	state         *storage.State
 	machine       *shard.Machine
 	Host          *host.Host
@@ -73,12 +74,13 @@ func (r *Replica) Apply(b *storage.Batch, e replication.Entry) ([]any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.pending == nil {
-		r.pending = effects
-	} else {
-		r.pending = append(r.pending, effects...)
-	}
+	r.pending = append(r.pending, effects...)
 	out := make([]any, len(results))
+	if e.BootID != r.boot { // only the process that proposed an entry waits for its results
+		r.machine.Recycle(results, effects)
+		return out, nil
+	}
+	r.machine.Recycle(nil, effects)
 	for i := range results {
 		out[i] = &results[i]
 	}
@@ -92,7 +94,6 @@ func (r *Replica) Committed(uint64) {
 	if len(effects) == 0 {
 		return
 	}
-	r.pending = nil
 	if r.Leading() {
 		r.metrics.Count(effects)
 		r.circuits.Observe(r.metrics, r.state, effects, r.notices.Circuit)
@@ -106,7 +107,14 @@ func (r *Replica) Committed(uint64) {
 	r.Watch.notify(effects)
 	fault.Stall(fault.PointEffects)
 	r.Host.Effects(effects)
+	clear(effects)
+	if r.pending = effects[:0]; cap(effects) > keptEffects {
+		r.pending = nil
+	}
 }
+
+// keptEffects bounds the room for effects that a replica keeps between commits.
+const keptEffects = 4096
 
 // Installed drops what was derived from a state that another replica's has replaced.
 func (r *Replica) Installed(uint64) {
