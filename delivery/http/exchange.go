@@ -61,7 +61,7 @@ func (h *hand) overHTTP1(ctx context.Context, b *scratch, payload []byte, s *sen
 	stop := context.AfterFunc(ctx, h.wire.hangUp)
 	b.wire, b.left = h.wire, MaxResponseHeader
 	b.out = h.t.appendHead(b.out, b.fields, len(payload))
-	rest, err := h.wire.send(b, payload, s)
+	rest, err := h.wire.sendAndWait(b, payload, s)
 	resp, err := b.answer(s, err)
 	if err != nil {
 		out = h.failed(ctx, err, s)
@@ -85,6 +85,30 @@ func (h *hand) overHTTP1(ctx context.Context, b *scratch, payload []byte, s *sen
 		h.broken = true // it is closed, or will be at any moment
 	}
 	return out
+}
+
+// sendAndWait is send, and then waits until there is something to read. A read right after the write would be a system
+// call that finds nothing. The wait is set up before the last look at the socket, so it misses no event.
+func (w *wire) sendAndWait(b *scratch, payload []byte, s *sending) (<-chan struct{}, error) {
+	var r struct {
+		sent bool
+		rest <-chan struct{}
+		err  error
+	}
+	if canPeek && w.syscall != nil {
+		_ = w.syscall.Read(func(uintptr) (done bool) { // what follows meets the same error
+			if r.sent {
+				return true
+			}
+			r.sent = true
+			r.rest, r.err = w.send(b, payload, s)
+			return r.err != nil
+		})
+	}
+	if !r.sent {
+		return w.send(b, payload, s)
+	}
+	return r.rest, r.err
 }
 
 // send writes the head and as much of the payload as goes with it. The rest of a long one follows on a goroutine of its own, because a receiver may

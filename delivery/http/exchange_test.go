@@ -282,3 +282,26 @@ func FuzzHead(f *testing.F) {
 		}
 	})
 }
+
+// A receiver that does not read leaves the request in the sender's kernel, as a network outage does.
+func TestAbandonedRequestIsNotSentLater(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	m := message()
+	m.Payload = make([]byte, 1<<20)
+	target := openWith(t, Options{AllowLoopback: true}, Spec{URL: "http://" + l.Addr().String()})
+	if o := send(t, target, m, time.Second); o.SideEffect != policy.Unknown {
+		t.Fatalf("%+v", o)
+	}
+	c, err := l.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if n, err := io.Copy(io.Discard, c); err == nil || n >= 1<<20 {
+		t.Errorf("%d bytes arrived after the timeout, then %v", n, err)
+	}
+}

@@ -12,6 +12,9 @@ import (
 const (
 	// assumedKeepAlive holds until more is known. Common servers keep a connection for at least this long.
 	assumedKeepAlive = 2 * time.Second
+	// assumedOverHTTP2 is longer: such a server says which requests it has not taken before it closes, so only a silent
+	// close by a proxy leaves doubt.
+	assumedOverHTTP2 = time.Minute
 	// minKeepAlive: an earlier close is a restart or a crash, and says nothing about a timeout.
 	minKeepAlive = 100 * time.Millisecond
 	// closeMemory is how long an observed close counts. Behind one URL there may be servers with different timeouts.
@@ -53,6 +56,9 @@ func announcedTimeout(h http.Header) (shortest time.Duration) {
 // timeout is how long the receiver is believed to keep c. known is false where it may well keep it longer.
 func (k *keepAlive) timeout(c *conn, now time.Time) (d time.Duration, known bool) {
 	d = max(assumedKeepAlive, k.survived)
+	if c.h2 != nil {
+		d = max(d, assumedOverHTTP2)
+	}
 	if !c.proven {
 		return d, false // a new connection must stay usable long enough to be used at all
 	}

@@ -103,6 +103,23 @@ func TestConnectionAgesInHand(t *testing.T) {
 	}
 }
 
+func TestHTTP2ConnectionIsReusedForLonger(t *testing.T) {
+	c := newClock()
+	r := deliverytest.NewFrameReceiver(t, false, deliverytest.AnswerFrames(200))
+	target := openWith(t, Options{AllowLoopback: true, Now: c.now, Roots: r.Roots()}, Spec{URL: r.URL()})
+	wantPublished(t, target)
+	for _, want := range []bool{true, false} {
+		c.add(20 * time.Second)
+		conn, ok := target.TryConn()
+		if ok {
+			conn.Release()
+		}
+		if ok != want {
+			t.Errorf("reused: %v, want %v", ok, want)
+		}
+	}
+}
+
 func FuzzKeepAlive(f *testing.F) {
 	for _, seed := range []string{"timeout=0", `timeout = "3"; max=1`, "timeout=-1", "timeout=99999999999999999999", ""} {
 		f.Add(seed)

@@ -132,6 +132,9 @@ func (h *hand) failed(ctx context.Context, err error, s *sending) delivery.Outco
 		rejected = h.link.LateRejection()
 	}
 	h.broken = true
+	if hadBegun {
+		h.wire.discardUnsent()
+	}
 	h.close()
 	switch p := s.refused.Load(); {
 	case p != nil:
@@ -174,6 +177,7 @@ func (h *hand) answered(resp *http.Response, s *sending) delivery.Outcome {
 		h.t.answering.Store(true)
 	}
 	h.proven = true
+	h.answers++
 	h.idle.announced = cmp.Or(announcedTimeout(resp.Header), h.idle.announced)
 	h.t.tokens.observe(h.token, status)
 	if status < 200 {

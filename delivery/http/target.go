@@ -55,8 +55,9 @@ type conn struct {
 	proven bool      // its peer has answered a request on it
 	order  ring.Ring // its place in the adapter's idleOrder
 
-	link *egress.Link
-	idle idleState
+	answers uint64
+	link    *egress.Link
+	idle    idleState
 	// What the current request is sent with, and its response is cleaned of.
 	token   *token
 	secrets *secrets
@@ -65,6 +66,13 @@ type conn struct {
 // lookAfter is how long an HTTP/2 connection must have been idle for TryConn to look at its socket too. On one used more recently the connection's
 // own reader has noticed, or the look before the first byte will.
 const lookAfter = time.Second
+
+// An HTTP/1 connection that has carried busyAnswers requests, the last within busyPause, is handed out without a look at
+// its socket. The look before the first byte remains.
+const (
+	busyAnswers = 8
+	busyPause   = 20 * time.Millisecond
+)
 
 // close does not block.
 func (c *conn) close() {
@@ -95,7 +103,7 @@ func (c *conn) expired(now time.Time) bool {
 // reserve takes an idle connection for one request, unless it is over.
 func (c *conn) reserve(now time.Time) bool {
 	idle := now.Sub(c.used)
-	if c.gone() {
+	if busy := c.h2 == nil && c.answers >= busyAnswers && now.Sub(c.idle.since) < busyPause; !busy && c.gone() {
 		c.t.noteClosed(c, now)
 		return false
 	}

@@ -56,7 +56,12 @@ func newWire(raw, secured net.Conn, h2 bool) *wire {
 	w := &wire{Conn: secured, raw: raw, h2: h2}
 	w.out.skip = clientPrefaceBytes
 	w.lastStream.Store(noStream)
-	w.hangUp = func() { w.raw.Close() }
+	w.hangUp = func() {
+		if s := w.current.Load(); s != nil && !h2 && s.heard.Load() == 0 {
+			w.discardUnsent()
+		}
+		w.raw.Close()
+	}
 	for s, ok := secured.(*tls.Conn); ok && !h2; s, ok = s.NetConn().(*tls.Conn) { // an https proxy adds a layer
 		w.secured, _ = s.NetConn().(*socket)
 	}
@@ -71,6 +76,14 @@ func newWire(raw, secured net.Conn, h2 bool) *wire {
 
 // Close closes the TCP connection without a TLS farewell: HTTP delimits its messages itself, and a farewell could block.
 func (w *wire) Close() error { return w.raw.Close() }
+
+// discardUnsent makes the close a reset. The kernel would otherwise go on sending a request that was given up, and after
+// a network outage it could arrive minutes behind its retry.
+func (w *wire) discardUnsent() {
+	if c, ok := w.raw.(interface{ SetLinger(int) error }); ok {
+		_ = c.SetLinger(0) // it fails only if the connection is closed already
+	}
+}
 
 // spoiled tells whether an idle connection can carry no further request: its peer closed or reset it, or said something unasked, which could be taken
 // for the answer to the next request. Over HTTP/2 a peer may speak at any time.
