@@ -22,6 +22,10 @@ var ErrNoNamespaces = errors.New("robustness: no network namespaces here")
 // namePrefix begins the names of all namespaces of these tests; the process id follows, so that left-over ones are recognised.
 const namePrefix = "sealanetest"
 
+// bridgeHardware is fixed because a bridge otherwise takes the lowest address of its ports: a node that joins could cut
+// the others off from the receiver for seconds.
+const bridgeHardware = "02:77:00:00:00:fe"
+
 // nobodysHardware is a link address that no interface has: what is sent to it disappears.
 const nobodysHardware = "02:00:00:00:00:01"
 
@@ -56,7 +60,7 @@ func NewNamespaces() (Net, error) {
 	}
 	n.hub = hub
 	err = ip(
-		"-n", hub.name, "link", "add", "br0", "type", "bridge", ";",
+		"-n", hub.name, "link", "add", "br0", "address", bridgeHardware, "type", "bridge", ";",
 		"-n", hub.name, "addr", "add", hub.address()+"/24", "dev", "br0", ";",
 		"-n", hub.name, "link", "set", "br0", "up", ";",
 		"-n", hub.name, "link", "set", "lo", "up",

@@ -16,6 +16,7 @@ type orderedMessage struct {
 	due      time.Time
 	index    uint64
 	ended    bool
+	givenUp  bool // it is a dead letter that may still arrive
 	possible bool // an unknown attempt was given up before it: what follows may overtake (order_after_unknown)
 }
 
@@ -31,6 +32,7 @@ func (a *auditor) orderedBy(id string, m *sealanev1.Message) {
 		o.due = at.AsTime()
 	}
 	for _, g := range m.GetGenerations() {
+		o.givenUp = g.GetState() == sealanev1.GenerationState_DEAD_LETTERED && g.GetPossibleDuplicate()
 		o.possible = o.possible || g.GetOrderAfterUnknown()
 	}
 	switch m.GetState() {
@@ -67,7 +69,9 @@ func (a *auditor) order(seen []Seen) {
 			if at.Before(newestAhead) && !m.possible {
 				a.report.Disorder = append(a.report.Disorder, fmt.Sprintf("%s: %s was taken before %s", name, m.id, beforeAhead))
 			}
-			if at.After(newest) {
+			// The mark ends with the next delivery, but the network may hold the unknown attempt for longer.
+			announced := m.givenUp && i+1 < len(list) && list[i+1].possible
+			if at.After(newest) && !announced {
 				newest, before = at, m.id
 			}
 		}
