@@ -165,6 +165,7 @@ func TestWaitLeader(t *testing.T) {
 		}
 		c.cutOff(leader)
 		eventually(t, "the leader to step down", func() bool { return c.replicas[leader].group.Status().LeaderID == "" })
+		synctest.Wait() // the supervisor learns of it after Raft
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if id, err := c.replicas[leader].group.WaitLeader(ctx); !errors.Is(err, context.DeadlineExceeded) {
