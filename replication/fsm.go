@@ -153,6 +153,7 @@ func (m *fsm) applyOne(r *run, position int, l *raft.Log) ([]any, error) {
 	}
 	if r.batch == nil {
 		r.batch, r.began, r.first = m.state.NewBatch(), time.Now(), position
+		r.batch.AllowLarge() // refusing a committed entry would stop every replica for good
 	}
 	var results []any
 	switch {

@@ -188,3 +188,26 @@ func TestNoSnapshotOfAFailedMachine(t *testing.T) {
 		t.Fatalf("snapshot: %v", err)
 	}
 }
+
+
+// bulky writes more than a batch usually holds for each command.
+type bulky struct{ StateMachine }
+
+func (m bulky) Apply(b *storage.Batch, e Entry) ([]any, error) {
+	for i := range 3 * len(e.Commands) {
+		if err := b.Set([]byte{0xff, byte(i)}, make([]byte, storage.MaxBatchBytes/3)); err != nil {
+			return nil, err
+		}
+	}
+	return m.StateMachine.Apply(b, e)
+}
+
+func TestEntryMayWriteMoreThanABatch(t *testing.T) {
+	s := newStore(t)
+	f := &fsm{machine: bulky{newCounter()}, state: s.State(1), store: s, watch: NopObserver{}, index: &appliedIndex{},
+		onTerm: func() {}, onFail: func(err error) { t.Error(err) }, onGrow: func() {}}
+	f.Apply(&raft.Log{Index: 1, Term: 1, Data: appendCommand(appendHeader(nil, 1, "n1", 1), []byte("large"))})
+	if n := count(t, s, 1, "large"); n != 1 {
+		t.Errorf("the command counts %d", n)
+	}
+}

@@ -3,7 +3,6 @@ package shard
 import (
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/sealane/sealane/policy"
 )
@@ -80,7 +79,7 @@ func (m *Machine) ApplyEntry(st State, e *Entry) (results []Result, effects []Ef
 	if err != nil {
 		return nil, nil, err
 	}
-	results, m.results = slices.Grow(m.results, len(e.Commands))[:len(e.Commands)], nil
+	results = reuse(&m.results, len(e.Commands))[:len(e.Commands)]
 	for i, c := range e.Commands {
 		r, err := t.command(i, c)
 		if err != nil {
@@ -176,8 +175,7 @@ type tx struct {
 }
 
 func (m *Machine) begin(st State, e *Entry) (*tx, error) {
-	t := &tx{m: m, e: e, lanes: make(map[LaneID]*LaneRecord, 8), effects: slices.Grow(m.effects, usualEffects(e.Commands))}
-	m.effects = nil
+	t := &tx{m: m, e: e, lanes: make(map[LaneID]*LaneRecord, 8), effects: reuse(&m.effects, usualEffects(e.Commands))}
 	t.gated = gatedState{st, &t.meta}
 	t.st = &t.gated
 	if err := m.bind(st); err != nil {

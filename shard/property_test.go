@@ -125,6 +125,7 @@ func TestReplicasAgree(t *testing.T) {
 			if !reflect.DeepEqual(effects, f2) || !reflect.DeepEqual(effects, f3) {
 				t.Fatalf("effects differ:\n%+v\n%+v\n%+v\n%s", effects, f2, f3, describe(e, results))
 			}
+			forgetful.Machine.Recycle(r2, f2)
 			if d := digest(t, a.State); d != digest(t, forgetful.State) || d != digest(t, cutter.State) {
 				t.Fatalf("digests differ after index %d\n%s", e.Index, describe(e, results))
 			}

@@ -54,3 +54,13 @@ func (m *Machine) Recycle(results []Result, effects []Effect) {
 		m.effects = effects[:0]
 	}
 }
+
+
+// reuse returns an empty slice with room for n items, the recycled one if that has it.
+func reuse[T any](recycled *[]T, n int) []T {
+	s := *recycled
+	if *recycled = nil; s == nil || cap(s) < n {
+		return make([]T, 0, n)
+	}
+	return s
+}

@@ -18,15 +18,17 @@ type Reader interface {
 	Scan(lower, upper []byte, reverse bool, fn func(key, value []byte) (more bool, err error)) error
 }
 
-// inserter is a State that saves work when it is told that a key is not there yet.
-type inserter interface {
-	Insert(key, value []byte) error
+// absenceNoter is a State that saves work when it is told that a key is not there yet.
+type absenceNoter interface {
+	NoteAbsent(key []byte) error
 }
 
 // setIndex writes an index entry. isNew promises that the key is not there; the State of the tests checks that.
 func (t *tx) setIndex(key, value []byte, isNew bool) error {
-	if st, ok := t.gated.State.(inserter); ok && isNew {
-		return st.Insert(key, value)
+	if st, ok := t.gated.State.(absenceNoter); ok && isNew {
+		if err := st.NoteAbsent(key); err != nil {
+			return err
+		}
 	}
 	return t.st.Set(key, value)
 }

@@ -39,6 +39,7 @@ type Batch struct {
 	generation uint64
 	applied    uint64
 	hasApplied bool
+	large      bool
 	done       bool
 	closed     bool // lies in the pool
 }
@@ -160,16 +161,24 @@ func (b *Batch) fetch(it *pebble.Iterator, key []byte) error {
 }
 
 // Set writes a key. Both slices are copied.
-func (b *Batch) Set(key, value []byte) error { return b.write(key, value, false, baseUnknown) }
+func (b *Batch) Set(key, value []byte) error { return b.write(key, value, false) }
 
-// Insert is Set for a key that is certainly not there. If it is deleted soon, neither write reaches the disk. A key that
-// was there would come back with its old value.
-func (b *Batch) Insert(key, value []byte) error { return b.write(key, value, false, baseAbsent) }
+// NoteAbsent promises that a key is not there. If it is set and soon deleted, neither write then reaches the disk. A key
+// that was there would come back with its old value.
+func (b *Batch) NoteAbsent(key []byte) error {
+	if err := b.begin(); err != nil {
+		return err
+	}
+	if e := b.over.entry(b.state.prefix, key); !e.known() {
+		e.was = baseAbsent
+	}
+	return nil
+}
 
 // Delete removes a key, if it is there.
-func (b *Batch) Delete(key []byte) error { return b.write(key, nil, true, baseUnknown) }
+func (b *Batch) Delete(key []byte) error { return b.write(key, nil, true) }
 
-func (b *Batch) write(key, value []byte, deleted bool, was baseKnowledge) error {
+func (b *Batch) write(key, value []byte, deleted bool) error {
 	if err := b.begin(); err != nil {
 		return err
 	}
@@ -179,11 +188,7 @@ func (b *Batch) write(key, value []byte, deleted bool, was baseKnowledge) error 
 	if len(value) > MaxBatchBytes {
 		return fmt.Errorf("%w: state of group %d: value has %d bytes, limit MaxBatchBytes %d", ErrTooLarge, b.state.group, len(value), MaxBatchBytes)
 	}
-	e := b.over.entry(b.state.prefix, key)
-	if !e.known() {
-		e.was = was
-	}
-	b.over.set(e, value, deleted)
+	b.over.set(b.over.entry(b.state.prefix, key), value, deleted)
 	return nil
 }
 
@@ -254,6 +259,9 @@ func (b *Batch) iterator(lower, upper []byte) (it *pebble.Iterator, giveBack fun
 // SetApplied says that the batch holds the effects of all entries up to index.
 func (b *Batch) SetApplied(index uint64) { b.applied, b.hasApplied = index, true }
 
+// AllowLarge lets the batch commit more than MaxBatchBytes, at the cost of a flush. It holds until Reset.
+func (b *Batch) AllowLarge() { b.large = true }
+
 // Len gives the number of keys written.
 func (b *Batch) Len() int { return len(b.over.dirty) }
 
@@ -302,7 +310,7 @@ func (b *Batch) check() error {
 	if b.generation != st.generation.Load() {
 		return fmt.Errorf("%w: group %d", ErrBatchStale, st.group)
 	}
-	if b.over.bytes > MaxBatchBytes {
+	if b.over.bytes > MaxBatchBytes && !b.large {
 		return fmt.Errorf("%w: batch of group %d has %d bytes, limit MaxBatchBytes %d", ErrTooLarge, st.group, b.over.bytes, MaxBatchBytes)
 	}
 	return nil
@@ -314,7 +322,7 @@ func (b *Batch) Reset() {
 	if err := b.releaseIterator(); err != nil {
 		b.state.store.opts.Logger.Error("close iterator of a batch", "group", b.state.group, "error", err)
 	}
-	b.begun, b.hasApplied, b.done = false, false, false
+	b.begun, b.hasApplied, b.large, b.done = false, false, false, false
 }
 
 // Close drops the batch. Uncommitted writes are forgotten. The memory goes to the group's next batch: do not touch this one again.

@@ -102,7 +102,7 @@ func (r *sharedRun) batch() {
 			delete(next, key)
 			r.check(b.Delete([]byte(key)))
 		case choice < 4 && !exists:
-			r.check(b.Insert([]byte(key), []byte(value)))
+			r.check(cmp.Or(b.NoteAbsent([]byte(key)), b.Set([]byte(key), []byte(value))))
 		default:
 			r.check(cmp.Or(b.Fetch([][]byte{[]byte(r.key())}), b.Set([]byte(key), []byte(value))))
 		}
@@ -190,7 +190,7 @@ func TestPassingKeysNeverReachPebble(t *testing.T) {
 			r.check(b.Delete([]byte{'d', i - 1}))
 		}
 		b.SetApplied(uint64(i) + 1)
-		r.check(cmp.Or(b.Insert([]byte{'d', i}, nil), b.Commit()))
+		r.check(cmp.Or(b.NoteAbsent([]byte{'d', i}), b.Set([]byte{'d', i}, nil), b.Commit()))
 		b.Close()
 	}
 	r.check(r.store.Flush(t.Context()))

@@ -26,12 +26,12 @@ func (m *Mem) Get(key []byte) ([]byte, bool, error) {
 	return v, ok, nil
 }
 
-// Insert is Set for a key that must not be there.
-func (m *Mem) Insert(key, value []byte) error {
+// NoteAbsent checks the machine's promise that a key is not there.
+func (m *Mem) NoteAbsent(key []byte) error {
 	if _, ok := m.values[string(key)]; ok {
-		return fmt.Errorf("key %x is inserted, but exists", key)
+		return fmt.Errorf("key %x is said to be absent, but exists", key)
 	}
-	return m.Set(key, value)
+	return nil
 }
 
 // Set stores a copy of the value.
