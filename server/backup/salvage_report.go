@@ -80,18 +80,10 @@ func (s *salvaging) describeShard(src *Source, state shard.Reader) error {
 	if meta.Clock != 0 {
 		src.LastEntry = time.Unix(0, int64(meta.Clock)).UTC()
 	}
-	for at := shard.LaneID(0); ; {
-		lanes, err := shard.ScanLanes(state, at, group.WalkPage)
-		if err != nil {
-			return err
-		}
-		if len(lanes) == 0 {
-			return shard.EachNewestVersion(state, s.compareDefinition)
-		}
-		for i := range lanes {
-			at, src.Pending = lanes[i].ID, src.Pending+lanes[i].Counts.Pending()
-		}
+	if err := group.EachLane(state, func(l *shard.LaneRecord) { src.Pending += l.Counts.Pending() }); err != nil {
+		return err
 	}
+	return shard.EachNewestVersion(state, s.compareDefinition)
 }
 
 // compareDefinition finds a change that reached a surviving shard but not the surviving control group. A shard never

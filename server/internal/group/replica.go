@@ -234,10 +234,10 @@ func (r *Replica) NotAccepted(err error) bool { return apierr.NotAccepted(err) }
 const WalkPage = 512
 
 // EachLane walks the lanes of a shard, page by page.
-func EachLane(r *Replica, fn func(*shard.LaneRecord)) error {
+func EachLane(state shard.Reader, fn func(*shard.LaneRecord)) error {
 	at := shard.LaneID(0)
 	for {
-		page, err := shard.ScanLanes(r.Reader(), at, WalkPage)
+		page, err := shard.ScanLanes(state, at, WalkPage)
 		if err != nil {
 			return err
 		}

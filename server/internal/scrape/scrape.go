@@ -313,7 +313,7 @@ func (sh *sheet) lanes() {
 		}
 		sh.failed(health.addBlocked(r))
 		now := r.Stamper.Stamp()
-		sh.failed(group.EachLane(r, func(l *shard.LaneRecord) {
+		sh.failed(group.EachLane(r.Reader(), func(l *shard.LaneRecord) {
 			total++
 			sh.failed(health.addLane(r.Reader(), l, now))
 			sums := byName[l.Destination]

@@ -247,7 +247,7 @@ func describeState(out *sealanev1.Shard, r *group.Replica) error {
 		return err
 	}
 	out.ShardClock = convert.Timestamp(meta.Clock)
-	if err := group.EachLane(r, func(l *shard.LaneRecord) { out.Pending += l.Counts.Pending() }); err != nil {
+	if err := group.EachLane(r.Reader(), func(l *shard.LaneRecord) { out.Pending += l.Counts.Pending() }); err != nil {
 		return err
 	}
 	out.UncertainAttempts, err = group.CountUncertain(r)
