@@ -124,6 +124,8 @@ func (g goal) verdict() string {
 	}
 	if meets(g.measured.Low) != meets(g.measured.High) {
 		verdict += ", within noise"
+	} else if g.measured.Rounds == 1 {
+		verdict += ", in one round"
 	}
 	return verdict
 }
@@ -164,7 +166,7 @@ func (r *results) goalTables(b *strings.Builder) {
 			further = append(further, g)
 		}
 	}
-	writeGoals(b, "GOALS: ratios to each peer's fastest durable configuration in this run, with as many nodes.", first)
+	writeGoals(b, "GOALS: ratios to the bare loop, and to each peer's fastest durable configuration in this run, with as many nodes.", first)
 	writeGoals(b, "FURTHER GOALS", further)
 }
 

@@ -29,7 +29,7 @@ func TestGoalsUseThePeersBestConfiguration(t *testing.T) {
 	for part, want := range map[string][]string{
 		partDeliver: {"1.20 NOT MET", "1.20 NOT MET", "0.50 NOT MET, within noise"}, // rate, memory, three nodes
 		partLatency: {"2.00 NOT MET, within noise", "2.00 NOT MET, within noise"},
-		groupRate:   {"0.50 met"},
+		groupRate:   {"0.50 met, in one round"},
 	} {
 		taking := maps.Clone(rates)
 		maps.DeleteFunc(taking, func(name string, _ []float64) bool { return strings.HasPrefix(name, "group-") != (part == groupRate) })

@@ -58,7 +58,9 @@ func (r *results) stolen() estimate {
 // rates is the table of a closed-loop part. bound is the system that the first ratio is taken to.
 func (r *results) rates(b *strings.Builder, part, title, bound string, number func(run) *float64) {
 	t := table{title: title, head: []string{
-		"messages/s", "[low, high]", "of " + bound, "[low, high]", "sealane/it", "[low, high]", "CPU s/1000", "client", "engine", "receiver", "bytes", "syncs", "flushes", "peak MiB"}}
+		"messages/s", "[low, high]", "of " + bound, "[low, high]", "Sealane's ratio", "[low, high]"}}
+	cost := table{title: "  Costs. CPU seconds, syncs and flushes are for 1 000 messages.", head: []string{
+		"all CPU", "client CPU", "engine CPU", "receiver CPU", "bytes/message", "syncs", "flushes", "engine's peak MiB"}}
 	for _, s := range r.Systems {
 		if !r.has(part, s.Name) {
 			continue
@@ -69,10 +71,12 @@ func (r *results) rates(b *strings.Builder, part, title, bound string, number fu
 		to, ours := r.ratio(part, s.Name, bound, number), r.ratio(part, counterpart(part, s), s.Name, number)
 		e := r.figure(part, s.Name, number)
 		t.add(s.Title, m("%.0f", number), fmt.Sprintf("[%.0f, %.0f]", e.Low, e.High),
-			to.median(), to.interval(), ours.median(), ours.interval(), m("%.3f", allCPU), m("%.3f", clientCPU), m("%.3f", engineCPU),
+			to.median(), to.interval(), ours.median(), ours.interval())
+		cost.add(s.Title, m("%.3f", allCPU), m("%.3f", clientCPU), m("%.3f", engineCPU),
 			m("%.3f", receiverCPU), m("%.0f", written), r.figure(part, s.Name, syncs).orNot(), r.figure(part, s.Name, flushes).orNot(), m("%.0f", memory))
 	}
 	t.write(b)
+	cost.write(b)
 }
 
 // table has a title for each row on the left, and numbers.
@@ -119,7 +123,7 @@ func (e estimate) median() string {
 }
 
 func (e estimate) interval() string {
-	if e.Rounds == 0 {
+	if e.Rounds < 2 {
 		return "-"
 	}
 	return fmt.Sprintf("[%.2f, %.2f]", e.Low, e.High)
@@ -202,7 +206,8 @@ HOW
   that submits, engine all processes that store and forward, receiver the one that answers the POSTs. Bytes are those that the kernel
   had to bring to the disk, for one message. Syncs, for 1 000 messages, are as a system counts them itself; "?" is what cannot be told
   honestly. Flushes, for 1 000 messages, are those of the whole disk's cache: everybody's, also those of other programs. Memory counts
-  shared pages once. Payloads are random hexadecimal text. "sealane/it" compares equal numbers of nodes, Sealane with -shards.
+  shared pages once. Payloads are random hexadecimal text. Sealane's ratio is its rate divided by the row's, with as many
+  nodes and the shards that -shards sets. The bare loop has no engine.
 `, unanswered)
 }
 
