@@ -32,7 +32,7 @@ var (
 	ErrNamespaceExists     = errors.New("server: the namespace exists")
 	ErrNoClusterKey        = errors.New("server: no cluster key")
 	ErrRotationInProgress  = errors.New("server: a rotation is in progress")
-	ErrPeer                = errors.New("server: another node answered")
+	ErrPeer                = errors.New("server: a call to another node failed")
 	ErrShardCount          = errors.New("server: number of shards is fixed when a cluster is founded")
 	ErrNoPeers             = errors.New("server: node has no peer port")
 	ErrForeignIncarnation  = errors.New("server: message id belongs to another cluster incarnation")
