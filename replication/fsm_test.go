@@ -189,7 +189,6 @@ func TestNoSnapshotOfAFailedMachine(t *testing.T) {
 	}
 }
 
-
 // bulky writes more than a batch usually holds for each command.
 type bulky struct{ StateMachine }
 

@@ -55,7 +55,6 @@ func (m *Machine) Recycle(results []Result, effects []Effect) {
 	}
 }
 
-
 // reuse returns an empty slice with room for n items, the recycled one if that has it.
 func reuse[T any](recycled *[]T, n int) []T {
 	s := *recycled
