@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"strings"
 	"sync/atomic"
 
@@ -48,7 +49,11 @@ func (fs *engineFS) ReuseForWrite(from, to string, category vfs.DiskWriteCategor
 	if err != nil {
 		return nil, err
 	}
-	return &walFile{File: f}, nil
+	info, err := f.Stat()
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return &walFile{File: f, size: info.Size()}, nil
 }
 
 type manifestFile struct {
@@ -59,34 +64,6 @@ type manifestFile struct {
 func (f *manifestFile) Write(p []byte) (int, error) {
 	if f.fs.frozen.Load() {
 		return 0, ErrFailed
-	}
-	return f.File.Write(p)
-}
-
-// Bounds of the space that is allocated ahead of a write-ahead log's end.
-const (
-	minPreallocation = 256 << 10
-	maxPreallocation = 4 << 20
-)
-
-// walFile preallocates in proportion to what was written. Pebble asks for a whole memtable's size for every
-// write-ahead log, however little it will hold, and keeps several for reuse.
-type walFile struct {
-	vfs.File
-	wanted             bool
-	written, allocated int64
-}
-
-func (f *walFile) Preallocate(_, _ int64) error {
-	f.wanted = true
-	return nil
-}
-
-func (f *walFile) Write(p []byte) (int, error) {
-	if f.written += int64(len(p)); f.wanted && f.written > f.allocated {
-		end := f.written + min(max(f.written/4, minPreallocation), maxPreallocation)
-		_ = f.File.Preallocate(f.allocated, end-f.allocated) // only makes syncs cheaper; the write reports a full disk
-		f.allocated = end
 	}
 	return f.File.Write(p)
 }
