@@ -13,12 +13,20 @@ import (
 const formatMajor = pebble.FormatValueSeparation
 
 const (
-	separateFrom      = 1 << 10 // values from this size leave the tables, so that compaction does not rewrite payloads and entries
-	blobDepth         = 10
-	blobMinimumAge    = 5 * time.Minute
-	blobGarbageRatio  = 0.20
-	stopWritesTables  = 1000     // L0 is watched (Metrics.ReadAmp), it must not stop writes
-	maxLogMemTable    = 32 << 20 // entries are written once and in order, so a larger one saves no work
+	// Values from this size go to blob files, so that compactions do not rewrite log entries and messages.
+	separateFrom = 256
+	// blobDepth is how many blob files the values of a table may lie in before a compaction gathers them. Keys rise with
+	// time, so neighbours share a file at any depth.
+	blobDepth = 100
+	// A blob file with unused values is rewritten once it has this age, while the unused share of all is above the ratio.
+	// The log's files come and go within seconds, and a quiet group must not keep them all.
+	stateBlobAge, stateBlobGarbage = time.Minute, 0.20
+	logBlobAge, logBlobGarbage     = 2 * time.Second, 0.30
+
+	stopWritesTables = 1000 // L0 is watched (Metrics.ReadAmp), it must not stop writes
+	// Entries are written once and in order, so a larger memtable saves no work. A small one has its write-ahead log
+	// reused early.
+	maxLogMemTable    = 8 << 20
 	truncateFlushWait = 10 * time.Second
 )
 
@@ -42,11 +50,14 @@ func (s *Store) commonOptions(name string) *pebble.Options {
 	}
 	fs := &engineFS{FS: o.FS}
 	o.FS, o.Logger = fs, &engineLogger{store: s, instance: name, fs: fs}
+	return o
+}
+
+func separateValues(o *pebble.Options, age time.Duration, garbage float64) {
 	o.Experimental.ValueSeparationPolicy = func() pebble.ValueSeparationPolicy {
 		return pebble.ValueSeparationPolicy{Enabled: true, MinimumSize: separateFrom, MaxBlobReferenceDepth: blobDepth,
-			RewriteMinimumAge: blobMinimumAge, TargetGarbageRatio: blobGarbageRatio}
+			RewriteMinimumAge: age, TargetGarbageRatio: garbage}
 	}
-	return o
 }
 
 // logOptions: entries live shortly and are read from the ring, so nothing is spent on compression or filters, and early compaction of
@@ -57,6 +68,7 @@ func (s *Store) logOptions() *pebble.Options {
 	o.L0CompactionThreshold = 8
 	o.CompactionConcurrencyRange = func() (int, int) { return 1, 1 }
 	o.FlushDelayDeleteRange = truncateFlushWait
+	separateValues(o, logBlobAge, logBlobGarbage)
 	for i := range o.Levels {
 		o.Levels[i].Compression = func() *sstable.CompressionProfile { return sstable.NoCompression }
 	}
@@ -67,8 +79,12 @@ func (s *Store) logOptions() *pebble.Options {
 func (s *Store) stateOptions() *pebble.Options {
 	o := s.commonOptions(stateName)
 	o.DisableWAL = true
-	// Twice Pebble's default: much of what is young is deleted or written again soon, and need not be rewritten for that. It takes a tenth off the CPU of a message.
-	o.L0CompactionThreshold = 8
+	// A flush overlaps every group's newest tables, so each compaction of L0 rewrites those. It waits for eight flushes.
+	o.L0CompactionThreshold = 16
+	// Deliveries alone leave tombstones in a tenth of a table's blocks, Pebble's default: every flush would be compacted
+	// down to the last level at once. Tables that retention writes still are.
+	o.Experimental.TombstoneDenseCompactionThreshold = 0.5
+	separateValues(o, stateBlobAge, stateBlobGarbage)
 	o.CompactionConcurrencyRange = func() (int, int) { return 1, 2 }
 	o.Experimental.IngestSplit = func() bool { return true }
 	tuneStateTables(o)
@@ -81,6 +97,6 @@ func tuneStateTables(o *pebble.Options) {
 		o.Levels[i].BlockSize = 16 << 10
 		o.Levels[i].IndexBlockSize = 256 << 10
 		o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
-		o.Levels[i].Compression = func() *sstable.CompressionProfile { return sstable.SnappyCompression }
+		o.Levels[i].Compression = func() *sstable.CompressionProfile { return sstable.MinLZCompression }
 	}
 }
