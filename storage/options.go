@@ -44,7 +44,7 @@ type Options struct {
 	// CacheBytes bounds the block cache that log and state share. Default 128 MiB; 1 MiB or more.
 	CacheBytes int64
 	// MemTableBytes is the size at which a memtable is flushed, in each of the two instances: it bounds what must be replayed after
-	// a crash. Default 64 MiB; 64 KiB to 1 GiB, and at most 32 MiB in the log. Up to four exist per instance while the disk is slow.
+	// a crash. Default 64 MiB; 64 KiB to 1 GiB, and at most 8 MiB in the log. Up to four exist per instance while the disk is slow.
 	MemTableBytes uint64
 	// NoSync leaves out every fsync of the log. A crash of the machine then loses acknowledged writes. Only for tests, and for a
 	// development node without a data directory.
@@ -57,7 +57,7 @@ type Options struct {
 	// FlushInterval is the longest time that state stays unflushed. Default 30 s.
 	FlushInterval time.Duration
 	// RingEntries and RingBytes bound the recent entries that each group keeps in memory for replication and apply. Defaults 1 024
-	// entries and 4 MiB; the newest entry is always kept.
+	// entries and 4 MiB. Entries that are applied leave earlier.
 	RingEntries int
 	RingBytes   int
 	// GroupCacheBytes bounds what all groups together keep of recent entries, the newest included, and of recently

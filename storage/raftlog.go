@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -232,7 +233,8 @@ func (l *RaftLog) StoreLogs(logs []*raft.Log) error {
 		l.ring.put(e)
 		l.described[e.Index%describedEntries] = infoOf(e)
 	}
-	l.ring.shrink(l.store.cacheShare())
+	l.ring.shrink(l.store.cacheShare(), math.MaxUint64)
+	l.ring.shrink(appliedRingBytes, l.state.visible.Load())
 	if l.last == 0 {
 		l.first = logs[0].Index
 	}

@@ -11,8 +11,12 @@ import (
 )
 
 const (
-	// recentBytes bounds each of a group's two tables of recent writes.
-	recentBytes = 4 << 20
+	// recentBytes bounds a group's table of recent writes, and allRecentBytes those of all groups together.
+	recentBytes    = 4 << 20
+	allRecentBytes = 24 << 20
+	// reuseFrom is the size from which a table is emptied once it has been written out. It then stays as small as the
+	// load allows, and its memory stays in the processor's cache.
+	reuseFrom = 256 << 10
 	// sharedCommits bounds the batches of one write to Pebble. Under a light load that write is then short, and does
 	// not show in the latency of the entry that has to wait for it.
 	sharedCommits = 64
@@ -22,11 +26,11 @@ const (
 // is written once, and an index entry that comes and goes is not written at all. Pebble's state is always that of one
 // applied index, and the log has the rest.
 //
-// Point reads and a batch's scans look here first. Whatever else reads Pebble calls writeOut before. When the young table is full it is
-// written out and becomes the old one, which only serves reads.
+// Point reads and a batch's scans look here first. Whatever else reads Pebble calls writeOut before. When the
+// young table is emptied, its keys of the kinds that are read again move to the old one, which only serves reads.
 type recent struct {
 	used  bool
-	kinds [256]bool // kept also when a batch has only read them
+	kinds [256]bool // kept in old, and also when a batch has only read them
 
 	// turn is held while the tables change or are written out. Pebble may stall a write for long, and reads go on.
 	turn      chan struct{}
@@ -42,7 +46,8 @@ type recent struct {
 }
 
 // KeepRecent lets the group's commits share writes, and keeps their keys in memory. Keys of the given kinds, by their
-// first byte, are also kept once a batch has read them. Call it before the first batch. It changes speed and nothing else.
+// first byte, stay longer, and are also kept once a batch has read them.
+// Call it before the first batch. It changes speed and nothing else.
 func (s *State) KeepRecent(kinds ...byte) {
 	s.recent.used = true
 	for _, k := range kinds {
@@ -54,18 +59,21 @@ func (s *State) KeepRecent(kinds ...byte) {
 func (r *recent) get(hash uint32, key []byte, memory *arena) ([]byte, baseKnowledge) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	for _, t := range [...]*recentTable{&r.young, &r.old} {
-		switch n := t.find(hash, key); {
-		case n < 0:
-		case t.cells[n].deleted:
-			return nil, baseAbsent
-		case memory == nil:
-			return append([]byte{}, t.valueOf(&t.cells[n])...), basePresent
-		default:
-			return memory.copy(t.valueOf(&t.cells[n])), basePresent
-		}
+	t := &r.young
+	n := t.find(hash, key)
+	if n < 0 && r.kinds[kindOf(key)] {
+		t = &r.old
+		n = t.find(hash, key)
 	}
-	return nil, baseUnknown
+	switch {
+	case n < 0:
+		return nil, baseUnknown
+	case t.cells[n].deleted:
+		return nil, baseAbsent
+	case memory == nil:
+		return append([]byte{}, t.valueOf(&t.cells[n])...), basePresent
+	}
+	return memory.copy(t.valueOf(&t.cells[n])), basePresent
 }
 
 // commit makes a batch's writes visible.
@@ -73,7 +81,7 @@ func (s *State) commit(o *overlay, applied uint64) error {
 	r := &s.recent
 	r.turn <- struct{}{}
 	defer func() { <-r.turn }()
-	size, limit := o.bytes+len(o.dirty)*cellBytes, min(recentBytes, s.store.cacheShare())
+	size, limit := o.bytes+len(o.dirty)*cellBytes, min(recentBytes, allRecentBytes/int(s.store.groups.Load()), s.store.cacheShare())
 	for _, e := range o.read {
 		size += len(e.full) + len(e.value) + cellBytes
 	}
@@ -81,12 +89,12 @@ func (s *State) commit(o *overlay, applied uint64) error {
 		if err := s.writeUnwritten(); err != nil {
 			return err
 		}
-		if full {
+		if full || r.young.bytes() >= reuseFrom {
 			r.rotate()
 		}
 	}
 	if !r.used || size > limit {
-		r.rotate() // neither table may outlive a write that passes them by
+		r.forget() // neither table may outlive a write that passes them by
 		return s.write(size, applied, o.writeTo)
 	}
 	r.mu.Lock()
@@ -104,10 +112,26 @@ func (s *State) commit(o *overlay, applied uint64) error {
 	return nil
 }
 
+// rotate empties the young table, which Pebble must have caught up with.
 func (r *recent) rotate() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.old, r.young = r.young, r.old
+	r.old.reset()
+	for n := range r.young.cells {
+		if c := &r.young.cells[n]; r.kinds[c.kind] && !c.deleted {
+			kept := r.old.add(c.hash, r.young.keyOf(c))
+			r.old.set(&r.old.cells[kept], r.young.valueOf(c))
+		}
+	}
+	r.young.reset()
+	r.order.reset()
+}
+
+// forget empties both tables, which Pebble must have caught up with.
+func (r *recent) forget() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.old.reset()
 	r.young.reset()
 	r.order.reset()
 }
@@ -156,8 +180,7 @@ func (s *State) dropRecent() error {
 	if err := s.writeUnwritten(); err != nil {
 		return err
 	}
-	s.recent.rotate()
-	s.recent.rotate()
+	s.recent.forget()
 	return nil
 }
 

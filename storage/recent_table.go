@@ -88,7 +88,7 @@ func (t *recentTable) store(b []byte) uint32 {
 // reserve makes room for more bytes. It takes large steps, where append would copy a large table many times.
 func (t *recentTable) reserve(more, limit int) {
 	if need := len(t.data) + more; need > cap(t.data) {
-		t.data = append(make([]byte, 0, max(need, min(4*need, limit))), t.data...)
+		t.data = append(make([]byte, 0, max(need, min(2*need, limit))), t.data...)
 	}
 }
 

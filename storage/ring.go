@@ -2,6 +2,9 @@ package storage
 
 import "github.com/hashicorp/raft"
 
+// appliedRingBytes bounds a ring as far as its entries are applied. Only a follower that is behind still needs those.
+const appliedRingBytes = 256 << 10
+
 // ring keeps the newest entries of one group in memory, contiguous and ending at the log's end, bounded by count and bytes. Replication
 // and apply read them from here. The entries share their bytes with whoever stored them. Guarded by the RaftLog's mutex.
 type ring struct {
@@ -68,9 +71,9 @@ func (r *ring) removeFrom(index uint64) {
 
 func (r *ring) clear() { r.removeFrom(0); r.lo, r.hi = 1, 0 }
 
-// shrink drops the oldest entries until at most limit bytes are held.
-func (r *ring) shrink(limit int) {
-	for r.bytes > limit {
+// shrink drops the oldest entries, up to an index, until at most limit bytes are held.
+func (r *ring) shrink(limit int, upTo uint64) {
+	for r.bytes > limit && r.lo <= upTo {
 		r.removeTo(r.lo)
 	}
 }

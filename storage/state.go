@@ -44,7 +44,7 @@ func (s *Store) State(group uint32) *State {
 	return st
 }
 
-// cacheShare bounds each of a group's three caches: the ring and the two halves of recent.
+// cacheShare bounds each of a group's three caches: the ring and the two tables of recent.
 func (s *Store) cacheShare() int {
 	if s.opts.GroupCacheBytes == 0 {
 		return math.MaxInt

@@ -11,7 +11,7 @@ import (
 )
 
 // garbageRoom is how much garbage may gather between two collections at least, where the limit allows.
-const garbageRoom = 96 << 20
+const garbageRoom = 48 << 20
 
 // bytesPerArena is how much of the limit justifies one more arena of the C allocator.
 const bytesPerArena = 256 << 20
