@@ -79,7 +79,7 @@ func (p *proposer) run() {
 	go p.answer()
 }
 
-// pack never waits to fill an entry: as soon as somebody waits for a command and a flight is free, everything that fits goes.
+// pack makes an entry of everything that fits, whenever the queue has one due and a flight is free.
 func (p *proposer) pack() {
 	defer close(p.packed)
 	defer close(p.answers)
@@ -205,6 +205,7 @@ func (p *proposer) recycle(f *flight) {
 	f.items, f.barrier, f.mark, f.future = f.items[:0], nil, false, nil
 	f.commands, f.bytes, f.oldest = 0, 0, 0
 	p.free <- f
+	p.queue.landed()
 }
 
 // drain takes every flight, so that nothing is between Raft and a caller, and nothing is handed over until they are given back. False,

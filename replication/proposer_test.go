@@ -97,19 +97,76 @@ func (p *proposer) propose(t *testing.T, class Class, command string, got *answe
 	}
 }
 
-// The first command goes alone at once; what comes while MaxEntriesInFlight are unanswered is packed together when one comes back.
-func TestNeverWaitsAndBoundsFlights(t *testing.T) {
+// proposeFull proposes a command that fills an entry, and lets the proposer take it.
+func (p *proposer) proposeFull(t *testing.T, command string, got *answers) {
+	t.Helper()
+	if err := p.queue.push(Client, item{one: []byte(command), bytes: MaxEntryBytes, at: p.now(), done: got.done(command)}); err != nil {
+		t.Fatal(err)
+	}
+	synctest.Wait()
+}
+
+// The first command goes alone at once. Those behind it share an entry, which goes when that one is answered or it is full.
+func TestCommandsGatherBehindAFlight(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, s, _ := scripted(t)
+		got := newAnswers()
+		for i := range 1 + MaxEntryCommands + 10 {
+			p.propose(t, Client, id(i), got)
+			synctest.Wait()
+			if want := 1 + i/MaxEntryCommands; s.count() != want {
+				t.Fatalf("%d entries are out after %d commands, want %d", s.count(), i+1, want)
+			}
+		}
+		for _, want := range []int{1, MaxEntryCommands, 10} {
+			f := s.next(t)
+			if len(f.entry.Commands) != want {
+				t.Errorf("an entry has %d commands, want %d", len(f.entry.Commands), want)
+			}
+			f.apply()
+			synctest.Wait()
+		}
+		if got.len() != 1+MaxEntryCommands+10 {
+			t.Errorf("%d answers", got.len())
+		}
+		p.end()
+	})
+}
+
+// A failed entry releases what waits behind it, and a reader does not wait at all.
+func TestNothingStaysBehindAFlight(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, s, _ := scripted(t)
+		got := newAnswers()
+		for _, command := range []string{"a", "b"} {
+			p.propose(t, Client, command, got)
+			synctest.Wait()
+		}
+		s.next(t).fail(raft.ErrLeadershipTransferInProgress)
+		synctest.Wait()
+		second := s.next(t)
+		if _, err := p.queue.join(); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		barrier := s.next(t)
+		second.apply()
+		barrier.apply()
+		p.end()
+	})
+}
+
+// Full entries go at once; what comes while MaxEntriesInFlight are unanswered waits for a free one.
+func TestBoundsFlights(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, s, _ := scripted(t)
 		got := newAnswers()
 		for i := range MaxEntriesInFlight {
-			p.propose(t, Client, id(i), got)
-			synctest.Wait()
-			if s.count() != i+1 {
+			if p.proposeFull(t, id(i), got); s.count() != i+1 {
 				t.Fatalf("%d entries are out after %d commands", s.count(), i+1)
 			}
 		}
-		for i := range 100 {
+		for i := range MaxEntryCommands {
 			p.propose(t, Client, id(100+i), got)
 		}
 		synctest.Wait()
@@ -118,8 +175,8 @@ func TestNeverWaitsAndBoundsFlights(t *testing.T) {
 		}
 		s.next(t).apply()
 		synctest.Wait()
-		if s.count() != MaxEntriesInFlight || len(s.pending[MaxEntriesInFlight-1].entry.Commands) != 100 {
-			t.Fatalf("%d entries, the last with %d commands, want 100", s.count(), len(s.pending[s.count()-1].entry.Commands))
+		if s.count() != MaxEntriesInFlight || len(s.pending[MaxEntriesInFlight-1].entry.Commands) != MaxEntryCommands {
+			t.Fatalf("%d entries, the last with %d commands, want it full", s.count(), len(s.pending[s.count()-1].entry.Commands))
 		}
 		if e := s.pending[0].entry; e.Stamp != 42 || e.NodeID != "n1" || e.BootID != 3 {
 			t.Fatalf("entry %+v", e)
@@ -128,7 +185,7 @@ func TestNeverWaitsAndBoundsFlights(t *testing.T) {
 			s.next(t).apply()
 			synctest.Wait()
 		}
-		if got.len() != MaxEntriesInFlight+100 {
+		if got.len() != MaxEntriesInFlight+MaxEntryCommands {
 			t.Fatalf("%d answers", got.len())
 		}
 		for command, a := range got.got {
@@ -183,8 +240,7 @@ func TestResultsGoToTheirCallers(t *testing.T) {
 		p, s, _ := scripted(t)
 		got := newAnswers()
 		for i := range MaxEntriesInFlight {
-			p.propose(t, Client, id(i), got)
-			synctest.Wait()
+			p.proposeFull(t, id(i), got)
 		}
 		var many []any
 		p.propose(t, Client, "a", got)
@@ -220,8 +276,7 @@ func TestAbandonedFuture(t *testing.T) {
 		got := newAnswers()
 		p.propose(t, Client, "a", got)
 		synctest.Wait()
-		p.propose(t, Client, "b", got)
-		synctest.Wait()
+		p.proposeFull(t, "b", got)
 		p.end()
 		p.abandon(ErrStopped)
 		for _, command := range []string{"a", "b"} {

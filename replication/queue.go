@@ -48,6 +48,8 @@ func (b *barrier) settle(index uint64, err error) {
 // where a proposal learns that the group does not accept any.
 //
 // Patient commands alone do not make an entry until company has run out: each entry costs a sync on every replica, however little it holds.
+// For the same reason, commands that do not fill an entry wait while an earlier one is in flight. Raft syncs and sends
+// one append at a time, so they would wait about as long there, in many small entries.
 type queue struct {
 	mu      sync.Mutex
 	class   [classes]fifo
@@ -58,6 +60,7 @@ type queue struct {
 	final   bool     // refusal is never lifted again
 	skipped bool     // the last entry left waiting clients without a place
 	urgent  bool     // somebody waits for a command that is queued, or one has waited for company for long enough
+	flying  int      // entries that were taken and have not landed
 	company *time.Timer
 	waits   bool // company runs
 	idle    bool // the proposer sleeps and must be woken
@@ -209,8 +212,16 @@ func (q *queue) refuse(err error, final bool) refused {
 	return waiting
 }
 
+// landed notes that an entry has been answered.
+func (q *queue) landed() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.flying--
+	q.wakeLocked()
+}
+
 func (q *queue) wakeLocked() {
-	if q.idle {
+	if q.idle && q.waitingLocked() {
 		q.idle = false
 		q.wake <- struct{}{} // never blocks: at most one wake-up per sleep
 	}
@@ -234,7 +245,11 @@ func (q *queue) wait(stop <-chan struct{}) bool {
 }
 
 func (q *queue) waitingLocked() bool {
-	return q.start || q.barrier != nil || q.marking != nil || q.urgent
+	return q.start || q.barrier != nil || q.marking != nil || q.urgent && (q.flying == 0 || q.fillsEntryLocked())
+}
+
+func (q *queue) fillsEntryLocked() bool {
+	return q.commandsLocked() >= MaxEntryCommands || q.class[Client].bytes+q.class[Engine].bytes >= MaxEntryBytes
 }
 
 func (q *queue) commandsLocked() int { return q.class[Client].commands + q.class[Engine].commands }
@@ -256,6 +271,7 @@ func (q *queue) take(f *flight) bool {
 	if !q.waitingLocked() {
 		return false
 	}
+	q.flying++
 	if q.marking != nil { // a mark goes alone
 		f.mark, f.barrier, q.marking = true, q.marking, nil
 		return true

@@ -31,6 +31,7 @@ func takeAll(q *queue) []*flight {
 			return all
 		}
 		all = append(all, f)
+		q.landed()
 	}
 }
 
@@ -273,6 +274,7 @@ func TestPatientCommands(t *testing.T) {
 			if f.oldest != 1+int64(companyFor) {
 				t.Errorf("it is waited for since %v, want %v: its patience is not the log's time", f.oldest, 1+int64(companyFor))
 			}
+			q.landed()
 		}
 	})
 }
