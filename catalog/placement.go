@@ -17,18 +17,19 @@ func ShardOf(namespace, destination string, slot, shards uint32) uint16 {
 		shard  uint32
 	}
 	name := hash(namespace, cmp.Or(stream.Of(destination), destination)) // a subscription lives with its stream
-	ranks := make([]rank, shards)
-	for i := range shards {
-		ranks[i] = rank{mix(name ^ mix(uint64(i)+1)), i}
-	}
+	rankOf := func(i uint32) rank { return rank{mix(name ^ mix(uint64(i)+1)), i} }
 	if slot == 0 {
-		best := ranks[0]
-		for _, r := range ranks[1:] {
-			if r.weight > best.weight {
+		best := rankOf(0)
+		for i := uint32(1); i < shards; i++ {
+			if r := rankOf(i); r.weight > best.weight {
 				best = r
 			}
 		}
 		return uint16(best.shard)
+	}
+	ranks := make([]rank, shards)
+	for i := range shards {
+		ranks[i] = rankOf(i)
 	}
 	sort.Slice(ranks, func(a, b int) bool {
 		if ranks[a].weight != ranks[b].weight {

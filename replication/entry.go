@@ -37,7 +37,7 @@ type Entry struct {
 	// has no commands and never reaches the state machine.
 	Digest uint32
 	// Commands in apply order, opaque here. Empty in leader-start and read-barrier entries and marks. They alias the entry's bytes and are
-	// valid only as long as those are; in StateMachine.Apply, only during the call.
+	// valid only as long as those are. In StateMachine.Apply those never change, but the list is reused after the call.
 	Commands [][]byte
 }
 

@@ -128,7 +128,7 @@ type Transport interface {
 type StateMachine interface {
 	// Apply applies e over b and returns one result per command. It must be deterministic, may read b (which shows the state as of
 	// e.Index-1), and must not call SetApplied or Commit. An error means that the entry is not understood or the state is not what it must
-	// be: the batch is discarded and the group stops below e.Index. The entry's commands are valid only during the call.
+	// be: the batch is discarded and the group stops below e.Index. The list of commands is valid only during the call; their bytes never change.
 	Apply(b *storage.Batch, e Entry) (results []any, err error)
 	// Committed is told that everything up to applied is visible in the state, before any caller of it is answered. Must not block.
 	Committed(applied uint64)

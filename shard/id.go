@@ -65,7 +65,7 @@ func IDFromBytes(b []byte) (MessageID, error) {
 		return id, fmt.Errorf("%w: %d bytes, want %d", ErrInvalidID, len(b), idBytes)
 	}
 	copy(id[:], b)
-	return id, id.Validate()
+	return id, validateID(b)
 }
 
 // ParseID reads the text form.
@@ -82,13 +82,14 @@ func ParseID(s string) (MessageID, error) {
 }
 
 // Validate checks version and checksum.
-func (id MessageID) Validate() error {
+func (id MessageID) Validate() error { return validateID(id[:]) }
+
+// validateID takes the bytes where they are: what is passed to crc32 moves to the heap.
+func validateID(id []byte) error {
 	if id[0] != idVersion {
 		return fmt.Errorf("%w: version %d, this build knows %d", ErrInvalidID, id[0], idVersion)
 	}
-	want := id
-	want.seal()
-	if want != id {
+	if (crc32.Checksum(id[:27], idSums)^be32(id[26:]))&0xffffff != 0 {
 		return fmt.Errorf("%w: checksum does not match", ErrInvalidID)
 	}
 	return nil

@@ -24,7 +24,7 @@ func (r Receipt) String() string { return base64.RawURLEncoding.EncodeToString(r
 
 // ReceiptFromBytes is the inverse of Receipt.Bytes. It fails with ErrInvalidReceipt.
 func ReceiptFromBytes(b []byte) (Receipt, error) {
-	if len(b) != receiptBytes || MessageID(b).Validate() != nil {
+	if len(b) != receiptBytes || validateID(b[:idBytes]) != nil {
 		return Receipt{}, ErrInvalidReceipt.with("receipt", "is damaged, or is something else")
 	}
 	return Receipt{Ref{MessageID(b), be32(b[idBytes:])}, be32(b[idBytes+4:]), Token(b[idBytes+8:])}, nil

@@ -97,11 +97,11 @@ func toLog(c shard.Command) (*logv1.Command, error) {
 func fromLog(m *logv1.Command) (shard.Command, error) {
 	switch k := m.Kind.(type) {
 	case *logv1.Command_Submit:
-		return submitFromLog(k.Submit)
+		return submitFromLog(&shard.Submit{}, k.Submit)
 	case *logv1.Command_Admit:
-		return admitFromLog(k.Admit)
+		return admitFromLog(&shard.Admit{}, k.Admit)
 	case *logv1.Command_RecordOutcome:
-		return recordOutcomeFromLog(k.RecordOutcome)
+		return recordOutcomeFromLog(&shard.RecordOutcome{}, k.RecordOutcome)
 	case *logv1.Command_Cancel:
 		id, err := idOf(k.Cancel, k.Cancel.Id)
 		return &shard.Cancel{ID: id, Generation: k.Cancel.Generation, Reason: k.Cancel.Reason}, err

@@ -89,22 +89,25 @@ func (f *frequent) toLog(c shard.Command) generated {
 
 // decodeFrequent reads a small command of a frequent kind. It leaves any other, and any error, to decodeGeneral.
 func decodeFrequent(b []byte) (shard.Command, bool) {
+	if len(b) > maxShared {
+		return nil, false
+	}
+	f := frequents.Get().(*frequent)
+	defer frequents.Put(f)
+	return f.decode(bytes.Clone(b), &commands{})
+}
+
+// decode returns a command that lies in into and points into b. It reports false for a kind that is not frequent, and
+// for any error.
+func (f *frequent) decode(b []byte, into *commands) (shard.Command, bool) {
 	field, wire, n := protowire.ConsumeTag(b)
-	if n < 0 || wire != protowire.BytesType || len(b) > maxShared {
+	if n < 0 || wire != protowire.BytesType {
 		return nil, false
 	}
 	body, m := protowire.ConsumeBytes(b[n:])
 	if m < 0 || n+m != len(b) {
 		return nil, false
 	}
-	f := frequents.Get().(*frequent)
-	defer f.free()
-	c, err := f.decode(field, bytes.Clone(body))
-	return c, c != nil && err == nil
-}
-
-// decode returns a command that points into body, or nil.
-func (f *frequent) decode(field protowire.Number, body []byte) (shard.Command, error) {
 	read := func(m generated) bool { return m.UnmarshalVTUnsafe(body) == nil && validTexts(m) }
 	var r streamReader
 	var c shard.Command
@@ -112,29 +115,34 @@ func (f *frequent) decode(field protowire.Number, body []byte) (shard.Command, e
 	case protowire.Number(shard.KindSubmit):
 		if m := &f.submit; read(m) {
 			m.Payload = sealed(m.Payload)
-			return submitFromLog(m)
+			c, r.err = submitFromLog(next(&into.submits), m)
 		}
+		f.submit = logv1.Submit{}
 	case protowire.Number(shard.KindAdmit):
 		if read(&f.admit) {
-			return admitFromLog(&f.admit)
+			c, r.err = admitFromLog(next(&into.admits), &f.admit)
 		}
+		f.admit = logv1.Admit{}
 	case protowire.Number(shard.KindRecordOutcome):
 		f.record.Outcome, f.outcome.Evidence = &f.outcome, &f.evidence
 		if read(&f.record) {
-			return recordOutcomeFromLog(&f.record)
+			c, r.err = recordOutcomeFromLog(next(&into.outcomes), &f.record)
 		}
+		f.record, f.outcome, f.evidence = logv1.RecordOutcome{}, logv1.Outcome{}, logv1.Evidence{}
 	case protowire.Number(shard.KindPublish):
 		f.publish.Part, f.publish.Entry = &f.part, &f.entry
 		if e := &f.entry; read(&f.publish) {
 			e.Payload = sealed(e.Payload)
-			c = r.publish(&f.publish)
+			c = r.publish(next(&into.publishes), &f.publish)
 		}
+		f.publish, f.part, f.entry = logv1.Publish{}, logv1.Part{}, logv1.StreamEntry{}
 	case protowire.Number(shard.KindSettle):
 		if m := &f.settle; read(m) {
-			c = r.settle(m)
+			c = r.settle(next(&into.settles), m)
 		}
+		f.settle = logv1.Settle{}
 	}
-	return c, r.err
+	return c, c != nil && r.err == nil
 }
 
 // sealed keeps an append to a payload from overwriting the texts behind it.

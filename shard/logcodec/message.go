@@ -37,7 +37,7 @@ func pairsFromLog(list []*logv1.Attribute) (out []shard.Attribute, err error) {
 	return out, nil
 }
 
-func submitFromLog(m *logv1.Submit) (*shard.Submit, error) {
+func submitFromLog(c *shard.Submit, m *logv1.Submit) (*shard.Submit, error) {
 	id, err := idOf(m, m.Id)
 	if err != nil {
 		return nil, err
@@ -46,7 +46,7 @@ func submitFromLog(m *logv1.Submit) (*shard.Submit, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &shard.Submit{
+	*c = shard.Submit{
 		ID: id, Namespace: m.Namespace, Destination: m.Destination, Slot: m.Slot, OrderingKey: m.OrderingKey,
 		IdempotencyKey: m.IdempotencyKey, ContentType: m.ContentType, TraceParent: m.TraceParent, Payload: m.Payload,
 		PayloadHash: hash, DeliverAt: stamp(m.DeliverAt), ExpireAt: stamp(m.ExpireAt), SubmitBy: stamp(m.SubmitBy),
@@ -66,25 +66,27 @@ func rescheduleFromLog(m *logv1.Reschedule) (*shard.Reschedule, error) {
 	}, err
 }
 
-func admitFromLog(m *logv1.Admit) (*shard.Admit, error) {
+func admitFromLog(c *shard.Admit, m *logv1.Admit) (*shard.Admit, error) {
 	id, err := idOf(m, m.Id)
 	if err != nil {
 		return nil, err
 	}
 	hash, err := hashOf(m.RequestHash)
-	return &shard.Admit{
+	*c = shard.Admit{
 		ID: id, Generation: m.Generation, Attempt: m.Attempt, RequestHash: hash, Version: m.Version,
 		CredentialsVersion: m.CredentialsVersion, Checkpoint: m.Checkpoint,
-	}, err
+	}
+	return c, err
 }
 
-func recordOutcomeFromLog(m *logv1.RecordOutcome) (*shard.RecordOutcome, error) {
+func recordOutcomeFromLog(c *shard.RecordOutcome, m *logv1.RecordOutcome) (*shard.RecordOutcome, error) {
 	id, err := idOf(m, m.Id)
 	if err != nil {
 		return nil, err
 	}
 	o, err := outcomeFromLog(m.Outcome)
-	return &shard.RecordOutcome{ID: id, Generation: m.Generation, Attempt: m.Attempt, Outcome: o}, err
+	*c = shard.RecordOutcome{ID: id, Generation: m.Generation, Attempt: m.Attempt, Outcome: o}
+	return c, err
 }
 
 func exportAdmitFromLog(m *logv1.ExportAdmit) (*shard.ExportAdmit, error) {

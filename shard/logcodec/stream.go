@@ -80,12 +80,12 @@ func streamFromLog(m *logv1.Command) (shard.Command, error) {
 func (r *streamReader) command(m *logv1.Command) shard.Command {
 	switch k := m.Kind.(type) {
 	case *logv1.Command_Publish:
-		return r.publish(k.Publish)
+		return r.publish(&shard.Publish{}, k.Publish)
 	case *logv1.Command_Lease:
 		v := k.Lease
 		return &shard.Lease{Part: r.part(v, v.Part), Consumer: v.Consumer, Count: v.Count, MaxBytes: v.MaxBytes, Token: r.token(v.Token), Recall: v.Recall}
 	case *logv1.Command_Settle:
-		return r.settle(k.Settle)
+		return r.settle(&shard.Settle{}, k.Settle)
 	case *logv1.Command_Own:
 		v := k.Own
 		return &shard.Own{
@@ -148,7 +148,7 @@ func (r *streamReader) entry(m *logv1.StreamEntry) shard.StreamEntry {
 	}
 }
 
-func (r *streamReader) settle(m *logv1.Settle) *shard.Settle {
+func (r *streamReader) settle(c *shard.Settle, m *logv1.Settle) *shard.Settle {
 	if r.check(known(m)); m.Verdict > uint32(shard.VerdictExtend) {
 		r.check(fmt.Errorf("%w: verdict %d", ErrUnknown, m.Verdict))
 	}
@@ -156,12 +156,14 @@ func (r *streamReader) settle(m *logv1.Settle) *shard.Settle {
 	if err != nil {
 		r.check(fmt.Errorf("%w: %w", ErrMalformed, err))
 	}
-	return &shard.Settle{
+	*c = shard.Settle{
 		Namespace: m.Namespace, Subscription: m.Subscription, Receipt: receipt, Verdict: shard.Verdict(m.Verdict),
 		Error: m.Error, Extension: duration(m.Extension),
 	}
+	return c
 }
 
-func (r *streamReader) publish(v *logv1.Publish) *shard.Publish {
-	return &shard.Publish{Part: r.part(v, v.Part), Entry: r.entry(v.Entry), SubmitBy: stamp(v.SubmitBy), KeepKey: duration(v.KeepKey)}
+func (r *streamReader) publish(c *shard.Publish, v *logv1.Publish) *shard.Publish {
+	*c = shard.Publish{Part: r.part(v, v.Part), Entry: r.entry(v.Entry), SubmitBy: stamp(v.SubmitBy), KeepKey: duration(v.KeepKey)}
+	return c
 }

@@ -3,7 +3,6 @@ package group
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -56,16 +55,15 @@ func Of(shardNumber uint16) uint32 { return uint32(shardNumber) + 1 }
 // Apply runs one entry. Commands that do not decode stop the shard: they were written by what this build does not know.
 func (r *Replica) Apply(b *storage.Batch, e replication.Entry) ([]any, error) {
 	fault.Stall(fault.PointApply)
+	own := e.BootID == r.boot // only the process that proposed an entry waits for its results, and sends its messages
+	decoded, err := logcodec.DecodeAll(e.Commands, own)
+	if err != nil {
+		return nil, err
+	}
+	defer decoded.Release()
 	entry := shard.Entry{
 		Index: e.Index, Stamp: policy.Time(e.Stamp), Owner: shard.Epoch{Node: e.NodeID, Boot: e.BootID, Term: e.Term},
-		Commands: make([]shard.Command, len(e.Commands)),
-	}
-	for i, c := range e.Commands {
-		cmd, err := logcodec.Decode(c)
-		if err != nil {
-			return nil, fmt.Errorf("command %d: %w", i, err)
-		}
-		entry.Commands[i] = cmd
+		Commands: decoded.Commands,
 	}
 	results, effects, err := r.machine.ApplyEntry(b, &entry)
 	if err == nil {
@@ -74,9 +72,14 @@ func (r *Replica) Apply(b *storage.Batch, e replication.Entry) ([]any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if !own {
+		for i := range effects {
+			effects[i].Submit = nil // it is about to be released; a later leader reads the message from the state
+		}
+	}
 	r.pending = append(r.pending, effects...)
 	out := make([]any, len(results))
-	if e.BootID != r.boot { // only the process that proposed an entry waits for its results
+	if !own {
 		r.machine.Recycle(results, effects)
 		return out, nil
 	}
