@@ -12,7 +12,7 @@ var zeroPage [4 << 10]byte
 // does not spare that. Recovery ends at zeros as it does at the old records of a reused file.
 type walFile struct {
 	vfs.File
-	written, size int64
+	written, synced, size int64
 }
 
 // Preallocate does nothing. Pebble asks for a whole memtable's size, however little the file will hold.
@@ -20,10 +20,17 @@ func (f *walFile) Preallocate(_, _ int64) error { return nil }
 
 func (f *walFile) Write(p []byte) (int, error) {
 	n, err := f.File.Write(p)
-	if f.written += int64(n); err == nil && f.written > f.size {
+	f.written += int64(n)
+	return n, err
+}
+
+// SyncData extends the file only while syncs are small. Otherwise too few would follow to repay the zeros.
+func (f *walFile) SyncData() error {
+	if f.written > f.size && f.written-f.synced <= walStep/16 {
 		f.extend()
 	}
-	return n, err
+	f.synced = f.written
+	return f.File.SyncData()
 }
 
 // extend writes page by page: Linux caches a large write in large pages, and every later sync would walk a whole one.

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"path/filepath"
 	"testing"
@@ -23,7 +24,7 @@ func TestWriteAheadLogGrowsInSteps(t *testing.T) {
 		size := int64(0)
 		for i := range records {
 			_, err := f.Write(record)
-			check(err)
+			check(errors.Join(err, f.SyncData()))
 			info, err := f.Stat()
 			if check(err); i > 0 && info.Size() != size {
 				growths++
@@ -43,12 +44,12 @@ func TestWriteAheadLogGrowsInSteps(t *testing.T) {
 	}
 	f, err := fs.Create(first, vfs.WriteCategoryUnspecified)
 	check(err)
-	if n := fill(f, first, bytes.Repeat([]byte{1}, 1000), 1000); n > 1000*1000/walStep {
+	if n := fill(f, first, bytes.Repeat([]byte{1}, 2000), 300); n > 300*2000/walStep {
 		t.Errorf("a new file grew %d times", n)
 	}
 	f, err = fs.ReuseForWrite(first, second, vfs.WriteCategoryUnspecified)
 	check(err)
-	if n := fill(f, second, bytes.Repeat([]byte{2}, 1000), 1500); n > 1+500*1000/walStep {
+	if n := fill(f, second, bytes.Repeat([]byte{2}, 2000), 450); n > 1+150*2000/walStep {
 		t.Errorf("a reused file grew %d times", n)
 	}
 }
