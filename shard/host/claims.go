@@ -33,17 +33,18 @@ type claim struct {
 	refused bool // its generation has been refused before
 	term    uint64
 
-	admit    shard.Admit
-	delivery Delivery
-	size     uint64
-	due      policy.Time
-	applied  time.Duration // mono time at which the admission was applied here
-	expires  time.Duration // mono time by which its request must have returned
-	overdue  bool          // its outcome was recorded without waiting any longer
-	took     time.Duration // of its request
-	outcome  shard.Outcome
-	effect   policy.CircuitEffect // counted in the target while unsettled
-	settle   settlement
+	admit     shard.Admit
+	delivery  Delivery
+	size      uint64
+	due       policy.Time
+	claimedAt time.Duration // mono time at which its connection was taken
+	applied   time.Duration // mono time at which the admission was applied here
+	expires   time.Duration // mono time by which its request must have returned
+	overdue   bool          // its outcome was recorded without waiting any longer
+	took      time.Duration // of its request
+	outcome   shard.Outcome
+	effect    policy.CircuitEffect // counted in the target while unsettled
+	settle    settlement
 }
 
 func (c *claim) key() attemptKey {
@@ -203,6 +204,7 @@ func (h *Host) occupy(c *claim) {
 	t := c.target
 	t.inFlight++
 	t.claimed++
+	c.claimedAt = h.mono
 	t.lane.inFlight++
 	t.lane.served = t.id
 	t.lane.bytes += c.size

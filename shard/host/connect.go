@@ -32,6 +32,9 @@ type dialer struct {
 	notBefore time.Duration // mono time of the next attempt after a failure
 	pause     time.Duration // the last one; 0 once an attempt has succeeded
 	downSince time.Duration // mono time at which the pauses began
+	sentAt    time.Duration // mono time at which the last request began
+	took      time.Duration // of the last request that returned
+	queuedTo  time.Duration // mono time until which due work waits for a connection that is in use
 	waits     [2]bool       // waits among those that are not READY, among those that are: it may have become READY meanwhile
 }
 
@@ -45,8 +48,8 @@ const maxDialsPerTarget = 8
 
 // connecting is what a target waits for that has no connection at hand: the next attempt, or the end of one that is under way or queued.
 func (t *target) connecting(now time.Duration) (Why, time.Duration) {
-	if t.notBefore > now {
-		return WhyConnecting, t.notBefore
+	if at := max(t.notBefore, t.queuedTo); at > now {
+		return WhyConnecting, at
 	}
 	return WhyConnecting, never
 }
@@ -100,7 +103,9 @@ func (h *Host) hold(t *target, version uint64) (*carried, Conn) {
 	if conn, ok := h.idleConn(t, c); ok {
 		return c, conn
 	}
-	h.dial(t, c)
+	if t.queuedTo = h.busy.queueUntil(t); t.queuedTo <= h.mono {
+		h.dial(t, c)
+	}
 	return nil, nil
 }
 

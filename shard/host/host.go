@@ -72,6 +72,7 @@ type Host struct {
 	submits    []*Submitted  // to be proposed in this turn
 	admitAfter time.Duration // no admissions before, after the log refused some
 	admitPause time.Duration
+	busy       busyLog
 
 	flight       map[attemptKey]*claim
 	sending      int   // claims that hold a connection

@@ -46,6 +46,8 @@ func (h *Host) admitted(e *shard.Effect, at time.Duration) {
 	c.target.claimed--
 	h.flight[key] = c
 	c.applied = at
+	h.busy.note(h.mono-c.claimedAt, h.mono)
+	c.target.sentAt = h.mono
 	timeout := c.carried.dest.Timeout
 	if timeout <= 0 {
 		timeout = DefaultTimeout
@@ -138,6 +140,7 @@ func (c *claim) send(limit *timeLimit) {
 func (h *Host) sent(c *claim) {
 	c.state = claimReturned
 	c.delivery = Delivery{}
+	c.target.took = c.took
 	h.letGo(c)
 	side, disposition := c.outcome.SideEffect, c.outcome.Disposition
 	if !policy.LegalOutcome(side, disposition) {
