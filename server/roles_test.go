@@ -26,11 +26,11 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// roleTable reads the table of docs/security.md: for each call the roles that may make it. "everybody" stands in every column of a call that
+// roleTable reads the table of docs/reference/roles.md: for each call the roles that may make it. "everybody" stands in every column of a call that
 // needs no credential.
 func roleTable(t *testing.T) map[string][]string {
 	t.Helper()
-	b, err := os.ReadFile("../docs/security.md")
+	b, err := os.ReadFile("../docs/reference/roles.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -156,7 +156,7 @@ func overHTTP(method, path, body string) func(*testing.T, *bench) codes.Code {
 	}
 }
 
-// Every role against every call, over gRPC and REST, on a running node: the table of docs/security.md is what is enforced. A call that the table
+// Every role against every call, over gRPC and REST, on a running node: the table of docs/reference/roles.md is what is enforced. A call that the table
 // does not have fails here, and is for nobody (R216).
 func TestEveryCall(t *testing.T) {
 	s := startSecured(t)
@@ -170,7 +170,7 @@ func TestEveryCall(t *testing.T) {
 		seen[c.call] = true
 		may, ok := table[c.call]
 		if !ok {
-			t.Errorf("%s has no row in docs/security.md", c.call)
+			t.Errorf("%s has no row in docs/reference/roles.md", c.call)
 			continue
 		}
 		for who, b := range benches {
@@ -188,7 +188,7 @@ func TestEveryCall(t *testing.T) {
 	}
 	for _, call := range slices.Sorted(maps.Keys(table)) {
 		if !seen[call] {
-			t.Errorf("docs/security.md has a row for %s, which is no call", call)
+			t.Errorf("docs/reference/roles.md has a row for %s, which is no call", call)
 		}
 	}
 	if cells < 500 {

@@ -8,7 +8,7 @@
 // float and never ranges over a map. Time, identifiers and owner epochs arrive inside the entry. Effects are data: whoever leads
 // carries them out, everybody else drops them. The package imports only lane and policy; storage satisfies State without knowing it.
 //
-// Invariants it keeps (REQUIREMENTS.md D): 1 to 6, 9 to 11, 15 to 25, 31, 32, 38 and 42; docs/invariants.md names the test of each.
+// Invariants it keeps (REQUIREMENTS.md D): 1 to 6, 9 to 11, 15 to 25, 31, 32, 38 and 42; docs/internals/invariants.md names the test of each.
 //
 // Where to start. command.go lists every command; machine.go runs an entry; generation.go holds the moves all commands share;
 // apply_submit.go, apply_admit.go and apply_outcome.go are the life of a message in order.

@@ -14,7 +14,7 @@ import (
 	"github.com/sealane/sealane/shard/shardtest"
 )
 
-// Tests that each speak of one invariant (docs/invariants.md). TestModel, TestReplicasAgree and TestTransitions speak of many at once.
+// Tests that each speak of one invariant (docs/internals/invariants.md). TestModel, TestReplicasAgree and TestTransitions speak of many at once.
 
 // do runs script lines that must be accepted.
 func do(t testing.TB, s *shardtest.Script, story ...string) {

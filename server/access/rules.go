@@ -53,7 +53,7 @@ func (r Roles) Names() (names []string) {
 }
 
 // calls are the roles that each call is for. What is not here is for nobody; TestEveryCall walks the services' descriptors and finds what is
-// missing. docs/security.md has the same table, and a test compares them.
+// missing. docs/reference/roles.md has the same table, and a test compares them.
 var calls = map[string]Roles{
 	sealanev1.DeliveryService_Submit_FullMethodName:       Submitter,
 	sealanev1.DeliveryService_SubmitBatch_FullMethodName:  Submitter,

@@ -8,7 +8,7 @@
 // What it may not do. There is no Raft, network or clock here: the log is agreed by construction. What the members do with it is the code
 // under test: shard, shard/logcodec and storage.
 //
-// Invariants it checks (docs/invariants.md): 1 to 5 across crashes and installs, I1, I2, I8, I9, and those of the model.
+// Invariants it checks (docs/internals/invariants.md): 1 to 5 across crashes and installs, I1, I2, I8, I9, and those of the model.
 //
 // Where to start. cluster.go. A failing seed prints the one command that runs it again. Which unsynced bytes a crash keeps also depends on when
 // Pebble flushed in the background; everything else follows from the seed.

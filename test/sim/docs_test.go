@@ -13,9 +13,9 @@ const root = "../.."
 
 var testName = regexp.MustCompile(`\b(?:Test|Fuzz)[A-Z][A-Za-z0-9]*`)
 
-// TestInvariantTable: every test that docs/invariants.md names exists in the package it names, and no invariant is left out.
+// TestInvariantTable: every test that docs/internals/invariants.md names exists in the package it names, and no invariant is left out.
 func TestInvariantTable(t *testing.T) {
-	b, err := os.ReadFile(root + "/docs/invariants.md")
+	b, err := os.ReadFile(root + "/docs/internals/invariants.md")
 	if err != nil {
 		t.Fatal(err)
 	}

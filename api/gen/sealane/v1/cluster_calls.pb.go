@@ -254,7 +254,7 @@ type BackupResponse_Header struct {
 }
 
 type BackupResponse_Data struct {
-	// The next bytes of the stream, whose format docs/format.md describes.
+	// The next bytes of the stream, whose format docs/internals/format.md describes.
 	Data []byte `protobuf:"bytes,3,opt,name=data,proto3,oneof"`
 }
 
