@@ -1,15 +1,14 @@
-// Package controlops is the control operation on lanes and messages as a value: what may be asked, when two requests are the same one, which shards
-// it works on, what the next step in one of them is, and what the stages in all of them mean for the whole (DESIGN 9).
+// Package controlops describes control operations on lanes and messages: what may be requested, when two requests are
+// the same, which shards an operation works on, what its next step in a shard is, and how the shards' stages combine.
 //
-// What it is. A Work is the kind with its parameters. Package catalog registers it in the control group, package coordinator drives it, and package
-// shard does what a step says: the meaning of each action is there.
+// A Work is a kind with its parameters. Package catalog registers it in the control group, package coordinator drives
+// it, and package shard executes each step and so defines what the action means. Like shard, this package is pure: no
+// clock, I/O, goroutine, randomness, floating point or map order.
 //
-// What it may not do. It is pure, like package shard: no clock, I/O, goroutine, randomness, float or map order. It keeps nothing.
-//
-// Invariants it keeps:
-//   - equal requests have equal hashes, whatever made them, and every parameter counts;
-//   - targets depend only on what was asked and on the placement of lanes, which never changes;
+// It guarantees that:
+//   - equal requests have equal hashes, and every parameter is part of the hash;
+//   - targets depend only on the request and on the placement of lanes, which never changes;
 //   - an operation is done exactly when each of its targets is.
 //
-// Where to start. work.go has the kinds and their parameters, stages.go the stages, step.go what is proposed to a shard.
+// Start with work.go (kinds and parameters), stages.go (stages) and step.go (what is proposed to a shard).
 package controlops

@@ -9,8 +9,8 @@ import (
 	"github.com/sealane/sealane/shard"
 )
 
-// Hash is the canonical hash of an operation: of kind, scope, parameters and reason, texts with their length, in a fixed order. Who asks, and the
-// order of message ids, do not matter.
+// Hash is the canonical hash of an operation: kind, scope, parameters and reason in a fixed order, with texts prefixed
+// by their length. The actor and the order of message IDs do not matter.
 func (w *Work) Hash(reason string) [32]byte {
 	b := []byte("sealane control operation 1")
 	text := func(s string) {

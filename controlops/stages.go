@@ -2,7 +2,7 @@ package controlops
 
 import "fmt"
 
-// State is an operation's stage (DESIGN 9).
+// State is an operation's stage.
 type State uint8
 
 // The stages. Numbers are those of the public contract and part of the format.
@@ -24,7 +24,7 @@ func (s State) String() string {
 	return fmt.Sprintf("OperationState(%d)", uint8(s))
 }
 
-// Done says whether the stage is final.
+// Done reports whether the stage is final.
 func (s State) Done() bool { return s >= Completed }
 
 // TargetState is an operation's stage in one group.
@@ -48,12 +48,12 @@ func (s TargetState) String() string {
 	return fmt.Sprintf("TargetState(%d)", uint8(s))
 }
 
-// Done says whether the stage is final.
+// Done reports whether the stage is final.
 func (s TargetState) Done() bool { return s >= TargetCompleted }
 
-// Whole is the stage of an operation whose targets are where they are given. One that was cancelled in any shard is CANCELLED once all are over,
-// since something may be left undone there; one that a part of its shards refused is done with something outstanding, as is one of which a
-// target says so.
+// Whole combines the stages of an operation's targets. One that was cancelled in any shard is CANCELLED once all are
+// over, since something may be left undone there. One that some of its shards refused, or for which a target reports
+// outstanding work, is COMPLETED_WITH_OUTSTANDING.
 func Whole(targets []TargetState, outstanding bool) State {
 	var count [TargetCancelled + 1]int
 	for _, t := range targets {

@@ -7,7 +7,7 @@ import (
 	"github.com/sealane/sealane/shard"
 )
 
-// Order is an operation as its shards are told of it.
+// Order is an operation in the form that its shards receive.
 type Order struct {
 	ID            string
 	Hash          [32]byte
@@ -23,8 +23,8 @@ var actions = [...]shard.ControlAction{
 	Seek - Replay: shard.ActionSeek, DeleteSubscription - Replay: shard.ActionCloseLane, DeleteStream - Replay: shard.ActionCloseLane,
 }
 
-// Step makes the next page for a shard that has executed so many, of at most so many things. slots are those of Work.OnDestination that the shard
-// holds. With end, the shard is told that the operation was cancelled.
+// Step makes the next page, of at most most items, for a shard that has executed the given number of pages. slots are
+// those of Work.OnDestination that the shard holds. end tells the shard that the operation was cancelled.
 func (o *Order) Step(number uint16, slots []uint32, executed, most uint32, end bool) *shard.ControlStep {
 	w := o.Work
 	c := &shard.ControlStep{
@@ -117,7 +117,7 @@ func Left(targets []Said) string {
 	return first
 }
 
-// worst is the refusal that met most things.
+// worst is the refusal with the highest count.
 func worst(r *shard.OperationRecord) string {
 	var most shard.Refusal
 	for _, f := range r.Refusals {

@@ -36,7 +36,7 @@ var kindNames = [...]string{
 	Seek - Replay: "seek", "delete_subscription", "delete_stream",
 }
 
-// Known says whether the kind is one of this package's.
+// Known reports whether the kind is one of this package's.
 func (k Kind) Known() bool { return k >= Replay && k <= RepinMessages || k.OnStreams() }
 
 // OnStreams reports whether the kind works on a stream or a subscription as a whole.
@@ -50,10 +50,10 @@ func (k Kind) String() string {
 	return fmt.Sprintf("Kind(%d)", uint8(k))
 }
 
-// OnLanes says whether the kind works on whole lanes of a destination.
+// OnLanes reports whether the kind works on whole lanes of a destination.
 func (k Kind) OnLanes() bool { return k >= PauseLane && k <= ResetCircuit }
 
-// selects says whether the kind works on generations or attempts that a filter or their ids choose.
+// selects reports whether the kind works on generations or attempts that a filter or their ids choose.
 func (k Kind) selects() bool { return k >= Replay && k <= AbandonExport }
 
 // VersionLatest stands for the newest version of each destination where a version is asked for.
@@ -97,7 +97,7 @@ type Work struct {
 	Latest uint64 `json:"latest,omitempty"`
 	// FromVersion of repin_messages: only messages pinned to it. 0: any other than Version.
 	FromVersion uint64 `json:"from_version,omitempty"`
-	// Rate in things per second over all shards; 0: the kind's default.
+	// Rate in items per second over all shards; 0: the kind's default.
 	Rate           uint32 `json:"rate,omitempty"`
 	AllowDuplicate bool   `json:"allow_duplicate,omitempty"`
 	DryRun         bool   `json:"dry_run,omitempty"`
@@ -120,7 +120,7 @@ func (w *Work) PerSecond() uint32 {
 // Violation is a parameter that breaks its bound. Field is named as in the public parameters of the kind.
 type Violation struct{ Field, Text string }
 
-// Check finds the first parameter that cannot be, whatever the state is.
+// Check finds the first parameter that is invalid whatever the state is.
 func (w *Work) Check() *Violation {
 	bad := func(field, format string, args ...any) *Violation {
 		return &Violation{field, fmt.Sprintf(format, args...)}
@@ -187,7 +187,7 @@ func (w *Work) checkSelection() *Violation {
 	return nil
 }
 
-// CoversExports tells whether an operation on all lanes of a destination is also about the lanes that carry other destinations' dead letters to it.
+// CoversExports reports whether an operation on all lanes of a destination is also about the lanes that carry other destinations' dead letters to it.
 // They are paused, resumed and reset with it, and never closed.
 func (w *Work) CoversExports() bool {
 	return w.AllSlots && (w.Kind == PauseLane || w.Kind == ResumeLane || w.Kind == ResetCircuit)
@@ -196,7 +196,7 @@ func (w *Work) CoversExports() bool {
 // ExportSlot is the slot number of the lane that carries a shard's dead letters to another destination.
 func ExportSlot(number uint16) uint32 { return shard.ExportSlot(number) }
 
-// OnDestination names the destination whose lanes tell the operation's shards; empty where something else does.
+// OnDestination names the destination whose lanes determine the operation's shards; empty if something else does.
 func (w *Work) OnDestination() string {
 	if w.Kind.selects() && len(w.Messages) == 0 {
 		return w.Filter.Destination

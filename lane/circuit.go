@@ -47,7 +47,7 @@ type CircuitEvent uint8
 // Circuit events. The first four are also what an attempt's outcome comes to (policy.EffectOf).
 const (
 	EventSuccess        CircuitEvent = 1 // the target accepted
-	EventAnswered       CircuitEvent = 2 // the target spoke about the message: it is alive
+	EventAnswered       CircuitEvent = 2 // the target responded about the message, so it is up
 	EventFailure        CircuitEvent = 3 // lane-level failure, UNKNOWN, a connection that failed, a trial past its deadline
 	EventThrottle       CircuitEvent = 4 // the target asked for a pause
 	EventReadyToTry     CircuitEvent = 5 // the open time passed and the readiness check succeeded
@@ -78,7 +78,7 @@ const (
 	rampEnd   = 1 << 16
 )
 
-// Takes tells whether an event means something to the circuit as it stands. One that does not leaves the state as it is.
+// Takes reports whether an event means something to the circuit as it stands. One that does not leaves the state as it is.
 //
 // A success or an answer in HALF_OPEN counts only while the trial is out: nothing else was admitted since the circuit opened. A failure
 // counts without one, since a connection can fail before there is an admission.
@@ -101,14 +101,15 @@ func (s CircuitState) Takes(ev CircuitEvent, now policy.Time) bool {
 	return false
 }
 
-// Heeds tells whether an attempt's outcome, as an event, is about the circuit as it is now. On does not know which attempt an event came
-// from, so whoever feeds it outcomes asks here first. admittedAt is when the attempt was admitted, changedAt when the circuit last changed
-// its phase (or was reset), both on the shard clock; trial, whether it was admitted as the half-open trial.
+// Heeds reports whether an attempt's outcome, as an event, applies to the circuit as it is now. On does not know which
+// attempt an event came from, so its caller asks here first. admittedAt is when the attempt was admitted and changedAt
+// when the circuit last changed its phase (or was reset), both on the shard clock; trial is whether it was admitted as
+// the half-open trial.
 //
-// A slow answer to a request from before says nothing about now. In OPEN and HALF_OPEN it must neither close the circuit nor lengthen its
-// open time, so only the trial of this half-open time is heard. In CLOSED a handful of timeouts left over from the outage would open a
-// target again that has just proved itself, so only attempts admitted since it closed are heard. An explicit throttle is heard always: it
-// is the target's word about the present, whenever the request left.
+// A slow response to an older request says nothing about the present. In OPEN and HALF_OPEN it must neither close the
+// circuit nor lengthen its open time, so only the current trial counts. In CLOSED a few timeouts left over from the
+// outage would reopen the circuit of a target that has just recovered, so only attempts admitted since it closed count.
+// An explicit throttle always counts: it describes the present, whenever the request was sent.
 func (s CircuitState) Heeds(ev CircuitEvent, trial bool, admittedAt, changedAt policy.Time) bool {
 	switch {
 	case ev == EventThrottle:
@@ -121,11 +122,12 @@ func (s CircuitState) Heeds(ev CircuitEvent, trial bool, admittedAt, changedAt p
 	return false
 }
 
-// On returns the circuit after an event, and whether its phase changed. It is total: an event that the state does not take leaves it as it
-// is. It leaves OPEN by EventReadyToTry only, so never by a timer alone (DESIGN 7).
+// On returns the circuit after an event, and whether its phase changed. It is total: an event that the state does not
+// take leaves it as it is. Only EventReadyToTry leaves OPEN, never a timer alone.
 //
-// until belongs to two events and is ignored with the others: with EventThrottle it is when the target asked to be tried again, 0 where it
-// named no time; with EventTrialStarted, when the attempt's own timeout ends, so that a slow target is not failed for being slow.
+// until is used by two events. With EventThrottle it is when the target asked to be tried again, or 0 if it named no
+// time. With EventTrialStarted it is when the attempt's own timeout ends, so that a slow target is not failed for being
+// slow.
 func (s CircuitState) On(ev CircuitEvent, cfg policy.Circuit, now, until policy.Time) (CircuitState, bool) {
 	if !s.Takes(ev, now) {
 		return s, false
@@ -206,8 +208,8 @@ func (s CircuitState) throttle(cfg policy.Circuit, now, until policy.Time) Circu
 	}
 }
 
-// climb lets twice as many in flight after as many answers as were allowed at once. An answer about a message counts like a success: the
-// ramp spares a target that comes back, and one that refuses every message is back all the same.
+// climb doubles the ramp's limit after as many responses as it allowed at once. A refusal of a message counts like a
+// success: the ramp protects a target that is recovering, and one that refuses every message is up all the same.
 func (s CircuitState) climb() CircuitState {
 	if s.RampLimit == 0 {
 		return s
@@ -221,7 +223,7 @@ func (s CircuitState) climb() CircuitState {
 	return s
 }
 
-// Allows tells whether one more admission may start: yes when closed, one trial at a time when half-open, never when open, whatever the time.
+// Allows reports whether one more admission may start: yes when closed, one trial at a time when half-open, never when open, whatever the time.
 func (s CircuitState) Allows(policy.Time) bool {
 	switch s.Phase {
 	case CircuitClosed:

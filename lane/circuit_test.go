@@ -67,7 +67,8 @@ func TestCircuitTable(t *testing.T) {
 	golden(t, "circuit", lines)
 }
 
-// TestHeeds is which outcomes are heard, in every phase: attempts from before and after the last change, trials and others.
+// TestHeeds checks which outcomes count, in every phase: attempts from before and after the last change, trials and
+// others.
 func TestHeeds(t *testing.T) {
 	const before, changed = start - 1, start
 	for _, c := range []struct {
@@ -258,8 +259,9 @@ func TestTrialDeadline(t *testing.T) {
 	}
 }
 
-// TestCircuitProperties: whatever happens, OPEN is left only by a readiness check after the open time, nothing is admitted but when closed or
-// as the one trial, the state stays in bounds, and On agrees with Takes (DESIGN 7).
+// TestCircuitProperties checks, for any events, that OPEN is left only by a readiness check after the open time, that
+// nothing is admitted except when closed or as the one trial, that the state stays in bounds, and that On agrees with
+// Takes.
 func TestCircuitProperties(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var s CircuitState

@@ -1,15 +1,14 @@
-// Package lane holds the states of a lane and their only legal transitions, and the scheduler that shares a shard between lanes.
+// Package lane holds the states of a lane with their legal transitions, and the scheduler that shares a shard between
+// lanes.
 //
-// What it is. Three small state machines that never depend on each other: the gate (ordered by the log), readiness (runtime, one per target)
-// and the circuit (persisted, one per target). A lane sends when all three let it. And Fair, the order in which lanes that are due and able
-// get their turn: memory of the leader, never state.
+// There are three independent state machines: the gate (ordered by the log), readiness (in memory, one per target) and
+// the circuit (persisted, one per target). A lane sends when all three allow it. A closed gate never opens, and a
+// circuit leaves OPEN only through a readiness check, never by a timer alone. Fair orders the lanes that can send,
+// within a published bound; it exists only in the leader's memory.
 //
-// What it may not do. It is pure: no clock, I/O, goroutine, randomness, float or map order. It imports only policy. It knows nothing of
-// messages: attempts reach the circuit as events, through Heeds.
+// The package is pure: no clock, I/O, goroutine, randomness, floating point or map order. It imports only policy, and
+// knows nothing of messages: attempts reach the circuit as events, through Heeds.
 //
-// Invariants it keeps (REQUIREMENTS.md D): 29, a closed gate never opens; 40, a lane that can be served is served within the bound that Fair
-// publishes; DESIGN 7, a circuit leaves OPEN only through a readiness check, never by a timer alone.
-//
-// Where to start. gate.go for the shape, circuit.go for the rules and for what late outcomes may do, fair.go for the bound. Every state
-// against every event is in the tests' tables; testdata/circuit is the one to read.
+// Start with gate.go, then circuit.go and fair.go. The tests tabulate every state against every event; see
+// testdata/circuit.
 package lane

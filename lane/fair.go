@@ -11,26 +11,28 @@ const (
 	maxDebtQuanta = 1 << 12
 )
 
-// Fair is weighted deficit round robin in two levels (R194): first namespaces take turns, then the lanes inside one. A lane is active while
-// it is due and able; only active lanes are known here, so that idle ones cost nothing.
+// Fair is weighted deficit round robin in two levels: first namespaces take turns, then the lanes inside one. A lane is
+// active while it has due work and can send; only active lanes are known here, so that idle ones cost nothing.
 //
-// A namespace's turn is worth one quantum of cost, a lane's turn inside its namespace one quantum times its weight. A turn lasts until it is
-// spent, over several visits and, for a lane, over several turns of its namespace if need be, or until there is nothing left to serve. What
-// is left then is forfeited: credit is not saved up. A visit may overspend by the record that passed its budget; the lane and the namespace
-// both pay that back before their next visit, so that shares hold in cost and not in messages.
+// A namespace's turn is worth one quantum of cost, a lane's turn inside its namespace one quantum times its weight. A
+// turn lasts until it is spent, over several visits and, for a lane, over several turns of its namespace if need be, or
+// until there is nothing left to serve. What is left then is forfeited: credit is not saved up. A visit may overspend
+// by the record that passed its budget; the lane and the namespace both pay that back before their next visit, so that
+// shares hold in cost and not in messages.
 //
-// The bound (invariant 40), in cost served to others between two visits of a lane that stays active, for a quantum Q, weights w, and R the
-// most that a visit overspends:
+// The bound, in cost served to others between two visits of a lane that stays active, for a quantum Q, weights w, and R
+// the most that a visit overspends:
 //
 //	own namespace: S <= k * sum(Q*w + R) over its other lanes, where k = floor(R/(Q*w)) + 1, w being this lane's weight
 //	elsewhere:     (N-1) * (T+1) * (Q+R), where N namespaces are active and T = ceil((S+R)/Q) + 1
 //
-// With one namespace and nobody overspending that is one round: each other lane its one turn. So a lane with a million overdue messages
-// delays the others by one quantum. A lane that is activated comes after all that wait. (Visits that spend nothing give turns away and add
-// a turn each to T.)
+// With one namespace and no overspending that is one round: one turn for each other lane. So a lane with a million
+// overdue messages delays the others by one quantum. A lane that is activated comes after all that wait. (Visits that
+// spend nothing give turns away and add a turn each to T.)
 //
-// Activate, Deactivate and Served take constant time, and Next does over any run of visits: what it skips was paid for by what was
-// overspent. Visits allocate nothing, and neither does the return of a lane. Not safe for concurrent use.
+// Activate, Deactivate and Served take constant time, and Next takes amortized constant time: what it skips was paid
+// for by what was overspent. Visits allocate nothing, and neither does the return of a lane. Not safe for concurrent
+// use.
 type Fair struct {
 	quantum    int64
 	lanes      map[ID]*fairLane
@@ -65,7 +67,7 @@ func NewFair(quantum int64) *Fair {
 // Len is the number of active lanes.
 func (f *Fair) Len() int { return len(f.lanes) }
 
-// Active tells whether a lane is active.
+// Active reports whether a lane is active.
 func (f *Fair) Active(id ID) bool { return f.lanes[id] != nil }
 
 // Activate puts a lane at the end of its namespace's round, and the namespace at the end of all if it had no lane. A lane that is active

@@ -62,7 +62,8 @@ func visit(t rapid.TB, f *Fair, cost func(ID, int64) int64, more func(ID) bool) 
 func all(_ ID, budget int64) int64 { return budget }
 func always(ID) bool               { return true }
 
-// TestFairOneMillionBesideNinetyNine: one lane with endless work delays ninety-nine others by no more than one round (R194).
+// TestFairOneMillionBesideNinetyNine checks that one lane with endless work delays ninety-nine others by no more than
+// one round.
 func TestFairOneMillionBesideNinetyNine(t *testing.T) {
 	f := NewFair(10)
 	for i := range ID(100) {
@@ -78,7 +79,8 @@ func TestFairOneMillionBesideNinetyNine(t *testing.T) {
 	}
 }
 
-// TestFairFirstRound: no lane has a second turn before each had one (R195), in any number of namespaces of one size.
+// TestFairFirstRound checks that no lane has a second turn before each had one, in any number of namespaces of one
+// size.
 func TestFairFirstRound(t *testing.T) {
 	f := NewFair(7)
 	for i := range ID(60) {
@@ -184,7 +186,7 @@ func gapBound(quantum, overspend int64, own int64, others []int64, namespaces, e
 	return s + (namespaces-1)*(turns+1)*(quantum+overspend)
 }
 
-// TestFairServiceGap holds the scheduler to the bound its comment publishes (invariant 40), for lanes that stay active.
+// TestFairServiceGap checks the bound that Fair documents, for lanes that stay active.
 func TestFairServiceGap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		quantum, overspend := rapid.Int64Range(1, 20).Draw(t, "quantum"), rapid.Int64Range(0, 50).Draw(t, "overspend")
@@ -369,7 +371,7 @@ func TestFairDebts(t *testing.T) {
 	}
 }
 
-// TestFairCornerCases: limits of the numbers, strangers, and a lane that is activated twice.
+// TestFairCornerCases covers extreme numbers, unknown lanes, and a lane that is activated twice.
 func TestFairCornerCases(t *testing.T) {
 	for _, quantum := range []int64{math.MinInt64, 0, 1, math.MaxInt64} {
 		f := NewFair(quantum)

@@ -2,7 +2,7 @@ package lane
 
 import "errors"
 
-// Gate is the lane's management axis, ordered by the shard's log (B.4). The zero value is open.
+// Gate is whether an operator lets a lane send. It changes through the shard's log. The zero value is open.
 type Gate uint8
 
 // Gates. Numbers are part of the state format.

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestGateTable is every gate against every event: a closed gate never opens (invariant 29).
+// TestGateTable is every gate against every event: a closed gate never opens.
 func TestGateTable(t *testing.T) {
 	const beyond = GateClosed + 1
 	rows := map[Gate]map[GateEvent]struct {
@@ -42,7 +42,7 @@ func TestGateTable(t *testing.T) {
 	}
 }
 
-// TestReadinessTable is every pair of values (B.4).
+// TestReadinessTable is every pair of values.
 func TestReadinessTable(t *testing.T) {
 	legal := map[[2]Readiness]bool{
 		{Recovering, Ready}: true, {Recovering, Blocked}: true, {Ready, Blocked}: true, {Ready, Recovering}: true, {Blocked, Recovering}: true,

@@ -1,6 +1,7 @@
 package lane
 
-// Readiness is a target's runtime axis (B.4): never in the log, and back to Recovering whenever the leader changes.
+// Readiness is what the leader has verified about a target. It is never in the log, and is Recovering again whenever
+// the leader changes.
 type Readiness uint8
 
 // Readiness values.
@@ -20,7 +21,7 @@ func (r Readiness) String() string {
 	return "READINESS_UNSPECIFIED"
 }
 
-// May tells whether readiness may go from r to another value. A blocked target is verified again before it is ready, and staying is no move.
+// May reports whether readiness may go from r to another value. A blocked target is verified again before it is ready, and staying is no move.
 func (r Readiness) May(to Readiness) bool {
 	switch r {
 	case Recovering:

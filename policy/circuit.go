@@ -26,7 +26,7 @@ const (
 	MaxOpenForLimit = 24 * time.Hour
 )
 
-// DefaultCircuit is DESIGN 7.
+// DefaultCircuit returns the thresholds of a destination that sets none.
 func DefaultCircuit() Circuit {
 	return Circuit{FailureThreshold: 5, OpenFor: 30 * time.Second, MaxOpenFor: 10 * time.Minute, HalfOpenSuccesses: 3, TrialTimeout: time.Minute}
 }

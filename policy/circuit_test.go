@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestOpenDurationVectors: 30 s doubling to 10 min (DESIGN 7), and other settings, up to the largest count.
+// TestOpenDurationVectors checks the default of 30 s doubling to 10 min, and other settings, up to the largest count.
 func TestOpenDurationVectors(t *testing.T) {
 	var lines []string
 	for _, c := range []struct {

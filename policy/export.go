@@ -2,7 +2,8 @@ package policy
 
 import "time"
 
-// The cadence of exports (DESIGN 8). It is the engine's own: a dead letter's retry policy is used up by the time it is exported.
+// The backoff of exports. It is built in, because a dead letter's own retry policy is used up by the time it is
+// exported.
 const (
 	firstExportBackoff = time.Second
 	// MaxExportBackoff is the longest wait between two attempts to export one dead letter.
@@ -11,8 +12,8 @@ const (
 	MaxExportAttempts = 1_000_000
 )
 
-// ExportEffectOf is EffectOf for an export. All that is exported to a target has one form, so that a refusal for now (a 503, say) speaks of the target
-// and counts as its failure. One for good (a 413, say) is about that dead letter alone.
+// ExportEffectOf is EffectOf for an export. All exports to a target have one format, so a retriable refusal (such as a
+// 503) counts as a failure of the target. A permanent one (such as a 413) concerns that dead letter alone.
 func ExportEffectOf(s SideEffect, d Disposition) (Budget, CircuitEffect) {
 	budget, effect := EffectOf(s, d)
 	if s == NotPublished && d == MessageRetriable {
@@ -21,11 +22,11 @@ func ExportEffectOf(s SideEffect, d Disposition) (Budget, CircuitEffect) {
 	return budget, effect
 }
 
-// NextExport decides when a dead letter is exported again after an attempt that did not publish it. limit is how many settlements that count
-// its policy allows; 0, the default, is without bound, and then the decision is never Exhausted.
+// NextExport decides when a dead letter is exported again after an attempt that did not publish it. limit is how many
+// counted failures its policy allows; 0, the default, means no limit, and the decision is then never Exhausted.
 //
-// down: the target's circuit is not closed. Then it alone says when there is another trial, and keeps to a Retry-After: what waits must be there when one
-// succeeds, and not sit out a time of its own.
+// down says that the target's circuit is not closed. The circuit then paces the trials and honours Retry-After, so the
+// export adds no backoff of its own and is due when a trial succeeds.
 func NextExport(limit uint32, down bool, in RetryInput) RetryDecision {
 	r := Retry{MaxAttempts: limit, InitialBackoff: firstExportBackoff, MaxBackoff: MaxExportBackoff, Multiplier: 2, Jitter: JitterEqual}
 	if limit == 0 {

@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestExportEffect: what sets exports apart is that a refusal for now is a failure of the target.
+// TestExportEffect checks that a retriable refusal of an export counts as a failure of the target.
 func TestExportEffect(t *testing.T) {
 	for s := range Unknown + 2 {
 		for d := range AdapterBug + 2 {

@@ -47,7 +47,7 @@ func durations(lo, hi time.Duration) *rapid.Generator[time.Duration] {
 	})
 }
 
-// retries draws policies that Validate accepts.
+// retries generates policies that Validate accepts.
 func retries() *rapid.Generator[Retry] {
 	return rapid.Custom(func(t *rapid.T) Retry {
 		r := Retry{
@@ -60,7 +60,7 @@ func retries() *rapid.Generator[Retry] {
 	})
 }
 
-// wild draws policies of any content at all: no field is trusted by the arithmetic.
+// wild generates arbitrary policies: the arithmetic trusts no field.
 func wild() *rapid.Generator[Retry] {
 	span := rapid.Custom(func(t *rapid.T) time.Duration { return time.Duration(rapid.Int64().Draw(t, "ns")) })
 	return rapid.Custom(func(t *rapid.T) Retry {

@@ -21,7 +21,7 @@ type JitterKey struct {
 	Message    [16]byte // the part of the message id that is the same in every encoding of it
 	Generation uint64
 	Attempt    uint64
-	Export     bool // Attempt numbers the exports of a dead letter: a domain of its own, so that they do not move in step (R179)
+	Export     bool // Attempt numbers the exports of a dead letter, which hash in their own domain so that the jitter is independent
 }
 
 // The domains keep these hashes apart from each other and from every other use of the same numbers. They carry the version of the encoding:

@@ -10,7 +10,7 @@ const (
 	Published SideEffect = 1
 	// NotPublished: the destination certainly does not have it, with evidence.
 	NotPublished SideEffect = 2
-	// Unknown: it may have it. Only evidence or an operator moves an attempt from here (P3).
+	// Unknown: the destination may have it. Only evidence or an operator can resolve that.
 	Unknown SideEffect = 3
 )
 
@@ -34,22 +34,22 @@ func ParseSideEffect(name string) (s SideEffect, ok bool) {
 	return SideEffectUnspecified, false
 }
 
-// Disposition is the second dimension of an outcome: whose trouble it was.
+// Disposition is the second dimension of an outcome: whether the message, the lane or the sender is at fault.
 type Disposition uint8
 
 // Dispositions. Numbers are part of the state and log formats.
 const (
 	DispositionUnspecified Disposition = 0
 	OK                     Disposition = 1
-	// MessageRetriable: this message was refused for now.
+	// MessageRetriable: this message was refused temporarily.
 	MessageRetriable Disposition = 2
-	// MessagePermanent: this message is refused for good.
+	// MessagePermanent: this message is refused permanently.
 	MessagePermanent Disposition = 3
 	// LaneUnavailable: the destination takes nothing: credentials, address, capability.
 	LaneUnavailable Disposition = 4
 	// LaneThrottled: the destination asked for a pause.
 	LaneThrottled Disposition = 5
-	// Fenced: the sender had lost its connection or the right to send, which is no word about message or target.
+	// Fenced: the sender had lost its connection or the right to send, which says nothing about message or target.
 	Fenced Disposition = 6
 	// AdapterBug: the adapter contradicted itself.
 	AdapterBug Disposition = 7
@@ -67,7 +67,8 @@ func (d Disposition) String() string {
 	return dispositionNames[0]
 }
 
-// LegalOutcome tells whether the two dimensions go together (R175): PUBLISHED with OK and nothing else, OK with PUBLISHED and nothing else.
+// LegalOutcome reports whether the two dimensions are consistent: the side effect is PUBLISHED exactly when the
+// disposition is OK.
 func LegalOutcome(s SideEffect, d Disposition) bool {
 	if d == DispositionUnspecified || d > AdapterBug {
 		return false
@@ -97,18 +98,19 @@ type CircuitEffect uint8
 // Circuit effects.
 const (
 	CircuitSuccess  CircuitEffect = 0
-	CircuitAnswered CircuitEffect = 1 // the target spoke about the message: it is alive, which ends a row of failures
+	CircuitAnswered CircuitEffect = 1 // the target responded about the message, so it is up; this ends a run of failures
 	CircuitFailure  CircuitEffect = 2
 	CircuitThrottle CircuitEffect = 3 // open at once
 	CircuitNone     CircuitEffect = 4 // says nothing about the target
 )
 
-// EffectOf is table C.7: what one settled outcome does to the message budget and to the circuit.
+// EffectOf returns what one settled outcome does to the message's budget and to the circuit.
 //
-// Lane-level settlements (LANE_UNAVAILABLE, LANE_THROTTLED, FENCED) never count towards exhaustion, so that an outage does not use up the
-// budgets of the messages it meets (R178). An UNKNOWN leaves the budget alone while it is open, and is a failure to the circuit whatever
-// its disposition, except FENCED: the sender or its connection was gone (BEFORE_OWNERSHIP, RECOVERY), which says nothing about the target. A pair that
-// LegalOutcome refuses has no effect; the caller turns it into UNKNOWN and ADAPTER_BUG before it asks (R175).
+// Lane-level outcomes (LANE_UNAVAILABLE, LANE_THROTTLED, FENCED) never count towards exhaustion, so that an outage does
+// not use up the budgets of messages. An UNKNOWN leaves the budget alone while it is open, and is a failure to the
+// circuit whatever its disposition, except FENCED: the sender or its connection was gone (BEFORE_OWNERSHIP, RECOVERY),
+// which says nothing about the target. A pair that LegalOutcome refuses has no effect; the caller first turns it into
+// UNKNOWN and ADAPTER_BUG.
 func EffectOf(s SideEffect, d Disposition) (Budget, CircuitEffect) {
 	switch {
 	case !LegalOutcome(s, d), d == Fenced:

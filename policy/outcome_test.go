@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestOutcomeTable pins which pairs are legal and what each does (R175, C.7). An illegal pair does nothing.
+// TestOutcomeTable pins which pairs are legal and what each does. An illegal pair does nothing.
 func TestOutcomeTable(t *testing.T) {
 	budgets := []string{"-", "counts", "terminal"}
 	circuits := []string{"success", "answered", "failure", "throttle", "-"}

@@ -2,26 +2,27 @@ package policy
 
 import "time"
 
-// Bounds and defaults of a probe, the question to a receiver whether it has a message (C.6).
+// Bounds and defaults of a probe, which asks a receiver whether it has a message.
 const (
 	// MaxInFlightBound is the longest time that a destination may state for a request still on its way.
 	MaxInFlightBound = 24 * time.Hour
 	// DefaultInFlightBound holds where a destination states none.
 	DefaultInFlightBound = 30 * time.Second
-	// ProbeFirst and ProbeMost bound the wait between two questions about the same attempts.
+	// ProbeFirst and ProbeMost bound the wait between two probes for the same attempts.
 	ProbeFirst = time.Second
 	ProbeMost  = 10 * time.Minute
 )
 
 // Probe is how much a receiver's answers prove. Pinned with a message.
 type Probe struct {
-	// AbsentIsAuthoritative: the receiver promises that what it does not find it has not taken (it reads its own writes).
+	// AbsentIsAuthoritative: the receiver promises that a message that it does not find was not accepted (it reads its
+	// own writes).
 	AbsentIsAuthoritative bool
-	// InFlightBound is how long a request may still take effect after its sender has let go of it.
+	// InFlightBound is how long a request may still take effect after its sender has stopped writing it.
 	InFlightBound time.Duration
 	// Fences: absence is reported only of an attempt that can no longer take effect, so it is proof at once.
 	Fences bool
-	// Interval spaces the questions of a lane; 0 is the host's pace for a webhook.
+	// Interval spaces the probes of a lane; 0 is the host's default, meant for webhooks.
 	Interval time.Duration
 }
 
@@ -47,12 +48,12 @@ const (
 	WhyProbeUnanswered  = "NO_ANSWER"
 )
 
-// ProbeInput is one answer and what is known of the attempt it is held against.
+// ProbeInput is one answer and what is known of the attempt that it is evaluated for.
 type ProbeInput struct {
 	Answer ProbeAnswer
 	// Released: the sending process has confirmed that it will write nothing more of the attempt, was started anew, or its node was removed.
 	Released bool
-	// Quiet is how long that had been known when the question was put, on a clock that never jumps.
+	// Quiet is how long that had been known when the probe was sent, on a monotonic clock.
 	Quiet time.Duration
 }
 
@@ -60,12 +61,12 @@ type ProbeInput struct {
 type ProbeDecision struct {
 	SideEffect SideEffect
 	Reason     string
-	// CountsIn is how long after the question the same answer would have proved something; set with WhyProbeInFlight only.
+	// CountsIn is how much later the same answer would have been proof; set with WhyProbeInFlight only.
 	CountsIn time.Duration
 }
 
-// AfterProbe reads an answer (DESIGN 4, "Absence is evidence"; C.6). That a message was found is proof at once. That it was not seen proves
-// something only where the receiver vouches for it, its sender has certainly let go, and the stated bound had passed when it was asked.
+// AfterProbe evaluates an answer. FOUND is proof at once. ABSENT is proof only if the receiver's absence is
+// authoritative, the sender has certainly stopped, and the in-flight bound had passed when the probe was sent.
 func AfterProbe(p Probe, in ProbeInput) ProbeDecision {
 	nothing := func(why string) ProbeDecision { return ProbeDecision{SideEffect: Unknown, Reason: why} }
 	switch in.Answer {
@@ -89,8 +90,8 @@ func AfterProbe(p Probe, in ProbeInput) ProbeDecision {
 	return ProbeDecision{SideEffect: NotPublished, Reason: WhyProbeAbsent}
 }
 
-// ProbePause is the wait before the next question about attempts that have been unknown for so long: as long again, within its bounds. It
-// needs no memory, so a new leader goes on at the same pace.
+// ProbePause is the wait before the next probe for attempts that have been unknown for a time: that same time, within
+// bounds. It needs no memory, so a new leader continues at the same pace.
 func ProbePause(unknownFor time.Duration) time.Duration {
 	return min(max(unknownFor, ProbeFirst), ProbeMost)
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Each row is a sentence of DESIGN 4 ("Absence is evidence …") or of C.6.
+// Each row is one condition under which an answer is, or is not, evidence.
 func TestAfterProbe(t *testing.T) {
 	vouched := Probe{AbsentIsAuthoritative: true, InFlightBound: 30 * time.Second}
 	released := func(a ProbeAnswer, quiet time.Duration) ProbeInput {

@@ -14,10 +14,11 @@ const (
 	MaxLifetime      = 366 * 24 * time.Hour
 )
 
-// Retry says when a definite, message-level failure is tried again (DESIGN 5). Pinned with a message.
+// Retry says when a definite, message-level failure is tried again. It is pinned with a message.
 //
-// Without a preset, a schedule is kept to the nanosecond, whatever Jitter says: who writes the waits down wants those waits, and full jitter is the zero
-// value, so that it cannot be told from no choice at all. MaxBackoff does not shorten a schedule; it still bounds Retry-After.
+// Without a preset, a schedule is followed exactly, whatever Jitter says: explicit waits are meant as written, and full
+// jitter is the zero value, so it cannot be distinguished from no choice. MaxBackoff does not shorten a schedule; it
+// still bounds Retry-After.
 type Retry struct {
 	MaxAttempts    uint32          // total, the first one included; 1 to MaxAttemptsLimit
 	InitialBackoff time.Duration   // 0 to MaxBackoff
@@ -29,7 +30,7 @@ type Retry struct {
 	Preset         Preset          `json:",omitempty"` // from apply version 8
 }
 
-// DefaultRetry is what a destination gets that says nothing.
+// DefaultRetry returns the defaults of a policy without a preset.
 func DefaultRetry() Retry {
 	return Retry{MaxAttempts: 8, InitialBackoff: time.Second, MaxBackoff: time.Hour, Multiplier: 2, Lifetime: 72 * time.Hour}
 }
@@ -98,12 +99,12 @@ type RetryDecision struct {
 	Reason    RetryReason
 }
 
-// NextRetry decides what follows a definite failure (R011 to R013, R179). The budget is used up when Counted reaches MaxAttempts;
-// lane-level settlements never use it up, and wait as after the first failure, so that an outage does not inflate a message's wait.
+// NextRetry decides what follows a definite failure. The budget is used up when Counted reaches MaxAttempts. Lane-level
+// failures never use it up, and wait as after the first failure, so that an outage does not inflate a message's wait.
 //
-// The wait is the schedule's, or an exponential backoff whose exponent and product are capped before anything is raised; zero stays zero.
-// Retry-After is a floor, honoured up to MaxBackoff: where the policy's own wait is shorter, that wait is laid on top of the floor as its
-// jitter, within MaxBackoff, and never below. The result is never before Now and the same for the same input.
+// The wait is the schedule's, or an exponential backoff that is capped before it can overflow; zero stays zero.
+// Retry-After is a floor, honoured up to MaxBackoff: if the policy's own wait is shorter, it is added to the floor as
+// jitter, within MaxBackoff. The result is never before Now, and is the same for the same input.
 func NextRetry(r Retry, in RetryInput) RetryDecision {
 	if !in.LaneLevel && in.Counted >= uint64(r.MaxAttempts) {
 		return RetryDecision{Exhausted: true}

@@ -11,9 +11,9 @@ import (
 
 var counts = []uint64{0, 1, 2, 3, 4, 10, 11, 12, 13, 31, 32, 62, 63, 64, 1023, 1024, 1 << 31, 1<<63 - 1, 1 << 63, 1<<64 - 2, 1<<64 - 1}
 
-// TestBackoffVectors pins the wait for attempt counts from 0 to the integer maximum (R011, R012, R013): the wait before jitter at every
-// count, and what NextRetry makes of it. Its budget is too small for the largest counts, which are exhausted; a lane-level settlement at
-// the same count waits as at the first.
+// TestBackoffVectors pins the wait for attempt counts from 0 to the integer maximum: the wait before jitter at every
+// count, and what NextRetry makes of it. Its budget is too small for the largest counts, which are exhausted; a
+// lane-level settlement at the same count waits as at the first.
 func TestBackoffVectors(t *testing.T) {
 	policies := []struct {
 		name string
@@ -81,7 +81,7 @@ func TestRetryAfterVectors(t *testing.T) {
 	golden(t, "retry_after", lines)
 }
 
-// TestNextRetryProperties: never early, never negative, never above the cap, the same on repetition (invariants 31, 32).
+// TestNextRetryProperties checks that a retry is never early, negative or above the cap, and is the same on repetition.
 func TestNextRetryProperties(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := retries().Draw(t, "policy")
@@ -109,7 +109,7 @@ func TestNextRetryProperties(t *testing.T) {
 	})
 }
 
-// checkRetryDecision holds a decision to its bounds and its reason to the truth.
+// checkRetryDecision checks a decision's bounds, and that its reason is the right one.
 func checkRetryDecision(t *rapid.T, r Retry, in RetryInput, d RetryDecision) {
 	t.Helper()
 	limit := r.MaxBackoff
@@ -169,7 +169,7 @@ func TestBackoffMonotone(t *testing.T) {
 	})
 }
 
-// TestZeroStaysZero: no count, jitter or lane-level settlement turns an immediate retry into a wait (R012).
+// TestZeroStaysZero checks that no count, jitter or lane-level settlement turns an immediate retry into a wait.
 func TestZeroStaysZero(t *testing.T) {
 	for _, j := range []Jitter{JitterFull, JitterEqual, JitterNone} {
 		for _, n := range counts {
@@ -184,7 +184,7 @@ func TestZeroStaysZero(t *testing.T) {
 	}
 }
 
-// TestLaneLevelNeverExhausts: an outage neither uses up a budget nor inflates the wait (R178).
+// TestLaneLevelNeverExhausts checks that an outage neither uses up a budget nor inflates the wait.
 func TestLaneLevelNeverExhausts(t *testing.T) {
 	for _, n := range counts {
 		d := NextRetry(DefaultRetry(), RetryInput{Counted: n, LaneLevel: true, Key: JitterKey{Attempt: n}})
@@ -198,7 +198,7 @@ func TestLaneLevelNeverExhausts(t *testing.T) {
 	}
 }
 
-// TestBudgetEnds: the settlement that uses the last of the budget is exhausted, and none before it (R027).
+// TestBudgetEnds checks that the settlement that uses the last of the budget is exhausted, and none before it.
 func TestBudgetEnds(t *testing.T) {
 	for _, attempts := range []uint32{0, 1, 2, 8, math.MaxUint32} {
 		r := Retry{MaxAttempts: attempts, Multiplier: 1}

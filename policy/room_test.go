@@ -17,7 +17,7 @@ func TestHasRoom(t *testing.T) {
 	}
 }
 
-// Lanes that take all they can get, one after the other, and never let go, leave something to the next one.
+// Lanes that in turn take all they can get, and never release it, leave some for the next lane.
 func TestHasRoomForMany(t *testing.T) {
 	for _, most := range []int{256, 8192, 1 << 19} {
 		taken := 0

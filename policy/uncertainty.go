@@ -29,7 +29,7 @@ const (
 	MaxDedupWindow      = 366 * 24 * time.Hour
 )
 
-// Uncertainty is a destination's rule for outcomes nobody knows (DESIGN 5, R180). Pinned with a message. The zero value holds.
+// Uncertainty is a destination's policy for UNKNOWN outcomes. It is pinned with a message. The zero value is hold.
 type Uncertainty struct {
 	OnUncertain         OnUncertain
 	MaxRetries          uint32        // 1 to MaxUncertainRetries with retry, 0 with hold
@@ -62,8 +62,9 @@ func (u Uncertainty) Validate() []Problem {
 	return ps
 }
 
-// ValidateTogether returns what each policy alone cannot see: uncertain retries that the attempt budget would never let happen (R180), and
-// a dedup window in which no second attempt could end. Timeout is how long one attempt may take, 0 where it is not known.
+// ValidateTogether returns the problems that only show in combination: uncertain retries that the attempt budget would
+// never allow, and a dedup window in which no second attempt could end. Timeout is how long one attempt may take, or 0
+// if unknown.
 func ValidateTogether(r Retry, u Uncertainty, timeout time.Duration) []Problem {
 	if u.OnUncertain != UncertainRetry {
 		return nil
@@ -118,15 +119,16 @@ const (
 type UncertainDecision struct {
 	Action        UncertainAction
 	At            Time
-	DuplicateSafe bool // the receiver promised to tell the repetition apart
+	DuplicateSafe bool // the receiver promised to drop the repetition
 	Reason        string
 }
 
-// AfterUnknown asks what may follow an UNKNOWN (DESIGN 5). A retry waits as after as many definite failures as there were uncertain retries,
-// this one included. Under receiver dedup it must end inside the window, counted from the first admission; only then is it duplicate-safe.
-// The total of attempts stays within MaxAttempts in any case, and a retry due at or after the deadline is none.
+// AfterUnknown decides what may follow an UNKNOWN. The n-th uncertain retry waits as long as a retry after n definite
+// failures. Under receiver dedup it must end inside the window, counted from the first admission; only then is it
+// duplicate-safe. The total of attempts stays within MaxAttempts in any case, and no retry is due at or after the
+// deadline.
 //
-// The answer holds for At: who admits the attempt later than that asks about the window and the deadline again.
+// The decision is valid at At: a caller that admits the attempt later must check the window and the deadline again.
 func AfterUnknown(u Uncertainty, r Retry, in UnknownInput) UncertainDecision {
 	if u.OnUncertain != UncertainRetry {
 		return UncertainDecision{Action: HoldUncertain, Reason: WhyHoldPolicy}
@@ -168,7 +170,8 @@ func AfterUnknown(u Uncertainty, r Retry, in UnknownInput) UncertainDecision {
 	return UncertainDecision{Action: RetryUncertain, At: next.At, DuplicateSafe: safe, Reason: WhyRetryPermitted}
 }
 
-// WhenUncertainExhausted is what remains when nothing more is permitted: an uncertainty is held or given up, never relabelled (P3).
+// WhenUncertainExhausted decides what happens when no retry is permitted: the generation is held or given up. The
+// UNKNOWN is never relabelled.
 func WhenUncertainExhausted(u Uncertainty) UncertainAction {
 	if u.WhenExhausted == ExhaustedDeadLetter {
 		return GiveUpUncertain

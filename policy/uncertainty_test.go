@@ -16,7 +16,7 @@ var (
 
 func givesUp(u Uncertainty) Uncertainty { u.WhenExhausted = ExhaustedDeadLetter; return u }
 
-// TestAfterUnknown is the rule of DESIGN 5, each way out and both sides of each bound.
+// TestAfterUnknown covers each decision, and both sides of each bound.
 func TestAfterUnknown(t *testing.T) {
 	r := Retry{MaxAttempts: 5, InitialBackoff: 10, MaxBackoff: 1000, Multiplier: 2, Jitter: JitterNone}
 	with := func(f func(*UnknownInput)) UnknownInput {

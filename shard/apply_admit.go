@@ -9,8 +9,8 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
-// admit is the point of no return (R171): it consumes the attempt number and records what will be sent, if every precondition still
-// holds at this position (B.6). Otherwise the claim is stale: nothing changes and no attempt is used.
+// admit is the point of no return: it consumes the attempt number and records what will be sent, if every precondition
+// still holds at this log position. Otherwise the claim is stale: nothing changes and no attempt is used.
 func (t *tx) admit(c *Admit) (Result, error) {
 	if c.CredentialsVersion != 0 && !t.follows(rules.LiveCredentials) {
 		return Result{}, fmt.Errorf("%w: live credentials at apply version %d", ErrUnknownCommand, t.meta.applyVersion())
@@ -81,13 +81,13 @@ func (t *tx) checkAdmit(c *Admit, g *Generation, l *LaneRecord, circuit *lane.Ci
 	return nil
 }
 
-// dedupClosed tells whether a permitted retry can no longer end inside the window in which the receiver promises to tell it apart.
+// dedupClosed reports whether a permitted retry could no longer finish inside the receiver's deduplication window.
 func dedupClosed(now policy.Time, g *Generation, d *Destination) bool {
 	w := d.Uncertainty.ReceiverDedupWindow
 	return w > 0 && now.Add(d.Timeout) > g.FirstAdmittedAt.Add(w)
 }
 
-// revokeRetry takes back the retry of an uncertain generation, and applies when_exhausted.
+// revokeRetry cancels the planned retry of an uncertain generation and applies when_exhausted.
 func (t *tx) revokeRetry(ref Ref, g *Generation) error {
 	if err := t.clearWork(ref.ID, g); err != nil {
 		return err
@@ -163,7 +163,7 @@ func (t *tx) admitNow(c *Admit, ref Ref, g *Generation, d *Destination, circuit 
 	return Result{Ref: ref, Attempt: a.Number, State: g.State}, t.saveGeneration(ref.ID, g)
 }
 
-// indexOpen lists an attempt where the leader finds it if no outcome comes.
+// indexOpen adds an attempt to the index of open attempts, where the leader finds it if no outcome arrives.
 func (t *tx) indexOpen(ref Ref, g *Generation, a *Attempt) error {
 	if a.Lease != nil {
 		return t.armLease(ref, g, a)

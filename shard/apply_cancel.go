@@ -1,7 +1,7 @@
 package shard
 
-// cancel ends a generation that nothing was admitted for, or whose admitted attempts certainly had no effect. Against an admission
-// the smaller position wins (B.8).
+// cancel ends a generation that has no admitted attempt, or whose attempts certainly had no effect. In a race with an
+// admission, the earlier log position wins.
 func (t *tx) cancel(c *Cancel) (Result, error) {
 	_, g, r, err := t.reversible(c.ID, c.Generation)
 	if err != nil || r.Rejected != nil {

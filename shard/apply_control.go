@@ -9,8 +9,8 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
-// controlStep executes one page of a control operation, once, and answers with the operation's record (R043). What becomes of each thing is
-// counted there; a rejection means that the step itself was refused, and nothing is stored for it.
+// controlStep executes one page of a control operation, at most once, and returns the operation's record, which counts
+// the result for each item. A rejection means that the step itself was refused, and nothing is stored for it.
 func (t *tx) controlStep(c *ControlStep) (Result, error) {
 	if c.Action == 0 || int(c.Action) >= len(actionNames) || (c.Action == ActionSeek || c.SeekTo != "") && !t.follows(rules.Streams) {
 		return Result{}, fmt.Errorf("%w: control action %d", ErrUnknownCommand, c.Action)
@@ -30,7 +30,7 @@ func (t *tx) controlStep(c *ControlStep) (Result, error) {
 	if op.Hash != c.Hash || op.Action != c.Action {
 		return Result{Rejected: ErrOperationConflict.with("operation_id", "%q was first used for another operation", c.OperationID)}, nil
 	}
-	full := t.controlled >= MaxControlPage // then the page is asked for again
+	full := t.controlled >= MaxControlPage // if so, the coordinator proposes the page again
 	if op.Done || !c.End && (c.Step != op.Steps+1 || full) {
 		return Result{Operation: op, Index: op.LastIndex, Deduplicated: true}, nil
 	}
@@ -58,11 +58,11 @@ func (t *tx) controlStep(c *ControlStep) (Result, error) {
 	return Result{Operation: op, Page: p.items}, t.st.Set(key, encodeOperation(op))
 }
 
-// page is one step on its way: what is asked, and the record that counts what becomes of it.
+// page is a ControlStep being applied, with the record that counts its results.
 type page struct {
 	*ControlStep
 	op    *OperationRecord
-	room  int // how many things the entry may still take
+	room  int // how many more items this log entry may process
 	items []OperationItem
 	// listed is the generation that the filter selected; 0 for messages that are named.
 	listed uint32
@@ -94,7 +94,7 @@ func (t *tx) controlPage(p *page) (*Rejection, error) {
 	return ErrNotSupported.with("action", "%s", p.Action), nil
 }
 
-// note counts one thing: done, or why not.
+// note counts one item as applied, or as skipped or failed for a reason.
 func (p *page) note(it OperationItem, why *Rejection) {
 	p.op.Matched++
 	switch {
@@ -115,7 +115,7 @@ func (p *page) note(it OperationItem, why *Rejection) {
 	}
 }
 
-// noteEnded counts a message that had ended, and the reason of its end.
+// noteEnded counts a terminal message and its terminal reason.
 func (p *page) noteEnded(it OperationItem, end TerminalReason, why *Rejection) {
 	i, known := slices.BinarySearchFunc(p.op.Reasons, end, func(r ReasonCount, to TerminalReason) int { return cmp.Compare(r.Reason, to) })
 	if !known {
@@ -125,7 +125,7 @@ func (p *page) noteEnded(it OperationItem, end TerminalReason, why *Rejection) {
 	p.note(it, why)
 }
 
-// nothingToDo tells refusals of what is already as the operation wants it.
+// nothingToDo reports whether a rejection only means that the item is already in the requested state.
 func nothingToDo(why *Rejection) bool {
 	return why.Is(ErrAlreadyOpen) || why.Is(ErrAlreadyPaused) || why.Is(ErrLaneNotFound) || why.Is(ErrNotHeld)
 }
@@ -138,7 +138,8 @@ func (p *page) refused(why *Rejection) {
 	p.op.Refusals[i].Count++
 }
 
-// operatorResolution is an operator's word about an attempt. What nothing verifies is recorded as an override in their name.
+// operatorResolution builds the evidence for an operator's verdict on an attempt. Nothing verifies it, so it is
+// recorded as an override in the operator's name.
 func (p *page) operatorResolution(s policy.SideEffect) Resolution {
 	return Resolution{
 		SideEffect: s, Evidence: Evidence{Rule: "OPERATOR", Statement: "OVERRIDE", Detail: cut(p.Evidence)}, Override: true, Actor: cut(p.Actor),

@@ -9,8 +9,9 @@ import (
 	"github.com/sealane/sealane/lane"
 )
 
-// closeStep closes lanes for ever (R217). Every page finds the gates closed, so that nothing is admitted or accepted from the first one on, and they
-// dead-letter what was never admitted or certainly had no effect. What is in flight or UNCERTAIN ends by its outcome, without a retry.
+// closeStep closes lanes permanently. The first page closes the gates, so nothing is admitted or accepted from then on.
+// The pages dead-letter messages that were never admitted or certainly had no effect. Those in flight or UNCERTAIN end
+// by their outcome, without a retry.
 func (t *tx) closeStep(p *page) error {
 	if stream.IsStream(p.Selection.Destination) && p.Verdict == ResolveDeadLetter && t.follows(rules.Streams) {
 		return t.closeGroups(p)
@@ -55,7 +56,7 @@ func (p *page) outstanding(lanes []*LaneRecord) {
 	}
 }
 
-// closeDry counts without looking at one message.
+// closeDry computes a dry run from the lanes' counters, without reading any message.
 func (p *page) closeDry(lanes []*LaneRecord) {
 	for _, l := range lanes {
 		p.op.Matched += l.Counts.Scheduled
@@ -65,8 +66,8 @@ func (p *page) closeDry(lanes []*LaneRecord) {
 	p.op.Done = true
 }
 
-// closeWaiting ends what waits behind another message of its ordering key. It goes before the heads, which would else be followed by each of them
-// in turn. The cursor is empty once all were seen: a closed lane gets no new ones.
+// closeWaiting ends the messages that wait behind the head of their ordering key. It runs before the heads are ended,
+// or each would be promoted to head in turn. The cursor is empty once all were seen: a closed lane gets no new ones.
 func (t *tx) closeWaiting(p *page, lanes []*LaneRecord, left int) (int, error) {
 	items, err := t.pendingAfter(keyOrder, lanes, p.op.Cursor, left)
 	if err != nil {
@@ -91,7 +92,7 @@ func (t *tx) closeWaiting(p *page, lanes []*LaneRecord, left int) (int, error) {
 	return left - len(items), nil
 }
 
-// closeDue ends what has work. Each one leaves the index, so every page begins at its start.
+// closeDue ends the generations in the due index. Each one leaves the index, so every page scans from the start.
 func (t *tx) closeDue(p *page, lanes []*LaneRecord, left int) (int, error) {
 	items, err := t.pendingAfter(keyDue, lanes, nil, left)
 	if err != nil {
@@ -114,7 +115,8 @@ func (t *tx) closeDue(p *page, lanes []*LaneRecord, left int) (int, error) {
 	return left - len(items), nil
 }
 
-// closeUncertain takes back the retry of a generation that may have been delivered. Its policy may give up on it now; else it stays UNCERTAIN.
+// closeUncertain cancels the retry of a generation that may have been delivered. Its policy may give up on it now;
+// otherwise it stays UNCERTAIN.
 func (t *tx) closeUncertain(p *page, ref Ref, g *Generation) error {
 	if err := t.revokeRetry(ref, g); err != nil {
 		return err

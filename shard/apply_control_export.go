@@ -20,7 +20,7 @@ func (t *tx) abandonExport(p *page, id MessageID) (wait *Rejection, err error) {
 	return nil, t.abandonOne(p, ref, x)
 }
 
-// abandonAll looks at the generations that are kept. Where none is held, the current one says why.
+// abandonAll abandons the exports of all retained generations. If none is held, the current one supplies the rejection.
 func (t *tx) abandonAll(p *page, id MessageID, current uint32) error {
 	var held []*Export
 	prefix := []byte(newKey(keyExport).local(id.Local()))
@@ -52,7 +52,7 @@ func (t *tx) abandonAll(p *page, id MessageID, current uint32) error {
 
 func (t *tx) abandonOne(p *page, ref Ref, x *Export) error {
 	if named := len(p.Selection.Messages) > 0; !named && (x == nil || !x.State.Held()) {
-		return nil // a filter means what is held; only who names a message is told that it is not
+		return nil // a filter selects only held exports; NOT_HELD is reported for named messages only
 	}
 	if x == nil {
 		p.note(OperationItem{Ref: ref}, ErrNotHeld.with("export", "%s-%d has none", ref.ID, ref.Generation))

@@ -21,8 +21,9 @@ func (t *tx) laneStep(p *page) error {
 	return nil
 }
 
-// selectedLanes finds the lanes a step names. A lane begins with its first message; one that is to be paused or closed begins here, so that
-// nothing leaves through it later either. Where there is no record, and none is made, the lane returned has no number.
+// selectedLanes finds the lanes that a step names. A lane is normally created by its first message, but a pause or
+// close creates it here, so that it also applies to later messages. A lane that neither exists nor is created is
+// returned with ID 0.
 func (t *tx) selectedLanes(p *page) ([]*LaneRecord, error) {
 	s := &p.Selection
 	if len(s.Slots) == 0 {
@@ -51,7 +52,7 @@ func (t *tx) selectedLane(p *page, name laneName) (*LaneRecord, error) {
 	missing := &LaneRecord{Namespace: name.namespace, Destination: name.destination, Slot: name.slot}
 	_, exports := ExportShard(name.slot)
 	if exports && (p.Action == ActionCloseLane || name.slot != ExportSlot(t.m.shard)) {
-		return missing, nil // what is owed to a destination is given up by AbandonExport only
+		return missing, nil // only AbandonExport gives up pending exports
 	}
 	id, known, err := t.laneID(name)
 	if err != nil {
@@ -69,10 +70,10 @@ func (t *tx) selectedLane(p *page, name laneName) (*LaneRecord, error) {
 	return missing, nil
 }
 
-// lanesOf are the lanes of a destination that exist, by slot.
+// lanesOf returns the existing lanes of a destination, by slot.
 func (t *tx) lanesOf(namespace, destination string) ([]*LaneRecord, error) {
 	if stream.IsStream(destination) {
-		return nil, nil // those of its groups may be too many to write back; see closeGroups
+		return nil, nil // a stream's groups may have too many lanes to write back; see closeGroups
 	}
 	ids, err := laneIDs(t.st, namespace, destination)
 	if err != nil {
@@ -103,7 +104,7 @@ func (t *tx) laneAction(p *page, l *LaneRecord) *Rejection {
 	return nil
 }
 
-// gate moves a lane's gate in the operator's name, or says why it stays.
+// gate changes a lane's gate in the operator's name, or records why it cannot.
 func (t *tx) gate(p *page, l *LaneRecord, ev lane.GateEvent) *Rejection {
 	to, err := l.Gate.On(ev)
 	if err != nil {
@@ -127,7 +128,7 @@ func (t *tx) resetCircuits(l *LaneRecord) {
 	l.ControlVersion++
 }
 
-// gateRejection says in the shard's words why a gate did not move.
+// gateRejection converts an error of the gate's state machine into a Rejection.
 func gateRejection(err error, l *LaneRecord) *Rejection {
 	why := ErrLaneClosed
 	switch {

@@ -1,7 +1,7 @@
 package shard
 
-// purge removes a message that ended: its payload, its generations with their ledgers, and every listing. The tombstone says who did it and why
-// (DESIGN 8, R099).
+// purge removes a terminal message: its payload, its generations with their attempts, and every index entry. A
+// tombstone records who purged it and why.
 func (t *tx) purge(p *page, id MessageID) (wait *Rejection, err error) {
 	m, ref, rej, err := t.selected(p, id)
 	if err != nil || rej != nil {
@@ -40,12 +40,12 @@ func (t *tx) keptGenerations(m *Message) ([]*Generation, error) {
 		return nil, err
 	}
 	if len(gens) == 0 || gens[len(gens)-1].Number != m.Current {
-		_, err = t.current(m) // says what is missing
+		_, err = t.current(m) // returns the error for the missing record
 	}
 	return gens, err
 }
 
-// needed says who still needs a message: it is pending, an attempt of it is in flight, or its export is not settled.
+// needed says why a message cannot be purged yet: it is pending, an attempt is in flight, or its export is not settled.
 func (t *tx) needed(m *Message, gens []*Generation) (*Rejection, error) {
 	for _, g := range gens {
 		switch {

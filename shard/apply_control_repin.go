@@ -5,8 +5,9 @@ import (
 	"slices"
 )
 
-// repinStep moves pending messages of a destination onto another version: their target, their policies, their credentials. Deadlines stay, and so
-// does what is in flight or UNCERTAIN: its attempts are explained by the version they were sent under.
+// repinStep moves pending messages of a destination to another version, with its target, policies and credentials.
+// Deadlines do not change. Messages in flight or UNCERTAIN are not moved, because their attempts must be read against
+// the version that they were sent under.
 func (t *tx) repinStep(p *page) (*Rejection, error) {
 	s := &p.Selection
 	d, known, err := loadDestination(t.st, p.Namespace, s.Destination, p.Version)
@@ -21,7 +22,7 @@ func (t *tx) repinStep(p *page) (*Rejection, error) {
 		return nil, err
 	}
 	slices.SortFunc(lanes, func(a, b *LaneRecord) int { return cmp.Compare(a.ID, b.ID) })
-	// Ordering keys first: of their messages only the heads have due work, and who is the head may change between two pages.
+	// The order index comes first: only the head of a key is in the due index, and the head may change between pages.
 	if len(p.op.Cursor) == 0 {
 		p.op.Cursor = newKey(keyOrder)
 	}
@@ -35,7 +36,7 @@ func (t *tx) repinStep(p *page) (*Rejection, error) {
 	return nil, err
 }
 
-// repinFrom looks at one index from the cursor on, and tells whether it came to its end.
+// repinFrom scans one index from the cursor and reports whether it reached the end.
 func (t *tx) repinFrom(p *page, kind byte, lanes []*LaneRecord, d *Destination) (end bool, err error) {
 	items, err := t.pendingAfter(kind, lanes, p.op.Cursor, MaxControlScan)
 	if err != nil {
@@ -53,8 +54,8 @@ func (t *tx) repinFrom(p *page, kind byte, lanes []*LaneRecord, d *Destination) 
 	return len(items) < MaxControlScan, nil
 }
 
-// repin moves one message, if the operation means it. What came after the first page has the version it was accepted under. One with an ordering key is
-// in both indexes.
+// repin moves one message if the operation selects it. A message accepted after the first page keeps its version. A
+// message with an ordering key may be found in both indexes.
 func (t *tx) repin(p *page, ref Ref, d *Destination, ordered bool) error {
 	g, err := t.pendingGeneration(ref)
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
-// replay makes the next generation of a message that ended: fresh budget, fresh lifetime, nothing of the old one is changed but what points to
-// its successor (DESIGN 8, R039 to R041). The page waits while the lane is full.
+// replay creates the next generation of a terminal message, with a fresh budget and lifetime. The old generation is
+// unchanged except for the link to its successor. The page waits while the lane is full.
 func (t *tx) replay(p *page, id MessageID) (wait *Rejection, err error) {
 	m, ref, rej, err := t.selected(p, id)
 	if err != nil || rej != nil {
@@ -79,7 +79,7 @@ func (t *tx) mayReplay(p *page, m *Message, g *Generation, ref Ref) (*Destinatio
 	if err != nil || rej != nil {
 		return nil, rej, err
 	}
-	if m.PayloadBytes > newest.pendingBytes() { // no waiting makes room for it
+	if m.PayloadBytes > newest.pendingBytes() { // it would not fit an empty lane, so waiting cannot help
 		return nil, ErrInvalidArgument.with("max_pending_bytes", "of %q is %d a slot, and the payload has %d", m.Destination, newest.pendingBytes(), m.PayloadBytes), nil
 	}
 	if p.DryRun && l.Gate != lane.GateClosed {
@@ -88,7 +88,7 @@ func (t *tx) mayReplay(p *page, m *Message, g *Generation, ref Ref) (*Destinatio
 	return d, checkRoom(l, newest, m.PayloadBytes), nil
 }
 
-// replayable tells whether a replay may begin from a generation: it failed or was delivered, or it is itself a replay of such a one and was cancelled.
+// replayable reports whether a replay may begin from a generation: it failed or was delivered, or it is itself a replay of such a one and was cancelled.
 func (g *Generation) replayable() bool {
 	return g.State.failure() || g.State == StateDelivered || g.State == StateCancelled && g.Repeats != 0
 }
@@ -112,13 +112,13 @@ func (t *tx) versionFor(m *Message, version uint64) (*Destination, *Rejection, e
 	return d, nil, nil
 }
 
-// keepsOrder tells whether a destination can keep the order of an ordering key.
+// keepsOrder reports whether a destination can keep the order of an ordering key.
 func (t *tx) keepsOrder(d *Destination) bool {
 	return d.Uncertainty.OnUncertain != policy.UncertainRetry || d.Uncertainty.ReceiverDedupWindow != 0 ||
 		t.follows(rules.OrderedAtLeastOnce)
 }
 
-// mayBeDelivered tells whether any generation so far may have reached the receiver. Evidence may have come late, for an older one.
+// mayBeDelivered reports whether any generation so far may have reached the receiver. Evidence may have come late, for an older one.
 func (t *tx) mayBeDelivered(m *Message) (bool, error) {
 	gens, err := t.keptGenerations(m)
 	return m.MayBeDelivered || slices.ContainsFunc(gens, (*Generation).mayBeDelivered), err
@@ -142,7 +142,7 @@ func (t *tx) replayNow(p *page, m *Message, g *Generation, d *Destination) (*Gen
 	if g.State == StateCancelled {
 		next.Repeats = g.Repeats
 	}
-	next.CreatedOrdinal += t.replayRank(p, l.ID) << 16 // one command makes many: they keep the order in which it takes them
+	next.CreatedOrdinal += t.replayRank(p, l.ID) << 16 // generations created by one command keep the order in which it processed them
 	next.DeliverAt, next.ExpireAt = t.now, 0
 	next.Deadline, next.DeadlineByLifetime = policy.GenerationDeadline(t.now, t.now, 0, d.Retry.Lifetime)
 	next.PossibleDuplicate = risk

@@ -7,7 +7,7 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
-// resolveStep is an operator's decision about UNKNOWN attempts (B.8).
+// resolveStep applies an operator's verdict to UNKNOWN attempts.
 func (t *tx) resolveStep(p *page) error {
 	if len(p.Selection.Messages) > 0 {
 		return t.namedStep(p, func(p *page, id MessageID) (*Rejection, error) { return nil, t.resolveMessage(p, id) })
@@ -24,7 +24,8 @@ func (t *tx) resolveStep(p *page) error {
 	return nil
 }
 
-// uncertainAfter reads the next page of the inbox, oldest first, as far as it goes back to the first page, and moves the cursor.
+// uncertainAfter reads the next page of the index of uncertain attempts, oldest first, and advances the cursor. It
+// leaves out attempts that became UNKNOWN after the operation's first page.
 func (t *tx) uncertainAfter(p *page) ([]UncertainItem, error) {
 	s := &p.Selection
 	before := p.op.FirstAt.Add(1)
@@ -67,7 +68,7 @@ func (t *tx) uncertainAfter(p *page) ([]UncertainItem, error) {
 	return found, nil
 }
 
-// selects tells whether a lane is of the operation's namespace, and of its destination if it names one.
+// selects reports whether a lane is of the operation's namespace, and of its destination if it names one.
 func (t *tx) selects(p *page, id LaneID) (bool, error) {
 	l, err := t.peek(id)
 	if err != nil {
@@ -76,7 +77,7 @@ func (t *tx) selects(p *page, id LaneID) (bool, error) {
 	return l.Namespace == p.Namespace && (p.Selection.Destination == "" || p.Selection.Destination == l.Destination), nil
 }
 
-// resolveListed decides about an attempt of the inbox. An earlier decision of the page may have ended its generation.
+// resolveListed resolves an attempt found in the index. An earlier verdict of this page may have ended its generation.
 func (t *tx) resolveListed(p *page, it UncertainItem) error {
 	g, a, rej, err := t.find(it.Ref, it.Attempt)
 	if err != nil {
@@ -187,7 +188,7 @@ func (t *tx) mayResolve(p *page, g *Generation, a *Attempt) (*Rejection, error) 
 	return nil, nil
 }
 
-// mayRetry: an operator's retry may exceed the automatic uncertain budget, never the total.
+// mayRetry checks an operator's retry, which may exceed the budget of uncertain retries but never the total budget.
 func (t *tx) mayRetry(g *Generation) (*Rejection, error) {
 	d, err := t.pinned(g)
 	if err != nil {
@@ -225,7 +226,7 @@ func (t *tx) resolveNow(p *page, ref Ref, g *Generation, a *Attempt) error {
 		return t.saveGeneration(ref.ID, g)
 	}
 	t.noteDecision(a, p, effectGivenUp)
-	if err := t.saveAttempt(ref, g, a); err != nil { // before the inbox is cleared from the attempts as they are stored
+	if err := t.saveAttempt(ref, g, a); err != nil { // first, because clearInbox reads the stored attempts
 		return err
 	}
 	if err := t.giveUp(ref, g, ReasonOperatorGiveUp, cut(p.Actor)); err != nil {

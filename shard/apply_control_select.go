@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// take is how many things this page may take.
+// take is how many items this page may process.
 func (p *page) take() int {
 	if p.Max == 0 {
 		return p.room
@@ -19,7 +19,7 @@ func (p *page) take() int {
 // only queued do not count against it: the more of them a replay has found, the further it looks.
 func (p *page) look() int { return int(min(uint64(p.take())+p.op.queued, uint64(p.room))) }
 
-// full tells whether a page that looks further than it may take must end.
+// full reports whether the page must end, for a page that examines more messages than it may process.
 func (p *page) full() bool { return p.op.queued > 0 && len(p.items) >= p.take() }
 
 // failedStep runs one page over the messages that an operation names, or else over the failed ones that its filter selects, oldest first. The
@@ -57,7 +57,8 @@ func (t *tx) failedStep(p *page, action func(p *page, id MessageID) (wait *Rejec
 	return nil
 }
 
-// filter is what the selection means: frozen at the first page, and without what was replayed already, unless it is about exports.
+// filter converts the selection to a filter that is frozen at the first page. It excludes generations that were already
+// replayed, unless the operation is about exports.
 func (p *page) filter() *DeadLetterFilter {
 	s := &p.Selection
 	f := &DeadLetterFilter{
@@ -125,8 +126,8 @@ type pendingItem struct {
 	key []byte
 }
 
-// pendingAfter reads up to n generations of some lanes from the index of due work or from that of ordering keys, which both end in the generation.
-// Fewer than n are the last. The lanes are in the order of their numbers.
+// pendingAfter reads up to n generations of the lanes from the due index or the order index; the keys of both end in
+// the generation. Fewer than n means that the end was reached. The lanes must be sorted by ID.
 func (t *tx) pendingAfter(kind byte, lanes []*LaneRecord, cursor []byte, n int) (items []pendingItem, err error) {
 	for _, l := range lanes {
 		prefix := []byte(newKey(kind).lane(l.ID))

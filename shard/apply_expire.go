@@ -2,8 +2,9 @@ package shard
 
 import "github.com/sealane/sealane/policy"
 
-// expire closes the admission window of a generation whose deadline has passed on the shard clock. What was admitted is not revoked: its
-// outcome decides. UNCERTAIN is never rewritten to EXPIRED; its unadmitted work goes, and when_exhausted applies (DESIGN 4).
+// expire closes the admission window of a generation whose deadline has passed on the shard clock. An admitted attempt
+// is not revoked: its outcome decides. UNCERTAIN never becomes EXPIRED; its planned retry is dropped and when_exhausted
+// applies.
 func (t *tx) expire(c *Expire) (Result, error) {
 	ref := Ref{c.ID, c.Generation}
 	g, err := t.generation(ref)

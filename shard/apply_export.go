@@ -5,7 +5,8 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
-// exportAdmit is the point of no return of one export attempt: as for a message, nothing leaves that was not admitted here (P2).
+// exportAdmit is the point of no return of one export attempt. As for a message, no request is sent without an
+// admission.
 func (t *tx) exportAdmit(c *ExportAdmit) (Result, error) {
 	ref := Ref{c.ID, c.Generation}
 	x, err := t.export(ref)
@@ -82,7 +83,7 @@ func (t *tx) checkExport(c *ExportAdmit, x *Export, l *LaneRecord, circuit *lane
 	return nil
 }
 
-// exportOutcome settles an export attempt, exactly once. What comes for one that is settled already is evidence.
+// exportOutcome settles an export attempt exactly once. A later outcome for the same attempt is treated as evidence.
 func (t *tx) exportOutcome(c *ExportOutcome) (Result, error) {
 	if err := t.checkDetails(&c.Outcome.Evidence); err != nil {
 		return Result{}, err
@@ -152,8 +153,9 @@ func (t *tx) firstExportOutcome(x *Export, o *Outcome) error {
 	return t.exportAgain(x, o)
 }
 
-// exportAgain plans the next attempt, at the engine's own cadence. A finite budget ends an export that the target certainly does not have; one
-// that it may have is sent again under the same id until something is known, or a named operation gives it up.
+// exportAgain plans the next attempt, with the built-in export backoff. A finite budget ends an export that the target
+// certainly does not have. One that it may have is sent again under the same ID until the outcome is known or an
+// operator abandons it.
 func (t *tx) exportAgain(x *Export, o *Outcome) error {
 	budget, effect := policy.ExportEffectOf(o.SideEffect, o.Disposition)
 	if budget != policy.BudgetNone {
@@ -189,7 +191,7 @@ func (t *tx) exportAgain(x *Export, o *Outcome) error {
 	return t.planExport(x, next.At, next.Reason.String())
 }
 
-// exportLimit is the budget that the dead letter's own destination sets now, 0 for none.
+// exportLimit is the export budget that the dead letter's own destination sets now, or 0 for no limit.
 func (t *tx) exportLimit(x *Export) (uint32, error) {
 	l, err := t.lane(x.Source)
 	if err != nil {
@@ -202,7 +204,7 @@ func (t *tx) exportLimit(x *Export) (uint32, error) {
 	return d.ExportAttempts, nil
 }
 
-// kept finds the record of an attempt, nil where only its count is left.
+// kept returns the record of an attempt, or nil if only its count is retained.
 func (x *Export) kept(n uint32) *ExportAttempt {
 	switch {
 	case x.Last != nil && x.Last.Number == n:
@@ -213,8 +215,8 @@ func (x *Export) kept(n uint32) *ExportAttempt {
 	return nil
 }
 
-// learns tells whether an outcome for a settled attempt says anything new. That an attempt was not published counts only where the ledger still
-// shows that it was unknown.
+// learns reports whether an outcome for a settled attempt adds information. NOT_PUBLISHED does so only if the retained
+// record still shows the attempt as UNKNOWN.
 func (x *Export) learns(n uint32, o *Outcome) bool {
 	a := x.kept(n)
 	switch o.SideEffect {

@@ -7,7 +7,7 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
-// recordOutcome settles an attempt, exactly once. What comes for an attempt that is settled already is evidence (DESIGN 4).
+// recordOutcome settles an attempt exactly once. A later outcome for the same attempt is treated as evidence.
 func (t *tx) recordOutcome(c *RecordOutcome) (Result, error) {
 	if err := t.checkDetails(&c.Outcome.Evidence); err != nil {
 		return Result{}, err
@@ -84,7 +84,8 @@ func (t *tx) find(ref Ref, number uint32) (*Generation, *Attempt, *Rejection, er
 	return g, a, nil, nil
 }
 
-// legalised turns an outcome that contradicts itself into what it can be trusted for: nothing (R175).
+// legalised replaces an outcome whose side effect and disposition contradict each other with UNKNOWN, since neither can
+// be trusted.
 func legalised(o Outcome) Outcome {
 	if !policy.LegalOutcome(o.SideEffect, o.Disposition) {
 		o.Evidence.Detail = cut("illegal outcome " + o.SideEffect.String() + " " + o.Disposition.String() + ": " + o.Evidence.Detail)
@@ -95,7 +96,7 @@ func legalised(o Outcome) Outcome {
 	return o
 }
 
-// cut bounds a text for people, without leaving half a character at its end: the record is shown in formats that refuse it.
+// cut truncates a text at a character boundary, because records are shown in formats that reject invalid UTF-8.
 func cut(s string) string {
 	if len(s) <= MaxDetailBytes {
 		return s
@@ -107,7 +108,7 @@ func cut(s string) string {
 	return s[:end]
 }
 
-// decide is what the initial outcome does to its generation.
+// decide applies an attempt's initial outcome to its generation.
 func (t *tx) decide(ref Ref, g *Generation, a *Attempt, o *Outcome) error {
 	if o.SideEffect != policy.Published {
 		g.noteError(o.Evidence.ErrorClass, o.Evidence.Rule)
@@ -131,7 +132,8 @@ func (t *tx) decide(ref Ref, g *Generation, a *Attempt, o *Outcome) error {
 	}
 }
 
-// decideAfterEnd keeps the books of an attempt that was in flight when its generation ended. The decision stays; the flag only rises.
+// decideAfterEnd records the outcome of an attempt that was in flight when its generation ended. The terminal state
+// stays; PossibleDuplicate may be set but is never cleared.
 func (t *tx) decideAfterEnd(g *Generation, a *Attempt, o *Outcome) error {
 	a.Decision = "ENDED " + g.State.String()
 	switch o.SideEffect {
@@ -154,7 +156,7 @@ func (g *Generation) noteError(class, rule string) {
 	g.LastErrorClass = class
 }
 
-// notPublished: the attempt certainly had no effect.
+// notPublished handles an attempt that certainly had no effect.
 func (t *tx) notPublished(ref Ref, g *Generation, a *Attempt, o *Outcome) error {
 	d, err := t.pinned(g)
 	if err != nil {
@@ -174,9 +176,10 @@ func (t *tx) notPublished(ref Ref, g *Generation, a *Attempt, o *Outcome) error 
 	return t.retryOrEnd(ref, g, a, d, o)
 }
 
-// charge books one definite settlement against the generation's budget. A refusal for good ends the generation as soon as nothing is open: no
-// later evidence about another attempt brings a retry back. A permitted retry that met trouble of its lane is given back: it made no duplicate, and the receiver's restart
-// would else use up what is there for lost answers.
+// charge counts one definite failure against the generation's budget. A permanent failure ends the generation as soon
+// as no attempt is open: later evidence about another attempt does not bring a retry back. An uncertain retry that met
+// a lane-level failure is refunded: it made no duplicate, and a restart of the receiver would otherwise use up the
+// retries meant for lost responses.
 func (g *Generation) charge(a *Attempt, o *Outcome) {
 	switch a.budget(o) {
 	case policy.BudgetCounts:

@@ -5,8 +5,8 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
-// reschedule supersedes the current generation with the next one, under the same pinned version. A repeated request id gives the first
-// answer again, also when another reschedule came between (invariant 3).
+// reschedule supersedes the current generation with the next one, under the same pinned version. A repeated request ID
+// returns the first result, even after another reschedule.
 func (t *tx) reschedule(c *Reschedule) (Result, error) {
 	if rej := c.shape(); rej != nil {
 		return Result{Rejected: rej}, nil

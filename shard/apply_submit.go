@@ -10,8 +10,8 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
-// submit takes responsibility for a message, or says why not. The order is shape, dedup, validation, quota (DESIGN 3): a retry of what was
-// accepted is never refused for a limit that was reached since.
+// submit accepts or rejects a message. It checks shape, deduplication, validity and quota in that order, so that a
+// retry of an accepted message is never refused for a limit that was reached since.
 func (t *tx) submit(c *Submit) (Result, error) {
 	if (len(c.Headers) > 0 || c.TraceState != "") && !t.follows(rules.MessageHeaders) {
 		return Result{}, fmt.Errorf("%w: message headers at apply version %d", ErrUnknownCommand, t.meta.applyVersion())
@@ -43,7 +43,7 @@ func (t *tx) submit(c *Submit) (Result, error) {
 	}
 	var l *LaneRecord
 	if !known {
-		l = &LaneRecord{Destination: c.Destination, Slot: c.Slot} // as empty as a lane that is not there yet
+		l = &LaneRecord{Destination: c.Destination, Slot: c.Slot} // a lane that does not exist yet counts as empty
 	} else if l, err = t.lane(id); err != nil {
 		return Result{}, err
 	}
@@ -61,7 +61,7 @@ func (t *tx) submit(c *Submit) (Result, error) {
 	return t.accept(c, d, l)
 }
 
-// checkSubmit is what can be said without looking at the lane.
+// checkSubmit runs the checks that do not need the lane.
 func (t *tx) checkSubmit(c *Submit, d *Destination) *Rejection {
 	if c.SubmitBy != 0 && t.now > c.SubmitBy {
 		return ErrSubmitByPassed.with("submit_by", "the shard clock has passed it by %s", t.now.Sub(c.SubmitBy))
@@ -75,7 +75,7 @@ func (t *tx) checkSubmit(c *Submit, d *Destination) *Rejection {
 	return checkWindow(t.now, c.DeliverAt, c.ExpireAt)
 }
 
-// checkWindow is R168 on stamped time: a past deliver_at means due now.
+// checkWindow validates deliver_at and expire_at against the shard clock. A deliver_at in the past means due now.
 func checkWindow(now, deliverAt, expireAt policy.Time) *Rejection {
 	if deliverAt > now.Add(MaxHorizon) {
 		return ErrDeliveryWindow.with("deliver_at", "is more than %s ahead", time.Duration(MaxHorizon))
@@ -130,7 +130,7 @@ func (t *tx) createLane(n laneName) (*LaneRecord, error) {
 	return l, nil
 }
 
-// accept writes the message, its payload, its first generation and what finds them.
+// accept writes the message, its payload, its first generation and their index entries.
 func (t *tx) accept(c *Submit, d *Destination, l *LaneRecord) (Result, error) {
 	m, g, err := t.newMessage(c, d, l, nil)
 	if err != nil {

@@ -8,9 +8,9 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
-// trim removes generations of one lane and state that ended at or before the leader's bound (DESIGN 8, retention). The leader chooses only
-// what may be removed; what is not terminal, still has an attempt in flight, is held for its export, or is the last
-// trace of a remembered idempotency key stays.
+// trim enforces retention: it removes generations of one lane and state that ended at or before the leader's bound. The
+// bound is only a permission. A generation stays if it is not terminal, has an attempt in flight, is held for its
+// export, or is needed for an idempotency key that has not expired.
 func (t *tx) trim(c *Trim) (Result, error) {
 	if c.leftovers() {
 		return t.trimLeftovers(c)
@@ -41,18 +41,18 @@ func (t *tx) checkTrim(c *Trim) *Rejection {
 	return nil
 }
 
-// trims are the Trims that stand one after another in an entry. The leader trims many lanes at a time, because their messages of one time lie side by side:
-// what all of them will read is fetched at once.
+// trims is a run of consecutive Trim commands in one entry. The leader trims many lanes at once, because messages of
+// the same age are adjacent in the store, and everything that the run will read is fetched together.
 type trims struct {
 	end      int                    // the first command after them
-	messages map[MessageID]*Message // as they left them
-	first    map[int]stretch        // what each of them begins with, by the command's place
+	messages map[MessageID]*Message // as earlier Trims of the run left them
+	first    map[int]stretch        // the first stretch of each Trim, by its position in the entry
 }
 
-// stretch is a part of the terminal index.
+// stretch is a range of entries read from the terminal index.
 type stretch struct {
 	refs []Ref
-	last []byte // the place of the last one
+	last []byte // the position of the last entry
 }
 
 func (t *tx) beginTrims() error {
@@ -72,7 +72,7 @@ func (t *tx) beginTrims() error {
 		t.trims.end++
 		i := index{c.Lane, c.State}
 		if c.leftovers() || t.checkTrim(c) != nil || len(refs) >= MaxTrim || seen[i] {
-			continue // a second one of the same lane and state looks for itself: the first changes what there is
+			continue // a second Trim of the same lane and state scans by itself, since the first changes the index
 		}
 		seen[i] = true
 		w := t.trimming(c)
@@ -86,7 +86,7 @@ func (t *tx) beginTrims() error {
 	return t.loadTrimmed(refs)
 }
 
-// loadTrimmed reads the messages of generations that may be removed, and has the store fetch what else will be asked for.
+// loadTrimmed reads the messages of generations that may be removed, and prefetches the other keys that will be read.
 func (t *tx) loadTrimmed(refs []Ref) error {
 	keys := make([][]byte, 0, 2*len(refs))
 	fresh := make([]MessageID, 0, len(refs))
@@ -118,15 +118,15 @@ func (t *tx) loadTrimmed(refs []Ref) error {
 	return t.st.Fetch(keys)
 }
 
-// trimming is one Trim at work.
+// trimming is a Trim being applied.
 type trimming struct {
 	*tx
 	c       *Trim
-	from    []byte // the place that was looked at last; nil once there is no more
+	from    []byte // the last position examined; nil at the end
 	most    int
 	removed int
 	held    policy.Time // Result.Held
-	first   stretch     // what next would give first, if looked: a store sorts what was written for each look
+	first   stretch     // the prefetched first result of next; each scan makes the store sort its pending writes
 	looked  bool
 }
 
@@ -134,7 +134,7 @@ func (t *tx) trimming(c *Trim) trimming {
 	return trimming{tx: t, c: c, from: c.After, most: int(min(c.Max, MaxTrim))}
 }
 
-// run goes from the oldest on, in steps of what it may still remove.
+// run removes generations, oldest first, in steps no larger than what it may still remove.
 func (w *trimming) run() error {
 	for left := w.most * trimScan; left > 0 && w.removed < w.most; {
 		ask := min(left, w.most-w.removed)
@@ -163,7 +163,8 @@ func (w *trimming) run() error {
 	return nil
 }
 
-// next reads what is old enough, from the place on that an earlier step or Trim came to: however much of it is held, what is younger has its turn.
+// next reads entries that are old enough, from where the previous step or Trim stopped, so that held generations cannot
+// starve younger ones.
 func (w *trimming) next(most int) (s stretch, err error) {
 	prefix := terminalPrefix(w.c.Lane, w.c.State)
 	lower, upper := prefix, keyBuilder(append([]byte(nil), prefix...)).time(w.c.Before.Add(1))
@@ -215,10 +216,10 @@ func (w *trimming) one(ref Ref) error {
 	return w.removeOne(m, g)
 }
 
-// mustStay tells whether a generation is needed, whatever its age is.
+// mustStay reports whether a generation is needed, whatever its age is.
 func (t *tx) mustStay(ref Ref, m *Message, g *Generation) (bool, error) {
 	if g.OpenInFlight > 0 || m.Kept > 1 && g.Number == m.Current {
-		return true, nil // the newest answers for the message; it goes last
+		return true, nil // the newest generation represents the message, so it is removed last
 	}
 	if !g.State.failure() {
 		return false, nil

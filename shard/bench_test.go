@@ -13,13 +13,13 @@ import (
 	"github.com/sealane/sealane/storage"
 )
 
-// stored is a shard on disk, for what must not grow with the number of messages.
+// stored is a shard on disk, for measuring costs that must not grow with the number of messages.
 type stored struct {
 	*shardtest.Shard
 	state *storage.State
 	batch *storage.Batch
 
-	through shard.State // what the machine writes to: batch, or what counts in front of it
+	through shard.State // what the machine writes to: batch, or a counting wrapper of it
 	written int         // keys, by the last run
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
-// Digest hashes the whole state in key order. Two replicas at the same applied index have the same digest (I1).
+// Digest hashes the whole state in key order. Two replicas at the same applied index have the same digest.
 func Digest(r Reader) ([32]byte, error) {
 	h := sha256.New()
 	var n [8]byte
@@ -28,8 +28,9 @@ func Digest(r Reader) ([32]byte, error) {
 	return d, err
 }
 
-// Check recounts a shard's state from its records and compares it with every counter and index (I8). It returns what does not agree, in
-// a fixed order; an empty list means that the books balance. Memory grows with the number of lanes, not of messages.
+// Check recounts a shard's state from its records and compares the result with every counter and index. It returns the
+// mismatches in a fixed order; an empty list means that the state is consistent. Memory grows with the number of lanes,
+// not of messages.
 func Check(r Reader) ([]string, error) {
 	meta, err := ReadMeta(r)
 	if err != nil {
@@ -46,7 +47,7 @@ func Check(r Reader) ([]string, error) {
 	return c.problems, nil
 }
 
-// maxProblems bounds the report; a state this broken needs no longer list.
+// maxProblems bounds the report; more would not help with a state this damaged.
 const maxProblems = 1000
 
 type checker struct {
@@ -174,7 +175,7 @@ func (c *checker) attempts(ref Ref, g *Generation, n *LaneCounts) error {
 		}
 		if a == nil {
 			c.report("%s-%d: attempt %d of %d is missing", ref.ID, g.Number, number, g.Attempts)
-			break // the number may be the damage; the recount below tells the rest
+			break // the count itself may be damaged; the recount below reports that
 		}
 		if !a.Settled {
 			open++
@@ -324,7 +325,7 @@ func (c *checker) compareLanes() error {
 // targets checks that a lane has every target that is in use, and that the counted uses are right.
 func (c *checker) targets(l *LaneRecord, recount *LaneCounts) {
 	if _, exports := ExportShard(l.Slot); exports {
-		return // it has one target for ever
+		return // it has one target forever
 	}
 	missing := recount.Pending() + recount.OpenAttempts
 	for _, rec := range l.Targets {

@@ -2,7 +2,7 @@ package shard
 
 import "fmt"
 
-// What operators work with: dead letters with both their indexes, operations, tombstones.
+// Checks of dead letters with both their indexes, operations and tombstones.
 
 func (c *checker) deadLetters() error {
 	for _, kind := range []byte{keyDeadLetterByTime, keyLaneDeadLetter} {
@@ -89,7 +89,7 @@ func (c *checker) failed(m *Message, g *Generation, n *LaneCounts) error {
 	return nil
 }
 
-// replayed tells whether a failed generation has a replay that was not cancelled. Nothing else follows a failure.
+// replayed reports whether a failed generation has a replay that was not cancelled. Nothing else follows a failure.
 func (c *checker) replayed(m *Message, number uint32) (bool, error) {
 	if number >= m.Current {
 		return false, nil
@@ -98,7 +98,8 @@ func (c *checker) replayed(m *Message, number uint32) (bool, error) {
 	return now != nil && (now.State != StateCancelled || now.Repeats != number), err
 }
 
-// leftovers checks that what may be forgotten after a while is on the list for it, and nothing else.
+// leftovers checks that the leftover index lists exactly the operation records and tombstones that retention may
+// remove.
 func (c *checker) leftovers() error {
 	due := 0
 	err := c.each(keyLeftover, func(k, _ []byte) error {

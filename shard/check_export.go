@@ -66,7 +66,7 @@ func (c *checker) export(x *Export) error {
 	return c.explained("export", ref, func(g *Generation) bool { return g.State == StateDeadLettered && g.Lane == x.Source })
 }
 
-// exportExplains tells whether an index entry about an export has the record that it speaks of.
+// exportExplains reports whether an index entry for an export has a matching export record.
 func (c *checker) exportExplains(what string, ref Ref, fits func(x *Export) bool) error {
 	x, err := GetExport(c.r, ref)
 	if err == nil && (x == nil || !fits(x)) {

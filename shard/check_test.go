@@ -7,10 +7,10 @@ import (
 	"github.com/sealane/sealane/shard/shardtest"
 )
 
-// TestCheckFinds: the recount is only worth something if it notices. Every key whose loss it can notice is taken away once, and every index
-// entry is put in a second time under another generation.
+// TestCheckFinds checks that the recount notices damage. Every key whose loss it can detect is deleted once, and every
+// index entry is duplicated under another generation.
 func TestCheckFinds(t *testing.T) {
-	// What nothing else in the state can prove missing: facts that stand for themselves.
+	// Records whose absence cannot be detected, because nothing else in the state refers to them.
 	alone := map[byte]string{1: "meta", 4: "destination", 5: "newest", 10: "dedup", 20: "operation", 21: "tombstone", 23: "incarnation"}
 	index := map[byte]bool{11: true, 12: true, 13: true, 14: true, 15: true, 17: true, 18: true}
 	tried := map[byte]int{}
@@ -50,7 +50,8 @@ func TestCheckFinds(t *testing.T) {
 	}
 }
 
-// givenUp tells whether the record of an ordering key names a message that was given up while nobody waited: it, too, stands for itself.
+// givenUp reports whether an ordering key's record names a message that was given up while none waited. Nothing refers
+// to such a record either.
 func givenUp(t *testing.T, st *shardtest.Mem, k, v []byte) bool {
 	t.Helper()
 	if k[0] != 19 {

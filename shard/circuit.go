@@ -9,8 +9,9 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
-// circuitOutcome is what one settled attempt does to its target's circuit, effect by C.7, if it is about the circuit as it is now (lane.Heeds): slow
-// answers to requests from before an outage neither close nor open it. An explicit throttle always counts.
+// circuitOutcome applies a settled attempt to its target's circuit, unless the attempt was admitted before the circuit
+// last changed (see lane.Heeds): slow responses to requests from before an outage neither close nor open it. An
+// explicit throttle always counts.
 func (t *tx) circuitOutcome(l *LaneRecord, target TargetID, a *Attempt, o *Outcome, effect policy.CircuitEffect, f lane.Failure) error {
 	rec, err := l.targetRecord(target)
 	if err != nil {
@@ -18,7 +19,7 @@ func (t *tx) circuitOutcome(l *LaneRecord, target TargetID, a *Attempt, o *Outco
 	}
 	ev, ok := circuitEventOf(effect)
 	if !ok {
-		// Says nothing about the target; but a trial that ends so has ended.
+		// The outcome says nothing about the target, but it still ends the trial.
 		ev = lane.EventTrialAbandoned
 	}
 	if !rec.Circuit.Heeds(ev, a.Trial, a.AdmittedAt, rec.ChangedAt) {
@@ -36,7 +37,8 @@ func (t *tx) circuitOutcome(l *LaneRecord, target TargetID, a *Attempt, o *Outco
 	return t.circuitEvent(l, target, ev, t.throttleUntil(o))
 }
 
-// circuitEventOf is the event that an outcome's effect is; ok is false for an outcome that says nothing about the target.
+// circuitEventOf maps an outcome's circuit effect to an event. ok is false if the outcome says nothing about the
+// target.
 func circuitEventOf(effect policy.CircuitEffect) (ev lane.CircuitEvent, ok bool) {
 	switch effect {
 	case policy.CircuitSuccess:

@@ -24,7 +24,7 @@ type encoder struct {
 
 func newRecord(sizeHint int) encoder { return recordIn(nil, sizeHint) }
 
-// recordIn begins a record in a space that may be used again; nil is memory of its own.
+// recordIn begins a record in a reusable buffer. With nil it allocates.
 func recordIn(space []byte, sizeHint int) encoder {
 	if space == nil {
 		space = make([]byte, 0, sizeHint)
@@ -51,7 +51,7 @@ func (e *encoder) bool(v bool) {
 	e.b = append(e.b, 0)
 }
 
-// decoder reads what encoder wrote. The first fault sticks; the caller checks finish once.
+// decoder reads what encoder wrote. It keeps the first error, which the caller gets from finish.
 type decoder struct {
 	b    []byte
 	what string

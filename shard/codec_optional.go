@@ -175,7 +175,7 @@ func (d *decoder) optionalUint(tag fieldTag, most uint64) uint64 {
 func (d *decoder) optionalBool(tag fieldTag) bool { return d.optionalUint(tag, 1) == 1 }
 
 // embed appends another record as a length-prefixed field. If it has optional fields it is stored as one itself, so
-// that the first byte of the outer record always tells whether version 7 can read it.
+// that the first byte of the outer record always reports whether version 7 can read it.
 func (e *encoder) embed(record []byte) {
 	if len(record) > 0 && record[0]&hasOptional != 0 {
 		e.optional(tagEmbedded, record)

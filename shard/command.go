@@ -6,10 +6,10 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
-// Kind numbers a command. Numbers are part of the log format and are never reused (I10).
+// Kind numbers a command. Numbers are part of the log format and are never reused.
 type Kind uint8
 
-// Every command that a shard's log may hold (DESIGN 3).
+// Every command that a shard's log may hold, except those of streams (stream_command.go).
 const (
 	KindSubmit             Kind = 1
 	KindCancel             Kind = 2
@@ -34,8 +34,8 @@ type Command interface{ Kind() Kind }
 // Attribute is one name and value the client gave with a message; order is kept.
 type Attribute struct{ Name, Value string }
 
-// Submit asks the shard to take responsibility for a message. The door that accepted the call made the id and validated the shape
-// (sizes, names); what depends on state is decided at apply, in the order dedup, validation, quota (DESIGN 3).
+// Submit asks the shard to take responsibility for a message. The API layer has made the ID and validated sizes and
+// names. What depends on state is decided at apply, in the order deduplication, validation, quota.
 type Submit struct {
 	ID             MessageID
 	Namespace      string
@@ -81,8 +81,9 @@ type LaneLimits struct {
 	MaxBytesInFly   uint64 // payload bytes in flight
 }
 
-// Destination is one version of a destination as the shards hold it. Pinned with a message: Adapter, Target, Timeout, Retry, Uncertainty.
-// Live, from the newest installed version: Limits, Circuit, retention, export (DESIGN 5).
+// Destination is one version of a destination as the shards hold it. A message is pinned to its version's Adapter,
+// Target, Timeout, Retry and Uncertainty. Limits, Circuit, retention and export are live: they come from the newest
+// installed version.
 type Destination struct {
 	Namespace, Name string
 	Version         uint64
@@ -107,7 +108,7 @@ type Destination struct {
 // InstallDestination makes a version known to the shard. Installing a version again changes nothing; an older one never becomes newest.
 type InstallDestination struct{ Destination Destination }
 
-// Admit is the point of no return for one attempt (R171). Attempt must be the next number of the generation.
+// Admit is the point of no return for one attempt. Attempt must be the generation's next number.
 type Admit struct {
 	ID          MessageID
 	Generation  uint32
@@ -126,7 +127,7 @@ type Evidence struct {
 	Rule         string // for example HTTP_H4
 	Statement    string // closed set: RECEIVER_ACCEPTED, RECEIVER_STATEMENT, BEFORE_OWNERSHIP, NONE, …
 	ErrorClass   string // closed set, never free text
-	Detail       string // for people, bounded, never parsed
+	Detail       string // human-readable, bounded, never parsed
 	Status       uint32 // the protocol's status, 0 where there was none
 	RemoteAddr   string
 	BytesWritten uint64
@@ -138,7 +139,7 @@ type Evidence struct {
 	DurationMicros uint64 // from the first byte written to the outcome
 }
 
-// Outcome is what is known about one attempt: two closed dimensions and their evidence (DESIGN 4).
+// Outcome is what is known about one attempt: its side effect, its disposition and the evidence for them.
 type Outcome struct {
 	SideEffect    policy.SideEffect
 	Disposition   policy.Disposition
@@ -147,7 +148,7 @@ type Outcome struct {
 	Evidence      Evidence
 }
 
-// RecordOutcome settles an attempt. If it already has an outcome, this one is taken as evidence (DESIGN 4).
+// RecordOutcome settles an attempt. If it already has an outcome, this one is taken as evidence.
 type RecordOutcome struct {
 	ID         MessageID
 	Generation uint32
@@ -220,15 +221,15 @@ type ExportOutcome struct {
 	Outcome    Outcome
 }
 
-// Trim removes up to Max terminal generations of one lane and state that ended at or before Before. The leader computes Before from the
-// live retention; what is held or not terminal is never touched (I12). Without lane and state it removes the records of finished operations and
-// tombstones that nothing has needed since Before.
+// Trim removes up to Max terminal generations of one lane and state that ended at or before Before. The leader computes
+// Before from the live retention; generations that are held or not terminal are never removed. Without a lane and
+// state, it removes the records of finished operations and the tombstones that have been unused since Before.
 type Trim struct {
 	Lane   LaneID
 	State  GenerationState
 	Before policy.Time
 	Max    uint32
-	After  []byte // Result.More of the Trim that it goes on from; nil: from the oldest
+	After  []byte // Result.More of the Trim that it continues; nil starts at the oldest
 }
 
 // Tick moves the shard clock and nothing else.

@@ -2,7 +2,7 @@ package shard
 
 import "github.com/sealane/sealane/policy"
 
-// ControlAction is what a control operation does in this shard (DESIGN 9).
+// ControlAction is what a control operation does in this shard.
 type ControlAction uint8
 
 // Actions. Numbers are part of the log and state formats.
@@ -30,7 +30,7 @@ func (a ControlAction) String() string {
 	return actionNames[0]
 }
 
-// ResolveVerdict is an operator's decision about an UNKNOWN attempt (B.8).
+// ResolveVerdict is an operator's decision about an UNKNOWN attempt.
 type ResolveVerdict uint8
 
 // Verdicts of Resolve.
@@ -41,10 +41,10 @@ const (
 	ResolveDeadLetter   ResolveVerdict = 4
 )
 
-// ControlStep is one page of a control operation in this shard's log. Page n is executed once, if n-1 pages were, the operation is not
-// done, and the entry has room for it. Every other step with the same hash changes nothing and answers with the record as it is, so that a step may be repeated, and a new
-// coordinator goes on from the record's Steps. Another hash is ErrOperationConflict (R043). All pages of an operation carry the same fields
-// but Step, Max and End.
+// ControlStep is one page of a control operation in this shard's log. Page n is executed once, provided that n-1 pages
+// were, the operation is not done, and the entry has capacity left. Any other step with the same hash changes nothing
+// and returns the current record. So a step may be repeated, and a new coordinator continues from the record's Steps. A
+// different hash gives ErrOperationConflict. All pages of an operation have the same fields except Step, Max and End.
 type ControlStep struct {
 	OperationID string   // 1 to MaxOperationIDBytes; unique in its namespace
 	Hash        [32]byte // canonical hash of the whole operation
@@ -53,7 +53,7 @@ type ControlStep struct {
 	Action      ControlAction
 	Namespace   string
 	Step        uint32 // the page's number in this shard, from 1
-	Max         uint32 // most things this page takes, up to MaxControlPage; 0: MaxControlPage
+	Max         uint32 // most items in this page, up to MaxControlPage; 0: MaxControlPage
 	End         bool   // the operation was cancelled: closes its record whatever Step says
 	Selection   Selection
 	DryRun      bool // only count

@@ -9,7 +9,7 @@ import (
 	"github.com/sealane/sealane/shard/shardtest"
 )
 
-// busy is a shard with messages of every kind that an operation may look for.
+// busy is a shard with messages of every kind that an operation may select.
 func busy(t *testing.T) *shardtest.Script {
 	t.Helper()
 	s := shardtest.NewScript()

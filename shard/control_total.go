@@ -1,10 +1,11 @@
 package shard
 
-// total says how many things an operation will look at, before its first page is executed. It adds up what the lanes count and reads none of the things
-// themselves. estimated: the filter asks for more than is counted, or things are not counted one by one. 0 where too many lanes would have to be read.
+// total returns how many items an operation will examine, before its first page is executed. It adds up the lanes'
+// counters and reads no items. estimated is set if the counters do not match the filter exactly. The total is 0 if too
+// many lanes would have to be read.
 func (t *tx) total(p *page) (n uint64, estimated bool, err error) {
 	if len(p.Selection.Messages) > 0 {
-		return uint64(len(p.Selection.Messages)), p.Action == ActionResolve || p.Action == ActionAbandonExport, nil // of one message there may be several
+		return uint64(len(p.Selection.Messages)), p.Action == ActionResolve || p.Action == ActionAbandonExport, nil // one message may yield several items
 	}
 	var count func(c *LaneCounts) uint64
 	f := p.filter()

@@ -2,7 +2,7 @@ package shard
 
 import "fmt"
 
-// Dead letters and expired generations (DESIGN 8): the record, the two indexes that list it, and the lane's counts by reason.
+// Dead letters and expired generations: the record, the two indexes that list it, and the lane's counts by reason.
 
 // recordDeadLetter writes the immutable decision core of a dead letter or expired generation.
 func (t *tx) recordDeadLetter(id MessageID, g *Generation) error {
@@ -30,7 +30,7 @@ func (t *tx) recordDeadLetter(id MessageID, g *Generation) error {
 	return t.putDeadLetter(rec, g, func(c *LaneCounts, i int) { c.Failed[i]++ })
 }
 
-// putDeadLetter writes the record of a failed generation, lists it, and counts what has become of it in its lane.
+// putDeadLetter writes the record of a failed generation, indexes it, and updates its lane's counters.
 func (t *tx) putDeadLetter(rec *DeadLetter, g *Generation, count func(c *LaneCounts, reason int)) error {
 	if err := t.st.Set(deadLetterKey(rec.ID.Local(), g.Number), encodeDeadLetter(rec)); err != nil {
 		return err
@@ -74,8 +74,8 @@ func deadLetterPlaces(l *LaneRecord, id MessageID, g *Generation) [2][]byte {
 	return [2][]byte{append(deadLetterPrefix(l.Namespace, g.TerminalReason), place...), append(laneDeadLetterPrefix(l.ID, g.TerminalReason), place...)}
 }
 
-// deadLetterReplayed notes as which generation a failed one is replayed, or with 0 that its replay was cancelled. There is nothing to note where the
-// replay is of a delivered generation, or of one that retention has removed since.
+// deadLetterReplayed records which generation replays a failed one; 0 means that the replay was cancelled. It does
+// nothing if the replayed generation was delivered, or has since been removed by retention.
 func (t *tx) deadLetterReplayed(ref Ref, as uint32) error {
 	g, err := t.generation(ref)
 	if err != nil || g == nil || !g.State.failure() {

@@ -7,8 +7,8 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
-// Idempotency (DESIGN 3). A key is remembered for the destination's window on the shard clock and until its message is terminal,
-// whichever is later. That is decided from the record and the message's state, never from whether a clean-up has run (R155).
+// Idempotency. A key is remembered for the destination's window on the shard clock or until its message is terminal,
+// whichever is later. That is decided from the record and the message's state, never from whether a clean-up has run.
 
 func (t *tx) remember(c *Submit, until policy.Time) error {
 	e := recordIn(t.record(), 48)

@@ -1,15 +1,69 @@
-// Package shard is the meaning of a shard: what each command in the log does to a message, its generations and their attempts.
+// Package shard is the replicated state machine of one shard: it defines what each command in the log does to
+// messages, lanes, dead letters, streams and subscriptions.
 //
-// What it is. A Machine takes one log entry, the state as it was before, and returns results and effects. It is the only thing in
-// Sealane that counts attempts, chooses a retry time, or declares a dead letter (P5). It also owns the key schema and the encoding of
-// every record, the reads over them (query.go), and the recount that proves the counters right (check.go).
+// A Machine applies one log entry to a State and returns a result per command and a list of effects. Effects are data:
+// the leader (package shard/host) carries them out, and other replicas drop them. Nothing else in Sealane counts
+// attempts, chooses a retry time or declares a dead letter. The package also owns the key schema, the encoding of
+// every record, the queries over them, and the recount that verifies counters and indexes.
 //
-// What it may not do. It reads no clock, touches no file or network, starts no goroutine, takes no lock, draws no random number, uses no
-// float and never ranges over a map. Time, identifiers and owner epochs arrive inside the entry. Effects are data: whoever leads
-// carries them out, everybody else drops them. The package imports only lane and policy; storage satisfies State without knowing it.
+// Every replica must compute the same bytes. So this package reads no clock, does no I/O, starts no goroutine, takes
+// no lock, uses no randomness or floating point, and never ranges over a map. Times, IDs and the proposer's epoch
+// arrive inside the entry. A change to what apply computes must be gated by a rule of internal/rules. The invariants
+// and their tests are listed in docs/internals/invariants.md.
 //
-// Invariants it keeps (REQUIREMENTS.md D): 1 to 6, 9 to 11, 15 to 25, 31, 32, 38 and 42; docs/internals/invariants.md names the test of each.
+// Start with command.go and machine.go, then follow a message through apply_submit.go, apply_admit.go and
+// apply_outcome.go.
 //
-// Where to start. command.go lists every command; machine.go runs an entry; generation.go holds the moves all commands share;
-// apply_submit.go, apply_admit.go and apply_outcome.go are the life of a message in order.
+// # Input and output
+//
+//	entry.go, command.go, control.go  a log entry and its commands
+//	result.go, effect.go              results, rejections and effects
+//	id.go, details.go                 message IDs and positions; an adapter's evidence details
+//	limits.go, shape.go               size limits, and the checks that need no state
+//
+// # Applying an entry
+//
+//	machine.go                        the Machine, the dispatch, and tx, the application of one entry
+//	state.go, load.go, scratch.go     the store's interface; loading, caching and reusing records
+//	version.go                        the apply version
+//	apply_*.go                        one file per command or group of commands
+//	apply_control*.go                 the pages of control operations, one file per action
+//	control_total.go, removal.go      an operation's size; removing a destination
+//	replay_queue.go                   replaying in the order of ordering keys
+//
+// # Rules that commands share
+//
+//	generation.go                     the state changes of a generation, with its index entries and counters
+//	dedup.go, tombstone.go            idempotency keys; what remains of a removed message
+//	order*.go                         ordering keys
+//	uncertain.go, evidence.go         UNKNOWN attempts, and evidence that arrives later
+//	circuit.go, refusal.go            circuit breakers; whether the receiver or the message is at fault
+//	target.go, credentials.go         the targets of a lane, and their live credentials
+//	dead_letter.go, export*.go        dead letters and their export
+//
+// # Streams and subscriptions
+//
+//	stream_command.go                 commands and results
+//	stream_record.go, stream_load.go  partitions, cursors and entries
+//	stream_install.go, stream_close.go
+//	                                  definitions, seeks and deletion
+//	stream_publish.go, stream_trim.go appending entries, and retention
+//	stream_lease.go, stream_settle.go, stream_receipt.go, stream_consumers.go
+//	                                  consumer groups
+//	stream_owner.go, stream_relay.go  event_store and push subscriptions
+//	stream_message.go                 the message that a subscription makes of an entry
+//
+// # Stored format
+//
+//	schema.go                         every key
+//	record*.go, codec*.go             the records, their encoding, and optional fields
+//	restore.go, stream_restore.go     adapting a backup's state to a new cluster
+//
+// # Reading
+//
+//	query.go, list*.go, stream_query.go
+//	                                  reads and listings for the API
+//	due.go                            reads for the leader: what is due, expiring or in flight
+//	rehearse.go                       applying an entry without keeping the result
+//	check*.go                         the digest and the recount
 package shard

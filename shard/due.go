@@ -124,7 +124,7 @@ func OldestTerminal(r Reader, l LaneID, s GenerationState, ended policy.Time) (a
 	return at, any, err
 }
 
-// TerminalPlace is where a Trim goes on behind all that ended until a time; nil, the start, for 0.
+// TerminalPlace is the Trim.After that skips everything that ended up to a time. For 0 it is nil, the start.
 func TerminalPlace(ended policy.Time) []byte {
 	if ended == 0 {
 		return nil
@@ -132,7 +132,7 @@ func TerminalPlace(ended policy.Time) []byte {
 	return append(newKey(0).time(ended.Add(1)), make([]byte, terminalPlaceLen-8)...)[1:]
 }
 
-// OldestLeftover is since when the first finished operation or tombstone is kept without being needed.
+// OldestLeftover is the earliest time since which a finished operation or a tombstone has been unused.
 func OldestLeftover(r Reader) (since policy.Time, any bool, err error) {
 	err = r.Scan(newKey(keyLeftover), newKey(keyLeftover+1), false, func(k, _ []byte) (bool, error) {
 		if len(k) < 10 {

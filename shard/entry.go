@@ -2,10 +2,11 @@ package shard
 
 import "github.com/sealane/sealane/policy"
 
-// Epoch names the process and the leadership that proposed an entry. Only that process acts on the entry's effects (DESIGN 3).
+// Epoch names the process and the leadership term that proposed an entry. Only that process acts on the entry's
+// effects.
 type Epoch struct {
 	Node string
-	Boot uint64 // drawn anew at every start of a process
+	Boot uint64 // random, generated at every start of a process
 	Term uint64 // Raft term of the entry
 }
 

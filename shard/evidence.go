@@ -71,7 +71,7 @@ func (t *tx) resolve(ref Ref, g *Generation, a *Attempt, r Resolution, dispositi
 			return err
 		}
 	default:
-		// PUBLISHED beats NOT_PUBLISHED however late; the other way round changes nothing (DESIGN 4).
+		// PUBLISHED overrides NOT_PUBLISHED however late it arrives; the reverse changes nothing.
 		r.Effect = effectContradiction
 		t.meta.Contradictions++
 		t.emit(Effect{Kind: EffectContradiction, Ref: ref, Lane: g.Lane, Target: g.Target, Attempt: a.Number, SideEffect: r.SideEffect})
@@ -90,7 +90,7 @@ func (t *tx) resolve(ref Ref, g *Generation, a *Attempt, r Resolution, dispositi
 	return t.saveGeneration(ref.ID, g)
 }
 
-// has tells whether the ledger holds this very evidence: the same proposal made twice says nothing new (invariant 3).
+// has reports whether the attempt already records this exact evidence, so that a repeated proposal changes nothing.
 func (a *Attempt) has(r *Resolution) bool {
 	for i := range a.Resolutions {
 		k := &a.Resolutions[i]
@@ -101,8 +101,8 @@ func (a *Attempt) has(r *Resolution) bool {
 	return false
 }
 
-// keep adds to an attempt's ledger. What decided something is kept always, since the attempt's side effect rests on it: each can happen
-// once. What repeats is kept up to MaxResolutions.
+// keep adds evidence to an attempt. Evidence that decided something is always kept, since the attempt's side effect
+// rests on it, and each such decision happens at most once. Other evidence is kept up to MaxResolutions.
 func (a *Attempt) keep(r Resolution) {
 	decided := r.Effect == effectResolved || r.Effect == effectGivenUp || r.Effect == effectContradiction && r.SideEffect == policy.Published
 	if decided || len(a.Resolutions) < MaxResolutions {
@@ -125,7 +125,7 @@ func (t *tx) closeUnknown(ref Ref, g *Generation, a *Attempt, to policy.SideEffe
 	return t.st.Delete(uncertainKey(a.OutcomeAt, ref.ID.Local(), g.Number, a.Number))
 }
 
-// afterEvidence moves the generation where the evidence leads. A terminal one stays where it is (I6).
+// afterEvidence moves the generation to the state that the evidence implies. A terminal state never changes.
 func (t *tx) afterEvidence(ref Ref, g *Generation, a *Attempt, r Resolution, disposition policy.Disposition) error {
 	if r.Effect == effectBookkeeping || a.SideEffect != r.SideEffect {
 		return nil

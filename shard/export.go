@@ -6,7 +6,8 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
-// ExportState is where the export of a dead letter stands (DESIGN 8, B.5). It never changes the dead letter. Numbers are part of the state format.
+// ExportState is the state of a dead letter's export. It never changes the dead letter. Numbers are part of the state
+// format.
 type ExportState uint8
 
 // States. A dead letter is held, payload and record, while its export is PENDING or UNCERTAIN.
@@ -36,7 +37,7 @@ func (s ExportState) String() string {
 	return exportStateNames[0]
 }
 
-// Held tells whether the dead letter is protected from retention and purge.
+// Held reports whether the dead letter is protected from retention and purge.
 func (s ExportState) Held() bool { return s == ExportPending || s == ExportUncertain }
 
 // exportSlots is where the slot numbers of export lanes begin, far above those of a destination's own lanes.
@@ -46,7 +47,7 @@ const exportSlots = 1 << 31
 // lane in the whole cluster.
 func ExportSlot(shard uint16) uint32 { return exportSlots + uint32(shard) }
 
-// ExportShard tells whether a slot number is that of an export lane, and of which shard.
+// ExportShard reports whether a slot number is that of an export lane, and of which shard.
 func ExportShard(slot uint32) (shard uint16, ok bool) {
 	return uint16(slot), slot >= exportSlots && slot <= exportSlots+1<<16-1
 }
@@ -73,7 +74,7 @@ type Export struct {
 	Attempts     uint32 // admitted
 	Counted      uint32 // settlements that count towards a finite budget
 	NotPublished uint32
-	Unknown      uint32 // attempts of which nobody can tell
+	Unknown      uint32 // attempts whose outcome is UNKNOWN
 	First        *ExportAttempt
 	Last         *ExportAttempt
 	Late         *LateExport
@@ -104,10 +105,10 @@ func ExportName(id MessageID) string { return "exp_" + id.String()[len(IDPrefix)
 // ExportID is the same for every physical export of one dead letter: a function of message and generation.
 func ExportID(r Ref) string { return fmt.Sprintf("%s-%d", ExportName(r.ID), r.Generation) }
 
-// InFlight tells whether an attempt has no outcome yet.
+// InFlight reports whether an attempt has no outcome yet.
 func (x *Export) InFlight() bool { return x.Last != nil && !x.Last.Settled }
 
-// laneState is the cell of its lane's counters that an export is in; StateUnspecified once it is settled.
+// laneState is the state under which the lane's counters count an export; StateUnspecified once it is settled.
 func (x *Export) laneState() GenerationState {
 	switch {
 	case !x.State.Held():
@@ -126,8 +127,8 @@ func exportDueKey(x *Export) []byte {
 	return dueIndexKey(nil, x.Lane, exportTarget, x.NextAt, x.BeganIndex, 0, x.ID.Local(), x.Generation)
 }
 
-// beginExport makes a dead letter owed to the destination that its own one names, if it names one, and returns that name. Only what failed is
-// exported; what ran out of time is not a dead letter.
+// beginExport starts the export of a dead letter, if its destination names an export destination, and returns that
+// name. Expired generations are not dead letters and are not exported.
 func (t *tx) beginExport(id MessageID, g *Generation) (to string, err error) {
 	source, err := t.lane(g.Lane)
 	if err != nil {
@@ -202,7 +203,7 @@ func (t *tx) retargetExports(d *Destination) error {
 	return nil
 }
 
-// planExport has the next attempt due at a time, in place of any that waits.
+// planExport schedules the next attempt, replacing any that is scheduled.
 func (t *tx) planExport(x *Export, at policy.Time, why string) error {
 	if err := t.unplanExport(x); err != nil {
 		return err
@@ -223,7 +224,7 @@ func (t *tx) unplanExport(x *Export) error {
 	return nil
 }
 
-// rebook keeps the counters of the export's lane after a change; was is the cell it was in before.
+// rebook updates the counters of the export's lane after a change; was is the previous laneState.
 func (t *tx) rebook(x *Export, was GenerationState) error {
 	now := x.laneState()
 	if was == now {
@@ -284,7 +285,7 @@ func GetExport(r Reader, ref Ref) (*Export, error) {
 	return decodeExport(b)
 }
 
-// held tells whether retention and purge must leave a dead letter alone: its export is not settled, or an attempt of it is still in flight.
+// held reports whether retention and purge must leave a dead letter alone: its export is not settled, or an attempt of it is still in flight.
 func (t *tx) held(ref Ref) (bool, error) {
 	x, err := t.export(ref)
 	return x != nil && (x.State.Held() || x.InFlight()), err

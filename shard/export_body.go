@@ -15,7 +15,8 @@ import (
 // command, all but the payload, which never changes: later evidence, another build or another leader cannot alter a byte of it. The text is
 // made here and not by encoding/json because every replica must make the same bytes, whatever its Go version.
 
-// ExportVersion is the number in the record's "version" field. It rises when a field changes its meaning or goes; new ones may come without.
+// ExportVersion is the number in the record's "version" field. It rises when a field is removed or changes its meaning,
+// but not when one is added.
 const ExportVersion = 1
 
 // ExportContentType is that of every exported record.

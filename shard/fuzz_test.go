@@ -50,7 +50,7 @@ func nthKey(t *testing.T, st *shardtest.Mem, n int) (key, value []byte) {
 	return key, value
 }
 
-// manyAttempts tells whether a generation now claims more attempts than anybody makes.
+// manyAttempts reports whether the damage gave a generation an implausibly large number of attempts.
 func manyAttempts(st *shardtest.Mem) bool {
 	many := false
 	_ = st.Scan([]byte{0x08}, []byte{0x09}, false, func(k, _ []byte) (bool, error) {
@@ -75,7 +75,7 @@ func addDamage(f *testing.F, size int) {
 	}
 }
 
-// FuzzState damages one key or value: every read and the recount say so or do not notice, but never panic.
+// FuzzState damages one key or value. Reads and the recount may report it or not, but must not panic.
 func FuzzState(f *testing.F) {
 	base := tell(f, goldenStory)
 	addDamage(f, base.State.Len())
@@ -84,8 +84,8 @@ func FuzzState(f *testing.F) {
 	})
 }
 
-// FuzzApply runs commands over a damaged state. The machine says that it is corrupt, or does not notice; it never panics, because that would
-// take down the other shards of the node too.
+// FuzzApply runs commands over a damaged state. The machine may report corruption or not, but must not panic, because
+// that would take down the node's other shards too.
 func FuzzApply(f *testing.F) {
 	base := tell(f, goldenStory)
 	commands := []string{
@@ -99,10 +99,10 @@ func FuzzApply(f *testing.F) {
 		s := base.Clone()
 		s.State = damaged(t, base.State, nth, at, with, key)
 		if manyAttempts(s.State) {
-			return // it would only take long: what is read or removed by number has no other bound than the record
+			return // it would only be slow: the record's count is the only bound on what is read or removed
 		}
 		for i := range 3 {
-			// What the script shows is not judged: a damaged state may say anything, in words.
+			// The output is not checked: a damaged state may produce anything.
 			_, _ = s.Do(commands[(int(which)+i)%len(commands)])
 		}
 	})

@@ -63,8 +63,8 @@ func (t *tx) enterLane(m *Message, g *Generation) (head bool, err error) {
 	return head, nil
 }
 
-// armDeadline has the generation expired at its deadline. It is disarmed while an attempt is in flight: what was admitted is not revoked, so there would
-// be nothing to do, and most messages never need the entry.
+// armDeadline schedules the generation's expiry. The deadline is disarmed while an attempt is in flight: an admission
+// is never revoked, so there would be nothing to do, and most messages never need the index entry.
 func (t *tx) armDeadline(id MessageID, g *Generation) error {
 	if !g.HasDeadline() {
 		return nil
@@ -108,8 +108,9 @@ func (t *tx) deleteDue(id MessageID, g *Generation) error {
 	return t.st.Delete(dueKey(t.key(), g, id.Local()))
 }
 
-// claimed is the first generation of a new message that the next command of the entry is to admit. Until then it is only here: its record is written with its
-// attempt, and its entries in the indexes of what is due and of deadlines only if the admission is refused.
+// claimed is the first generation of a new message that the entry's next command will admit. Until then it exists only
+// in memory: its record is written together with its attempt, and its entries in the due and deadline indexes only if
+// the admission is refused.
 type claimed struct {
 	id MessageID
 	g  *Generation
@@ -124,7 +125,7 @@ func (t *tx) admitsNext(id MessageID) bool {
 	return ok && a.ID == id
 }
 
-// settleClaim writes the entries that an earlier command left to the one that has just been applied.
+// settleClaim writes the index entries that were deferred for the command that has just been applied.
 func (t *tx) settleClaim(left claimed) error {
 	if left.g == nil || t.claimed != left {
 		return nil
@@ -139,7 +140,7 @@ func (t *tx) settleClaim(left claimed) error {
 	return t.writeDue(left.id, left.g, false)
 }
 
-// waiting tells whether an entry of the due index exists for the generation.
+// waiting reports whether an entry of the due index exists for the generation.
 func (g *Generation) waiting() bool { return g.Work != WorkNone && (!g.Ordered || g.OrderHead) }
 
 // clearWork takes the generation's work back, if it has any.
@@ -185,8 +186,8 @@ func (t *tx) move(g *Generation, to GenerationState) error {
 	return nil
 }
 
-// settleState chooses the state of a generation that is not terminal from its open attempts and its work (B.2: any UNKNOWN attempt keeps
-// it UNCERTAIN whatever else is scheduled).
+// settleState derives the state of a generation that is not terminal from its open attempts and its work. Any UNKNOWN
+// attempt keeps it UNCERTAIN, whatever else is scheduled.
 func (t *tx) settleState(g *Generation) error {
 	switch {
 	case g.OpenUnknown > 0:
@@ -199,7 +200,7 @@ func (t *tx) settleState(g *Generation) error {
 	return t.move(g, StateScheduled)
 }
 
-// terminate ends a generation. From here on it never moves again; later evidence only keeps the books (I6).
+// terminate ends a generation. Its state never changes again; later evidence is only recorded.
 func (t *tx) terminate(id MessageID, g *Generation, to GenerationState, why TerminalReason) error {
 	if !to.Terminal() || g.State.Terminal() {
 		return fmt.Errorf("%w: end %s as %s", ErrCorrupt, g.State, to)
@@ -255,7 +256,8 @@ func (t *tx) terminate(id MessageID, g *Generation, to GenerationState, why Term
 	return nil
 }
 
-// clearInbox takes a generation's UNKNOWN attempts off the list of what waits for a decision. The attempts themselves stay UNKNOWN.
+// clearInbox removes a generation's UNKNOWN attempts from the index of those that await a decision (the inbox). The
+// attempts themselves stay UNKNOWN.
 func (t *tx) clearInbox(id MessageID, g *Generation) error {
 	for n := uint32(1); n <= g.Attempts; n++ {
 		a, err := t.attempt(id, g, n)

@@ -32,14 +32,15 @@ var idText = base32.NewEncoding("0123456789abcdefghjkmnpqrstvwxyz").WithPadding(
 
 var idSums = crc32.MakeTable(crc32.Castagnoli)
 
-// MessageID is a self-routing message id (R151): any node reads the shard from it, and a damaged one is refused without a look-up.
-// It is comparable; the zero value is not a valid id.
+// MessageID is a self-routing message ID: any node can read the shard from it, and a damaged one is refused without a
+// lookup. It is comparable; the zero value is not a valid ID.
 type MessageID [idBytes]byte
 
 // LocalID is the part of a message id that is unique inside its shard: 48-bit milliseconds, then 80 random bits. Keys use it.
 type LocalID [16]byte
 
-// NewMessageID makes an id from values the caller drew: the core has neither clock nor randomness. unixMillis keeps 48 bits.
+// NewMessageID makes an ID from the caller's time and random bytes, since this package has neither. unixMillis keeps 48
+// bits.
 func NewMessageID(incarnation uint64, shard uint16, unixMillis int64, random [10]byte) MessageID {
 	var id MessageID
 	id[0] = idVersion
@@ -84,7 +85,7 @@ func ParseID(s string) (MessageID, error) {
 // Validate checks version and checksum.
 func (id MessageID) Validate() error { return validateID(id[:]) }
 
-// validateID takes the bytes where they are: what is passed to crc32 moves to the heap.
+// validateID takes a slice to avoid a copy: an array passed to crc32 would escape to the heap.
 func validateID(id []byte) error {
 	if id[0] != idVersion {
 		return fmt.Errorf("%w: version %d, this build knows %d", ErrInvalidID, id[0], idVersion)
@@ -120,10 +121,10 @@ func (id MessageID) Local() (l LocalID) {
 	return l
 }
 
-// IsZero tells whether the id was never set.
+// IsZero reports whether the id was never set.
 func (id MessageID) IsZero() bool { return id == MessageID{} }
 
-// Position is a place in a shard's log. Inside one cluster incarnation it is comparable only within one shard (R157).
+// Position is a place in a shard's log. Positions are comparable only within one shard of one cluster incarnation.
 type Position struct {
 	Shard uint16
 	Index uint64

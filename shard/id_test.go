@@ -39,7 +39,7 @@ func TestIDParts(t *testing.T) {
 	})
 }
 
-// TestIDDamage: one changed character or bit is found, whatever it is (R151).
+// TestIDDamage checks that any single changed character or bit is detected.
 func TestIDDamage(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		id := drawID(t)

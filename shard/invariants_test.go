@@ -14,7 +14,8 @@ import (
 	"github.com/sealane/sealane/shard/shardtest"
 )
 
-// Tests that each speak of one invariant (docs/internals/invariants.md). TestModel, TestReplicasAgree and TestTransitions speak of many at once.
+// Each test here checks one invariant, by its number in docs/internals/invariants.md. TestModel, TestReplicasAgree and
+// TestTransitions check many at once.
 
 // do runs script lines that must be accepted.
 func do(t testing.TB, s *shardtest.Script, story ...string) {
@@ -180,7 +181,7 @@ func TestDeadLetterIsImmutable(t *testing.T) {
 					t.Fatalf("%v", err)
 				}
 				if g.OpenUnknown != rec.OpenUnknown || g.PossibleDuplicate != rec.PossibleDuplicate {
-					changed++ // the generation's books went on; the record did not
+					changed++ // later evidence changed the generation, but not the record
 				}
 				rec.ReplayedAs = 0 // points to the successor; all else is the decision
 				if old := records[name]; old != nil && !reflect.DeepEqual(old, rec) {
@@ -312,7 +313,8 @@ func TestControlVersion(t *testing.T) {
 	}
 }
 
-// TestLaneTroubleNeverDeadLetters is invariant 38 and R178: an outage of any length uses up no budget. The lifetime ends it, as EXPIRED.
+// TestLaneTroubleNeverDeadLetters is invariant 38: an outage of any length uses no budget. Only the lifetime ends the
+// message, as EXPIRED.
 func TestLaneTroubleNeverDeadLetters(t *testing.T) {
 	s := shardtest.NewScript()
 	do(t, s, "install d max_attempts=2 lifetime=1h threshold=1000000", "submit a")

@@ -2,11 +2,13 @@ package shard
 
 import "time"
 
-// Limits of one shard. Those a client can meet are checked at the door and again at apply; limits_test.go asserts how they relate.
+// Limits of one shard. Those that a client can reach are checked by the API layer and again at apply; limits_test.go
+// asserts how they relate.
 const (
 	// MaxPayloadBytes is the hard upper bound of a payload; the node's own limit (1 MiB unless configured) is at most this.
 	MaxPayloadBytes = 16 << 20
-	// smallPayload is the largest payload that is part of its message's record. Together they stay below what a store keeps apart from its tables.
+	// smallPayload is the largest payload that is stored inside its message's record. The two together stay below the
+	// size at which the store separates a value from its tables.
 	smallPayload = 512
 	// MaxKeyBytes bounds idempotency key, ordering key, request and operation ids.
 	MaxKeyBytes = 255
@@ -15,7 +17,7 @@ const (
 	// MaxAttributes and MaxAttributeBytes bound what a client attaches to a message, names and values together.
 	MaxAttributes     = 64
 	MaxAttributeBytes = 8 << 10
-	// MaxDestinationName bounds a destination's name (DESIGN 12).
+	// MaxDestinationName bounds a destination's name.
 	MaxDestinationName = 63
 	// MaxContentTypeBytes and MaxTraceParentBytes bound the two headers that are carried along.
 	MaxContentTypeBytes = 255
@@ -39,8 +41,9 @@ const (
 	MaxTrim     = 1024
 	MaxTrimScan = trimScan * MaxTrim
 	trimScan    = 4
-	// MaxControlPage bounds the things one page of a control operation takes, and all pages of one entry together, MaxControlMessages the ids an operation names in one shard, and
-	// MaxOperationSample the things its record shows.
+	// MaxControlPage bounds the items in one page of a control operation, and in all pages of one entry together.
+	// MaxControlMessages bounds the IDs that an operation names in one shard, and MaxOperationSample the items that its
+	// record shows.
 	MaxControlPage     = 256
 	MaxControlMessages = 1000
 	MaxOperationSample = 10

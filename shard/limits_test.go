@@ -88,8 +88,8 @@ func TestLargestSubmitFits(t *testing.T) {
 	}
 }
 
-// TestFullEntryOfPagesFits: however many operations meet in one entry, and however large what they take, the batch holds what they write. Pages that found no
-// room are answered with their operation's record, and are asked for again.
+// TestFullEntryOfPagesFits checks that one entry's writes fit a batch, however many operations it holds and however
+// large their items. A page that does not fit returns its operation's record, and is proposed again.
 func TestFullEntryOfPagesFits(t *testing.T) {
 	st, s := newMeter(), shardtest.NewShard()
 	run := func(cmds ...shard.Command) []shard.Result {
@@ -282,7 +282,7 @@ func TestShape(t *testing.T) {
 	}
 }
 
-// TestWindowBounds: deliver_at and expire_at, to the nanosecond (R168).
+// TestWindowBounds checks the bounds of deliver_at and expire_at, to the nanosecond.
 func TestWindowBounds(t *testing.T) {
 	now := shardtest.Start
 	for _, c := range []struct {
@@ -325,7 +325,7 @@ func TestTrimBounds(t *testing.T) {
 	}
 }
 
-// TestDetailIsCut: a text for people is cut, never refused, and never in the middle of a character.
+// TestDetailIsCut: a detail text is truncated, never refused, and never in the middle of a character.
 func TestDetailIsCut(t *testing.T) {
 	for _, text := range []string{"", "short", strings.Repeat("x", shard.MaxDetailBytes), strings.Repeat("x", 1000), "x" + strings.Repeat("ä", 200), "xy" + strings.Repeat("€", 100), strings.Repeat("🚀", 100)} {
 		s := shardtest.NewScript()

@@ -37,8 +37,8 @@ type failedWalk struct {
 	down   bool // newest first
 }
 
-// listFailed reads a page of each range that the filter needs and puts them together. What lies behind the nearest place at which a range was
-// left is kept for the next page, since that range may have something to come before it.
+// listFailed reads a page of each range that the filter needs and merges them. Items beyond the nearest point at which
+// a range's scan stopped are left for the next page, since that range may have items that come before them.
 func listFailed(r Reader, f *DeadLetterFilter, w failedWalk) (items []ListItem, more []byte, err error) {
 	prefixes, err := f.ranges(r)
 	if err != nil {
@@ -98,7 +98,7 @@ func (f *DeadLetterFilter) ranges(r Reader) ([]failedRange, error) {
 	return ranges, nil
 }
 
-// selects tells whether the filter's state and reason admit a reason.
+// selects reports whether the filter's state and reason admit a reason.
 func (f *DeadLetterFilter) selects(reason TerminalReason) bool {
 	expired := reason >= firstExpiry
 	return (f.Reason == ReasonNone || f.Reason == reason) && (f.State != StateDeadLettered || !expired) && (f.State != StateExpired || expired)

@@ -12,7 +12,7 @@ import (
 	"github.com/sealane/sealane/shard/shardtest"
 )
 
-// crowd is a shard after a random history: what listings are tried on.
+// crowd is a shard after a random history, for testing listings.
 func crowd(t *testing.T, seed uint64) *shardtest.Shard {
 	t.Helper()
 	traffic, s := shardtest.NewTraffic(rand.New(rand.NewPCG(seed, 3))), shardtest.NewShard()

@@ -29,7 +29,7 @@ func (t *tx) lane(id LaneID) (*LaneRecord, error) {
 	return l, nil
 }
 
-// peek reads a lane that is not going to be changed: others' lanes are not written back.
+// peek reads a lane without marking it to be written back.
 func (t *tx) peek(id LaneID) (*LaneRecord, error) {
 	if l := t.lanes[id]; l != nil {
 		return l, nil
@@ -87,7 +87,7 @@ func (m *Machine) rememberLane(n laneName, id LaneID) {
 	if len(m.lanes) >= cachedLanes {
 		clear(m.lanes)
 	}
-	// Names that come with a command are parts of all its text, which would be kept with them.
+	// A command's names are substrings of its whole text, which the cache would otherwise keep alive.
 	m.lanes[laneName{strings.Clone(n.namespace), strings.Clone(n.destination), n.slot}] = id
 }
 
@@ -121,7 +121,7 @@ func (t *tx) newest(namespace, name string) (*Destination, error) {
 	return t.destination(namespace, name, v)
 }
 
-// owns tells whether an id was made for this shard of this incarnation, or of one that it was restored from.
+// owns reports whether an id was made for this shard of this incarnation, or of one that it was restored from.
 func (m *Machine) owns(id MessageID) bool {
 	if id.Shard() != m.shard {
 		return false
@@ -162,7 +162,7 @@ func (t *tx) attempt(id MessageID, g *Generation, number uint32) (*Attempt, erro
 	return loadAttempt(t.st, t.key(), id.Local(), g, number)
 }
 
-// addAttempt makes an attempt the newest of its generation. The one before gets a record of its own.
+// addAttempt makes an attempt the newest of its generation. The previous one moves to a record of its own.
 func (t *tx) addAttempt(r Ref, g *Generation, a *Attempt) error {
 	before := g.Newest
 	g.Newest = a
@@ -172,7 +172,8 @@ func (t *tx) addAttempt(r Ref, g *Generation, a *Attempt) error {
 	return t.saveAttempt(r, g, before)
 }
 
-// saveAttempt saves an attempt that has a record of its own. The newest is saved with its generation, which always follows.
+// saveAttempt saves an attempt that has a record of its own. The newest is saved with its generation, which the caller
+// always saves next.
 func (t *tx) saveAttempt(r Ref, g *Generation, a *Attempt) error {
 	if a == g.Newest {
 		return nil
@@ -215,7 +216,7 @@ func loadAttempt(r Reader, space keyBuilder, id LocalID, g *Generation, number u
 	return decodeAttempt(b)
 }
 
-// holds tells whether the attempt of this number is in the generation's own record.
+// holds reports whether the attempt of this number is in the generation's own record.
 func (g *Generation) holds(number uint32) bool { return g.Newest != nil && g.Newest.Number == number }
 
 func loadDestination(r Reader, namespace, name string, version uint64) (*Destination, bool, error) {

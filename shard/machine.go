@@ -7,8 +7,8 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
-// ErrUnknownCommand stops a shard: the entry holds a command this build does not know. It is never skipped (DESIGN 3); run a version that
-// knows it.
+// ErrUnknownCommand stops a shard: the entry holds a command that this build does not know. Skipping it would make
+// replicas diverge; run a version that knows it.
 var ErrUnknownCommand = errors.New("shard: unknown command")
 
 // ErrForeignState is returned when the state belongs to another shard or cluster incarnation.
@@ -24,7 +24,7 @@ type Machine struct {
 	definitions  map[*Destination]any // their decoded targets, of streams and subscriptions
 	lanes        map[laneName]LaneID
 	bound        bool
-	past         []Past // lives of this shard before its cluster was restored from a backup
+	past         []Past // the shard's earlier incarnations, if its cluster was restored from a backup
 
 	// Space for the key and the record that are being written; see tx.key.
 	keySpace    [256]byte
@@ -163,7 +163,7 @@ type tx struct {
 	effects []Effect
 
 	lanes      map[LaneID]*LaneRecord
-	controlled int      // things that operations took in this entry
+	controlled int      // items that control operations processed in this entry
 	laneOrder  []LaneID // lanes in the order of their first use, so that writing back does not follow map order
 	claimed    claimed
 	trims      trims
@@ -219,7 +219,8 @@ func (m *Machine) bind(st State) error {
 	return nil
 }
 
-// key and record give the space for one key and one record. What is built there is good for one call of the State, which copies it.
+// key and record return reusable buffers for one key and one record. Their contents are valid for one call of the
+// State, which copies them.
 func (t *tx) key() keyBuilder { return t.m.keySpace[:0] }
 
 func (t *tx) record() []byte { return t.m.recordSpace[:0] }

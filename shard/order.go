@@ -5,18 +5,20 @@ import (
 	"fmt"
 )
 
-// Ordering keys (DESIGN 4, invariant 42). Of the generations of one lane that share an ordering key, only the head has an entry in the due
-// index; the others wait in the order index, sorted by (deliver_at, position). An admitted head stays the head until it is terminal.
+// Ordering keys. Of the generations of one lane that share an ordering key, only the head has an entry in the due
+// index; the others wait in the order index, sorted by (deliver_at, position). An admitted head stays the head until it
+// is terminal.
 
-// orderHash shortens an ordering key to a fixed part of a key. Equal keys meet; that different ones do would take a SHA-256 collision.
+// orderHash shortens an ordering key to a fixed length for use in index keys. Two keys share a hash only by a SHA-256
+// collision.
 func orderHash(key string) (h [16]byte) {
 	full := sha256.Sum256([]byte(key))
 	copy(h[:], full[:])
 	return h
 }
 
-// orderHead is who holds an ordering key. afterUnknown says that an earlier holder was given up while it might still take effect. Where nobody
-// waits, the record names the anchor of that mark (order_mark.go).
+// orderHead names the generation that holds an ordering key. afterUnknown says that an earlier holder was given up
+// while it might still take effect. If no message waits, the record names the anchor of that mark (order_mark.go).
 type orderHead struct {
 	ref          Ref
 	afterUnknown bool
@@ -65,7 +67,7 @@ func encodeOrderHead(h *orderHead) []byte {
 	return e.b
 }
 
-// enterOrder queues a new generation under its key and tells whether it is the head. It takes the place of a head that comes later
+// enterOrder queues a new generation under its key and reports whether it is the head. It takes the place of a head that comes later
 // in order and was never admitted.
 func (t *tx) enterOrder(m *Message, g *Generation) (head bool, err error) {
 	if err := t.st.Set(orderKey(m, g), idTail(t.record(), m.ID)); err != nil {

@@ -21,7 +21,7 @@ const (
 	causeClosed  causeState = 2 // it was resolved or removed, so the mark ends when the queue is empty
 )
 
-// givenUp tells whether the generation ended while it might still take effect.
+// givenUp reports whether the generation ended while it might still take effect.
 func (g *Generation) givenUp() bool {
 	return g.OpenUnknown > 0 && (g.State == StateDeadLettered || g.mayArriveAgain)
 }
@@ -37,7 +37,7 @@ func (t *tx) noteLateArrival(g *Generation) error {
 	return err
 }
 
-// passesMarkOn tells whether the generation had the mark and ended without being delivered.
+// passesMarkOn reports whether the generation had the mark and ended without being delivered.
 func (g *Generation) passesMarkOn() bool {
 	return g.OrderAfterUnknown && g.State.Terminal() && g.State != StateDelivered
 }

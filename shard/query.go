@@ -247,7 +247,7 @@ type UncertainItem struct {
 	Cursor  []byte
 }
 
-// ScanUncertain returns up to limit open UNKNOWN attempts after the cursor, oldest first: the inbox.
+// ScanUncertain returns up to limit unresolved UNKNOWN attempts after the cursor, oldest first.
 func ScanUncertain(r Reader, cursor []byte, limit int) ([]UncertainItem, error) {
 	var items []UncertainItem
 	err := r.Scan(from(newKey(keyUncertain), cursor), newKey(keyUncertain+1), false, func(k, v []byte) (bool, error) {

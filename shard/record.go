@@ -5,10 +5,10 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
-// GenerationState is where one delivery of a message stands (DESIGN 4).
+// GenerationState is the state of one delivery of a message.
 type GenerationState uint8
 
-// States. CLAIMED is leader memory and is not one of them. Numbers are part of the state format.
+// States. A claim exists only in the leader's memory and is not one of them. Numbers are part of the state format.
 const (
 	StateUnspecified  GenerationState = 0
 	StateScheduled    GenerationState = 1
@@ -33,7 +33,7 @@ func (s GenerationState) String() string {
 	return stateNames[0]
 }
 
-// Terminal tells whether a generation in this state never moves again (I6).
+// Terminal reports whether a generation in this state never changes state again.
 func (s GenerationState) Terminal() bool { return s >= StateDelivered && s <= StateSuperseded }
 
 // Work is the one sendable item of a generation, apart from its state: an UNCERTAIN generation may have a permitted retry waiting.
@@ -49,7 +49,8 @@ const (
 	WorkExport         Work = 5 // of a dead letter's export, never of a generation
 )
 
-// TerminalReason says why a generation ended. The list is closed (invariant 38): credential, target and capability trouble is not in it.
+// TerminalReason says why a generation ended. The list is closed, and problems with credentials, the target or its
+// capabilities are deliberately not in it: they block the lane instead.
 type TerminalReason uint8
 
 // Reasons.
@@ -57,7 +58,7 @@ const (
 	ReasonNone              TerminalReason = 0
 	ReasonPublished         TerminalReason = 1 // an attempt was published
 	ReasonEvidence          TerminalReason = 2 // evidence showed that an unknown attempt was published
-	ReasonPermanent         TerminalReason = 3 // the receiver refused the message for good
+	ReasonPermanent         TerminalReason = 3 // the receiver refused the message permanently
 	ReasonExhausted         TerminalReason = 4 // the attempt budget is used up
 	ReasonUncertaintyGiveUp TerminalReason = 5 // the policy gave up on an uncertainty
 	ReasonOperatorGiveUp    TerminalReason = 6 // a named operator gave up on an uncertainty
@@ -67,7 +68,7 @@ const (
 	ReasonCancelled         TerminalReason = 10
 	ReasonRescheduled       TerminalReason = 11
 	ReasonReplayed          TerminalReason = 12
-	ReasonDiscarded         TerminalReason = 13 // it failed for good in a group that keeps no dead letters
+	ReasonDiscarded         TerminalReason = 13 // it failed permanently in a group that keeps no dead letters
 )
 
 var reasonNames = [...]string{
@@ -137,8 +138,8 @@ type Generation struct {
 	NextReason         string // why NextAt: SUBMIT, BACKOFF, RETRY_AFTER, …
 	Attempts           uint32 // admitted
 	Counted            uint32 // settlements that count towards the budget
-	UncertainRetries   uint32 // permitted retries made, without those that met trouble of the lane
-	Permanent          bool   // the receiver has refused it for good, whatever else is open
+	UncertainRetries   uint32 // permitted retries made, except those that met a lane-level failure
+	Permanent          bool   // the receiver has refused it permanently, whatever else is open
 	OpenUnknown        uint32 // attempts whose side effect is UNKNOWN
 	OpenInFlight       uint32 // attempts admitted and without an outcome
 	FirstAdmittedAt    policy.Time
@@ -213,7 +214,7 @@ type Resolution struct {
 	Effect      string // what it changed: RESOLVED, CONTRADICTION, BOOKKEEPING
 }
 
-// LaneRecord is the durable part of a lane (B.4): its gate, its targets' circuits and its counters.
+// LaneRecord is the durable part of a lane: its gate, its targets' circuits and its counters.
 type LaneRecord struct {
 	ID             LaneID
 	Namespace      string
@@ -239,8 +240,8 @@ type TargetRecord struct {
 	LastError  string // error class of the last lane-level failure
 	LastDetail string
 	ChangedAt  policy.Time
-	// Identity names the resource that the target first reached, in its adapter's words. Nothing is sent to another one
-	// until the lane is reset.
+	// Identity names the resource that the target first reached, as its adapter reports it. Nothing is sent to another
+	// one until the lane is reset.
 	Identity string
 
 	counted bool
@@ -251,8 +252,8 @@ type TargetRecord struct {
 	wakeCursor    string // how far the due index has been searched for those
 }
 
-// LaneCounts are kept with every command and proved by a recount (I8). An export lane counts exports where others count generations; it keeps
-// none that are terminal.
+// LaneCounts are updated by every command and verified by Check. An export lane counts exports instead of generations,
+// and keeps no terminal counts.
 type LaneCounts struct {
 	Scheduled    uint64    // SCHEDULED and RETRY_WAIT
 	InFlight     uint64    // IN_FLIGHT
@@ -275,13 +276,14 @@ const (
 	failures     = lastFailure - firstFailure + 1
 )
 
-// failure tells whether a generation that ended in this state is listed among the failed ones.
+// failure reports whether a generation that ended in this state is listed among the failed ones.
 func (s GenerationState) failure() bool { return s == StateDeadLettered || s == StateExpired }
 
 // Pending is the number of generations not yet terminal; of an export lane, of exports not yet settled.
 func (c LaneCounts) Pending() uint64 { return c.Scheduled + c.InFlight + c.Uncertain }
 
-// DeadLetter is the immutable decision core of a dead letter or of an expired generation (DESIGN 8). Attempts and export are read beside it.
+// DeadLetter is the immutable record of the decision that ended a dead letter or an expired generation. Its attempts
+// and export are separate records.
 type DeadLetter struct {
 	ID                 MessageID
 	Generation         uint32

@@ -2,8 +2,8 @@ package shard
 
 import "github.com/sealane/sealane/policy"
 
-// OperationRecord is what this shard knows of a control operation: its receipt, and how far it is here. One record whatever the number of
-// pages, written with their effects. Matched is the sum of Applied, Skipped and Failed.
+// OperationRecord is a control operation's receipt and progress in this shard. There is one record for all pages,
+// written atomically with their effects. Matched is the sum of Applied, Skipped and Failed.
 type OperationRecord struct {
 	ID        string
 	Namespace string
@@ -19,8 +19,8 @@ type OperationRecord struct {
 	LastIndex  uint64 // position of the last page that was executed, or of the end
 	LastAt     policy.Time
 
-	Total       uint64 // how many things there were at the first page, for this operation to look at; 0: not counted
-	Estimated   bool   // Total is about right: what the operation means is not counted as such
+	Total       uint64 // items to examine, as of the first page; 0: not counted
+	Estimated   bool   // Total is an estimate, because no counter matches the selection exactly
 	Matched     uint64
 	Applied     uint64
 	Skipped     uint64 // nothing to do
@@ -28,8 +28,8 @@ type OperationRecord struct {
 	Outstanding uint64 // CloseLane: generations that were in flight or UNCERTAIN when it was done
 
 	Reasons  []ReasonCount   // what was matched, by the reason of its end; sorted by reason
-	Refusals []Refusal       // why things were skipped or failed; sorted by reason
-	Sample   []OperationItem // the first things matched, at most MaxOperationSample
+	Refusals []Refusal       // why items were skipped or failed; sorted by reason
+	Sample   []OperationItem // the first items matched, at most MaxOperationSample
 
 	Waiting   Reason // why the last page ended early; the next one goes on. Empty otherwise
 	Done      bool   // no page changes anything any more
@@ -46,7 +46,7 @@ type ReasonCount struct {
 	Count  uint64
 }
 
-// Refusal counts what was refused for one reason, with the words of the first.
+// Refusal counts the items refused for one reason, with the field and detail of the first.
 type Refusal struct {
 	Reason Reason
 	Field  string
@@ -59,9 +59,9 @@ func (r *Refusal) Rejection() *Rejection {
 	return &Rejection{Reason: r.Reason, Field: r.Field, Detail: r.Detail}
 }
 
-// OperationItem is one thing that an operation looked at: a lane, a generation or one of its attempts.
+// OperationItem is one item that an operation examined: a lane, a generation or one of its attempts.
 type OperationItem struct {
-	Ref     Ref    // of a Replay that took effect the new generation
+	Ref     Ref    // for a Replay that took effect, the new generation
 	Attempt uint32 // Resolve
 	Lane    LaneID
 	State   GenerationState // afterwards

@@ -45,7 +45,7 @@ func codecOf[T any](name string, full *T, fix func(*T), encode func(*T) []byte, 
 	}
 }
 
-// own lets an encoder use memory of its own.
+// own makes an encoder allocate its own buffer.
 func own[T any](encode func([]byte, *T) []byte) func(*T) []byte {
 	return func(v *T) []byte { return encode(nil, v) }
 }

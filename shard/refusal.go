@@ -11,7 +11,7 @@ import (
 // A refusal does not say whether the receiver or the message is at fault. Other messages do: if they fail too, it is
 // the receiver, and if they are published, it is the message.
 
-// attribute books an attempt's initial outcome against its target's circuit, and notes whether the message is at fault.
+// attribute applies an attempt's initial outcome to its target's circuit, and notes whether the message is at fault.
 func (t *tx) attribute(ref Ref, l *LaneRecord, g *Generation, a *Attempt) error {
 	if a.Lease != nil {
 		return t.attributeLease(l, a)

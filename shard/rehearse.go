@@ -7,15 +7,16 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
-// Rehearse applies an entry to a copy of the state that nobody keeps, with the code that would apply it: what it answers is what the log would,
-// if the entry came next (R046). after is the state as it would be, for as long as r is not changed.
+// Rehearse applies an entry to a throwaway overlay of the state, with the real apply code, so its results are what the
+// log would give if the entry came next. Preflight checks use it. after is the resulting state, valid as long as r does
+// not change.
 func Rehearse(r Reader, number uint16, incarnation uint64, e *Entry) (results []Result, after Reader, err error) {
 	c := &rehearsal{under: r}
 	results, _, err = NewMachine(number, incarnation).ApplyEntry(c, e)
 	return results, c, err
 }
 
-// rehearsal is a state that keeps what is written to it beside the one it reads.
+// rehearsal is a State that buffers its writes over a Reader.
 type rehearsal struct {
 	under   Reader
 	written []writtenKey // by key
@@ -51,7 +52,7 @@ func (c *rehearsal) Delete(key []byte) error {
 	return nil
 }
 
-// Get reads what was written, else what lies under it.
+// Get reads the buffered value, or else the underlying one.
 func (c *rehearsal) Get(key []byte) ([]byte, bool, error) {
 	if i, known := c.find(key); known {
 		return c.written[i].value, !c.written[i].deleted, nil
@@ -59,10 +60,10 @@ func (c *rehearsal) Get(key []byte) ([]byte, bool, error) {
 	return c.under.Get(key)
 }
 
-// Fetch does nothing: what is rehearsed reads little.
+// Fetch does nothing: a rehearsal reads little.
 func (c *rehearsal) Fetch([][]byte) error { return nil }
 
-// Scan walks over both, in order. What the callback writes is seen by the next walk.
+// Scan merges buffered and underlying keys in order. Writes by the callback are seen by the next Scan.
 func (c *rehearsal) Scan(lower, upper []byte, reverse bool, fn func(key, value []byte) (bool, error)) error {
 	from, _ := c.find(lower)
 	to := len(c.written)
@@ -107,7 +108,8 @@ func (c *rehearsal) Scan(lower, upper []byte, reverse bool, fn func(key, value [
 	return err
 }
 
-// Judge says what the log would say about decisions on UNKNOWN attempts, for many of them against one state. It asks the checks that apply asks.
+// Judge predicts whether verdicts on UNKNOWN attempts would be accepted, for many attempts against one state. It runs
+// the same checks as apply.
 type Judge struct{ t *tx }
 
 // NewJudge judges as of now on the shard clock.
@@ -116,7 +118,7 @@ func NewJudge(r Reader, number uint16, incarnation uint64, now policy.Time) (*Ju
 	return &Judge{t}, err
 }
 
-// Resolve tells why a verdict would be refused; nil if it would be taken.
+// Resolve returns why a verdict would be refused, or nil if it would be accepted.
 func (j *Judge) Resolve(g *Generation, a *Attempt, v ResolveVerdict) (*Rejection, error) {
 	return j.t.mayResolve(&page{ControlStep: &ControlStep{Verdict: v}}, g, a)
 }

@@ -10,11 +10,11 @@ import (
 // RuleRestored is the rule of an attempt that was in flight when the backup was taken from which the cluster was restored.
 const RuleRestored = "RESTORED"
 
-// Past is an earlier life of a shard: in the cluster that a backup was taken of.
+// Past is an earlier incarnation of a shard, in the cluster that a backup was taken of.
 type Past struct {
 	Incarnation uint64
-	Last        uint64 // the newest index of that life that is known here
-	First       uint64 // the first index of the life that followed; between the two nothing is ever known here
+	Last        uint64 // the newest index of that incarnation that is known here
+	First       uint64 // the first index of the next incarnation; no index between the two is ever known here
 }
 
 // Restore makes the state of a backup the beginning of a shard of another cluster. It is a sequence of steps, each of which reads only the state and
@@ -28,8 +28,8 @@ type Restore struct {
 	Duplicates uint64 // generations that may have been delivered since
 
 	begun     bool
-	after     []byte // the last generation that was looked at
-	afterPart []byte // the same of partitions and cursors
+	after     []byte // the last generation examined
+	afterPart []byte // the last partition or cursor examined
 }
 
 // Bounds of one step.
@@ -38,9 +38,10 @@ const (
 	restoreGenerations = 2048
 )
 
-// Step takes the next one, at an index of its own; done is true with the last. First the shard is given to the new cluster, which knows the old one's ids.
-// Then every attempt in flight becomes UNKNOWN: nobody will ever tell this cluster what became of it. Then every generation that is not terminal,
-// and every one that can be replayed, is marked as a possible duplicate: the old cluster may have delivered or replayed it after the backup.
+// Step runs the next step, at an index of its own; done is true after the last. First the shard takes the new cluster's
+// identity, while still recognizing the old one's IDs. Then every attempt in flight becomes UNKNOWN, because its
+// outcome will never reach this cluster. Then every generation that is pending or can be replayed is marked as a
+// possible duplicate: the old cluster may have delivered or replayed it after the backup.
 func (r *Restore) Step(m *Machine, st State, e *Entry) (done bool, err error) {
 	if !r.begun {
 		if err := r.adopt(m, st, e.Index); err != nil {
@@ -111,7 +112,7 @@ func restoredOutcome(a *OpenAttempt, now policy.Time) Command {
 	return &RecordOutcome{ID: a.Ref.ID, Generation: a.Ref.Generation, Attempt: a.Attempt, Outcome: o}
 }
 
-// mark raises the flag of a page of generations.
+// mark sets PossibleDuplicate on a page of generations.
 func (r *Restore) mark(st State) (done bool, err error) {
 	from, seen := newKey(keyGeneration), 0
 	if r.after != nil {
@@ -136,7 +137,7 @@ func (r *Restore) mark(st State) (done bool, err error) {
 	return seen < restoreGenerations, err
 }
 
-// identity says whose state it is.
+// identity names the shard and cluster incarnation that a state belongs to.
 type identity struct {
 	shard       uint16
 	incarnation uint64
@@ -168,7 +169,7 @@ func readIdentity(r Reader) (i identity, ok bool, err error) {
 	return i, true, d.finish()
 }
 
-// Pasts gives the earlier lives of a shard, oldest first; none where its cluster was never restored.
+// Pasts returns the earlier incarnations of a shard, oldest first; none if its cluster was never restored.
 func Pasts(r Reader) ([]Past, error) {
 	i, _, err := readIdentity(r)
 	return i.past, err

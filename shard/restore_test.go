@@ -27,8 +27,8 @@ func restored(t fataler, s *shardtest.Shard, from, incarnation, last uint64) (*s
 	return out, r
 }
 
-// TestRestore: whatever the history, a restored state balances, is the same however often it is made, has nothing in flight, and says of all that had not
-// ended that it may have been delivered since. The old ids name what they named.
+// TestRestore checks that, for any history, a restored state passes the recount, is deterministic, has nothing in
+// flight, and marks everything pending as a possible duplicate. Old IDs still name the same messages.
 func TestRestore(t *testing.T) {
 	histories(t, 200, func(t fataler, src shardtest.Source) {
 		traffic, s := anyVersion(src), shardtest.NewShard()

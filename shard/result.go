@@ -45,15 +45,17 @@ var (
 	// ErrMessageIDConflict: the id exists already, or was made for another shard or incarnation. A fresh id never collides; the caller
 	// reused one.
 	ErrMessageIDConflict = &Rejection{Reason: "MESSAGE_ID_CONFLICT"}
-	// ErrSubmitByPassed: the stamp is later than submit_by, so the retry came too late to be told apart from a new message.
+	// ErrSubmitByPassed: the stamp is later than submit_by, so a retry could no longer be distinguished from a new
+	// message.
 	ErrSubmitByPassed = &Rejection{Reason: "SUBMIT_BY_PASSED"}
-	// ErrDestinationUnknown: no version is installed in this shard. The door checks the control group before it answers so.
+	// ErrDestinationUnknown: no version is installed in this shard. The API layer checks the control group before it
+	// reports this.
 	ErrDestinationUnknown = &Rejection{Reason: "DESTINATION_NOT_FOUND"}
-	// ErrDeliveryWindow: deliver_at or expire_at are out of bounds (R168).
+	// ErrDeliveryWindow: deliver_at or expire_at is out of bounds.
 	ErrDeliveryWindow = &Rejection{Reason: "INVALID_DELIVERY_WINDOW"}
 	// ErrOrderingKey: this destination cannot keep an order (uncertain retries without receiver dedup).
 	ErrOrderingKey = &Rejection{Reason: "ORDERING_KEY_NOT_SUPPORTED"}
-	// ErrLaneClosed: the lane's gate is CLOSED for ever (R202).
+	// ErrLaneClosed: the lane's gate is permanently CLOSED.
 	ErrLaneClosed = &Rejection{Reason: "LANE_CLOSED"}
 	// ErrBacklogFull: the lane holds its maximum of messages or bytes. Retry later with the same key.
 	ErrBacklogFull = &Rejection{Reason: "LANE_BACKLOG_FULL"}
@@ -73,7 +75,7 @@ var (
 	ErrAttemptNotUncertain = &Rejection{Reason: "ATTEMPT_NOT_UNCERTAIN"}
 	// ErrBudgetUsed: one more attempt would pass the total the pinned policy allows.
 	ErrBudgetUsed = &Rejection{Reason: "ATTEMPT_BUDGET_USED"}
-	// ErrOperationConflict: the operation id was used for another operation (R154).
+	// ErrOperationConflict: the operation ID was used for another operation.
 	ErrOperationConflict = &Rejection{Reason: "OPERATION_CONFLICT"}
 	// ErrAlreadyOpen and ErrAlreadyPaused: the gate is where the operation wants it.
 	ErrAlreadyOpen   = &Rejection{Reason: "LANE_ALREADY_OPEN"}
@@ -88,11 +90,12 @@ var (
 	ErrHeld = &Rejection{Reason: "MESSAGE_HELD"}
 	// ErrMessageRemoved: the message was purged; its tombstone says by whom and why.
 	ErrMessageRemoved = &Rejection{Reason: "MESSAGE_REMOVED"}
-	// ErrNotSupported: the command's kind is allotted but not in use in this version.
+	// ErrNotSupported: the command is known but not supported at this version.
 	ErrNotSupported = &Rejection{Reason: "NOT_SUPPORTED"}
-	// ErrInvalidArgument: a field breaks a bound that needs no state to check; Field names it. The door says the same before it proposes.
+	// ErrInvalidArgument: a field breaks a bound that needs no state to check; Field names it. The API layer checks the
+	// same before it proposes.
 	ErrInvalidArgument = &Rejection{Reason: "INVALID_ARGUMENT"}
-	// ErrOutcomeIllegal: side effect and disposition do not go together (R175).
+	// ErrOutcomeIllegal: the side effect and the disposition contradict each other.
 	ErrOutcomeIllegal = &Rejection{Reason: "OUTCOME_ILLEGAL"}
 )
 
@@ -116,8 +119,8 @@ type Result struct {
 	Deduplicated bool
 	State        GenerationState
 	Removed      uint32           // Trim: generations removed
-	More         []byte           // Trim: how far it looked, if there is more that is old enough
-	Held         policy.Time      // Trim: when the first ended that stays, though not for its idempotency key; 0: none
+	More         []byte           // Trim: where to continue, if more is old enough
+	Held         policy.Time      // Trim: the end time of the oldest generation that had to stay, other than for its idempotency key; 0: none
 	Operation    *OperationRecord // ControlStep: the operation's record after the step
 	Page         []OperationItem  // ControlStep: what this page looked at
 	At           policy.Time

@@ -6,7 +6,7 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
-// Key kinds, the first byte of every key. Numbers are part of the state format: a retired one is never used again (I10).
+// Key kinds, the first byte of every key. Numbers are part of the state format: a retired one is never used again.
 const (
 	keyMeta             byte = 0x01 // -> ShardMeta
 	keyLaneByName       byte = 0x02 // namespace, destination, slot -> lane number
@@ -50,8 +50,8 @@ const (
 	keyMessageByKey     byte = 0x28 // lane, idempotency key, local id -> nothing
 )
 
-// NewKinds are the first bytes of the keys that are nearly always asked for before they are first written: an idempotency key and a message id that nobody
-// has used. A store may keep what proves it.
+// NewKinds are the first bytes of keys that are nearly always looked up before they are first written: unused
+// idempotency keys and message IDs. A store may keep a filter that proves their absence.
 func NewKinds() []byte { return []byte{keyDedup, keyMessage, keyEntryDedup} }
 
 // HotKinds are the first bytes of the keys that are read again soon after they were written, on the way from submit to outcome: a store may keep
@@ -65,8 +65,8 @@ type keyBuilder []byte
 
 func newKey(kind byte) keyBuilder { return keyBuilder(nil).kind(kind) }
 
-// kind begins a key in the space that this is; nil is memory of its own. Functions that make keys of the way from submit to outcome take the space, since
-// State copies what it is given.
+// kind begins a key in this buffer; a nil buffer allocates. The key functions on the path from submit to outcome take a
+// reusable buffer, which is safe because State copies what it is given.
 func (k keyBuilder) kind(kind byte) keyBuilder {
 	if k == nil {
 		k = make(keyBuilder, 0, 64)

@@ -42,7 +42,7 @@ func (s *slab[T]) reset() {
 	s.used = 0
 }
 
-// maxRecycled bounds the results and the effects that a machine keeps room for.
+// maxRecycled bounds the capacity of the result and effect slices that a machine reuses.
 const maxRecycled = 2048
 
 // Recycle lets the next entry reuse what ApplyEntry returned. Pass nil for a slice that is still in use.
@@ -55,7 +55,7 @@ func (m *Machine) Recycle(results []Result, effects []Effect) {
 	}
 }
 
-// reuse returns an empty slice with room for n items, the recycled one if that has it.
+// reuse returns an empty slice with capacity n, the recycled one if it is large enough.
 func reuse[T any](recycled *[]T, n int) []T {
 	s := *recycled
 	if *recycled = nil; s == nil || cap(s) < n {

@@ -6,5 +6,5 @@ import (
 	"github.com/sealane/sealane/shard/shardtest"
 )
 
-// TestScripts runs testdata/script: each file is a short story of messages in one shard. After every entry the books are recounted.
+// TestScripts runs testdata/script: each file is a scenario in one shard. The state is recounted after every entry.
 func TestScripts(t *testing.T) { shardtest.Run(t, "testdata/script") }

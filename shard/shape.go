@@ -6,8 +6,9 @@ import (
 	"github.com/sealane/sealane/internal/stream"
 )
 
-// Shape is what can be said of a command without any state: sizes. The door refuses such a command with a full answer; here it is refused
-// again, before it becomes a key, because an entry that the store cannot take would stop the shard on every replica.
+// Shape checks need no state: they are about sizes. The API layer refuses a malformed command with a full explanation.
+// It is refused again here, before it becomes a key, because an entry that the store cannot take would stop the shard
+// on every replica.
 
 func (c *Submit) shape() *Rejection {
 	switch {

@@ -77,7 +77,7 @@ func (v *GroupView) Ready(now policy.Time) (n uint64, wake policy.Time) {
 	return min(n, room), v.Cursor.dueFrom
 }
 
-// leasing is one Lease at work.
+// leasing is a Lease being applied.
 type leasing struct {
 	*tx
 	GroupView
@@ -122,7 +122,7 @@ func (w *leasing) fits(e *StreamEntry) bool {
 	return true
 }
 
-// alone reports whether the log entry has room for one message that is over the budget. A page of a control operation
+// alone reports whether the log entry can still take one message that is over the budget. A page of a control operation
 // may fill half a storage batch by itself.
 func (w *leasing) alone(size int) bool {
 	return w.streams.budget == entryBudget && (size <= 2*entryBudget || len(w.e.Commands) <= 16) &&
@@ -217,7 +217,7 @@ func (w *leasing) takeEntries(filter *stream.Filter) error {
 	})
 }
 
-// reserve makes room for n leases of average size, so that neither the result nor the effects grow by copying.
+// reserve allocates for n leases of average size, so that neither the result nor the effects grow by copying.
 func (w *leasing) reserve(n uint64) {
 	const overhead = 160 // of an encoded lease
 	size := w.Partition.Bytes/max(w.Partition.Head-w.Partition.Trimmed, 1) + overhead

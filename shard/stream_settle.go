@@ -204,7 +204,7 @@ func (t *tx) endLeases(p *page, lanes []*LaneRecord, left int) error {
 	return nil
 }
 
-// attributeLease counts the outcome of a lease, and books it against the group's circuit if it has one.
+// attributeLease counts the outcome of a lease, and applies it to the group's circuit if it has one.
 func (t *tx) attributeLease(l *LaneRecord, a *Attempt) error {
 	c, errCursor := t.groupCursor(l)
 	cfg, err := t.circuitPolicy(l)

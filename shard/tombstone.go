@@ -19,10 +19,10 @@ type Tombstone struct {
 	Namespace       string
 	Reason          string // RETENTION, PURGE
 	Actor           string
-	Note            string // the operator's words
+	Note            string // the reason that the operator gave
 	OperationID     string
 	At              policy.Time
-	KeptSince       policy.Time // from when on retention counts: it answers for an idempotency key until then
+	KeptSince       policy.Time // when its retention starts; until then it answers for an idempotency key
 	UnknownAttempts uint32      // attempts that were still UNKNOWN
 
 	// of a purged message, so that a repeated submit still gets its first answer
@@ -62,7 +62,7 @@ func decodeTombstone(b []byte) (*Tombstone, error) {
 	return s, d.finish()
 }
 
-// bury writes a tombstone. An id that was used again after its message had been removed has had one before.
+// bury writes a tombstone, replacing the earlier one if the ID was used again after a removal.
 func (t *tx) bury(s *Tombstone) error {
 	key := tombstoneKey(s.ID.Local())
 	b, ok, err := t.st.Get(key)
@@ -84,7 +84,7 @@ func (t *tx) bury(s *Tombstone) error {
 	return t.st.Set(key, encodeTombstone(s))
 }
 
-// exhume drops what a tombstone that is about to go has kept: the memory of an idempotency key, if it is still that message's.
+// exhume prepares the removal of a tombstone: it deletes the idempotency record, if that still names this message.
 func (t *tx) exhume(key []byte) error {
 	b, ok, err := t.st.Get(key)
 	if err != nil {

@@ -13,10 +13,10 @@ import (
 	"github.com/sealane/sealane/shard/shardtest"
 )
 
-// The transition table. Each block of testdata/transition builds one situation of message "a" in destination "d" by commands, and lists what
-// every command would do there: its verdict, and what it changes ("-": not one byte). testdata/moves is the other view: the only state changes
-// there may be, written by hand from DESIGN 4. The test compares both ways: no row may make a move that is not listed, and every listed move
-// must have a row.
+// The transition table. Each block of testdata/transition builds one situation of message "a" in destination "d" by
+// commands, and lists what every command would do there: its verdict, and what it changes ("-": not one byte).
+// testdata/moves is the specification: the only state changes that are allowed, which is not generated from the code.
+// The test compares both ways: no row may make a move that is not listed, and every listed move must have a row.
 
 // everyCommand lists all commands with the parameters that matter. {…} is filled in from the situation: the submit that made the message, its
 // current generation, the attempt admitted last and the one after it.
@@ -101,7 +101,7 @@ func TestTransitions(t *testing.T) {
 	}
 }
 
-// TestTransitionSituations checks that no situation the design names is left out of the table.
+// TestTransitionSituations checks that the table covers every required situation.
 func TestTransitionSituations(t *testing.T) {
 	var all strings.Builder
 	for _, f := range []string{"scheduled", "in_flight", "retry_wait", "uncertain", "terminal"} {

@@ -6,8 +6,8 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
-// unknown: bytes may have reached the receiver and nothing says what became of them. Only evidence or a named operator moves the attempt
-// from here; the pinned policy may permit one more attempt beside it (P3, R176).
+// unknown handles an attempt whose request may have reached the receiver. Only evidence or an operator can resolve it;
+// the pinned policy may permit one more attempt meanwhile.
 func (t *tx) unknown(ref Ref, g *Generation, a *Attempt) error {
 	d, err := t.pinned(g)
 	if err != nil {
@@ -20,7 +20,7 @@ func (t *tx) unknown(ref Ref, g *Generation, a *Attempt) error {
 	if err := t.st.Set(uncertainKey(t.now, ref.ID.Local(), g.Number, a.Number), e.b); err != nil {
 		return err
 	}
-	// Saved before the policy is asked: if it gives up, the inbox is cleared from the attempts as they are stored.
+	// Save before asking the policy: if it gives up, clearInbox reads the stored attempts.
 	if err := t.saveAttempt(ref, g, a); err != nil {
 		return err
 	}
@@ -35,7 +35,7 @@ func (t *tx) uncertainAgain(ref Ref, g *Generation, a *Attempt, d *Destination, 
 		return t.settleState(g)
 	}
 	if g.Permanent {
-		// DESIGN 4: a definite permanent failure while an earlier attempt is UNKNOWN applies when_exhausted.
+		// A permanent failure while an earlier attempt is UNKNOWN applies when_exhausted.
 		return t.uncertainExhausted(ref, g, a, d, "PERMANENT_FAILURE")
 	}
 	l, err := t.lane(g.Lane)
@@ -77,8 +77,8 @@ func (t *tx) uncertainAgain(ref Ref, g *Generation, a *Attempt, d *Destination, 
 	return t.settleState(g)
 }
 
-// budgetUsed is what of max_attempts is gone: settlements that count, and attempts nobody knows the outcome of. Lane-level settlements keep their
-// numbers for the audit but use up nothing (R178).
+// budgetUsed is how much of max_attempts is used: failures that count, and UNKNOWN attempts. Attempts with a lane-level
+// failure keep their numbers for the audit but use no budget.
 func (g *Generation) budgetUsed() uint32 { return g.Counted + g.OpenUnknown }
 
 // uncertainExhausted applies when_exhausted: nothing more is tried while an attempt is UNKNOWN.

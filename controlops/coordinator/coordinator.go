@@ -20,14 +20,14 @@ type Options struct {
 }
 
 const (
-	// lookEvery is how often the register is looked at without being asked to.
+	// lookEvery is how often the registered operations are polled.
 	lookEvery = time.Second
 	// stepTimeout bounds one step, so that a shard that cannot answer is reported as waiting.
 	stepTimeout = 3 * time.Second
 	// recordTimeout bounds one recording.
 	recordTimeout = 10 * time.Second
-	// stageGap is the least time between two recordings of an operation, unless the second is its last; progressGap that between two that have
-	// nothing new but numbers. Live numbers are read from the shards.
+	// stageGap is the least time between two recordings of an operation's progress, unless the second is its last.
+	// progressGap applies if only the counts have changed; live counts are read from the shards.
 	stageGap    = 200 * time.Millisecond
 	progressGap = 10 * time.Second
 	// firstPause and maxPause are the waits between two tries of a step that could not be taken, and between pages of a shard that has to wait.
@@ -60,7 +60,8 @@ func New(o Options) (*Coordinator, error) {
 	return &Coordinator{opts: o, poke: make(chan struct{}, 1), running: map[string]*run{}, ended: make(chan ending)}, nil
 }
 
-// Poke asks for a look at the register at once: after a registration or a cancellation. It never blocks.
+// Poke makes the coordinator read the registered operations at once, after a registration or a cancellation. It never
+// blocks.
 func (c *Coordinator) Poke() {
 	select {
 	case c.poke <- struct{}{}:
@@ -106,7 +107,7 @@ func (c *Coordinator) finished(ctx context.Context, e ending, cancel context.Can
 	}
 }
 
-// look starts what is registered and not done, and tells what was cancelled.
+// look starts the operations that are registered and not done, and signals those that were cancelled.
 func (c *Coordinator) look(ctx context.Context) error {
 	return c.opts.Control.Read(ctx, func(r catalog.Reader) error {
 		open, err := catalog.OpenOperations(r)

@@ -113,7 +113,8 @@ func crashAt(t *testing.T, w controlops.Work, call int, made bool, want string) 
 	return reached
 }
 
-// TestHeadlessShard: the operation shows registered, the other shards applied, this one pending with a word of why; then complete (R044).
+// TestHeadlessShard has one shard without a leader. The operation shows the other shards as applied and this one as
+// pending, with the reason, and completes once it has a leader.
 func TestHeadlessShard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t, 3)
@@ -219,7 +220,7 @@ func TestCancel(t *testing.T) {
 	})
 }
 
-// TestCancelCallsBack: a page that waits for a leader when the operation is cancelled is not applied when there is one.
+// TestCancelCallsBack checks that a page that is waiting for a leader when the operation is cancelled is never applied.
 func TestCancelCallsBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t, 5)

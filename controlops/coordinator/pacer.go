@@ -8,13 +8,14 @@ import (
 	"github.com/sealane/sealane/shard"
 )
 
-// pagesPerSecond is how many pages a second a shard shall get at most while a rate holds the operation back, so that pages are worth their entry.
+// pagesPerSecond is the most pages per second that a shard gets while a rate limits the operation, so that each page is
+// large enough to be worth a log entry.
 const pagesPerSecond = 5
 
-// pacer spreads an operation's rate over its shards. A page pays before it goes, and gets back what it did not use: an operation never runs ahead of its
-// rate by more than one page a shard.
+// pacer spreads an operation's rate over its shards. A page is charged before it is proposed and refunded what it did
+// not use, so an operation never runs ahead of its rate by more than one page per shard.
 type pacer struct {
-	every time.Duration // for one thing; 0: no limit
+	every time.Duration // per item; 0: no limit
 	page  uint32
 
 	mu   sync.Mutex

@@ -17,8 +17,8 @@ type Control interface {
 	// Read lets fn read the control state that this node has applied, as one consistent view. Everything that Propose answered before is
 	// in it, and everything that earlier leaders had committed.
 	Read(ctx context.Context, fn func(catalog.Reader) error) error
-	// Propose puts a command into the log and gives its verdict: the command's own refusal is in Result.Err, and anything about the way is
-	// the error. After an error the command may or may not be in the log.
+	// Propose puts a command into the log and returns its result. A refusal by the state machine is in Result.Err.
+	// After an error the command may or may not be in the log.
 	Propose(ctx context.Context, c catalog.Command) (catalog.Result, error)
 }
 

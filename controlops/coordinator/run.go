@@ -17,12 +17,12 @@ type run struct {
 	c       *Coordinator
 	order   controlops.Order
 	pace    *pacer
-	version uint64 // of the record; the driving goroutine's
+	version uint64 // of the record; used only by the goroutine of drive
 	targets []*target
 
 	stopping context.Context // done when the operation was cancelled, by stop
 	stop     context.CancelFunc
-	news     chan struct{} // holds one: a target has moved
+	news     chan struct{} // capacity 1; signals that a target has changed
 }
 
 func newRun(c *Coordinator, r catalog.Reader, o *catalog.Operation) (*run, error) {
@@ -94,7 +94,7 @@ func (x *run) drive(ctx context.Context) error {
 	}
 }
 
-// changes gathers what differs from the record. moved: a stage or a word for people is new; done: all targets are.
+// changes gathers what differs from the record. moved: a stage or a detail text is new; done: all targets are.
 func (x *run) changes() (changed []catalog.OperationTarget, moved, done bool) {
 	done = true
 	for _, t := range x.targets {
@@ -114,7 +114,7 @@ func same(a, b *catalog.OperationTarget) bool {
 		a.Skipped == b.Skipped && a.Failed == b.Failed && a.Detail == b.Detail && a.Reason == b.Reason
 }
 
-// maxRecordTries bounds the tries of recording beside other changes of the same operation.
+// maxRecordTries bounds the retries of a recording that conflicts with other changes of the same operation.
 const maxRecordTries = 8
 
 // record writes stages and progress into the control group. over: the operation is done.

@@ -10,10 +10,10 @@ import (
 	"github.com/sealane/sealane/shard"
 )
 
-// noLeader is what a target says while nobody takes its steps.
+// noLeader is a target's detail while its shard accepts no steps.
 const noLeader = "the shard has no leader that can be reached; the operation goes on when it has"
 
-// notTold is what it says then of an operation that was cancelled.
+// notTold is the same for an operation that was cancelled.
 const notTold = "the shard has no leader that can be reached; the operation is cancelled there when it has, and a page that was on its way may come before"
 
 // target is an operation's work in one shard.
@@ -21,7 +21,7 @@ type target struct {
 	run      *run
 	number   uint16
 	slots    []uint32
-	recorded catalog.OperationTarget // as the control group has it; the run's
+	recorded catalog.OperationTarget // as the control group has it; owned by the run
 
 	mu  sync.Mutex
 	now catalog.OperationTarget
@@ -88,7 +88,7 @@ func (t *target) work(ctx context.Context) {
 	}
 }
 
-// step proposes one page, or the end. A page that waits for a leader is called back when the operation is cancelled.
+// step proposes one page, or the end. A page that waits for a leader is withdrawn when the operation is cancelled.
 func (t *target) step(ctx context.Context, executed, most uint32, end bool) (shard.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
@@ -118,7 +118,7 @@ func show(o *catalog.OperationTarget, r *shard.OperationRecord) {
 	o.Matched, o.Applied, o.Skipped, o.Failed = r.Matched, r.Applied, r.Skipped, r.Failed
 }
 
-// turn waits until a page may go and says of how many things; a cancelled operation waits for nothing.
+// turn waits until a page may be proposed and returns its size. A cancelled operation does not wait.
 func (x *run) turn(ctx context.Context) (most uint32, end bool) {
 	if x.stopping.Err() != nil {
 		return 0, true

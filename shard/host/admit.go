@@ -22,16 +22,17 @@ func (h *Host) proposeAdmissions(batch []*claim) {
 	}
 }
 
-// admissionsDone takes the verdicts of one vector. What was admitted is sent when its effect comes, which may have happened already. A
-// refused claim costs nothing. Without a verdict the claims are released too: if their admissions were accepted after all, they are found
-// to have no claim, or a newer claim on the very same attempt sends them.
+// admissionsDone handles the results of one vector. An admitted attempt is sent when its effect arrives, which may
+// already have happened. A refused claim costs nothing. Without results the claims are released too: if their
+// admissions were applied after all, either they find no claim and are reported as not sent, or a newer claim on the
+// same attempt sends them.
 func (h *Host) admissionsDone(batch []*claim, results []shard.Result, err error) {
 	if err == nil && len(results) != len(batch) {
 		err = fmt.Errorf("host: %d results for %d admissions", len(results), len(batch))
 	}
 	if err == nil {
 		h.admitPause = 0
-	} else if h.mono >= h.admitAfter { // vectors that were under way together count as one refusal
+	} else if h.mono >= h.admitAfter { // concurrent vectors count as one refusal
 		h.admitPause = min(max(2*h.admitPause, proposeFirst), proposeMost)
 		h.admitAfter = h.mono + h.admitPause
 	}
@@ -67,7 +68,7 @@ func (h *Host) releaseClaim(c *claim) {
 	h.letGo(c)
 }
 
-// letGo ends a claim's hold on its connection and permits.
+// letGo releases a claim's connection and permits.
 func (h *Host) letGo(c *claim) {
 	if c.conn != nil {
 		c.conn.Release()
@@ -104,7 +105,7 @@ func (h *Host) returnItem(c *claim) {
 	h.poke(it.target)
 }
 
-// reread looks up what became of a claim that the log refused: the claim was built on something that had changed.
+// reread reloads the item of a claim that the log refused, since the claim was based on outdated state.
 func (h *Host) reread(c *claim) {
 	it := c.item
 	h.reloadLane(it.target.lane.id)

@@ -12,7 +12,7 @@ type BlockedTarget struct {
 	Lane   LaneName
 	Target shard.TargetID
 	Class  string // from the adapter's closed set
-	Detail string // for people
+	Detail string // human-readable
 }
 
 // BlockedTargets lists the blocked targets that have work, in no order. A target stays listed while it is verified

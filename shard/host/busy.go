@@ -7,7 +7,8 @@ import "time"
 const (
 	// slowAdmission is the wait for an admission from which the log counts as busy.
 	slowAdmission = 100 * time.Millisecond
-	// busyFor, added to that wait, is how long it does so, and the longest that a request may keep others waiting.
+	// busyFor, added to that wait, is how long the log then counts as busy. It is also the longest that a request may
+	// keep others waiting for its connection.
 	busyFor = time.Second
 	// queuePerConn is how many messages may meanwhile wait for each connection that is in use.
 	queuePerConn = 8

@@ -16,8 +16,8 @@ const (
 	claimReturned                   // its outcome is known here and not yet in the state
 )
 
-// claim is one attempt from the moment a connection is in hand until the log has its outcome. Before admission it is reversible and costs
-// nothing; after it, it is settled whatever happens to the leadership.
+// claim is one attempt from the moment a connection is reserved until the log has its outcome. Before admission it is
+// reversible and costs nothing; after it, it is settled whatever happens to the leadership.
 type claim struct {
 	host    *Host
 	item    *item // while not admitted
@@ -51,13 +51,13 @@ func (c *claim) key() attemptKey {
 	return attemptKey{job{shard.Ref{ID: c.admit.ID, Generation: c.admit.Generation}, c.export}, c.admit.Attempt}
 }
 
-// admitting tells whether anything may be claimed now.
+// admitting reports whether anything may be claimed now.
 func (h *Host) admitting() bool {
 	return h.leading != 0 && !h.draining && h.clockOpen && !h.recovering() && h.mono >= h.admitAfter
 }
 
-// claimPass looks at the targets that something happened to, then serves those that are due and able in fair order, and proposes the
-// admissions of the whole pass as one vector.
+// claimPass examines the targets that had an event, serves in fair order those that have due work and can send, and
+// proposes the admissions of the whole pass as one vector.
 func (h *Host) claimPass() {
 	if !h.admitting() {
 		return
@@ -82,7 +82,7 @@ func (h *Host) claimPass() {
 	h.proposeAdmissions(batch)
 }
 
-// consider brings poked targets into the fair schedule, or notes what they wait for.
+// consider adds poked targets to the fair schedule, or records what they wait for.
 func (h *Host) consider() {
 	for len(h.poked) > 0 {
 		poked := h.poked
@@ -108,7 +108,7 @@ func (h *Host) consider() {
 	}
 }
 
-// park notes why a target is not in the schedule and when to look again. Connections nobody claimed go back.
+// park records why a target is not in the schedule and when to check it again. Unclaimed connections are released.
 func (h *Host) park(t *target, why Why, at time.Duration) {
 	t.why = why
 	h.useOffer(t, why)
@@ -126,8 +126,8 @@ func (h *Host) deactivate(t *target) {
 	}
 }
 
-// serve claims for one target until its budget for this visit is used or something stands in the way. What stands in the way takes it out
-// of the schedule.
+// serve claims for one target until its budget for this visit is used or it meets an obstacle, which takes it out of
+// the schedule.
 func (h *Host) serve(t *target, budget int64, batch []*claim) ([]*claim, int64) {
 	var cost int64
 	for h.leading != 0 && cost < budget && len(batch) < h.opt.MaxClaimsPerTurn && h.sending < h.opt.MaxInFlight {
@@ -151,7 +151,7 @@ func (h *Host) serve(t *target, budget int64, batch []*claim) ([]*claim, int64) 
 	return batch, cost
 }
 
-// claim makes one claim, or says what is in the way. WhySending without a claim means: look again.
+// claim makes one claim, or returns the obstacle. WhySending without a claim means that the caller should try again.
 func (h *Host) claim(t *target) (*claim, Why, time.Duration) {
 	if err := h.refill(t); err != nil {
 		h.fail(err)
@@ -215,7 +215,8 @@ func (h *Host) occupy(c *claim) {
 	h.sending++
 }
 
-// indexed is the item of an entry of the due index, brought into the window if it is not known; nil where there is no room for it.
+// indexed returns the item of an entry of the due index, adding it to the window if necessary; nil if the window is
+// full.
 func (h *Host) indexed(t *target, d *shard.DueItem) *item {
 	j := job{d.Ref, t.lane.exports()}
 	if h.work[j] == nil {
@@ -246,7 +247,7 @@ func (h *Host) identify(it *item) bool {
 		return false
 	}
 	if g.Work == shard.WorkUncertainRetry && h.askFirst(it.ref, g) {
-		h.forgetItem(it) // found again once the receiver was asked
+		h.forgetItem(it) // release adds it again once the receiver has been probed
 		return false
 	}
 	it.version, it.attempt = g.DestinationVersion, g.Attempts+1
@@ -292,7 +293,7 @@ func (h *Host) load(c *claim) bool {
 	}
 	if d.Generation.DestinationVersion != it.version {
 		it.version = d.Generation.DestinationVersion
-		return false // the connection in hand is for another version
+		return false // the held connection is for another version
 	}
 	it.attempt = d.Generation.Attempts + 1
 	c.refused = d.Generation.Refused

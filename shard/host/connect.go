@@ -15,14 +15,14 @@ type carried struct {
 	version uint64
 	dest    shard.Destination
 	target  Target
-	users   int // connections in hand or being made
+	users   int // connections held or being made
 	usedAt  time.Duration
 
 	credentials uint64 // the newer version that supplies them; 0: its own
 }
 
-// dialer is the part of a target that makes connections: one attempt at a time until one succeeds, with growing pauses, then as many as
-// there is work for. A pause holds up new connections only: those at hand go on.
+// dialer is the part of a target that makes connections: one at a time, with backoff, until one succeeds, then as many
+// as there is work for. The backoff delays only new connections; existing ones stay in use.
 type dialer struct {
 	readiness lane.Readiness
 	blockedBy *BlockedTarget // outlasts the readiness BLOCKED while the target is verified again
@@ -35,7 +35,7 @@ type dialer struct {
 	sentAt    time.Duration // mono time at which the last request began
 	took      time.Duration // of the last request that returned
 	queuedTo  time.Duration // mono time until which due work waits for a connection that is in use
-	waits     [2]bool       // waits among those that are not READY, among those that are: it may have become READY meanwhile
+	waits     [2]bool       // whether it is in each queue for a dial slot; it may be in both, if it became READY while waiting
 }
 
 type readyConn struct {
@@ -46,7 +46,8 @@ type readyConn struct {
 // maxDialsPerTarget bounds the connections made at a time for one target that is READY.
 const maxDialsPerTarget = 8
 
-// connecting is what a target waits for that has no connection at hand: the next attempt, or the end of one that is under way or queued.
+// connecting says what a target without a connection waits for: its next dial, or the end of one that is running or
+// queued.
 func (t *target) connecting(now time.Duration) (Why, time.Duration) {
 	if at := max(t.notBefore, t.queuedTo); at > now {
 		return WhyConnecting, at
@@ -54,13 +55,13 @@ func (t *target) connecting(now time.Duration) (Why, time.Duration) {
 	return WhyConnecting, never
 }
 
-// blocked tells whether the target was found to be other than the destination says, and is not yet to be looked at again. Its old connections are
-// not used meanwhile either (DESIGN 7).
+// blocked reports whether the target failed verification against its destination and is not yet due for another check.
+// Its old connections are not used meanwhile either.
 func (t *target) blocked(now time.Duration) bool {
 	return t.readiness == lane.Blocked && t.notBefore > now
 }
 
-// carrier opens a destination version, or finds it open.
+// carrier returns the opened target of a destination version, opening it if necessary.
 func (h *Host) carrier(l *laneState, version uint64) (*carried, error) {
 	successor, err := h.successor(l, version)
 	if err != nil {
@@ -80,13 +81,13 @@ func (h *Host) carrier(l *laneState, version uint64) (*carried, error) {
 	}
 	c := &carried{version: version, dest: d, usedAt: h.mono}
 	if c.target, err = h.openTarget(l, c, successor); err != nil {
-		return nil, &ConnectFailure{Class: "TARGET", Detail: plain(err), Blocked: true} // no waiting mends a definition
+		return nil, &ConnectFailure{Class: "TARGET", Detail: plain(err), Blocked: true} // retrying cannot fix a bad definition
 	}
 	h.carriers[k] = c
 	return c, nil
 }
 
-// hold gives a connection to the target at hand for this version, at once, or starts making one and returns nil.
+// hold returns a connection for this version if one is available now. Otherwise it starts a dial and returns nil.
 func (h *Host) hold(t *target, version uint64) (*carried, Conn) {
 	c, err := h.carrier(t.lane, version)
 	if err != nil {
@@ -109,7 +110,8 @@ func (h *Host) hold(t *target, version uint64) (*carried, Conn) {
 	return nil, nil
 }
 
-// idleConn takes an idle connection for a target, if there is one. That proves nothing about new ones, so their pause stays.
+// idleConn takes an idle connection for a target, if there is one. That proves nothing about new ones, so the dial
+// backoff stays.
 func (h *Host) idleConn(t *target, c *carried) (Conn, bool) {
 	conn, ok := c.target.TryConn()
 	if ok && h.checkIdentity(t, c, conn) != nil {
@@ -156,15 +158,16 @@ func (h *Host) dial(t *target, c *carried) {
 	}
 }
 
-// dialPlaces is how many more connections may be made now, and how many of those for targets that are not READY. Half of all places are kept for targets that
-// answered before, so that many dead ones cannot hold up the living. Places on offer to targets that waited are not counted.
+// dialPlaces returns how many of the MaxConnecting dial slots are free, and how many of those may go to targets that
+// are not READY. Half of all slots are reserved for targets that answered before, so that many unreachable targets
+// cannot delay the healthy ones. Slots offered to waiting targets are not counted.
 func (h *Host) dialPlaces() (free, fresh int) {
 	offered := len(h.offered[freshWait])
 	free = h.opt.MaxConnecting - h.dialing - offered - len(h.offered[readyWait])
 	return free, min(free, h.opt.MaxConnecting/2-h.dialingFresh-offered)
 }
 
-// dialRoom tells whether there is a place for a target, its own if it was offered one.
+// dialRoom reports whether a dial slot is available to a target, including one that was offered to it.
 func (h *Host) dialRoom(t *target) bool {
 	h.endOffer(t)
 	free, fresh := h.dialPlaces()
@@ -174,13 +177,13 @@ func (h *Host) dialRoom(t *target) bool {
 	return fresh > 0
 }
 
-// Which targets wait together for a place among MaxConnecting.
+// The queues of targets that wait for a dial slot.
 const (
 	freshWait = iota // those that are not READY
 	readyWait
 )
 
-// awaitDial puts a target behind those of its kind that wait for a place.
+// awaitDial appends a target to its queue for a dial slot.
 func (h *Host) awaitDial(t *target) {
 	kind := freshWait
 	if t.readiness == lane.Ready {
@@ -192,9 +195,10 @@ func (h *Host) awaitDial(t *target) {
 	}
 }
 
-// offerDials has as many waiting targets looked at as there are places, the longest wait first: a look at all of them for each place would cost the square
-// of their number. Targets that are not READY come first, since they may take half of the places only. The place is kept for a target until it was looked at:
-// else another that comes before it takes it, and it waits again, behind all others.
+// offerDials pokes one waiting target per free dial slot, the longest wait first; poking all of them for each slot
+// would be quadratic. Targets that are not READY come first, since they may use only half of the slots. A slot is
+// reserved until its target has been examined. Otherwise another target could take it, and this one would go to the
+// back of the queue.
 func (h *Host) offerDials() {
 	free, fresh := h.dialPlaces()
 	free -= h.offer(freshWait, fresh)
@@ -214,8 +218,8 @@ func (h *Host) offer(kind, places int) int {
 	return n
 }
 
-// useOffer makes the connection of a target that was offered a place and is now held up only by what its whole lane shares. Once there is room in the lane, it
-// would have no place, and wait again behind all others.
+// useOffer dials for a target that was offered a slot and is now held up only by a limit of its whole lane. Otherwise
+// it would have lost the slot, and be at the back of the queue, by the time the lane can send.
 func (h *Host) useOffer(t *target, why Why) {
 	if h.offered[freshWait][t] && (why == WhyMaxInFlight || why == WhyRate) {
 		h.dialFor(t)
@@ -223,13 +227,13 @@ func (h *Host) useOffer(t *target, why Why) {
 	h.endOffer(t)
 }
 
-// endOffer frees the place that is kept for a target.
+// endOffer frees the dial slot that is reserved for a target.
 func (h *Host) endOffer(t *target) {
 	delete(h.offered[freshWait], t)
 	delete(h.offered[readyWait], t)
 }
 
-// dialsWait tells whether a target waits for a place that is free.
+// dialsWait reports whether a target is waiting although a dial slot is free.
 func (h *Host) dialsWait() bool {
 	free, fresh := h.dialPlaces()
 	return free > 0 && len(h.waitingDial[readyWait]) > 0 || fresh > 0 && len(h.waitingDial[freshWait]) > 0
@@ -250,7 +254,7 @@ func (h *Host) dialOne(t *target, c *carried) {
 	})
 }
 
-// countDial takes a place among MaxConnecting, or with -1 frees it.
+// countDial takes a dial slot, or with -1 frees it.
 func (h *Host) countDial(t *target, fresh bool, n int) {
 	t.dialing += n
 	h.dialing += n
@@ -259,7 +263,8 @@ func (h *Host) countDial(t *target, fresh bool, n int) {
 	}
 }
 
-// verifying is the readiness while a connection is being made: what was BLOCKED is verified anew before it can be READY (B.4).
+// verifying updates the readiness while a connection is being made: a BLOCKED target is verified again before it can be
+// READY.
 func verifying(r lane.Readiness) lane.Readiness {
 	if r == lane.Blocked {
 		return lane.Recovering
@@ -306,9 +311,10 @@ func connectFailure(err error) (f *ConnectFailure) {
 	return f
 }
 
-// connectFailed: no attempt is used up. The circuit counts it, unless the lane is BLOCKED, which no waiting helps (DESIGN 7), or nothing is known
-// against the target: this node was short of connections, or it has requests in flight. It may take only so many connections, and whether it is well
-// is what those requests tell. The next attempt then follows soon, since one connection that is closed makes room for another.
+// connectFailed handles a failed dial, which uses no attempt. It counts against the circuit, except in three cases. The
+// target is BLOCKED, which waiting does not fix. This node was short of connections. Or the target has requests in
+// flight: it may limit its connections, and those requests show whether it is healthy. The next dial then follows soon,
+// since each closed connection frees a place for another.
 func (h *Host) connectFailed(t *target, err error) {
 	f := connectFailure(err)
 	t.detail = f.Class + ": " + f.Detail

@@ -21,7 +21,8 @@ func (r *receiver) takesOnly(most int, refusal *ConnectFailure) {
 	}
 }
 
-// A refused connection holds up new connections only. The lane goes on with those it has, and its circuit believes what they tell.
+// A refused connection delays only new connections. The lane goes on with those it has, and their outcomes drive the
+// circuit.
 func TestConnectionLimitOfReceiver(t *testing.T) {
 	for name, latency := range map[string]time.Duration{"quick": 10 * time.Millisecond, "slow": 8 * time.Second} {
 		t.Run(name, func(t *testing.T) {
@@ -47,7 +48,7 @@ func TestConnectionLimitOfReceiver(t *testing.T) {
 	}
 }
 
-// DESIGN 7: sends need READY. What is found to have changed when a connection is made stops the old connections too.
+// Sending requires READY. A change of identity found by a new connection stops the old connections too.
 func TestBlockedStopsIdleConnections(t *testing.T) {
 	inBubble(t, nil, func(r *rig) {
 		rc := r.destination("a", nil)
@@ -64,7 +65,7 @@ func TestBlockedStopsIdleConnections(t *testing.T) {
 	})
 }
 
-// DESIGN 1, P8: lanes whose receivers never answer leave requests to the others, however many they are.
+// However many lanes have receivers that never answer, they leave some of the shard's request limit to the others.
 func TestHungLanesLeaveRoom(t *testing.T) {
 	inBubble(t, func(o *Options) { o.MaxInFlight = 64 }, func(r *rig) {
 		for i := range 12 {
@@ -104,8 +105,8 @@ func TestShortageIsNotTheTargets(t *testing.T) {
 	})
 }
 
-// Lanes that wait for a place to connect cost nothing while they wait: with a look at each of them whenever a place is free, many lanes that become due
-// together would take the square of their number.
+// Lanes that wait for a dial slot cost nothing meanwhile. Examining each of them whenever a slot is free would be
+// quadratic when many become due together.
 func TestManyLanesConnectInTurn(t *testing.T) {
 	const lanes, refused = 500, 5
 	inBubble(t, func(o *Options) { o.MaxConnecting = 8 }, func(r *rig) {
@@ -142,7 +143,7 @@ func (r *rig) stuck(n int) {
 	elapse(100 * time.Millisecond)
 }
 
-// A receiver that answered minutes ago has its place among the living, however many dead ones wait.
+// A receiver that answered minutes ago still gets a reserved dial slot, however many unreachable ones wait.
 func TestIdleLaneKeepsItsPlace(t *testing.T) {
 	inBubble(t, func(o *Options) { o.MaxConnecting = 8 }, func(r *rig) {
 		good := r.destination("good", nil)
@@ -156,7 +157,7 @@ func TestIdleLaneKeepsItsPlace(t *testing.T) {
 	})
 }
 
-// A target that waits with the dead and becomes READY over an idle connection no longer waits behind them.
+// A target that waits among unreachable ones and becomes READY over an idle connection no longer waits behind them.
 func TestReadyLeavesTheDeadBehind(t *testing.T) {
 	inBubble(t, func(o *Options) { o.MaxConnecting = 8 }, func(r *rig) {
 		busy, good := r.destination("busy", nil), r.destination("good", nil)
@@ -168,13 +169,13 @@ func TestReadyLeavesTheDeadBehind(t *testing.T) {
 		other := r.submit("busy", 1, nil)
 		r.until("the busy one is READY", time.Second, func() bool { return r.delivered(other) })
 		r.stuck(60)
-		ids = append(ids, r.submit("good", 1, nil)...) // no place: it waits with the dead
+		ids = append(ids, r.submit("good", 1, nil)...) // no free slot: it waits among the unreachable ones
 		elapse(3 * time.Second)
 		good.set(func(r *receiver) { r.latency = time.Millisecond })
 		ids = append(ids, r.submit("good", 1, nil)...) // over the idle connection
 		r.until("READY", 5*time.Second, func() bool { return r.delivered(ids) })
 		busy.set(func(r *receiver) { r.idle, r.dialTime = 0, 2*time.Second })
-		r.submit("busy", 4, nil) // takes the places of the living for two seconds
+		r.submit("busy", 4, nil) // takes the reserved slots for two seconds
 		elapse(100 * time.Millisecond)
 		good.set(func(r *receiver) { r.idle = 0 })
 		ids = r.submit("good", 1, nil)
@@ -182,7 +183,8 @@ func TestReadyLeavesTheDeadBehind(t *testing.T) {
 	})
 }
 
-// Targets that wait for a place get it in the order in which they came: no dead one is tried again and again before a living one had its turn.
+// Dial slots are given in order of arrival: an unreachable target is not retried repeatedly before a healthy one has
+// had its turn.
 func TestDialsTakeTurns(t *testing.T) {
 	for _, dead := range []int{8, 12, 14, 16, 18, 20, 24, 28, 32, 40} {
 		for _, phase := range []time.Duration{0, 3 * time.Second, 7 * time.Second} {
@@ -204,7 +206,7 @@ func TestDialsTakeTurns(t *testing.T) {
 	}
 }
 
-// stuckDials is how often connecting to those that stuck made was tried.
+// stuckDials counts the dials to the destinations that stuck made.
 func (r *rig) stuckDials(n int) int {
 	dials := 0
 	for i := range n {
@@ -218,7 +220,8 @@ func to(key string, limit uint32) func(*shard.Destination) {
 	return func(d *shard.Destination) { d.TargetKey, d.Limits.MaxInFlight = key, limit }
 }
 
-// A destination that was given another target sends to it at once, whatever the old one still has to get: both share the lane's limit in turn.
+// A destination that was given a new target sends to it at once, whatever the old one's backlog: they take turns within
+// the lane's limit.
 func TestNewTargetSharesTheLane(t *testing.T) {
 	for _, limit := range []uint32{1, 4, 32} {
 		t.Run(fmt.Sprint(limit), func(t *testing.T) {

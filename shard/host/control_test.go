@@ -27,7 +27,7 @@ func (r *rig) pages(c shard.ControlStep) *shard.OperationRecord {
 	}
 }
 
-// TestReplay: what the receiver refused for good is sent again once it was mended, each message once.
+// TestReplay checks that permanently refused messages are sent again, once each, after the receiver is fixed.
 func TestReplay(t *testing.T) {
 	inBubble(t, nil, func(r *rig) {
 		rc := r.destination("a", nil)
@@ -105,7 +105,7 @@ func TestCloseLane(t *testing.T) {
 	})
 }
 
-// TestResetTriesAtOnce: who has mended a target does not wait for the pause between two attempts to connect.
+// TestResetTriesAtOnce checks that a reset skips the dial backoff.
 func TestResetTriesAtOnce(t *testing.T) {
 	inBubble(t, nil, func(r *rig) {
 		rc := r.destination("a", func(d *shard.Destination) { d.Circuit.FailureThreshold = 1 << 20 })

@@ -2,10 +2,11 @@ package host
 
 import "github.com/sealane/sealane/shard"
 
-// Exports of dead letters go the way of messages: the same windows, fair schedule, claims, gate and settlements. What differs is here: where
-// their work is read, that they use the newest version of their target, and the commands that admit and settle them.
+// Exports of dead letters take the same path as messages: windows, fair schedule, claims, gate and settlements. This
+// file has the differences: where their work is read, that they use the newest version of their target, and the
+// commands that admit and settle them.
 
-// exports tells whether the lane carries dead letters to its destination, and no messages.
+// exports reports whether the lane carries dead letters to its destination, and no messages.
 func (l *laneState) exports() bool {
 	_, ok := shard.ExportShard(l.name.Slot)
 	return ok

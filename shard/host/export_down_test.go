@@ -20,8 +20,8 @@ func heldByRefusals(r *rig, many int) (archive *receiver, ids []shard.MessageID)
 	return archive, ids
 }
 
-// TestExportRefusedIsTriedOnceARound: a target that answers 503 is down, and costs one request a round, however much is held. Once it is well all of
-// it goes out, and nothing sits out a time of its own.
+// TestExportRefusedIsTriedOnceARound checks that a target that answers 503 gets one request per open period of its
+// circuit, however many exports are held. Once it recovers all are sent, without a further backoff of their own.
 func TestExportRefusedIsTriedOnceARound(t *testing.T) {
 	inBubble(t, nil, func(r *rig) {
 		archive, ids := heldByRefusals(r, 200)
@@ -44,7 +44,7 @@ func TestExportRefusedIsTriedOnceARound(t *testing.T) {
 	})
 }
 
-// TestExportReset: an operator who has mended the target need not wait for the next round, nor for what each dead letter went through.
+// TestExportReset checks that a reset skips both the circuit's open period and each export's own backoff.
 func TestExportReset(t *testing.T) {
 	inBubble(t, nil, func(r *rig) {
 		archive, ids := heldByRefusals(r, 200)

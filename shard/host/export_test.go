@@ -14,7 +14,7 @@ import (
 	"github.com/sealane/sealane/shard"
 )
 
-// exporting is a rig whose destination "a" refuses every message for good and exports its dead letters to "archive".
+// exporting is a rig whose destination "a" refuses every message permanently and exports its dead letters to "archive".
 func (r *rig) exporting(attempts uint32) (archive *receiver) {
 	r.Helper()
 	archive = r.destination("archive", nil)
@@ -55,7 +55,7 @@ func (r *rig) exportLane() shard.LaneRecord {
 	return l
 }
 
-// core is what of the dead letters must never change.
+// core is the part of the dead letters that must never change.
 func (r *rig) core(ids []shard.MessageID) map[shard.MessageID]shard.DeadLetter {
 	r.Helper()
 	core := map[shard.MessageID]shard.DeadLetter{}
@@ -139,8 +139,9 @@ func TestExport(t *testing.T) {
 	})
 }
 
-// TestExportThroughTrouble is F30: the target is down, then refuses, then confirms late, then is well; the leader changes in the middle, once by
-// a transfer and once by a crash. All exports settle, nothing is held, and no record's decision ever changed.
+// TestExportThroughTrouble has a target that is down, then refuses, then confirms late, then recovers. Meanwhile the
+// leader changes, once by a transfer and once by a crash. All exports settle, nothing stays held, and no dead letter
+// changes.
 func TestExportThroughTrouble(t *testing.T) {
 	inBubble(t, nil, func(r *rig) {
 		archive := r.exporting(0)

@@ -94,7 +94,8 @@ func faults(t *testing.T, seed uint64) {
 	}
 }
 
-// trouble submits for a while, and may move the leadership between two nodes and end processes. Of some messages nobody knows whether the log has them.
+// trouble submits for a while, and may move the leadership between two nodes and end processes. For some messages it is
+// unknown whether the log has them.
 func (r *rig) trouble(rng *rand.Rand, names []string, moves bool, leader, other *testNode) (ids, maybe []shard.MessageID) {
 	for range 60 {
 		for _, name := range names {

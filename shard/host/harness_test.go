@@ -253,7 +253,7 @@ func (r *rig) wantState(id shard.MessageID, want shard.GenerationState) {
 	}
 }
 
-// delivered tells whether all are.
+// delivered reports whether all are.
 func (r *rig) delivered(ids []shard.MessageID) bool {
 	for _, id := range ids {
 		if r.state(id) != shard.StateDelivered {

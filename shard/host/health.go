@@ -73,7 +73,7 @@ func (h *Host) healthChecker(t *target) (*carried, HealthChecker) {
 	return nil, nil
 }
 
-// checkHealth takes a place among MaxConnecting, like a connection that is being made.
+// checkHealth takes a dial slot, like a connection that is being made.
 func (h *Host) checkHealth(t *target, c *carried, checker HealthChecker) {
 	fresh := t.readiness != lane.Ready
 	h.countDial(t, fresh, 1)

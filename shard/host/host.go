@@ -38,8 +38,8 @@ type Host struct {
 	stop    context.CancelFunc
 	done    chan struct{} // the loop has ended
 	sends   sync.WaitGroup
-	senders chan sendJob // what goroutines that wait for a request take it from; closed by the loop
-	resting atomic.Int32 // how many of them wait
+	senders chan sendJob // idle sender goroutines receive requests from it; closed by the loop
+	resting atomic.Int32 // how many of them are idle
 	dials   sync.WaitGroup
 	closer  sync.Once
 	result  error // of Close
@@ -85,8 +85,8 @@ type Host struct {
 
 	dialing      int
 	dialingFresh int
-	waitingDial  [2][]*target        // for a place among MaxConnecting, by kind, the longest wait first
-	offered      [2]map[*target]bool // those a place is kept for until they are looked at, by the kind they waited with
+	waitingDial  [2][]*target        // the queues for a dial slot, the longest wait first
+	offered      [2]map[*target]bool // targets with a reserved dial slot, by the queue that they came from
 
 	inquiries *inquiries
 
@@ -163,7 +163,7 @@ func (h *Host) Effects(effects []shard.Effect) {
 	h.inbox.putEffects(effects, mono, h.opt.MaxQueued)
 }
 
-// mine keeps what a process that does not lead must still hear: admissions of its own.
+// mine keeps the effects that matter to a process that does not lead: its own admissions.
 func (h *Host) mine(effects []shard.Effect) []shard.Effect {
 	var own []shard.Effect
 	for i := range effects {
@@ -177,8 +177,9 @@ func (h *Host) mine(effects []shard.Effect) []shard.Effect {
 
 func (h *Host) isMine(o shard.Epoch) bool { return o.Boot == h.opt.Boot && o.Node == h.opt.Node }
 
-// answersFor tells whether an admission was proposed here, so that what nobody here sends was never sent. A replica that comes back to the same process has a new
-// Host, which reads the whole log again: it knows nothing of what the one before it sent.
+// answersFor reports whether this Host proposed an admission, and so knows that it was never sent unless it sent it. A
+// replica that returns to the same process gets a new Host, which reads the whole log again and does not know what the
+// previous Host sent.
 func (h *Host) answersFor(o shard.Epoch) bool {
 	first := h.first.Load()
 	return h.isMine(o) && first != 0 && o.Term >= first
@@ -190,8 +191,8 @@ type Drained struct {
 	Unsettled int // outcomes the log gave no verdict on yet
 }
 
-// Drain stops admitting and waits until nothing is in flight and every outcome is settled, or ctx ends; its error is then wrapped. Only the
-// exit of a process drains (DESIGN 4); it is not undone.
+// Drain stops admitting and waits until nothing is in flight and every outcome is settled, or ctx ends; its error is
+// then wrapped. It is for the exit of a process and cannot be undone.
 func (h *Host) Drain(ctx context.Context) (Drained, error) {
 	d := &drain{done: make(chan Drained, 1)}
 	if !h.inbox.put(message{call: func() { h.draining = true; h.drains = append(h.drains, d) }}) {
@@ -250,8 +251,8 @@ func (h *Host) ask(ctx context.Context, fn func()) error {
 	}
 }
 
-// Close stops the loop and every request in flight; what they would have told is lost to this process and will be recovered as UNKNOWN, so
-// Drain first. It returns the error that made the Host fail, if any.
+// Close stops the loop and every request in flight. Their outcomes are lost and will be recovered as UNKNOWN, so Drain
+// first. It returns the error that made the Host fail, if any.
 func (h *Host) Close() error {
 	h.closer.Do(func() {
 		h.term.Store(0)
@@ -276,7 +277,7 @@ func (h *Host) Close() error {
 	return h.result
 }
 
-// fail stops claiming for good: the state could not be read, so nothing can be decided.
+// fail stops claiming permanently: the state could not be read, so nothing can be decided.
 func (h *Host) fail(err error) {
 	if err == nil || h.failed != nil {
 		return

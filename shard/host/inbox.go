@@ -125,10 +125,10 @@ func (b *inbox) take(empty []message) (messages []message, missed unseen, deadli
 	return messages, missed, deadline
 }
 
-// keptEffects bounds the room for effects that an inbox keeps.
+// keptEffects bounds the capacity of the effect buffer that an inbox reuses.
 const keptEffects = 4096
 
-// handled lets go of the payloads that the effects of the last take point to. Only the loop calls it.
+// handled releases the payloads that the effects of the last take point to. Only the loop calls it.
 func (b *inbox) handled() {
 	if clear(b.taken); cap(b.taken) > keptEffects {
 		b.taken = nil

@@ -8,55 +8,57 @@ import (
 	"github.com/sealane/sealane/shard"
 )
 
-// inquiry is one generation with UNKNOWN attempts whose receiver can be asked what became of them (C.6). A question is no attempt: it needs no
-// admission, takes no permit of the lane, and moves no circuit.
+// inquiry is one generation with UNKNOWN attempts whose receiver can be probed for what became of them. A probe is not
+// an attempt: it needs no admission, takes no permit of the lane, and does not affect the circuit.
 type inquiry struct {
 	ref    shard.Ref
 	lane   *askedLane
 	target shard.TargetID
-	at     time.Duration // mono time of the next question
-	pos    int           // among the lane's; -1 while a question or its evidence is under way
+	at     time.Duration // mono time of the next probe
+	pos    int           // in the lane's heap; -1 while a probe or its evidence is under way
 
-	attempts uint32 // of the generation when it was last asked
-	clear    uint32 // the same, once the answer left nothing to wait for: a permitted retry may follow
+	attempts uint32 // the generation's attempts when it was last probed
+	clear    uint32 // the same, once the answer left nothing to wait for, so that a permitted retry may follow
 	waits    bool   // a permitted retry waits for that
 	due      policy.Time
 	done     map[uint32]time.Duration // mono time at which this leader first knew the sender of an attempt to be done with it
 	last     ProbeReport
 }
 
-// askedLane paces the questions of one lane, whatever the lane itself does: evenly spaced, a few at a time, and rarer while nobody answers.
+// askedLane paces the probes of one lane, whatever the state of the lane: evenly spaced, a few at a time, and with
+// backoff while they get no answer.
 type askedLane struct {
 	id     shard.LaneID
 	known  int // inquiries, due or under way
 	due    inquiryHeap
-	at     time.Duration // when the next one may be asked
+	at     time.Duration // when the next probe may be sent
 	pos    int           // among the lanes
 	asking int
 
 	pace      rateLimit
-	pause     time.Duration // between the last two questions that nobody answered
+	pause     time.Duration // the current backoff after unanswered probes
 	notBefore time.Duration
 }
 
-// inquiries are what the leader asks receivers about. They live in memory: an answer that settles nothing changes nothing, so it writes
-// nothing, and a new leader asks again. Their number is bounded; the inbox in the state has the rest.
+// inquiries are the generations that the leader probes. They exist only in memory: an inconclusive answer writes
+// nothing, and a new leader probes again. Their number is bounded; the rest stay in the state's index of uncertain
+// attempts.
 type inquiries struct {
 	known  map[shard.Ref]*inquiry
 	lanes  map[shard.LaneID]*askedLane
 	next   laneHeap
 	asking int
 
-	walkAt time.Duration // when to look through the inbox for what is not known here
+	walkAt time.Duration // when to scan that index for attempts that are not tracked here
 	cursor []byte
-	more   bool // the inbox has some that there was no room for
+	more   bool // the index has attempts that did not fit
 }
 
 func newInquiries() *inquiries {
 	return &inquiries{known: map[shard.Ref]*inquiry{}, lanes: map[shard.LaneID]*askedLane{}}
 }
 
-// schedule sets the time of the next question.
+// schedule sets the time of the next probe.
 func (s *inquiries) schedule(q *inquiry, at time.Duration) {
 	q.at = at
 	if q.pos < 0 {
@@ -67,7 +69,7 @@ func (s *inquiries) schedule(q *inquiry, at time.Duration) {
 	s.arrange(q.lane)
 }
 
-// arrange finds when a lane's next question may be put.
+// arrange computes when a lane's next probe may be sent.
 func (s *inquiries) arrange(l *askedLane) {
 	l.at = never
 	if len(l.due) > 0 && l.asking < maxProbesPerLane {
@@ -121,7 +123,8 @@ func (s *inquiries) wake(h *Host) time.Duration {
 	return at
 }
 
-// inquire asks what is due. Nothing is asked while this process drains, or while its clock is not trusted: a bound could seem to have passed.
+// inquire sends the probes that are due. None is sent while this process drains, or while its clock is not trusted,
+// since a time bound could wrongly seem to have passed.
 func (h *Host) inquire() {
 	s := h.inquiries
 	if h.leading == 0 || h.recovering() || h.draining || !h.clockOpen {
@@ -136,7 +139,8 @@ func (h *Host) inquire() {
 	}
 }
 
-// walkInbox finds the UNKNOWN attempts that this leader has not seen become so: one bounded page at a time.
+// walkInbox scans the index of uncertain attempts, one bounded page at a time, for those that this leader has not seen
+// become UNKNOWN.
 func (h *Host) walkInbox() {
 	s := h.inquiries
 	if h.mono < s.walkAt {
@@ -171,7 +175,8 @@ func (h *Host) walkInbox() {
 	}
 }
 
-// makeRoom forgets what was asked and answered, so that more attempts than there is room for are all asked about in time.
+// makeRoom forgets inquiries that were answered, so that all attempts are probed eventually even if they exceed
+// maxInquiries.
 func (s *inquiries) makeRoom() bool {
 	s.more = true
 	for _, q := range s.known {
@@ -182,7 +187,7 @@ func (s *inquiries) makeRoom() bool {
 	return len(s.known) < maxInquiries
 }
 
-// wonder begins to ask about a generation, if its destination version says how. It returns nil where there is nothing to ask.
+// wonder starts an inquiry for a generation. It returns nil if its destination version has no probe.
 func (h *Host) wonder(ref shard.Ref) (*inquiry, error) {
 	g, err := shard.GetGeneration(h.opt.Store.Reader(), ref)
 	if err != nil || g == nil || g.State.Terminal() || g.OpenUnknown == 0 || g.Consumer() != "" {
@@ -198,7 +203,7 @@ func (h *Host) wonder(ref shard.Ref) (*inquiry, error) {
 	return h.inquiries.add(ref, g, h.mono), nil
 }
 
-// becameUnknown: an attempt ended UNKNOWN. Its receiver is asked at once.
+// becameUnknown probes at once for an attempt that ended UNKNOWN.
 func (h *Host) becameUnknown(ref shard.Ref) {
 	s := h.inquiries
 	if h.leading == 0 {

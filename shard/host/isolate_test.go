@@ -10,7 +10,7 @@ import (
 	"github.com/sealane/sealane/shard"
 )
 
-// DESIGN 7: a lane whose receiver never answers reaches its own cap and stops.
+// A lane whose receiver never answers reaches its own cap and stops.
 func TestHangIsolatesItsLane(t *testing.T) {
 	inBubble(t, nil, func(r *rig) {
 		bad := r.destination("bad", func(d *shard.Destination) { d.Limits.MaxInFlight = 8 })
@@ -30,7 +30,7 @@ func TestHangIsolatesItsLane(t *testing.T) {
 	})
 }
 
-// R197: the logical timeout frees the waiter, the physical charge stays.
+// A request that outlives its timeout gets an outcome, but keeps its permit until it really returns.
 func TestZombieKeepsItsPermit(t *testing.T) {
 	inBubble(t, nil, func(r *rig) {
 		rc := r.destination("a", func(d *shard.Destination) {
@@ -61,7 +61,7 @@ func TestZombieKeepsItsPermit(t *testing.T) {
 	})
 }
 
-// DESIGN 7: one lane with a great many overdue messages does not delay the others by more than a round.
+// One lane with a great many overdue messages does not delay the others by more than a round.
 func TestManyOverdueBesideFew(t *testing.T) {
 	if testing.Short() {
 		t.Skip("submits 100 000 messages")
@@ -109,7 +109,7 @@ func TestRefused(t *testing.T) {
 	})
 }
 
-// R178: a target that refuses its lane burns no budgets: the circuit opens after its threshold and no message is dead-lettered.
+// A lane-level refusal uses no message's budget: the circuit opens at its threshold and nothing is dead-lettered.
 func TestUnauthorized(t *testing.T) {
 	inBubble(t, nil, func(r *rig) {
 		rc := r.destination("a", nil)
@@ -161,7 +161,8 @@ func TestThrottled(t *testing.T) {
 	})
 }
 
-// DESIGN 7: the circuit leaves OPEN through the readiness check and a half-open trial, one message at a time, never by a timer alone.
+// The circuit leaves OPEN through the readiness check and a half-open trial, one message at a time, never by a timer
+// alone.
 func TestCircuitRecovers(t *testing.T) {
 	inBubble(t, nil, func(r *rig) {
 		rc := r.destination("a", nil)
@@ -199,7 +200,7 @@ func TestCircuitRecovers(t *testing.T) {
 	})
 }
 
-// DESIGN 7: an uncertain message whose policy permits a retry is the trial.
+// An uncertain message whose policy permits a retry is chosen as the trial.
 func TestTrialPrefersUncertain(t *testing.T) {
 	inBubble(t, nil, func(r *rig) {
 		rc := r.destination("a", func(d *shard.Destination) {
@@ -288,7 +289,7 @@ func (r *rig) control(id string, a shard.ControlAction, dest string) {
 	}
 }
 
-// DESIGN 7: a paused, blocked or open lane still expires its messages on time.
+// A paused, blocked or open lane still expires its messages on time.
 func TestExpiresOnTime(t *testing.T) {
 	for name, prepare := range map[string]func(r *rig, rc *receiver){
 		"paused": func(r *rig, rc *receiver) {

@@ -30,7 +30,7 @@ type laneState struct {
 
 	successors map[uint64]uint64 // by pinned version; see Host.successor
 
-	inFlight  int    // connections in hand: claimed or sending
+	inFlight  int    // connections held: claimed or sending
 	bytes     uint64 // payload bytes of those
 	wants     uint64 // size of the payload that last found no memory, so that it is not read again in vain
 	unsettled int    // returned, and without a verdict of the log
@@ -61,9 +61,9 @@ type target struct {
 	wakePos int
 
 	why    Why    // why it is not sending
-	detail string // for people
+	detail string // human-readable
 
-	inFlight int    // connections in hand
+	inFlight int    // connections held
 	claimed  int    // of those, admissions the log has not decided
 	trial    *claim // proposed as the half-open trial, not yet decided
 	failing  int    // returned outcomes that count against the circuit and are not yet in the state
@@ -102,7 +102,7 @@ func (h *Host) addLane(rec *shard.LaneRecord) *laneState {
 	return l
 }
 
-// update takes over what the state says of a lane: gate, circuits, counters, and the live settings of its destination.
+// update copies a lane's record from the state: gate, circuits, counters, and the live settings of its destination.
 func (h *Host) update(l *laneState, rec *shard.LaneRecord) {
 	told := l.control != rec.ControlVersion
 	l.gate, l.control = rec.Gate, rec.ControlVersion
@@ -237,7 +237,7 @@ func (h *Host) pokeLane(l *laneState) {
 	}
 }
 
-// sweep lets go of lanes and targets that were idle for long, so that memory follows the work and not the number of lanes.
+// sweep forgets lanes and targets that were idle for long, so that memory follows the work and not the number of lanes.
 func (h *Host) sweep() {
 	if h.mono < h.timers.sweep {
 		return
@@ -291,7 +291,7 @@ func (t *target) busy() bool {
 		t.waits != [2]bool{}
 }
 
-// forgetDropped lets go of the targets that the lane's record no longer has, once nothing here refers to them.
+// forgetDropped forgets the targets that the lane's record no longer has, once nothing here refers to them.
 func (h *Host) forgetDropped(l *laneState) {
 	l.targets = slices.DeleteFunc(l.targets, func(t *target) bool {
 		if !t.dropped || t.busy() {

@@ -14,7 +14,7 @@ import (
 	"github.com/sealane/sealane/shard"
 )
 
-// DESIGN 5: target and timeout are pinned with a message; limits come from the newest version, at once.
+// Target and timeout are pinned with a message; limits come from the newest version, at once.
 func TestPinnedAndLive(t *testing.T) {
 	inBubble(t, nil, func(r *rig) {
 		old := r.destination("a", func(d *shard.Destination) { d.TargetKey, d.Limits.MaxInFlight = "old", 2 })
@@ -113,7 +113,7 @@ func TestSpreadSplitsLimits(t *testing.T) {
 	})
 }
 
-// The rate of a claim that came to nothing is given back, and STALE costs nothing else (R173).
+// An unused claim returns its rate token, and a STALE admission costs nothing else.
 func TestStaleClaimCostsNothing(t *testing.T) {
 	inBubble(t, nil, func(r *rig) {
 		rc := r.destination("a", func(d *shard.Destination) { d.Limits.RatePerSecond = 10 })
@@ -181,7 +181,7 @@ func TestStillLeads(t *testing.T) {
 	})
 }
 
-// The gate is checked right before the first byte, not when the request is handed over (DESIGN 4).
+// The gate is checked right before the first byte, not when the request is handed over.
 func TestGateIsCheckedLast(t *testing.T) {
 	for name, c := range map[string]struct {
 		slow   time.Duration
@@ -210,7 +210,7 @@ func TestGateIsCheckedLast(t *testing.T) {
 	}
 }
 
-// R195: after a start no lane is served twice before each lane with due work was served once.
+// After a start, no lane is served twice before each lane with due work was served once.
 func TestFirstRoundServesEachLane(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)

@@ -41,7 +41,7 @@ func (h *Host) run() {
 	}
 }
 
-// end lets go of every connection that no sending goroutine holds. The inbox is closed by now.
+// end releases every connection that no sending goroutine holds. The inbox is closed by now.
 func (h *Host) end() {
 	defer close(h.senders)
 	h.depose()
@@ -55,8 +55,7 @@ func (h *Host) end() {
 	h.countPayload(-h.payloadBytes) // requests that return from now on are not seen
 }
 
-// turn gives every class of work its bounded share, in the order of what must not wait: what happened, outcomes, expiry, claims, retention
-// (R208).
+// turn gives every class of work a bounded share, the most urgent first: events, outcomes, expiry, claims, retention.
 func (h *Host) turn(spare []message) []message {
 	h.again = false
 	h.readClock()
@@ -181,7 +180,7 @@ func (h *Host) lead(term uint64) {
 	h.timers.start(h)
 }
 
-// depose lets go of everything reversible. What is in flight stays.
+// depose releases everything reversible. Requests in flight continue.
 func (h *Host) depose() {
 	for _, it := range h.work {
 		if it.claim != nil {

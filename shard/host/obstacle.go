@@ -25,7 +25,7 @@ const (
 	WhyClock       Why = "CLOCK_GATE"       // this node's wall clock is not trusted
 	WhyCircuitOpen Why = "CIRCUIT_OPEN"     // until its time has passed and the readiness check succeeds
 	WhyTrial       Why = "TRIAL"            // half open, and its one trial is under way
-	WhyBlocked     Why = "BLOCKED"          // what the destination pins or needs is not so; see the reason
+	WhyBlocked     Why = "BLOCKED"          // the target lacks what the destination pins or needs; see the reason
 	WhyConnecting  Why = "CONNECTING"       // a connection is being made, or will be after a pause
 	WhyMaxInFlight Why = "AT_MAX_IN_FLIGHT" // requests, bytes or outcomes without a verdict are at their limit
 	WhyRate        Why = "RATE_LIMITED"
@@ -66,7 +66,7 @@ func (h *Host) obstacle(t *target) (why Why, at time.Duration) {
 	return h.permitObstacle(l)
 }
 
-// closedObstacle is what a closed circuit has against one more request.
+// closedObstacle reports whether a closed circuit holds back one more request.
 func (t *target) closedObstacle() Why {
 	if t.throttle > 0 || t.failing > 0 && t.circuit.ConsecutiveFailures+uint32(t.failing) >= max(t.lane.circuit.FailureThreshold, 1) {
 		return WhyCircuitOpen // it will be as soon as these outcomes are applied
@@ -105,13 +105,13 @@ func (h *Host) permitObstacle(l *laneState) (Why, time.Duration) {
 	return WhySending, never
 }
 
-// tooLarge tells whether a payload must wait for others in flight. One that is larger than the limit goes alone.
+// tooLarge reports whether a payload must wait for others in flight. One that is larger than the limit goes alone.
 func (l *laneState) tooLarge(size uint64) bool {
 	return l.maxBytes > 0 && l.inFlight > 0 && l.bytes+size > l.maxBytes
 }
 
-// openObstacle: nothing is claimed while the circuit is open. Once its time has passed, one connection is made to see whether the target is
-// there, and the log is told (DESIGN 7: never by a timer alone).
+// openObstacle allows no claim while the circuit is open. Once the open period has passed, it makes one connection to
+// check the target and reports that to the log: a timer alone never ends the open phase.
 func (h *Host) openObstacle(t *target) (Why, time.Duration) {
 	switch {
 	case h.stamp < t.circuit.OpenUntil:

@@ -11,11 +11,11 @@ import (
 
 // Limits that are not configurable. limits_test.go asserts how they relate.
 const (
-	// MaxClockSkew is the wall step against the monotonic clock beyond which the clock gate closes (DESIGN 3).
+	// MaxClockSkew is the largest step of the wall clock against the monotonic clock that leaves the clock gate open.
 	MaxClockSkew = 500 * time.Millisecond
 	// WallStable is how long the wall must have been stable before the gate opens again without peers.
 	WallStable = 60 * time.Second
-	// SendWindow is how long after an admission was applied its request may still begin (DESIGN 4).
+	// SendWindow is how long after an admission was applied its request may still begin.
 	SendWindow = 2 * time.Second
 	// clockSample is the longest time between two readings of the clocks while leading, so that a step is told from drift.
 	clockSample = 10 * time.Second
@@ -33,7 +33,8 @@ const (
 	// sendGrace is how long after its timeout a request may take to return before its outcome is recorded without it.
 	sendGrace = 2 * time.Second
 
-	// roomLook is the wait before a lane that may not have more of the shard's requests in flight is looked at again, if none of its own returns.
+	// roomLook is how long a lane that has used its share of the shard's requests in flight waits before it is checked
+	// again, unless one of its own requests returns first.
 	roomLook = time.Second
 
 	// maxResting bounds the goroutines that are kept for further requests.
@@ -48,26 +49,30 @@ const (
 	// trialScan bounds how far a half-open lane looks for an uncertain retry that should go first.
 	trialScan = 128
 
-	// sweepEvery is how often idle lanes and targets are let go, sweepMost how many of each in one turn, so that the others do not wait for it.
+	// sweepEvery is how often idle lanes and targets are forgotten, and sweepMost how many of each in one turn, so that
+	// other work is not delayed.
 	sweepEvery = 15 * time.Second
 	sweepMost  = 1024
-	// laneIdle is how long a lane without work, and targetIdle how long a target without use, are remembered. A lane remembers that its receiver
-	// answered, which keeps a place to connect for it while others are dead; a target is most of the memory, and is opened again in microseconds.
+	// laneIdle is how long a lane without work is remembered, and targetIdle an unused opened target. A lane remembers
+	// that its receiver answered, which entitles it to a reserved dial slot. An opened target is most of the memory,
+	// and is opened again in microseconds.
 	laneIdle   = 10 * time.Minute
 	targetIdle = time.Minute
 	// goneEvery is how often ProcessGone is asked about each process that still owes outcomes.
 	goneEvery = time.Second
-	// maxProbes bounds the questions to receivers under way in a shard, maxProbesPerLane those of one lane; probeEvery spaces a lane's.
+	// maxProbes bounds the concurrent probes of a shard, and maxProbesPerLane those of one lane; probeEvery spaces a
+	// lane's probes.
 	maxProbes        = 64
 	maxProbesPerLane = 4
 	probeEvery       = 50 * time.Millisecond
-	// probeTimeout bounds one question, probePauseMost the pause of a lane whose questions nobody answers.
+	// probeTimeout bounds one probe, and probePauseMost the backoff of a lane whose probes get no answer.
 	probeTimeout   = 10 * time.Second
 	probePauseMost = time.Minute
-	// probeLook is the wait before a generation that could not be asked about is looked at again.
+	// probeLook is the wait before a generation that could not be probed is checked again.
 	probeLook = 250 * time.Millisecond
-	// maxInquiries bounds the generations that are asked about at a time. The inbox is walked through for others every probeWalkIdle, every
-	// probeWalk while there are more, in pages of probePage with probePagePause between them.
+	// maxInquiries bounds the generations that are being probed. The index of uncertain attempts is scanned for others
+	// every probeWalkIdle, or every probeWalk while there are more, in pages of probePage with probePagePause between
+	// them.
 	maxInquiries   = 4096
 	probeWalk      = time.Minute
 	probeWalkIdle  = 10 * time.Minute
@@ -78,13 +83,15 @@ const (
 	trimPause = 15 * time.Second
 	trimLook  = 2 * time.Millisecond
 	trimIdle  = time.Hour
-	// trimPage is what one vector of Trims removes, about 15 us each. Once something should have gone trimLate ago it is shard.MaxTrim: with one vector at a time,
-	// retention would otherwise fall behind the deliveries that keep the log busy.
+	// trimPage is how many generations one vector of Trims removes, at about 15 us each. Once retention is trimLate
+	// behind, it removes shard.MaxTrim: with one vector at a time, it would otherwise fall behind the deliveries that
+	// keep the log busy.
 	trimPage = 256
 	trimLate = 30 * time.Second
-	// trimShare is what a lane gets of it if that many do not make more than shard.MaxTrim: a lane costs as much as a few messages.
+	// trimShare is one lane's share of a vector, unless the total would exceed shard.MaxTrim. A lane costs as much as a
+	// few messages.
 	trimShare = 32
-	// trimRecheck is when all that is held is looked at again, for example for the export of a dead letter that went through since.
+	// trimRecheck is how often everything held is examined again, for example in case its export has succeeded since.
 	trimRecheck = 24 * time.Hour
 	// closeWait is how long Close waits for requests to return after their contexts were cancelled.
 	closeWait = 10 * time.Second
@@ -95,7 +102,7 @@ const (
 	fairQuantum = 16 * costPerMessage
 )
 
-// Defaults of destination settings that were left zero (DESIGN 7, 8).
+// Defaults of destination settings that were left zero.
 const (
 	DefaultMaxInFlight         = 32
 	DefaultRetention           = 7 * 24 * time.Hour
@@ -115,16 +122,16 @@ type Options struct {
 	// Observer may be nil.
 	Observer Observer
 
-	// Node and Boot name this process in owner epochs. Boot is drawn anew at every start and is never zero.
+	// Node and Boot name this process in owner epochs. Boot is generated at every start and is never zero.
 	Node string
 	Boot uint64
 
 	// StillLeads is asked at the send gate, beside what the Host knows, whether this process still holds the leadership of term. Nil: only
 	// Lead and Depose count. Called from many goroutines.
 	StillLeads func(term uint64) bool
-	// ProcessGone tells whether a process is known to have ended, so that its open attempts need not be waited for. Nil: never known.
+	// ProcessGone reports whether a process is known to have ended, so that its open attempts need not be waited for. Nil: never known.
 	ProcessGone func(node string, boot uint64) bool
-	// Probed is told each answer to a question about UNKNOWN attempts, for metrics. Called from the loop; it must not block. Nil: nobody is.
+	// Probed is told each result of a probe, for metrics. Called from the loop; it must not block. It may be nil.
 	Probed func(policy.ProbeAnswer)
 	// Blocked is told when a target becomes blocked. Called from the loop; it must not block. It may be nil.
 	Blocked func(BlockedTarget)
@@ -209,8 +216,8 @@ func (o Options) Validate() error {
 	return errors.Join(bad...)
 }
 
-// LimitsOf gives a lane its part of its destination's limits: an export lane one of as many as there are shards, any other lane one of its slots.
-// What bounds messages that wait is a lane's own already.
+// LimitsOf returns a lane's share of its destination's limits, which are split over all shards for an export lane and
+// over the slots for any other. The backlog limits are already per lane.
 func LimitsOf(d *shard.Destination, slot, shards uint32) shard.LaneLimits {
 	lanes, number := d.Spread, slot
 	if of, ok := shard.ExportShard(slot); ok {

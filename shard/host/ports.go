@@ -8,16 +8,18 @@ import (
 	"github.com/sealane/sealane/shard"
 )
 
-// Class says which room of the log's queue a proposal may use.
+// Class says which part of the log's queue a proposal may use.
 type Class uint8
 
 // Classes of proposals.
 const (
 	// ClassAdmission may be refused when the log is busy: nothing was promised yet.
 	ClassAdmission Class = 1
-	// ClassEngine has reserved room, so that what was admitted can always be settled (R205). Expiry, lane events and trims use it too.
+	// ClassEngine has reserved capacity, so that an admitted attempt can always be settled. Expiry, lane events and
+	// trims use it too.
 	ClassEngine Class = 2
-	// ClassPatient is ClassEngine for outcomes that nothing waits for: they may wait some milliseconds for other commands to share an entry with.
+	// ClassPatient is ClassEngine at low priority, for outcomes that nothing waits for. They may be delayed some
+	// milliseconds to share an entry with other commands.
 	ClassPatient Class = 3
 )
 
@@ -27,7 +29,8 @@ type Log interface {
 	// once: with one result per command after they are applied, or with an error. done is cheap and may be called from any goroutine. The
 	// commands belong to the log until then, the results to the caller. Commands of one call may be split over entries.
 	Propose(cmds []shard.Command, class Class, done func(results []shard.Result, err error)) error
-	// NotAccepted tells whether an error means that the commands certainly did not and will not happen. Any other error is a maybe.
+	// NotAccepted reports whether an error means that the commands certainly were not and will not be applied. After
+	// any other error they may have been.
 	NotAccepted(err error) bool
 }
 
@@ -50,11 +53,11 @@ type Target interface {
 	Connect(ctx context.Context) (Conn, error)
 	// RequestHash is the hash of the request that Send would make, recorded with the admission.
 	RequestHash(d *Delivery) [32]byte
-	// Close lets go of idle connections. Connections in hand stay usable.
+	// Close closes idle connections. Connections that are held stay usable.
 	Close()
 }
 
-// Conn is a connection in hand, reserved for one attempt.
+// Conn is a connection that is reserved for one attempt.
 type Conn interface {
 	// Send makes at most one physical request. It calls gate once, right before the first byte, and sends nothing if gate returns an
 	// error. It returns soon after ctx ends, always with an outcome.
@@ -89,9 +92,9 @@ type Delivery struct {
 // ConnectFailure is why no connection could be made.
 type ConnectFailure struct {
 	Class  string // closed set of the adapter, for example DIAL_REFUSED
-	Detail string // for people, bounded
-	// Blocked marks what will not pass by itself: a pinned identity or a declared capability has changed, or a secret is missing. The
-	// lane is BLOCKED with Detail as the reason, and its circuit is left alone.
+	Detail string // human-readable, bounded
+	// Blocked marks a failure that retrying will not fix: a pinned identity or a declared capability has changed, or a
+	// secret is missing. The lane is BLOCKED with Detail as the reason, and its circuit is left alone.
 	Blocked bool
 	// Local marks a shortage of this node: it says nothing about the target, so its readiness and its circuit are left alone.
 	Local bool
@@ -109,7 +112,8 @@ func NewClock() Clock { return systemClock{base: time.Now()} }
 
 type systemClock struct{ base time.Time }
 
-// Read looks again where the process may have stood still between the two clocks: the wall would seem to have made a step.
+// Read tries again if the process may have been suspended between the two readings, which would look like a step of the
+// wall clock.
 func (c systemClock) Read() (time.Duration, policy.Time) {
 	before := time.Since(c.base)
 	for range 10 {
@@ -124,7 +128,7 @@ func (c systemClock) Read() (time.Duration, policy.Time) {
 	return t.Sub(c.base), policy.Time(t.UnixNano())
 }
 
-// readWithin is how long reading both clocks may take to count as at once.
+// readWithin is how long reading both clocks may take and still count as simultaneous.
 const readWithin = MaxClockSkew / 10
 
 // Observer is told what happens, for metrics. Calls come from the loop and must not block. Namespace and destination are the only labels

@@ -52,17 +52,18 @@ type ProbeResult struct {
 	Details    shard.Details // where it was found
 }
 
-// ProbeReport is what the leader last heard about a generation's UNKNOWN attempts, and what it made of that.
+// ProbeReport is the leader's latest probe of a generation's UNKNOWN attempts, and its conclusion.
 type ProbeReport struct {
 	ProbeResult
-	At         policy.Time // when the question left; 0: not asked yet
+	At         policy.Time // when the probe was sent; 0: not yet
 	Reason     string      // why it settled something or did not, one of policy's WhyProbe…
 	CountsFrom policy.Time // from when on the same answer would settle something, 0 if time changes nothing
-	Next       policy.Time // when it is asked again, 0 while a question is under way
-	Asking     bool        // a question is under way, or the evidence that it brought
+	Next       policy.Time // when it is probed again; 0 while a probe is under way
+	Asking     bool        // a probe, or the evidence from it, is under way
 }
 
-// prober opens the target of a destination version and tells whether its receiver can be asked. An error is one of opening it.
+// prober opens the target of a destination version and reports whether its receiver can be probed. It fails only if the
+// target cannot be opened.
 func (h *Host) prober(l *laneState, version uint64) (Prober, *carried, bool, error) {
 	c, err := h.carrier(l, version)
 	if err != nil {
@@ -85,7 +86,7 @@ type question struct {
 	c     *carried
 }
 
-// probe asks about one generation, or finds that it is not the time for it.
+// probe probes one generation, or reschedules it if it is too early.
 func (h *Host) probe(q *inquiry) {
 	s := h.inquiries
 	view, open := h.unsettled(q)
@@ -94,7 +95,7 @@ func (h *Host) probe(q *inquiry) {
 	}
 	g := view.Generation
 	if it := h.work[job{ref: q.ref}]; g.OpenInFlight > 0 || it != nil && it.claim != nil {
-		s.schedule(q, h.mono+probeLook) // an answer could speak of that attempt
+		s.schedule(q, h.mono+probeLook) // an answer could be about that attempt
 		return
 	}
 	l := h.lane(g.Lane)
@@ -125,7 +126,7 @@ func (h *Host) probe(q *inquiry) {
 	})
 }
 
-// probeCall returns the question about a generation, in the form that its target takes.
+// probeCall returns the probe for a generation, in the form that its target supports.
 func probeCall(p Prober, ref shard.Ref, attempts []*shard.Attempt) func(context.Context) ProbeResult {
 	byAttempt, ok := p.(AttemptProber)
 	if !ok {
@@ -142,7 +143,8 @@ func probeCall(p Prober, ref shard.Ref, attempts []*shard.Attempt) func(context.
 	}
 }
 
-// unsettled reads a generation that is asked about; false when there is nothing more to ask, and then it is forgotten.
+// unsettled reads a generation that is being probed. If nothing is left to probe, it ends the inquiry and returns
+// false.
 func (h *Host) unsettled(q *inquiry) (shard.GenerationView, bool) {
 	view, ok, err := shard.GetLedger(h.opt.Store.Reader(), q.ref)
 	if err != nil {
@@ -157,8 +159,8 @@ func (h *Host) unsettled(q *inquiry) (shard.GenerationView, bool) {
 	return view, false
 }
 
-// answered takes the result of a question. One that was overtaken, by a change of leadership or by another attempt, proves nothing about what
-// there is now.
+// answered handles the result of a probe. One that was overtaken by a change of leadership or by another attempt proves
+// nothing about the current state.
 func (h *Host) answered(ask *question, r ProbeResult) {
 	q := ask.of
 	ask.c.users--
@@ -184,7 +186,7 @@ func (h *Host) answered(ask *question, r ProbeResult) {
 	h.heard(ask, view, r)
 }
 
-// heard holds an answer against every UNKNOWN attempt of its generation, and proposes what it proves.
+// heard evaluates an answer for every UNKNOWN attempt of its generation, and proposes the evidence that it gives.
 func (h *Host) heard(ask *question, view shard.GenerationView, r ProbeResult) {
 	q, g := ask.of, view.Generation
 	q.lane.silence(r.Answer == policy.ProbeUnanswered, h.mono)
@@ -263,7 +265,7 @@ func (h *Host) expedite(q *inquiry, g *shard.Generation) {
 	h.poke(t)
 }
 
-// silence makes the questions of a lane rarer while nobody answers them.
+// silence backs off a lane's probes while they get no answer.
 func (l *askedLane) silence(unanswered bool, now time.Duration) {
 	if !unanswered {
 		l.pause, l.notBefore = 0, 0
@@ -289,8 +291,8 @@ func (h *Host) noteDone(q *inquiry, attempts []*shard.Attempt) {
 	}
 }
 
-// letGoOf tells whether the sender of an UNKNOWN attempt will certainly write nothing more of it: it said so itself with its outcome, or its process is
-// known to be gone (DESIGN 4).
+// letGoOf reports whether the sender of an UNKNOWN attempt will certainly write no more of it: either it reported the
+// outcome itself, or its process is known to be gone.
 func (h *Host) letGoOf(ref shard.Ref, a *shard.Attempt) bool {
 	switch a.Outcome.Evidence.Rule {
 	case RuleRecovery, RuleSendOverdue:
@@ -319,7 +321,8 @@ func evidenceOf(ref shard.Ref, attempt uint32, side policy.SideEffect, r ProbeRe
 	return &shard.AttachEvidence{ID: ref.ID, Generation: ref.Generation, Attempt: attempt, SideEffect: side, Evidence: e, Reason: "probe"}
 }
 
-// proposeEvidence brings what was proved into the log. Whatever the log says, the generation is looked at again: what is settled is forgotten then.
+// proposeEvidence proposes what a probe proved. Whatever the result, the generation is checked again afterwards, and
+// forgotten if it is settled.
 func (h *Host) proposeEvidence(q *inquiry, cmds []shard.Command) {
 	s := h.inquiries
 	done := func(h *Host, _ []shard.Result, err error) {
@@ -337,12 +340,13 @@ func (h *Host) proposeEvidence(q *inquiry, cmds []shard.Command) {
 	}
 }
 
-// askFirst tells whether a permitted retry must wait: the receiver is asked before anything is sent again (DESIGN 5). One answer is enough, or
-// one question that nobody answered, about whichever message of the lane: while nobody answers there are few questions, and each would let one retry
-// go. An absence that counts only later is waited for, since it spares the receiver a duplicate, unless the receiver tells duplicates apart.
+// askFirst reports whether a permitted retry must wait, because the receiver is probed before anything is sent again.
+// One answer is enough. So is one unanswered probe for any message of the lane: unanswered probes are backed off, and
+// would otherwise release only one retry each. An ABSENT that counts only later is waited for, since that spares the
+// receiver a duplicate, unless the receiver deduplicates.
 func (h *Host) askFirst(ref shard.Ref, g *shard.Generation) bool {
 	q := h.inquiries.known[ref]
-	if q == nil { // beyond maxInquiries too: what holds something back must be known
+	if q == nil { // even beyond maxInquiries: an inquiry that holds back a retry must be tracked
 		var err error
 		if q, err = h.wonder(ref); err != nil {
 			h.fail(err)
@@ -355,10 +359,11 @@ func (h *Host) askFirst(ref shard.Ref, g *shard.Generation) bool {
 	return true
 }
 
-// silenceFrees tells whether a retry may go ahead because nobody answers questions. One that waits for its absence to count has had its answer.
+// silenceFrees reports whether a retry may go ahead because probes get no answer. That does not apply to one that waits
+// for its ABSENT to count: it has had its answer.
 func (h *Host) silenceFrees(q *inquiry) bool { return q.last.CountsFrom <= h.stamp }
 
-// asksAbout tells whether a permitted retry is held back.
+// asksAbout reports whether a permitted retry is held back.
 func (h *Host) asksAbout(ref shard.Ref) bool {
 	q := h.inquiries.known[ref]
 	return q != nil && q.waits
@@ -376,7 +381,7 @@ func (h *Host) release(q *inquiry) {
 	}
 }
 
-// Probes reports what was last heard about generations; one for each, zero where nothing was asked.
+// Probes returns the latest report for each generation; zero for one that was not probed.
 func (h *Host) Probes(ctx context.Context, refs []shard.Ref) ([]ProbeReport, error) {
 	out := make([]ProbeReport, len(refs))
 	var err error

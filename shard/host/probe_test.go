@@ -10,7 +10,7 @@ import (
 	"github.com/sealane/sealane/shard"
 )
 
-// vouched is a receiver that promises that what it does not find it has not taken.
+// vouched is a receiver whose ABSENT is authoritative.
 var vouched = policy.Probe{AbsentIsAuthoritative: true, InFlightBound: 30 * time.Second}
 
 func says(a policy.ProbeAnswer) func(int, string) ProbeResult {
@@ -31,8 +31,8 @@ func (r *receiver) asked() int {
 	return len(r.probes)
 }
 
-// C.6: only FOUND and an authoritative ABSENT settle anything. Whatever else is heard, and however often and however long, moves nothing;
-// neither does a new leader (DESIGN 4).
+// Only FOUND and an authoritative ABSENT settle anything. No other answer does, however often or long it is given, and
+// neither does a new leader.
 func TestProbeSettlesOrNot(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -82,7 +82,7 @@ func TestProbeSettlesOrNot(t *testing.T) {
 	}
 }
 
-// An absence counts only when the question was put after the stated bound; before that it is asked again.
+// An ABSENT counts only if the probe was sent after the stated bound; an earlier one is repeated.
 func TestProbeWaitsForTheBound(t *testing.T) {
 	inBubble(t, nil, func(r *rig) {
 		rc := r.destination("a", nil)
@@ -142,7 +142,7 @@ func TestProbeWaitsForTheSender(t *testing.T) {
 	})
 }
 
-// DESIGN 5: the probe runs first, also where the policy permits a retry.
+// The probe runs first, even where the policy permits a retry.
 func TestProbeBeforePermittedRetry(t *testing.T) {
 	for _, c := range []struct {
 		name     string
@@ -179,7 +179,7 @@ func TestProbeBeforePermittedRetry(t *testing.T) {
 	}
 }
 
-// Many unknown attempts are asked about at the lane's own pace, all of them in time, while a silent receiver is left alone.
+// Many unknown attempts are all probed eventually, at the lane's own pace, and probes of a silent receiver back off.
 func TestProbePace(t *testing.T) {
 	inBubble(t, func(o *Options) { o.MaxInFlight = 65536 }, func(r *rig) {
 		const n = 500
@@ -205,7 +205,7 @@ func TestProbePace(t *testing.T) {
 	})
 }
 
-// Where nobody answers questions, permitted retries do not wait for one each: there are few of them then.
+// When probes get no answer, permitted retries do not wait for one each, since probes are then rare.
 func TestSilentProbeHoldsBackNobody(t *testing.T) {
 	inBubble(t, func(o *Options) { o.MaxInFlight = 65536 }, func(r *rig) {
 		const n = 500
@@ -223,7 +223,8 @@ func TestSilentProbeHoldsBackNobody(t *testing.T) {
 	})
 }
 
-// A retry that waits until its absence counts has had an answer: that nobody answers about another message does not let it go.
+// A retry that waits for its ABSENT to count has had an answer. An unanswered probe for another message does not
+// release it.
 func TestSilenceAboutAnother(t *testing.T) {
 	inBubble(t, nil, func(r *rig) {
 		rc := r.destination("a", func(d *shard.Destination) {

@@ -40,7 +40,7 @@ func (r *rateLimit) take(now time.Duration) {
 	}
 }
 
-// giveBack returns the token of a claim that came to nothing.
+// giveBack returns the token of a claim that was not used.
 func (r *rateLimit) giveBack() {
 	if r.interval > 0 {
 		r.next -= r.interval

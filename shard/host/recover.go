@@ -17,8 +17,8 @@ const (
 	recoveryDone
 )
 
-// recovery is what a new leader does first: it settles the attempts of processes that are gone, waits for those that may still report, and
-// finds the lanes with work. It rebuilds from state, never from memory (DESIGN 3, 4).
+// recovery is what a new leader does first: it settles the attempts of processes that are gone, waits for those that
+// may still report, and finds the lanes with work. It rebuilds from state, never from memory.
 type recovery struct {
 	phase  recoveryPhase
 	cursor shard.OpenCursor
@@ -41,8 +41,8 @@ func (r *recovery) start() {
 	r.open, r.waiting = map[attemptKey]*openAttempt{}, map[attemptKey]*openAttempt{}
 }
 
-// recovering tells whether the start of the term is still under way. Nothing is claimed before the outcomes of lost attempts are on their
-// way, nor before every lane with work is known, so that the first round serves no lane twice before each once (R195).
+// recovering reports whether the start of the term is still under way. Nothing is claimed until the outcomes of lost
+// attempts are proposed and every lane with work is known, so that no lane is served twice before each was served once.
 func (h *Host) recovering() bool { return h.recovery.phase < recoveryDone }
 
 func (r *recovery) next(h *Host) time.Duration {

@@ -68,7 +68,7 @@ type sendJob struct {
 	limit *timeLimit
 }
 
-// handOut gives a request to a goroutine that has made one before, or to a new one.
+// handOut gives a request to an idle sender goroutine, or starts a new one.
 func (h *Host) handOut(j sendJob) {
 	select {
 	case h.senders <- j:
@@ -144,7 +144,7 @@ func (h *Host) sent(c *claim) {
 	h.letGo(c)
 	side, disposition := c.outcome.SideEffect, c.outcome.Disposition
 	if !policy.LegalOutcome(side, disposition) {
-		side, disposition = policy.Unknown, policy.AdapterBug // as the log will take it (R175)
+		side, disposition = policy.Unknown, policy.AdapterBug // as apply will record it
 	}
 	h.opt.Observer.Returned(c.target.lane.name, c.took)
 	if c.overdue && side == policy.Unknown {
@@ -222,8 +222,8 @@ func (h *Host) gateOutcome(cause NotSentCause, err error) shard.Outcome {
 	return o
 }
 
-// watchFlight records UNKNOWN for requests that did not return in time. The waiter is freed, the permit is not: it belongs to the request
-// until that really ends (R197).
+// watchFlight records UNKNOWN for requests that did not return in time. Each keeps its permit until it really ends, so
+// that the limit bounds physical requests.
 func (h *Host) watchFlight() {
 	if len(h.flight) == 0 || h.mono < h.timers.watch {
 		return

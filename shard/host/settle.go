@@ -51,8 +51,8 @@ func (h *Host) follows(r rules.Rule) bool {
 	return h.version.Has(r)
 }
 
-// awaited tells whether something stands still until the log has this outcome of c: the next message of its key, a lane at its limit or with a
-// circuit that may close, a leader that hands over. What follows from a failure waits for it too.
+// awaited reports whether anything is blocked until the log has this outcome of c: the next message of its key, a lane
+// at its limit or with a circuit that may close, a leader that hands over, or whatever follows a failure.
 func (c *claim) awaited(o *shard.Outcome) bool {
 	t := c.target
 	return t == nil || o.SideEffect != policy.Published || c.ordered || c.host.draining ||
@@ -123,7 +123,7 @@ func ownOnly(batch []*settlement) []*settlement {
 	return own
 }
 
-// settled ends a settlement, and its claim unless that is still sending or has something more to say.
+// settled ends a settlement, and also its claim unless that is still sending or has another outcome to report.
 func (h *Host) settled(s *settlement) {
 	c := s.claim
 	if c == nil || c.state != claimReturned || c.overdue && s == &c.settle {

@@ -9,7 +9,7 @@ import (
 	"github.com/sealane/sealane/shard"
 )
 
-// An outcome may wait for company in the log unless something stands still until it is there.
+// An outcome is proposed at low priority unless something is blocked until it is in the log.
 func TestAwaitedOutcomes(t *testing.T) {
 	fails := func(int, *Delivery) shard.Outcome { return refused(policy.MessagePermanent) }
 	for _, c := range []struct {

@@ -7,19 +7,22 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
-// Stamper gives the time that this node stamps into the entries of its groups (DESIGN 3, Time). The stamp runs with the monotonic clock
-// from the later of wall time and shard clock, and is slewed towards wall time: never below half speed, never above double, never
-// backwards. So a wall clock that is wrong by an hour neither expires everything at once nor freezes retries.
+// Stamper gives the time that this node stamps into the entries of its groups. The stamp runs with the monotonic clock
+// from the later of wall time and shard clock, and is slewed towards wall time: never below half speed, never above
+// double, never backwards. So a wall clock that is wrong by an hour neither expires everything at once nor freezes
+// retries.
 //
-// When the wall clock moves against the monotonic one by more than MaxClockSkew, the clock gate closes: the node admits and expires nothing
-// until its peers agree with it, or its wall clock has been stable for WallStable and they do not agree on another time. Stamps go on meanwhile, at monotonic speed.
+// When the wall clock moves against the monotonic one by more than MaxClockSkew, the clock gate closes: the node admits
+// and expires nothing until its peers agree with it, or its wall clock has been stable for WallStable and they do not
+// agree on another time. Stamps go on meanwhile, at monotonic speed.
 //
-// A node has one Stamper, and ForShard gives each shard its own, which follows that one: a shard whose clock is ahead moves no other.
+// A node has one Stamper, and ForShard gives each shard its own, which follows that one: a shard whose clock is ahead
+// moves no other.
 //
 // A Stamper is safe for concurrent use: the proposer stamps, the loop reads.
 type Stamper struct {
 	clock Clock
-	node  *Stamper // of a shard's: the one that it follows, whose gate is its own
+	node  *Stamper // for a shard's Stamper: the node's, which it follows and whose gate it shares
 
 	mu     sync.Mutex
 	mono   time.Duration // at the last reading
@@ -29,7 +32,7 @@ type Stamper struct {
 	closed bool
 	stable time.Duration // mono time since which the wall has been stable
 	steps  uint64
-	wrong  bool // by the word of most of the cluster
+	wrong  bool // most of the cluster agrees on another time
 }
 
 // driftShare is the part of elapsed time by which a healthy wall clock may be corrected against the monotonic one: 1/1000, twice what
@@ -66,7 +69,8 @@ func (s *Stamper) Anchor(shardClock policy.Time) {
 	s.stamp = max(s.stamp, shardClock)
 }
 
-// OthersDisagree tells whether most of the cluster agrees on another wall time. Then a clock that is only stable does not open the gate: it is stably wrong.
+// OthersDisagree records whether most of the cluster agrees on another wall time. If so, a stable clock does not open
+// the gate, since it is consistently wrong.
 func (s *Stamper) OthersDisagree(do bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -77,7 +81,8 @@ func (s *Stamper) OthersDisagree(do bool) {
 	s.wrong = do
 }
 
-// PeersAgree opens the clock gate at once: most of the cluster was found to have the same wall time within MaxClockSkew, since so many steps.
+// PeersAgree opens the clock gate at once: most of the cluster was found to have the same wall time within
+// MaxClockSkew. steps is ClockState.Steps from before the comparison; a step since then voids it.
 func (s *Stamper) PeersAgree(steps uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -119,8 +124,9 @@ func (s *Stamper) now() (mono time.Duration, stamp policy.Time, open bool) {
 	return s.mono, s.stamp, !s.closed
 }
 
-// wait is how long, in monotonic time, until the stamp can reach t at the earliest. It may run at double speed at any time, after a step of the wall clock or a
-// suspend: who waits for long looks again on the way, so that nothing is later than by a part of clockSample.
+// wait is the shortest monotonic time in which the stamp can reach t. The stamp may start running at double speed at
+// any time, after a step of the wall clock or a suspend, so a long wait is checked again on the way and nothing is late
+// by more than a fraction of clockSample.
 func (s *Stamper) wait(t policy.Time) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -137,7 +143,7 @@ func (s *Stamper) catchesUp() bool {
 	return s.behind()
 }
 
-// behind tells whether the stamp runs fast now.
+// behind reports whether the stamp runs fast now.
 func (s *Stamper) behind() bool { return !s.closed && s.wall.Sub(s.stamp) > time.Millisecond }
 
 func (s *Stamper) advance() {

@@ -11,7 +11,7 @@ import (
 // LaneStatus is the runtime state of a lane on the leader: what is not in the log.
 type LaneStatus struct {
 	Lane     shard.LaneID
-	InFlight int // connections in hand: claimed or sending
+	InFlight int // connections held: claimed or sending
 	Claimed  int // of those, not yet admitted
 	// Unsettled outcomes have returned and wait for the log; OpenElsewhere are attempts of earlier terms without an outcome.
 	Unsettled     int
@@ -168,7 +168,7 @@ type Status struct {
 	Leading    uint64 // term, 0 when not leading
 	Recovering bool
 	Draining   bool
-	InFlight   int // connections in hand
+	InFlight   int // connections held
 	Unsettled  int // outcomes without a verdict
 	Waiting    int // attempts of other processes that may still report
 	Lanes      int // lanes with work in memory

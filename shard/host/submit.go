@@ -7,7 +7,8 @@ import (
 	"github.com/sealane/sealane/shard"
 )
 
-// Submitted is a new message on its way into the log. It is a command like the Submit in it, with the form that is written.
+// Submitted is a new message on its way into the log. It is a Command that stands for the Submit in it, with its
+// encoded form.
 type Submitted struct {
 	*shard.Submit
 	Encoded []byte
@@ -15,7 +16,8 @@ type Submitted struct {
 	Done func(shard.Result, error)
 }
 
-// Bounds of one vector of new messages with their admissions, so that it fits one entry: commands that share an entry share one fate.
+// Bounds of one vector of new messages with their admissions, so that it fits one entry and is applied or lost as a
+// whole.
 const (
 	submitVector = 96
 	submitBytes  = 128 << 10
@@ -23,9 +25,10 @@ const (
 	maxSubmits = 4096
 )
 
-// Submit proposes a new message for its caller, and in the same vector its admission, if nothing stands between it and its receiver: its lane has nothing due, and a connection
-// and every permit are at hand. A message that is sent at once so costs one entry less. If the log refuses the message or knows it already, the admission is stale
-// and the claim costs nothing. False: this process does not lead, or is busy; propose it without.
+// Submit proposes a new message for its caller. If the message could be sent at once (its lane has nothing due, and a
+// connection and every permit are available), its admission goes in the same vector, which saves one log entry. If the
+// log refuses or deduplicates the message, the admission is stale and the claim costs nothing. False means that this
+// process does not lead, or is busy; the caller then proposes the message itself.
 func (h *Host) Submit(s *Submitted) bool {
 	if !h.listen.Load() {
 		return false

@@ -34,7 +34,7 @@ type receiver struct {
 	dials    int
 	dialling int // connects under way
 	most2    int
-	conns    int // connections in hand
+	conns    int // connections held
 
 	latency   time.Duration
 	answer    func(n int, d *Delivery) shard.Outcome // nil: published; n counts from 1

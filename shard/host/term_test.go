@@ -12,7 +12,8 @@ import (
 	"github.com/sealane/sealane/shard"
 )
 
-// D.2: an old leader's requests go on, and their outcomes are the initial ones: a change of leadership makes no RECOVERY unknown.
+// An old leader's requests go on, and their outcomes are the initial ones: a change of leadership makes no RECOVERY
+// unknown.
 func TestDeposeMidFlight(t *testing.T) {
 	inBubble(t, nil, func(r *rig) {
 		rc := r.destination("a", nil)
@@ -84,7 +85,7 @@ func TestAdmissionAfterDepose(t *testing.T) {
 	})
 }
 
-// DESIGN 4: an admission that is applied later than the send window is never sent.
+// An admission that is applied later than the send window is never sent.
 func TestSendWindow(t *testing.T) {
 	for _, c := range []struct {
 		late time.Duration
@@ -126,8 +127,9 @@ func TestSendWindow(t *testing.T) {
 	}
 }
 
-// DESIGN 4, failover: what a dead process left is UNKNOWN: at once when it was this node's earlier boot or is known to be gone, else when
-// its deadline and the send window have passed. Nothing else becomes unknown, and no attempt is sent twice.
+// After a failover, the attempts of a dead process become UNKNOWN: at once if it was this node's earlier boot or is
+// known to be gone, else when their deadline and the send window have passed. Nothing else becomes unknown, and no
+// attempt is sent twice.
 func TestRecovery(t *testing.T) {
 	for name, c := range map[string]struct {
 		node string
@@ -204,7 +206,8 @@ func TestTransferMakesNoUnknown(t *testing.T) {
 	})
 }
 
-// DESIGN 3: a wall step closes admission and expiry on this node for a minute; nothing is sent early and nothing expires early.
+// A step of the wall clock stops admission and expiry on this node for a minute; nothing is sent early and nothing
+// expires early.
 func TestClockStep(t *testing.T) {
 	inBubble(t, nil, func(r *rig) {
 		rc := r.destination("a", nil)

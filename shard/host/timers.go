@@ -38,7 +38,8 @@ func (tm *timers) next(h *Host) time.Duration {
 	return at
 }
 
-// expire closes the admission windows whose deadlines have passed, by index and in bounded vectors, whatever state their lanes are in (R196).
+// expire closes the admission windows whose deadlines have passed, by index and in bounded vectors, whatever state
+// their lanes are in.
 func (h *Host) expire() {
 	tm := &h.timers
 	if h.leading == 0 || !h.clockOpen || tm.expiring || tm.deadline > h.stamp || h.mono < tm.expireAt {

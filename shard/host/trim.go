@@ -8,18 +8,18 @@ import (
 	"github.com/sealane/sealane/shard"
 )
 
-// trimmer has the log remove what has been kept long enough. It looks at all lanes in turn, and trims side by side those that have something to go: messages
-// of one time lie together in the store, whatever their lanes are, and are then read once. One vector of Trims is in the log at a time, so that
-// retention never delays deliveries by more than that.
+// trimmer enforces retention by proposing Trims. It sweeps over all lanes, and trims those with expired history
+// together: messages of the same age are adjacent in the store, whatever their lanes, and are then read once. Only one
+// vector of Trims is in the log at a time, which bounds how long retention delays deliveries.
 type trimmer struct {
 	at       time.Duration // when the next step is due
 	busy     bool          // Trims are in the log
 	after    shard.LaneID  // lanes up to here were looked at in this sweep
-	whole    bool          // all were
+	whole    bool          // all lanes were
 	lanes    time.Duration // how many
-	group    []trimWork    // what is to go, of the lanes looked at last
+	group    []trimWork    // what is to be removed, for the lanes looked at last
 	earliest policy.Time   // when something that is kept may go, as seen in this sweep
-	late     bool          // something should have gone a while ago
+	late     bool          // retention is more than trimLate behind
 	early    bool          // look again soon whatever was seen
 
 	known   map[trimKey]trimKnown
@@ -33,7 +33,7 @@ type trimKey struct {
 	keep  time.Duration
 }
 
-// trimKnown is what needs no second look.
+// trimKnown is what earlier sweeps found, so that it is not read again.
 type trimKnown struct {
 	upTo   policy.Time // what ended until then is gone, or stays
 	oldest policy.Time // when the first after that ended; 0: not known
@@ -41,7 +41,7 @@ type trimKnown struct {
 	again  policy.Time // when that is looked at again
 }
 
-// trimWork is what has reached an age and is to go.
+// trimWork is history that has reached an age and is to be removed.
 type trimWork struct {
 	trimKey
 	of     destinationName
@@ -62,7 +62,7 @@ func (tr *trimmer) next() time.Duration {
 	return tr.at
 }
 
-// changed is told of new settings of a destination: what was to go may have to stay.
+// changed handles new settings of a destination: what was to be removed may now have to stay.
 func (tr *trimmer) changed(d destinationName, now time.Duration) {
 	for i := range tr.group {
 		tr.group[i].stale = tr.group[i].stale || tr.group[i].of == d
@@ -101,7 +101,8 @@ func (h *Host) trim() {
 	}
 }
 
-// lookAtHistory finds what may go in the next page of lanes, and behind the last one what is left of operations and messages that are gone.
+// lookAtHistory finds what may be removed in the next page of lanes, and after the last page, among operation records
+// and tombstones.
 func (h *Host) lookAtHistory() error {
 	tr := &h.timers.trim
 	if tr.after == 0 {
@@ -175,7 +176,7 @@ func (h *Host) lookAtAge(reader shard.Reader, key trimKey, of destinationName) e
 	return nil
 }
 
-// mayGo tells whether something that ended then has been kept for long enough, and notes when it will have been.
+// mayGo reports whether something that ended then has been kept for long enough, and notes when it will have been.
 func (h *Host) mayGo(ended policy.Time, keep time.Duration) bool {
 	tr := &h.timers.trim
 	at := ended.Add(keep)
@@ -232,7 +233,7 @@ func (h *Host) proposeTrims() {
 	}
 }
 
-// trimmed takes those out of the group that have nothing more to go, and notes how far they are.
+// trimmed drops from the group the lanes with nothing more to remove, and records their progress.
 func (h *Host) trimmed(sent []int, results []shard.Result, share uint32) error {
 	tr := &h.timers.trim
 	for i, at := range sent {
@@ -254,8 +255,9 @@ func (h *Host) trimmed(sent []int, results []shard.Result, share uint32) error {
 	return nil
 }
 
-// noteTrimmed remembers where the next sweep goes on. What is held is looked at again after an eighth of its time beyond its age, so that it stays at most so much longer, and
-// much that is held for long costs little. What goes in the meantime does not put that off.
+// noteTrimmed remembers where the next sweep continues. A held generation is examined again after an eighth of the time
+// that it is overdue, which bounds how much longer it stays and makes long holds cheap. Other removals in the meantime
+// do not postpone that.
 func (h *Host) noteTrimmed(w *trimWork) error {
 	tr := &h.timers.trim
 	known := trimKnown{upTo: w.before, held: w.held, again: w.again}

@@ -32,7 +32,7 @@ func (r *rig) countTrims() *trimCount {
 	return c
 }
 
-// answerUnless accepts what comes, and refuses it for good while the flag is set.
+// answerUnless accepts what comes, and refuses it permanently while the flag is set.
 func answerUnless(refuses *bool) func(int, *Delivery) shard.Outcome {
 	return func(int, *Delivery) shard.Outcome {
 		if *refuses {

@@ -13,7 +13,7 @@ func (w wakeHeap) next() time.Duration {
 	return w[0].wakeAt
 }
 
-// set makes t wake at a time, in place of any earlier wish.
+// set makes t wake at a time, replacing any time that was set before.
 func (w *wakeHeap) set(t *target, at time.Duration) {
 	if at == never {
 		w.clear(t)

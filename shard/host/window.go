@@ -183,8 +183,9 @@ func (w *window) miss(due policy.Time) {
 	w.cursor = nil
 }
 
-// readsLater tells whether the index will give an item that is due then. What is due at the very time of the cursor may lie before it, where the reading has passed:
-// all messages of one log entry are due at the same time, and the next of an ordering key comes into the index long after them.
+// readsLater reports whether a later refill will find an item that is due at this time. One that is due exactly at the
+// cursor's time may sort before the cursor: all messages of one log entry are due at the same time, and the next of an
+// ordering key enters the index long after them.
 func (w *window) readsLater(due policy.Time) bool {
 	return !w.complete && (due > w.unseen || due == w.unseen && w.cursor == nil)
 }

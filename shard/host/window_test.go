@@ -89,11 +89,11 @@ func TestMaxWindowed(t *testing.T) {
 	})
 }
 
-// A leader that starts with a great many lanes finds those with work, and holds no others in memory. Idle ones are let go.
+// A leader that starts with a great many lanes finds those with work, and holds no others in memory. Idle ones are forgotten.
 func TestManyLanes(t *testing.T) {
 	inBubble(t, nil, func(r *rig) {
 		r.destination("template", nil)
-		const lanes = sweepMost + 76 // more than one turn lets go
+		const lanes = sweepMost + 76 // more than one turn forgets
 		rc := r.receivers.make("shared")
 		rc.quiet = true
 		var later []shard.MessageID

@@ -195,7 +195,8 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
-// generators draw commands whose fields hold anything that the type allows, within the numbers that this build knows.
+// generators produce commands whose fields hold anything that the type allows, within the numbers that this build
+// knows.
 func generators() map[string]func(t *rapid.T) shard.Command {
 	return map[string]func(t *rapid.T) shard.Command{
 		"submit": func(t *rapid.T) shard.Command {
@@ -357,7 +358,8 @@ func TestMalformed(t *testing.T) {
 	}
 }
 
-// TestUnknown: a field or a number that this build does not know, anywhere in any command, stops it: it is never skipped (DESIGN 3).
+// TestUnknown checks that a field or a number that this build does not know, anywhere in any command, is an error and
+// is never skipped.
 func TestUnknown(t *testing.T) {
 	for _, c := range samples() {
 		tryUnknown(t, kindName(c), mustAppend(t, c), &logv1.Command{}, func(b []byte) error {

@@ -17,7 +17,7 @@ type Decoded struct {
 	memory   commands
 }
 
-// commands is room for those of the frequent kinds.
+// commands is reusable memory for those of the frequent kinds.
 type commands struct {
 	submits   []shard.Submit
 	admits    []shard.Admit

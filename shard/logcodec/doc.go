@@ -1,12 +1,10 @@
-// Package logcodec turns the commands of the shards and of the control group into the bytes that the Raft log holds, and back.
+// Package logcodec converts the commands of the shards and of the control group to the bytes of the Raft log, and back.
 //
-// What it is. The only place that knows both the commands (shard, catalog) and the log's protobuf schema (api/proto/sealane/log/v1). The
-// schema is what must stay readable for ever; the commands may be renamed freely.
+// It is the only package that knows both the commands (shard, catalog) and the log's protobuf schema
+// (api/proto/sealane/log/v1). The schema must stay readable forever. Decode(Append(c)) equals c for every command.
 //
-// What it may not do. It validates nothing but that the bytes are a command this build knows: every field, every kind. What it does
-// not know it refuses with ErrUnknown, and the shard stops there rather than skip (DESIGN 3).
+// It validates only that the bytes are a command that this build knows, in every field and kind. Anything else is
+// refused with ErrUnknown, and the group stops there, because skipping it would make replicas diverge.
 //
-// Invariant it keeps: Decode(Append(c)) equals c, for every command (codec_test.go).
-//
-// Where to start. codec.go.
+// Start with codec.go.
 package logcodec

@@ -18,7 +18,8 @@ import (
 	"github.com/sealane/sealane/shard/logcodec"
 )
 
-// frequent draws one of the commands that have a way of their own, any field empty at times, texts and payloads long at times.
+// frequent generates one of the commands that have a generated codec, sometimes with empty fields or long texts and
+// payloads.
 func frequent(t *rapid.T) shard.Command {
 	text := func(name string) string {
 		s := rapid.String().Draw(t, name)

@@ -1,13 +1,10 @@
-// Package shardtest has what tests of the shard need: a state in memory, a language for short stories, random traffic, and a model that judges
-// what a shard did.
+// Package shardtest supports tests of package shard: an in-memory state, a script language, random traffic, and a model
+// that checks what a shard did. Only tests may import it.
 //
-// What it is. Mem is a shard.State; Shard runs entries over it and recounts after each. Script reads the lines of testdata scripts. Traffic
-// draws the next entry, sensible or garbage, from any source of numbers. Model knows the rules of DESIGN 3, 4 and 5 independently of the
-// machine, and says which of them a step broke.
+// Mem is a shard.State. Shard runs entries over it and recounts after each. Script runs the lines of testdata scripts.
+// Traffic generates entries, sensible or garbage, from any source of numbers; equal numbers make equal traffic. Model
+// implements the rules of docs/internals/invariants.md independently and reports which of them a step broke; comments here cite
+// them by number. It never calls the machine: it sees only commands, results and queries.
 //
-// What it may not do. Nothing but tests may import it. The model never calls the machine: it sees commands, verdicts and what queries return.
-//
-// Invariant it keeps: the order of Mem's Scan is byte order, and equal numbers make equal traffic.
-//
-// Where to start. mem.go and shard.go; then traffic.go and model.go.
+// Start with mem.go and shard.go, then traffic.go and model.go.
 package shardtest

@@ -9,7 +9,7 @@ import (
 	"github.com/sealane/sealane/shard"
 )
 
-// Garbage draws a command that no leader writes, of a kind this build knows: ids from elsewhere, numbers out of every range, texts over every
+// Garbage generates a command that no leader writes, of a kind this build knows: ids from elsewhere, numbers out of every range, texts over every
 // limit. A machine refuses it and goes on.
 func (t *Traffic) Garbage() shard.Command {
 	id, generation, attempt := t.garbageID(), uint32(t.garbageInt()), uint32(t.garbageInt())
@@ -65,7 +65,7 @@ func (t *Traffic) garbageSelection(id shard.MessageID, generation, attempt uint3
 	return s
 }
 
-// Stop draws a command that must stop a shard: of a kind, or with an action, that this build does not know.
+// Stop generates a command that must stop a shard: of a kind, or with an action, that this build does not know.
 func (t *Traffic) Stop() shard.Command {
 	if t.one(4) {
 		return nil

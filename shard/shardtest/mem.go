@@ -117,7 +117,7 @@ func (m *Mem) Clone() *Mem {
 	return &Mem{values: maps.Clone(m.values), sorted: m.sorted, gone: map[string]bool{}}
 }
 
-// Equal tells whether two states hold the same.
+// Equal reports whether two states hold the same.
 func (m *Mem) Equal(o *Mem) bool {
 	return maps.EqualFunc(m.values, o.values, bytes.Equal)
 }

@@ -78,7 +78,7 @@ type modelGeneration struct {
 	state     shard.GenerationState
 	attempts  []*modelAttempt
 	charged   uint32 // settlements that count towards the budget
-	permanent bool   // a settlement said that the receiver refuses for good
+	permanent bool   // a settlement said that the receiver refuses permanently
 	granted   int    // operator's retries not yet used
 	touched   bool   // by the entry at hand
 	removed   bool

@@ -108,7 +108,7 @@ func (m *Model) outcome(c *shard.RecordOutcome, r shard.Result) {
 	g.state, g.touched = r.State, true
 }
 
-// evidence is what AttachEvidence, a late outcome and an operator's word have in common.
+// evidence is what AttachEvidence, a late outcome and an operator's verdict have in common.
 func (m *Model) evidence(ref shard.Ref, number uint32, effect policy.SideEffect, disposition policy.Disposition, r shard.Result) {
 	_, g := m.find(ref.ID, ref.Generation)
 	if g == nil || ref.Generation == 0 || g.attempt(number) == nil || !g.attempt(number).settled ||
@@ -135,7 +135,7 @@ func (m *Model) learn(g *modelGeneration, a *modelAttempt, effect policy.SideEff
 	g.state, g.touched = r.State, true
 }
 
-// charge is C.7: what a definite settlement costs.
+// charge applies a definite settlement to the generation's budget.
 func (g *modelGeneration) charge(d policy.Disposition) {
 	switch d {
 	case policy.MessageRetriable, policy.AdapterBug:

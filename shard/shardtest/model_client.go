@@ -14,7 +14,8 @@ import (
 // deduplicated is what expectSubmit calls the answer to a repetition.
 const deduplicated = "deduplicated"
 
-// submit judges the verdict completely: dedup, validation, quota, in this order (DESIGN 3), and one message per key inside its window.
+// submit checks the result completely: deduplication, validation and quota, in this order, and one message per key
+// inside its window.
 func (m *Model) submit(e *shard.Entry, ordinal uint32, c *shard.Submit, r shard.Result) {
 	want, first := m.expectSubmit(c)
 	got := ""
@@ -25,7 +26,7 @@ func (m *Model) submit(e *shard.Entry, ordinal uint32, c *shard.Submit, r shard.
 		got = deduplicated
 	}
 	if got != want {
-		m.fail("submit of %s: %q, want %q (DESIGN 3)", c.ID, got, want)
+		m.fail("submit of %s: %q, want %q", c.ID, got, want)
 		return
 	}
 	if got == deduplicated {
@@ -126,7 +127,7 @@ func (m *Model) windowIsLegal(deliverAt, expireAt policy.Time) bool {
 	return expireAt == 0 || expireAt > m.clock && expireAt > deliverAt && expireAt <= m.clock.Add(shard.MaxExpiry)
 }
 
-// remembers tells whether a key's message still answers for it: inside the window, or not terminal, whichever is longer.
+// remembers reports whether a key's message still answers for it: inside the window, or not terminal, whichever is longer.
 func (m *Model) remembers(id shard.MessageID) bool {
 	msg := m.messages[id]
 	return msg.purged && m.clock <= msg.until || !msg.removed && (!msg.current().state.Terminal() || m.clock <= msg.until)
@@ -137,7 +138,7 @@ func sameContent(a, b *shard.Submit) bool {
 		a.DeliverAt == b.DeliverAt && a.ExpireAt == b.ExpireAt && a.OrderingKey == b.OrderingKey
 }
 
-// reversible says whether cancel or reschedule must win now: nothing admitted is open, and the generation has not ended.
+// reversible reports whether cancel or reschedule must win now: nothing admitted is open, and the generation has not ended.
 func (g *modelGeneration) reversible() bool {
 	unknown, inFlight := g.open()
 	return !g.state.Terminal() && unknown == 0 && inFlight == 0

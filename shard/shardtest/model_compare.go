@@ -160,7 +160,8 @@ func (m *Model) generation(msg *modelMessage, g *modelGeneration, v shard.Genera
 	g.last, g.touched = got, false
 }
 
-// attempt compares the ledger with what is known: an UNKNOWN that no evidence was given for is still UNKNOWN (18), an outcome stays (19).
+// attempt compares the record with the model: an UNKNOWN without evidence is still UNKNOWN (invariant 18), and an
+// initial outcome never changes (invariant 19).
 func (m *Model) attempt(msg *modelMessage, g *modelGeneration, want *modelAttempt, i int, a *shard.Attempt) {
 	id := msg.submit.ID
 	if a.Number != uint32(i)+1 || a.AdmittedAt != want.at {
@@ -184,24 +185,25 @@ func (m *Model) attempt(msg *modelMessage, g *modelGeneration, want *modelAttemp
 	}
 }
 
-// permitted is P4: what a second request may rest on.
+// permitted checks that a further request is explained: each earlier attempt was not published, or is UNKNOWN with a
+// retry that the policy or an operator permitted.
 func (m *Model) permitted(msg *modelMessage, g *modelGeneration, want *modelAttempt, a *shard.Attempt) {
 	id, u := msg.submit.ID, g.pinned.Uncertainty
 	unknown := slices.Contains(want.beside, policy.Unknown)
 	switch {
 	case slices.Contains(want.beside, policy.Published) || slices.Contains(want.beside, policy.SideEffectUnspecified):
-		m.fail("%s-%d attempt %d was admitted after a published or beside an open one (P4)", id, g.number, a.Number)
+		m.fail("%s-%d attempt %d was admitted after a published or beside an open one", id, g.number, a.Number)
 	case (a.Work == shard.WorkInitial) != (a.Number == 1):
 		m.fail("%s-%d attempt %d is of work %d", id, g.number, a.Number, a.Work)
 	case a.Work == shard.WorkRetry && unknown:
-		m.fail("%s-%d attempt %d: an ordinary retry beside an unknown attempt (P4, 16)", id, g.number, a.Number)
+		m.fail("%s-%d attempt %d: an ordinary retry beside an unknown attempt (16)", id, g.number, a.Number)
 	case want.used >= g.pinned.Retry.MaxAttempts:
 		m.fail("%s-%d attempt %d was admitted with %d of %d used (32)", id, g.number, a.Number, want.used, g.pinned.Retry.MaxAttempts)
 	case a.Work == shard.WorkUncertainRetry && u.OnUncertain != policy.UncertainRetry:
-		m.fail("%s-%d attempt %d: a retry its policy does not permit (P4)", id, g.number, a.Number)
+		m.fail("%s-%d attempt %d: a retry its policy does not permit", id, g.number, a.Number)
 	case a.Work == shard.WorkOperatorRetry:
 		if g.granted--; g.granted < 0 {
-			m.fail("%s-%d attempt %d: a retry nobody ordered (P4)", id, g.number, a.Number)
+			m.fail("%s-%d attempt %d: a retry nobody ordered", id, g.number, a.Number)
 		}
 		g.granted = 0 // a later order replaces an earlier one that was not used
 	}

@@ -15,7 +15,7 @@ type modelExport struct {
 	body     []byte            // what was to be sent when it was first seen
 	core     *shard.DeadLetter // the record when it was first seen
 	state    shard.ExportState
-	given    bool // up, by an operator
+	given    bool // abandoned by an operator
 }
 
 func (m *Model) exportOf(ref shard.Ref) *modelExport {
@@ -26,7 +26,8 @@ func (m *Model) exportOf(ref shard.Ref) *modelExport {
 	return g.export
 }
 
-// exportAdmit: one attempt at a time, in order, of what is held, and not before it is due (P2).
+// exportAdmit checks that attempts are admitted one at a time, in order, only for a held export, and not before they
+// are due.
 func (m *Model) exportAdmit(c *shard.ExportAdmit, r shard.Result) {
 	if r.Rejected != nil {
 		return
@@ -167,7 +168,7 @@ func (m *Model) sameBody(r shard.Reader, x *modelExport, ref shard.Ref, got *sha
 	return nil
 }
 
-// heldFor tells whether retention must leave a generation alone for its export.
+// heldFor reports whether retention must leave a generation alone for its export.
 func (g *modelGeneration) heldFor() bool {
 	if g.export == nil {
 		return false

@@ -79,7 +79,7 @@ func (s *Shard) Submit(destination, payload string) *shard.Submit {
 	}
 }
 
-// Destination is a definition with the defaults of the design.
+// Destination is a definition with the default policies.
 func Destination(name string) shard.Destination {
 	return shard.Destination{
 		Namespace: "default", Name: name, Version: 1, Adapter: "http", Target: []byte(`{}`), TargetKey: "http://" + name,

@@ -16,7 +16,7 @@ import (
 // Source gives numbers from 0 to n-1. Equal numbers make equal traffic; *math/rand/v2.Rand is one.
 type Source interface{ IntN(n int) int }
 
-// Traffic draws entries as a leader in trouble would write them: mostly sensible, often late, repeated or contradictory, and sometimes
+// Traffic generates entries as a leader in trouble would write them: mostly sensible, often late, repeated or contradictory, and sometimes
 // nonsense. The world is small on purpose, so that commands meet.
 type Traffic struct {
 	// MaxMessages bounds the messages it makes; more submits then repeat old ones.
@@ -44,7 +44,7 @@ func NewTraffic(src Source) *Traffic {
 	}
 }
 
-// Next draws the next entry. It looks at the state to find what is due, open or uncertain.
+// Next generates the next entry. It looks at the state to find what is due, open or uncertain.
 func (t *Traffic) Next(r shard.Reader) (*shard.Entry, error) {
 	t.index++
 	e := &shard.Entry{Index: t.index, Owner: t.owners[t.pick(len(t.owners))]}
@@ -89,11 +89,11 @@ func (t *Traffic) withRaise(e *shard.Entry) *shard.Entry {
 	return e
 }
 
-// raised tells whether an earlier entry has raised the version. Until then, equal numbers make the traffic that they
+// raised reports whether an earlier entry has raised the version. Until then, equal numbers make the traffic that they
 // made in the first release.
 func (t *Traffic) raised() bool { return t.RaiseAt != 0 && t.index > t.RaiseAt }
 
-// Destinations are the ones traffic is for: one of each policy the design knows.
+// Destinations are the ones that traffic is for: one for each kind of policy.
 func Destinations() []shard.Destination {
 	hold := Destination("hold")
 	hold.Retry.MaxAttempts, hold.Retry.Jitter = 2, policy.JitterNone
@@ -130,7 +130,7 @@ func (t *Traffic) moveClock() {
 	}
 }
 
-// command draws one command. The weights keep enough of every kind in a history of a few dozen entries.
+// command generates one command. The weights keep enough of every kind in a history of a few dozen entries.
 func (t *Traffic) command(r shard.Reader) (shard.Command, error) {
 	switch n := t.pick(100); {
 	case n < 18:

@@ -10,7 +10,7 @@ import (
 	"github.com/sealane/sealane/shard"
 )
 
-// What leaders and operators write.
+// The commands of leaders and operators.
 
 func (t *Traffic) admit(r shard.Reader) (shard.Command, error) {
 	c := &shard.Admit{ID: t.someID(), Generation: uint32(1 + t.pick(2)), Attempt: uint32(1 + t.pick(3)), RequestHash: hashOf("request")}
