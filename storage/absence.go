@@ -14,7 +14,7 @@ import (
 // reads a block of the last level, whose filters it does not ask. Where a key turns out to be there, its value is at hand. What is not certain is read as any other key:
 // no answer ever changes.
 type absence struct {
-	kinds []unwrittenKind // set before the first batch
+	kinds []unwrittenKind // set under mu before the first batch; batches read it without mu
 	seed  maphash.Seed
 
 	mu     sync.Mutex // the flush loop takes the views away
@@ -38,11 +38,22 @@ func (s *State) ExpectAbsent(kinds ...byte) error {
 		return ErrClosed
 	}
 	defer s.store.users.leave()
-	a := &s.absence
-	if err := a.restart(s.visible.Load()); err != nil {
+	if err := s.absence.expect(kinds, s.visible.Load()); err != nil {
 		return s.scanFailed(err)
 	}
-	a.seed, a.kinds = maphash.MakeSeed(), nil
+	return nil
+}
+
+// expect sets the kinds and starts again at an applied index. It holds the lock throughout, because the flush loop
+// walks the kinds of every group from the moment that the group's State exists.
+func (a *absence) expect(kinds []byte, applied uint64) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if err := a.restartLocked(applied); err != nil {
+		return err
+	}
+	a.seed = maphash.MakeSeed()
+	a.kinds = nil
 	for _, k := range kinds {
 		a.kinds = append(a.kinds, unwrittenKind{kind: k})
 	}
@@ -53,6 +64,10 @@ func (s *State) ExpectAbsent(kinds ...byte) error {
 func (a *absence) restart(applied uint64) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	return a.restartLocked(applied)
+}
+
+func (a *absence) restartLocked(applied uint64) error {
 	a.since, a.young, a.old = applied, writtenKeys{}, writtenKeys{}
 	return a.closeViews()
 }

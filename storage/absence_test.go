@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -150,4 +151,28 @@ func TestAbsenceFollowsInstall(t *testing.T) {
 			t.Fatalf("%s: %v, %d bytes, want %d", k, ok, len(got), len(v))
 		}
 	})
+}
+
+// The flush loop drops the views of every group at any moment, also while a group is being set up. Only the race
+// detector makes this test fail.
+func TestExpectAbsentBesideTheFlushLoop(t *testing.T) {
+	s := storagetest.OpenMem(t)
+	st := s.State(1)
+	var loop sync.WaitGroup
+	loop.Go(func() {
+		for range 100 {
+			if err := s.DropViews(); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+	for range 100 {
+		must(t, st.ExpectAbsent('a', 'b'))
+	}
+	loop.Wait()
+	b := st.NewBatch()
+	defer b.Close()
+	if !b.ProvesAbsent([]byte("b1")) {
+		t.Error("a key that was never written is not proven absent")
+	}
 }
