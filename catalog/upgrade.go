@@ -13,9 +13,6 @@ import (
 // binary that is too old for the cluster. The text says which.
 var ErrUpgradeRequired = errors.New("catalog: upgrade required")
 
-// minLogVersion is the first Node.LogVersion that stands for support of rules.MembersSupportVersion.
-const minLogVersion = 4
-
 // RaiseVersion raises the control group's apply version, from the next command on. It never lowers it.
 // A binary that does not know this command stops at it, so propose it only after every member has confirmed support.
 type RaiseVersion struct {
@@ -81,7 +78,7 @@ func openFeatures(st State, m *meta, c *OpenFeatures) (Result, error) {
 
 // checkSupports refuses a node that cannot apply the cluster's log.
 func (n *Node) checkSupports(v rules.Version) error {
-	if v.Has(rules.MembersSupportVersion) && n.LogVersion < minLogVersion {
+	if v.Has(rules.MembersSupportVersion) && n.LogVersion < v.LogVersion() {
 		return fmt.Errorf("%w: the cluster is at apply version %d, which the binary of node %s does not support",
 			ErrUpgradeRequired, v, n.ID)
 	}

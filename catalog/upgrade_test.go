@@ -83,6 +83,15 @@ func TestOldNodeIsRefusedAfterTheRaise(t *testing.T) {
 	g.refused(&catalog.RegisterNode{Node: testNode("n01", 1)}, catalog.ErrUpgradeRequired)
 	n.LogVersion = 4
 	g.must(&catalog.RegisterNode{Node: n})
+
+	toNine := raise(3)
+	toNine.To = 9
+	toNine.Confirmed = append(toNine.Confirmed, n.Replica)
+	g.must(toNine)
+	n.Boot++
+	g.refused(&catalog.RegisterNode{Node: n}, catalog.ErrUpgradeRequired)
+	n.LogVersion = 5
+	g.must(&catalog.RegisterNode{Node: n})
 }
 
 func TestMaintenanceOperations(t *testing.T) {

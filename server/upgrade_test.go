@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/backup"
 	"github.com/sealane/sealane/server/internal/apierr"
@@ -16,6 +17,8 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
+
+const newestVersion = uint32(rules.Newest)
 
 // atVersion tells whether the features and every group are at an apply version.
 func atVersion(want uint32) func(*sealanev1.Cluster) bool {
@@ -55,11 +58,11 @@ func upgradeRequest(id string) *sealanev1.CreateOperationRequest {
 
 func TestNewClusterStartsAtTheNewestVersion(t *testing.T) {
 	c := startCluster(t, 1)
-	if got := c.status(t.Context(), "n1"); !atVersion(8)(got) || got.GetUpgradeStatus() != "" {
+	if got := c.status(t.Context(), "n1"); !atVersion(newestVersion)(got) || got.GetUpgradeStatus() != "" {
 		t.Errorf("%v", got)
 	}
 	c.join("n2", "n1")
-	c.wantFormat(8)
+	c.wantFormat(newestVersion)
 }
 
 func TestHeldUpgrade(t *testing.T) {
@@ -89,29 +92,33 @@ func TestHeldUpgrade(t *testing.T) {
 	eventually(t, "the operation is completed", func() bool {
 		return c.order(ctx, through, upgradeRequest("up")).GetState() == sealanev1.OperationState_COMPLETED
 	})
-	if got := c.status(ctx, through).GetApplyVersion(); got != 8 {
+	if got := c.status(ctx, through).GetApplyVersion(); got != newestVersion {
 		t.Errorf("apply version %d after the operation", got)
 	}
-	c.until(ctx, through, "all groups are raised", atVersion(8))
-	c.wantFormat(8)
+	c.until(ctx, through, "all groups are raised", atVersion(newestVersion))
+	c.wantFormat(newestVersion)
 }
 
 // A backup reads one group after the other, so an upgrade can fall between any two.
 func TestRestoreResumesAnUpgrade(t *testing.T) {
+	raiseShard := func(to uint32) func(context.Context, *Node) error {
+		return func(ctx context.Context, n *Node) error {
+			_, err := n.groups.Shards()[1].Do(ctx, replication.Engine, &shard.RaiseVersion{To: to})
+			return err
+		}
+	}
 	for _, c := range []struct {
 		name                 string
 		raise                func(context.Context, *Node) error
 		logVersion, restored uint32
 	}{
 		{"not begun", func(context.Context, *Node) error { return nil }, 3, 7},
-		{"one shard", func(ctx context.Context, n *Node) error {
-			_, err := n.groups.Shards()[1].Do(ctx, replication.Engine, &shard.RaiseVersion{To: 8})
-			return err
-		}, 4, 8},
+		{"one shard at version 8", raiseShard(8), 4, 8},
+		{"one shard", raiseShard(newestVersion), 5, newestVersion},
 		{"control group", func(ctx context.Context, n *Node) error {
 			n.controller.Stop()
 			return n.upgrader.Begin(ctx, "test", "test")
-		}, 4, 8},
+		}, 5, newestVersion},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			ctx, dir, data := t.Context(), t.TempDir(), t.TempDir()

@@ -12,13 +12,13 @@ const (
 	// Oldest is the version of the first release, and of every group that was never raised.
 	Oldest Version = 7
 	// Newest is the highest version that this build can apply.
-	Newest Version = 8
+	Newest Version = 9
 )
 
 // Rule is one difference in what apply computes. Its value is the first version that has it.
 type Rule Version
 
-// Rules of version 8.
+// Rules of version 8, which is released. A new rule belongs to Newest.
 const (
 	// OptionalFields lets a shard record carry tagged fields, so that a new field needs no new record format.
 	OptionalFields Rule = 8
@@ -68,6 +68,12 @@ const (
 
 // Has reports whether a group at this version follows the rule.
 func (v Version) Has(r Rule) bool { return v >= Version(r) }
+
+// LogVersion returns the number that stands for this version in node records and backup manifests. Those formats are
+// older than apply versions and count from another start. Every release refuses a backup with a number above its own.
+func (v Version) LogVersion() uint32 { return uint32(v-Oldest) + oldestLogVersion }
+
+const oldestLogVersion = 3
 
 // Stored returns the version that a stored number stands for.
 func Stored(n uint32) Version { return max(Version(n), Oldest) }

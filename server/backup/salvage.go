@@ -15,11 +15,9 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/catalog"
-	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/stateversion"
-	"github.com/sealane/sealane/shard/logcodec"
 	"github.com/sealane/sealane/storage"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -245,10 +243,7 @@ func (s *salvaging) write(ctx context.Context, number uint32, store *storage.Sto
 	defer func() { err = errors.Join(err, e.Close()) }()
 	h := &sealanev1.BackupHeader{
 		Incarnation: fmt.Sprintf("%016x", s.cluster.Incarnation), Shards: s.cluster.Shards, Index: e.Applied(),
-		Bytes: uint64(e.Size()), Digest: hex.EncodeToString(digest[:]), LogVersion: logcodec.Version,
-	}
-	if version == rules.Oldest {
-		h.LogVersion = logcodec.VersionSecrets // the newest that the first release restores
+		Bytes: uint64(e.Size()), Digest: hex.EncodeToString(digest[:]), LogVersion: version.LogVersion(),
 	}
 	if err := s.w.begin(number, h); err != nil {
 		return err

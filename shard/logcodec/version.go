@@ -8,7 +8,8 @@ package logcodec
 //	3  control operations on lanes and messages, in pages; cancellation; exports of dead letters; destinations with encrypted secrets, secret headers, who
 //	   applied them, and the in-flight bound of a probe; retention that goes on from where it was
 //	4  reads apply version 8
-const Version = 4
+//	5  reads apply version 9
+const Version = 5
 
 // VersionSecrets is the first that reads destinations with encrypted secrets, secret headers and their actor.
 const VersionSecrets = 3

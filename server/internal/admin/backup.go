@@ -15,7 +15,6 @@ import (
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/read"
-	"github.com/sealane/sealane/shard/logcodec"
 
 	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -61,10 +60,7 @@ func (c *clientBackup) Progress(bytes uint64) error {
 }
 
 func (c *clientBackup) Header(node string, h *peerv1.BackupHeader) error {
-	logVersion := uint32(logcodec.Version)
-	if rules.Stored(h.GetApplyVersion()) == rules.Oldest {
-		logVersion = logcodec.VersionSecrets // the newest that the first release restores
-	}
+	logVersion := rules.Stored(h.GetApplyVersion()).LogVersion()
 	return c.stream.Send(&sealanev1.BackupResponse{Part: &sealanev1.BackupResponse_Header{Header: &sealanev1.BackupHeader{
 		Incarnation: fmt.Sprintf("%016x", c.groups.Cluster.Incarnation), Shards: c.groups.Cluster.Shards, NodeId: node, Index: h.GetIndex(), Bytes: h.GetBytes(),
 		Digest: hex.EncodeToString(h.GetDigest()), LogVersion: logVersion, Began: timestamppb.New(c.began),

@@ -122,7 +122,7 @@ func (s *DestinationService) spec(ctx context.Context, m *sealanev1.ApplyDestina
 
 // withDefaults fills in the defaults of the cluster's apply version, and refuses policies that need a newer one.
 func (s *DestinationService) withDefaults(ctx context.Context, d catalog.Destination, given catalog.Given) (catalog.Destination, error) {
-	status, err := s.upgrader.Settle(ctx)
+	status, err := s.upgrader.Await(ctx, rules.OutagePolicies)
 	switch u := d.Uncertainty; {
 	case err != nil:
 	case status.Features.Has(rules.OutagePolicies):

@@ -1,4 +1,5 @@
-// Package upgrade raises a cluster to the newest apply version, and tells calls which features are available.
+// Package upgrade raises a cluster to the highest apply version that its members allow, and tells calls which features
+// are available.
 //
 // An upgrade has five steps: every member confirms support, every member marks its data directory, the control group
 // is raised, the shards are raised, and the features open. No command of the new version is proposed before the second

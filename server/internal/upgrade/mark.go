@@ -15,9 +15,9 @@ import (
 // Mark makes binaries that do not support the version refuse this node's data directory.
 func (u *Upgrader) Mark(version uint32) error { return u.store.MarkFormat(version) }
 
-func (u *Upgrader) markMember(ctx context.Context, n *catalog.Node) error {
+func (u *Upgrader) markMember(ctx context.Context, n *catalog.Node, version rules.Version) error {
 	if n.Replica == u.proc.Replica {
-		return u.Mark(uint32(rules.Newest))
+		return u.Mark(uint32(version))
 	}
 	l, err := u.peers.Link(n.ID)
 	if err != nil {
@@ -25,7 +25,7 @@ func (u *Upgrader) markMember(ctx context.Context, n *catalog.Node) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	resp, err := l.Peer().MarkFormat(ctx, &peerv1.MarkFormatRequest{Version: uint32(rules.Newest)})
+	resp, err := l.Peer().MarkFormat(ctx, &peerv1.MarkFormatRequest{Version: uint32(version)})
 	if err != nil {
 		return apierr.PeerError(err)
 	}

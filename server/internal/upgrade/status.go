@@ -15,55 +15,76 @@ type Status struct {
 	// Features is the version whose features calls may use.
 	Features rules.Version
 
-	raised  bool // the control group is at the newest version, so members no longer need to confirm
+	control rules.Version // the control group's apply version, which the shards must reach whatever the members say
+	target  rules.Version // the highest version that the members allow now; never below control
 	members []catalog.Node
 
-	// Node IDs that keep the upgrade from beginning.
+	// IDs of the nodes that keep the control group from being raised to the newest version.
 	behind, unreachable, holding []string
 }
 
 // Assess compares the control group's records with the live reports of the nodes, which are keyed by node ID.
 // What a node registered earlier does not count: it may have been rolled back since.
 func Assess(c *catalog.Cluster, nodes []catalog.Node, reports map[string]*peerv1.ReportResponse) Status {
-	s := Status{Features: rules.Stored(c.FeatureVersion), raised: rules.Stored(c.ApplyVersion) >= rules.Newest}
-	if s.raised {
+	control := rules.Stored(c.ApplyVersion)
+	s := Status{Features: rules.Stored(c.FeatureVersion), control: control, target: control}
+	if control >= rules.Newest {
 		return s
 	}
-	marked := false
+	supported := rules.Newest // by every member
+	marked := rules.Oldest    // the highest mark on any member's data directory
+	held := false
 	for _, n := range nodes {
 		if n.State == catalog.NodeRemoved {
 			continue
 		}
 		s.members = append(s.members, n)
-		switch support := reports[n.ID].GetUpgrade(); {
-		case reports[n.ID] == nil || support != nil && support.GetReplica() != n.Replica:
+		support := reports[n.ID].GetUpgrade()
+		if reports[n.ID] == nil || support != nil && support.GetReplica() != n.Replica {
 			s.unreachable = append(s.unreachable, n.ID)
-		case rules.Version(support.GetMaxApplyVersion()) < rules.Newest:
+			continue
+		}
+		newest := rules.Stored(support.GetMaxApplyVersion())
+		supported = min(supported, newest)
+		marked = max(marked, rules.Stored(support.GetFormatVersion()))
+		held = held || support.GetHold()
+		if newest < rules.Newest {
 			s.behind = append(s.behind, n.ID)
-		case rules.Version(support.GetFormatVersion()) >= rules.Newest:
-			marked = true
-		case support.GetHold():
+		} else if support.GetHold() {
 			s.holding = append(s.holding, n.ID)
 		}
 	}
-	if marked {
-		s.holding = nil // the upgrade has begun, and a hold can no longer keep a rollback possible
+	// A mark shows that the upgrade to its version has begun, so a hold can no longer keep a rollback below it possible.
+	if held {
+		supported = min(supported, marked)
+	}
+	if marked >= rules.Newest {
+		s.holding = nil
+	}
+	if len(s.members) > 0 && len(s.unreachable) == 0 {
+		s.target = max(control, supported)
 	}
 	return s
 }
 
 func (s Status) done() bool { return s.Features >= rules.Newest }
 
-func (s Status) blocked() bool { return len(s.behind)+len(s.unreachable)+len(s.holding) > 0 }
+// inProgress reports whether the upgrade has a step to take that nothing blocks.
+func (s Status) inProgress() bool { return s.Features < s.target }
 
 // String says what the upgrade is waiting for. It is empty when the upgrade is done.
 func (s Status) String() string {
 	switch {
 	case s.done():
 		return ""
-	case !s.blocked():
-		return fmt.Sprintf("the upgrade to version %d is in progress", rules.Newest)
+	case s.inProgress():
+		return fmt.Sprintf("the upgrade to version %d is in progress", s.target)
 	}
+	return s.obstacles()
+}
+
+// obstacles names the nodes that keep the control group from the newest version.
+func (s Status) obstacles() string {
 	var causes []string
 	add := func(format string, nodes []string) {
 		if len(nodes) > 0 {
@@ -73,5 +94,8 @@ func (s Status) String() string {
 	add("a newer binary on %s", s.behind)
 	add("a response from %s", s.unreachable)
 	add("`sealane cluster upgrade` (--hold-upgrade is set on %s)", s.holding)
+	if len(causes) == 0 {
+		causes = append(causes, "the members to register")
+	}
 	return fmt.Sprintf("the upgrade to version %d waits for %s", rules.Newest, strings.Join(causes, " and for "))
 }

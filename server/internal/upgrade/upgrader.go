@@ -37,8 +37,8 @@ type Upgrader struct {
 	peers  *peers.Peers
 	groups *group.Set
 
-	wake chan struct{}
-	done atomic.Bool // the newest features are open; they never close again
+	wake     chan struct{}
+	features atomic.Uint32 // the highest feature version seen; features never close again
 }
 
 // New returns the upgrader of a node.
@@ -52,14 +52,17 @@ func (u *Upgrader) Poke() { wait.Signal(u.wake) }
 // Run upgrades the cluster as soon as its members allow it. It is for the leader of the control group, and returns
 // when the upgrade is done or the context ends.
 func (u *Upgrader) Run(ctx context.Context) {
-	raised := map[uint16]bool{}
+	raised := map[uint16]rules.Version{}
 	logged := ""
 	for {
 		// The node can lead the control group before it knows the shards.
 		if len(u.groups.Shards()) > 0 {
-			err := u.advance(ctx, raised)
-			if err == nil || ctx.Err() != nil {
+			done, err := u.advance(ctx, raised)
+			if done || ctx.Err() != nil {
 				return
+			}
+			if err == nil {
+				continue
 			}
 			if why := apierr.Plain(err); why != logged {
 				u.proc.Log.Log(ctx, u.progressLevel(), "upgrade: waiting", "why", why)
@@ -72,50 +75,56 @@ func (u *Upgrader) Run(ctx context.Context) {
 	}
 }
 
-// advance takes the remaining steps. raised holds the shards that earlier tries have finished.
-func (u *Upgrader) advance(ctx context.Context, raised map[uint16]bool) error {
+// advance takes the cluster to the highest version that its members allow. That may be below the newest, for example
+// when an earlier release began an upgrade and this one is held. It returns an error if there is nothing it can do.
+// raised holds the version to which earlier tries have raised each shard.
+func (u *Upgrader) advance(ctx context.Context, raised map[uint16]rules.Version) (done bool, err error) {
 	s, err := u.status(ctx)
-	if err != nil || s.done() {
-		return err
+	if err != nil {
+		return false, err
+	}
+	if s.done() {
+		return true, nil
+	}
+	if !s.inProgress() {
+		return false, fmt.Errorf("%w: %s", catalog.ErrUpgradeRequired, s)
 	}
 	if err := u.raiseControl(ctx, s); err != nil {
-		return err
+		return false, err
 	}
-	for _, sh := range u.groups.Shards() {
-		if !raised[sh.Number] {
-			failed := u.raiseShard(ctx, sh)
-			raised[sh.Number], err = failed == nil, errors.Join(err, failed)
-		}
+	if err := u.raiseShards(ctx, s.target, raised); err != nil {
+		return false, err
 	}
-	if err != nil {
-		return err
+	if _, err := u.groups.Control.Do(ctx, &catalog.OpenFeatures{Version: uint32(s.target)}); err != nil {
+		return false, err
 	}
-	if _, err := u.groups.Control.Do(ctx, &catalog.OpenFeatures{Version: uint32(rules.Newest)}); err != nil {
-		return err
-	}
-	u.proc.Log.Log(ctx, u.progressLevel(), "upgrade: complete", "apply_version", rules.Newest)
-	return nil
+	u.proc.Log.Log(ctx, u.progressLevel(), "upgrade: complete", "apply_version", s.target)
+	return s.target == rules.Newest, nil
 }
 
-// Begin raises the control group in spite of any hold; its leader does the rest. Any node may call it.
+// Begin raises the control group to the newest version in spite of any hold; its leader does the rest. Any node may
+// call it.
 func (u *Upgrader) Begin(ctx context.Context, actor, reason string) error {
 	if err := u.groups.Control.Refresh(ctx); err != nil {
 		return err
 	}
 	s, err := u.status(ctx)
-	if err != nil {
+	if err != nil || s.control >= rules.Newest {
 		return err
 	}
-	if s.holding = nil; !s.raised && !s.blocked() {
-		u.proc.Log.Info("upgrade: ordered", "actor", actor, "reason", reason)
+	s.holding = nil
+	if len(s.behind)+len(s.unreachable) > 0 {
+		return fmt.Errorf("%w: %s", catalog.ErrUpgradeRequired, s.obstacles())
 	}
+	u.proc.Log.Info("upgrade: ordered", "actor", actor, "reason", reason)
+	s.target = rules.Newest
 	return u.raiseControl(ctx, s)
 }
 
 // status asks the other nodes only while their responses matter.
 func (u *Upgrader) status(ctx context.Context) (Status, error) {
 	c, _, err := catalog.GetCluster(u.groups.ControlState())
-	if s := Assess(&c, nil, nil); err != nil || s.raised {
+	if s := Assess(&c, nil, nil); err != nil || s.control >= rules.Newest {
 		return s, err
 	}
 	nodes, err := catalog.Nodes(u.groups.ControlState())
@@ -125,16 +134,14 @@ func (u *Upgrader) status(ctx context.Context) (Status, error) {
 	return Assess(&c, nodes, u.groups.Reports(ctx)), nil
 }
 
+// raiseControl marks every member's data directory and then raises the control group to the target.
 func (u *Upgrader) raiseControl(ctx context.Context, s Status) error {
-	if s.raised {
+	if s.control >= s.target {
 		return nil
 	}
-	if s.blocked() {
-		return fmt.Errorf("%w: %s", catalog.ErrUpgradeRequired, s)
-	}
-	raise := &catalog.RaiseVersion{To: uint32(rules.Newest)}
+	raise := &catalog.RaiseVersion{To: uint32(s.target)}
 	for _, n := range s.members {
-		if err := u.markMember(ctx, &n); err != nil {
+		if err := u.markMember(ctx, &n, s.target); err != nil {
 			return fmt.Errorf("mark the data directory of node %s: %w", n.ID, err)
 		}
 		raise.Confirmed = append(raise.Confirmed, n.Replica)
@@ -166,10 +173,26 @@ func (u *Upgrader) checkNobodyJoined(ctx context.Context, confirmed []string) er
 	return err
 }
 
-func (u *Upgrader) raiseShard(ctx context.Context, sh *group.Shard) error {
+// raiseShards goes on after a failure, so that one shard without a leader does not hold up the others.
+func (u *Upgrader) raiseShards(ctx context.Context, to rules.Version, raised map[uint16]rules.Version) error {
+	var failures []error
+	for _, sh := range u.groups.Shards() {
+		if raised[sh.Number] >= to {
+			continue
+		}
+		if err := u.raiseShard(ctx, sh, to); err != nil {
+			failures = append(failures, err)
+			continue
+		}
+		raised[sh.Number] = to
+	}
+	return errors.Join(failures...)
+}
+
+func (u *Upgrader) raiseShard(ctx context.Context, sh *group.Shard, to rules.Version) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	res, err := sh.Do(ctx, replication.Engine, &shard.RaiseVersion{To: uint32(rules.Newest)})
+	res, err := sh.Do(ctx, replication.Engine, &shard.RaiseVersion{To: uint32(to)})
 	if err := cmp.Or(err, res.Err()); err != nil {
 		return fmt.Errorf("raise shard %d: %w", sh.Number, err)
 	}
