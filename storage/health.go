@@ -10,6 +10,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/sealane/sealane/storage/internal/enginefs"
 )
 
 var (
@@ -164,7 +166,7 @@ func (s *Store) backgroundError(name string, cause error) {
 type engineLogger struct {
 	store    *Store
 	instance string
-	fs       *engineFS
+	fs       *enginefs.FS
 }
 
 func (l *engineLogger) Infof(string, ...any) {}
@@ -174,7 +176,7 @@ func (l *engineLogger) Errorf(format string, args ...any) {
 }
 
 func (l *engineLogger) Fatalf(format string, args ...any) {
-	l.fs.frozen.Store(true)
+	l.fs.Freeze()
 	cause := fmt.Errorf("%s instance: %s", l.instance, fmt.Sprintf(format, args...))
 	for _, a := range args {
 		if err, ok := a.(error); ok {

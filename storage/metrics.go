@@ -3,6 +3,8 @@ package storage
 import (
 	"github.com/cockroachdb/pebble/v2"
 	dto "github.com/prometheus/client_model/go"
+
+	"github.com/sealane/sealane/storage/internal/enginefs"
 )
 
 // Metrics are plain numbers. Counters start at zero with Open.
@@ -64,8 +66,10 @@ func (s *Store) Metrics() Metrics {
 	defer s.users.leave()
 	log, state := s.logDB.Metrics(), s.state.Metrics()
 	m.Log, m.State = instanceMetrics(log), instanceMetrics(state)
+	fs := s.opts.fs()
 	for name, instance := range map[string]*InstanceMetrics{logName: &m.Log, stateName: &m.State} {
-		if allocated, err := s.allocatedBytes(name); err == nil { // else Pebble's count, which leaves out preallocation
+		allocated, err := enginefs.AllocatedBytes(fs, fs.PathJoin(s.opts.Dir, name))
+		if err == nil { // else Pebble's count, which leaves out preallocation
 			instance.DiskBytes = allocated
 		}
 	}

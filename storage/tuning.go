@@ -6,6 +6,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/sstable"
+
+	"github.com/sealane/sealane/storage/internal/enginefs"
 )
 
 // formatMajor is Pebble's on-disk format, pinned: a newer library must not raise it silently, since an older program could then not open
@@ -48,7 +50,7 @@ func (s *Store) commonOptions(name string) *pebble.Options {
 	if o.FS == nil {
 		o.WithFSDefaults()
 	}
-	fs := &engineFS{FS: o.FS}
+	fs := enginefs.New(o.FS, ErrFailed)
 	o.FS, o.Logger = fs, &engineLogger{store: s, instance: name, fs: fs}
 	return o
 }

@@ -1,4 +1,6 @@
-package storage
+// Package enginefs wraps the file system of one Pebble instance. It freezes the instance's files after a fatal error,
+// makes syncs of the write-ahead log cheaper (walfile.go), and measures the disk space that the files take.
+package enginefs
 
 import (
 	"errors"
@@ -8,29 +10,39 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// engineFS is the file system as one Pebble instance sees it.
+// FS is the file system as one Pebble instance sees it.
 //
 // Pebble expects its logger's Fatalf to end the process. A library cannot do that, so the instance is frozen instead.
 // After a failed sync of the MANIFEST the disk may name tables that Pebble believes unused, and it would delete them or
 // append edits that contradict the last one.
-type engineFS struct {
+type FS struct {
 	vfs.FS
-	frozen atomic.Bool
+	frozen    atomic.Bool
+	errFrozen error
 }
 
-func (fs *engineFS) Unwrap() vfs.FS { return fs.FS }
+// New wraps fs. Calls that are refused after Freeze return errFrozen.
+func New(fs vfs.FS, errFrozen error) *FS { return &FS{FS: fs, errFrozen: errFrozen} }
 
-func (fs *engineFS) Remove(name string) error {
+// Freeze refuses, from now on, to remove files, to create any but write-ahead logs, and to write to the MANIFEST.
+func (fs *FS) Freeze() { fs.frozen.Store(true) }
+
+// Unwrap is part of vfs.FS.
+func (fs *FS) Unwrap() vfs.FS { return fs.FS }
+
+// Remove is part of vfs.FS.
+func (fs *FS) Remove(name string) error {
 	if fs.frozen.Load() {
-		return ErrFailed
+		return fs.errFrozen
 	}
 	return fs.FS.Remove(name)
 }
 
-func (fs *engineFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+// Create is part of vfs.FS.
+func (fs *FS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	wal := strings.HasSuffix(name, ".log")
 	if fs.frozen.Load() && !wal { // Pebble panics if it gets no write-ahead log, and a new one harms nothing
-		return nil, ErrFailed
+		return nil, fs.errFrozen
 	}
 	f, err := fs.FS.Create(name, category)
 	switch {
@@ -44,7 +56,8 @@ func (fs *engineFS) Create(name string, category vfs.DiskWriteCategory) (vfs.Fil
 	return f, nil
 }
 
-func (fs *engineFS) ReuseForWrite(from, to string, category vfs.DiskWriteCategory) (vfs.File, error) {
+// ReuseForWrite is part of vfs.FS. Pebble reuses only write-ahead logs.
+func (fs *FS) ReuseForWrite(from, to string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := fs.FS.ReuseForWrite(from, to, category)
 	if err != nil {
 		return nil, err
@@ -58,20 +71,18 @@ func (fs *engineFS) ReuseForWrite(from, to string, category vfs.DiskWriteCategor
 
 type manifestFile struct {
 	vfs.File
-	fs *engineFS
+	fs *FS
 }
 
 func (f *manifestFile) Write(p []byte) (int, error) {
 	if f.fs.frozen.Load() {
-		return 0, ErrFailed
+		return 0, f.fs.errFrozen
 	}
 	return f.File.Write(p)
 }
 
-// allocatedBytes is the disk space of an instance's files, including what is preallocated or waits for deletion.
-func (s *Store) allocatedBytes(instance string) (total uint64, err error) {
-	fs := s.opts.fs()
-	dir := fs.PathJoin(s.opts.Dir, instance)
+// AllocatedBytes returns the disk space of the files in dir, including what is preallocated or waits for deletion.
+func AllocatedBytes(fs vfs.FS, dir string) (total uint64, err error) {
 	names, err := fs.List(dir)
 	for _, name := range names {
 		if info, err := fs.Stat(fs.PathJoin(dir, name)); err == nil { // else it was deleted meanwhile

@@ -1,4 +1,4 @@
-package storage
+package enginefs
 
 import (
 	"bytes"
@@ -18,7 +18,7 @@ func TestWriteAheadLogGrowsInSteps(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	fs, dir := &engineFS{FS: vfs.Default}, t.TempDir()
+	fs, dir := New(vfs.Default, nil), t.TempDir()
 	first, second := filepath.Join(dir, "1.log"), filepath.Join(dir, "2.log")
 	fill := func(f vfs.File, name string, record []byte, records int) (growths int) {
 		size := int64(0)
