@@ -13,6 +13,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/sealane/sealane/storage/internal/arena"
+	"github.com/sealane/sealane/storage/internal/writecache"
 )
 
 // Archive is the stream of an Export that lies in a file, read in place: no store is needed, and nothing is written. It is for one goroutine.
@@ -234,17 +237,10 @@ func (a *Archive) tableOf(full []byte) int {
 	return max(i-1, 0)
 }
 
-func kindOf(key []byte) byte {
-	if len(key) == 0 {
-		return 0
-	}
-	return key[0]
-}
-
 // Get reads one key, as State.Get.
 func (a *Archive) Get(key []byte) (value []byte, ok bool, err error) {
 	full := append(groupKey(kindGroup, a.group), key...)
-	c, err := a.cursor(a.tableOf(full), kindOf(key))
+	c, err := a.cursor(a.tableOf(full), writecache.Kind(key))
 	if err != nil {
 		return nil, false, damaged(err)
 	}
@@ -260,14 +256,13 @@ func (a *Archive) Scan(lower, upper []byte, reverse bool, fn func(k, v []byte) (
 	if emptyRange(lower, upper) {
 		return nil
 	}
-	st := State{prefix: groupKey(kindGroup, a.group), end: groupEnd(kindGroup, a.group)}
-	from, to := st.bounds(lower, upper, nil, nil)
+	from, to := stateKeys(a.group).Bounds(lower, upper, nil, nil)
 	table, step := a.tableOf(from), 1
 	if reverse {
 		table, step = a.tableOf(to), -1
 	}
 	for ; table >= 0 && table < len(a.tables); table += step {
-		c, err := a.cursor(table, kindOf(lower))
+		c, err := a.cursor(table, writecache.Kind(lower))
 		if err != nil {
 			return damaged(err)
 		}
@@ -284,7 +279,7 @@ func (a *Archive) Scan(lower, upper []byte, reverse bool, fn func(k, v []byte) (
 
 // scanTable walks what of the range is in one table; more is false where the range or the caller's interest has ended.
 func scanTable(it sstable.Iterator, from, to []byte, reverse bool, fn func(k, v []byte) (bool, error)) (more bool, err error) {
-	var own arena // never reused: what fn was given may be kept
+	var own arena.Arena // never reused: what fn was given may be kept
 	kv, next := it.SeekGE(from, 0), it.Next
 	if reverse {
 		kv, next = it.SeekLT(to, 0), it.Prev
@@ -298,7 +293,7 @@ func scanTable(it sstable.Iterator, from, to []byte, reverse bool, fn func(k, v 
 		if err != nil {
 			return false, damaged(err)
 		}
-		if more, err := fn(own.copy(key[prefixBytes:]), own.copy(value)); err != nil || !more {
+		if more, err := fn(own.Copy(key[prefixBytes:]), own.Copy(value)); err != nil || !more {
 			return false, err
 		}
 	}

@@ -1,12 +1,10 @@
 package storage
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"slices"
 
-	"github.com/cockroachdb/pebble/v2"
+	"github.com/sealane/sealane/storage/internal/writecache"
 )
 
 var (
@@ -28,12 +26,8 @@ var (
 //
 // Reads are remembered, so that repeated ones cost a hash lookup; a batch's memory is bounded by what it touches.
 type Batch struct {
-	state *State
-	over  overlay
-	iter  *pebble.Iterator // kept for the next Scan; sees the state as of the first
-	lent  bool             // iter is in use by a Scan
-	from  []byte           // space for bounds
-	to    []byte
+	state  *State
+	cached writecache.Batch
 
 	begun      bool
 	generation uint64
@@ -48,7 +42,7 @@ type Batch struct {
 func (s *State) NewBatch() *Batch {
 	b, ok := s.batches.Get().(*Batch)
 	if !ok {
-		b = &Batch{state: s}
+		b = &Batch{state: s, cached: s.cache.NewBatch()}
 	}
 	b.done, b.closed = false, false
 	return b
@@ -76,38 +70,11 @@ func (b *Batch) Get(key []byte) (value []byte, ok bool, err error) {
 	if err := b.state.checkKey(key); err != nil {
 		return nil, false, err
 	}
-	e := b.over.entry(b.state.prefix, key)
-	if !e.known() {
-		err = b.load(e)
+	value, ok, err = b.cached.Get(key)
+	if err != nil && !errors.Is(err, ErrClosed) {
+		err = b.state.readFailed(err)
 	}
-	return e.value, e.present(), err
-}
-
-// load reads an entry from the committed state. After an error it is still unknown.
-func (b *Batch) load(e *entry) error {
-	if !b.state.store.users.enter() {
-		return ErrClosed
-	}
-	defer b.state.store.users.leave()
-	if e.value, e.was = b.state.absence.answers(b.state, e.full, &b.over.memory); e.known() {
-		return nil
-	}
-	if e.value, e.was = b.state.recent.get(e.hash, e.key(), &b.over.memory); e.known() {
-		return nil
-	}
-	v, closer, err := b.state.store.state.Get(e.full)
-	switch {
-	case errors.Is(err, pebble.ErrNotFound):
-		e.was = baseAbsent
-		return nil
-	case err != nil:
-		return fmt.Errorf("read state of group %d: %w", b.state.group, damaged(err))
-	}
-	e.was, e.value = basePresent, b.over.memory.copy(v)
-	if b.state.recent.kinds[e.key()[0]] {
-		b.over.read = append(b.over.read, e)
-	}
-	return closer.Close()
+	return value, ok, err
 }
 
 // Fetch reads keys that Get will be asked for. It sorts them, so that a read costs little more than the step from the key before, where Get searches every table
@@ -120,48 +87,25 @@ func (b *Batch) Fetch(keys [][]byte) error {
 		return ErrClosed
 	}
 	defer b.state.store.users.leave()
-	slices.SortFunc(keys, bytes.Compare)
-	it, giveBack, err := b.iterator(nil, nil)
-	if err != nil {
-		return b.state.scanFailed(err)
-	}
 	for _, key := range keys {
-		if err = b.fetch(it, key); err != nil {
-			break
+		if err := b.state.checkKey(key); err != nil {
+			return err
 		}
 	}
-	return errors.Join(err, giveBack())
-}
-
-func (b *Batch) fetch(it *pebble.Iterator, key []byte) error {
-	if err := b.state.checkKey(key); err != nil {
-		return err
-	}
-	e := b.over.entry(b.state.prefix, key)
-	if e.known() {
-		return nil
-	}
-	if e.value, e.was = b.state.recent.get(e.hash, key, &b.over.memory); e.known() {
-		return nil
-	}
-	e.was = baseAbsent
-	if it.SeekPrefixGE(e.full) {
-		v, err := it.ValueAndErr()
-		if err != nil {
-			e.was = baseUnknown
-			return fmt.Errorf("read state of group %d: %w", b.state.group, damaged(err))
-		}
-		e.was, e.value = basePresent, b.over.memory.copy(v)
-	}
-	if err := it.Error(); err != nil {
-		e.was = baseUnknown
-		return fmt.Errorf("read state of group %d: %w", b.state.group, damaged(err))
+	if err := b.cached.Fetch(keys); err != nil {
+		return b.state.readFailed(err)
 	}
 	return nil
 }
 
 // Set writes a key. Both slices are copied.
-func (b *Batch) Set(key, value []byte) error { return b.write(key, value, false) }
+func (b *Batch) Set(key, value []byte) error {
+	if err := b.checkWrite(key, value); err != nil {
+		return err
+	}
+	b.cached.Set(key, value)
+	return nil
+}
 
 // NoteAbsent promises that a key is not there. If it is set and soon deleted, neither write then reaches the disk. A key
 // that was there would come back with its old value.
@@ -169,16 +113,20 @@ func (b *Batch) NoteAbsent(key []byte) error {
 	if err := b.begin(); err != nil {
 		return err
 	}
-	if e := b.over.entry(b.state.prefix, key); !e.known() {
-		e.was = baseAbsent
-	}
+	b.cached.NoteAbsent(key)
 	return nil
 }
 
 // Delete removes a key, if it is there.
-func (b *Batch) Delete(key []byte) error { return b.write(key, nil, true) }
+func (b *Batch) Delete(key []byte) error {
+	if err := b.checkWrite(key, nil); err != nil {
+		return err
+	}
+	b.cached.Delete(key)
+	return nil
+}
 
-func (b *Batch) write(key, value []byte, deleted bool) error {
+func (b *Batch) checkWrite(key, value []byte) error {
 	if err := b.begin(); err != nil {
 		return err
 	}
@@ -188,7 +136,6 @@ func (b *Batch) write(key, value []byte, deleted bool) error {
 	if len(value) > MaxBatchBytes {
 		return fmt.Errorf("%w: state of group %d: value has %d bytes, limit MaxBatchBytes %d", ErrTooLarge, b.state.group, len(value), MaxBatchBytes)
 	}
-	b.over.set(b.over.entry(b.state.prefix, key), value, deleted)
 	return nil
 }
 
@@ -205,55 +152,11 @@ func (b *Batch) Scan(lower, upper []byte, reverse bool, fn func(k, v []byte) (mo
 		return ErrClosed
 	}
 	defer b.state.store.users.leave()
-	cells, err := b.recentCells(lower, upper)
-	if err != nil {
-		return err
-	}
-	base, giveBack, err := b.iterator(lower, upper)
+	fnErr, err := b.cached.Scan(lower, upper, reverse, fn)
 	if err != nil {
 		return b.state.scanFailed(err)
 	}
-	m := merge{over: &b.over, lower: lower, upper: upper, reverse: reverse}
-	m.base = committed{stored: base, table: &b.state.recent.young, cells: cells, reverse: reverse}
-	stop := m.walk(fn)
-	if err := errors.Join(base.Error(), giveBack()); err != nil {
-		return b.state.scanFailed(err)
-	}
-	return stop
-}
-
-// recentCells returns what Pebble may lack of a range. For a wide range, which is rare, it brings Pebble up to date.
-func (b *Batch) recentCells(lower, upper []byte) ([]uint32, error) {
-	if r := &b.state.recent; withinKind(lower, upper) {
-		return r.order.between(&r.young, lower, upper), nil
-	}
-	if err := b.state.writeOut(); err != nil || b.lent {
-		return nil, err
-	}
-	return nil, b.releaseIterator()
-}
-
-// iterator lends the kept iterator, or makes one for a Scan inside a Scan.
-func (b *Batch) iterator(lower, upper []byte) (it *pebble.Iterator, giveBack func() error, err error) {
-	from, to := b.state.bounds(lower, upper, b.from, b.to) // Pebble copies them
-	b.from = from
-	if len(upper) > 0 {
-		b.to = to
-	}
-	if b.iter != nil && !b.lent {
-		b.iter.SetBounds(from, to)
-	} else {
-		if it, err = b.state.store.state.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to}); err != nil {
-			return nil, nil, err
-		}
-		if b.iter != nil {
-			return it, it.Close, nil
-		}
-		b.iter = it
-		b.state.store.users.track(it)
-	}
-	b.lent = true
-	return b.iter, func() error { b.lent = false; return nil }, nil
+	return fnErr
 }
 
 // SetApplied says that the batch holds the effects of all entries up to index.
@@ -263,10 +166,10 @@ func (b *Batch) SetApplied(index uint64) { b.applied, b.hasApplied = index, true
 func (b *Batch) AllowLarge() { b.large = true }
 
 // Len gives the number of keys written.
-func (b *Batch) Len() int { return len(b.over.dirty) }
+func (b *Batch) Len() int { return b.cached.Len() }
 
 // Bytes gives the bytes of keys and values to be written.
-func (b *Batch) Bytes() int { return b.over.bytes }
+func (b *Batch) Bytes() int { return b.cached.Bytes() }
 
 // Commit makes the writes and the applied index visible, atomically. They become durable with a later flush, in the order of commits. An
 // empty batch without an applied index does nothing. Errors: ErrAppliedIndex, ErrBatchStale, ErrTooLarge, ErrBatchDone (nothing
@@ -280,7 +183,7 @@ func (b *Batch) Commit() error {
 	}
 	if !b.hasApplied {
 		b.done = true
-		return b.releaseIterator()
+		return b.cached.ReleaseIterator()
 	}
 	st := b.state
 	if err := st.store.enter(); err != nil {
@@ -288,21 +191,20 @@ func (b *Batch) Commit() error {
 	}
 	defer st.store.users.leave()
 	b.done = true
-	st.absence.write(b.over.dirty, b.applied)
-	if err := st.commit(&b.over, b.applied); err != nil {
+	if err := b.cached.Commit(b.applied); err != nil {
 		return err
 	}
 	st.generation.Add(1)
 	st.visible.Store(b.applied)
 	st.store.flush.dirty.Store(true)
-	return b.releaseIterator()
+	return b.cached.ReleaseIterator()
 }
 
 // check refuses what must not be written.
 func (b *Batch) check() error {
 	st := b.state
-	if !b.hasApplied && len(b.over.dirty) > 0 {
-		return fmt.Errorf("%w: group %d: %d writes without SetApplied", ErrAppliedIndex, st.group, len(b.over.dirty))
+	if !b.hasApplied && b.Len() > 0 {
+		return fmt.Errorf("%w: group %d: %d writes without SetApplied", ErrAppliedIndex, st.group, b.Len())
 	}
 	if have := st.visible.Load(); b.hasApplied && b.applied <= have {
 		return fmt.Errorf("%w: group %d: batch has %d, state is at %d", ErrAppliedIndex, st.group, b.applied, have)
@@ -310,16 +212,15 @@ func (b *Batch) check() error {
 	if b.generation != st.generation.Load() {
 		return fmt.Errorf("%w: group %d", ErrBatchStale, st.group)
 	}
-	if b.over.bytes > MaxBatchBytes && !b.large {
-		return fmt.Errorf("%w: batch of group %d has %d bytes, limit MaxBatchBytes %d", ErrTooLarge, st.group, b.over.bytes, MaxBatchBytes)
+	if b.Bytes() > MaxBatchBytes && !b.large {
+		return fmt.Errorf("%w: batch of group %d has %d bytes, limit MaxBatchBytes %d", ErrTooLarge, st.group, b.Bytes(), MaxBatchBytes)
 	}
 	return nil
 }
 
 // Reset empties the batch for new use.
 func (b *Batch) Reset() {
-	b.over.reset()
-	if err := b.releaseIterator(); err != nil {
+	if err := b.cached.Reset(); err != nil {
 		b.state.store.opts.Logger.Error("close iterator of a batch", "group", b.state.group, "error", err)
 	}
 	b.begun, b.hasApplied, b.large, b.done = false, false, false, false
@@ -333,13 +234,4 @@ func (b *Batch) Close() {
 	b.Reset()
 	b.done, b.closed = true, true
 	b.state.batches.Put(b)
-}
-
-func (b *Batch) releaseIterator() error {
-	if b.iter == nil {
-		return nil
-	}
-	it := b.iter
-	b.iter, b.lent = nil, false
-	return b.state.store.users.closeHandle(it)
 }

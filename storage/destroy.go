@@ -69,7 +69,7 @@ func (s *Store) DestroyGroup(group uint32) error {
 	defer s.groupsMu.Unlock()
 	if st := s.states[group]; st != nil {
 		st.replaced.Add(1) // a snapshot that is still open must not read an empty state
-		if err := st.dropRecent(); err != nil {
+		if err := st.cache.Forget(); err != nil {
 			return err
 		}
 	}
@@ -91,7 +91,7 @@ func (s *Store) DestroyGroup(group uint32) error {
 	st := s.states[group]
 	delete(s.states, group)
 	if st != nil {
-		return st.absence.drop()
+		return st.cache.DropViews()
 	}
 	return nil
 }

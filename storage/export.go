@@ -93,7 +93,7 @@ func (e *Export) write(ctx context.Context, progress func(ExportProgress)) (err 
 	if e.dir, _, err = s.newSpoolDir(exportPrefix); err != nil {
 		return err
 	}
-	if err := s.State(group).writeOut(); err != nil {
+	if err := s.State(group).cache.WriteOut(); err != nil {
 		return err
 	}
 	// One iterator is the state of one moment. Unlike a snapshot of Pebble's it also stays whole while an install replaces the range.

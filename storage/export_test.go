@@ -87,14 +87,8 @@ func SomePending(group uint32) []byte {
 	return encodePending(group, pendingInstall{spool: 3, applied: 40, marker: SnapshotMarker{Index: 38, Term: 2, Configuration: []byte("c"), ConfigurationIndex: 5}})
 }
 
-// ProvesAbsent tells whether a read of a committed key would be spared.
-func (b *Batch) ProvesAbsent(key []byte) bool {
-	_, known := b.state.absence.answers(b.state, append(groupKey(kindGroup, b.state.group), key...), &arena{})
-	return known == baseAbsent
-}
-
-// DropViews does what the flush loop does after each flush.
-func (s *Store) DropViews() error { return s.dropViews() }
+// ProvesAbsent reports whether the write cache finds a key absent without an ordinary read.
+func (b *Batch) ProvesAbsent(key []byte) bool { return b.state.cache.ProvesAbsent(key) }
 
 // StateListener returns a listener like the one that Pebble reports the state's background work to.
 func (s *Store) StateListener() pebble.EventListener { return s.listener(stateName) }

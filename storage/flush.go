@@ -2,7 +2,6 @@ package storage
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
@@ -12,6 +11,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/sealane/sealane/storage/internal/writecache"
 )
 
 // flusher holds what the flush loop and Flush share.
@@ -41,7 +42,7 @@ func (s *Store) Flush(ctx context.Context) error {
 	states := slices.Collect(maps.Values(s.states))
 	s.groupsMu.Unlock()
 	for _, st := range states {
-		if err := st.writeOut(); err != nil {
+		if err := st.cache.WriteOut(); err != nil {
 			return err
 		}
 	}
@@ -118,7 +119,7 @@ func (s *Store) refreshDurable() error {
 		return fmt.Errorf("read durable indexes: %w", damaged(err))
 	}
 	for _, st := range behind {
-		if !it.SeekGE(st.prefix) || len(it.Key()) != prefixBytes || groupOf(it.Key()) != st.group {
+		if !it.SeekGE(st.keys.Prefix) || len(it.Key()) != prefixBytes || groupOf(it.Key()) != st.group {
 			continue // nothing of this group is flushed yet
 		}
 		applied, err := decodeApplied(st.group, it.Value())
@@ -171,8 +172,9 @@ func (s *Store) loadStates() error {
 }
 
 func decodeApplied(group uint32, value []byte) (uint64, error) {
-	if len(value) != 8 {
+	applied, ok := writecache.DecodeApplied(value)
+	if !ok {
 		return 0, fmt.Errorf("%w: applied index of group %d has %d bytes, want 8", ErrCorrupt, group, len(value))
 	}
-	return binary.BigEndian.Uint64(value), nil
+	return applied, nil
 }

@@ -75,14 +75,14 @@ func (s *Store) replaceState(st *State, p pendingInstall, checked bool) error {
 	if err != nil {
 		return err
 	}
-	if err := st.dropRecent(); err != nil {
+	if err := st.cache.Forget(); err != nil {
 		return err
 	}
 	// Without a write-ahead log Pebble keeps an ingest over unflushed keys only in memory. There are none after a flush: the group is still.
 	if err := s.flushInstance(context.Background(), s.state); err != nil {
 		return err
 	}
-	if err := st.absence.restart(p.applied); err != nil {
+	if err := st.cache.Restart(p.applied); err != nil {
 		return err
 	}
 	st.replaced.Add(1) // before the range changes: a snapshot that reads across the change must notice

@@ -525,3 +525,40 @@ func TestLeftOversAreRemoved(t *testing.T) {
 		t.Fatalf("spool holds %v", names)
 	}
 }
+
+// TestAbsenceFollowsInstall: what was absent before another state was installed may be in that one.
+func TestAbsenceFollowsInstall(t *testing.T) {
+	from := source(t)
+	s, _ := target(t, vfs.NewMem())
+	st := s.State(1)
+	must(t, s.Flush(t.Context()))
+	must(t, st.ExpectAbsent('m', 'n', 'o'))
+	want := content(t, from, 1)
+	delete(want, "")
+	absent := 0
+	read := func(check func(k, v string, got []byte, ok bool)) {
+		t.Helper()
+		b := st.NewBatch()
+		defer b.Close()
+		for k, v := range want {
+			if b.ProvesAbsent([]byte(k)) {
+				absent++
+			}
+			got, ok, err := b.Get([]byte(k))
+			must(t, err)
+			check(k, v, got, ok)
+		}
+	}
+	read(func(string, string, []byte, bool) {})
+	if absent == 0 {
+		t.Fatal("nothing was proven absent before the install")
+	}
+	must(t, receive(t, s, 1, exported(t, from, 1), mark))
+	_, err := s.Install(1)
+	must(t, err)
+	read(func(k, v string, got []byte, ok bool) {
+		if !ok || string(got) != v {
+			t.Fatalf("%s: %v, %d bytes, want %d", k, ok, len(got), len(v))
+		}
+	})
+}

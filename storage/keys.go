@@ -1,6 +1,10 @@
 package storage
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"github.com/sealane/sealane/storage/internal/writecache"
+)
 
 // Keys of the log instance: a kind byte, the group as u32be, then what follows.
 //
@@ -51,6 +55,11 @@ func groupEnd(kind byte, group uint32) []byte {
 		return []byte{kind + 1}
 	}
 	return groupKey(kind, group+1)
+}
+
+// stateKeys returns the range of the state instance that holds a group.
+func stateKeys(group uint32) writecache.Keyspace {
+	return writecache.Keyspace{Prefix: groupKey(kindGroup, group), End: groupEnd(kindGroup, group)}
 }
 
 func entryKey(group uint32, index uint64) []byte {

@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"math"
 	"sync"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/sealane/sealane/storage/internal/arena"
+	"github.com/sealane/sealane/storage/internal/writecache"
 )
 
 // State is the applied state of one group: an ordered map of bytes. Reads see what is committed and may come from any goroutine. Writes
@@ -16,18 +18,16 @@ import (
 //
 // Keys have 1 to MaxKeyBytes bytes, without any prefix. What Get returns and what a Scan callback is given belongs to the caller.
 type State struct {
-	store  *Store
-	group  uint32
-	prefix []byte // also the key of the applied index
-	end    []byte
+	store *Store
+	group uint32
+	keys  writecache.Keyspace
+	cache *writecache.Cache
 
 	visible    atomic.Uint64 // applied index, committed
 	durable    atomic.Uint64 // applied index, flushed
 	generation atomic.Uint64 // committed batches; finds a batch that works on old reads
 	replaced   atomic.Uint64 // installs begun; finds a Snapshot from before one
 	batches    sync.Pool
-	recent     recent
-	absence    absence
 }
 
 // State gives the state of a group; the same one every time. A group without state is empty, at applied index 0.
@@ -36,20 +36,12 @@ func (s *Store) State(group uint32) *State {
 	defer s.groupsMu.Unlock()
 	st := s.states[group]
 	if st == nil {
-		st = &State{store: s, group: group, prefix: groupKey(kindGroup, group), end: groupEnd(kindGroup, group)}
-		st.recent.turn = make(chan struct{}, 1)
+		st = &State{store: s, group: group, keys: stateKeys(group)}
+		st.cache = writecache.New(s.state, st.keys, &cacheStore{store: s, group: group})
 		s.states[group] = st
 		s.groups.Store(int64(len(s.states)))
 	}
 	return st
-}
-
-// cacheShare bounds each of a group's three caches: the ring and the two tables of recent.
-func (s *Store) cacheShare() int {
-	if s.opts.GroupCacheBytes == 0 {
-		return math.MaxInt
-	}
-	return s.opts.GroupCacheBytes / 3 / int(s.groups.Load())
 }
 
 // Applied gives the index of the last entry whose effects are committed. It may be ahead of DurableApplied.
@@ -69,8 +61,8 @@ func (s *State) Get(key []byte) (value []byte, ok bool, err error) {
 	if s.store.users.closed() {
 		return nil, false, ErrClosed
 	}
-	if v, known := s.recent.get(hashKey(key), key, nil); known != baseUnknown {
-		return v, known == basePresent, nil
+	if value, ok, known := s.cache.Get(key); known {
+		return value, ok, nil
 	}
 	return s.get(s.store.state, key)
 }
@@ -82,7 +74,7 @@ func (s *State) Scan(lower, upper []byte, reverse bool, fn func(k, v []byte) (mo
 		return ErrClosed
 	}
 	defer s.store.users.leave()
-	if err := s.writeOutRange(lower, upper); err != nil {
+	if err := s.cache.WriteOutRange(lower, upper); err != nil {
 		return err
 	}
 	return s.scan(s.store.state, lower, upper, reverse, fn)
@@ -97,9 +89,9 @@ func (s *State) get(r pebble.Reader, key []byte) ([]byte, bool, error) {
 		return nil, false, err
 	}
 	var space [128]byte
-	value, found, err := getCopy(r, append(append(space[:0], s.prefix...), key...))
+	value, found, err := getCopy(r, s.keys.Key(space[:], key))
 	if err != nil {
-		return nil, false, fmt.Errorf("read state of group %d: %w", s.group, err)
+		return nil, false, s.readFailed(err)
 	}
 	return value, found, nil
 }
@@ -112,12 +104,12 @@ func (s *State) scan(r pebble.Reader, lower, upper []byte, reverse bool, fn func
 	if emptyRange(lower, upper) {
 		return nil
 	}
-	from, to := s.bounds(lower, upper, nil, nil)
+	from, to := s.keys.Bounds(lower, upper, nil, nil)
 	it, err := r.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
 	if err != nil {
 		return s.scanFailed(err)
 	}
-	var own arena // never reused: what fn was given may be kept
+	var own arena.Arena // never reused: what fn was given may be kept
 	start, step := it.First, it.Next
 	if reverse {
 		start, step = it.Last, it.Prev
@@ -133,7 +125,7 @@ func (s *State) scan(r pebble.Reader, lower, upper []byte, reverse bool, fn func
 			return errors.Join(s.scanFailed(err), it.Close())
 		}
 		var more bool
-		if more, stop = fn(own.copy(it.Key()[prefixBytes:]), own.copy(value)); !more || stop != nil {
+		if more, stop = fn(own.Copy(it.Key()[prefixBytes:]), own.Copy(value)); !more || stop != nil {
 			break
 		}
 	}
@@ -143,24 +135,16 @@ func (s *State) scan(r pebble.Reader, lower, upper []byte, reverse bool, fn func
 	return stop
 }
 
+func (s *State) readFailed(err error) error {
+	return fmt.Errorf("read state of group %d: %w", s.group, damaged(err))
+}
+
 func (s *State) scanFailed(err error) error {
 	return fmt.Errorf("scan state of group %d: %w", s.group, err)
 }
 
 // emptyRange finds bounds that hold nothing. Pebble must not see them: a kept iterator that was given lower above upper goes wrong later.
 func emptyRange(lower, upper []byte) bool { return len(upper) > 0 && bytes.Compare(lower, upper) >= 0 }
-
-// bounds turns the caller's range into Pebble's, in the given space. The applied index lies before the first key and is never in it.
-func (s *State) bounds(lower, upper, lowSpace, highSpace []byte) (from, to []byte) {
-	from = append(append(lowSpace[:0], s.prefix...), lower...)
-	if len(lower) == 0 {
-		from = append(from, 0)
-	}
-	if len(upper) == 0 {
-		return from, s.end
-	}
-	return from, append(append(highSpace[:0], s.prefix...), upper...)
-}
 
 func (s *State) checkKey(key []byte) error {
 	if len(key) == 0 || len(key) > MaxKeyBytes {
@@ -187,7 +171,7 @@ func (s *State) NewSnapshot() *Snapshot {
 	}
 	defer s.store.users.leave()
 	replaced := s.replaced.Load() // first: an install in between is found at the first read
-	err := s.writeOut()
+	err := s.cache.WriteOut()
 	snap := s.store.state.NewSnapshot()
 	s.store.users.track(snap)
 	return &Snapshot{state: s, snap: snap, replaced: replaced, err: err}
@@ -223,7 +207,7 @@ func (s *Snapshot) Applied() (uint64, error) {
 		return 0, ErrClosed
 	}
 	defer s.state.store.users.leave()
-	v, found, err := getCopy(s.snap, s.state.prefix)
+	v, found, err := getCopy(s.snap, s.state.keys.Prefix)
 	if err == nil {
 		err = s.intact()
 	}

@@ -82,7 +82,7 @@ func (v *verifier) checkState(db *pebble.DB, r *GroupReport) error {
 	}
 	for _, check := range v.checks {
 		snap := &Snapshot{
-			state: &State{store: new(Store), group: r.Group, prefix: groupKey(kindGroup, r.Group), end: groupEnd(kindGroup, r.Group)},
+			state: &State{store: new(Store), group: r.Group, keys: stateKeys(r.Group)},
 			snap:  db.NewSnapshot(),
 		}
 		for _, err := range check(v.ctx, r.Group, snap) {

@@ -1,95 +1,76 @@
-package storage
+package writecache
 
 import (
 	"bytes"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2"
+	"github.com/sealane/sealane/storage/internal/arena"
 )
 
-// What is known about a key in the committed state.
-type baseKnowledge uint8
+// presence is what is known about a key in the committed state.
+type presence uint8
 
 const (
-	baseUnknown baseKnowledge = iota
-	baseAbsent
-	basePresent
+	unknown presence = iota
+	absent
+	present
 )
 
-// overlayKeep is the largest index that a pooled batch keeps.
+// copyValue copies a value to memory, or to the heap if memory is nil. The copy is never nil.
+func copyValue(value []byte, memory *arena.Arena) []byte {
+	if memory == nil {
+		return append([]byte{}, value...)
+	}
+	return memory.Copy(value)
+}
+
+// overlayKeep bounds the index slots and the entries that a batch keeps for reuse.
 const overlayKeep = 1 << 14
 
 // entry is one key that the batch has read or written.
 type entry struct {
-	full    []byte // with group prefix, in the arena
+	key     []byte
 	value   []byte // current value; meaningless if deleted or absent
 	hash    uint32 // of the key
-	was     baseKnowledge
+	was     presence
 	dirty   bool // written by the batch
 	deleted bool // dirty, and gone
 }
 
-func (e *entry) key() []byte { return e.full[prefixBytes:] }
+func (e *entry) known() bool { return e.dirty || e.was != unknown }
 
-func (e *entry) known() bool { return e.dirty || e.was != baseUnknown }
-
-func (e *entry) present() bool {
+func (e *entry) exists() bool {
 	if e.dirty {
 		return !e.deleted
 	}
-	return e.was == basePresent
+	return e.was == present
 }
 
 // overlay is the batch's view of what it touched. Written keys are sorted only when a scan needs their kind.
 type overlay struct {
-	memory  arena
-	index   []uint32 // open addressing, at most half full: an entry's number plus one
+	memory  arena.Arena // keys and values
+	index   index       // of entries
 	entries entrySlab
 	dirty   []*entry // in the order of their first write
-	read    []*entry // found in the tables, of kinds that recent keeps
+	read    []*entry // read from Pebble, of kinds that the recent tables keep
 	order   []*entry // those of dirty[:listed] whose kinds are wanted, by key
 	listed  int
 	wanted  [256]bool
-	bytes   int
+	bytes   int // of the keys and values in dirty
 }
 
 // entry returns the entry of a key, a new one if there is none.
-func (o *overlay) entry(prefix, key []byte) *entry {
-	if 2*o.entries.used >= len(o.index) {
-		o.grow()
-	}
+func (o *overlay) entry(key []byte) *entry {
 	hash := hashKey(key)
-	slot := o.slot(hash, key)
-	if *slot != 0 {
-		return o.entries.at(*slot - 1)
+	n := o.index.find(hash, func(n int) bool { return bytes.Equal(o.entries.at(n).key, key) })
+	if n >= 0 {
+		return o.entries.at(n)
 	}
+	o.index.add(hash)
 	e := o.entries.next()
-	*slot, e.hash, e.full = uint32(o.entries.used), hash, o.memory.alloc(len(prefix)+len(key))
-	copy(e.full[copy(e.full, prefix):], key)
+	e.hash = hash
+	e.key = o.memory.Copy(key)
 	return e
-}
-
-// slot is where a key is in the index, or would be.
-func (o *overlay) slot(hash uint32, key []byte) *uint32 {
-	mask := uint32(len(o.index) - 1)
-	i := hash & mask
-	for ; o.index[i] != 0; i = (i + 1) & mask {
-		if e := o.entries.at(o.index[i] - 1); e.hash == hash && bytes.Equal(e.key(), key) {
-			break
-		}
-	}
-	return &o.index[i]
-}
-
-// grow enlarges the index. Every batch begins with a small one, so that a small batch has little to clear.
-func (o *overlay) grow() {
-	size := max(4*len(o.index), 256)
-	o.index = slices.Grow(o.index[:0], size)[:size]
-	clear(o.index)
-	for n := range uint32(o.entries.used) {
-		e := o.entries.at(n)
-		*o.slot(e.hash, e.key()) = n + 1
-	}
 }
 
 func (o *overlay) set(e *entry, value []byte, deleted bool) {
@@ -97,50 +78,36 @@ func (o *overlay) set(e *entry, value []byte, deleted bool) {
 		o.bytes -= len(e.value)
 	} else {
 		e.dirty = true
-		o.bytes += len(e.full) - prefixBytes
+		o.bytes += len(e.key)
 		o.dirty = append(o.dirty, e)
 	}
 	e.deleted = deleted
 	e.value = nil
 	if !deleted {
-		e.value = o.memory.copy(value)
+		e.value = o.memory.Copy(value)
 		o.bytes += len(value)
 	}
 }
 
-// writeTo adds the writes to a Pebble batch, by key: a memtable finds the place of the next key from that of the last one. A key that was absent and is again
-// needs none.
-func (o *overlay) writeTo(b *pebble.Batch) error {
-	for _, e := range o.sorted(nil, nil) {
-		var err error
-		switch {
-		case !e.deleted:
-			err = b.Set(e.full, e.value, nil)
-		case e.was != baseAbsent:
-			err = b.Delete(e.full, nil)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 func (o *overlay) reset() {
-	if o.index = o.index[:0]; cap(o.index) > overlayKeep {
-		o.index = nil
+	o.index.reset()
+	if cap(o.index.slots) > overlayKeep {
+		o.index = index{}
 	}
-	o.wanted, o.listed = [256]bool{}, 0
+	o.wanted = [256]bool{}
+	o.listed = 0
 	o.entries.reset()
-	o.memory.reset()
+	o.memory.Reset()
 	clear(o.dirty)
 	clear(o.read)
 	clear(o.order)
-	o.dirty, o.read, o.order = o.dirty[:0], o.read[:0], o.order[:0]
+	o.dirty = o.dirty[:0]
+	o.read = o.read[:0]
+	o.order = o.order[:0]
 	o.bytes = 0
 }
 
-func byKey(a, b *entry) int { return bytes.Compare(a.full, b.full) }
+func byKey(a, b *entry) int { return bytes.Compare(a.key, b.key) }
 
 // unlisted returns the written entries that order lacks, now that it must cover the range too.
 func (o *overlay) unlisted(lower, upper []byte) (fresh []*entry) {
@@ -151,11 +118,12 @@ func (o *overlay) unlisted(lower, upper []byte) (fresh []*entry) {
 	}
 	for kind := first; kind <= last; kind++ {
 		if !had[kind] {
-			o.wanted[kind], from = true, 0
+			o.wanted[kind] = true
+			from = 0
 		}
 	}
 	for i := from; i < len(o.dirty); i++ {
-		if kind := o.dirty[i].key()[0]; o.wanted[kind] && (i >= o.listed || !had[kind]) {
+		if kind := o.dirty[i].key[0]; o.wanted[kind] && (i >= o.listed || !had[kind]) {
 			fresh = append(fresh, o.dirty[i])
 		}
 	}
@@ -163,7 +131,7 @@ func (o *overlay) unlisted(lower, upper []byte) (fresh []*entry) {
 	return fresh
 }
 
-// sorted gives written entries by key, at least those of the range.
+// sorted returns written entries in key order, at least those of the range.
 func (o *overlay) sorted(lower, upper []byte) []*entry {
 	fresh := o.unlisted(lower, upper)
 	switch {
@@ -177,7 +145,8 @@ func (o *overlay) sorted(lower, upper []byte) []*entry {
 	default:
 		old := len(o.order)
 		o.order = append(o.order, fresh...)
-		if slices.SortFunc(o.order[old:], byKey); old > 0 {
+		slices.SortFunc(o.order[old:], byKey)
+		if old > 0 {
 			mergeRuns(o.order, old)
 		}
 	}
@@ -194,7 +163,7 @@ func mergeRuns(all []*entry, split int) {
 	}
 }
 
-// entrySlab allocates entries in blocks and reuses them.
+// entrySlab allocates entries in blocks, so that pointers to them stay valid, and reuses them.
 type entrySlab struct {
 	blocks [][]entry
 	used   int // entries handed out
@@ -202,7 +171,7 @@ type entrySlab struct {
 
 const slabBlock = 256
 
-func (s *entrySlab) at(n uint32) *entry { return &s.blocks[n/slabBlock][n%slabBlock] }
+func (s *entrySlab) at(n int) *entry { return &s.blocks[n/slabBlock][n%slabBlock] }
 
 func (s *entrySlab) next() *entry {
 	block, at := s.used/slabBlock, s.used%slabBlock

@@ -180,21 +180,3 @@ func TestSharedCommitsBesideReaders(t *testing.T) {
 		r.batch()
 	}
 }
-
-func TestPassingKeysNeverReachPebble(t *testing.T) {
-	r := newSharedRun(t, 1)
-	before := r.store.state.Metrics().Keys.TombstoneCount
-	for i := range byte(50) {
-		b := r.state.NewBatch()
-		if i > 0 {
-			r.check(b.Delete([]byte{'d', i - 1}))
-		}
-		b.SetApplied(uint64(i) + 1)
-		r.check(cmp.Or(b.NoteAbsent([]byte{'d', i}), b.Set([]byte{'d', i}, nil), b.Commit()))
-		b.Close()
-	}
-	r.check(r.store.Flush(t.Context()))
-	if deletes := r.store.state.Metrics().Keys.TombstoneCount - before; deletes != 0 {
-		t.Errorf("50 commits wrote %d deletes", deletes)
-	}
-}

@@ -1,0 +1,222 @@
+package writecache
+
+import (
+	"bytes"
+	"errors"
+	"sync"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/sealane/sealane/storage/internal/arena"
+)
+
+// absence proves cheaply that keys do not exist, for kinds of keys that are nearly always read before they are first
+// written. For such a key Pebble's own Get searches every memtable and reads a block of the last level, whose filters
+// it does not consult.
+//
+// A key is absent if it is neither in the flushed tables nor among the keys written or deleted since. The tables are
+// read through views: long-lived iterators that skip the memtables and use every filter. If a view finds the key, its
+// value is at hand. Whatever is not certain is left to an ordinary read, so no answer ever changes.
+type absence struct {
+	kinds []expectedKind // set under mu before the first batch; batches read it without mu
+
+	mu     sync.Mutex // dropViews is called from other goroutines
+	viewed bool       // each kind has a view; false until a read needs them
+	covers uint64     // the views hold all batches up to this applied index
+	since  uint64     // young and old hold the keys of all batches above this index, except those that the views hold
+	young  writtenKeys
+	old    writtenKeys
+}
+
+// expectedKind is a kind whose keys are expected to be absent.
+type expectedKind struct {
+	kind byte
+	view *pebble.Iterator // each kind has its own, so that where keys rise a seek continues from the last one
+	last []byte           // the greatest key in the view; nil if it has none
+}
+
+// writtenKeys holds the hashes of the keys that batches wrote, up to an applied index. A key that only shares a hash
+// with one of them costs an ordinary read. Its size is bounded by the memtables, which hold the keys themselves.
+type writtenKeys struct {
+	hashes index
+	upTo   uint64
+}
+
+// emptied returns an empty set, in the same memory unless that is far too much.
+func (w writtenKeys) emptied() writtenKeys {
+	if w.hashes.sparse() {
+		return writtenKeys{}
+	}
+	w.hashes.reset()
+	return writtenKeys{hashes: w.hashes}
+}
+
+// expect sets the kinds and restarts. It holds the lock throughout, because dropViews may walk the kinds at any time.
+func (a *absence) expect(kinds []byte, applied uint64) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if err := a.restartLocked(applied); err != nil {
+		return err
+	}
+	a.kinds = nil
+	for _, kind := range kinds {
+		a.kinds = append(a.kinds, expectedKind{kind: kind})
+	}
+	return nil
+}
+
+// restart forgets the views and the written keys. Nothing is proven until the given applied index is flushed.
+func (a *absence) restart(applied uint64) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.restartLocked(applied)
+}
+
+func (a *absence) restartLocked(applied uint64) error {
+	a.since = applied
+	a.young = writtenKeys{}
+	a.old = writtenKeys{}
+	return a.closeViews()
+}
+
+func (a *absence) dropViews() error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.closeViews()
+}
+
+func (a *absence) closeViews() error {
+	a.viewed = false
+	var errs []error
+	for i := range a.kinds {
+		if it := a.kinds[i].view; it != nil {
+			a.kinds[i].view = nil
+			errs = append(errs, it.Close())
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// expected returns nil for a kind that is not expected to be absent.
+func (a *absence) expected(kind byte) *expectedKind {
+	for i := range a.kinds {
+		if a.kinds[i].kind == kind {
+			return &a.kinds[i]
+		}
+	}
+	return nil
+}
+
+// noteWritten records the keys of a batch. It must come before they are visible: a key too many costs a read, while
+// one too few gives a wrong answer.
+func (a *absence) noteWritten(written []*entry, applied uint64) {
+	if len(a.kinds) == 0 {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, e := range written {
+		if a.expected(e.key[0]) != nil && !a.young.hashes.has(e.hash) {
+			a.young.hashes.add(e.hash)
+		}
+	}
+	a.young.upTo = applied
+}
+
+// get returns what is certain about a key, given as its hash and its Pebble key. It copies a value as copyValue does.
+// After an error the key is unknown, and the ordinary read that follows reports the error.
+func (a *absence) get(db *pebble.DB, keys Keyspace, hash uint32, full []byte, memory *arena.Arena) ([]byte, presence) {
+	k := a.expected(full[len(keys.Prefix)])
+	if k == nil {
+		return nil, unknown
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !a.viewed {
+		if err := a.openViews(db, keys); err != nil {
+			return nil, unknown
+		}
+	}
+	if a.covers < a.since || a.young.hashes.has(hash) || a.old.hashes.has(hash) {
+		return nil, unknown
+	}
+	if bytes.Compare(full, k.last) > 0 {
+		return nil, absent // the usual case for keys that begin with a time
+	}
+	value, found, err := seek(k.view, full, memory)
+	if err != nil {
+		return nil, unknown
+	}
+	return value, found
+}
+
+// seek reads one Pebble key through an iterator, and copies its value as copyValue does.
+func seek(it *pebble.Iterator, full []byte, memory *arena.Arena) ([]byte, presence, error) {
+	if !it.SeekPrefixGE(full) {
+		if err := it.Error(); err != nil {
+			return nil, unknown, err
+		}
+		return nil, absent, nil
+	}
+	value, err := it.ValueAndErr()
+	if err != nil {
+		return nil, unknown, err
+	}
+	return copyValue(value, memory), present, nil
+}
+
+var errAppliedIndex = errors.New("malformed applied index")
+
+// openViews opens views of what is flushed, and forgets the written keys that they hold.
+func (a *absence) openViews(db *pebble.DB, keys Keyspace) error {
+	o := pebble.IterOptions{
+		LowerBound: keys.Prefix, UpperBound: keys.End, OnlyReadGuaranteedDurable: true, UseL6Filters: true,
+	}
+	all, err := db.NewIter(&o)
+	if err != nil {
+		return err
+	}
+	a.covers, err = flushedIndex(all, keys)
+	for i := range a.kinds {
+		if err == nil {
+			err = a.kinds[i].open(all, keys, o)
+		}
+	}
+	if err := errors.Join(err, all.Error(), all.Close()); err != nil {
+		return errors.Join(err, a.closeViews())
+	}
+	a.viewed = true
+	for range 2 { // both sets may be covered
+		if a.old.upTo <= a.covers {
+			a.young, a.old = a.old.emptied(), a.young
+		}
+	}
+	return nil
+}
+
+// flushedIndex returns the applied index that an iterator over the whole keyspace sees, or 0 if it sees none.
+func flushedIndex(all *pebble.Iterator, keys Keyspace) (uint64, error) {
+	if !all.First() || len(all.Key()) != len(keys.Prefix) {
+		return 0, nil
+	}
+	applied, ok := DecodeApplied(all.Value())
+	if !ok {
+		return 0, errAppliedIndex
+	}
+	return applied, nil
+}
+
+// open clones the kind's view from all, so that every view sees the same tables.
+func (k *expectedKind) open(all *pebble.Iterator, keys Keyspace, o pebble.IterOptions) error {
+	o.LowerBound, o.UpperBound = keys.kindBounds(k.kind)
+	view, err := all.Clone(pebble.CloneOptions{IterOptions: &o})
+	if err != nil {
+		return err
+	}
+	k.view = view
+	k.last = nil
+	if view.Last() {
+		k.last = bytes.Clone(view.Key())
+	}
+	return view.Error()
+}

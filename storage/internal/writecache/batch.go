@@ -1,0 +1,224 @@
+package writecache
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// Batch collects writes for one commit. Its reads see those writes over the committed state, and are remembered.
+//
+// Keys must not be empty. Slices passed in are copied. Slices handed out stay valid until Reset.
+type Batch struct {
+	cache *Cache
+	over  overlay
+
+	iter *pebble.Iterator // kept for the next Scan or Fetch; sees Pebble as it was at the first
+	lent bool             // iter is in use
+
+	key, from, to []byte // space for Pebble keys, which Pebble copies
+}
+
+// NewBatch returns an empty batch. It is a value so that the caller can embed it; do not copy it after its first use.
+func (c *Cache) NewBatch() Batch { return Batch{cache: c} }
+
+// Len returns the number of keys written.
+func (b *Batch) Len() int { return len(b.over.dirty) }
+
+// Bytes returns the size of the keys and values written.
+func (b *Batch) Bytes() int { return b.over.bytes }
+
+// Set writes a key.
+func (b *Batch) Set(key, value []byte) { b.over.set(b.over.entry(key), value, false) }
+
+// Delete removes a key.
+func (b *Batch) Delete(key []byte) { b.over.set(b.over.entry(key), nil, true) }
+
+// NoteAbsent promises that the committed state does not have the key.
+func (b *Batch) NoteAbsent(key []byte) {
+	if e := b.over.entry(key); !e.known() {
+		e.was = absent
+	}
+}
+
+// Get reads one key. Many calls are answered by the overlay, so it enters the store itself, and only for the others.
+func (b *Batch) Get(key []byte) (value []byte, ok bool, err error) {
+	e := b.over.entry(key)
+	if !e.known() {
+		err = b.load(e)
+	}
+	return e.value, e.exists(), err
+}
+
+// pebbleKey returns the Pebble key of an entry. It is valid until the next call.
+func (b *Batch) pebbleKey(e *entry) []byte {
+	b.key = b.cache.keys.Key(b.key, e.key)
+	return b.key
+}
+
+// load reads an entry from the committed state. If that fails, the entry stays unknown.
+func (b *Batch) load(e *entry) error {
+	c := b.cache
+	if err := c.store.Enter(); err != nil {
+		return err
+	}
+	defer c.store.Leave()
+	full := b.pebbleKey(e)
+	e.value, e.was = c.absence.get(c.db, c.keys, e.hash, full, &b.over.memory)
+	if e.known() || b.loadRecent(e) {
+		return nil
+	}
+	value, closer, err := c.db.Get(full)
+	if errors.Is(err, pebble.ErrNotFound) {
+		e.was = absent
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	e.was = present
+	e.value = b.over.memory.Copy(value)
+	if c.recent.kinds[e.key[0]] {
+		b.over.read = append(b.over.read, e)
+	}
+	return closer.Close()
+}
+
+// loadRecent reads an entry from the recent tables, and reports whether they know it.
+func (b *Batch) loadRecent(e *entry) bool {
+	e.value, e.was = b.cache.recent.get(e.hash, e.key, &b.over.memory)
+	return e.known()
+}
+
+// Fetch sorts keys and reads them ahead of Get, with one iterator that steps from each to the next.
+func (b *Batch) Fetch(keys [][]byte) error {
+	slices.SortFunc(keys, bytes.Compare)
+	it, err := b.borrowIterator(nil, nil)
+	if err != nil {
+		return err
+	}
+	for _, key := range keys {
+		if err = b.fetch(it, b.over.entry(key)); err != nil {
+			break
+		}
+	}
+	return errors.Join(err, b.returnIterator(it))
+}
+
+func (b *Batch) fetch(it *pebble.Iterator, e *entry) error {
+	if e.known() || b.loadRecent(e) {
+		return nil
+	}
+	var err error
+	e.value, e.was, err = seek(it, b.pebbleKey(e), &b.over.memory)
+	return err
+}
+
+// Scan calls fn for each key in [lower, upper), in order or in reverse, until fn returns false or an error. That error
+// is fnErr; err is the cache's own. An empty bound is open, and the range must not be empty. fn may use the batch, and
+// the scan sees what fn writes ahead of it.
+func (b *Batch) Scan(lower, upper []byte, reverse bool, fn func(k, v []byte) (bool, error)) (fnErr, err error) {
+	cells, err := b.recentCells(lower, upper)
+	if err != nil {
+		return nil, err
+	}
+	it, err := b.borrowIterator(lower, upper)
+	if err != nil {
+		return nil, err
+	}
+	m := merge{
+		reverse: reverse,
+		own:     overlayCursor{over: &b.over, lower: lower, upper: upper, reverse: reverse},
+		recent:  cellCursor{table: &b.cache.recent.young, cells: cells, reverse: reverse},
+		stored:  pebbleCursor{it: it, prefixBytes: len(b.cache.keys.Prefix), reverse: reverse},
+	}
+	fnErr, err = m.walk(fn)
+	return fnErr, errors.Join(err, b.returnIterator(it))
+}
+
+// recentCells returns what Pebble may lack of a range. For a range of several kinds, which is rare, it brings Pebble up
+// to date instead.
+func (b *Batch) recentCells(lower, upper []byte) ([]uint32, error) {
+	if r := &b.cache.recent; withinKind(lower, upper) {
+		return r.order.between(&r.young, lower, upper), nil
+	}
+	if err := b.cache.WriteOut(); err != nil {
+		return nil, err
+	}
+	if b.lent {
+		return nil, nil // this scan is nested, and gets a new iterator anyway
+	}
+	return nil, b.ReleaseIterator() // it does not see what was just written out
+}
+
+// borrowIterator returns the kept iterator, or a new one if an outer Scan is using that.
+func (b *Batch) borrowIterator(lower, upper []byte) (*pebble.Iterator, error) {
+	from, to := b.cache.keys.Bounds(lower, upper, b.from, b.to)
+	b.from = from
+	if len(upper) > 0 { // else to is Keyspace.End, which must not be overwritten
+		b.to = to
+	}
+	if b.iter != nil && !b.lent {
+		b.iter.SetBounds(from, to)
+		b.lent = true
+		return b.iter, nil
+	}
+	it, err := b.cache.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
+	if err != nil {
+		return nil, err
+	}
+	if b.iter == nil {
+		b.iter = it
+		b.lent = true
+		b.cache.store.Track(it)
+	}
+	return it, nil
+}
+
+func (b *Batch) returnIterator(it *pebble.Iterator) error {
+	if it != b.iter {
+		return it.Close()
+	}
+	b.lent = false
+	return nil
+}
+
+// ReleaseIterator closes the iterator that the batch keeps between scans, which pins Pebble's memtables and files.
+func (b *Batch) ReleaseIterator() error {
+	it := b.iter
+	if it == nil {
+		return nil
+	}
+	b.iter = nil
+	b.lent = false
+	return b.cache.store.Release(it)
+}
+
+// Commit makes the writes visible atomically, as the state at the given applied index. Call Reset before further use.
+func (b *Batch) Commit(applied uint64) error { return b.cache.commit(b, applied) }
+
+// writeTo adds the writes to a Pebble batch in key order, because a memtable finds the place of the next key from that
+// of the last one. Deleting a key that was absent needs no write.
+func (b *Batch) writeTo(to *pebble.Batch) error {
+	for _, e := range b.over.sorted(nil, nil) {
+		var err error
+		switch {
+		case !e.deleted:
+			err = to.Set(b.pebbleKey(e), e.value, nil)
+		case e.was != absent:
+			err = to.Delete(b.pebbleKey(e), nil)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Reset empties the batch and keeps a bounded amount of its memory. The error is that of ReleaseIterator.
+func (b *Batch) Reset() error {
+	b.over.reset()
+	return b.ReleaseIterator()
+}

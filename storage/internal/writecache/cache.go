@@ -1,0 +1,173 @@
+package writecache
+
+import (
+	"errors"
+	"io"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// Store is what a cache needs from the owner of the Pebble instance.
+type Store interface {
+	// Enter keeps Pebble open until Leave. It returns an error if the store is closed.
+	Enter() error
+	Leave()
+	// Track registers an iterator that outlives the call that made it, so that the store can close it before Pebble.
+	// Release closes it, unless the store has done so.
+	Track(io.Closer)
+	Release(io.Closer) error
+	// Failed returns the error that made the store unusable, or nil. Fail reports a failed write, which is such an
+	// error, and returns what Failed will.
+	Failed() error
+	Fail(cause error) error
+	// Limit returns the bytes that each of the group's two recent tables may hold at present.
+	Limit() int
+}
+
+// Cache is the write cache of one group.
+type Cache struct {
+	db    *pebble.DB
+	keys  Keyspace
+	store Store
+
+	// turn is a lock, held while the recent tables change or are written out. It is not recent.mu, because Pebble may
+	// stall a write for long and reads must go on.
+	turn    chan struct{}
+	recent  recent
+	absence absence
+}
+
+// New returns an empty cache for the group that has the given keys in db. Until KeepRecent is called, each commit is
+// written to Pebble at once.
+func New(db *pebble.DB, keys Keyspace, store Store) *Cache {
+	return &Cache{db: db, keys: keys, store: store, turn: make(chan struct{}, 1)}
+}
+
+func (c *Cache) takeTurn() { c.turn <- struct{}{} }
+func (c *Cache) endTurn()  { <-c.turn }
+
+// KeepRecent lets commits share writes to Pebble, and keeps their keys in memory. Keys of the given kinds stay longer,
+// and are also kept once a batch has read them. Call it before the first batch.
+func (c *Cache) KeepRecent(kinds ...byte) { c.recent.enable(kinds) }
+
+// ExpectAbsent names the kinds of keys that are mostly read before they are first written. applied is the index of the
+// last commit. Call it before the first batch.
+func (c *Cache) ExpectAbsent(applied uint64, kinds ...byte) error {
+	return c.absence.expect(kinds, applied)
+}
+
+// ProvesAbsent reports whether a batch would find the key absent without an ordinary read. ExpectAbsent changes no
+// answer, so this is how tests see that it is at work.
+func (c *Cache) ProvesAbsent(key []byte) bool {
+	_, known := c.absence.get(c.db, c.keys, hashKey(key), c.keys.Key(nil, key), nil)
+	return known == absent
+}
+
+// Get looks for a committed key in memory, and returns a copy of its value. If known is false, Pebble has the answer.
+func (c *Cache) Get(key []byte) (value []byte, ok, known bool) {
+	value, found := c.recent.get(hashKey(key), key, nil)
+	return value, found == present, found != unknown
+}
+
+// WriteOut brings Pebble up to the last commit.
+func (c *Cache) WriteOut() error {
+	c.takeTurn()
+	defer c.endTurn()
+	return c.writeUnwritten()
+}
+
+// WriteOutRange calls WriteOut if Pebble may lack something in the range. An empty bound is open.
+func (c *Cache) WriteOutRange(lower, upper []byte) error {
+	end := len(c.recent.behind)
+	if len(upper) > 0 {
+		end = int(upper[0]) + min(len(upper)-1, 1)
+	}
+	c.recent.mu.RLock()
+	behind := slices.Contains(c.recent.behind[min(int(Kind(lower)), end):end], true)
+	c.recent.mu.RUnlock()
+	if !behind {
+		return nil
+	}
+	return c.WriteOut()
+}
+
+// Forget leaves Pebble with the only copy of the state, which is about to be replaced or removed.
+func (c *Cache) Forget() error {
+	c.takeTurn()
+	defer c.endTurn()
+	if err := c.writeUnwritten(); err != nil {
+		return err
+	}
+	c.recent.forget()
+	return nil
+}
+
+// Restart announces, after Forget, that the state is being replaced by one at the given applied index. No key is proven
+// absent until Pebble has flushed that state.
+func (c *Cache) Restart(applied uint64) error { return c.absence.restart(applied) }
+
+// DropViews closes the iterators that prove keys absent. They pin memory and files that Pebble has replaced since they
+// were opened, so call it after each flush and before Pebble is closed. The next read opens new ones.
+func (c *Cache) DropViews() error { return c.absence.dropViews() }
+
+// commit makes the writes of a batch visible.
+func (c *Cache) commit(b *Batch, applied uint64) error {
+	o, r := &b.over, &c.recent
+	c.absence.noteWritten(o.dirty, applied)
+	c.takeTurn()
+	defer c.endTurn()
+	size := o.bytes + len(o.dirty)*cellBytes
+	for _, e := range o.read {
+		size += len(c.keys.Prefix) + len(e.key) + len(e.value) + cellBytes
+	}
+	limit := min(recentBytes, c.store.Limit())
+	if full := r.young.bytes()+size > limit; full || r.commits >= sharedCommits {
+		if err := c.writeUnwritten(); err != nil {
+			return err
+		}
+		if full || r.young.bytes() >= reuseFrom {
+			r.rotate()
+		}
+	}
+	if !r.enabled || size > limit {
+		r.forget() // neither table may outlive a write that bypasses them
+		return c.write(size, applied, b.writeTo)
+	}
+	r.add(o, applied, size, limit)
+	return nil
+}
+
+// writeUnwritten writes the commits that Pebble lacks. The caller holds the turn.
+func (c *Cache) writeUnwritten() error {
+	r := &c.recent
+	if r.commits == 0 {
+		return nil
+	}
+	size := r.pruneUnwritten(c.keys)
+	err := c.write(size, r.applied, func(b *pebble.Batch) error { return r.moveUnwritten(c.keys, b) })
+	if err != nil {
+		return err
+	}
+	r.caughtUp()
+	return nil
+}
+
+// write gives Pebble some keys and the applied index, atomically. An error fails the store.
+func (c *Cache) write(size int, applied uint64, fill func(*pebble.Batch) error) error {
+	if err := c.store.Failed(); err != nil {
+		return err
+	}
+	b := c.db.NewBatchWithSize(size+64, pebble.WithMaxRetainedSizeBytes(recentBytes))
+	err := b.Set(c.keys.Prefix, encodeApplied(applied), nil)
+	if err == nil {
+		err = fill(b)
+	}
+	if err == nil {
+		err = c.db.Apply(b, pebble.NoSync)
+	}
+	if err := errors.Join(err, b.Close()); err != nil {
+		return c.store.Fail(err)
+	}
+	return c.store.Failed()
+}

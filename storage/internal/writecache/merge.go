@@ -1,0 +1,225 @@
+package writecache
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// merge walks a range of all three layers together. Where several have a key, the newest layer decides.
+//
+// Each layer has a cursor whose key method returns nil at the end of the range. The cursors are concrete types and not
+// an interface, so that they stay on the stack.
+type merge struct {
+	reverse bool
+	own     overlayCursor
+	recent  cellCursor
+	stored  pebbleCursor
+}
+
+// walk calls fn for each key that exists, until fn returns false or an error. err is an error of Pebble.
+func (m *merge) walk(fn func(k, v []byte) (bool, error)) (fnErr, err error) {
+	m.own.seek(nil)
+	if err := m.stored.first(); err != nil {
+		return nil, err
+	}
+	for {
+		own, recent, stored := m.own.key(), m.recent.key(), m.stored.key()
+		next := m.earlier(own, m.earlier(recent, stored))
+		if next == nil {
+			return nil, nil
+		}
+		inOwn, inRecent, inStored := bytes.Equal(own, next), bytes.Equal(recent, next), bytes.Equal(stored, next)
+		key, value, err := m.read(next, inOwn, inRecent)
+		if err != nil {
+			return nil, err
+		}
+		if inOwn {
+			m.own.step()
+		}
+		if inRecent {
+			m.recent.step()
+		}
+		if key != nil {
+			if more, err := fn(key, value); !more || err != nil {
+				return err, nil
+			}
+			m.own.follow(key)
+		}
+		if inStored { // only after fn: most scans end early, and a step in Pebble is expensive
+			if err := m.stored.step(); err != nil {
+				return nil, err
+			}
+		}
+	}
+}
+
+// earlier returns the key that the walk reaches first. nil comes after every key.
+func (m *merge) earlier(a, b []byte) []byte {
+	if a == nil || b != nil && (bytes.Compare(b, a) < 0) != m.reverse {
+		return b
+	}
+	return a
+}
+
+// read returns the next key and its value from the newest layer that has it, in the batch's memory. The key is nil if
+// that layer has deleted it.
+func (m *merge) read(next []byte, inOwn, inRecent bool) (key, value []byte, err error) {
+	switch {
+	case inOwn:
+		e := m.own.entry()
+		if e.deleted {
+			return nil, nil, nil
+		}
+		return e.key, e.value, nil
+	case inRecent:
+		c := m.recent.cell()
+		if c.deleted {
+			return nil, nil, nil
+		}
+		value = m.recent.table.valueOf(c)
+	default:
+		value, err = m.stored.it.ValueAndErr()
+		if err != nil {
+			return nil, nil, err
+		}
+	}
+	memory := &m.own.over.memory
+	return memory.Copy(next), memory.Copy(value), nil
+}
+
+// overlayCursor walks the keys that the batch has written. The batch may write more during the walk.
+type overlayCursor struct {
+	over         *overlay
+	lower, upper []byte // empty is open
+	reverse      bool
+
+	order []*entry
+	at    int // position in order; outside it at the end
+	seen  int // how many of over.dirty are in order, or are known not to lie ahead
+}
+
+func (c *overlayCursor) entry() *entry { return c.order[c.at] }
+
+func (c *overlayCursor) key() []byte {
+	if c.at < 0 || c.at >= len(c.order) || !inRange(c.entry().key, c.lower, c.upper) {
+		return nil
+	}
+	return c.entry().key
+}
+
+func inRange(key, lower, upper []byte) bool {
+	return (len(upper) == 0 || bytes.Compare(key, upper) < 0) && bytes.Compare(key, lower) >= 0
+}
+
+func (c *overlayCursor) step() {
+	if c.reverse {
+		c.at--
+	} else {
+		c.at++
+	}
+}
+
+// seek moves to the first key after last, or to the start of the range if last is nil.
+func (c *overlayCursor) seek(last []byte) {
+	c.order = c.over.sorted(c.lower, c.upper)
+	c.seen = len(c.over.dirty)
+	switch {
+	case c.reverse && last != nil:
+		c.at = c.search(last) - 1
+	case c.reverse && len(c.upper) > 0:
+		c.at = c.search(c.upper) - 1
+	case c.reverse:
+		c.at = len(c.order) - 1
+	case last != nil:
+		c.at = c.search(last)
+		if c.at < len(c.order) && bytes.Equal(c.entry().key, last) {
+			c.at++
+		}
+	default:
+		c.at = c.search(c.lower)
+	}
+}
+
+// search returns the position of the first entry that is not below key.
+func (c *overlayCursor) search(key []byte) int {
+	at, _ := slices.BinarySearchFunc(c.order, key, func(e *entry, key []byte) int { return bytes.Compare(e.key, key) })
+	return at
+}
+
+// follow finds the cursor's place again if the callback for the key last has disturbed it: by writing a new key ahead
+// of it, or by a nested scan that has sorted more entries.
+func (c *overlayCursor) follow(last []byte) {
+	added := c.over.dirty[c.seen:]
+	c.seen = len(c.over.dirty)
+	lower, upper := last, c.upper
+	if c.reverse {
+		lower, upper = c.lower, last
+	}
+	ahead := func(e *entry) bool { return inRange(e.key, lower, upper) }
+	if len(c.order) != len(c.over.order) || slices.ContainsFunc(added, ahead) {
+		c.seek(last)
+	}
+}
+
+// cellCursor walks sorted cells of a recent table.
+type cellCursor struct {
+	table   *recentTable
+	cells   []uint32 // not yet passed
+	reverse bool
+}
+
+func (c *cellCursor) cell() *cell {
+	if c.reverse {
+		return &c.table.cells[c.cells[len(c.cells)-1]]
+	}
+	return &c.table.cells[c.cells[0]]
+}
+
+func (c *cellCursor) key() []byte {
+	if len(c.cells) == 0 {
+		return nil
+	}
+	return c.table.keyOf(c.cell())
+}
+
+func (c *cellCursor) step() {
+	if c.reverse {
+		c.cells = c.cells[:len(c.cells)-1]
+	} else {
+		c.cells = c.cells[1:]
+	}
+}
+
+// pebbleCursor walks an iterator that is bounded to the range.
+type pebbleCursor struct {
+	it          *pebble.Iterator
+	prefixBytes int
+	reverse     bool
+}
+
+func (c *pebbleCursor) key() []byte {
+	if !c.it.Valid() {
+		return nil
+	}
+	return c.it.Key()[c.prefixBytes:]
+}
+
+func (c *pebbleCursor) first() error {
+	if c.reverse {
+		c.it.Last()
+	} else {
+		c.it.First()
+	}
+	return c.it.Error()
+}
+
+func (c *pebbleCursor) step() error {
+	if c.reverse {
+		c.it.Prev()
+	} else {
+		c.it.Next()
+	}
+	return c.it.Error()
+}

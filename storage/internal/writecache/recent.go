@@ -1,0 +1,180 @@
+package writecache
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/sealane/sealane/storage/internal/arena"
+)
+
+const (
+	// recentBytes bounds each of a group's recent tables.
+	recentBytes = 4 << 20
+	// reuseFrom is the size from which a table is emptied once it has been written out. It then stays as small as the
+	// load allows, and its memory stays in the processor's cache.
+	reuseFrom = 256 << 10
+	// sharedCommits bounds the batches of one write to Pebble. Under a light load that write is then short, and does
+	// not show in the latency of the entry that has to wait for it.
+	sharedCommits = 64
+)
+
+// recent holds a group's newest commits, so that many of them share one write to Pebble. A record that changes
+// meanwhile is written once, and an index entry that comes and goes is not written at all. Pebble's state is always
+// that of one applied index, and the Raft log has the rest.
+//
+// Commits go to the young table. When that is emptied, its keys of the kinds that are read again move to the old
+// table, which only serves reads.
+type recent struct {
+	enabled bool
+	kinds   [256]bool // kept in old, and also when a batch has only read them
+
+	// Guarded by Cache.turn.
+	unwritten [256][]uint32 // cells of young that Pebble lacks, by kind
+	commits   int           // batches that they come from
+	applied   uint64        // of the newest
+
+	order cellOrder // of young
+
+	mu         sync.RWMutex // for readers; writers also hold Cache.turn
+	young, old recentTable
+	behind     [256]bool // kinds with unwritten cells
+}
+
+func (r *recent) enable(kinds []byte) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.enabled = true
+	for _, kind := range kinds {
+		r.kinds[kind] = true
+	}
+}
+
+// get looks a key up in both tables, and copies its value as copyValue does.
+func (r *recent) get(hash uint32, key []byte, memory *arena.Arena) ([]byte, presence) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	t := &r.young
+	n := t.find(hash, key)
+	if n < 0 && r.kinds[Kind(key)] {
+		t = &r.old
+		n = t.find(hash, key)
+	}
+	switch {
+	case n < 0:
+		return nil, unknown
+	case t.cells[n].deleted:
+		return nil, absent
+	}
+	return copyValue(t.valueOf(&t.cells[n]), memory), present
+}
+
+// add puts a batch of the given size into the young table, which may grow to limit.
+func (r *recent) add(o *overlay, applied uint64, size, limit int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.young.reserve(size, limit)
+	for _, e := range o.dirty {
+		r.put(e)
+	}
+	for _, e := range o.read {
+		if !e.dirty {
+			r.put(e)
+		}
+	}
+	r.commits++
+	r.applied = applied
+}
+
+func (r *recent) put(e *entry) {
+	t := &r.young
+	n := t.find(e.hash, e.key)
+	if n < 0 {
+		n = t.add(e.hash, e.key)
+		t.cells[n].stored = e.was != absent // without a cell, Pebble has what the batch saw
+	}
+	c := &t.cells[n]
+	t.set(c, e.value)
+	c.deleted = e.deleted
+	if e.dirty && !c.unwritten {
+		c.unwritten = true
+		r.behind[c.kind] = true
+		r.unwritten[c.kind] = append(r.unwritten[c.kind], uint32(n))
+	}
+}
+
+// rotate empties the young table, which Pebble must have caught up with.
+func (r *recent) rotate() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.old.reset()
+	for n := range r.young.cells {
+		if c := &r.young.cells[n]; r.kinds[c.kind] && !c.deleted {
+			kept := r.old.add(r.young.index.hashes[n], r.young.keyOf(c))
+			r.old.set(&r.old.cells[kept], r.young.valueOf(c))
+		}
+	}
+	r.young.reset()
+	r.order.reset()
+}
+
+// forget empties both tables, which Pebble must have caught up with.
+func (r *recent) forget() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.old.reset()
+	r.young.reset()
+	r.order.reset()
+}
+
+// pruneUnwritten drops the deletions of keys that Pebble never had. It returns about how large a Pebble batch with the
+// other unwritten cells will be.
+func (r *recent) pruneUnwritten(keys Keyspace) (size int) {
+	for kind := range r.unwritten {
+		r.unwritten[kind] = slices.DeleteFunc(r.unwritten[kind], func(n uint32) bool {
+			c := &r.young.cells[n]
+			c.unwritten = c.stored || !c.deleted
+			if c.unwritten {
+				size += len(keys.Prefix) + int(c.keyLen+c.valueLen) + 8
+			}
+			return !c.unwritten
+		})
+	}
+	return size
+}
+
+// moveUnwritten adds the unwritten cells to a Pebble batch in key order, because a memtable finds the place of the next
+// key from that of the last one.
+func (r *recent) moveUnwritten(keys Keyspace, b *pebble.Batch) error {
+	t := &r.young
+	full := make([]byte, 0, 128)
+	for kind, cells := range &r.unwritten {
+		t.sort(cells)
+		for _, n := range cells {
+			c := &t.cells[n]
+			c.unwritten = false
+			c.stored = !c.deleted
+			full = keys.Key(full, t.keyOf(c))
+			var err error
+			if c.deleted {
+				err = b.Delete(full, nil)
+			} else {
+				err = b.Set(full, t.valueOf(c), nil)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		r.unwritten[kind] = cells[:0]
+	}
+	return nil
+}
+
+// caughtUp records that Pebble has every commit.
+func (r *recent) caughtUp() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.commits = 0
+	r.behind = [256]bool{}
+}

@@ -1,0 +1,65 @@
+package writecache
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+)
+
+// Two groups get the same random writes, and only one keeps its recent writes. Every read gives the same answer, also
+// after the tables have been rotated several times and after a batch was dropped.
+func TestKeepRecentChangesNoAnswer(t *testing.T) {
+	s := newTestStore(t)
+	kept, plain := s.group(1), s.group(2)
+	rounds := uint64(400)
+	if testing.Short() {
+		rounds = 80
+	}
+	kept.KeepRecent('a', 'b')
+	random := rand.New(rand.NewPCG(1, 2))
+	for round := uint64(1); round <= rounds; round++ {
+		x, y := newBatch(kept), newBatch(plain)
+		for range 100 {
+			key := []byte(fmt.Sprintf("%c%d", "abc"[random.IntN(3)], random.IntN(400)))
+			if random.IntN(4) == 0 {
+				x.Delete(key)
+				y.Delete(key)
+			} else {
+				v := bytes.Repeat([]byte{byte(random.IntN(256))}, random.IntN(6000))
+				x.Set(key, v)
+				y.Set(key, v)
+			}
+			same(t, key, x, y)
+		}
+		if random.IntN(5) > 0 {
+			must(t, x.Commit(round))
+			must(t, y.Commit(round))
+		}
+		must(t, x.Reset())
+		must(t, y.Reset())
+		for range 50 {
+			key := fmt.Appendf(nil, "%c%d", "abc"[random.IntN(3)], random.IntN(400))
+			same(t, key, committed{kept}, committed{plain})
+		}
+	}
+}
+
+func TestPassingKeysNeverReachPebble(t *testing.T) {
+	s := newTestStore(t)
+	c := s.group(1)
+	c.KeepRecent('a')
+	for i := range byte(50) {
+		commit(t, c, uint64(i)+1, func(b *Batch) {
+			if i > 0 {
+				b.Delete([]byte{'d', i - 1})
+			}
+			b.NoteAbsent([]byte{'d', i})
+			b.Set([]byte{'d', i}, nil)
+		})
+	}
+	s.flush()
+	if deletes := s.db.Metrics().Keys.TombstoneCount; deletes != 0 {
+		t.Errorf("50 commits wrote %d deletes", deletes)
+	}
+}
