@@ -153,28 +153,22 @@ func (m *fsm) applyOne(r *run, position int, l *raft.Log) ([]any, error) {
 	}
 	if r.batch == nil {
 		r.batch, r.began, r.first = m.state.NewBatch(), time.Now(), position
-		r.batch.AllowLarge() // refusing a committed entry would stop every replica for good
 	}
-	var results []any
-	switch {
-	case l.Type != raft.LogCommand:
-	case m.entry.Digest != 0:
-		r.mark = m.digests.announce(l.Index)
-		r.term = l.Term
-	default:
-		m.entry.Index, m.entry.Term = l.Index, l.Term
-		var err error
-		if results, err = m.machine.Apply(r.batch, m.entry); err != nil {
-			return nil, fmt.Errorf("index %d term %d: %w", l.Index, l.Term, err)
-		}
+	results, err := applyEntry(r.batch, l, &m.entry, m.machine.Apply)
+	if err != nil {
+		return nil, fmt.Errorf("index %d term %d: %w", l.Index, l.Term, err)
+	}
+	if l.Type == raft.LogCommand {
 		if len(results) != len(m.entry.Commands) {
 			return nil, fmt.Errorf("index %d term %d: state machine gave %d results for %d commands", l.Index, l.Term,
 				len(results), len(m.entry.Commands))
 		}
+		if m.entry.Digest != 0 {
+			r.mark = m.digests.announce(l.Index)
+		}
 		r.term = l.Term
 		r.commands += len(results)
 	}
-	r.batch.SetApplied(l.Index)
 	r.index = l.Index
 	r.entries++
 	return results, nil

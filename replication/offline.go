@@ -53,31 +53,39 @@ func (s *Stopped) Compare(o *Stopped) int {
 // replica must never return to its group: use it on a copy. apply is as StateMachine.Apply.
 func (s *Stopped) ApplyLog(ctx context.Context, apply func(*storage.Batch, Entry) ([]any, error)) error {
 	applied, err := s.state.Applied()
-	for index := applied + 1; index <= s.Index && err == nil; index++ {
-		if err = cmp.Or(ctx.Err(), s.applyEntry(index, apply)); err != nil {
-			err = fmt.Errorf("apply entry %d: %w", index, err)
+	if err != nil {
+		return err
+	}
+	for index := applied + 1; index <= s.Index; index++ {
+		if err := s.applyIndex(ctx, index, apply); err != nil {
+			return fmt.Errorf("apply entry %d: %w", index, err)
 		}
 	}
-	return err
+	return nil
 }
 
-func (s *Stopped) applyEntry(index uint64, apply func(*storage.Batch, Entry) ([]any, error)) error {
-	var l raft.Log
-	if err := s.log.GetLog(index, &l); err != nil || storage.Removed(&l) {
-		return cmp.Or(err, raft.ErrLogNotFound)
+// applyIndex applies one entry in a batch of its own.
+func (s *Stopped) applyIndex(ctx context.Context, index uint64, apply applyFunc) error {
+	if err := ctx.Err(); err != nil {
+		return err
 	}
-	b := s.state.NewBatch()
-	defer b.Close()
+	var l raft.Log
+	if err := s.log.GetLog(index, &l); err != nil {
+		return err
+	}
+	if storage.Removed(&l) {
+		return raft.ErrLogNotFound
+	}
+	var e Entry
 	if l.Type == raft.LogCommand {
-		var e Entry
-		err := decodeEntry(l.Data, &e)
-		if e.Index, e.Term = l.Index, l.Term; err == nil && e.Digest == 0 {
-			_, err = apply(b, e)
-		}
-		if err != nil {
+		if err := decodeEntry(l.Data, &e); err != nil {
 			return err
 		}
 	}
-	b.SetApplied(index)
+	b := s.state.NewBatch()
+	defer b.Close()
+	if _, err := applyEntry(b, &l, &e, apply); err != nil {
+		return err
+	}
 	return b.Commit()
 }
