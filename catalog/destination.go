@@ -1,8 +1,11 @@
 package catalog
 
 import (
+	"fmt"
+	"strings"
 	"time"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 )
 
@@ -206,4 +209,57 @@ func retryDefaults(r policy.Retry) policy.Retry {
 		setDefault(&r.InitialBackoff, min(def.InitialBackoff, r.MaxBackoff))
 	}
 	return r
+}
+
+// Validate returns every problem of a definition with its defaults filled in, in the order of its fields. shards is the number of shards
+// of the cluster, which bounds spread.
+func (d Destination) Validate(shards uint32) []policy.Problem {
+	v := validator{}
+	v.check(ValidName(d.Name), "name", "must match [a-z0-9][a-z0-9._-]{0,62}")
+	v.check(d.HTTP != nil || d.Target != nil, "http", "is required, or one of kafka, nats, redis, grpc and stream")
+	if d.Target != nil {
+		v.target(&d)
+	}
+	if d.HTTP != nil {
+		v.http(d.HTTP)
+	}
+	v.add("", d.Retry.Validate())
+	v.add("", d.Uncertainty.Validate())
+	if d.HTTP != nil {
+		v.add("", policy.ValidateTogether(d.Retry, d.Uncertainty, d.HTTP.Timeout))
+	}
+	if d.Probe != nil {
+		v.probe(d.Probe)
+	}
+	v.lane(d.Lane, shards)
+	v.add("", d.Circuit.Validate())
+	v.between("retention", d.Retention, time.Minute, MaxRetention)
+	v.between("idempotency_window", d.IdempotencyWindow, MinIdempotencyWindow, MaxRetention)
+	v.between("dead_letter.retention", d.DeadLetter.Retention, time.Minute, MaxRetention)
+	v.check(d.DeadLetter.Export == "" || ValidName(strings.TrimSuffix(d.DeadLetter.Export, ":")), "dead_letter.export.destination", "must be a destination name")
+	v.check(d.DeadLetter.Export == "" || d.DeadLetter.Export != d.Name, "dead_letter.export.destination", "must not be the destination itself")
+	v.check(d.DeadLetter.ExportAttempts <= policy.MaxExportAttempts, "dead_letter.export.max_attempts", fmt.Sprintf("must be at most %d", policy.MaxExportAttempts))
+	return v.problems
+}
+
+func (v *validator) lane(l LaneLimits, shards uint32) {
+	v.check(l.MaxInFlight >= 1 && l.MaxInFlight <= MaxInFlight, "lane.max_in_flight", fmt.Sprintf("must be from 1 to %d", MaxInFlight))
+	v.check(l.RatePerSecond <= MaxRatePerSecond, "lane.rate_per_second", fmt.Sprintf("must be at most %d", MaxRatePerSecond))
+	v.check(l.Spread >= 1 && l.Spread <= min(shards, MaxSpread), "lane.spread", fmt.Sprintf("must be from 1 to the number of shards, %d", min(shards, MaxSpread)))
+	v.check(l.MaxPending >= 1 && l.MaxPending <= MaxPending, "lane.max_pending", fmt.Sprintf("must be from 1 to %d", MaxPending))
+	v.check(l.MaxPendingBytes >= 1, "lane.max_pending_bytes", "must be at least 1")
+	v.check(l.MaxBytesInFlight >= 1, "lane.max_bytes_in_flight", "must be at least 1")
+	v.check(l.MaxInFlight >= l.Spread, "lane.max_in_flight", "must be at least lane.spread, it is split over the slots")
+	v.check(l.RatePerSecond == 0 || l.RatePerSecond >= l.Spread, "lane.rate_per_second", "must be 0 or at least lane.spread")
+}
+
+// checkRules refuses a definition with fields that the apply version does not have.
+func (d *Destination) checkRules(version rules.Version) error {
+	if d.Target != nil && !version.Has(rules.AdapterTargets) {
+		return fmt.Errorf("%w: the target needs apply version %d", ErrUpgradeRequired, rules.AdapterTargets)
+	}
+	if policy.UsesOutageRules(d.Retry, d.Circuit) && !version.Has(rules.OutagePolicies) {
+		return fmt.Errorf("%w: the retry and circuit policies need apply version %d", ErrUpgradeRequired, rules.OutagePolicies)
+	}
+	return nil
 }

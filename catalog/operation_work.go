@@ -84,7 +84,7 @@ func workTargets(r Reader, w *controlops.Work, removes bool) (targets []Operatio
 func refuseDestination(w *controlops.Work, last *Version, known bool) error {
 	name := w.OnDestination()
 	switch {
-	case !known || last.Deleted && w.Kind != controlops.Purge && w.Kind != controlops.AbandonExport:
+	case !known || last.Deleted && !w.Kind.AllowsDeleted():
 		return fmt.Errorf("%w: %q", ErrNotFound, name)
 	case !w.AllSlots && w.Slot >= last.Spec.Lane.Spread:
 		return fmt.Errorf("%w: operation slot is %d, %q has slots 0 to %d", ErrInvalid, w.Slot, name, last.Spec.Lane.Spread-1)

@@ -49,11 +49,8 @@ func (d *Destination) kind() string {
 
 // checkTarget gives the verdict on the target and policies of a destination's next version. last is zero for a new name.
 func checkTarget(version rules.Version, last *Version, next *Destination) error {
-	if next.Target != nil && !version.Has(rules.AdapterTargets) {
-		return fmt.Errorf("%w: the target needs apply version %d", ErrUpgradeRequired, rules.AdapterTargets)
-	}
-	if policy.UsesOutageRules(next.Retry, next.Circuit) && !version.Has(rules.OutagePolicies) {
-		return fmt.Errorf("%w: the retry and circuit policies need apply version %d", ErrUpgradeRequired, rules.OutagePolicies)
+	if err := next.checkRules(version); err != nil {
+		return err
 	}
 	if last.Version > 0 && !last.Deleted && last.Spec.kind() != next.kind() {
 		return fmt.Errorf("%w: the adapter is %s and cannot change", ErrInvalid, last.Spec.kind())

@@ -87,9 +87,12 @@ func (n *Node) checkSupports(v rules.Version) error {
 
 // checkAvailable refuses a kind of operation that the apply version does not have.
 func (k OperationKind) checkAvailable(v rules.Version) error {
-	if k.maintenance() && !v.Has(rules.MaintenanceOperations) || controlops.Kind(k).OnStreams() && !v.Has(rules.Streams) {
-		return fmt.Errorf("%w: %s needs apply version %d, the cluster is at %d",
-			ErrUpgradeRequired, k, rules.MaintenanceOperations, v)
+	rule := rules.Rule(controlops.Kind(k).MinVersion())
+	if k.maintenance() {
+		rule = rules.MaintenanceOperations
+	}
+	if !v.Has(rule) {
+		return fmt.Errorf("%w: %s needs apply version %d, the cluster is at %d", ErrUpgradeRequired, k, rule, v)
 	}
 	return nil
 }

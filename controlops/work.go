@@ -9,53 +9,6 @@ import (
 	"github.com/sealane/sealane/shard"
 )
 
-// Kind says what an operation does.
-type Kind uint8
-
-// The kinds. Their numbers are those of the public parameter fields, part of the format, and none that package catalog gives to operations on the
-// cluster.
-const (
-	Replay        Kind = 10
-	Resolve       Kind = 11
-	Purge         Kind = 12
-	AbandonExport Kind = 13
-	PauseLane     Kind = 14
-	ResumeLane    Kind = 15
-	CloseLane     Kind = 16
-	ResetCircuit  Kind = 17
-	RepinMessages Kind = 18
-
-	// From apply version 8. Work.Destination is the key of the subscription or stream.
-	Seek               Kind = 22
-	DeleteSubscription Kind = 23
-	DeleteStream       Kind = 24
-)
-
-var kindNames = [...]string{
-	"replay", "resolve", "purge", "abandon_export", "pause_lane", "resume_lane", "close_lane", "reset_circuit", "repin_messages",
-	Seek - Replay: "seek", "delete_subscription", "delete_stream",
-}
-
-// Known reports whether the kind is one of this package's.
-func (k Kind) Known() bool { return k >= Replay && k <= RepinMessages || k.OnStreams() }
-
-// OnStreams reports whether the kind works on a stream or a subscription as a whole.
-func (k Kind) OnStreams() bool { return k >= Seek && k <= DeleteStream }
-
-// String gives the name of the public parameter field.
-func (k Kind) String() string {
-	if k.Known() {
-		return kindNames[k-Replay]
-	}
-	return fmt.Sprintf("Kind(%d)", uint8(k))
-}
-
-// OnLanes reports whether the kind works on whole lanes of a destination.
-func (k Kind) OnLanes() bool { return k >= PauseLane && k <= ResetCircuit }
-
-// selects reports whether the kind works on generations or attempts that a filter or their ids choose.
-func (k Kind) selects() bool { return k >= Replay && k <= AbandonExport }
-
 // VersionLatest stands for the newest version of each destination where a version is asked for.
 const VersionLatest = shard.NewestVersion
 
@@ -130,7 +83,7 @@ func (w *Work) Check() *Violation {
 		return bad("kind", "is %d, must be from %d to %d", w.Kind, Replay, RepinMessages)
 	case w.Rate > MaxRate:
 		return bad("rate_per_second", "is %d, the limit is %d", w.Rate, MaxRate)
-	case (w.Kind.OnLanes() || w.Kind == RepinMessages || w.Kind.OnStreams()) && (w.Destination == "" || len(w.Destination) > shard.NameLimit(w.Destination)):
+	case !w.Kind.selects() && (w.Destination == "" || len(w.Destination) > shard.NameLimit(w.Destination)):
 		return bad("destination", "must have 1 to %d bytes", shard.MaxDestinationName)
 	case w.Kind == RepinMessages && w.Version == 0:
 		return bad("version", "must be latest or a number from 1")
@@ -190,7 +143,7 @@ func (w *Work) checkSelection() *Violation {
 // CoversExports reports whether an operation on all lanes of a destination is also about the lanes that carry other destinations' dead letters to it.
 // They are paused, resumed and reset with it, and never closed.
 func (w *Work) CoversExports() bool {
-	return w.AllSlots && (w.Kind == PauseLane || w.Kind == ResumeLane || w.Kind == ResetCircuit)
+	return w.AllSlots && w.Kind.traits().exports
 }
 
 // ExportSlot is the slot number of the lane that carries a shard's dead letters to another destination.

@@ -12,7 +12,7 @@ import (
 // controlStep executes one page of a control operation, at most once, and returns the operation's record, which counts
 // the result for each item. A rejection means that the step itself was refused, and nothing is stored for it.
 func (t *tx) controlStep(c *ControlStep) (Result, error) {
-	if c.Action == 0 || int(c.Action) >= len(actionNames) || (c.Action == ActionSeek || c.SeekTo != "") && !t.follows(rules.Streams) {
+	if !t.knowsAction(c.Action) || c.SeekTo != "" && !t.follows(rules.Streams) {
 		return Result{}, fmt.Errorf("%w: control action %d", ErrUnknownCommand, c.Action)
 	}
 	if rej := c.shape(); rej != nil {
@@ -73,25 +73,7 @@ type page struct {
 func (t *tx) controlPage(p *page) (*Rejection, error) {
 	p.op.Steps++
 	p.op.Waiting = ""
-	switch p.Action {
-	case ActionPauseLane, ActionResumeLane, ActionResetCircuit:
-		return nil, t.laneStep(p)
-	case ActionResolve:
-		return nil, t.resolveStep(p)
-	case ActionReplay:
-		return nil, t.replayStep(p)
-	case ActionPurge:
-		return nil, t.failedStep(p, t.purge)
-	case ActionAbandonExport:
-		return nil, t.failedStep(p, t.abandonExport)
-	case ActionCloseLane:
-		return nil, t.closeStep(p)
-	case ActionSeek:
-		return t.seekStep(p)
-	case ActionRepin:
-		return t.repinStep(p)
-	}
-	return ErrNotSupported.with("action", "%s", p.Action), nil
+	return actions[p.Action].page(t, p)
 }
 
 // note counts one item as applied, or as skipped or failed for a reason.

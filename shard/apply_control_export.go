@@ -1,5 +1,7 @@
 package shard
 
+func (t *tx) abandonStep(p *page) error { return t.failedStep(p, t.abandonExport) }
+
 // abandonExport gives up on the export of a dead letter. The dead letter stays; it is no longer held. An attempt that is in flight goes on, and its
 // outcome is recorded.
 func (t *tx) abandonExport(p *page, id MessageID) (wait *Rejection, err error) {

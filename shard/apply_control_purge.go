@@ -1,5 +1,7 @@
 package shard
 
+func (t *tx) purgeStep(p *page) error { return t.failedStep(p, t.purge) }
+
 // purge removes a terminal message: its payload, its generations with their attempts, and every index entry. A
 // tombstone records who purged it and why.
 func (t *tx) purge(p *page, id MessageID) (wait *Rejection, err error) {

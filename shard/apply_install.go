@@ -1,10 +1,5 @@
 package shard
 
-import (
-	"github.com/sealane/sealane/internal/rules"
-	"github.com/sealane/sealane/policy"
-)
-
 // installDestination makes a version known. Versions are immutable: installing one again changes nothing, and an older one that arrives
 // late never becomes the newest.
 func (t *tx) installDestination(c *InstallDestination) (Result, error) {
@@ -12,9 +7,8 @@ func (t *tx) installDestination(c *InstallDestination) (Result, error) {
 		return Result{Rejected: rej}, nil
 	}
 	d := &c.Destination
-	if policy.UsesOutageRules(d.Retry, d.Circuit) && !t.follows(rules.OutagePolicies) {
-		// A restored shard may be raised later than the control group, so this must not stop it.
-		return Result{Rejected: ErrNotSupported.with("retry", "the policies need apply version %d", rules.OutagePolicies)}, nil
+	if rej := t.checkRules(d); rej != nil {
+		return Result{Rejected: rej}, nil
 	}
 	if rej, err := t.checkDefinition(d); rej != nil || err != nil {
 		return Result{Rejected: rej}, err

@@ -71,40 +71,6 @@ type Reschedule struct {
 	RequestID  string
 }
 
-// LaneLimits bound a destination. MaxPending and MaxPendingBytes are those of one lane; the others are split over its lanes by the leader. Zero means no
-// limit where the field says so.
-type LaneLimits struct {
-	MaxInFlight     uint32
-	RatePerSecond   uint32 // 0: no rate limit
-	MaxPending      uint64 // messages not yet terminal
-	MaxPendingBytes uint64 // payload bytes of those
-	MaxBytesInFly   uint64 // payload bytes in flight
-}
-
-// Destination is one version of a destination as the shards hold it. A message is pinned to its version's Adapter,
-// Target, Timeout, Retry and Uncertainty. Limits, Circuit, retention and export are live: they come from the newest
-// installed version.
-type Destination struct {
-	Namespace, Name string
-	Version         uint64
-	Adapter         string // adapter kind, for example "http"
-	Target          []byte // the adapter's own description, opaque here; holds references to secrets, never secrets
-	TargetKey       string // equal keys are the same target: they share readiness and circuit
-	Timeout         time.Duration
-	Retry           policy.Retry
-	Uncertainty     policy.Uncertainty
-
-	Spread              uint32
-	Limits              LaneLimits
-	Circuit             policy.Circuit
-	Retention           time.Duration
-	DeadLetterRetention time.Duration
-	IdempotencyWindow   time.Duration
-	ExportTo            string // name of the destination that dead letters are exported to, empty: no export
-	ExportAttempts      uint32 // settlements that end an export as failed, 0: it is tried without bound
-	Deleted             bool   // the destination takes no new message; what it holds is finished under its pinned version
-}
-
 // InstallDestination makes a version known to the shard. Installing a version again changes nothing; an older one never becomes newest.
 type InstallDestination struct{ Destination Destination }
 

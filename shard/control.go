@@ -2,34 +2,6 @@ package shard
 
 import "github.com/sealane/sealane/policy"
 
-// ControlAction is what a control operation does in this shard.
-type ControlAction uint8
-
-// Actions. Numbers are part of the log and state formats.
-const (
-	ActionPauseLane     ControlAction = 1
-	ActionResumeLane    ControlAction = 2
-	ActionResolve       ControlAction = 3
-	ActionResetCircuit  ControlAction = 4
-	ActionCloseLane     ControlAction = 5
-	ActionReplay        ControlAction = 6
-	ActionPurge         ControlAction = 7
-	ActionRepin         ControlAction = 8
-	ActionAbandonExport ControlAction = 9
-	ActionSeek          ControlAction = 10 // from apply version 8
-)
-
-var actionNames = [...]string{
-	"ACTION_UNSPECIFIED", "PAUSE_LANE", "RESUME_LANE", "RESOLVE", "RESET_CIRCUIT", "CLOSE_LANE", "REPLAY", "PURGE", "REPIN", "ABANDON_EXPORT", "SEEK",
-}
-
-func (a ControlAction) String() string {
-	if int(a) < len(actionNames) {
-		return actionNames[a]
-	}
-	return actionNames[0]
-}
-
 // ResolveVerdict is an operator's decision about an UNKNOWN attempt.
 type ResolveVerdict uint8
 

@@ -4,24 +4,16 @@ package shard
 // counters and reads no items. estimated is set if the counters do not match the filter exactly. The total is 0 if too
 // many lanes would have to be read.
 func (t *tx) total(p *page) (n uint64, estimated bool, err error) {
+	a := &actions[p.Action]
 	if len(p.Selection.Messages) > 0 {
-		return uint64(len(p.Selection.Messages)), p.Action == ActionResolve || p.Action == ActionAbandonExport, nil // one message may yield several items
+		return uint64(len(p.Selection.Messages)), a.manyPerMessage, nil
 	}
-	var count func(c *LaneCounts) uint64
+	if a.count == nil {
+		return 0, false, nil
+	}
 	f := p.filter()
-	estimated = f.After != 0 || p.Selection.FailedBefore != 0 || f.ErrorClass != ""
-	switch p.Action {
-	case ActionReplay, ActionPurge:
-		count = f.waiting
-	case ActionAbandonExport:
-		count, estimated = func(c *LaneCounts) uint64 { return c.Held }, estimated || f.Reason != ReasonNone || f.State != StateDeadLettered
-	case ActionResolve:
-		count, estimated = func(c *LaneCounts) uint64 { return c.Uncertain }, true
-	case ActionCloseLane, ActionRepin:
-		count, estimated = func(c *LaneCounts) uint64 { return c.Scheduled }, true
-	default:
-		return 0, false, nil // done with the first page
-	}
+	uncounted := f.After != 0 || p.Selection.FailedBefore != 0 || f.ErrorClass != ""
+	estimated = uncounted || a.exact == nil || !a.exact(f)
 	lanes, err := t.lanesFor(p)
 	if err != nil || len(lanes) >= MaxControlScan {
 		return 0, false, err
@@ -31,7 +23,7 @@ func (t *tx) total(p *page) (n uint64, estimated bool, err error) {
 		if err != nil {
 			return 0, false, err
 		}
-		n += count(&l.Counts)
+		n += a.count(f, &l.Counts)
 	}
 	return n, estimated, nil
 }

@@ -17,6 +17,7 @@
 // # Input and output
 //
 //	entry.go, command.go, control.go  a log entry and its commands
+//	destination.go                    a destination as a shard holds it, with its record
 //	result.go, effect.go              results, rejections and effects
 //	id.go, details.go                 message IDs and positions; an adapter's evidence details
 //	limits.go, shape.go               size limits, and the checks that need no state
@@ -27,6 +28,7 @@
 //	state.go, load.go, scratch.go     the store's interface; loading, caching and reusing records
 //	version.go                        the apply version
 //	apply_*.go                        one file per command or group of commands
+//	control_action.go                 the table of what control operations can do
 //	apply_control*.go                 the pages of control operations, one file per action
 //	control_total.go, removal.go      an operation's size; removing a destination
 //	replay_queue.go                   replaying in the order of ordering keys

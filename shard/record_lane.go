@@ -1,8 +1,6 @@
 package shard
 
 import (
-	"time"
-
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
 )
@@ -121,101 +119,6 @@ func decodeLane(b []byte) (*LaneRecord, error) {
 		c.Failed[i], c.Replayed[i] = d.uint(), d.uint()
 	}
 	return l, d.finish()
-}
-
-func encodeDestination(v *Destination) []byte {
-	e := newRecord(256 + len(v.Target))
-	e.text(v.Namespace)
-	e.text(v.Name)
-	e.uint(v.Version)
-	e.text(v.Adapter)
-	e.bytes(v.Target)
-	e.text(v.TargetKey)
-	e.dur(v.Timeout)
-	e.retry(&v.Retry)
-	u := &v.Uncertainty
-	e.byte(byte(u.OnUncertain))
-	e.u32(u.MaxRetries)
-	e.dur(u.ReceiverDedupWindow)
-	e.bool(u.AcceptDuplicates)
-	e.byte(byte(u.WhenExhausted))
-	e.u32(v.Spread)
-	e.u32(v.Limits.MaxInFlight)
-	e.u32(v.Limits.RatePerSecond)
-	e.uint(v.Limits.MaxPending)
-	e.uint(v.Limits.MaxPendingBytes)
-	e.uint(v.Limits.MaxBytesInFly)
-	e.u32(v.Circuit.FailureThreshold)
-	e.dur(v.Circuit.OpenFor)
-	e.dur(v.Circuit.MaxOpenFor)
-	e.u32(v.Circuit.HalfOpenSuccesses)
-	e.dur(v.Circuit.TrialTimeout)
-	e.optionalBool(tagOnServerErrors, v.Circuit.OnServerErrors)
-	e.optionalBool(tagAdaptive, v.Circuit.Adaptive)
-	e.dur(v.Retention)
-	e.dur(v.DeadLetterRetention)
-	e.dur(v.IdempotencyWindow)
-	e.text(v.ExportTo)
-	e.u32(v.ExportAttempts)
-	e.bool(v.Deleted)
-	return e.b
-}
-
-func decodeDestination(b []byte) (*Destination, error) {
-	d := openRecord("destination", b)
-	v := &Destination{}
-	v.Namespace = d.text()
-	v.Name = d.text()
-	v.Version = d.uint()
-	v.Adapter = d.text()
-	v.Target = d.bytes()
-	v.TargetKey = d.text()
-	v.Timeout = d.dur()
-	v.Retry = d.retry()
-	v.Uncertainty = policy.Uncertainty{
-		OnUncertain: policy.OnUncertain(d.byte()), MaxRetries: d.u32(), ReceiverDedupWindow: d.dur(), AcceptDuplicates: d.bool(),
-		WhenExhausted: policy.WhenExhausted(d.byte()),
-	}
-	v.Spread = d.u32()
-	v.Limits = LaneLimits{MaxInFlight: d.u32(), RatePerSecond: d.u32(), MaxPending: d.uint(), MaxPendingBytes: d.uint(), MaxBytesInFly: d.uint()}
-	v.Circuit = policy.Circuit{
-		FailureThreshold: d.u32(), OpenFor: d.dur(), MaxOpenFor: d.dur(), HalfOpenSuccesses: d.u32(), TrialTimeout: d.dur(),
-		OnServerErrors: d.optionalBool(tagOnServerErrors), Adaptive: d.optionalBool(tagAdaptive),
-	}
-	v.Retention = d.dur()
-	v.DeadLetterRetention = d.dur()
-	v.IdempotencyWindow = d.dur()
-	v.ExportTo = d.text()
-	v.ExportAttempts = d.u32()
-	v.Deleted = d.bool()
-	return v, d.finish()
-}
-
-func (e *encoder) retry(r *policy.Retry) {
-	e.u32(r.MaxAttempts)
-	e.dur(r.InitialBackoff)
-	e.dur(r.MaxBackoff)
-	e.u32(r.Multiplier)
-	e.byte(byte(r.Jitter))
-	e.uint(uint64(len(r.Schedule)))
-	for _, s := range r.Schedule {
-		e.dur(s)
-	}
-	e.dur(r.Lifetime)
-	e.optionalUint(tagPreset, uint64(r.Preset))
-}
-
-func (d *decoder) retry() policy.Retry {
-	r := policy.Retry{MaxAttempts: d.u32(), InitialBackoff: d.dur(), MaxBackoff: d.dur(), Multiplier: d.u32(), Jitter: policy.Jitter(d.byte())}
-	if n := d.count(); n > 0 {
-		r.Schedule = make([]time.Duration, n)
-		for i := range r.Schedule {
-			r.Schedule[i] = d.dur()
-		}
-	}
-	r.Lifetime = d.dur()
-	r.Preset = policy.Preset(d.optionalUint(tagPreset, 1<<8-1))
-	return r
 }
 
 func encodeMeta(space []byte, m *ShardMeta) []byte {

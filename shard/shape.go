@@ -79,27 +79,8 @@ func (c *ControlStep) shape() *Rejection {
 	case len(s.Messages) != 1 && (s.Generation != 0 || s.Attempt != 0):
 		return ErrInvalidArgument.with("generation", "goes with exactly one message")
 	}
-	return c.actionShape()
-}
-
-// actionShape is what each action needs.
-func (c *ControlStep) actionShape() *Rejection {
-	switch c.Action {
-	case ActionPauseLane, ActionResumeLane, ActionResetCircuit, ActionCloseLane, ActionRepin:
-		if c.Selection.Destination == "" {
-			return ErrInvalidArgument.with("destination", "must not be empty")
-		}
-		if len(c.Selection.Messages) > 0 {
-			return ErrInvalidArgument.with("message_ids", "do not go with %s", c.Action)
-		}
-	case ActionResolve:
-		if c.Verdict < ResolvePublished || c.Verdict > ResolveDeadLetter {
-			return ErrInvalidArgument.with("verdict", "%d is none", c.Verdict)
-		}
-	case ActionReplay:
-		if len(c.Selection.Messages) == 0 && c.Selection.Destination == "" && c.Version != 0 && c.Version != NewestVersion {
-			return ErrInvalidArgument.with("version", "goes with one destination")
-		}
+	if check := actions[c.Action].check; check != nil {
+		return check(c)
 	}
 	return nil
 }

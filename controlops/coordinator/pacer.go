@@ -23,7 +23,7 @@ type pacer struct {
 }
 
 func newPacer(w *controlops.Work, shards int) *pacer {
-	if w.DryRun || w.Kind >= controlops.AbandonExport && w.Kind != controlops.RepinMessages {
+	if w.DryRun || !w.Kind.Paced() {
 		return &pacer{page: shard.MaxControlPage}
 	}
 	rate := w.PerSecond()

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	logv1 "github.com/sealane/sealane/api/gen/sealane/log/v1"
+	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 )
@@ -95,4 +96,105 @@ func circuitFromLog(m *logv1.Circuit) policy.Circuit {
 		HalfOpenSuccesses: m.GetHalfOpenSuccesses(), TrialTimeout: duration(m.GetTrialTimeout()),
 		OnServerErrors: m.GetOnServerErrors(), Adaptive: m.GetAdaptive(),
 	}
+}
+
+func specToLog(s *catalog.Destination) *logv1.DestinationSpec {
+	m := &logv1.DestinationSpec{
+		Name: s.Name, Retry: retryToLog(s.Retry), Uncertainty: uncertaintyToLog(s.Uncertainty), Circuit: circuitToLog(s.Circuit),
+		Lane: &logv1.DestinationLimits{
+			MaxInFlight: s.Lane.MaxInFlight, RatePerSecond: s.Lane.RatePerSecond, Spread: s.Lane.Spread, MaxPending: s.Lane.MaxPending,
+			MaxPendingBytes: s.Lane.MaxPendingBytes, MaxBytesInFlight: s.Lane.MaxBytesInFlight,
+		},
+		Retention: int64(s.Retention), IdempotencyWindow: int64(s.IdempotencyWindow), DeadLetterRetention: int64(s.DeadLetter.Retention),
+		DeadLetterExport: s.DeadLetter.Export, DeadLetterExportAttempts: s.DeadLetter.ExportAttempts,
+	}
+	if t := s.Target; t != nil {
+		m.Target = &logv1.AdapterTarget{Kind: t.Kind, Spec: t.Spec, Timeout: int64(t.Timeout)}
+	}
+	if h := s.HTTP; h != nil {
+		m.Http = &logv1.HttpTarget{Url: h.URL, Timeout: int64(h.Timeout), StatusVerdicts: h.StatusVerdicts, TlsPin: h.TLSPin}
+		for _, kv := range h.Headers {
+			m.Http.Headers = append(m.Http.Headers, &logv1.Header{Name: kv.Name, Value: kv.Value})
+		}
+		for _, ref := range h.SigningSecrets {
+			m.Http.SigningSecrets = append(m.Http.SigningSecrets, secretToLog(ref))
+		}
+		for _, s := range h.SecretHeaders {
+			m.Http.SecretHeaders = append(m.Http.SecretHeaders, &logv1.SecretHeader{Name: s.Name, Value: secretToLog(s.Value)})
+		}
+	}
+	if p := s.Probe; p != nil {
+		m.Probe = &logv1.Probe{
+			Url: p.URL, Found: p.Found, Absent: p.Absent, AbsentIsAuthoritative: p.AbsentIsAuthoritative, InFlightBound: int64(p.InFlightBound),
+		}
+	}
+	return m
+}
+
+func secretToLog(r catalog.SecretRef) *logv1.SecretRef {
+	return &logv1.SecretRef{Env: r.Env, File: r.File, Encrypted: r.Encrypted}
+}
+
+func secretFromLog(m *logv1.SecretRef) catalog.SecretRef {
+	return catalog.SecretRef{Env: m.GetEnv(), File: m.GetFile(), Encrypted: m.GetEncrypted()}
+}
+
+func specFromLog(m *logv1.DestinationSpec) (catalog.Destination, error) {
+	l := m.GetLane()
+	if err := errors.Join(known(m), known(l), known(m.GetProbe()), knownPolicies(m.GetRetry(), m.GetUncertainty(), m.GetCircuit())); err != nil {
+		return catalog.Destination{}, err
+	}
+	http, err := targetFromLog(m.GetHttp())
+	if err != nil {
+		return catalog.Destination{}, err
+	}
+	s := catalog.Destination{
+		Name: m.GetName(), HTTP: http, Retry: retryFromLog(m.GetRetry()), Uncertainty: uncertaintyFromLog(m.GetUncertainty()), Circuit: circuitFromLog(m.GetCircuit()),
+		Lane: catalog.LaneLimits{
+			MaxInFlight: l.GetMaxInFlight(), RatePerSecond: l.GetRatePerSecond(), Spread: l.GetSpread(), MaxPending: l.GetMaxPending(),
+			MaxPendingBytes: l.GetMaxPendingBytes(), MaxBytesInFlight: l.GetMaxBytesInFlight(),
+		},
+		Retention: duration(m.GetRetention()), IdempotencyWindow: duration(m.GetIdempotencyWindow()),
+		DeadLetter: catalog.DeadLetter{
+			Retention: duration(m.GetDeadLetterRetention()), Export: m.GetDeadLetterExport(), ExportAttempts: m.GetDeadLetterExportAttempts(),
+		},
+	}
+	if p := m.GetProbe(); p != nil {
+		s.Probe = &catalog.Probe{
+			URL: p.Url, Found: p.Found, Absent: p.Absent, AbsentIsAuthoritative: p.AbsentIsAuthoritative, InFlightBound: duration(p.InFlightBound),
+		}
+	}
+	if t := m.GetTarget(); t != nil {
+		s.Target = &catalog.Target{Kind: t.Kind, Spec: t.Spec, Timeout: duration(t.Timeout)}
+	}
+	return s, known(m.GetTarget())
+}
+
+func targetFromLog(m *logv1.HttpTarget) (*catalog.HTTPTarget, error) {
+	if m == nil {
+		return nil, nil
+	}
+	if err := known(m); err != nil {
+		return nil, err
+	}
+	h := &catalog.HTTPTarget{URL: m.Url, Timeout: duration(m.Timeout), StatusVerdicts: m.StatusVerdicts, TLSPin: m.TlsPin}
+	for _, kv := range m.Headers {
+		if err := known(kv); err != nil {
+			return nil, err
+		}
+		h.Headers = append(h.Headers, catalog.Header{Name: kv.Name, Value: kv.Value})
+	}
+	for _, ref := range m.SigningSecrets {
+		if err := known(ref); err != nil {
+			return nil, err
+		}
+		h.SigningSecrets = append(h.SigningSecrets, secretFromLog(ref))
+	}
+	for _, s := range m.SecretHeaders {
+		if err := errors.Join(known(s), known(s.GetValue())); err != nil {
+			return nil, err
+		}
+		h.SecretHeaders = append(h.SecretHeaders, catalog.SecretHeader{Name: s.Name, Value: secretFromLog(s.Value)})
+	}
+	return h, nil
 }

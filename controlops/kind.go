@@ -1,0 +1,106 @@
+package controlops
+
+import (
+	"fmt"
+
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/shard"
+)
+
+// Kind says what an operation does.
+type Kind uint8
+
+// The kinds. Their numbers are those of the public parameter fields, part of the format, and none that package catalog gives to operations on the
+// cluster.
+const (
+	Replay        Kind = 10
+	Resolve       Kind = 11
+	Purge         Kind = 12
+	AbandonExport Kind = 13
+	PauseLane     Kind = 14
+	ResumeLane    Kind = 15
+	CloseLane     Kind = 16
+	ResetCircuit  Kind = 17
+	RepinMessages Kind = 18
+
+	// From apply version 8. Work.Destination is the key of the subscription or stream.
+	Seek               Kind = 22
+	DeleteSubscription Kind = 23
+	DeleteStream       Kind = 24
+)
+
+// scope is what a kind of operation works on.
+type scope uint8
+
+const (
+	onSelection scope = iota + 1 // generations or attempts, chosen by a filter or by their IDs
+	onLanes                      // whole lanes of a destination
+	onPending                    // the pending messages of a destination
+	onStreams                    // a stream or a subscription as a whole
+)
+
+// traits are what distinguishes one Kind.
+type traits struct {
+	name   string              // of the public parameter field
+	action shard.ControlAction // what its steps do in a shard
+	scope  scope
+	rule   rules.Rule // the one that adds the kind; 0 if every apply version has it
+
+	paced         bool // its pages are limited by Work.PerSecond
+	exports       bool // see Work.CoversExports
+	afterDeletion bool // it may name a destination that was deleted
+}
+
+// kinds has one row for each Kind. The gaps are the numbers of operations on the cluster.
+var kinds = [...]traits{
+	Replay:        {name: "replay", action: shard.ActionReplay, scope: onSelection, paced: true},
+	Resolve:       {name: "resolve", action: shard.ActionResolve, scope: onSelection, paced: true},
+	Purge:         {name: "purge", action: shard.ActionPurge, scope: onSelection, paced: true, afterDeletion: true},
+	AbandonExport: {name: "abandon_export", action: shard.ActionAbandonExport, scope: onSelection, afterDeletion: true},
+	PauseLane:     {name: "pause_lane", action: shard.ActionPauseLane, scope: onLanes, exports: true},
+	ResumeLane:    {name: "resume_lane", action: shard.ActionResumeLane, scope: onLanes, exports: true},
+	CloseLane:     {name: "close_lane", action: shard.ActionCloseLane, scope: onLanes},
+	ResetCircuit:  {name: "reset_circuit", action: shard.ActionResetCircuit, scope: onLanes, exports: true},
+	RepinMessages: {name: "repin_messages", action: shard.ActionRepin, scope: onPending, paced: true},
+
+	Seek:               {name: "seek", action: shard.ActionSeek, scope: onStreams, rule: rules.Streams},
+	DeleteSubscription: {name: "delete_subscription", action: shard.ActionCloseLane, scope: onStreams, rule: rules.Streams},
+	DeleteStream:       {name: "delete_stream", action: shard.ActionCloseLane, scope: onStreams, rule: rules.Streams},
+}
+
+// traits returns the kind's row, which is zero for an unknown kind.
+func (k Kind) traits() traits {
+	if int(k) < len(kinds) {
+		return kinds[k]
+	}
+	return traits{}
+}
+
+// Known reports whether the kind is one of this package's.
+func (k Kind) Known() bool { return k.traits().name != "" }
+
+// String returns the name of the public parameter field.
+func (k Kind) String() string {
+	if k.Known() {
+		return k.traits().name
+	}
+	return fmt.Sprintf("Kind(%d)", uint8(k))
+}
+
+// MinVersion is the first apply version that has the kind, or 0 if every version has it.
+func (k Kind) MinVersion() uint32 { return uint32(k.traits().rule) }
+
+// OnStreams reports whether the kind works on a stream or a subscription as a whole.
+func (k Kind) OnStreams() bool { return k.traits().scope == onStreams }
+
+// OnLanes reports whether the kind works on whole lanes of a destination.
+func (k Kind) OnLanes() bool { return k.traits().scope == onLanes }
+
+// selects reports whether the kind works on generations or attempts that a filter or their IDs choose.
+func (k Kind) selects() bool { return k.traits().scope == onSelection }
+
+// Paced reports whether the kind's pages are limited by Work.PerSecond.
+func (k Kind) Paced() bool { return k.traits().paced }
+
+// AllowsDeleted reports whether the kind may name a destination that was deleted.
+func (k Kind) AllowsDeleted() bool { return k.traits().afterDeletion }
