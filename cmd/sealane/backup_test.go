@@ -42,7 +42,7 @@ func TestRestoreKilled(t *testing.T) {
 	defer cancel()
 	command := func(args ...string) *exec.Cmd {
 		cmd := exec.CommandContext(ctx, os.Args[0], args...)
-		cmd.Env = append(withoutOurs(os.Environ()), asBinary)
+		cmd.Env = append(cleanEnv(), asBinary)
 		return cmd
 	}
 	if out, err := command("backup", "create", dir, "--addr", n.GRPCAddr()).CombinedOutput(); err != nil {

@@ -11,30 +11,32 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/cmd/sealane/internal/nodes"
 	"github.com/sealane/sealane/server"
 )
 
-// cli runs one command line with an environment.
-func cli(t *testing.T, env []string, stdin string, line ...string) (code int, out, errOut string) {
+// runWithEnv runs one command line with an environment.
+func runWithEnv(t *testing.T, env []string, stdin string, line ...string) (code int, out, errOut string) {
 	t.Helper()
 	var o, e bytes.Buffer
-	a := &app{in: strings.NewReader(stdin), out: &o, err: &e, now: time.Now, env: env}
-	code = a.run(line)
+	a := &cli.App{In: strings.NewReader(stdin), Out: &o, Err: &e, Now: time.Now, Env: env}
+	code = run(a, line)
 	return code, o.String(), e.String()
 }
 
 // What `certs dev` makes is all that a node and its callers need: the commands that it prints work.
 func TestCertsDev(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "tls")
-	if code, out, errOut := cli(t, nil, "", "certs", "dev", dir); code != exitDone || !strings.Contains(out, "--auth-config "+dir+"/auth.yaml") {
+	if code, out, errOut := runWithEnv(t, nil, "", "certs", "dev", dir); code != cli.ExitDone || !strings.Contains(out, "--auth-config "+dir+"/auth.yaml") {
 		t.Fatalf("%d %s %s", code, out, errOut)
 	}
-	if code, _, errOut := cli(t, nil, "", "certs", "dev", dir); code != exitUsage || !strings.Contains(errOut, "not empty") {
+	if code, _, errOut := runWithEnv(t, nil, "", "certs", "dev", dir); code != cli.ExitUsage || !strings.Contains(errOut, "not empty") {
 		t.Errorf("a second time: %d %s", code, errOut)
 	}
 	cfg := server.DefaultConfig()
 	cfg.InMemory, cfg.Shards, cfg.GRPCAddr, cfg.HTTPAddr, cfg.PeerAddr = true, 1, "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
-	secure(&cfg, dir)
+	nodes.UseDevCerts(&cfg, dir)
 	n, err := server.Open(t.Context(), cfg, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
@@ -56,16 +58,16 @@ func TestCertsDev(t *testing.T) {
 		env        []string
 		line       string
 	}{
-		{"a key in a file", "", exitDone, nil, "destination list --tls-ca " + in("ca.pem") + " --api-key " + in("keys/reader")},
-		{"a key in a variable", "", exitDone, []string{ca, "SEALANE_API_KEY=" + string(key)}, "destination list"},
-		{"a key in a variable's file", "", exitDone, []string{ca, "SEALANE_API_KEY_FILE=" + in("keys/reader")}, "destination list"},
-		{"a certificate", "", exitDone, []string{ca}, "destination list --tls-cert " + in("client.pem") + " --tls-key " + in("client.key")},
-		{"nothing", "CREDENTIAL_REQUIRED", exitRefused, []string{ca}, "destination list"},
-		{"another role", "ROLE_REQUIRED", exitRefused, []string{ca}, "destination list --api-key " + in("keys/submitter")},
-		{"a key on the command line", "others can see it", exitUsage, []string{ca}, "destination list --api-key " + string(key)},
-		{"no key in the file", "holds no API key", exitUsage, []string{ca}, "destination list --api-key " + in("ca.pem")},
+		{"a key in a file", "", cli.ExitDone, nil, "destination list --tls-ca " + in("ca.pem") + " --api-key " + in("keys/reader")},
+		{"a key in a variable", "", cli.ExitDone, []string{ca, "SEALANE_API_KEY=" + string(key)}, "destination list"},
+		{"a key in a variable's file", "", cli.ExitDone, []string{ca, "SEALANE_API_KEY_FILE=" + in("keys/reader")}, "destination list"},
+		{"a certificate", "", cli.ExitDone, []string{ca}, "destination list --tls-cert " + in("client.pem") + " --tls-key " + in("client.key")},
+		{"nothing", "CREDENTIAL_REQUIRED", cli.ExitRefused, []string{ca}, "destination list"},
+		{"another role", "ROLE_REQUIRED", cli.ExitRefused, []string{ca}, "destination list --api-key " + in("keys/submitter")},
+		{"a key on the command line", "others can see it", cli.ExitUsage, []string{ca}, "destination list --api-key " + string(key)},
+		{"no key in the file", "holds no API key", cli.ExitUsage, []string{ca}, "destination list --api-key " + in("ca.pem")},
 	} {
-		code, out, errOut := cli(t, append(c.env, addr), "", strings.Fields(c.line)...)
+		code, out, errOut := runWithEnv(t, append(c.env, addr), "", strings.Fields(c.line)...)
 		if code != c.code || !strings.Contains(out+errOut, c.want) || strings.Contains(out+errOut, string(key[20:40])) {
 			t.Errorf("%s: %d %s %s", c.name, code, out, errOut)
 		}
@@ -97,20 +99,20 @@ func TestCertsDev(t *testing.T) {
 func TestKeysAndSecrets(t *testing.T) {
 	dir := t.TempDir()
 	path, ring := filepath.Join(dir, "key"), filepath.Join(dir, "ring")
-	code, out, errOut := cli(t, nil, "", "api-key", "new", path)
+	code, out, errOut := runWithEnv(t, nil, "", "api-key", "new", path)
 	key, err := os.ReadFile(path)
-	if code != exitDone || err != nil || !strings.Contains(out, string(key[4:14])) || strings.Contains(out+errOut, string(key[20:40])) {
+	if code != cli.ExitDone || err != nil || !strings.Contains(out, string(key[4:14])) || strings.Contains(out+errOut, string(key[20:40])) {
 		t.Errorf("%d %s %s %v", code, out, errOut, err)
 	}
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the key can be read by others: %v %v", info.Mode(), err)
 	}
-	if code, _, _ := cli(t, nil, "", "api-key", "new", path); code != exitUsage {
+	if code, _, _ := runWithEnv(t, nil, "", "api-key", "new", path); code != cli.ExitUsage {
 		t.Errorf("a key was overwritten: %d", code)
 	}
 	mode := os.FileMode(0o600)
 	for range 2 {
-		if code, _, errOut := cli(t, nil, "", "secret", "new-key", ring); code != exitDone {
+		if code, _, errOut := runWithEnv(t, nil, "", "secret", "new-key", ring); code != cli.ExitDone {
 			t.Fatal(errOut)
 		}
 		if info, err := os.Stat(ring); err != nil || info.Mode().Perm() != mode {
@@ -124,17 +126,17 @@ func TestKeysAndSecrets(t *testing.T) {
 	if err := os.WriteFile(ring+".new", []byte("of another command"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if code, _, errOut := cli(t, nil, "", "secret", "new-key", ring); code != exitUsage || !strings.Contains(errOut, "another command") {
+	if code, _, errOut := runWithEnv(t, nil, "", "secret", "new-key", ring); code != cli.ExitUsage || !strings.Contains(errOut, "another command") {
 		t.Errorf("a key beside another command: %d %s", code, errOut)
 	}
 	if b, err := os.ReadFile(ring + ".new"); err != nil || string(b) != "of another command" {
 		t.Errorf("the other command's file: %q %v", b, err)
 	}
-	code, out, errOut = cli(t, nil, "whsec_x\n", "secret", "encrypt", "--cluster-key", ring)
-	if code != exitDone || !strings.HasPrefix(out, "sealed:") {
+	code, out, errOut = runWithEnv(t, nil, "whsec_x\n", "secret", "encrypt", "--cluster-key", ring)
+	if code != cli.ExitDone || !strings.HasPrefix(out, "sealed:") {
 		t.Errorf("%d %s %s", code, out, errOut)
 	}
-	if code, _, errOut = cli(t, nil, "", "secret", "encrypt", "--cluster-key", ring); code != exitUsage || !strings.Contains(errOut, "1 to 4096 bytes") {
+	if code, _, errOut = runWithEnv(t, nil, "", "secret", "encrypt", "--cluster-key", ring); code != cli.ExitUsage || !strings.Contains(errOut, "1 to 4096 bytes") {
 		t.Errorf("an empty secret: %d %s", code, errOut)
 	}
 }

@@ -22,7 +22,7 @@ func TestDemoKeep(t *testing.T) {
 	defer cancel()
 	parent := t.TempDir()
 	cmd := exec.CommandContext(ctx, os.Args[0], "demo", "--keep")
-	cmd.Env, cmd.Stderr = append(withoutOurs(os.Environ()), asBinary, "TMPDIR="+parent), t.Output()
+	cmd.Env, cmd.Stderr = append(cleanEnv(), asBinary, "TMPDIR="+parent), t.Output()
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	out, err := cmd.StdoutPipe()
 	if err == nil {
@@ -61,7 +61,7 @@ func TestDemoUsesTheGivenAddresses(t *testing.T) {
 	for _, flag := range []string{"--http-addr", "--grpc-addr"} {
 		address := occupant.Listener.Addr().String()
 		cmd := exec.CommandContext(ctx, os.Args[0], "demo", "--keep", flag, address)
-		cmd.Env = append(withoutOurs(os.Environ()), asBinary, "TMPDIR="+t.TempDir())
+		cmd.Env = append(cleanEnv(), asBinary, "TMPDIR="+t.TempDir())
 		cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 		if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), address) {
 			t.Errorf("%s: %v\n%s", flag, err, out)

@@ -23,7 +23,7 @@ func TestDemo(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	var out bytes.Buffer
-	err = demo.Run(ctx, demo.Options{Binary: binary, Env: append(withoutOurs(os.Environ()), asBinary), Out: &out, Parent: parent})
+	err = demo.Run(ctx, demo.Options{Binary: binary, Env: append(cleanEnv(), asBinary), Out: &out, Parent: parent})
 	if err != nil {
 		t.Fatalf("%v\n%s", err, &out)
 	}
@@ -64,7 +64,7 @@ func TestDemoInterrupted(t *testing.T) {
 	parent := t.TempDir()
 	ctx, cancel := context.WithCancel(t.Context())
 	out := &trigger{word: "2. Retried", fire: cancel}
-	err = demo.Run(ctx, demo.Options{Binary: binary, Env: append(withoutOurs(os.Environ()), asBinary), Out: out, Parent: parent})
+	err = demo.Run(ctx, demo.Options{Binary: binary, Env: append(cleanEnv(), asBinary), Out: out, Parent: parent})
 	if !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "interrupted") {
 		t.Errorf("got %v", err)
 	}

@@ -1,13 +1,12 @@
-// Command sealane is the one binary: a node, the tools of an operator, a demo and a receiver to try things with.
+// Command sealane is the one binary: a node, the operator's tools, a demo and a test receiver.
 //
-// What it is. Flags, wiring and what people read. main.go runs a command line; root.go builds the tree of commands; each group of commands has
-// its own files, and what a group prints stands beside it (message_story.go tells the story of one message).
+// main.go builds the command tree from the packages under internal: nodes, operations, definitions, messages and
+// streams. internal/cli holds what they share. The tests here run whole command lines against real nodes.
 //
-// What it may not do. It decides nothing about a delivery and hides nothing: --output json prints what the API answered, field for field.
-// It never retries anything but a submit, whose key makes that harmless, and it never reports a write as refused when the node did not say so.
+// The commands decide nothing about a delivery and hide nothing: --output json prints the API's response, field for
+// field. They retry only calls that an idempotency key or ID makes safe, and never report a write as refused unless the
+// node said so.
 //
-// Invariants it keeps. Results go to standard output, everything else to standard error. Exit codes are those of exit.go, and mean the same for
-// every command. A payload is read and written byte for byte.
-//
-// Where to start. root.go, then message.go for a client's command, serve.go for a node, demo/ for the demo.
+// Results go to standard output, everything else to standard error. Exit codes mean the same for every command; see
+// internal/cli/exit.go. A payload is read and written byte for byte.
 package main

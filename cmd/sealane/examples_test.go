@@ -10,14 +10,15 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
 
 // mustRun runs a command line that must succeed, and returns its standard output.
 func mustRun(t *testing.T, addr, stdin, line string) string {
 	t.Helper()
 	var out, errOut strings.Builder
-	a := &app{in: strings.NewReader(stdin), out: &out, err: &errOut, now: time.Now, env: []string{"SEALANE_ADDR=" + addr}}
-	if code := a.run(strings.Fields(line + " --timeout 1m")); code != exitDone {
+	a := &cli.App{In: strings.NewReader(stdin), Out: &out, Err: &errOut, Now: time.Now, Env: []string{"SEALANE_ADDR=" + addr}}
+	if code := run(a, strings.Fields(line+" --timeout 1m")); code != cli.ExitDone {
 		t.Fatalf("%s: exit %d\n%s", line, code, &errOut)
 	}
 	return out.String()

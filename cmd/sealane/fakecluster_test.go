@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
 
 // fakeNode answers about a cluster and about operations as a script says.
@@ -180,12 +181,12 @@ func TestInterruptLeavesTheOperation(t *testing.T) {
 		}
 	}()
 	var out, errOut strings.Builder
-	a := &app{in: strings.NewReader(""), out: &out, err: &errOut, now: time.Now}
-	code := a.run([]string{"cluster", "transfer", "1", "--reason", "r", "--wait", "--operation-id", "op-9", "--addr", addr})
+	a := &cli.App{In: strings.NewReader(""), Out: &out, Err: &errOut, Now: time.Now}
+	code := run(a, []string{"cluster", "transfer", "1", "--reason", "r", "--wait", "--operation-id", "op-9", "--addr", addr})
 	if err := <-interrupted; err != nil {
 		t.Fatal(err)
 	}
-	if code != exitSignal || !strings.Contains(errOut.String(), "op-9 is APPLYING and goes on") ||
+	if code != cli.ExitSignal || !strings.Contains(errOut.String(), "op-9 is APPLYING and goes on") ||
 		!strings.Contains(errOut.String(), "sealane operation watch op-9 --addr "+addr) || out.String() != "" {
 		t.Errorf("exit %d, %s%s", code, &out, &errOut)
 	}

@@ -6,72 +6,14 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/spf13/cobra"
-
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
-	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
-
-func TestSpellingsOfSettings(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "node.yaml")
-	const text = "\ufeffLOG_LEVEL: Warning\r\ncacheBytes: 2 MiB\r\nhold upgrade: yes\r\ninitial_cluster: [a=h:1, b=h:2]\r\n" +
-		"node-id: 01\r\nshards: 010\r\nmin-free-bytes: 1e9\r\n"
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	a := &app{}
-	c := a.serveCommand()
-	a.acceptSpellings(c)
-	if err := c.ParseFlags([]string{"--max-payload-bytes=1KiB", "--log-format=JSON", "--memory-limit=512MiB"}); err != nil {
-		t.Fatal(err)
-	}
-	if err := fillFlags(c.Flags(), path, []string{"SEALANE_VERIFY_INTERVAL=2 days"}); err != nil {
-		t.Fatal(err)
-	}
-	for name, want := range map[string]string{
-		"log-level": "warn", "cache-bytes": "2097152", "hold-upgrade": "true", "initial-cluster": "[a=h:1,b=h:2]", "node-id": "1",
-		"shards": "8", "min-free-bytes": "1000000000", "max-payload-bytes": "1024", "log-format": "json", "verify-interval": "48h0m0s",
-		"memory-limit": "536870912",
-	} {
-		if got := c.Flag(name).Value.String(); got != want {
-			t.Errorf("%s is %s, want %s", name, got, want)
-		}
-	}
-}
-
-func TestServiceLinksAreNotSettings(t *testing.T) {
-	for variable, ignored := range map[string]bool{
-		"METRICS_PORT=tcp://10.0.0.1:80": true, "HTTP_SERVICE_HOST=10.0.0.1": true, "A_B_SERVICE_PORT=80": true,
-		"0_SERVICE_PORT_GRPC_WEB=80": true, "GRPC_PORT_80_TCP_ADDR=10.0.0.1": true, "DNS_PORT_53_UDP=udp://10.0.0.1:53": true,
-		"X_PORT_9_SCTP_PROTO=sctp": true, "X_PORT_80_TCP_PORT=80": true,
-		"HTTP_PORT=8080": false, "GRCP_ADDR=tcp://10.0.0.1:80": false, "SHARD=4": false,
-	} {
-		if err := fillFlags((&app{}).serveCommand().Flags(), "", []string{envPrefix + variable}); (err == nil) != ignored {
-			t.Errorf("%s: %v", variable, err)
-		}
-	}
-}
-
-func TestEachDefinitionHasItsOwnTimeout(t *testing.T) {
-	a, cmd := &app{addr: startNode(t).GRPCAddr(), timeout: time.Millisecond}, &cobra.Command{}
-	cmd.SetContext(t.Context())
-	deadlines := map[time.Time]bool{}
-	err := applyEach(a, cmd, make([]*sealanev1.Stream, 3), func(ctx context.Context, _ *client.Client, _ *sealanev1.Stream) error {
-		<-ctx.Done()
-		deadline, _ := ctx.Deadline()
-		deadlines[deadline] = true
-		return nil
-	})
-	if err != nil || len(deadlines) != 3 {
-		t.Error(deadlines, err)
-	}
-}
 
 func (s *scene) prints(t *testing.T, stdin, line string, parts ...string) {
 	t.Helper()
@@ -99,7 +41,7 @@ func TestLinesResumeAfterASignal(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*processBound)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, os.Args[0], "message", "submit", "d", "--lines=-", "--timeout=1m", "--addr", s.node)
-	cmd.Env = append(withoutOurs(os.Environ()), asBinary)
+	cmd.Env = append(cleanEnv(), asBinary)
 	var notes strings.Builder
 	cmd.Stderr = &notes
 	stdin, err := cmd.StdinPipe()
@@ -118,7 +60,7 @@ func TestLinesResumeAfterASignal(t *testing.T) {
 	if err := cmd.Process.Signal(os.Interrupt); err != nil {
 		t.Error(err)
 	}
-	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != exitSignal {
+	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != cli.ExitSignal {
 		t.Fatalf("ended with %v", err)
 	}
 	if strings.Contains(notes.String(), "the same command") {
@@ -194,12 +136,5 @@ func TestCommandsTakeAWebhookID(t *testing.T) {
 		if !strings.Contains(got, step[1]) || strings.Contains(got, "! error:") {
 			t.Fatalf("%s:\n%s", step[0], got)
 		}
-	}
-}
-
-// A rerun with another release must make the same keys.
-func TestLineKeysAreStable(t *testing.T) {
-	if key, err := newLineKeys("", "events.txt").next([]byte("a")); err != nil || key != "line-802fadfb61f8f32684a49ba8-1" {
-		t.Error(key, err)
 	}
 }

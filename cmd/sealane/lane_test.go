@@ -6,11 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/protobuf/types/known/timestamppb"
-
-	"github.com/sealane/sealane/server"
-
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/server"
 )
 
 // A destination with several lanes is not judged by the first of them: the others are shown beside it, and those that there are where it had no message.
@@ -25,8 +23,8 @@ func TestLaneGetShowsAllLanes(t *testing.T) {
 	}
 	get := func(flags ...string) (string, string, int) {
 		var out, errOut strings.Builder
-		a := &app{in: strings.NewReader(""), out: &out, err: &errOut, now: time.Now}
-		code := a.run(append([]string{"lane", "get", "wide", "--addr", n.GRPCAddr()}, flags...))
+		a := &cli.App{In: strings.NewReader(""), Out: &out, Err: &errOut, Now: time.Now}
+		code := run(a, append([]string{"lane", "get", "wide", "--addr", n.GRPCAddr()}, flags...))
 		return out.String(), errOut.String(), code
 	}
 	slots := map[uint32]bool{}
@@ -53,37 +51,5 @@ func TestLaneGetShowsAllLanes(t *testing.T) {
 	}
 	if out, errOut, _ := get("--output", "json"); strings.Count(out, `"destination"`) != 1 || !strings.Contains(errOut, "1 more lane") {
 		t.Errorf("%s%s", out, errOut)
-	}
-}
-
-// TestByItself: what comes without a person is said while a question is under way, too.
-func TestByItself(t *testing.T) {
-	soon := timestamppb.New(time.Unix(0, 0))
-	for want, p := range map[string]*sealanev1.ProbeReport{
-		"nothing": nil, "being asked now": {}, "asked 1970-01-01T00:00:00.000Z": {NextAt: soon}, "asked again 1970-01-01T00:00:00.000Z": {AskedAt: soon, NextAt: soon},
-	} {
-		if got := byItself(&sealanev1.UncertainAttempt{LastProbe: p}); got != want {
-			t.Errorf("%v: %q, want %q", p, got, want)
-		}
-	}
-}
-
-func TestLaneAdviceAfterACorrection(t *testing.T) {
-	var out strings.Builder
-	printLane(&out, &sealanev1.Lane{Targets: []*sealanev1.LaneTarget{
-		{DestinationVersion: 1, Blocked: &sealanev1.BlockedReason{}},
-		{Current: true, Circuit: &sealanev1.Circuit{Phase: sealanev1.CircuitPhase_CLOSED, LastErrorClass: "AUTHENTICATION"}},
-	}})
-	if text := out.String(); strings.Count(text, "destination repin") != 1 || !strings.Contains(text, "earlier  AUTHENTICATION") {
-		t.Error(text)
-	}
-}
-
-func TestBlockedExportLaneSaysWhy(t *testing.T) {
-	var out strings.Builder
-	blocked := []*sealanev1.LaneTarget{{Blocked: &sealanev1.BlockedReason{Class: "IDENTITY_CHANGED"}}}
-	printStoppedExports(&out, []*sealanev1.Lane{{Exports: true}, {Exports: true, Targets: blocked}})
-	if !strings.Contains(out.String(), "IDENTITY_CHANGED") {
-		t.Error(out.String())
 	}
 }

@@ -5,7 +5,15 @@ import (
 	"os"
 	"time"
 
+	"github.com/spf13/cobra"
 	"google.golang.org/grpc/grpclog"
+
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/cmd/sealane/internal/definitions"
+	"github.com/sealane/sealane/cmd/sealane/internal/messages"
+	"github.com/sealane/sealane/cmd/sealane/internal/nodes"
+	"github.com/sealane/sealane/cmd/sealane/internal/operations"
+	"github.com/sealane/sealane/cmd/sealane/internal/streams"
 )
 
 func main() {
@@ -13,29 +21,44 @@ func main() {
 	if os.Getenv("GRPC_GO_LOG_SEVERITY_LEVEL") == "" {
 		grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
 	}
-	a := &app{in: os.Stdin, out: os.Stdout, err: os.Stderr, env: os.Environ(), now: time.Now}
-	os.Exit(a.run(os.Args[1:]))
-}
-
-// app is one run of the command line: where it reads and writes, and what all commands share.
-type app struct {
-	in  io.Reader
-	out io.Writer
-	err io.Writer
-	env []string
-	now func() time.Time
-
-	// The flags that every client command has.
-	addr    string
-	output  string
-	timeout time.Duration
-	shown   credentials
+	a := &cli.App{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Environ(), Now: time.Now}
+	os.Exit(run(a, os.Args[1:]))
 }
 
 // run executes a command line and returns the process's exit code.
-func (a *app) run(args []string) int {
-	root := a.root()
-	a.acceptSpellings(root)
-	root.SetArgs(args)
-	return a.report(root.Execute())
+func run(a *cli.App, args []string) int {
+	return a.Execute(rootCommand(a), args)
+}
+
+const about = `Sealane delivers messages to webhooks, brokers and consumers, and can always say, with evidence, what happened to each.
+
+  sealane dev       starts one node in memory to try things with
+  sealane demo      shows the whole story in under a minute
+  sealane serve     starts a node that keeps everything on disk`
+
+// rootCommand builds the tree of commands.
+func rootCommand(a *cli.App) *cobra.Command {
+	var version bool
+	root := &cobra.Command{
+		Use: "sealane", Short: "Durable delivery with evidence", Long: about, Args: cobra.ArbitraryArgs,
+		SilenceErrors: true, SilenceUsage: true,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				return cli.UnknownCommand(cmd, args[0])
+			}
+			if version {
+				return versionCommand(a).RunE(cmd, nil)
+			}
+			return cmd.Help()
+		},
+	}
+	root.Flags().BoolVar(&version, "version", false, "print the version of this binary")
+	a.ConfigureRoot(root)
+	root.AddCommand(versionCommand(a), cli.ExitCodesTopic())
+	root.AddCommand(nodes.Commands(a)...)
+	root.AddCommand(operations.Commands(a)...)
+	root.AddCommand(definitions.Commands(a)...)
+	root.AddCommand(messages.Commands(a)...)
+	root.AddCommand(streams.Commands(a)...)
+	return root
 }

@@ -6,11 +6,14 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"go.uber.org/goleak"
 
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/sink"
@@ -80,4 +83,21 @@ func dialTest(t *testing.T, addr string) *client.Client {
 		}
 	})
 	return c
+}
+
+// cleanEnv returns this process's environment without the variables that configure sealane.
+func cleanEnv() []string {
+	return slices.DeleteFunc(os.Environ(), func(pair string) bool { return strings.HasPrefix(pair, "SEALANE_") })
+}
+
+func getSubscription(ctx context.Context, c *client.Client, name string) (*sealanev1.Subscription, error) {
+	resp, err := c.Subscriptions().GetSubscription(ctx, &sealanev1.GetSubscriptionRequest{Name: name})
+	return resp.GetSubscription(), err
+}
+
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 }

@@ -1,25 +1,26 @@
 package main
 
 import (
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/cmd/sealane/internal/nodes"
 	"github.com/sealane/sealane/server"
 )
 
 func TestOnboardingCommands(t *testing.T) {
 	dir, data := t.TempDir(), filepath.Join(t.TempDir(), "data")
-	if err := makeDevCerts(dir, nil); err != nil {
+	if err := nodes.MakeDevCerts(dir, nil); err != nil {
 		t.Fatal(err)
 	}
 	start := func() *server.Node {
 		return startNode(t, func(cfg *server.Config) {
-			secure(cfg, dir)
+			nodes.UseDevCerts(cfg, dir)
 			cfg.InMemory, cfg.DataDir = false, data
-			if _, err := ownClusterKey(cfg, dir); err != nil {
+			if _, err := nodes.OwnClusterKey(cfg, dir); err != nil {
 				t.Fatal(err)
 			}
 		})
@@ -27,18 +28,18 @@ func TestOnboardingCommands(t *testing.T) {
 	n := start()
 	run := func(as []string, stdin, line, want string) string {
 		t.Helper()
-		env := append([]string{"SEALANE_ADDR=" + n.GRPCAddr(), varCA + "=" + dir + "/ca.pem"}, as...)
-		_, out, errOut := cli(t, env, stdin, strings.Fields(line+" --timeout 1m")...)
+		env := append([]string{"SEALANE_ADDR=" + n.GRPCAddr(), "SEALANE_CLIENT_TLS_CA=" + dir + "/ca.pem"}, as...)
+		_, out, errOut := runWithEnv(t, env, stdin, strings.Fields(line+" --timeout 1m")...)
 		if !regexp.MustCompile(want).MatchString(out + errOut) {
 			t.Fatalf("%s: want %s, got\n%s%s", line, want, out, errOut)
 		}
 		return out
 	}
-	platform := []string{varCert + "=" + dir + "/client.pem", varKey + "=" + dir + "/client.key"}
+	platform := []string{"SEALANE_CLIENT_TLS_CERT=" + dir + "/client.pem", "SEALANE_CLIENT_TLS_KEY=" + dir + "/client.key"}
 	run(platform, "", "namespace create acme", "reason is required")
 	run(platform, "", "namespace create acme --reason new", "namespace acme: created")
 	key := run(platform, "", "api-key create app --namespace acme --role admin,reader --expires-at 1h --reason new", "shown only once")
-	tenant, id := []string{varAPIKey + "=" + key}, strings.Split(key, "_")[1]
+	tenant, id := []string{cli.EnvAPIKey + "=" + key}, strings.Split(key, "_")[1]
 	_, sinkAddr := startSink(t)
 	file := "{name: hook, http: {url: 'http://" + sinkAddr + "', signing: {standard_webhooks: {secret: {generate: true}}}}}"
 	run(tenant, file, "destination apply -f -", "shown only once: whsec_")
@@ -58,20 +59,4 @@ func TestOnboardingCommands(t *testing.T) {
 	run(platform, "", "namespace revoke acme --reason left", "namespace acme: revoked")
 	run(platform, "", "namespace list", "acme +no +no .* dev +left")
 	run(platform, "", "namespace create acme --reopen --reason back", "namespace acme: reopened")
-}
-
-func TestOwnClusterKeyLeavesNothingBehind(t *testing.T) {
-	var memory server.Config
-	cleanup, err := ownClusterKey(&memory, "")
-	if _, missing := os.Stat(memory.ClusterKey); err != nil || missing != nil {
-		t.Fatal(err, missing)
-	}
-	cleanup()
-	if _, err := os.Stat(memory.ClusterKey); err == nil {
-		t.Error("the temporary key is still there")
-	}
-	mistyped := server.Config{DataDir: filepath.Dir(t.TempDir())}
-	if _, err := ownClusterKey(&mistyped, ""); err != nil || mistyped.ClusterKey != "" {
-		t.Errorf("in a directory with other contents: %q, %v", mistyped.ClusterKey, err)
-	}
 }

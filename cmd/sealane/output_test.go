@@ -13,14 +13,15 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
 
 // command runs a command line in this process.
 func command(t *testing.T, addr, stdin string, args ...string) (out, errOut string, code int) {
 	t.Helper()
 	var o, e bytes.Buffer
-	a := &app{in: strings.NewReader(stdin), out: &o, err: &e, now: time.Now, env: []string{"SEALANE_ADDR=" + addr}}
-	code = a.run(args)
+	a := &cli.App{In: strings.NewReader(stdin), Out: &o, Err: &e, Now: time.Now, Env: []string{"SEALANE_ADDR=" + addr}}
+	code = run(a, args)
 	return o.String(), e.String(), code
 }
 
@@ -54,11 +55,11 @@ func TestPayloadsAreKeptByteForByte(t *testing.T) {
 		}
 	}
 	_, errOut, code := command(t, addr, strings.Repeat("x", 1<<20+1), "message", "submit", "paused")
-	if code != exitRefused || !strings.Contains(errOut, "1048576") || !strings.Contains(errOut, "field:      payload") {
+	if code != cli.ExitRefused || !strings.Contains(errOut, "1048576") || !strings.Contains(errOut, "field:      payload") {
 		t.Errorf("one byte too many: exit %d, %s", code, errOut)
 	}
-	_, errOut, code = command(t, addr, strings.Repeat("x", maxPayload+1), "message", "submit", "paused")
-	if code != exitUsage || !strings.Contains(errOut, "16777216") {
+	_, errOut, code = command(t, addr, strings.Repeat("x", cli.MaxPayload+1), "message", "submit", "paused")
+	if code != cli.ExitUsage || !strings.Contains(errOut, "16777216") {
 		t.Errorf("too much for any node: exit %d, %s", code, errOut)
 	}
 }
@@ -121,8 +122,8 @@ func TestJSONOutputIsTheAPIsAnswer(t *testing.T) {
 // The exit-code page, the flags' environment and the shells' completion.
 func TestSharedParts(t *testing.T) {
 	var o, e bytes.Buffer
-	a := &app{in: strings.NewReader(""), out: &o, err: &e, now: time.Now, env: []string{"SEALANE_OUTPUT=json"}}
-	if code := a.run([]string{"version"}); code != 0 || !json.Valid(o.Bytes()) {
+	a := &cli.App{In: strings.NewReader(""), Out: &o, Err: &e, Now: time.Now, Env: []string{"SEALANE_OUTPUT=json"}}
+	if code := run(a, []string{"version"}); code != 0 || !json.Valid(o.Bytes()) {
 		t.Errorf("SEALANE_OUTPUT: exit %d, %s", code, o.String())
 	}
 	for _, shell := range []string{"bash", "zsh", "fish", "powershell"} {
@@ -135,21 +136,10 @@ func TestSharedParts(t *testing.T) {
 	}
 }
 
-// What others wrote cannot move the cursor or turn the order of what a table shows.
-func TestTablesShowNoControlCharacters(t *testing.T) {
-	var out strings.Builder
-	cells := &table{}
-	cells.add("a\x1b[2Jb", "c\u202ed\u2066", "e\nf", "größe שלום")
-	cells.print(&out)
-	if want := "a?[2Jb  c?d?  e?f  größe שלום\n"; out.String() != want {
-		t.Errorf("%q, want %q", out.String(), want)
-	}
-}
-
 // A reason that no answer could carry is the caller's mistake, and found before anything is sent.
 func TestReasonIsText(t *testing.T) {
 	_, errOut, code := command(t, deadAddr, "", "lane", "pause", "a", "--reason", "caf\xe9")
-	if code != exitUsage || !strings.Contains(errOut, "UTF-8") {
+	if code != cli.ExitUsage || !strings.Contains(errOut, "UTF-8") {
 		t.Errorf("exit %d, %s", code, errOut)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/sealane/sealane/api/gen/openapi"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/doctest"
 )
 
@@ -43,9 +44,14 @@ func flagTable(p *doctest.Page, flags *pflag.FlagSet, described ...*pflag.FlagSe
 }
 
 func TestReferenceOfCommandsAndSettings(t *testing.T) {
-	a := &app{now: time.Now}
-	root, client, settings := a.root(), &cobra.Command{}, a.serveCommand().Flags()
-	a.clientFlags(client)
+	a := &cli.App{Now: time.Now}
+	root, client := rootCommand(a), &cobra.Command{}
+	serve, _, err := rootCommand(a).Find([]string{"serve"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	settings := serve.LocalNonPersistentFlags()
+	a.ClientFlags(client)
 	client.Flags().AddFlagSet(root.PersistentFlags())
 
 	var p doctest.Page

@@ -17,6 +17,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
 
 // process is this very code as a process of its own.
@@ -43,7 +44,7 @@ func startProcess(t *testing.T, ready string, args ...string) *process {
 func startProgram(t *testing.T, binary, ready string, args ...string) *process {
 	t.Helper()
 	p := &process{cmd: exec.Command(binary, args...), lines: make(chan string, 100), err: &strings.Builder{}}
-	p.cmd.Env = append(withoutOurs(os.Environ()), asBinary)
+	p.cmd.Env = append(cleanEnv(), asBinary)
 	p.cmd.Stderr = p.err
 	out, err := p.cmd.StdoutPipe()
 	if err != nil {
@@ -133,17 +134,17 @@ func TestServeStartsStopsAndComesBack(t *testing.T) {
 	}
 	// A second process on the same directory is refused, and says why.
 	second := startProcess(t, "", serveArgs(dir)...)
-	if text := second.wait(t); second.cmd.ProcessState.ExitCode() != exitRefused || !strings.Contains(text, "the node did not start") {
+	if text := second.wait(t); second.cmd.ProcessState.ExitCode() != cli.ExitRefused || !strings.Contains(text, "the node did not start") {
 		t.Errorf("exit %d, %s", second.cmd.ProcessState.ExitCode(), text)
 	}
 	p.signal(t, syscall.SIGTERM)
-	if text := p.wait(t); p.cmd.ProcessState.ExitCode() != exitDone {
+	if text := p.wait(t); p.cmd.ProcessState.ExitCode() != cli.ExitDone {
 		t.Fatalf("exit %d: %s", p.cmd.ProcessState.ExitCode(), text)
 	}
 	// Another number of shards or another name is refused for a directory in use.
 	for _, change := range [][]string{{"--shards", "2"}, {"--node-id", "other"}} {
 		p := startProcess(t, "", serveArgs(dir, change...)...)
-		if text := p.wait(t); p.cmd.ProcessState.ExitCode() != exitRefused || !strings.Contains(text, "the node did not start") {
+		if text := p.wait(t); p.cmd.ProcessState.ExitCode() != cli.ExitRefused || !strings.Contains(text, "the node did not start") {
 			t.Errorf("%v: exit %d, %s", change, p.cmd.ProcessState.ExitCode(), text)
 		}
 	}
@@ -153,7 +154,7 @@ func TestServeStartsStopsAndComesBack(t *testing.T) {
 		t.Errorf("after the restart: %v, %v", resp, err)
 	}
 	p.signal(t, syscall.SIGINT)
-	if text := p.wait(t); p.cmd.ProcessState.ExitCode() != exitDone {
+	if text := p.wait(t); p.cmd.ProcessState.ExitCode() != cli.ExitDone {
 		t.Errorf("exit %d: %s", p.cmd.ProcessState.ExitCode(), text)
 	}
 }
@@ -180,7 +181,7 @@ func TestServeSecondSignal(t *testing.T) {
 		return err != nil
 	})
 	p.signal(t, syscall.SIGTERM)
-	if text := p.wait(t); p.cmd.ProcessState.ExitCode() != exitSignal || !strings.Contains(text, "second signal") {
+	if text := p.wait(t); p.cmd.ProcessState.ExitCode() != cli.ExitSignal || !strings.Contains(text, "second signal") {
 		t.Errorf("exit %d: %s", p.cmd.ProcessState.ExitCode(), text)
 	}
 }
@@ -195,7 +196,7 @@ func TestDevAndSinkAsProcesses(t *testing.T) {
 	} {
 		p := startProcess(t, c.ready, c.args...)
 		p.signal(t, syscall.SIGTERM)
-		if text := p.wait(t); p.cmd.ProcessState.ExitCode() != exitDone {
+		if text := p.wait(t); p.cmd.ProcessState.ExitCode() != cli.ExitDone {
 			t.Errorf("%v: exit %d: %s", c.args, p.cmd.ProcessState.ExitCode(), text)
 		}
 	}

@@ -12,34 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
-
-func TestUnknownLagIsNotZero(t *testing.T) {
-	unknown := &sealanev1.Subscription{Name: "a", Type: "stream", Stream: "s", Status: "unknown"}
-	known := &sealanev1.Subscription{
-		Name: "b", Type: "push", Stream: "s", Status: "lagging", Lag: proto.Uint64(9), LagSeconds: proto.Float64(1.5),
-		Blocked: "lane\x1bfull", HoldsRetention: true,
-	}
-	var out strings.Builder
-	printLag(&out, []*sealanev1.Subscription{unknown, known})
-	const want = `NAME  TYPE    STREAM  LAG  OLDEST  PENDING  DEAD LETTERS  CONSUMERS  STATUS
-a     stream  s       -    -       -        -             -          unknown
-b     push    s       9    1.5s    -        -             -          lagging
-total 2: 0 ok, 1 lagging, 1 unknown; lag at least 9, pending at least 0, dead letters at least 0
-b is blocked: lane?full
-b keeps stream s from being trimmed
-`
-	if out.String() != want {
-		t.Errorf("printed\n%s\nwant\n%s", &out, want)
-	}
-	if got := lagTotals([]*sealanev1.Subscription{unknown}); !strings.Contains(got, "lag -,") {
-		t.Errorf("totals of nothing known: %s", got)
-	}
-}
 
 func TestPrintedDefinitionsApplyAgain(t *testing.T) {
 	addr := startNode(t).GRPCAddr()
@@ -58,7 +34,7 @@ func TestPrintedDefinitionsApplyAgain(t *testing.T) {
 			return lines
 		}
 		want := values()
-		for _, output := range []string{outputTable, outputJSON} {
+		for _, output := range []string{cli.OutputTable, cli.OutputJSON} {
 			mustRun(t, addr, mustRun(t, addr, "", get+" -o "+output), c.noun+" apply -f -")
 			if got := values(); !slices.Equal(got, want) {
 				t.Errorf("%s as %s: got %q, want %q", get, output, got, want)
@@ -83,9 +59,9 @@ func TestStreamTextCannotControlTheTerminal(t *testing.T) {
 		all += mustRun(t, addr, "", line)
 	}
 	var refusal strings.Builder
-	failure{Message: hostile, Details: map[string]string{"owner": hostile}}.print(&refusal)
+	cli.Failure{Message: hostile, Details: map[string]string{"owner": hostile}}.Print(&refusal)
 	for line := range strings.SplitSeq(all+list+refusal.String(), "\n") {
-		if printable(line) != line {
+		if cli.Printable(line) != line {
 			t.Errorf("printed %q", line)
 		}
 	}

@@ -21,6 +21,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/sink"
 )
 
@@ -113,16 +114,16 @@ func (s *scene) play(t *testing.T, d *datadriven.TestData) string {
 func (s *scene) run(t *testing.T, line string) string {
 	t.Helper()
 	var out, errOut bytes.Buffer
-	a := &app{
-		in: strings.NewReader(s.stdin), out: &out, err: &errOut, now: time.Now,
-		env: []string{"SEALANE_ADDR=" + s.addr},
+	a := &cli.App{
+		In: strings.NewReader(s.stdin), Out: &out, Err: &errOut, Now: time.Now,
+		Env: []string{"SEALANE_ADDR=" + s.addr},
 	}
 	s.stdin = ""
 	var words []string
 	for _, m := range regexp.MustCompile(`"([^"]*)"|'([^']*)'|(\S+)`).FindAllStringSubmatch(s.real(line), -1) {
 		words = append(words, m[1]+m[2]+m[3])
 	}
-	code := a.run(words)
+	code := run(a, words)
 	text := s.stable(out.String())
 	if errText := strings.TrimSuffix(s.stable(errOut.String()), "\n"); errText != "" {
 		text += "! " + strings.ReplaceAll(errText, "\n", "\n! ") + "\n"

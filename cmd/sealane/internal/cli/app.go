@@ -1,0 +1,106 @@
+// Package cli holds what all commands share: the connection to a node, output, exit codes, paging and flags.
+//
+// Start with App, which is one run of the command line. exit.go turns errors into messages and exit codes.
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// App is one run of the command line: where it reads and writes, and what all commands share.
+type App struct {
+	In  io.Reader
+	Out io.Writer
+	Err io.Writer
+	Env []string
+	Now func() time.Time
+
+	// The flags that every client command has.
+	Addr    string
+	Output  string
+	Timeout time.Duration
+	caller  credentials
+}
+
+// ConfigureRoot gives the root command the App's streams, the --output flag and the wording of flag errors.
+func (a *App) ConfigureRoot(root *cobra.Command) {
+	root.SetIn(a.In)
+	root.SetOut(a.Out)
+	root.SetErr(a.Err)
+	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		try := fmt.Sprintf("`%s --help` shows the flags", cmd.CommandPath())
+		var bad *pflag.InvalidValueError
+		if errors.As(err, &bad) {
+			err = fmt.Errorf("%s is %q, %w", bad.GetFlag().Name, bad.GetValue(), bad.Unwrap())
+		}
+		var short *pflag.NotExistError
+		if errors.As(err, &short) && strings.Trim(short.GetSpecifiedShortnames(),
+			"0123456789") == "" && short.GetSpecifiedShortnames() != "" {
+			err = fmt.Errorf("-%s is no flag, and a number here cannot be negative", short.GetSpecifiedShortnames())
+		}
+		return &UsageError{err, try}
+	})
+	root.PersistentFlags().StringVarP(&a.Output, "output", "o", OutputTable,
+		"table, or json: what the API answered (SEALANE_OUTPUT)")
+	root.PersistentPreRunE = func(*cobra.Command, []string) error { return a.settle(root) }
+}
+
+// Execute runs a command line, reports its error and returns the exit code.
+func (a *App) Execute(root *cobra.Command, args []string) int {
+	a.AcceptSpellings(root)
+	root.SetArgs(args)
+	return a.report(root.Execute())
+}
+
+// settle fills the shared flags from the environment and checks them.
+func (a *App) settle(root *cobra.Command) error {
+	if v, ok := a.LookupEnv("SEALANE_OUTPUT"); ok && !root.PersistentFlags().Changed("output") {
+		a.Output = outputWord(v)
+	}
+	if a.Output != OutputTable && a.Output != OutputJSON {
+		bad := a.Output
+		a.Output = OutputTable
+		return Usagef("output is %q, want table or json", bad)
+	}
+	return nil
+}
+
+func (a *App) LookupEnv(name string) (string, bool) {
+	for _, kv := range slices.Backward(a.Env) {
+		if k, v, ok := strings.Cut(kv, "="); ok && k == name {
+			return v, true
+		}
+	}
+	return "", false
+}
+
+// IsTerminal tells whether a stream is a terminal, where people would wait for a prompt or want colour.
+func IsTerminal(stream any) bool {
+	f, ok := stream.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	return err == nil && info.Mode()&os.ModeCharDevice != 0
+}
+
+// NewLogger writes JSON if format is "json", and text otherwise. An empty level means info.
+func NewLogger(w io.Writer, format, level string) *slog.Logger {
+	levels := map[string]slog.Level{"debug": slog.LevelDebug, "info": slog.LevelInfo, "warn": slog.LevelWarn,
+		"error": slog.LevelError}
+	o := &slog.HandlerOptions{Level: levels[level]}
+	if format == "json" {
+		return slog.New(slog.NewJSONHandler(w, o))
+	}
+	return slog.New(slog.NewTextHandler(w, o))
+}

@@ -1,0 +1,75 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+)
+
+// AuditedCommand makes a command that changes one thing in one call, and requires a reason.
+func (a *App) AuditedCommand(
+	verb, argument, short string, run func(ctx context.Context, c *client.Client, subject, reason string) error,
+) *cobra.Command {
+	var reason string
+	c := &cobra.Command{
+		Use: verb + " " + argument + " --reason TEXT", Short: short, Args: Args(argument),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := CheckReason(reason); err != nil {
+				return err
+			}
+			return a.Call(cmd, func(ctx context.Context, c *client.Client) error { return run(ctx, c, args[0], reason) })
+		},
+	}
+	c.Flags().StringVar(&reason, "reason", "", "why, for the audit; required")
+	return c
+}
+
+type changeResponse interface {
+	proto.Message
+	GetUnchanged() bool
+}
+
+func (a *App) PrintAudited(resp changeResponse, subject, done string, warnings []string) error {
+	if a.JSON() {
+		return a.PrintJSON(resp)
+	}
+	if resp.GetUnchanged() {
+		done = "already " + done
+	}
+	_, err := fmt.Fprintf(a.Out, "%s: %s\n", subject, done)
+	a.PrintWarnings(subject, warnings)
+	return err
+}
+
+func (a *App) PrintWarnings(subject string, warnings []string) {
+	for _, w := range warnings {
+		fmt.Fprintf(a.Err, "%s: warning: %s\n", subject, Printable(w))
+	}
+}
+
+func AuditCells(r *sealanev1.AuditRecord) []string {
+	return []string{Time(r.GetAt()), cmp.Or(r.GetActor(), "-"), cmp.Or(r.GetReason(), "-")}
+}
+
+// maxReason is the API's limit for the reason of an operation.
+const maxReason = 256
+
+func CheckReason(why string) error {
+	if why == "" {
+		return Usagef("reason is required: say why with --reason, for the audit")
+	}
+	if len(why) > maxReason {
+		return Usagef("reason has %d bytes, want 1 to %d: say why, for the audit", len(why), maxReason)
+	}
+	if !utf8.ValidString(why) {
+		return Usagef("reason is not valid UTF-8")
+	}
+	return nil
+}

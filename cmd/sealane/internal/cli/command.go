@@ -1,0 +1,46 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// Group makes a command that only holds others.
+func Group(use, short string, commands ...*cobra.Command) *cobra.Command {
+	c := &cobra.Command{
+		Use: use, Short: short, Args: cobra.ArbitraryArgs,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				return UnknownCommand(cmd, args[0])
+			}
+			return &UsageError{fmt.Errorf("%s needs a command", cmd.CommandPath()),
+				fmt.Sprintf("`%s --help` shows them", cmd.CommandPath())}
+		},
+	}
+	c.AddCommand(commands...)
+	return c
+}
+
+func UnknownCommand(cmd *cobra.Command, name string) error {
+	try := fmt.Sprintf("`%s --help` shows the commands", cmd.CommandPath())
+	cmd.SuggestionsMinimumDistance = 2
+	if near := cmd.SuggestionsFor(name); len(near) > 0 {
+		try = "did you mean " + strings.Join(near, " or ") + "? " + try
+	}
+	return &UsageError{fmt.Errorf("%s has no command %q", cmd.CommandPath(), name), try}
+}
+
+// Args checks the number of arguments and names the missing ones.
+func Args(names ...string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, got []string) error {
+		if len(got) < len(names) {
+			return &UsageError{fmt.Errorf("%s is missing", names[len(got)]), "usage: " + cmd.UseLine()}
+		}
+		if len(got) > len(names) {
+			return &UsageError{fmt.Errorf("%q is one argument too many", got[len(names)]), "usage: " + cmd.UseLine()}
+		}
+		return nil
+	}
+}

@@ -1,0 +1,68 @@
+package cli
+
+import (
+	"cmp"
+	"crypto/tls"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/server/access"
+)
+
+// credentials are the flags that say who calls. The names of their variables differ from the node's own: a shell may have both.
+type credentials struct{ ca, cert, key, apiKey string }
+
+const (
+	envCA         = "SEALANE_CLIENT_TLS_CA"
+	envCert       = "SEALANE_CLIENT_TLS_CERT"
+	envKey        = "SEALANE_CLIENT_TLS_KEY"
+	EnvAPIKey     = "SEALANE_API_KEY"
+	EnvAPIKeyFile = "SEALANE_API_KEY_FILE"
+)
+
+func (c *credentials) flags(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.StringVar(&c.ca, "tls-ca", "", "authority that signed the nodes' certificates, PEM; turns TLS on ("+envCA+")")
+	f.StringVar(&c.cert, "tls-cert", "", "certificate that says who calls, PEM ("+envCert+")")
+	f.StringVar(&c.key, "tls-key", "", "its key, PEM ("+envKey+")")
+	f.StringVar(&c.apiKey, "api-key", "", "file with the API key that says who calls ("+EnvAPIKeyFile+", or "+EnvAPIKey+" for the key itself)")
+}
+
+// credentials are what the flags and variables give a client. An API key never stands on a command line, where other users of the machine see it.
+func (a *App) credentials() (config *tls.Config, apiKey string, err error) {
+	c := a.caller
+	variable := func(name string) string {
+		v, _ := a.LookupEnv(name)
+		return v
+	}
+	if access.IsKey(c.apiKey) {
+		return nil, "", Usagef("api-key names a file, and here stands a key: others can see it, so take it as lost. Put the next one into a file or into %s", EnvAPIKey)
+	}
+	path := c.apiKey
+	if apiKey = variable(EnvAPIKey); path == "" && apiKey == "" {
+		path = variable(EnvAPIKeyFile)
+	}
+	if path != "" {
+		b, err := os.ReadFile(path)
+		if err != nil {
+			return nil, "", Usagef("api-key: %s: %w", path, Cause(err))
+		}
+		apiKey = string(b)
+	}
+	apiKey = strings.TrimSpace(apiKey)
+	if apiKey != "" && !access.IsKey(apiKey) {
+		return nil, "", Usagef("api-key: %s holds no API key: slk_, 10 digits, _ and 64 digits", cmp.Or(path, EnvAPIKey))
+	}
+	ca, cert, key := cmp.Or(c.ca, variable(envCA)), cmp.Or(c.cert, variable(envCert)), cmp.Or(c.key, variable(envKey))
+	if ca == "" && cert == "" && key == "" && apiKey == "" {
+		return nil, "", nil
+	}
+	config, err = client.LoadTLS(ca, cert, key)
+	if err != nil {
+		return nil, "", Usagef("tls-ca, tls-cert, tls-key: %w", err)
+	}
+	return config, apiKey, nil
+}

@@ -1,0 +1,262 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+)
+
+// Exit codes, the same for every command. `sealane help exit-codes` shows them.
+const (
+	ExitDone        = 0   // it was done
+	ExitRefused     = 1   // the node refused, or what was asked for failed
+	ExitUsage       = 2   // the command line, a configuration or a file is wrong; nothing was sent
+	ExitNotFound    = 3   // there is no such thing
+	ExitUnreachable = 4   // no answer from the node; nothing is known to have changed
+	ExitMaybe       = 5   // a submit had no verdict: it may have been accepted; repeat it with the same key
+	ExitPending     = 6   // a read did not reach its position in time; ask again
+	ExitSignal      = 130 // a signal ended the wait for an operation or a message, which goes on; or a second one cut the stop of a node short
+)
+
+const exitHelp = `Exit codes:
+  0    it was done
+  1    the node refused, or what was asked for failed
+  2    the command line, a configuration or a file is wrong; nothing was sent
+  3    there is no such thing
+  4    no answer from the node
+  5    a submit had no verdict: the message may have been accepted; submit it again with the same idempotency key
+  6    a read did not reach the position it named in time; ask again
+  130  a signal ended the wait for an operation or a message, which goes on; or a second one cut the stop of a node short
+`
+
+// UsageError is a mistake on the command line or in a file: the text names the key or field, and the limit.
+type UsageError struct {
+	Err error
+	Try string // what to do; may be empty
+}
+
+func (e *UsageError) Error() string { return e.Err.Error() }
+
+func (e *UsageError) Unwrap() error { return e.Err }
+
+func Usagef(format string, args ...any) error { return &UsageError{Err: fmt.Errorf(format, args...)} }
+
+// pendingError: the node had not applied the position that a read named.
+type pendingError struct{ position, applied string }
+
+func (e *pendingError) Error() string {
+	return fmt.Sprintf("position %s is not applied there yet; the node is at %s", e.position, e.applied)
+}
+
+// SignalError ends a command that a signal interrupted, with exit code 130.
+type SignalError string
+
+func (e SignalError) Error() string { return string(e) }
+
+// AboutError says which of several things an error is about.
+type AboutError struct {
+	What string
+	Err  error
+}
+
+func (e *AboutError) Error() string { return e.What + ": " + e.Err.Error() }
+
+func (e *AboutError) Unwrap() error { return e.Err }
+
+// Failure is an error as it is printed. Its JSON form is what --output json prints.
+type Failure struct {
+	Message        string            `json:"message"`
+	Reason         string            `json:"reason,omitempty"`
+	Code           string            `json:"code,omitempty"`
+	Field          string            `json:"field,omitempty"`
+	Fields         map[string]string `json:"fields,omitempty"`
+	Details        map[string]string `json:"details,omitempty"`
+	Acceptance     string            `json:"acceptance,omitempty"`
+	IdempotencyKey string            `json:"idempotency_key,omitempty"`
+	Try            string            `json:"try,omitempty"`
+	ExitCode       int               `json:"exit_code"`
+}
+
+// report prints an error to standard error and returns the exit code for it.
+func (a *App) report(err error) int {
+	if err == nil {
+		return ExitDone
+	}
+	f := a.Explain(err)
+	if a.JSON() {
+		b, _ := json.Marshal(struct { // strings and numbers only: cannot fail
+			Error Failure `json:"error"`
+		}{f})
+		fmt.Fprintf(a.Err, "%s\n", b)
+		return f.ExitCode
+	}
+	f.Print(a.Err)
+	return f.ExitCode
+}
+
+func (f Failure) Print(w io.Writer) {
+	// An error can quote what others wrote, such as the name of a consumer.
+	for i, text := range strings.Split(strings.TrimSpace(f.Message), "\n") {
+		fmt.Fprintf(w, "%-6s %s\n", FirstLabel(i, "error:"), Printable(text))
+	}
+	line := func(name, value string) {
+		if value != "" {
+			fmt.Fprintf(w, "  %-11s %s\n", name, Printable(value))
+		}
+	}
+	line("reason:", f.Reason)
+	line("accepted:", f.Acceptance)
+	if len(f.Fields) == 0 {
+		line("field:", f.Field)
+	}
+	for _, name := range slices.Sorted(maps.Keys(f.Fields)) {
+		if strings.Contains(f.Message, f.Fields[name]) {
+			line("field:", name)
+			continue
+		}
+		line("field:", name+": "+f.Fields[name])
+	}
+	for _, name := range slices.Sorted(maps.Keys(f.Details)) {
+		line(strings.ReplaceAll(name, "_", " ")+":", f.Details[name])
+	}
+	line("key:", f.IdempotencyKey)
+	line("try:", f.Try)
+}
+
+// Explain turns any error into what people are told.
+func (a *App) Explain(err error) Failure {
+	var usage *UsageError
+	var pending *pendingError
+	var maybe *client.MaybeAcceptedError
+	var refused *client.NotAcceptedError
+	var about *AboutError
+	var left *NotAwaitedError
+	var rerun *RerunError
+	if errors.As(err, &about) {
+		f := a.Explain(about.Err)
+		f.Message = about.What + ": " + f.Message
+		return f
+	}
+	switch {
+	case errors.As(err, &rerun):
+		f := a.Explain(rerun.Err)
+		if f.IdempotencyKey != "" { // the command makes its keys itself
+			f.IdempotencyKey, f.Try = "", ""
+		}
+		f.Try = strings.TrimPrefix(f.Try+"; running the same command again submits only what is missing", "; ")
+		return f
+	case errors.As(err, &usage):
+		return Failure{Message: usage.Error(), Try: usage.Try, ExitCode: ExitUsage}
+	case errors.As(err, &pending):
+		return Failure{Message: pending.Error(), Reason: "PENDING", Try: "ask again, or wait longer with --wait",
+			ExitCode: ExitPending}
+	case errors.As(err, &left):
+		return Failure{Message: left.Error(), Reason: "NOT_AWAITED",
+			Try: "`sealane operation watch " + left.ID + a.AddrFlag() + "` shows how it goes on", ExitCode: ExitSignal}
+	case errors.As(err, new(SignalError)):
+		return Failure{Message: err.Error(), ExitCode: ExitSignal}
+	case errors.As(err, &maybe):
+		f := Failure{
+			Message: "the message may have been accepted: " + lastWords(maybe.Last), Acceptance: "MAYBE_ACCEPTED",
+			IdempotencyKey: maybe.IdempotencyKey,
+			ExitCode:       ExitMaybe,
+		}
+		f.Try = "submit the same content again with --idempotency-key " + maybe.IdempotencyKey + "; that cannot make a second message"
+		return f
+	case errors.As(err, &refused):
+		f := a.explainCall(refused.Refusal)
+		f.Acceptance = "NOT_ACCEPTED"
+		return f
+	}
+	if e, ok := client.AsError(err); ok {
+		return a.explainCall(e)
+	}
+	return Failure{Message: err.Error(), ExitCode: ExitRefused}
+}
+
+// lastWords is the last error of several tries, without the code where there is no reason.
+func lastWords(err error) string {
+	if e, ok := client.AsError(err); ok && e.Reason == "" {
+		return e.Message
+	}
+	return err.Error()
+}
+
+// explainCall is the same for what a node answered, or for the lack of an answer.
+func (a *App) explainCall(e *client.Error) Failure {
+	f := Failure{Message: e.Message, Reason: e.Reason, Code: codeName(e.Code), Field: e.Field,
+		Details: maps.Clone(e.Metadata), Try: advice(e), ExitCode: ExitRefused}
+	delete(f.Details, "field")
+	if len(e.Violations) > 0 {
+		f.Fields = make(map[string]string, len(e.Violations))
+		for _, v := range e.Violations {
+			f.Fields[v.Field] = v.Description
+		}
+	}
+	switch e.Code {
+	case codes.NotFound:
+		f.ExitCode = ExitNotFound
+	case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled:
+		f.ExitCode = ExitUnreachable
+		if e.Reason == "" {
+			f.Message = fmt.Sprintf("no answer from %s: %s", a.Addr, e.Message)
+			f.Try = "is a node running there? `sealane dev` starts one; --addr names other addresses"
+			if strings.Contains(e.Message, "server preface") && a.caller.ca == "" { // what a node with TLS looks like to a client without
+				f.Try = "if the node has TLS, name the authority that signed its certificate: --tls-ca FILE"
+			}
+		}
+		if errors.Is(e, context.Canceled) || e.Code == codes.DeadlineExceeded {
+			f.Try = "ask again, or wait longer with --timeout"
+		}
+	}
+	return f
+}
+
+// codeName is a gRPC code as the API's documents spell it.
+func codeName(c codes.Code) string {
+	if n, ok := codeNames[c]; ok {
+		return n
+	}
+	return c.String()
+}
+
+var codeNames = map[codes.Code]string{
+	codes.Canceled: "CANCELLED", codes.Unknown: "UNKNOWN", codes.InvalidArgument: "INVALID_ARGUMENT",
+	codes.DeadlineExceeded: "DEADLINE_EXCEEDED",
+	codes.NotFound:         "NOT_FOUND", codes.AlreadyExists: "ALREADY_EXISTS", codes.PermissionDenied: "PERMISSION_DENIED",
+	codes.ResourceExhausted: "RESOURCE_EXHAUSTED", codes.FailedPrecondition: "FAILED_PRECONDITION",
+	codes.Aborted:    "ABORTED",
+	codes.OutOfRange: "OUT_OF_RANGE", codes.Unimplemented: "UNIMPLEMENTED", codes.Internal: "INTERNAL",
+	codes.Unavailable: "UNAVAILABLE",
+	codes.DataLoss:    "DATA_LOSS", codes.Unauthenticated: "UNAUTHENTICATED",
+}
+
+// RerunError ends a command that did part of its work, and is safe to run again.
+type RerunError struct{ Err error }
+
+func (e *RerunError) Error() string { return e.Err.Error() }
+
+// NotAwaitedError: an operation was not waited for to its end. It goes on by itself.
+type NotAwaitedError struct {
+	ID    string
+	State sealanev1.OperationState_Value
+}
+
+func (e *NotAwaitedError) Error() string {
+	return fmt.Sprintf("operation %s is %s and goes on; nobody waits for it any more", e.ID, e.State)
+}
+
+func ExitCodesTopic() *cobra.Command {
+	return &cobra.Command{Use: "exit-codes", Short: "What the exit codes mean", Long: exitHelp}
+}

@@ -1,0 +1,121 @@
+package cli
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/sealane/sealane/internal/input"
+)
+
+// AcceptSpellings gives every flag of a command tree the parsers of package input, chosen by its type and name. A new
+// flag is declared with pflag's own functions and needs nothing more.
+func (a *App) AcceptSpellings(c *cobra.Command) {
+	a.WrapFlags(c.Flags())
+	a.WrapFlags(c.PersistentFlags())
+	for _, sub := range c.Commands() {
+		a.AcceptSpellings(sub)
+	}
+}
+
+func (a *App) WrapFlags(flags *pflag.FlagSet) {
+	flags.VisitAll(func(f *pflag.Flag) {
+		switch f.Value.(type) {
+		case pflag.SliceValue, *flagValue:
+			return
+		}
+		f.Value = &flagValue{f.Value, f, a}
+		if f.DefValue == "0s" {
+			f.DefValue = "0" // the only zero that help leaves out for a type that is not pflag's own
+		}
+	})
+}
+
+type flagValue struct {
+	pflag.Value
+	flag *pflag.Flag
+	app  *App
+}
+
+// wordFlags respell the string flags that take one of a few words. Their commands refuse other text.
+var wordFlags = map[string]func(string) string{
+	"output":     outputWord,
+	"log-format": func(s string) string { return input.Word(s, "text", "json") },
+	"log-level": func(s string) string {
+		if input.Fold(s) == "warning" {
+			return "warn"
+		}
+		return input.Word(s, "debug", "info", "warn", "error")
+	},
+	"default-subscription-type":    input.SubscriptionType,
+	"default-subscription-profile": input.Profile,
+	"version":                      input.Version,
+	"kind":                         input.OperationKind,
+}
+
+func outputWord(text string) string { return input.Word(text, OutputTable, OutputJSON) }
+
+// looksRepeatable are flags of one value that people repeat in the hope of naming several things.
+var looksRepeatable = []string{"file", "lines", "payload", "config", "destination", "stream", "subscription", "state",
+	"error-class"}
+
+// Set asks pflag first, so that what pflag accepts keeps its meaning.
+func (v *flagValue) Set(text string) error {
+	name, kind := v.flag.Name, v.Type()
+	if v.flag.Changed && slices.Contains(looksRepeatable, name) {
+		v.app.Warnf("--%s takes one value here; only the last is used", name)
+	}
+	if (name == "error-class" || name == "cause") && text != strings.ToUpper(text) {
+		v.app.Warnf("--%s is matched exactly; did you mean %s?", name, strings.ToUpper(text))
+	}
+	if respell := wordFlags[name]; respell != nil {
+		text = respell(text)
+	}
+	err := v.Value.Set(text)
+	if err == nil {
+		return nil
+	}
+	var value any
+	switch limits, whole := input.Ranges[kind]; {
+	case kind == "duration":
+		value, err = input.Duration(text)
+	case kind == "bool":
+		value, err = input.Bool(text)
+	case kind == "float64":
+		value, err = input.Float(text)
+	case whole && (strings.Contains(name, "bytes") || strings.Contains(name, "memory")):
+		value, err = input.Size(text, limits)
+	case whole:
+		value, err = input.Whole(text, limits)
+	}
+	if err != nil {
+		return err
+	}
+	return v.Value.Set(fmt.Sprint(value))
+}
+
+// EnumFlag reads an enum's word; empty is the unset value.
+func EnumFlag[E interface {
+	~int32
+	protoreflect.Enum
+}](name, text, want string) (E, error) {
+	if text == "" {
+		return 0, nil
+	}
+	if n, err := input.Enum(E(0).Descriptor(), text); err == nil && n != 0 {
+		return E(n), nil
+	}
+	return 0, Usagef("%s is %q, want %s", name, text, want)
+}
+
+// EnumChoices lists an enum's choices.
+func EnumChoices(e protoreflect.EnumDescriptor) string { return strings.Join(input.Choices(e), " or ") }
+
+// Warnf reports input that is accepted, but probably not what was meant.
+func (a *App) Warnf(format string, args ...any) {
+	fmt.Fprintln(a.Err, "warning:", Printable(fmt.Sprintf(format, args...)))
+}

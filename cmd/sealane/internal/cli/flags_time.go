@@ -1,0 +1,75 @@
+package cli
+
+import (
+	"errors"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/sealane/sealane/internal/input"
+)
+
+// TimeFlag reads a time, or a duration from now.
+func (a *App) TimeFlag(name, text string) (*timestamppb.Timestamp, error) {
+	if text == "" {
+		return nil, nil
+	}
+	t, err := input.Instant(text, a.Now())
+	if err != nil {
+		return nil, Usagef("%s is %q, %w", name, text, err)
+	}
+	return timestamppb.New(t), nil
+}
+
+// pastFlag is TimeFlag for past events. dayAgo is how the flag spells one day ago.
+func (a *App) pastFlag(name, text, dayAgo string) (*timestamppb.Timestamp, error) {
+	t, err := a.TimeFlag(name, text)
+	if errors.Is(err, input.ErrInstant) {
+		err = Usagef("%s is %q, want a time like 2026-01-02T15:04:05Z, a date, or how long ago, like %s", name, text,
+			dayAgo)
+	}
+	return t, err
+}
+
+// FromNow tells whether a time is given as a duration.
+func FromNow(text string) bool {
+	_, err := input.Relative(text)
+	return err == nil
+}
+
+// Period is the flags that select by the time of a past event, such as "failed".
+type Period struct{ after, before, since string }
+
+func (p *Period) Register(c *cobra.Command, event string) {
+	f := c.Flags()
+	f.StringVar(&p.after, event+"-after", "", "only "+event+" at or after this time, or this long from now, for example -1h")
+	f.StringVar(&p.before, event+"-before", "", "only "+event+" before this time")
+	f.StringVar(&p.since, "since", "", "only "+event+" within this long before now, for example 1h, or since this time")
+}
+
+func (p Period) FromNow() bool { return FromNow(p.after) || FromNow(p.before) || FromNow(p.since) }
+
+func (a *App) PeriodBounds(p Period, event string) (after, before *timestamppb.Timestamp, err error) {
+	if p.since != "" && p.after != "" {
+		return nil, nil, Usagef("since and %s-after exclude each other", event)
+	}
+	if d, err := input.Relative(p.after); err == nil && d > 0 {
+		a.Warnf("--%s-after %s is in the future, so nothing matches; for the past use --since %[2]s", event, p.after)
+	}
+	if d, err := input.Relative(p.before); err == nil && d > 0 {
+		a.Warnf("--%s-before %s is in the future, so it excludes nothing; a past time has a minus sign, as in -1h",
+			event, p.before)
+	}
+	if d, err := input.Relative(p.since); err == nil {
+		p.since = (-d.Abs()).String()
+	}
+	if p.since != "" {
+		after, err = a.pastFlag("since", p.since, "24h")
+	} else {
+		after, err = a.pastFlag(event+"-after", p.after, "-24h")
+	}
+	if err == nil {
+		before, err = a.pastFlag(event+"-before", p.before, "-24h")
+	}
+	return after, before, err
+}

@@ -1,0 +1,102 @@
+package cli
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// Confirm asks on a terminal whether something that cannot be undone is meant. Where nobody can be asked, --yes is needed.
+func (a *App) Confirm(yes bool, question string) error {
+	if yes {
+		return nil
+	}
+	if !IsTerminal(a.In) {
+		return Usagef("yes is missing: this cannot be undone, and nobody can be asked here; look first with --dry-run")
+	}
+	fmt.Fprintf(a.Err, "%s [y/N] ", question)
+	answer, err := bufio.NewReader(a.In).ReadString('\n')
+	if err != nil || !strings.EqualFold(strings.TrimSpace(answer), "y") {
+		return Usagef("not confirmed; nothing was done (--yes confirms without asking)")
+	}
+	return nil
+}
+
+// MaxFileItems bounds the keys and list items of a file of definitions or settings.
+const MaxFileItems = 250_000
+
+// Open opens the file that a flag names, or standard input for "-". name is what errors call it.
+func (a *App) Open(flag, path string) (name string, r io.ReadCloser, err error) {
+	if path == "-" {
+		return "standard input", io.NopCloser(a.In), nil
+	}
+	if r, err = os.Open(path); err != nil {
+		return "", nil, Usagef("%s: %s: %w", flag, path, Cause(err))
+	}
+	return path, r, nil
+}
+
+// MaxPayload is the largest payload that any node takes; a node's own limit may be lower, and it says so.
+const MaxPayload = 16 << 20
+
+// PairsFlag reads the values of a repeated NAME=VALUE flag.
+func PairsFlag(flag string, pairs []string) (map[string]string, error) {
+	out := make(map[string]string, len(pairs))
+	for _, pair := range pairs {
+		name, value, ok := strings.Cut(pair, "=")
+		if !ok {
+			return nil, Usagef("%s is %q, want NAME=VALUE", flag, pair)
+		}
+		if _, twice := out[name]; twice {
+			return nil, Usagef("%s %q stands twice", flag, name)
+		}
+		out[name] = value
+	}
+	return out, nil
+}
+
+// ReadPayload returns the text of --payload, or reads the path of --file, or else standard input.
+func (a *App) ReadPayload(cmd *cobra.Command, text, path string) ([]byte, error) {
+	inline, file := cmd.Flags().Changed("payload"), cmd.Flags().Changed("file")
+	switch {
+	case inline && file:
+		return nil, Usagef("payload and file exclude each other")
+	case inline:
+		return []byte(text), nil
+	case file && path != "-":
+		f, err := os.Open(path)
+		if err != nil {
+			return nil, Usagef("file: %s: %w", path, Cause(err))
+		}
+		defer f.Close()
+		return readPayload("file: "+path, f)
+	case !file && IsTerminal(a.In):
+		return nil, Usagef("payload is missing: name --payload or --file, or send it to standard input")
+	}
+	return readPayload("standard input", a.In)
+}
+
+func readPayload(name string, r io.Reader) ([]byte, error) {
+	b, err := io.ReadAll(io.LimitReader(r, MaxPayload+1))
+	if err != nil {
+		return nil, Usagef("%s: %w", name, Cause(err))
+	}
+	if len(b) > MaxPayload {
+		return nil, Usagef("%s: the payload has more than %d bytes", name, MaxPayload)
+	}
+	return b, nil
+}
+
+// Cause leaves out the path that the system's error repeats.
+func Cause(err error) error {
+	var p *os.PathError
+	if errors.As(err, &p) {
+		return p.Err
+	}
+	return err
+}

@@ -1,0 +1,25 @@
+package cli
+
+import (
+	"context"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+)
+
+// WarnOfUnknownDestination explains a list that is empty because of a mistyped --destination. The API does not refuse
+// such a filter, since messages outlive their destination.
+func (a *App) WarnOfUnknownDestination(ctx context.Context, c *client.Client, cmd *cobra.Command, rows int) {
+	name := cmd.Flag("destination").Value.String()
+	if rows > 0 || name == "" || strings.Contains(name, ":") { // the lane of a consumer group is stream:group
+		return
+	}
+	_, err := c.Destinations().GetDestination(ctx, &sealanev1.GetDestinationRequest{Name: name})
+	if e, ok := client.AsError(err); ok && e.Code == codes.NotFound {
+		a.Warnf("there is no destination %q; `sealane destination list` shows the names", name)
+	}
+}

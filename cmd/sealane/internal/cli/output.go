@@ -1,0 +1,113 @@
+package cli
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"strings"
+	"unicode/utf8"
+
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+)
+
+// The forms of --output.
+const (
+	OutputTable = "table"
+	OutputJSON  = "json"
+)
+
+// JSON reports whether --output json is in effect.
+func (a *App) JSON() bool { return a.Output == OutputJSON }
+
+// PrintJSON prints an answer as the API gives it over REST: the proto's own field names, unset fields included.
+func (a *App) PrintJSON(m proto.Message) error {
+	b, err := protojson.MarshalOptions{UseProtoNames: true, EmitDefaultValues: true}.Marshal(m)
+	if err != nil {
+		return err
+	}
+	return a.PrintRaw(json.RawMessage(b))
+}
+
+// PrintRaw prints JSON indented; protojson's own spacing is random on purpose, so it is laid out anew.
+func (a *App) PrintRaw(v any) error {
+	enc := json.NewEncoder(a.Out)
+	enc.SetEscapeHTML(false)
+	enc.SetIndent("", "  ")
+	return enc.Encode(v)
+}
+
+// PrintLine prints an answer as one line of JSON, for streams.
+func (a *App) PrintLine(m proto.Message) error {
+	b, err := protojson.MarshalOptions{UseProtoNames: true, EmitDefaultValues: true}.Marshal(m)
+	if err != nil {
+		return err
+	}
+	var line bytes.Buffer
+	if err := json.Compact(&line, b); err != nil {
+		return err
+	}
+	line.WriteByte('\n')
+	_, err = line.WriteTo(a.Out)
+	return err
+}
+
+// PrintRowsJSON prints a list as the API's list answers look.
+func PrintRowsJSON[M proto.Message](a *App, name string, rows []M, next string) error {
+	list := make([]json.RawMessage, len(rows))
+	for i, r := range rows {
+		b, err := protojson.MarshalOptions{UseProtoNames: true, EmitDefaultValues: true}.Marshal(r)
+		if err != nil {
+			return err
+		}
+		list[i] = b
+	}
+	return a.PrintRaw(map[string]any{name: list, "next_page_token": next})
+}
+
+// Table prints rows in columns as wide as their widest cell.
+type Table struct{ rows [][]string }
+
+// Add takes cells as they are; much of them was written by others.
+func (t *Table) Add(cells ...string) {
+	for i, c := range cells {
+		cells[i] = Printable(c)
+	}
+	t.rows = append(t.rows, cells)
+}
+
+// Extend appends cells to a row. Row 0 is the heading.
+func (t *Table) Extend(row int, cells ...string) { t.rows[row] = append(t.rows[row], cells...) }
+
+// Len returns the number of rows, including the heading.
+func (t *Table) Len() int { return len(t.rows) }
+
+func (t *Table) Print(w io.Writer) {
+	var width []int
+	for _, r := range t.rows {
+		for i, c := range r {
+			if i == len(width) {
+				width = append(width, 0)
+			}
+			width[i] = max(width[i], utf8.RuneCountInString(c))
+		}
+	}
+	for _, r := range t.rows {
+		var b strings.Builder
+		for i, c := range r {
+			b.WriteString(c)
+			if i < len(r)-1 {
+				b.WriteString(strings.Repeat(" ", width[i]-utf8.RuneCountInString(c)+2))
+			}
+		}
+		fmt.Fprintln(w, strings.TrimRight(b.String(), " "))
+	}
+}
+
+// StatusLine replaces the line of work under way on a terminal.
+func (a *App) StatusLine(text string) {
+	if IsTerminal(a.Err) {
+		fmt.Fprintf(a.Err, "\r\x1b[K%s", text)
+	}
+}

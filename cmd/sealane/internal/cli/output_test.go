@@ -1,0 +1,17 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+)
+
+// What others wrote cannot move the cursor or turn the order of what a table shows.
+func TestTablesShowNoControlCharacters(t *testing.T) {
+	var out strings.Builder
+	cells := &Table{}
+	cells.Add("a\x1b[2Jb", "c\u202ed\u2066", "e\nf", "größe שלום")
+	cells.Print(&out)
+	if want := "a?[2Jb  c?d?  e?f  größe שלום\n"; out.String() != want {
+		t.Errorf("%q, want %q", out.String(), want)
+	}
+}

@@ -1,0 +1,102 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/sealane/sealane/client"
+)
+
+// Bounds of a list's --limit.
+const (
+	DefaultLimit = 100
+	maxLimit     = 10_000
+	MaxPage      = 1000
+)
+
+// Paging is how much of a list to show.
+type Paging struct {
+	Limit int
+	token string
+}
+
+func (p *Paging) Register(c *cobra.Command) {
+	c.Flags().IntVar(&p.Limit, "limit", DefaultLimit, "most rows to show, 1 to 10000")
+	c.Flags().StringVar(&p.token, "page-token", "", "go on where an earlier list ended")
+}
+
+func (p Paging) Check() error {
+	if p.Limit < 1 || p.Limit > maxLimit {
+		return Usagef("limit is %d, want 1 to %d", p.Limit, maxLimit)
+	}
+	return nil
+}
+
+// FetchPages reads pages until the limit; next goes on where it ended, and is empty where there is no more.
+func FetchPages[T any](p Paging, page func(size int32, token string) ([]T, string, error)) (rows []T, next string, err error) {
+	next = p.token
+	for len(rows) < p.Limit {
+		var more []T
+		more, next, err = page(int32(min(p.Limit-len(rows), MaxPage)), next)
+		if err != nil {
+			return nil, "", err
+		}
+		rows = append(rows, more...)
+		if next == "" {
+			break
+		}
+	}
+	return rows, next, nil
+}
+
+// PrintRows prints a list's table, or says that there is nothing, and tells where it goes on.
+func (a *App) PrintRows(t *Table, rows int, none, next string) {
+	if rows == 0 {
+		fmt.Fprintln(a.Err, none)
+	} else {
+		t.Print(a.Out)
+	}
+	if next != "" {
+		fmt.Fprintf(a.Err, "there is more: --page-token %s\n", next)
+	}
+}
+
+// ListCommand makes a list command that shows one row for each of the things that page returns.
+func ListCommand[M proto.Message](
+	a *App, things string, page func(ctx context.Context, c *client.Client, size int32, token string) ([]M, string, error),
+	head []string, row func(M) []string,
+) *cobra.Command {
+	var p Paging
+	c := &cobra.Command{
+		Use: "list", Short: "List " + things, Args: Args(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := p.Check(); err != nil {
+				return err
+			}
+			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+				rows, next, err := FetchPages(p, func(size int32, token string) ([]M, string,
+					error) {
+					return page(ctx, c, size, token)
+				})
+				if err != nil {
+					return err
+				}
+				if a.JSON() {
+					return PrintRowsJSON(a, things, rows, next)
+				}
+				t := &Table{}
+				t.Add(head...)
+				for _, r := range rows {
+					t.Add(row(r)...)
+				}
+				a.PrintRows(t, len(rows), "no "+things, next)
+				return nil
+			})
+		},
+	}
+	p.Register(c)
+	return c
+}

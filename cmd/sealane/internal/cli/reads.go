@@ -1,0 +1,62 @@
+package cli
+
+import (
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// ReadFlags is how fresh a read must be.
+type ReadFlags struct {
+	consistency string
+	Position    string
+	Wait        time.Duration
+}
+
+func (r *ReadFlags) Register(c *cobra.Command) {
+	c.Flags().StringVar(&r.consistency, "consistency", "",
+		"local, position or linearizable; default: position where one is named, else at least what this node has reported")
+	c.Flags().StringVar(&r.Position, "position", "", "shard:index: the answer must be at least as new")
+	c.Flags().DurationVar(&r.Wait, "wait", 5*time.Second, "how long to wait for the position, up to 60s")
+}
+
+func (r ReadFlags) Level() (sealanev1.Consistency_Value, error) {
+	return EnumFlag[sealanev1.Consistency_Value]("consistency", r.consistency, "local, position or linearizable")
+}
+
+// Positions is the position as list calls take it.
+func (r ReadFlags) Positions() []string {
+	if r.Position == "" {
+		return nil
+	}
+	return []string{r.Position}
+}
+
+// CheckReads turns a read that did not reach its position into an error.
+func CheckReads(position string, reads ...*sealanev1.ReadMetadata) error {
+	for _, r := range reads {
+		if r.GetStatus() == sealanev1.ReadStatus_PENDING {
+			return &pendingError{position, r.GetAppliedPosition()}
+		}
+	}
+	return nil
+}
+
+// PrintRead prints what a read of one thing answered, or says why there is nothing to print.
+func PrintRead[T proto.Message](a *App, r *ReadFlags, m T, read *sealanev1.ReadMetadata, err error, show func(io.Writer, T)) error {
+	if err == nil {
+		err = CheckReads(r.Position, read)
+	}
+	if err != nil {
+		return err
+	}
+	if a.JSON() {
+		return a.PrintJSON(m)
+	}
+	show(a.Out, m)
+	return nil
+}

@@ -1,0 +1,87 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+	"time"
+	"unicode"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+)
+
+func Plural(n int, word string) string {
+	if n == 1 {
+		return word
+	}
+	return word + "s"
+}
+
+func By(actor string) string { return Prefixed(", by ", actor) }
+
+func Prefixed(prefix, s string) string {
+	if s == "" {
+		return ""
+	}
+	return prefix + s
+}
+
+// Time shows a time in UTC to the millisecond; a dash where there is none.
+func Time(t *timestamppb.Timestamp) string {
+	if t == nil {
+		return "-"
+	}
+	return t.AsTime().UTC().Format("2006-01-02T15:04:05.000Z")
+}
+
+// Duration shows a duration without more digits than people read.
+func Duration(d time.Duration) string {
+	switch {
+	case d >= time.Minute:
+		return d.Round(time.Second).String()
+	case d >= time.Second:
+		return d.Round(10 * time.Millisecond).String()
+	}
+	return d.Round(time.Millisecond).String()
+}
+
+func Number[N ~int | ~int32 | ~uint32 | ~uint64](n N) string { return fmt.Sprint(n) }
+
+// Optional shows a dash for a number that is not known, which is not the same as zero.
+func Optional[N uint32 | uint64](n *N) string {
+	if n == nil {
+		return "-"
+	}
+	return Number(*n)
+}
+
+func YesNo(b bool) string {
+	if b {
+		return "yes"
+	}
+	return "no"
+}
+
+// Printable makes text of others safe to show on a terminal: control characters and those that change the direction of writing become visible.
+func Printable(s string) string {
+	return strings.Map(func(r rune) rune {
+		if r < ' ' || r == 0x7f || r >= 0x80 && r < 0xa0 || r == 0x2028 || r == 0x2029 || unicode.Is(unicode.Bidi_Control, r) {
+			return '?'
+		}
+		return r
+	}, s)
+}
+
+// Bytes shows a number of bytes.
+func Bytes[N ~uint32 | ~uint64](n N) string {
+	if n == 1 {
+		return "1 byte"
+	}
+	return fmt.Sprintf("%d bytes", n)
+}
+
+func FirstLabel(i int, label string) string {
+	if i == 0 {
+		return label
+	}
+	return ""
+}

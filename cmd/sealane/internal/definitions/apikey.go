@@ -1,0 +1,119 @@
+package definitions
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/server/access"
+)
+
+// storedKeyCommands are the api-key commands that talk to a cluster.
+func storedKeyCommands(a *cli.App) []*cobra.Command {
+	commands := []*cobra.Command{apiKeyCreate(a), apiKeyList(a), apiKeyRevoke(a)}
+	a.ClientFlags(commands...)
+	return commands
+}
+
+const apiKeyCreateHelp = `Creates an API key that works on every node at once. Standard output gets the key and nothing else. It cannot be
+shown again, because the cluster receives only its hash. You can grant only roles that you have.
+
+  (umask 077; sealane api-key create backend --namespace acme --role submitter --reason "new service" > backend.key)`
+
+func apiKeyCreate(a *cli.App) *cobra.Command {
+	var expires string
+	req := &sealanev1.CreateApiKeyRequest{}
+	run := func(ctx context.Context, c *client.Client, name, reason string) (err error) {
+		req.Name, req.Reason = name, reason
+		if req.ExpiresAt, err = a.TimeFlag("expires-at", expires); err != nil {
+			return err
+		}
+		resp, err := c.CreateAPIKey(ctx, req)
+		if err != nil {
+			return err
+		}
+		if a.JSON() {
+			return a.PrintJSON(resp)
+		}
+		subject := "key " + resp.GetApiKey().GetId()
+		fmt.Fprintf(a.Err, "%s: created in namespace %s; it is shown only once\n", subject, resp.GetApiKey().GetNamespace())
+		a.PrintWarnings(subject, resp.GetWarnings())
+		_, err = fmt.Fprintln(a.Out, resp.GetKey())
+		return err
+	}
+	c := a.AuditedCommand("create", "NAME", "Create an API key in the cluster", run)
+	c.Long = apiKeyCreateHelp
+	c.Flags().StringVar(&req.Namespace, "namespace", "", "where the key acts; none: your own")
+	c.Flags().StringSliceVar(&req.Roles, "role", nil, "one or more of "+strings.Join(access.RoleNames(), ", ")+"; required")
+	c.Flags().StringVar(&expires, "expires-at", "", "a time, or a duration from now; none: never")
+	return c
+}
+
+func apiKeyRevoke(a *cli.App) *cobra.Command {
+	const short = "Revoke an API key and end its open streams"
+	return a.AuditedCommand("revoke", "ID", short, func(ctx context.Context, c *client.Client, id, reason string) error {
+		resp, err := c.Access().RevokeApiKey(ctx, &sealanev1.RevokeApiKeyRequest{Id: id, Reason: reason})
+		if err != nil {
+			return err
+		}
+		return a.PrintAudited(resp, "key "+id, "revoked", resp.GetWarnings())
+	})
+}
+
+func apiKeyList(a *cli.App) *cobra.Command {
+	var namespace string
+	page := func(ctx context.Context, c *client.Client, size int32, token string) ([]*sealanev1.ApiKey, string, error) {
+		resp, err := c.Access().ListApiKeys(ctx,
+			&sealanev1.ListApiKeysRequest{Namespace: namespace, PageSize: size, PageToken: token})
+		if err == nil && namespace == "" && token == "" && len(resp.GetApiKeys()) == 0 {
+			fmt.Fprintln(a.Err, "this lists your own namespace; --namespace NAME lists another")
+		}
+		return resp.GetApiKeys(), resp.GetNextPageToken(), err
+	}
+	head := []string{"ID", "NAME", "ROLES", "ACTIVE", "EXPIRES", "CHANGED", "BY", "REASON"}
+	c := cli.ListCommand(a, "api_keys", page, head, func(k *sealanev1.ApiKey) []string {
+		cells := []string{k.GetId(), k.GetName(), strings.Join(k.GetRoles(), ","), cli.YesNo(k.GetActive()),
+			cli.Time(k.GetExpiresAt())}
+		return append(cells, cli.AuditCells(cmp.Or(k.GetRevoked(), k.GetCreated()))...)
+	})
+	c.Short = "List the API keys that were created in the cluster"
+	c.Flags().StringVar(&namespace, "namespace", "", "whose keys; none: those of your own namespace")
+	return c
+}
+
+const keyHelp = `Draws an API key, writes it to a new file that only you can read, and prints its entry for the file of principals (--auth-config), which holds
+no more than its hash. A principal may have several keys: add the new one, let its callers change over, then remove the old one.`
+
+func apiKeyCommand(a *cli.App) *cobra.Command {
+	c := &cobra.Command{
+		Use: "new FILE", Short: "Make an API key for the file of principals", Long: keyHelp, Args: cli.Args("FILE"),
+		RunE: func(_ *cobra.Command, args []string) error {
+			k := access.NewKey()
+			f, err := os.OpenFile(args[0], os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+			if err != nil {
+				return cli.Usagef("%s: %w", args[0], cli.Cause(err))
+			}
+			_, err = f.WriteString(k.Text + "\n")
+			if err := errors.Join(err, f.Close()); err != nil {
+				return err
+			}
+			if a.JSON() {
+				return a.PrintRaw(struct {
+					ID     string `json:"id"`
+					SHA256 string `json:"sha256"`
+				}{k.ID, k.SHA256})
+			}
+			fmt.Fprintf(a.Out, "- {id: %q, sha256: %s}\n", k.ID, k.SHA256)
+			return nil
+		},
+	}
+	return cli.Group("api-key", "Keys of callers", append(storedKeyCommands(a), c)...)
+}

@@ -1,0 +1,218 @@
+package definitions
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"go.yaml.in/yaml/v3"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/input"
+)
+
+// definition is a destination, a stream or a subscription.
+type definition interface {
+	proto.Message
+	GetName() string
+}
+
+// nounOf is what people call a definition.
+func nounOf(d definition) string {
+	return strings.ToLower(string(d.ProtoReflect().Descriptor().Name()))
+}
+
+// outputOnly are the fields of a destination that only responses have.
+var outputOnly = map[string]bool{
+	"version": true, "created_at": true, "namespace": true, "created_by": true, "target_description": true,
+	"retry_span": true, "rotation_reason": true,
+}
+
+// isOutputOnly tells whether requests ignore a field, so that a printed definition can be applied again.
+func isOutputOnly(fd protoreflect.FieldDescriptor) bool {
+	switch m := fd.ContainingMessage(); m.Name() {
+	case "Destination":
+		return outputOnly[string(fd.Name())]
+	case "Stream", "Subscription": // their output begins with the version
+		return fd.Number() >= m.Fields().ByName("version").Number()
+	}
+	return false
+}
+
+// Applied is the response to an apply.
+type Applied interface {
+	definition
+	GetVersion() uint32
+	GetUnchanged() bool
+	GetWarnings() []string
+}
+
+// FieldFlag is a flag that sets the field of the same name. Its value is read as it would be in a file.
+type FieldFlag struct{ Field, Usage string }
+
+func (f FieldFlag) name() string {
+	if f.Field == "attributes" {
+		return "attribute" // as when publishing
+	}
+	return strings.ReplaceAll(f.Field, "_", "-")
+}
+
+func (f FieldFlag) Descriptor(m protoreflect.Message) protoreflect.FieldDescriptor {
+	return m.Descriptor().Fields().ByName(protoreflect.Name(f.Field))
+}
+
+func (f FieldFlag) register(flags *pflag.FlagSet, m protoreflect.Message) {
+	switch fd := f.Descriptor(m); {
+	case fd.IsMap():
+		flags.StringArray(f.name(), nil, f.Usage)
+	case fd.IsList():
+		flags.StringSlice(f.name(), nil, f.Usage)
+	case fd.Kind() == protoreflect.BoolKind:
+		flags.Bool(f.name(), false, f.Usage)
+	default:
+		flags.String(f.name(), "", f.Usage)
+	}
+}
+
+func (f FieldFlag) set(m protoreflect.Message, value pflag.Value) error {
+	switch fd := f.Descriptor(m); {
+	case fd.IsMap():
+		pairs, err := cli.PairsFlag(f.name(), value.(pflag.SliceValue).GetSlice())
+		for k, v := range pairs {
+			m.Mutable(fd).Map().Set(protoreflect.ValueOfString(k).MapKey(), protoreflect.ValueOfString(v))
+		}
+		return err
+	case fd.IsList():
+		for _, v := range value.(pflag.SliceValue).GetSlice() {
+			m.Mutable(fd).List().Append(protoreflect.ValueOfString(strings.TrimSpace(v)))
+		}
+	default:
+		v, err := input.Scalar(fd, value.String())
+		if err != nil {
+			return cli.Usagef("%s %w", f.name(), err)
+		}
+		m.Set(fd, v)
+	}
+	return nil
+}
+
+// ApplyCommand makes an apply command that takes a name and flags, or a file.
+func ApplyCommand[D definition](
+	a *cli.App, empty D, help string, fields []FieldFlag, apply func(context.Context, *client.Client, D) (Applied, error),
+) *cobra.Command {
+	noun := nounOf(empty)
+	c := &cobra.Command{
+		Use: "apply (NAME [flags] | -f FILE)", Short: "Create or change " + noun + "s", Long: help,
+		RunE: func(cmd *cobra.Command, names []string) error {
+			all, err := givenDefinitions(a, cmd, names, empty, fields)
+			if err != nil {
+				return err
+			}
+			return applyEach(a, cmd, all, func(ctx context.Context, c *client.Client, d D) error {
+				resp, err := apply(ctx, c, d)
+				if err != nil {
+					return err
+				}
+				return printApplied(a, noun, resp)
+			})
+		},
+	}
+	c.Flags().StringArrayP("file", "f", nil, definitionFileUsage)
+	for _, f := range fields {
+		f.register(c.Flags(), empty.ProtoReflect())
+	}
+	return c
+}
+
+func givenDefinitions[D definition](a *cli.App, cmd *cobra.Command, names []string, d D, fields []FieldFlag) ([]D, error) {
+	file, m := cmd.Flags().Lookup("file"), d.ProtoReflect()
+	for _, f := range fields {
+		if flag := cmd.Flags().Lookup(f.name()); flag.Changed && file.Changed {
+			return nil, cli.Usagef("file and %s exclude each other: set %s in the file", f.name(), f.Field)
+		} else if flag.Changed {
+			if err := f.set(m, flag.Value); err != nil {
+				return nil, err
+			}
+		}
+	}
+	if file.Changed {
+		if err := noFileArguments(cmd, names); err != nil {
+			return nil, err
+		}
+		if len(names) > 0 {
+			return nil, cli.Usagef("file and NAME exclude each other: the file has the names")
+		}
+		return openDefinitions(a, file.Value.(pflag.SliceValue).GetSlice(), d)
+	}
+	if err := cli.Args("NAME")(cmd, names); err != nil {
+		return nil, err
+	}
+	m.Set(m.Descriptor().Fields().ByName("name"), protoreflect.ValueOfString(names[0]))
+	return []D{d}, nil
+}
+
+// applyEach applies definitions in order, each with a timeout of its own, and stops at the first refusal.
+func applyEach[D definition](a *cli.App, cmd *cobra.Command, all []D, apply func(context.Context, *client.Client, D) error) error {
+	return a.Call(cmd, func(_ context.Context, c *client.Client) error {
+		for _, d := range all {
+			ctx, cancel := context.WithTimeout(cmd.Context(), a.Timeout)
+			err := apply(ctx, c, d)
+			cancel()
+			if err != nil {
+				return &cli.AboutError{What: nounOf(d) + " " + d.GetName(), Err: err}
+			}
+		}
+		return nil
+	})
+}
+
+func printApplied(a *cli.App, noun string, resp Applied, notes ...string) error {
+	if a.JSON() {
+		return a.PrintJSON(resp)
+	}
+	what := "applied"
+	if resp.GetUnchanged() {
+		what = "unchanged"
+	}
+	_, err := fmt.Fprintf(a.Out, "%s %s: version %d %s\n", noun, resp.GetName(), resp.GetVersion(), what)
+	if err == nil {
+		err = printGeneratedSecret(a, resp.GetName(), resp)
+	}
+	for _, w := range resp.GetWarnings() {
+		notes = append(notes, "warning: "+cli.Printable(w))
+	}
+	for _, note := range notes {
+		fmt.Fprintf(a.Err, "%s %s: %s\n", noun, resp.GetName(), note)
+	}
+	return err
+}
+
+// WriteDefinition prints a file that can be applied again, with a comment beside each field that has one.
+func WriteDefinition(w io.Writer, d definition, comments map[string]string) error {
+	m := proto.Clone(d).ProtoReflect()
+	for fd := range m.Range {
+		if isOutputOnly(fd) {
+			m.Clear(fd)
+		}
+	}
+	doc := yamlMessage(m)
+	for i := 0; i < len(doc.Content); i += 2 {
+		key, value := doc.Content[i], doc.Content[i+1]
+		if value.Kind == yaml.MappingNode && len(value.Content) > 0 {
+			value = key // the value begins on the next line
+		}
+		value.LineComment = comments[key.Value]
+	}
+	enc := yaml.NewEncoder(w)
+	enc.SetIndent(2)
+	if err := enc.Encode(doc); err != nil {
+		return err
+	}
+	return enc.Close()
+}

@@ -1,0 +1,121 @@
+package definitions
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/input"
+)
+
+const (
+	// maxDefinitions bounds one file, and all files of a command together.
+	maxDefinitions = 20_000
+
+	definitionFileUsage = "YAML or JSON file, or a directory of them; may be repeated; - is standard input"
+)
+
+// noFileArguments refuses the files that a shell pattern leaves as arguments, as in -f d/*.yml.
+func noFileArguments(_ *cobra.Command, got []string) error {
+	for _, path := range got {
+		if info, err := os.Stat(path); err == nil && !info.IsDir() {
+			try := fmt.Sprintf("put -f before each file, or apply the whole directory with -f %s", filepath.Dir(path))
+			return &cli.UsageError{Err: fmt.Errorf("%q is a file without -f", path), Try: try}
+		}
+	}
+	return nil
+}
+
+// openDefinitions reads every file before anything is applied.
+func openDefinitions[D definition](a *cli.App, paths []string, empty D) ([]D, error) {
+	files, err := definitionFiles(paths)
+	if err != nil {
+		return nil, err
+	}
+	var all []D
+	origin := map[string]string{}
+	for _, path := range files {
+		name, r, err := a.Open("file", path)
+		if err != nil {
+			return nil, err
+		}
+		some, err := readDefinitions(name, r, empty)
+		r.Close()
+		if err != nil {
+			return nil, err
+		}
+		if all = append(all, some...); len(all) > maxDefinitions {
+			return nil, cli.Usagef("the files hold more than %d %ss", maxDefinitions, nounOf(empty))
+		}
+		for _, d := range some {
+			if earlier, ok := origin[d.GetName()]; ok {
+				a.Warnf("%s %s is in %s and again in %s; the later one wins", nounOf(d), d.GetName(), earlier, name)
+			}
+			origin[d.GetName()] = name
+		}
+	}
+	return all, nil
+}
+
+// definitionFiles replaces each directory by its files, in order of name. Editors and mounted ConfigMaps leave hidden
+// files, which are skipped.
+func definitionFiles(paths []string) (files []string, err error) {
+	for _, path := range paths {
+		if info, err := os.Stat(path); path == "-" || err != nil || !info.IsDir() {
+			files = append(files, path)
+			continue
+		}
+		entries, err := os.ReadDir(path)
+		if err != nil {
+			return nil, cli.Usagef("file: %s: %w", path, cli.Cause(err))
+		}
+		before := len(files)
+		for _, e := range entries {
+			known := slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(e.Name())))
+			if known && !e.IsDir() && !strings.HasPrefix(e.Name(), ".") {
+				files = append(files, filepath.Join(path, e.Name()))
+			}
+		}
+		if len(files) == before {
+			return nil, cli.Usagef("file: %s: the directory has no .yaml, .yml or .json file", path)
+		}
+	}
+	return files, nil
+}
+
+// readDefinitions reads a file whose documents are messages of the type of empty, or lists of them.
+func readDefinitions[D definition](name string, r io.Reader, empty D) ([]D, error) {
+	var all []D
+	for doc, err := range input.Documents(r, cli.MaxFileItems) {
+		if err != nil {
+			return nil, cli.Usagef("%s: %w", name, cli.Cause(err))
+		}
+		for _, item := range input.Items(doc) {
+			if input.IsNull(item) {
+				continue
+			}
+			if len(all) == maxDefinitions {
+				return nil, cli.Usagef("%s: holds more than %d %ss", name, maxDefinitions, nounOf(empty))
+			}
+			d := empty.ProtoReflect().New().Interface().(D)
+			if err = input.Message(item, d, isOutputOnly); err == nil && d.GetName() == "" {
+				err = fmt.Errorf("line %d: name is required", item.Line)
+			}
+			if err != nil {
+				return nil, &cli.UsageError{Err: fmt.Errorf("%s: %w", name, err),
+					Try: "nothing was applied; correct the file"}
+			}
+			all = append(all, d)
+		}
+	}
+	if len(all) == 0 {
+		return nil, cli.Usagef("%s: holds no %s", name, nounOf(empty))
+	}
+	return all, nil
+}

@@ -1,0 +1,143 @@
+package definitions
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+)
+
+func destinationCommand(a *cli.App) *cobra.Command {
+	commands := []*cobra.Command{destinationApply(a), destinationList(a), destinationGet(a), destinationDelete(a),
+		destinationRepin(a)}
+	a.ClientFlags(commands...)
+	return cli.Group("destination", "Where messages go", commands...)
+}
+
+const applyHelp = `Registers the destinations of a YAML file, one per document. A changed definition makes a new version; messages keep the version under which
+they were accepted, except for its credentials. An unchanged one makes none. "-" reads standard input.
+
+  name: billing
+  http: {url: https://billing.example.com/hooks, timeout: 15s}
+  retry: {preset: standard}
+  uncertainty: {on_uncertain: hold}
+
+Every field is optional but name and http.url. Durations are written 15s, 1h30m, 7d. In place of http:
+
+  kafka: {brokers: ["kafka-1:9092"], topic: orders}
+  nats: {url: "nats://nats-1:4222", subject: orders.new, stream: ORDERS}
+  redis: {url: "redis://redis-1:6379", stream: orders}
+  grpc: {address: "billing:9000", method: /billing.v1.Billing/Charge}
+  stream: {name: orders}
+
+Without any retry field, a destination gets the preset: 12 attempts over two days. Fields beside the preset replace its
+values. Retry fields without the preset start from 8 attempts within about two minutes.`
+
+func destinationApply(a *cli.App) *cobra.Command {
+	var paths []string
+	c := &cobra.Command{
+		Use: "apply -f FILE", Short: "Register destinations, or new versions of them", Long: applyHelp,
+		Args: cobra.MatchAll(noFileArguments, cli.Args()),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if len(paths) == 0 {
+				return &cli.UsageError{Err: fmt.Errorf("file is missing"),
+					Try: "name one with -f FILE, or -f - for standard input"}
+			}
+			all, err := openDefinitions(a, paths, &sealanev1.Destination{})
+			if err != nil {
+				return err
+			}
+			return applyEach(a, cmd, all, func(ctx context.Context, c *client.Client, d *sealanev1.Destination) error {
+				return applyDestination(ctx, a, c, d)
+			})
+		},
+	}
+	c.Flags().StringArrayVarP(&paths, "file", "f", nil, definitionFileUsage)
+	return c
+}
+
+func applyDestination(ctx context.Context, a *cli.App, c *client.Client, d *sealanev1.Destination) error {
+	resp, err := c.Destinations().ApplyDestination(ctx,
+		&sealanev1.ApplyDestinationRequest{Name: d.GetName(), Destination: d})
+	if err != nil {
+		return err
+	}
+	var notes []string
+	if span := resp.GetRetrySpan(); span != nil {
+		notes = append(notes, "retries last about "+spanText(span))
+	}
+	return printApplied(a, "destination", resp, notes...)
+}
+
+func destinationList(a *cli.App) *cobra.Command {
+	var p cli.Paging
+	c := &cobra.Command{
+		Use: "list", Short: "List destinations", Args: cli.Args(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := p.Check(); err != nil {
+				return err
+			}
+			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+				rows, next, err := cli.FetchPages(p, func(size int32, token string) ([]*sealanev1.Destination, string,
+					error) {
+					resp, err := c.Destinations().ListDestinations(ctx,
+						&sealanev1.ListDestinationsRequest{PageSize: size, PageToken: token})
+					return resp.GetDestinations(), resp.GetNextPageToken(), err
+				})
+				if err != nil {
+					return err
+				}
+				if a.JSON() {
+					return cli.PrintRowsJSON(a, "destinations", rows, next)
+				}
+				t := &cli.Table{}
+				t.Add("NAME", "VERSION", "URL", "ATTEMPTS", "ON UNCERTAIN", "CREATED")
+				for _, d := range rows {
+					t.Add(d.GetName(), cli.Number(d.GetVersion()),
+						cmp.Or(d.GetTargetDescription(), d.GetHttp().GetUrl()),
+						cli.Number(d.GetRetry().GetMaxAttempts()), holdOr(d), cli.Time(d.GetCreatedAt()))
+				}
+				a.PrintRows(t, len(rows), "no destinations", next)
+				noteShortRetries(a.Err, rows)
+				return nil
+			})
+		},
+	}
+	p.Register(c)
+	return c
+}
+
+func holdOr(d *sealanev1.Destination) string {
+	if d.GetUncertainty().GetOnUncertain() == sealanev1.OnUncertain_retry {
+		return "retry " + cli.Number(d.GetUncertainty().GetMaxRetries())
+	}
+	return "hold"
+}
+
+func destinationGet(a *cli.App) *cobra.Command {
+	var version uint32
+	c := &cobra.Command{
+		Use: "get NAME", Short: "Show a destination as a file that can be applied again", Args: cli.Args("NAME"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+				resp, err := c.Destinations().GetDestination(ctx,
+					&sealanev1.GetDestinationRequest{Name: args[0], Version: version})
+				if err != nil {
+					return err
+				}
+				d := resp.GetDestination()
+				if a.JSON() {
+					return a.PrintJSON(d)
+				}
+				return writeDestination(a.Out, d)
+			})
+		},
+	}
+	c.Flags().Uint32Var(&version, "version", 0, "the version; 0: the newest")
+	return c
+}

@@ -1,0 +1,63 @@
+package definitions
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/cmd/sealane/internal/operations"
+)
+
+const deleteHelp = `Deletes a destination. Its history and dead letters stay for their retention, and its name can be applied again.
+
+Without --force it is refused while messages are pending or held. With --force, one audited operation deletes it and
+turns its backlog into dead letters: unsent messages get the reason LANE_CLOSED, attempts in flight are waited for, and
+uncertain messages are given up in your name.`
+
+func destinationDelete(a *cli.App) *cobra.Command {
+	var force, dryRun bool
+	var o operations.Flags
+	c := &cobra.Command{
+		Use: "delete NAME [--force --reason TEXT]", Short: "Remove a destination; with --force, also its backlog",
+		Long: deleteHelp, Args: cli.Args("NAME"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			switch {
+			case !force && (dryRun || o != operations.Flags{}):
+				return cli.Usagef("reason, operation-id, wait, no-wait and dry-run go with --force")
+			case !force:
+				return a.Call(cmd, func(ctx context.Context,
+					c *client.Client) error {
+					return deleteEmpty(ctx, a, c, args[0])
+				})
+			case dryRun:
+				return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+					return operations.PlanGate(ctx, a, c, "close", args[0], nil)
+				})
+			}
+			return operations.Start(a, cmd, o, &sealanev1.CreateOperationRequest{Parameters: &sealanev1.CreateOperationRequest_CloseLane{
+				CloseLane: &sealanev1.CloseLane{Destination: args[0], DeleteDestination: true},
+			}})
+		},
+	}
+	o.Register(c)
+	c.Flags().Lookup("reason").Usage += " with --force"
+	c.Flags().BoolVar(&force, "force", false, "also dead-letter everything that is pending")
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "with --force: show the lanes that would be closed, and change nothing")
+	return c
+}
+
+func deleteEmpty(ctx context.Context, a *cli.App, c *client.Client, name string) error {
+	resp, err := c.Destinations().DeleteDestination(ctx, &sealanev1.DeleteDestinationRequest{Name: name})
+	if err != nil {
+		return err
+	}
+	if a.JSON() {
+		return a.PrintJSON(resp)
+	}
+	_, err = fmt.Fprintf(a.Out, "destination %s: deleted\n", name)
+	return err
+}

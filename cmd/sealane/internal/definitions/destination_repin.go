@@ -1,0 +1,28 @@
+package definitions
+
+import (
+	"github.com/spf13/cobra"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/cmd/sealane/internal/operations"
+)
+
+const repinHelp = `A message keeps the version of its destination under which it was accepted. After a correction, for example of a wrong URL, this moves the messages that
+wait onto another version. What is in flight or UNCERTAIN stays. Dead letters are moved by replaying them with --version latest.`
+
+func destinationRepin(a *cli.App) *cobra.Command {
+	var p sealanev1.RepinMessages
+	c := operations.NewCommand(a, "repin NAME", "Move waiting messages onto another version", repinHelp, []string{"NAME"},
+		func(_ *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) error {
+			p.Destination = args[0]
+			req.Parameters = &sealanev1.CreateOperationRequest_RepinMessages{RepinMessages: &p}
+			return nil
+		})
+	f := c.Flags()
+	f.StringVar(&p.Version, "version", "latest", "the version to move to: latest or a number")
+	f.Uint32Var(&p.FromVersion, "from-version", 0, "only messages pinned to this version; 0: any other")
+	f.Uint32Var(&p.RatePerSecond, "rate", 0, "messages per second over all shards, up to 100000; 0: 1000")
+	f.BoolVar(&p.DryRun, "dry-run", false, "count, show a sample, and change nothing")
+	return c
+}

@@ -1,0 +1,60 @@
+package definitions
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/spf13/cobra"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+)
+
+func namespaceCommand(a *cli.App) *cobra.Command {
+	commands := []*cobra.Command{namespaceCreate(a), namespaceList(a), namespaceRevoke(a)}
+	a.ClientFlags(commands...)
+	return cli.Group("namespace", "Tenants of the cluster", commands...)
+}
+
+func namespaceCreate(a *cli.App) *cobra.Command {
+	var reopen bool
+	c := a.AuditedCommand("create", "NAME", "Create a namespace", func(ctx context.Context, c *client.Client, name,
+		reason string) error {
+		resp, err := c.Access().CreateNamespace(ctx,
+			&sealanev1.CreateNamespaceRequest{Name: name, Reason: reason, Reopen: reopen})
+		if err != nil {
+			return err
+		}
+		if resp.GetNamespace().GetReopened() != nil {
+			return a.PrintAudited(resp, "namespace "+name, "reopened", nil)
+		}
+		return a.PrintAudited(resp, "namespace "+name, "created", nil)
+	})
+	c.Flags().BoolVar(&reopen, "reopen", false, "make a revoked namespace active again, with its data")
+	return c
+}
+
+func namespaceRevoke(a *cli.App) *cobra.Command {
+	const short = "Revoke all API keys of a namespace; its data stays and its deliveries go on"
+	return a.AuditedCommand("revoke", "NAME", short, func(ctx context.Context, c *client.Client, name,
+		reason string) error {
+		resp, err := c.Access().RevokeNamespace(ctx, &sealanev1.RevokeNamespaceRequest{Name: name, Reason: reason})
+		if err != nil {
+			return err
+		}
+		return a.PrintAudited(resp, "namespace "+name, "revoked", resp.GetWarnings())
+	})
+}
+
+func namespaceList(a *cli.App) *cobra.Command {
+	page := func(ctx context.Context, c *client.Client, size int32, token string) ([]*sealanev1.Namespace, string, error) {
+		resp, err := c.Access().ListNamespaces(ctx, &sealanev1.ListNamespacesRequest{PageSize: size, PageToken: token})
+		return resp.GetNamespaces(), resp.GetNextPageToken(), err
+	}
+	head := []string{"NAME", "ACTIVE", "IN FILE", "CHANGED", "BY", "REASON"}
+	return cli.ListCommand(a, "namespaces", page, head, func(n *sealanev1.Namespace) []string {
+		last := cmp.Or(n.GetReopened(), n.GetRevoked(), n.GetCreated())
+		return append([]string{n.GetName(), cli.YesNo(n.GetActive()), cli.YesNo(n.GetInFile())}, cli.AuditCells(last)...)
+	})
+}

@@ -1,0 +1,133 @@
+package definitions
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/server/files"
+	"github.com/sealane/sealane/server/secret"
+)
+
+const encryptHelp = `Reads a secret from standard input and prints it encrypted, to stand in a destination: {encrypted: "sealed:…"}. It needs the file of cluster keys
+that the nodes have, and no node. What is printed opens for destinations of the one namespace only, and is no secret any more.
+
+  printf %s "$TOKEN" | sealane secret encrypt --cluster-key cluster.keys`
+
+const newKeyHelp = `Draws a cluster key. A new file is made for it; in one that is there it becomes the first line, which encrypts from then on, while the others
+still decrypt. Bring the file to every node (--cluster-key) before you use what it encrypts. Nodes read it again within half a minute.`
+
+func secretCommand(a *cli.App) *cobra.Command {
+	var path, namespace string
+	encrypt := &cobra.Command{
+		Use: "encrypt --cluster-key FILE", Short: "Encrypt a secret for a destination", Long: encryptHelp, Args: cli.Args(),
+		RunE: func(*cobra.Command, []string) error { return encryptSecret(a, path, namespace) },
+	}
+	encrypt.Flags().StringVar(&path, "cluster-key", "", "the file of cluster keys; required")
+	encrypt.Flags().StringVar(&namespace, "namespace", "default", "whose destinations may use it")
+	key := &cobra.Command{
+		Use: "new-key FILE", Short: "Draw a cluster key", Long: newKeyHelp, Args: cli.Args("FILE"),
+		RunE: func(_ *cobra.Command, args []string) error { return addClusterKey(args[0]) },
+	}
+	return cli.Group("secret", "Secrets of destinations", encrypt, key, secretRotate(a))
+}
+
+func encryptSecret(a *cli.App, path, namespace string) error {
+	if path == "" {
+		return cli.Usagef("cluster-key is required")
+	}
+	keys, err := files.Read(path)
+	if err != nil {
+		return cli.Usagef("cluster-key: %s: %w", path, cli.Cause(err))
+	}
+	ring, err := secret.Parse(keys)
+	if err != nil {
+		return cli.Usagef("cluster-key: %w", err)
+	}
+	plain, err := readSecret(a)
+	if err != nil {
+		return err
+	}
+	text, err := ring.Seal(namespace, plain)
+	if err != nil {
+		return cli.Usagef("standard input: %w", err)
+	}
+	if a.JSON() {
+		return a.PrintRaw(map[string]string{"encrypted": text})
+	}
+	fmt.Fprintln(a.Out, text)
+	return nil
+}
+
+// readSecret reads standard input, a little past the limit so that what is too long is refused and not cut.
+func readSecret(a *cli.App) (string, error) {
+	b, err := io.ReadAll(io.LimitReader(a.In, secret.MaxPEMBytes+3))
+	return strings.TrimRight(string(b), "\r\n"), err
+}
+
+// addClusterKey puts a new key first. The file is replaced at once, so that no node reads half of it. The new one is made exclusively, before the old one is
+// read: of two commands at once, neither loses the other's key.
+func addClusterKey(path string) error {
+	temp := path + ".new"
+	next, err := os.OpenFile(temp, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if errors.Is(err, os.ErrExist) {
+		return cli.Usagef("%s exists: another command is changing %s, or was killed: then remove it", temp, path)
+	}
+	if err != nil {
+		return cli.Usagef("%s: %w", temp, cli.Cause(err))
+	}
+	err = writeClusterKeys(next, path)
+	if err = errors.Join(err, next.Close()); err == nil {
+		err = os.Rename(temp, path)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(temp))
+	}
+	return nil
+}
+
+// writeClusterKeys writes a new key and those of the file at path. Who could read that can read the new one: often the command is root's and the node is not.
+func writeClusterKeys(next *os.File, path string) error {
+	old, err := files.Read(path)
+	if err == nil {
+		err = sameAccess(next, path)
+	} else if errors.Is(err, os.ErrNotExist) {
+		err = nil
+	}
+	if err != nil {
+		return cli.Usagef("%s: %w", path, cli.Cause(err))
+	}
+	all := append([]byte(secret.NewKey()), old...)
+	if _, err := secret.Parse(all); err != nil {
+		return cli.Usagef("%s: %w", path, err)
+	}
+	if _, err := next.Write(all); err != nil {
+		return err
+	}
+	return next.Sync()
+}
+
+// sameAccess gives a file the owner and the mode of the one at path.
+func sameAccess(f *os.File, path string) error {
+	old, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	own, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	was, is := old.Sys().(*syscall.Stat_t), own.Sys().(*syscall.Stat_t)
+	if was.Uid != is.Uid || was.Gid != is.Gid {
+		if err := f.Chown(int(was.Uid), int(was.Gid)); err != nil {
+			return err
+		}
+	}
+	return f.Chmod(old.Mode().Perm())
+}

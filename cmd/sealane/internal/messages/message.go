@@ -1,0 +1,233 @@
+package messages
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+)
+
+func messageCommand(a *cli.App) *cobra.Command {
+	submit, get, list := messageSubmit(a), messageGet(a), messageList(a)
+	cancel, reschedule, watch, preflight := messageCancel(a), messageReschedule(a), messageWatch(a), messagePreflight(a)
+	a.ClientFlags(submit, get, list, cancel, reschedule, watch, preflight)
+	return cli.Group("message", "Submit messages, and see what became of them", submit, get, list, cancel, reschedule,
+		watch, preflight)
+}
+
+func messageGet(a *cli.App) *cobra.Command {
+	var r cli.ReadFlags
+	var payload string
+	c := &cobra.Command{
+		Use: "get ID", Short: "Tell the story of a message", Args: cli.Args("ID"),
+		Long: "Tells what became of a message: where it stands and why, every attempt with its evidence and the rule that decided, what comes next\nand why then, and what is safe to do. --output json prints everything the node knows.\n\n" +
+			"ID is a message ID, or the webhook-id that a receiver saw. Every command that takes the one takes the other.",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			level, err := r.Level()
+			if err != nil {
+				return err
+			}
+			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+				resp, err := c.Query().GetMessage(ctx, &sealanev1.GetMessageRequest{
+					Id: args[0], IncludePayload: payload != "", Consistency: level, Position: r.Position,
+					Wait: durationpb.New(r.Wait),
+				})
+				if err == nil {
+					err = cli.CheckReads(r.Position, resp.GetRead())
+				}
+				if err != nil {
+					return err
+				}
+				if payload != "" {
+					return writePayload(a, payload, resp.GetMessage())
+				}
+				if a.JSON() {
+					return a.PrintJSON(resp)
+				}
+				story := story{w: a.Out, now: readAt(resp.GetRead(), a.Now()), m: resp.GetMessage(), addr: a.AddrFlag()}
+				story.probe = nextProbe(ctx, c, story.m)
+				story.tell()
+				return nil
+			})
+		},
+	}
+	r.Register(c)
+	c.Flags().StringVar(&payload, "payload-to", "",
+		"write the payload to this file, byte for byte, instead; - is standard output")
+	return c
+}
+
+// readAt is the time that an answer speaks of: the shard's clock, or this machine's where the node did not say.
+func readAt(r *sealanev1.ReadMetadata, now time.Time) time.Time {
+	if t := r.GetShardClock(); t != nil && t.AsTime().After(now) {
+		return t.AsTime()
+	}
+	return now
+}
+
+func messageList(a *cli.App) *cobra.Command {
+	var r cli.ReadFlags
+	var p cli.Paging
+	var accepted cli.Period
+	var destination, state, key string
+	c := &cobra.Command{
+		Use: "list", Short: "List messages, newest first in each lane", Args: cli.Args(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if key == "" && cmd.Flags().Changed("idempotency-key") {
+				return cli.Usagef("idempotency-key is empty: give a key, or leave the flag out")
+			}
+			req, err := listMessages(a, destination, state, key, accepted, r)
+			if err == nil {
+				err = p.Check()
+			}
+			if err != nil {
+				return err
+			}
+			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+				rows, next, err := cli.FetchPages(p, func(size int32, token string) ([]*sealanev1.MessageSummary,
+					string, error) {
+					req.PageSize, req.PageToken = size, token
+					resp, err := c.Query().ListMessages(ctx, req)
+					if err == nil {
+						err = cli.CheckReads(r.Position, resp.GetReads()...)
+					}
+					return resp.GetMessages(), resp.GetNextPageToken(), err
+				})
+				if err != nil {
+					return err
+				}
+				a.WarnOfUnknownDestination(ctx, c, cmd, len(rows))
+				if a.JSON() {
+					return cli.PrintRowsJSON(a, "messages", rows, next)
+				}
+				t := &cli.Table{}
+				t.Add("ID", "DESTINATION", "STATE", "REASON", "GEN", "ATTEMPTS", "ACCEPTED", "NEXT ATTEMPT", "LAST ERROR")
+				for _, m := range rows {
+					t.Add(m.GetId(), m.GetDestination(), m.GetState().String(), reason(m.GetReason()),
+						cli.Number(m.GetGeneration()), cli.Number(m.GetAttempts()),
+						cli.Time(m.GetAcceptedAt()), cli.Time(m.GetNextAttemptAt()), cmp.Or(m.GetLastErrorClass(), "-"))
+				}
+				addKeyColumn(t, rows)
+				a.PrintRows(t, len(rows), "no messages", next)
+				return nil
+			})
+		},
+	}
+	r.Register(c)
+	p.Register(c)
+	c.Flags().StringVar(&destination, "destination", "", "only of this destination")
+	c.Flags().StringVar(&state, "state", "", "only in this state: SCHEDULED, IN_FLIGHT, RETRY_WAIT, UNCERTAIN, DELIVERED, DEAD_LETTERED, CANCELLED, EXPIRED")
+	c.Flags().StringVar(&key, "idempotency-key", "", "only those submitted with this key")
+	accepted.Register(c, "accepted")
+	return c
+}
+
+func listMessages(a *cli.App, destination, state, key string, accepted cli.Period, r cli.ReadFlags) (*sealanev1.ListMessagesRequest, error) {
+	req := &sealanev1.ListMessagesRequest{Destination: destination, IdempotencyKey: key, Positions: r.Positions(),
+		Wait: durationpb.New(r.Wait)}
+	var err error
+	if req.State, err = stateFlag(state); err != nil {
+		return nil, err
+	}
+	if req.Consistency, err = r.Level(); err != nil {
+		return nil, err
+	}
+	req.AcceptedAfter, req.AcceptedBefore, err = a.PeriodBounds(accepted, "accepted")
+	return req, err
+}
+
+// addKeyColumn adds idempotency keys as the last column, since they can be long and contain spaces.
+func addKeyColumn[R interface{ GetIdempotencyKey() string }](t *cli.Table, rows []R) {
+	t.Extend(0, "KEY")
+	for i, row := range rows {
+		t.Extend(i+1, cmp.Or(cli.Printable(row.GetIdempotencyKey()), "-"))
+	}
+}
+
+func stateFlag(state string) (sealanev1.GenerationState_Value, error) {
+	return cli.EnumFlag[sealanev1.GenerationState_Value]("state", state,
+		"SCHEDULED, IN_FLIGHT, RETRY_WAIT, UNCERTAIN, DELIVERED, DEAD_LETTERED, CANCELLED, EXPIRED or SUPERSEDED")
+}
+
+func reason(r sealanev1.TerminalReason_Value) string {
+	if r == sealanev1.TerminalReason_REASON_UNSPECIFIED {
+		return "-"
+	}
+	return r.String()
+}
+
+func messageCancel(a *cli.App) *cobra.Command {
+	var generation uint32
+	var why string
+	c := &cobra.Command{
+		Use: "cancel ID", Short: "Cancel a message that has not been sent", Args: cli.Args("ID"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+				resp, err := c.Delivery().Cancel(ctx,
+					&sealanev1.CancelRequest{Id: args[0], Generation: generation, Reason: why})
+				if err != nil {
+					return err
+				}
+				if a.JSON() {
+					return a.PrintJSON(resp)
+				}
+				_, err = fmt.Fprintf(a.Out, "%s generation %d: cancelled at %s\n", resp.GetMessageId(),
+					resp.GetGeneration(), resp.GetPosition())
+				return err
+			})
+		},
+	}
+	c.Flags().Uint32Var(&generation, "generation", 0, "the generation that must be current; 0: whichever is")
+	c.Flags().StringVar(&why, "reason", "", "why, for the history, up to 256 bytes")
+	return c
+}
+
+func messageReschedule(a *cli.App) *cobra.Command {
+	var generation uint32
+	var deliver, expire, request string
+	c := &cobra.Command{
+		Use: "reschedule ID --deliver-at TIME", Short: "Give a message that has not been sent another time",
+		Args: cli.Args("ID"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if deliver == "" {
+				return cli.Usagef("deliver-at is missing: name a time, or 0s for at once")
+			}
+			if request == "" {
+				request = client.NewKey()
+			}
+			req := &sealanev1.RescheduleRequest{Id: args[0], Generation: generation, RequestId: request}
+			var err error
+			if req.DeliverAt, err = a.TimeFlag("deliver-at", deliver); err != nil {
+				return err
+			}
+			if req.ExpireAt, err = a.TimeFlag("expire-at", expire); err != nil {
+				return err
+			}
+			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+				resp, err := c.Delivery().Reschedule(ctx, req)
+				if err != nil {
+					return err
+				}
+				if a.JSON() {
+					return a.PrintJSON(resp)
+				}
+				_, err = fmt.Fprintf(a.Out, "%s: generation %d made at %s, deliver at %s\n", resp.GetMessageId(),
+					resp.GetGeneration(), resp.GetPosition(), cli.Time(req.GetDeliverAt()))
+				return err
+			})
+		},
+	}
+	c.Flags().Uint32Var(&generation, "generation", 0, "the generation that must be current; 0: whichever is")
+	c.Flags().StringVar(&deliver, "deliver-at", "", "earliest delivery: a time, or a duration from now")
+	c.Flags().StringVar(&expire, "expire-at", "",
+		"last instant of an attempt: a time, or a duration from now; default: as it was")
+	c.Flags().StringVar(&request, "request-id", "", "repeat an earlier call safely; default: a new one")
+	return c
+}

@@ -1,0 +1,114 @@
+package messages
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+)
+
+const preflightHelp = `Says what would happen if the action were taken on the message now, and changes nothing: whether it would be allowed, what it would make, and
+whether the receiver could get the message twice. The judgement is that of the log's own code on the state as it is.
+
+Actions: cancel, reschedule, replay, resolve-published, resolve-not-published, resolve-retry, resolve-dead-letter, purge.`
+
+func messagePreflight(a *cli.App) *cobra.Command {
+	var r cli.ReadFlags
+	var action string
+	req := &sealanev1.PreflightRequest{}
+	c := &cobra.Command{
+		Use: "preflight ID --action ACTION", Short: "Ask what an action on a message would do", Long: preflightHelp,
+		Args: cli.Args("ID"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var err error
+			if req.Consistency, err = r.Level(); err != nil {
+				return err
+			}
+			words := "cancel, reschedule, replay, resolve-published, resolve-not-published, resolve-retry, resolve-dead-letter or purge"
+			if action == "" {
+				return cli.Usagef("action is missing: %s", words)
+			}
+			req.Action, err = cli.EnumFlag[sealanev1.IntendedAction_Value]("action", action, words)
+			if err != nil {
+				return err
+			}
+			req.Id, req.Position, req.Wait = args[0], r.Position, durationpb.New(r.Wait)
+			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+				resp, err := c.Control().Preflight(ctx, req)
+				return cli.PrintRead(a, &r, resp, resp.GetRead(),
+					err, func(w io.Writer, p *sealanev1.PreflightResponse) { printPreflight(a, w, req, p) })
+			})
+		},
+	}
+	r.Register(c)
+	c.Flags().StringVar(&action, "action", "", "what you think of doing; required")
+	c.Flags().Uint32Var(&req.Generation, "generation", 0, "the generation; 0: the current one")
+	c.Flags().Uint32Var(&req.Attempt, "attempt", 0,
+		"for the resolve actions: the attempt; may be left out where only one is unknown")
+	c.Flags().StringVar(&req.Version, "version", "", "for replay: pinned, latest or a number")
+	return c
+}
+
+// questions are those of a preflight, as people ask them.
+var questions = map[sealanev1.PreflightQuestion_Value]string{
+	sealanev1.PreflightQuestion_PRIOR_OUTCOME_DEFINITE: "every earlier outcome definite",
+	sealanev1.PreflightQuestion_WITHIN_POLICY:          "still inside policy and lifetime",
+	sealanev1.PreflightQuestion_LANE_READY:             "lane ready, target as declared",
+	sealanev1.PreflightQuestion_MAKES_NEW_GENERATION:   "makes a new generation",
+	sealanev1.PreflightQuestion_DUPLICATE_POSSIBLE:     "duplicate possible",
+	sealanev1.PreflightQuestion_REGISTERED_AND_AUDITED: "registered and audited",
+}
+
+func printPreflight(a *cli.App, w io.Writer, req *sealanev1.PreflightRequest, p *sealanev1.PreflightResponse) {
+	action := strings.ReplaceAll(req.GetAction().String(), "_", "-")
+	verdict := "would be done"
+	switch {
+	case !p.GetAllowed():
+		verdict = "would be refused, " + p.GetRefusalReason() + ": " + cli.Printable(p.GetRefusalExplanation())
+	case p.GetNeedsAllowDuplicate():
+		verdict += ", but only with --allow-duplicate"
+	}
+	fmt.Fprintf(w, "%s of %s generation %d, which is %s: %s\n", action, req.GetId(), p.GetGeneration(), p.GetState(),
+		verdict)
+	t := &cli.Table{}
+	for _, q := range p.GetAnswers() {
+		positions := strings.Join(q.GetPositions(), " ")
+		t.Add("  "+cmp.Or(questions[q.GetQuestion()], q.GetQuestion().String()),
+			strings.ReplaceAll(strings.ToLower(q.GetVerdict().String()), "_", " "),
+			cli.Printable(q.GetExplanation())+cli.Prefixed(" At ", positions))
+	}
+	t.Print(w)
+	if next := nextCommand(req, p); p.GetAllowed() && next != "" {
+		fmt.Fprintf(a.Err, "next: %s%s\n", next, a.AddrFlag())
+	}
+}
+
+// nextCommand is what takes the action.
+func nextCommand(req *sealanev1.PreflightRequest, p *sealanev1.PreflightResponse) string {
+	id := req.GetId()
+	switch verb := req.GetAction().String(); {
+	case verb == "cancel":
+		return "sealane message cancel " + id
+	case verb == "reschedule":
+		return "sealane message reschedule " + id + " --deliver-at 0s"
+	case strings.HasPrefix(verb, "resolve_"):
+		return fmt.Sprintf("sealane uncertain resolve %s --verdict %s --reason \"...\"", id,
+			strings.ReplaceAll(strings.TrimPrefix(verb, "resolve_"), "_", "-"))
+	case slices.Contains([]string{"replay", "purge"}, verb):
+		next := "sealane deadletter " + verb + " " + id
+		if p.GetNeedsAllowDuplicate() {
+			next += " --allow-duplicate"
+		}
+		return next + " --reason \"...\""
+	}
+	return ""
+}

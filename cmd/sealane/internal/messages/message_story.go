@@ -1,0 +1,341 @@
+package messages
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+)
+
+// story tells what became of one message, from what the node answered. It adds no knowledge of its own: only words.
+type story struct {
+	w     io.Writer
+	now   time.Time
+	m     *sealanev1.Message
+	addr  string // what a command needs to reach the same node
+	probe string // when the receiver is asked for evidence, if it is
+}
+
+func (s *story) line(format string, args ...any) { fmt.Fprintf(s.w, format+"\n", args...) }
+
+func (s *story) tell() {
+	m := s.m
+	if m.GetTombstone() != nil {
+		s.removed()
+		return
+	}
+	s.line("%s to %s (version %d)", m.GetId(), cli.Printable(m.GetDestination()), m.GetDestinationVersion())
+	printOrigin(s.line, m.GetStream(), m.GetEntryId(), m.GetSubscription())
+	if t := m.GetEventType(); t != "" {
+		s.line("  event type %s", cli.Printable(t))
+	}
+	s.line("  state      %s: %s", m.GetState(), stateText(m))
+	if why := reasonMeans[m.GetReason()]; why != "" {
+		s.line("  why        %s: %s", m.GetReason(), why)
+	}
+	if m.GetPossibleDuplicate() {
+		s.line("  duplicate  possible: an attempt may have taken effect beside what is listed here")
+	}
+	s.line("  accepted   %s at %s, %s%s", cli.Time(m.GetAcceptedAt()), m.GetAcceptedPosition(),
+		cli.Bytes(m.GetPayloadSize()), cli.Prefixed(", ", cli.Printable(m.GetContentType())))
+	if k := m.GetIdempotencyKey(); k != "" {
+		s.line("  key        %s", cli.Printable(k))
+	}
+	if k := m.GetOrderingKey(); k != "" {
+		s.line("  order      one after the other under %s", cli.Printable(k))
+	}
+	for _, g := range m.GetGenerations() {
+		s.generation(g)
+	}
+	s.line("")
+	s.next()
+	s.safe()
+}
+
+// removed tells what is still known of a message that was purged or trimmed. Its attempts are gone, those of earlier generations too, so nothing is left
+// that could prove that the receiver does not have it.
+func (s *story) removed() {
+	t, state := s.m.GetTombstone(), s.m.GetState()
+	s.line("%s was removed; its payload and its attempts are gone, this record stays", s.m.GetId())
+	s.line("  removed    %s (%s%s)", cli.Time(t.GetRemovedAt()), t.GetReason(), cli.By(cli.Printable(t.GetActor())))
+	if state != sealanev1.GenerationState_STATE_UNSPECIFIED {
+		s.line("  was        %s", state)
+	}
+	if n := t.GetAttemptsUnknown(); n > 0 {
+		s.line("  unknown    %d %s: nobody could tell whether the receiver has it", n, cli.Plural(int(n), "attempt"))
+	}
+	s.line("")
+	if state == sealanev1.GenerationState_DELIVERED {
+		s.line("The receiver has it: nothing needs to be done.")
+		return
+	}
+	s.line("Not safe without looking: submitting it again. The receiver may have it already; look for an id that begins with %s.", s.m.GetId())
+}
+
+func (s *story) generation(g *sealanev1.Generation) {
+	s.line("")
+	s.line("Generation %d, %s%s, %s", g.GetNumber(), originText(s.m, g),
+		cli.Prefixed(" ", cli.Printable(g.GetOriginId())), s.attempts(g))
+	if d := g.GetDeliverAt(); d != nil && d.AsTime().After(g.GetCreatedAt().AsTime()) {
+		s.line("  not before %s", cli.Time(d))
+	}
+	if g.GetOrderAfterUnknown() {
+		s.line("  a message ahead of it under the same key ended while one of its attempts was unknown")
+	}
+	for _, t := range g.GetAttempts() {
+		s.attempt(t)
+	}
+	if e := g.GetEndedAt(); e != nil {
+		s.line("  ended      %s at %s: %s (%s%s)", cli.Time(e), g.GetEndedPosition(), g.GetState(), g.GetReason(),
+			cli.By(g.GetGivenUpBy()))
+	}
+}
+
+func (s *story) attempts(g *sealanev1.Generation) string {
+	n := g.GetAttemptsAdmitted()
+	if n == 0 {
+		return "no attempt"
+	}
+	text := cli.Number(n) + " attempt"
+	if n > 1 {
+		text += "s"
+	}
+	if g.GetState() != sealanev1.GenerationState_DELIVERED {
+		text += fmt.Sprintf(", %d counted towards the budget", g.GetAttemptsCounted())
+	}
+	return text
+}
+
+func (s *story) attempt(t *sealanev1.Attempt) {
+	o := t.GetOutcome()
+	if o == nil {
+		s.line("  attempt %d  in flight since %s (admitted at %s); its answer is due by %s", t.GetNumber(),
+			cli.Time(t.GetAdmittedAt()), t.GetAdmittedPosition(), cli.Time(t.GetDeadline()))
+		s.consumer(t)
+		return
+	}
+	e := o.GetEvidence()
+	took := o.GetRecordedAt().AsTime().Sub(t.GetAdmittedAt().AsTime())
+	s.line("  attempt %d  %s, %s", t.GetNumber(), o.GetSideEffect(), outcomeMeans(t))
+	s.line("    admitted %s at %s%s, settled after %s at %s", cli.Time(t.GetAdmittedAt()), t.GetAdmittedPosition(),
+		workMeans[t.GetWork()], cli.Duration(took), o.GetPosition())
+	s.consumer(t)
+	s.line("    evidence %s", evidence(e))
+	if d := cli.Printable(e.GetDetail()); d != "" {
+		s.line("    detail   %s", d)
+	}
+	printResponse(s.line, e)
+	if t.GetFailedAlone() {
+		s.line("    counted  towards its budget: the receiver accepted other messages meanwhile")
+	}
+	if v := t.GetCredentialsVersion(); v != 0 {
+		s.line("    used     the credentials of version %d", v)
+	}
+	if r := o.GetRetryAfter(); r != nil {
+		s.line("    asked    to wait %s", cli.Duration(r.AsDuration()))
+	}
+	s.line("    decision %s%s", cmp.Or(t.GetDecision(), "-"), cli.Prefixed(", next attempt ", timeOr(t)))
+	for _, r := range t.GetResolutions() {
+		s.resolution(r)
+	}
+}
+
+func (s *story) consumer(t *sealanev1.Attempt) {
+	if name := t.GetConsumer(); name != "" {
+		s.line("    consumer %s", cli.Printable(name))
+	}
+}
+
+// outcomeMeans says what an outcome is about, and whether later evidence changed it.
+func outcomeMeans(t *sealanev1.Attempt) string {
+	o := t.GetOutcome()
+	text := dispositionMeans[o.GetDisposition()]
+	if o.GetSideEffect() == sealanev1.SideEffect_UNKNOWN {
+		text = "nobody could tell whether the receiver has it"
+	}
+	if t.GetSideEffect() != o.GetSideEffect() {
+		text += "; by later evidence " + t.GetSideEffect().String()
+	}
+	return text
+}
+
+func timeOr(t *sealanev1.Attempt) string {
+	if t.GetNextAttemptAt() == nil || strings.HasPrefix(t.GetDecision(), "DELIVERED") { // evidence overtook the retry
+		return ""
+	}
+	return cli.Time(t.GetNextAttemptAt())
+}
+
+// evidence says in one line what proves an outcome, and which rule read it.
+func evidence(e *sealanev1.Evidence) string {
+	text := cmp.Or(e.GetStatement(), "NONE")
+	if e.GetStatus() != 0 {
+		text += fmt.Sprintf(", status %d", e.GetStatus())
+	}
+	if e.GetErrorClass() != "" {
+		text += ", " + e.GetErrorClass()
+	}
+	text += ", by rule " + cmp.Or(e.GetRule(), "-")
+	if e.GetRemoteAddress() != "" {
+		text += fmt.Sprintf(", %d bytes written to %s", e.GetBytesWritten(), e.GetRemoteAddress())
+	}
+	return cli.Printable(text)
+}
+
+func (s *story) resolution(r *sealanev1.Resolution) {
+	kind := "evidence"
+	if r.GetOverride() {
+		kind = "override"
+	}
+	s.line("    later    %s: %s%s, %s at %s", cli.Time(r.GetRecordedAt()), r.GetSideEffect(),
+		cli.By(cli.Printable(r.GetActor())), kind, r.GetPosition())
+	if r.GetReason() != "" {
+		s.line("             reason: %s", cli.Printable(r.GetReason()))
+	}
+	if d := r.GetEvidence().GetDetail(); d != "" {
+		s.line("             seen: %s", cli.Printable(d))
+	}
+	where := r.GetEvidence().GetDetails()
+	for _, name := range slices.Sorted(maps.Keys(where)) {
+		s.line("             %s: %s", cli.Printable(name), cli.Printable(where[name]))
+	}
+}
+
+// current is the newest generation that is kept; nil where the message was removed.
+func (s *story) current() *sealanev1.Generation {
+	if gs := s.m.GetGenerations(); len(gs) > 0 {
+		return gs[len(gs)-1]
+	}
+	return nil
+}
+
+// next says what happens by itself, and why then.
+func (s *story) next() {
+	g := s.current()
+	switch {
+	case g == nil || terminal(s.m.GetState()):
+		s.line("Next: nothing; the message has ended.")
+	case g.GetAttemptsInFlight() > 0:
+		s.line("Next: the answer to the attempt in flight decides.")
+	case g.GetNextAttemptAt() != nil:
+		due, cause := g.GetNextAttemptAt(), ", because of "+nextMeans[g.GetNextAttemptReason()]
+		if g.GetNextAttemptReason() == sealanev1.NextAttemptReason_DELIVER_AT && !due.AsTime().After(g.GetCreatedAt().AsTime()) {
+			cause = "" // due from the start
+		}
+		s.line("Next: %s %s (%s)%s.", workNext[g.GetNextWork()], cli.Time(due), from(due, s.now), cause)
+		if group := groupOf(s.m.GetDestination()); group != "" {
+			s.line("      Leased when a consumer reads: `sealane subscription status %s%s` says whether one does.",
+				group, s.addr)
+			break
+		}
+		s.line("      Sent when its lane can: `sealane lane get %s%s` says whether it can.",
+			cli.Printable(s.m.GetDestination()), s.addr)
+	case s.probe != "":
+		s.line("Next: the receiver is %s. Its answer may settle the message without an operator.", s.probe)
+	case s.m.GetState() == sealanev1.GenerationState_UNCERTAIN:
+		s.line("Next: nothing by itself. It stays as it is until evidence comes or an operator decides; time decides nothing.")
+	default:
+		s.line("Next: no attempt is planned.")
+	}
+	if g != nil && !terminal(s.m.GetState()) && g.GetDeadline() != nil {
+		s.line("      No attempt begins after %s (%s).", cli.Time(g.GetDeadline()), deadlineMeans[g.GetDeadlineReason()])
+	}
+}
+
+// safe says what an operator can do without risk, and what not.
+func (s *story) safe() {
+	id, addr := s.m.GetId(), s.addr
+	switch state := s.m.GetState(); state {
+	case sealanev1.GenerationState_SCHEDULED, sealanev1.GenerationState_RETRY_WAIT:
+		s.line("Safe: cancel or reschedule it: no request with it has been accepted by the receiver.")
+		s.line("      sealane message cancel %s%s", id, addr)
+	case sealanev1.GenerationState_IN_FLIGHT:
+		s.line("Safe: wait. A cancel comes too late, and submitting it again could deliver it twice.")
+	case sealanev1.GenerationState_UNCERTAIN:
+		s.line("Safe: look for %s at the receiver, then tell Sealane what you saw:", receiverKey(id, s.m))
+		for _, n := range s.unknown() {
+			s.line("      sealane uncertain resolve %s --attempt %d --verdict published --reason \"...\"%s", id, n, addr)
+		}
+		s.line("      or with --verdict not-published, if it is not there")
+		s.line("Not safe without looking: --verdict retry, or a new submit. The receiver could get it twice.")
+	case sealanev1.GenerationState_DELIVERED:
+		s.line("Safe: nothing needs to be done.")
+	default:
+		replay := (state != sealanev1.GenerationState_CANCELLED || s.endedBefore()) && s.m.GetReason() != sealanev1.TerminalReason_LANE_CLOSED
+		switch risk := s.m.GetPossibleDuplicate() || s.mayHaveIt(); {
+		case risk:
+			s.line("Not safe without looking: sending it again. The receiver may have it already; look for %s.",
+				receiverKey(id, s.m))
+			if replay {
+				s.line("      If it is not there: sealane deadletter replay %s --allow-duplicate --reason \"...\"%s",
+					id, addr)
+			}
+		case replay:
+			s.line("Safe: sending it again once the cause is mended. Every attempt is known not to have been accepted.")
+			s.line("      sealane deadletter replay %s --reason \"...\"%s", id, addr)
+		case s.m.GetStream() != "":
+			s.line("It cannot be replayed. Publishing the entry again would reach every subscription of the stream.")
+		default:
+			s.line("Safe: submitting it again as a new message. Every attempt is known not to have been accepted.")
+		}
+	}
+}
+
+// unknown lists the attempts of the current generation that nobody can tell about.
+func (s *story) unknown() (numbers []uint32) {
+	for _, t := range s.current().GetAttempts() {
+		if t.GetSideEffect() == sealanev1.SideEffect_UNKNOWN {
+			numbers = append(numbers, t.GetNumber())
+		}
+	}
+	return numbers
+}
+
+// endedBefore tells whether a generation failed or was delivered: what was cancelled since was a replay, and can be made again.
+func (s *story) endedBefore() bool {
+	return slices.ContainsFunc(s.m.GetGenerations(), func(g *sealanev1.Generation) bool {
+		state := g.GetState()
+		return state == sealanev1.GenerationState_DEAD_LETTERED || state == sealanev1.GenerationState_EXPIRED || state == sealanev1.GenerationState_DELIVERED
+	})
+}
+
+// mayHaveIt tells whether any attempt of any generation was published or is unknown.
+func (s *story) mayHaveIt() bool {
+	for _, g := range s.m.GetGenerations() {
+		for _, t := range g.GetAttempts() {
+			if t.GetSideEffect() != sealanev1.SideEffect_NOT_PUBLISHED {
+				return true
+			}
+		}
+	}
+	return s.m.GetTrimmedUnknownAttempts() > 0
+}
+
+// bodyKept is how many bytes of a response body the server records.
+const bodyKept = 2 << 10
+
+// printResponse shows what the receiver said, and how long it took.
+func printResponse(line func(string, ...any), e *sealanev1.Evidence) {
+	for _, name := range slices.Sorted(maps.Keys(e.GetDetails())) {
+		line("    noted    %s: %s", cli.Printable(name), cli.Printable(e.GetDetails()[name]))
+	}
+	if d := e.GetDuration(); d != nil {
+		line("    took     %s", cli.Duration(d.AsDuration()))
+	}
+	if body := strings.TrimSpace(e.GetResponseBody()); body != "" {
+		// The bar keeps the receiver's lines from passing for ours.
+		for i, text := range strings.Split(strings.NewReplacer("\r\n", "\n", "\t", " ").Replace(body), "\n") {
+			line("    %-8s | %s", cli.FirstLabel(i, "response"), cli.Printable(text))
+		}
+		if len(e.GetResponseBody()) > bodyKept-utf8.UTFMax {
+			line("             only the first 2 KiB are kept")
+		}
+	}
+}

@@ -1,0 +1,37 @@
+package messages
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// A tombstone proves that a receiver has a message, never that it has not: the attempts of earlier generations are gone with it.
+func TestStoryOfRemovedMessagePromisesNothing(t *testing.T) {
+	for _, state := range []sealanev1.GenerationState_Value{
+		sealanev1.GenerationState_STATE_UNSPECIFIED, sealanev1.GenerationState_DEAD_LETTERED,
+		sealanev1.GenerationState_CANCELLED, sealanev1.GenerationState_EXPIRED,
+	} {
+		var out strings.Builder
+		m := &sealanev1.Message{Id: "msg_x", State: state,
+			Tombstone: &sealanev1.Tombstone{Reason: "PURGE", Actor: "ann", AttemptsUnknown: 2}}
+		(&story{w: &out, now: time.Now(), m: m}).tell()
+		text := out.String()
+		if strings.Contains(text, "Safe:") || !strings.Contains(text,
+			"Not safe without looking") || !strings.Contains(text, "PURGE, by ann") ||
+			!strings.Contains(text, "2 attempts") || strings.Contains(text, "version 0") {
+			t.Errorf("%s is told as\n%s", state, text)
+		}
+	}
+}
+
+func TestStoryNamesTheNextProbe(t *testing.T) {
+	var out strings.Builder
+	m := &sealanev1.Message{State: sealanev1.GenerationState_UNCERTAIN, Generations: []*sealanev1.Generation{{}}}
+	(&story{w: &out, m: m, probe: "being asked now"}).next()
+	if !strings.Contains(out.String(), "the receiver is being asked now") {
+		t.Error(out.String())
+	}
+}

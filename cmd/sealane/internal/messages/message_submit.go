@@ -1,0 +1,136 @@
+package messages
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+)
+
+const submitHelp = `Submits one message. The payload is read from --payload, from --file, or from standard input, and is delivered byte for byte.
+
+A submit without a verdict is tried again with the same idempotency key until --timeout has passed. If there is still none, the message may have
+been accepted: the command says so, prints the key, and exits with 5.`
+
+type submission struct {
+	payload, file, contentType, key, ordering, deliver, expire, traceparent, tracestate string
+	lines                                                                               string
+	attributes, headers                                                                 []string
+}
+
+func messageSubmit(a *cli.App) *cobra.Command {
+	var s submission
+	c := &cobra.Command{
+		Use: "submit DESTINATION", Short: "Submit a message", Long: submitHelp + linesHelp, Args: cli.Args("DESTINATION"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			m, err := newMessage(a, args[0], s)
+			if err != nil {
+				return err
+			}
+			if cmd.Flags().Changed("lines") {
+				return submitLines(a, cmd, m, s)
+			}
+			if m.Payload, err = a.ReadPayload(cmd, s.payload, s.file); err != nil {
+				return err
+			}
+			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+				accepted, err := c.Submit(ctx, m)
+				if err != nil {
+					return err
+				}
+				return printAccepted(a, accepted)
+			})
+		},
+	}
+	f := c.Flags()
+	f.StringVar(&s.payload, "payload", "", "the payload itself")
+	f.StringVarP(&s.file, "file", "f", "", "file with the payload; - is standard input")
+	f.StringVar(&s.lines, "lines", "", "`file` with one payload on each line; - is standard input")
+	f.StringVar(&s.contentType, "content-type", "",
+		"media type that is passed on (without one, webhooks get application/octet-stream)")
+	f.StringVar(&s.key, "idempotency-key", "", "makes repeated submits one message, up to 255 bytes; default: a new random one")
+	f.StringVar(&s.ordering, "ordering-key", "",
+		"messages with the same key are delivered one after the other, up to 255 bytes")
+	f.StringVar(&s.deliver, "deliver-at", "", "earliest delivery: a time, or a duration from now like 90s")
+	f.StringVar(&s.expire, "expire-at", "", "last instant of an attempt: a time, or a duration from now")
+	f.StringArrayVar(&s.attributes, "attribute", nil,
+		"NAME=VALUE, passed on as sealane-attr-NAME; may be repeated, up to 64")
+	f.StringVar(&s.traceparent, "traceparent", "", "W3C traceparent that is passed on")
+	f.StringVar(&s.tracestate, "tracestate", "", "W3C tracestate that goes with --traceparent")
+	f.StringArrayVar(&s.headers, "header", nil,
+		"NAME=VALUE, a header that the destination's http.forward_headers allows; may be repeated")
+	return c
+}
+
+func newMessage(a *cli.App, destination string, s submission) (client.Message, error) {
+	m := client.Message{
+		Destination: destination, ContentType: s.contentType, IdempotencyKey: s.key, OrderingKey: s.ordering,
+		Traceparent: s.traceparent,
+		Tracestate:  s.tracestate,
+	}
+	deliver, err := a.TimeFlag("deliver-at", s.deliver)
+	if err != nil {
+		return m, err
+	}
+	expire, err := a.TimeFlag("expire-at", s.expire)
+	if err != nil {
+		return m, err
+	}
+	if deliver != nil {
+		m.DeliverAt = deliver.AsTime()
+	}
+	if expire != nil {
+		m.ExpireAt = expire.AsTime()
+	}
+	if m.Attributes, err = cli.PairsFlag("attribute", s.attributes); err != nil {
+		return m, err
+	}
+	m.Headers, err = cli.PairsFlag("header", s.headers)
+	return m, err
+}
+
+func printAccepted(a *cli.App, s client.Accepted) error {
+	if a.JSON() {
+		return a.PrintRaw(struct {
+			MessageID      string `json:"message_id"`
+			Generation     uint32 `json:"generation"`
+			Position       string `json:"position"`
+			Deduplicated   bool   `json:"deduplicated"`
+			IdempotencyKey string `json:"idempotency_key"`
+		}{s.MessageID, s.Generation, s.Position, s.Deduplicated, s.IdempotencyKey})
+	}
+	note := ""
+	if s.Deduplicated {
+		note = " (this key had been accepted before: no second message was made)"
+	}
+	_, err := fmt.Fprintf(a.Out, "%s accepted at %s%s\n", s.MessageID, s.Position, note)
+	return err
+}
+
+// writePayload writes a payload byte for byte.
+func writePayload(a *cli.App, path string, m *sealanev1.Message) error {
+	if m.GetTombstone() != nil {
+		return fmt.Errorf("the payload was removed (%s, %s)", m.GetTombstone().GetReason(),
+			cli.Time(m.GetTombstone().GetRemovedAt()))
+	}
+	if m.GetReason() == sealanev1.TerminalReason_DISCARDED {
+		return fmt.Errorf("the payload was discarded; `sealane stream entry %s %s` may still show it", m.GetStream(),
+			m.GetEntryId())
+	}
+	if path == "-" {
+		_, err := io.Copy(a.Out, bytes.NewReader(m.GetPayload()))
+		return err
+	}
+	if err := os.WriteFile(path, m.GetPayload(), 0o600); err != nil {
+		return cli.Usagef("payload-to: %s: %w", path, cli.Cause(err))
+	}
+	_, err := fmt.Fprintf(a.Out, "%s: %d bytes written to %s\n", m.GetId(), len(m.GetPayload()), path)
+	return err
+}

@@ -1,0 +1,13 @@
+// Package messages holds the commands that submit and inspect messages: message, deadletter, uncertain and outbox.
+package messages
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+)
+
+// Commands returns the top-level commands of this package.
+func Commands(a *cli.App) []*cobra.Command {
+	return []*cobra.Command{messageCommand(a), deadLetterCommand(a), uncertainCommand(a), outboxCommand(a)}
+}

@@ -1,0 +1,259 @@
+package messages
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/stream"
+)
+
+func uncertainCommand(a *cli.App) *cobra.Command {
+	list, resolve := uncertainList(a), uncertainResolve(a)
+	a.ClientFlags(list, resolve)
+	return cli.Group("uncertain", "Attempts of which nobody can tell whether the receiver has the message", list, resolve)
+}
+
+func uncertainList(a *cli.App) *cobra.Command {
+	var r cli.ReadFlags
+	var p cli.Paging
+	var age time.Duration
+	req := &sealanev1.ListUncertainAttemptsRequest{IncludeCounts: true}
+	c := &cobra.Command{
+		Use: "list", Short: "The inbox: every attempt that waits for evidence or a decision, oldest first",
+		Args: cli.Args(),
+		Long: "Lists the attempts of which nobody can tell whether the receiver has the message, oldest first, with what the receiver said when it was\nasked (uncertainty.probe) and what happens next by itself. --message ID tells everything that is known about one of them, and what each\ndecision would do.",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			level, err := r.Level()
+			if err == nil {
+				err = p.Check()
+			}
+			if err != nil {
+				return err
+			}
+			req.Consistency, req.Positions, req.Wait = level, r.Positions(), durationpb.New(r.Wait)
+			if age > 0 {
+				req.MinAge = durationpb.New(age)
+			}
+			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+				all := &sealanev1.ListUncertainAttemptsResponse{}
+				all.UncertainAttempts, all.NextPageToken, err = cli.FetchPages(p, func(size int32,
+					token string) ([]*sealanev1.UncertainAttempt, string, error) {
+					req.PageSize, req.PageToken = size, token
+					resp, err := c.Query().ListUncertainAttempts(ctx, req)
+					if err == nil {
+						err = cli.CheckReads(r.Position, resp.GetReads()...)
+					}
+					if req.IncludeCounts {
+						all.Counts, all.CountsCapped, req.IncludeCounts = resp.GetCounts(), resp.GetCountsCapped(), false
+					}
+					return resp.GetUncertainAttempts(), resp.GetNextPageToken(), err
+				})
+				if err != nil {
+					return err
+				}
+				a.WarnOfUnknownDestination(ctx, c, cmd, len(all.UncertainAttempts))
+				if a.JSON() {
+					return a.PrintJSON(all)
+				}
+				printInbox(a, all, req.GetMessageId() != "")
+				return nil
+			})
+		},
+	}
+	r.Register(c)
+	p.Register(c)
+	c.Flags().StringVar(&req.Destination, "destination", "", "only of this destination")
+	c.Flags().StringVar(&req.Cause, "cause", "", "only with this cause, for example TIMEOUT")
+	c.Flags().StringVar(&req.MessageId, "message", "", "only of this message, with all that is known")
+	c.Flags().DurationVar(&age, "min-age", 0, "only those that have been unknown for at least this long")
+	return c
+}
+
+// printInbox prints one line for each attempt, or, of one message, all that is known. What to type next goes to the other stream.
+func printInbox(a *cli.App, all *sealanev1.ListUncertainAttemptsResponse, full bool) {
+	rows, t := all.GetUncertainAttempts(), &cli.Table{}
+	if full {
+		for i, u := range rows {
+			if i > 0 {
+				fmt.Fprintln(a.Out)
+			}
+			printUncertain(a.Out, u)
+		}
+	} else {
+		t.Add("UNKNOWN SINCE", "DESTINATION", "CAUSE", "MESSAGE", "GEN", "ATTEMPT", "RECEIVER SAYS", "BY ITSELF")
+		for _, u := range rows {
+			t.Add(cli.Duration(u.GetAge().AsDuration())+" ago", u.GetDestination(), cmp.Or(u.GetCause(), "-"),
+				u.GetMessageId(), cli.Number(u.GetGeneration()), cli.Number(u.GetAttempt()),
+				probeSays(u.GetLastProbe()), byItself(u))
+		}
+		addKeyColumn(t, rows)
+	}
+	a.PrintRows(t, len(rows), "nothing is uncertain", all.GetNextPageToken())
+	if len(rows) == 0 {
+		return
+	}
+	if !full {
+		fmt.Fprintln(a.Err, counted(all))
+	}
+	id, attempt, addr := rows[0].GetMessageId(), rows[0].GetAttempt(), a.AddrFlag()
+	fmt.Fprintf(a.Err, "next: look for %s at the receiver. If it is there:\n", receiverKey(id, rows[0]))
+	fmt.Fprintf(a.Err, "  sealane uncertain resolve %s --attempt %d --verdict published --reason \"...\"%s\n", id,
+		attempt, addr)
+	fmt.Fprintf(a.Err, "if it is not:\n  sealane uncertain resolve %s --attempt %d --verdict not-published --reason \"...\"%s\n", id, attempt, addr)
+	if !full {
+		fmt.Fprintf(a.Err, "all that is known about it, and what each decision would do:\n  sealane uncertain list --message %s%s\n", id, addr)
+	}
+}
+
+// counted says how many there are, of what.
+func counted(all *sealanev1.ListUncertainAttemptsResponse) string {
+	var total uint64
+	text := ""
+	for i, c := range all.GetCounts() {
+		total += c.GetAttempts()
+		if i < mostCounts {
+			text += fmt.Sprintf(", %d %s %s", c.GetAttempts(), cli.Printable(c.GetDestination()),
+				cli.Printable(c.GetCause()))
+		}
+	}
+	if len(all.GetCounts()) > mostCounts {
+		text += ", and others"
+	}
+	if all.GetCountsCapped() {
+		return fmt.Sprintf("at least %d are unknown: %s", total, text[min(len(text), 2):])
+	}
+	return fmt.Sprintf("%d unknown: %s", total, text[min(len(text), 2):])
+}
+
+// mostCounts is how many groups the summary names.
+const mostCounts = 5
+
+// probeSays is the last answer in a few words.
+func probeSays(p *sealanev1.ProbeReport) string {
+	switch p.GetAnswer() {
+	case sealanev1.ProbeAnswer_FOUND:
+		return "it has it"
+	case sealanev1.ProbeAnswer_ABSENT:
+		return "not there"
+	case sealanev1.ProbeAnswer_NO_STATEMENT:
+		if p.GetStatus() == 0 {
+			return "inconclusive (" + cli.Printable(p.GetErrorClass()) + ")"
+		}
+		return fmt.Sprintf("status %d", p.GetStatus())
+	case sealanev1.ProbeAnswer_NO_ANSWER:
+		return "no answer, " + p.GetErrorClass()
+	}
+	return "not asked"
+}
+
+// nextProbe says when the receiver of an uncertain message is asked about it. It is only advice, so an error gives none.
+func nextProbe(ctx context.Context, c *client.Client, m *sealanev1.Message) string {
+	if m.GetState() != sealanev1.GenerationState_UNCERTAIN {
+		return ""
+	}
+	resp, _ := c.Query().ListUncertainAttempts(ctx, &sealanev1.ListUncertainAttemptsRequest{MessageId: m.GetId()})
+	for _, u := range resp.GetUncertainAttempts() {
+		if u.GetLastProbe() != nil {
+			return byItself(u)
+		}
+	}
+	return ""
+}
+
+// byItself is what comes without a person.
+func byItself(u *sealanev1.UncertainAttempt) string {
+	switch {
+	case u.GetNextAttemptAt() != nil && stream.IsSubscription(u.GetDestination()):
+		return "goes to the next reader"
+	case u.GetNextAttemptAt() != nil:
+		return "sent again " + cli.Time(u.GetNextAttemptAt())
+	case u.GetLastProbe() == nil:
+		return "nothing"
+	case u.GetLastProbe().GetNextAt() == nil:
+		return "being asked now"
+	case u.GetLastProbe().GetAskedAt() == nil:
+		return "asked " + cli.Time(u.GetLastProbe().GetNextAt())
+	}
+	return "asked again " + cli.Time(u.GetLastProbe().GetNextAt())
+}
+
+// printUncertain is one item of the inbox: age, cause, what is known, what may be done and what it would mean.
+func printUncertain(w io.Writer, u *sealanev1.UncertainAttempt) {
+	line := func(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
+	line("%s generation %d attempt %d to %s", u.GetMessageId(), u.GetGeneration(), u.GetAttempt(), u.GetDestination())
+	line("  age     %s, since %s", cli.Duration(u.GetAge().AsDuration()), cli.Time(u.GetSince()))
+	line("  cause   %s; its message is %s", cmp.Or(u.GetCause(), "-"), u.GetGenerationState())
+	line("  at the receiver look for %s", receiverKey(u.GetMessageId(), u))
+	if name := u.GetLedger().GetConsumer(); name != "" {
+		line("  lease   was held by consumer %s", cli.Printable(name))
+	}
+	if k := u.GetHoldsOrderingKey(); k != "" {
+		line("  holds   everything behind it under ordering key %s", cli.Printable(k))
+	}
+	if n := u.GetNextAttemptAt(); n != nil {
+		line("  next    its policy sends it again %s", cli.Time(n))
+	}
+	if p := u.GetLastProbe(); p != nil && p.GetAskedAt() == nil {
+		line("  probe   no answer yet; the receiver is %s", byItself(&sealanev1.UncertainAttempt{LastProbe: p}))
+	} else if p != nil {
+		line("  probe   asked %s: %s; %s", cli.Time(p.GetAskedAt()), probeSays(p), cli.Printable(p.GetMeaning()))
+		if p.GetStatus() == 0 && p.GetDetail() != "" {
+			line("          %s", cli.Printable(p.GetDetail()))
+		}
+		if p.GetCountsFrom() != nil {
+			line("          the same answer settles it from %s on", cli.Time(p.GetCountsFrom()))
+		}
+	}
+	for i, k := range u.GetKnown() {
+		line("  %-7s %s", cli.FirstLabel(i, "known"), cli.Printable(k))
+	}
+	printResponse(line, u.GetLedger().GetOutcome().GetEvidence())
+	for i, s := range u.GetActions() {
+		line("  %-7s %s", cli.FirstLabel(i, "may do"), actionText(s))
+	}
+}
+
+func actionText(s *sealanev1.SafeAction) string {
+	text := verdictFlag(s.GetVerdict()) + ": "
+	switch {
+	case !s.GetAllowed():
+		text += "not now"
+	case s.GetDuplicatePossible():
+		text += "the receiver could get it twice"
+	default:
+		text += "no duplicate can come of it"
+	}
+	if s.GetOverride() {
+		text += ", recorded as an override"
+	}
+	return text + cli.Prefixed("; ", cli.Printable(s.GetExplanation()))
+}
+
+// verdicts are the words of --verdict.
+var verdicts = []struct {
+	word    string
+	verdict sealanev1.ResolveVerdict_Value
+}{
+	{"published", sealanev1.ResolveVerdict_PUBLISHED},
+	{"not-published", sealanev1.ResolveVerdict_NOT_PUBLISHED},
+	{"retry", sealanev1.ResolveVerdict_RETRY},
+	{"dead-letter", sealanev1.ResolveVerdict_DEAD_LETTER},
+}
+
+func verdictFlag(v sealanev1.ResolveVerdict_Value) string {
+	for _, x := range verdicts {
+		if x.verdict == v {
+			return x.word
+		}
+	}
+	return v.String()
+}

@@ -1,0 +1,65 @@
+package messages
+
+import (
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/cmd/sealane/internal/operations"
+)
+
+// manyUncertain selects unknown attempts that are decided in the same way.
+type manyUncertain struct {
+	destination, class string
+	age                time.Duration
+	rate               uint32
+	all, wait, noWait  bool
+}
+
+func (m *manyUncertain) flags(c *cobra.Command) {
+	f := c.Flags()
+	f.StringVar(&m.destination, "destination", "", "every unknown attempt to this destination")
+	f.StringVar(&m.class, "error-class", "", "every one with this error class, for example TIMEOUT")
+	f.DurationVar(&m.age, "min-age", 0, "only those that have been unknown for at least this long")
+	f.BoolVar(&m.all, "all", false, "every unknown attempt there is")
+	f.Uint32Var(&m.rate, "rate", 0, "of many: attempts per second over all shards, up to 100000; 0: 1000")
+	f.BoolVar(&m.wait, "wait", false, "of many: wait until it is done; the default on a terminal")
+	f.BoolVar(&m.noWait, "no-wait", false, "of many: return when it is registered; the default elsewhere")
+}
+
+func (m *manyUncertain) chosen() bool {
+	return m.destination != "" || m.class != "" || m.age != 0 || m.all
+}
+
+// resolveMany decides about every unknown attempt that the flags select.
+func resolveMany(a *cli.App, cmd *cobra.Command, d *resolution, m *manyUncertain) error {
+	some := m.destination != "" || m.class != "" || m.age != 0
+	switch {
+	case !m.chosen():
+		return cli.Usagef("MESSAGE_ID is missing; or select many with --destination, --error-class or --min-age, or say --all")
+	case m.all && some:
+		return cli.Usagef("all means every unknown attempt; leave it out, or the flags that select some")
+	case d.attempt != 0 || d.generation != 0:
+		return cli.Usagef("attempt and generation go with a message")
+	case m.age != 0 && d.operation != "":
+		return cli.Usagef("min-age counts from now, so that a repetition means others; leave operation-id out")
+	case m.age < 0:
+		return cli.Usagef("min-age is %s, want a positive duration", m.age)
+	}
+	if err := d.choose(); err != nil {
+		return err
+	}
+	filter := &sealanev1.UncertainFilter{Destination: m.destination, ErrorClass: m.class}
+	if m.age > 0 {
+		filter.SinceBefore = timestamppb.New(a.Now().Add(-m.age))
+	}
+	return operations.Start(a, cmd, operations.Flags{OperationID: d.operation, Reason: d.why, Wait: m.wait,
+		NoWait: m.noWait}, &sealanev1.CreateOperationRequest{
+		Parameters: &sealanev1.CreateOperationRequest_Resolve{Resolve: &sealanev1.Resolve{
+			Filter: filter, Verdict: d.chosen, Evidence: d.evidence, RatePerSecond: m.rate, DryRun: d.dryRun,
+		}},
+	})
+}

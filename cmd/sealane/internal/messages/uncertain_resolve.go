@@ -1,0 +1,150 @@
+package messages
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/cmd/sealane/internal/operations"
+	"github.com/sealane/sealane/internal/input"
+)
+
+const resolveHelp = `Decides about an attempt of which nobody can tell whether the receiver has the message. Look at the receiver first.
+
+  published      the receiver has it: the message is delivered
+  not-published  the receiver does not have it: the policy goes on as after a failure
+  retry          send it once more and accept that the receiver may get it twice
+  dead-letter    give up: it becomes a dead letter that is marked as perhaps delivered
+
+Many are decided in the same way by --destination, --error-class, --min-age or --all instead of a message: look first with --dry-run.
+
+With --operation-id the command can be repeated safely; it must then name the --attempt, so that each time says the same.
+
+The decision is recorded with your reason. What nothing verifies is recorded as an override. --dry-run shows what would happen.`
+
+type resolution struct {
+	attempt, generation uint32
+	verdict, evidence   string
+	operation, why      string
+	dryRun              bool
+	chosen              sealanev1.ResolveVerdict_Value
+}
+
+func uncertainResolve(a *cli.App) *cobra.Command {
+	var d resolution
+	var m manyUncertain
+	c := &cobra.Command{
+		Use: "resolve [MESSAGE_ID] --verdict VERDICT --reason TEXT", Short: "Decide about unknown attempts",
+		Long: resolveHelp, Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return resolveMany(a, cmd, &d, &m)
+			}
+			if m.chosen() {
+				return cli.Usagef("name a message, or select attempts with flags, not both")
+			}
+			if err := d.check(); err != nil {
+				return err
+			}
+			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+				target, err := findUncertain(ctx, a, c, args[0], d)
+				if err != nil {
+					return err
+				}
+				if d.dryRun {
+					return planResolve(a, target, d.chosen)
+				}
+				return operations.Run(ctx, a, c, d.operation, d.why, &sealanev1.CreateOperationRequest{
+					Parameters: &sealanev1.CreateOperationRequest_Resolve{Resolve: &sealanev1.Resolve{
+						MessageId: args[0], Generation: target.GetGeneration(), Attempt: target.GetAttempt(),
+						Verdict: d.chosen, Evidence: d.evidence,
+					}},
+				}, fmt.Sprintf("%s attempt %d: resolved as %s", args[0], target.GetAttempt(), d.verdict))
+			})
+		},
+	}
+	f := c.Flags()
+	f.Uint32Var(&d.attempt, "attempt", 0, "the attempt; may be left out where only one is unknown")
+	f.Uint32Var(&d.generation, "generation", 0, "the generation; may be left out where only one has an unknown attempt")
+	f.StringVar(&d.verdict, "verdict", "", "published, not-published, retry or dead-letter; required")
+	f.StringVar(&d.evidence, "evidence", "", "what was seen, for the record, up to 256 bytes")
+	operations.RunFlags(c, &d.operation, &d.why, &d.dryRun)
+	m.flags(c)
+	return c
+}
+
+func (d *resolution) choose() error {
+	for _, v := range verdicts {
+		if input.Fold(v.word) == input.Fold(d.verdict) {
+			d.verdict, d.chosen = v.word, v.verdict
+			return nil
+		}
+	}
+	return cli.Usagef("verdict is %q, want published, not-published, retry or dead-letter", d.verdict)
+}
+
+func (d *resolution) check() error {
+	if err := d.choose(); err != nil {
+		return err
+	}
+	if d.operation != "" && d.attempt == 0 {
+		return cli.Usagef("attempt is missing: an operation with an id names the attempt, so that its repetition says the same")
+	}
+	return cli.CheckReason(d.why)
+}
+
+// findUncertain finds the one attempt that is meant. Its generation is named only where it is not the current one.
+func findUncertain(ctx context.Context, a *cli.App, c *client.Client, id string, d resolution) (*sealanev1.UncertainAttempt, error) {
+	_, suffix, _ := strings.Cut(id, "-") // a webhook ID ends in its generation
+	if n, err := strconv.ParseUint(suffix, 10, 32); err == nil && d.generation == 0 {
+		d.generation = uint32(n)
+	}
+	if d.attempt != 0 && !d.dryRun {
+		return &sealanev1.UncertainAttempt{MessageId: id, Generation: d.generation, Attempt: d.attempt}, nil
+	}
+	var found []*sealanev1.UncertainAttempt
+	for u, err := range c.UncertainAttempts(ctx,
+		&sealanev1.ListUncertainAttemptsRequest{MessageId: id, Consistency: sealanev1.Consistency_linearizable}) {
+		if err != nil {
+			return nil, err
+		}
+		if (d.attempt == 0 || d.attempt == u.GetAttempt()) && (d.generation == 0 || d.generation == u.GetGeneration()) {
+			found = append(found, u)
+		}
+	}
+	switch len(found) {
+	case 0:
+		return nil, fmt.Errorf("%s has no such unknown attempt; `sealane message get %s%s` tells its story", id, id,
+			a.AddrFlag())
+	case 1:
+		if !terminal(found[0].GetGenerationState()) && !d.dryRun {
+			found[0].Generation = d.generation
+		}
+		return found[0], nil
+	}
+	text := ""
+	for _, u := range found {
+		text += fmt.Sprintf(" --generation %d --attempt %d", u.GetGeneration(), u.GetAttempt())
+	}
+	return nil, cli.Usagef("%d attempts of %s are unknown; name one:%s", len(found), id, text)
+}
+
+func planResolve(a *cli.App, u *sealanev1.UncertainAttempt, v sealanev1.ResolveVerdict_Value) error {
+	if a.JSON() {
+		return a.PrintJSON(u)
+	}
+	printUncertain(a.Out, u)
+	for _, s := range u.GetActions() {
+		if s.GetVerdict() == v {
+			_, err := fmt.Fprintf(a.Out, "\nWould do (nothing was changed): %s\n", actionText(s))
+			return err
+		}
+	}
+	return fmt.Errorf("the node does not say what %s would mean", verdictFlag(v))
+}

@@ -1,0 +1,209 @@
+package nodes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/server"
+	"github.com/sealane/sealane/server/backup"
+)
+
+func backupCommand(a *cli.App) *cobra.Command {
+	create := backupCreate(a)
+	a.ClientFlags(create)
+	return cli.Group("backup", "Make, check and restore backups", create, backupVerify(a), backupRestore(a))
+}
+
+// defaultBackupRate leaves most of a disk to the deliveries.
+const defaultBackupRate = 64
+
+func backupCreate(a *cli.App) *cobra.Command {
+	var rate uint32
+	var stopped backup.SalvageOptions
+	c := &cobra.Command{
+		Use: "create DIR", Short: "Write a backup of the running cluster, or of stopped nodes", Args: cli.Args("DIR"),
+		Long: `Reads the state of every shard and of the control group through the node at --addr and writes it into DIR on this machine, which must be empty or
+missing. The cluster goes on meanwhile. Everything acknowledged before the command began is in the backup.
+
+DIR is a backup once it has a MANIFEST, which is written last. Meanwhile it belongs to this command: a second one is refused. An interrupted command removes what it
+wrote and nothing else.` + salvageHelp,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
+			defer stop()
+			if len(stopped.DataDirs) > 0 {
+				return salvage(ctx, a, args[0], stopped)
+			}
+			if stopped.AllowLostShards {
+				return cli.Usagef("allow-lost-shards needs from-data-dir")
+			}
+			return a.Dial(cmd, func(c *client.Client) error {
+				m, err := backup.Take(ctx, c.Cluster(), args[0], backup.TakeOptions{
+					CreatedBy: "sealane " + server.Version, BytesPerSecond: uint64(rate) << 20, Progress: backupProgress(a),
+					Retried: backupWaits(a), Patience: a.Timeout,
+				})
+				a.StatusLine("")
+				if err == context.Canceled { // itself: nothing went wrong when the files were removed
+					return errors.New("the backup was interrupted; nothing of it is left")
+				}
+				if errors.Is(err, backup.ErrNoState) {
+					return fmt.Errorf("%w; if the majority is lost for good, stop the survivors and use --from-data-dir", err)
+				}
+				if err != nil {
+					return err
+				}
+				return printBackup(a, args[0], m)
+			})
+		},
+	}
+	c.Flags().Uint32Var(&rate, "rate", defaultBackupRate, "most MiB read and sent in a second; 0: no bound")
+	c.Flags().StringArrayVar(&stopped.DataDirs, "from-data-dir", nil,
+		"data directory of a stopped node; repeat it for each survivor")
+	c.Flags().BoolVar(&stopped.AllowLostShards, "allow-lost-shards", false,
+		"leave a shard empty if no survivor has a replica of it")
+	return c
+}
+
+// backupWaits tells what a backup waits for: in a pipe too, where it would look as if nothing happened, and there each thing once.
+func backupWaits(a *cli.App) func(error) {
+	last := ""
+	return func(err error) {
+		text := "waiting, trying again: " + cli.Printable(err.Error())
+		switch {
+		case cli.IsTerminal(a.Err):
+			a.StatusLine(text)
+		case text != last:
+			fmt.Fprintln(a.Err, text)
+		}
+		last = text
+	}
+}
+
+// amount is a number of bytes for people who do not need it exactly.
+func amount(n int64) string {
+	switch {
+	case n >= 10<<30:
+		return fmt.Sprintf("%d GiB", n>>30)
+	case n >= 10<<20:
+		return fmt.Sprintf("%d MiB", n>>20)
+	}
+	return fmt.Sprintf("%d KiB", (n+1023)>>10)
+}
+
+func printBackup(a *cli.App, dir string, m *backup.Manifest) error {
+	if a.JSON() {
+		return a.PrintRaw(m)
+	}
+	fmt.Fprintf(a.Out, "%s: backup %s of cluster %s, begun %s\n\n", dir, m.ID, m.Incarnation,
+		m.Began.UTC().Format(time.RFC3339))
+	t := &cli.Table{}
+	t.Add("FILE", "POSITION", "SIZE", "DIGEST")
+	for _, s := range m.States {
+		t.Add(s.File, s.Position, amount(s.Bytes), s.Digest[:16])
+	}
+	t.Print(a.Out)
+	return nil
+}
+
+func backupVerify(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "verify DIR", Short: "Check a backup; needs no cluster", Args: cli.Args("DIR"),
+		Long: `Reads every byte of the backup: sums, keys, the digest of each state, and a recount of every shard's counters. It changes nothing. Exits with 1 and names
+the files if anything is not as it was written.`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			m, problems, err := backup.Verify(cmd.Context(), args[0], backupProgress(a))
+			a.StatusLine("")
+			if m == nil || err != nil && len(problems) == 0 {
+				return err
+			}
+			if a.JSON() {
+				return errors.Join(a.PrintRaw(struct {
+					*backup.Manifest
+					Problems []backup.Problem `json:"problems"`
+				}{m, problems}), err)
+			}
+			if err := printBackup(a, args[0], m); err != nil {
+				return err
+			}
+			for _, p := range problems {
+				fmt.Fprintf(a.Out, "problem: %s: %s\n", p.File, p.Text)
+			}
+			if err == nil {
+				fmt.Fprintln(a.Out, "\nno problems found")
+			}
+			return err
+		},
+	}
+}
+
+// backupProgress shows on a terminal, now and then, where the work is.
+func backupProgress(a *cli.App) func(backup.Progress) {
+	var told time.Time
+	return func(p backup.Progress) {
+		if time.Since(told) < 200*time.Millisecond {
+			return
+		}
+		told = time.Now()
+		if p.Total == 0 {
+			a.StatusLine(fmt.Sprintf("%s: %s read", p.File, amount(p.Done)))
+			return
+		}
+		a.StatusLine(fmt.Sprintf("%s: %s of %s", p.File, amount(p.Done), amount(p.Total)))
+	}
+}
+
+func backupRestore(a *cli.App) *cobra.Command {
+	var dir, node string
+	c := &cobra.Command{
+		Use: "restore DIR --data-dir DATA-DIR", Short: "Make a backup the first node of a new cluster",
+		Args: cli.Args("DIR"),
+		Long: `Fills DATA-DIR, which must be empty or missing, with the backup in DIR and checks all of it on the way. Start the node on it with ` + "`sealane serve`" + `,
+and let the other nodes of the new cluster join it with --join: they are filled from it.
+
+The new cluster is paused: it takes messages and answers questions, and sends nothing before ` + "`sealane cluster resume`" + `. The old cluster may have gone on
+after the backup, and may still run: what had not ended in the backup, or had failed and could be replayed, may have been delivered since, and is marked
+as a possible duplicate.`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if dir == "" {
+				return cli.Usagef("data-dir is required")
+			}
+			cfg := server.DefaultConfig()
+			cfg.DataDir, cfg.NodeID = dir, node
+			if err := cfg.Validate(); err != nil {
+				return &cli.UsageError{Err: err, Try: ""}
+			}
+			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
+			defer stop()
+			r, err := backup.Restore(ctx, args[0], backup.RestoreOptions{
+				DataDir: dir, NodeID: node, CreatedBy: "sealane " + server.Version, Progress: backupProgress(a),
+				Logger: slog.New(slog.DiscardHandler),
+			})
+			a.StatusLine("")
+			if err != nil {
+				return err
+			}
+			if a.JSON() {
+				return a.PrintRaw(r)
+			}
+			fmt.Fprintf(a.Out, `restored backup %s of cluster %s, begun %s, as cluster %s
+  %d attempts that were in flight are UNKNOWN
+  %d deliveries that had not ended, or had failed and could be replayed, may have been made since
+
+next: sealane serve --data-dir %s --node-id %s …      then on other nodes: sealane serve --join PEER-ADDRESS …
+      sealane cluster resume --reason TEXT             nothing is sent before
+`, r.BackupID, r.From, r.Began.UTC().Format(time.RFC3339), r.Incarnation, r.Settled, r.Duplicates, dir, node)
+			return nil
+		},
+	}
+	c.Flags().StringVar(&dir, "data-dir", "", "the directory of the new node; required")
+	c.Flags().StringVar(&node, "node-id", server.DefaultConfig().NodeID, "name of the new node")
+	return c
+}

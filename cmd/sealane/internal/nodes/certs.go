@@ -1,0 +1,129 @@
+package nodes
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/server"
+	"github.com/sealane/sealane/server/access"
+	"github.com/sealane/sealane/server/certificate"
+	"github.com/sealane/sealane/server/secret"
+)
+
+const certsHelp = `Makes everything that TLS and authentication need, to try them with: an authority, a certificate for nodes that are reached as localhost (and
+as whatever --host names), one for a client, a file of principals, an API key for each role, and a cluster key.
+All nodes of a cluster can use the same directory.
+
+The authority's own key is thrown away, so nothing can be signed with it later. Everything is good for a year. For more than trying, take
+certificates from an authority of your own, and keys from ` + "`sealane api-key new`" + `.`
+
+// Files that certs dev makes.
+const (
+	devCA         = "ca.pem"
+	devNode       = "node"   // .pem and .key
+	devClient     = "client" // .pem and .key
+	devPrincipals = "auth.yaml"
+	devKeys       = "keys"
+)
+
+func certsCommand(a *cli.App) *cobra.Command {
+	var hosts []string
+	dev := &cobra.Command{
+		Use: "dev DIRECTORY", Short: "Make certificates, principals and keys to try TLS and authentication with",
+		Long: certsHelp, Args: cli.Args("DIRECTORY"),
+		RunE: func(_ *cobra.Command, args []string) error {
+			if err := MakeDevCerts(args[0], hosts); err != nil {
+				return err
+			}
+			fmt.Fprintf(a.Out, `%[1]s holds an authority, certificates, principals, an API key for each role, and a cluster key.
+
+Start a node:
+  sealane serve --data-dir DATA --tls-cert %[1]s/node.pem --tls-key %[1]s/node.key --tls-ca %[1]s/ca.pem --auth-config %[1]s/auth.yaml --cluster-key %[1]s/cluster.keys
+
+`, args[0])
+			howToCall(a, args[0], "127.0.0.1:7451")
+			return nil
+		},
+	}
+	dev.Flags().StringSliceVar(&hosts, "host", nil,
+		"further names and addresses that nodes are reached under, comma-separated")
+	return cli.Group("certs", "Certificates to try TLS with", dev)
+}
+
+// howToCall shows how to call a node that runs with the files of a directory. The key and the certificate stay in files, where no list of
+// processes shows them.
+func howToCall(a *cli.App, dir, http string) {
+	fmt.Fprintf(a.Out, `Call it, as the role whose key you take (%[3]s), or with the client's certificate, which has them all:
+  sealane message list --tls-ca %[1]s/ca.pem --api-key %[1]s/keys/reader
+  curl --cacert %[1]s/ca.pem --cert %[1]s/client.pem --key %[1]s/client.key https://%[2]s/v1/messages
+`, dir, http, strings.Join(access.RoleNames(), ", "))
+}
+
+// MakeDevCerts fills a new directory.
+func MakeDevCerts(dir string, hosts []string) error {
+	if entries, err := os.ReadDir(dir); err == nil && len(entries) > 0 {
+		return cli.Usagef("%s is not empty: name a new directory, nothing is overwritten", dir)
+	}
+	authority, err := certificate.NewAuthority("sealane dev")
+	if err != nil {
+		return err
+	}
+	node, err := authority.Node("sealane node", append([]string{"localhost", "127.0.0.1", "::1"}, hosts...)...)
+	if err != nil {
+		return err
+	}
+	client, err := authority.Client("dev")
+	if err != nil {
+		return err
+	}
+	contents := map[string][]byte{
+		devCA: authority.PEM, devNode + ".pem": node.Cert, devNode + ".key": node.Key, devClient + ".pem": client.Cert,
+		devClient + ".key": client.Key,
+		secret.KeyFileName: []byte(secret.NewKey()),
+	}
+	principals := "# Who may call: docs/security.md. A change of this file counts within a second.\nprincipals:\n"
+	for _, role := range access.RoleNames() {
+		k := access.NewKey()
+		contents[filepath.Join(devKeys, role)] = []byte(k.Text + "\n")
+		principals += fmt.Sprintf("  - name: dev-%[1]s\n    namespace: default\n    roles: [%[1]s]\n    keys: [{id: %[2]q, sha256: %[3]s}]\n", role, k.ID, k.SHA256)
+	}
+	principals += fmt.Sprintf("  - name: dev\n    namespace: default\n    roles: [%s]\n    certificates: [CN=dev]\n",
+		strings.Join(access.RoleNames(), ", "))
+	contents[devPrincipals] = []byte(principals)
+	return writePrivate(dir, contents)
+}
+
+// writePrivate writes files that only their owner can read. The directory of keys must be new: of two commands at once, one goes no further.
+func writePrivate(dir string, contents map[string][]byte) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	if err := os.Mkdir(filepath.Join(dir, devKeys), 0o700); err != nil {
+		return err
+	}
+	var errs []error
+	for name, b := range contents {
+		errs = append(errs, os.WriteFile(filepath.Join(dir, name), b, 0o600))
+	}
+	return errors.Join(errs...)
+}
+
+// UseDevCerts makes a node use the files of a directory.
+func UseDevCerts(cfg *server.Config, dir string) {
+	in := func(name string) string { return filepath.Join(dir, name) }
+	cfg.TLSCert, cfg.TLSKey, cfg.TLSCA, cfg.AuthConfig = in(devNode+".pem"), in(devNode+".key"), in(devCA),
+		in(devPrincipals)
+}
+
+// isSecured tells whether a directory holds what MakeDevCerts makes.
+func isSecured(dir string) bool {
+	entries, err := os.ReadDir(dir)
+	return err == nil && slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == devPrincipals })
+}

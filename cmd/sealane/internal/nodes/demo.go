@@ -1,0 +1,63 @@
+package nodes
+
+import (
+	"fmt"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sealane/sealane/cmd/sealane/demo"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+)
+
+const demoHelp = `Shows in under a minute, with a real node in a process of its own and a real receiver: messages delivered, retried, dead-lettered and replayed, held as
+uncertain and resolved; a circuit that opens and recovers; a stream that two consumer groups read;
+the node killed in the middle of its work and started again; and at the end an
+audit of the receiver's own record against the ledger. Exits with 1 if the audit does not hold. Everything is removed afterwards.
+
+With --keep it runs a node with lifelike traffic instead, and prints the address of its web console. Ctrl-C stops it.`
+
+func demoCommand(a *cli.App) *cobra.Command {
+	var keep bool
+	var grpcAddr, httpAddr string
+	c := &cobra.Command{
+		Use: "demo", Short: "See the whole story in under a minute", Long: demoHelp, Args: cli.Args(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			binary, err := os.Executable()
+			if err != nil {
+				return fmt.Errorf("demo: this binary: %w", err)
+			}
+			// A reader that goes away (`| head`) must not end this process before the node is stopped and everything is removed.
+			signal.Ignore(syscall.SIGPIPE)
+			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
+			defer stop()
+			_, plain := a.LookupEnv("NO_COLOR")
+			run := demo.Run
+			if keep {
+				run = demo.Keep
+			}
+			return run(ctx, demo.Options{
+				Binary: binary, Env: withoutOurs(a.Env), Out: a.Out, Bold: cli.IsTerminal(a.Out) && !plain,
+				GRPCAddr: grpcAddr, HTTPAddr: httpAddr,
+			})
+		},
+	}
+	c.Flags().BoolVar(&keep, "keep", false, "keep a node running with lifelike traffic, to explore in the console")
+	c.Flags().StringVar(&grpcAddr, "grpc-addr", "", "where the node serves gRPC; default: a free port of 127.0.0.1")
+	c.Flags().StringVar(&httpAddr, "http-addr", "",
+		"where the node serves HTTP and the console; default: a free port of 127.0.0.1")
+	return c
+}
+
+// withoutOurs leaves our own variables out of an environment, so that the demo's node is configured by the demo alone.
+func withoutOurs(env []string) (kept []string) {
+	for _, kv := range env {
+		if !strings.HasPrefix(kv, envPrefix) {
+			kept = append(kept, kv)
+		}
+	}
+	return kept
+}

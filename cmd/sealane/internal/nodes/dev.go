@@ -1,0 +1,92 @@
+package nodes
+
+import (
+	"fmt"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/server"
+)
+
+const devHelp = `Starts one node to try things with. It needs no configuration and permits destinations on this machine.
+
+Without --data-dir everything is kept in memory, and nothing is promised once the process ends. With it the node keeps what it has on disk and
+comes back with it. It makes its own cluster key for the secrets of destinations, and keeps it with its data.
+
+With --tls DIR it has TLS and authentication, as a node beyond this machine must: DIR is made if it is not there, as ` + "`sealane certs dev`" + ` does.`
+
+func devCommand(a *cli.App) *cobra.Command {
+	cfg := server.DefaultConfig()
+	cfg.NodeID, cfg.LogLevel, cfg.PeerAddr = "dev", "warn", ""
+	cfg.AllowLoopbackDestinations = true
+	var dir string
+	c := &cobra.Command{
+		Use: "dev", Short: "Start one node to try things with", Long: devHelp, Args: cli.Args(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := fillFlags(cmd.Flags(), "", a.Env); err != nil {
+				return err
+			}
+			cfg.InMemory = cfg.DataDir == ""
+			if cfg.Shards == 0 && !holdsData(cfg.DataDir) {
+				cfg.Shards = server.DevShards
+			}
+			if dir != "" {
+				if !isSecured(dir) {
+					if err := MakeDevCerts(dir, nil); err != nil {
+						return err
+					}
+				}
+				UseDevCerts(&cfg, dir)
+			}
+			if err := cfg.Validate(); err != nil {
+				return configError(err)
+			}
+			cleanup, err := OwnClusterKey(&cfg, dir)
+			if err != nil {
+				return err
+			}
+			defer cleanup()
+			return serve(cmd.Context(), a, cfg, func(n *server.Node) {
+				if dir != "" {
+					fmt.Fprintf(a.Out, "sealane dev is ready with TLS and authentication: gRPC %s, HTTP https://%s\n\n",
+						n.GRPCAddr(), n.HTTPAddr())
+					howToCall(a, dir, n.HTTPAddr())
+					return
+				}
+				welcome(a, n, cfg)
+			})
+		},
+	}
+	c.Flags().StringVar(&cfg.DataDir, "data-dir", "", "keep everything in this directory instead of in memory")
+	c.Flags().StringVar(&dir, "tls", "", "run with TLS and authentication out of this directory, made if it is not there")
+	nodeFlags(c.Flags(), &cfg)
+	return c
+}
+
+// holdsData tells whether a directory has been used before; its number of shards is then fixed.
+func holdsData(dir string) bool {
+	if dir == "" {
+		return false
+	}
+	entries, err := os.ReadDir(dir)
+	return err == nil && len(entries) > 0
+}
+
+func welcome(a *cli.App, n *server.Node, cfg server.Config) {
+	kept := "in memory: gone when this process ends"
+	if !cfg.InMemory {
+		kept = "in " + cfg.DataDir
+	}
+	fmt.Fprintf(a.Out, `sealane dev is ready: gRPC %s, HTTP http://%s, %s
+
+Try it from another terminal:
+  sealane sink
+  curl -X PUT http://%[2]s/v1/destinations/hello -d '{"http":{"url":"http://%[4]s/ok"}}'
+  curl http://%[2]s/v1/destinations/hello/messages -H 'Content-Type: text/plain' -d 'hello'
+  sealane message list%[5]s
+
+Ctrl-C stops it.
+`, n.GRPCAddr(), n.HTTPAddr(), kept, defaultSinkAddr, cli.AddrFlagFor(n.GRPCAddr()))
+}

@@ -1,0 +1,48 @@
+package nodes
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+
+	"github.com/sealane/sealane/server"
+	"github.com/sealane/sealane/server/secret"
+)
+
+// OwnClusterKey gives a node that runs alone a cluster key, unless it was given one. The key is kept in the data
+// directory, else in the directory of certificates, else in a temporary one that cleanup removes.
+func OwnClusterKey(cfg *server.Config, certsDir string) (cleanup func(), err error) {
+	cleanup = func() {}
+	if cfg.ClusterKey != "" {
+		return cleanup, nil
+	}
+	dir := cmp.Or(cfg.DataDir, certsDir)
+	if dir == "" {
+		if dir, err = os.MkdirTemp("", "sealane-dev-"); err != nil {
+			return nil, fmt.Errorf("make a cluster key: %w", err)
+		}
+		cleanup = func() { _ = os.RemoveAll(dir) } // what the key encrypted is gone in any case
+	} else if dir == cfg.DataDir && isForeign(dir) {
+		return cleanup, nil // the node will refuse the directory, and nothing must be left in it
+	}
+	if cfg.ClusterKey, err = secret.EnsureKeyFile(dir); err != nil {
+		cleanup()
+		return nil, fmt.Errorf("make a cluster key: %w", err)
+	}
+	return cleanup, nil
+}
+
+// isForeign reports whether a directory has other contents than a node's.
+func isForeign(dir string) (foreign bool) {
+	entries, _ := os.ReadDir(dir) // whoever writes there next reports the error
+	for _, e := range entries {
+		switch e.Name() {
+		case "IDENTITY", secret.KeyFileName:
+			return false
+		case "lost+found", "LOCK":
+		default:
+			foreign = true
+		}
+	}
+	return foreign
+}

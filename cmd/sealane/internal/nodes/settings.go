@@ -1,0 +1,159 @@
+package nodes
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/input"
+)
+
+const envPrefix = "SEALANE_"
+
+// envOfOthers are variables with our prefix that are not settings of a node: those of the client commands, and what Kubernetes sets in every
+// container beside a service named sealane.
+func envOfOthers(name string) bool {
+	return name == "SEALANE_ADDR" || name == cli.EnvAPIKey || name == cli.EnvAPIKeyFile || strings.HasPrefix(name,
+		"SEALANE_CLIENT_") || strings.HasPrefix(name,
+		"SEALANE_SECRET_") || name == "SEALANE_OUTPUT" || name == "SEALANE_PORT" ||
+		name == "SEALANE_ENV" ||
+		strings.HasPrefix(name, "SEALANE_SERVICE_") || strings.HasPrefix(name,
+		"SEALANE_PORT_") || strings.HasPrefix(name, "SEALANE_TEST_")
+}
+
+var (
+	serviceLinkName  = regexp.MustCompile(`_SERVICE_(HOST|PORT(_\w+)?)$|_PORT_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?$`)
+	serviceLinkValue = regexp.MustCompile(`^(tcp|udp|sctp)://`)
+)
+
+// isServiceLink recognises the variables that Kubernetes sets for every Service, such as sealane-metrics. Only its
+// value tells such a NAME_PORT from a misspelt setting.
+func isServiceLink(name, value string) bool {
+	return serviceLinkName.MatchString(name) || strings.HasSuffix(name, "_PORT") && serviceLinkValue.MatchString(value)
+}
+
+// setting is a value for a flag, with the file or variable that it comes from.
+type setting struct {
+	source string
+	value  *yaml.Node
+}
+
+// settings gathers the values of a node's flags. A later source replaces an earlier one.
+type settings struct {
+	keys    []string
+	values  map[string]setting
+	badKeys []error
+}
+
+// fillFlags gives every flag that is not on the command line its value from the environment, or else from the file, or else leaves the
+// default. Every unknown key and every bad value is reported, each with its name and its source.
+func fillFlags(flags *pflag.FlagSet, path string, environ []string) error {
+	s := settings{values: map[string]setting{}}
+	flags.VisitAll(func(f *pflag.Flag) {
+		if isKey(f) {
+			s.keys = append(s.keys, f.Name)
+		}
+	})
+	if path != "" {
+		if err := s.readFile(path); err != nil {
+			return cli.Usagef("config: %s: %w", path, cli.Cause(err))
+		}
+	}
+	s.readVariables(environ)
+	if err := errors.Join(s.badKeys...); err != nil {
+		return &cli.UsageError{Err: err, Try: "the keys are the flags: `sealane serve --help` shows them"}
+	}
+	var problems []error
+	for _, key := range s.keys {
+		if v, ok := s.values[key]; ok && !flags.Changed(key) {
+			problems = append(problems, v.applyTo(flags.Lookup(key)))
+		}
+	}
+	if err := errors.Join(problems...); err != nil {
+		return &cli.UsageError{Err: err}
+	}
+	return nil
+}
+
+func (s *settings) readFile(path string) error {
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	doc, err := input.Document(file, cli.MaxFileItems)
+	if err != nil || input.IsNull(doc) {
+		return err
+	}
+	if doc.Kind != yaml.MappingNode || len(doc.Content) > 2*input.MaxEntries {
+		return fmt.Errorf("must be a mapping of at most %d settings, like log-level: info", input.MaxEntries)
+	}
+	spelled := map[string]string{}
+	for name, value := range input.Pairs(doc) {
+		key := input.Word(name.Value, s.keys...)
+		if !slices.Contains(s.keys, key) {
+			s.badKeys = append(s.badKeys, fmt.Errorf("%s: unknown key %.64q%s", path, key, s.nearest(key)))
+		} else if earlier, ok := spelled[key]; ok {
+			return fmt.Errorf("line %d: %s and %s are the same setting: keep one", name.Line, earlier, name.Value)
+		}
+		spelled[key], s.values[key] = name.Value, setting{path, value}
+	}
+	return nil
+}
+
+func (s *settings) readVariables(environ []string) {
+	for _, pair := range environ {
+		name, value, _ := strings.Cut(pair, "=")
+		key, ours := strings.CutPrefix(name, envPrefix)
+		switch key = strings.ReplaceAll(strings.ToLower(key), "_", "-"); {
+		case !ours || key == "" || envOfOthers(name):
+		case slices.Contains(s.keys, key):
+			s.values[key] = setting{name, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: value}}
+		case strings.Contains(key, "secret") && !isServiceLink(name, value):
+			s.badKeys = append(s.badKeys, fmt.Errorf("environment: unknown variable %s; a secret's name begins with SEALANE_SECRET_", name))
+		case !isServiceLink(name, value):
+			s.badKeys = append(s.badKeys, fmt.Errorf("environment: unknown variable %s%s", name, s.nearest(key)))
+		}
+	}
+}
+
+// nearest offers the key that was probably meant: the same letters but for the separators.
+func (s *settings) nearest(key string) string {
+	if key = input.Word(strings.ReplaceAll(key, ".", ""), s.keys...); slices.Contains(s.keys, key) {
+		return fmt.Sprintf(", did you mean %s?", key)
+	}
+	return ""
+}
+
+func (s setting) applyTo(f *pflag.Flag) error {
+	items := []*yaml.Node{s.value}
+	if _, isList := f.Value.(pflag.SliceValue); isList {
+		items = input.Items(s.value)
+	}
+	for _, item := range items {
+		if item.Kind != yaml.ScalarNode || input.IsNull(item) {
+			return fmt.Errorf("%s: %s wants one value, not a list, a map or nothing", s.source, f.Name)
+		}
+		// YAML's reading comes first even for text: `node-id: 01` is node 1, and a node's ID is permanent.
+		var value any
+		if item.Tag == "!!str" || item.Tag == "!!timestamp" || item.Decode(&value) != nil {
+			value = item.Value
+		}
+		if err := f.Value.Set(fmt.Sprint(value)); err != nil {
+			return fmt.Errorf("%s: %s is %.64q, %w", s.source, f.Name, item.Value, err)
+		}
+	}
+	return nil
+}
+
+// isKey tells whether a flag can be set by file and environment; --config and --help cannot.
+func isKey(f *pflag.Flag) bool {
+	return f != nil && f.Name != "config" && f.Name != "help" && f.Name != "output"
+}

@@ -1,0 +1,198 @@
+package operations
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/signal"
+	"syscall"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+)
+
+// NewCommand makes a command that gives an operation. build reads the arguments and flags.
+func NewCommand(a *cli.App, use, short, long string, names []string, build func(cmd *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) error) *cobra.Command {
+	var o Flags
+	c := &cobra.Command{
+		Use: use + " --reason TEXT", Short: short, Long: long, Args: cli.Args(names...),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			req := &sealanev1.CreateOperationRequest{}
+			if err := build(cmd, args, req); err != nil {
+				return err
+			}
+			return Start(a, cmd, o, req)
+		},
+	}
+	o.Register(c)
+	return c
+}
+
+// Flags is a control operation that runs for a while: who waits for it, and how.
+type Flags struct {
+	OperationID, Reason string
+	Wait, NoWait        bool
+}
+
+func (o *Flags) Register(c *cobra.Command) {
+	f := c.Flags()
+	f.StringVar(&o.OperationID, "operation-id", "",
+		"repeat an earlier operation safely; default: a new one, which is printed")
+	f.StringVar(&o.Reason, "reason", "", "why, for the audit, up to 256 bytes; required")
+	f.BoolVar(&o.Wait, "wait", false, "wait until it is done; the default on a terminal")
+	f.BoolVar(&o.NoWait, "no-wait", false, "return when it is registered; the default elsewhere")
+}
+
+// WaitByDefault is for short operations on which a script's next command depends.
+func WaitByDefault(c *cobra.Command) *cobra.Command {
+	wait, noWait := c.Flags().Lookup("wait"), c.Flags().Lookup("no-wait")
+	wait.Usage, noWait.Usage = "wait until it is done; the default", "return when it is registered"
+	c.PreRunE = func(*cobra.Command, []string) error {
+		if wait.Changed || noWait.Changed {
+			return nil
+		}
+		return wait.Value.Set("true")
+	}
+	return c
+}
+
+func (o *Flags) check() error {
+	if o.Wait && o.NoWait {
+		return cli.Usagef("wait and no-wait exclude each other")
+	}
+	return cli.CheckReason(o.Reason)
+}
+
+// Start registers an operation, and follows it to its end where that is wanted. A signal ends the waiting, never the operation.
+func Start(a *cli.App, cmd *cobra.Command, o Flags, req *sealanev1.CreateOperationRequest) error {
+	if err := o.check(); err != nil {
+		return err
+	}
+	req.OperationId, req.Reason = o.OperationID, o.Reason
+	if req.OperationId == "" {
+		req.OperationId = client.NewKey()
+	}
+	var op *sealanev1.Operation
+	return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+		resp, err := c.Control().CreateOperation(ctx, req)
+		if err != nil {
+			return unregistered(a, req.GetOperationId(), err)
+		}
+		op = resp.GetOperation()
+		if p := req.GetReplay(); p != nil && p.GetVersion() == Pinned {
+			hintNewest(ctx, a, c, p)
+		}
+		if ended(op.GetState()) {
+			return finish(a, op)
+		}
+		if !o.Wait && (o.NoWait || !cli.IsTerminal(a.Out) && !onlyCounts(req)) {
+			return registered(a, op)
+		}
+		fmt.Fprintf(a.Err, "operation %s registered; it goes on if you leave\n", op.GetOperationId())
+		waiting, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
+		defer stop()
+		return follow(waiting, a, c, op)
+	})
+}
+
+// unregistered names the operation id where the caller needs it: without a verdict the same id makes a repetition harmless.
+func unregistered(a *cli.App, id string, err error) error {
+	e, ok := client.AsError(err)
+	if ok && !client.NeverSent(err) && (e.Reason == "" && e.Code != codes.InvalidArgument || e.Reason == "MAYBE_ACCEPTED") {
+		fmt.Fprintf(a.Err, "operation %s had no answer; repeating it with --operation-id %s is safe\n", id, id)
+	}
+	return err
+}
+
+// registered tells of an operation that is not waited for.
+func registered(a *cli.App, op *sealanev1.Operation) error {
+	if a.JSON() {
+		return a.PrintJSON(op)
+	}
+	_, err := fmt.Fprintf(a.Out, "operation %s %s; `sealane operation watch %s%s` shows how it goes on\n",
+		op.GetOperationId(), op.GetState(), op.GetOperationId(), a.AddrFlag())
+	return err
+}
+
+// follow shows an operation's progress on standard error until it is done, and then how it ended. ctx is the wait.
+func follow(ctx context.Context, a *cli.App, c *client.Client, op *sealanev1.Operation) error {
+	last := ""
+	for now, err := range c.WatchOperation(ctx, op.GetOperationId()) {
+		switch {
+		case err != nil && ctx.Err() != nil:
+			return &cli.NotAwaitedError{ID: op.GetOperationId(), State: op.GetState()}
+		case err != nil:
+			return err
+		}
+		op = now
+		if text := op.GetState().String() + cli.Prefixed(": ", progressText(op)); text != last && !ended(op.GetState()) {
+			last = text
+			a.StatusLine(text)
+		}
+	}
+	if last != "" && cli.IsTerminal(a.Err) {
+		fmt.Fprintln(a.Err)
+	}
+	if !ended(op.GetState()) {
+		return &cli.NotAwaitedError{ID: op.GetOperationId(), State: op.GetState()}
+	}
+	return finish(a, op)
+}
+
+// finish tells how an operation ended.
+func finish(a *cli.App, op *sealanev1.Operation) error {
+	failed := failureOf(op)
+	if a.JSON() {
+		return errors.Join(a.PrintJSON(op), failed)
+	}
+	if op.GetState() == sealanev1.OperationState_REJECTED && op.GetProgress().GetMatched() < 2 {
+		return failed // the error is about the one thing there was
+	}
+	if _, ok := works[operationKind(op)]; ok {
+		printWork(a.Out, op)
+		if p := op.GetProgress(); op.GetState() == sealanev1.OperationState_REJECTED {
+			verb := map[bool]string{true: "would be", false: "were"}[onlyCounts(op)]
+			return &cli.AboutError{What: fmt.Sprintf("all %d %s %s refused, for example", p.GetMatched(),
+				thingsOf(op, p.GetMatched()), verb), Err: failed}
+		}
+		return failed
+	}
+	fmt.Fprintf(a.Out, "%s: %s%s (operation %s)\n", whatOf(op), op.GetState(),
+		cli.Prefixed(": ", cli.Printable(op.GetError().GetMessage())), op.GetOperationId())
+	if op.GetVerifyDigests() != nil {
+		t, _, _ := digestTable(op.GetTargets())
+		t.Print(a.Out)
+	} else if len(op.GetTargets()) > 1 || op.GetProgress().GetFailed() > 0 || op.GetRepairReplicas() != nil {
+		targetTable(op.GetTargets()).Print(a.Out)
+	}
+	return failed
+}
+
+// failureOf is why an operation that has ended did not do what was asked; nil where it did.
+func failureOf(op *sealanev1.Operation) error {
+	if err := rejection(op); err != nil {
+		return err
+	}
+	if op.GetVerifyDigests() != nil || op.GetRepairReplicas() != nil {
+		if _, differ, missing := digestTable(op.GetTargets()); differ > 0 {
+			return status.Errorf(codes.DataLoss, "the replicas of %d %s differ", differ, cli.Plural(differ, "group"))
+		} else if missing > 0 {
+			return fmt.Errorf("no digest to compare of %d %s; the others are equal", missing,
+				cli.Plural(missing, "replica"))
+		}
+	}
+	switch {
+	case op.GetState() == sealanev1.OperationState_CANCELLED:
+		return fmt.Errorf("operation %s was cancelled; what took effect stays", op.GetOperationId())
+	case op.GetProgress().GetFailed() > 0 && !onlyCounts(op):
+		p := op.GetProgress()
+		return fmt.Errorf("%d of %d %s of operation %s failed", p.GetFailed(), p.GetMatched(),
+			thingsOf(op, p.GetMatched()), op.GetOperationId())
+	}
+	return nil
+}

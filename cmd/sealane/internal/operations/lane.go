@@ -1,0 +1,388 @@
+package operations
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+)
+
+func laneCommand(a *cli.App) *cobra.Command {
+	commands := []*cobra.Command{laneList(a), laneGet(a), lanePause(a), laneResume(a), laneClose(a), laneReset(a)}
+	a.ClientFlags(commands...)
+	c := cli.Group("lane", "Queues of destinations: whether they send, and if not, why", commands...)
+	c.Long = c.Short + ".\n\nA consumer group is named STREAM:SUBSCRIPTION here, and has one slot for each partition."
+	return c
+}
+
+func laneList(a *cli.App) *cobra.Command {
+	var p cli.Paging
+	var destination string
+	var troubled bool
+	c := &cobra.Command{
+		Use: "list", Short: "List lanes", Args: cli.Args(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := p.Check(); err != nil {
+				return err
+			}
+			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+				rows, next, err := cli.FetchPages(p, func(size int32, token string) ([]*sealanev1.Lane, string, error) {
+					resp, err := c.Query().ListLanes(ctx, &sealanev1.ListLanesRequest{
+						Destination: destination, TroubledOnly: troubled, PageSize: size, PageToken: token,
+					})
+					return resp.GetLanes(), resp.GetNextPageToken(), err
+				})
+				if err != nil {
+					return err
+				}
+				a.WarnOfUnknownDestination(ctx, c, cmd, len(rows))
+				if a.JSON() {
+					return cli.PrintRowsJSON(a, "lanes", rows, next)
+				}
+				a.PrintRows(laneTable(rows), len(rows), "no lanes", next)
+				for _, l := range rows {
+					noteHeldKeys(a, l)
+				}
+				return nil
+			})
+		},
+	}
+	p.Register(c)
+	c.Flags().StringVar(&destination, "destination", "", "only of this destination")
+	c.Flags().BoolVar(&troubled, "troubled", false,
+		"only lanes that are paused, closed, not ready or failing, or held up by an uncertain message")
+	return c
+}
+
+// noteHeldKeys says how to free the messages that wait behind uncertain ones.
+func noteHeldKeys(a *cli.App, l *sealanev1.Lane) {
+	if l.GetBehindUncertain() > 0 {
+		fmt.Fprintf(a.Out, "\n%s slot %d: %s\n", l.GetDestination(), l.GetSlot(), heldKeysText(l))
+		fmt.Fprintf(a.Out, "  to send it again, at the risk of a duplicate: sealane uncertain resolve %s --verdict retry --reason TEXT%s\n",
+			l.GetUncertainHead(), a.AddrFlag())
+		fmt.Fprintf(a.Out, "  to see all that is uncertain: sealane uncertain list --destination %s%s\n",
+			l.GetDestination(), a.AddrFlag())
+	}
+}
+
+func heldKeysText(l *sealanev1.Lane) string {
+	n := l.GetBehindUncertain()
+	return fmt.Sprintf("%d %s waiting behind an uncertain one, such as %s", n, cli.Plural(int(n), "message"),
+		l.GetUncertainHead())
+}
+
+func laneTable(rows []*sealanev1.Lane) *cli.Table {
+	t := &cli.Table{}
+	t.Add("DESTINATION", "SLOT", "SHARD", "GATE", "READINESS", "CIRCUIT", "SENDING", "PENDING", "IN FLIGHT",
+		"UNCERTAIN", "OLDEST DUE")
+	for _, l := range rows {
+		t.Add(l.GetDestination(), slotOf(l), cli.Number(l.GetShard()), l.GetGate().String(),
+			readiness(l.GetReadiness()), circuit(l),
+			l.GetHold().String(), cli.Number(l.GetPending()), cli.Number(l.GetInFlight()), cli.Number(l.GetUncertain()),
+			cli.Time(l.GetOldestDueAt()))
+	}
+	return t
+}
+
+// slotOf is the lane's slot, or that it carries dead letters which are exported to the destination.
+func slotOf(l *sealanev1.Lane) string {
+	if l.GetExports() {
+		return "exports"
+	}
+	return cli.Number(l.GetSlot())
+}
+
+func readiness(r sealanev1.Readiness_Value) string {
+	if r == sealanev1.Readiness_READINESS_UNSPECIFIED {
+		return "-"
+	}
+	return r.String()
+}
+
+// circuit is the phase of the newest target's circuit: the one that new messages go to.
+func circuit(l *sealanev1.Lane) string {
+	if len(l.GetTargets()) == 0 {
+		return "-"
+	}
+	return l.GetTargets()[len(l.GetTargets())-1].GetCircuit().GetPhase().String()
+}
+
+func laneGet(a *cli.App) *cobra.Command {
+	var r cli.ReadFlags
+	var slot uint32
+	c := &cobra.Command{
+		Use: "get DESTINATION", Short: "Show a lane: whether it sends, and if not, why", Args: cli.Args("DESTINATION"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			level, err := r.Level()
+			if err != nil {
+				return err
+			}
+			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+				resp, err := c.Query().GetLane(ctx, &sealanev1.GetLaneRequest{
+					Destination: args[0], Slot: slot, Consistency: level, Position: r.Position,
+					Wait: durationpb.New(r.Wait),
+				})
+				if cmd.Flags().Changed("slot") {
+					return cli.PrintRead(a, &r, resp.GetLane(), resp.GetRead(), err, printLane)
+				}
+				if e, ok := client.AsError(err); ok && e.Reason == "LANE_NOT_FOUND" {
+					if known, failed := knownLanes(ctx, a, c, args[0]); known || failed != nil {
+						return failed
+					}
+				}
+				if err := cli.PrintRead(a, &r, resp.GetLane(), resp.GetRead(), err, printLane); err != nil {
+					return err
+				}
+				return otherLanes(ctx, a, c, args[0])
+			})
+		},
+	}
+	r.Register(c)
+	c.Flags().Uint32Var(&slot, "slot", 0, "which of the destination's lanes; without it slot 0, with a line for each of the others")
+	return c
+}
+
+// otherLanes lists the lanes of a destination beside slot 0, which was shown. Programs get the one lane that they asked for; the others are mentioned.
+func otherLanes(ctx context.Context, a *cli.App, c *client.Client, destination string) error {
+	var others []*sealanev1.Lane
+	for l, err := range c.Lanes(ctx, &sealanev1.ListLanesRequest{Destination: destination}) {
+		if err != nil {
+			return err
+		}
+		if l.GetSlot() != 0 || l.GetExports() {
+			others = append(others, l)
+		}
+	}
+	if len(others) == 0 {
+		return nil
+	}
+	if !a.JSON() {
+		fmt.Fprintln(a.Out)
+		laneTable(others).Print(a.Out)
+		printStoppedExports(a.Out, others)
+	}
+	_, err := fmt.Fprintf(a.Err, "%s has %d more %s; `sealane lane get %s --slot N%s` shows one\n", destination,
+		len(others), cli.Plural(len(others), "lane"),
+		destination, a.AddrFlag())
+	return err
+}
+
+// printStoppedExports shows the first export lane that cannot reach its target, since the table gives no slot to ask for.
+func printStoppedExports(w io.Writer, lanes []*sealanev1.Lane) {
+	stopped := func(t *sealanev1.LaneTarget) bool {
+		return t.GetBlocked() != nil || t.GetCircuit().GetPhase() == sealanev1.CircuitPhase_OPEN
+	}
+	for _, l := range lanes {
+		if l.GetExports() && slices.ContainsFunc(l.GetTargets(), stopped) {
+			fmt.Fprintln(w)
+			printLane(w, l)
+			return
+		}
+	}
+}
+
+// knownLanes shows the lanes of a destination whose slot 0 had no message yet: other slots, and those that carry dead letters to it.
+func knownLanes(ctx context.Context, a *cli.App, c *client.Client, destination string) (known bool, err error) {
+	for l, err := range c.Lanes(ctx, &sealanev1.ListLanesRequest{Destination: destination}) {
+		if err != nil {
+			return known, err
+		}
+		known = true
+		if !a.JSON() {
+			printLane(a.Out, l)
+		} else if err := a.PrintJSON(l); err != nil {
+			return known, err
+		}
+	}
+	return known, nil
+}
+
+func printLane(w io.Writer, l *sealanev1.Lane) {
+	line := func(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
+	if l.GetExports() {
+		line("dead letters that are exported to %s, in shard %d", l.GetDestination(), l.GetShard())
+	} else {
+		line("%s slot %d, in shard %d", l.GetDestination(), l.GetSlot(), l.GetShard())
+	}
+	if l.GetDestinationDeleted() {
+		line("  deleted    the destination is gone; the lane stays for its history")
+	}
+	line("  now        %s%s", l.GetHold(), cli.Prefixed(": ", cli.Printable(l.GetHoldExplanation())))
+	line("  gate       %s%s%s", l.GetGate(), cli.By(cli.Printable(l.GetGateActor())),
+		cli.Prefixed(": ", cli.Printable(l.GetGateReason())))
+	line("  pending    %d: %d scheduled, %d in flight, %d uncertain; %s", l.GetPending(), l.GetScheduled(),
+		l.GetInFlight(), l.GetUncertain(), cli.Bytes(l.GetPendingBytes()))
+	if l.GetBehindUncertain() > 0 {
+		line("  order      %s; see `sealane uncertain resolve`", heldKeysText(l))
+	}
+	k := l.GetKept()
+	line("  kept       %d delivered, %d dead-lettered, %d cancelled, %d expired", k.GetDelivered(), k.GetDeadLettered(),
+		k.GetCancelled(), k.GetExpired())
+	if l.GetHeld() > 0 {
+		line("  held       %d dead letters, until they are exported", l.GetHeld())
+	}
+	line("  oldest due %s", cli.Time(l.GetOldestDueAt()))
+	s := l.GetLimits()
+	line("  limits     %d in flight, %s per second, %d pending", s.GetMaxInFlight(), unlimited(s.GetRatePerSecond()),
+		s.GetMaxPending())
+	for _, t := range l.GetTargets() {
+		line("  target     %s (version %d): %s, %s", cli.Printable(t.GetDescription()), t.GetDestinationVersion(),
+			readiness(t.GetReadiness()), t.GetHold())
+		if b := t.GetBlocked(); b != nil {
+			since := ""
+			if b.GetSince() != nil {
+				since = " since " + cli.Time(b.GetSince())
+			}
+			line("    not yet  %s%s%s", b.GetClass(), since, cli.Prefixed(": ", cli.Printable(b.GetDetail())))
+			if b.GetExpected() != "" || b.GetFound() != "" {
+				line("             expected %s, found %s", cli.Printable(b.GetExpected()), cli.Printable(b.GetFound()))
+			}
+			if !l.GetExports() && (!t.GetCurrent() || t.GetDestinationVersion() > 1) {
+				line("             waiting messages keep the version that accepted them; `sealane destination repin` moves them to the newest")
+			}
+		}
+		printCircuit(line, t.GetCircuit())
+	}
+}
+
+func printCircuit(line func(string, ...any), c *sealanev1.Circuit) {
+	text := c.GetPhase().String()
+	switch c.GetPhase() {
+	case sealanev1.CircuitPhase_OPEN:
+		text += fmt.Sprintf(" (%s) at least until %s", cmp.Or(c.GetReason(), "-"), cli.Time(c.GetOpenUntil()))
+		if n := c.GetOpenings(); n > 0 {
+			text += fmt.Sprintf(", opening %d in a row", n)
+		}
+	case sealanev1.CircuitPhase_HALF_OPEN:
+		text += fmt.Sprintf(", %d trials succeeded in a row", c.GetTrialSuccesses())
+	default:
+		if n := c.GetConsecutiveFailures(); n > 0 {
+			text += fmt.Sprintf(", %d %s in a row", n, cli.Plural(int(n), "failure"))
+		}
+		if n := c.GetRampLimit(); n > 0 {
+			text += fmt.Sprintf(", %d in flight allowed while it ramps up", n)
+		}
+	}
+	line("    circuit  %s", text)
+	if c.GetLastErrorClass() != "" {
+		label := "trouble"
+		if c.GetPhase() == sealanev1.CircuitPhase_CLOSED && c.GetConsecutiveFailures() == 0 {
+			label = "earlier"
+		}
+		line("    %s  %s%s", label, c.GetLastErrorClass(), cli.Prefixed(": ", cli.Printable(c.GetLastErrorDetail())))
+	}
+}
+
+func unlimited(n uint32) string {
+	if n == 0 {
+		return "any number"
+	}
+	return cli.Number(n)
+}
+
+func lanePause(a *cli.App) *cobra.Command {
+	return moveGate(a, "pause", "Stop sending; messages still arrive and still expire",
+		"paused", func(name string, slot *uint32) *sealanev1.CreateOperationRequest {
+			return &sealanev1.CreateOperationRequest{
+				Parameters: &sealanev1.CreateOperationRequest_PauseLane{PauseLane: &sealanev1.PauseLane{Destination: name,
+					Slot: slot}},
+			}
+		})
+}
+
+func laneResume(a *cli.App) *cobra.Command {
+	return moveGate(a, "resume", "Send again after a pause",
+		"resumed", func(name string, slot *uint32) *sealanev1.CreateOperationRequest {
+			return &sealanev1.CreateOperationRequest{
+				Parameters: &sealanev1.CreateOperationRequest_ResumeLane{ResumeLane: &sealanev1.ResumeLane{Destination: name, Slot: slot}},
+			}
+		})
+}
+
+const closeHelp = `Closes the queue. What was not sent yet becomes a dead letter with the reason LANE_CLOSED; what is in flight ends as it
+ends, without a retry. New messages and replays are refused, also under a new version of the destination. The lane opens
+only if the destination is deleted and then applied again. Use pause to stop sending for a while.`
+
+func laneClose(a *cli.App) *cobra.Command {
+	c := moveGate(a, "close", "Close a queue and dead-letter what was not sent",
+		"closed", func(name string, slot *uint32) *sealanev1.CreateOperationRequest {
+			return &sealanev1.CreateOperationRequest{
+				Parameters: &sealanev1.CreateOperationRequest_CloseLane{CloseLane: &sealanev1.CloseLane{Destination: name,
+					Slot: slot}},
+			}
+		})
+	var yes bool
+	c.Long = closeHelp
+	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	c.PreRunE = func(cmd *cobra.Command, args []string) error {
+		if dry, err := cmd.Flags().GetBool("dry-run"); err != nil || dry {
+			return err
+		}
+		return a.Confirm(yes, "Close "+args[0]+"? Its unsent messages become dead letters, and it takes no more.")
+	}
+	return c
+}
+
+func laneReset(a *cli.App) *cobra.Command {
+	return moveGate(a, "reset", "Close the circuit at once, forget its failures and accept a recreated topic or stream",
+		"circuit reset", func(name string, slot *uint32) *sealanev1.CreateOperationRequest {
+			return &sealanev1.CreateOperationRequest{
+				Parameters: &sealanev1.CreateOperationRequest_ResetCircuit{ResetCircuit: &sealanev1.ResetCircuit{Destination: name, Slot: slot}},
+			}
+		})
+}
+
+// moveGate is the command of one move of the gate.
+func moveGate(a *cli.App, verb, short, done string, build func(name string, slot *uint32) *sealanev1.CreateOperationRequest) *cobra.Command {
+	var slot uint32
+	var operation, why string
+	var dryRun bool
+	c := &cobra.Command{
+		Use: verb + " DESTINATION --reason TEXT", Short: short, Args: cli.Args("DESTINATION"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := cli.CheckReason(why); err != nil {
+				return err
+			}
+			var one *uint32
+			if cmd.Flags().Changed("slot") {
+				one = &slot
+			}
+			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+				if dryRun {
+					return PlanGate(ctx, a, c, verb, args[0], one)
+				}
+				return Run(ctx, a, c, operation, why, build(args[0], one), "lane "+args[0]+": "+done)
+			})
+		},
+	}
+	c.Flags().Uint32Var(&slot, "slot", 0, "only this lane of the destination; default: all")
+	RunFlags(c, &operation, &why, &dryRun)
+	return c
+}
+
+// PlanGate shows the lanes that a move of the gate would touch.
+func PlanGate(ctx context.Context, a *cli.App, c *client.Client, verb, destination string, slot *uint32) error {
+	var rows []*sealanev1.Lane
+	for l, err := range c.Lanes(ctx, &sealanev1.ListLanesRequest{Destination: destination, Slot: slot}) {
+		if err != nil {
+			return err
+		}
+		rows = append(rows, l)
+	}
+	if a.JSON() {
+		return cli.PrintRowsJSON(a, "lanes", rows, "")
+	}
+	if len(rows) > 0 {
+		fmt.Fprintf(a.Out, "Would %s (nothing was changed):\n", verb)
+	}
+	a.PrintRows(laneTable(rows), len(rows), "no lanes", "")
+	return nil
+}

@@ -1,0 +1,30 @@
+package operations
+
+import (
+	"strings"
+	"testing"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+func TestLaneAdviceAfterACorrection(t *testing.T) {
+	var out strings.Builder
+	printLane(&out, &sealanev1.Lane{Targets: []*sealanev1.LaneTarget{
+		{DestinationVersion: 1, Blocked: &sealanev1.BlockedReason{}},
+		{Current: true, Circuit: &sealanev1.Circuit{Phase: sealanev1.CircuitPhase_CLOSED,
+			LastErrorClass: "AUTHENTICATION"}},
+	}})
+	if text := out.String(); strings.Count(text, "destination repin") != 1 || !strings.Contains(text,
+		"earlier  AUTHENTICATION") {
+		t.Error(text)
+	}
+}
+
+func TestBlockedExportLaneSaysWhy(t *testing.T) {
+	var out strings.Builder
+	blocked := []*sealanev1.LaneTarget{{Blocked: &sealanev1.BlockedReason{Class: "IDENTITY_CHANGED"}}}
+	printStoppedExports(&out, []*sealanev1.Lane{{Exports: true}, {Exports: true, Targets: blocked}})
+	if !strings.Contains(out.String(), "IDENTITY_CHANGED") {
+		t.Error(out.String())
+	}
+}

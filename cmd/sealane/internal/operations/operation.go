@@ -1,0 +1,153 @@
+package operations
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"os/signal"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+)
+
+func operationCommand(a *cli.App) *cobra.Command {
+	commands := []*cobra.Command{operationList(a), operationGet(a), operationWatch(a), operationCancel(a)}
+	a.ClientFlags(commands...)
+	return cli.Group("operation", "What operators did and are doing: control operations", commands...)
+}
+
+func operationCancel(a *cli.App) *cobra.Command {
+	return NewCommand(a, "cancel ID", "End an operation that is not done",
+		"What took effect stays: a node that was being removed stays drained, for example.", []string{"ID"},
+		func(_ *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) error {
+			req.Parameters = &sealanev1.CreateOperationRequest_CancelOperation{CancelOperation: &sealanev1.CancelOperation{OperationId: args[0]}}
+			return nil
+		})
+}
+
+func operationList(a *cli.App) *cobra.Command {
+	var p cli.Paging
+	var state, kind, actor string
+	c := &cobra.Command{
+		Use: "list", Short: "List operations, newest first", Args: cli.Args(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := p.Check(); err != nil {
+				return err
+			}
+			only, err := cli.EnumFlag[sealanev1.OperationState_Value]("state", state,
+				cli.EnumChoices(sealanev1.OperationState_REGISTERED.Descriptor()))
+			if err != nil {
+				return err
+			}
+			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+				rows, next, err := cli.FetchPages(p, func(size int32, token string) ([]*sealanev1.Operation, string,
+					error) {
+					resp, err := c.Control().ListOperations(ctx, &sealanev1.ListOperationsRequest{
+						State: only, Kind: kind, Actor: actor, PageSize: size, PageToken: token,
+					})
+					return resp.GetOperations(), resp.GetNextPageToken(), err
+				})
+				if err != nil {
+					return err
+				}
+				if a.JSON() {
+					return cli.PrintRowsJSON(a, "operations", rows, next)
+				}
+				t := &cli.Table{}
+				t.Add("OPERATION", "KIND", "STATE", "REGISTERED", "BY", "WHAT", "REASON")
+				for _, o := range rows {
+					t.Add(o.GetOperationId(), operationKind(o), o.GetState().String(), cli.Time(o.GetRegisteredAt()),
+						cmp.Or(cli.Printable(o.GetActor()), "-"), cmp.Or(parameters(o), "-"), cli.Printable(o.GetReason()))
+				}
+				a.PrintRows(t, len(rows), "no operations", next)
+				return nil
+			})
+		},
+	}
+	p.Register(c)
+	c.Flags().StringVar(&state, "state", "", "only in this state, for example APPLYING")
+	c.Flags().StringVar(&kind, "kind", "", "only of this kind, for example move_replica")
+	c.Flags().StringVar(&actor, "actor", "", "only by this actor")
+	return c
+}
+
+func operationGet(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "get ID", Short: "Show an operation with its targets", Args: cli.Args("ID"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+				resp, err := c.Control().GetOperation(ctx, &sealanev1.GetOperationRequest{Id: args[0]})
+				if err != nil {
+					return err
+				}
+				if a.JSON() {
+					return a.PrintJSON(resp.GetOperation())
+				}
+				printOperation(a.Out, resp.GetOperation())
+				return nil
+			})
+		},
+	}
+}
+
+func printOperation(w io.Writer, o *sealanev1.Operation) {
+	line := func(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
+	line("%s: %s", whatOf(o), o.GetState())
+	line("  operation  %s", o.GetOperationId())
+	line("  reason     %s", cli.Printable(o.GetReason()))
+	line("  by         %s, registered %s at %s", cmp.Or(cli.Printable(o.GetActor()), "-"),
+		cli.Time(o.GetRegisteredAt()), cmp.Or(o.GetRegisteredPosition(), "-"))
+	if text := progressText(o); text != "" {
+		line("  progress   %s, last change %s", text, cli.Time(o.GetUpdatedAt()))
+	}
+	if o.GetCompletedAt() != nil {
+		line("  ended      %s", cli.Time(o.GetCompletedAt()))
+	}
+	if e := o.GetError(); e != nil {
+		line("  why        %s", cli.Printable(e.GetMessage()))
+	}
+	if len(o.GetTargets()) > 0 {
+		targetTable(o.GetTargets()).Print(w)
+	}
+	if o.GetVerifyDigests() != nil || o.GetRepairReplicas() != nil {
+		if t, _, _ := digestTable(o.GetTargets()); t.Len() > 1 {
+			t.Print(w)
+		}
+	}
+}
+
+func operationWatch(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "watch ID", Short: "Follow an operation until it is done", Args: cli.Args("ID"),
+		Long: "Shows the operation's progress on a terminal and then how it ended, with the exit code of the command that began it. With --output json it\n" +
+			"prints a line for each change.",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
+			defer stop()
+			return a.Dial(cmd, func(c *client.Client) error {
+				op := &sealanev1.Operation{OperationId: args[0]}
+				if !a.JSON() {
+					return follow(ctx, a, c, op)
+				}
+				for now, err := range c.WatchOperation(ctx, args[0]) {
+					if err != nil && ctx.Err() != nil {
+						return &cli.NotAwaitedError{ID: args[0], State: op.GetState()}
+					}
+					if err != nil {
+						return err
+					}
+					op = now
+					if err := a.PrintLine(op); err != nil {
+						return err
+					}
+				}
+				return failureOf(op)
+			})
+		},
+	}
+}

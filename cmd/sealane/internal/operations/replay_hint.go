@@ -1,0 +1,64 @@
+package operations
+
+import (
+	"context"
+	"fmt"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/stream"
+)
+
+// Pinned is the version of a replay that keeps the one under which a message failed.
+const Pinned = "pinned"
+
+// maxHinted is how many messages of a replay are looked at for a hint.
+const maxHinted = 20
+
+// hintNewest tells who replays under the version that failed that there is a newer one. It is advice about an operation that is registered already: what
+// cannot be read now gives no hint, and no error.
+func hintNewest(ctx context.Context, a *cli.App, c *client.Client, p *sealanev1.Replay) {
+	newest := map[string]uint32{}
+	for _, m := range replayedMessages(ctx, c, p) {
+		name := m.GetDestination()
+		if stream.IsSubscription(name) {
+			continue // it has no URL to correct
+		}
+		if _, known := newest[name]; !known {
+			resp, err := c.Destinations().GetDestination(ctx, &sealanev1.GetDestinationRequest{Name: name})
+			if err != nil {
+				return
+			}
+			newest[name] = resp.GetDestination().GetVersion()
+		}
+		if v := m.GetDestinationVersion(); v < newest[name] {
+			fmt.Fprintf(a.Err, "%s keeps version %d of %s, and its URL; the newest is %d: replay with --version latest to use that\n",
+				m.GetMessageId(), v, cli.Printable(name), newest[name])
+			return
+		}
+	}
+}
+
+// replayedMessages are the first messages that a replay is about, as far as they can be read.
+func replayedMessages(ctx context.Context, c *client.Client, p *sealanev1.Replay) (list []*sealanev1.DeadLetter) {
+	if f := p.GetFilter(); f != nil {
+		resp, err := c.Query().ListDeadLetters(ctx, &sealanev1.ListDeadLettersRequest{
+			Destination: f.GetDestination(), State: f.GetState(), Reason: f.GetReason(), ErrorClass: f.GetErrorClass(),
+			FailedAfter: f.GetFailedAfter(), FailedBefore: f.GetFailedBefore(), PageSize: maxHinted,
+			Subscription: f.GetSubscription(), Stream: f.GetStream(),
+		})
+		if err != nil {
+			return nil
+		}
+		return resp.GetDeadLetters()
+	}
+	for _, id := range p.GetMessageIds()[:min(len(p.GetMessageIds()), maxHinted)] {
+		if resp, err := c.Query().GetMessage(ctx, &sealanev1.GetMessageRequest{Id: id}); err == nil {
+			m := resp.GetMessage()
+			list = append(list, &sealanev1.DeadLetter{MessageId: id, Destination: m.GetDestination(),
+				DestinationVersion: m.GetDestinationVersion()})
+		}
+	}
+	return list
+}

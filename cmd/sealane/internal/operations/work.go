@@ -1,0 +1,113 @@
+package operations
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+)
+
+// works says of each kind on lanes or messages what its things are, and what has become of those that it was applied to.
+var works = map[string]struct{ thing, done string }{
+	"replay": {"message", "replayed"}, "resolve": {"attempt", "resolved"}, "purge": {"message", "purged"},
+	"abandon_export": {"export", "abandoned"},
+	"pause_lane":     {"lane", "paused"}, "resume_lane": {"lane", "resumed"}, "close_lane": {"message", "dead-lettered"},
+	"reset_circuit":  {"lane", "reset"},
+	"repin_messages": {"message", "moved"},
+}
+
+// thingsOf names what an operation counts.
+func thingsOf(op *sealanev1.Operation, n uint64) string {
+	if w, ok := works[operationKind(op)]; ok {
+		return cli.Plural(int(n), w.thing)
+	}
+	return cli.Plural(int(n), "step")
+}
+
+// onlyCounts tells whether an operation, or the request for one, is a dry run.
+func onlyCounts(m proto.Message) bool {
+	r := m.ProtoReflect()
+	field := r.WhichOneof(r.Descriptor().Oneofs().ByName("parameters"))
+	if field == nil {
+		return false
+	}
+	p := r.Get(field).Message()
+	flag := p.Descriptor().Fields().ByName("dry_run")
+	return flag != nil && p.Get(flag).Bool()
+}
+
+// printWork tells how an operation on lanes or messages ended: in numbers, why some were left out, and of a dry run a sample.
+func printWork(w io.Writer, op *sealanev1.Operation) {
+	p, kind := op.GetProgress(), works[operationKind(op)]
+	verb := kind.done
+	if onlyCounts(op) {
+		verb = "would be " + verb + " (nothing was changed)"
+	}
+	fmt.Fprintf(w, "%s: %s (operation %s)\n", whatOf(op), op.GetState(), op.GetOperationId())
+	if op.GetCloseLane() != nil && op.GetState() == sealanev1.OperationState_COMPLETED_WITH_OUTSTANDING {
+		fmt.Fprintln(w, "  messages that are in flight or uncertain remain; see `sealane uncertain list`")
+	}
+	if closed := op.GetCloseLane(); closed.GetDeleteDestination() {
+		fmt.Fprintf(w, "  destination %s is deleted\n", closed.GetDestination())
+	} else if p.GetMatched() == 0 {
+		fmt.Fprintf(w, "  there was nothing to do: no %s matched\n", kind.thing)
+		return
+	}
+	fmt.Fprintf(w, "  %d of %d %s %s\n", p.GetApplied(), p.GetMatched(), thingsOf(op, p.GetMatched()), verb)
+	reasons := func(title string, of func(*sealanev1.OperationTarget) []*sealanev1.OperationCount) {
+		for i, c := range counts(op, of) {
+			fmt.Fprintf(w, "  %-8s %d %s\n", cli.FirstLabel(i, title), c.GetCount(), c.GetReason())
+		}
+	}
+	reasons("were", (*sealanev1.OperationTarget).GetMatchedReasons)
+	reasons("left", (*sealanev1.OperationTarget).GetRefusals)
+	if left := counts(op, (*sealanev1.OperationTarget).GetRefusals); len(left) > 0 && op.GetError() == nil && cli.ReasonAdvice(left[0].GetReason()) != "" {
+		fmt.Fprintf(w, "  %-8s %s\n", "try", cli.ReasonAdvice(left[0].GetReason()))
+	}
+	missing := 0
+	for _, t := range op.GetTargets() {
+		if t.GetProgress().GetMatched() > 0 && len(t.GetSample()) == 0 && t.GetNote() != "" {
+			fmt.Fprintf(w, "  %-8s %s: %s\n", cli.FirstLabel(missing, "missing"), targetName(t), cli.Printable(t.GetNote()))
+			missing++
+		}
+	}
+	if !onlyCounts(op) {
+		return
+	}
+	row := 0
+	for _, t := range op.GetTargets() {
+		for _, s := range t.GetSample() {
+			if row < maxSample && s.GetMessageId() != "" {
+				fmt.Fprintf(w, "  %-8s %s generation %d%s\n", cli.FirstLabel(row, "sample"), s.GetMessageId(),
+					s.GetGeneration(), cli.Prefixed(": ", s.GetRefused()))
+				row++
+			}
+		}
+	}
+}
+
+// maxSample is how much of a sample people get to see; --output json has all.
+const maxSample = 10
+
+// counts adds up what the targets counted by reason, the most frequent first.
+func counts(op *sealanev1.Operation, of func(*sealanev1.OperationTarget) []*sealanev1.OperationCount) (all []*sealanev1.OperationCount) {
+	for _, t := range op.GetTargets() {
+		for _, c := range of(t) {
+			i := slices.IndexFunc(all, func(have *sealanev1.OperationCount) bool { return have.GetReason() == c.GetReason() })
+			if i < 0 {
+				all = append(all, &sealanev1.OperationCount{Reason: c.GetReason(), Count: c.GetCount()})
+				continue
+			}
+			all[i].Count += c.GetCount()
+		}
+	}
+	slices.SortFunc(all, func(a, b *sealanev1.OperationCount) int {
+		return cmp.Or(cmp.Compare(b.GetCount(), a.GetCount()), cmp.Compare(a.GetReason(), b.GetReason()))
+	})
+	return all
+}

@@ -1,0 +1,123 @@
+package streams
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/cmd/sealane/internal/definitions"
+	"github.com/sealane/sealane/cmd/sealane/internal/operations"
+)
+
+func streamCommand(a *cli.App) *cobra.Command {
+	commands := []*cobra.Command{
+		streamApply(a), streamList(a), streamGet(a), streamPublish(a), streamRead(a), streamEntry(a), streamDelete(a),
+	}
+	a.ClientFlags(commands...)
+	return cli.Group("stream", "Append-only histories that subscriptions read", commands...)
+}
+
+const streamApplyHelp = `Creates a stream or replaces its definition: an option that is left out goes back to its default. A file holds one
+stream per YAML document, or one in JSON.
+
+  name: orders
+  partitions: 4
+  retention_maxlen: 1000000`
+
+func streamApply(a *cli.App) *cobra.Command {
+	return definitions.ApplyCommand(a, &sealanev1.Stream{}, streamApplyHelp, []definitions.FieldFlag{
+		{Field: "partitions", Usage: "`number` of partitions, 1 to 64, fixed at creation (default 1)"},
+		{Field: "retention_maxlen", Usage: "`entries` to keep in each partition; 0 keeps all (default: the largest of its subscriptions)"},
+		{Field: "max_bytes", Usage: "payload `bytes` at which a partition refuses publishes (default: no limit)"},
+		{Field: "idempotency_window", Usage: "`duration` for which idempotency keys are remembered (default 24h)"},
+	}, func(ctx context.Context, c *client.Client, s *sealanev1.Stream) (definitions.Applied, error) {
+		return c.Streams().ApplyStream(ctx, &sealanev1.ApplyStreamRequest{Stream: s})
+	})
+}
+
+func streamList(a *cli.App) *cobra.Command {
+	return cli.ListCommand(a, "streams",
+		func(ctx context.Context, c *client.Client, size int32, token string) ([]*sealanev1.Stream, string, error) {
+			resp, err := c.Streams().ListStreams(ctx, &sealanev1.ListStreamsRequest{PageSize: size, PageToken: token})
+			return resp.GetStreams(), resp.GetNextPageToken(), err
+		},
+		[]string{"NAME", "VERSION", "PARTITIONS", "ENTRIES", "BYTES", "DROPPED UNREAD"},
+		func(s *sealanev1.Stream) []string {
+			return []string{
+				s.GetName(), cli.Number(s.GetVersion()), cli.Number(s.GetPartitions()), cli.Optional(s.Length),
+				cli.Optional(s.Bytes),
+				cli.Optional(s.DroppedUnread),
+			}
+		})
+}
+
+func streamGet(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "get NAME", Short: "Show a stream's partitions, and its definition as a file", Args: cli.Args("NAME"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+				resp, err := c.Streams().GetStream(ctx, &sealanev1.GetStreamRequest{Name: args[0]})
+				if err != nil {
+					return err
+				}
+				return printStream(a, resp.GetStream())
+			})
+		},
+	}
+}
+
+func printStream(a *cli.App, s *sealanev1.Stream) error {
+	if a.JSON() {
+		return a.PrintJSON(s)
+	}
+	fmt.Fprintf(a.Out, "# version %d, applied %s, namespace %s\n", s.GetVersion(), cli.Time(s.GetCreatedAt()),
+		s.GetNamespace())
+	fmt.Fprintf(a.Out, "# entries %s, bytes %s, dropped unread %s\n",
+		cli.Optional(s.Length), cli.Optional(s.Bytes), cli.Optional(s.DroppedUnread))
+	t := &cli.Table{}
+	t.Add("PARTITION", "SHARD", "FIRST", "HEAD", "BYTES", "KEEPS", "HELD BY")
+	for _, p := range s.GetPartitionStatus() {
+		keeps := "all"
+		if p.GetRetentionMaxlen() > 0 {
+			keeps = cli.Number(p.GetRetentionMaxlen())
+		}
+		t.Add(cli.Number(p.GetPartition()), cli.Number(p.GetShard()), cli.Number(p.GetFirst()), cli.Number(p.GetHead()),
+			cli.Number(p.GetBytes()), keeps, cmp.Or(p.GetHeldBy(), "-"))
+	}
+	printComment(a.Out, t)
+	if missing := int(s.GetPartitions()) - len(s.GetPartitionStatus()); missing > 0 {
+		fmt.Fprintf(a.Out, "# %d %s cannot be read\n", missing, cli.Plural(missing, "partition"))
+	}
+	return definitions.WriteDefinition(a.Out, s, nil)
+}
+
+const streamDeleteHelp = `Deletes a stream and all its entries, in an audited operation. Without --force it is refused while the stream has
+subscriptions. A stream that is later given the same name starts empty.`
+
+func streamDelete(a *cli.App) *cobra.Command {
+	var p sealanev1.DeleteStream
+	c := operations.NewCommand(a, "delete NAME", "Remove a stream and its entries", streamDeleteHelp, []string{"NAME"},
+		func(_ *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) error {
+			p.Stream = args[0]
+			req.Parameters = &sealanev1.CreateOperationRequest_DeleteStream{DeleteStream: &p}
+			return nil
+		})
+	c.Flags().BoolVar(&p.Force, "force", false, "also delete its subscriptions, and dead-letter their unsettled messages")
+	return operations.WaitByDefault(c)
+}
+
+// printComment prints a table as YAML comments.
+func printComment(w io.Writer, t *cli.Table) {
+	var text strings.Builder
+	t.Print(&text)
+	for line := range strings.Lines(text.String()) {
+		fmt.Fprint(w, "# ", line)
+	}
+}

@@ -1,0 +1,179 @@
+package streams
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+)
+
+const (
+	// previewBytes is how much of a payload fits in a table.
+	previewBytes = 80
+	// maxBrowseBytes ends a listing early, since it is held in memory.
+	maxBrowseBytes = 64 << 20
+)
+
+// payloadText shows a payload on one line. Anything but plain text is quoted and escaped, so that it cannot control
+// the terminal or pass for another line.
+func payloadText(payload []byte) string {
+	text := string(payload)
+	if text == "" || cli.Printable(text) != text {
+		return strconv.Quote(text)
+	}
+	return text
+}
+
+func payloadPreview(payload []byte) string {
+	if len(payload) <= previewBytes {
+		return payloadText(payload)
+	}
+	end := previewBytes
+	for end > previewBytes-utf8.UTFMax && !utf8.RuneStart(payload[end]) {
+		end--
+	}
+	return fmt.Sprintf("%s... (%d bytes)", payloadText(payload[:end]), len(payload))
+}
+
+func streamRead(a *cli.App) *cobra.Command {
+	var req sealanev1.ListEntriesRequest
+	var p cli.Paging
+	c := &cobra.Command{
+		Use: "read STREAM", Short: "Browse a partition, oldest first, without moving any subscription",
+		Args: cli.Args("STREAM"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := p.Check(); err != nil {
+				return err
+			}
+			req.Name = args[0]
+			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+				after := req.GetAfter()
+				found, err := browse(ctx, c, &req, p.Limit)
+				if err != nil {
+					return err
+				}
+				if trimmed := found.GetNextAfter() - uint64(len(found.GetEntries())); after > 0 && trimmed > after {
+					fmt.Fprintf(a.Err, "offsets up to %d were trimmed\n", trimmed)
+				}
+				if a.JSON() {
+					return a.PrintJSON(found)
+				}
+				printEntries(a, req.GetPartition(), found)
+				if !cmd.Flags().Changed("partition") {
+					hintPartitions(ctx, a, c, req.GetName())
+				}
+				return nil
+			})
+		},
+	}
+	c.Flags().Uint32Var(&req.Partition, "partition", 0, "the partition, from 0")
+	c.Flags().Uint64Var(&req.After, "after", 0, "begin after this offset; 0: at the oldest entry")
+	c.Flags().IntVar(&p.Limit, "limit", cli.DefaultLimit, "most entries to show, 1 to 10000")
+	return c
+}
+
+// browse joins pages into one.
+func browse(
+	ctx context.Context, c *client.Client, req *sealanev1.ListEntriesRequest, limit int,
+) (*sealanev1.ListEntriesResponse, error) {
+	var entries []*sealanev1.Entry
+	for held := 0; ; {
+		req.PageSize = int32(min(limit-len(entries), cli.MaxPage))
+		page, err := c.Streams().ListEntries(ctx, req)
+		if err != nil {
+			return nil, err
+		}
+		for _, e := range page.GetEntries() {
+			entries, held = append(entries, e), held+len(e.GetPayload())
+		}
+		req.After = page.GetNextAfter()
+		if len(page.GetEntries()) == 0 || req.After >= page.GetHead() || len(entries) >= limit || held >= maxBrowseBytes {
+			page.Entries = entries
+			return page, nil
+		}
+	}
+}
+
+func printEntries(a *cli.App, partition uint32, found *sealanev1.ListEntriesResponse) {
+	t := &cli.Table{}
+	t.Add("ENTRY", "PUBLISHED", "EVENT TYPE", "ORDERING KEY", "PAYLOAD")
+	for _, e := range found.GetEntries() {
+		t.Add(e.GetEntryId(), cli.Time(e.GetPublishedAt()), cmp.Or(e.GetEventType(), "-"), cmp.Or(e.GetOrderingKey(), "-"),
+			payloadPreview(e.GetPayload()))
+	}
+	a.PrintRows(t, len(found.GetEntries()), "no entries", "")
+	if len(found.GetEntries()) > 0 && found.GetNextAfter() < found.GetHead() {
+		fmt.Fprintf(a.Err, "there is more: --partition %d --after %d\n", partition, found.GetNextAfter())
+	}
+}
+
+// hintPartitions keeps partition 0 from being taken for the whole stream. It is only advice, so an error gives none.
+func hintPartitions(ctx context.Context, a *cli.App, c *client.Client, name string) {
+	resp, err := c.Streams().GetStream(ctx, &sealanev1.GetStreamRequest{Name: name})
+	if n := resp.GetStream().GetPartitions(); err == nil && n > 1 {
+		fmt.Fprintf(a.Err, "this is only partition 0; choose with --partition, from 0 to %d\n", n-1)
+	}
+}
+
+func streamEntry(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "entry STREAM ENTRY_ID", Short: "Show an entry and the messages that subscriptions made of it",
+		Args: cli.Args("STREAM", "ENTRY_ID"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+				resp, err := c.Streams().GetEntry(ctx, &sealanev1.GetEntryRequest{Name: args[0], EntryId: args[1]})
+				if err != nil {
+					return err
+				}
+				if a.JSON() {
+					return a.PrintJSON(resp)
+				}
+				fmt.Fprintf(a.Out, "entry %s of stream %s\n", args[1], args[0])
+				entryTable(resp).Print(a.Out)
+				return nil
+			})
+		},
+	}
+}
+
+func entryTable(resp *sealanev1.GetEntryResponse) *cli.Table {
+	t := &cli.Table{}
+	row := func(name, value string) {
+		if value != "" {
+			t.Add("  "+name, value)
+		}
+	}
+	if e := resp.GetEntry(); e == nil {
+		row("removed", "by retention")
+	} else {
+		row("published", cli.Time(e.GetPublishedAt())+", "+cli.Bytes(uint64(len(e.GetPayload())))+cli.Prefixed(", ",
+			e.GetContentType()))
+		row("event type", e.GetEventType())
+		row("origin", e.GetOriginStream())
+		row("key", e.GetIdempotencyKey())
+		row("ordering key", e.GetOrderingKey())
+		row("traceparent", e.GetTraceparent())
+		for _, name := range slices.Sorted(maps.Keys(e.GetAttributes())) {
+			row("attribute", name+"="+e.GetAttributes()[name])
+		}
+		row("payload", payloadText(e.GetPayload()))
+	}
+	for _, m := range resp.GetMessages() {
+		row("message", m.GetMessageId()+" of "+m.GetSubscription())
+	}
+	if resp.GetMessagesCapped() {
+		row("messages", "there are more than these")
+	} else if len(resp.GetMessages()) == 0 {
+		row("messages", "none")
+	}
+	return t
+}

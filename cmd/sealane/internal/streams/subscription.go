@@ -1,0 +1,205 @@
+package streams
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/cmd/sealane/internal/definitions"
+	"github.com/sealane/sealane/cmd/sealane/internal/operations"
+	"github.com/sealane/sealane/internal/input"
+)
+
+func subscriptionCommand(a *cli.App) *cobra.Command {
+	commands := []*cobra.Command{
+		subscriptionApply(a), subscriptionList(a), subscriptionGet(a), subscriptionStatus(a), subscriptionProfiles(a),
+		subscriptionConsume(a), subscriptionSeek(a), subscriptionDelete(a),
+	}
+	a.ClientFlags(commands...)
+	return cli.Group("subscription", "Readers of streams: consumer groups, projections and fan-out", commands...)
+}
+
+const subscriptionApplyHelp = `Creates a subscription or replaces its definition. An option that is left out comes from the profile, then from the
+node's configuration, then from the built-in default.
+
+  stream       a consumer group: workers share the entries, with retries and dead letters
+  event_store  one worker reads in order and commits its position
+  push         Sealane sends each entry to a destination
+
+A file holds one subscription per YAML document, or one in JSON. Only a file can set circuit and dead_letter.
+
+  name: workers
+  stream: orders
+  event_types: [order.*]
+  max_retries: 5`
+
+var subscriptionFlags = []definitions.FieldFlag{
+	{Field: "stream", Usage: "`name` of the stream; required"},
+	{Field: "type", Usage: "stream, event_store or push (default: push with a destination, else stream)"},
+	{Field: "profile", Usage: "production, fast, batch, debug or projection"},
+	{Field: "start", Usage: "where a new subscription begins: beginning (default), end, or a past time in RFC 3339"},
+	{Field: "event_types", Usage: "only these `types`, separated by commas; order.* matches a prefix"},
+	{Field: "origin_stream", Usage: "only entries with this origin"},
+	{Field: "attributes", Usage: "only entries with this `NAME=VALUE`; may be repeated"},
+	{Field: "destination", Usage: "push: `name` of the destination"},
+	{Field: "messages_per_tick", Usage: "`entries` of one read, 1 to 1000 (default 10)"},
+	{Field: "blocking_timeout_ms", Usage: "stream: `milliseconds` that a read waits (default 5000)"},
+	{Field: "max_retries", Usage: "stream: `number` of deliveries after the first (default 3)"},
+	{Field: "retry_delay_seconds", Usage: "stream: `seconds` before each retry (default 1)"},
+	{Field: "enable_dlq", Usage: "stream: keep dead letters (default true); turn off with --enable-dlq=false"},
+	{Field: "retention_maxlen", Usage: "`entries` to keep in each partition, if the stream sets no number (default: all)"},
+	{Field: "lease", Usage: "`duration` for which a consumer holds a message (default 30s) or an owner may be silent (default 10s)"},
+	{Field: "max_in_flight", Usage: "stream: `number` of leases out at once (default 1000)"},
+	{Field: "max_pending", Usage: "stream: `number` of unsettled messages (default 100000)"},
+	{Field: "on_uncertain", Usage: "stream: after a lease has run out, retry (default) or hold"},
+	{Field: "when_exhausted", Usage: "stream: when retries are used and a lease had run out, dead_letter (default) or hold"},
+	{Field: "lifetime", Usage: "stream: `duration` after which a message expires (default: never)"},
+	{Field: "retention", Usage: "stream: `duration` for which acknowledged messages stay in the ledger (default 168h)"},
+	{Field: "tick_interval", Usage: "event_store: `seconds` between reads while caught up (default 1)"},
+	{Field: "position_update_interval", Usage: "event_store: `entries` between commits (default 10)"},
+}
+
+func subscriptionApply(a *cli.App) *cobra.Command {
+	return definitions.ApplyCommand(a, &sealanev1.Subscription{}, subscriptionApplyHelp, subscriptionFlags,
+		func(ctx context.Context, c *client.Client, s *sealanev1.Subscription) (definitions.Applied, error) {
+			return c.Subscriptions().ApplySubscription(ctx, &sealanev1.ApplySubscriptionRequest{Subscription: s})
+		})
+}
+
+func getSubscription(ctx context.Context, c *client.Client, name string) (*sealanev1.Subscription, error) {
+	resp, err := c.Subscriptions().GetSubscription(ctx, &sealanev1.GetSubscriptionRequest{Name: name})
+	return resp.GetSubscription(), err
+}
+
+func subscriptionList(a *cli.App) *cobra.Command {
+	var req sealanev1.ListSubscriptionsRequest
+	c := cli.ListCommand(a, "subscriptions",
+		func(ctx context.Context, c *client.Client, size int32, token string) ([]*sealanev1.Subscription, string, error) {
+			req.PageSize, req.PageToken = size, token
+			resp, err := c.Subscriptions().ListSubscriptions(ctx, &req)
+			return resp.GetSubscriptions(), resp.GetNextPageToken(), err
+		},
+		[]string{"NAME", "VERSION", "STREAM", "TYPE", "PROFILE", "DESTINATION", "LAG"},
+		func(s *sealanev1.Subscription) []string {
+			return []string{
+				s.GetName(), cli.Number(s.GetVersion()), s.GetStream(), s.GetType(), cmp.Or(s.GetProfile(), "-"),
+				cmp.Or(s.GetDestination(), cmp.Or(s.GetLane(), "-")), cli.Optional(s.Lag),
+			}
+		})
+	c.Flags().StringVar(&req.Stream, "stream", "", "only of this stream")
+	return c
+}
+
+func subscriptionGet(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "get NAME", Short: "Show a subscription as a file, with the source of each option", Args: cli.Args("NAME"),
+		Long: "Shows a subscription as a file, with the source of each option. Applying that file makes them all explicit.",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+				s, err := getSubscription(ctx, c, args[0])
+				if err != nil {
+					return err
+				}
+				if a.JSON() {
+					return a.PrintJSON(s)
+				}
+				fmt.Fprintf(a.Out, "# version %d, applied %s, namespace %s\n", s.GetVersion(),
+					cli.Time(s.GetCreatedAt()), s.GetNamespace())
+				fmt.Fprintf(a.Out, "# status %s, lag %s%s\n", s.GetStatus(), cli.Optional(s.Lag),
+					cli.Prefixed(", lane ", s.GetLane()))
+				return definitions.WriteDefinition(a.Out, s, s.GetSources())
+			})
+		},
+	}
+}
+
+func subscriptionProfiles(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "profiles", Short: "Show what each profile sets", Args: cli.Args(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+				resp, err := c.Subscriptions().ListProfiles(ctx, &sealanev1.ListProfilesRequest{})
+				if err != nil {
+					return err
+				}
+				if a.JSON() {
+					return a.PrintJSON(resp)
+				}
+				profileTable(resp.GetProfiles()).Print(a.Out)
+				return nil
+			})
+		},
+	}
+}
+
+// profileTable has a column for each profile, and a row for each option that any of them sets.
+func profileTable(profiles []*sealanev1.Subscription) *cli.Table {
+	t := &cli.Table{}
+	head := []string{"OPTION"}
+	for _, p := range profiles {
+		head = append(head, p.GetProfile())
+	}
+	t.Add(head...)
+	for _, f := range subscriptionFlags {
+		row, set := []string{f.Field}, false
+		for _, p := range profiles {
+			cell, m := "-", p.ProtoReflect()
+			if fd := f.Descriptor(m); m.Has(fd) {
+				cell, set = definitions.YAMLField(m.Get(fd), fd).Value, true
+			}
+			row = append(row, cell)
+		}
+		if set && f.Field != "profile" {
+			t.Add(row...)
+		}
+	}
+	return t
+}
+
+const seekHelp = `Moves a subscription's cursor, in an audited operation. Moving back delivers entries again, and moving forward skips
+them. Pending messages stay. An entry ID names the next entry to read, and moves only its own partition.`
+
+func subscriptionSeek(a *cli.App) *cobra.Command {
+	const places = "beginning, end, an entry ID, a past time in RFC 3339, or a duration from now like -1h"
+	var p sealanev1.Seek
+	c := operations.NewCommand(a, "seek NAME --to PLACE", "Move a subscription back or forward", seekHelp, []string{"NAME"},
+		func(cmd *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) error {
+			if p.To == "" {
+				return cli.Usagef("to is missing: %s", places)
+			}
+			// "0" is a duration too, but is likelier to mean the beginning than now: the node refuses it.
+			if d, err := input.Relative(p.To); err == nil && d != 0 {
+				if cmd.Flags().Changed("operation-id") {
+					return cli.Usagef("to is counted from now, so a repetition would differ; with operation-id give a time")
+				}
+				p.To = a.Now().Add(d).UTC().Format(time.RFC3339Nano)
+			}
+			p.Subscription, p.To = args[0], input.Place(p.To)
+			req.Parameters = &sealanev1.CreateOperationRequest_Seek{Seek: &p}
+			return nil
+		})
+	c.Flags().StringVar(&p.To, "to", "", places+"; required")
+	return operations.WaitByDefault(c)
+}
+
+const subscriptionDeleteHelp = `Deletes a subscription, in an audited operation. Without --force it is refused while a group has pending messages or a
+push subscription has lag. Its dead letters stay for their retention.`
+
+func subscriptionDelete(a *cli.App) *cobra.Command {
+	var p sealanev1.DeleteSubscription
+	c := operations.NewCommand(a, "delete NAME", "Remove a subscription", subscriptionDeleteHelp, []string{"NAME"},
+		func(_ *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) error {
+			p.Subscription = args[0]
+			req.Parameters = &sealanev1.CreateOperationRequest_DeleteSubscription{DeleteSubscription: &p}
+			return nil
+		})
+	c.Flags().BoolVar(&p.Force, "force", false,
+		"delete it although work is unsettled; pending messages become dead letters")
+	return operations.WaitByDefault(c)
+}

@@ -1,0 +1,134 @@
+package streams
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+)
+
+const statusHelp = `Shows how far subscriptions are behind. LAG counts the entries after the cursor, filtered ones included, and OLDEST is
+the age of the first of them. PENDING counts a group's unsettled messages. "-" means that a number cannot be read.
+With a name, it also shows each partition.`
+
+func subscriptionStatus(a *cli.App) *cobra.Command {
+	var stream string
+	c := &cobra.Command{
+		Use: "status [NAME]", Short: "Show lag, pending messages and dead letters", Long: statusHelp,
+		RunE: func(cmd *cobra.Command, names []string) error {
+			if len(names) > 1 || len(names) == 1 && stream != "" {
+				return cli.Usagef("name one subscription, or select those of a stream with --stream")
+			}
+			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+				rows, err := selectSubscriptions(ctx, c, names, stream)
+				switch {
+				case err != nil:
+					return err
+				case a.JSON():
+					return cli.PrintRowsJSON(a, "subscriptions", rows, "")
+				case len(rows) == 0:
+					fmt.Fprintln(a.Err, "no subscriptions")
+					return nil
+				}
+				printLag(a.Out, rows)
+				if len(names) == 1 {
+					printPositions(a.Out, rows[0])
+				}
+				return nil
+			})
+		},
+	}
+	c.Flags().StringVar(&stream, "stream", "", "only of this stream")
+	return c
+}
+
+// selectSubscriptions reads every page, since the totals must cover all.
+func selectSubscriptions(
+	ctx context.Context, c *client.Client, names []string, stream string,
+) (rows []*sealanev1.Subscription, err error) {
+	if len(names) == 1 {
+		s, err := getSubscription(ctx, c, names[0])
+		return append(rows, s), err
+	}
+	req := &sealanev1.ListSubscriptionsRequest{Stream: stream, PageSize: cli.MaxPage}
+	for {
+		resp, err := c.Subscriptions().ListSubscriptions(ctx, req)
+		rows, req.PageToken = append(rows, resp.GetSubscriptions()...), resp.GetNextPageToken()
+		if err != nil || req.PageToken == "" {
+			return rows, err
+		}
+	}
+}
+
+func printLag(w io.Writer, rows []*sealanev1.Subscription) {
+	t, pushed := &cli.Table{}, false
+	t.Add("NAME", "TYPE", "STREAM", "LAG", "OLDEST", "PENDING", "DEAD LETTERS", "CONSUMERS", "STATUS")
+	for _, s := range rows {
+		oldest := "-"
+		if s.LagSeconds != nil {
+			oldest = cli.Duration(time.Duration(s.GetLagSeconds() * float64(time.Second)))
+		}
+		pending, dead := cli.Optional(s.Pending), cli.Optional(s.DlqDepth)
+		if s.GetDestination() != "" {
+			pending, dead, pushed = "*", "*", true
+		}
+		t.Add(s.GetName(), s.GetType(), s.GetStream(), cli.Optional(s.Lag), oldest, pending, dead,
+			cli.Optional(s.ConsumerCount), s.GetStatus())
+	}
+	t.Print(w)
+	fmt.Fprintln(w, lagTotals(rows))
+	if pushed {
+		fmt.Fprintln(w, "* pushed messages belong to their destination: see `sealane lane list` and `sealane dlq list`")
+	}
+	for _, s := range rows {
+		if s.GetBlocked() != "" {
+			fmt.Fprintf(w, "%s is blocked: %s\n", s.GetName(), cli.Printable(s.GetBlocked()))
+		}
+		if s.GetHoldsRetention() {
+			fmt.Fprintf(w, "%s keeps stream %s from being trimmed\n", s.GetName(), s.GetStream())
+		}
+	}
+}
+
+func lagTotals(rows []*sealanev1.Subscription) string {
+	var lag, pending, dead uint64
+	statuses := map[string]int{}
+	for _, s := range rows {
+		lag, pending, dead = lag+s.GetLag(), pending+s.GetPending(), dead+s.GetDlqDepth()
+		statuses[s.GetStatus()]++
+	}
+	sum := func(n uint64) string {
+		switch statuses["unknown"] {
+		case 0:
+			return cli.Number(n)
+		case len(rows):
+			return "-"
+		}
+		return "at least " + cli.Number(n)
+	}
+	return fmt.Sprintf("total %d: %d ok, %d lagging, %d unknown; lag %s, pending %s, dead letters %s",
+		len(rows), statuses["ok"], statuses["lagging"], statuses["unknown"], sum(lag), sum(pending), sum(dead))
+}
+
+func printPositions(w io.Writer, s *sealanev1.Subscription) {
+	if s.GetOwner() != "" {
+		fmt.Fprintf(w, "owned by %s\n", cli.Printable(s.GetOwner()))
+	}
+	if n := s.GetTotals(); n != nil {
+		fmt.Fprintf(w, "so far: %d acked, %d nacked, %d timed out, %d dead-lettered, %d discarded\n",
+			n.GetAcked(), n.GetNacked(), n.GetLeasesEnded(), n.GetDeadLettered(), n.GetDiscarded())
+	}
+	t := &cli.Table{}
+	t.Add("PARTITION", "POSITION", "HEAD")
+	for _, p := range s.GetPositions() {
+		t.Add(cli.Number(p.GetPartition()), cli.Number(p.GetPosition()), cli.Number(p.GetHead()))
+	}
+	fmt.Fprintln(w)
+	t.Print(w)
+}

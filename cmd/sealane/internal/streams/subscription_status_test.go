@@ -1,0 +1,33 @@
+package streams
+
+import (
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+func TestUnknownLagIsNotZero(t *testing.T) {
+	unknown := &sealanev1.Subscription{Name: "a", Type: "stream", Stream: "s", Status: "unknown"}
+	known := &sealanev1.Subscription{
+		Name: "b", Type: "push", Stream: "s", Status: "lagging", Lag: proto.Uint64(9), LagSeconds: proto.Float64(1.5),
+		Blocked: "lane\x1bfull", HoldsRetention: true,
+	}
+	var out strings.Builder
+	printLag(&out, []*sealanev1.Subscription{unknown, known})
+	const want = `NAME  TYPE    STREAM  LAG  OLDEST  PENDING  DEAD LETTERS  CONSUMERS  STATUS
+a     stream  s       -    -       -        -             -          unknown
+b     push    s       9    1.5s    -        -             -          lagging
+total 2: 0 ok, 1 lagging, 1 unknown; lag at least 9, pending at least 0, dead letters at least 0
+b is blocked: lane?full
+b keeps stream s from being trimmed
+`
+	if out.String() != want {
+		t.Errorf("printed\n%s\nwant\n%s", &out, want)
+	}
+	if got := lagTotals([]*sealanev1.Subscription{unknown}); !strings.Contains(got, "lag -,") {
+		t.Errorf("totals of nothing known: %s", got)
+	}
+}
