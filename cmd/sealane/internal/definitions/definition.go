@@ -28,18 +28,11 @@ func nounOf(d definition) string {
 	return strings.ToLower(string(d.ProtoReflect().Descriptor().Name()))
 }
 
-// outputOnly are the fields of a destination that only responses have.
-var outputOnly = map[string]bool{
-	"version": true, "created_at": true, "namespace": true, "created_by": true, "target_description": true,
-	"retry_span": true, "rotation_reason": true,
-}
-
-// isOutputOnly tells whether requests ignore a field, so that a printed definition can be applied again.
+// isOutputOnly reports whether requests ignore a field, so that a printed definition can be applied again. Every
+// definition numbers such fields from its version upwards.
 func isOutputOnly(fd protoreflect.FieldDescriptor) bool {
 	switch m := fd.ContainingMessage(); m.Name() {
-	case "Destination":
-		return outputOnly[string(fd.Name())]
-	case "Stream", "Subscription": // their output begins with the version
+	case "Destination", "Stream", "Subscription":
 		return fd.Number() >= m.Fields().ByName("version").Number()
 	}
 	return false

@@ -2,11 +2,14 @@ package definitions
 
 import (
 	"context"
+	"encoding/json"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/sealane/sealane/api/gen/openapi"
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
@@ -25,5 +28,28 @@ func TestEachDefinitionHasItsOwnTimeout(t *testing.T) {
 	})
 	if err != nil || len(deadlines) != 3 {
 		t.Error(deadlines, err)
+	}
+}
+
+// A field that is numbered on the wrong side of version would be dropped from files, or printed into them.
+func TestOutputOnlyFieldsMatchTheAPI(t *testing.T) {
+	var document struct {
+		Definitions map[string]struct {
+			Properties map[string]struct{ Title, Description string }
+		}
+	}
+	if err := json.Unmarshal(openapi.Document(), &document); err != nil {
+		t.Fatal(err)
+	}
+	for _, d := range []definition{&sealanev1.Destination{}, &sealanev1.Stream{}, &sealanev1.Subscription{}} {
+		m := d.ProtoReflect().Descriptor()
+		for i := range m.Fields().Len() {
+			fd := m.Fields().Get(i)
+			comment := document.Definitions[string(m.Name())].Properties[string(fd.Name())]
+			want := strings.HasPrefix(comment.Title+comment.Description, "Output only")
+			if got := isOutputOnly(fd); got != want {
+				t.Errorf("%s: output only is %t by its number, but %t by its comment", fd.FullName(), got, want)
+			}
+		}
 	}
 }

@@ -153,7 +153,7 @@ func finish(a *cli.App, op *sealanev1.Operation) error {
 	if op.GetState() == sealanev1.OperationState_REJECTED && op.GetProgress().GetMatched() < 2 {
 		return failed // the error is about the one thing there was
 	}
-	if _, ok := works[operationKind(op)]; ok {
+	if _, ok := workOf(op); ok {
 		printWork(a.Out, op)
 		if p := op.GetProgress(); op.GetState() == sealanev1.OperationState_REJECTED {
 			verb := map[bool]string{true: "would be", false: "were"}[onlyCounts(op)]

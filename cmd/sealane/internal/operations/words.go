@@ -95,7 +95,7 @@ func progressText(op *sealanev1.Operation) string {
 // appliedText tells how much was done, and of how much in all, where that is known.
 func appliedText(op *sealanev1.Operation) string {
 	p := op.GetProgress()
-	_, counted := works[operationKind(op)]
+	_, counted := workOf(op)
 	switch {
 	case ended(op.GetState()) && p.GetTotal() <= p.GetMatched() || !counted:
 		return fmt.Sprintf("%d of %d %s applied", p.GetApplied(), p.GetMatched(), thingsOf(op, p.GetMatched()))

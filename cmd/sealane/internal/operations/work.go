@@ -12,18 +12,37 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
 
-// works says of each kind on lanes or messages what its things are, and what has become of those that it was applied to.
-var works = map[string]struct{ thing, done string }{
-	"replay": {"message", "replayed"}, "resolve": {"attempt", "resolved"}, "purge": {"message", "purged"},
+// work names what a kind of operation counts, and what it does to each.
+type work struct{ thing, done string }
+
+// works has the wording of the operations on lanes and messages. A new kind needs no entry: see workOf.
+var works = map[string]work{
+	"replay":         {"message", "replayed"},
+	"resolve":        {"attempt", "resolved"},
+	"purge":          {"message", "purged"},
 	"abandon_export": {"export", "abandoned"},
-	"pause_lane":     {"lane", "paused"}, "resume_lane": {"lane", "resumed"}, "close_lane": {"message", "dead-lettered"},
+	"pause_lane":     {"lane", "paused"},
+	"resume_lane":    {"lane", "resumed"},
+	"close_lane":     {"message", "dead-lettered"},
 	"reset_circuit":  {"lane", "reset"},
 	"repin_messages": {"message", "moved"},
 }
 
+// workOf returns an operation's wording, and whether its result is printed as counts and not as a list of targets.
+// A kind that has a dry run counts things, so it gets general wording if works has none.
+func workOf(op *sealanev1.Operation) (w work, counted bool) {
+	if w, ok := works[operationKind(op)]; ok {
+		return w, true
+	}
+	if p := parametersOf(op); p != nil && p.Message().Fields().ByName("dry_run") != nil {
+		return work{"item", "changed"}, true
+	}
+	return work{}, false
+}
+
 // thingsOf names what an operation counts.
 func thingsOf(op *sealanev1.Operation, n uint64) string {
-	if w, ok := works[operationKind(op)]; ok {
+	if w, ok := workOf(op); ok {
 		return cli.Plural(int(n), w.thing)
 	}
 	return cli.Plural(int(n), "step")
@@ -43,7 +62,8 @@ func onlyCounts(m proto.Message) bool {
 
 // printWork tells how an operation on lanes or messages ended: in numbers, why some were left out, and of a dry run a sample.
 func printWork(w io.Writer, op *sealanev1.Operation) {
-	p, kind := op.GetProgress(), works[operationKind(op)]
+	p := op.GetProgress()
+	kind, _ := workOf(op)
 	verb := kind.done
 	if onlyCounts(op) {
 		verb = "would be " + verb + " (nothing was changed)"

@@ -1,0 +1,25 @@
+package operations
+
+import (
+	"strings"
+	"testing"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+)
+
+func TestDryRunOfAKindWithoutWording(t *testing.T) {
+	wording := works["purge"]
+	delete(works, "purge")
+	defer func() { works["purge"] = wording }()
+
+	var out strings.Builder
+	err := finish(&cli.App{Out: &out}, &sealanev1.Operation{
+		State:      sealanev1.OperationState_COMPLETED,
+		Parameters: &sealanev1.Operation_Purge{Purge: &sealanev1.Purge{DryRun: true}},
+		Progress:   &sealanev1.OperationProgress{Matched: 3, Applied: 2},
+	})
+	if want := "2 of 3 items would be changed"; err != nil || !strings.Contains(out.String(), want) {
+		t.Errorf("got %q, %v; want %q", &out, err, want)
+	}
+}
