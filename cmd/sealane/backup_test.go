@@ -24,6 +24,7 @@ func entries(dir string) (n int) {
 
 // TestRestoreKilled kills a restore with more and more of it on the disk. What is left never starts, and the next restore begins anew.
 func TestRestoreKilled(t *testing.T) {
+	skipIfShort(t)
 	n := startNode(t)
 	c := dialTest(t, n.GRPCAddr())
 	if _, err := c.Destinations().ApplyDestination(t.Context(), &sealanev1.ApplyDestinationRequest{

@@ -54,6 +54,7 @@ func TestDemoKeep(t *testing.T) {
 
 // The address is occupied, since a free one could be taken by another test before the node starts.
 func TestDemoUsesTheGivenAddresses(t *testing.T) {
+	skipIfShort(t)
 	occupant := httptest.NewServer(http.NotFoundHandler())
 	defer occupant.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)

@@ -15,6 +15,7 @@ import (
 
 // The whole demo with real processes. It must end well, say so for every finding, and leave nothing behind.
 func TestDemo(t *testing.T) {
+	skipIfShort(t)
 	binary, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

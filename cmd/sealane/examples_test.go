@@ -44,6 +44,7 @@ func (p *process) stopCleanly(t *testing.T) {
 }
 
 func TestExamples(t *testing.T) {
+	skipIfShort(t)
 	dir := t.TempDir()
 	build := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s",
 		"-o", dir, "../../examples/worker", "../../examples/projection")

@@ -161,6 +161,7 @@ func TestServeStartsStopsAndComesBack(t *testing.T) {
 
 // A request is under way for longer than the drain may take: the second signal does not wait for it.
 func TestServeSecondSignal(t *testing.T) {
+	skipIfShort(t)
 	s, sinkAddr := startSink(t)
 	p := startProcess(t, readyLine, serveArgs(filepath.Join(t.TempDir(), "node"), "--drain-timeout", "10m")...)
 	c := dialTest(t, p.grpc)

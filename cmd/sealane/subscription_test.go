@@ -69,6 +69,7 @@ func TestStreamTextCannotControlTheTerminal(t *testing.T) {
 
 // The leader is killed while leases are held. Their acks, and later publishes and reads, go to the other nodes.
 func TestConsumeSurvivesAKilledLeader(t *testing.T) {
+	skipIfShort(t)
 	var founders []string
 	var reserved []net.Listener
 	for i := range 3 {

@@ -44,6 +44,7 @@ import (
 //
 // -rewrite writes what is printed now into the files.
 func TestTranscripts(t *testing.T) {
+	skipIfShort(t)
 	datadriven.Walk(t, "testdata/transcripts", func(t *testing.T, path string) {
 		s := newScene(t)
 		datadriven.RunTest(t, path, s.play)
