@@ -1970,7 +1970,7 @@ func (x *HttpProbe) GetInFlightBound() *durationpb.Duration {
 	return nil
 }
 
-// Limits of a destination. Rate and concurrency are split evenly over its lanes.
+// Limits of a destination as a whole. Each is divided by spread, and each lane enforces its own share.
 type LaneLimits struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Attempts in flight at once, spread to 10 000. 0: 32.
@@ -1979,11 +1979,14 @@ type LaneLimits struct {
 	RatePerSecond uint32 `protobuf:"varint,2,opt,name=rate_per_second,json=ratePerSecond,proto3" json:"rate_per_second,omitempty"`
 	// Number of lanes, 1 to the number of shards and at most 64; fixed at the first apply. 0: 1.
 	Spread uint32 `protobuf:"varint,3,opt,name=spread,proto3" json:"spread,omitempty"`
-	// Messages pending per lane, 1 to 1 000 000 000. 0: 1 000 000. A submit beyond it is RESOURCE_EXHAUSTED.
+	// Messages pending in all lanes together, 1 to 1 000 000 000. 0: 1 000 000. A submit to a lane that holds
+	// max_pending / spread messages is RESOURCE_EXHAUSTED.
 	MaxPending uint64 `protobuf:"varint,4,opt,name=max_pending,json=maxPending,proto3" json:"max_pending,omitempty"`
-	// Payload bytes pending per lane, at least 1. 0: 10 GiB. A submit beyond it is RESOURCE_EXHAUSTED.
+	// Payload bytes pending in all lanes together, at least 1. 0: 10 GiB. A submit that would take its lane beyond
+	// max_pending_bytes / spread is RESOURCE_EXHAUSTED.
 	MaxPendingBytes uint64 `protobuf:"varint,5,opt,name=max_pending_bytes,json=maxPendingBytes,proto3" json:"max_pending_bytes,omitempty"`
-	// Payload bytes in flight per lane, at least the payload limit. 0: 64 MiB.
+	// Payload bytes in flight in all lanes together. Each lane gets max_bytes_in_flight / spread, which must be at
+	// least the payload limit. 0: 64 MiB.
 	MaxBytesInFlight uint64 `protobuf:"varint,6,opt,name=max_bytes_in_flight,json=maxBytesInFlight,proto3" json:"max_bytes_in_flight,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
