@@ -58,7 +58,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: A receiver refused a message that it had taken, or the other way round.
-          description: The message's ledger has both statements. Such a receiver answers before it knows; its answers cannot be relied on.
+          description: The message's ledger has both statements. Its status codes cannot be relied on; consider `status_verdicts: strict`.
   # Every node exports the same cluster-wide values, so these take the maximum.
   - name: sealane-streams
     rules:
@@ -148,7 +148,7 @@ groups:
         for: 30s
         labels: {severity: page}
         annotations:
-          summary: Shard {{ $labels.shard }} takes nothing and sends nothing.
+          summary: Shard {{ $labels.shard }} has no leader, and accepts and sends nothing.
           description: "A majority of its voters must run and reach each other. `sealane cluster status` names them."
       - alert: SealaneNodeOutOfReach
         expr: min by (peer) (sealane_node_reachable) == 0
@@ -163,7 +163,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $value }} groups have fewer copies than the replication factor."
-          description: Fewer failures are survived. Add a node; its replicas are filled by themselves.
+          description: The cluster survives fewer failures. Add a node; it receives replicas automatically.
       - alert: SealaneReplicaQuarantined
         expr: max by (group, node) (sealane_replica_quarantined) == 1
         labels: {severity: page}
@@ -186,7 +186,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: The replica of shard {{ $labels.shard }} on {{ $labels.instance }} does not keep up.
-          description: It will not be there when it is needed. Its disk or its processors are slower than the others'.
+          description: It cannot take over quickly. Check whether its disk or CPU is slower than those of the other nodes.
       - alert: SealaneLeadershipsFlap
         # Planned transfers do not count, and one election of every group is allowed for.
         expr: sum(increase(sealane_unplanned_elections_total[30m])) > count(count by (shard) (sealane_shard_leading)) + 5
@@ -205,14 +205,14 @@ groups:
         expr: sum(increase(sealane_raft_restarts_total[1h])) > 0
         labels: {severity: ticket}
         annotations:
-          summary: A transfer of a leadership never ended, and its replica began anew.
+          summary: A leadership transfer hung, and its replica was restarted.
           description: Nothing is lost. The node's log says which; if it comes again, the network between those two nodes is at fault.
       - alert: SealaneUnknownAfterFailover
         expr: sum(increase(sealane_recovered_unknown_total[15m])) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "{{ printf \"%.0f\" $value }} requests were under way when their process ended."
-          description: Without a crash, `--drain-timeout` is shorter than a destination's timeout. What becomes of them is the destination's uncertainty policy.
+          summary: "{{ printf \"%.0f\" $value }} requests were in flight when their process ended."
+          description: Without a crash, `--drain-timeout` is shorter than a destination's timeout. The destination's uncertainty policy decides what follows.
   - name: sealane-node
     rules:
       - alert: SealaneDown
@@ -221,21 +221,21 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} does not answer."
-          description: Its last words are in its log; it exits with a reason when it must stop.
+          description: Check the end of its log. A node that stops itself logs the reason.
       - alert: SealaneClockNotTrusted
         expr: max by (instance) (sealane_clock_gate_closed) == 1
         for: 2m
         labels: {severity: page}
         annotations:
           summary: The clock of {{ $labels.instance }} jumped, and it sends nothing.
-          description: Fix its time service. The gate opens when its peers agree with it, or after a minute of steady time.
+          description: Fix its time service. It resumes when its peers agree with its time, or after a minute of steady time.
       - alert: SealaneCertificateEnds
         expr: min by (instance) (sealane_certificate_end_time_seconds) - time() < 14 * 86400
         for: 1h
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} lets nobody in any more in {{ $value | humanizeDuration }}."
-          description: "Replace the files of `--tls-cert` and `--tls-key`; no restart is needed. Where that was done, the node's log says why it keeps the old certificate. All nodes may end at the same time."
+          summary: "{{ $labels.instance }} has a certificate that expires in {{ $value | humanizeDuration }}."
+          description: "Replace the files of `--tls-cert` and `--tls-key`; no restart is needed. Where that was done, the node's log says why it keeps the old certificate. The certificates of all nodes may expire together."
       - alert: SealaneDiskFills
         expr: min by (instance) (sealane_storage_free_bytes) < 2e9 or predict_linear(sealane_storage_free_bytes[6h], 86400) < 0
         for: 10m
