@@ -16,9 +16,7 @@ contents:
   - {src: "${STAGE}/completions/sealane.fish", dst: /usr/share/fish/vendor_completions.d/sealane.fish, expand: true}
   - {src: deploy/debian/sealane.service, dst: /usr/lib/systemd/system/sealane.service}
   - {src: deploy/debian/sealane.yaml, dst: /etc/sealane/sealane.yaml, type: config|noreplace}
-  - {src: README.md, dst: /usr/share/doc/sealane/README.md}
-  - {src: CHANGELOG.md, dst: /usr/share/doc/sealane/CHANGELOG.md}
-  - {src: docs, dst: /usr/share/doc/sealane/docs, type: tree}
+  - {src: "${MANUAL}", dst: /usr/share/doc/sealane, type: tree, expand: true}
 scripts:
   postinstall: deploy/debian/postinst
   preremove: deploy/debian/prerm

@@ -1,4 +1,5 @@
-// Package doctest keeps the generated pages of the manual equal to what the code says. It is for tests.
+// Package doctest checks the manual: that generated pages equal what the code says, that examples print what the page
+// shows, and that links lead somewhere. It is for tests.
 package doctest
 
 import (

@@ -85,7 +85,7 @@ func TestHelmChart(t *testing.T) {
 	// With four pods, no single one has every shard.
 	job, _ := render(t, "recover.yaml", "dataDir: restored\nrecover: {pod: sealane-1, allowLostShards: true}")
 	for _, c := range job {
-		output(t, exec.Command(binary, s.localize(pod(1), c.Args)...))
+		output(t, exec.Command(binary(t), s.localize(pod(1), c.Args)...))
 	}
 	recovered, _ := render(t, "statefulset.yaml", "dataDir: restored\njoin: true")
 	start(0, recovered[0])

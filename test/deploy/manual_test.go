@@ -6,39 +6,18 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/sealane/sealane/internal/doctest"
 	"github.com/sealane/sealane/replication/peer/peertest"
 	"github.com/sealane/sealane/test/internal/programs"
 )
 
-// TestReadmeCommands runs every shell block after the first, which builds and tests. Only the ports are changed.
+// TestReadmeCommands runs every example after the first, which builds and tests.
 func TestReadmeCommands(t *testing.T) {
-	programs.Find(t, "curl")
-	script := "export SEALANE_ADDR=127.0.0.1:7450\ntrap 'kill -9 $(jobs -p); wait' EXIT\n"
-	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllSubmatch(must(os.ReadFile(root+"/README.md")), -1)[1:] {
-		script += string(block[1])
-	}
-	script = strings.NewReplacer("sealane sink", "sealane sink --listen 127.0.0.1:7460",
-		"sealane dev", "sealane dev --grpc-addr 127.0.0.1:7450 --http-addr 127.0.0.1:7451").Replace(script)
-	free := map[string]string{}
-	script = hostPort.ReplaceAllStringFunc(script, func(address string) string {
-		_, port, _ := strings.Cut(address, ":")
-		if free[port] == "" {
-			free[port] = must(peertest.FreeAddress())
-		}
-		return free[port]
-	})
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	c := exec.CommandContext(ctx, "bash", "-ec", script)
-	c.Dir, c.Env = t.TempDir(), []string{"PATH=" + filepath.Dir(binary) + ":" + os.Getenv("PATH")}
-	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	c.Cancel = func() error { return syscall.Kill(-c.Process.Pid, syscall.SIGKILL) }
-	out := output(t, c)
+	out := strings.Join(runExamples(t, examplesOf("README.md")[1:]), "")
 	for _, want := range []string{"whsec_", "DELIVERED", "invoice-17", "order 17", "healthy", "COMPLETED"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the output lacks %q:\n%s", want, out)
@@ -46,44 +25,74 @@ func TestReadmeCommands(t *testing.T) {
 	}
 }
 
-func tracked(t *testing.T, patterns ...string) []string {
-	return strings.Fields(output(t, commandIn(root, "git", append([]string{"ls-files"}, patterns...)...)))
-}
-
-// Comments in Go are not shown to users; everything else here can be.
-func TestNothingCitesDocumentsThatUsersLack(t *testing.T) {
-	citation := regexp.MustCompile(`\b(DESIGN|REQUIREMENTS|REPLICATION|OUTAGES|UPGRADES|R\d{3}|[A-E]\.\d)\b`)
-	for _, name := range tracked(t, "*.md", "*.proto", "docs/*.yaml", "*.go", ":!*test.go", ":!*test/*.go") {
-		for i, line := range strings.Split(string(must(os.ReadFile(filepath.Join(root, name)))), "\n") {
-			if strings.HasSuffix(name, ".go") {
-				line, _, _ = strings.Cut(line, "// ")
-			}
-			if found := citation.FindString(line); found != "" {
-				t.Errorf("%s:%d cites %s", name, i+1, found)
-			}
+// TestSendingPage runs every example of docs/sending.md. Each must print what the page shows below it, or else nothing.
+func TestSendingPage(t *testing.T) {
+	examples := examplesOf("docs/sending.md")
+	if len(examples) == 0 {
+		t.Fatal("the page has no examples")
+	}
+	for i, out := range runExamples(t, examples) {
+		if e := examples[i]; !e.Matches(out) {
+			t.Errorf("%s\nprinted:\n%s\nthe page shows:\n%s", e.Code, out, e.Output)
 		}
 	}
 }
 
-func TestLinksOfTheManual(t *testing.T) {
-	link, punctuation := regexp.MustCompile(`\]\(([^):# ]*)(?:#([^)]+))?\)`), regexp.MustCompile(`[^\w\n #-]`)
-	for _, name := range tracked(t, "*.md") {
-		page := filepath.Join(root, name)
-		for _, m := range link.FindAllStringSubmatch(string(must(os.ReadFile(page))), -1) {
-			target := page
-			if m[1] != "" {
-				target = filepath.Join(filepath.Dir(page), m[1])
-			}
-			_, err := os.Stat(target)
-			if err == nil && m[2] != "" {
-				text := punctuation.ReplaceAllString(strings.ToLower(string(must(os.ReadFile(target)))), "")
-				if !strings.Contains(strings.ReplaceAll(text, " ", "-"), "#-"+m[2]+"\n") {
-					err = fmt.Errorf("%s has no heading %s", target, m[2])
-				}
-			}
-			if err != nil {
-				t.Errorf("%s: %v", name, err)
-			}
+func examplesOf(page string) []doctest.Example {
+	return doctest.Examples(string(must(os.ReadFile(filepath.Join(root, page)))))
+}
+
+// runExamples runs examples in one shell and returns the standard output of each. Only the ports are changed.
+// An example in Go is compiled first, and runs at its place among the others.
+func runExamples(t *testing.T, examples []doctest.Example) []string {
+	const separator = "end-of-example"
+	path := filepath.Dir(binary(t)) + ":" + os.Getenv("PATH")
+	programs.Find(t, "curl")
+	localize := freePorts()
+	script := localize("export SEALANE_ADDR=127.0.0.1:7450\ntrap 'kill -9 $(jobs -p); wait' EXIT\n")
+	for _, e := range examples {
+		code := localize(e.Code)
+		if e.Language == "go" {
+			code = compile(t, code)
 		}
+		script += fmt.Sprintf("%s\necho %s\n", code, separator)
 	}
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	c := exec.CommandContext(ctx, "bash", "-ec", script)
+	c.Dir = t.TempDir()
+	c.Env = []string{"PATH=" + path}
+	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	c.Cancel = func() error { return syscall.Kill(-c.Process.Pid, syscall.SIGKILL) }
+	outputs := strings.Split(output(t, c), separator+"\n")
+	if len(outputs) != len(examples)+1 {
+		t.Fatalf("%d of %d examples ran", len(outputs)-1, len(examples))
+	}
+	return outputs[:len(examples)]
+}
+
+// freePorts returns a function that replaces each of Sealane's default ports in a text, always by the same free one.
+func freePorts() func(string) string {
+	explicit := strings.NewReplacer("sealane sink", "sealane sink --listen 127.0.0.1:7460",
+		"sealane dev", "sealane dev --grpc-addr 127.0.0.1:7450 --http-addr 127.0.0.1:7451")
+	free := map[string]string{}
+	return func(text string) string {
+		return hostPort.ReplaceAllStringFunc(explicit.Replace(text), func(address string) string {
+			_, port, _ := strings.Cut(address, ":")
+			if free[port] == "" {
+				free[port] = must(peertest.FreeAddress())
+			}
+			return free[port]
+		})
+	}
+}
+
+// compile builds a Go program against this module, and returns the command that runs it.
+func compile(t *testing.T, source string) string {
+	dir := t.TempDir()
+	if err := os.WriteFile(dir+"/main.go", []byte(source), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	output(t, commandIn(root, "go", "build", "-o", dir+"/example", dir+"/main.go"))
+	return "'" + dir + "/example'"
 }

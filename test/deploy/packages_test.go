@@ -62,6 +62,7 @@ func TestPackages(t *testing.T) {
 			t.Error("the binary is not static")
 		}
 		checkInstalled(t, path, version)
+		checkLinks(t, filepath.Dir(path))
 	})
 	t.Run("deb", func(t *testing.T) {
 		dir := t.TempDir()
@@ -69,6 +70,7 @@ func TestPackages(t *testing.T) {
 		output(t, commandIn(dir, "bash", "-ec", "test -s usr/lib/systemd/system/sealane.service; test -s etc/sealane/sealane.yaml; "+
 			". usr/share/bash-completion/completions/sealane; complete -p sealane"))
 		checkInstalled(t, dir+"/usr/bin/sealane", version)
+		checkLinks(t, dir+"/usr/share/doc/sealane")
 	})
 	t.Run("go install", goInstall)
 }

@@ -26,20 +26,28 @@ const (
 	patience = 3 * time.Minute
 )
 
-// binary is the sealane command, built once.
-var binary string
+var binaryDir string
 
 func TestMain(m *testing.M) {
-	dir, err := os.MkdirTemp("", "sealane-deploy-")
-	if err != nil {
-		panic(err)
-	}
-	defer os.RemoveAll(dir)
-	binary = filepath.Join(dir, "sealane")
-	if out, err := exec.Command("go", "build", "-o", binary, root+"/cmd/sealane").CombinedOutput(); err != nil {
-		panic(fmt.Sprintf("%v: %s", err, out))
-	}
+	binaryDir = must(os.MkdirTemp("", "sealane-deploy-"))
+	defer os.RemoveAll(binaryDir)
 	m.Run()
+}
+
+var build = sync.OnceValues(func() ([]byte, error) {
+	return exec.Command("go", "build", "-o", binaryDir, root+"/cmd/sealane").CombinedOutput()
+})
+
+// binary returns the path of the sealane command, which is built on first use. Under -short it skips the test.
+func binary(t *testing.T) string {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("builds and starts the sealane command")
+	}
+	if out, err := build(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	return filepath.Join(binaryDir, "sealane")
 }
 
 func must[T any](v T, err error) T {
@@ -83,7 +91,7 @@ type site struct {
 // newSite makes credentials with the given command, and checks that they are good for the hosts.
 func newSite(t *testing.T, setup []string, hosts ...string) *site {
 	s := &site{t: t, dir: t.TempDir(), addresses: map[string]string{}}
-	output(t, exec.Command(binary, s.localize("", setup)...))
+	output(t, exec.Command(binary(t), s.localize("", setup)...))
 	etc := s.dir + "/etc/"
 	node := must(tls.LoadX509KeyPair(etc+"node.pem", etc+"node.key"))
 	for _, host := range hosts {
@@ -119,8 +127,9 @@ func (s *site) localize(host string, texts []string) (out []string) {
 }
 
 func (s *site) start(host string, args, env []string) {
+	path := binary(s.t)
 	ctx, kill := context.WithCancel(context.Background())
-	c := exec.CommandContext(ctx, binary, s.localize(host, args)...)
+	c := exec.CommandContext(ctx, path, s.localize(host, args)...)
 	var log strings.Builder
 	c.Env, c.Stdout, c.Stderr = s.localize(host, env), &log, &log
 	if err := c.Start(); err != nil {
