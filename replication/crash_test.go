@@ -26,7 +26,7 @@ func TestCrash(t *testing.T) {
 			t.Logf("seed %d", seed)
 			rng := rand.New(rand.NewPCG(seed, 1))
 			world := &crashWorld{fs: vfs.NewCrashableMem(), acked: map[string]uint32{}, refused: map[string]uint32{}, maybe: map[string]uint32{}}
-			for round := range 6 {
+			for round := range unlessShort(6, 2) {
 				world.run(t, rng, round, keep)
 			}
 			if len(world.acked) == 0 {

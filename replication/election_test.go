@@ -17,6 +17,7 @@ import (
 // behind the other, so that the first to look may be the one whose log is too short. Left to Raft's own timers, with 1 s for all roles: median
 // 1.8 s, worst 2.6 s without load. The goal, sends within 2 s, has to leave room for what comes above.
 func TestElectionTimes(t *testing.T) {
+	skipIfShort(t)
 	for _, c := range []struct {
 		name    string
 		rounds  int

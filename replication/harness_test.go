@@ -22,6 +22,22 @@ func TestMain(m *testing.M) {
 
 const deadline = 30 * time.Second
 
+// unlessShort returns full, or short under -short.
+func unlessShort(full, short int) int {
+	if testing.Short() {
+		return short
+	}
+	return full
+}
+
+// skipIfShort skips a test that shows nothing in fewer rounds.
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("takes seconds")
+	}
+}
+
 // counter is a state machine that shows lost and repeated commands. A command is an id; its result is the number of times that id was
 // applied, read from and written to the batch, so the count survives with the state. "poison" commands are refused.
 type counter struct {

@@ -62,6 +62,7 @@ func TestRestoreCommittedLogsStaysOff(t *testing.T) {
 // Leadership as the machine is told of it, through transfers, cut-offs and restarts: Led and Deposed take turns, terms rise, no term has two
 // leaders, and followers are told of every commit as leaders are.
 func TestLedAndDeposedTakeTurns(t *testing.T) {
+	skipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := newSlowCluster(t, time.Millisecond)
 		defer c.close(t)

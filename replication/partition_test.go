@@ -26,6 +26,7 @@ import (
 // many rounds and where they begin, SEALANE_TEST_TRAILING the entries kept. Checked without the remedies: with InstalledSnapshot's part left out of an
 // install, replicas get stuck in repeated installs; with Installed not called or the applied index not taken over, states differ.
 func TestPartitions(t *testing.T) {
+	skipIfShort(t)
 	rounds, seed := number(t, "SEALANE_TEST_ROUNDS", 6), number(t, "SEALANE_TEST_SEED", uint64(time.Now().UnixNano()%1e9))
 	trailing := number(t, "SEALANE_TEST_TRAILING", 4)
 	var total partitionCounts

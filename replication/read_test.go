@@ -100,7 +100,7 @@ func TestReadIndexIsNeverOld(t *testing.T) {
 		for i := range 6 {
 			work.Go(func() { c.readAnywhere(t, i, &newest, quit, &reads, &refused) })
 		}
-		for round := range 12 {
+		for round := range unlessShort(12, 3) {
 			<-time.After(500 * time.Millisecond)
 			old := c.leader(t, -1)
 			switch round % 3 {

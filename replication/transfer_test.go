@@ -32,7 +32,7 @@ func TestTransfersUnderLoad(t *testing.T) {
 				c := test.open(t)
 				defer c.close(t)
 				c.leadBy(t, 0)
-				c.walkUnderLoad(t, 20, test.next)
+				c.walkUnderLoad(t, unlessShort(20, 1), test.next)
 			})
 		})
 	}

@@ -110,7 +110,7 @@ func TestArchiveDamage(t *testing.T) {
 		return err
 	}
 	must(t, open(stream))
-	for i := range stream {
+	for i := 0; i < len(stream); i += unlessShort(1, 97) {
 		damaged := bytes.Clone(stream)
 		damaged[i] ^= 1 << (i % 8)
 		if err := open(damaged); !errors.Is(err, storage.ErrStream) {

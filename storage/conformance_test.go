@@ -23,8 +23,11 @@ func TestConformance(t *testing.T) {
 		}
 	}
 	mem := func() vfs.FS { return vfs.NewMem() }
-	t.Run("disk", suite(func() vfs.FS { return nil }, func(t *testing.T, o *storage.Options) { o.Dir = t.TempDir() + "/new/store" }))
 	t.Run("memory", suite(mem, func(*testing.T, *storage.Options) {}))
+	if testing.Short() {
+		return
+	}
+	t.Run("disk", suite(func() vfs.FS { return nil }, func(t *testing.T, o *storage.Options) { o.Dir = t.TempDir() + "/new/store" }))
 	// A ring of one entry and the smallest memtable: everything comes from tables and blobs.
 	t.Run("tiny", suite(mem, func(_ *testing.T, o *storage.Options) {
 		o.RingEntries, o.RingBytes, o.MemTableBytes = 1, 1, 64<<10

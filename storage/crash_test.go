@@ -72,7 +72,7 @@ func crashAtEveryWrite(t *testing.T, unsynced int) {
 	if len(points) < 200 {
 		t.Fatalf("only %d writes", len(points))
 	}
-	for i := 0; i < len(points); i += crashStride {
+	for i := 0; i < len(points); i += unlessShort(crashStride, 47) {
 		opts.FS = points[i].fs
 		checkPoint(t, i, opts, points[i])
 	}
@@ -130,7 +130,7 @@ func TestCrashRepeatedly(t *testing.T) {
 	}
 	store := disk.MustOpen()
 	rng := rand.New(rand.NewPCG(5, 5))
-	for round := range 25 {
+	for round := range unlessShort(25, 3) {
 		for _, m := range models {
 			if err := m.attach(store); err != nil {
 				t.Fatal(err)
@@ -264,7 +264,7 @@ func TestCrashWhileCreating(t *testing.T) {
 	mu.Lock()
 	taken := clones
 	mu.Unlock()
-	for i := 0; i < len(taken); i += crashStride {
+	for i := 0; i < len(taken); i += unlessShort(crashStride, 47) {
 		opts.FS = taken[i]
 		s, err := storage.Open(opts)
 		if err != nil {

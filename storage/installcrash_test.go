@@ -110,7 +110,7 @@ func TestCrashDuringInstall(t *testing.T) {
 			c.arm(false)
 			before.want = content(t, s, 1)
 			seen := map[bool]int{}
-			for i := 0; i < len(c.points); i += crashStride {
+			for i := 0; i < len(c.points); i += unlessShort(crashStride, 8) {
 				seen[before.check(t, fmt.Sprintf("point %d of %d", i, len(c.points)), opts, c.points[i])]++
 			}
 			if seen[false] == 0 || seen[true] == 0 {
@@ -217,7 +217,7 @@ func TestCrashWhileFinishing(t *testing.T) {
 		if len(c.points) < 10 {
 			t.Fatalf("only %d writes", len(c.points))
 		}
-		for i := 0; i < len(c.points); i += crashStride {
+		for i := 0; i < len(c.points); i += unlessShort(crashStride, 8) {
 			if !e.check(t, fmt.Sprintf("%d percent, point %d of %d", unsynced, i, len(c.points)), opts, c.points[i]) {
 				t.Fatal("not as sent")
 			}
@@ -296,7 +296,7 @@ func TestCrashDuringExport(t *testing.T) {
 	if len(c.points) < 10 {
 		t.Fatalf("only %d writes", len(c.points))
 	}
-	for i := 0; i < len(c.points); i += crashStride {
+	for i := 0; i < len(c.points); i += unlessShort(crashStride, 8) {
 		opts.FS = c.points[i].fs
 		again, err := storage.Open(opts)
 		must(t, err)

@@ -26,7 +26,7 @@ func TestCrashDuringReplaceState(t *testing.T) {
 	must(t, err)
 	c.passed(installed)
 	c.arm(false)
-	for i := len(c.points) - 1; i >= 0; i -= crashStride {
+	for i := len(c.points) - 1; i >= 0; i -= unlessShort(crashStride, 8) {
 		opts.FS = c.points[i].fs
 		crashed, err := storage.Open(opts)
 		must(t, err)

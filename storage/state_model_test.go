@@ -132,9 +132,13 @@ func (r *sharedRun) crash() {
 }
 
 func TestSharedCommitsAgainstAModel(t *testing.T) {
-	for seed := range uint64(4) {
+	seeds, batches := uint64(4), 3000
+	if testing.Short() {
+		seeds, batches = 1, 500
+	}
+	for seed := range seeds {
 		r := newSharedRun(t, seed)
-		for range 3000 {
+		for range batches {
 			r.batch()
 			switch applied := uint64(len(r.history) - 1); r.random.IntN(150) {
 			case 0:
@@ -176,7 +180,11 @@ func TestSharedCommitsBesideReaders(t *testing.T) {
 			}
 		}
 	})
-	for range 3000 {
+	batches := 3000
+	if testing.Short() {
+		batches = 300
+	}
+	for range batches {
 		r.batch()
 	}
 }

@@ -94,7 +94,7 @@ func everyUse(t *testing.T, s *storage.Store) []func() error {
 }
 
 func TestCloseDuringEveryUse(t *testing.T) {
-	for range 5 {
+	for range unlessShort(5, 1) {
 		opts := storagetest.Options(t, vfs.NewMem())
 		opts.RingEntries = 1
 		s := storagetest.Open(t, opts)

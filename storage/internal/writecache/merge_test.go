@@ -12,7 +12,11 @@ import (
 // give the next key of a map that got the same writes.
 func TestScanMergesAllLayers(t *testing.T) {
 	s := newTestStore(t)
-	for seed := range byte(200) {
+	seeds := byte(200)
+	if testing.Short() {
+		seeds = 40
+	}
+	for seed := range seeds {
 		random := rand.New(rand.NewPCG(uint64(seed), 0))
 		c := s.group(seed)
 		c.KeepRecent()
