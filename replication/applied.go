@@ -7,7 +7,8 @@ import (
 	"sync/atomic"
 )
 
-// appliedIndex publishes how far the state is, and wakes who waits for an index. Raft's own AppliedIndex means only "handed over".
+// appliedIndex publishes the applied index and wakes those who wait for one. Raft's own AppliedIndex only means that an
+// entry was handed to the state machine.
 type appliedIndex struct {
 	index   atomic.Uint64
 	waiting atomic.Int64 // so that publishing without waiters takes no lock
@@ -38,7 +39,7 @@ func (a *appliedIndex) publish(index uint64) {
 	}
 }
 
-// end fails everyone who waits and who will.
+// end fails all current and future waiters.
 func (a *appliedIndex) end(err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

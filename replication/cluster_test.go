@@ -271,7 +271,7 @@ func TestTransferLeadership(t *testing.T) {
 	})
 }
 
-// Raft issue 696: a transfer whose last message never returns leaves a leader that refuses every proposal for ever. Checked without the
+// See hashicorp/raft#696: a transfer whose last message never returns leaves a leader that refuses every proposal for ever. Checked without the
 // restart in reconcile: no command is accepted again within the deadline.
 func TestStuckTransferRestartsRaft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"github.com/sealane/sealane/storage"
 )
 
-// Power is cut at random moments under load, several times in a row on the same disk, losing all (F2) or a random part (F3) of what was
+// Power is cut at random moments under load, several times in a row on the same disk, losing all or a random part of what was
 // not synced. Every acknowledged command must be there exactly once, every one that was certainly refused must not, and no other more
 // than once. Each round also checks that a restart replays to the same state.
 func TestCrash(t *testing.T) {
@@ -76,8 +76,8 @@ func (w *crashWorld) run(t *testing.T, rng *rand.Rand, round, keep int) {
 	target := 50 + rng.IntN(400)
 	before := w.known()
 	eventually(t, "load", func() bool { return w.known() >= before+target })
-	// The clone is taken in the middle of whatever runs. Answers that arrive before it must survive; those after it prove nothing, so the
-	// books are closed first.
+	// The clone is taken in the middle of whatever runs. Answers that arrive before it must survive; those after it
+	// prove nothing, so recording stops first.
 	w.mu.Lock()
 	clone = w.fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: keep, RNG: rng})
 	close(cut)
@@ -189,7 +189,7 @@ func TestReopenOnDisk(t *testing.T) {
 	}
 }
 
-// A log write that fails is fatal for the store; until the process ends nobody may be told that a command was accepted (F16). On fake
+// A log write that fails is fatal for the store; until the process ends nobody may be told that a command was accepted. On fake
 // time, since Raft would panic, which is its way to stop, when it next tries to store a term a second later.
 func TestNothingIsAcknowledgedAfterALogFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/sealane/sealane/storage"
 )
 
-// digestVersion is the way in which a digest is computed, and the value that a mark carries in the log.
+// digestVersion identifies how a digest is computed. A digest mark carries it in the log.
 const digestVersion = storage.DigestVersion
 
 // Bounds of what a replica remembers about digests.
@@ -19,17 +19,17 @@ const (
 	digestsKept   = 16 // marks, computed or not
 	digestsQueued = 4  // marks whose state is held open at once; it cannot be compacted away meanwhile
 	jumpsKept     = 64
-	digestStep    = 1 << 20 // bytes hashed between two looks at the context
+	digestStep    = 1 << 20 // bytes hashed between two checks of the context
 )
 
-// While nobody waits in DigestAt, hashing rests digestRest times as long as it worked, so that it takes a quarter of
-// a core and of the disk's time. maxDigestRest keeps one rest from holding up Close or a waiter.
+// While nobody waits in DigestAt, hashing sleeps digestRest times as long as it worked, so that it takes a quarter of a
+// core and of the disk's time. maxDigestRest keeps one sleep from delaying Close or a waiter.
 const (
 	digestRest    = 3
 	maxDigestRest = 100 * time.Millisecond
 )
 
-// DigestState tells what a replica knows about the digest at one mark.
+// DigestState is what a replica knows about the digest at one mark.
 type DigestState uint8
 
 // States of a digest.
@@ -48,9 +48,10 @@ func (s DigestState) String() string {
 	return [...]string{"UNKNOWN", "PENDING", "DONE", "SKIPPED"}[s]
 }
 
-// Digest puts a mark into the log and gives its index. A mark changes nothing but the applied index; each replica computes the digest of its state
-// exactly there, in the background. Callers that wait at the same time share one. To be asked of the leader, and only once every replica
-// runs a version that knows marks: others stop at it. Errors as Do: NotAccepted or maybe.
+// Digest appends a mark to the log and returns its index. A mark changes nothing but the applied index; each replica
+// computes the digest of its state exactly there, in the background. Concurrent callers share one mark. Call it on the
+// leader, and only once every replica runs a version that knows marks, since others stop at one. Errors are those of
+// Do.
 func (g *Group) Digest(ctx context.Context) (index uint64, err error) {
 	if err := ctx.Err(); err != nil {
 		return 0, fmt.Errorf("%w: %w", ErrContext, err)
@@ -75,7 +76,7 @@ func (g *Group) DigestAt(ctx context.Context, index uint64) (sum [32]byte, state
 	return g.BackgroundDigestAt(ctx, index)
 }
 
-// BackgroundDigestAt is DigestAt for a caller that has time: the hashing stays throttled.
+// BackgroundDigestAt is DigestAt without lifting the throttle on hashing.
 func (g *Group) BackgroundDigestAt(ctx context.Context, index uint64) (sum [32]byte, state DigestState, err error) {
 	if g.fsm.digests.jumpedOver(index) {
 		return sum, DigestSkipped, nil
@@ -100,7 +101,7 @@ func (g *Group) BackgroundDigestAt(ctx context.Context, index uint64) (sum [32]b
 	}
 }
 
-// digest is one mark that this replica met.
+// digest is one mark that this replica has applied.
 type digest struct {
 	index uint64
 	done  chan struct{} // closed when the fields below are final
@@ -109,7 +110,7 @@ type digest struct {
 	err   error
 }
 
-// digests remembers marks and jumps, and hands the state at each mark to the one who hashes it.
+// digests remembers marks and jumps, and hands the state at each mark to the hashing goroutine.
 type digests struct {
 	mu     sync.Mutex
 	marks  []*digest // the newest digestsKept, by index
@@ -120,7 +121,7 @@ type digests struct {
 	hashed atomic.Uint64 // bytes, since the start of the process
 }
 
-// jump says that an install moved the state from one index to another: marks above from, up to to, were never met.
+// jump records that an install moved the state from one index to another. Marks in (from, to] were never applied here.
 type jump struct{ from, to uint64 }
 
 // markedState is the state at a mark, to be hashed and closed.
@@ -131,7 +132,7 @@ type markedState struct {
 
 func (d *digests) open() { d.work = make(chan markedState, digestsQueued) }
 
-// announce remembers a mark before its index is published, so that who waits for the index finds it.
+// announce records a mark before its index is published, so that a caller who waits for the index finds it.
 func (d *digests) announce(index uint64) *digest {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -186,7 +187,7 @@ func (d *digests) find(index uint64) *digest {
 	return nil
 }
 
-// runDigests hashes one marked state after the other until the group stops; what then waits is closed unread.
+// runDigests hashes marked states in order until the group stops. Those still queued then are closed unread.
 func (g *Group) runDigests(ctx context.Context) {
 	defer g.goroutines.Done()
 	d := &g.fsm.digests
@@ -239,7 +240,7 @@ func (d *digests) rest(worked time.Duration) {
 	}
 }
 
-// hashState computes the digest of a group's state, in which nothing is that a replica writes for itself. progress counts the bytes.
+// hashState computes the digest of a group's state, which holds no replica-local data. progress counts the bytes.
 func hashState(ctx context.Context, state *storage.Snapshot, progress *atomic.Uint64,
 	rest func(worked time.Duration)) (sum [32]byte, err error) {
 	if err := ctx.Err(); err != nil {

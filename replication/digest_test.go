@@ -173,7 +173,7 @@ func TestMarksAreShared(t *testing.T) {
 	})
 }
 
-// Who waits for a mark is told when the queue begins to refuse.
+// A caller that waits for a mark is told when the queue begins to refuse.
 func TestRefusedMark(t *testing.T) {
 	q := openQueue()
 	b, err := q.mark()
@@ -322,7 +322,7 @@ func TestDigestIsCancelled(t *testing.T) {
 	}
 }
 
-// lateCancel is a cancelled context that shows it only after some looks.
+// lateCancel is a cancelled context that reports it only after some checks.
 type lateCancel struct {
 	context.Context
 	looks int

@@ -193,7 +193,7 @@ func TestWaitLeader(t *testing.T) {
 	})
 }
 
-// A leader in calm sends its heartbeats at the beats and at no other time, and leaves them to Raft while a follower does not answer.
+// A leader in calm mode sends its heartbeats at the beats and at no other time, and leaves them to Raft while a follower does not answer.
 func TestHeartbeatsAtBeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		type heartbeat struct {
@@ -256,7 +256,7 @@ func TestHeartbeatsAtBeats(t *testing.T) {
 }
 
 // A leader that lost its followers stands again soon, since it may be the only one that can win. Remedy: succeedSelf; Raft would wait for one to two
-// of a leader's timeouts, which are long in calm.
+// of a leader's timeouts, which are long in calm mode.
 func TestLeaderInCalmStandsAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)

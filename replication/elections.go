@@ -9,7 +9,8 @@ import (
 // termCounter counts distinct terms.
 type termCounter struct{ last, count atomic.Uint64 }
 
-// electionWatcher counts elections that are no transfer. Raft shows the difference only in its vote requests.
+// electionWatcher counts elections that are not caused by a leadership transfer. Raft shows the difference only in its
+// vote requests.
 type electionWatcher struct {
 	Transport
 	unplanned *termCounter

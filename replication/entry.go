@@ -32,9 +32,9 @@ type Entry struct {
 	Term   uint64 // Raft term in which it was appended
 	Stamp  int64  // unix nanoseconds, stamped by the proposer when it packed the entry
 	NodeID string // node that proposed it, 1 to 255 bytes
-	BootID uint64 // drawn anew at every start of that node's process
-	// Digest marks an entry at which every replica computes the digest of its state: the version of how, 1 so far; 0 in any other entry. A mark
-	// has no commands and never reaches the state machine.
+	BootID uint64 // generated at every start of that node's process
+	// Digest is not 0 in a mark: an entry at which every replica computes the digest of its state. Its value is the
+	// digest version, 1 so far. A mark has no commands and never reaches the state machine.
 	Digest uint32
 	// Commands in apply order, opaque here. Empty in leader-start and read-barrier entries and marks. They alias the entry's bytes and are
 	// valid only as long as those are. In StateMachine.Apply those never change, but the list is reused after the call.

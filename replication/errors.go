@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Errors of the first kind: the command is definitely not in the log and never will be. The caller may answer NOT_ACCEPTED, or try
+// Errors that mean that the command is not in the log and never will be. The caller may answer NOT_ACCEPTED, or try
 // again here or elsewhere.
 var (
 	// ErrNotLeader: this replica does not lead, or leads but has not yet applied an entry of its own term. Go to the leader
@@ -38,8 +38,9 @@ var (
 	ErrLeaderStays = errors.New("replication: the leader must hand leadership over first")
 )
 
-// ErrMaybeAccepted is the other kind: the command was handed to Raft and its fate is unknown here; it may be applied now, later or never.
-// The cause is wrapped. Propose the same command again under the same idempotency key; only a verdict decided at apply clears it.
+// ErrMaybeAccepted means that the command was handed to Raft and its outcome is unknown here: it may be applied now,
+// later or never. The cause is wrapped. Propose the same command again under the same idempotency key; only a result
+// from apply settles the question.
 var ErrMaybeAccepted = errors.New("replication: command may have been accepted")
 
 // Errors of starting, running and reading a group.
@@ -91,8 +92,8 @@ func maybeAccepted(cause error) error {
 	return fmt.Errorf("%w: %w", ErrMaybeAccepted, cause)
 }
 
-// fromRaft sorts an error of an apply future into the two kinds. Raft returns the first three only for entries that never reached its
-// log. A shutdown is ambiguous: the same value is used before and after hand-off.
+// fromRaft classifies an error of an apply future as not accepted or maybe accepted. Raft returns the first three only
+// for entries that never reached its log. A shutdown is ambiguous: the same value is used before and after hand-off.
 func fromRaft(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader):

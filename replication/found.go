@@ -12,14 +12,15 @@ import (
 // foundingTerm is the term of a group's first configuration, as Raft's own bootstrap has it.
 const foundingTerm = 1
 
-// FoundingMarker is the snapshot marker of a group whose log begins behind an index, with one replica as its only member.
+// FoundingMarker returns the snapshot marker of a group whose log begins after an index, with one replica as its only
+// member.
 func FoundingMarker(index uint64, replica string) storage.SnapshotMarker {
 	c := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(replica), Address: raft.ServerAddress(replica)}}}
 	return storage.SnapshotMarker{Index: index, Term: foundingTerm, Configuration: raft.EncodeConfiguration(c), ConfigurationIndex: index}
 }
 
-// Found makes the state that a store has of a group the beginning of a new group: it takes no part in Raft yet, and its log begins behind the state's
-// applied index. Other replicas join and are filled, as they are in any group.
+// Found bootstraps a new group from the state that a store holds for it. The group must not have taken part in Raft
+// yet. Its log begins after the state's applied index. Other replicas join and receive the state as in any group.
 func Found(ctx context.Context, store *storage.Store, group uint32, replica string) error {
 	if err := store.Flush(ctx); err != nil {
 		return err

@@ -19,7 +19,8 @@ type applied struct {
 	err     error
 }
 
-// resultsOf unpacks the response of an apply future. An error here means that the entry is in the log, but has no verdict on this replica.
+// resultsOf unpacks the response of an apply future. An error means that the entry is in the log, but has no result on
+// this replica.
 func resultsOf(response any) ([]any, error) {
 	a, ok := response.(*applied)
 	if !ok {
@@ -42,7 +43,7 @@ type fsm struct {
 	ctx      context.Context // ends when the group stops; bounds flushes
 	watch    Observer
 	index    *appliedIndex
-	members  configurations // committed, as far as entries and installs have told
+	members  configurations // committed, as known from applied entries and installs
 	digests  digests
 	installs atomic.Uint64
 	term     atomic.Uint64 // term of the newest command entry applied; 0 before the first of this process
@@ -200,7 +201,7 @@ func (m *fsm) commit(r *run) error {
 	return nil
 }
 
-// halt stops the group below the entry that failed. Entries of the discarded batch have no verdict here.
+// halt stops the group below the entry that failed. Entries of the discarded batch get no result on this replica.
 func (m *fsm) halt(r *run, answers []applied, cause error) {
 	m.stopped = fmt.Errorf("%w at applied index %d: %w", ErrFailed, m.applied, cause)
 	if r.batch != nil {
@@ -215,8 +216,9 @@ func (m *fsm) halt(r *run, answers []applied, cause error) {
 	m.onFail(m.stopped)
 }
 
-// jumped is called by Restore once an installed state is visible: it stands at applied and came with a configuration. It may be called again
-// for the same state. Everything that this replica derived from the state before is brought in line, the machine's last.
+// jumped is called once an installed state is visible, with its applied index and its configuration. It may be called
+// again for the same state. It updates everything that this replica derived from the old state, and tells the machine
+// last.
 func (m *fsm) jumped(applied uint64, configuration raft.Configuration, configurationIndex uint64) {
 	m.digests.jumped(m.applied, applied)
 	m.members.set(configuration, configurationIndex)

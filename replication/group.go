@@ -36,12 +36,12 @@ type Group struct {
 	events   leadershipEvents
 
 	transfers, failedTransfers atomic.Uint64
-	nudged                     struct { // the last empty entry asked for; the supervisor's own
+	nudged                     struct { // the last empty entry requested; used only by the supervisor
 		term uint64
 		at   int64
 	}
-	deposed int64    // when the last leadership ended; the supervisor's own
-	unrest  struct { // when a leader last had reason not to be in calm; the supervisor's own
+	deposed int64    // when the last leadership ended; used only by the supervisor
+	unrest  struct { // when a missed heartbeat or a transfer last ruled out calm mode (see Beat); supervisor only
 		unheard uint64
 		at      int64
 	}
@@ -49,9 +49,9 @@ type Group struct {
 	check    atomic.Pointer[Check]
 	stepDown stepDown
 
-	changing sync.Mutex // held by the one who changes the configuration
+	changing sync.Mutex // held during a configuration change
 
-	gate         sync.Mutex // makes transferring and the queue's refusal one
+	gate         sync.Mutex // makes transferring and the queue's refusal change together
 	transferring bool
 
 	instanceGate sync.Mutex // keeps a restart from beginning an instance that Close would not see
@@ -60,7 +60,7 @@ type Group struct {
 	grown      chan struct{} // wakes the snapshotter
 	stop       chan struct{}
 	stopFlush  context.CancelFunc
-	goroutines sync.WaitGroup // supervisor and snapshotter
+	goroutines sync.WaitGroup // supervisor, snapshotter, digests and any refill
 	closing    sync.Once
 	closed     chan struct{}
 	closeErr   error
@@ -128,7 +128,8 @@ func (g *Group) open() error {
 	return g.bootstrap()
 }
 
-// knownConfiguration reads the configuration of the snapshot marker. The entries behind it follow when Raft hands them over.
+// knownConfiguration reads the configuration of the snapshot marker. Later ones follow when Raft hands over their
+// entries.
 func (g *Group) knownConfiguration() error {
 	m, ok, err := g.opts.Store.LoadSnapshotMarker(g.opts.Group)
 	if err != nil {
@@ -169,10 +170,11 @@ func (g *Group) checkStateAhead() error {
 	return nil
 }
 
-// Close stops the group: nothing new is accepted, what was not yet handed to Raft is answered with ErrStopped, what is under way may
-// finish within ctx and is failed as maybe accepted after it. It waits for every callback. One goroutine stays behind if Raft abandoned an
-// entry, as it may when it is stopped under a hanging machine (498). An error means that Raft itself did not
-// end within ctx; the store must then not be closed in an orderly way. Further calls wait for the first and return the same.
+// Close stops the group. Nothing new is accepted, and what was not yet handed to Raft is answered with ErrStopped. What
+// is in flight may finish within ctx, and is failed as maybe accepted after that. Close waits for every callback. One
+// goroutine leaks if Raft abandoned an entry, as it may when it is stopped while the state machine hangs (see
+// hashicorp/raft#498). An error means that Raft itself did not end within ctx; the store must then not be closed in an
+// orderly way. Further calls wait for the first and return the same.
 func (g *Group) Close(ctx context.Context) error {
 	g.closing.Do(func() {
 		g.closeErr = g.close(ctx)
@@ -190,7 +192,7 @@ func (g *Group) close(ctx context.Context) error {
 	g.instanceGate.Unlock()
 	g.stopFlush()
 	g.proposer.end()
-	g.proposer.linger() // a sound Raft answers what is under way at once; shut down now it would abandon it (498)
+	g.proposer.linger() // let Raft answer what is in flight: a shutdown would abandon it (see hashicorp/raft#498)
 	ended := g.current().shutdown()
 	var err error
 	select {

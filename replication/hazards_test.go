@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The hazards of hashicorp/raft 1.8 that this package lives with, by number of the upstream issue where there is one, and the test that fails
+// The hazards of hashicorp/raft 1.8 that this package lives with, by hashicorp/raft issue number where there is one, and the test that fails
 // without the remedy. "storage" and "peer" mark those whose remedy is in that package.
 //
 //	hazard                                                          remedy                                     test

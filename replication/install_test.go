@@ -206,7 +206,7 @@ func TestLostReplicaIsReplaced(t *testing.T) {
 
 // TestDivergentTail: a leader that was cut off has a tail of entries that were never committed, longer than what the others do meanwhile,
 // and comes back when their logs no longer reach to where it left. It must not be sent the state for ever, must not apply its tail, and must not
-// feed it to an empty replica once it leads again (697 and its neighbours). Checked without the remedy, InstalledSnapshot's part of an install:
+// feed it to an empty replica once it leads again (see hashicorp/raft#697). Checked without the remedy, InstalledSnapshot's part of an install:
 // the state is sent again and again.
 func TestDivergentTail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

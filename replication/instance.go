@@ -8,7 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// instance is one run of hashicorp/raft over the group's log. The supervisor replaces it when a transfer is stuck (696).
+// instance is one run of hashicorp/raft over the group's log. The supervisor replaces it when a transfer is stuck (see
+// hashicorp/raft#696).
 type instance struct {
 	*raft.Raft
 	transport Transport
@@ -17,11 +18,12 @@ type instance struct {
 	ended     chan struct{} // closed when Raft's own goroutines have ended
 }
 
-// interrupter is a Transport that lets calls wait for replicas that cannot be reached. Raft waits for its calls when it shuts down.
+// interrupter is a Transport whose calls may wait for unreachable replicas. Raft waits for its calls when it shuts
+// down, so they must be interrupted.
 type interrupter interface{ Interrupt() }
 
-// shutdown starts the end of the instance and gives the channel that tells when it has come. Raft's own future cannot be asked twice:
-// the second one answers at once.
+// shutdown starts to stop the instance and returns a channel that is closed when it has stopped. Raft's Shutdown cannot
+// be called twice for this: the second future returns at once.
 func (i *instance) shutdown() <-chan struct{} {
 	i.once.Do(func() {
 		ended := i.Raft.Shutdown()
@@ -39,7 +41,8 @@ func (i *instance) shutdown() <-chan struct{} {
 	return i.ended
 }
 
-// raftConfig gives the settings of REPLICATION.md. Raft's own snapshot schedule is put out of reach: ours counts bytes as well.
+// raftConfig returns Raft's settings; options.go explains the timings. Raft's own snapshot schedule is disabled,
+// because it counts only entries and ours counts bytes as well.
 func (g *Group) raftConfig() *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(g.opts.ReplicaID)
@@ -106,11 +109,13 @@ func (g *Group) startInstance() error {
 	return nil
 }
 
-// lookNow makes a follower look at once whether its leader is overdue, and stand for election if so. Raft itself looks only when a timer of one
-// to two heartbeat timeouts, which nothing aligns with the leader's last message, happens to fire. Lowering the heartbeat timeout makes it
-// look; both timeouts are as before afterwards. A fresh follower never heard of a leader and is overdue at once: so a single voter leads
-// within milliseconds of its start without short timers that would run, and cost, for as long as it leads. With more voters it must not be
-// used at the start, where it would make elections collide; watchLeader gives each voter a time of its own.
+// lookNow makes a follower check at once whether its leader is overdue, and stand for election if so. Raft itself
+// checks only on a timer of one to two heartbeat timeouts, which is not aligned with the leader's last message.
+// Lowering the heartbeat timeout triggers the check; the timeout is restored afterwards.
+//
+// A new follower has never heard of a leader and is overdue at once. So a single voter leads within milliseconds of its
+// start, without short timers that would cost CPU for as long as it leads. With more voters, lookNow must not be used
+// at the start, where it would make elections collide; watchLeader gives each voter its own time.
 func lookNow(r *raft.Raft) error {
 	c := r.ReloadableConfig()
 	c.HeartbeatTimeout -= time.Millisecond
@@ -133,7 +138,7 @@ func (g *Group) soleVoter() bool {
 	return voters == 1 && self
 }
 
-// voters counts the voters of the newest configuration and tells whether this replica is one.
+// voters counts the voters of the newest configuration and reports whether this replica is one.
 func (g *Group) voters() (count int, self bool) {
 	r := g.current()
 	if r == nil {

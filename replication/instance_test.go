@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Settings that must not drift, each with a hazard behind it (REPLICATION.md).
+// These settings must not drift: each guards against a hazard that hazards_test.go lists.
 func TestRaftConfig(t *testing.T) {
 	g := &Group{opts: options(nil, nil).withDefaults(), logger: discard()}
 	c := g.raftConfig()
@@ -43,7 +43,7 @@ func (s *spyTransport) Close() error {
 	return nil
 }
 
-// Heartbeats take Raft's main loop whatever the transport offers (695), and the transport outlives the group.
+// Heartbeats take Raft's main loop whatever the transport offers (see hashicorp/raft#695), and the transport outlives the group.
 func TestTransportIsShielded(t *testing.T) {
 	s := newStore(t)
 	o := options(s, newCounter())

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// leadershipEvents counts what Raft's observer reports, and wakes who waits for a leader.
+// leadershipEvents counts what Raft's observer reports, and wakes those who wait for a leader.
 type leadershipEvents struct {
 	elections atomic.Uint64 // this replica stood for election
 	unplanned termCounter
@@ -89,7 +89,7 @@ func (g *Group) WaitLeader(ctx context.Context) (string, error) {
 	}
 }
 
-// setPace changes Raft's timeouts to those of a role. Lowering them makes a follower look for its leader at once.
+// setPace changes Raft's timeouts to those of a role. Lowering them makes a follower check for its leader at once.
 func (g *Group) setPace(heartbeat, election time.Duration) {
 	r := g.current()
 	c := r.ReloadableConfig()
@@ -102,9 +102,10 @@ func (g *Group) setPace(heartbeat, election time.Duration) {
 	}
 }
 
-// watchLeader makes Raft notice a silent leader soon after followerTimeout, and gives the time until it wants to be called again. Voters elect
-// nobody while they believe in a leader, so an election succeeds when the last one needed notices; left to Raft's own timers that takes one to
-// three timeouts. Each voter has its own moment, by rank, because two that notice at once split the vote and wait for another timeout.
+// watchLeader makes Raft notice a silent leader soon after followerTimeout, and returns the time until it should be
+// called again. Voters elect nobody while they believe in a leader, so an election succeeds only when the last voter
+// needed has noticed; with Raft's own timers that takes one to three timeouts. Each voter checks at its own moment, by
+// rank, because two that notice at once split the vote and wait for another timeout.
 func (g *Group) watchLeader() time.Duration {
 	r := g.current()
 	_, leader := r.LeaderWithID()
@@ -132,8 +133,8 @@ func (g *Group) watchLeader() time.Duration {
 	return followerTimeout
 }
 
-// succeedSelf makes a replica that led stand again if no other has taken over for an election timeout. Raft would wait for one to two of a leader's
-// timeouts, which are long in calm.
+// succeedSelf makes a former leader stand again if no other replica has taken over within an election timeout. Raft
+// would wait for one to two of a leader's timeouts, which are long in calm mode (see Beat).
 func (g *Group) succeedSelf() time.Duration {
 	if g.current().ReloadableConfig().HeartbeatTimeout == followerTimeout {
 		return followerTimeout // it did not lead, or was here before
@@ -148,8 +149,8 @@ func (g *Group) succeedSelf() time.Duration {
 	return followerTimeout
 }
 
-// look is called by the supervisor, and gives the time until it wants to be called again. What can wait for the next beat does: an idle node costs
-// what waking its threads costs, so that all groups do at one moment what they would do at many.
+// look does the supervisor's periodic work, and returns the time until it should be called again. Work is aligned to
+// beats where it can be: the cost of an idle node is that of waking its threads, so all groups wake at the same moment.
 func (g *Group) look() time.Duration {
 	r := g.current()
 	if r.State() != raft.Leader {
@@ -164,8 +165,8 @@ func (g *Group) look() time.Duration {
 	return untilBeat()
 }
 
-// sendHeartbeats makes a leader in calm send its heartbeats now. In any other it leaves them to Raft, which sends them more often, each follower's at
-// moments of its own.
+// sendHeartbeats makes a leader in calm mode (see Beat) send its heartbeats now. Otherwise it leaves them to Raft,
+// which sends them more often, on a separate timer for each follower.
 func (g *Group) sendHeartbeats(r *instance) {
 	g.gate.Lock() // a transfer changes the pace too
 	defer g.gate.Unlock()
@@ -178,7 +179,7 @@ func (g *Group) sendHeartbeats(r *instance) {
 		return
 	}
 	g.setPace(calmTimeout, calmTimeout)
-	if err := lookNow(r.Raft); err != nil { // on a leader it does this
+	if err := lookNow(r.Raft); err != nil { // on a leader this sends heartbeats
 		g.logger.Warn("cannot send heartbeats", "error", err) // Raft's own timers remain
 	}
 }
@@ -187,7 +188,7 @@ func (g *Group) sendHeartbeats(r *instance) {
 // agreeing on them; a step of the clock moves one of them.
 func untilBeat() time.Duration { return Beat - time.Duration(time.Now().UnixNano()%int64(Beat)) }
 
-// atBeat shortens a wait so that it ends with a beat, if one comes before its end.
+// atBeat shortens a wait so that it ends on a beat, if one comes before its end.
 func atBeat(wait time.Duration) time.Duration {
 	if first := untilBeat(); wait > first {
 		return wait - (wait-first)%Beat
@@ -206,7 +207,8 @@ func (g *Group) rank(leader string) (int, bool) {
 	return rankOf(voters, g.opts.ReplicaID, g.opts.Group)
 }
 
-// rankOf is a place in the order of ids, turned by the group's number so that the leaderships which one node held go to several.
+// rankOf is a position in the order of ids, rotated by the group's number so that the leaderships of a lost node go to
+// several nodes.
 func rankOf(ids []string, self string, group uint32) (int, bool) {
 	slices.Sort(ids)
 	at := slices.Index(ids, self)

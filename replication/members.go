@@ -15,11 +15,11 @@ import (
 // Member is one replica of a group's configuration.
 type Member struct {
 	ID    string // replica id
-	Voter bool   // else a learner: it receives every entry and counts for nothing
+	Voter bool   // else a learner, which receives every entry but counts toward no quorum
 }
 
-// configurations keeps the newest configuration that is known to be committed. Raft itself tells the newest one, committed or not, and in
-// this version never its index, without which a change is not a compare-and-set.
+// configurations keeps the newest configuration that is known to be committed. Raft itself reports the newest one,
+// committed or not, and in this version never its index, which a compare-and-set needs.
 type configurations struct {
 	mu      sync.Mutex
 	index   uint64 // 0 while none is known
@@ -52,8 +52,8 @@ func (g *Group) Members() (members []Member, index uint64) {
 	return members, index
 }
 
-// Configured gives the replica ids of the newest configuration here, committed or not, in its order: what the group began with, before it has ever had
-// a leader.
+// Configured returns the replica ids of the newest configuration here, committed or not, in its order. Before the group
+// has ever had a leader, these are its founders.
 func (g *Group) Configured() (replicas []string) {
 	if r := g.current(); r != nil {
 		for _, s := range r.GetConfiguration().Configuration().Servers {
@@ -136,7 +136,8 @@ func (g *Group) Remove(ctx context.Context, id string, membersAt uint64) error {
 	})
 }
 
-// change asks Raft for a new configuration, given that the newest one is still that at index prev. patience bounds the wait to be heard.
+// change asks Raft for a new configuration, provided that the newest one is still that at index prev. patience bounds
+// the wait for Raft to take the request.
 type change func(r *raft.Raft, prev uint64, patience time.Duration) raft.IndexFuture
 
 // change runs one change of the configuration. decide looks at the newest one; nil without an error means that there is nothing to do.
@@ -176,7 +177,7 @@ func (g *Group) change(ctx context.Context, membersAt uint64, decide func([]Memb
 	case <-ctx.Done():
 		return maybeAccepted(ctx.Err())
 	case <-instance.ended:
-		// Raft answers what it still can; what it abandons (498) is answered here.
+		// Raft may abandon the future at its shutdown (see hashicorp/raft#498), so do not wait for it alone.
 		select {
 		case err = <-outcome:
 		default:
@@ -192,7 +193,7 @@ func (g *Group) settled() bool {
 	return slices.Equal(committed, g.current().GetConfiguration().Configuration().Servers)
 }
 
-// mayChange tells why no change may be asked for.
+// mayChange returns the reason why no change is allowed now, or nil.
 func (g *Group) mayChange() error {
 	if f := g.failure.Load(); f != nil {
 		return *f
@@ -219,8 +220,9 @@ func (g *Group) confirm(ctx context.Context) error {
 	return nil
 }
 
-// expendable tells why the voter id may not lose its vote. A leader could append the change itself and step down once it is committed, as the
-// library does, but what it had under way then would end without a verdict: leadership has to be moved first.
+// expendable returns the reason why the voter id may not lose its vote, or nil. A leader could append the change itself
+// and step down once it is committed, as the library does, but its entries in flight would then end without a result.
+// So leadership has to be moved first.
 func (g *Group) expendable(members []Member, id string) error {
 	voters := 0
 	for _, m := range members {
@@ -241,7 +243,8 @@ func find(members []Member, id string) int {
 	return slices.IndexFunc(members, func(m Member) bool { return m.ID == id })
 }
 
-// fromConfigurationChange sorts the error of a configuration future. Raft gives the first three only when nothing was appended.
+// fromConfigurationChange classifies the error of a configuration future. Raft returns the first three only when
+// nothing was appended.
 func fromConfigurationChange(err error) error {
 	switch {
 	case err == nil:

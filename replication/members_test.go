@@ -283,7 +283,7 @@ func TestChangeWithoutAQuorum(t *testing.T) {
 	})
 }
 
-// silentFuture is one that Raft abandoned (498).
+// silentFuture is one that Raft abandoned (see hashicorp/raft#498).
 type silentFuture struct {
 	raft.IndexFuture
 	release chan struct{}

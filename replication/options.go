@@ -12,12 +12,13 @@ import (
 	"github.com/sealane/sealane/storage"
 )
 
-// StateVersion is the version of what entries make of a group's state. All replicas of a group have the same one.
+// StateVersion is the version of the state that applying entries produces. All replicas of a group have the same one.
 const StateVersion = storage.FormatVersion
 
 // Limits and timings of every group. They are constants because their relations matter more than their values: see TestLimits.
 const (
-	// MaxEntryCommands and MaxEntryBytes bound a packed entry (REPLICATION, the path of a write). One larger command goes alone.
+	// MaxEntryCommands and MaxEntryBytes bound an entry into which waiting commands are packed. A larger command gets
+	// an entry of its own.
 	MaxEntryCommands = 256
 	MaxEntryBytes    = 256 << 10
 	// MaxCommandBytes bounds one command: what fits a log entry of storage alone. The largest payload is 16 MiB.
@@ -26,31 +27,34 @@ const (
 	// stay well below the trailing entries: a follower may not have to take a snapshot while its own tail runs past it.
 	MaxEntriesInFlight = 8
 
-	// Queue bounds per class, in commands and bytes. Engine commands have their own, larger room, so that clients can never keep
-	// an admitted attempt from being settled.
+	// Queue bounds per class, in commands and bytes. Engine commands have their own, larger queue, so that clients can
+	// never keep an admitted attempt from being settled.
 	ClientQueueCommands = 8 << 10
 	ClientQueueBytes    = 32 << 20
 	EngineQueueCommands = 64 << 10
 	EngineQueueBytes    = 128 << 20
 
-	// Raft knows one heartbeat timeout for two things: a leader sends every tenth to fifth of it, which is what an idle group costs, and a
-	// follower misses its leader after it. So it depends on the role: heartbeatTimeout on a leader, followerTimeout elsewhere, which is three to
-	// six heartbeats. It bounds a stall of a majority's disks or processes that costs no leadership. It is above the lease, so that a
-	// leader that is cut off steps down before another is elected. The election timeout is the pause between two tries to be elected; on a leader
-	// it bounds a transfer.
+	// Raft uses one heartbeat timeout for two things. A leader sends heartbeats every tenth to fifth of it, which sets
+	// the cost of an idle group, and a follower gives up on its leader after it. So we set it by role: heartbeatTimeout
+	// on a leader, and elsewhere followerTimeout, which is three to six heartbeats. A majority's disks or processes may
+	// stall for up to followerTimeout without a change of leader. It is above the lease, so that a leader that is cut
+	// off steps down before another is elected. The election timeout is the pause between two tries to be elected; on a
+	// leader it bounds a transfer.
 	heartbeatTimeout = time.Second
 	followerTimeout  = 600 * time.Millisecond
 	electionTimeout  = time.Second
-	// Beat is the pause between the heartbeats of a leader in calm, which go out for all groups of a node at once. It is the longest pause that
-	// heartbeatTimeout leads to, so that a follower misses no more of them. calmTimeout takes the place of both timeouts on such a leader: a tenth of
-	// it is a beat, so that Raft's own heartbeats, each at a moment of its own, never come first. It leads in calm once all followers have answered
-	// for calmAfter, and no transfer was tried.
+	// Beat is the interval between the heartbeats of a leader in calm mode, in which all groups of a node send theirs
+	// at the same moment. A leader enters calm mode once all followers have answered for calmAfter and no transfer was
+	// tried. Beat is the longest interval that heartbeatTimeout gives, so a follower waits no longer than otherwise. In
+	// calm mode calmTimeout replaces both timeouts. A tenth of it is one Beat, so Raft's own unaligned heartbeats never
+	// come first.
 	Beat        = heartbeatTimeout / 5
 	calmTimeout = 10 * Beat
 	calmAfter   = 3 * time.Second
 
-	// leaseTimeout is as long as the followers' patience allows, with room for a leader to notice: in calm the last word of both followers is up to a Beat old, for
-	// all groups of a node at the same moment, and a shorter lease would let a pause of a third of a second end most of its leaderships.
+	// leaseTimeout is as long as followerTimeout allows, less a margin for the leader to notice. In calm mode the last
+	// responses of the followers are up to a Beat old, in all groups of a node at once, so with a shorter lease a pause
+	// of a third of a second would end most of the node's leaderships.
 	leaseTimeout     = followerTimeout - 20*time.Millisecond
 	commitTimeout    = 500 * time.Millisecond
 	maxAppendEntries = 128
@@ -62,23 +66,25 @@ const (
 	defaultTrailingEntries = 1024
 	defaultSnapshotBytes   = 64 << 20
 	defaultSnapshotEntries = 16 << 10
-	// maxHeldBytes bounds the log that stays behind a state on its way to another replica. It is several times what is written between two
-	// snapshots, and what the trailing entries hold: less would let go before it is of use.
+	// maxHeldBytes bounds the log that is kept while a state is being sent to another replica. It is several times what
+	// is written between two snapshots, and what the trailing entries hold: a smaller hold would lapse before it is of
+	// use.
 	maxHeldBytes = 1 << 30
 
-	// transferStuck is how long Raft may refuse proposals with "transfer in progress" before its instance is restarted (696).
-	// A sound transfer lasts at most two election timeouts.
+	// transferStuck is how long Raft may refuse proposals with "transfer in progress" before its instance is restarted
+	// (see hashicorp/raft#696). A healthy transfer lasts at most two election timeouts.
 	transferStuck = 3 * electionTimeout
-	// noticeStep is what the voters of a group leave between them when they look for a silent leader: longer than an election takes, so that
-	// they do not stand at the same time.
+	// noticeStep staggers the voters' checks for a silent leader. It is longer than an election takes, so that they do
+	// not stand at the same time.
 	noticeStep = 150 * time.Millisecond
-	// changePatience is how long Raft may take to look at a change of the configuration.
+	// changePatience is how long Raft may take to accept a configuration change for processing.
 	changePatience = electionTimeout
 	// nudgeEvery paces the empty entries that start a leadership or probe a stuck transfer.
 	nudgeEvery = 100 * time.Millisecond
 	// snapshotRetry paces snapshots after a failed one.
 	snapshotRetry = time.Second
-	// companyFor is how long patient commands wait for an entry to go with. A crash finds as many more outcomes missing as come in this time.
+	// companyFor is how long Patient commands wait for another entry to carry them. The outcomes that arrive within
+	// this time are lost in a crash, in addition to those in flight.
 	companyFor = 5 * time.Millisecond
 	// answerGrace is how long callbacks may still take once Raft has ended, before what is left is failed as maybe accepted.
 	answerGrace = 250 * time.Millisecond
@@ -90,15 +96,16 @@ type Class uint8
 const (
 	// Client commands: refused at once when their queue is full, so that back-pressure reaches the client.
 	Client Class = iota
-	// Engine commands: outcomes, expiry, control steps. What was admitted must always be settled, so they have reserved room.
+	// Engine commands: outcomes, expiry, control steps. What was admitted must always be settled, so they have a queue
+	// of their own.
 	Engine
 	classes
-	// Patient commands are Engine commands for whose verdict nobody waits. They share the room and the order of those, and go with the next entry
-	// that somebody else needs, or alone after companyFor.
+	// Patient commands are low-priority Engine commands whose result nobody waits for. They share the Engine queue and
+	// its order. They go with the next entry that is proposed anyway, or alone after companyFor.
 	Patient
 )
 
-// room is the class whose queue a command waits in.
+// room returns the class whose queue a command waits in.
 func (c Class) room() Class {
 	if c == Patient {
 		return Engine
@@ -116,8 +123,9 @@ func (c Class) String() string {
 	return fmt.Sprintf("class(%d)", uint8(c))
 }
 
-// Transport carries Raft's messages between the replicas of one group. Pre-vote is required. A heartbeat must travel like any other
-// append: the handler that Raft offers for heartbeats is never passed on (695). The owner closes the transport, after Group.Close.
+// Transport carries Raft's messages between the replicas of one group. Pre-vote is required. A heartbeat must travel
+// like any other append: Raft's separate heartbeat handler can make replicas diverge, and is never passed on (see
+// hashicorp/raft#695). The owner closes the transport, after Group.Close.
 type Transport interface {
 	raft.Transport
 	raft.WithPreVote
@@ -146,7 +154,8 @@ type StateMachine interface {
 type Observer interface {
 	// EntryProposed: an entry of so many commands and bytes was handed to Raft; waited is how long somebody had waited for one of them.
 	EntryProposed(commands, bytes int, waited time.Duration)
-	// EntryAnswered: its callers were answered, took after somebody began to wait for one. err as the callers got it.
+	// EntryAnswered: an entry's callers were answered with err. took counts from when somebody began to wait for one of
+	// its commands.
 	EntryAnswered(commands int, took time.Duration, err error)
 	// BatchApplied: one state batch was applied and committed.
 	BatchApplied(entries, commands, bytes int, took time.Duration)
@@ -185,7 +194,7 @@ type Options struct {
 	// ReplicaID names this node together with its data directory: what ReplicaID gives for NodeID and the store's id. It is Raft's id and
 	// address of this replica in every group. Required.
 	ReplicaID string
-	// BootID is drawn anew at every start of the process. Required, not 0.
+	// BootID is generated anew at every start of the process. Required, not 0.
 	BootID uint64
 	// Stamp gives the time of an entry in unix nanoseconds when it is packed. Required. Called from one goroutine at a time.
 	Stamp func() int64

@@ -21,9 +21,10 @@ func (g *Group) Propose(ctx context.Context, class Class, command []byte, done f
 	return nil
 }
 
-// ProposeVector queues commands of one caller that keep their order. If they fit one entry they share it, and so apply with nothing in
-// between and share one fate. Otherwise they go in as few entries as hold them, in order, and if those meet different fates done gets
-// an error for which NotAccepted is false. All are queued or none. index is the last entry's; else as Propose.
+// ProposeVector queues commands of one caller that keep their order. If they fit one entry they share it, and so apply
+// with nothing in between and succeed or fail together. Otherwise they go in as few entries as hold them, in order, and
+// if those have different outcomes done gets an error for which NotAccepted is false. All are queued or none. index is
+// the last entry's. The rest is as in Propose.
 func (g *Group) ProposeVector(ctx context.Context, class Class, commands [][]byte,
 	done func(results []any, index uint64, err error)) error {
 	if len(commands) == 0 {
@@ -49,7 +50,8 @@ func (g *Group) ProposeVector(ctx context.Context, class Class, commands [][]byt
 	return nil
 }
 
-// Do proposes one command and waits for its verdict. When ctx ends first the error is ErrMaybeAccepted wrapping the context's.
+// Do proposes one command and waits for its result. When ctx ends first the error is ErrMaybeAccepted wrapping the
+// context's.
 func (g *Group) Do(ctx context.Context, class Class, command []byte) (result any, index uint64, err error) {
 	w, ok := g.verdicts.Get().(*verdict)
 	if !ok {
@@ -124,7 +126,7 @@ func split(commands [][]byte, now int64) []item {
 	return append(items, item{many: commands[begin:], bytes: bytes, at: now})
 }
 
-// joiner makes one answer of the answers to the parts of a vector.
+// joiner combines the answers to the parts of a vector into one.
 type joiner struct {
 	mu       sync.Mutex
 	done     func(results []any, index uint64, err error)

@@ -14,21 +14,21 @@ type applier interface {
 	Apply(data []byte, timeout time.Duration) raft.ApplyFuture
 }
 
-// flight is one entry between packing and the answer to its callers. The group owns MaxEntriesInFlight of them, and they are the
-// semaphore: who holds one may hand one entry to Raft.
+// flight is one entry between packing and the answer to its callers. The group owns MaxEntriesInFlight of them, and
+// they act as a semaphore: the holder of one may hand one entry to Raft.
 type flight struct {
 	items           []item
 	barrier         *barrier
 	mark            bool // the entry is a digest mark, and barrier is for those who asked for it
 	commands, bytes int
-	oldest          int64 // since when the first of items is waited for; 0 without items
+	oldest          int64 // when the wait for the first of items began; 0 without items
 	future          raft.ApplyFuture
 
 	mu      sync.Mutex
 	settled bool // callers have been answered, or there are none
 }
 
-// hurrier is a Transport that lets appends without news wait, for as long as no entries follow.
+// hurrier is a Transport that delays appends which carry nothing new, for as long as no entries follow.
 type hurrier interface{ Hurry() }
 
 // proposer packs what waits into entries, hands them to Raft and answers the callers. Two goroutines: pack and answer.
@@ -40,7 +40,8 @@ type proposer struct {
 	stamp  func() int64
 	now    func() int64 // the group's monotonic clock, nanoseconds, never 0
 	watch  Observer
-	// refused is called when Raft says that a leadership transfer is in progress, so that the supervisor can find a stuck one (696).
+	// refused is called when Raft says that a leadership transfer is in progress, so that the supervisor can find a
+	// stuck one (see hashicorp/raft#696).
 	refused func()
 	hurry   func() // tells the transport that entries follow
 
@@ -53,7 +54,7 @@ type proposer struct {
 	packed   chan struct{} // closed when pack has ended
 	ended    chan struct{} // closed when answer has ended
 
-	stuckSince atomic.Int64 // first of an unbroken row of transfer refusals; 0 if the last answer was none
+	stuckSince atomic.Int64 // time of the first of consecutive transfer refusals; 0 if the last answer was not one
 	entries    atomic.Uint64
 	commands   atomic.Uint64
 }
@@ -131,11 +132,12 @@ func (p *proposer) age(f *flight) time.Duration {
 	if f.oldest == 0 {
 		return 0
 	}
-	return time.Duration(max(p.now()-f.oldest, 0)) // a patient command that found company early is younger than that
+	return time.Duration(max(p.now()-f.oldest, 0)) // negative for a Patient command that another entry carried early
 }
 
-// answer waits for the futures in the order of hand-over, which is the order in which Raft answers them. A future that Raft abandons at
-// its shutdown (498) holds this goroutine for ever; close then answers its callers, at most one such goroutine per closed group.
+// answer waits for the futures in the order of hand-over, which is the order in which Raft answers them. A future that
+// Raft abandons at its shutdown blocks this goroutine for ever (see hashicorp/raft#498), and close then answers its
+// callers. So each closed group leaks at most one goroutine.
 func (p *proposer) answer() {
 	defer close(p.ended)
 	for f := range p.answers {
@@ -167,7 +169,8 @@ func (p *proposer) noteTransfer(err error) {
 	p.refused()
 }
 
-// settle answers the callers of f and returns true, unless they have been answered already. Who gets true owns f.
+// settle answers the callers of f and returns true, unless they have been answered already. The caller that gets true
+// owns f.
 func (p *proposer) settle(f *flight, results []any, index uint64, err error) bool {
 	f.mu.Lock()
 	if f.settled {
@@ -258,8 +261,8 @@ func (p *proposer) linger() {
 	}
 }
 
-// abandon answers every caller whom nobody else will, once Raft has ended and pack with it. Callers that the answerer can still reach
-// get their own verdict first, within answerGrace.
+// abandon answers all remaining callers, once Raft and pack have ended. The answerer first has answerGrace to give
+// callers their real results.
 func (p *proposer) abandon(cause error) {
 	p.linger()
 	for _, f := range p.flights {

@@ -269,7 +269,7 @@ func TestResultsGoToTheirCallers(t *testing.T) {
 	})
 }
 
-// Raft may abandon a future at its shutdown (498): its callers must still be answered, once, also if it is answered later after all.
+// Raft may abandon a future at its shutdown (see hashicorp/raft#498): its callers must still be answered, once, also if it is answered later after all.
 func TestAbandonedFuture(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, s, _ := scripted(t)
@@ -331,7 +331,7 @@ func TestVectorOfMixedFates(t *testing.T) {
 	}
 }
 
-// While the state machine stalls (F35), clients are refused once their queue is full, the engine is not, and when it goes on every command
+// While the state machine stalls, clients are refused once their queue is full, the engine is not, and when it goes on every command
 // gets its one answer. On fake time: the stall has no length.
 func TestStalledApply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -413,7 +413,7 @@ func TestCloseGivesUpOnAHangingMachine(t *testing.T) {
 		g := open(t, options(s, m))
 		waitLed(t, m)
 		got := newAnswers()
-		// One entry only: Raft would abandon those that wait behind it (498, see TestAbandonedFuture), and the goroutine that waits for
+		// One entry only: Raft would abandon those that wait behind it (see hashicorp/raft#498 and TestAbandonedFuture), and the goroutine that waits for
 		// them could never end.
 		err := g.ProposeVector(t.Context(), Client, [][]byte{[]byte("hold"), []byte("a")}, func(_ []any, index uint64, err error) {
 			got.done("vector")(nil, index, err)

@@ -13,7 +13,7 @@ type item struct {
 	done     func(result any, index uint64, err error)
 	doneMany func(results []any, index uint64, err error)
 	bytes    int   // encoded size, overhead included
-	at       int64 // since when it is waited for, nanoseconds of the group's own monotonic clock
+	at       int64 // when the wait for it began, in nanoseconds of the group's monotonic clock
 }
 
 func (it *item) commands() int {
@@ -44,12 +44,13 @@ func (b *barrier) settle(index uint64, err error) {
 	close(b.done)
 }
 
-// queue holds what waits to be packed: one bounded FIFO per class, the open read barrier, and the wish for an empty entry. It also is
-// where a proposal learns that the group does not accept any.
+// queue holds what waits to be packed: one bounded FIFO per class, the open read barrier, and requests for a digest
+// mark or an empty entry. It also refuses proposals while the group accepts none.
 //
-// Patient commands alone do not make an entry until company has run out: each entry costs a sync on every replica, however little it holds.
-// For the same reason, commands that do not fill an entry wait while an earlier one is in flight. Raft syncs and sends
-// one append at a time, so they would wait about as long there, in many small entries.
+// Patient commands alone do not make an entry until they have waited for companyFor, because each entry costs a sync on
+// every replica, however little it holds. For the same reason, commands that do not fill an entry wait while an earlier
+// one is in flight. Raft syncs and sends one append at a time, so they would wait about as long there, in many small
+// entries.
 type queue struct {
 	mu      sync.Mutex
 	class   [classes]fifo
@@ -59,10 +60,10 @@ type queue struct {
 	refusal error    // why proposals are refused; nil when they are accepted
 	final   bool     // refusal is never lifted again
 	skipped bool     // the last entry left waiting clients without a place
-	urgent  bool     // somebody waits for a command that is queued, or one has waited for company for long enough
-	flying  int      // entries that were taken and have not landed
+	urgent  bool     // somebody waits for a queued command, or a Patient one has waited for companyFor
+	flying  int      // entries that were taken and are not answered yet
 	company *time.Timer
-	waits   bool // company runs
+	waits   bool // the company timer is running
 	idle    bool // the proposer sleeps and must be woken
 	wake    chan struct{}
 }
@@ -93,7 +94,7 @@ func (q *queue) push(class Class, items ...item) error {
 	}
 	for i := range items {
 		if class == Patient {
-			items[i].at += int64(companyFor) // until then nobody waits for it, and what is measured is how long somebody does
+			items[i].at += int64(companyFor) // the measured wait starts only after the intended delay
 		}
 		f.push(items[i])
 	}
@@ -106,7 +107,8 @@ func (q *queue) push(class Class, items ...item) error {
 	return nil
 }
 
-// lingerLocked gives what waits companyFor to find company, from when the first of it came.
+// lingerLocked starts the timer that flushes Patient commands, unless it is running: the delay counts from the first of
+// them.
 func (q *queue) lingerLocked() {
 	if q.waits {
 		return
@@ -119,7 +121,7 @@ func (q *queue) lingerLocked() {
 	q.company.Reset(companyFor)
 }
 
-// alone has patient commands packed that found no company.
+// alone flushes Patient commands that no other entry has carried within companyFor.
 func (q *queue) alone() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -144,7 +146,7 @@ func (q *queue) join() (*barrier, error) {
 	return q.barrier, nil
 }
 
-// mark returns the open wish for a digest mark, opening one if needed.
+// mark returns the open request for a digest mark, opening one if needed.
 func (q *queue) mark() (*barrier, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -254,7 +256,7 @@ func (q *queue) fillsEntryLocked() bool {
 
 func (q *queue) commandsLocked() int { return q.class[Client].commands + q.class[Engine].commands }
 
-// packedLocked takes note that commands have left. What had no place goes next, whoever waits for it.
+// packedLocked notes that commands have been packed. Those that did not fit go next, even if nobody waits for them.
 func (q *queue) packedLocked() {
 	q.urgent = q.commandsLocked() > 0
 	if q.waits {
@@ -263,8 +265,9 @@ func (q *queue) packedLocked() {
 	}
 }
 
-// take moves what fits into one entry from the queue into f. Engine commands come first but leave a quarter of the entry to waiting
-// clients; after an entry that had no place for a client the order is turned once. So neither class can starve the other.
+// take moves what fits into one entry from the queue into f. Engine commands come first but leave a quarter of the
+// entry to waiting clients; after an entry that had no space for a client, the order is reversed once. So neither class
+// can starve the other.
 func (q *queue) take(f *flight) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()

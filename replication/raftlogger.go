@@ -17,15 +17,17 @@ type raftLogger struct {
 	to   *slog.Logger
 	name string
 	args []any
-	// alone tells that this replica is the only voter. Electing itself is then the ordinary way to start, not worth a warning.
+	// alone reports whether this replica is the only voter. Electing itself is then the ordinary way to start, not
+	// worth a warning.
 	alone func() bool
 }
 
 // electionStarted is Raft's line for a follower that missed its leader.
 const electionStarted = "heartbeat timeout reached, starting election"
 
-// routine are Raft's lines, by group and try, about a node that is out of reach, catches up, or loses an election. They come by the thousand while a
-// node is away, say nothing that an operator could act on, and are for debugging: that a node is out of reach is said once, by whoever runs it.
+// routine holds the lines that Raft logs, for each group and retry, about a node that is unreachable, catches up, or
+// loses an election. They come by the thousand while a node is down and give an operator nothing to act on, so they are
+// for debugging only. An unreachable node is reported once, outside this package.
 var routine = map[string]bool{
 	electionStarted: true, "Election timeout reached, restarting election": true, "failed to heartbeat to": true, "failed to appendEntries to": true,
 	"failed to contact": true, "failed to make requestVote RPC": true, "failed to make requestPreVote RPC": true,

@@ -63,7 +63,7 @@ func (g *Group) replaceState(ctx context.Context, fetch func(context.Context, io
 	}
 	g.fsm.mu.Lock()
 	defer g.fsm.mu.Unlock()
-	servers, at := g.fsm.members.get() // the log, which stays, tells of later configurations
+	servers, at := g.fsm.members.get() // later configurations come from the log, which stays
 	g.fsm.jumped(applied, raft.Configuration{Servers: servers}, at)
 	return nil
 }

@@ -22,8 +22,9 @@ type marker struct {
 	ctx     context.Context
 }
 
-// Persist flushes the state unless that happened since. The marker itself is written when Raft closes the sink. An install waits from here
-// until takeSnapshot is over: Raft would note this snapshot as its newest behind the install's back (248).
+// Persist flushes the state, unless it is durable up to the snapshot already. The marker itself is written when Raft
+// closes the sink. An install waits from here until takeSnapshot is over, or Raft would record this older snapshot as
+// its newest after the install (see hashicorp/raft#248).
 func (s *marker) Persist(sink raft.SnapshotSink) error {
 	k, ok := sink.(*markerSink)
 	if !ok {
@@ -108,7 +109,7 @@ func (s *snapshots) endTurn() {
 	}
 }
 
-// Create is called by Raft to take a snapshot, and, by an install from a peer, to receive one. Which it is shows in what follows: Persist,
+// Create is called by Raft both to take a snapshot and to receive one from a peer. The next call shows which: Persist,
 // or Write.
 func (s *snapshots) Create(_ raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
 	configurationIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
@@ -136,7 +137,7 @@ func metaOf(id string, m storage.SnapshotMarker) *raft.SnapshotMeta {
 	}
 }
 
-// receivedSuffix tells the id of a received snapshot from that of a stored marker with the same index.
+// receivedSuffix distinguishes the id of a received snapshot from that of a stored marker with the same index.
 const receivedSuffix = "-received"
 
 func markerID(m storage.SnapshotMarker) string { return fmt.Sprintf("%d-%d", m.Term, m.Index) }
@@ -172,8 +173,8 @@ func (s *snapshots) outdated(id string) error {
 	return fmt.Errorf("snapshot %s of group %d is no longer the newest", id, s.group)
 }
 
-// send begins a stream of the state, and holds the log that follows a marker. Exports wait for each other, so the log may have grown beyond what is
-// held by the time that the state is there: then it would be sent in vain.
+// send begins a stream of the state, and holds the log after a marker against truncation. Exports wait for each other,
+// so the hold may have lapsed by the time the export is ready, and the state would then be sent in vain.
 func (s *snapshots) send(m storage.SnapshotMarker) (*sending, error) {
 	if s.quarantined() {
 		return nil, errQuarantined
@@ -198,12 +199,13 @@ func (s *snapshots) send(m storage.SnapshotMarker) (*sending, error) {
 	return &sending{Export: e, ctx: s.ctx, release: release}, nil
 }
 
-// followTime is how long the log behind a state that was sent stays for its receiver, which takes the state in and then the log. A state may be
-// larger, and the group busier, than what TrailingEntries allow for. maxHeldBytes bounds it too.
+// followTime is how long the log is held after a state was sent, so that the receiver can install the state and then
+// catch up from the log. A state may be larger, and the group busier, than TrailingEntries allows for. maxHeldBytes
+// bounds the hold too.
 const followTime = time.Minute
 
-// sending ends a stream when the group stops, and lets the log behind it go: at once where it was not read to its end, else when its receiver
-// has had the time to follow.
+// sending ends a stream when the group stops, and releases the hold on the log: at once if the stream was not read to
+// its end, else after followTime.
 type sending struct {
 	*storage.Export
 	ctx     context.Context
@@ -326,8 +328,9 @@ func (m *fsm) install() error {
 	return nil
 }
 
-// endsWrong tells whether the log ends exactly at the snapshot with an entry of another term. Raft answers for the end of its log from
-// memory, and an install does not correct that: the leader would be told the wrong term and send the state again, for ever.
+// endsWrong reports whether the log ends exactly at the snapshot with an entry of another term. Raft caches the end of
+// its log, and an install does not correct that: the leader would be told the wrong term and send the state again, for
+// ever.
 func (s *snapshots) endsWrong(m storage.SnapshotMarker) (bool, error) {
 	log := s.index.log
 	last, err := log.LastIndex()

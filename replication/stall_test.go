@@ -10,8 +10,8 @@ import (
 	"github.com/sealane/sealane/storage/storagetest"
 )
 
-// A replica whose disk hangs sends nothing that keeps or wins a leadership, and goes on when the disk does. Without the question in shield a
-// leader with a hanging disk stays in office (503).
+// A replica whose disk hangs sends nothing that keeps or wins a leadership, and resumes when the disk does. Without the
+// check in shield, a leader with a hanging disk stays leader (see hashicorp/raft#503).
 func TestStalledLogFallsSilent(t *testing.T) {
 	stalled := time.Duration(0)
 	s := shield{newLoopback("n1"), func() time.Duration { return stalled }}

@@ -39,7 +39,7 @@ type Status struct {
 	Voter            bool   // this replica has a vote in the newest configuration it knows, committed or not
 	Voters, Learners int    // in that configuration
 	ConfigIndex      uint64 // of the newest configuration known to be committed; 0 without one
-	Changing         bool   // they differ: a change is not yet committed
+	Changing         bool   // a configuration change is not yet committed
 
 	ClientQueue, EngineQueue int    // commands that wait
 	InFlight                 int    // entries handed over and not answered

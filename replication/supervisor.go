@@ -99,8 +99,8 @@ func leadership(r *raft.Raft) (term uint64, leading bool) {
 	}
 }
 
-// nudge asks for an empty entry, unless entries are under way already and will tell as much. Within a term it keeps a pace of its own,
-// because a refused entry wakes the supervisor at once.
+// nudge asks for an empty entry, unless entries are in flight already and will show the same. Within a term it is
+// rate-limited, because a refused entry wakes the supervisor at once.
 func (g *Group) nudge(term uint64) {
 	now := g.now()
 	if g.nudged.term == term && time.Duration(now-g.nudged.at) < nudgeEvery {
@@ -148,8 +148,9 @@ func (g *Group) closeGate(err error, final bool) {
 	waiting.answer()
 }
 
-// restart replaces an instance of Raft that has refused proposals for too long with a transfer that never ends (696), or that remembers a log
-// which an install has replaced. Entries under way are answered first: in the first state Raft refuses each at once, in the second there are none.
+// restart replaces an instance of Raft that has refused proposals for too long because of a transfer that never ends
+// (see hashicorp/raft#696), or that remembers a log which an install has replaced. Entries in flight are answered
+// first: in the first case Raft refuses each at once, and in the second there are none.
 func (g *Group) restart(why string) {
 	g.logger.Warn("restarting raft", "why", why)
 	g.depose()
@@ -197,7 +198,8 @@ func (g *Group) fail(cause error) {
 	g.wakeSupervisor()
 }
 
-// shutAfterFailure refuses everything, ends Raft so that another replica may lead, answers who waits, and reports.
+// shutAfterFailure refuses everything, stops Raft so that another replica may lead, answers all waiters, and reports
+// the failure.
 func (g *Group) shutAfterFailure() {
 	cause := *g.failure.Load()
 	g.logger.Error("replication group stopped", "error", cause, "applied", g.index.index.Load())
@@ -205,7 +207,7 @@ func (g *Group) shutAfterFailure() {
 	g.depose()
 	g.index.end(cause)
 	g.proposer.end()
-	g.proposer.linger() // as in close: what Raft has taken it answers now or, once shut down, never (498)
+	g.proposer.linger() // as in close: after a shutdown Raft may never answer (see hashicorp/raft#498)
 	select {
 	case <-g.current().shutdown():
 		g.proposer.abandon(cause)

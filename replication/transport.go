@@ -68,17 +68,22 @@ func (t *loopback) DecodePeer(data []byte) raft.ServerAddress { return raft.Serv
 // SetHeartbeatHandler ignores the handler.
 func (t *loopback) SetHeartbeatHandler(func(raft.RPC)) {}
 
-// shield is what Raft gets to see of a transport. It hides Close, since a transport outlives one instance of Raft and belongs to the
-// caller, and swallows the heartbeat handler, so that heartbeats take Raft's main loop whatever the transport would do (695). While the log's
-// writes hang, it sends nothing that keeps or wins a leadership (503): Raft's heartbeats come from goroutines of their own and would keep a leader
-// in office that can write nothing, for as long as its disk hangs. The others elect; what hangs goes on, or fails, when the disk says so. Nor does it
-// send entries that are gone.
+// shield is the transport as Raft sees it.
+//
+// It hides Close, since a transport outlives one instance of Raft and belongs to the caller. It drops the heartbeat
+// handler, so that heartbeats take Raft's main loop whatever the transport would do (see hashicorp/raft#695). It does
+// not send entries that were truncated.
+//
+// While the log's writes hang, it sends nothing that keeps or wins a leadership. Raft's heartbeats come from their own
+// goroutines, and would keep a leader that can write nothing for as long as its disk hangs (see hashicorp/raft#503).
+// The other replicas then elect a leader, and the hanging write ends or fails when the disk responds.
 type shield struct {
 	inner   Transport
 	stalled func() time.Duration
 }
 
-// stallLimit is how long the log's writes may make no progress before this replica falls silent: well above the worst sound fsync.
+// stallLimit is how long the log's writes may make no progress before this replica falls silent: well above the slowest
+// healthy fsync.
 const stallLimit = 2 * time.Second
 
 // errStalled is what Raft's calls get meanwhile; only its log shows it.

@@ -62,7 +62,7 @@ func OpenArchive(ctx context.Context, fs vfs.FS, path string, group uint32) (*Ar
 	return a, nil
 }
 
-// archiveChunk is how much is read between two looks at the context.
+// archiveChunk is how much is read between two checks of the context.
 const archiveChunk = 1 << 20
 
 // readSums reads the file through, as a receiver of the stream would.
@@ -277,7 +277,8 @@ func (a *Archive) Scan(lower, upper []byte, reverse bool, fn func(k, v []byte) (
 	return nil
 }
 
-// scanTable walks what of the range is in one table; more is false where the range or the caller's interest has ended.
+// scanTable walks the part of the range that is in one table. more is false if the range has ended or fn has stopped
+// the scan.
 func scanTable(it sstable.Iterator, from, to []byte, reverse bool, fn func(k, v []byte) (bool, error)) (more bool, err error) {
 	var own arena.Arena // never reused: what fn was given may be kept
 	kv, next := it.SeekGE(from, 0), it.Next

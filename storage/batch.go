@@ -77,8 +77,9 @@ func (b *Batch) Get(key []byte) (value []byte, ok bool, err error) {
 	return value, ok, err
 }
 
-// Fetch reads keys that Get will be asked for. It sorts them, so that a read costs little more than the step from the key before, where Get searches every table
-// anew: it pays where keys lie side by side, as those of messages of one time do. It changes the speed of Get and nothing else.
+// Fetch reads keys that Get will be asked for. It sorts them, so that a read costs little more than a step from the key
+// before, whereas Get searches every table again. It pays off for neighbouring keys, such as those of messages
+// submitted together. It changes the speed of Get and nothing else.
 func (b *Batch) Fetch(keys [][]byte) error {
 	if err := b.begin(); err != nil {
 		return err

@@ -8,8 +8,8 @@ import (
 	"github.com/sealane/sealane/storage"
 )
 
-// TestMemtablesLeaveTheCache: Pebble takes every memtable out of the block cache. With the defaults the two instances' memtables were as large as
-// the cache, so that every read of a table went to the disk and was decompressed anew.
+// Pebble charges every memtable to the block cache. Unless the cache has extra room for them, every read of a table
+// goes to the disk and is decompressed again.
 func TestMemtablesLeaveTheCache(t *testing.T) {
 	s, err := storage.Open(storage.Options{Dir: "cache", FS: vfs.NewMem(), NoSync: true, CacheBytes: 4 << 20, MemTableBytes: 4 << 20})
 	if err != nil {
@@ -19,7 +19,7 @@ func TestMemtablesLeaveTheCache(t *testing.T) {
 	state := s.State(1)
 	key := func(i int) []byte { return []byte(fmt.Sprintf("key-%06d", i)) }
 	const keys = 8_000
-	for round := range uint64(12) { // memtables grow to their size by and by
+	for round := range uint64(12) { // memtables reach their full size gradually
 		b := state.NewBatch()
 		for i := range keys {
 			if err := b.Set(key(i), make([]byte, 200)); err != nil {

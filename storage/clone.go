@@ -31,7 +31,7 @@ func Clone(ctx context.Context, from, to string, progress func(bytes int64)) (er
 	for _, name := range []string{identityName, restoringName, logName, stateName, spoolName} {
 		err := fs.WalkDir(os.DirFS(from), name, func(path string, entry fs.DirEntry, err error) error {
 			if path == name && isNotExist(err) {
-				return nil // opening the copy tells whether it was needed
+				return nil // opening the copy shows whether it was needed
 			}
 			if err != nil || ctx.Err() != nil {
 				return errors.Join(err, ctx.Err())

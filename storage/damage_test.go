@@ -12,7 +12,7 @@ import (
 	"github.com/sealane/sealane/storage/storagetest"
 )
 
-// TestDamagedEntryOnDisk (F6, F7): the entry is an error that names it; its neighbours are served.
+// TestDamagedEntryOnDisk: the entry is an error that names it; its neighbours are served.
 func TestDamagedEntryOnDisk(t *testing.T) {
 	fs, opts := closedStoreFS(t)
 	storage.OverwriteEntry(t, fs, storagetest.Dir, 1, 2, func(v []byte) []byte { v[len(v)-1] ^= 1; return v })

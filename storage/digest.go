@@ -6,8 +6,8 @@ import (
 	"hash"
 )
 
-// DigestVersion is the way in which a Digester computes. Another way needs another version, since replicas of one group may run different binaries, and
-// a backup is older than the program that checks it.
+// DigestVersion identifies how a Digester computes. Any change needs a new version, since replicas of one group may run
+// different binaries, and a backup is older than the program that checks it.
 const DigestVersion = 1
 
 // Digester computes the digest of a group's state: SHA-256 over the version, every key and value in order, each after its length, and their number at
@@ -38,7 +38,7 @@ func (d *Digester) bytes(b []byte) {
 	d.sum.Write(b)
 }
 
-// Sum ends it.
+// Sum returns the digest. Nothing may be added afterwards.
 func (d *Digester) Sum() (sum [32]byte) {
 	var last [8]byte
 	binary.BigEndian.PutUint64(last[:], d.keys)

@@ -1,25 +1,35 @@
-// Package storage keeps a node's bytes: the Raft log and stable state of every group, and the state of every group. It is the only
-// home of Pebble.
+// Package storage keeps a node's data on disk: the Raft log, the stable values and the applied state of every group.
 //
-// What it is. A Store is one directory with two Pebble instances. "log" holds the Raft logs, votes, terms and snapshot markers; it has a
-// write-ahead log and syncs before it answers, so that all groups share one fsync. "state" holds what the groups applied; it has no
-// write-ahead log, because the Raft log is one. Each batch of state carries the index it applied, and many batches share one write (recent.go).
+// A Store is one directory with two Pebble instances. "log" holds the Raft logs, terms, votes and snapshot markers. It
+// has a write-ahead log and syncs before it answers, so that all groups share one fsync. "state" holds what the groups
+// have applied. It has no write-ahead log, because the Raft log serves as one: each Batch carries the index that it
+// applied, and what was not flushed before a crash is applied again. A write cache in front of it lets many batches
+// share one write (internal/writecache).
 //
-// What it may not do. It does not know what a key, a value or an entry means, imports nothing of ours, never deletes because something
-// is missing, and never answers success for a write that is not durable (a batch of state excepted: see DurableApplied).
+// The package does not interpret keys, values or entries, and of the rest of Sealane it imports only internal/rules.
+// It never deletes data because something else is missing.
 //
-// Invariants it keeps:
-//   - A log write that returned nil survives the loss of power (unless Options.NoSync).
-//   - State and applied index move together: after a crash the state of a group is exactly the effect of its entries up to Applied.
-//   - The log starts at or below the durable applied index plus one (I16). Checked at every open, enforced by every truncation.
-//   - Term and candidate of a vote change together.
-//   - The term at the edge of the log stays known after the entry is gone, so that Raft can match it (the sentinel).
+// Invariants:
+//   - Appended entries, stable values and markers survive a loss of power once the call has returned nil (unless
+//     Options.NoSync). Three writes become durable later: a Batch (see State.DurableApplied), the removal of entries
+//     (see RaftLog.DeleteRange), and the term of a vote, which is written together with its candidate.
+//   - State and applied index move together. After a crash, a group's state is exactly the effect of its entries up
+//     to State.Applied.
+//   - The log starts at or below the durable applied index plus one. Truncation enforces this, and opening a log
+//     checks it.
+//   - The index and term of the last entry removed from the front stay known, so that Raft can match them. This record
+//     is called the sentinel.
 //   - A snapshot marker never moves backwards, and a received state never replaces a newer one.
-//   - A state from another store is checked whole before anything changes, and replaces the group's state, log and marker so that a crash
-//     at any moment leaves all as before or all as sent (export.go, receive.go, install.go).
-//   - A damaged log entry is an error that names group and index, never an entry.
-//   - After the first failed or late log write the store fails for good and says so once (Options.OnFatal).
+//   - A state from another store is checked in full before anything changes. A crash during its install leaves the
+//     group's state, log and marker either all as before or all as sent.
+//   - A damaged log entry gives an error that names its group and index.
+//   - After the first failed or overdue write the store fails permanently, and calls Options.OnFatal once.
 //
-// Start reading at store.go, then raftlog.go (and truncate.go for the snapshot boundary), then batch.go. Bytes on disk: keys.go,
-// entry.go, identity.go.
+// Where to start:
+//   - store.go opens and closes the directory. flush.go makes state durable, and health.go handles failures.
+//   - raftlog.go is the log, stable.go holds votes, and truncate.go keeps the log consistent with snapshots.
+//   - state.go reads a group's state, and batch.go writes it.
+//   - export.go, receive.go and install.go move a state between stores. archive.go reads an exported one in place.
+//   - verify.go checks the directory of a stopped node.
+//   - keys.go, entry.go, marker.go, pending.go, stream.go and identity.go define the bytes on disk.
 package storage

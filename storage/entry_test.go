@@ -126,7 +126,7 @@ func FuzzDecodeIdentity(f *testing.F) {
 	})
 }
 
-// TestMarkerDamage flips every bit of a stored marker (F6).
+// TestMarkerDamage flips every bit of a stored marker.
 func TestMarkerDamage(t *testing.T) {
 	good := encodeMarker(3, SnapshotMarker{Index: 5, Term: 2, Configuration: []byte("conf"), ConfigurationIndex: 1})
 	if _, err := decodeMarker(3, good); err != nil {

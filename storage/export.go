@@ -17,8 +17,9 @@ import (
 // ErrNoState means that a group that was to be exported has no state: nothing was ever applied. A programming error.
 var ErrNoState = errors.New("storage: group has no state")
 
-// Export is the whole state of one group at one moment, written to the disk as tables and read as one stream (stream.go). It is for one
-// goroutine. Close it: it takes as much disk space as the state, and one of MaxExports places.
+// Export is the whole state of one group at one moment, written to the disk as tables and read as one stream
+// (stream.go). It is for one goroutine. Close it: it takes as much disk space as the state, and one of MaxExports
+// slots.
 type Export struct {
 	store  *Store
 	dir    string
@@ -32,14 +33,14 @@ type Export struct {
 	digest  *Digester // nil where nobody asked for it
 }
 
-// ExportProgress tells how far Export is.
+// ExportProgress reports how far Export is.
 type ExportProgress struct {
 	Tables int    // finished
 	Keys   uint64 // written
 	Bytes  uint64 // of keys and values, before compression
 }
 
-// progressKeys is after how many keys an export looks at its context and tells its progress.
+// progressKeys is the number of keys after which an export checks its context and reports progress.
 const progressKeys = 512
 
 // Export reads the state of a group as it is now and writes it out. Memory is bounded whatever the size of the state. It waits for

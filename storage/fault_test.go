@@ -51,7 +51,7 @@ func onLogFile(op errorfs.Op, kind errorfs.OpKind) bool {
 
 var errInjected = errors.New("injected EIO")
 
-// TestSyncErrorIsFatal (F16): a failed sync of the log is an error to the caller and the end of the store, even if the disk recovers;
+// TestSyncErrorIsFatal: a failed sync of the log is an error to the caller and the end of the store, even if the disk recovers;
 // OnFatal is told once. Checked without the remedy: with the error of
 // SyncWait ignored, the write counts as done.
 func TestSyncErrorIsFatal(t *testing.T) {
@@ -120,7 +120,7 @@ func TestVoteIsNotHalfKeptAfterAFailure(t *testing.T) {
 	}
 }
 
-// TestLogWriteDeadline (F15): a write that hangs is fatal while it hangs, and an error when it returns at last. Checked without the
+// TestLogWriteDeadline: a write that hangs is fatal while it hangs, and an error when it returns at last. Checked without the
 // remedy: without the deadline OnFatal is never told.
 func TestLogWriteDeadline(t *testing.T) {
 	release := make(chan struct{})
@@ -146,7 +146,7 @@ func TestLogWriteDeadline(t *testing.T) {
 	wantErr(t, <-stored, storage.ErrLogWriteDeadline)
 }
 
-// TestDiskFull (F17): a full disk under the log is fatal and named; after room was made a restart has everything that was acknowledged.
+// TestDiskFull: a full disk under the log is fatal and named; after room was made a restart has everything that was acknowledged.
 func TestDiskFull(t *testing.T) {
 	s, armed, fatal, opts := faultyStore(t, func(op errorfs.Op) error {
 		if op.Kind.ReadOrWrite() == errorfs.OpIsWrite && op.Kind != errorfs.OpFileClose {
@@ -185,7 +185,7 @@ func stateFull(op errorfs.Op) error {
 	return nil
 }
 
-// TestStateFlushRecovers (F17): Pebble retries for ever; when the disk has room again in time, nothing was lost and nothing failed.
+// TestStateFlushRecovers: Pebble retries for ever; when the disk has room again in time, nothing was lost and nothing failed.
 func TestStateFlushRecovers(t *testing.T) {
 	s, armed, fatal, _ := faultyStore(t, stateFull, nil)
 	storagetest.Apply(t, s.State(1), 1)

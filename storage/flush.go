@@ -71,8 +71,8 @@ func (s *Store) flushInstance(ctx context.Context, db *pebble.DB) error {
 	}
 }
 
-// runFlushes keeps the time bounded for which state is not durable, and the durable indexes fresh. Pebble bounds the size by itself: a
-// full memtable is flushed.
+// runFlushes bounds the time for which state is not durable, and keeps the durable indexes current. Pebble bounds the
+// amount by itself: it flushes a full memtable.
 func (s *Store) runFlushes(ctx context.Context) {
 	tick := time.NewTicker(s.opts.FlushInterval)
 	defer tick.Stop()

@@ -122,7 +122,7 @@ func TestOpenWipesContradiction(t *testing.T) {
 	}
 }
 
-// TestOpenRefusesToWipeWithoutState: a marker alone is no reason to delete a log that the state does not replace (I19).
+// TestOpenRefusesToWipeWithoutState: a marker alone is no reason to delete a log that the state does not replace.
 func TestOpenRefusesToWipeWithoutState(t *testing.T) {
 	fs := vfs.NewMem()
 	opts := storagetest.Options(t, fs)
@@ -220,7 +220,7 @@ func TestHoldIsBounded(t *testing.T) {
 	}
 }
 
-// TestStateOlderThanLog puts back an old state under a truncated log (F24).
+// TestStateOlderThanLog puts back an old state under a truncated log.
 func TestStateOlderThanLog(t *testing.T) {
 	fs := vfs.NewMem()
 	opts := storagetest.Options(t, fs)
@@ -249,7 +249,7 @@ func TestStateOlderThanLog(t *testing.T) {
 	}
 }
 
-// TestVoteIsAtomic: Raft sets the term, then the candidate. After a crash in between nothing of it is there (issue 661). Checked without
+// TestVoteIsAtomic: Raft sets the term, then the candidate. After a crash in between nothing of it is there (see hashicorp/raft#661). Checked without
 // the remedy: with the term written at once, the old candidate has a vote in the new term.
 func TestVoteIsAtomic(t *testing.T) {
 	disk := storagetest.NewDisk(t, 1)

@@ -186,7 +186,8 @@ func (l *engineLogger) Fatalf(format string, args ...any) {
 	l.store.fail(cause)
 }
 
-// FreeBytes gives the room left on the directory's file system. A file system that cannot tell (in memory) answers the largest number.
+// FreeBytes returns the free space of the directory's file system, or the largest uint64 if that cannot report it (one
+// in memory).
 func (s *Store) FreeBytes() (uint64, error) {
 	usage, err := s.opts.fs().GetDiskUsage(s.opts.Dir)
 	if errors.Is(err, vfs.ErrUnsupported) {

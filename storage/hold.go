@@ -3,13 +3,14 @@ package storage
 // logHold keeps a part of the log from truncation.
 type logHold struct {
 	index uint64
-	until uint64 // bytes written to the log, by RaftLog.written, beyond which it has lapsed
+	until uint64 // the value of RaftLog.written beyond which the hold has lapsed
 }
 
-// Hold keeps the entry at index and everything behind it from being truncated until release is called, or until more than most bytes have been
-// written to the log since; ok is false where that entry, which may be the sentinel, is gone already. A state that is being sent to a peer is
-// followed by the entries behind it: were they truncated meanwhile, the peer would need another state, and a busy group with a large one would
-// never fill a replica. Conflicts and installs are not held back. Calling release again does nothing.
+// Hold keeps the entry at index and all later ones from being truncated, until release is called or more than most
+// bytes have been written to the log. ok is false if that entry, which may be the sentinel, is gone already. A peer
+// that is being sent a state needs the entries after it. If they were truncated meanwhile, it would need another state,
+// and a busy group with a large state would never fill a replica. Conflicts and installs ignore holds. Calling release
+// again does nothing.
 func (l *RaftLog) Hold(index uint64, most uint64) (release func(), ok bool) {
 	l.writeMu.Lock()
 	defer l.writeMu.Unlock()

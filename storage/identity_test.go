@@ -120,7 +120,7 @@ func closedStoreFS(t *testing.T) (*vfs.MemFS, storage.Options) {
 	return fs, opts
 }
 
-// TestIdentityDamage flips every bit of the identity file (F6), cuts it at every length and removes it: never a new identity.
+// TestIdentityDamage flips every bit of the identity file, cuts it at every length and removes it: never a new identity.
 func TestIdentityDamage(t *testing.T) {
 	fs, opts := closedStoreFS(t)
 	good := readFile(t, fs, identityPath)

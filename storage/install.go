@@ -17,7 +17,8 @@ import (
 var (
 	// ErrNoInstall means that no received state waits to be installed. A programming error.
 	ErrNoInstall = errors.New("storage: no state to install")
-	// ErrStateReplaced means that the state was replaced by a received one since a Snapshot was taken, which can give nothing any more. Take another.
+	// ErrStateReplaced means that a received state was installed after a Snapshot was taken. That snapshot can no
+	// longer be read; take another.
 	ErrStateReplaced = errors.New("storage: state was replaced by a received one")
 )
 
@@ -30,7 +31,8 @@ func (s *Store) Install(group uint32) (applied uint64, err error) {
 	return s.install(group, true)
 }
 
-// install checks what was received once more unless this process did.
+// install is Install. Unless checked is true, which means that this process received the state, it verifies the state
+// again.
 func (s *Store) install(group uint32, checked bool) (uint64, error) {
 	if err := s.enter(); err != nil {
 		return 0, err
@@ -78,7 +80,8 @@ func (s *Store) replaceState(st *State, p pendingInstall, checked bool) error {
 	if err := st.cache.Forget(); err != nil {
 		return err
 	}
-	// Without a write-ahead log Pebble keeps an ingest over unflushed keys only in memory. There are none after a flush: the group is still.
+	// Without a write-ahead log, Pebble keeps an ingest that overlaps unflushed keys only in memory. After a flush
+	// there are none, since nothing writes to the group now.
 	if err := s.flushInstance(context.Background(), s.state); err != nil {
 		return err
 	}
@@ -133,8 +136,8 @@ func (s *Store) spoolTables(dir string, group uint32, p pendingInstall, checked 
 	return len(h.tables), nil
 }
 
-// linkTables gives second names to the tables: Pebble takes away what it ingests, and the originals stay until the intent ends, so that a
-// repetition finds them whatever Pebble had made durable.
+// linkTables links the tables under second names, because Pebble removes the files that it ingests. The originals stay
+// until the pending install ends, so that a retry after a crash finds them whatever Pebble had made durable.
 func (s *Store) linkTables(dir string, tables int) ([]string, error) {
 	fs := s.opts.fs()
 	paths := make([]string, tables)

@@ -16,7 +16,7 @@ import (
 	"github.com/sealane/sealane/storage/storagetest"
 )
 
-// cutter takes a disk as a loss of power would leave it before each write to any of its files.
+// cutter copies a disk, as a loss of power would leave it, before each write to any of its files.
 type cutter struct {
 	disk     *linkedDisk
 	unsynced int
@@ -75,7 +75,7 @@ func (c *cutter) arm(on bool) {
 	c.armed = on
 }
 
-// passed says that something has returned, and takes the disk at once: what was acknowledged must be there.
+// passed records that a call has returned, and copies the disk at once: what was acknowledged must be there.
 func (c *cutter) passed(phase int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -147,7 +147,7 @@ func newInstallExpectation(t *testing.T, s *storage.Store) *installExpectation {
 	return e
 }
 
-// check opens a disk after a crash and tells whether the group is as sent.
+// check opens a disk after a crash and reports whether the group is as sent.
 func (e *installExpectation) check(t *testing.T, what string, opts storage.Options, p cut) bool {
 	t.Helper()
 	opts.FS = p.fs

@@ -49,7 +49,7 @@ func groupKey(kind byte, group uint32) []byte {
 	return appendPrefix(make([]byte, 0, prefixBytes), kind, group)
 }
 
-// groupEnd gives the first key behind everything of this kind and group.
+// groupEnd returns the first key after all keys of this kind and group.
 func groupEnd(kind byte, group uint32) []byte {
 	if group == ^uint32(0) {
 		return []byte{kind + 1}
@@ -66,7 +66,7 @@ func entryKey(group uint32, index uint64) []byte {
 	return binary.BigEndian.AppendUint64(appendPrefix(make([]byte, 0, entryKeyBytes), kindEntry, group), index)
 }
 
-// entryEnd gives the first key behind the entry at index.
+// entryEnd returns the first key after the entry at index.
 func entryEnd(group uint32, index uint64) []byte {
 	if index == ^uint64(0) {
 		return groupEnd(kindEntry, group)

@@ -9,8 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// ErrSnapshotOlder means that a marker was to be replaced by an older one, as happens when an install and a snapshot of the node's own
-// overlap (hashicorp/raft issue 248). The newer one stays; the caller drops its own.
+// ErrSnapshotOlder means that a marker was to be replaced by an older one, as happens when an install overlaps a local
+// snapshot (see hashicorp/raft#248). The newer one stays; the caller drops its own.
 var ErrSnapshotOlder = errors.New("storage: snapshot is older than the newest one")
 
 // MaxConfigurationBytes bounds the configuration in a marker.

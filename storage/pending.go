@@ -7,8 +7,9 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// pendingInstall is a state that was received whole and is to replace the group's. Written durably before anything of the group changes,
-// removed together with the last change: whatever happens in between can be repeated from it and its spool.
+// pendingInstall records the intent to replace a group's state with one that was received in full. It is written
+// durably before anything of the group changes, and removed together with the last change. Every step in between can be
+// repeated from it and its spool directory.
 type pendingInstall struct {
 	spool   uint64         // number of its directory
 	applied uint64         // applied index of the state in it
@@ -60,7 +61,8 @@ func readPending(r pebble.Reader, group uint32) (pendingInstall, bool, error) {
 	return p, err == nil, err
 }
 
-// PendingInstall tells about a received state that is not installed yet: the snapshot that it came with and its applied index.
+// PendingInstall describes a received state that is not installed yet: the snapshot that it came with and its applied
+// index.
 func (s *Store) PendingInstall(group uint32) (m SnapshotMarker, applied uint64, ok bool) {
 	p, ok := s.pendingOf(group)
 	return p.marker, p.applied, ok

@@ -2,5 +2,6 @@
 
 package storage_test
 
-// crashStride thins out the crash points: the race detector makes each fifteen times dearer, and they are there to find lost data, not races.
+// crashStride thins out the crash points: the race detector makes each fifteen times slower, and they are there to find
+// lost data, not races.
 const crashStride = 8

@@ -12,8 +12,8 @@ import (
 )
 
 var (
-	// ErrLogGap means that entries are missing: between log and state (the log starts behind the durable applied index plus one), or
-	// inside the log. The replica cannot be rebuilt from this directory; replace it. Nothing was deleted.
+	// ErrLogGap means that entries are missing: between log and state (the log starts after the durable applied index
+	// plus one), or inside the log. The replica cannot be rebuilt from this directory; replace it. Nothing was deleted.
 	ErrLogGap = errors.New("storage: entries are missing")
 	// ErrLogOrder means that entries were stored that do not follow the last one. A programming error of the caller; nothing was stored.
 	ErrLogOrder = errors.New("storage: log entries out of order")
@@ -190,11 +190,12 @@ func (l *RaftLog) GetLog(index uint64, log *raft.Log) error {
 // removed marks such an entry, by its address: entries that are stored have bytes of their own.
 var removed = []byte{0}
 
-// Removed tells whether an entry is what GetLog gives of one that is gone: its index and term, for who compares them. Raft asks for the entries that it sends in
-// the same way, and truncation may overtake it. A follower must not get such an entry: it would have nothing in place of a command.
+// Removed reports whether an entry is the placeholder that GetLog returns for the sentinel, with only an index and a
+// term to compare. Raft reads the entries that it sends through GetLog too, and truncation may overtake it. A follower
+// must not get a placeholder: it would store a no-op in place of a command.
 func Removed(e *raft.Log) bool { return len(e.Extensions) == 1 && &e.Extensions[0] == &removed[0] }
 
-// vanished decides about an entry that was in the log a moment ago: truncated since, or lost.
+// vanished handles an entry that was in the log a moment ago: it was either truncated since, or lost.
 func (l *RaftLog) vanished(index uint64) error {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -242,8 +243,8 @@ func (l *RaftLog) StoreLogs(logs []*raft.Log) error {
 	return nil
 }
 
-// checkAppend refuses what would leave a hole or overwrite. An empty log goes on behind its sentinel; without one it may start anywhere
-// that leaves no gap to the state.
+// checkAppend refuses an append that would leave a hole or overwrite entries. An empty log continues after its
+// sentinel; without one it may start anywhere that leaves no gap to the state.
 func (l *RaftLog) checkAppend(logs []*raft.Log) error {
 	l.mu.RLock()
 	next := l.last + 1

@@ -97,7 +97,7 @@ func (r *Receiver) take(p []byte) (int, error) {
 	return n, nil
 }
 
-// takeHeader collects the fixed part, which tells the length of the rest.
+// takeHeader collects the header, whose fixed part gives the length of the rest.
 func (r *Receiver) takeHeader(p []byte) (int, error) {
 	want := streamFixed
 	if len(r.raw) >= streamFixed {
@@ -178,7 +178,7 @@ func (r *Receiver) takeTable(p []byte) (int, error) {
 	return n, nil
 }
 
-// whole tells whether everything has come.
+// whole checks that the complete stream has arrived.
 func (r *Receiver) whole() error {
 	switch {
 	case r.failed != nil:

@@ -11,7 +11,8 @@ import (
 // ErrRestoring means that the directory holds a restore that was never finished. It cannot be used. Run the restore again: it begins anew.
 var ErrRestoring = errors.New("storage: the restore of this directory was not finished")
 
-// restoringName is there from before the first byte of a restore until all of it is durable. Whoever opens the directory otherwise is refused.
+// restoringName is a file that exists from before the first byte of a restore until all of it is durable. Meanwhile
+// only a restore may open the directory.
 const restoringName = "RESTORING"
 
 // enterRestore keeps everybody out of an unfinished restore but another restore, which clears it and begins anew. A restore wants an empty directory.

@@ -31,8 +31,8 @@ const (
 	defaultTableBytes = 64 << 20
 )
 
-// spool is the directory for states that are on their way. What lies in it belongs to an export or a receipt of this process, or to a
-// pending install; everything else is left over and removed when the store opens.
+// spool is the directory for states that are being sent or received. Its content belongs to an Export or a Receiver of
+// this process, or to a pending install. Anything else is left over from a crash, and is removed when the store opens.
 type spool struct {
 	exports  chan struct{} // a token for each running one
 	receives chan struct{}
@@ -54,7 +54,7 @@ func (p *spool) init() {
 	p.tableBytes = defaultTableBytes
 }
 
-// takeSlot waits for room among those that run.
+// takeSlot waits for a free slot.
 func takeSlot(ctx context.Context, slots chan struct{}) error {
 	select {
 	case slots <- struct{}{}:

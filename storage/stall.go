@@ -11,7 +11,7 @@ import (
 type writing struct {
 	mu    sync.Mutex
 	count int
-	since time.Time // when one began while none was under way, or one ended: the last sign of life
+	since time.Time // the last progress: when a write began while none was under way, or when one ended
 }
 
 func (w *writing) begin() {
@@ -29,8 +29,9 @@ func (w *writing) end() {
 	w.since = time.Now()
 }
 
-// LogStalled is how long the log's writes have made no progress; 0 while none is under way. A node whose disk hangs must not go on leading
-// (503): past Options.LogWriteDeadline the store fails, and well before that its groups fall silent.
+// LogStalled returns how long the log's writes have made no progress; 0 while none is under way. A node whose disk
+// hangs must not go on leading (see hashicorp/raft#503): past Options.LogWriteDeadline the store fails, and well before
+// that its groups stop sending.
 func (s *Store) LogStalled() time.Duration {
 	s.writing.mu.Lock()
 	defer s.writing.mu.Unlock()
@@ -40,8 +41,9 @@ func (s *Store) LogStalled() time.Duration {
 	return time.Since(s.writing.since)
 }
 
-// patience calls off a write that hangs. It counts steps and not the time itself: a process that was stopped for longer, or a machine that was moved, finds
-// one step over when it goes on, and does not take its disk for a hanging one.
+// patience is the deadline of a write. It counts timer steps and not elapsed time: a process that was suspended for
+// longer, or a virtual machine that was migrated, sees only one step pass when it resumes, and does not mistake that
+// for a hanging disk.
 type patience struct {
 	left  atomic.Int32
 	step  time.Duration
@@ -68,7 +70,7 @@ func (p *patience) tick() {
 	}
 }
 
-// end may come while a step is counted: what is left then never is 0 again.
+// end cancels the deadline. It may race with tick, so it sets left to a value from which counting never reaches 0.
 func (p *patience) end() {
 	p.left.Store(math.MinInt32 / 2)
 	p.first.Stop()

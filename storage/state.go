@@ -25,8 +25,8 @@ type State struct {
 
 	visible    atomic.Uint64 // applied index, committed
 	durable    atomic.Uint64 // applied index, flushed
-	generation atomic.Uint64 // committed batches; finds a batch that works on old reads
-	replaced   atomic.Uint64 // installs begun; finds a Snapshot from before one
+	generation atomic.Uint64 // committed batches and installs; detects a batch that works on stale reads
+	replaced   atomic.Uint64 // installs and removals begun; detects a Snapshot from before one
 	batches    sync.Pool
 }
 
@@ -177,7 +177,8 @@ func (s *State) NewSnapshot() *Snapshot {
 	return &Snapshot{state: s, snap: snap, replaced: replaced, err: err}
 }
 
-// intact tells whether what was read is of the snapshot's moment. Asked after the read began: the count rises before tables go.
+// intact returns an error unless the snapshot still shows its own moment. Call it after the read has begun: the counter
+// rises before the tables are replaced.
 func (s *Snapshot) intact() error {
 	if s.state.replaced.Load() != s.replaced {
 		return fmt.Errorf("%w: group %d", ErrStateReplaced, s.state.group)
@@ -220,7 +221,8 @@ func (s *Snapshot) Applied() (uint64, error) {
 // Close releases the snapshot.
 func (s *Snapshot) Close() error { return s.state.store.users.closeHandle(s.snap) }
 
-// guarded makes iterators that are whole: an iterator holds the tables that it began with.
+// guarded checks the snapshot once, after making an iterator. That is enough, because an iterator pins the tables that
+// it began with.
 type guarded struct {
 	pebble.Reader
 	of *Snapshot

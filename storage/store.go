@@ -35,7 +35,8 @@ const (
 	stateName       = "state"
 )
 
-// Store is a node's directory. All methods may be called from any goroutine; what a single group's RaftLog and Batch allow is said there.
+// Store is a node's data directory. All methods may be called from any goroutine. RaftLog and Batch document their own
+// rules.
 type Store struct {
 	opts   Options
 	lock   io.Closer
@@ -213,8 +214,8 @@ func (s *Store) loadIdentity() error {
 	return nil
 }
 
-// refuseForeign keeps a store from being founded among somebody else's files: a mistyped path would do that. What an interrupted first start left
-// is no hindrance, nor is what a file system puts in its own root.
+// refuseForeign keeps a store from being created among unrelated files, as a mistyped path would do. It allows what an
+// interrupted first start left, and what a file system puts in its own root.
 func refuseForeign(fs vfs.FS, dir string) error {
 	names, err := fs.List(dir)
 	if err != nil {
@@ -229,8 +230,9 @@ func refuseForeign(fs vfs.FS, dir string) error {
 	return nil
 }
 
-// clearUnfinished starts a creation again that was interrupted. Pebble cannot open every directory that a loss of power leaves of its own
-// creation. The identity file itself says that the store was never ready, so nothing was ever acknowledged in it.
+// clearUnfinished restarts a creation that was interrupted. Pebble cannot open every directory that a loss of power
+// during its own creation leaves. The identity file says that the store was never ready, so nothing was ever
+// acknowledged in it.
 func (s *Store) clearUnfinished() error {
 	if s.identity.ready || s.identity.node != "" {
 		return nil
@@ -290,7 +292,7 @@ func (s *Store) markInstance(db *pebble.DB) error {
 	return s.Failed()
 }
 
-// usable gives why the store cannot be used, if so.
+// usable returns the reason why the store cannot be used, or nil.
 func (s *Store) usable() error {
 	if s.users.closed() {
 		return ErrClosed

@@ -30,7 +30,7 @@ func (f *tableFile) Write(p []byte) error {
 // Finish is part of objstorage.Writable.
 func (f *tableFile) Finish() error { return f.file.Close() }
 
-// Abort is part of objstorage.Writable. Whoever aborts removes the file, so that an error of closing it says nothing.
+// Abort is part of objstorage.Writable. The caller removes the file, so an error of closing it does not matter.
 func (f *tableFile) Abort() { _ = f.file.Close() }
 
 // tableOptions give tables like those that the state instance writes itself.
@@ -49,8 +49,8 @@ type tableRange struct {
 	keys    uint64
 }
 
-// check reads a whole table of a received state: all checksums of its blocks, and that it holds nothing but plain keys of the group's
-// range, behind those of the table before. The first key of the first table is the applied index.
+// check reads a whole table of a received state. It verifies all block checksums, and that the table holds only plain
+// keys of the group's range, after those of the previous table. The first key of the first table is the applied index.
 func (r *tableRange) check(fs vfs.FS, path string) (err error) {
 	file, err := fs.Open(path)
 	if err != nil {

@@ -43,14 +43,15 @@ func (l *RaftLog) DeleteRange(from, to uint64) error {
 	return fmt.Errorf("%w: group %d: removing %d to %d would leave a hole in %d to %d", ErrLogOrder, l.group, from, to, first, last)
 }
 
-// truncate removes first to to, cut at the durable applied index and at the marker, behind which Raft reads on after a restart.
+// truncate removes the entries from first to to. It stops at the durable applied index and at the marker, after which
+// Raft resumes reading at a restart.
 func (l *RaftLog) truncate(first, to uint64, marker edge) error {
 	to = min(to, l.state.DurableApplied())
 	if marker.index != 0 {
 		to = min(to, marker.index)
 	}
 	to = l.unheld(to)
-	if to < first || to == 1 { // an empty replica is sent everything from 1 on without a look before it: Raft would not notice that only 1 is gone
+	if to < first || to == 1 { // Raft sends an empty replica everything from 1 on unchecked, and would not notice that only 1 is gone
 		return nil
 	}
 	var entry raft.Log
@@ -126,7 +127,7 @@ func (l *RaftLog) adopt(b *pebble.Batch, e edge) error {
 	return l.store.commitLog(l.group, b, true)
 }
 
-// agrees tells whether the log, or its sentinel, has this entry with this term.
+// agrees reports whether the log, or its sentinel, has this entry with this term.
 func (l *RaftLog) agrees(e edge) (bool, error) {
 	var entry raft.Log
 	err := l.GetLog(e.index, &entry)
@@ -184,12 +185,13 @@ func (l *RaftLog) reconcile() error {
 	return l.resetTo(l.store.logDB.NewBatch(), m, ^uint64(0))
 }
 
-// checkStart asserts that sentinel, log and state meet.
+// checkStart checks that there is no gap between sentinel, log and state.
 func (l *RaftLog) checkStart() error {
 	return logMeetsState(l.group, l.first, l.sentinel, l.state.DurableApplied())
 }
 
-// logMeetsState is I16, for the first entry of a log (0 while it is empty) and its sentinel.
+// logMeetsState checks that the log starts at or below the durable applied index plus one, given its first entry (0
+// while it is empty) and its sentinel.
 func logMeetsState(group uint32, first uint64, sentinel edge, durable uint64) error {
 	start := sentinel.index + 1
 	if first != 0 {

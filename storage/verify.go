@@ -11,13 +11,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// maxProblems bounds a Report; a directory with more is beyond reading one by one.
+// maxProblems bounds a Report. Nobody would read more problems one by one.
 const maxProblems = 1000
 
 // GroupCheck lets the caller, who knows what the bytes mean, check the state of one group. Each error that it returns is one problem.
 type GroupCheck func(ctx context.Context, group uint32, state *Snapshot) []error
 
-// Progress tells how far Verify is.
+// Progress reports how far Verify is.
 type Progress struct {
 	Stage string // "tables", "log", "state"
 	Done  int    // tables or groups
@@ -28,7 +28,7 @@ type Progress struct {
 type Problem struct {
 	Where string // "identity", "log", "state", or a file
 	Group uint32 // for problems of one group, see InGroup
-	// InGroup tells whether Group means something.
+	// InGroup reports whether Group is set.
 	InGroup bool
 	Err     error
 }
@@ -58,7 +58,7 @@ type GroupReport struct {
 	StateBytes     uint64 // keys and values
 }
 
-// OK tells whether nothing is wrong.
+// OK reports whether no problem was found.
 func (r *Report) OK() bool { return len(r.Problems) == 0 }
 
 func (r *Report) add(p Problem) {

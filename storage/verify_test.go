@@ -163,7 +163,7 @@ func flipTables(t *testing.T, fs vfs.FS, dir string) int {
 	return n
 }
 
-// TestBitRotInTables (F6): Verify names each damaged table; a running store gives ErrCorrupt or fails, and never the wrong bytes.
+// TestBitRotInTables: Verify names each damaged table; a running store gives ErrCorrupt or fails, and never the wrong bytes.
 func TestBitRotInTables(t *testing.T) {
 	fs := vfs.NewMem()
 	opts := groupsOnDisk(t, fs, storagetest.Dir)
@@ -229,8 +229,8 @@ func TestBitRotInTables(t *testing.T) {
 	wantErr(t, s.Close(), storage.ErrFailed)
 }
 
-// TestTornWAL (F5): a log cut in the middle of its last record loses at most what was not acknowledged when it was written whole. Here
-// the cut takes an acknowledged record, as a lying disk would (F4): the loss is a shorter log, never a wrong one.
+// TestTornWAL: a log cut in the middle of its last record loses at most what was not acknowledged when it was written whole. Here
+// the cut takes an acknowledged record, as a lying disk would: the loss is a shorter log, never a wrong one.
 func TestTornWAL(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	opts := storagetest.Options(t, fs)
