@@ -13,8 +13,8 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// BenchmarkSubmitStream is the way of a submit through the door over loopback, with the store in memory: what the log costs is measured
-// elsewhere. The destination refuses connections, so nothing is delivered.
+// BenchmarkSubmitStream measures a submit through the gRPC listener over loopback. The store is in memory, since the
+// log's cost is measured elsewhere. The destination refuses connections, so nothing is delivered.
 func BenchmarkSubmitStream(b *testing.B) {
 	cfg := DefaultConfig()
 	cfg.InMemory, cfg.AllowLoopbackDestinations, cfg.Shards, cfg.DrainTimeout = true, true, 4, time.Second

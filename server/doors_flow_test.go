@@ -452,7 +452,7 @@ func TestHealthMetricsAndCluster(t *testing.T) {
 	}
 }
 
-// Labels stay bounded however many messages there are (R219).
+// Labels stay bounded however many messages there are.
 func TestMetricLabelsAreBounded(t *testing.T) {
 	r := newReceiver(t)
 	b := startNode(t)

@@ -118,7 +118,7 @@ func TestListingsByName(t *testing.T) {
 }
 
 // A read at a position sees it; a position that is not reached is PENDING with how far the shard is; linearizable sees what was
-// acknowledged before (R181, R184).
+// acknowledged before.
 func TestConsistency(t *testing.T) {
 	b := startNode(t)
 	b.apply(t, "out", "http://127.0.0.1:1/never")

@@ -73,7 +73,7 @@ func (r *receiver) requests() []received {
 	return append([]received(nil), r.seen...)
 }
 
-// bench is a node in memory with clients for both of its doors.
+// bench is a node in memory with a gRPC and a REST client.
 type bench struct {
 	n           *Node
 	url         string
@@ -115,7 +115,7 @@ func openNode(t *testing.T, log *slog.Logger, change ...func(*Config)) *Node {
 	return n
 }
 
-// newBench makes the clients of a node's doors.
+// newBench makes the gRPC and REST clients of a node.
 func newBench(t *testing.T, n *Node, scheme string, transport http.RoundTripper, options ...grpc.DialOption) *bench {
 	t.Helper()
 	conn, err := grpc.NewClient(n.GRPCAddr(), append(options, grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(64<<20)))...)
@@ -225,7 +225,7 @@ func (b *bench) raw(t *testing.T, method, path string, body io.Reader, header ..
 	return resp.StatusCode, raw
 }
 
-// problem is what an error's details say, over either door.
+// problem holds an error's details, from gRPC or REST.
 type problem struct {
 	reason, field string
 	acceptance    string
@@ -365,7 +365,7 @@ func TestOverTheLimit(t *testing.T) {
 	}
 }
 
-// 64 submits with one key at the same time make one message and give one answer, of which exactly one is the first (DESIGN 3).
+// 64 submits with one key at the same time make one message and give one answer, of which exactly one is the first.
 func TestParallelSubmitsWithOneKey(t *testing.T) {
 	b := startNode(t)
 	b.apply(t, "out", "http://127.0.0.1:1/never")

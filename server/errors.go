@@ -8,7 +8,7 @@ import (
 var (
 	// ErrSubscriptionInUse means that a subscription has unsettled work. Settle it, or force the deletion.
 	ErrSubscriptionInUse = apierr.ErrSubscriptionInUse
-	// ErrBackupRunning: the node that holds the state reads out another one for a backup. Try again when that is done.
+	// ErrBackupRunning: the node that holds the state is serving another backup. Try again when that is done.
 	ErrBackupRunning = apierr.ErrBackupRunning
 	// ErrWallClock: this node started with a wall clock that most of the cluster does not agree with. It stops: set the clock, and start it again.
 	ErrWallClock = apierr.ErrWallClock
@@ -41,8 +41,8 @@ var (
 	ErrDirectoryLost = apierr.ErrDirectoryLost
 	// ErrAlreadyFounded: other nodes of --initial-cluster have a cluster already, and this node is not of it. Start it with --join.
 	ErrAlreadyFounded = apierr.ErrAlreadyFounded
-	// ErrFoundersDiffer: the nodes of a new cluster were not told the same; the text names what differs on which. Nothing was founded. Give every
-	// node the same --initial-cluster and --shards.
+	// ErrFoundersDiffer: the founders of a new cluster have different settings; the text names them. Nothing was
+	// founded. Give every node the same --initial-cluster and --shards.
 	ErrFoundersDiffer = apierr.ErrFoundersDiffer
 	// ErrJoin: the cluster refused to take the node, or there is none at the address; the text says why.
 	ErrJoin = apierr.ErrJoin
@@ -56,8 +56,8 @@ var (
 	ErrLeaderUnreachable = apierr.ErrLeaderUnreachable
 	// ErrDestinationInUse: the destination still has messages that are pending; it can be deleted when they are delivered, cancelled or dead.
 	ErrDestinationInUse = apierr.ErrDestinationInUse
-	// ErrPeer: another node, which holds what the call needs, failed it or could not be reached. Nothing is known beyond its text: sentinels do not
-	// travel. Try again.
+	// ErrPeer: the call needed another node, which failed or could not be reached. Only the text of that node's error
+	// is known, because sentinels do not cross the network. Try again.
 	ErrPeer = apierr.ErrPeer
 	// ErrShardCount: the data directory was founded with another number of shards than the configuration asks for.
 	ErrShardCount = apierr.ErrShardCount

@@ -16,7 +16,7 @@ func exportTo(name string) func(*sealanev1.Destination) {
 	}
 }
 
-// TestExport: a dead letter is held until its copy has arrived at the destination that its own one names, over the doors and to a real receiver.
+// TestExport: a dead letter is held until its export has arrived, through the public API and with a real receiver.
 func TestExport(t *testing.T) {
 	r := newReceiver(t)
 	b := startNode(t)

@@ -8,7 +8,7 @@ import (
 	"github.com/sealane/sealane/server/internal/wait"
 )
 
-// failures are why the process should be replaced, nil while it is sound.
+// failures returns the reasons why the process should be restarted, or nil if it is healthy.
 func (n *Node) failures() []string {
 	var out []string
 	if err := n.store.Failed(); err != nil {
@@ -36,7 +36,8 @@ func (n *Node) namedGroups() func(func(string, *replication.Group) bool) {
 	}
 }
 
-// unready are why the node should get no traffic now, nil while it is ready. No destination is ever a reason.
+// unready returns the reasons why the node should get no traffic, or nil if it is ready. A failing destination is never
+// one.
 func (n *Node) unready() []string {
 	out := n.failures()
 	if wait.IsClosed(n.refusing) {

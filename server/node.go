@@ -69,8 +69,8 @@ type Node struct {
 	closeErr  error
 }
 
-// Open starts a node: it opens the store, finds or founds its cluster, brings up its replicas, opens the doors, and returns once every shard
-// has a leader that it knows of. On error nothing is left running.
+// Open starts a node. It opens the store, joins or founds its cluster, starts its replicas and opens its listeners. It
+// returns once it knows a leader of every shard. On error nothing is left running.
 func Open(ctx context.Context, cfg Config, log *slog.Logger) (*Node, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -204,7 +204,7 @@ func hasControlState(store *storage.Store) (bool, error) {
 // Failed delivers at most one error: why the process must stop. Fail-stop is the remedy; state is recovered from the log at the next start.
 func (n *Node) Failed() <-chan error { return n.proc.Failed }
 
-// GRPCAddr is where the gRPC door really listens.
+// GRPCAddr returns the address on which gRPC listens.
 func (n *Node) GRPCAddr() string { return n.bound.GRPC.Addr().String() }
 
 // HTTPAddr is the address of REST, metrics and health.

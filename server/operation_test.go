@@ -49,7 +49,7 @@ func (c *trio) order(ctx context.Context, node string, req *sealanev1.CreateOper
 }
 
 // TestOperationOverLeaders: the same operation id sent five times through different nodes, with the leader that drives it stopped in between, has one
-// effect and one receipt, and a bulk replay makes each request once (R043). Another body under the id is a conflict.
+// effect and one receipt, and a bulk replay makes each request once. Another body under the id is a conflict.
 func TestOperationOverLeaders(t *testing.T) {
 	const messages = 60
 	recv := newReceiver(t)
@@ -241,7 +241,7 @@ func TestOperationParameters(t *testing.T) {
 }
 
 // TestOperationWaitsForAShard: while most voters of a shard are away, an operation shows the other shards applied and this one pending, with the
-// reason; when they are back it completes (R044).
+// reason; when they are back it completes.
 func TestOperationWaitsForAShard(t *testing.T) {
 	c := startCluster(t, 5)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)

@@ -36,7 +36,7 @@ func (b *bench) made(t *testing.T, r *receiver) map[string]func() string {
 	}
 }
 
-// R046: the verdict for every action in every place, and that the log then says the same.
+// Preflight gives a verdict for every action in every state, and the real action then agrees with it.
 func TestPreflight(t *testing.T) {
 	b := startNode(t)
 	places := b.made(t, newReceiver(t))

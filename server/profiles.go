@@ -17,8 +17,8 @@ const (
 	mutexProfileFraction = 100     // one contention in a hundred
 )
 
-// openProfiles serves Go's profiles of this process on a port of their own, if the configuration asks for it. They hold names of functions, no data
-// of messages, but taking one costs the node time: the port is never beyond loopback, and nothing is served by default.
+// openProfiles serves Go's profiles on their own port, if one is configured. Profiles hold no message data, but taking
+// one costs CPU, so the port is loopback only and off by default.
 func (n *Node) openProfiles() error {
 	if n.cfg.ProfileAddr == "" {
 		return nil

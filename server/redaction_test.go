@@ -79,7 +79,7 @@ func echo(t *testing.T) string {
 	return "http://" + l.Addr().String() + "/"
 }
 
-// A secret in every place where one can be configured, and a search for it in everything that a node says and writes (DESIGN 13, R201).
+// A secret in every place where one can be configured, and a search for it in everything that a node says and writes.
 func TestNothingTellsSecrets(t *testing.T) {
 	said := &outputs{said: map[string]*bytes.Buffer{}}
 	plant := map[string]string{}

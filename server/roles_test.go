@@ -157,7 +157,7 @@ func overHTTP(method, path, body string) func(*testing.T, *bench) codes.Code {
 }
 
 // Every role against every call, over gRPC and REST, on a running node: the table of docs/reference/roles.md is what is enforced. A call that the table
-// does not have fails here, and is for nobody (R216).
+// does not have fails here, and is for nobody.
 func TestEveryCall(t *testing.T) {
 	s := startSecured(t)
 	table := roleTable(t)

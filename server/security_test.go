@@ -61,7 +61,7 @@ func (b *bench) list(t *testing.T) error {
 	return err
 }
 
-// Whatever does not prove who calls is refused in the same way, over both doors, and tells nothing.
+// Every invalid credential gets the same refusal, over gRPC and REST, which reveals nothing.
 func TestBadCredentials(t *testing.T) {
 	s := startSecured(t)
 	key, other := s.keys["reader"].Text, access.NewKey().Text
@@ -220,7 +220,7 @@ func TestCertificatesChange(t *testing.T) {
 	})
 }
 
-// What belongs to another namespace looks exactly like what is not there (R187).
+// What belongs to another namespace looks exactly like what is not there.
 func TestForeignLooksUnknown(t *testing.T) {
 	r := newReceiver(t)
 	s := startSecured(t)
@@ -509,7 +509,7 @@ func TestOddConnections(t *testing.T) {
 	}
 }
 
-// A node says what is missing before it opens a door to others (DESIGN 12).
+// A node refuses to listen beyond loopback without authentication, and names the missing settings.
 func TestDoorsNeedSecurity(t *testing.T) {
 	base := func() Config {
 		cfg := DefaultConfig()

@@ -11,9 +11,10 @@ import (
 // lastSpansTimeout bounds the wait for a collector that does not take the last spans.
 const lastSpansTimeout = 2 * time.Second
 
-// Close stops a node without a trace in the ledger: it hands its leaderships over while the doors still forward, stops taking calls, waits for
-// requests in flight (at most the drain timeout, or until the context ends) and hands their outcomes to the new leaders, and closes groups and
-// store. What is still in flight is recovered later as UNKNOWN. Safe to call more than once.
+// Close stops a node gracefully. It transfers its leaderships while the listeners still forward calls, and then stops
+// taking calls. It waits for requests in flight until the drain timeout or the end of ctx, hands their outcomes to the
+// new leaders, and closes the groups and the store. Requests that are still in flight are later recovered as UNKNOWN.
+// It is safe to call more than once.
 func (n *Node) Close(ctx context.Context) error {
 	n.closeOnce.Do(func() { n.closeErr = n.close(ctx) })
 	return n.closeErr

@@ -41,8 +41,9 @@ type VerifyGroup struct {
 	Digest         string `json:"digest"`
 }
 
-// Verify checks the data directory of a stopped node: format and identity, every table's and log entry's checksum, continuity of the logs, that no
-// log begins past what the state holds, and a recount of every shard's books. It changes nothing. The error is ErrVerify if there are problems.
+// Verify checks the data directory of a stopped node: its format and identity, the checksum of every table and log
+// entry, that each log is continuous with its state, and every shard's counters. It changes nothing. The error is
+// ErrVerify if there are problems.
 func Verify(ctx context.Context, dir string, progress func(VerifyProgress)) (VerifyReport, error) {
 	digests := map[uint32]string{}
 	check := func(_ context.Context, group uint32, state *storage.Snapshot) []error {

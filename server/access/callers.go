@@ -16,9 +16,9 @@ import (
 
 // Errors of callers.
 var (
-	// ErrNoCredential: the call shows neither an API key nor a certificate. Give it one.
+	// ErrNoCredential means that the call has neither an API key nor a certificate.
 	ErrNoCredential = errors.New("access: a credential is required")
-	// ErrCredential: the API key or certificate is not known here, no longer known, or its time is over. Which of these is not told.
+	// ErrCredential means that the API key or certificate is unknown, revoked or expired. It does not say which.
 	ErrCredential = errors.New("access: credential is not valid")
 	// ErrRole: the caller is known, and the call is for other roles than it has.
 	ErrRole = errors.New("access: role is missing")
@@ -34,7 +34,7 @@ type Principal struct {
 	Roles     Roles
 }
 
-// Callers are the principals of a node, taken over whole when their file changes.
+// Callers are the principals of a node. They are replaced as a whole when their file changes.
 type Callers struct {
 	set   *files.Set
 	now   atomic.Pointer[table]
@@ -50,7 +50,8 @@ func Load(path string) (*Callers, error) {
 	return c, nil
 }
 
-// Refresh takes over a file that has changed. On an error the principals stay as they were; the same error is returned once. For one goroutine.
+// Refresh reloads the file if it has changed. On an error the principals stay as they were, and the same error is
+// returned only once. It is not safe for concurrent use.
 func (c *Callers) Refresh() (changed bool, err error) {
 	b, changed, err := c.set.Read()
 	if err != nil {
@@ -89,13 +90,13 @@ func Local(namespace string) *Caller {
 	return &Caller{Principal: Principal{Name: LocalName, Namespace: namespace, Roles: allRoles}}
 }
 
-// Nobody is the caller of what is open to everybody and shows no good credential.
+// Nobody is the caller of a public endpoint who has no valid credential.
 func Nobody() *Caller { return &Caller{} }
 
 const bearer = "bearer "
 
-// Caller judges what a call shows: the values of its Authorization header, and the leaf of the verified chain of its connection. A key that is
-// shown counts, valid or not; only a call without one is known by its certificate.
+// Caller authenticates a call from its Authorization header and the leaf of its connection's verified chain. If there
+// is a key, valid or not, the certificate is ignored.
 func (c *Callers) Caller(authorization []string, certificate *x509.Certificate) (*Caller, error) {
 	shown := credential{certificate: certificate}
 	switch {
@@ -128,7 +129,8 @@ func (c *Callers) Caller(authorization []string, certificate *x509.Certificate) 
 	return caller, nil
 }
 
-// judge finds who shows a credential. A key is compared in the same time whether it is known or not, and however much of it is right.
+// judge finds the principal of a credential. Comparing a key takes the same time whether it is known or not, and
+// however much of it is right.
 func (t *table) judge(c *credential, now time.Time) (*Principal, error) {
 	if c.certificate != nil {
 		return t.judgeCertificate(c.certificate, now)
@@ -144,13 +146,14 @@ func (t *table) judge(c *credential, now time.Time) (*Principal, error) {
 	return k.who, nil
 }
 
-// commonName stands before a subject's common name in a file of principals, so that it cannot be taken for another kind of name.
+// commonName prefixes a subject's common name in the principals file, so that it cannot be mistaken for another kind of
+// name.
 const commonName = "CN="
 
 // judgeCertificate finds who a certificate names: by its URIs and DNS names, its mail addresses, or its common name. One that names two is refused.
 func (t *table) judgeCertificate(c *x509.Certificate, now time.Time) (*Principal, error) {
 	if now.After(c.NotAfter) {
-		return nil, ErrCredential // the connection is older
+		return nil, ErrCredential // it became invalid after the connection was made
 	}
 	names := append(append([]string{commonName + c.Subject.CommonName}, c.DNSNames...), c.EmailAddresses...)
 	for _, u := range c.URIs {
@@ -175,8 +178,8 @@ func (t *table) judgeCertificate(c *x509.Certificate, now time.Time) (*Principal
 	return who, nil
 }
 
-// Still tells whether the credential is as good as when the call began; streams ask with every message, so that a key that was taken away ends
-// them. It costs next to nothing while the file of principals stays the same.
+// Still checks that the credential is as valid as when the call began. Streams call it for every message, so that
+// revoking a key ends them. It is cheap while the principals file is unchanged.
 func (c *Caller) Still() error {
 	if c.from == nil {
 		return nil
@@ -217,13 +220,13 @@ func (c *Caller) May(roles Roles) error {
 
 type callerKey struct{}
 
-// With gives a call its caller.
+// With returns a context that carries the caller.
 func With(ctx context.Context, c *Caller) context.Context {
 	return context.WithValue(ctx, callerKey{}, c)
 }
 
-// From is the caller of a call. Every call that reaches a service has one; a context without is a mistake in the program, and must not pass for
-// somebody.
+// From returns the caller of a call. Every call that reaches a service has one, so a context without one is a bug and
+// must not be treated as any principal.
 func From(ctx context.Context) *Caller {
 	c, ok := ctx.Value(callerKey{}).(*Caller)
 	if !ok {

@@ -27,7 +27,7 @@ const (
 	maxProblems  = 100
 )
 
-// file is the form of the file.
+// file is the schema of the principals file.
 type file struct {
 	Principals []struct {
 		Name         string     `yaml:"name"`
@@ -44,7 +44,7 @@ type keyEntry struct {
 	Expires time.Time `yaml:"expires"`
 }
 
-// table is a file, ready to be asked.
+// table is a parsed file, indexed for lookups.
 type table struct {
 	keys         map[string]*key
 	certificates map[string]*Principal // by a name in the certificate
@@ -115,7 +115,7 @@ func (p *parser) check(ok bool, format string, args ...any) {
 	}
 }
 
-// keys adds the keys of a principal. What stands in place of a hash is never quoted: it could be the key itself.
+// keys adds the keys of a principal. Errors never quote an invalid hash, because it could be the key itself.
 func (p *parser) keys(at string, who *Principal, entries []keyEntry) {
 	for i, e := range entries {
 		if !validKeyID(e.ID) {

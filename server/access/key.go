@@ -7,11 +7,11 @@ import (
 	"strings"
 )
 
-// An API key is slk_, the key's id, _ and the secret, both in hex: slk_0123456789_<64 digits>. The id is not secret. It finds the key's entry
-// without comparing secrets, and lets people speak of a key without showing it.
+// An API key is slk_, the key's id, _ and the secret, both in hex: slk_0123456789_<64 digits>. The id is not secret. It
+// finds the key's entry without comparing secrets, and names the key in logs and commands.
 //
-// A key is 256 random bits, not a password: nobody can try them out, so at rest it needs one plain SHA-256 and no slow hash, which would only
-// let strangers keep the node busy.
+// A key is 256 random bits and cannot be guessed, so one plain SHA-256 is enough to store it. A slow hash would only
+// let unauthenticated callers keep the node busy.
 const (
 	keyPrefix   = "slk_"
 	keyIDBytes  = 5
@@ -22,7 +22,7 @@ const (
 // Key is a new API key. Text is for its holder and is kept nowhere else; the file of principals holds the id and the hash.
 type Key struct{ ID, Text, SHA256 string }
 
-// NewKey draws an API key.
+// NewKey generates an API key.
 func NewKey() Key {
 	var b [keyIDBytes + secretBytes]byte
 	rand.Read(b[:]) // never fails: the runtime ends the process instead

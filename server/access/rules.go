@@ -6,16 +6,16 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// Roles is a set of roles. None includes another: who may do two things has both.
+// Roles is a set of roles. No role implies another in the set; the tables below list every role that may make a call.
 type Roles uint8
 
 // The roles. The first four act in the caller's namespace, the last two on the nodes and on what all namespaces share.
 const (
-	Submitter Roles = 1 << iota // hands messages over, and takes them back
-	Reader                      // looks
-	Operator                    // looks, and decides about what has stopped or failed
-	Admin                       // as an operator, defines destinations, and removes for good
-	Monitor                     // looks at the nodes: their numbers and operations
+	Submitter Roles = 1 << iota // submits, cancels and reschedules
+	Reader                      // reads
+	Operator                    // reads, and resolves, replays and pauses
+	Admin                       // like Operator; also defines destinations and deletes permanently
+	Monitor                     // reads the nodes' metrics and operations
 	Cluster                     // changes the cluster
 	// Everybody needs no credential.
 	Everybody
@@ -52,8 +52,8 @@ func (r Roles) Names() (names []string) {
 	return names
 }
 
-// calls are the roles that each call is for. What is not here is for nobody; TestEveryCall walks the services' descriptors and finds what is
-// missing. docs/reference/roles.md has the same table, and a test compares them.
+// calls maps each method to the roles that may call it. A method that is missing is refused for every role.
+// TestEveryCall walks the services' descriptors and compares this table with docs/reference/roles.md.
 var calls = map[string]Roles{
 	sealanev1.DeliveryService_Submit_FullMethodName:       Submitter,
 	sealanev1.DeliveryService_SubmitBatch_FullMethodName:  Submitter,
@@ -110,7 +110,7 @@ var calls = map[string]Roles{
 	sealanev1.SubscriptionService_Commit_FullMethodName:             Consumer,
 	sealanev1.SubscriptionService_Consume_FullMethodName:            Consumer,
 
-	sealanev1.ControlService_CreateOperation_FullMethodName: Operator | Admin | Cluster, // and then by kind: operations
+	sealanev1.ControlService_CreateOperation_FullMethodName: Operator | Admin | Cluster, // the kind of operation is checked too: see operations
 	sealanev1.ControlService_GetOperation_FullMethodName:    lookers | Monitor | Cluster,
 	sealanev1.ControlService_ListOperations_FullMethodName:  lookers | Monitor | Cluster,
 	sealanev1.ControlService_WatchOperation_FullMethodName:  lookers | Monitor | Cluster,
@@ -137,7 +137,7 @@ var operations = map[string]Roles{
 	"repair_replicas": Cluster,
 }
 
-// paths are the roles of what HTTP serves beside the calls.
+// paths maps the HTTP endpoints that are not RPCs to their roles.
 var paths = map[string]Roles{
 	"GET /{$}": Everybody, "GET /healthz": Everybody, "GET /readyz": Everybody, "GET /openapi.json": allRoles, "GET /metrics": Monitor,
 	"/v1/": allRoles, "POST /v1/destinations/{name}/messages": Submitter, "GET /v1/messages/{id}": allRoles, "/": allRoles,
@@ -150,5 +150,6 @@ func OfCall(method string) Roles { return calls[method] }
 // OfOperation are the roles a kind of operation is for, by the name of its parameter field.
 func OfOperation(kind string) Roles { return operations[kind] }
 
-// OfPath are the roles a pattern of the HTTP door is for. Calls under /v1/ are judged once more, as the call they turn out to be.
+// OfPath returns the roles that may use a pattern of the HTTP listener. Calls under /v1/ are checked again, as the gRPC
+// method that they map to.
 func OfPath(pattern string) Roles { return paths[pattern] }

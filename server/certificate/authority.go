@@ -12,14 +12,13 @@ import (
 	"time"
 )
 
-// DevLifetime is how long certificates to try things with are good.
+// DevLifetime is how long development certificates are valid.
 const DevLifetime = 365 * 24 * time.Hour
 
 // Pair is a certificate with its key, both PEM.
 type Pair struct{ Cert, Key []byte }
 
-// Authority signs certificates to try things with. Its own key lives as long as the process: nothing can be signed later that somebody could
-// misuse.
+// Authority signs development certificates. Its key is never stored, so it cannot be misused after the process ends.
 type Authority struct {
 	PEM  []byte
 	cert *x509.Certificate
@@ -60,7 +59,7 @@ func (a *Authority) Node(name string, hosts ...string) (Pair, error) {
 	return a.sign(t)
 }
 
-// Client signs a certificate that names a caller and can stand for no server, so for no node either.
+// Client signs a certificate for a caller. It is not valid for a server, and therefore not for a node.
 func (a *Authority) Client(name string) (Pair, error) {
 	t := template(name)
 	t.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}

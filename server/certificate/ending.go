@@ -2,29 +2,30 @@ package certificate
 
 import "time"
 
-// The end of a certificate is announced this long before, or when a quarter of its time is left where that is shorter: certificates that are renewed every day are no
-// news.
+// Expiry is announced this long in advance, or in the last quarter of the certificate's life if that is shorter, so
+// that certificates that are renewed daily cause no warnings.
 const noticeBefore = 21 * 24 * time.Hour
 
-// How often it is said again.
+// How often the warning is repeated.
 const (
 	noticeEvery = 24 * time.Hour
 	alarmEvery  = time.Hour
 )
 
-// Span is when other nodes and clients accept the certificate in use: it, and what stands between it and an authority in tls-ca, the authority included.
+// Span returns the period in which the certificate in use and its whole chain, including the authority, are valid.
 func (f *Files) Span() (from, to time.Time) {
 	l := f.now.Load()
 	return l.from, l.to
 }
 
-// Notices say when the log shall speak of the end of a node's certificate. The zero value is ready. For one goroutine.
+// Notices decides when to log that a node's certificate expires. The zero value is ready. It is not safe for concurrent
+// use.
 type Notices struct {
 	said    time.Time
 	useless bool // what was said
 }
 
-// Due tells whether it is time to say that a certificate which is good between two times ends soon, or that it is of no use now.
+// Due reports whether it is time to warn that a certificate with this validity expires soon or is not valid now.
 func (n *Notices) Due(now, from, to time.Time) bool {
 	useless := now.Before(from) || now.After(to)
 	if !useless && to.Sub(now) > min(noticeBefore, to.Sub(from)/4) {

@@ -1,15 +1,11 @@
-// Package certificate gives a node's doors their TLS.
+// Package certificate provides the TLS configuration of a node's listeners and peer connections.
 //
-// What it is. Files are a node's certificate and key and the authorities that it trusts, taken over whole when their files change; connections
-// that are open keep what they began with. Authority makes certificates to try things with.
+// Files holds a node's certificate, key and trusted authorities, and reloads them together when they change. Open
+// connections keep what they began with. Files that do not match, or that other nodes would refuse, are not loaded. A
+// client's certificate is never accepted on the port between nodes. Authority makes development certificates.
 //
-// What it may not do. It does not decide who a caller is: it only makes sure that a certificate which was shown belongs to the one who shows it
-// (server/access knows the callers).
-//
-// Invariants it keeps: a client's certificate never opens the port between nodes; files that do not fit together, or with which nobody would accept this node
-// any more, change nothing.
-//
-// Where to start. Files, then its three sides: Peers, GRPC and HTTP.
+// The package only verifies certificates; server/access maps them to callers. Start at Files and its methods Peers,
+// GRPC and HTTP.
 package certificate
 
 import (
@@ -30,7 +26,7 @@ import (
 // ErrFiles is wrapped by every problem of certificate files; the text names the setting.
 var ErrFiles = errors.New("certificate: invalid files")
 
-// ErrNotANode: a certificate that may not stand for a server was shown on the port between nodes. Clients have no business there.
+// ErrNotANode means that a certificate that is not valid for a server was presented on the port between nodes.
 var ErrNotANode = errors.New("certificate: not the certificate of a node")
 
 // Paths of the PEM files.
@@ -47,10 +43,11 @@ type Files struct {
 	host string
 	now  atomic.Pointer[loaded]
 
-	refused string // why the newest contents are not in use; time may mend them
+	refused string // why the newest contents are not in use; they may become valid later
 }
 
-// Load reads the files for the first time. Only here a certificate is taken whose time is over or has not come: a node that sends is better than none, and Span tells.
+// Load reads the files for the first time. Only Load accepts a certificate that is expired or not yet valid, because a
+// node that can still deliver is better than none. Span shows the problem.
 func Load(p Paths) (*Files, error) {
 	f := &Files{set: files.New(p.Cert, p.Key, p.CA, p.ClientCA), host: p.Host}
 	b, _, err := f.set.Read()
@@ -65,8 +62,8 @@ func Load(p Paths) (*Files, error) {
 	return f, nil
 }
 
-// Refresh takes over files that have changed, for connections from now on. On an error everything stays as it was; the same one is returned
-// once. What was refused is looked at again: its time may come. For one goroutine.
+// Refresh reloads changed files for new connections. On an error nothing changes, and the same error is returned only
+// once. Refused files are checked again, since they may become valid. It is not safe for concurrent use.
 func (f *Files) Refresh() (changed bool, err error) {
 	b, changed, err := f.set.Read()
 	if err != nil {
@@ -108,7 +105,7 @@ func (f *Files) Peers() credentials.TransportCredentials {
 	}
 }
 
-// isNode tells nodes from clients of the same authority: a node must be a server too, and a client's certificate should not be good for that.
+// isNode distinguishes nodes from clients of the same authority: only a node's certificate allows server use.
 func isNode(chain []*x509.Certificate, nodes *x509.CertPool) error {
 	between := x509.NewCertPool()
 	for _, c := range chain[1:] {
@@ -121,12 +118,12 @@ func isNode(chain []*x509.Certificate, nodes *x509.CertPool) error {
 	return nil
 }
 
-// GRPC secures the gRPC door.
+// GRPC secures the gRPC listener.
 func (f *Files) GRPC() credentials.TransportCredentials {
 	return &transport{client: func() *tls.Config { return &tls.Config{MinVersion: tls.VersionTLS13} }, server: f.door}
 }
 
-// HTTP secures the HTTP door.
+// HTTP secures the HTTP listener.
 func (f *Files) HTTP() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
 		c := f.door()
@@ -135,8 +132,8 @@ func (f *Files) HTTP() *tls.Config {
 	}}
 }
 
-// door asks clients for a certificate and does without one: they may have a key instead. Tickets are off, so that an authority that was taken
-// away is gone at the next connection.
+// door configures a client listener. A client certificate is optional, since the caller may have an API key. Session
+// tickets are off, so that removing an authority takes effect at the next connection.
 func (f *Files) door() *tls.Config {
 	l := f.now.Load()
 	return &tls.Config{

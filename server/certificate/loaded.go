@@ -14,7 +14,7 @@ type loaded struct {
 	from, to       time.Time // Span
 }
 
-// parse makes sense of the contents of the files, in the order of Paths. The certificate must be one that other nodes accept, at some time.
+// parse decodes the contents of the files, in the order of Paths. Other nodes must accept the certificate at some time.
 func parse(b [][]byte) (l *loaded, err error) {
 	l = &loaded{}
 	if l.own, err = tls.X509KeyPair(b[0], b[1]); err != nil {
@@ -79,7 +79,7 @@ func (l *loaded) span(at time.Time) (from, to time.Time, err error) {
 	return from, to, nil
 }
 
-// together is when all certificates of a chain are good.
+// together returns the period in which all certificates of a chain are valid.
 func together(chain []*x509.Certificate) (from, to time.Time) {
 	from, to = chain[0].NotBefore, chain[0].NotAfter
 	for _, c := range chain[1:] {
@@ -93,7 +93,8 @@ func together(chain []*x509.Certificate) (from, to time.Time) {
 	return from, to
 }
 
-// follows tells why l must not take the place of what is in use: with it, others would refuse this node.
+// follows returns an error if l must not replace the certificate in use, because other nodes would then refuse this
+// one.
 func (l *loaded) follows(old *loaded, host string, now time.Time) error {
 	const text = "%w: tls-cert, or an authority above it, %s %s"
 	if now.Before(l.from) {

@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// Enabled tells whether this build can be made to suffer.
+// Enabled reports whether this build can inject faults.
 const Enabled = true
 
 // ErrAddress: SEALANE_TEST_FAULTS_ADDR is not a loopback host:port. Correct it; the endpoint must never be reachable from outside.
@@ -128,7 +128,7 @@ func number(variable string) uint64 {
 	return n
 }
 
-// ServeHTTP: GET looks, PUT sets a Spec, DELETE clears.
+// ServeHTTP reports the state on GET, sets a Spec on PUT, and clears it on DELETE.
 func (c *control) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	switch q.Method {
 	case http.MethodGet:

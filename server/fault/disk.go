@@ -42,7 +42,7 @@ func (d *disk) wrap(f vfs.File, err error, name string) (vfs.File, error) {
 	return &file{File: f, d: d, name: name}, nil
 }
 
-// ill gives the situation if the disk has a fault that concerns a name.
+// ill returns the current situation if it has a disk fault that applies to the file name.
 func (d *disk) ill(name string) *situation {
 	s := d.c.now.Load()
 	if s.spec.Disk == (Disk{}) || !strings.Contains(name, s.spec.Disk.Path) {

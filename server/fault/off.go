@@ -12,7 +12,7 @@ import (
 	"github.com/sealane/sealane/shard/host"
 )
 
-// Enabled tells whether this build can be made to suffer.
+// Enabled reports whether this build can inject faults.
 const Enabled = false
 
 // Start opens the control endpoint. Without the build tag there is none.

@@ -11,7 +11,7 @@ const SnapshotVariable = "SEALANE_TEST_SNAPSHOT_ENTRIES"
 // TrailingVariable names the environment variable with the number of log entries that a group keeps behind its snapshot, from 1.
 const TrailingVariable = "SEALANE_TEST_TRAILING_ENTRIES"
 
-// The points at which a node can be stalled (F35). Other names may be used; these are the ones that a node passes.
+// The points at which a node can be stalled. Other names are accepted, but a node passes only these.
 const (
 	PointPropose = "propose" // a command is about to be handed to its group
 	PointApply   = "apply"   // a committed entry is about to be applied
@@ -81,7 +81,7 @@ type Link struct {
 	Cut bool `json:"cut,omitempty"`
 }
 
-// Report answers a look at the endpoint.
+// Report is the endpoint's response to a GET.
 type Report struct {
 	// Spec is what is in force.
 	Spec Spec `json:"spec"`

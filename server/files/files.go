@@ -1,10 +1,7 @@
-// Package files reads small files that a node follows while it runs: certificates, keys, who may call.
+// Package files reads small files that a node reloads while it runs: certificates, keys and principals.
 //
-// What it is. A Set is read together and says when something in it has changed, so that its owner takes over the new contents as a whole.
-//
-// What it may not do. It decides nothing about contents, keeps no goroutine, and its errors never quote what is in a file.
-//
-// Where to start. files.go is all of it.
+// A Set reads its files together and reports when any has changed, so that its owner can reload them as a whole. The
+// package does not interpret contents, starts no goroutine, and never quotes a file in an error.
 package files
 
 import (
@@ -28,9 +25,9 @@ type Set struct {
 // New makes a set of the files at these paths. An empty path stands for a file that is not there, with no contents.
 func New(paths ...string) *Set { return &Set{paths: paths} }
 
-// Read returns the contents of all files, in the order of their paths, and whether they differ from what the last Read saw. Contents are
-// compared, not times: a file that is replaced through a link, or twice in a second, counts too. An error is returned once, and again only
-// when it has changed, so that who follows a set need not remember what has been said.
+// Read returns the contents of all files, in the order of their paths, and whether they differ from the last Read. It
+// compares contents and not times, so it notices a file that is replaced through a link or twice in a second. An error
+// is returned only when it differs from the last one, so the caller can log each.
 func (s *Set) Read() (contents [][]byte, changed bool, err error) {
 	contents = make([][]byte, len(s.paths))
 	for i, path := range s.paths {

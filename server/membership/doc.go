@@ -1,15 +1,14 @@
-// Package membership makes the cluster what the control group says it is: it moves replicas, votes and leaderships, and carries cluster
-// operations out.
+// Package membership reconciles the cluster with the control group's state. It moves replicas, votes and leaderships,
+// and executes cluster operations.
 //
-// What it is. A Driver runs on the node that leads the control group, for as long as it does. Each round it reads the recorded state, asks
-// every node for a report, lets catalog/plan say the next steps, and executes them through ports that package server implements.
+// A Driver runs on the node that leads the control group, for as long as it leads. Each round reads the recorded state,
+// collects a report from every node, asks catalog/plan for the next steps, and executes them through the interfaces in
+// ports.go. The driver makes no decision of its own and keeps nothing that the next leader would need. It deletes
+// nothing: a node destroys its own replica when it sees a recorded tombstone.
 //
-// What it may not do. It decides nothing that is not in the plan, keeps nothing that the next leader would need, and deletes nothing: a
-// replica is destroyed by its own node when it sees a recorded tombstone.
+// Each group has one step at a time. A step is planned from state that was read after the previous step ended, and
+// every write is a compare-and-set on that version, so the drivers of two leaders cannot conflict. When leadership
+// ends, no step starts, and Run returns once the running ones have.
 //
-// Invariants it keeps. One step at a time for each group. A step is planned from state that was read after the last step's answer, and every
-// recording is compare-and-set on the version it was planned from, so that two drivers of two leaders do no harm. When leadership ends,
-// nothing more is started, and Run returns when what was started has returned.
-//
-// Where to start. ports.go has what the driver needs, driver.go the round, execute.go the steps.
+// driver.go has the round, and execute.go the steps.
 package membership

@@ -44,7 +44,7 @@ const (
 	DefaultStepTimeout = 10 * time.Second
 	DefaultLongTimeout = 2 * time.Minute
 
-	// reportTimeout bounds the asking of one node; who is slower is not reachable in that round.
+	// reportTimeout bounds the call to one node. A slower node counts as unreachable in that round.
 	reportTimeout = time.Second
 	// leastGap is the least time between two rounds, so that nothing can make the driver spin.
 	leastGap = 20 * time.Millisecond

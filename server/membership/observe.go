@@ -10,14 +10,14 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
-// seenNode is since when a node is reachable, or not.
+// seenNode records since when a node has been reachable or unreachable.
 type seenNode struct {
 	reachable bool
 	since     policy.Time
 }
 
-// seenCommit is a leader's commit index when it was asked, kept for the next round: a replica has caught up when it has applied by now what
-// was committed then.
+// seenCommit is a leader's commit index from the previous round. A replica has caught up once it has applied that
+// index.
 type seenCommit struct {
 	term, commit uint64
 	at           policy.Time
@@ -79,7 +79,8 @@ func (d *Driver) ask(ctx context.Context, nodes []catalog.Node) []plan.NodeView 
 	return out
 }
 
-// remember fills in what only this driver knows: since when a node is reachable, and what the leaders had committed the time before.
+// remember fills in what only this driver knows: since when each node has been reachable, and the leaders' commit
+// indexes from the previous round.
 func (d *Driver) remember(v *plan.View) {
 	for i := range v.Observed {
 		n := &v.Observed[i]

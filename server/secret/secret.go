@@ -1,12 +1,9 @@
-// Package secret encrypts secrets of destinations with a key that the nodes of a cluster share, so that a definition can hold them.
+// Package secret encrypts the secrets of destinations with a key that all nodes of a cluster share, so that a
+// definition can hold them.
 //
-// What it is. A Ring is the file of cluster keys (--cluster-key): the first encrypts, all decrypt. What it makes is a text that names its key.
-//
-// What it may not do. It never puts a secret, a key or a part of either into an error.
-//
-// Invariants it keeps: a text opens only in the namespace it was made for, so that nobody can have the secret of another tenant sent to himself.
-//
-// Where to start. Seal and Open.
+// A Ring is the file of cluster keys (--cluster-key): the first encrypts, and all decrypt. A ciphertext names its key,
+// and decrypts only in the namespace that it was made for, so that no tenant can have another's secret sent to its own
+// receiver. Errors never contain any part of a secret or a key. Start at Seal and Open.
 package secret
 
 import (
@@ -57,7 +54,7 @@ type key struct {
 // Ring is the keys of a file, the one that encrypts first.
 type Ring struct{ keys []key }
 
-// NewKey draws a cluster key, as one line of the file.
+// NewKey generates a cluster key, as one line of the file.
 func NewKey() string {
 	var b [idBytes + keyBytes]byte
 	rand.Read(b[:]) // never fails: the runtime ends the process instead
@@ -118,7 +115,7 @@ func (r *Ring) Seal(namespace, secret string) (string, error) {
 		return "", fmt.Errorf("%w: a secret has 1 to %d bytes, or up to %d in PEM", ErrSealed, MaxBytes, MaxPEMBytes)
 	}
 	k := &r.keys[0]
-	sum := k.aead.Seal(nil, nil, []byte(secret), bound(k.id, namespace)) // it draws the nonce and puts it first
+	sum := k.aead.Seal(nil, nil, []byte(secret), bound(k.id, namespace)) // it generates the nonce and prepends it
 	return sealedPrefix + k.id + ":" + base64.RawURLEncoding.EncodeToString(sum), nil
 }
 

@@ -24,7 +24,7 @@ const (
 // Results are all of them.
 var Results = []Result{Exported, QueueFull, Failed}
 
-// queue is the library's, which drops in silence; so it is never let to become full.
+// queue bounds the library's queue, which drops spans silently when it is full, so that every drop is counted.
 type queue struct {
 	sdk.SpanProcessor
 	out *exporter

@@ -1,14 +1,10 @@
-// Package tracing makes OpenTelemetry spans in messages' traces and hands them to a collector (DESIGN 14).
+// Package tracing adds OpenTelemetry spans to the traces of messages and exports them to a collector.
 //
-// What it is. A Tracer begins spans from a W3C traceparent, the one thing of a trace that travels with a message, and gives each a traceparent of
-// its own for what comes after it.
+// A Tracer starts a span from the W3C traceparent that travels with a message, and gives it a traceparent for its
+// children. There is no span outside a sampled trace, and a nil Tracer makes none and costs nothing. Ending a span
+// never blocks: what the collector does not take in time is dropped, counted and logged.
 //
-// What it may not do. It never holds up whoever ends a span: what the collector does not take in time is dropped, counted and logged. It does not
-// know what its spans are about.
-//
-// Invariants it keeps: no span outside of a sampled trace; a nil Tracer makes none and costs nothing.
-//
-// Where to start. tracing.go makes spans; export.go is their way out.
+// tracing.go makes spans, and export.go sends them.
 package tracing
 
 import (

@@ -1,13 +1,14 @@
-// Command bench measures Sealane beside what people use for the same job, in one run on one machine.
+// Command bench measures Sealane beside other systems for the same job, in one run on one machine.
 //
-// The job: accept a message of 256 bytes durably, POST it to a receiver, record the result durably. Every system does it in processes of its own, with
-// every write synced, and the settings of each are printed with the results. The bound is a bare Go loop of the same POSTs, which stores nothing.
+// The job is to accept a message of 256 bytes durably, POST it to a receiver, and record the result durably. Each
+// system runs in its own processes with every write synced, and its settings are printed with the results. The upper
+// bound is a bare Go loop of the same POSTs, which stores nothing.
 //
-// What it may not do. It asserts nothing about time: it reports. It touches only loopback, its loops are bounded, it stops what it started and
-// nothing else, and a system that cannot run here is listed as such, never left out.
+// The command reports times and asserts none. It uses only loopback and bounded loads, and stops only what it started.
+// A system that cannot run is listed as such, never left out.
 //
-// Start at contender.go, which says what a system has to offer; rounds.go measures, page.go prints. It is a module of its own, so that the peers'
-// libraries are no burden to Sealane's.
+// contender.go defines what a system must implement, rounds.go measures, and page.go prints. This is a separate module,
+// so that Sealane does not depend on the peers' libraries.
 package main
 
 import (

@@ -183,7 +183,7 @@ func (r *results) facts(b *strings.Builder) {
 	t.write(b)
 }
 
-// notes are what a sceptic asks for: what was not measured, what failed, what was repeated, and how everything was set.
+// notes lists what was not measured, what failed, what was repeated, and every setting.
 func (r *results) notes(b *strings.Builder) {
 	for _, s := range r.Systems {
 		if s.NotHere != "" {

@@ -16,7 +16,7 @@ const (
 	hundred = 100
 	// oneLaneRequests are as many as a hundred lanes have in flight under full load.
 	oneLaneRequests = 512
-	// calmFor is how long a node that was filled may take until it has done its housekeeping; below calmCPU of a core it has.
+	// calmFor bounds the wait for a filled node's background work, which counts as done below calmCPU of a core.
 	calmFor = 10 * time.Minute
 	calmCPU = 0.05
 	// calmBetween is the same limit between two runs. A node that retention keeps busy never becomes calm.

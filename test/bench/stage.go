@@ -101,7 +101,7 @@ func (t *tally) answer(err error) {
 func (t *tally) wait(ctx context.Context, n int) error {
 	drain, cancel := context.WithTimeout(ctx, drainFor)
 	defer cancel()
-	for i := range cap(t.permits) { // who has them all knows that nobody else has one
+	for i := range cap(t.permits) { // holding every permit means that no message is outstanding
 		select {
 		case t.permits <- struct{}{}:
 		case <-drain.Done():
@@ -269,7 +269,7 @@ func (s *stage) meter(ctx context.Context, fn func() (span, error)) (run, error)
 	return out, errors.Join(err, err2)
 }
 
-// weigh follows the memory of process trees until the context ends, and then gives the highest that was seen, in MiB.
+// weigh samples the memory of process trees until the context ends, and returns the peak in MiB.
 func weigh(ctx context.Context, roots []int) <-chan float64 {
 	peak := make(chan float64, 1)
 	go func() {

@@ -1,5 +1,5 @@
-// Package integration runs whole nodes in the test's process, with real Raft, real Pebble on disk and real connections.
+// Package integration runs whole nodes in the test's process, with real Raft, Pebble on disk and loopback connections.
 //
-// It proves what only the whole shows: that a failing destination stops its own lane and nothing else (P8), that a node comes back from its data
-// directory with everything it acknowledged, and that what a client sent is what the receiver got. It touches only loopback. Start at node.go.
+// It tests what needs a whole node: that a failing destination stops only its own lane, that a restarted node has
+// everything that it acknowledged, and that the receiver gets what the client sent. Start at node_test.go.
 package integration

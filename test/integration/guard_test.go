@@ -11,9 +11,9 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// BenchmarkGuard counts what a delivered message costs the log: entries, syncs and bytes. None of it depends on how fast the machine is, as long as one message
-// is under way at a time (alone). With vectors of 64 (packed) it is part of the figure how well entries are shared, and it differs a little from run to run.
-// `make bench-guard` compares both with the committed baseline.
+// BenchmarkGuard counts the log entries, syncs and bytes of a delivered message. With one message at a time (alone),
+// the counts do not depend on the machine's speed. With 64 at a time (packed), they also show how well entries are
+// shared, and vary a little between runs. `make bench-guard` compares both with the committed baseline.
 func BenchmarkGuard(b *testing.B) {
 	for _, c := range []struct {
 		name   string

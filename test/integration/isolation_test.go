@@ -68,7 +68,7 @@ func (n *node) fill(t *testing.T, destination string, count int, at time.Time) {
 }
 
 // TestIsolation: one lane hangs, one is refused, one answers 401 to everything, one has everything overdue at once. The healthy lane beside them
-// delivers every message; nothing behind the trouble is dead-lettered; goroutines stay bounded (P8, R178, R194, R197).
+// delivers every message; nothing behind the trouble is dead-lettered; goroutines stay bounded.
 func TestIsolation(t *testing.T) {
 	n := open(t, t.TempDir())
 	hung, release := context.WithCancel(t.Context())

@@ -13,7 +13,7 @@ import (
 	"github.com/sealane/sealane/server/backup"
 )
 
-// ended gives an operation and waits for its end.
+// ended creates an operation and waits until it is done.
 func (n *node) ended(t *testing.T, req *sealanev1.CreateOperationRequest) *sealanev1.Operation {
 	t.Helper()
 	req.Reason = "test"

@@ -142,7 +142,7 @@ func (f *fleet) whole(id string, voters int) bool {
 	return true
 }
 
-// operate gives an operation and waits for its end.
+// operate creates an operation and waits until it is done.
 func (f *fleet) operate(id string, req *sealanev1.CreateOperationRequest) *sealanev1.Operation {
 	f.t.Helper()
 	req.Reason = "test"

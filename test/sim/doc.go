@@ -1,15 +1,14 @@
-// Package sim runs several machines of one shard on one agreed log, each over its own store on a disk that loses power.
+// Package sim runs several replicas of one shard on one agreed log, each with its own store on a disk that can lose
+// power.
 //
-// What it is. A Cluster draws a log from a seed, entry by entry, and lets its members apply it at their own pace: in storage batches of
-// different sizes, with flushes, clean restarts, crashes that lose some or all of what was not synced, caches forgotten, wiped disks, and
-// snapshots that are taken at one time and installed at another. After every step the digest of each member must be the one that the
-// reference had at that index, the books must balance, and the model must agree with the reference.
+// A Cluster generates a log from a seed. Its members apply it at their own pace, with varying batch sizes, flushes,
+// clean restarts, crashes that lose unsynced writes, dropped caches, wiped disks, and snapshots that are installed
+// later. After every step, each member's digest must equal the reference's at that index, the counters must match a
+// recount, and the model must agree with the reference. This checks invariants 1 to 5, I1, I2, I8 and I9 of
+// docs/internals/invariants.md, and those of the model.
 //
-// What it may not do. There is no Raft, network or clock here: the log is agreed by construction. What the members do with it is the code
-// under test: shard, shard/logcodec and storage.
+// There is no Raft, network or clock here. The code under test is shard, shard/logcodec and storage.
 //
-// Invariants it checks (docs/internals/invariants.md): 1 to 5 across crashes and installs, I1, I2, I8, I9, and those of the model.
-//
-// Where to start. cluster.go. A failing seed prints the one command that runs it again. Which unsynced bytes a crash keeps also depends on when
-// Pebble flushed in the background; everything else follows from the seed.
+// Start at cluster.go. A failing seed prints the command that repeats it. Everything follows from the seed, except that
+// the unsynced bytes that survive a crash also depend on Pebble's background flushes.
 package sim

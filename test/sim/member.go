@@ -154,7 +154,7 @@ func (m *member) compare() {
 	if d != m.c.digests[at] {
 		m.c.fatalf("member %d at index %d has digest %x, the reference had %x", m.name, at, d[:8], m.c.digests[at][:8])
 	}
-	if at%8 == 0 { // equal digests mean equal books; the recount over the store is a check of the store's reads
+	if at%8 == 0 { // equal digests imply equal counters; the recount checks the store's reads
 		m.recount()
 	}
 }

@@ -16,7 +16,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// report is what an audit counted. What must not be is a problem of the run.
+// report holds the counts of an audit. Violations are recorded as problems of the run.
 type report struct {
 	acknowledged, refusals, maybes int
 	found                          int // maybes that were accepted
@@ -168,7 +168,8 @@ func (a *audit) message(m *sealanev1.Message) {
 	}
 }
 
-// planned looks at an attempt whose outcome is UNKNOWN: where operators do everything in order, and leave a majority, no process loses one.
+// planned checks an UNKNOWN attempt. In a run with only planned operations that keep a majority, no outcome may be
+// lost.
 func (r *Run) planned(name string, at *sealanev1.Attempt) {
 	if r.plan.planned && at.GetOutcome().GetEvidence().GetErrorClass() == "RECOVERY" && !r.cluster.stoppedAlone(at) {
 		r.problem("%s attempt %d became unknown by RECOVERY although everything was planned", name, at.GetNumber())
@@ -219,7 +220,8 @@ func (a *audit) generation(m *sealanev1.Message, g *sealanev1.Generation) {
 	}
 }
 
-// permitted checks P4: an attempt follows only those that certainly had no effect, or unknown ones that policy or an operator lets repeat.
+// permitted checks that an attempt follows only attempts that certainly had no effect, or unknown ones that the policy
+// or an operator allowed to be repeated.
 func (a *audit) permitted(name string, earlier []*sealanev1.Attempt, at *sealanev1.Attempt) {
 	_, index, _ := positionOf(at.GetAdmittedPosition())
 	for _, e := range earlier {
@@ -276,7 +278,8 @@ func (a *audit) submits() {
 	}
 }
 
-// requests checks P2 from the receivers' side: each request is explained by exactly one admission, of the process that sent it.
+// requests checks that each request that a receiver saw is explained by exactly one admission, of the process that sent
+// it.
 func (a *audit) requests() {
 	r, counts := a.r, map[ledgerKey]int{}
 	seen := r.receivers.requests()

@@ -82,7 +82,7 @@ func newCluster(run *Run) *cluster {
 
 func (m *member) address(door int) string { return fmt.Sprintf("127.0.0.1:%d", m.port+door) }
 
-// Doors of a node, added to its port.
+// Offsets of a node's listeners from its base port.
 const (
 	doorGRPC = iota
 	doorHTTP
@@ -149,7 +149,7 @@ func (c *cluster) start(id string) *process {
 	return p
 }
 
-// live is the life of one process.
+// live runs one process from its start to its end.
 func (c *cluster) live(ctx context.Context, p *process, cfg server.Config) {
 	defer close(p.closed)
 	node, err := server.Open(ctx, cfg, c.run.trace.logger(cfg.NodeID))
@@ -398,13 +398,13 @@ func (c *cluster) closeAll() {
 	c.clients.kill(false)
 }
 
-// door is a connection to one node, for what must be asked of that node.
+// door is a connection to one node, for calls that must go to that node.
 type door struct {
 	*grpc.ClientConn
 	id string
 }
 
-// door gives the connection to a node; it is made once.
+// door returns the connection to a node, and dials it on first use.
 func (c *cluster) door(id string) door {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// dice draw one actor's chances from the seed. One goroutine uses them.
+// dice is one actor's source of random choices, derived from the seed. It is not safe for concurrent use.
 type dice struct{ random *rand.Rand }
 
 func newDice(seed, actor uint64) *dice { return &dice{rand.New(rand.NewPCG(seed, actor))} }

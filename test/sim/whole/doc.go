@@ -1,9 +1,9 @@
-// Package whole simulates complete nodes: Raft, Pebble, the peer transport, the doors and the client, on fake time, in one process, with scripted
-// destinations. One seed decides load, faults and their times; the goroutines' schedule is the runtime's, so runs are judged by invariants and
-// a seed is run again several times.
+// Package whole simulates complete nodes in one process, on fake time: Raft, Pebble, the peer transport, the listeners
+// and the client, with scripted receivers. A seed decides the load, the faults and their times. The runtime still
+// schedules the goroutines, so runs are checked against invariants, and a seed is repeated several times.
 //
-// What it may not do. It never looks inside a node to decide what is right: it compares what callers were told, what destinations saw, and what the
-// ledger says.
+// The checks never look inside a node. They compare what callers were told, what receivers saw, and what the ledger
+// says.
 //
-// Where to start. whole_test.go has the kinds of runs, run.go one run, nemesis.go the faults, audit.go what must hold at the end.
+// whole_test.go lists the kinds of runs, run.go is one run, nemesis.go has the faults, and audit.go the final checks.
 package whole

@@ -25,7 +25,8 @@ const (
 	submitWait = 10 * time.Second
 )
 
-// destinations are applied at the beginning. The first word of a name is the receiver's temper; "wide" has a lane in every shard.
+// destinations are applied at the start. The first word of a name selects the receiver's behaviour; "wide" has a lane
+// in every shard.
 var destinations = []string{"good-wide", "good-a", "slow-hold", "slow-retry", "drop-hold", "drop-retry", "drop-ask-hold", "drop-ask-retry", "lying-a", "sour-a"}
 
 // spare is for registers: nothing of it is ever due.

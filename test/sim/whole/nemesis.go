@@ -48,7 +48,7 @@ type nemesis struct {
 	dice  *dice
 }
 
-// torment lets the faults of the plan happen for as long as it says.
+// torment injects the plan's faults for the plan's duration.
 func (r *Run) torment() {
 	until := time.Now().Add(r.plan.lasts)
 	if len(r.plan.faults) == 0 {
@@ -79,7 +79,7 @@ func (n *nemesis) torment() {
 	}
 }
 
-// keep draws how much of what was not synced survives a crash.
+// keep picks at random how much unsynced data survives a crash.
 func (n *nemesis) keep() int { return []int{0, 0, 40, 100}[n.dice.int(4)] }
 
 func (n *nemesis) crash(id string) {

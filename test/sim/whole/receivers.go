@@ -39,7 +39,7 @@ type temper struct {
 
 var order = []reaction{mute, swallows, lies, retryable, throttles, refuses}
 
-// tempers are the receivers by the first word of a destination's name.
+// tempers maps the first word of a destination's name to its receiver's behaviour.
 var tempers = map[string]temper{
 	"good":  {latency: 10 * time.Millisecond},
 	"slow":  {latency: 2500 * time.Millisecond}, // some beyond the timeout of 2 s
@@ -81,7 +81,7 @@ func newReceivers(run *Run, seed uint64) *receivers {
 	return &receivers{random: rand.New(rand.NewPCG(seed, 0xde57)), run: run}
 }
 
-// settle makes every receiver a good one from now on.
+// settle makes every receiver healthy from now on.
 func (r *receivers) settle() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

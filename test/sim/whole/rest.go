@@ -26,7 +26,7 @@ func (r *Run) heal() {
 	}
 }
 
-// awaitLife waits until every node is open and every shard takes a write through every node.
+// awaitLife waits until every node is open and every shard accepts a write through every node.
 func (r *Run) awaitLife() bool {
 	if !r.cluster.awaitOpen(openWithin) {
 		return false
