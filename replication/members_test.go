@@ -117,6 +117,7 @@ func TestFounderRestartsIntoThreeVoters(t *testing.T) {
 		c.leader(t, -1)
 		for i := 1; i < 3; i++ {
 			must(t, "add", c.replicas[0].group.AddLearner(ctx, c.replicas[i].id, 0))
+			c.caughtUp(t, i) // as Promote requires: a replica votes only for those that it knows to be voters
 			must(t, "promote", c.replicas[0].group.Promote(ctx, c.replicas[i].id, 0))
 		}
 		do(t, c.replicas[0].group, "a")
