@@ -36,6 +36,7 @@ func digestAt(t *testing.T, g *Group, index uint64) ([32]byte, DigestState) {
 
 // Every replica, learners included, computes the digest exactly at the mark, whatever is applied around it; and a state that differs shows.
 func TestDigestsAgreeUntilAStateDiffers(t *testing.T) {
+	skipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := newClusterOf(t, 4, 3)
 		defer c.close(t)
@@ -298,6 +299,7 @@ func TestJumpedMarksAreSkipped(t *testing.T) {
 
 // Hashing a large state stops soon after it is told to.
 func TestDigestIsCancelled(t *testing.T) {
+	skipIfShort(t)
 	s := newStore(t)
 	b := s.State(1).NewBatch()
 	for i := range 64 {

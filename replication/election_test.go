@@ -258,6 +258,7 @@ func TestHeartbeatsAtBeats(t *testing.T) {
 // A leader that lost its followers stands again soon, since it may be the only one that can win. Remedy: succeedSelf; Raft would wait for one to two
 // of a leader's timeouts, which are long in calm mode.
 func TestLeaderInCalmStandsAgain(t *testing.T) {
+	skipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		defer c.close(t)

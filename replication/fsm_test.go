@@ -137,6 +137,7 @@ func TestReplayChangesNothing(t *testing.T) {
 
 // A long run of entries is committed in parts, each whole.
 func TestLargeRunsAreCommittedInParts(t *testing.T) {
+	skipIfShort(t)
 	s := newStore(t)
 	m := &filler{}
 	f := &fsm{machine: m, state: s.State(1), store: s, watch: NopObserver{}, index: &appliedIndex{}, onTerm: func() {},
@@ -202,6 +203,7 @@ func (m bulky) Apply(b *storage.Batch, e Entry) ([]any, error) {
 }
 
 func TestEntryMayWriteMoreThanABatch(t *testing.T) {
+	skipIfShort(t)
 	s := newStore(t)
 	f := &fsm{machine: bulky{newCounter()}, state: s.State(1), store: s, watch: NopObserver{}, index: &appliedIndex{},
 		onTerm: func() {}, onFail: func(err error) { t.Error(err) }, onGrow: func() {}}

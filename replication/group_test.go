@@ -335,7 +335,7 @@ func TestBootstrapOnlyOnce(t *testing.T) {
 
 // Every callback of an accepted proposal runs once, whatever Close meets; what was acknowledged is in the state, what was refused is not.
 func TestCloseWhileProposing(t *testing.T) {
-	for round := range unlessShort(8, 2) {
+	for round := range unlessShort(8, 1) {
 		s := newStore(t)
 		m := newCounter()
 		g := open(t, options(s, m))

@@ -30,7 +30,7 @@ func unlessShort(full, short int) int {
 	return full
 }
 
-// skipIfShort skips a test that shows nothing in fewer rounds.
+// skipIfShort skips a test that takes seconds, at least under the race detector.
 func skipIfShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {

@@ -121,6 +121,7 @@ func TestFollowerPastTruncation(t *testing.T) {
 // TestLogFollowsTheState: while a state is on its way the leader takes snapshots and truncates; what lies behind the state that was sent stays,
 // so that its receiver needs no second one. A group whose state takes longer to send than its log to be truncated would fill no replica.
 func TestLogFollowsTheState(t *testing.T) {
+	skipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, sends := installCluster(t, 3)
 		defer c.close(t)

@@ -53,6 +53,7 @@ func TestFollowersApplyWithoutAnotherWrite(t *testing.T) {
 }
 
 func TestCommitNoticesAreRare(t *testing.T) {
+	skipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, appends := countingCluster(t)
 		defer c.close(t)

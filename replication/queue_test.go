@@ -37,6 +37,7 @@ func takeAll(q *queue) []*flight {
 
 // Entries stay within their bounds, a larger command goes alone, nothing is lost, and each class keeps its order.
 func TestPackingBounds(t *testing.T) {
+	skipIfShort(t)
 	rapid.Check(t, func(t *rapid.T) {
 		q := openQueue()
 		var want [classes][]string
@@ -80,6 +81,7 @@ func TestPackingBounds(t *testing.T) {
 
 // While one class always has more than an entry waiting, the other still gets its share of every second entry at worst.
 func TestNoClassStarves(t *testing.T) {
+	skipIfShort(t)
 	for _, size := range []int{8, 300 << 10} {
 		for _, busy := range []Class{Client, Engine} {
 			t.Run(fmt.Sprintf("%s of %d bytes", busy, size), func(t *testing.T) {

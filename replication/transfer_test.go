@@ -160,6 +160,7 @@ func TestTransferAroundADeadVoter(t *testing.T) {
 
 // A partition in the middle of a transfer, at each of its steps: some replica accepts commands soon, and none is lost.
 func TestTransferCutByAPartition(t *testing.T) {
+	skipIfShort(t)
 	for _, step := range []string{"append", "transfer", "vote"} {
 		t.Run(step, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -57,6 +57,7 @@ func walked(t testing.TB, r reader, lower, upper string, reverse bool) []string 
 
 // An archive reads like the state that it was made of.
 func TestArchiveReadsLikeTheState(t *testing.T) {
+	skipIfShort(t)
 	fs := vfs.NewMem()
 	s := storagetest.Open(t, storagetest.Options(t, fs))
 	s.SetTableBytes(20 << 10)

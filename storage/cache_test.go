@@ -11,6 +11,7 @@ import (
 // Pebble charges every memtable to the block cache. Unless the cache has extra room for them, every read of a table
 // goes to the disk and is decompressed again.
 func TestMemtablesLeaveTheCache(t *testing.T) {
+	skipIfShort(t)
 	s, err := storage.Open(storage.Options{Dir: "cache", FS: vfs.NewMem(), NoSync: true, CacheBytes: 4 << 20, MemTableBytes: 4 << 20})
 	if err != nil {
 		t.Fatal(err)

@@ -27,6 +27,7 @@ type crashPoint struct {
 // lost), with the vote written in two steps (candidate of another term), with the applied index in a batch of its own (state ahead of its
 // index), with truncation not cut at the durable index (ErrLogGap), each fails here.
 func TestCrashAtEveryWrite(t *testing.T) {
+	skipIfShort(t)
 	for _, unsynced := range []int{0, 40, 100} {
 		t.Run(fmt.Sprint(unsynced), func(t *testing.T) { crashAtEveryWrite(t, unsynced) })
 	}
@@ -72,7 +73,7 @@ func crashAtEveryWrite(t *testing.T, unsynced int) {
 	if len(points) < 200 {
 		t.Fatalf("only %d writes", len(points))
 	}
-	for i := 0; i < len(points); i += unlessShort(crashStride, 47) {
+	for i := 0; i < len(points); i += crashStride {
 		opts.FS = points[i].fs
 		checkPoint(t, i, opts, points[i])
 	}

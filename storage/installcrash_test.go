@@ -94,6 +94,7 @@ const (
 // wholly as it was or wholly as sent, with the log and the marker that go with it; once Complete has returned it is as sent. Checked without the
 // remedies: without flushes, without syncing the directories before the intent, or with the intent removed before the log follows, points fail.
 func TestCrashDuringInstall(t *testing.T) {
+	skipIfShort(t)
 	stream := exported(t, source(t), 1)
 	for _, unsynced := range []int{0, 40, 100} {
 		t.Run(fmt.Sprint(unsynced), func(t *testing.T) {
@@ -110,7 +111,7 @@ func TestCrashDuringInstall(t *testing.T) {
 			c.arm(false)
 			before.want = content(t, s, 1)
 			seen := map[bool]int{}
-			for i := 0; i < len(c.points); i += unlessShort(crashStride, 8) {
+			for i := 0; i < len(c.points); i += crashStride {
 				seen[before.check(t, fmt.Sprintf("point %d of %d", i, len(c.points)), opts, c.points[i])]++
 			}
 			if seen[false] == 0 || seen[true] == 0 {
@@ -200,6 +201,7 @@ func (e *installExpectation) check(t *testing.T, what string, opts storage.Optio
 // TestCrashWhileFinishing cuts the power again and again while an Open finishes what a crash has left. It begins with the install: the crash
 // model loses more of an opening Pebble than any disk would (a marker without the file that it names).
 func TestCrashWhileFinishing(t *testing.T) {
+	skipIfShort(t)
 	s, opts := target(t, vfs.NewCrashableMem())
 	e := newInstallExpectation(t, s)
 	from := source(t)
@@ -217,7 +219,7 @@ func TestCrashWhileFinishing(t *testing.T) {
 		if len(c.points) < 10 {
 			t.Fatalf("only %d writes", len(c.points))
 		}
-		for i := 0; i < len(c.points); i += unlessShort(crashStride, 8) {
+		for i := 0; i < len(c.points); i += crashStride {
 			if !e.check(t, fmt.Sprintf("%d percent, point %d of %d", unsynced, i, len(c.points)), opts, c.points[i]) {
 				t.Fatal("not as sent")
 			}
@@ -227,6 +229,7 @@ func TestCrashWhileFinishing(t *testing.T) {
 
 // TestDamagedWhilePending: what was received is spoiled on the disk before a restart could install it. The group goes on as it was.
 func TestDamagedWhilePending(t *testing.T) {
+	skipIfShort(t)
 	for _, file := range []string{"HEADER", "000001.sst"} {
 		for _, change := range []string{"flip", "cut", "remove"} {
 			t.Run(file+" "+change, func(t *testing.T) {
@@ -311,6 +314,7 @@ func TestCrashDuringExport(t *testing.T) {
 // TestDiskFullOnTheWay fills the disk at every write of an export, a receipt and an install in turn. Nothing of the group changes, the store
 // lives, and once there is room it works.
 func TestDiskFullOnTheWay(t *testing.T) {
+	skipIfShort(t)
 	stream := exported(t, source(t), 1)
 	for _, c := range []struct {
 		name string

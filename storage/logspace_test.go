@@ -17,6 +17,7 @@ import (
 // Every blob file of the log has entries of groups that truncate at different paces, one of them never. The files must
 // shrink to what is needed, more than once, and keep that intact.
 func TestQuietGroupDoesNotHoldLogSpace(t *testing.T) {
+	skipIfShort(t)
 	const rounds = 1000
 	groups := []struct{ bytes, keeps int }{{64 << 10, 20}, {8 << 10, 200}, {400, rounds}}
 	data := func(group int, index uint64) []byte {

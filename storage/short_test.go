@@ -9,3 +9,11 @@ func unlessShort(full, short int) int {
 	}
 	return full
 }
+
+// skipIfShort skips a test that takes seconds, at least under the race detector.
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("takes seconds")
+	}
+}

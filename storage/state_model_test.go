@@ -134,7 +134,7 @@ func (r *sharedRun) crash() {
 func TestSharedCommitsAgainstAModel(t *testing.T) {
 	seeds, batches := uint64(4), 3000
 	if testing.Short() {
-		seeds, batches = 1, 500
+		seeds, batches = 1, 250
 	}
 	for seed := range seeds {
 		r := newSharedRun(t, seed)
