@@ -9,6 +9,7 @@ import (
 	"github.com/sealane/sealane/server/internal/cluster"
 	"github.com/sealane/sealane/server/internal/consume"
 	"github.com/sealane/sealane/server/internal/controller"
+	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/destinations"
 	"github.com/sealane/sealane/server/internal/frontend"
 	"github.com/sealane/sealane/server/internal/group"
@@ -36,9 +37,13 @@ func (n *Node) assemble() {
 		})
 	}
 	events := group.Events{
-		ControlLed:             func(term uint64) { n.member.LeadControl(term) },
-		ControlLost:            func() { n.controller.Lost() },
-		DestinationChanged:     func(v catalog.Version) { n.installer.NoteVersion(v) },
+		ControlLed:  func(term uint64) { n.member.LeadControl(term) },
+		ControlLost: func() { n.controller.Lost() },
+		DestinationChanged: func(v catalog.Version) {
+			n.definitions.Forget(v)
+			n.installer.NoteVersion(v)
+		},
+		ControlReplaced:        func() { n.definitions.ForgetAll() },
 		ShardNeedsDestinations: func(number uint16) { n.installer.CompareShard(number); n.relay.Wake() },
 		StreamChanged:          func(number uint16, e *shard.Effect) { n.relay.Changed(number, e) },
 	}
@@ -47,36 +52,38 @@ func (n *Node) assemble() {
 		HTTP: cmp.Or(n.cfg.AdvertiseHTTPAddr, frontend.Advertised(n.cfg, n.cfg.HTTPAddr, n.bound.HTTP.Addr())),
 	}
 	n.peers = peers.New(n.proc, n.store)
-	n.groups = group.NewSet(n.proc, n.store, n.metrics, n.tracer, n.space, carrier, n.peers, events)
+	n.groups = group.NewSet(n.proc, n.store, n.metrics, n.space, carrier, n.peers, events)
+	n.definitions = definitions.New(n.groups)
 	n.reader = read.New(n.proc, n.store, n.peers, n.groups)
 	n.groups.SetRemote(n.reader)
 	if callers := n.security.Callers; callers != nil {
 		callers.UseStore(keystore.New(n.proc.Running, n.groups.Control))
 	}
 	n.upgrader = upgrade.New(n.proc, n.store, n.peers, n.groups)
-	n.installer = destinations.New(n.log, n.groups, n.reader, n.upgrader)
+	n.installer = destinations.New(n.log, n.groups, n.definitions, n.reader, n.upgrader)
 	n.controller = controller.New(n.proc, n.metrics, n.peers, n.groups, n.installer, n.upgrader)
 	n.member = cluster.NewMember(n.proc, n.store, n.peers, n.groups, n.installer, n.controller, addresses)
 	n.surveyor = survey.New(n.proc, n.peers, n.groups)
-	n.ingest = ingest.New(n.cfg, n.metrics, n.groups, n.reader, n.upgrader, n.refusing)
-	n.relay = relay.New(n.log, n.groups)
-	n.metrics.Registry.MustRegister(streams.Collector{Groups: n.groups, Reader: n.reader})
+	n.ingest = ingest.New(n.cfg, n.metrics, n.tracer, n.groups, n.definitions, n.reader, n.upgrader, n.refusing)
+	n.relay = relay.New(n.log, n.groups, n.definitions)
+	n.metrics.Registry.MustRegister(streams.Collector{Groups: n.groups, Definitions: n.definitions, Reader: n.reader})
 	n.metrics.Registry.MustRegister(scrape.New(n.proc, n.store, n.security, n.peers, n.groups, n.surveyor))
 }
 
 // services makes the public API.
 func (n *Node) services() *frontend.Services {
-	control := admin.NewControlService(n.proc, n.groups, n.reader, n.controller, n.upgrader)
-	logs, subscriptions := streams.New(n.cfg, n.groups, n.reader, n.installer, n.upgrader, control)
-	destination := admin.NewDestinationService(n.cfg, n.groups, n.installer, n.upgrader)
+	control := admin.NewControlService(n.proc, n.groups, n.definitions, n.reader, n.controller, n.upgrader)
+	logs, subscriptions := streams.New(n.cfg, n.groups, n.definitions, n.reader, n.installer, n.upgrader, control)
+	destination := admin.NewDestinationService(n.cfg, n.groups, n.definitions, n.installer, n.upgrader)
+	consumers := consume.New(n.proc, n.groups, n.definitions, n.reader, n.upgrader, n.refusing)
 	return &frontend.Services{
 		Delivery:     n.ingest,
-		Query:        query.New(n.groups, n.reader, n.refusing),
+		Query:        query.New(n.groups, n.definitions, n.reader, n.refusing),
 		Destination:  destination,
 		Access:       admin.NewAccessService(n.log, n.security.Callers, n.reader, destination),
 		Control:      control,
 		Stream:       streamService{logs, n.ingest.Publisher()},
-		Subscription: subscriptionService{subscriptions, consume.New(n.proc, n.groups, n.reader, n.upgrader, n.refusing)},
+		Subscription: subscriptionService{subscriptions, consumers},
 		Cluster:      admin.NewClusterService(n.groups, n.reader, n.surveyor),
 		Failures:     n.failures,
 		Unready:      n.unready,

@@ -18,6 +18,7 @@ import (
 	"github.com/sealane/sealane/server/internal/auth"
 	"github.com/sealane/sealane/server/internal/cluster"
 	"github.com/sealane/sealane/server/internal/controller"
+	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/destinations"
 	"github.com/sealane/sealane/server/internal/disk"
 	"github.com/sealane/sealane/server/internal/frontend"
@@ -52,17 +53,18 @@ type Node struct {
 	security *auth.Security
 	bound    *frontend.Listeners
 
-	peers      *peers.Peers
-	groups     *group.Set
-	reader     *read.Reader
-	installer  *destinations.Installer
-	upgrader   *upgrade.Upgrader
-	controller *controller.Controller
-	member     *cluster.Member
-	surveyor   *survey.Surveyor
-	ingest     *ingest.Service
-	relay      *relay.Runner
-	frontend   *frontend.Server
+	peers       *peers.Peers
+	groups      *group.Set
+	definitions *definitions.Cache
+	reader      *read.Reader
+	installer   *destinations.Installer
+	upgrader    *upgrade.Upgrader
+	controller  *controller.Controller
+	member      *cluster.Member
+	surveyor    *survey.Surveyor
+	ingest      *ingest.Service
+	relay       *relay.Runner
+	frontend    *frontend.Server
 
 	refusing  chan struct{} // closed when the node stops taking calls
 	closeOnce sync.Once

@@ -7,6 +7,8 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/server/internal/propose"
 	"github.com/sealane/sealane/server/internal/wait"
 	"github.com/sealane/sealane/shard"
 )
@@ -42,7 +44,7 @@ func (s *ClusterService) renewHold(ctx context.Context) error {
 		return nil
 	}
 	for _, sh := range s.groups.Shards() {
-		if _, err := sh.Must(ctx, &shard.HoldEntries{For: entryHold}); err != nil {
+		if _, err := propose.Accepted(sh.Do(ctx, replication.Engine, &shard.HoldEntries{For: entryHold})); err != nil {
 			return fmt.Errorf("suspend trimming in shard %d: %w", sh.Number, err)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/sealane/sealane/server/internal/auth"
 	"github.com/sealane/sealane/server/internal/config"
 	"github.com/sealane/sealane/server/internal/controller"
+	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/preflight"
 	"github.com/sealane/sealane/server/internal/process"
@@ -31,21 +32,22 @@ import (
 // server/membership those on the cluster, controlops/coordinator those on lanes and messages.
 type ControlService struct {
 	sealanev1.UnimplementedControlServiceServer
-	cfg        *config.Config
-	proc       *process.Process
-	groups     *group.Set
-	reader     *read.Reader
-	controller *controller.Controller
-	upgrader   *upgrade.Upgrader
+	cfg         *config.Config
+	proc        *process.Process
+	groups      *group.Set
+	definitions *definitions.Cache
+	reader      *read.Reader
+	controller  *controller.Controller
+	upgrader    *upgrade.Upgrader
 }
 
 // NewControlService returns the service.
 func NewControlService(
-	proc *process.Process, groups *group.Set, reader *read.Reader, ctl *controller.Controller,
+	proc *process.Process, groups *group.Set, defs *definitions.Cache, reader *read.Reader, ctl *controller.Controller,
 	upgrader *upgrade.Upgrader,
 ) *ControlService {
 	return &ControlService{
-		cfg: proc.Config, proc: proc, groups: groups, reader: reader, controller: ctl, upgrader: upgrader,
+		cfg: proc.Config, proc: proc, groups: groups, definitions: defs, reader: reader, controller: ctl, upgrader: upgrader,
 	}
 }
 
@@ -120,7 +122,7 @@ func (s *ControlService) registerWork(ctx context.Context, m *sealanev1.CreateOp
 	case errors.Is(err, catalog.ErrNotFound) && stream.IsKey(w.OnDestination()):
 		return nil, shard.Part{Key: w.OnDestination()}.NotFound()
 	case errors.Is(err, catalog.ErrNotFound):
-		err = fmt.Errorf("%w%s", err, s.groups.Namesake(w.Namespace, w.OnDestination()))
+		err = fmt.Errorf("%w%s", err, s.definitions.Namesake(w.Namespace, w.OnDestination()))
 		return nil, apierr.FieldError(w.Kind.String()+"."+destinationField(w), err)
 	case errors.Is(err, catalog.ErrExportedTo):
 		return nil, apierr.FieldError("dead_letter.export.destination", err)
@@ -140,7 +142,7 @@ func (s *ControlService) registerWork(ctx context.Context, m *sealanev1.CreateOp
 
 // beyond says which parameter is beyond what its destination has: a slot or a version. Everything else was checked before.
 func (s *ControlService) beyond(ctx context.Context, w *controlops.Work) error {
-	d, err := s.groups.Destination(ctx, w.Namespace, w.OnDestination())
+	d, err := s.definitions.Destination(ctx, w.Namespace, w.OnDestination())
 	switch {
 	case err != nil:
 		return err

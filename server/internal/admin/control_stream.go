@@ -11,7 +11,7 @@ import (
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/server/internal/apierr"
-	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/read"
 	"github.com/sealane/sealane/server/internal/streams"
 	"github.com/sealane/sealane/server/internal/wait"
@@ -48,9 +48,9 @@ func (s *ControlService) streamWork(ctx context.Context, m *sealanev1.CreateOper
 		w.Destination = cmp.Or(first, w).Destination
 		return err
 	}
-	d, err := s.groups.Definition(ctx, object, w.Namespace, name)
+	d, err := s.definitions.Definition(ctx, object, w.Namespace, name)
 	if err != nil && w.Force { // it finishes a deletion that was cancelled
-		w.Destination, err = s.groups.LastKey(ctx, object, w.Namespace, name)
+		w.Destination, err = s.definitions.LastKey(ctx, object, w.Namespace, name)
 		return err
 	}
 	if err != nil {
@@ -66,7 +66,7 @@ func (s *ControlService) streamWork(ctx context.Context, m *sealanev1.CreateOper
 }
 
 // checkSeek refuses an entry ID that the shard would reject.
-func (s *ControlService) checkSeek(ctx context.Context, r *workReader, d *group.Definition) error {
+func (s *ControlService) checkSeek(ctx context.Context, r *workReader, d *definitions.Definition) error {
 	id := r.EntryID("seek.to", r.w.SeekTo, len(d.Shards))
 	if err := r.Err(); err != nil {
 		return err
@@ -82,7 +82,7 @@ func (s *ControlService) checkSeek(ctx context.Context, r *workReader, d *group.
 
 // checkSettled refuses to delete a subscription that owes something. A message that is leased after the check becomes a
 // dead letter, so nothing is lost.
-func (s *ControlService) checkSettled(ctx context.Context, d *group.Definition) error {
+func (s *ControlService) checkSettled(ctx context.Context, d *definitions.Definition) error {
 	for began := time.Now(); ; {
 		switch now := streams.Describe(ctx, s.reader, (*streams.Survey).Subscription, d)[0]; {
 		case now.Status == streams.StatusUnknown:
@@ -103,7 +103,7 @@ func (s *ControlService) checkSettled(ctx context.Context, d *group.Definition) 
 }
 
 // checkNoLoss refuses a deletion that leaves a single group, if retention would then overtake it.
-func (s *ControlService) checkNoLoss(ctx context.Context, d *group.Definition) error {
+func (s *ControlService) checkNoLoss(ctx context.Context, d *definitions.Definition) error {
 	for partition, sh := range d.Shards {
 		err := s.reader.Confirmed(ctx, sh, false, func(v *read.View) error {
 			p, err := shard.OpenPartition(v.State, d.Part(uint32(partition)).Stream())
@@ -127,7 +127,7 @@ func (s *ControlService) checkNoLoss(ctx context.Context, d *group.Definition) e
 // findGroups resolves what an operation on lanes or dead letters says about consumer groups.
 func (s *ControlService) findGroups(ctx context.Context, m *sealanev1.CreateOperationRequest, w *controlops.Work) (err error) {
 	if f := cmp.Or(m.GetReplay().GetFilter(), m.GetPurge().GetFilter(), m.GetAbandonExport().GetFilter()); f != nil {
-		w.Filter.Destination, err = s.groups.ScopeOf(ctx, w.Namespace, f)
+		w.Filter.Destination, err = s.definitions.ScopeOf(ctx, w.Namespace, f)
 	}
 	if err == nil && stream.IsKey(w.OnDestination()) {
 		err = s.upgrader.Require(ctx, rules.Streams, "a consumer group")
@@ -140,7 +140,7 @@ func (s *ControlService) findGroups(ctx context.Context, m *sealanev1.CreateOper
 
 // checkGroup refuses the lanes of a subscription that has none, or that no longer exists.
 func (s *ControlService) checkGroup(ctx context.Context, w *controlops.Work) error {
-	d, err := s.groups.Definition(ctx, catalog.Subscriptions, w.Namespace, stream.Name(w.Destination))
+	d, err := s.definitions.Definition(ctx, catalog.Subscriptions, w.Namespace, stream.Name(w.Destination))
 	switch field := w.Kind.String() + ".destination"; {
 	case err != nil:
 		return err

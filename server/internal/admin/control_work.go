@@ -10,6 +10,7 @@ import (
 	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/auth"
+	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/request"
 	"github.com/sealane/sealane/shard"
@@ -20,13 +21,14 @@ import (
 // workReader turns the parameters of one kind of operation into its work, and gathers what is wrong with them.
 type workReader struct {
 	request.Checker
-	groups *group.Set
-	w      *controlops.Work
+	groups      *group.Set
+	definitions *definitions.Cache
+	w           *controlops.Work
 }
 
 // workOf reads the parameters of an operation on lanes or messages.
 func (s *ControlService) workOf(ctx context.Context, m *sealanev1.CreateOperationRequest) (*controlops.Work, error) {
-	r := &workReader{groups: s.groups, w: &controlops.Work{Namespace: auth.NamespaceOf(ctx)}}
+	r := &workReader{groups: s.groups, definitions: s.definitions, w: &controlops.Work{Namespace: auth.NamespaceOf(ctx)}}
 	switch p := m.GetParameters().(type) {
 	case *sealanev1.CreateOperationRequest_Replay:
 		r.replay(p.Replay)

@@ -16,6 +16,7 @@ import (
 	"github.com/sealane/sealane/server/internal/auth"
 	"github.com/sealane/sealane/server/internal/config"
 	"github.com/sealane/sealane/server/internal/convert"
+	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/destinations"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/request"
@@ -29,19 +30,20 @@ import (
 // DestinationService registers where messages go.
 type DestinationService struct {
 	sealanev1.UnimplementedDestinationServiceServer
-	cfg       *config.Config
-	groups    *group.Set
-	installer *destinations.Installer
-	upgrader  *upgrade.Upgrader
+	cfg         *config.Config
+	groups      *group.Set
+	definitions *definitions.Cache
+	installer   *destinations.Installer
+	upgrader    *upgrade.Upgrader
 }
 
 // NewDestinationService returns the service.
 func NewDestinationService(
-	cfg *config.Config, groups *group.Set, installer *destinations.Installer,
+	cfg *config.Config, groups *group.Set, defs *definitions.Cache, installer *destinations.Installer,
 	upgrader *upgrade.Upgrader,
 ) *DestinationService {
 	return &DestinationService{
-		cfg: cfg, groups: groups, installer: installer, upgrader: upgrader,
+		cfg: cfg, groups: groups, definitions: defs, installer: installer, upgrader: upgrader,
 	}
 }
 
@@ -217,7 +219,7 @@ func (s *DestinationService) GetDestination(ctx context.Context, m *sealanev1.Ge
 func (s *DestinationService) read(ctx context.Context, namespace, name string, version uint64) (catalog.Version, error) {
 	s.groups.Control.CatchUp(ctx)
 	if version == 0 {
-		return s.groups.Destination(ctx, namespace, name)
+		return s.definitions.Destination(ctx, namespace, name)
 	}
 	v, ok, err := catalog.GetVersion(s.groups.Control.State, namespace, name, version)
 	if err == nil && !ok {

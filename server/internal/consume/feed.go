@@ -14,6 +14,7 @@ import (
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/wait"
 	"github.com/sealane/sealane/shard"
@@ -84,7 +85,7 @@ func (s *Service) leave(r *reading) {
 	}
 }
 
-func (s *Service) newFeed(d *group.Definition) *feed {
+func (s *Service) newFeed(d *definitions.Definition) *feed {
 	ctx, stop := context.WithCancel(s.proc.Running)
 	f := &feed{
 		s: s, first: d.Shards[0], isGroup: d.Subscription.Type == stream.Group, turn: make(chan struct{}, 1),

@@ -11,8 +11,9 @@ import (
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/convert"
-	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/memory"
+	"github.com/sealane/sealane/server/internal/propose"
 	"github.com/sealane/sealane/server/internal/read"
 	"github.com/sealane/sealane/server/internal/request"
 	"github.com/sealane/sealane/shard"
@@ -74,7 +75,7 @@ func ownerToken(c *request.Checker, text string) (token shard.Token) {
 }
 
 // offsets reads at most one entry ID per partition.
-func offsets(c *request.Checker, field string, ids []string, d *group.Definition) map[uint32]uint64 {
+func offsets(c *request.Checker, field string, ids []string, d *definitions.Definition) map[uint32]uint64 {
 	out := map[uint32]uint64{}
 	for _, text := range ids {
 		id := c.EntryID(field, text, len(d.Shards))
@@ -91,7 +92,7 @@ func offsets(c *request.Checker, field string, ids []string, d *group.Definition
 // claim takes the subscription in partition 0, and fences earlier owners out of the others before anything is read.
 func (f *following) claim(ctx context.Context) error {
 	first := shard.Own{Part: f.d.Part(0), Token: f.token, Claim: true, Consumer: f.consumer}
-	r, err := f.d.Shards[0].Must(ctx, &first)
+	r, err := propose.Accepted(f.d.Shards[0].Do(ctx, replication.Engine, &first))
 	if err != nil {
 		return err
 	}
@@ -104,11 +105,13 @@ func (f *following) claim(ctx context.Context) error {
 }
 
 // own proposes an owner's steps in their partitions, all at once.
-func own(ctx context.Context, d *group.Definition, steps []shard.Own) error {
+func own(ctx context.Context, d *definitions.Definition, steps []shard.Own) error {
 	errs := make([]error, len(steps))
 	var all sync.WaitGroup
 	for i := range steps {
-		all.Go(func() { _, errs[i] = d.Shards[steps[i].Partition].Must(ctx, &steps[i]) })
+		all.Go(func() {
+			_, errs[i] = propose.Accepted(d.Shards[steps[i].Partition].Do(ctx, replication.Engine, &steps[i]))
+		})
 	}
 	all.Wait()
 	return cmp.Or(errs...)

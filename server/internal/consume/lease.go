@@ -151,7 +151,7 @@ func (r *reading) choose(ctx context.Context, fresh bool) (claims []claim, pause
 
 // currentLimits follows changes of the subscription while a read waits.
 func (r *reading) currentLimits(ctx context.Context) (*shard.Destination, error) {
-	d, err := r.s.groups.Definition(ctx, catalog.Subscriptions, r.d.Namespace, r.d.Options.Name)
+	d, err := r.s.definitions.Definition(ctx, catalog.Subscriptions, r.d.Namespace, r.d.Options.Name)
 	if err != nil || d.Spec.Name != r.d.Spec.Name {
 		return nil, cmp.Or(err, error(r.d.Part(0).NotFound()))
 	}
@@ -261,10 +261,10 @@ func receipts(deliveries []*sealanev1.Delivery) (out []string) {
 func (r *reading) propose(ctx context.Context, c *claim, cmd shard.Lease) {
 	cmd.Part, cmd.Consumer = r.d.Part(c.partition), r.consumer
 	sh := r.d.Shards[c.partition]
-	result, err := sh.Await(ctx, replication.Engine, &cmd)
+	result, err := sh.Do(ctx, replication.Engine, &cmd)
 	for err != nil && (cmd.Recall || !apierr.NotAccepted(err)) && !wait.IsClosed(r.s.draining) && wait.Idle(ctx, nil, retryPause) {
 		cmd.Recall = true
-		result, err = sh.Await(ctx, replication.Engine, &cmd)
+		result, err = sh.Do(ctx, replication.Engine, &cmd)
 	}
 	if c.err = cmp.Or(err, result.Err()); c.err != nil {
 		r.unreserve(c, 0)

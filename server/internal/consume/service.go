@@ -18,6 +18,7 @@ import (
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/auth"
+	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/process"
 	"github.com/sealane/sealane/server/internal/read"
@@ -39,13 +40,14 @@ const (
 
 // Service is the part of the SubscriptionService that consumers use.
 type Service struct {
-	proc     *process.Process
-	groups   *group.Set
-	reader   *read.Reader
-	upgrader *upgrade.Upgrader
-	draining <-chan struct{} // closed when the node begins to stop
-	settling *semaphore.Weighted
-	newcomer chan struct{} // holds one: a consumer has not been noted yet
+	proc        *process.Process
+	groups      *group.Set
+	definitions *definitions.Cache
+	reader      *read.Reader
+	upgrader    *upgrade.Upgrader
+	draining    <-chan struct{} // closed when the node begins to stop
+	settling    *semaphore.Weighted
+	newcomer    chan struct{} // holds one: a consumer has not been noted yet
 
 	mu    sync.Mutex
 	feeds map[shard.Part]*feed
@@ -53,9 +55,9 @@ type Service struct {
 }
 
 // New returns the service. Its background work ends with the process.
-func New(proc *process.Process, groups *group.Set, reader *read.Reader, upgrader *upgrade.Upgrader, draining <-chan struct{}) *Service {
+func New(proc *process.Process, groups *group.Set, defs *definitions.Cache, reader *read.Reader, upgrader *upgrade.Upgrader, draining <-chan struct{}) *Service {
 	s := &Service{
-		proc: proc, groups: groups, reader: reader, upgrader: upgrader, draining: draining,
+		proc: proc, groups: groups, definitions: defs, reader: reader, upgrader: upgrader, draining: draining,
 		settling: semaphore.NewWeighted(maxSettling), newcomer: make(chan struct{}, 1), feeds: map[shard.Part]*feed{},
 	}
 	proc.Background.Go(s.tend)
@@ -63,11 +65,11 @@ func New(proc *process.Process, groups *group.Set, reader *read.Reader, upgrader
 }
 
 // find returns a subscription that has one of the types which a call is for.
-func (s *Service) find(ctx context.Context, name string, types ...stream.Type) (*group.Definition, error) {
+func (s *Service) find(ctx context.Context, name string, types ...stream.Type) (*definitions.Definition, error) {
 	if err := s.upgrader.Require(ctx, rules.Streams, "a subscription"); err != nil {
 		return nil, err
 	}
-	d, err := s.groups.Definition(ctx, catalog.Subscriptions, auth.NamespaceOf(ctx), name)
+	d, err := s.definitions.Definition(ctx, catalog.Subscriptions, auth.NamespaceOf(ctx), name)
 	if err == nil && !slices.Contains(types, d.Subscription.Type) {
 		err = apierr.Invalid("name", "%q has type %s, and this call needs type %s", name, d.Subscription.Type, types[0])
 	}
@@ -77,7 +79,7 @@ func (s *Service) find(ctx context.Context, name string, types ...stream.Type) (
 // reading is one read under way.
 type reading struct {
 	*feed
-	d        *group.Definition
+	d        *definitions.Definition
 	consumer string
 	count    uint32
 	timeout  time.Duration

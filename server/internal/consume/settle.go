@@ -10,6 +10,7 @@ import (
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/request"
 	"github.com/sealane/sealane/shard"
@@ -68,7 +69,7 @@ func (s *Service) settleRequest(ctx context.Context, c *request.Checker, m recei
 }
 
 // release gives back leases that no consumer has seen. If that fails, they end by themselves.
-func (s *Service) release(d *group.Definition, receipts []string) {
+func (s *Service) release(d *definitions.Definition, receipts []string) {
 	if len(receipts) > 0 {
 		ctx, cancel := context.WithTimeout(s.proc.Running, leaseWait)
 		defer cancel()
@@ -77,7 +78,7 @@ func (s *Service) release(d *group.Definition, receipts []string) {
 }
 
 // settle proposes one verdict for many receipts, in one vector per shard.
-func (s *Service) settle(ctx context.Context, d *group.Definition, receipts []string, verdict shard.Settle) ([]*sealanev1.ReceiptResult, error) {
+func (s *Service) settle(ctx context.Context, d *definitions.Definition, receipts []string, verdict shard.Settle) ([]*sealanev1.ReceiptResult, error) {
 	verdict.Namespace, verdict.Subscription = d.Namespace, d.Spec.Name
 	out := make([]*sealanev1.ReceiptResult, len(receipts))
 	cmds, places := map[*group.Shard][]shard.Command{}, map[*group.Shard][]int{}

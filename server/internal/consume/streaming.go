@@ -12,7 +12,7 @@ import (
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/apierr"
-	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/wait"
 	"github.com/sealane/sealane/shard"
 
@@ -25,7 +25,7 @@ const maxCredit = 10_000
 // session is one streaming consumer. It holds one response at a time, so a client that stops reading costs no more.
 type session struct {
 	s        *Service
-	d        *group.Definition
+	d        *definitions.Definition
 	call     sealanev1.SubscriptionService_ConsumeServer
 	credit   atomic.Int64
 	credited chan struct{} // holds one

@@ -15,6 +15,7 @@ import (
 	"github.com/sealane/sealane/server/internal/adapter/kinds"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/auth"
+	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/read"
 	"github.com/sealane/sealane/server/internal/upgrade"
@@ -27,18 +28,19 @@ import (
 
 // Installer records versions of destinations and installs them in the shards that need them.
 type Installer struct {
-	log      *slog.Logger
-	groups   *group.Set
-	reader   *read.Reader
-	upgrader *upgrade.Upgrader
+	log         *slog.Logger
+	groups      *group.Set
+	definitions *definitions.Cache
+	reader      *read.Reader
+	upgrader    *upgrade.Upgrader
 
 	installs installs
 }
 
 // New returns an installer. Its background work begins with Run.
-func New(log *slog.Logger, groups *group.Set, reader *read.Reader, upgrader *upgrade.Upgrader) *Installer {
+func New(log *slog.Logger, groups *group.Set, defs *definitions.Cache, reader *read.Reader, upgrader *upgrade.Upgrader) *Installer {
 	return &Installer{
-		log: log, groups: groups, reader: reader, upgrader: upgrader,
+		log: log, groups: groups, definitions: defs, reader: reader, upgrader: upgrader,
 		installs: installs{wake: make(chan struct{}, 1)},
 	}
 }
@@ -118,7 +120,7 @@ func (ins *Installer) recordedActor(ctx context.Context) (string, error) {
 
 // Delete closes a destination to new messages, unless something of it is pending.
 func (ins *Installer) Delete(ctx context.Context, namespace, name string) error {
-	last, err := ins.groups.Destination(ctx, namespace, name)
+	last, err := ins.definitions.Destination(ctx, namespace, name)
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@ func (ins *Installer) findStreams(ctx context.Context, namespace string, spec *c
 			return "", err
 		}
 		ins.groups.Control.CatchUp(ctx)
-		d, err := ins.groups.Definition(ctx, catalog.Streams, namespace, name)
+		d, err := ins.definitions.Definition(ctx, catalog.Streams, namespace, name)
 		if err != nil {
 			return "", apierr.FieldError(field, err)
 		}

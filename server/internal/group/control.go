@@ -2,8 +2,6 @@ package group
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -11,18 +9,16 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/replication"
-	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/propose"
 	"github.com/sealane/sealane/server/internal/wait"
 	"github.com/sealane/sealane/shard/logcodec"
 	"github.com/sealane/sealane/storage"
-
-	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 )
 
 // Control is the control group on this node: what the cluster is, its nodes, where replicas belong, destinations. Every node has a replica, so
 // that each reads from its own state; it is the group's state machine.
 type Control struct {
-	Ref *Ref
+	Ref *propose.Ref
 	// State reads the local replica, or another node's while that is quarantined. Reads may then block for a few
 	// seconds and fail with apierr.ErrNoReplica.
 	State catalog.Reader
@@ -111,7 +107,7 @@ func (c *Control) Do(ctx context.Context, cmd catalog.Command) (catalog.Result, 
 	if err != nil {
 		return catalog.Result{}, err
 	}
-	v, index, err := c.Ref.do(ctx, replication.Engine, b)
+	v, index, err := c.Ref.Do(ctx, replication.Engine, b)
 	if err != nil {
 		return catalog.Result{}, err
 	}
@@ -155,57 +151,9 @@ func (c *Control) CatchUp(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, catchUpWait)
 	defer cancel()
-	if index, err := c.Ref.readIndexOnce(ctx); err == nil {
+	if index, err := c.Ref.TryReadIndex(ctx); err == nil {
 		_ = c.await(ctx, index) // an old answer is better than none, and this call makes no promise
 	}
-}
-
-// travelling is a verdict of the control group on its way to another node. Errors are rebuilt there from their sentinel's text.
-type travelling struct {
-	Result catalog.Result
-	Kind   string `json:",omitempty"` // text of the sentinel
-	Text   string `json:",omitempty"`
-}
-
-func encodeCatalogResult(r *catalog.Result) ([]byte, error) {
-	t := travelling{Result: *r}
-	if r.Err != nil {
-		t.Text, t.Result.Err = r.Err.Error(), nil
-		for _, sentinel := range catalog.Errors() {
-			if errors.Is(r.Err, sentinel) {
-				t.Kind = sentinel.Error()
-			}
-		}
-	}
-	return json.Marshal(t)
-}
-
-// remoteVerdict is an error of the control group that was decided on another node.
-type remoteVerdict struct {
-	kind error
-	text string
-}
-
-func (e *remoteVerdict) Error() string { return e.text }
-
-func (e *remoteVerdict) Unwrap() error { return e.kind }
-
-func catalogResult(m *peerv1.CommandResult) (any, error) {
-	var t travelling
-	if err := json.Unmarshal(m.GetCatalog(), &t); err != nil {
-		return nil, fmt.Errorf("verdict of the control group: %w", err)
-	}
-	if t.Text == "" {
-		return &t.Result, nil
-	}
-	for _, sentinel := range catalog.Errors() {
-		if sentinel.Error() == t.Kind {
-			t.Result.Err = &remoteVerdict{sentinel, t.Text}
-			return &t.Result, nil
-		}
-	}
-	t.Result.Err = fmt.Errorf("%w: %s", apierr.ErrPeer, t.Text)
-	return &t.Result, nil
 }
 
 // FollowEvery is how often a node compares itself with the control group's state even when nothing was applied.

@@ -1,3 +1,3 @@
-// Package group runs this node's replicas and proposes to any Raft group, wherever its leader is. It never repeats a
-// proposal that may have been accepted. Start with set.go, then ref.go and replica.go.
+// Package group runs this node's replicas of the control group and the shards. It opens and removes them as the control
+// group's placement says, applies their logs, and maps messages and lanes to shards. Start with set.go, then replica.go.
 package group

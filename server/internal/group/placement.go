@@ -11,7 +11,9 @@ import (
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/config"
 	"github.com/sealane/sealane/server/internal/peers"
+	"github.com/sealane/sealane/server/internal/propose"
 	"github.com/sealane/sealane/server/internal/wait"
+	"github.com/sealane/sealane/server/internal/watch"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/host"
 )
@@ -81,7 +83,7 @@ func (gs *Set) openReplica(sh *Shard, voters []string) error {
 		return err
 	}
 	r := &Replica{
-		Shard: sh.Number, Ref: sh.Ref, boot: gs.proc.Boot, state: state, machine: shard.NewMachine(sh.Number, gs.Cluster.Incarnation), Watch: newWatchers(),
+		Shard: sh.Number, Ref: sh.Ref, boot: gs.proc.Boot, state: state, machine: shard.NewMachine(sh.Number, gs.Cluster.Incarnation), Watch: watch.New(),
 		notices: gs.notices, streamChanged: gs.events.StreamChanged,
 		Stamper: gs.proc.Stamper.ForShard(meta.Clock), metrics: gs.metrics, took: func(*Replica) { gs.events.ShardNeedsDestinations(sh.Number) }, paused: gs.Paused.Load,
 	}
@@ -114,8 +116,8 @@ func (gs *Set) openReplica(sh *Shard, voters []string) error {
 
 // awaitFilled waits until a new replica has what its leader had at some moment. Until then reads go to other nodes.
 func (gs *Set) awaitFilled(r *Replica) {
-	for index := uint64(0); gs.proc.Running.Err() == nil && !wait.IsClosed(r.Watch.gone); {
-		step, done := context.WithTimeout(gs.proc.Running, LinearizableWait)
+	for index := uint64(0); gs.proc.Running.Err() == nil && !r.Watch.Left(); {
+		step, done := context.WithTimeout(gs.proc.Running, propose.LinearizableWait)
 		var err error
 		if index == 0 {
 			index, err = r.Ref.ReadIndex(step)
@@ -137,7 +139,7 @@ func (gs *Set) awaitFilled(r *Replica) {
 func (gs *Set) dropReplica(sh *Shard) {
 	defer sh.leaving.Store(false)
 	if r := sh.Replica.Load(); r != nil {
-		r.Watch.leave()
+		r.Watch.Leave()
 		ctx, cancel := context.WithTimeout(gs.proc.Running, leaveWithin)
 		left, err := r.Host.Drain(ctx)
 		cancel()

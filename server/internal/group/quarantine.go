@@ -29,12 +29,6 @@ type Remote interface {
 // SetRemote must be called before any replica starts.
 func (gs *Set) SetRemote(r Remote) { gs.remote = r }
 
-// Quarantined reports whether this node has a replica of the group whose state is known to be wrong.
-func (g *Ref) Quarantined() bool {
-	local := g.Local.Load()
-	return local != nil && local.Quarantined()
-}
-
 // LastCheck returns the newest comparison of digests that a replica was told of; nil before the first.
 func LastCheck(g *replication.Group) (*peerv1.DigestCheck, error) {
 	stored := g.LastCheck()
@@ -70,7 +64,7 @@ func (gs *Set) recordCheck(number uint32, g *replication.Group, c *peerv1.Digest
 	if number == catalog.ControlGroup {
 		gs.controlReplaced()
 	} else if r := gs.Shards()[number-1].Replica.Load(); r != nil {
-		r.Watch.redirect(now)
+		r.Watch.Redirect(now)
 	}
 	return nil
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/replication"
@@ -14,6 +13,8 @@ import (
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/metrics"
 	"github.com/sealane/sealane/server/internal/notice"
+	"github.com/sealane/sealane/server/internal/propose"
+	"github.com/sealane/sealane/server/internal/watch"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/host"
 	"github.com/sealane/sealane/shard/logcodec"
@@ -24,7 +25,7 @@ import (
 // while this node leads. It is the group's state machine.
 type Replica struct {
 	Shard         uint16
-	Ref           *Ref
+	Ref           *propose.Ref
 	boot          uint64 // of this process
 	state         *storage.State
 	machine       *shard.Machine
@@ -32,7 +33,7 @@ type Replica struct {
 	Stamper       *host.Stamper
 	Group         *replication.Group
 	Unplug        func() error // takes the closed group off the peers, so that it can be opened again
-	Watch         *Watchers
+	Watch         *watch.Watchers
 	Activity      activity.Recorder
 	metrics       *metrics.Metrics
 	notices       *notice.Log
@@ -107,7 +108,7 @@ func (r *Replica) Committed(uint64) {
 			}
 		}
 	}
-	r.Watch.notify(effects)
+	r.Watch.Notify(effects)
 	fault.Stall(fault.PointEffects)
 	r.Host.Effects(effects)
 	clear(effects)
@@ -125,7 +126,7 @@ func (r *Replica) Installed(uint64) {
 	r.Activity.Reset(r.Stamper.Stamp())
 	r.pending = nil
 	r.circuits = metrics.Circuits{}
-	r.Watch.all()
+	r.Watch.NotifyAll()
 }
 
 // Led and Deposed follow the group's leadership.
@@ -170,11 +171,12 @@ var logClasses = map[host.Class]replication.Class{
 // Propose is the host's log. A host that leads proposes here; one that was deposed has outcomes of its requests left, and hands them to the
 // leader, wherever that is.
 func (r *Replica) Propose(cmds []shard.Command, class host.Class, done func([]shard.Result, error)) error {
-	encoded, err := encodeCommands(cmds)
+	encoded, err := propose.Encode(cmds)
 	if err != nil {
 		return err
 	}
-	to, answer := logClasses[class], withResults(done)
+	to := logClasses[class]
+	answer := func(results []any, _ uint64, err error) { done(propose.ShardResults(results), err) }
 	fault.Stall(fault.PointPropose)
 	if r.Leading() {
 		return r.Group.ProposeVector(context.Background(), to, encoded, answer)
@@ -182,52 +184,14 @@ func (r *Replica) Propose(cmds []shard.Command, class host.Class, done func([]sh
 	if class == host.ClassAdmission {
 		return replication.ErrNotLeader
 	}
-	r.Ref.propose(&proposal{class: to, cmds: encoded, until: time.Now().Add(holdFor), done: answer})
+	r.Ref.Propose(context.Background(), to, encoded, answer)
 	return nil
 }
 
-func encodeCommands(cmds []shard.Command) (encoded [][]byte, err error) {
-	encoded = make([][]byte, len(cmds))
-	for i, c := range cmds {
-		if s, ok := c.(*host.Submitted); ok {
-			encoded[i] = s.Encoded
-		} else if encoded[i], err = logcodec.Append(nil, c); err != nil {
-			return nil, err
-		}
-	}
-	return encoded, nil
-}
-
-// withResults adapts a callback to the log's untyped results.
-func withResults(done func([]shard.Result, error)) func([]any, uint64, error) {
-	return func(results []any, _ uint64, err error) {
-		if err != nil {
-			done(nil, err)
-			return
-		}
-		out := make([]shard.Result, len(results))
-		for i, v := range results {
-			out[i] = *v.(*shard.Result)
-		}
-		done(out, nil)
-	}
-}
-
-// Submit proposes a new message of which nobody is told yet; done is called once, unless an error is returned. Messages that need no order and are due go through the
-// host, which may send them at once. The others keep the order in which they come.
-func (r *Replica) Submit(c *shard.Submit, encoded []byte, done func(*shard.Result, error)) error {
-	if c.OrderingKey == "" && c.DeliverAt == 0 {
-		if r.Host.Submit(&host.Submitted{Submit: c, Encoded: encoded, Done: func(res shard.Result, err error) { done(&res, err) }}) {
-			return nil
-		}
-	}
-	return r.Group.Propose(context.Background(), replication.Client, encoded, func(v any, _ uint64, err error) {
-		if err != nil {
-			done(nil, err)
-			return
-		}
-		done(v.(*shard.Result), nil)
-	})
+// Submit offers a new message to the host, which may send it at once. The host takes only messages that are due and have
+// no ordering key, since it does not keep their order. If Submit returns true, done is called once.
+func (r *Replica) Submit(c *shard.Submit, encoded []byte, done func(shard.Result, error)) bool {
+	return c.OrderingKey == "" && c.DeliverAt == 0 && r.Host.Submit(&host.Submitted{Submit: c, Encoded: encoded, Done: done})
 }
 
 // NotAccepted tells certain refusals from maybes.

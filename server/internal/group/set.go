@@ -19,12 +19,10 @@ import (
 	"github.com/sealane/sealane/server/internal/notice"
 	"github.com/sealane/sealane/server/internal/peers"
 	"github.com/sealane/sealane/server/internal/process"
-	"github.com/sealane/sealane/server/tracing"
+	"github.com/sealane/sealane/server/internal/propose"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/host"
 	"github.com/sealane/sealane/storage"
-
-	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 )
 
 // Set is every Raft group of the cluster as one node sees it, with the replicas that the node holds.
@@ -35,27 +33,25 @@ type Set struct {
 	store   *storage.Store
 	metrics *metrics.Metrics
 	notices *notice.Log
-	tracer  *tracing.Tracer
 	space   *disk.Monitor
 	carrier host.Carrier
 	peers   *peers.Peers
 	events  Events
 	remote  Remote
 
-	Control      *Control
-	Cluster      catalog.Cluster // set before shardRefs
-	shardRefs    atomic.Pointer[[]*Shard]
-	destinations destinationCache
-	definitions  definitionCache
-	Paused       atomic.Bool // the cluster was restored and not resumed yet
-	caring       sync.Mutex  // one change of the set of replicas here at a time
-	checking     sync.Mutex  // one digest check is recorded at a time
+	Control   *Control
+	Cluster   catalog.Cluster // set before shardRefs
+	shardRefs atomic.Pointer[[]*Shard]
+	Paused    atomic.Bool // the cluster was restored and not resumed yet
+	caring    sync.Mutex  // one change of the set of replicas here at a time
+	checking  sync.Mutex  // one digest check is recorded at a time
 }
 
 // Events tell the components above what happens in the groups. They must not block.
 type Events struct {
 	ControlLed             func(term uint64)
 	ControlLost            func()
+	ControlReplaced        func() // any definition may have changed
 	DestinationChanged     func(catalog.Version)
 	ShardNeedsDestinations func(number uint16)                  // the shard may lack any version
 	StreamChanged          func(number uint16, e *shard.Effect) // in a shard that this node leads
@@ -63,34 +59,29 @@ type Events struct {
 
 // NewSet makes the control group's place, so that it is there before other nodes ask for it. No replica runs yet.
 func NewSet(
-	proc *process.Process, store *storage.Store, m *metrics.Metrics, tracer *tracing.Tracer,
+	proc *process.Process, store *storage.Store, m *metrics.Metrics,
 	space *disk.Monitor, carrier host.Carrier, others *peers.Peers, events Events,
 ) *Set {
 	gs := &Set{
-		cfg: proc.Config, log: proc.Log, proc: proc, store: store, metrics: m, tracer: tracer, space: space,
+		cfg: proc.Config, log: proc.Log, proc: proc, store: store, metrics: m, space: space,
 		carrier: carrier, peers: others, events: events, notices: notice.New(proc.Log),
 	}
 	gs.Control = &Control{
-		Ref: gs.newRef(catalog.ControlGroup, catalogResult), Local: store.State(catalog.ControlGroup), Changed: make(chan struct{}, 1),
+		Ref: gs.newRef(catalog.ControlGroup), Local: store.State(catalog.ControlGroup), Changed: make(chan struct{}, 1),
 		State: trustedControl{gs}, took: events.ControlLed, lost: events.ControlLost, replaced: gs.controlReplaced,
-		made: func(v catalog.Version) {
-			gs.destinations.put(v)
-			gs.definitions.forget(&v)
-			events.DestinationChanged(v)
-		},
+		made: events.DestinationChanged,
 	}
 	return gs
 }
 
 // newRef makes the way to a group.
-func (gs *Set) newRef(number uint32, decode func(*peerv1.CommandResult) (any, error)) *Ref {
-	return &Ref{Number: number, self: gs.cfg.NodeID, links: gs.peers.Link, decode: decode}
+func (gs *Set) newRef(number uint32) *propose.Ref {
+	return propose.NewRef(number, gs.cfg.NodeID, gs.peers.Link)
 }
 
 // controlReplaced: the control group's state came as a snapshot, with versions of destinations that this node was not told of one by one.
 func (gs *Set) controlReplaced() {
-	gs.destinations.clear()
-	gs.definitions.forget(nil)
+	gs.events.ControlReplaced()
 	for _, sh := range gs.Shards() {
 		gs.events.ShardNeedsDestinations(sh.Number)
 	}
@@ -159,8 +150,7 @@ func (gs *Set) SetCluster(cluster catalog.Cluster) {
 	gs.Paused.Store(cluster.Paused)
 	refs := make([]*Shard, cluster.Shards)
 	for i := range refs {
-		refs[i] = &Shard{Number: uint16(i), space: gs.space, memory: gs.proc.Memory, tracer: gs.tracer, Ref: gs.newRef(Of(uint16(i)), shardResult)}
-		refs[i].unsure.Store(true)
+		refs[i] = gs.newShard(uint16(i))
 	}
 	gs.shardRefs.Store(&refs)
 }
@@ -185,8 +175,8 @@ func (gs *Set) Shards() []*Shard {
 }
 
 // Refs walks the groups by their numbers, the control group first.
-func (gs *Set) Refs() iter.Seq2[uint32, *Ref] {
-	return func(yield func(uint32, *Ref) bool) {
+func (gs *Set) Refs() iter.Seq2[uint32, *propose.Ref] {
+	return func(yield func(uint32, *propose.Ref) bool) {
 		if !yield(catalog.ControlGroup, gs.Control.Ref) {
 			return
 		}
@@ -199,7 +189,7 @@ func (gs *Set) Refs() iter.Seq2[uint32, *Ref] {
 }
 
 // Ref finds a group by its number.
-func (gs *Set) Ref(number uint32) (*Ref, error) {
+func (gs *Set) Ref(number uint32) (*propose.Ref, error) {
 	if number == catalog.ControlGroup {
 		return gs.Control.Ref, nil
 	}
@@ -243,7 +233,7 @@ func (gs *Set) LeaderOf(number uint32) string {
 // NoteLeader records that a node says it leads a group.
 func (gs *Set) NoteLeader(node string, number uint32) {
 	if ref, err := gs.Ref(number); err == nil {
-		ref.heard(node)
+		ref.NoteLeader(node)
 	}
 }
 

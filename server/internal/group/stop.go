@@ -21,7 +21,7 @@ const (
 // was acknowledged is in the log.
 func (gs *Set) Close(ctx context.Context) error {
 	for _, ref := range gs.Refs() {
-		ref.close()
+		ref.Close()
 	}
 	var errs []error
 	for r := range gs.Replicas() {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/apierr"
-	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/memory"
 	"github.com/sealane/sealane/server/internal/request"
 	"github.com/sealane/sealane/server/internal/wait"
@@ -15,15 +15,15 @@ import (
 
 // starter checks and proposes one item of a request. It calls done exactly once, possibly before it returns; the log
 // calls it too, so done must be cheap.
-type starter[In, Out any] func(ctx context.Context, lookup *group.Lookup, e *envelope, item In, done func(Out))
+type starter[In, Out any] func(ctx context.Context, lookup *definitions.Lookup, e *envelope, item In, done func(Out))
 
 // runBatch proposes all items and waits for their results, which have the order of the items.
-func runBatch[In, Out any](ctx context.Context, groups *group.Set, items []In, start starter[In, Out]) ([]Out, error) {
+func runBatch[In, Out any](ctx context.Context, defs *definitions.Cache, items []In, start starter[In, Out]) ([]Out, error) {
 	defer memory.CallOf(ctx).TakeRequest(len(items))()
 	results := make([]Out, len(items))
 	var answered atomic.Int64
 	complete := make(chan struct{})
-	lookup, e := groups.NewLookup(), envelopeOf(ctx)
+	lookup, e := defs.NewLookup(), envelopeOf(ctx)
 	for i, item := range items {
 		start(ctx, &lookup, &e, item, func(result Out) {
 			if results[i] = result; answered.Add(1) == int64(len(results)) {

@@ -15,6 +15,7 @@ import (
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/convert"
+	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/request"
 	"github.com/sealane/sealane/server/internal/wait"
@@ -31,7 +32,7 @@ func (s *Service) Publisher() Publisher { return Publisher{s} }
 
 // Publish appends one entry.
 func (p Publisher) Publish(ctx context.Context, m *sealanev1.PublishRequest) (*sealanev1.PublishResponse, error) {
-	results, err := runBatch(ctx, p.s.groups, []*sealanev1.PublishRequest{m}, p.start)
+	results, err := runBatch(ctx, p.s.definitions, []*sealanev1.PublishRequest{m}, p.start)
 	if err != nil {
 		return nil, err
 	}
@@ -43,7 +44,7 @@ func (p Publisher) PublishBatch(ctx context.Context, b *sealanev1.PublishBatchRe
 	if err := checkBatch("entries", b.GetEntries()); err != nil {
 		return nil, apierr.SubmitStatus(err, true).Err()
 	}
-	results, err := runBatch(ctx, p.s.groups, b.GetEntries(), p.start)
+	results, err := runBatch(ctx, p.s.definitions, b.GetEntries(), p.start)
 	return &sealanev1.PublishBatchResponse{Results: results}, err
 }
 
@@ -57,7 +58,7 @@ func (p Publisher) PublishStream(call sealanev1.StreamService_PublishStreamServe
 			return m.GetItems(), err
 		},
 		write: func(results []*result) error { return call.Send(&sealanev1.PublishStreamResponse{Results: results}) },
-		start: func(ctx context.Context, lookup *group.Lookup, e *envelope, item *sealanev1.PublishStreamItem, done func(*result)) {
+		start: func(ctx context.Context, lookup *definitions.Lookup, e *envelope, item *sealanev1.PublishStreamItem, done func(*result)) {
 			out := &result{Sequence: item.GetSequence()}
 			p.start(ctx, lookup, e, item.GetEntry(), func(r *sealanev1.PublishResult) {
 				if out.Result = (&sealanev1.PublishStreamResult_Published{Published: r.GetPublished()}); r.GetError() != nil {
@@ -70,7 +71,7 @@ func (p Publisher) PublishStream(call sealanev1.StreamService_PublishStreamServe
 	return pipe.run(call.Context())
 }
 
-func (p Publisher) start(ctx context.Context, lookup *group.Lookup, e *envelope, m *sealanev1.PublishRequest, done func(*sealanev1.PublishResult)) {
+func (p Publisher) start(ctx context.Context, lookup *definitions.Lookup, e *envelope, m *sealanev1.PublishRequest, done func(*sealanev1.PublishResult)) {
 	fail := func(err error, certain bool) {
 		done(&sealanev1.PublishResult{Result: &sealanev1.PublishResult_Error{Error: apierr.SubmitStatus(err, certain).Proto()}})
 	}
@@ -97,7 +98,7 @@ func (p Publisher) start(ctx context.Context, lookup *group.Lookup, e *envelope,
 }
 
 // prepare checks a request. Its errors are certain: nothing was proposed.
-func (p Publisher) prepare(ctx context.Context, lookup *group.Lookup, e *envelope, m *sealanev1.PublishRequest) (*shard.Publish, *group.Definition, error) {
+func (p Publisher) prepare(ctx context.Context, lookup *definitions.Lookup, e *envelope, m *sealanev1.PublishRequest) (*shard.Publish, *definitions.Definition, error) {
 	if wait.IsClosed(p.s.draining) {
 		return nil, nil, apierr.ErrDraining
 	}
@@ -115,7 +116,7 @@ func (p Publisher) prepare(ctx context.Context, lookup *group.Lookup, e *envelop
 	return cmd, d, checkSubmitBy(cmd.SubmitBy, entry.IdempotencyKey, d.Spec.IdempotencyWindow, time.Now())
 }
 
-func (p Publisher) find(ctx context.Context, lookup *group.Lookup, namespace, name string) (*group.Definition, error) {
+func (p Publisher) find(ctx context.Context, lookup *definitions.Lookup, namespace, name string) (*definitions.Definition, error) {
 	if err := p.s.upgrader.Require(ctx, rules.Streams, "a stream"); err != nil {
 		return nil, err
 	}
@@ -123,7 +124,7 @@ func (p Publisher) find(ctx context.Context, lookup *group.Lookup, namespace, na
 }
 
 // route completes a command, and returns the shard of its partition.
-func (p Publisher) route(d *group.Definition, cmd *shard.Publish) *group.Shard {
+func (p Publisher) route(d *definitions.Definition, cmd *shard.Publish) *group.Shard {
 	var random [4]byte
 	p.s.random.read(random[:])
 	partition := catalog.SlotOf(cmd.Entry.OrderingKey, cmd.Entry.IdempotencyKey, random[:], uint32(len(d.Shards)))
@@ -134,12 +135,12 @@ func (p Publisher) route(d *group.Definition, cmd *shard.Publish) *group.Shard {
 // Append publishes for a destination or an export whose target is a stream. Unless the error is
 // replication.ErrMaybeAccepted, nothing was appended.
 func (p Publisher) Append(ctx context.Context, namespace, name string, cmd *shard.Publish) (entryID string, err error) {
-	lookup := p.s.groups.NewLookup()
+	lookup := p.s.definitions.NewLookup()
 	d, err := p.find(ctx, &lookup, namespace, name)
 	if err != nil {
 		return "", err
 	}
-	r, err := p.route(d, cmd).Await(ctx, replication.Client, cmd)
+	r, err := p.route(d, cmd).Do(ctx, replication.Client, cmd)
 	if err = cmp.Or(err, r.Err()); err == nil {
 		return stream.EntryID{Partition: cmd.Partition, Offset: r.Stream.Number}.String(), nil
 	}

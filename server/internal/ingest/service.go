@@ -16,12 +16,14 @@ import (
 	"github.com/sealane/sealane/server/internal/auth"
 	"github.com/sealane/sealane/server/internal/config"
 	"github.com/sealane/sealane/server/internal/convert"
+	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/metrics"
 	"github.com/sealane/sealane/server/internal/read"
 	"github.com/sealane/sealane/server/internal/request"
 	"github.com/sealane/sealane/server/internal/upgrade"
 	"github.com/sealane/sealane/server/internal/wait"
+	"github.com/sealane/sealane/server/tracing"
 	"github.com/sealane/sealane/shard"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -30,25 +32,27 @@ import (
 // Service is the way in: it checks the shape of what clients send, makes ids, and proposes.
 type Service struct {
 	sealanev1.UnimplementedDeliveryServiceServer
-	cfg      *config.Config
-	metrics  *metrics.Metrics
-	groups   *group.Set
-	reader   *read.Reader
-	upgrader *upgrade.Upgrader
-	draining <-chan struct{} // closed when the node begins to stop
-	random   randomPool
+	cfg         *config.Config
+	metrics     *metrics.Metrics
+	tracer      *tracing.Tracer
+	groups      *group.Set
+	definitions *definitions.Cache
+	reader      *read.Reader
+	upgrader    *upgrade.Upgrader
+	draining    <-chan struct{} // closed when the node begins to stop
+	random      randomPool
 }
 
 // New returns the service.
 func New(
-	cfg *config.Config, m *metrics.Metrics, groups *group.Set, reader *read.Reader,
-	upgrader *upgrade.Upgrader, draining <-chan struct{},
+	cfg *config.Config, m *metrics.Metrics, tracer *tracing.Tracer, groups *group.Set, defs *definitions.Cache,
+	reader *read.Reader, upgrader *upgrade.Upgrader, draining <-chan struct{},
 ) *Service {
-	return &Service{cfg: cfg, metrics: m, groups: groups, reader: reader, upgrader: upgrader, draining: draining}
+	return &Service{cfg: cfg, metrics: m, tracer: tracer, groups: groups, definitions: defs, reader: reader, upgrader: upgrader, draining: draining}
 }
 
 // prepare turns a request into a command for the shard that will hold the message. Its errors are certain: nothing was proposed.
-func (s *Service) prepare(ctx context.Context, lookup *group.Lookup, e *envelope, m *sealanev1.SubmitRequest) (*shard.Submit, *group.Shard, error) {
+func (s *Service) prepare(ctx context.Context, lookup *definitions.Lookup, e *envelope, m *sealanev1.SubmitRequest) (*shard.Submit, *group.Shard, error) {
 	now := time.Now()
 	if wait.IsClosed(s.draining) {
 		return nil, nil, apierr.ErrDraining
@@ -97,14 +101,15 @@ func checkSubmitBy(submitBy policy.Time, key string, window time.Duration, now t
 
 // Submit submits one message.
 func (s *Service) Submit(ctx context.Context, m *sealanev1.SubmitRequest) (*sealanev1.SubmitResponse, error) {
-	lookup, e := s.groups.NewLookup(), envelopeOf(ctx)
+	lookup, e := s.definitions.NewLookup(), envelopeOf(ctx)
 	cmd, r, err := s.prepare(ctx, &lookup, &e, m)
 	if err != nil {
 		s.metrics.InvalidSubmits(1)
 		return nil, apierr.SubmitStatus(err, true).Err()
 	}
-	res, err := r.Submit(ctx, cmd)
-	s.metrics.Submitted(res, err)
+	span := s.startSubmit(cmd)
+	res, err := r.Do(ctx, replication.Client, cmd)
+	s.endSubmit(span, res, err)
 	out, st := submitAnswer(r, res, err)
 	if st != nil {
 		return nil, apierr.WithStatus(cmp.Or(err, res.Err()), st)
@@ -131,7 +136,7 @@ func (s *Service) SubmitBatch(ctx context.Context, b *sealanev1.SubmitBatchReque
 		s.metrics.InvalidSubmits(max(len(b.GetMessages()), 1))
 		return nil, apierr.SubmitStatus(err, true).Err()
 	}
-	results, err := runBatch(ctx, s.groups, b.Messages, func(ctx context.Context, lookup *group.Lookup, e *envelope, m *sealanev1.SubmitRequest, done func(*sealanev1.SubmitResult)) {
+	results, err := runBatch(ctx, s.definitions, b.Messages, func(ctx context.Context, lookup *definitions.Lookup, e *envelope, m *sealanev1.SubmitRequest, done func(*sealanev1.SubmitResult)) {
 		s.start(ctx, lookup, e, m, func(ok *sealanev1.SubmitResponse, st *status.Status) { done(submitResult(ok, st)) })
 	})
 	if err != nil {
@@ -141,20 +146,22 @@ func (s *Service) SubmitBatch(ctx context.Context, b *sealanev1.SubmitBatchReque
 }
 
 // start is a starter for one message, whose result is that of submitAnswer.
-func (s *Service) start(ctx context.Context, lookup *group.Lookup, e *envelope, m *sealanev1.SubmitRequest, done func(*sealanev1.SubmitResponse, *status.Status)) {
+func (s *Service) start(ctx context.Context, lookup *definitions.Lookup, e *envelope, m *sealanev1.SubmitRequest, done func(*sealanev1.SubmitResponse, *status.Status)) {
 	cmd, r, err := s.prepare(ctx, lookup, e, m)
 	if err != nil {
 		s.metrics.InvalidSubmits(1)
 		done(nil, apierr.SubmitStatus(err, true))
 		return
 	}
-	answer := func(res shard.Result, err error) {
-		s.metrics.Submitted(res, err)
+	span := s.startSubmit(cmd)
+	r.Propose(replication.Client, []shard.Command{cmd}, func(results []shard.Result, err error) {
+		var res shard.Result
+		if err == nil {
+			res = results[0]
+		}
+		s.endSubmit(span, res, err)
 		done(submitAnswer(r, res, err))
-	}
-	if err := r.SubmitAsync(cmd, answer); err != nil {
-		answer(shard.Result{}, err)
-	}
+	})
 }
 
 func submitResult(ok *sealanev1.SubmitResponse, st *status.Status) *sealanev1.SubmitResult {

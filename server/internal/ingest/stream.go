@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/sealane/sealane/server/internal/apierr"
-	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/memory"
 	"github.com/sealane/sealane/server/internal/request"
 	"github.com/sealane/sealane/server/internal/wait"
@@ -33,7 +33,7 @@ func (s *Service) SubmitStream(call sealanev1.DeliveryService_SubmitStreamServer
 			return m.GetItems(), err
 		},
 		write: func(results []*result) error { return call.Send(&sealanev1.SubmitStreamResponse{Results: results}) },
-		start: func(ctx context.Context, lookup *group.Lookup, e *envelope, item *sealanev1.SubmitStreamItem, done func(*result)) {
+		start: func(ctx context.Context, lookup *definitions.Lookup, e *envelope, item *sealanev1.SubmitStreamItem, done func(*result)) {
 			sequence := item.GetSequence()
 			s.start(ctx, lookup, e, item.GetMessage(), func(ok *sealanev1.SubmitResponse, st *status.Status) { done(streamResult(sequence, ok, st)) })
 		},
@@ -101,7 +101,7 @@ func (st *pipeline[In, Out]) take(ctx context.Context, items []In) error {
 	}
 	var open atomic.Int64
 	open.Store(int64(len(items)))
-	lookup, answer := st.s.groups.NewLookup(), func(r Out) {
+	lookup, answer := st.s.definitions.NewLookup(), func(r Out) {
 		if open.Add(-1) == 0 {
 			release()
 		}

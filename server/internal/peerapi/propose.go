@@ -6,8 +6,8 @@ import (
 
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/apierr"
-	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/memory"
+	"github.com/sealane/sealane/server/internal/propose"
 	"github.com/sealane/sealane/server/internal/wait"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/logcodec"
@@ -101,17 +101,13 @@ func (s *Service) submitHere(p *peerv1.Proposal, a *answers) bool {
 	if err != nil || !ok {
 		return false
 	}
-	err = r.Submit(c, p.GetCommands()[0], func(res *shard.Result, err error) {
+	return r.Submit(c, p.GetCommands()[0], func(res shard.Result, err error) {
 		if err != nil {
 			a.refuse(p, err)
 			return
 		}
-		a.answer(p, []any{res}, res.Index, nil)
+		a.answer(p, []any{&res}, res.Index, nil)
 	})
-	if err != nil {
-		a.refuse(p, err)
-	}
-	return true
 }
 
 // answers gathers what is to be sent back on one stream. Callbacks of the log only add to it.
@@ -143,10 +139,10 @@ func (a *answers) answer(p *peerv1.Proposal, results []any, index uint64, err er
 func (a *answers) enqueue(p *peerv1.Proposal, results []any, index uint64, err error) {
 	out := &peerv1.ProposalAnswer{Id: p.GetId(), Index: index}
 	if err == nil {
-		out.Results, err = group.CommandResults(results)
+		out.Results, err = propose.CommandResults(results)
 	}
 	if err != nil {
-		out.Error = group.ErrorOfProposal(err, a.leader(p.GetGroup()))
+		out.Error = propose.ErrorOfProposal(err, a.leader(p.GetGroup()))
 	}
 	a.mu.Lock()
 	a.ready = append(a.ready, out)

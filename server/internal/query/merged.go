@@ -158,7 +158,7 @@ func (s *Service) ListDeadLetters(ctx context.Context, m *sealanev1.ListDeadLett
 	f := &filter{namespace: auth.NamespaceOf(ctx), destination: m.GetDestination(), errorClass: m.GetErrorClass()}
 	page, err := s.deadLetterRequest(m, f)
 	if err == nil {
-		f.destination, err = s.groups.ScopeOf(ctx, f.namespace, m)
+		f.destination, err = s.definitions.ScopeOf(ctx, f.namespace, m)
 	}
 	if err != nil {
 		return nil, apierr.Response(err)

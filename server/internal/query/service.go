@@ -11,6 +11,7 @@ import (
 	"github.com/sealane/sealane/server/internal/auth"
 	"github.com/sealane/sealane/server/internal/config"
 	"github.com/sealane/sealane/server/internal/convert"
+	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/read"
 	"github.com/sealane/sealane/server/internal/request"
@@ -23,14 +24,15 @@ import (
 // Service reads. It never changes anything and works while every lane is blocked.
 type Service struct {
 	sealanev1.UnimplementedQueryServiceServer
-	groups   *group.Set
-	reader   *read.Reader
-	draining <-chan struct{} // closed when the node begins to stop
+	groups      *group.Set
+	definitions *definitions.Cache
+	reader      *read.Reader
+	draining    <-chan struct{} // closed when the node begins to stop
 }
 
 // New returns the service.
-func New(groups *group.Set, reader *read.Reader, draining <-chan struct{}) *Service {
-	return &Service{groups: groups, reader: reader, draining: draining}
+func New(groups *group.Set, defs *definitions.Cache, reader *read.Reader, draining <-chan struct{}) *Service {
+	return &Service{groups: groups, definitions: defs, reader: reader, draining: draining}
 }
 
 // GetMessage reads one message with all that is known of it.

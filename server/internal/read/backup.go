@@ -14,6 +14,7 @@ import (
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/peers"
+	"github.com/sealane/sealane/server/internal/propose"
 	"github.com/sealane/sealane/server/internal/stateversion"
 	"github.com/sealane/sealane/server/internal/wait"
 	"github.com/sealane/sealane/storage"
@@ -58,7 +59,7 @@ func (rd *Reader) ReadOut(ctx context.Context, number uint32, rate uint64, out b
 	default:
 		return apierr.ErrBackupRunning
 	}
-	confirming, cancel := context.WithTimeout(ctx, group.LinearizableWait)
+	confirming, cancel := context.WithTimeout(ctx, propose.LinearizableWait)
 	index, err := ref.ReadIndex(confirming)
 	cancel()
 	bounded, cancel := context.WithTimeout(ctx, backupWait)

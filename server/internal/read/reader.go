@@ -18,6 +18,7 @@ import (
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/peers"
 	"github.com/sealane/sealane/server/internal/process"
+	"github.com/sealane/sealane/server/internal/propose"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/host"
 	"github.com/sealane/sealane/storage"
@@ -134,7 +135,7 @@ func (rd *Reader) tryRemoteView(ctx context.Context, sh *group.Shard, w Need) *V
 // LocalView reads the replica here. A linearizable read asks the leader, wherever it is, for the index to wait for.
 func (rd *Reader) LocalView(ctx context.Context, r *group.Replica, w Need) (v *View, pending bool, err error) {
 	if w.Linearizable {
-		bounded, cancel := context.WithTimeout(ctx, max(w.Wait, group.LinearizableWait))
+		bounded, cancel := context.WithTimeout(ctx, max(w.Wait, propose.LinearizableWait))
 		index, err := r.Ref.ReadIndex(bounded)
 		if err == nil {
 			err = r.Group.WaitApplied(bounded, index)
@@ -253,7 +254,7 @@ func (v *View) Cluster() *catalog.Cluster { return &v.reader.groups.Cluster }
 func (v *View) Paused() bool { return v.reader.groups.Paused.Load() }
 
 // holders are the nodes to ask for a read of a group, best first: the leader, then those that can be reached, then the rest.
-func (rd *Reader) holders(ref *group.Ref) []string {
+func (rd *Reader) holders(ref *propose.Ref) []string {
 	state := rd.groups.ControlState()
 	if ref.Number == catalog.ControlGroup {
 		state = rd.groups.Control.Local // any other has yet to be found

@@ -6,6 +6,7 @@ import (
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/peers"
 	"github.com/sealane/sealane/server/internal/wait"
+	"github.com/sealane/sealane/server/internal/watch"
 	"github.com/sealane/sealane/shard"
 
 	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
@@ -13,9 +14,9 @@ import (
 
 // remoteWatch follows a message on a node that holds a replica of its shard. When the stream ends the watcher is poked and another is opened, so
 // that nothing is missed; reading again decides what has changed.
-func (rd *Reader) remoteWatch(ctx context.Context, sh *group.Shard, id shard.MessageID) (*group.Watcher, func()) {
+func (rd *Reader) remoteWatch(ctx context.Context, sh *group.Shard, id shard.MessageID) (*watch.Watcher, func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	w := &group.Watcher{Changed: make(chan struct{}, 1)}
+	w := &watch.Watcher{Changed: make(chan struct{}, 1)}
 	go func() {
 		for ctx.Err() == nil {
 			rd.followRemote(ctx, sh, id, w)
@@ -28,7 +29,7 @@ func (rd *Reader) remoteWatch(ctx context.Context, sh *group.Shard, id shard.Mes
 	return w, cancel
 }
 
-func (rd *Reader) followRemote(ctx context.Context, sh *group.Shard, id shard.MessageID, w *group.Watcher) {
+func (rd *Reader) followRemote(ctx context.Context, sh *group.Shard, id shard.MessageID, w *watch.Watcher) {
 	for _, node := range rd.holders(sh.Ref) {
 		l, err := rd.peers.Link(node)
 		if err != nil {
@@ -53,7 +54,7 @@ func (rd *Reader) followRemote(ctx context.Context, sh *group.Shard, id shard.Me
 }
 
 // Subscribe registers for the changes of a message, here or on a node that has it.
-func (rd *Reader) Subscribe(ctx context.Context, sh *group.Shard, id shard.MessageID) (*group.Watcher, func(), error) {
+func (rd *Reader) Subscribe(ctx context.Context, sh *group.Shard, id shard.MessageID) (*watch.Watcher, func(), error) {
 	if r := sh.Here(); r != nil {
 		return r.Watch.Subscribe(id)
 	}

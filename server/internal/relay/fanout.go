@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/propose"
 	"github.com/sealane/sealane/server/internal/wait"
 	"github.com/sealane/sealane/shard"
 )
@@ -264,7 +266,7 @@ func (f *fanOut) save(ctx context.Context) error {
 		if updates = updates[n:]; len(updates) == 0 {
 			cmd.Through, last = through, true // only once all that fell behind have stopped following
 		}
-		if _, err := f.shard.Must(ctx, cmd); err != nil {
+		if _, err := propose.Accepted(f.shard.Do(ctx, replication.Engine, cmd)); err != nil {
 			return err
 		}
 	}

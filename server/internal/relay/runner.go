@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/wait"
 	"github.com/sealane/sealane/shard"
@@ -19,9 +20,10 @@ const restartPause = 200 * time.Millisecond
 
 // Runner keeps a worker for each partition that this node leads.
 type Runner struct {
-	log    *slog.Logger
-	groups *group.Set
-	wake   chan struct{} // holds one
+	log         *slog.Logger
+	groups      *group.Set
+	definitions *definitions.Cache
+	wake        chan struct{} // holds one
 
 	mu      sync.Mutex
 	workers map[shard.Part]*worker
@@ -29,8 +31,8 @@ type Runner struct {
 }
 
 // New returns a runner. It does nothing until Run.
-func New(log *slog.Logger, groups *group.Set) *Runner {
-	return &Runner{log: log, groups: groups, wake: make(chan struct{}, 1), workers: map[shard.Part]*worker{}, unseen: map[uint16]bool{}}
+func New(log *slog.Logger, groups *group.Set, defs *definitions.Cache) *Runner {
+	return &Runner{log: log, groups: groups, definitions: defs, wake: make(chan struct{}, 1), workers: map[shard.Part]*worker{}, unseen: map[uint16]bool{}}
 }
 
 // Wake tells the runner that a leadership has begun.
@@ -110,7 +112,7 @@ func (r *Runner) add(part shard.Part, sh *group.Shard, replica *group.Replica, t
 	}
 	r.workers[part] = &worker{
 		log:    r.log.With("namespace", part.Namespace, "stream", stream.Name(part.Key), "partition", part.Partition),
-		groups: r.groups, part: part, shard: sh, replica: replica, term: term,
+		groups: r.groups, definitions: r.definitions, part: part, shard: sh, replica: replica, term: term,
 		wake: make(chan struct{}, 1), trimWake: make(chan struct{}, 1),
 	}
 	return r.workers[part]

@@ -74,7 +74,7 @@ func (f *fanOut) drop(s *subscriber, n int) {
 
 // send starts a round for as many waiting subscriptions as there is room for.
 func (f *fanOut) send(ctx context.Context, state shard.Reader) error {
-	lookup := f.groups.NewLookup()
+	lookup := f.definitions.NewLookup()
 	for len(f.waiting) > 0 && f.rounds < maxRounds && f.bytes < maxBytes {
 		s := f.waiting[0]
 		if f.waiting = f.waiting[1:]; len(s.queue) == 0 {

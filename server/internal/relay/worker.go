@@ -14,7 +14,10 @@ import (
 
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/propose"
 	"github.com/sealane/sealane/server/internal/wait"
 	"github.com/sealane/sealane/shard"
 )
@@ -30,12 +33,13 @@ const (
 
 // worker serves one partition for one term.
 type worker struct {
-	log     *slog.Logger
-	groups  *group.Set
-	part    shard.Part
-	shard   *group.Shard
-	replica *group.Replica
-	term    uint64
+	log         *slog.Logger
+	groups      *group.Set
+	definitions *definitions.Cache
+	part        shard.Part
+	shard       *group.Shard
+	replica     *group.Replica
+	term        uint64
 
 	wake, trimWake chan struct{} // each holds one
 	pushes, trims  atomic.Bool   // whether each is wanted for every publish
@@ -87,7 +91,7 @@ func (w *worker) trim(ctx context.Context) error {
 		w.trims.Store(plan.Rule != stream.KeepAll)
 		rest := max(trimEvery, 20*time.Since(began)) // a plan walks over all subscriptions
 		if plan.Due {
-			r, err := w.shard.Must(ctx, &plan.TrimEntries)
+			r, err := propose.Accepted(w.shard.Do(ctx, replication.Engine, &plan.TrimEntries))
 			if err != nil && !errors.Is(err, shard.ErrStale) {
 				return err
 			}

@@ -9,6 +9,7 @@ import (
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/convert"
+	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/read"
 	"github.com/sealane/sealane/server/internal/request"
@@ -50,7 +51,7 @@ func (s *Streams) ListEntries(ctx context.Context, m *sealanev1.ListEntriesReque
 }
 
 // browse calls fn with the partition of an offset that is not past its head.
-func (s *Streams) browse(ctx context.Context, d *group.Definition, field string, at stream.EntryID, fn func(shard.Reader, *shard.Partition) error) error {
+func (s *Streams) browse(ctx context.Context, d *definitions.Definition, field string, at stream.EntryID, fn func(shard.Reader, *shard.Partition) error) error {
 	sh := d.Shards[at.Partition]
 	// An entry that was published through another node must be there, but browsing also works without a leader.
 	return s.reader.Confirmed(ctx, sh, sh.HasLeader(), func(v *read.View) error {

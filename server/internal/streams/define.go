@@ -13,7 +13,7 @@ import (
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/convert"
-	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/request"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -38,7 +38,7 @@ func policies(c *request.Checker, in *sealanev1.Destination, kind string) catalo
 }
 
 // streamSpec makes the stored form of a stream. last is nil for a new one.
-func streamSpec(m *sealanev1.Stream, last *group.Definition, namespace, key string, shards uint32) (d catalog.Destination, err error) {
+func streamSpec(m *sealanev1.Stream, last *definitions.Definition, namespace, key string, shards uint32) (d catalog.Destination, err error) {
 	var c request.Checker
 	partitions := cmp.Or(m.GetPartitions(), 1)
 	if last != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/read"
 
@@ -49,8 +50,9 @@ var (
 
 // Collector exports the status of all streams and subscriptions. Every node reports the values of the whole cluster.
 type Collector struct {
-	Groups *group.Set
-	Reader *read.Reader
+	Groups      *group.Set
+	Definitions *definitions.Cache
+	Reader      *read.Reader
 }
 
 // Describe implements prometheus.Collector.
@@ -70,8 +72,8 @@ func (c Collector) Collect(ch chan<- prometheus.Metric) {
 	if c.Groups.Shards() == nil {
 		return
 	}
-	logs, errStreams := definitions(ctx, c.Groups, catalog.Streams, "", "", "", catalog.MaxDestinations)
-	readers, err := definitions(ctx, c.Groups, catalog.Subscriptions, "", "", "", catalog.MaxDestinations)
+	logs, errStreams := scanDefinitions(ctx, c.Groups, c.Definitions, catalog.Streams, "", "", "", catalog.MaxDestinations)
+	readers, err := scanDefinitions(ctx, c.Groups, c.Definitions, catalog.Subscriptions, "", "", "", catalog.MaxDestinations)
 	if errStreams != nil || err != nil {
 		return
 	}
@@ -94,7 +96,7 @@ func urgency(s *sealanev1.Subscription) float64 {
 	return s.GetLagSeconds()
 }
 
-func worst[T any](all []*group.Definition, describe func(*group.Definition) T, weight func(T) float64) (out []T) {
+func worst[T any](all []*definitions.Definition, describe func(*definitions.Definition) T, weight func(T) float64) (out []T) {
 	for _, d := range all {
 		out = append(out, describe(d))
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/server/internal/auth"
 	"github.com/sealane/sealane/server/internal/config"
+	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/destinations"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/process"
@@ -29,33 +30,34 @@ import (
 
 // service is what the two public services share.
 type service struct {
-	cfg       *config.Config
-	groups    *group.Set
-	reader    *read.Reader
-	installer *destinations.Installer
-	upgrader  *upgrade.Upgrader
-	control   sealanev1.ControlServiceServer
+	cfg         *config.Config
+	groups      *group.Set
+	definitions *definitions.Cache
+	reader      *read.Reader
+	installer   *destinations.Installer
+	upgrader    *upgrade.Upgrader
+	control     sealanev1.ControlServiceServer
 }
 
 // New returns both services. control carries out deletions.
 func New(
-	cfg *config.Config, groups *group.Set, reader *read.Reader, installer *destinations.Installer,
+	cfg *config.Config, groups *group.Set, defs *definitions.Cache, reader *read.Reader, installer *destinations.Installer,
 	upgrader *upgrade.Upgrader, control sealanev1.ControlServiceServer,
 ) (*Streams, *Subscriptions) {
-	s := &service{cfg, groups, reader, installer, upgrader, control}
+	s := &service{cfg, groups, defs, reader, installer, upgrader, control}
 	return &Streams{service: s}, &Subscriptions{service: s}
 }
 
-func (s *service) find(ctx context.Context, o catalog.Object, name string) (*group.Definition, error) {
+func (s *service) find(ctx context.Context, o catalog.Object, name string) (*definitions.Definition, error) {
 	s.groups.Control.CatchUp(ctx)
-	return s.groups.Definition(ctx, o, auth.NamespaceOf(ctx), name)
+	return s.definitions.Definition(ctx, o, auth.NamespaceOf(ctx), name)
 }
 
 // target is the name that an apply is about.
 type target struct {
 	name  string
 	named catalog.Named
-	last  *group.Definition // nil unless the name is in use
+	last  *definitions.Definition // nil unless the name is in use
 }
 
 func (s *service) targetOf(ctx context.Context, o catalog.Object, inPath, inBody string) (t target, err error) {
@@ -72,7 +74,7 @@ func (s *service) targetOf(ctx context.Context, o catalog.Object, inPath, inBody
 	}
 	s.groups.Control.CatchUp(ctx)
 	if t.named, err = o.Lookup(s.groups.ControlState(), auth.NamespaceOf(ctx), t.name); err == nil && t.named.Live {
-		t.last, err = s.groups.Definition(ctx, o, auth.NamespaceOf(ctx), t.name)
+		t.last, err = s.definitions.Definition(ctx, o, auth.NamespaceOf(ctx), t.name)
 	}
 	return t, err
 }
@@ -83,7 +85,7 @@ func (s *service) lossWarning(ctx context.Context, name string) []string {
 	if err != nil || n.Subscriptions > 1 || n.Groups != n.Subscriptions {
 		return nil
 	}
-	d, err := s.groups.Definition(ctx, catalog.Streams, auth.NamespaceOf(ctx), name)
+	d, err := s.definitions.Definition(ctx, catalog.Streams, auth.NamespaceOf(ctx), name)
 	if err != nil {
 		return nil
 	}
@@ -103,14 +105,14 @@ type listRequest interface {
 }
 
 // page reads the definitions of one page of a listing whose keys have a prefix.
-func (s *service) page(ctx context.Context, o catalog.Object, of request.Listing, m listRequest, prefix string) (page []*group.Definition, next string, err error) {
+func (s *service) page(ctx context.Context, o catalog.Object, of request.Listing, m listRequest, prefix string) (page []*definitions.Definition, next string, err error) {
 	limit, errSize := request.PageSize(m.GetPageSize())
 	after, err := request.ParsePageToken(of, request.FiltersOf(m), m.GetPageToken())
 	if err := cmp.Or(errSize, err); err != nil {
 		return nil, "", err
 	}
 	s.groups.Control.CatchUp(ctx)
-	page, err = definitions(ctx, s.groups, o, auth.NamespaceOf(ctx), string(after), prefix, limit+1)
+	page, err = scanDefinitions(ctx, s.groups, s.definitions, o, auth.NamespaceOf(ctx), string(after), prefix, limit+1)
 	if len(page) > limit {
 		page = page[:limit]
 		next = request.PageToken(of, request.FiltersOf(m), []byte(stream.Name(page[limit-1].Spec.Name)))
@@ -118,8 +120,11 @@ func (s *service) page(ctx context.Context, o catalog.Object, of request.Listing
 	return page, next, err
 }
 
-func definitions(ctx context.Context, groups *group.Set, o catalog.Object, namespace, after, prefix string, limit int) (all []*group.Definition, err error) {
-	lookup := groups.NewLookup()
+func scanDefinitions(
+	ctx context.Context, groups *group.Set, defs *definitions.Cache,
+	o catalog.Object, namespace, after, prefix string, limit int,
+) (all []*definitions.Definition, err error) {
+	lookup := defs.NewLookup()
 	err = o.Scan(groups.ControlState(), namespace, after, func(namespace, key string) (bool, error) {
 		if !strings.HasPrefix(key, prefix) {
 			return true, nil

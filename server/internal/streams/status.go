@@ -15,6 +15,7 @@ import (
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/server/internal/convert"
+	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/read"
 	"github.com/sealane/sealane/shard"
@@ -47,7 +48,7 @@ type partition struct {
 }
 
 // NewSurvey opens the shards of some definitions, all at once. Close it after use.
-func NewSurvey(ctx context.Context, reader *read.Reader, of ...*group.Definition) *Survey {
+func NewSurvey(ctx context.Context, reader *read.Reader, of ...*definitions.Definition) *Survey {
 	s := &Survey{views: map[*group.Shard]*read.View{}, partitions: map[shard.Part]*partition{}}
 	for _, d := range of {
 		for _, sh := range d.Shards {
@@ -85,7 +86,7 @@ func (s *Survey) Close() {
 }
 
 // Describe surveys definitions with Survey.Stream or Survey.Subscription.
-func Describe[T any](ctx context.Context, reader *read.Reader, as func(*Survey, *group.Definition) T, all ...*group.Definition) (out []T) {
+func Describe[T any](ctx context.Context, reader *read.Reader, as func(*Survey, *definitions.Definition) T, all ...*definitions.Definition) (out []T) {
 	s := NewSurvey(ctx, reader, all...)
 	defer s.Close()
 	for _, d := range all {
@@ -95,7 +96,7 @@ func Describe[T any](ctx context.Context, reader *read.Reader, as func(*Survey, 
 }
 
 // partition returns nil if it cannot be read.
-func (s *Survey) partition(d *group.Definition, number uint32) *partition {
+func (s *Survey) partition(d *definitions.Definition, number uint32) *partition {
 	name, v := d.Part(number).Stream(), s.views[d.Shards[number]]
 	if p := s.partitions[name]; p != nil || v == nil {
 		return p
@@ -109,7 +110,7 @@ func (s *Survey) partition(d *group.Definition, number uint32) *partition {
 }
 
 // Stream returns a stream with its status.
-func (s *Survey) Stream(d *group.Definition) *sealanev1.Stream {
+func (s *Survey) Stream(d *definitions.Definition) *sealanev1.Stream {
 	out := &sealanev1.Stream{
 		Name: d.Stream.Name, Partitions: uint32(len(d.Shards)), RetentionMaxlen: d.Stream.Maxlen, MaxBytes: d.Stream.MaxBytes,
 		IdempotencyWindow: durationpb.New(d.Spec.IdempotencyWindow), Version: uint32(d.Version.Version),
@@ -132,7 +133,7 @@ func (s *Survey) Stream(d *group.Definition) *sealanev1.Stream {
 }
 
 // Subscription returns a subscription with its status.
-func (s *Survey) Subscription(d *group.Definition) *sealanev1.Subscription {
+func (s *Survey) Subscription(d *definitions.Definition) *sealanev1.Subscription {
 	out := proto.CloneOf(d.Options)
 	out.Version, out.CreatedAt, out.Namespace = uint32(d.Version.Version), convert.Timestamp(d.CreatedAt), d.Namespace
 	out.Lag, out.LagSeconds, out.Pending, out.DlqDepth, out.ConsumerCount = new(uint64), new(float64), new(uint64), new(uint64), new(uint32)

@@ -59,12 +59,12 @@ func (s *Subscriptions) spec(ctx context.Context, t target, given *sealanev1.Sub
 	if err := c.Err(); err != nil {
 		return d, nil, err
 	}
-	of, err := s.groups.Definition(ctx, catalog.Streams, auth.NamespaceOf(ctx), o.Stream)
+	of, err := s.definitions.Definition(ctx, catalog.Streams, auth.NamespaceOf(ctx), o.Stream)
 	if err != nil {
 		return d, nil, err
 	}
 	if d, err = subscriptionSpec(&c, o, of.Spec.Lane.Spread); err == nil && o.Destination != "" {
-		_, err = s.groups.Destination(ctx, auth.NamespaceOf(ctx), o.Destination)
+		_, err = s.definitions.Destination(ctx, auth.NamespaceOf(ctx), o.Destination)
 		err = apierr.FieldError("destination", err)
 	}
 	if o.EnableDlq != nil && !*o.EnableDlq {

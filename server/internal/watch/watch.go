@@ -1,4 +1,6 @@
-package group
+// Package watch wakes readers that wait for a change of a message or a stream in one shard replica. It carries no
+// state: a reader that is woken reads the replica itself. Notifying never blocks the apply goroutine.
+package watch
 
 import (
 	"sync"
@@ -33,14 +35,17 @@ type Watchers struct {
 	once   sync.Once
 }
 
-// leave sends everybody elsewhere.
-func (w *Watchers) leave() {
+// Left reports whether Leave was called.
+func (w *Watchers) Left() bool { return wait.IsClosed(w.gone) }
+
+// Leave sends everybody elsewhere.
+func (w *Watchers) Leave() {
 	w.once.Do(func() { close(w.gone) })
-	w.redirect(true)
+	w.Redirect(true)
 }
 
-// redirect sends present and future watchers to another node, or stops doing so.
-func (w *Watchers) redirect(away bool) {
+// Redirect sends present and future watchers to another node, or stops doing so.
+func (w *Watchers) Redirect(away bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch closed := wait.IsClosed(w.away); {
@@ -71,7 +76,7 @@ func (s *Watcher) Again() <-chan time.Time {
 	return time.After(remoteLook)
 }
 
-func newWatchers() *Watchers {
+func New() *Watchers {
 	return &Watchers{m: make(map[shard.MessageID][]*Watcher), gone: make(chan struct{}), away: make(chan struct{})}
 }
 
@@ -111,8 +116,8 @@ func (w *Watchers) unsubscribe(id shard.MessageID, s *Watcher) {
 	w.m[id] = list
 }
 
-// notify is called on the apply goroutine after the effects are visible in the state. It never blocks.
-func (w *Watchers) notify(effects []shard.Effect) {
+// Notify is called on the apply goroutine after the effects are visible in the state. It never blocks.
+func (w *Watchers) Notify(effects []shard.Effect) {
 	if w.Count.Load() == 0 {
 		return
 	}
@@ -129,8 +134,8 @@ func (w *Watchers) notify(effects []shard.Effect) {
 	}
 }
 
-// all pokes every watcher: the whole state may have changed.
-func (w *Watchers) all() {
+// NotifyAll pokes every watcher: the whole state may have changed.
+func (w *Watchers) NotifyAll() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, list := range w.m {

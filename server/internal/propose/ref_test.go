@@ -1,4 +1,4 @@
-package group
+package propose
 
 import (
 	"context"
@@ -18,8 +18,8 @@ import (
 
 // noWay is a group that nobody leads.
 func noWay(err error) *Ref {
-	g := &Ref{Number: 1, self: "n1", links: func(string) (*peers.Link, error) { return nil, err }, decode: shardResult}
-	g.heard("n2")
+	g := &Ref{Number: 1, self: "n1", links: func(string) (*peers.Link, error) { return nil, err }}
+	g.NoteLeader("n2")
 	return g
 }
 
@@ -28,7 +28,7 @@ func TestProposalsAreHeld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := noWay(errors.New("no road"))
 		began := time.Now()
-		_, _, err := g.do(t.Context(), replication.Client, []byte("c"))
+		_, _, err := g.Do(t.Context(), replication.Client, []byte("c"))
 		if !errors.Is(err, apierr.ErrLeaderUnreachable) || !apierr.NotAccepted(err) {
 			t.Errorf("%v, want ErrLeaderUnreachable, certain", err)
 		}
@@ -38,7 +38,7 @@ func TestProposalsAreHeld(t *testing.T) {
 		// A caller that gives up earlier is told that it may have been accepted: the proposal is still on its way.
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, _, err := g.do(ctx, replication.Client, []byte("c")); err == nil {
+		if _, _, err := g.Do(ctx, replication.Client, []byte("c")); err == nil {
 			t.Error("no error from a group without a leader")
 		}
 		synctest.Wait()
@@ -51,7 +51,7 @@ func TestGivenUpIsNotHeld(t *testing.T) {
 		g := noWay(errors.New("no road"))
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, cancel)
-		if _, _, err := g.do(ctx, replication.Engine, []byte("c")); !errors.Is(err, context.Canceled) {
+		if _, _, err := g.Do(ctx, replication.Engine, []byte("c")); !errors.Is(err, context.Canceled) {
 			t.Error(err)
 		}
 		time.Sleep(2 * holdPause)
@@ -99,7 +99,7 @@ func TestHeldProposalsAreBounded(t *testing.T) {
 		if refused.Load() != 10 || g.Waiting() != maxHeld {
 			t.Errorf("%d refused and %d held, want 10 and %d", refused.Load(), g.Waiting(), maxHeld)
 		}
-		g.close()
+		g.Close()
 		if ended.Load() != maxHeld || g.Waiting() != 0 {
 			t.Errorf("%d were told of the end, want %d", ended.Load(), maxHeld)
 		}
@@ -111,7 +111,7 @@ func TestHeldProposalsAreBounded(t *testing.T) {
 		if refused.Load() != 11 {
 			t.Error("bytes held are not bounded")
 		}
-		h.close()
+		h.Close()
 		time.Sleep(time.Second)
 	})
 }
@@ -144,7 +144,7 @@ func TestWhoLeads(t *testing.T) {
 			}
 		}
 		want("nobody knows", "", "")
-		g.heard("n3")
+		g.NoteLeader("n3")
 		want("only hearsay", "", "n3")
 		want("the replica here knows better", "n2", "n2")
 		refuse := func(a peerv1.ProposalError_Acceptance, leader string) {
@@ -153,7 +153,7 @@ func TestWhoLeads(t *testing.T) {
 		}
 		refuse(peerv1.ProposalError_ACCEPTANCE_QUEUE_FULL, "n2")
 		want("n2 leads and is full", "n2", "n2")
-		g.heard("n3")
+		g.NoteLeader("n3")
 		time.Sleep(time.Second)
 		refuse(peerv1.ProposalError_ACCEPTANCE_NOT_LEADER, "")
 		want("n2 has refused, and what was heard is older", "n2", "n2")
@@ -162,9 +162,9 @@ func TestWhoLeads(t *testing.T) {
 		g.refused("n2")
 		want("n2 refuses a read too", "n2", "n3")
 		want("the replica here has news", "n4", "n4")
-		g.heard("n1")
+		g.NoteLeader("n1")
 		want("n2 takes this node for the leader", "n2", "n2")
-		g.heard("n3")
+		g.NoteLeader("n3")
 		time.Sleep(doubtFor)
 		want("a while later", "n2", "n2")
 	})

@@ -1,4 +1,4 @@
-package group
+package watch
 
 import (
 	"errors"
@@ -11,19 +11,19 @@ import (
 func watchID(n byte) shard.MessageID { return shard.NewMessageID(1, 0, 1, [10]byte{n}) }
 
 func TestWatchers(t *testing.T) {
-	w := newWatchers()
+	w := New()
 	id, other := watchID(1), watchID(2)
 	s, stop, err := w.Subscribe(id)
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.notify([]shard.Effect{{Ref: shard.Ref{ID: other}}, {Kind: shard.EffectLane}})
+	w.Notify([]shard.Effect{{Ref: shard.Ref{ID: other}}, {Kind: shard.EffectLane}})
 	select {
 	case <-s.Changed:
 		t.Fatal("poked for another message")
 	default:
 	}
-	w.notify([]shard.Effect{{Ref: shard.Ref{ID: id}}, {Ref: shard.Ref{ID: id}}})
+	w.Notify([]shard.Effect{{Ref: shard.Ref{ID: id}}, {Ref: shard.Ref{ID: id}}})
 	<-s.Changed
 	select {
 	case <-s.Changed:
@@ -39,7 +39,7 @@ func TestWatchers(t *testing.T) {
 
 // A watcher that leaves too much unread is told so, once.
 func TestSlowWatcher(t *testing.T) {
-	w := newWatchers()
+	w := New()
 	id := watchID(1)
 	s, stop, err := w.Subscribe(id)
 	if err != nil {
@@ -48,13 +48,13 @@ func TestSlowWatcher(t *testing.T) {
 	defer stop()
 	change := []shard.Effect{{Ref: shard.Ref{ID: id}}}
 	for range maxUnread {
-		w.notify(change)
+		w.Notify(change)
 	}
 	if !s.Seen() {
 		t.Fatal("cut at the bound")
 	}
 	for range maxUnread + 1 {
-		w.notify(change)
+		w.Notify(change)
 	}
 	if s.Seen() || !s.Seen() {
 		t.Fatal("not cut beyond the bound, or not forgotten")
@@ -62,7 +62,7 @@ func TestSlowWatcher(t *testing.T) {
 }
 
 func TestWatchersAreBounded(t *testing.T) {
-	w := newWatchers()
+	w := New()
 	for range maxMessageWatchers {
 		if _, _, err := w.Subscribe(watchID(1)); err != nil {
 			t.Fatal(err)

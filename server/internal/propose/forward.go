@@ -1,15 +1,11 @@
-package group
+package propose
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 
-	"github.com/sealane/sealane/catalog"
-	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/apierr"
-	"github.com/sealane/sealane/shard"
 
 	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 )
@@ -34,13 +30,13 @@ func (o *outgoing) Answer(a *peerv1.ProposalAnswer) {
 		if e.GetAcceptance() == peerv1.ProposalError_ACCEPTANCE_NOT_LEADER {
 			o.ref.refused(o.p.to)
 		}
-		o.ref.heard(e.GetLeader())
+		o.ref.NoteLeader(e.GetLeader())
 		o.Fail(proposalError(e))
 		return
 	}
 	results := make([]any, len(a.GetResults()))
 	for i, r := range a.GetResults() {
-		v, err := o.ref.decode(r)
+		v, err := decodeResult(o.ref.Number, r)
 		if err != nil {
 			o.Fail(fmt.Errorf("%w: the leader's answer: %w", replication.ErrMaybeAccepted, err))
 			return
@@ -99,80 +95,4 @@ func ErrorOfProposal(err error, leader string) *peerv1.ProposalError {
 		e.Acceptance = peerv1.ProposalError_ACCEPTANCE_MAYBE
 	}
 	return e
-}
-
-// shardResultOf and its inverse carry a shard's verdict between nodes.
-func shardResultOf(r *shard.Result) (*peerv1.ShardResult, error) {
-	out := &peerv1.ShardResult{
-		Generation: r.Ref.Generation, Attempt: r.Attempt, Index: r.Index, Deduplicated: r.Deduplicated, State: uint32(r.State),
-		Removed: r.Removed, At: int64(r.At),
-	}
-	if !r.Ref.ID.IsZero() {
-		out.MessageId = r.Ref.ID[:]
-	}
-	if r.Rejected != nil {
-		out.Rejected, out.Field, out.Detail = string(r.Rejected.Reason), r.Rejected.Field, r.Rejected.Detail
-	}
-	if r.Stream != nil {
-		out.StreamNumber, out.Leases = &r.Stream.Number, r.Stream.Leases
-	}
-	if r.Operation == nil {
-		return out, nil
-	}
-	var err error
-	out.Operation, err = json.Marshal(r.Operation)
-	return out, err
-}
-
-func shardResult(m *peerv1.CommandResult) (any, error) {
-	in := m.GetShard()
-	if in == nil {
-		return nil, errors.New("no verdict of a shard")
-	}
-	r := &shard.Result{
-		Attempt: in.GetAttempt(), Index: in.GetIndex(), Deduplicated: in.GetDeduplicated(), State: shard.GenerationState(in.GetState()),
-		Removed: in.GetRemoved(), At: policy.Time(in.GetAt()),
-	}
-	r.Ref.Generation = in.GetGeneration()
-	if b := in.GetMessageId(); len(b) > 0 {
-		if len(b) != len(r.Ref.ID) {
-			return nil, fmt.Errorf("message id of %d bytes", len(b))
-		}
-		copy(r.Ref.ID[:], b)
-	}
-	if in.GetRejected() != "" {
-		r.Rejected = &shard.Rejection{Reason: shard.Reason(in.GetRejected()), Field: in.GetField(), Detail: in.GetDetail()}
-	}
-	if in.StreamNumber != nil {
-		r.Stream = &shard.StreamResult{Number: in.GetStreamNumber(), Leases: in.GetLeases()}
-	}
-	if b := in.GetOperation(); len(b) > 0 {
-		if err := json.Unmarshal(b, &r.Operation); err != nil {
-			return nil, fmt.Errorf("record of an operation: %w", err)
-		}
-	}
-	return r, nil
-}
-
-func CommandResults(results []any) ([]*peerv1.CommandResult, error) {
-	out := make([]*peerv1.CommandResult, len(results))
-	for i, r := range results {
-		switch r := r.(type) {
-		case *shard.Result:
-			verdict, err := shardResultOf(r)
-			if err != nil {
-				return nil, fmt.Errorf("%w: %w", replication.ErrMaybeAccepted, err)
-			}
-			out[i] = &peerv1.CommandResult{Shard: verdict}
-		case *catalog.Result:
-			b, err := encodeCatalogResult(r)
-			if err != nil {
-				return nil, fmt.Errorf("%w: %w", replication.ErrMaybeAccepted, err)
-			}
-			out[i] = &peerv1.CommandResult{Catalog: b}
-		default:
-			return nil, fmt.Errorf("%w: a verdict of type %T does not travel", replication.ErrMaybeAccepted, r)
-		}
-	}
-	return out, nil
 }

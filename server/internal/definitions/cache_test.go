@@ -1,4 +1,4 @@
-package group
+package definitions
 
 import (
 	"errors"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/server/internal/config"
+	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/process"
 	"github.com/sealane/sealane/storage"
 )
@@ -19,7 +20,10 @@ func TestSnapshotOfDefinitions(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = store.Close() }()
-	gs := NewSet(&process.Process{Config: &config.Config{}}, store, nil, nil, nil, nil, nil, Events{})
+	var cache *Cache
+	events := group.Events{ControlReplaced: func() { cache.ForgetAll() }}
+	gs := group.NewSet(&process.Process{Config: &config.Config{}}, store, nil, nil, nil, nil, events)
+	cache = New(gs)
 	// apply changes the state behind the cache, as a snapshot does.
 	apply := func(index uint64, url string) {
 		b := gs.Control.Local.NewBatch()
@@ -33,17 +37,33 @@ func TestSnapshotOfDefinitions(t *testing.T) {
 	}
 	read := func(want uint64) catalog.Version {
 		t.Helper()
-		v, err := gs.Destination(t.Context(), "default", "out")
+		v, err := cache.Destination(t.Context(), "default", "out")
 		if err != nil || v.Version != want {
 			t.Fatalf("version %d, want %d: %v", v.Version, want, err)
 		}
 		return v
 	}
 	apply(1, "http://127.0.0.1:1/old")
-	old, clears := read(1), gs.destinations.cleared()
+	read(1)
 	apply(2, "http://127.0.0.1:1/new")
 	read(1)
 	gs.Control.Installed(2)
-	gs.destinations.putRead(old, clears) // by somebody who read it before
-	read(2)
+	second := read(2)
+
+	// A read that began before a change is returned to its caller and not kept.
+	cache.Forget(second)
+	_, err = cache.get(objectName{destinations, "default", "out"}, func() (*Definition, error) {
+		apply(3, "http://127.0.0.1:1/newer")
+		gs.Control.Installed(3)
+		return &Definition{Version: second}, nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	third := read(3)
+
+	apply(4, "http://127.0.0.1:1/newest")
+	read(3)
+	cache.Forget(third)
+	read(4)
 }
