@@ -277,7 +277,12 @@ func save(st State, last *Version, v Version) error {
 	return st.Set(nameKey(keyNewest, v.Namespace, v.Spec.Name), binary.BigEndian.AppendUint64(nil, v.Version))
 }
 
-func put(st State, key []byte, v any) error {
+// storedValue lists the types that are stored as JSON. Replicas are compared by digest, so TestStoredJSON pins their bytes.
+type storedValue interface {
+	meta | *meta | Cluster | Version | Namespace | APIKey | Node | Placement | *Operation | Named
+}
+
+func put[V storedValue](st State, key []byte, v V) error {
 	b, err := json.Marshal(v)
 	if err != nil {
 		return err
