@@ -66,7 +66,7 @@ func TestPublishAnswers(t *testing.T) {
 	for reason, err := range map[string]error{
 		"INVALID_REQUEST": results[4].Err, "STREAM_NOT_FOUND": results[2].Err, "IDEMPOTENCY_CONFLICT": results[3].Err, "": err,
 	} {
-		if _, ok := errors.AsType[*NotAcceptedError](err); !ok || ReasonOf(err) != reason {
+		if _, ok := errors.AsType[*NotAcceptedError](err); !ok || reasonOf(err) != reason {
 			t.Errorf("got %v, want not accepted with the reason %q", err, reason)
 		}
 	}

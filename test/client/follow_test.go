@@ -27,14 +27,14 @@ func newRealProjection(t *testing.T, partitions uint32) *realStream {
 func TestFollowStopsAtAFailingEntry(t *testing.T) {
 	r := newRealProjection(t, 1)
 	r.publish(5, 0)
-	broken := Refusal(codes.FailedPrecondition, "NOT_OWNER", 0, "") // from a call of the handler's own
+	broken := refusal(t, codes.FailedPrecondition, "NOT_OWNER") // from a call of the handler's own
 	answers := map[string]error{"0-2": Skip(broken), "0-4": broken}
 	var got []string
 	handler := func(_ context.Context, d *Delivery) error {
 		got = append(got, d.EntryId)
 		return answers[d.EntryId]
 	}
-	err := r.Follow(r.ctx, "sub", handler, Quiet)
+	err := r.Follow(r.ctx, "sub", handler, quiet)
 	if at, ok := errors.AsType[*HandlerError](err); !ok || at.EntryID != "0-4" || !errors.Is(err, broken) {
 		t.Fatalf("got %v", err)
 	}
@@ -59,7 +59,7 @@ func TestFollowOwnership(t *testing.T) {
 	_, err := r.Publish(r.ctx, Entry{Stream: "orders", EventType: "filtered"})
 	must(t, err)
 	stop, first := r.start(r.Follow, count)
-	Until(t, "an idle owner commits the filtered tail", caughtUp(25))
+	until(t, "an idle owner commits the filtered tail", caughtUp(25))
 
 	_, err = r.Control().CreateOperation(r.ctx, &sealanev1.CreateOperationRequest{
 		OperationId: NewKey(), Reason: "rebuild",
@@ -67,9 +67,9 @@ func TestFollowOwnership(t *testing.T) {
 	})
 	must(t, err)
 	// The partitions move one after another, and each move may repeat what was not committed.
-	Until(t, "the owner follows the seek", func() bool { return handled.Load() >= 50 && r.status().GetStatus() == "ok" })
+	until(t, "the owner follows the seek", func() bool { return handled.Load() >= 50 && r.status().GetStatus() == "ok" })
 
-	if err := r.Follow(r.ctx, "sub", count); ReasonOf(err) != "ALREADY_OWNED" {
+	if err := r.Follow(r.ctx, "sub", count); reasonOf(err) != "ALREADY_OWNED" {
 		t.Fatalf("a second owner got %v", err)
 	}
 	stopSecond, second := r.start(r.Follow, count, WithStandby())
@@ -77,7 +77,7 @@ func TestFollowOwnership(t *testing.T) {
 	must(t, first())
 	handled.Store(0)
 	r.publish(1, 0)
-	Until(t, "the standby takes over", caughtUp(1))
+	until(t, "the standby takes over", caughtUp(1))
 	stopSecond()
 	must(t, second())
 }

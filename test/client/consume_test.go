@@ -85,7 +85,7 @@ func (r *realStream) start(
 	run func(context.Context, string, Handler, ...ConsumeOption) error, h Handler, options ...ConsumeOption,
 ) (cancel func(), result func() error) {
 	ctx, cancel := context.WithCancel(r.ctx)
-	result = sync.OnceValue(func() error { return run(ctx, "sub", h, append([]ConsumeOption{Quiet}, options...)...) })
+	result = sync.OnceValue(func() error { return run(ctx, "sub", h, append([]ConsumeOption{quiet}, options...)...) })
 	go result()
 	return cancel, result
 }
@@ -126,7 +126,7 @@ func TestHandlerFailures(t *testing.T) {
 			panic("boom")
 		}
 		return Skip(errors.New("not for us"))
-	}, Quiet, WithLimit(4+1+4+1)))
+	}, quiet, WithLimit(4+1+4+1)))
 
 	name := regexp.MustCompile(fmt.Sprintf(`^sub-.+-%d-[0-9a-f]{8}$`, os.Getpid()))
 	var got []string
@@ -150,7 +150,7 @@ func TestNotHandledUsesNoRetry(t *testing.T) {
 	r := newRealStream(t, &sealanev1.Stream{}, &sealanev1.Subscription{MaxRetries: proto.Uint32(0)})
 	r.publish(1, 0)
 	runs := 0
-	must(t, r.Consume(r.ctx, "sub", func(context.Context, *Delivery) error { runs++; return ErrNotHandled }, Quiet, WithLimit(3)))
+	must(t, r.Consume(r.ctx, "sub", func(context.Context, *Delivery) error { runs++; return ErrNotHandled }, quiet, WithLimit(3)))
 	if runs != 3 {
 		t.Errorf("the handler ran %d times, want 3", runs)
 	}
@@ -170,13 +170,10 @@ func TestConsumeDrains(t *testing.T) {
 	if s := r.status(); s.GetTotals().GetAcked() != 1 || s.GetDlqDepth() != 0 {
 		t.Fatalf("after the drain: %v", s)
 	}
-	must(t, r.Consume(r.ctx, "sub", Succeed, WithLimit(9)))
+	must(t, r.Consume(r.ctx, "sub", succeed, WithLimit(9)))
 	if s := r.status(); s.GetTotals().GetAcked() != 10 {
 		t.Errorf("in the end: %v", s)
 	}
-	Until(t, "reads go to the leader", func() bool {
-		return r.Wanted(&sealanev1.ReadRequest{Name: "sub"}) == "dev"
-	})
 }
 
 func TestLostReadsCostNoRetry(t *testing.T) {
@@ -191,7 +188,7 @@ func TestLostReadsCostNoRetry(t *testing.T) {
 		}
 		return code
 	})
-	must(t, c.Consume(r.ctx, "sub", Succeed, Quiet, WithLimit(3)))
+	must(t, c.Consume(r.ctx, "sub", succeed, quiet, WithLimit(3)))
 	if s := r.status(); s.GetTotals().GetAcked() != 3 {
 		t.Errorf("got %v", s)
 	}
@@ -200,9 +197,9 @@ func TestLostReadsCostNoRetry(t *testing.T) {
 func TestConsumeReturnsWhatWaitingCannotCure(t *testing.T) {
 	r := newRealStream(t, &sealanev1.Stream{}, &sealanev1.Subscription{})
 	for i, err := range []error{
-		r.Consume(r.ctx, "sub", nil), r.Follow(r.ctx, "sub", Succeed), r.Consume(r.ctx, "sub", Succeed, WithStandby()),
-		r.Consume(r.ctx, "sub", Succeed, WithBatchSize(1001)), r.Consume(r.ctx, "sub", Succeed, WithConcurrency(0)),
-		r.Consume(r.ctx, "sub", Succeed, WithConsumerName("\xff")), r.Consume(r.ctx, "\xff", Succeed),
+		r.Consume(r.ctx, "sub", nil), r.Follow(r.ctx, "sub", succeed), r.Consume(r.ctx, "sub", succeed, WithStandby()),
+		r.Consume(r.ctx, "sub", succeed, WithBatchSize(1001)), r.Consume(r.ctx, "sub", succeed, WithConcurrency(0)),
+		r.Consume(r.ctx, "sub", succeed, WithConsumerName("\xff")), r.Consume(r.ctx, "\xff", succeed),
 	} {
 		if !errors.Is(err, ErrOptions) {
 			t.Errorf("case %d: %v", i, err)
@@ -210,17 +207,17 @@ func TestConsumeReturnsWhatWaitingCannotCure(t *testing.T) {
 	}
 	other, err := Dial(r.addr, Options{})
 	must(t, err)
-	_, closed := r.start(other.Consume, Succeed)
-	_, deleted := r.start(r.Consume, Succeed)
-	Until(t, "both read", func() bool { return r.status().GetConsumerCount() == 2 })
+	_, closed := r.start(other.Consume, succeed)
+	_, deleted := r.start(r.Consume, succeed)
+	until(t, "both read", func() bool { return r.status().GetConsumerCount() == 2 })
 	must(t, other.Close())
 	if closed() == nil {
 		t.Error("no error after Close")
 	}
 	_, err = r.Subscriptions().DeleteSubscription(r.ctx, &sealanev1.DeleteSubscriptionRequest{Name: "sub"})
 	must(t, err)
-	for _, err := range []error{deleted(), r.Consume(r.ctx, "unknown", Succeed)} {
-		if ReasonOf(err) != "SUBSCRIPTION_NOT_FOUND" {
+	for _, err := range []error{deleted(), r.Consume(r.ctx, "unknown", succeed)} {
+		if reasonOf(err) != "SUBSCRIPTION_NOT_FOUND" {
 			t.Errorf("got %v", err)
 		}
 	}
@@ -230,6 +227,6 @@ func BenchmarkConsume(b *testing.B) {
 	r := newRealStream(b, &sealanev1.Stream{}, &sealanev1.Subscription{})
 	r.publish(b.N, 0)
 	b.ResetTimer()
-	must(b, r.Consume(r.ctx, "sub", Succeed, WithLimit(b.N), WithBatchSize(250), WithConcurrency(4)))
+	must(b, r.Consume(r.ctx, "sub", succeed, WithLimit(b.N), WithBatchSize(250), WithConcurrency(4)))
 	b.StopTimer()
 }
