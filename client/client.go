@@ -27,7 +27,7 @@ type Client struct {
 	view    *view
 	windows sync.Map // by destination: its idempotency window, where that is too short for Options.SubmitBy
 
-	upgraded atomic.Bool // the cluster is known to be past apply version 7
+	applyVersion atomic.Uint32 // the cluster's, as last reported; every node supports at least this
 
 	ctx        context.Context // ends with Close; of the work in the background
 	cancel     context.CancelFunc

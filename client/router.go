@@ -216,19 +216,28 @@ func (r *router) NewStream(ctx context.Context, desc *grpc.StreamDesc, method st
 		r.c.note(e, err)
 		return nil, err
 	}
-	return &noted{ClientStream: s, done: func(err error) { r.c.note(e, err) }}, nil
+	return &routedStream{ClientStream: s, ctx: ctx, c: r.c, e: e}, nil
 }
 
-// noted is a stream whose end is learned from.
-type noted struct {
+// routedStream treats the messages of a stream as Invoke treats a call: it checks requests and learns from errors.
+type routedStream struct {
 	grpc.ClientStream
-	done func(error)
+	ctx context.Context
+	c   *Client
+	e   *endpoint
 }
 
-func (s *noted) RecvMsg(m any) error {
+func (s *routedStream) SendMsg(m any) error {
+	if err := s.c.checkUnderstood(s.ctx, s.e, m); err != nil {
+		return err
+	}
+	return s.ClientStream.SendMsg(m)
+}
+
+func (s *routedStream) RecvMsg(m any) error {
 	err := s.ClientStream.RecvMsg(m)
 	if _, ok := status.FromError(err); err != nil && ok {
-		s.done(err)
+		s.c.note(s.e, err)
 	}
 	return err
 }

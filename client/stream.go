@@ -55,6 +55,8 @@ type item struct {
 	order    *order
 	verdicts verdicts
 	done     func(writeResponse, error)
+
+	mayBeUnknown bool // req has fields that an older node would ignore
 }
 
 // order keeps the messages of one ordering key on one call while any of them waits.
@@ -101,6 +103,7 @@ func (s *Stream) add(req writeRequest, chosen bool, done func(writeResponse, err
 	if refusal := unsendable(req); refusal != nil {
 		return &NotAcceptedError{refusal}
 	}
+	mayBeUnknown := s.client.mayBeUnknown(req)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for len(s.waiting) >= s.client.options.StreamWindow && !s.closed && s.ctx.Err() == nil {
@@ -116,7 +119,7 @@ func (s *Stream) add(req writeRequest, chosen bool, done func(writeResponse, err
 	if len(s.waiting) == 0 {
 		s.worked = now
 	}
-	it := &item{number: s.next, req: req, chosen: chosen, since: now, done: done}
+	it := &item{number: s.next, req: req, chosen: chosen, since: now, done: done, mayBeUnknown: mayBeUnknown}
 	it.verdicts = verdicts{key: req.GetIdempotencyKey(), submitBy: req.GetSubmitBy().AsTime()}
 	s.next++
 	s.waiting[it.number] = it

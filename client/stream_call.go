@@ -29,6 +29,7 @@ type streamCall struct {
 	e      *endpoint
 	ctx    context.Context
 	cancel context.CancelCauseFunc
+	build  *nodeBuild    // of the node, once it had to be asked; only run uses it
 	wakeup chan struct{} // holds one: there is something in queue, or the stream is closed
 
 	queue  []*item   // given to this call and not sent
@@ -104,9 +105,14 @@ func (k *streamCall) send(rpc grpc.ClientStream, received <-chan error) (err err
 	idle := time.NewTimer(callIdle)
 	defer idle.Stop()
 	for {
-		batch := k.take()
-		if batch != nil {
-			if rpc.SendMsg(batch) != nil {
+		if taken := k.take(); len(taken) > 0 {
+			batch, err := k.refuseUnknown(taken)
+			if err != nil {
+				k.cancel(nil)
+				<-received
+				return err, true
+			}
+			if len(batch) > 0 && rpc.SendMsg(k.s.wire.pack(batch)) != nil {
 				k.cancel(nil)
 				return <-received, true // it tells why
 			}
@@ -143,8 +149,8 @@ func (k *streamCall) unneeded(idle bool) bool {
 	return true
 }
 
-// take packs what is to be sent next; nil where there is nothing.
-func (k *streamCall) take() any {
+// take returns the items to send next, if any, and counts them as sent.
+func (k *streamCall) take() []*item {
 	s := k.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -178,7 +184,7 @@ func (k *streamCall) take() any {
 		return nil
 	}
 	k.watchLocked(s.client.tryFor(s.stalls))
-	return s.wire.pack(batch)
+	return batch
 }
 
 // receive reads answers until the call ends, and returns why it ended.

@@ -1,8 +1,8 @@
 package client
 
 import (
-	"cmp"
 	"context"
+	"slices"
 	"strings"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
@@ -16,31 +16,93 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// checkUnderstood keeps a request from a node of the first release if that node would ignore a part of it. Newer nodes
-// decide for themselves, and an upgraded cluster has no older ones.
+// An older node ignores the fields of a request that it does not know, so the client keeps such a request from it. A
+// node that knows the fields decides for itself whether the cluster is ready for them.
+
+// checkUnderstood refuses a request if the node would ignore a part of it.
 func (c *Client) checkUnderstood(ctx context.Context, e *endpoint, request any) error {
-	if c.upgraded.Load() {
+	if !c.mayBeUnknown(request) {
 		return nil
 	}
-	fields := newfields.In(request)
-	if len(fields) == 0 {
-		return nil
-	}
-	resp, err := sealanev1.NewClusterServiceClient(e.link).GetCluster(ctx, &sealanev1.GetClusterRequest{})
+	b, err := c.askBuild(ctx, e)
 	if err != nil {
 		c.note(e, err)
 		return err
 	}
-	if v := rules.Version(resp.GetCluster().GetApplyVersion()); v != 0 {
-		c.upgraded.Store(v > rules.Oldest)
+	return b.check(request)
+}
+
+// mayBeUnknown reports whether the request is newer than what every node of the cluster is known to support.
+func (c *Client) mayBeUnknown(request any) bool {
+	return len(newfields.After(rules.Stored(c.applyVersion.Load()), request)) > 0
+}
+
+// nodeBuild is the highest apply version that a node's binary supports.
+type nodeBuild struct {
+	node    string
+	version rules.Version
+}
+
+func (c *Client) askBuild(ctx context.Context, e *endpoint) (*nodeBuild, error) {
+	resp, err := sealanev1.NewClusterServiceClient(e.link).GetCluster(ctx, &sealanev1.GetClusterRequest{})
+	if err != nil {
+		return nil, err
+	}
+	cluster := resp.GetCluster()
+	c.applyVersion.Store(cluster.GetApplyVersion())
+	// The first release reports neither version.
+	b := &nodeBuild{node: cluster.GetAnsweredBy(), version: rules.Stored(cluster.GetApplyVersion())}
+	for _, n := range cluster.GetNodes() {
+		if n.GetId() == b.node {
+			b.version = max(b.version, rules.Version(n.GetMaxApplyVersion()))
+		}
+	}
+	return b, nil
+}
+
+// check returns UPGRADE_REQUIRED if the request has fields that the binary does not know.
+func (b *nodeBuild) check(request any) error {
+	fields := newfields.After(b.version, request)
+	if len(fields) == 0 {
 		return nil
 	}
 	details := []protoadapt.MessageV1{&errdetails.ErrorInfo{Reason: "UPGRADE_REQUIRED", Domain: "sealane.io"}}
 	switch request.(type) {
-	case *sealanev1.SubmitRequest, *sealanev1.SubmitBatchRequest:
+	case writeRequest, *sealanev1.SubmitBatchRequest, *sealanev1.PublishBatchRequest:
 		details = append(details, &sealanev1.SubmitErrorDetail{Acceptance: sealanev1.Acceptance_NOT_ACCEPTED})
 	}
-	st, err := status.Newf(codes.FailedPrecondition, "node %s runs an older binary that does not know %s; nothing was sent",
-		resp.GetCluster().GetAnsweredBy(), strings.Join(fields, ", ")).WithDetails(details...)
-	return cmp.Or(err, st.Err())
+	st := status.Newf(codes.FailedPrecondition, "node %s runs an older binary that does not know %s; nothing was sent",
+		b.node, strings.Join(fields, ", "))
+	st, err := st.WithDetails(details...)
+	if err != nil {
+		return err
+	}
+	return st.Err()
+}
+
+// refuseUnknown answers the items that the call's node would misread, and returns the others.
+func (k *streamCall) refuseUnknown(batch []*item) ([]*item, error) {
+	if !slices.ContainsFunc(batch, func(it *item) bool { return it.mayBeUnknown }) {
+		return batch, nil
+	}
+	if k.build == nil {
+		build, err := k.s.client.askBuild(k.ctx, k.e)
+		if err != nil {
+			return nil, err
+		}
+		k.build = build
+	}
+	var understood []*item
+	var refusals []writeResult
+	for _, it := range batch {
+		if err := k.build.check(it.req); err != nil {
+			refusals = append(refusals, writeResult{sequence: it.number, refusal: err})
+		} else {
+			understood = append(understood, it)
+		}
+	}
+	if len(refusals) > 0 {
+		k.answer(refusals)
+	}
+	return understood, nil
 }

@@ -1,58 +1,137 @@
-// Package newfields finds the fields of a request that the first release does not know. Over gRPC its nodes ignore
-// them, and would carry out a different request than the one that was made.
+// Package newfields finds the parts of a request that an earlier release does not know. Over gRPC a node ignores an
+// unknown field, and would carry out a different request than the one that was made.
 package newfields
 
 import (
 	"slices"
+	"strings"
+	"sync"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/sealane/sealane/internal/rules"
+
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// lastReleased is the highest field number of the first release, for each request message that has grown since.
-var lastReleased = map[protoreflect.Name]protoreflect.FieldNumber{
-	"HttpTarget": 7, "HttpTls": 1, "RetryPolicy": 7, "CircuitPolicy": 5, "CloseLane": 2, "CreateOperationRequest": 39,
-	"SecretReference": 3, "StandardWebhooks": 2,
-	"DeadLetterFilter": 6, "DeadLetterExportPolicy": 2, "ListDeadLettersRequest": 11,
+// After returns the sorted paths of the fields that a request sets and that were added after an apply version. A field
+// with a newer enum value is given as path=VALUE.
+func After(version rules.Version, request any) []string {
+	if r, ok := request.(*sealanev1.ApplyDestinationRequest); ok {
+		return trimPrefix(find(version, r.ProtoReflect()), "destination.") // as in a definition file
+	}
+	m, ok := request.(proto.Message)
+	if !ok || version >= rules.Newest {
+		return nil
+	}
+	return find(version, m.ProtoReflect())
 }
 
-// In returns the paths of the new fields that a request sets. A tracestate is not among them: it may be dropped.
-func In(request any) []string {
-	switch r := request.(type) {
-	case *sealanev1.ApplyDestinationRequest:
-		return walk(r.GetDestination(), "")
-	case *sealanev1.CreateOperationRequest:
-		return walk(r, "")
-	case *sealanev1.ListDeadLettersRequest:
-		return walk(r, "")
-	case *sealanev1.SubmitRequest: // without reflection, since every message comes this way
-		if len(r.GetHeaders()) > 0 {
-			return []string{"headers"}
+func trimPrefix(paths []string, prefix string) []string {
+	for i, path := range paths {
+		paths[i] = strings.TrimPrefix(path, prefix)
+	}
+	return paths
+}
+
+func find(version rules.Version, m protoreflect.Message) []string {
+	var paths []string
+	for _, f := range watchedFields(m.Descriptor()) {
+		if !m.Has(f) {
+			continue
 		}
-	case *sealanev1.SubmitBatchRequest:
-		for _, m := range r.GetMessages() {
-			if paths := In(m); paths != nil {
-				return paths
-			}
+		if since(f) > version {
+			paths = append(paths, string(f.Name()))
+			continue
+		}
+		for _, suffix := range findInField(version, f, m.Get(f)) {
+			paths = append(paths, string(f.Name())+suffix)
+		}
+	}
+	slices.Sort(paths)
+	return slices.Compact(paths)
+}
+
+func findInField(version rules.Version, f protoreflect.FieldDescriptor, v protoreflect.Value) []string {
+	switch {
+	case f.IsMap():
+		var suffixes []string
+		v.Map().Range(func(_ protoreflect.MapKey, element protoreflect.Value) bool {
+			suffixes = append(suffixes, findInValue(version, f.MapValue(), element)...)
+			return true
+		})
+		return suffixes
+	case f.IsList():
+		var suffixes []string
+		for i := range v.List().Len() {
+			suffixes = append(suffixes, findInValue(version, f, v.List().Get(i))...)
+		}
+		return suffixes
+	}
+	return findInValue(version, f, v)
+}
+
+func findInValue(version rules.Version, f protoreflect.FieldDescriptor, v protoreflect.Value) []string {
+	switch {
+	case f.Message() != nil:
+		paths := find(version, v.Message())
+		for i := range paths {
+			paths[i] = "." + paths[i]
+		}
+		return paths
+	case f.Enum() != nil:
+		if value := f.Enum().Values().ByNumber(v.Enum()); value != nil && since(value) > version {
+			return []string{"=" + string(value.Name())}
 		}
 	}
 	return nil
 }
 
-func walk(message proto.Message, prefix string) (paths []string) {
-	m := message.ProtoReflect()
-	last, grown := lastReleased[m.Descriptor().Name()]
-	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
-		switch path := prefix + string(f.Name()); {
-		case grown && f.Number() > last:
-			paths = append(paths, path)
-		case f.Message() != nil && f.Cardinality() != protoreflect.Repeated:
-			paths = append(paths, walk(v.Message().Interface(), path+".")...)
+// since returns the version that added a field or enum value, or zero if it is not listed.
+func since(d protoreflect.Descriptor) rules.Version {
+	return added[strings.TrimPrefix(string(d.FullName()), "sealane.v1.")]
+}
+
+// watched caches watchedFields by message descriptor.
+var watched sync.Map
+
+// watchedFields returns the fields of a message that are listed or can hold something that is. Every submit comes this
+// way, so the others are never looked at.
+func watchedFields(m protoreflect.MessageDescriptor) []protoreflect.FieldDescriptor {
+	if fields, ok := watched.Load(m); ok {
+		return fields.([]protoreflect.FieldDescriptor)
+	}
+	var fields []protoreflect.FieldDescriptor
+	for i := range m.Fields().Len() {
+		if f := m.Fields().Get(i); leadsToListed(f, map[protoreflect.FullName]bool{}) {
+			fields = append(fields, f)
 		}
+	}
+	watched.Store(m, fields)
+	return fields
+}
+
+func leadsToListed(f protoreflect.FieldDescriptor, seen map[protoreflect.FullName]bool) bool {
+	if since(f) != 0 {
 		return true
-	})
-	slices.Sort(paths)
-	return paths
+	}
+	if e := f.Enum(); e != nil {
+		for i := range e.Values().Len() {
+			if since(e.Values().Get(i)) != 0 {
+				return true
+			}
+		}
+	}
+	m := f.Message()
+	if m == nil || seen[m.FullName()] {
+		return false
+	}
+	seen[m.FullName()] = true
+	for i := range m.Fields().Len() {
+		if leadsToListed(m.Fields().Get(i), seen) {
+			return true
+		}
+	}
+	return false
 }

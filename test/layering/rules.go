@@ -33,7 +33,7 @@ var house = []room{
 	{path: "replication/...", may: []string{"storage", "api/gen/sealane/log/v1"}},
 	{path: "sink"},
 	{path: "internal/doctest"},
-	{path: "internal/newfields", may: []string{"api/gen/sealane/v1"}},
+	{path: "internal/newfields", may: []string{"internal/rules", "api/gen/sealane/v1"}},
 	{path: "internal/input", may: []string{"policy", "api/gen/sealane/v1"}},
 	{path: "client", may: []string{"internal/newfields", "internal/rules", "api/gen/sealane/v1"}},
 	{path: "outbox"},

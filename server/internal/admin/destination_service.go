@@ -64,7 +64,7 @@ func (s *DestinationService) apply(
 		err = s.secrets(auth.NamespaceOf(ctx), &spec)
 	}
 	if err == nil && spec.Target != nil {
-		err = s.upgrader.Require(ctx, rules.AdapterTargets, cmp.Or(strings.Join(newfields.In(m), " with "), spec.Target.Kind))
+		err = s.upgrader.Require(ctx, rules.AdapterTargets, cmp.Or(strings.Join(newfields.After(rules.Oldest, m), " with "), spec.Target.Kind))
 	}
 	if err != nil {
 		return nil, err
