@@ -53,8 +53,8 @@ test: ## every test, the crash audit included
 # These run after the others, so that their clusters do not compete with those of test/robustness.
 .PHONY: test-compat
 test-compat:
-	@$(call with-release,the tests of test/compat that need the released binary)
-	$(GO) test -timeout 20m ./test/compat/...
+	@$(call for-releases,the tests that need the binary,test/compat/release binary $$version)
+	$(GO) test -timeout 20m -parallel 4 ./test/compat/...
 
 .PHONY: race
 race: ## the tests of the concurrent packages under the race detector
@@ -89,23 +89,25 @@ verify-shell: ## shellcheck
 verify-proto: $(TOOLS)/buf ## lint the protos
 	$(TOOLS)/buf lint
 
-# Begins a recipe line that needs the released source in $$released. test/compat/release says when there is none.
-with-release = released="$$(test/compat/release source)"; if [ -z "$$released" ]; then echo "SKIPPED: $(1)"; exit 0; fi
+# Runs a command once for each release, with its source in $$released. test/compat/release says when there is none.
+for-releases = for version in $$(test/compat/release versions); do \
+  released="$$(test/compat/release source $$version)"; \
+  if [ -z "$$released" ]; then echo "SKIPPED: $(1) of release $$version"; else (set -x; $(2)); fi; done
 
 .PHONY: verify-proto-compat
-verify-proto-compat: $(TOOLS)/buf ## buf breaking against the release
-	@$(call with-release,buf breaking); set -x; $(TOOLS)/buf breaking --against "$$released"
+verify-proto-compat: $(TOOLS)/buf ## buf breaking against every release
+	@$(call for-releases,buf breaking,$(TOOLS)/buf breaking --against "$$released")
 
 .PHONY: verify-go-compat
-verify-go-compat: ## apidiff against the release
-	@$(call with-release,apidiff); set -x; $(GO) run ./test/compat/internal/apicheck "$$released" .
+verify-go-compat: ## apidiff against every release
+	@$(call for-releases,apidiff,$(GO) run ./test/compat/internal/apicheck "$$released" .)
 
 .PHONY: compat
-compat: verify-proto-compat verify-go-compat test-compat ## only the checks against the release; see test/compat/README.md
+compat: verify-proto-compat verify-go-compat test-compat ## only the checks against the releases; see test/compat/README.md
 
 .PHONY: compat-logs
-compat-logs: ## record the logs of test/compat again, with the released source
-	test/compat/record
+compat-logs: ## record the logs of test/compat again, with the released source; RELEASE=8 records only that one
+	for version in $(or $(RELEASE),$$(test/compat/release versions)); do test/compat/record $$version; done
 
 .PHONY: proto
 proto: $(TOOLS)/buf proto-plugins ## generate api/gen from api/proto
@@ -164,6 +166,7 @@ SCENARIOS := TestTransfers|TestRollingRestart|TestGrowAndShrink|TestLeaderKilled
 
 .PHONY: nightly
 nightly: RAPID_SEED = 0
+nightly: export SEALANE_TEST_ALL_RELEASES = 1
 nightly: check race fuzz bench-guard bench-console test-dist ## what takes longer: race, fuzzing, a million overdue, many seeds, two hundred kills, 100 000 replays, twenty minutes of chaos
 	SEALANE_TEST_OVERDUE=1000000 $(GO) test -count=1 -timeout 30m -run TestIsolation -v ./test/integration
 	$(GO) test -count=1 -timeout 30m -run TestSimulation ./test/sim -seeds=300

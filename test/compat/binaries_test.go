@@ -41,27 +41,57 @@ func (p program) run(t *testing.T, args ...string) string {
 	return out
 }
 
-// release returns the path of the released "source" or "binary", and skips the test where git history lacks them.
-func release(t *testing.T, what string) string {
+// building serializes builds, which gain nothing from running together, and remembers the paths of their results.
+var building struct {
+	sync.Mutex
+	paths map[string]string
+}
+
+// buildOnce returns the path that build gave for a name. It skips the test under -short.
+func buildOnce(t *testing.T, name string, build func() string) string {
 	t.Helper()
-	path := program("./release").run(t, what)
+	if testing.Short() {
+		t.Skip("builds binaries")
+	}
+	building.Lock()
+	defer building.Unlock()
+	if building.paths == nil {
+		building.paths = map[string]string{}
+	}
+	if _, ok := building.paths[name]; !ok {
+		building.paths[name] = build()
+	}
+	return building.paths[name]
+}
+
+// path runs the script release, and skips the test where git history lacks the commit.
+func (r release) path(t *testing.T, what string, tag ...string) string {
+	t.Helper()
+	args := append([]string{what, r.String()}, tag...)
+	path := buildOnce(t, strings.Join(args, " "), func() string { return program("./release").run(t, args...) })
 	if path == "" {
-		t.Skip("the released commit is not in this checkout's git history")
+		t.Skipf("release %s is not in this checkout's git history", r)
 	}
 	return path
 }
 
-// binaries returns the released binary and one built from the working tree with the given build tags. Call it
-// before t.Parallel, so that no build replaces a binary that is in use.
-func binaries(t *testing.T, tags string) (released, current program) {
+func (r release) binary(t *testing.T, tag ...string) program {
 	t.Helper()
-	released = program(release(t, "binary"))
-	must(t, dependOnSources())
-	// A fixed path lets go build skip the link step for all but the first test.
-	path, err := filepath.Abs(filepath.Join(root, "bin/compat", tags, "sealane"))
-	must(t, err)
-	program("go").run(t, "build", "-tags", tags, "-o", path, root+"/cmd/sealane")
-	return released, program(path)
+	return program(r.path(t, "binary", tag...))
+}
+
+// currentBinary builds the working tree.
+func currentBinary(t *testing.T, tag ...string) program {
+	t.Helper()
+	tags := strings.Join(tag, ",")
+	return program(buildOnce(t, "current "+tags, func() string {
+		must(t, dependOnSources())
+		// A fixed path lets go build skip the link step when nothing has changed.
+		path, err := filepath.Abs(filepath.Join(root, "bin/compat", tags, "sealane"))
+		must(t, err)
+		program("go").run(t, "build", "-tags", tags, "-o", path, root+"/cmd/sealane")
+		return path
+	}))
 }
 
 // dependOnSources lists the source directories, which makes go test discard its cached result when a file in them

@@ -62,13 +62,20 @@ func logOnFailure(t *testing.T, c *robustness.Cluster) {
 	})
 }
 
-// newSingleNode prepares a cluster of one node and does not start it.
-func newSingleNode(t *testing.T, binary program, flags ...string) (*robustness.Cluster, *robustness.Member) {
+// newCluster prepares a cluster and does not start it.
+func newCluster(t *testing.T, binary program, nodes int) *robustness.Cluster {
 	t.Helper()
-	c, err := robustness.NewCluster(clusterOptions(t, binary, 1))
+	c, err := robustness.NewCluster(clusterOptions(t, binary, nodes))
 	must(t, err)
 	t.Cleanup(func() { must(t, c.Close()) })
 	logOnFailure(t, c)
+	return c
+}
+
+// newSingleNode prepares a cluster of one node and does not start it.
+func newSingleNode(t *testing.T, binary program, flags ...string) (*robustness.Cluster, *robustness.Member) {
+	t.Helper()
+	c := newCluster(t, binary, 1)
 	c.Use(string(binary), flags...)
 	return c, c.Members()[0]
 }

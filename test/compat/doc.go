@@ -1,3 +1,3 @@
-// Package compat checks the current build against the released one, which the script test/compat/release names and
-// takes from git history. README.md lists the checks and says what to do when one fails.
+// Package compat checks the current build against every release. releases.txt names them, and the script release takes
+// them from git history. README.md lists the checks and says what to do when one fails.
 package compat

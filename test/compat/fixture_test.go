@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/test/robustness"
 )
 
@@ -19,10 +20,13 @@ var largePayload = "ordered 3 " + strings.Repeat("x", 8<<10)
 // fixture is data that the released binary has written. It is written anew in each run: stored files would name a
 // fixed port, and their messages would expire after at most 366 days.
 type fixture struct {
+	version  rules.Version
 	released program
 	receiver *receiver
 	flags    []string          // of every node that opens the data
+	secret   string            // the signing secret, encrypted
 	ids      map[string]string // of the messages, by payload
+	v8       *version8         // nil at version 7
 }
 
 // session is a test that works on a fixture through one node, always with the released CLI.
@@ -39,20 +43,21 @@ func (f *fixture) session(t *testing.T, p program, flags ...string) session {
 }
 
 // writeFixture returns a running released node with a message in every state, an open circuit, a held export, a
-// half-done replay and an encrypted secret. Nothing in it moves until an operator acts.
-func writeFixture(t *testing.T, released program) session {
+// half-done replay and an encrypted secret. From version 8 on it also holds a [version8].
+// Nothing in it moves until an operator acts.
+func writeFixture(t *testing.T, r release) session {
+	released := r.binary(t)
 	keys := filepath.Join(t.TempDir(), "cluster.keys")
 	released.run(t, "secret", "new-key", keys)
 	secret, err := released.output(t.Context(), signingSecret, "secret", "encrypt", "--cluster-key", keys)
 	must(t, err)
-	f := &fixture{released, newReceiver(t), []string{"--cluster-key", keys, "--drain-timeout", "100ms"}, map[string]string{}}
+	f := &fixture{
+		version: r.version, released: released, receiver: newReceiver(t), secret: secret, ids: map[string]string{},
+		flags: []string{"--cluster-key", keys, "--drain-timeout", "100ms"},
+	}
 	s := f.session(t, released)
 	must(t, s.cluster.Start(step(t)))
-	template, err := os.ReadFile("testdata/destinations.yaml")
-	must(t, err)
-	destinations := strings.NewReplacer("$URL", f.receiver.URL, "$SECRET", secret).Replace(string(template))
-	_, err = released.output(step(t), destinations, "destination", "apply", "-f", "-", "--addr", s.node.Site.GRPC)
-	must(t, err)
+	s.applyDestinations("testdata/destinations.yaml")
 
 	s.submit("orders", "delivered", "DELIVERED", "--attribute", "tenant=a", "--content-type", "text/plain")
 	s.submit("orders", "dropped", "UNCERTAIN")
@@ -64,8 +69,14 @@ func writeFixture(t *testing.T, released program) session {
 	for i := range 4 {
 		s.submit("full", fmt.Sprint("rejected ", i), "DEAD_LETTERED")
 	}
+	if r.version.Has(rules.Streams) {
+		s.defineVersion8()
+	}
 	s.operate("cluster", "snapshot", "--wait") // what follows is only in the log when the node is killed
 
+	if s.v8 != nil {
+		s.useStream()
+	}
 	s.submit("paused", "expired", "EXPIRED", "--expire-at", "3s")
 	s.cli("message", "cancel", s.submit("paused", "cancelled", "SCHEDULED"))
 	s.cli("message", "reschedule", s.submit("paused", "superseded", "SCHEDULED"), "--deliver-at", "1s")
@@ -82,6 +93,15 @@ func writeFixture(t *testing.T, released program) session {
 		return slices.Contains(f.receiver.payloads(), "unanswered"), nil
 	})
 	return s
+}
+
+// applyDestinations applies a file after replacing $URL, $SECRET and the given pairs in it.
+func (s session) applyDestinations(file string, pairs ...string) {
+	template, err := os.ReadFile(file)
+	must(s.t, err)
+	definitions := strings.NewReplacer(append(pairs, "$URL", s.receiver.URL, "$SECRET", s.secret)...).Replace(string(template))
+	_, err = s.released.output(step(s.t), definitions, "destination", "apply", "-f", "-", "--addr", s.node.Site.GRPC)
+	must(s.t, err)
 }
 
 func (s session) cli(args ...string) string {

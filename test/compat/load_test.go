@@ -9,23 +9,33 @@ import (
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/test/internal/streamload"
 	"github.com/sealane/sealane/test/robustness"
 )
 
-// loadedCluster is three nodes under load from the Go client.
+// loadedCluster is three nodes under load from the Go client. From version 8 on the load includes a stream with a
+// subscription of each type.
 type loadedCluster struct {
 	*robustness.Run
 	t *testing.T
 }
 
-func startLoadedCluster(t *testing.T, p program) loadedCluster {
+func startLoadedCluster(t *testing.T, r release) loadedCluster {
 	run, err := robustness.StartRun(t.Context(), robustness.RunOptions{
-		ClusterOptions: clusterOptions(t, p, 3),
+		ClusterOptions: clusterOptions(t, r.binary(t), 3),
 		Seed:           1, PerSecond: 150, ProbeEvery: 100 * time.Millisecond, Registers: 2, Readers: 2, WholeClient: true,
 	})
 	must(t, err)
 	t.Cleanup(func() { must(t, run.Close()) })
 	logOnFailure(t, run.Cluster)
+	awaitVersion(t, run.Cluster, r.version)
+	if r.version.Has(rules.Streams) {
+		must(t, run.Subscribe(step(t), streamload.Options{
+			Partitions: shards, Publishers: 1, Batch: 5, Pause: 250 * time.Millisecond,
+			Groups: 1, Consumers: 2, Lease: 6 * time.Second, KillEvery: 201, Mirror: true,
+		}))
+	}
 	c := loadedCluster{run, t}
 	c.workAndCompare()
 	return c

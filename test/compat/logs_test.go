@@ -9,30 +9,30 @@ import (
 	"github.com/sealane/sealane/test/compat/internal/applylog"
 )
 
-// TestRecordedLogs applies logs that never raise the apply version. After every entry, state and verdicts must be what
-// the released build computed.
+// TestRecordedLogs applies logs that stay at or below the apply version of the release that recorded them. After every
+// entry, state and verdicts must be what that release computed.
 func TestRecordedLogs(t *testing.T) {
-	files, err := filepath.Glob("testdata/logs/*" + applylog.Extension)
-	if err != nil || len(files) == 0 {
-		t.Fatalf("no recorded logs: %v", err)
-	}
-	for _, file := range files {
-		t.Run(strings.TrimSuffix(filepath.Base(file), applylog.Extension), func(t *testing.T) {
-			logs, err := applylog.Read(file)
-			if err != nil {
-				t.Fatal(err)
-			}
-			for i := range logs {
-				if err := replay(&logs[i]); err != nil {
-					t.Fatalf("%s, log %d: %v\nPut the change behind a rule in internal/rules.", file, i, err)
+	forEach(t, releases, func(t *testing.T, r release) {
+		files, err := filepath.Glob(fmt.Sprintf("testdata/%s/logs/*%s", r, applylog.Extension))
+		if err != nil || len(files) == 0 {
+			t.Fatalf("no recorded logs: %v", err)
+		}
+		for _, file := range files {
+			t.Run(strings.TrimSuffix(filepath.Base(file), applylog.Extension), func(t *testing.T) {
+				logs, err := applylog.Read(file)
+				must(t, err)
+				for i := range logs {
+					if err := replay(&logs[i], r); err != nil {
+						t.Fatalf("%s, log %d: %v\nPut the change behind a rule in internal/rules.", file, i, err)
+					}
 				}
-			}
-		})
-	}
+			})
+		}
+	})
 }
 
 // replay stops at the first entry that differs.
-func replay(l *applylog.Log) error {
+func replay(l *applylog.Log, by release) error {
 	r, err := applylog.NewReplica(l)
 	if err != nil {
 		return err
@@ -48,5 +48,9 @@ func replay(l *applylog.Log) error {
 			return fmt.Errorf("index %d: these verdicts differ from the released build's:\n%.2000s", e.Index, verdicts)
 		}
 	}
-	return nil
+	version, err := r.Version()
+	if err == nil && version != uint32(by.version) {
+		err = fmt.Errorf("the log ends at apply version %d, want %s", version, by)
+	}
+	return err
 }

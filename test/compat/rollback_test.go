@@ -13,13 +13,16 @@ import (
 
 // TestHeldUpgradeAndRollback goes to the current binary, back and forward again, and only then raises the version.
 func TestHeldUpgradeAndRollback(t *testing.T) {
-	released, current := binaries(t, "")
-	t.Parallel()
-	c := startLoadedCluster(t, released)
+	forEach(t, recentReleases(), testHeldUpgradeAndRollback)
+}
+
+func testHeldUpgradeAndRollback(t *testing.T, r release) {
+	released, current := r.binary(t), currentBinary(t)
+	c := startLoadedCluster(t, r)
 	roll := func(nodes []*robustness.Member, p program, flags ...string) {
 		for _, m := range nodes {
 			c.replace(m, p, flags...)
-			must(t, checkVersion(c.Cluster, rules.Oldest))
+			must(t, checkVersion(c.Cluster, r.version))
 		}
 	}
 	nodes := c.Members()
@@ -28,7 +31,6 @@ func TestHeldUpgradeAndRollback(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "UPGRADE_REQUIRED") || !strings.Contains(err.Error(), nodes[2].ID) {
 		t.Errorf("cluster upgrade beside the released %s: %v; want UPGRADE_REQUIRED and its name", nodes[2].ID, err)
 	}
-	newRequestsAreRefused(t, current, nodes[0].Site.GRPC, nodes[2].Site.GRPC)
 	roll(nodes[2:], current, "--hold-upgrade")
 	inBackup, backup := c.Load.Submitted(), filepath.Join(t.TempDir(), "backup")
 	current.call(t, nodes[0], "backup", "create", backup)
@@ -72,25 +74,6 @@ func checkFilled(t *testing.T, c *robustness.Cluster, m *robustness.Member, mess
 		r, err := m.Query().GetMessage(ctx, &sealanev1.GetMessageRequest{Id: s.MessageID})
 		if err != nil || r.GetMessage().GetIdempotencyKey() != s.Key {
 			t.Fatalf("message %s of the backup: %v, %v", s.Key, r, err)
-		}
-	}
-}
-
-// newRequestsAreRefused: a released node would ignore the new part of each request and carry out the rest.
-func newRequestsAreRefused(t *testing.T, cli program, addresses ...string) {
-	t.Helper()
-	const apply, file = "destination apply -f -", "name: new\nhttp:\n  url: http://127.0.0.1/\n"
-	for _, address := range addresses {
-		for _, c := range []struct{ command, input, want string }{
-			{apply, file + "  method: PUT", "http.method"},
-			{apply, file + "retry: {preset: standard}", "retry.preset"},
-			{"destination delete new --force --reason test", "", "destination"},
-			{"cluster repair --reason test", "", "repair"},
-		} {
-			_, err := cli.output(step(t), c.input, append(strings.Fields(c.command), "--addr", address)...)
-			if said := fmt.Sprint(err); !strings.Contains(said, "UPGRADE_REQUIRED") || !strings.Contains(said, c.want) {
-				t.Errorf("%s through %s: %v", c.command, address, err)
-			}
 		}
 	}
 }

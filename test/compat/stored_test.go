@@ -14,34 +14,37 @@ import (
 )
 
 func TestStoppedDirectory(t *testing.T) {
-	released, current := binaries(t, "")
-	t.Parallel()
-	s := writeFixture(t, released)
-	must(t, s.cluster.Terminate(step(t), s.node))
-	checkOpens(t, current, stored{fixture: s.fixture, dir: s.node.Dir})
+	forEach(t, recentReleases(), func(t *testing.T, r release) {
+		current := currentBinary(t)
+		s := writeFixture(t, r)
+		must(t, s.cluster.Terminate(step(t), s.node))
+		checkOpens(t, current, stored{fixture: s.fixture, dir: s.node.Dir})
+	})
 }
 
 func TestKilledDirectory(t *testing.T) {
-	released, current := binaries(t, "")
-	t.Parallel()
-	s := writeFixture(t, released)
-	must(t, s.cluster.Kill(s.node))
-	groups := released.verify(t, s.node.Dir).Groups
-	if !slices.ContainsFunc(groups, func(g server.VerifyGroup) bool { return g.LastIndex > g.DurableApplied }) {
-		t.Fatalf("no group has a log tail: %+v", groups)
-	}
-	checkOpens(t, current, stored{fixture: s.fixture, dir: s.node.Dir})
+	forEach(t, releases, func(t *testing.T, r release) {
+		current := currentBinary(t)
+		s := writeFixture(t, r)
+		must(t, s.cluster.Kill(s.node))
+		groups := s.released.verify(t, s.node.Dir).Groups
+		if !slices.ContainsFunc(groups, func(g server.VerifyGroup) bool { return g.LastIndex > g.DurableApplied }) {
+			t.Fatalf("no group has a log tail: %+v", groups)
+		}
+		checkOpens(t, current, stored{fixture: s.fixture, dir: s.node.Dir})
+	})
 }
 
 func TestBackup(t *testing.T) {
-	released, current := binaries(t, "")
-	t.Parallel()
-	s := writeFixture(t, released)
-	dir := filepath.Join(t.TempDir(), "backup")
-	s.cli("backup", "create", dir)
-	must(t, s.cluster.Kill(s.node))
-	current.run(t, "backup", "verify", dir)
-	checkOpens(t, current, stored{fixture: s.fixture, dir: dir, backup: true})
+	forEach(t, releases, func(t *testing.T, r release) {
+		current := currentBinary(t)
+		s := writeFixture(t, r)
+		dir := filepath.Join(t.TempDir(), "backup")
+		s.cli("backup", "create", dir)
+		must(t, s.cluster.Kill(s.node))
+		current.run(t, "backup", "verify", dir)
+		checkOpens(t, current, stored{fixture: s.fixture, dir: dir, backup: true})
+	})
 }
 
 // stored is a fixture on disk.
@@ -83,12 +86,15 @@ func checkOpens(t *testing.T, current program, d stored) {
 		must(t, checkVersion(s.cluster, version))
 		must(t, s.cluster.Terminate(step(t), s.node))
 		verifier.verify(t, s.node.Dir)
+		if s.v8 != nil {
+			s.checkAPIKeys(current, flags...)
+		}
 	}
-	t.Run("held", func(t *testing.T) { check(t, rules.Oldest, d.released, "--hold-upgrade") })
+	t.Run("held", func(t *testing.T) { check(t, d.version, d.released, "--hold-upgrade") })
 	t.Run("upgraded", func(t *testing.T) { check(t, rules.Newest, current) })
 }
 
-// contents returns messages, dead letters and destinations as the released CLI prints them, so without newer fields.
+// contents returns messages, dead letters and definitions as the released CLI prints them, so without newer fields.
 func (s session) contents() map[string]any {
 	read := func(field string, args ...string) any {
 		var response map[string]any
@@ -106,6 +112,20 @@ func (s session) contents() map[string]any {
 	}
 	all["dead letters"] = read("dead_letters", "deadletter", "list")
 	all["destinations"] = read("destinations", "destination", "list")
+	if s.v8 != nil {
+		all["namespaces"] = read("namespaces", "namespace", "list")
+		all["API keys"] = read("api_keys", "api-key", "list", "--namespace", "acme")
+		all["streams"] = read("streams", "stream", "list")
+		all["entries"] = read("entries", "stream", "read", "events")
+		for _, name := range []string{"workers", "projection", "push"} {
+			var subscription map[string]any
+			must(s.t, json.Unmarshal([]byte(s.cli("subscription", "get", name)), &subscription))
+			for _, field := range []string{"lag_seconds", "status", "blocked", "consumer_count"} {
+				delete(subscription, field) // these depend on when the node is asked
+			}
+			all["subscription "+name] = subscription
+		}
+	}
 	return all
 }
 
@@ -131,8 +151,13 @@ func (s session) finishWork(restored bool) {
 	}
 	s.awaitExport("PUBLISHED", false)
 	want := []string{"export"}
+	if s.v8 != nil {
+		s.finishVersion8(restored)
+		want = append(want, entries...)
+	}
 	for payload := range s.ids {
-		if !slices.Contains([]string{"delivered", "rejected", "expired", "cancelled"}, payload) {
+		forReceiver := !strings.HasPrefix(payload, "broker ") && !strings.HasPrefix(payload, "group ")
+		if forReceiver && !slices.Contains([]string{"delivered", "rejected", "expired", "cancelled"}, payload) {
 			s.awaitState(payload, "DELIVERED")
 			want = append(want, payload)
 		}

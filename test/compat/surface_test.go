@@ -49,32 +49,39 @@ func commandsAndFlags(t *testing.T, p program, path ...string) []string {
 }
 
 func TestCommandsAndFlagsRemain(t *testing.T) {
-	released, current := binaries(t, "")
-	must(t, missing(commandsAndFlags(t, released), commandsAndFlags(t, current), "message submit --file string as -f"))
+	forEach(t, releases, func(t *testing.T, r release) {
+		released, current := r.binary(t), currentBinary(t)
+		must(t, missing(commandsAndFlags(t, released), commandsAndFlags(t, current), "message submit --file string as -f"))
+	})
 }
 
 // TestMetricNamesRemain compares what is registered, since a scrape omits a metric that has no series yet.
 func TestMetricNamesRemain(t *testing.T) {
-	must(t, dependOnSources())
-	lister, err := filepath.Abs("internal/listmetrics/main.go")
-	must(t, err)
-	list := func(tree string) []string {
-		return strings.Split(program("go").run(t, "run", "-C", tree, lister), "\n")
-	}
-	must(t, missing(list(release(t, "source")), list(root), "sealane_claims_dropped_total{check}"))
+	forEach(t, recentReleases(), func(t *testing.T, r release) {
+		source := r.path(t, "source")
+		must(t, dependOnSources())
+		lister, err := filepath.Abs("internal/listmetrics/main.go")
+		must(t, err)
+		list := func(tree string) []string {
+			return strings.Split(program("go").run(t, "run", "-C", tree, lister), "\n")
+		}
+		must(t, missing(list(source), list(root), "sealane_claims_dropped_total{check}"))
+	})
 }
 
 // TestMetricsAreServed checks that an idle node still serves the metrics that a released one does, with their types.
 func TestMetricsAreServed(t *testing.T) {
-	released, current := binaries(t, "")
-	// These two depend on whether the node happened to need a step or a retry while it started.
-	incidental := regexp.MustCompile(`membership_steps|proposal_errors`)
-	scrape := func(p program) []string {
-		c, node := newSingleNode(t, p)
-		must(t, c.Start(step(t)))
-		page, err := httpGet(node, "/metrics")
-		must(t, err)
-		return slices.DeleteFunc(regexp.MustCompile(`# TYPE .*`).FindAllString(string(page), -1), incidental.MatchString)
-	}
-	must(t, missing(scrape(released), scrape(current), "# TYPE sealane_submits_total counter"))
+	forEach(t, releases, func(t *testing.T, r release) {
+		released, current := r.binary(t), currentBinary(t)
+		// These two depend on whether the node happened to need a step or a retry while it started.
+		incidental := regexp.MustCompile(`membership_steps|proposal_errors`)
+		scrape := func(p program) []string {
+			c, node := newSingleNode(t, p)
+			must(t, c.Start(step(t)))
+			page, err := httpGet(node, "/metrics")
+			must(t, err)
+			return slices.DeleteFunc(regexp.MustCompile(`# TYPE .*`).FindAllString(string(page), -1), incidental.MatchString)
+		}
+		must(t, missing(scrape(released), scrape(current), "# TYPE sealane_submits_total counter"))
+	})
 }

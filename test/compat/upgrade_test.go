@@ -3,6 +3,7 @@ package compat
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -14,17 +15,19 @@ import (
 
 // TestRollingUpgrade replaces one node at a time. The version rises by itself after the last, and from then on the
 // released binary is refused.
-func TestRollingUpgrade(t *testing.T) {
-	released, current := binaries(t, "")
-	t.Parallel()
-	c := startLoadedCluster(t, released)
+func TestRollingUpgrade(t *testing.T) { forEach(t, releases, testRollingUpgrade) }
+
+func testRollingUpgrade(t *testing.T, r release) {
+	released, current := r.binary(t), currentBinary(t)
+	c := startLoadedCluster(t, r)
 	for _, m := range c.Members() {
-		must(t, checkVersion(c.Cluster, rules.Oldest))
+		must(t, checkVersion(c.Cluster, r.version))
 		c.replace(m, current)
 	}
 	awaitVersion(t, c.Cluster, rules.Newest)
 	c.workAndCompare()
 	c.audit()
+	checkBackupRefused(t, c.Members()[0], current, released)
 
 	c.Use(string(released))
 	late, err := c.Join(step(t), "n4")
@@ -44,6 +47,16 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 }
 
+// checkBackupRefused requires the release to refuse a backup of the upgraded cluster by its version.
+func checkBackupRefused(t *testing.T, m *robustness.Member, current, released program) {
+	backup := filepath.Join(t.TempDir(), "backup")
+	current.call(t, m, "backup", "create", backup)
+	_, err := released.output(step(t), "", "backup", "restore", backup, "--data-dir", t.TempDir(), "--node-id", m.ID)
+	if !strings.Contains(fmt.Sprint(err), "made by another version") {
+		t.Errorf("the release restoring a newer backup: %v", err)
+	}
+}
+
 func (c loadedCluster) checkDirectoryRefused(m *robustness.Member, released program) {
 	c.t.Helper()
 	c.Use(string(released))
@@ -55,17 +68,18 @@ func (c loadedCluster) checkDirectoryRefused(m *robustness.Member, released prog
 }
 
 // TestKillDuringUpgrade kills the node that drives the upgrade twice: before any group is raised, and between two shards.
-func TestKillDuringUpgrade(t *testing.T) {
-	released, current := binaries(t, "faults")
-	t.Parallel()
-	c := startLoadedCluster(t, released)
+func TestKillDuringUpgrade(t *testing.T) { forEach(t, recentReleases(), testKillDuringUpgrade) }
+
+func testKillDuringUpgrade(t *testing.T, r release) {
+	current := currentBinary(t, "faults")
+	c := startLoadedCluster(t, r)
 	c.replace(c.Member("n1"), current)
 	c.replace(c.Member("n2"), current)
 	down := c.Member("n3")
 	must(t, c.Terminate(step(t), down))
 	for _, point := range []string{fault.PointUpgradeMarked, fault.PointUpgradeShard} {
 		c.launchStalled(down, map[string]fault.Pause{point: {For: -1}})
-		down = c.awaitStall(point)
+		down = awaitStall(t, c.Cluster, point)
 		if checkVersion(c.Cluster, rules.Newest) == nil {
 			t.Fatalf("the upgrade is already complete at %s", point)
 		}
@@ -96,17 +110,4 @@ func (c loadedCluster) launchStalled(down *robustness.Member, stalls map[string]
 	must(c.t, down.Faults.Set(ctx, set))
 	must(c.t, down.Ready(ctx))
 	must(c.t, c.AwaitCaughtUp(ctx, down))
-}
-
-// awaitStall returns the node that has reached a stall point.
-func (c loadedCluster) awaitStall(point string) (stalled *robustness.Member) {
-	eventually(c.t, func() error {
-		for _, stalled = range c.Members() {
-			if counts, err := stalled.Faults.Counts(c.t.Context()); err != nil || counts["stall."+point] > 0 {
-				return err
-			}
-		}
-		return fmt.Errorf("no node has reached %s", point)
-	})
-	return stalled
 }

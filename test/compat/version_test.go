@@ -11,8 +11,8 @@ import (
 	"github.com/sealane/sealane/test/robustness"
 )
 
-// checkVersion requires every node to report the version for the cluster and for each group. A released node reports
-// none, which stands for the oldest.
+// checkVersion requires every node to report the version for the cluster and for each group. A node of the first release
+// reports none, which stands for the oldest.
 func checkVersion(c *robustness.Cluster, want rules.Version) error {
 	for _, m := range c.Members() {
 		body, err := httpGet(m, "/v1/cluster")

@@ -116,7 +116,7 @@ func TestChaos(t *testing.T) {
 	r := startRun(ctx, t, chaosNodes(t), func(o *RunOptions) {
 		o.Env = []string{fault.SnapshotVariable + "=500", fault.TrailingVariable + "=200"}
 	})
-	err := r.subscribe(ctx, streamload.Options{
+	err := r.Subscribe(ctx, streamload.Options{
 		Partitions: 4, Publishers: 2, Batch: 5, Pause: 400 * time.Millisecond,
 		Groups: 1, Consumers: 2, Lease: 2 * time.Second, KillEvery: 151, Pushes: map[string]string{"ordered": ""},
 	})

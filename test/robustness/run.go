@@ -45,7 +45,7 @@ type Run struct {
 	stop    []func()      // of load, readers and registers, last first
 	probing context.CancelFunc
 
-	subscribers *streamload.Load // nil unless subscribe was called
+	subscribers *streamload.Load // nil unless Subscribe was called
 
 	mu       sync.Mutex
 	recorded []Submitted // of probes and registers

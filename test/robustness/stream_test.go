@@ -32,7 +32,7 @@ func TestStreamAudit(t *testing.T) {
 		"./test/robustness", n, r.o.Seed)
 	applyDeadEndpoint(ctx, t, r, uint64(max(1, n/50)))
 	release := holdLeases(ctx, t, r)
-	err := r.subscribe(ctx, streamload.Options{
+	err := r.Subscribe(ctx, streamload.Options{
 		Partitions: 6, Publishers: 4, Batch: max(10, n/500), Pause: 250 * time.Millisecond,
 		Groups: 3, Consumers: 4, Lease: 6 * time.Second, KillEvery: max(200, n/25) + 1, LeasesHold: true,
 		Pushes: map[string]string{"ordered": "", "dead": streamload.Rare}, Mirror: true,

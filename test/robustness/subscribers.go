@@ -11,8 +11,8 @@ import (
 // subscriptionStall is how long a subscription may stand still once the faults have stopped.
 const subscriptionStall = time.Minute
 
-// subscribe adds a load on a stream to the run. Finish audits it.
-func (r *Run) subscribe(ctx context.Context, o streamload.Options) (err error) {
+// Subscribe adds a load on a stream to the run. Finish audits it.
+func (r *Run) Subscribe(ctx context.Context, o streamload.Options) (err error) {
 	dial := func() (*client.Client, error) { return r.Client(client.Options{}) }
 	if r.subscribers, err = streamload.Start(ctx, o, r.Admin, dial); err == nil {
 		r.stop = append(r.stop, r.subscribers.Quiet)

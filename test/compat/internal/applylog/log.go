@@ -1,6 +1,7 @@
 // Package applylog stores Raft logs with the digests that applying them gave, and applies them again. The same code is
 // compiled against the released source to record and against the current source to replay, so it may use only the
-// released API.
+// API of the first release. A file named *_vN.go may use that of version N; the script test/compat/record leaves it
+// out for older releases.
 package applylog
 
 import (

@@ -35,6 +35,19 @@ func NewReplica(l *Log) (*Replica, error) {
 	return r, nil
 }
 
+// A file named *_vN.go sets these where version N has more to say. The first release lacks the API that they need.
+var (
+	versionOf     = func(*Replica) (uint32, error) { return 0, nil }
+	shardVerdicts []func(*shard.Result) string
+)
+
+// Version returns the apply version of the replica's state.
+func (r *Replica) Version() (uint32, error) {
+	const oldest = 7 // it is not stored
+	v, err := versionOf(r)
+	return max(v, oldest), err
+}
+
 // Holds reports whether the replica's state equals another.
 func (r *Replica) Holds(other *shardtest.Mem) bool { return r.state.Equal(other) }
 
@@ -69,6 +82,9 @@ func (r *Replica) applyShard(e *Entry) (string, error) {
 		for _, p := range v.Page {
 			fmt.Fprintf(&b, " [%s-%d attempt=%d lane=%d state=%d %s]",
 				p.Ref.ID, p.Ref.Generation, p.Attempt, p.Lane, p.State, p.Refused)
+		}
+		for _, more := range shardVerdicts {
+			b.WriteString(more(&v))
 		}
 		b.WriteByte('\n')
 	}

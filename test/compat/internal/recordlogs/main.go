@@ -10,10 +10,13 @@ import (
 	"github.com/sealane/sealane/test/compat/internal/tap"
 )
 
-var scenarios = []struct {
+type scenario struct {
 	name string
 	run  func() error
-}{
+}
+
+// scenarios holds the scenarios by apply version. Those of version N are added by scenarios_vN.go.
+var scenarios = map[string][]scenario{"7": {
 	{"traffic", traffic},
 	{"replay-by-ids", replayByIDs},
 	{"order-mark-holder-ends", orderMarkHolderEnds},
@@ -21,17 +24,17 @@ var scenarios = []struct {
 	{"rare-shard-branches", rareShardBranches},
 	{"export-lane-operations", exportLaneOperations},
 	{"cancellations-evict", cancellationsEvict},
-}
+}}
 
 func main() {
-	if len(os.Args) != 2 {
-		log.Fatal("usage: recordlogs DIRECTORY")
+	if len(os.Args) != 3 || scenarios[os.Args[1]] == nil {
+		log.Fatal("usage: recordlogs VERSION DIRECTORY")
 	}
-	for _, s := range scenarios {
+	for _, s := range scenarios[os.Args[1]] {
 		log.Print("recording ", s.name)
 		err := s.run()
 		if err == nil {
-			err = tap.Flush(filepath.Join(os.Args[1], "scenario-"+s.name))
+			err = tap.Flush(filepath.Join(os.Args[2], "scenario-"+s.name))
 		}
 		if err != nil {
 			log.Fatalf("%s: %v", s.name, err)

@@ -12,15 +12,22 @@ import (
 // traffic applies the random entries that the simulation uses.
 func traffic() error {
 	for seed := range uint64(40) {
-		source, s := shardtest.NewTraffic(rand.New(rand.NewPCG(seed, 1))), shardtest.NewShard()
-		for range 150 {
-			e, err := source.Next(s.State)
-			if err != nil {
-				return err
-			}
-			if _, _, err := s.Machine.ApplyEntry(s.State, e); err != nil {
-				return err
-			}
+		if err := applyTraffic(shardtest.NewTraffic(rand.New(rand.NewPCG(seed, 1)))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func applyTraffic(source *shardtest.Traffic) error {
+	s := shardtest.NewShard()
+	for range 150 {
+		e, err := source.Next(s.State)
+		if err != nil {
+			return err
+		}
+		if _, _, err := s.Machine.ApplyEntry(s.State, e); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -20,6 +20,9 @@ type recording struct {
 	replica *applylog.Replica
 }
 
+// Version is the apply version being recorded. A log that does not reach it belongs to an older release and is dropped.
+var Version uint32
+
 var (
 	mu      sync.Mutex
 	all     []*recording
@@ -89,7 +92,8 @@ func Flush(name string) error {
 	defer mu.Unlock()
 	var logs []applylog.Log
 	for _, r := range all {
-		if len(r.log.Entries) > 0 {
+		version, err := r.replica.Version()
+		if err == nil && version == Version && len(r.log.Entries) > 0 {
 			logs = append(logs, r.log)
 		}
 	}

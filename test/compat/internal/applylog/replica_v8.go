@@ -1,0 +1,29 @@
+package applylog
+
+import (
+	"fmt"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/shard"
+)
+
+func init() {
+	versionOf = storedVersion
+	shardVerdicts = append(shardVerdicts, streamVerdict)
+}
+
+func storedVersion(r *Replica) (uint32, error) {
+	if r.machine != nil {
+		return shard.ApplyVersion(&r.state)
+	}
+	c, _, err := catalog.GetCluster(&r.state)
+	return c.ApplyVersion, err
+}
+
+// streamVerdict has what a leader forwards to the node that proposed a stream command.
+func streamVerdict(v *shard.Result) string {
+	if v.Stream == nil {
+		return ""
+	}
+	return fmt.Sprintf(" number=%d leases=%x", v.Stream.Number, v.Stream.Leases)
+}

@@ -1,0 +1,52 @@
+package main
+
+import (
+	"math/rand/v2"
+
+	"github.com/sealane/sealane/shard/shardtest"
+)
+
+func init() {
+	scenarios["8"] = []scenario{
+		{"traffic", trafficAt8},
+		{"stream-traffic", func() error { return streamTraffic(80, false) }},
+		{"wild-stream-traffic", func() error { return streamTraffic(25, true) }},
+	}
+}
+
+// trafficAt8 raises the shard in the first entry of most histories, and in the others when it already holds messages.
+func trafficAt8() error {
+	for seed := range uint64(24) {
+		source := shardtest.NewTraffic(rand.New(rand.NewPCG(seed, 8)))
+		source.RaiseAt = 1
+		if seed%3 == 0 {
+			source.RaiseAt = 40
+		}
+		if err := applyTraffic(source); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// streamTraffic applies the histories of the released TestStreamModel, which checks that they reach every outcome that
+// the model knows. Wild ones add operations by filter and commands that no node proposes.
+func streamTraffic(seeds uint64, wild bool) error {
+	for seed := range seeds {
+		source := shardtest.NewStreamTraffic(rand.New(rand.NewPCG(seed, 1)))
+		source.Wild = wild
+		s := shardtest.NewShard()
+		for range 60 {
+			e, err := source.Next(s)
+			if err != nil {
+				return err
+			}
+			results, _, err := s.Machine.ApplyEntry(s.State, e)
+			if err != nil {
+				return err
+			}
+			source.Learn(e, results)
+		}
+	}
+	return nil
+}

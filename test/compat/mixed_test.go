@@ -1,0 +1,97 @@
+package compat
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"testing"
+
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/server/fault"
+	"github.com/sealane/sealane/test/robustness"
+)
+
+// TestMixedFounders founds a cluster of two builds, which must start at the release's version. Of two founders only the
+// first votes in the control group, so each build gets to drive the upgrade.
+func TestMixedFounders(t *testing.T) {
+	forEach(t, recentReleases(), func(t *testing.T, r release) {
+		released, current := r.binary(t), currentBinary(t)
+		for name, builds := range map[string][]program{"released leads": {released, current}, "current leads": {current, released}} {
+			t.Run(name, func(t *testing.T) {
+				c := newCluster(t, current, len(builds))
+				for i, m := range c.Members() {
+					c.Use(string(builds[i]))
+					must(t, c.Launch(m))
+				}
+				must(t, c.AwaitReady(step(t)))
+				awaitVersion(t, c, r.version)
+				c.Use(string(current))
+				for i, m := range c.Members() {
+					if builds[i] == released {
+						must(t, c.Terminate(step(t), m))
+						must(t, c.Launch(m))
+					}
+				}
+				awaitVersion(t, c, rules.Newest)
+				compareShards(t, c)
+			})
+		}
+	})
+}
+
+// TestUpgradeBegunByRelease kills the latest release in the middle of its own upgrade. Under a hold the current build
+// must finish that upgrade and go no further, so that the release still opens the directory.
+func TestUpgradeBegunByRelease(t *testing.T) {
+	t.Parallel()
+	r := releases[len(releases)-1]
+	released, current := r.binary(t, "faults"), currentBinary(t)
+	for _, point := range []string{fault.PointUpgradeMarked, fault.PointUpgradeShard} {
+		t.Run(point, func(t *testing.T) {
+			dir := killedAt(t, released, point)
+			open := func(p program, dir string, want rules.Version, flags ...string) string {
+				c, node := newSingleNode(t, p, flags...)
+				must(t, os.CopyFS(node.Dir, os.DirFS(dir)))
+				must(t, c.Start(step(t)))
+				awaitVersion(t, c, want)
+				must(t, c.Terminate(step(t), node))
+				return node.Dir
+			}
+			held := open(current, dir, r.version, "--hold-upgrade")
+			open(released, held, r.version)
+			open(current, dir, rules.Newest)
+		})
+	}
+}
+
+// killedAt returns the data directory of a node that was killed at a stall point of its upgrade.
+func killedAt(t *testing.T, p program, point string) string {
+	c, node := newSingleNode(t, p, "--hold-upgrade")
+	must(t, c.Start(step(t)))
+	must(t, node.Faults.Set(step(t), func(s *fault.Spec) { s.Stalls = map[string]fault.Pause{point: {For: -1}} }))
+	ctx, cancel := context.WithCancel(step(t))
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		// It cannot succeed, and awaitStall notices if it does not get far enough.
+		_, _ = p.output(ctx, "", "cluster", "upgrade", "--reason", "test", "--addr", node.Site.GRPC, "--timeout", "1m")
+	}()
+	defer func() {
+		cancel()
+		<-ended
+	}()
+	must(t, c.Kill(awaitStall(t, c, point)))
+	return node.Dir
+}
+
+// awaitStall returns the node that has reached a stall point.
+func awaitStall(t *testing.T, c *robustness.Cluster, point string) (stalled *robustness.Member) {
+	eventually(t, func() error {
+		for _, stalled = range c.Members() {
+			if counts, err := stalled.Faults.Counts(t.Context()); err != nil || counts["stall."+point] > 0 {
+				return err
+			}
+		}
+		return fmt.Errorf("no node has reached %s", point)
+	})
+	return stalled
+}

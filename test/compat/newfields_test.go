@@ -1,0 +1,224 @@
+package compat
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/klauspost/compress/zstd"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protodesc"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+	"google.golang.org/protobuf/types/descriptorpb"
+
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/newfields"
+	"github.com/sealane/sealane/internal/rules"
+)
+
+// mayBeIgnored are the new fields whose loss does not change what a request asks for.
+var mayBeIgnored = map[protoreflect.FullName]bool{
+	// Trace context is passed on where possible, and never a reason to refuse a message.
+	"sealane.v1.SubmitRequest.tracestate": true,
+	// These are output only. They are in a request when a definition is read and applied again.
+	"sealane.v1.Destination.target_description": true,
+	"sealane.v1.Destination.retry_span":         true,
+	"sealane.v1.Destination.rotation_reason":    true,
+}
+
+// TestNewFieldsAreListed builds, for each RPC of a release, one request for each field and enum value that it can hold
+// today. Package newfields must report exactly those that the release's descriptors lack.
+func TestNewFieldsAreListed(t *testing.T) {
+	forEach(t, releases, func(t *testing.T, r release) {
+		c := &fieldCheck{t: t, version: r.version, released: r.descriptors(t)}
+		c.released.RangeFilesByPackage("sealane.v1", func(f protoreflect.FileDescriptor) bool {
+			for i := range f.Services().Len() {
+				methods := f.Services().Get(i).Methods()
+				for j := range methods.Len() {
+					request, err := protoregistry.GlobalTypes.FindMessageByName(methods.Get(j).Input().FullName())
+					must(t, err)
+					c.checkMessage(request, nil, request.Descriptor())
+				}
+			}
+			return true
+		})
+		if c.requests == 0 {
+			t.Error("the descriptors have no request")
+		}
+	})
+}
+
+func (r release) descriptors(t *testing.T) *protoregistry.Files {
+	compressed, err := os.ReadFile(fmt.Sprintf("testdata/%s/api.binpb.zst", r))
+	must(t, err)
+	decoder, err := zstd.NewReader(nil)
+	must(t, err)
+	defer decoder.Close()
+	encoded, err := decoder.DecodeAll(compressed, nil)
+	must(t, err)
+	var set descriptorpb.FileDescriptorSet
+	must(t, proto.Unmarshal(encoded, &set))
+	files, err := protodesc.NewFiles(&set)
+	must(t, err)
+	return files
+}
+
+// fieldCheck compares the current requests with one release.
+type fieldCheck struct {
+	t        *testing.T
+	version  rules.Version
+	released *protoregistry.Files
+	requests int
+}
+
+// fieldPath leads from a request to a field in it.
+type fieldPath []protoreflect.FieldDescriptor
+
+// elementOf returns the descriptor of a field's values.
+func elementOf(f protoreflect.FieldDescriptor) protoreflect.FieldDescriptor {
+	if f.IsMap() {
+		return f.MapValue()
+	}
+	return f
+}
+
+func (c *fieldCheck) isNew(d protoreflect.Descriptor) bool {
+	_, err := c.released.FindDescriptorByName(d.FullName())
+	return err != nil && !mayBeIgnored[d.FullName()]
+}
+
+// checkMessage checks the fields of the message at the end of a path.
+func (c *fieldCheck) checkMessage(request protoreflect.MessageType, to fieldPath, m protoreflect.MessageDescriptor) {
+	for i := range m.Fields().Len() {
+		f := m.Fields().Get(i)
+		if slices.Contains(to, f) {
+			continue // a recursive message
+		}
+		path := append(slices.Clone(to), f)
+		enum, nested := elementOf(f).Enum(), elementOf(f).Message()
+		if enum != nil && !c.isNew(f) {
+			for j := range enum.Values().Len() {
+				value := enum.Values().Get(j)
+				c.checkRequest(request, path, value.Number(), value)
+			}
+			continue
+		}
+		c.checkRequest(request, path, 1, f)
+		if nested != nil && !c.isNew(f) {
+			c.checkMessage(request, path, nested)
+		}
+	}
+}
+
+// checkRequest checks a request that sets only the path. what is the field or enum value in question.
+func (c *fieldCheck) checkRequest(
+	request protoreflect.MessageType, path fieldPath, enum protoreflect.EnumNumber, what protoreflect.Descriptor,
+) {
+	c.requests++
+	root := request.New()
+	m := root
+	for _, f := range path {
+		if v := setField(m, f, enum); elementOf(f).Message() != nil {
+			m = v.Message()
+		}
+	}
+	switch reported := newfields.After(c.version, root.Interface()); {
+	case c.isNew(what) && len(reported) == 0:
+		c.t.Errorf("release %d ignores %s in a %s: add it to internal/newfields/added.go",
+			c.version, what.FullName(), request.Descriptor().Name())
+	case !c.isNew(what) && len(reported) > 0:
+		c.t.Errorf("release %d knows %s, but %q is reported as new", c.version, what.FullName(), reported)
+	}
+}
+
+// setField gives a field one value, and returns it.
+func setField(m protoreflect.Message, f protoreflect.FieldDescriptor, enum protoreflect.EnumNumber) protoreflect.Value {
+	var v protoreflect.Value
+	switch {
+	case f.IsMap():
+		entries := m.Mutable(f).Map()
+		v = nonzero(entries.NewValue(), enum)
+		entries.Set(nonzero(f.MapKey().Default(), 0).MapKey(), v)
+	case f.IsList():
+		list := m.Mutable(f).List()
+		v = nonzero(list.NewElement(), enum)
+		list.Append(v)
+	default:
+		v = nonzero(m.NewField(f), enum)
+		m.Set(f, v)
+	}
+	return v
+}
+
+func nonzero(zero protoreflect.Value, enum protoreflect.EnumNumber) protoreflect.Value {
+	for _, v := range []any{true, "x", []byte("x"), int32(1), int64(1), uint32(1), uint64(1), float32(1), 1.0, enum} {
+		if fmt.Sprintf("%T", v) == fmt.Sprintf("%T", zero.Interface()) {
+			return protoreflect.ValueOf(v)
+		}
+	}
+	return zero // an empty message
+}
+
+// TestNewRequestsAreRefused sends requests of version 8 to a node of the first release, which would ignore the new part
+// of each and carry out the rest.
+func TestNewRequestsAreRefused(t *testing.T) {
+	t.Parallel()
+	released, current := releases[0].binary(t), currentBinary(t)
+	c, node := newSingleNode(t, released)
+	must(t, c.Start(step(t)))
+	const apply, file = "destination apply -f -", "name: orders\nhttp:\n  url: http://127.0.0.1:1/\n"
+	call := func(command, input string) (string, error) {
+		return current.output(step(t), input, append(strings.Fields(command), "--addr", node.Site.GRPC)...)
+	}
+	_, err := call(apply, file)
+	must(t, err)
+	checkStreamRefusesHeaders(t, node.Site.GRPC)
+	checkRefused := func(command, input, want string) {
+		t.Helper()
+		out, err := call(command, input)
+		if text := fmt.Sprint(err); !strings.Contains(text, "UPGRADE_REQUIRED") || !strings.Contains(text, want) {
+			t.Errorf("%s: %v, want UPGRADE_REQUIRED and %q\n%s", command, err, want, out)
+		}
+	}
+	checkChangesRefused := func() {
+		checkRefused(apply, file+"  method: PUT", "http.method")
+		checkRefused(apply, file+"retry: {preset: standard}", "retry.preset")
+		checkRefused(apply, "name: k\nkafka: {brokers: ['127.0.0.1:1'], topic: t}", "kafka")
+		checkRefused("destination delete orders --force --reason test", "", "destination")
+		checkRefused("cluster repair --reason test", "", "repair")
+	}
+	const search = "message list --idempotency-key never-used"
+	checkChangesRefused()
+	checkRefused(search, "", "idempotency_key")
+
+	// A current node at version 7 knows the fields. It refuses the changes itself, and can do the search.
+	must(t, c.Terminate(step(t), node))
+	c.Use(string(current), "--hold-upgrade")
+	must(t, c.Start(step(t)))
+	checkChangesRefused()
+	if out, err := call(search, ""); err != nil || strings.Contains(out, "orders") {
+		t.Errorf("%s: %v\n%s", search, err, out)
+	}
+}
+
+// checkStreamRefusesHeaders requires a submit stream to refuse the one message that has headers, and to send the rest.
+func checkStreamRefusesHeaders(t *testing.T, address string) {
+	c, err := client.Dial(address, client.Options{})
+	must(t, err)
+	defer c.Close()
+	stream := c.Stream(step(t))
+	var results [3]error
+	for i, headers := range []map[string]string{nil, {"X-Tenant": "a"}, nil} {
+		message := client.Message{Destination: "orders", Headers: headers}
+		must(t, stream.Submit(message, func(_ client.Accepted, err error) { results[i] = err }))
+	}
+	stream.Close()
+	_, refused := errors.AsType[*client.NotAcceptedError](results[1])
+	if results[0] != nil || results[2] != nil || !refused || !strings.Contains(results[1].Error(), "headers") {
+		t.Errorf("results of a stream whose second message has headers: %v", results)
+	}
+}
