@@ -14,7 +14,7 @@ var ErrNotFounded = errors.New("catalog: cluster is not founded")
 const (
 	// MaxNodes bounds the nodes of a cluster that are not REMOVED.
 	MaxNodes = 64
-	// DefaultReplicationFactor is how many voters a shard wants where the founding command says nothing (REPLICATION, Shape).
+	// DefaultReplicationFactor is the number of voters per shard if the founding command gives none.
 	DefaultReplicationFactor = 3
 	// MaxReplicationFactor bounds the voters of a shard.
 	MaxReplicationFactor = 5
@@ -56,7 +56,8 @@ type Cluster struct {
 	ReplicationFactor uint32 `json:"replication_factor,omitempty"`
 	// Restores are the restores from backups that this cluster goes back to, oldest first.
 	Restores []Restored `json:"restores,omitempty"`
-	// Paused: the cluster was restored and nothing was sent since. It ends with the first operation resume_cluster, for ever.
+	// Paused means that the cluster was restored and has sent nothing since. The first resume_cluster operation clears
+	// it permanently.
 	Paused bool `json:"paused,omitempty"`
 	// ApplyVersion selects the rules by which the control group applies its log. Zero means 7.
 	ApplyVersion uint32 `json:"apply_version,omitempty"`

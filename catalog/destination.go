@@ -9,8 +9,8 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
-// Destination is the definition a client applies (DESIGN 12). Its JSON form is how the control group stores it: struct fields in order, no
-// maps, so that equal definitions have equal bytes.
+// Destination is the definition that a client applies. The control group stores it as JSON, with struct fields in order
+// and no maps, so that equal definitions have equal bytes.
 type Destination struct {
 	Name              string             `json:"name"`
 	HTTP              *HTTPTarget        `json:"http,omitempty"`
@@ -59,7 +59,7 @@ type SecretRef struct {
 	Encrypted string `json:"encrypted,omitempty"`
 }
 
-// One tells whether exactly one field is set.
+// One reports whether exactly one field is set.
 func (r SecretRef) One() bool {
 	set := 0
 	for _, s := range [...]string{r.Env, r.File, r.Encrypted} {
@@ -112,7 +112,7 @@ type Version struct {
 	Request string `json:"request,omitempty"`
 }
 
-// Defaults where a definition says nothing (DESIGN 5, 7, 8).
+// Defaults for the fields that a definition leaves out.
 const (
 	DefaultTimeout           = 15 * time.Second
 	DefaultMaxInFlight       = 32
@@ -157,7 +157,7 @@ func (d Destination) WithDefaults() Destination {
 	return d
 }
 
-// Given tells what a client set explicitly, where a zero value cannot.
+// Given records which fields a client set explicitly, where a zero value cannot show that.
 type Given struct {
 	Retry          bool // any field of the retry policy
 	OnServerErrors bool
@@ -190,8 +190,8 @@ func setDefault[T comparable](field *T, value T) {
 	}
 }
 
-// retryDefaults fills the attempt budget and the backoff. An explicit initial backoff of zero cannot be told from an unset one here: the
-// door turns it into a schedule of zero, which means the same.
+// retryDefaults fills in the attempt budget and the backoff. An explicit initial backoff of zero looks unset here, so
+// the API layer turns it into a schedule of zero, which means the same.
 func retryDefaults(r policy.Retry) policy.Retry {
 	def := policy.DefaultRetry()
 	if r.Preset == policy.PresetStandard {

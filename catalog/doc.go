@@ -1,7 +1,7 @@
 // Package catalog is the control group's state machine: what this cluster is, which nodes it has, where the replicas of its groups are, which
 // destinations and namespaces exist, and which operations were ordered, on the cluster as on lanes and messages.
 //
-// What it is. A Machine takes one entry of the control group's log and the state before it, and returns results. Destinations are immutable
+// What it is. Apply takes one entry of the control group's log and the state before it, and returns results. Destinations are immutable
 // and versioned: applying one that differs makes the next version, applying the same one again changes nothing. Placements say what is wanted
 // of each replica; package plan, below this one, says the next step towards it, and package server/membership makes it. placement.go says where
 // a destination's lanes live.
@@ -11,7 +11,7 @@
 // this package recorded.
 //
 // Invariants it keeps:
-//   - 1 to 6 of REQUIREMENTS.md D for the control group, and that a version, once made, never changes;
+//   - equal logs give equal states, and a version, once made, never changes;
 //   - a replica goes only the legal steps, one at a time, compare-and-set on its placement's version, and no group is ever without a voter;
 //   - a data directory that was removed never comes back, and a node id belongs to one directory at a time;
 //   - an operation id stands for one operation, whose stages only go forward.

@@ -67,7 +67,8 @@ func keepExporter(st State, last, next *Version) error {
 	return st.Set(exporterKey(next.Namespace, after, next.Spec.Name), nil)
 }
 
-// ExportedTo tells whether dead letters may wait in any shard to be exported to a destination: one exports to it now, or did. What it still owed then goes there.
+// ExportedTo reports whether dead letters may be waiting in any shard for export to a destination. That is so if
+// another destination exports to it now, or did earlier: exports that were pending then still go there.
 func ExportedTo(r Reader, namespace, target string) (bool, error) {
 	now, err := Exporter(r, namespace, target)
 	if err != nil || now != "" {

@@ -3,7 +3,7 @@ package catalog
 import "slices"
 
 // Voters says how many of n nodes vote in a group that wants factor voters: the largest odd number of both. An even number of voters
-// tolerates no more failures than the odd number below it and needs one more node for every write; in particular two voters stop when
+// tolerates no more failures than the odd number below it and needs one more node forevery write; in particular two voters stop when
 // either node does. The other nodes' copies learn.
 func Voters(n, factor int) int {
 	v := max(min(n, factor), 1)

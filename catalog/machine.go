@@ -59,8 +59,8 @@ type Entry struct {
 // Command is one item of an entry's vector; the set is closed.
 type Command interface{ command() }
 
-// ApplyDestination makes the next version of a destination, unless the newest one has the same definition. Spec has its defaults filled in
-// and was validated by the door.
+// ApplyDestination creates the next version of a destination, unless the newest one has the same definition. The API
+// layer has filled in the defaults of Spec and validated it.
 type ApplyDestination struct {
 	Namespace string
 	Spec      Destination

@@ -15,7 +15,7 @@ var operationKinds = []catalog.OperationKind{
 	catalog.ActivateNode, catalog.CancelOperation,
 }
 
-// drawCommand draws any command about the cluster, often one that makes sense now.
+// drawCommand generates any command about the cluster, often one that makes sense in the current state.
 func drawCommand(t *rapid.T, st catalog.Reader) catalog.Command {
 	node := rapid.SampledFrom([]string{"n01", "n02", "n03", "n04", "n05"}).Draw(t, "node")
 	replica := replicaID(node, rapid.IntRange(1, 2).Draw(t, "directory"))

@@ -24,8 +24,8 @@ var (
 	ErrTooManyNodes = errors.New("catalog: too many nodes")
 	// ErrLastNode: the change would leave the cluster without any ACTIVE node.
 	ErrLastNode = errors.New("catalog: the last active node must stay")
-	// ErrNodeInUse: the node still holds replicas of shards or votes in the control group, so it cannot be recorded as REMOVED without the
-	// word that it is gone. Move them off first.
+	// ErrNodeInUse means that the node still holds shard replicas or votes in the control group. It cannot become
+	// REMOVED unless the operator declares it gone. Move the replicas off first.
 	ErrNodeInUse = errors.New("catalog: node still holds replicas")
 )
 
@@ -38,7 +38,7 @@ const (
 	NodeActive NodeState = 1
 	// NodeDraining keeps its replicas, takes no new ones, and hands its leaderships over.
 	NodeDraining NodeState = 2
-	// NodeRemoved is for ever: its data directory is not a member any more.
+	// NodeRemoved is permanent: the node's data directory is no longer a member.
 	NodeRemoved NodeState = 3
 )
 
@@ -96,7 +96,8 @@ type SetNodeState struct {
 	State NodeState
 	// Replica must be the recorded replica id; empty: any. It keeps a late command from ending the node's successor.
 	Replica string
-	// Gone is the operator's word that the node will never come back: it may then be REMOVED while it still holds replicas.
+	// Gone is the operator's declaration that the node will never come back. It may then be REMOVED while it still
+	// holds replicas.
 	Gone bool
 }
 
@@ -213,7 +214,7 @@ func registerNode(st State, m *meta, c *RegisterNode) (Result, error) {
 		return Result{Err: fmt.Errorf("%w: the limit is %d", ErrTooManyNodes, MaxNodes)}, err
 	}
 	if ok {
-		next.PastBoots[0] = have.Boot // whoever ran with the removed directory has ended
+		next.PastBoots[0] = have.Boot // the process that used the removed directory has ended
 		copy(next.PastBoots[1:], have.PastBoots[:])
 	}
 	return Result{Node: &next, Changed: true}, saveNode(st, next)
@@ -234,7 +235,7 @@ func (n *Node) follow(have *Node) {
 	}
 }
 
-// makeRoom says whether the cluster is full, and forgets the longest removed node where there are too many of those.
+// makeRoom reports whether the cluster is full, and forgets the longest removed node where there are too many of those.
 func makeRoom(st State) (full bool, err error) {
 	nodes, err := Nodes(st)
 	if err != nil {
@@ -332,7 +333,7 @@ func holds(r Reader, replica string) (string, error) {
 	return "", err
 }
 
-// placed says whether any placement names a replica, as a tombstone too.
+// placed reports whether any placement names a replica, as a tombstone too.
 func placed(r Reader, replica string) (bool, error) {
 	placements, err := Placements(r)
 	for i := range placements {

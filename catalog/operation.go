@@ -25,18 +25,20 @@ var (
 
 // Bounds of the register of operations.
 const (
-	// MaxOperations is how many are kept of each namespace, and of those on the cluster; a done one of the same makes room, dry runs first, then the
-	// oldest. An id is idempotent as long as its operation is kept.
+	// MaxOperations is how many operations are kept for each namespace, and how many for the cluster. At the limit a
+	// finished one of the same owner is evicted: dry runs first, then the oldest. An ID is idempotent as long as its
+	// operation is kept.
 	MaxOperations = 1000
-	// MaxOperationsTogether is how many are kept of all. Where there are as many, a done one of whoever has most makes room, so that nobody loses one who has
-	// less than an even share.
+	// MaxOperationsTogether is how many operations are kept in total. At the limit a finished one of the owner with the
+	// most is evicted, so that an owner with less than an even share loses none.
 	MaxOperationsTogether = 5000
 	// MaxOpenOperations bounds those that are not done.
 	MaxOpenOperations = 128
-	// MaxOpenWork bounds them for an operation on lanes or messages: those that wait for a shard without a leader must leave room for the operation
-	// on the cluster that brings it back.
+	// MaxOpenWork is the bound on open operations that applies to one on lanes or messages. Those that wait for a
+	// leaderless shard must leave capacity for the cluster operation that brings the shard back.
 	MaxOpenWork = 112
-	// MaxOpenOnMessages bounds those on messages, which may wait for ever: what pauses, resumes, resets and closes lanes has room beside them.
+	// MaxOpenOnMessages bounds open operations on messages, which may wait indefinitely. It leaves capacity for those
+	// that pause, resume, reset and close lanes.
 	MaxOpenOnMessages = 64
 	// MaxOpenOfNamespace bounds those of one namespace: so many on messages, and as many on lanes.
 	MaxOpenOfNamespace = 16
@@ -100,10 +102,10 @@ func (k OperationKind) known() bool {
 
 func (k OperationKind) maintenance() bool { return k == UpgradeCluster || k == RepairReplicas }
 
-// control says whether the kind works on lanes or messages, in the shards' own logs.
+// control reports whether the kind works on lanes or messages, in the shards' own logs.
 func (k OperationKind) control() bool { return controlops.Kind(k).Known() }
 
-// OperationState is an operation's stage (DESIGN 9).
+// OperationState is an operation's stage.
 type OperationState = controlops.State
 
 // The stages.
@@ -134,7 +136,7 @@ type OperationParams struct {
 	Node string `json:"node,omitempty"`
 	// PeerAddress of add_node: where the node will register from, which it does itself.
 	PeerAddress string `json:"peer_address,omitempty"`
-	// Gone of remove_node: the operator's word that the node will never come back.
+	// Gone, for remove_node, is the operator's declaration that the node will never come back.
 	Gone bool `json:"gone,omitempty"`
 	// Group of move_replica and transfer_leadership, and of snapshot and verify_digests unless AllShards. A shard's group: from 1.
 	Group uint32 `json:"group,omitempty"`
@@ -142,7 +144,8 @@ type OperationParams struct {
 	AllShards bool `json:"all_shards,omitempty"`
 	// From of move_replica: the node that holds the replica.
 	From string `json:"from,omitempty"`
-	// To of move_replica and transfer_leadership: the node that shall. Empty for a transfer: the most advanced voter.
+	// To is the destination node of move_replica and transfer_leadership. If empty, a transfer picks the most advanced
+	// voter.
 	To string `json:"to,omitempty"`
 	// Operation of cancel_operation: the id of the one to cancel.
 	Operation string `json:"operation,omitempty"`
@@ -160,8 +163,8 @@ type OperationTarget struct {
 	Applied uint64 `json:"applied,omitempty"`
 	Skipped uint64 `json:"skipped,omitempty"`
 	Failed  uint64 `json:"failed,omitempty"`
-	// Node is whom the target works with: of transfer_leadership the node that shall lead, of remove_node, drain_node and activate_node the
-	// replica id of the node.
+	// Node is the node that the target concerns: the intended leader for transfer_leadership, and the node's replica ID
+	// for remove_node, drain_node and activate_node.
 	Node string `json:"node,omitempty"`
 	// Detail is for people: what is waited for, or why it failed. Up to MaxDetailBytes.
 	Detail string `json:"detail,omitempty"`
@@ -214,7 +217,7 @@ type Operation struct {
 	Targets         []OperationTarget `json:"targets,omitempty"` // by group
 	// Detail says why it was REJECTED or CANCELLED, or what is outstanding.
 	Detail string `json:"detail,omitempty"`
-	// Stopping: an operation with Work was cancelled, and its shards have not all been told yet.
+	// Stopping means that an operation with Work was cancelled and some of its shards have not been notified yet.
 	Stopping bool `json:"stopping,omitempty"`
 	// StoppedBy is the id of the cancellation that waits for that.
 	StoppedBy string `json:"stopped_by,omitempty"`

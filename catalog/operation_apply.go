@@ -87,7 +87,7 @@ func saveOperation(st State, m *meta, o *Operation) (Result, error) {
 		if err = st.Delete(open); err == nil {
 			err = st.Set(doneKey(o), []byte(o.ID))
 		}
-	} else if o.Kind != CancelOperation { // nobody works on one that is not done, and it takes no room: it ends with the operation that it means
+	} else if o.Kind != CancelOperation { // an open cancellation needs no worker and counts against no quota: it ends with the operation that it cancels
 		err = st.Set(open, []byte(o.ID))
 	}
 	if err != nil {

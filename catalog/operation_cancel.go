@@ -6,10 +6,11 @@ import (
 	"github.com/sealane/sealane/internal/rules"
 )
 
-// A cancellation is an operation of its own, so that it has an id, an actor and a reason like every other. An operation on the cluster ends in the same
-// command. One on lanes or messages ends when each of its shards has been told, since a page may be on its way there until then; the cancellation is
-// APPLYING as long, so that COMPLETED always means that nothing more is done. What took effect stays: a node that was being removed is left DRAINING, a
-// replica that was on its way is brought into order by the plan.
+// A cancellation is an operation of its own, so that it has an ID, an actor and a reason like any other. A cluster
+// operation ends in the same command. An operation on lanes or messages ends when each of its shards has been notified,
+// because until then a page may be in flight. The cancellation stays APPLYING that long, so COMPLETED always means that
+// nothing more will happen. What already took effect stays: a node that was being removed is left DRAINING, and package
+// plan tidies up a replica that was being moved.
 
 // checkCancel refuses to cancel what is not there or is done.
 func checkCancel(r Reader, id string) (verdict, err error) {

@@ -232,7 +232,7 @@ func checkLeader(r Reader, placement *Placement, node string) (verdict, err erro
 	return verdict, err
 }
 
-// known refuses a node that nobody has registered, naming the parameter that speaks of it.
+// known refuses a node that is not registered, and names the parameter that refers to it.
 func known(r Reader, parameter, node string) (verdict, err error) {
 	_, ok, err := GetNode(r, node)
 	if err == nil && !ok {

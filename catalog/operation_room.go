@@ -15,8 +15,8 @@ func (o *Operation) owner() string {
 	return o.Work.Namespace
 }
 
-// mayOpen refuses an operation for which there is no room beside the open ones. Each namespace has its quota, one for lanes and one for messages, so
-// that nobody's replays that wait for ever keep out another's, nor the `lane resume` that would end the wait.
+// mayOpen refuses an operation if too many are open. Each namespace has one quota for lanes and one for messages, so
+// that replays which wait indefinitely block neither another namespace nor the `lane resume` that would end the wait.
 func (c *RegisterOperation) mayOpen(open []Operation) error {
 	full := func(have, limit int, of string) error {
 		if have < limit {
@@ -75,7 +75,7 @@ func doneKey(o *Operation) []byte {
 // ownerKey begins the keys of an owner's done operations; no name has a zero byte.
 func ownerKey(owner string) []byte { return append(append([]byte{keyOperationDone}, owner...), 0) }
 
-// forgetOperation makes room for one more among the operations that are kept for an owner, or else among those of all.
+// forgetOperation evicts one kept operation to make space: one of the owner's, or else one from the whole register.
 func forgetOperation(st State, m *meta, open []Operation, owner string) error {
 	kept, oldest := 0, ""
 	for i := range open {

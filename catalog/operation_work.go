@@ -21,7 +21,8 @@ func (*RecordTargets) command() {}
 
 func messagesKey(id string) []byte { return append([]byte{keyMessages}, id...) }
 
-// GetWork reads what an operation shall do, with its message ids; nil for an operation on the cluster, and for one that is not in the register.
+// GetWork reads an operation's work, with its message IDs. It returns nil for a cluster operation and for one that is
+// not in the register.
 func GetWork(r Reader, id string) (*controlops.Work, error) {
 	o, ok, err := GetOperation(r, id)
 	if err != nil || !ok || o.Work == nil {
@@ -153,7 +154,7 @@ func (o *Operation) settle() {
 	said := ""
 	applied := slices.ContainsFunc(o.Targets, func(t OperationTarget) bool { return t.Applied > 0 })
 	for i, t := range o.Targets {
-		if applied && t.State == TargetRejected && t.Failed == 0 && t.Skipped > 0 { // all there was as it shall be
+		if applied && t.State == TargetRejected && t.Failed == 0 && t.Skipped > 0 { // all there was as it should be
 			t.State, t.Detail, t.Reason = TargetCompleted, "", ""
 		}
 		states[i], all[i] = t.State, controlops.Said{Detail: t.Detail, Reason: t.Reason, Failed: t.Failed}
@@ -170,7 +171,8 @@ func (o *Operation) settle() {
 	}
 }
 
-// stopWork notes that an operation shall end. It is CANCELLED when its shards have been told: a page that is on its way must not come after the end.
+// stopWork marks an operation as stopping. It becomes CANCELLED only when its shards have been notified, so that no
+// page in flight is applied after the end.
 func stopWork(st State, m *meta, o Operation, c *FinishOperation) (Result, error) {
 	if c.State != OperationCancelled {
 		err := fmt.Errorf("%w: operation %q ends with its targets", ErrIllegalTransition, c.ID)
@@ -210,8 +212,8 @@ func SlotsIn(r Reader, w *controlops.Work, shard uint16) ([]uint32, error) {
 	return slots, err
 }
 
-// onExports tells whether an operation is also about what other destinations export to the one it names: that waits in every shard, in a lane of
-// its own.
+// onExports reports whether an operation also covers what other destinations export to the one it names. Those exports
+// wait in every shard, in a lane of their own.
 func onExports(r Reader, w *controlops.Work) (bool, error) {
 	if !w.CoversExports() {
 		return false, nil

@@ -221,7 +221,7 @@ func of(namespace string, c *catalog.RegisterOperation) *catalog.RegisterOperati
 	return c
 }
 
-// TestWorkLeavesRoom: operations that wait for ever keep out neither other namespaces, nor what their own does to its lanes, nor those on the cluster.
+// TestWorkLeavesRoom: operations that wait forever keep out neither other namespaces, nor what their own does to its lanes, nor those on the cluster.
 func TestWorkLeavesRoom(t *testing.T) {
 	g := workGroup(t)
 	full := func(c *catalog.RegisterOperation, why string) {

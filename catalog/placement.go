@@ -9,8 +9,9 @@ import (
 	"github.com/sealane/sealane/internal/stream"
 )
 
-// ShardOf says which shard holds slot i of a destination: rendezvous hashing of (namespace, destination) over the shards, slot i taking the
-// i-th rank (DESIGN 2). It depends on nothing but its arguments, so every node and client agrees.
+// ShardOf returns the shard that holds slot i of a destination. It ranks the shards by rendezvous hashing of
+// (namespace, destination), and slot i takes the i-th rank. It depends only on its arguments, so every node and client
+// agrees.
 func ShardOf(namespace, destination string, slot, shards uint32) uint16 {
 	type rank struct {
 		weight uint64

@@ -10,7 +10,7 @@ import (
 // has removed so many takes no more. Each removal is an operator's act; a thousand a day reach it in three years.
 const MaxRemovedReplicas = 1 << 20
 
-// WasRemoved says whether a replica id is that of a data directory that was removed for ever, whatever became of its node id.
+// WasRemoved reports whether a replica id is that of a data directory that was removed forever, whatever became of its node id.
 func WasRemoved(r Reader, replica string) (bool, error) {
 	key, ok := removedKey(replica)
 	if !ok {
@@ -30,7 +30,7 @@ func removedKey(replica string) ([]byte, bool) {
 	return append(key, node...), err == nil
 }
 
-// rememberRemoved notes a removed replica id for ever.
+// rememberRemoved notes a removed replica id forever.
 func rememberRemoved(st State, m *meta, replica string) error {
 	key, ok := removedKey(replica)
 	if !ok {

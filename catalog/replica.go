@@ -31,7 +31,7 @@ const (
 	ReplicaAdding ReplicaState = 1
 	// ReplicaVoter: it votes.
 	ReplicaVoter ReplicaState = 2
-	// ReplicaLearner: it is filled and kept up to date, and shall not vote.
+	// ReplicaLearner: it is filled and kept up to date, and should not vote.
 	ReplicaLearner ReplicaState = 3
 	// ReplicaRemoving: it leaves Raft's configuration.
 	ReplicaRemoving ReplicaState = 4
@@ -48,18 +48,18 @@ func (s ReplicaState) String() string {
 	return fmt.Sprintf("ReplicaState(%d)", uint8(s))
 }
 
-// Live says whether the group counts on the replica: ADDING, VOTER and LEARNER.
+// Live reports whether the group counts on the replica: ADDING, VOTER and LEARNER.
 func (s ReplicaState) Live() bool {
 	return s == ReplicaAdding || s == ReplicaVoter || s == ReplicaLearner
 }
 
-// Open says whether the replica's node keeps it open: every state but NONE and TOMBSTONE.
+// Open reports whether the replica's node keeps it open: every state but NONE and TOMBSTONE.
 func (s ReplicaState) Open() bool { return s.Live() || s == ReplicaRemoving }
 
 // steps holds the only legal changes, by the state before.
 //
 // ADDING may become LEARNER where the vote is no longer wanted, and LEARNER becomes VOTER through ADDING only, so that a recorded LEARNER
-// always means "shall not vote". What is REMOVING never comes back: a removed member is known to Raft as gone.
+// always means "should not vote". What is REMOVING never comes back: a removed member is known to Raft as gone.
 var steps = [...][]ReplicaState{
 	ReplicaNone:      {ReplicaAdding, ReplicaLearner},
 	ReplicaAdding:    {ReplicaVoter, ReplicaLearner, ReplicaRemoving},
@@ -73,7 +73,7 @@ var steps = [...][]ReplicaState{
 type Placement struct {
 	Group    uint32          `json:"group"`
 	Replicas []PlacedReplica `json:"replicas"` // sorted by id
-	// Leader is the node that shall lead while it can; empty: any.
+	// Leader is the node that should lead while it can; empty: any.
 	Leader string `json:"leader,omitempty"`
 	// Whole: it has had three voters, and never fewer than two since. Where two of them are left, both go on voting: a group does not become less
 	// durable by itself.
@@ -129,7 +129,7 @@ type ChangePlacement struct {
 	State ReplicaState
 }
 
-// PreferLeader says which node shall lead a group.
+// PreferLeader says which node should lead a group.
 type PreferLeader struct {
 	Group uint32
 	// ExpectVersion must be the placement's recorded version; 0: any.

@@ -12,8 +12,9 @@ func SecretVariables(namespace string) string {
 	return HeaderSecretPrefix + strings.ToUpper(strings.ReplaceAll(namespace, "-", "_")) + "__"
 }
 
-// BelongsTo tells whether a namespace may use the secret. The default one may name files and every variable that is not another's; who defines
-// destinations there is trusted with what the nodes know.
+// BelongsTo reports whether a namespace may use the secret. The default namespace may name files and any variable that
+// does not belong to another namespace, because those who define destinations there are trusted with the nodes'
+// secrets.
 func (r SecretRef) BelongsTo(namespace string) bool {
 	if r.File != "" && namespace != DefaultNamespace {
 		return false

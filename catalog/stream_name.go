@@ -9,7 +9,7 @@ import (
 	"github.com/sealane/sealane/internal/stream"
 )
 
-// Object says whether a name is that of a stream or of a subscription. Each has its own names.
+// Object reports whether a name is that of a stream or of a subscription. Each has its own names.
 type Object byte
 
 // The objects.

@@ -122,12 +122,12 @@ func (v *validator) secretHeaders(h *HTTPTarget, seen []string) {
 	}
 }
 
-// credentials are the last words of header names that speak of one.
+// credentials are the final words of header names that indicate a credential.
 var credentials = []string{
 	"authorization", "cookie", "key", "apikey", "token", "secret", "password", "passwd", "auth", "credential", "credentials", "jwt", "session",
 }
 
-// SpeaksOfCredential tells whether the name of a header says that its value is a credential.
+// SpeaksOfCredential reports whether a header's name indicates that its value is a credential.
 func SpeaksOfCredential(name string) bool {
 	last := strings.ToLower(name)
 	last = last[strings.LastIndexAny(last, "-_.")+1:]
@@ -149,7 +149,7 @@ func (v *validator) probe(p *Probe) {
 	v.between("uncertainty.probe.in_flight_bound", p.InFlightBound, time.Millisecond, policy.MaxInFlightBound)
 }
 
-// ValidName is the rule for destination names and namespaces (DESIGN 12).
+// ValidName is the rule for destination names and namespaces.
 func ValidName(s string) bool {
 	if s == "" || len(s) > MaxNameBytes {
 		return false

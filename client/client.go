@@ -139,8 +139,8 @@ func (c *Client) Streams() sealanev1.StreamServiceClient { return c.streams }
 // repeated, which releases what it had leased. To read, prefer Consume and Follow.
 func (c *Client) Subscriptions() sealanev1.SubscriptionServiceClient { return c.subscriptions }
 
-// NewKey draws a random key, in the form of a version 7 UUID: an idempotency key, a request id or an operation id. It begins with the time, so that keys which
-// are made one after another lie side by side in a node's tables, which costs it less than places at random.
+// NewKey generates a random version 7 UUID, for use as an idempotency key, request ID or operation ID. It begins with
+// the time, so consecutive keys are adjacent in a node's tables, which is cheaper for the node than random positions.
 func NewKey() string {
 	var b [16]byte
 	rand.Read(b[:]) // never fails: the runtime ends the process instead

@@ -59,7 +59,7 @@ func (k apiKey) GetRequestMetadata(context.Context, ...string) (map[string]strin
 // RequireTransportSecurity keeps the key off connections in clear.
 func (apiKey) RequireTransportSecurity() bool { return true }
 
-// validKey tells whether a key can stand in a header.
+// validKey reports whether a key can stand in a header.
 func (o Options) validKey() bool {
 	return strings.IndexFunc(o.APIKey, func(c rune) bool { return c <= ' ' || c > '~' }) < 0
 }

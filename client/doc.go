@@ -10,7 +10,7 @@
 // member of a consumer group, and Follow runs one as the owner of an event_store subscription.
 //
 // What it may not do. It never turns "nobody knows" into "not accepted": once a try ended without a verdict, only an answer that a shard
-// decided about that very key clears it (DESIGN 3). It repeats only what a repetition cannot do twice: submits with their key, reads, calls
+// decided about that very key clears it. It repeats only what a repetition cannot do twice: submits with their key, reads, calls
 // with an id of the caller's, and what a node refused in a way that says that nothing happened. It relies on no hint: what it believes about
 // shards and leaders only chooses where to ask first, and every node forwards what belongs elsewhere. It keeps nothing on disk: a caller that
 // may itself crash between submitting and learning the answer chooses its own idempotency keys.

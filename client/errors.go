@@ -127,8 +127,8 @@ func fromStatus(st *status.Status, cause error) *Error {
 	return e
 }
 
-// decidedAtApply are the refusals that a shard decides from its state, after it has looked for the key: such an answer also settles earlier
-// tries of the same key (DESIGN 3). Every other refusal is about its own try only.
+// decidedAtApply are the refusals that a shard decides from its state, after it has looked up the key. Such an answer
+// also settles earlier tries with the same key. Every other refusal concerns only its own try.
 var decidedAtApply = map[string]bool{
 	"IDEMPOTENCY_CONFLICT":       true,
 	"SUBMIT_BY_PASSED":           true,
@@ -158,7 +158,8 @@ func reasonOf(err error) string {
 	return ""
 }
 
-// NeverSent tells whether a call failed because no node could be connected to: nothing has left, so nothing can have happened.
+// NeverSent reports whether a call failed because no node could be reached. Nothing was sent, so the call had no
+// effect.
 func NeverSent(err error) bool {
 	var nobody *unreachableError
 	return errors.As(err, &nobody)
@@ -188,8 +189,8 @@ func (e *Error) passing() bool {
 	return e.Code == codes.Unavailable || e.Code == codes.DeadlineExceeded || e.Code == codes.Canceled
 }
 
-// aboutTheNode tells whether an error speaks about the node and not about the call: there is no connection, it was lost, no answer came in
-// time, or the node is stopping.
+// aboutTheNode reports whether an error concerns the node and not the call: there is no connection, it was lost, no
+// answer came in time, or the node is stopping.
 func aboutTheNode(err error) bool {
 	e, ok := AsError(err)
 	if !ok {
@@ -198,7 +199,7 @@ func aboutTheNode(err error) bool {
 	return e.Reason == reasonStopping || e.Reason == "" && (e.Code == codes.Unavailable || e.Code == codes.DeadlineExceeded)
 }
 
-// leaderMoved are the signs that what is known about leaders is old.
+// leaderMoved reports whether an error suggests that the cached leaders are out of date.
 func leaderMoved(err error) bool {
 	e, ok := AsError(err)
 	return ok && (e.Reason == reasonNoLeader || e.Reason == reasonLeader || e.Reason == reasonTransfer || e.Reason == reasonMaybe || aboutTheNode(err))

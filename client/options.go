@@ -59,7 +59,8 @@ type Options struct {
 	// TLS secures the connections, see LoadTLS. The certificates of nodes must name the hosts that are dialled. Nil: connections in clear, which
 	// nodes take on their own machine only.
 	TLS *tls.Config
-	// APIKey says who calls. Needs TLS. Empty: the certificate in TLS does, or nobody asks.
+	// APIKey identifies the caller, and needs TLS. If it is empty, the certificate in TLS does, or the node has no
+	// authentication.
 	APIKey string
 	// DialOptions are further gRPC options of every connection, for example a context dialer (it gets the address as Dial or the cluster gave it).
 	DialOptions []grpc.DialOption

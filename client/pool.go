@@ -118,9 +118,9 @@ func (p *pool) size() int {
 	return len(p.all)
 }
 
-// orderLocked lists the endpoints in the order in which they are to be tried: the one of the wanted node first, then the current one, then
-// the rest; those that failed after the others, the soonest forgiven first; and not, which has just failed this very call, last. good is how
-// many of them nothing speaks against.
+// orderLocked lists the endpoints in the order in which to try them: the wanted node's, the current one, then the rest.
+// Endpoints that failed follow the others, by the end of their backoff. The endpoint not, which has just failed this
+// call, is last. good is the number of endpoints with nothing against them.
 func (p *pool) orderLocked(want string, not *endpoint) (list []*endpoint, good int) {
 	now := time.Now()
 	list = make([]*endpoint, 0, len(p.all))
@@ -288,7 +288,8 @@ func (p *pool) probed(e *endpoint, err error) {
 	e.probing = false
 }
 
-// used notes how a call to an endpoint went. Only what speaks about the node itself counts: a refusal of the request does not.
+// used records how a call to an endpoint went. Only errors that concern the node itself count; a refused request does
+// not.
 func (p *pool) used(e *endpoint, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

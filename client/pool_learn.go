@@ -74,7 +74,7 @@ func (p *pool) learn(from *endpoint, nodes []*sealanev1.Node) {
 	}
 }
 
-// usable tells whether an address that a node names can be one for this client.
+// usable reports whether this client can use an address that a node advertises.
 func usable(addr, from string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil || host == "" {
@@ -99,7 +99,7 @@ func (p *pool) placeLocked(id, addr string) {
 		case "":
 			e.id = id
 		default:
-			e.id, e.asked = "", false // another node is said to be there now: it is asked itself
+			e.id, e.asked = "", false // another node is reported at this address now, so the endpoint is asked who it is
 		}
 		return
 	}

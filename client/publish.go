@@ -18,7 +18,7 @@ type Entry struct {
 	Payload []byte
 	// ContentType is the media type of the payload.
 	ContentType string
-	// IdempotencyKey makes repeated publishes one entry. Empty: a random one is drawn.
+	// IdempotencyKey makes repeated publishes one entry. If it is empty, a random one is generated.
 	IdempotencyKey string
 	// OrderingKey puts entries in one partition, and a group handles them one at a time. Empty: no order.
 	OrderingKey string

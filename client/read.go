@@ -36,7 +36,7 @@ func (e *PendingError) Error() string {
 type ReadOptions struct {
 	// Position is the oldest state that will do, shard:index; for example that of an Accepted. Empty: any.
 	Position string
-	// Linearizable asks for everything that was acknowledged before the read began.
+	// Linearizable asks foreverything that was acknowledged before the read began.
 	Linearizable bool
 	// Wait is how long to wait for the position, up to 60 s. 0: 5 s.
 	Wait time.Duration
@@ -71,7 +71,8 @@ func (c *Client) WaitPosition(ctx context.Context, position string) error {
 	for {
 		wait := maxWait
 		if deadline, ok := ctx.Deadline(); ok {
-			// Less than there is, so that the node's answer and not the end of the call tells how far it is.
+			// Wait less than the caller's deadline allows, so that the node can report its progress before the call
+			// times out.
 			left := time.Until(deadline)
 			wait = min(wait, max(left-max(left/10, 100*time.Millisecond), time.Millisecond))
 		}
@@ -92,9 +93,10 @@ func (c *Client) WaitPosition(ctx context.Context, position string) error {
 	}
 }
 
-// Watch follows a message: its present state, or what follows the request's position, and then each change until its current generation has
-// ended. When the node that tells it is lost it goes on at another one from the last position, for up to Options.RetryFor without news; so
-// no change is told twice, and changes that follow each other closely may be told as one. It ends at the first error.
+// Watch follows a message. It yields the present state, or what follows the request's position, and then each change
+// until the current generation has ended. If the node is lost, it resumes on another from the last position, for up to
+// Options.RetryFor without a response. No change is yielded twice, and changes in quick succession may be merged. It
+// ends at the first error.
 func (c *Client) Watch(ctx context.Context, req *sealanev1.WatchMessageRequest) iter.Seq2[*sealanev1.WatchMessageResponse, error] {
 	req = proto.CloneOf(req)
 	open := func(ctx context.Context) (grpc.ServerStreamingClient[sealanev1.WatchMessageResponse], error) {

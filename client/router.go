@@ -147,7 +147,8 @@ func (c *Client) note(e *endpoint, err error) {
 	}
 }
 
-// tryFor is how long a try may take: twice as long each time, so that a slow cluster is not asked ever again without ever being heard.
+// tryFor is how long a try may take. It doubles each time, so that a slow cluster eventually gets enough time to
+// answer.
 func (c *Client) tryFor(tries int) time.Duration {
 	return min(c.options.TryFor<<min(tries, 10), MaxRetryFor)
 }

@@ -66,7 +66,7 @@ type order struct {
 	count int
 }
 
-// answered is an item with what its caller is told.
+// answered is an item with the result for its caller.
 type answered struct {
 	item   *item
 	answer writeResponse

@@ -134,7 +134,7 @@ func (k *streamCall) send(rpc grpc.ClientStream, received <-chan error) (err err
 	}
 }
 
-// unneeded tells whether the call can end, and takes it out of the stream if so: it has nothing to do, and the stream is closed or it has been
+// unneeded reports whether the call can end, and takes it out of the stream if so: it has nothing to do, and the stream is closed or it has been
 // idle for long.
 func (k *streamCall) unneeded(idle bool) bool {
 	s := k.s
@@ -225,7 +225,7 @@ func (k *streamCall) answer(results []writeResult) {
 	s.handOut(final)
 }
 
-// judgeLocked reads one result; done false means that the message is to be submitted again, and is seen to.
+// judgeLocked handles one result. If done is false, the message has been scheduled for another try.
 func (k *streamCall) judgeLocked(it *item, r writeResult) (a answered, done bool) {
 	s := k.s
 	if ok := r.response; ok != nil {
@@ -265,7 +265,7 @@ type silentError struct{ text string }
 func (e *silentError) Error() string              { return e.text }
 func (e *silentError) GRPCStatus() *status.Status { return status.New(codes.Unavailable, e.text) }
 
-// watchLocked looks after a while whether the call owes answers and gives none, where there is another node to ask.
+// watchLocked schedules a check for a call that owes answers and gives none, if there is another node to ask.
 func (k *streamCall) watchLocked(after time.Duration) {
 	if k.watch == nil && k.s.client.nodes.size() > 1 {
 		k.watch = time.AfterFunc(after, k.look)

@@ -20,7 +20,7 @@ type Message struct {
 	Payload []byte
 	// ContentType is passed on. Empty: application/octet-stream.
 	ContentType string
-	// IdempotencyKey makes repeated submits one message. Empty: a random one is drawn.
+	// IdempotencyKey makes repeated submits one message. If it is empty, a random one is generated.
 	IdempotencyKey string
 	// OrderingKey puts messages with the same key in order. Empty: no order.
 	OrderingKey string
@@ -42,7 +42,7 @@ type Message struct {
 
 // Accepted is the first answer: the message is durable, and Sealane is responsible for it.
 type Accepted struct {
-	// MessageID names the message for ever.
+	// MessageID is the permanent ID of the message.
 	MessageID string
 	// Generation is 1, the message's first delivery.
 	Generation uint32
@@ -128,7 +128,7 @@ func (c *Client) submitBy(destination string) time.Duration {
 }
 
 // shorten gives a submit an earlier submit_by where a node has refused the one that the client chose, because the destination does not remember keys for so
-// long: half of its window, which leaves as much for clocks that differ. false for every other answer, where an earlier try may have been accepted, and
+// long: half of its window, which leaves as much for clocks that differ. false forevery other answer, where an earlier try may have been accepted, and
 // where tries may go on for longer than that.
 func (v *verdicts) shorten(c *Client, req *writeRequest, answer error) bool {
 	e, ok := AsError(answer)
@@ -213,7 +213,8 @@ func (v *verdicts) take(err error) (done bool, answer error) {
 	return true, v.giveUp()
 }
 
-// lost notes a try that ended without a verdict. That the time ran out says less than what an earlier try was told, so that is kept.
+// lost records a try that ended without a verdict. A timeout says less than an earlier try's error, so it does not
+// replace that.
 func (v *verdicts) lost(err error) {
 	v.tries++
 	v.maybe = true

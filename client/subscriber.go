@@ -142,7 +142,7 @@ func (s *subscriber) retry(ctx context.Context, call func() error) error {
 	}
 }
 
-// final tells whether waiting cannot cure the error of a call.
+// final reports whether retrying cannot fix the error of a call.
 func (s *subscriber) final(err error) bool {
 	e, ok := AsError(err)
 	if !ok || s.client.ctx.Err() != nil || e.Reason == reasonNotOwner || e.Reason == reasonAlreadyOwned {

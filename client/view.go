@@ -19,7 +19,7 @@ import (
 const (
 	refreshEvery  = 5 * time.Second
 	refreshAlone  = 30 * time.Second // a cluster of one node
-	refreshSoon   = time.Second      // after a sign that what is known is old
+	refreshSoon   = time.Second      // after a sign that the view is out of date
 	refreshWithin = 3 * time.Second
 	// refreshRefused is the pause where the caller may not read the cluster, or the node has no such call: hints are then done without.
 	refreshRefused = 5 * time.Minute
@@ -61,7 +61,8 @@ func (v *view) leaderFor(destination, orderingKey string) string {
 	defer v.mu.RUnlock()
 	h, ok := v.shards[destination]
 	if ok && h.several {
-		// The lane of a message without an ordering key is drawn by its key or id; only with one does the past tell the future.
+		// The lane of a message without an ordering key depends on its idempotency key or ID, so only with an ordering
+		// key does an earlier submit predict the next.
 		if h, ok = v.shards[keyed(destination, orderingKey)]; orderingKey == "" {
 			ok = false
 		}
@@ -128,8 +129,8 @@ func (v *view) putLocked(key string, h hint) {
 	v.shards[key] = h
 }
 
-// adopt takes the leaders that a node named. Where an older term was named than is known, and what is known is not old, it stays: a node
-// that lags would otherwise undo what was learned from another.
+// adopt takes over the leaders that a node reported. A recent entry with a higher term stays, because a lagging node
+// would otherwise undo what was learned from another.
 func (v *view) adopt(shards []*sealanev1.Shard) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -150,7 +151,7 @@ func (c *Client) refreshDue() {
 	}
 }
 
-// refreshSoon asks it in a moment: there was a sign that what is known is old.
+// refreshSoon schedules a prompt refresh, after a sign that the view is out of date.
 func (c *Client) refreshSoon() {
 	due := c.view.due.Load()
 	soon := time.Now().Add(refreshSoon + rand.N(refreshSoon)).UnixNano()

@@ -35,7 +35,7 @@ var (
 
 // Identity names a store for the whole of its life.
 type Identity struct {
-	// StoreID is drawn at random when the directory is created.
+	// StoreID is generated at random when the directory is created.
 	StoreID [16]byte
 	// FormatVersion is the directory's format.
 	FormatVersion uint32

@@ -7,8 +7,8 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
-// Check is the outcome of one comparison of a group's digests. Every replica keeps and reports the newest that it
-// was told, outside the replicated state: that state may be what is wrong, and apply version 7 has no command for it.
+// Check is the outcome of one comparison of a group's digests. Every replica keeps and reports the newest that it has
+// received, outside the replicated state: that state may be what is wrong, and apply version 7 has no command for it.
 type Check struct {
 	// Index is that of the digest mark, and orders the checks of a group. 0: the group was never checked.
 	Index uint64

@@ -20,8 +20,8 @@ const (
 	// shareAfter is how long a second node must have been reachable before it is given the only votes of half of the shards: with them, its loss
 	// matters. A third node, which makes that good, often follows the second.
 	shareAfter = time.Minute
-	// goneAfter is how long a node must have been unreachable before an operator's word that it is gone is believed: a node that is only slow
-	// for a moment would lose everything by a slip.
+	// goneAfter is how long a node must have been unreachable before the operator's declaration that it is gone is
+	// accepted. Otherwise a mistake could cost a briefly slow node all its data.
 	goneAfter = 10 * time.Second
 	// stuckAfter is how long a node must have been unreachable before a replica that it has only begun to fill goes to another node.
 	stuckAfter = 30 * time.Second
@@ -214,18 +214,19 @@ func (c *cluster) holder(replica string) *node {
 	return nil
 }
 
-// reachable says whether the node answered when it was last asked.
+// reachable reports whether the node answered when it was last asked.
 func (n *node) reachable() bool { return n.view != nil && n.view.Reachable }
 
-// steady says whether it has been answering for a while, is ACTIVE, and is not about to stop.
+// steady reports whether it has been answering for a while, is ACTIVE, and is not about to stop.
 func (c *cluster) steady(n *node) bool {
 	return n.reachable() && n.State == catalog.NodeActive && !n.leaving && !n.view.Draining && c.v.Now.Sub(n.view.Since) >= steadyAfter
 }
 
-// silent says for how long the node has answered nobody; 0 where it answers, or was never asked.
+// silent returns how long the node has answered no other node, or 0 if it answers or was never asked.
 //
-// Whoever has called it in vain for the longest is believed: a driver's own knowledge begins with its leadership, and leaders may change faster
-// than goneAfter. But it is no longer than since the node last answered anybody: who is cut off from it knows nothing of it.
+// The longest reported silence counts, because a driver's own knowledge begins with its leadership, and leaders may
+// change more often than goneAfter. It is capped at the time since the node last answered any node, because a node that
+// is cut off from it knows nothing about it.
 func (c *cluster) silent(n *node) time.Duration {
 	if n.view == nil || n.view.Reachable {
 		return 0
@@ -282,7 +283,7 @@ func (n *node) viewOf(group uint32) *GroupView {
 	return nil
 }
 
-// alive says whether a replica is open on its node and works, as far as it was seen.
+// alive reports whether a replica is open on its node and works, as far as it was seen.
 func (c *cluster) alive(g *group, replica string) bool {
 	n := c.holder(replica)
 	if n == nil {
@@ -292,7 +293,7 @@ func (c *cluster) alive(g *group, replica string) bool {
 	return v != nil && v.Failure == ""
 }
 
-// caughtUp says whether a replica has applied what its leader had committed when the leader was asked the time before. Comparing it with
+// caughtUp reports whether a replica has applied what its leader had committed when the leader was asked the time before. Comparing it with
 // what the leader has committed by now would never be true under load. A quarantined replica never has, so it is
 // given neither a vote nor a leadership.
 func (c *cluster) caughtUp(g *group, replica string) bool {
@@ -302,7 +303,7 @@ func (c *cluster) caughtUp(g *group, replica string) bool {
 	return c.holder(replica).viewOf(g.Group).Applied >= g.leader.CommitAsked
 }
 
-// member says whether the leader's configuration has a replica, and whether it votes.
+// member reports whether the leader's configuration has a replica, and whether it votes.
 func (g *group) member(replica string) (in, votes bool) {
 	for _, m := range g.leader.Members {
 		if m.Replica == replica {
@@ -322,7 +323,7 @@ func (g *group) voters() (n int) {
 	return n
 }
 
-// stays says whether a replica is counted on for the future: it is live, and its node is not leaving.
+// stays reports whether a replica is counted on for the future: it is live, and its node is not leaving.
 func (c *cluster) stays(r *catalog.PlacedReplica) bool {
 	n := c.holder(r.ID)
 	return r.State.Live() && n != nil && !n.leaving

@@ -6,9 +6,9 @@ import (
 	"github.com/sealane/sealane/catalog"
 )
 
-// heir gives the replica that shall have the only vote of a group on two nodes; empty where the group is another one, or keeps what it has. A node
-// that is to be drained gives its votes up. Otherwise the nodes take turns by the shard's number, as at a founding, so that both lead; the vote in the
-// control group stays where it is.
+// heir returns the replica that should hold the only vote of a group on two nodes. It is empty for any other group, and
+// if the vote stays where it is. A node that is to be drained gives up its votes. Otherwise the nodes alternate by
+// shard number, as at founding, so that both lead. The control group's vote does not move.
 func (c *cluster) heir(g *group) string {
 	copies, votes := c.wanted(g)
 	if copies != 2 || votes != 1 || len(g.Replicas) != 2 || g.move != nil {
@@ -36,7 +36,7 @@ func (c *cluster) heir(g *group) string {
 	return b
 }
 
-// passVote begins to hand the only vote over to its heir. For two steps both vote.
+// passVote begins to move the only vote to the replica that heir chose. Both replicas vote for two steps.
 func (c *cluster) passVote(g *group) {
 	id := c.heir(g)
 	if id == "" || g.State(id) != catalog.ReplicaLearner || !c.settled(g) || !c.steady(c.holder(id)) {
@@ -51,7 +51,7 @@ func (c *cluster) passVote(g *group) {
 	}
 }
 
-// passing says whether the heir is on its way to the only vote, or has it already beside the one before.
+// passing reports whether the chosen replica is being promoted, or already votes beside the previous voter.
 func (c *cluster) passing(g *group) bool {
 	id := c.heir(g)
 	return id != "" && (g.State(id) == catalog.ReplicaAdding || g.State(id) == catalog.ReplicaVoter && g.Count(catalog.ReplicaVoter) == 2)

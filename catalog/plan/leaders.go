@@ -32,7 +32,8 @@ func (c *cluster) lead(g *group) {
 	}
 }
 
-// asked says whether an open operation says who shall lead the group: the balance of preferences leaves it alone until that is done or given up.
+// asked reports whether an open operation names the group's leader. Leader balancing skips the group until that
+// operation ends.
 func (c *cluster) asked(g *group) bool {
 	for i := range c.v.Operations {
 		o := &c.v.Operations[i]
@@ -43,15 +44,15 @@ func (c *cluster) asked(g *group) bool {
 	return false
 }
 
-// fit says whether a node may lead at all.
+// fit reports whether a node may lead at all.
 func fit(n *node) bool {
 	return n.State == catalog.NodeActive && !n.leaving && !(n.view != nil && n.view.Draining)
 }
 
-// canLead says whether a node holds a voter that could take over now, and shall.
+// canLead reports whether a node holds a voter that could take over now and is allowed to.
 func (c *cluster) canLead(g *group, n *node) bool { return fit(n) && c.couldLead(g, n) }
 
-// couldLead says whether a node holds a voter that could take over now.
+// couldLead reports whether a node holds a voter that could take over now.
 func (c *cluster) couldLead(g *group, n *node) bool {
 	_, votes := g.member(n.Replica)
 	return !n.leaving && votes && g.State(n.Replica) == catalog.ReplicaVoter && (n == g.at || c.caughtUp(g, n.Replica))
@@ -107,7 +108,8 @@ func (c *cluster) leastLeading(g *group) (best *node) {
 	return best
 }
 
-// handOver moves the leadership off a replica that must not keep it, to whoever shall lead; with force, else to whoever could.
+// handOver moves the leadership off a replica that must not keep it, to a node that should lead. With force it falls
+// back to any that could.
 func (c *cluster) handOver(g *group, force bool, why string) {
 	if n := c.node(g.Leader); n != nil && n != g.at && c.canLead(g, n) {
 		c.transfer(g, n, why)

@@ -29,7 +29,7 @@ func Next(v *View) []Step {
 	return c.steps
 }
 
-// Filling counts the replicas that shall vote and do not yet.
+// Filling counts the replicas that should vote and do not yet.
 func Filling(placements []catalog.Placement) (n int) {
 	for i := range placements {
 		n += placements[i].Count(catalog.ReplicaAdding)
@@ -37,7 +37,7 @@ func Filling(placements []catalog.Placement) (n int) {
 	return n
 }
 
-// ready says whether anything may be decided about a group: it has no step yet, and a leader that answers, whose newest configuration is
+// ready reports whether anything may be decided about a group: it has no step yet, and a leader that answers, whose newest configuration is
 // committed. Raft acts on a configuration before it is committed, and a new leader may still undo it.
 func (c *cluster) ready(g *group) bool {
 	return !c.taken[g.Group] && g.leader != nil && g.leader.MembersAt <= g.leader.Commit

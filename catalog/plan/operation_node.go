@@ -53,7 +53,7 @@ func (c *cluster) drainNode(o *catalog.Operation) {
 	}
 }
 
-// leads says whether a node leads any group, the control group included.
+// leads reports whether a node leads any group, the control group included.
 func leads(n *node) bool {
 	for i := range n.view.Groups {
 		if n.view.Groups[i].Leads {
@@ -165,7 +165,7 @@ func (c *cluster) othersActive(not *node) bool {
 	return false
 }
 
-// unused says whether a node holds nothing of any shard, tombstones included, and has no vote in the control group.
+// unused reports whether a node holds nothing of any shard, tombstones included, and has no vote in the control group.
 func (c *cluster) unused(n *node) bool {
 	for _, g := range c.groups {
 		state := g.State(n.Replica)

@@ -76,7 +76,7 @@ func (c *cluster) candidate(g *group) (best *node) {
 	return best
 }
 
-// takes says whether a node may begin to fill a replica of a shard now.
+// takes reports whether a node may begin to fill a replica of a shard now.
 func (c *cluster) takes(n *node) bool {
 	control := c.group(catalog.ControlGroup)
 	return fit(n) && n.reachable() && n.fills < maxFills && control != nil && control.State(n.Replica).Live() && c.caughtUp(control, n.Replica)
@@ -183,7 +183,8 @@ func (c *cluster) replaced(g *group) bool {
 	return false
 }
 
-// going tells whether a replica is on its way out and can go now. One whose vote is needed until a dead one is out must not hold that one in.
+// going reports whether a replica is being removed and can go now. One whose vote is needed until a dead replica is
+// removed must not block that removal.
 func (c *cluster) going(g *group) bool {
 	for _, r := range g.Replicas {
 		if r.State != catalog.ReplicaRemoving {
@@ -258,7 +259,7 @@ func (c *cluster) surplus(g *group) (victim string) {
 	return best.ID
 }
 
-// tooManyVotes makes a voter a learner where more vote than shall, and all of them stay.
+// tooManyVotes demotes a voter to learner if the group has more voters than it should and none is leaving.
 func (c *cluster) tooManyVotes(g *group) bool {
 	copies, voters, adding := c.tally(g)
 	wanted, votes := c.wanted(g)
@@ -310,7 +311,7 @@ func (c *cluster) balance(g *group) {
 	}
 }
 
-// settled says whether nothing is going on in a group and all of it is alive.
+// settled reports whether nothing is going on in a group and all of it is alive.
 func (c *cluster) settled(g *group) bool {
 	copies, voters, _ := c.tally(g)
 	wanted, votes := c.wanted(g)

@@ -236,7 +236,7 @@ func (w *world) shared(v *plan.View, preferred map[string]int) {
 	}
 }
 
-// mayWait says whether an operation is right to wait at rest: a drain does while everyone who could lead instead is draining too.
+// mayWait reports whether an operation is right to wait at rest: a drain does while everyone who could lead instead is draining too.
 func (w *world) mayWait(o *catalog.Operation, v *plan.View) bool {
 	if o.Kind != catalog.DrainNode {
 		return false

@@ -74,7 +74,7 @@ type Step struct {
 	FeatureVersion uint32
 	// Operation is the id of the cluster operation that wants the step; empty: the plan itself does.
 	Operation string
-	// Why is for people: the reason of the step in a few words.
+	// Why is a short, human-readable reason for the step.
 	Why string
 }
 

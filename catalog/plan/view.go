@@ -28,7 +28,7 @@ type NodeView struct {
 	Node    string
 	Replica string // its replica id, as it said; empty where it did not answer
 	Boot    uint64
-	// Reachable says whether it answered when it was last asked, and Since when that began to be so.
+	// Reachable reports whether it answered when it was last asked, and Since when that began to be so.
 	Reachable bool
 	Since     policy.Time
 	// Draining: its process is about to stop by itself and wants its leaderships taken over. It says nothing about the node's recorded state.
@@ -58,7 +58,7 @@ type GroupView struct {
 	Failure     string        // why the group stopped by itself; empty where it did not
 	Contact     time.Duration // since it heard from the leader; 0 at the leader
 	CommitAsked uint64        // at the leader: its commit index when it was asked the time before; 0: not known. See caughtUp
-	Check       Check         // the newest that this replica was told
+	Check       Check         // the newest that this replica has received
 }
 
 // Member is one member of a Raft configuration.

@@ -18,7 +18,7 @@ import "github.com/sealane/sealane/catalog"
 // Raft changes one member at a time, so a replacement is a voter before the replaced one leaves: three voters become four, then three.
 // Four tolerate one failure like three.
 
-// wanted says how many copies and how many votes a group shall have.
+// wanted says how many copies and how many votes a group should have.
 func (c *cluster) wanted(g *group) (copies, votes int) {
 	n, voting := 0, 0
 	for _, nd := range c.nodes {
@@ -61,7 +61,7 @@ func (c *cluster) tally(g *group) (copies, voters, adding int) {
 	return copies, voters, adding
 }
 
-// quorum says whether a majority of the voters would be alive after a replica got or lost its vote.
+// quorum reports whether a majority of the voters would be alive after a replica got or lost its vote.
 func (c *cluster) quorum(g *group, gains, loses string) bool {
 	voters, alive := 0, 0
 	one := func(replica string) {
@@ -139,7 +139,7 @@ func (c *cluster) vote(g *group) {
 	}
 }
 
-// replacing says whether a voter goes once another one has come: its node leaves, the group has more copies than it wants, or the only vote is
+// replacing reports whether a voter goes once another one has come: its node leaves, the group has more copies than it wants, or the only vote is
 // being passed on.
 func (c *cluster) replacing(g *group) bool {
 	if c.passing(g) {

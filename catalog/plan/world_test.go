@@ -125,7 +125,7 @@ func (w *world) holder(replica string) *simNode {
 	return nil
 }
 
-// works says whether a replica is open on a living node.
+// works reports whether a replica is open on a living node.
 func (w *world) works(r *simRaft, replica string) bool {
 	n := w.holder(replica)
 	if n == nil || !n.alive {
@@ -135,7 +135,7 @@ func (w *world) works(r *simRaft, replica string) bool {
 	return open
 }
 
-// majority says whether a majority of a configuration's voters works.
+// majority reports whether a majority of a configuration's voters works.
 func (w *world) majority(r *simRaft, members []plan.Member) bool {
 	voters, working := 0, 0
 	for _, m := range members {
@@ -210,7 +210,7 @@ func (w *world) tick() {
 	w.elect()
 }
 
-// obey does what a node does that has applied the whole control log: it opens what it shall hold, and destroys what has a tombstone.
+// obey does what a node does that has applied the whole control log: it opens what it should hold, and destroys what has a tombstone.
 func (w *world) obey(n *simNode) {
 	placements, err := catalog.Placements(w.st)
 	if err != nil {

@@ -88,13 +88,13 @@ func rival(m protoreflect.Message, fd protoreflect.FieldDescriptor) protoreflect
 	return nil
 }
 
-// isNested tells whether a value is written as an object and not as text.
+// isNested reports whether a value is written as an object and not as text.
 func isNested(fd protoreflect.FieldDescriptor) bool {
 	d := fd.Message()
 	return d != nil && d.FullName() != durationName && d.FullName() != timestampName
 }
 
-// isSwitch tells whether a message turns something on by being present, and so may be written as true or false.
+// isSwitch reports whether a message turns something on by being present, and so may be written as true or false.
 func isSwitch(fd protoreflect.FieldDescriptor) bool {
 	return fd.Message() != nil && fd.Message().Name() == "TargetTls"
 }

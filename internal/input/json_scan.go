@@ -62,7 +62,7 @@ func (s *scanner) expected(what string) *FieldError {
 	return problem("has unexpected text, want %s", what)
 }
 
-// elements calls each for every element, up to the closing bracket.
+// elements calls each forevery element, up to the closing bracket.
 func (s *scanner) elements(end byte, each func() *FieldError) *FieldError {
 	for first := true; !s.take(end); first = false {
 		if !first && !s.take(',') {
@@ -151,7 +151,7 @@ func (s *scanner) restOfString() ([]byte, *FieldError) {
 	return unescape(text)
 }
 
-// endsInEscape tells whether the byte after part is escaped. before says the same of its first byte.
+// endsInEscape reports whether the byte after part is escaped. before says the same of its first byte.
 func endsInEscape(part []byte, before bool) bool {
 	rest := bytes.TrimRight(part, `\`)
 	odd := (len(part)-len(rest))%2 == 1

@@ -54,7 +54,7 @@ func Document(r io.Reader, maxItems int) (*yaml.Node, error) {
 	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!null"}, nil
 }
 
-// IsNull tells whether a value is null, ~ or missing.
+// IsNull reports whether a value is null, ~ or missing.
 func IsNull(n *yaml.Node) bool { return n.Tag == "!!null" }
 
 // countItems estimates from above, by the punctuation that each item needs. The YAML library has no limit of its own,

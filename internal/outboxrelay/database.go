@@ -61,7 +61,7 @@ func Open(connection string) (*Database, error) {
 	return &Database{pool}, nil
 }
 
-// misplacedPassword tells whether a missing escape or value moved the password into a field that errors quote.
+// misplacedPassword reports whether a missing escape or value moved the password into a field that errors quote.
 func misplacedPassword(c *pgconn.Config) bool {
 	quoted := c.Host + c.Database
 	for _, fallback := range c.Fallbacks {

@@ -99,7 +99,7 @@ func (r *Relay) send(ctx context.Context, rows []*row, resend func(*row, *client
 	return picked
 }
 
-// permanent tells whether a refusal will stand until somebody changes the row or its target. Anything unknown is
+// permanent reports whether a refusal will stand until somebody changes the row or its target. Anything unknown is
 // retried, as is whatever concerns capacity, leadership, credentials or the cluster's version.
 func permanent(e *client.Error) bool {
 	switch e.Reason {

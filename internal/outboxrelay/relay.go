@@ -125,7 +125,7 @@ func (r *Relay) measureLag(ctx context.Context) {
 	}
 }
 
-// databaseFailed tells whether there is an error, and logs it.
+// databaseFailed reports whether there is an error, and logs it.
 func (r *Relay) databaseFailed(ctx context.Context, err error) bool {
 	if err != nil {
 		r.warn(ctx, "outbox database failed; retrying", "error", err.Error())
@@ -155,7 +155,7 @@ func (s signal) send() {
 	}
 }
 
-// pause waits for the duration, the end of the context or the signal, which may be nil. It tells if the signal came.
+// pause waits for the duration, the end of the context or the signal, which may be nil. It reports whether the signal came.
 func pause(ctx context.Context, d time.Duration, s signal) bool {
 	select {
 	case <-s:

@@ -75,7 +75,7 @@ func (c *cursor) bytes(limit int) []byte {
 	return v
 }
 
-// done tells whether everything was read and fitted.
+// done reports whether everything was read and fitted.
 func (c *cursor) done() bool { return !c.bad && len(c.b) == 0 }
 
 func appendString[T string | []byte](b []byte, v T) []byte {

@@ -9,7 +9,7 @@
 //
 //   - A frame for replica n2@x is never handed to the Raft of a process whose replica id is n2@y: the sender compares the id the other side
 //     showed when the stream was opened, and the receiver compares the target in each frame.
-//   - Heartbeats take Raft's main loop like any other append (hashicorp/raft issue 695).
+//   - Heartbeats take Raft's main loop like any other append (hashicorp/raft#695).
 //   - A group that does not take its messages holds up neither the receiving goroutine nor any other group; what overflows is answered with
 //     an error and counted.
 //   - Every call returns: on an answer, when the connection breaks, when its time is over, and on Close. A late answer changes nothing.

@@ -117,7 +117,7 @@ func TestAddressTakenByAnother(t *testing.T) {
 	})
 }
 
-// The incarnation may become known later, without a new connection, and then counts for every call.
+// The incarnation may become known later, without a new connection, and then counts forevery call.
 func TestIncarnationLearned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)

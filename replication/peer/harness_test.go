@@ -235,7 +235,7 @@ func wantErr(t testing.TB, err, want error, what string) {
 
 func named(format string, args ...any) string { return fmt.Sprintf(format, args...) }
 
-// grants tells whether Raft would count an error as a granted pre-vote.
+// grants reports whether Raft would count an error as a granted pre-vote.
 func grants(err error) bool { return strings.Contains(err.Error(), "unexpected command") }
 
 func insecureForTest() credentials.TransportCredentials { return insecure.NewCredentials() }

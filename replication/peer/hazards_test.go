@@ -12,7 +12,7 @@ import (
 
 // Each test here fails without one remedy; its comment names the line to take away.
 
-// hashicorp/raft 695: a heartbeat handler runs on the transport's goroutine and can set Raft's term back. Remedy: SetHeartbeatHandler is empty
+// hashicorp/raft#695: a heartbeat handler runs on the transport's goroutine and can set Raft's term back. Remedy: SetHeartbeatHandler is empty
 // (transport.go), and nothing in inbox.go treats heartbeats apart.
 func TestHeartbeatsTakeTheMainLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -28,7 +28,7 @@ func TestHeartbeatsTakeTheMainLoop(t *testing.T) {
 	})
 }
 
-// hashicorp/raft 612 and 541: a pipeline can wedge a follower that still looks healthy, and a deep one raises latency. Remedy: there is none;
+// hashicorp/raft#612 and #541: a pipeline can wedge a follower that still looks healthy, and a deep one raises latency. Remedy: there is none;
 // AppendEntriesPipeline in transport.go says so, and a call that gets no answer ends by itself and leaves the stream free for the next.
 func TestNoPipeline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -198,7 +198,7 @@ func TestLateAnswer(t *testing.T) {
 	})
 }
 
-// Frames that are sent twice (F11) reach Raft twice, which is used to that; the caller gets one answer and the other counts as late.
+// Frames that are sent twice reach Raft twice, which is used to that; the caller gets one answer and the other counts as late.
 func TestDuplicateFrames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "n2")
@@ -219,7 +219,7 @@ func TestDuplicateFrames(t *testing.T) {
 	})
 }
 
-// Loss of heartbeats only, delay that reorders, and loss of answers: single frames meet their fate and the others pass (F10, F11).
+// Loss of heartbeats only, delay that reorders, and loss of answers: single frames meet their fate and the others pass.
 func TestInterceptedFrames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "n2")
@@ -316,7 +316,7 @@ func TestForgedSender(t *testing.T) {
 }
 
 // Raft waits longer with each failed append, up to ten seconds. Appends to a node that is away wait here instead, end when asked to, and go out at
-// the moment of its return. Remedy: the patience in reach (transport.go).
+// the moment of its return. Remedy: the wait in reach (transport.go).
 func TestAppendsWaitForANode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "n1")

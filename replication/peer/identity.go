@@ -14,7 +14,7 @@ import (
 type Peer struct {
 	Node        string // node id
 	Replica     string // replica id: node, '@', store
-	Boot        uint64 // drawn anew at every start of the process
+	Boot        uint64 // random, and new at every start of the process
 	Incarnation uint64 // of its cluster; 0 while it does not know one
 	Version     uint32 // of the peer protocol
 	Apply       ApplyVersions

@@ -31,7 +31,7 @@ const (
 	// Bounds of what waits for the Raft of one group. One request always fits an empty queue.
 	maxInboxFrames = 128
 	maxInboxBytes  = 32 << 20
-	// maxPeers bounds the nodes that Status tells of.
+	// maxPeers bounds the nodes that Status reports.
 	maxPeers = 256
 
 	snapshotChunk = 256 << 10
@@ -45,7 +45,8 @@ const (
 // Times. Elections begin a second after the last heartbeat at the earliest, and a leader without its followers' answers steps down after
 // a little more than half a second.
 const (
-	// linger is how long frames that nobody waits for (heartbeats and their answers) wait for company.
+	// linger is how long frames that no caller waits for (heartbeats and their answers) are held, so that they can be
+	// sent with others.
 	linger = 10 * time.Millisecond
 	// beat is the pause between the moments of the wall clock at which the groups send their heartbeats, replication.Beat. Appends that tell nothing new wait for one.
 	beat = 200 * time.Millisecond
@@ -55,8 +56,9 @@ const (
 	// controlTimeout bounds heartbeats, votes and transfers. It stays well below the election timeout, so that one lost message never
 	// costs an election, and above the usual worst fsync, for which a follower's main loop stands still.
 	controlTimeout = 600 * time.Millisecond
-	// appendTimeout bounds an append, plus appendPerMiB for what is queued in front of it and its own size. A second try of entries that
-	// the follower has already is cheap, so it is short; what it must not do is fail for ever where the line is slow.
+	// appendTimeout bounds an append, plus appendPerMiB for its own size and what is queued in front of it. It is short
+	// because resending entries that the follower already has is cheap. The allowance by size keeps a slow link from
+	// failing forever.
 	appendTimeout = 750 * time.Millisecond
 	appendPerMiB  = time.Second
 	// reachMin and reachMax bound how long an append waits for a node that cannot be reached; between them it waits as long again as the

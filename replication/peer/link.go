@@ -165,8 +165,8 @@ func (l *link) hangUp(why error) {
 	}
 }
 
-// elsewhere ends a connection whose other end refuses, where the node is said to be at another address by now: whoever is at the old one may be
-// another node, which would answer there for ever.
+// elsewhere ends a connection whose other end refuses it, if the node is now reported at another address. The old
+// address may belong to another node, which would keep refusing.
 func (l *link) elsewhere(why error) {
 	address, ok := l.n.opts.Resolve(l.node)
 	l.mu.Lock()
@@ -218,7 +218,7 @@ func (l *link) watch() {
 	}
 }
 
-// busy tells whether so much is on its way that an answer may stand behind it.
+// busy reports whether so much is in flight that an answer may be queued behind it.
 func (l *link) busy() bool {
 	if len(l.snapshots) > 0 {
 		return true

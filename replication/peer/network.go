@@ -167,7 +167,7 @@ func (n *Network) Forget(node string) error {
 	return l.close()
 }
 
-// heard notes a process of another node that has just called.
+// heard records a process of another node that has just called.
 func (n *Network) heard(p Peer) {
 	n.countersOf(p.Node).heard(p, n.now())
 	n.mu.RLock()

@@ -17,11 +17,11 @@ type Options struct {
 	Node string
 	// Replica is this node's replica id: the node id, '@' and what tells its data directory apart, at most 255 bytes. Required.
 	Replica string
-	// Boot is drawn anew at every start of the process. Required, not 0.
+	// Boot is random and new at every start of the process. It is required and must not be 0.
 	Boot uint64
-	// Incarnation gives the incarnation of the cluster, 0 while it is not known. Asked for every handshake and every call. Default: 0.
+	// Incarnation gives the incarnation of the cluster, 0 while it is not known. Asked forevery handshake and every call. Default: 0.
 	Incarnation func() uint64
-	// ApplyVersions is asked for every handshake and every call. Default: zero, which requires nothing of peers.
+	// ApplyVersions is asked forevery handshake and every call. Default: zero, which requires nothing of peers.
 	ApplyVersions func() ApplyVersions
 	// Listener is the peer port. Required. The network closes it.
 	Listener net.Listener
@@ -34,10 +34,11 @@ type Options struct {
 	Credentials credentials.TransportCredentials
 	// Register adds other services to the peer server.
 	Register func(grpc.ServiceRegistrar)
-	// Admit may refuse a process of another node, in both directions, with a reason that it is told. It is asked at every call, so that it may block only
-	// for a process that is new. Default: all.
+	// Admit may refuse a process of another node, in both directions; that process receives the reason. It is called
+	// forevery call, so it may block only for a new process. The default admits all.
 	Admit func(Peer) error
-	// Heard is told of a process of another node that was heard or reached. It may be called often and from many goroutines, and must not block.
+	// Heard is called with each process of another node that called or was reached. It may be called often and from
+	// many goroutines, and must not block.
 	Heard func(Peer)
 	// Intercept decides the fate of each frame and call that this node sends, for simulations. Default: nothing happens.
 	Intercept Intercept

@@ -13,7 +13,7 @@ type outbox struct {
 	from, to  string
 	intercept Intercept
 	stats     *counters
-	company   func() time.Duration // how long a frame that nobody waits for waits for others
+	company   func() time.Duration // how long a frame that no caller waits for is held for batching
 	wake      chan struct{}        // holds one: there is something to send
 	hurry     chan struct{}        // holds one: somebody waits for it
 
@@ -118,7 +118,7 @@ func (o *outbox) close() {
 	o.closed, o.frames, o.bytes = true, nil, 0
 }
 
-// run sends until done is closed or sending fails. Frames that nobody waits for linger for company.
+// run sends until done is closed or sending fails. Frames that no caller waits for are held briefly for batching.
 func (o *outbox) run(done <-chan struct{}, send func(*packet) error) error {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()

@@ -65,7 +65,7 @@ func (c *counters) heard(p Peer, at time.Duration) {
 	c.peer, c.heardAt, c.known = p, at, true
 }
 
-// failed keeps an error and tells whether its text is new.
+// failed records an error and reports whether its text is new.
 func (c *counters) failed(err error) bool {
 	if err == nil {
 		return false
@@ -110,7 +110,7 @@ func (n *Network) countersOf(node string) *counters {
 	return c
 }
 
-// Status tells of every node that this one has a connection to or was called by, in the order of their ids.
+// Status describes every node that this one has a connection to or was called by, in the order of their IDs.
 func (n *Network) Status() []PeerStatus {
 	n.mu.RLock()
 	defer n.mu.RUnlock()

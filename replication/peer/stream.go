@@ -94,7 +94,7 @@ func (s *stream) run() {
 	}
 }
 
-// refusal tells whether trying again at once would change nothing.
+// refusal reports whether trying again at once would change nothing.
 func refusal(err error) bool {
 	for _, sentinel := range []error{ErrVersion, ErrIncarnation, ErrIdentity, ErrMalformed} {
 		if errors.Is(err, sentinel) {

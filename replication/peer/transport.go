@@ -63,7 +63,8 @@ func (t *Transport) Interrupt() {
 	t.n.flushAppends()
 }
 
-// Hurry tells that there will be entries to send, so that no append may wait for a beat. Call it before the entries are given to Raft.
+// Hurry announces that there will be entries to send, so that no append waits for the next heartbeat round. Call it
+// before the entries are given to Raft.
 func (t *Transport) Hurry() {
 	t.wrote.Store(int64(t.n.now()))
 	if t.waiting.Load() > 0 {
@@ -71,7 +72,7 @@ func (t *Transport) Hurry() {
 	}
 }
 
-// hurried tells whether entries may be on their way.
+// hurried reports whether entries may be on their way.
 func (t *Transport) hurried() bool { return t.n.now()-time.Duration(t.wrote.Load()) < writePause }
 
 func (t *Transport) interruptible() (interrupted <-chan struct{}, held bool) {
@@ -95,7 +96,7 @@ func (t *Transport) EncodePeer(_ raft.ServerID, address raft.ServerAddress) []by
 func (t *Transport) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
 
 // SetHeartbeatHandler ignores the handler: it would change Raft's term and state on a goroutine that is not its own, and replicas can
-// diverge (hashicorp/raft 695).
+// diverge (hashicorp/raft#695).
 func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
 // AppendEntries sends entries, or a heartbeat, and waits for the answer. Entries beyond maxAppendBytes are cut off in args, so that Raft sees
@@ -122,7 +123,7 @@ func (t *Transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, args *
 	return err
 }
 
-// isNews tells whether a replica has yet to confirm what an append without entries says. Raft sends one every now and then in any case. One without
+// isNews reports whether a replica has yet to confirm what an append without entries says. Raft sends one every now and then in any case. One without
 // news may wait for a beat, unless entries are on their way: they would wait behind it.
 func (t *Transport) isNews(to raft.ServerAddress, said news) bool {
 	t.mu.Lock()
@@ -157,8 +158,8 @@ func (t *Transport) TimeoutNow(_ raft.ServerID, to raft.ServerAddress, args *raf
 // AppendEntriesPipeline makes Raft send one append at a time to each replica of a group. Entries are packed, so a pipeline brings little: on
 // loopback and a disk it made no difference beyond the noise at 1 to 1024 callers, for a tenth more processor time with eight groups; with 2 ms
 // of round trip it gained a fifth at saturation. It costs more than that: entries that are cut off an append would wait for the next write or
-// half a second, as only the single call goes on at once; a pipeline can wedge a follower (hashicorp/raft 612); and a deep one raises
-// latency (541).
+// half a second, as only the single call goes on at once; a pipeline can wedge a follower (hashicorp/raft#612); and a deep one raises
+// latency (hashicorp/raft#541).
 func (t *Transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }

@@ -42,7 +42,7 @@ const manifestVersion = 1
 // Manifest says what a backup holds.
 type Manifest struct {
 	Version int `json:"version"`
-	// ID is drawn at random.
+	// ID is random.
 	ID string `json:"id"`
 	// Incarnation is the cluster's, 16 hexadecimal digits.
 	Incarnation string `json:"incarnation"`

@@ -79,7 +79,7 @@ func Restore(ctx context.Context, dir string, o RestoreOptions) (_ *Restored, er
 	return &r.out, nil
 }
 
-// draw gives a random number that is not 0.
+// draw returns a random nonzero number.
 func draw() uint64 {
 	var b [8]byte
 	rand.Read(b[:]) // never fails: the runtime ends the process instead

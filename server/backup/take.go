@@ -24,16 +24,17 @@ type TakeOptions struct {
 	BytesPerSecond uint64
 	// Progress may be nil. Total is of the file, 0 while it is not known.
 	Progress func(Progress)
-	// Retried may be nil. It hears why a state is asked for again.
+	// Retried, which may be nil, is called with the reason when a state is requested again.
 	Retried func(error)
-	// Patience bounds how long nobody may begin to give a state, for example because its shard has no leader; 0: 30 s.
+	// Patience bounds the wait for some node to start sending a state, for example while its shard has no leader. Zero
+	// means 30 s.
 	Patience time.Duration
 }
 
-// ErrNoState: nobody gave a state within TakeOptions.Patience. The text says why the last time, where somebody said so.
+// ErrNoState means that no node sent a state within TakeOptions.Patience. The text has the last reason given, if any.
 var ErrNoState = errors.New("backup: nobody gives the state")
 
-// Tries of one state: its node may go away, or read another one for somebody else.
+// Retries for one state: its node may go away, or be busy reading another state for another caller.
 const (
 	takeTries = 10
 	takePause = 2 * time.Second

@@ -13,7 +13,7 @@ import (
 	"github.com/sealane/sealane/storage"
 )
 
-// Progress tells how far a check or a restore is.
+// Progress reports how far a check or a restore is.
 type Progress struct {
 	File        string // being worked on
 	Done, Total int64  // bytes of the backup
@@ -25,8 +25,9 @@ type Problem struct {
 	Text string `json:"text"`
 }
 
-// Verify checks a whole backup without a cluster: the manifest, every sum, every key, each state's digest, and the books of every shard. It goes on
-// after a problem, to name all damaged files; err is then ErrDamaged. progress may be nil.
+// Verify checks a whole backup without a cluster: the manifest, every checksum, every key, each state's digest, and the
+// counters of every shard. It continues after a problem in order to name all damaged files; err is then ErrDamaged.
+// progress may be nil.
 func Verify(ctx context.Context, dir string, progress func(Progress)) (m *Manifest, problems []Problem, err error) {
 	if m, err = ReadManifest(dir); err != nil {
 		return nil, nil, err

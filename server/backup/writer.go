@@ -21,8 +21,8 @@ import (
 
 // writer writes a backup. It is for one goroutine. End it with finish or abandon.
 //
-// The unfinished manifest is there from the beginning, made exclusively: it is what keeps a second writer out of the directory. It is renamed, or removed after
-// everything else, so that nobody can come in while there is anything of this writer's.
+// The unfinished manifest is created first, exclusively, and keeps a second writer out of the directory. It is renamed,
+// or removed after everything else, so that no other writer can start while any of this one's files remain.
 type writer struct {
 	dir      string
 	manifest Manifest

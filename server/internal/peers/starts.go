@@ -14,9 +14,10 @@ import (
 	"github.com/sealane/sealane/storage"
 )
 
-// A node that comes back with an older copy of its data directory would vote as if it had never confirmed what it has confirmed since, and acknowledged
-// messages would be lost. So the starts of a directory are counted, the number is part of the boot id, and every node remembers the newest process of each
-// other one. It refuses an earlier one, or another with the same number, before a word is said about any group.
+// A node that returns with an older copy of its data directory would vote as if it had never confirmed the later
+// entries, and acknowledged messages would be lost. So the starts of a directory are counted, the count is part of the
+// boot ID, and every node remembers the newest process of each other node. It refuses an earlier process, or a
+// different one with the same count, before any Raft message is exchanged.
 
 // A boot id tells a process from every other in owner epochs: a mark, the number of the start, and random bits.
 const (
@@ -28,7 +29,7 @@ const (
 // ownStart is the note of this directory's starts; those of others are under their replica ids.
 const ownStart = "start"
 
-// CountStart counts a start durably and draws its boot id.
+// CountStart counts a start durably and generates its boot ID.
 func CountStart(store *storage.Store) (boot uint64, err error) {
 	start, _, err := store.Note(ownStart)
 	if err != nil {
@@ -54,7 +55,7 @@ func startOf(boot uint64) uint64 {
 	return boot >> randomBits & (1<<startBits - 1)
 }
 
-// older tells whether a process began with an older copy of the data directory that another one has run with.
+// older reports whether a process started from an older copy of a data directory than the known process did.
 func older(boot, known uint64) bool {
 	return boot != known && startOf(boot) != 0 && startOf(boot) <= startOf(known)
 }
@@ -109,8 +110,9 @@ func (p *Peers) admitPeer(from peer.Peer) error {
 	return nil
 }
 
-// Outdated is why this process must stop where another node refused it as an older one. Its start does not count: the next one shall be refused too. The refusal
-// names who is meant: this node's own, of the other one, reads the same.
+// Outdated returns the error with which this process must stop if another node refused it as outdated. The start is
+// uncounted, so that the next one is refused too. The replica ID in the text is checked because this node's own refusal
+// of the other node reads the same.
 func (p *Peers) Outdated(node string, err error) error {
 	if err == nil || !strings.Contains(err.Error(), p.proc.Replica+": "+errOlder.Error()) {
 		return nil
