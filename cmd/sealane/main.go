@@ -30,17 +30,18 @@ func run(a *cli.App, args []string) int {
 	return a.Execute(rootCommand(a), args)
 }
 
-const about = `Sealane delivers messages to webhooks, brokers and consumers, and can always say, with evidence, what happened to each.
+const about = `Sealane delivers messages to webhooks, brokers and consumers, and records what happened to each.
 
-  sealane dev       starts one node in memory to try things with
-  sealane demo      shows the whole story in under a minute
-  sealane serve     starts a node that keeps everything on disk`
+  sealane dev       starts one in-memory node for development
+  sealane demo      runs a demonstration that takes under a minute
+  sealane serve     starts a node that stores its data on disk`
 
 // rootCommand builds the tree of commands.
 func rootCommand(a *cli.App) *cobra.Command {
 	var version bool
 	root := &cobra.Command{
-		Use: "sealane", Short: "Durable delivery with evidence", Long: about, Args: cobra.ArbitraryArgs,
+		Use: "sealane", Short: "Deliver messages durably and record what happened to each", Long: about,
+		Args:          cobra.ArbitraryArgs,
 		SilenceErrors: true, SilenceUsage: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {

@@ -51,7 +51,7 @@ func (a *App) ConfigureRoot(root *cobra.Command) {
 		return &UsageError{err, try}
 	})
 	root.PersistentFlags().StringVarP(&a.Output, "output", "o", OutputTable,
-		"table, or json: what the API answered (SEALANE_OUTPUT)")
+		"output format: table, or json for the API's response (SEALANE_OUTPUT)")
 	root.PersistentPreRunE = func(*cobra.Command, []string) error { return a.settle(root) }
 }
 

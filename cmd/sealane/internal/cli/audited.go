@@ -27,7 +27,7 @@ func (a *App) AuditedCommand(
 			return a.Call(cmd, func(ctx context.Context, c *client.Client) error { return run(ctx, c, args[0], reason) })
 		},
 	}
-	c.Flags().StringVar(&reason, "reason", "", "why, for the audit; required")
+	c.Flags().StringVar(&reason, "reason", "", "reason to record in the audit trail; required")
 	return c
 }
 

@@ -20,7 +20,7 @@ func (a *App) ClientFlags(commands ...*cobra.Command) {
 	for _, c := range commands {
 		c.Flags().StringVar(&a.Addr, "addr", client.DefaultAddr,
 			"gRPC addresses of nodes, separated by commas (SEALANE_ADDR)")
-		c.Flags().DurationVar(&a.Timeout, "timeout", DefaultTimeout, "how long to wait for the answer, 1ms to 10m")
+		c.Flags().DurationVar(&a.Timeout, "timeout", DefaultTimeout, "how long to wait for a response, 1ms to 10m")
 		a.caller.flags(c)
 	}
 }

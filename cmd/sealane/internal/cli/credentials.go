@@ -25,10 +25,10 @@ const (
 
 func (c *credentials) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringVar(&c.ca, "tls-ca", "", "authority that signed the nodes' certificates, PEM; turns TLS on ("+envCA+")")
-	f.StringVar(&c.cert, "tls-cert", "", "certificate that says who calls, PEM ("+envCert+")")
-	f.StringVar(&c.key, "tls-key", "", "its key, PEM ("+envKey+")")
-	f.StringVar(&c.apiKey, "api-key", "", "file with the API key that says who calls ("+EnvAPIKeyFile+", or "+EnvAPIKey+" for the key itself)")
+	f.StringVar(&c.ca, "tls-ca", "", "PEM file of the CA that signed the nodes' certificates; turns TLS on ("+envCA+")")
+	f.StringVar(&c.cert, "tls-cert", "", "PEM file of the client certificate ("+envCert+")")
+	f.StringVar(&c.key, "tls-key", "", "PEM file of the private key of --tls-cert ("+envKey+")")
+	f.StringVar(&c.apiKey, "api-key", "", "file that contains the API key ("+EnvAPIKeyFile+", or "+EnvAPIKey+" for the key itself)")
 }
 
 // credentials are what the flags and variables give a client. An API key never stands on a command line, where other users of the machine see it.

@@ -30,14 +30,14 @@ const (
 )
 
 const exitHelp = `Exit codes:
-  0    it was done
-  1    the node refused, or what was asked for failed
-  2    the command line, a configuration or a file is wrong; nothing was sent
-  3    there is no such thing
-  4    no answer from the node
-  5    a submit had no verdict: the message may have been accepted; submit it again with the same idempotency key
-  6    a read did not reach the position it named in time; ask again
-  130  a signal ended the wait for an operation or a message, which goes on; or a second one cut the stop of a node short
+  0    success
+  1    the node refused the request, or the request failed
+  2    invalid command line, configuration or file; nothing was sent
+  3    not found
+  4    no response from the node
+  5    the result of a submit is unknown: the message may have been accepted; submit it again with the same idempotency key
+  6    the node did not reach the requested position in time; try again
+  130  a signal ended the wait for an operation or a message, which continues; or a second signal cut a shutdown short
 `
 
 // UsageError is a mistake on the command line or in a file: the text names the key or field, and the limit.

@@ -24,8 +24,8 @@ type Paging struct {
 }
 
 func (p *Paging) Register(c *cobra.Command) {
-	c.Flags().IntVar(&p.Limit, "limit", DefaultLimit, "most rows to show, 1 to 10000")
-	c.Flags().StringVar(&p.token, "page-token", "", "go on where an earlier list ended")
+	c.Flags().IntVar(&p.Limit, "limit", DefaultLimit, "maximum number of rows, 1 to 10000")
+	c.Flags().StringVar(&p.token, "page-token", "", "continue an earlier list, with the token that it printed")
 }
 
 func (p Paging) Check() error {

@@ -19,8 +19,8 @@ type ReadFlags struct {
 
 func (r *ReadFlags) Register(c *cobra.Command) {
 	c.Flags().StringVar(&r.consistency, "consistency", "",
-		"local, position or linearizable; default: position where one is named, else at least what this node has reported")
-	c.Flags().StringVar(&r.Position, "position", "", "shard:index: the answer must be at least as new")
+		"local, position or linearizable; default: position with --position, else a read that includes all that this node has acknowledged")
+	c.Flags().StringVar(&r.Position, "position", "", "log position (shard:index) that the result must include")
 	c.Flags().DurationVar(&r.Wait, "wait", 5*time.Second, "how long to wait for the position, up to 60s")
 }
 

@@ -51,9 +51,9 @@ func apiKeyCreate(a *cli.App) *cobra.Command {
 	}
 	c := a.AuditedCommand("create", "NAME", "Create an API key in the cluster", run)
 	c.Long = apiKeyCreateHelp
-	c.Flags().StringVar(&req.Namespace, "namespace", "", "where the key acts; none: your own")
+	c.Flags().StringVar(&req.Namespace, "namespace", "", "namespace of the key; default: your own")
 	c.Flags().StringSliceVar(&req.Roles, "role", nil, "one or more of "+strings.Join(access.RoleNames(), ", ")+"; required")
-	c.Flags().StringVar(&expires, "expires-at", "", "a time, or a duration from now; none: never")
+	c.Flags().StringVar(&expires, "expires-at", "", "expiry: a time, or a duration from now; default: never")
 	return c
 }
 
@@ -85,16 +85,17 @@ func apiKeyList(a *cli.App) *cobra.Command {
 		return append(cells, cli.AuditCells(cmp.Or(k.GetRevoked(), k.GetCreated()))...)
 	})
 	c.Short = "List the API keys that were created in the cluster"
-	c.Flags().StringVar(&namespace, "namespace", "", "whose keys; none: those of your own namespace")
+	c.Flags().StringVar(&namespace, "namespace", "", "namespace to list; default: your own")
 	return c
 }
 
-const keyHelp = `Draws an API key, writes it to a new file that only you can read, and prints its entry for the file of principals (--auth-config), which holds
-no more than its hash. A principal may have several keys: add the new one, let its callers change over, then remove the old one.`
+const keyHelp = `Generates an API key, writes it to a new file that only you can read, and prints its entry for the
+principals file (--auth-config). The entry contains only the key's ID and hash. A principal may have
+several keys. To rotate one, add the new key, switch the callers to it, then remove the old one.`
 
 func apiKeyCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
-		Use: "new FILE", Short: "Make an API key for the file of principals", Long: keyHelp, Args: cli.Args("FILE"),
+		Use: "new FILE", Short: "Generate an API key for the principals file", Long: keyHelp, Args: cli.Args("FILE"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			k := access.NewKey()
 			f, err := os.OpenFile(args[0], os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
@@ -115,5 +116,5 @@ func apiKeyCommand(a *cli.App) *cobra.Command {
 			return nil
 		},
 	}
-	return cli.Group("api-key", "Keys of callers", append(storedKeyCommands(a), c)...)
+	return cli.Group("api-key", "Manage API keys", append(storedKeyCommands(a), c)...)
 }

@@ -16,7 +16,7 @@ func destinationCommand(a *cli.App) *cobra.Command {
 	commands := []*cobra.Command{destinationApply(a), destinationList(a), destinationGet(a), destinationDelete(a),
 		destinationRepin(a)}
 	a.ClientFlags(commands...)
-	return cli.Group("destination", "Where messages go", commands...)
+	return cli.Group("destination", "Manage destinations, the targets that messages are delivered to", commands...)
 }
 
 const applyHelp = `Registers the destinations of a YAML file, one per document. A changed definition makes a new version; messages keep the version under which

@@ -8,12 +8,14 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/operations"
 )
 
-const repinHelp = `A message keeps the version of its destination under which it was accepted. After a correction, for example of a wrong URL, this moves the messages that
-wait onto another version. What is in flight or UNCERTAIN stays. Dead letters are moved by replaying them with --version latest.`
+const repinHelp = `A message keeps the destination version that was current when it was accepted. After a correction, such as
+of a wrong URL, this moves pending messages to another version. Messages that are in flight or UNCERTAIN
+are not moved. To move dead letters, replay them with --version latest.`
 
 func destinationRepin(a *cli.App) *cobra.Command {
 	var p sealanev1.RepinMessages
-	c := operations.NewCommand(a, "repin NAME", "Move waiting messages onto another version", repinHelp, []string{"NAME"},
+	c := operations.NewCommand(a, "repin NAME", "Move pending messages to another version of their destination",
+		repinHelp, []string{"NAME"},
 		func(_ *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) error {
 			p.Destination = args[0]
 			req.Parameters = &sealanev1.CreateOperationRequest_RepinMessages{RepinMessages: &p}
@@ -22,7 +24,7 @@ func destinationRepin(a *cli.App) *cobra.Command {
 	f := c.Flags()
 	f.StringVar(&p.Version, "version", "latest", "the version to move to: latest or a number")
 	f.Uint32Var(&p.FromVersion, "from-version", 0, "only messages pinned to this version; 0: any other")
-	f.Uint32Var(&p.RatePerSecond, "rate", 0, "messages per second over all shards, up to 100000; 0: 1000")
+	f.Uint32Var(&p.RatePerSecond, "rate", 0, "messages per second across all shards, up to 100000; 0 means 1000")
 	f.BoolVar(&p.DryRun, "dry-run", false, "count, show a sample, and change nothing")
 	return c
 }

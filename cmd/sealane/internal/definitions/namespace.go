@@ -14,7 +14,7 @@ import (
 func namespaceCommand(a *cli.App) *cobra.Command {
 	commands := []*cobra.Command{namespaceCreate(a), namespaceList(a), namespaceRevoke(a)}
 	a.ClientFlags(commands...)
-	return cli.Group("namespace", "Tenants of the cluster", commands...)
+	return cli.Group("namespace", "Manage namespaces, the tenants of a cluster", commands...)
 }
 
 func namespaceCreate(a *cli.App) *cobra.Command {

@@ -15,13 +15,15 @@ import (
 	"github.com/sealane/sealane/server/secret"
 )
 
-const encryptHelp = `Reads a secret from standard input and prints it encrypted, to stand in a destination: {encrypted: "sealed:…"}. It needs the file of cluster keys
-that the nodes have, and no node. What is printed opens for destinations of the one namespace only, and is no secret any more.
+const encryptHelp = `Reads a secret from standard input and prints it encrypted, for use in a destination as {encrypted:
+"sealed:…"}. It needs the nodes' cluster key file, but no running node. The output works only for
+destinations in the given namespace, and need not be kept secret.
 
   printf %s "$TOKEN" | sealane secret encrypt --cluster-key cluster.keys`
 
-const newKeyHelp = `Draws a cluster key. A new file is made for it; in one that is there it becomes the first line, which encrypts from then on, while the others
-still decrypt. Bring the file to every node (--cluster-key) before you use what it encrypts. Nodes read it again within half a minute.`
+const newKeyHelp = `Generates a cluster key and makes it the first line of FILE, which is created if it is missing. The first
+key encrypts, and all keys decrypt. Copy the file to every node (--cluster-key) before you use anything
+that the new key encrypted. Nodes reload the file within 30 seconds.`
 
 func secretCommand(a *cli.App) *cobra.Command {
 	var path, namespace string
@@ -30,12 +32,12 @@ func secretCommand(a *cli.App) *cobra.Command {
 		RunE: func(*cobra.Command, []string) error { return encryptSecret(a, path, namespace) },
 	}
 	encrypt.Flags().StringVar(&path, "cluster-key", "", "the file of cluster keys; required")
-	encrypt.Flags().StringVar(&namespace, "namespace", "default", "whose destinations may use it")
+	encrypt.Flags().StringVar(&namespace, "namespace", "default", "namespace whose destinations may use the secret")
 	key := &cobra.Command{
-		Use: "new-key FILE", Short: "Draw a cluster key", Long: newKeyHelp, Args: cli.Args("FILE"),
+		Use: "new-key FILE", Short: "Generate a cluster key", Long: newKeyHelp, Args: cli.Args("FILE"),
 		RunE: func(_ *cobra.Command, args []string) error { return addClusterKey(args[0]) },
 	}
-	return cli.Group("secret", "Secrets of destinations", encrypt, key, secretRotate(a))
+	return cli.Group("secret", "Encrypt and rotate the secrets of destinations", encrypt, key, secretRotate(a))
 }
 
 func encryptSecret(a *cli.App, path, namespace string) error {

@@ -37,7 +37,7 @@ func secretRotate(a *cli.App) *cobra.Command {
 		}
 		return printGeneratedSecret(a, name, resp)
 	}
-	c := a.AuditedCommand("rotate", "DESTINATION", "Replace a webhook's signing secret, with a grace time", run)
+	c := a.AuditedCommand("rotate", "DESTINATION", "Replace a webhook's signing secret, with a grace period", run)
 	c.Long = rotateHelp
 	c.PreRunE = func(*cobra.Command, []string) (err error) { // before the timeout begins
 		if stdin {
@@ -49,7 +49,7 @@ func secretRotate(a *cli.App) *cobra.Command {
 	}
 	c.Flags().DurationVar(&grace, "grace", 24*time.Hour, "how long the old secret still signs, 0s to 720h")
 	c.Flags().BoolVar(&stdin, "stdin", false, "read the new secret from standard input")
-	c.Flags().BoolVar(&req.Force, "force", false, "rotate during a grace time; the oldest secret stops at once")
+	c.Flags().BoolVar(&req.Force, "force", false, "rotate during a grace period; the oldest secret stops signing at once")
 	c.Flags().StringVar(&req.RequestId, "request-id", "", "makes it safe to run the same command again")
 	a.ClientFlags(c)
 	return c

@@ -19,15 +19,15 @@ func deadLetterCommand(a *cli.App) *cobra.Command {
 	commands := []*cobra.Command{deadLetterList(a), deadLetterCount(a), deadLetterGet(a), deadLetterReplay(a),
 		deadLetterPurge(a), deadLetterAbandon(a)}
 	a.ClientFlags(commands...)
-	c := cli.Group("deadletter", "Messages that failed for good", commands...)
+	c := cli.Group("deadletter", "Inspect, replay and purge messages that failed permanently", commands...)
 	c.Aliases = []string{"dlq"}
 	return c
 }
 
 // groupFlags select the dead letters of consumer groups.
 func groupFlags(c *cobra.Command, subscription, stream *string) {
-	c.Flags().StringVar(subscription, "subscription", "", "only of this consumer group")
-	c.Flags().StringVar(stream, "stream", "", "only of the consumer groups of this stream")
+	c.Flags().StringVar(subscription, "subscription", "", "filter by consumer group")
+	c.Flags().StringVar(stream, "stream", "", "filter by the stream that the consumer groups read")
 }
 
 func deadLetterList(a *cli.App) *cobra.Command {
@@ -82,7 +82,7 @@ func deadLetterList(a *cli.App) *cobra.Command {
 	r.Register(c)
 	p.Register(c)
 	groupFlags(c, &subscription, &stream)
-	c.Flags().StringVar(&destination, "destination", "", "only of this destination")
+	c.Flags().StringVar(&destination, "destination", "", "filter by destination")
 	c.Flags().StringVar(&state, "state", "", "DEAD_LETTERED (default) or EXPIRED")
 	c.Flags().StringVar(&why, "reason", "", "only with this reason, for example EXHAUSTED or PERMANENT_FAILURE")
 	c.Flags().StringVar(&class, "error-class", "", "only with this last error class, for example TIMEOUT")

@@ -7,15 +7,16 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
 
-const abandonHelp = `Gives up on sending dead letters on to the destination that their own one exports to. The dead letters stay; they are no longer held, so retention and
-purge may take them. What is in flight goes on, and its outcome is recorded.
+const abandonHelp = `Stops trying to send dead letters to their export destination. The dead letters are kept, but retention
+and purge may now remove them. An export that is in flight continues, and its outcome is recorded.
 
-Name the messages, or select dead letters as with replay; --all means every one. Look first with --dry-run.`
+Give message IDs, or select dead letters with the same flags as for replay; --all selects all. Preview
+with --dry-run.`
 
 func deadLetterAbandon(a *cli.App) *cobra.Command {
 	var p sealanev1.AbandonExport
 	var yes bool
-	c := orderingDeadLetters(a, "abandon-export", "Give up on exports of dead letters", abandonHelp, &p.DryRun,
+	c := orderingDeadLetters(a, "abandon-export", "Stop trying to export dead letters", abandonHelp, &p.DryRun,
 		func(req *sealanev1.CreateOperationRequest, filter *sealanev1.DeadLetterFilter, ids []string) error {
 			p.Filter, p.MessageIds = filter, ids
 			req.Parameters = &sealanev1.CreateOperationRequest_AbandonExport{AbandonExport: &p}
@@ -24,6 +25,6 @@ func deadLetterAbandon(a *cli.App) *cobra.Command {
 			}
 			return a.Confirm(yes, "Give up on the export of every dead letter that matches, for good?")
 		})
-	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	c.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	return c
 }

@@ -23,7 +23,7 @@ func deadLetterCount(a *cli.App) *cobra.Command {
 	var destination string
 	c := &cobra.Command{
 		Use: "count", Short: "Count dead letters and expired messages by destination and reason", Args: cli.Args(),
-		Long: "The counts are exact and cost the same however many there are. What was replayed has a later generation; the record of the failure stays.",
+		Long: "The counts are exact, and take the same time however many dead letters there are. A dead letter is still\ncounted after it was replayed.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
 				sums := map[failedFor]*sealanev1.FailedCount{}
@@ -45,7 +45,7 @@ func deadLetterCount(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&destination, "destination", "", "only of this destination")
+	c.Flags().StringVar(&destination, "destination", "", "filter by destination")
 	return c
 }
 

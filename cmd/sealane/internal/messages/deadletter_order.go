@@ -8,19 +8,22 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/operations"
 )
 
-const replayHelp = `Delivers failed messages again: each gets a new generation with a fresh budget and lifetime. Nothing old is changed.
+const replayHelp = `Delivers failed messages again. Each gets a new generation with a fresh retry budget and lifetime. Its
+history is kept.
 
-Name the messages, or select dead letters by destination, consumer group, stream, why they failed, last error class and time;
---all means every one. Look first with --dry-run.
+Give message IDs, or select dead letters by destination, consumer group, stream, failure reason, last
+error class and time; --all selects all. Preview with --dry-run. A delivered message can also be sent
+again, by its ID.
 
-What the receiver may already have is refused unless --allow-duplicate is given. The work is done page by page at --rate, whichever node
-leads, goes on after a crash where it was, and never replays one twice: repeating the command with its --operation-id is safe.
+Messages that the receiver may already have are refused without --allow-duplicate. The replay runs at
+--rate, continues after a crash or a change of leader, and never replays a message twice. Repeating the
+command with its --operation-id is safe.`
 
-A message that was delivered can be sent again by its id.`
+const purgeHelp = `Deletes the payloads of messages in a final state and removes them from lists. A record of who deleted
+them, when and why is kept. Dead letters that wait for export are skipped. This cannot be undone.
 
-const purgeHelp = `Removes payloads and listings of messages that ended, and keeps who removed them, when and why. What an export still needs is left alone.
-
-Name the messages, or select dead letters as with replay; --all means every one. Look first with --dry-run. It cannot be undone.`
+Give message IDs, or select dead letters with the same flags as for replay; --all selects all. Preview
+with --dry-run.`
 
 // deadLetterChoice is which dead letters an operation means: some messages, or what a filter finds.
 type deadLetterChoice struct {
@@ -32,13 +35,13 @@ type deadLetterChoice struct {
 
 func (d *deadLetterChoice) flags(c *cobra.Command) {
 	f := c.Flags()
-	f.StringVar(&d.destination, "destination", "", "only of this destination")
+	f.StringVar(&d.destination, "destination", "", "filter by destination")
 	groupFlags(c, &d.subscription, &d.stream)
 	f.StringVar(&d.state, "state", "", "DEAD_LETTERED (default) or EXPIRED")
 	f.StringVar(&d.failure, "failed-for", "", "only those that failed for this reason, for example EXHAUSTED or PERMANENT_FAILURE")
 	f.StringVar(&d.class, "error-class", "", "only with this last error class, for example TIMEOUT")
 	d.failed.Register(c, "failed")
-	f.BoolVar(&d.all, "all", false, "every dead letter there is")
+	f.BoolVar(&d.all, "all", false, "select all dead letters")
 }
 
 // filter reads the flags; nil where messages are named.
@@ -99,15 +102,15 @@ func deadLetterReplay(a *cli.App) *cobra.Command {
 	f := c.Flags()
 	f.StringVar(&p.Version, "version", operations.Pinned,
 		"destination version of the new generations: pinned (the one that failed), latest, or a number")
-	f.Uint32Var(&p.RatePerSecond, "rate", 0, "messages per second over all shards, up to 100000; 0: 100")
-	f.BoolVar(&p.AllowDuplicate, "allow-duplicate", false, "also what the receiver may already have")
+	f.Uint32Var(&p.RatePerSecond, "rate", 0, "messages per second across all shards, up to 100000; 0 means 100")
+	f.BoolVar(&p.AllowDuplicate, "allow-duplicate", false, "also replay messages that the receiver may already have")
 	return c
 }
 
 func deadLetterPurge(a *cli.App) *cobra.Command {
 	var p sealanev1.Purge
 	var yes bool
-	c := orderingDeadLetters(a, "purge", "Remove dead letters for good", purgeHelp, &p.DryRun,
+	c := orderingDeadLetters(a, "purge", "Delete dead letters permanently", purgeHelp, &p.DryRun,
 		func(req *sealanev1.CreateOperationRequest, filter *sealanev1.DeadLetterFilter, ids []string) error {
 			p.Filter, p.MessageIds = filter, ids
 			req.Parameters = &sealanev1.CreateOperationRequest_Purge{Purge: &p}
@@ -117,7 +120,7 @@ func deadLetterPurge(a *cli.App) *cobra.Command {
 			return a.Confirm(yes, "Remove every dead letter that matches, for good?")
 		})
 	f := c.Flags()
-	f.Uint32Var(&p.RatePerSecond, "rate", 0, "messages per second over all shards, up to 100000; 0: 1000")
-	f.BoolVarP(&yes, "yes", "y", false, "do not ask")
+	f.Uint32Var(&p.RatePerSecond, "rate", 0, "messages per second across all shards, up to 100000; 0 means 1000")
+	f.BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	return c
 }

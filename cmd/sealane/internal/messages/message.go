@@ -18,7 +18,7 @@ func messageCommand(a *cli.App) *cobra.Command {
 	submit, get, list := messageSubmit(a), messageGet(a), messageList(a)
 	cancel, reschedule, watch, preflight := messageCancel(a), messageReschedule(a), messageWatch(a), messagePreflight(a)
 	a.ClientFlags(submit, get, list, cancel, reschedule, watch, preflight)
-	return cli.Group("message", "Submit messages, and see what became of them", submit, get, list, cancel, reschedule,
+	return cli.Group("message", "Submit, inspect, cancel and reschedule messages", submit, get, list, cancel, reschedule,
 		watch, preflight)
 }
 
@@ -26,9 +26,9 @@ func messageGet(a *cli.App) *cobra.Command {
 	var r cli.ReadFlags
 	var payload string
 	c := &cobra.Command{
-		Use: "get ID", Short: "Tell the story of a message", Args: cli.Args("ID"),
-		Long: "Tells what became of a message: where it stands and why, every attempt with its evidence and the rule that decided, what comes next\nand why then, and what is safe to do. --output json prints everything the node knows.\n\n" +
-			"ID is a message ID, or the webhook-id that a receiver saw. Every command that takes the one takes the other.",
+		Use: "get ID", Short: "Show a message's state and delivery history", Args: cli.Args("ID"),
+		Long: "Shows a message's state, every attempt with its evidence, what happens next and when, and which actions\nare safe. --output json prints the full record.\n\n" +
+			"ID is a message ID, or the webhook-id that a receiver saw. Every command accepts either.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			level, err := r.Level()
 			if err != nil {
@@ -60,7 +60,7 @@ func messageGet(a *cli.App) *cobra.Command {
 	}
 	r.Register(c)
 	c.Flags().StringVar(&payload, "payload-to", "",
-		"write the payload to this file, byte for byte, instead; - is standard output")
+		"write only the payload, unchanged, to this file; - is standard output")
 	return c
 }
 
@@ -122,7 +122,7 @@ func messageList(a *cli.App) *cobra.Command {
 	}
 	r.Register(c)
 	p.Register(c)
-	c.Flags().StringVar(&destination, "destination", "", "only of this destination")
+	c.Flags().StringVar(&destination, "destination", "", "filter by destination")
 	c.Flags().StringVar(&state, "state", "", "only in this state: SCHEDULED, IN_FLIGHT, RETRY_WAIT, UNCERTAIN, DELIVERED, DEAD_LETTERED, CANCELLED, EXPIRED")
 	c.Flags().StringVar(&key, "idempotency-key", "", "only those submitted with this key")
 	accepted.Register(c, "accepted")
@@ -184,8 +184,8 @@ func messageCancel(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().Uint32Var(&generation, "generation", 0, "the generation that must be current; 0: whichever is")
-	c.Flags().StringVar(&why, "reason", "", "why, for the history, up to 256 bytes")
+	c.Flags().Uint32Var(&generation, "generation", 0, "fail unless this generation is the current one; 0: any")
+	c.Flags().StringVar(&why, "reason", "", "reason to record in the message's history, up to 256 bytes")
 	return c
 }
 
@@ -193,7 +193,7 @@ func messageReschedule(a *cli.App) *cobra.Command {
 	var generation uint32
 	var deliver, expire, request string
 	c := &cobra.Command{
-		Use: "reschedule ID --deliver-at TIME", Short: "Give a message that has not been sent another time",
+		Use: "reschedule ID --deliver-at TIME", Short: "Reschedule an unsent message",
 		Args: cli.Args("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if deliver == "" {
@@ -224,10 +224,10 @@ func messageReschedule(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().Uint32Var(&generation, "generation", 0, "the generation that must be current; 0: whichever is")
+	c.Flags().Uint32Var(&generation, "generation", 0, "fail unless this generation is the current one; 0: any")
 	c.Flags().StringVar(&deliver, "deliver-at", "", "earliest delivery: a time, or a duration from now")
 	c.Flags().StringVar(&expire, "expire-at", "",
-		"last instant of an attempt: a time, or a duration from now; default: as it was")
-	c.Flags().StringVar(&request, "request-id", "", "repeat an earlier call safely; default: a new one")
+		"no attempt starts after this time, or this duration from now; default: unchanged")
+	c.Flags().StringVar(&request, "request-id", "", "ID that makes the command safe to repeat; default: a random one")
 	return c
 }

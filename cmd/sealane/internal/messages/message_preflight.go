@@ -16,17 +16,19 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
 
-const preflightHelp = `Says what would happen if the action were taken on the message now, and changes nothing: whether it would be allowed, what it would make, and
-whether the receiver could get the message twice. The judgement is that of the log's own code on the state as it is.
+const preflightHelp = `Shows what would happen if the action were taken now: whether it is allowed, what it would create, and
+whether the receiver could get the message twice. It runs the same checks as the action itself, and
+changes nothing.
 
-Actions: cancel, reschedule, replay, resolve-published, resolve-not-published, resolve-retry, resolve-dead-letter, purge.`
+Actions: cancel, reschedule, replay, resolve-published, resolve-not-published, resolve-retry,
+resolve-dead-letter, purge.`
 
 func messagePreflight(a *cli.App) *cobra.Command {
 	var r cli.ReadFlags
 	var action string
 	req := &sealanev1.PreflightRequest{}
 	c := &cobra.Command{
-		Use: "preflight ID --action ACTION", Short: "Ask what an action on a message would do", Long: preflightHelp,
+		Use: "preflight ID --action ACTION", Short: "Show what an action on a message would do", Long: preflightHelp,
 		Args: cli.Args("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
@@ -50,7 +52,7 @@ func messagePreflight(a *cli.App) *cobra.Command {
 		},
 	}
 	r.Register(c)
-	c.Flags().StringVar(&action, "action", "", "what you think of doing; required")
+	c.Flags().StringVar(&action, "action", "", "the action to check; required")
 	c.Flags().Uint32Var(&req.Generation, "generation", 0, "the generation; 0: the current one")
 	c.Flags().Uint32Var(&req.Attempt, "attempt", 0,
 		"for the resolve actions: the attempt; may be left out where only one is unknown")

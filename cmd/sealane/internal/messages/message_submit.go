@@ -14,10 +14,12 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
 
-const submitHelp = `Submits one message. The payload is read from --payload, from --file, or from standard input, and is delivered byte for byte.
+const submitHelp = `Submits one message. The payload is read from --payload, --file or standard input, and is delivered byte
+for byte.
 
-A submit without a verdict is tried again with the same idempotency key until --timeout has passed. If there is still none, the message may have
-been accepted: the command says so, prints the key, and exits with 5.`
+If the result of a submit is unknown, it is retried with the same idempotency key until --timeout has
+passed. If it is still unknown, the message may have been accepted: the command prints the key and exits
+with 5.`
 
 type submission struct {
 	payload, file, contentType, key, ordering, deliver, expire, traceparent, tracestate string
@@ -50,16 +52,16 @@ func messageSubmit(a *cli.App) *cobra.Command {
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&s.payload, "payload", "", "the payload itself")
+	f.StringVar(&s.payload, "payload", "", "the payload, given inline")
 	f.StringVarP(&s.file, "file", "f", "", "file with the payload; - is standard input")
 	f.StringVar(&s.lines, "lines", "", "`file` with one payload on each line; - is standard input")
 	f.StringVar(&s.contentType, "content-type", "",
 		"media type that is passed on (without one, webhooks get application/octet-stream)")
-	f.StringVar(&s.key, "idempotency-key", "", "makes repeated submits one message, up to 255 bytes; default: a new random one")
+	f.StringVar(&s.key, "idempotency-key", "", "submits with the same key create one message, up to 255 bytes; default: a random key")
 	f.StringVar(&s.ordering, "ordering-key", "",
-		"messages with the same key are delivered one after the other, up to 255 bytes")
+		"messages with the same key are delivered in order, one at a time; up to 255 bytes")
 	f.StringVar(&s.deliver, "deliver-at", "", "earliest delivery: a time, or a duration from now like 90s")
-	f.StringVar(&s.expire, "expire-at", "", "last instant of an attempt: a time, or a duration from now")
+	f.StringVar(&s.expire, "expire-at", "", "no attempt starts after this time, or this duration from now")
 	f.StringArrayVar(&s.attributes, "attribute", nil,
 		"NAME=VALUE, passed on as sealane-attr-NAME; may be repeated, up to 64")
 	f.StringVar(&s.traceparent, "traceparent", "", "W3C traceparent that is passed on")

@@ -25,7 +25,7 @@ func messageWatch(a *cli.App) *cobra.Command {
 	var limit time.Duration
 	var position string
 	c := &cobra.Command{
-		Use: "watch ID", Short: "Follow a message until it has ended", Args: cli.Args("ID"),
+		Use: "watch ID", Short: "Follow a message until it reaches a final state", Args: cli.Args("ID"),
 		Long: "Prints a line for the present state and for each change until the message has ended. With --output json each line is one JSON object.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit < time.Millisecond || limit > maxWatch {
@@ -40,8 +40,8 @@ func messageWatch(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().DurationVar(&limit, "for", time.Hour, "longest time to watch")
-	c.Flags().StringVar(&position, "position", "", "shard:index: leave out what was already so at this position")
+	c.Flags().DurationVar(&limit, "for", time.Hour, "maximum time to watch")
+	c.Flags().StringVar(&position, "position", "", "report only changes after this log position (shard:index)")
 	return c
 }
 

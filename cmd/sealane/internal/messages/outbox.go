@@ -94,7 +94,7 @@ func outboxStatusCommand(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().IntVar(&limit, "limit", 20, fmt.Sprintf("most rows to list, 0 to %d", maxOutboxFailures))
+	c.Flags().IntVar(&limit, "limit", 20, fmt.Sprintf("maximum number of rows, 0 to %d", maxOutboxFailures))
 	return c
 }
 

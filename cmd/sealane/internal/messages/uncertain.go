@@ -19,7 +19,7 @@ import (
 func uncertainCommand(a *cli.App) *cobra.Command {
 	list, resolve := uncertainList(a), uncertainResolve(a)
 	a.ClientFlags(list, resolve)
-	return cli.Group("uncertain", "Attempts of which nobody can tell whether the receiver has the message", list, resolve)
+	return cli.Group("uncertain", "List and resolve delivery attempts whose outcome is unknown", list, resolve)
 }
 
 func uncertainList(a *cli.App) *cobra.Command {
@@ -28,9 +28,9 @@ func uncertainList(a *cli.App) *cobra.Command {
 	var age time.Duration
 	req := &sealanev1.ListUncertainAttemptsRequest{IncludeCounts: true}
 	c := &cobra.Command{
-		Use: "list", Short: "The inbox: every attempt that waits for evidence or a decision, oldest first",
+		Use: "list", Short: "List attempts whose outcome is unknown, oldest first",
 		Args: cli.Args(),
-		Long: "Lists the attempts of which nobody can tell whether the receiver has the message, oldest first, with what the receiver said when it was\nasked (uncertainty.probe) and what happens next by itself. --message ID tells everything that is known about one of them, and what each\ndecision would do.",
+		Long: "Lists the attempts whose outcome is unknown, oldest first, with the receiver's response to the last probe\n(uncertainty.probe) and what happens next automatically. --message ID shows one message in full detail,\nand what each verdict would do.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			level, err := r.Level()
 			if err == nil {
@@ -71,9 +71,9 @@ func uncertainList(a *cli.App) *cobra.Command {
 	}
 	r.Register(c)
 	p.Register(c)
-	c.Flags().StringVar(&req.Destination, "destination", "", "only of this destination")
+	c.Flags().StringVar(&req.Destination, "destination", "", "filter by destination")
 	c.Flags().StringVar(&req.Cause, "cause", "", "only with this cause, for example TIMEOUT")
-	c.Flags().StringVar(&req.MessageId, "message", "", "only of this message, with all that is known")
+	c.Flags().StringVar(&req.MessageId, "message", "", "show only this message, in full detail")
 	c.Flags().DurationVar(&age, "min-age", 0, "only those that have been unknown for at least this long")
 	return c
 }

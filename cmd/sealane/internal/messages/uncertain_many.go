@@ -21,13 +21,13 @@ type manyUncertain struct {
 
 func (m *manyUncertain) flags(c *cobra.Command) {
 	f := c.Flags()
-	f.StringVar(&m.destination, "destination", "", "every unknown attempt to this destination")
-	f.StringVar(&m.class, "error-class", "", "every one with this error class, for example TIMEOUT")
+	f.StringVar(&m.destination, "destination", "", "select the unknown attempts to this destination")
+	f.StringVar(&m.class, "error-class", "", "select the unknown attempts with this error class, for example TIMEOUT")
 	f.DurationVar(&m.age, "min-age", 0, "only those that have been unknown for at least this long")
-	f.BoolVar(&m.all, "all", false, "every unknown attempt there is")
-	f.Uint32Var(&m.rate, "rate", 0, "of many: attempts per second over all shards, up to 100000; 0: 1000")
-	f.BoolVar(&m.wait, "wait", false, "of many: wait until it is done; the default on a terminal")
-	f.BoolVar(&m.noWait, "no-wait", false, "of many: return when it is registered; the default elsewhere")
+	f.BoolVar(&m.all, "all", false, "select all unknown attempts")
+	f.Uint32Var(&m.rate, "rate", 0, "without MESSAGE_ID: attempts per second across all shards, up to 100000; 0 means 1000")
+	f.BoolVar(&m.wait, "wait", false, "without MESSAGE_ID: wait until the operation is done; the default on a terminal")
+	f.BoolVar(&m.noWait, "no-wait", false, "without MESSAGE_ID: return once the operation is registered; the default outside a terminal")
 }
 
 func (m *manyUncertain) chosen() bool {

@@ -15,18 +15,19 @@ import (
 	"github.com/sealane/sealane/internal/input"
 )
 
-const resolveHelp = `Decides about an attempt of which nobody can tell whether the receiver has the message. Look at the receiver first.
+const resolveHelp = `Resolves an attempt whose outcome is unknown. Check at the receiver first, then give one of these
+verdicts:
 
-  published      the receiver has it: the message is delivered
-  not-published  the receiver does not have it: the policy goes on as after a failure
-  retry          send it once more and accept that the receiver may get it twice
-  dead-letter    give up: it becomes a dead letter that is marked as perhaps delivered
+  published      the receiver has it: the message counts as delivered
+  not-published  the receiver does not have it: the retry policy continues as after a failure
+  retry          send it again, and accept that the receiver may get it twice
+  dead-letter    give up: it becomes a dead letter that is marked as possibly delivered
 
-Many are decided in the same way by --destination, --error-class, --min-age or --all instead of a message: look first with --dry-run.
+To resolve many attempts at once, give --destination, --error-class, --min-age or --all instead of a
+message ID. Preview with --dry-run. With --operation-id the command is safe to repeat; for one message it
+then needs --attempt.
 
-With --operation-id the command can be repeated safely; it must then name the --attempt, so that each time says the same.
-
-The decision is recorded with your reason. What nothing verifies is recorded as an override. --dry-run shows what would happen.`
+The verdict is recorded with your reason. A verdict that Sealane cannot verify is recorded as an override.`
 
 type resolution struct {
 	attempt, generation uint32
@@ -40,7 +41,7 @@ func uncertainResolve(a *cli.App) *cobra.Command {
 	var d resolution
 	var m manyUncertain
 	c := &cobra.Command{
-		Use: "resolve [MESSAGE_ID] --verdict VERDICT --reason TEXT", Short: "Decide about unknown attempts",
+		Use: "resolve [MESSAGE_ID] --verdict VERDICT --reason TEXT", Short: "Resolve attempts whose outcome is unknown",
 		Long: resolveHelp, Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
@@ -73,7 +74,7 @@ func uncertainResolve(a *cli.App) *cobra.Command {
 	f.Uint32Var(&d.attempt, "attempt", 0, "the attempt; may be left out where only one is unknown")
 	f.Uint32Var(&d.generation, "generation", 0, "the generation; may be left out where only one has an unknown attempt")
 	f.StringVar(&d.verdict, "verdict", "", "published, not-published, retry or dead-letter; required")
-	f.StringVar(&d.evidence, "evidence", "", "what was seen, for the record, up to 256 bytes")
+	f.StringVar(&d.evidence, "evidence", "", "what you found at the receiver, to record with the verdict; up to 256 bytes")
 	operations.RunFlags(c, &d.operation, &d.why, &d.dryRun)
 	m.flags(c)
 	return c

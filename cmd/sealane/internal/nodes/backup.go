@@ -20,7 +20,7 @@ import (
 func backupCommand(a *cli.App) *cobra.Command {
 	create := backupCreate(a)
 	a.ClientFlags(create)
-	return cli.Group("backup", "Make, check and restore backups", create, backupVerify(a), backupRestore(a))
+	return cli.Group("backup", "Create, verify and restore backups", create, backupVerify(a), backupRestore(a))
 }
 
 // defaultBackupRate leaves most of a disk to the deliveries.
@@ -31,11 +31,12 @@ func backupCreate(a *cli.App) *cobra.Command {
 	var stopped backup.SalvageOptions
 	c := &cobra.Command{
 		Use: "create DIR", Short: "Write a backup of the running cluster, or of stopped nodes", Args: cli.Args("DIR"),
-		Long: `Reads the state of every shard and of the control group through the node at --addr and writes it into DIR on this machine, which must be empty or
-missing. The cluster goes on meanwhile. Everything acknowledged before the command began is in the backup.
+		Long: `Reads the state of every shard and of the control group through the node at --addr, and writes it to DIR
+on this machine. DIR must be empty or missing. The cluster keeps running. The backup includes everything
+that was acknowledged before the command began.
 
-DIR is a backup once it has a MANIFEST, which is written last. Meanwhile it belongs to this command: a second one is refused. An interrupted command removes what it
-wrote and nothing else.` + salvageHelp,
+The backup is complete once DIR has a MANIFEST, which is written last. Until then a second command for the
+same DIR is refused. An interrupted command removes only the files that it wrote.` + salvageHelp,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
 			defer stop()
@@ -64,7 +65,7 @@ wrote and nothing else.` + salvageHelp,
 			})
 		},
 	}
-	c.Flags().Uint32Var(&rate, "rate", defaultBackupRate, "most MiB read and sent in a second; 0: no bound")
+	c.Flags().Uint32Var(&rate, "rate", defaultBackupRate, "maximum MiB to read and send per second; 0: no limit")
 	c.Flags().StringArrayVar(&stopped.DataDirs, "from-data-dir", nil,
 		"data directory of a stopped node; repeat it for each survivor")
 	c.Flags().BoolVar(&stopped.AllowLostShards, "allow-lost-shards", false,
@@ -116,8 +117,8 @@ func printBackup(a *cli.App, dir string, m *backup.Manifest) error {
 func backupVerify(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "verify DIR", Short: "Check a backup; needs no cluster", Args: cli.Args("DIR"),
-		Long: `Reads every byte of the backup: sums, keys, the digest of each state, and a recount of every shard's counters. It changes nothing. Exits with 1 and names
-the files if anything is not as it was written.`,
+		Long: `Reads the whole backup and checks its checksums, keys, digests and shard counters. It changes nothing. If
+anything is damaged, it names the files and exits with 1.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			m, problems, err := backup.Verify(cmd.Context(), args[0], backupProgress(a))
 			a.StatusLine("")
@@ -163,14 +164,13 @@ func backupProgress(a *cli.App) func(backup.Progress) {
 func backupRestore(a *cli.App) *cobra.Command {
 	var dir, node string
 	c := &cobra.Command{
-		Use: "restore DIR --data-dir DATA-DIR", Short: "Make a backup the first node of a new cluster",
+		Use: "restore DIR --data-dir DATA-DIR", Short: "Restore a backup as the first node of a new cluster",
 		Args: cli.Args("DIR"),
-		Long: `Fills DATA-DIR, which must be empty or missing, with the backup in DIR and checks all of it on the way. Start the node on it with ` + "`sealane serve`" + `,
-and let the other nodes of the new cluster join it with --join: they are filled from it.
+		Long: `Verifies the backup in DIR and restores it into DATA-DIR, which must be empty or missing. Start a node on
+it with ` + "`sealane serve`" + `, then start the other nodes with --join. They copy their data from the first.
 
-The new cluster is paused: it takes messages and answers questions, and sends nothing before ` + "`sealane cluster resume`" + `. The old cluster may have gone on
-after the backup, and may still run: what had not ended in the backup, or had failed and could be replayed, may have been delivered since, and is marked
-as a possible duplicate.`,
+The new cluster is paused: it accepts messages and serves reads, but sends nothing until ` + "`sealane cluster\nresume`" + `. The old cluster may have kept delivering after the backup, and may still be running. So messages
+that were pending or replayable in the backup are marked as possible duplicates.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if dir == "" {
 				return cli.Usagef("data-dir is required")
@@ -204,6 +204,6 @@ next: sealane serve --data-dir %s --node-id %s …      then on other nodes: sea
 		},
 	}
 	c.Flags().StringVar(&dir, "data-dir", "", "the directory of the new node; required")
-	c.Flags().StringVar(&node, "node-id", server.DefaultConfig().NodeID, "name of the new node")
+	c.Flags().StringVar(&node, "node-id", server.DefaultConfig().NodeID, "ID of the new node")
 	return c
 }

@@ -17,12 +17,12 @@ import (
 	"github.com/sealane/sealane/server/secret"
 )
 
-const certsHelp = `Makes everything that TLS and authentication need, to try them with: an authority, a certificate for nodes that are reached as localhost (and
-as whatever --host names), one for a client, a file of principals, an API key for each role, and a cluster key.
-All nodes of a cluster can use the same directory.
+const certsHelp = `Generates everything needed to try TLS and authentication: a CA certificate, a node certificate for
+localhost and each --host, a client certificate, a principals file, an API key for each role, and a
+cluster key. All nodes of a cluster can use the same directory.
 
-The authority's own key is thrown away, so nothing can be signed with it later. Everything is good for a year. For more than trying, take
-certificates from an authority of your own, and keys from ` + "`sealane api-key new`" + `.`
+The CA's private key is discarded, so it cannot sign anything later. The certificates are valid for a
+year. In production, use certificates from your own CA and keys from ` + "`sealane api-key new`" + `.`
 
 // Files that certs dev makes.
 const (
@@ -36,7 +36,7 @@ const (
 func certsCommand(a *cli.App) *cobra.Command {
 	var hosts []string
 	dev := &cobra.Command{
-		Use: "dev DIRECTORY", Short: "Make certificates, principals and keys to try TLS and authentication with",
+		Use: "dev DIRECTORY", Short: "Generate test certificates, principals and API keys",
 		Long: certsHelp, Args: cli.Args("DIRECTORY"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if err := MakeDevCerts(args[0], hosts); err != nil {
@@ -53,8 +53,8 @@ Start a node:
 		},
 	}
 	dev.Flags().StringSliceVar(&hosts, "host", nil,
-		"further names and addresses that nodes are reached under, comma-separated")
-	return cli.Group("certs", "Certificates to try TLS with", dev)
+		"additional host names and IP addresses of the nodes, comma-separated")
+	return cli.Group("certs", "Generate certificates for trying out TLS", dev)
 }
 
 // howToCall shows how to call a node that runs with the files of a directory. The key and the certificate stay in files, where no list of

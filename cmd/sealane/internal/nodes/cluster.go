@@ -15,9 +15,9 @@ import (
 // maxShard is the largest shard number that the API knows.
 const maxShard = 1<<16 - 2
 
-const clusterHelp = `Changes are control operations: registered with your reason, carried out step by step whichever node leads, and kept for the audit. On a
-terminal a command waits and shows the progress; Ctrl-C ends the waiting and not the operation. The operation id is printed: repeating a
-command with it is safe and changes nothing twice.`
+const clusterHelp = `Each change is a control operation. It is recorded with your reason for the audit trail, and continues if
+the leader changes. On a terminal the command waits and shows progress. Ctrl-C stops the waiting, not the
+operation. The operation ID is printed: repeating a command with the same --operation-id is safe.`
 
 func clusterCommand(a *cli.App) *cobra.Command {
 	commands := []*cobra.Command{
@@ -26,7 +26,7 @@ func clusterCommand(a *cli.App) *cobra.Command {
 		clusterSnapshot(a), clusterVerify(a), clusterRepair(a), clusterResume(a), clusterUpgrade(a),
 	}
 	a.ClientFlags(commands...)
-	c := cli.Group("cluster", "Nodes, shards and replicas", commands...)
+	c := cli.Group("cluster", "Manage nodes, shards and replicas", commands...)
 	c.Long = clusterHelp
 	return c
 }
@@ -34,8 +34,9 @@ func clusterCommand(a *cli.App) *cobra.Command {
 func clusterAdd(a *cli.App) *cobra.Command {
 	var peer string
 	c := operations.NewCommand(a, "add NODE --peer-addr HOST:PORT",
-		"Record that a node is to join", `Records that a node is to join, and is done when it has registered from that address and follows the cluster. If it never comes, end the
-operation with `+"`sealane operation cancel`"+`. The node itself is started with
+		"Register a node that is about to join", `Registers a node that is about to join. The operation is done once the node has connected from that
+address and follows the cluster. If it never does, end the operation with `+"`sealane operation cancel`"+`.
+Start the node itself with
 
   sealane serve --node-id NODE --peer-addr HOST:PORT --join PEER-ADDRESS-OF-A-MEMBER …`, []string{"NODE"},
 		func(_ *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) error {
@@ -46,17 +47,18 @@ operation with `+"`sealane operation cancel`"+`. The node itself is started with
 				PeerAddress: peer}}
 			return nil
 		})
-	c.Flags().StringVar(&peer, "peer-addr", "", "where its peers reach it, host:port; required")
+	c.Flags().StringVar(&peer, "peer-addr", "", "host:port at which other nodes reach the new node; required")
 	return c
 }
 
 func clusterRemove(a *cli.App) *cobra.Command {
 	var gone bool
 	c := operations.NewCommand(a, "remove NODE",
-		"Take a node out of the cluster for ever", `Moves the node's leaderships and replicas to other nodes and then takes it out for ever. Its data directory is of no use afterwards.
+		"Remove a node from the cluster permanently", `Moves the node's leaderships and replicas to other nodes, then removes it permanently. Its data directory
+cannot be used afterwards.
 
-With --gone the node is taken for lost: its replicas are replaced from the others, and attempts that it had under way become UNKNOWN. Be sure
-that no process of it is running.`, []string{"NODE"},
+With --gone the node is treated as lost: its replicas are rebuilt from the others, and its attempts in
+flight become UNKNOWN. Make sure that the node is not running.`, []string{"NODE"},
 		func(_ *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) error {
 			req.Parameters = &sealanev1.CreateOperationRequest_RemoveNode{RemoveNode: &sealanev1.RemoveNode{NodeId: args[0], Gone: gone}}
 			return nil
@@ -67,7 +69,7 @@ that no process of it is running.`, []string{"NODE"},
 
 func clusterDrain(a *cli.App) *cobra.Command {
 	return operations.NewCommand(a, "drain NODE",
-		"Move leaderships off a node and keep them off, as before maintenance", "", []string{"NODE"},
+		"Move shard leadership off a node until it is activated, as before maintenance", "", []string{"NODE"},
 		func(_ *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) error {
 			req.Parameters = &sealanev1.CreateOperationRequest_DrainNode{DrainNode: &sealanev1.DrainNode{NodeId: args[0]}}
 			return nil
@@ -100,14 +102,14 @@ func clusterMove(a *cli.App) *cobra.Command {
 				FromNodeId: from, ToNodeId: to}}
 			return nil
 		})
-	c.Flags().StringVar(&from, "from", "", "the node that holds it; required")
-	c.Flags().StringVar(&to, "to", "", "the node that shall; required")
+	c.Flags().StringVar(&from, "from", "", "node that has the replica now; required")
+	c.Flags().StringVar(&to, "to", "", "node to move the replica to; required")
 	return c
 }
 
 func clusterTransfer(a *cli.App) *cobra.Command {
 	var to string
-	c := operations.NewCommand(a, "transfer SHARD [--to NODE]", "Hand the leadership of a shard over", "",
+	c := operations.NewCommand(a, "transfer SHARD [--to NODE]", "Transfer the leadership of a shard", "",
 		[]string{"SHARD"},
 		func(_ *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) error {
 			n, err := shardNumber(args[0])
@@ -117,13 +119,13 @@ func clusterTransfer(a *cli.App) *cobra.Command {
 			req.Parameters = &sealanev1.CreateOperationRequest_TransferLeadership{TransferLeadership: &sealanev1.TransferLeadership{Shard: n, ToNodeId: to}}
 			return nil
 		})
-	c.Flags().StringVar(&to, "to", "", "the node that shall lead; default: the most advanced one")
+	c.Flags().StringVar(&to, "to", "", "the new leader; default: the most up-to-date replica")
 	return c
 }
 
 func clusterSnapshot(a *cli.App) *cobra.Command {
 	var shard uint32
-	c := operations.NewCommand(a, "snapshot [--shard N]", "Take a snapshot of a shard, or of all", "", nil,
+	c := operations.NewCommand(a, "snapshot [--shard N]", "Take a snapshot of one shard or of all shards", "", nil,
 		func(cmd *cobra.Command, _ []string, req *sealanev1.CreateOperationRequest) error {
 			s := &sealanev1.Snapshot{}
 			if cmd.Flags().Changed("shard") {
@@ -139,9 +141,9 @@ func clusterSnapshot(a *cli.App) *cobra.Command {
 func clusterVerify(a *cli.App) *cobra.Command {
 	var shard uint32
 	c := operations.NewCommand(a, "verify [--shard N]",
-		"Compare the digests of all replicas of a shard, or of all", `Every replica computes the digest of its state at the same index while it works on; equal digests mean equal states. Exits with 1 if any
-differ, or if a replica has none to compare. `+"`sealane verify`"+` checks the data directory of a stopped node.
-A replica that differs from the majority is quarantined until it is repaired.`, nil,
+		"Check that the replicas of one shard, or of all shards, have the same state", `Every replica computes a digest of its state at the same log index, while it keeps working. Exits with 1
+if the digests differ or one is missing. A replica that differs from the majority is quarantined until it
+is repaired. To check the data directory of a stopped node, use `+"`sealane verify`"+`.`, nil,
 		func(cmd *cobra.Command, _ []string, req *sealanev1.CreateOperationRequest) error {
 			v := &sealanev1.VerifyDigests{}
 			if cmd.Flags().Changed("shard") {
@@ -163,7 +165,7 @@ func clusterRepair(a *cli.App) *cobra.Command {
 	var shard uint32
 	r := &sealanev1.RepairReplicas{}
 	c := operations.NewCommand(a, "repair [--shard N | --control-group] [--from NODE]",
-		"Refill replicas that differ from the majority",
+		"Rebuild replicas that differ from the majority",
 		repairHelp, nil, func(cmd *cobra.Command, _ []string, req *sealanev1.CreateOperationRequest) error {
 			if cmd.Flags().Changed("shard") {
 				r.Shard = &shard
@@ -178,8 +180,10 @@ func clusterRepair(a *cli.App) *cobra.Command {
 }
 
 func clusterResume(a *cli.App) *cobra.Command {
-	return operations.NewCommand(a, "resume", "Let a restored cluster send", `A cluster that was restored from a backup sends, expires and removes nothing until this. Before it, look at what it holds: the old cluster may have
-delivered since the backup what is pending here, and may still run. It cannot be paused again; `+"`sealane lane pause`"+` stops single destinations, also before.`, nil,
+	return operations.NewCommand(a, "resume", "Start deliveries in a cluster that was restored from a backup", `A cluster that was restored from a backup does not send, expire or remove messages until you run this
+command. Check its pending messages first: the old cluster may have delivered them since the backup, and
+may still be running. The cluster cannot be paused again. `+"`sealane lane pause`"+` pauses one destination, and
+also works before resuming.`, nil,
 		func(_ *cobra.Command, _ []string, req *sealanev1.CreateOperationRequest) error {
 			req.Parameters = &sealanev1.CreateOperationRequest_ResumeCluster{ResumeCluster: &sealanev1.ResumeCluster{}}
 			return nil

@@ -19,9 +19,9 @@ const muchBehind = 10_000
 
 func clusterStatus(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "status", Short: "Show nodes and shards, and whether all is well", Args: cli.Args(),
-		Long: `The first line is the verdict: healthy; degraded, with what is wrong; or unavailable, where shards cannot take messages. What follows is
-the cluster as the node that answered sees it.`,
+		Use: "status", Short: "Show the health of the cluster, its nodes and its shards", Args: cli.Args(),
+		Long: `The first line is the summary: healthy; degraded, with the problems; or unavailable, if some shards cannot
+accept messages. The tables show the cluster as the responding node sees it.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
 				resp, err := c.Cluster().GetCluster(ctx, &sealanev1.GetClusterRequest{})

@@ -13,18 +13,19 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
 
-const demoHelp = `Shows in under a minute, with a real node in a process of its own and a real receiver: messages delivered, retried, dead-lettered and replayed, held as
-uncertain and resolved; a circuit that opens and recovers; a stream that two consumer groups read;
-the node killed in the middle of its work and started again; and at the end an
-audit of the receiver's own record against the ledger. Exits with 1 if the audit does not hold. Everything is removed afterwards.
+const demoHelp = `Starts a real node and a receiver, and demonstrates in under a minute: delivery, retries, dead letters and
+replay, resolving an uncertain message, a circuit breaker that opens and recovers, a stream read by two
+consumer groups, and recovery after the node is killed. It then compares the receiver's records with the
+node's, and exits with 1 if they disagree. Everything is removed afterwards.
 
-With --keep it runs a node with lifelike traffic instead, and prints the address of its web console. Ctrl-C stops it.`
+With --keep it runs a node with sample traffic instead, and prints the address of its web console. Ctrl-C
+stops it.`
 
 func demoCommand(a *cli.App) *cobra.Command {
 	var keep bool
 	var grpcAddr, httpAddr string
 	c := &cobra.Command{
-		Use: "demo", Short: "See the whole story in under a minute", Long: demoHelp, Args: cli.Args(),
+		Use: "demo", Short: "Run a demonstration that takes under a minute", Long: demoHelp, Args: cli.Args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			binary, err := os.Executable()
 			if err != nil {
@@ -45,7 +46,7 @@ func demoCommand(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().BoolVar(&keep, "keep", false, "keep a node running with lifelike traffic, to explore in the console")
+	c.Flags().BoolVar(&keep, "keep", false, "keep a node running with sample traffic, to explore in the console")
 	c.Flags().StringVar(&grpcAddr, "grpc-addr", "", "where the node serves gRPC; default: a free port of 127.0.0.1")
 	c.Flags().StringVar(&httpAddr, "http-addr", "",
 		"where the node serves HTTP and the console; default: a free port of 127.0.0.1")

@@ -10,12 +10,14 @@ import (
 	"github.com/sealane/sealane/server"
 )
 
-const devHelp = `Starts one node to try things with. It needs no configuration and permits destinations on this machine.
+const devHelp = `Starts a single node for development. It needs no configuration and permits destinations on this machine.
 
-Without --data-dir everything is kept in memory, and nothing is promised once the process ends. With it the node keeps what it has on disk and
-comes back with it. It makes its own cluster key for the secrets of destinations, and keeps it with its data.
+Without --data-dir, all data is kept in memory and lost when the process ends. With it, data survives
+restarts. The node generates its own cluster key for the secrets of destinations, and stores it with its
+data.
 
-With --tls DIR it has TLS and authentication, as a node beyond this machine must: DIR is made if it is not there, as ` + "`sealane certs dev`" + ` does.`
+--tls DIR turns on TLS and authentication, which a node needs to listen beyond this machine. If the files
+in DIR are missing, they are generated as by ` + "`sealane certs dev`" + `.`
 
 func devCommand(a *cli.App) *cobra.Command {
 	cfg := server.DefaultConfig()
@@ -23,7 +25,7 @@ func devCommand(a *cli.App) *cobra.Command {
 	cfg.AllowLoopbackDestinations = true
 	var dir string
 	c := &cobra.Command{
-		Use: "dev", Short: "Start one node to try things with", Long: devHelp, Args: cli.Args(),
+		Use: "dev", Short: "Start a single node for development", Long: devHelp, Args: cli.Args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := fillFlags(cmd.Flags(), "", a.Env); err != nil {
 				return err
@@ -60,7 +62,7 @@ func devCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&cfg.DataDir, "data-dir", "", "keep everything in this directory instead of in memory")
-	c.Flags().StringVar(&dir, "tls", "", "run with TLS and authentication out of this directory, made if it is not there")
+	c.Flags().StringVar(&dir, "tls", "", "enable TLS and authentication with the files in this directory; generates them if missing")
 	nodeFlags(c.Flags(), &cfg)
 	return c
 }

@@ -18,20 +18,22 @@ import (
 	"github.com/sealane/sealane/server"
 )
 
-const serveHelp = `Starts a node that keeps everything on disk. It prints one line when it is ready, and logs to standard error.
+const serveHelp = `Starts a node that stores its data on disk. It prints one line when it is ready, and logs to standard
+error.
 
-Settings come from flags, else from SEALANE_… variables (--data-dir is SEALANE_DATA_DIR), else from the YAML file that --config names, else
-from defaults. An unknown key is refused by its name.
+Each setting comes from its flag, else from its environment variable (--data-dir is SEALANE_DATA_DIR),
+else from the YAML file of --config, else from its default. An unknown setting is an error.
 
-Without TLS and authentication a node binds loopback addresses only. --tls-cert, --tls-key and --tls-ca secure the port between nodes;
---auth-config says who may call, and gives the ports for clients TLS with the same certificate. Certificates and principals that change are
-taken over while the node runs. ` + "`sealane certs dev DIR`" + ` makes a set to try it with.
+Without TLS and authentication a node listens only on loopback addresses. --tls-cert, --tls-key and
+--tls-ca secure the traffic between nodes. --auth-config lists who may call, and turns on TLS for clients
+with the same certificate. Certificates and principals are reloaded when their files change. ` + "`sealane\ncerts dev DIR`" + ` generates a set for testing.
 
-A node founds a cluster with the others that --initial-cluster names, joins one at --join, or is alone. Once its data directory belongs to a
-cluster both flags are ignored, so that they may stay in its settings.
+A node bootstraps a cluster with the nodes in --initial-cluster, joins one through --join, or runs alone.
+Once its data directory belongs to a cluster, both flags are ignored and can stay in its settings.
 
-SIGTERM and SIGINT stop it: it takes no more calls, waits for requests in flight (--drain-timeout), and exits with 0. A second signal stops it
-at once; what was in flight then is recovered as UNKNOWN at the next start.`
+On SIGTERM or SIGINT the node stops accepting calls, waits for requests in flight (--drain-timeout), and
+exits with 0. A second signal stops it at once. Attempts that were in flight then become UNKNOWN at the
+next start.`
 
 func serveCommand(a *cli.App) *cobra.Command {
 	cfg := server.DefaultConfig()
@@ -53,25 +55,25 @@ func serveCommand(a *cli.App) *cobra.Command {
 	}
 	f := c.Flags()
 	f.StringVar(&config, "config", "", "YAML file with these settings")
-	f.StringVar(&cfg.DataDir, "data-dir", cfg.DataDir, "directory of log and state; required")
-	f.StringVar(&cfg.NodeID, "node-id", cfg.NodeID, "name of this node for ever, 1 to 63 letters, digits, '.', '_' and '-'")
+	f.StringVar(&cfg.DataDir, "data-dir", cfg.DataDir, "directory for the log and the state; required")
+	f.StringVar(&cfg.NodeID, "node-id", cfg.NodeID, "permanent node ID, 1 to 63 letters, digits, '.', '_' and '-'")
 	f.StringVar(&cfg.PeerAddr, "peer-addr", cfg.PeerAddr,
-		"where it listens for the other nodes; a port of its own, never for clients")
+		"listen address for other nodes; it needs its own port and serves no clients")
 	f.StringVar(&cfg.AdvertisePeerAddr, "advertise-peer-addr", "",
-		"host:port at which the other nodes reach peer-addr; none: the same")
+		"host:port at which other nodes reach this one; default: peer-addr")
 	f.StringVar(&cfg.AdvertiseGRPCAddr, "advertise-grpc-addr", "",
-		"host:port that clients are told for gRPC; none: grpc-addr, with the peer host for a wildcard")
+		"gRPC host:port to advertise to clients; default: grpc-addr, with a wildcard host replaced by the peer host")
 	f.StringVar(&cfg.AdvertiseHTTPAddr, "advertise-http-addr", "",
-		"host:port that clients are told for REST; none: http-addr, with the peer host for a wildcard")
+		"REST host:port to advertise to clients; default: http-addr, with a wildcard host replaced by the peer host")
 	f.StringSliceVar(&cfg.InitialCluster, "initial-cluster", nil,
-		"id=peer-address of every node of a new cluster, comma-separated, the same on each; none: this node alone")
-	f.StringVar(&cfg.Join, "join", "", "peer address of any node of the cluster that this node shall join")
+		"id=peer-address of every node of a new cluster, comma-separated, the same on each node; default: this node alone")
+	f.StringVar(&cfg.Join, "join", "", "peer address of any member of the cluster to join")
 	f.BoolVar(&cfg.AllowPrivateDestinations, "allow-private-destinations", false,
 		"permit destinations on private, loopback and link-local addresses")
 	f.BoolVar(&cfg.AllowLoopbackDestinations, "allow-loopback-destinations", false,
 		"permit destinations on loopback addresses")
 	f.Int64Var(&cfg.MinFreeBytes, "min-free-bytes", cfg.MinFreeBytes,
-		"free bytes of the disk below which new messages are refused; 0, or at least 201326592")
+		"refuse new messages when the disk has fewer free bytes; 0, or at least 201326592")
 	f.Int64Var(&cfg.CacheBytes, "cache-bytes", cfg.CacheBytes, "bytes of the block cache, at least 1048576")
 	nodeFlags(f, &cfg)
 	return c
@@ -79,18 +81,19 @@ func serveCommand(a *cli.App) *cobra.Command {
 
 // nodeFlags are those that serve and dev share.
 func nodeFlags(f *pflag.FlagSet, cfg *server.Config) {
-	f.StringVar(&cfg.TLSCert, "tls-cert", "", "this node's certificate, PEM; with key and authority nodes prove themselves to each other")
-	f.StringVar(&cfg.TLSKey, "tls-key", "", "its key, PEM")
-	f.StringVar(&cfg.TLSCA, "tls-ca", "", "the authority that signed every node's certificate, PEM")
-	f.StringVar(&cfg.ClientCA, "client-ca", "", "the authority that signed clients' certificates, PEM; none: the nodes'")
+	f.StringVar(&cfg.TLSCert, "tls-cert", "", "PEM file of this node's certificate; with tls-key and tls-ca, nodes authenticate each other")
+	f.StringVar(&cfg.TLSKey, "tls-key", "", "PEM file of the private key of tls-cert")
+	f.StringVar(&cfg.TLSCA, "tls-ca", "", "PEM file of the CA that signed every node's certificate")
+	f.StringVar(&cfg.ClientCA, "client-ca", "", "PEM file of the CA that signed client certificates; default: tls-ca")
 	f.StringVar(&cfg.ClusterKey, "cluster-key", "",
 		"file of the keys that decrypt destinations' secrets, the same on every node")
 	f.StringVar(&cfg.AuthConfig, "auth-config", "",
-		"YAML file of who may call; turns TLS and authentication on for clients")
-	f.StringVar(&cfg.GRPCAddr, "grpc-addr", cfg.GRPCAddr, "where clients reach gRPC; port 0 takes a free one")
+		"YAML file of principals and their roles; turns on TLS and authentication for clients")
+	f.StringVar(&cfg.GRPCAddr, "grpc-addr", cfg.GRPCAddr, "listen address for gRPC; port 0 picks a free port")
 	f.StringVar(&cfg.HTTPAddr, "http-addr", cfg.HTTPAddr,
-		"where clients reach REST, metrics and health; port 0 takes a free one")
-	f.Uint32Var(&cfg.Shards, "shards", cfg.Shards, "shards of a new cluster, 1 to 64, fixed for ever; 0: the default")
+		"listen address for REST, metrics and health checks; port 0 picks a free port")
+	f.Uint32Var(&cfg.Shards, "shards", cfg.Shards,
+		"number of shards of a new cluster, 1 to 64; cannot be changed later; 0: the default")
 	f.IntVar(&cfg.MaxPayloadBytes, "max-payload-bytes", cfg.MaxPayloadBytes, "largest payload, 1 to 16777216")
 	f.Int64Var(&cfg.MemoryLimit, "memory-limit", 0,
 		"bytes of memory to stay within, at least 256MiB; 0: the cgroup's limit, else the machine's memory")
@@ -107,17 +110,17 @@ func nodeFlags(f *pflag.FlagSet, cfg *server.Config) {
 	f.StringVar(&cfg.OutboxDatabase, "outbox-database", "",
 		"relay the outbox of this PostgreSQL database: postgres://user@host/database")
 	f.StringVar(&cfg.OutboxNamespace, "outbox-namespace", "",
-		"namespace that outbox rows are published into; none: default")
+		"namespace that outbox rows are published into; default: the namespace 'default'")
 	f.DurationVar(&cfg.OutboxRetention, "outbox-retention", 0,
 		"how long published outbox rows are kept, at least 1s; 0s: 168h")
 	f.DurationVar(&cfg.DrainTimeout, "drain-timeout", cfg.DrainTimeout,
-		"longest wait for requests in flight at the end, 0s to 10m")
+		"how long shutdown waits for requests in flight, 0s to 10m")
 	f.StringVar(&cfg.TraceEndpoint, "trace-endpoint", "",
-		"collector of OpenTelemetry spans, OTLP over gRPC: https://host:port, or http://host:port without TLS; none: no spans")
+		"OpenTelemetry collector (OTLP over gRPC): https://host:port, or http://host:port without TLS; default: no tracing")
 	f.Float64Var(&cfg.TraceRatio, "trace-ratio", 0,
-		"share of the messages without a trace context that get a trace, 0 to 1")
+		"fraction of messages without a trace context for which a trace is started, 0 to 1")
 	f.StringVar(&cfg.ProfileAddr, "profile-addr", "",
-		"where Go's profiles of this process are served, on loopback only; none: nowhere")
+		"loopback address at which to serve Go profiles (pprof); default: off")
 	f.StringVar(&cfg.LogFormat, "log-format", cfg.LogFormat, "text or json")
 	f.StringVar(&cfg.LogLevel, "log-level", cfg.LogLevel, "debug, info, warn or error")
 }

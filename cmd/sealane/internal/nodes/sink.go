@@ -18,7 +18,7 @@ import (
 
 const defaultSinkAddr = "127.0.0.1:7460"
 
-const sinkHelp = `Starts a receiver for webhooks that does on purpose what receivers do by accident. The path of a request chooses its answer:
+const sinkHelp = `Starts a webhook receiver that simulates failures. The path of a request selects its response:
 
   /ok                     200
   /status/{code}          that status
@@ -38,7 +38,7 @@ func sinkCommand(a *cli.App) *cobra.Command {
 	var o sink.Options
 	var listen string
 	c := &cobra.Command{
-		Use: "sink", Short: "Start a scriptable receiver", Long: sinkHelp, Args: cli.Args(),
+		Use: "sink", Short: "Start a test webhook receiver with scriptable responses", Long: sinkHelp, Args: cli.Args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
 			defer stop()

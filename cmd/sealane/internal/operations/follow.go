@@ -42,16 +42,16 @@ type Flags struct {
 func (o *Flags) Register(c *cobra.Command) {
 	f := c.Flags()
 	f.StringVar(&o.OperationID, "operation-id", "",
-		"repeat an earlier operation safely; default: a new one, which is printed")
-	f.StringVar(&o.Reason, "reason", "", "why, for the audit, up to 256 bytes; required")
-	f.BoolVar(&o.Wait, "wait", false, "wait until it is done; the default on a terminal")
-	f.BoolVar(&o.NoWait, "no-wait", false, "return when it is registered; the default elsewhere")
+		"ID that makes the command safe to repeat; default: a random one, which is printed")
+	f.StringVar(&o.Reason, "reason", "", "reason to record in the audit trail, up to 256 bytes; required")
+	f.BoolVar(&o.Wait, "wait", false, "wait until the operation is done; the default on a terminal")
+	f.BoolVar(&o.NoWait, "no-wait", false, "return once the operation is registered; the default outside a terminal")
 }
 
 // WaitByDefault is for short operations on which a script's next command depends.
 func WaitByDefault(c *cobra.Command) *cobra.Command {
 	wait, noWait := c.Flags().Lookup("wait"), c.Flags().Lookup("no-wait")
-	wait.Usage, noWait.Usage = "wait until it is done; the default", "return when it is registered"
+	wait.Usage, noWait.Usage = "wait until the operation is done; the default", "return once the operation is registered"
 	c.PreRunE = func(*cobra.Command, []string) error {
 		if wait.Changed || noWait.Changed {
 			return nil

@@ -18,7 +18,7 @@ import (
 func laneCommand(a *cli.App) *cobra.Command {
 	commands := []*cobra.Command{laneList(a), laneGet(a), lanePause(a), laneResume(a), laneClose(a), laneReset(a)}
 	a.ClientFlags(commands...)
-	c := cli.Group("lane", "Queues of destinations: whether they send, and if not, why", commands...)
+	c := cli.Group("lane", "Inspect and control lanes, the delivery queues of destinations", commands...)
 	c.Long = c.Short + ".\n\nA consumer group is named STREAM:SUBSCRIPTION here, and has one slot for each partition."
 	return c
 }
@@ -56,9 +56,9 @@ func laneList(a *cli.App) *cobra.Command {
 		},
 	}
 	p.Register(c)
-	c.Flags().StringVar(&destination, "destination", "", "only of this destination")
+	c.Flags().StringVar(&destination, "destination", "", "filter by destination")
 	c.Flags().BoolVar(&troubled, "troubled", false,
-		"only lanes that are paused, closed, not ready or failing, or held up by an uncertain message")
+		"only lanes that are paused, closed, not ready, failing, or blocked by an uncertain message")
 	return c
 }
 
@@ -119,7 +119,7 @@ func laneGet(a *cli.App) *cobra.Command {
 	var r cli.ReadFlags
 	var slot uint32
 	c := &cobra.Command{
-		Use: "get DESTINATION", Short: "Show a lane: whether it sends, and if not, why", Args: cli.Args("DESTINATION"),
+		Use: "get DESTINATION", Short: "Show a lane's state, and why it is not sending", Args: cli.Args("DESTINATION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			level, err := r.Level()
 			if err != nil {
@@ -146,7 +146,7 @@ func laneGet(a *cli.App) *cobra.Command {
 		},
 	}
 	r.Register(c)
-	c.Flags().Uint32Var(&slot, "slot", 0, "which of the destination's lanes; without it slot 0, with a line for each of the others")
+	c.Flags().Uint32Var(&slot, "slot", 0, "lane number; default: slot 0, with a summary of the other lanes")
 	return c
 }
 
@@ -299,7 +299,7 @@ func lanePause(a *cli.App) *cobra.Command {
 }
 
 func laneResume(a *cli.App) *cobra.Command {
-	return moveGate(a, "resume", "Send again after a pause",
+	return moveGate(a, "resume", "Resume sending after a pause",
 		"resumed", func(name string, slot *uint32) *sealanev1.CreateOperationRequest {
 			return &sealanev1.CreateOperationRequest{
 				Parameters: &sealanev1.CreateOperationRequest_ResumeLane{ResumeLane: &sealanev1.ResumeLane{Destination: name, Slot: slot}},
@@ -307,9 +307,10 @@ func laneResume(a *cli.App) *cobra.Command {
 		})
 }
 
-const closeHelp = `Closes the queue. What was not sent yet becomes a dead letter with the reason LANE_CLOSED; what is in flight ends as it
-ends, without a retry. New messages and replays are refused, also under a new version of the destination. The lane opens
-only if the destination is deleted and then applied again. Use pause to stop sending for a while.`
+const closeHelp = `Closes the queue. Unsent messages become dead letters with the reason LANE_CLOSED. Attempts in flight
+finish, but are not retried. New messages and replays are refused, even for a new version of the
+destination. The lane reopens only if the destination is deleted and applied again. To stop sending
+temporarily, use pause.`
 
 func laneClose(a *cli.App) *cobra.Command {
 	c := moveGate(a, "close", "Close a queue and dead-letter what was not sent",
@@ -321,7 +322,7 @@ func laneClose(a *cli.App) *cobra.Command {
 		})
 	var yes bool
 	c.Long = closeHelp
-	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	c.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	c.PreRunE = func(cmd *cobra.Command, args []string) error {
 		if dry, err := cmd.Flags().GetBool("dry-run"); err != nil || dry {
 			return err
@@ -332,7 +333,7 @@ func laneClose(a *cli.App) *cobra.Command {
 }
 
 func laneReset(a *cli.App) *cobra.Command {
-	return moveGate(a, "reset", "Close the circuit at once, forget its failures and accept a recreated topic or stream",
+	return moveGate(a, "reset", "Reset the circuit breaker, and accept a topic or stream that was recreated",
 		"circuit reset", func(name string, slot *uint32) *sealanev1.CreateOperationRequest {
 			return &sealanev1.CreateOperationRequest{
 				Parameters: &sealanev1.CreateOperationRequest_ResetCircuit{ResetCircuit: &sealanev1.ResetCircuit{Destination: name, Slot: slot}},

@@ -18,12 +18,12 @@ import (
 func operationCommand(a *cli.App) *cobra.Command {
 	commands := []*cobra.Command{operationList(a), operationGet(a), operationWatch(a), operationCancel(a)}
 	a.ClientFlags(commands...)
-	return cli.Group("operation", "What operators did and are doing: control operations", commands...)
+	return cli.Group("operation", "Inspect and cancel control operations", commands...)
 }
 
 func operationCancel(a *cli.App) *cobra.Command {
-	return NewCommand(a, "cancel ID", "End an operation that is not done",
-		"What took effect stays: a node that was being removed stays drained, for example.", []string{"ID"},
+	return NewCommand(a, "cancel ID", "Cancel an unfinished operation",
+		"Completed steps are not undone. For example, a node that was being removed stays drained.", []string{"ID"},
 		func(_ *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) error {
 			req.Parameters = &sealanev1.CreateOperationRequest_CancelOperation{CancelOperation: &sealanev1.CancelOperation{OperationId: args[0]}}
 			return nil
@@ -71,7 +71,7 @@ func operationList(a *cli.App) *cobra.Command {
 	}
 	p.Register(c)
 	c.Flags().StringVar(&state, "state", "", "only in this state, for example APPLYING")
-	c.Flags().StringVar(&kind, "kind", "", "only of this kind, for example move_replica")
+	c.Flags().StringVar(&kind, "kind", "", "filter by kind, for example move_replica")
 	c.Flags().StringVar(&actor, "actor", "", "only by this actor")
 	return c
 }
@@ -124,7 +124,7 @@ func printOperation(w io.Writer, o *sealanev1.Operation) {
 func operationWatch(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "watch ID", Short: "Follow an operation until it is done", Args: cli.Args("ID"),
-		Long: "Shows the operation's progress on a terminal and then how it ended, with the exit code of the command that began it. With --output json it\n" +
+		Long: "Shows progress on a terminal, then the result. The exit code is that of the command that started the\noperation. With --output json it " +
 			"prints a line for each change.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)

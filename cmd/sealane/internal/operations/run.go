@@ -14,8 +14,8 @@ import (
 )
 
 func RunFlags(c *cobra.Command, operation, why *string, dryRun *bool) {
-	c.Flags().StringVar(operation, "operation-id", "", "repeat an earlier operation safely; default: a new one")
-	c.Flags().StringVar(why, "reason", "", "why, for the audit, up to 256 bytes; required")
+	c.Flags().StringVar(operation, "operation-id", "", "ID that makes the command safe to repeat; default: a random one")
+	c.Flags().StringVar(why, "reason", "", "reason to record in the audit trail, up to 256 bytes; required")
 	c.Flags().BoolVar(dryRun, "dry-run", false, "show what would happen, and change nothing")
 }
 

@@ -21,7 +21,7 @@ func streamCommand(a *cli.App) *cobra.Command {
 		streamApply(a), streamList(a), streamGet(a), streamPublish(a), streamRead(a), streamEntry(a), streamDelete(a),
 	}
 	a.ClientFlags(commands...)
-	return cli.Group("stream", "Append-only histories that subscriptions read", commands...)
+	return cli.Group("stream", "Manage streams, the append-only logs that subscriptions read", commands...)
 }
 
 const streamApplyHelp = `Creates a stream or replaces its definition: an option that is left out goes back to its default. A file holds one

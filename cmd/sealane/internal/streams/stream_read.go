@@ -77,7 +77,7 @@ func streamRead(a *cli.App) *cobra.Command {
 	}
 	c.Flags().Uint32Var(&req.Partition, "partition", 0, "the partition, from 0")
 	c.Flags().Uint64Var(&req.After, "after", 0, "begin after this offset; 0: at the oldest entry")
-	c.Flags().IntVar(&p.Limit, "limit", cli.DefaultLimit, "most entries to show, 1 to 10000")
+	c.Flags().IntVar(&p.Limit, "limit", cli.DefaultLimit, "maximum number of entries, 1 to 10000")
 	return c
 }
 
@@ -126,7 +126,7 @@ func hintPartitions(ctx context.Context, a *cli.App, c *client.Client, name stri
 
 func streamEntry(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "entry STREAM ENTRY_ID", Short: "Show an entry and the messages that subscriptions made of it",
+		Use: "entry STREAM ENTRY_ID", Short: "Show an entry and the messages that subscriptions created from it",
 		Args: cli.Args("STREAM", "ENTRY_ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {

@@ -22,7 +22,8 @@ func subscriptionCommand(a *cli.App) *cobra.Command {
 		subscriptionConsume(a), subscriptionSeek(a), subscriptionDelete(a),
 	}
 	a.ClientFlags(commands...)
-	return cli.Group("subscription", "Readers of streams: consumer groups, projections and fan-out", commands...)
+	return cli.Group("subscription", "Manage subscriptions: consumer groups, projections and push to destinations",
+		commands...)
 }
 
 const subscriptionApplyHelp = `Creates a subscription or replaces its definition. An option that is left out comes from the profile, then from the
@@ -48,17 +49,17 @@ var subscriptionFlags = []definitions.FieldFlag{
 	{Field: "origin_stream", Usage: "only entries with this origin"},
 	{Field: "attributes", Usage: "only entries with this `NAME=VALUE`; may be repeated"},
 	{Field: "destination", Usage: "push: `name` of the destination"},
-	{Field: "messages_per_tick", Usage: "`entries` of one read, 1 to 1000 (default 10)"},
+	{Field: "messages_per_tick", Usage: "`entries` per read, 1 to 1000 (default 10)"},
 	{Field: "blocking_timeout_ms", Usage: "stream: `milliseconds` that a read waits (default 5000)"},
 	{Field: "max_retries", Usage: "stream: `number` of deliveries after the first (default 3)"},
 	{Field: "retry_delay_seconds", Usage: "stream: `seconds` before each retry (default 1)"},
 	{Field: "enable_dlq", Usage: "stream: keep dead letters (default true); turn off with --enable-dlq=false"},
 	{Field: "retention_maxlen", Usage: "`entries` to keep in each partition, if the stream sets no number (default: all)"},
 	{Field: "lease", Usage: "`duration` for which a consumer holds a message (default 30s) or an owner may be silent (default 10s)"},
-	{Field: "max_in_flight", Usage: "stream: `number` of leases out at once (default 1000)"},
+	{Field: "max_in_flight", Usage: "stream: maximum `number` of messages leased at once (default 1000)"},
 	{Field: "max_pending", Usage: "stream: `number` of unsettled messages (default 100000)"},
-	{Field: "on_uncertain", Usage: "stream: after a lease has run out, retry (default) or hold"},
-	{Field: "when_exhausted", Usage: "stream: when retries are used and a lease had run out, dead_letter (default) or hold"},
+	{Field: "on_uncertain", Usage: "stream: after a lease has expired, retry (default) or hold"},
+	{Field: "when_exhausted", Usage: "stream: when retries are exhausted and a lease had expired, dead_letter (default) or hold"},
 	{Field: "lifetime", Usage: "stream: `duration` after which a message expires (default: never)"},
 	{Field: "retention", Usage: "stream: `duration` for which acknowledged messages stay in the ledger (default 168h)"},
 	{Field: "tick_interval", Usage: "event_store: `seconds` between reads while caught up (default 1)"},
@@ -92,7 +93,7 @@ func subscriptionList(a *cli.App) *cobra.Command {
 				cmp.Or(s.GetDestination(), cmp.Or(s.GetLane(), "-")), cli.Optional(s.Lag),
 			}
 		})
-	c.Flags().StringVar(&req.Stream, "stream", "", "only of this stream")
+	c.Flags().StringVar(&req.Stream, "stream", "", "filter by stream")
 	return c
 }
 
@@ -200,6 +201,6 @@ func subscriptionDelete(a *cli.App) *cobra.Command {
 			return nil
 		})
 	c.Flags().BoolVar(&p.Force, "force", false,
-		"delete it although work is unsettled; pending messages become dead letters")
+		"delete it even if work remains; pending messages become dead letters")
 	return operations.WaitByDefault(c)
 }

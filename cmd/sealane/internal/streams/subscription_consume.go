@@ -51,10 +51,10 @@ func subscriptionConsume(a *cli.App) *cobra.Command {
 	}
 	f := c.Flags()
 	f.IntVar(&o.count, "count", 0, "stop after this many entries; default: go on until interrupted")
-	f.IntVar(&o.batch, "batch-size", 0, "entries of one read, 1 to 1000; default: messages_per_tick")
+	f.IntVar(&o.batch, "batch-size", 0, "entries per read, 1 to 1000; default: messages_per_tick")
 	f.StringVar(&o.consumer, "consumer", "", "consumer name; default: NAME-HOST-PID-RANDOM")
 	f.StringVar(&o.nack, "nack", "", "stream: fail each message with this error text")
-	f.BoolVar(&o.permanent, "permanent", false, "with --nack: without retries")
+	f.BoolVar(&o.permanent, "permanent", false, "with --nack: fail each message permanently, without retries")
 	f.BoolVar(&o.standby, "standby", false, "event_store: wait while another consumer owns it")
 	return c
 }

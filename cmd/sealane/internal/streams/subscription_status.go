@@ -44,7 +44,7 @@ func subscriptionStatus(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&stream, "stream", "", "only of this stream")
+	c.Flags().StringVar(&stream, "stream", "", "filter by stream")
 	return c
 }
 
