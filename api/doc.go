@@ -1,12 +1,12 @@
-// Package api is where the contract lives: the protos of the public API and of the log, and what is generated from them.
+// Package api holds the protos of the public API, the log and the peer protocol, and the code generated from them.
 //
-// What it is. Directories: proto (the source, whose comments are the reference documentation), gen (generated, committed, never edited),
-// third_party (protos that the annotations need). README.md has the rules. This package itself has no code, only tests of the contract.
+// proto is the source, and its comments are the reference documentation. gen is generated and committed, and never
+// edited by hand. third_party has the protos that the annotations need. README.md has the rules. The package itself has
+// no code, only tests of the contract.
 //
-// What it may not do. Nothing here knows any other package of Sealane: conversions to and from our own types belong to those who use them.
+// Nothing here imports another package of Sealane: conversions belong to the packages that need them. The public API
+// and the log never embed each other's messages. HTTP paths are exactly those of the table in rest_test.go, JSON shows
+// the short names of enum values, and the numbers of log commands never change.
 //
-// Invariants it keeps. Public API and log never embed each other; HTTP paths are exactly the published table; JSON shows the short names of
-// enum values; numbers of log commands never change (I10).
-//
-// Where to start. proto/sealane/v1/delivery_service.proto for clients, proto/sealane/log/v1/entry.proto for the log.
+// Start with proto/sealane/v1/delivery_service.proto for clients, and proto/sealane/log/v1/entry.proto for the log.
 package api

@@ -19,7 +19,7 @@ func read[M proto.Message](t *testing.T, body string, into M) M {
 	return into
 }
 
-// The bodies below are those that DESIGN 12 shows, with every field that it names.
+// Example request and response bodies, which must keep parsing with every field that they name.
 
 func TestReadReplay(t *testing.T) {
 	m := read(t, `{"operation_id":"op-7","reason":"receiver fixed","replay":{"filter":{"destination":"billing","reason":"EXHAUSTED",
@@ -59,7 +59,7 @@ func TestReadTwoKindsIsRefused(t *testing.T) {
 	}
 }
 
-// The destination file of DESIGN 12 as JSON, with durations in seconds.
+// An example destination file as JSON, with durations in seconds.
 const billing = `{
 	"name": "billing",
 	"http": {

@@ -105,7 +105,7 @@ func newGateway(t *testing.T) (*backend, http.Handler) {
 	return b, mux
 }
 
-// An HTTP call becomes the request that the contract describes, and the answer has the shape that DESIGN 12 shows.
+// An HTTP call becomes the request that the contract describes, and the response has the published shape.
 func TestGateway(t *testing.T) {
 	slot := uint32(0)
 	for _, c := range []struct {

@@ -59,7 +59,7 @@ func TestControlEntryHasTheEnvelopeOfEntry(t *testing.T) {
 	}
 }
 
-// Numbers of commands are for ever (I10). A new one is added at the end of this table; none is ever changed.
+// Command numbers are stored in logs, so they never change. Add a new command at the end of this table.
 func TestLogCommandNumbers(t *testing.T) {
 	for _, c := range []struct {
 		of   protoreflect.MessageDescriptor

@@ -20,7 +20,7 @@ type binding struct {
 	call, rpc, body, answer string
 }
 
-// The REST table of DESIGN 12. The raw-body submit, metrics, health and console are no RPCs.
+// The published REST routes. The raw-body submit, metrics, health and the console are not RPCs, so they are not listed.
 var restTable = []binding{
 	{"PUT /v1/destinations/{name}", "DestinationService.ApplyDestination", "destination", ""},
 	{"GET /v1/destinations", "DestinationService.ListDestinations", "", ""},

@@ -11,7 +11,7 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
-// MaxDetailBytes bounds what evidence and failures say for people.
+// MaxDetailBytes bounds the human-readable text of evidence and failures.
 const MaxDetailBytes = 256
 
 // Errors of opening targets.
@@ -44,7 +44,8 @@ type Request struct {
 const (
 	// StatementAccepted: the receiver said it has the message.
 	StatementAccepted = "RECEIVER_ACCEPTED"
-	// StatementReceiver: the receiver said it did not take the message. The audit counts those that were false apart (P4).
+	// StatementReceiver: the receiver said it did not take the message. It may be wrong, so the audit counts false
+	// statements separately.
 	StatementReceiver = "RECEIVER_STATEMENT"
 	// StatementBefore: not one byte left this process.
 	StatementBefore = "BEFORE_OWNERSHIP"
@@ -90,7 +91,7 @@ type Adapter[Spec any] interface {
 
 // Stats are the connections of one target.
 type Stats struct {
-	Open int // all of them, idle and in hand
+	Open int // idle and reserved
 	Idle int
 }
 
@@ -103,16 +104,16 @@ type Target interface {
 	// RequestHash is the hash of what Send would send, apart from what differs between attempts: time, signature, attempt number, and the parent
 	// in the traceparent of a traced attempt.
 	RequestHash(r *Request) [32]byte
-	// Close lets go of idle connections. Connections in hand stay usable until they are released.
+	// Close closes idle connections. Reserved connections stay usable until they are released.
 	Close()
 	Stats() Stats
 }
 
-// Conn is a connection in hand, reserved for one attempt.
+// Conn is a connection that is reserved for one attempt.
 type Conn interface {
-	// Send makes at most one physical request and always returns an outcome, soon after ctx ends. The gate is asked at most once, right before
-	// the first byte, possibly on another goroutine; it must not block. A second Send on the same connection in hand sends nothing and
-	// says NOT_PUBLISHED with ADAPTER_BUG.
+	// Send makes at most one physical request and always returns an outcome, soon after ctx ends. It calls the gate at
+	// most once, right before the first byte, possibly on another goroutine; the gate must not block. A second Send on
+	// the same reservation sends nothing and returns NOT_PUBLISHED with ADAPTER_BUG.
 	Send(ctx context.Context, r *Request, gate Gate) Outcome
 	// Release gives the connection back, after Send or instead of it. Call it exactly once.
 	Release()
@@ -125,7 +126,8 @@ const ClassNoConnection = "CONNECTIONS_EXHAUSTED"
 type ConnectError struct {
 	Class  string // the adapter's closed set
 	Detail string // for people, bounded
-	// Blocked marks what does not pass by itself: a pinned identity differs, an address is not permitted, a secret is missing.
+	// Blocked marks a failure that will not clear by itself: a pinned identity differs, an address is not permitted, or
+	// a secret is missing.
 	Blocked bool
 	// Local marks a shortage of this node, which says nothing about the peer.
 	Local bool

@@ -1,13 +1,13 @@
-// Package delivery is the seam between a shard's runtime and the networks: one attempt, made at most once, and what is known of it.
+// Package delivery defines the interface between a shard's runtime and the network adapters: the request of one
+// attempt, and its outcome.
 //
-// What it is. The interfaces an adapter satisfies, the request it is given and the outcome it returns. An adapter classifies, it never decides:
-// retry, dead letter and circuit are the shard's (R001).
+// An adapter only classifies what happened. The shard decides on retries, dead letters and the circuit. No adapter
+// retries, follows a redirect or counts attempts: one admitted attempt is at most one physical request. The package
+// imports only policy.
 //
-// What it may not do. No adapter retries, follows or repeats: one admission is at most one physical request (P2). Nothing here counts attempts.
-// It imports only policy.
+// Every adapter keeps these rules. It sends nothing unless the gate allowed it right before the first byte. It reports
+// NOT_PUBLISHED only with evidence, and the text of an error is never evidence.
 //
-// Invariants it keeps (REQUIREMENTS.md D): 7, nothing is sent unless the gate was passed right before the first byte; 20, NOT_PUBLISHED is said
-// only with evidence; error text is never evidence.
-//
-// Where to start. adapter.go; then delivery/http for webhooks, and deliverytest for what every adapter must pass.
+// Start with adapter.go. delivery/http is the webhook adapter, and deliverytest has the tests that every adapter must
+// pass.
 package delivery

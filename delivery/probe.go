@@ -7,7 +7,8 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
-// Prober is a Target whose receiver can be asked what became of a message (C.6). A question has no effect at the receiver and is no attempt.
+// Prober is a Target whose receiver can be asked whether it has a message. A probe has no effect at the receiver, and
+// does not count as an attempt.
 type Prober interface {
 	// Probes says how much the answers prove; false where the destination describes no probe.
 	Probes() (policy.Probe, bool)

@@ -1,10 +1,10 @@
-// Package sink is the scriptable receiver behind `sealane sink`: a webhook endpoint that does on purpose what receivers do by accident.
+// Package sink is the scriptable receiver behind `sealane sink`: a webhook endpoint that simulates failures.
 //
-// What it is. An http.Handler whose paths choose the answer, and a record of every request, written before the answer is sent, so that a ledger
-// can be audited against it. Demos, tests and benchmarks use it as a library.
+// It is an http.Handler whose request path selects the response. It records every request before it responds, so that a
+// node's records can be audited against it. The record is bounded, and reports how much it has dropped. Demos, tests
+// and benchmarks use the package as a library.
 //
-// What it may not do. It imports nothing of ours and knows nothing of Sealane but the header names of a webhook. Its record is bounded; when it
-// drops, it says so. It verifies no signature.
+// It imports no other package of Sealane, knows only the header names of a webhook, and verifies no signature.
 //
-// Where to start. New, then the table of paths in answers.go; admin.go for reading the record.
+// Start with New, then the table of paths in answers.go. admin.go serves the record.
 package sink

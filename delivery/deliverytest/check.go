@@ -20,7 +20,7 @@ func Message() *delivery.Request {
 	}
 }
 
-// Claim takes a connection in hand.
+// Claim takes a reserved connection.
 func Claim(t testing.TB, target delivery.Target) delivery.Conn {
 	t.Helper()
 	if c, ok := target.TryConn(); ok {
@@ -39,7 +39,7 @@ func passes() error { return nil }
 func CheckOutcome(t testing.TB, o delivery.Outcome) {
 	t.Helper()
 	if !policy.LegalOutcome(o.SideEffect, o.Disposition) {
-		t.Errorf("%s with %s is not a legal outcome (R175)", o.SideEffect, o.Disposition)
+		t.Errorf("%s with %s is not a legal outcome", o.SideEffect, o.Disposition)
 	}
 	e := o.Evidence
 	fits := map[policy.SideEffect][]string{

@@ -1,21 +1,26 @@
-// Package webhook is the HTTP adapter: one request per admission, over a connection that was in hand before the admission was written.
+// Package webhook is the HTTP adapter. It makes one request per admitted attempt, over a connection that was reserved
+// before the admission was written.
 //
-// What it is. A Target keeps connections to one URL. Each lies under a wire, which sees every request in clear, above TLS: the wire asks the send gate
-// on the first byte of a request, and can stop every byte after it. Send writes one request, reads the head of the answer and classifies it by one
-// table (rules.go, C.1 of REQUIREMENTS.md with DESIGN 6's change). The body of an answer is read within a size and a time bound so that the
-// connection can be used again; it never changes what the head decided. A 2xx that comes while the request is still being written counts only once all of
-// that was written.
+// A Target keeps connections to one URL. Each is wrapped in a wire, which sits above TLS and so sees every request in
+// clear. The wire checks the send gate at the first byte of a request, and can stop any later byte. Send writes one
+// request, reads the response headers and classifies them by the table in rules.go (see docs/webhooks.md). The response
+// body is read, within a size and a time limit, so that the connection can be reused; it never changes the
+// classification. A 2xx that arrives while the request is still being written counts only once the whole request was
+// written.
 //
-// Over HTTP/1 the sending goroutine writes the request and reads its answer by itself (exchange.go); net/http only parses. A connection has no
-// goroutine, so nobody reads an idle one: its socket is looked at before it is handed out, right before the first byte, and every second.
+// Over HTTP/1 the sending goroutine writes the request and reads the response itself (exchange.go); net/http only
+// parses. A connection has no goroutine, so nothing reads an idle one. Instead its socket is checked before it is
+// handed out, right before the first byte, and every second.
 //
-// Over HTTP/2 net/http does both. A connection carries one request at a time, so that the wire knows whose bytes it sees; its frames say what the
-// library's errors hide (REFUSED_STREAM, the last stream of a GOAWAY).
+// Over HTTP/2 net/http writes and reads. A connection carries one request at a time, so that the wire knows which
+// request its bytes belong to. The wire reads from the frames what the library's errors hide (REFUSED_STREAM, the last
+// stream of a GOAWAY).
 //
-// What it may not do. It never resends: a request is bound to one connection (over HTTP/2 an http.ClientConn, which retries nothing),
-// follows no redirect and uses a proxy only as a tunnel. Secrets appear in no error, no log and no evidence.
+// The adapter never resends: a request is bound to one connection (over HTTP/2 an http.ClientConn, which retries
+// nothing), follows no redirect and uses a proxy only as a tunnel. Secrets appear in no error, log or evidence. Private
+// addresses are refused by the address that is actually dialled (for proxies, see delivery/internal/egress). The rules
+// of package delivery apply too.
 //
-// Invariants it keeps: those of package delivery; private addresses are refused on the address really dialled (behind a proxy: proxy.go).
-//
-// Where to start. target.go for connections, wire.go for the gate, send.go and exchange.go for one request, rules.go for what an answer means.
+// Start with target.go for connections, wire.go for the gate, send.go and exchange.go for one request, and rules.go for
+// what a response means.
 package webhook

@@ -17,7 +17,8 @@ import (
 // errHeadTooLong: the heads of an answer, informational ones included, have more than MaxResponseHeader bytes.
 var errHeadTooLong = errors.New("the answer's head is too long")
 
-// scratch is the memory of one exchange over HTTP/1. It goes from request to request, not with the connection: an idle connection has none.
+// scratch holds the buffers of one HTTP/1 exchange. It is reused between requests and not tied to a connection, so an
+// idle connection has none.
 type scratch struct {
 	fields []Header
 	out    []byte
@@ -138,8 +139,9 @@ func (w *wire) sendRest(payload []byte, s *sending, ended chan<- struct{}) {
 	}
 }
 
-// hasten bounds the wait for an answer that shall be there already: after a write has failed, one that was sent before the peer closed, and the body of
-// one whose head came before the request was written. An error means that the connection is closed, and then nothing waits.
+// hasten shortens the wait for a response that should have arrived already: one that the peer sent before it closed and
+// made a write fail, or the body of one whose headers came before the request was written. An error means that the
+// connection is closed, and then nothing waits.
 func (w *wire) hasten() { _ = w.raw.SetReadDeadline(time.Now().Add(lastWords)) }
 
 // answer reads the final head. A request whose writing failed can still have one: the receiver refused it and closed without reading all of it.
@@ -157,8 +159,9 @@ func (b *scratch) answer(s *sending, unsent error) (*http.Response, error) {
 	return resp, err
 }
 
-// alongside reads the body of an answer whose head came before its request was written, until both are over: the receiver may read on only when it has got
-// rid of its answer, an echo for example. It tells whether the answer had an end, after at most so many bytes and soon after that of the request.
+// alongside reads the body of a response whose headers came before its request was fully written, until both are done.
+// A receiver such as an echo may read more only once it has sent its response. It reports whether the response ended
+// within the byte limit and soon after the request.
 func (w *wire) alongside(answer io.Reader, most int, written <-chan struct{}) bool {
 	ended := make(chan bool, 1)
 	go func() {
@@ -170,14 +173,15 @@ func (w *wire) alongside(answer io.Reader, most int, written <-chan struct{}) bo
 	return <-ended && w.raw.SetReadDeadline(time.Time{}) == nil
 }
 
-// finishEarly is finish for a 2xx that came while a long request was being written. The receiver may want the rest all the same, and nobody else can give
-// it the message once this attempt counts as PUBLISHED; so the rest is written, for as long as the context lets it.
+// finishEarly is finish for a 2xx that came while a long request was being written. The receiver may still want the
+// rest, and the message is never sent again once this attempt is PUBLISHED. So the rest is written for as long as the
+// context allows.
 func (b *scratch) finishEarly(resp *http.Response, rest <-chan struct{}, size int) bool {
 	b.left = math.MaxInt
 	return b.wire.alongside(resp.Body, size+MaxResponseBody, rest) && b.reusable(resp)
 }
 
-// finish reads what is left of an answer within a size and a time bound, and tells whether the connection can be used again: the answer has ended
+// finish reads what is left of an answer within a size and a time bound, and reports whether the connection can be used again: the answer has ended
 // where it said, and nothing follows it. What it finds never changes what the head decided. An answer that ends with its connection is not read: nobody
 // needs to wait for it.
 func (b *scratch) finish(resp *http.Response) bool {
@@ -207,7 +211,8 @@ func (b *scratch) drain(body io.Reader) bool {
 	return err == nil && n <= MaxResponseBody && b.wire.raw.SetReadDeadline(time.Time{}) == nil
 }
 
-// join waits for the goroutine that writes the rest of a request that was refused. It is cut short unless its last write has begun, and then too, soon.
+// join waits for the goroutine that writes the rest of a refused request. It stops the goroutine at once, or after a
+// short wait if its last write has begun.
 func (h *hand) join(rest <-chan struct{}, s *sending) {
 	if h.broken || !s.whole.Load() {
 		h.broken = true

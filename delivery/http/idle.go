@@ -52,7 +52,8 @@ func (o *idleOrder) longest(by time.Time) *conn {
 	return nil
 }
 
-// takeRoom counts one more connection for a target that has so many in use. Idle ones are no obstacle: they make room.
+// takeRoom counts one more connection for a target that already has the given number in use. Idle connections do not
+// prevent it: they are closed to free capacity.
 func (a *Adapter) takeRoom(own int) error {
 	most := a.opt.MaxConns
 	before := int(a.open.Add(1)) - 1
@@ -63,9 +64,10 @@ func (a *Adapter) takeRoom(own int) error {
 	return egress.Shortage(fmt.Sprintf("it has %d of the %d connections of this node, and the rest is in use or kept for others", own, most), nil)
 }
 
-// relieve closes the connection that is idle for the longest, whose ever it is, while more than half of what the node may have are open. It is called
-// for each connection that is made or given back, so that targets that are done leave room for others. What was used within restTime belongs to a target
-// at work, which would have to dial anew at once: it gives way only to a new connection for which there is no room at all.
+// relieve closes the longest-idle connection of any target while more than half of the node's limit are open. It runs
+// whenever a connection is made or released, so that finished targets free capacity for others. A connection used
+// within restTime belongs to a busy target, which would have to dial again at once, so it is closed only if a new
+// connection cannot be made otherwise.
 func (a *Adapter) relieve(dialling bool) {
 	open, most := a.open.Load(), int64(a.opt.MaxConns)
 	if open <= most/2 {

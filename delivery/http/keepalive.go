@@ -33,7 +33,7 @@ type idleState struct {
 	since     time.Time     // the last response, or the dial; holding a connection without sending does not move it
 	announced time.Duration // Keep-Alive: timeout, or 0
 	survived  time.Duration // the idle time at which it was last seen open
-	sendBy    time.Time     // for a connection in hand whose timeout is known; otherwise zero
+	sendBy    time.Time     // for a reserved connection whose timeout is known; otherwise zero
 }
 
 // announcedTimeout returns the shortest timeout in the Keep-Alive header, or 0.

@@ -15,7 +15,8 @@ const (
 	foundEnd
 )
 
-// peeker finds nothing on platforms without a look that takes nothing: an HTTP/2 connection's own reader notices a close there.
+// peeker finds nothing on platforms that cannot peek at a socket. There, an HTTP/2 connection's own reader notices a
+// close.
 type peeker struct{}
 
 func (*peeker) prepare() {}

@@ -75,7 +75,8 @@ func (s *socket) Read(p []byte) (int, error) {
 	return s.Conn.Read(p)
 }
 
-// listen reads what the peer has said by now, at most one byte of it in clear, and does not wait. Read keeps what that means.
+// listen reads what the peer has sent so far, at most one byte of plaintext, without waiting. Read records what that
+// means.
 func (w *wire) listen() {
 	w.secured.hurried = w
 	_, _ = w.Read(w.one[:])

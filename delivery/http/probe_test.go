@@ -18,7 +18,7 @@ func probeOf(url string) *Probe {
 	return &Probe{URL: url + "/{webhook_id}", Found: []int{200}, Absent: []int{404}, Rules: policy.Probe{AbsentIsAuthoritative: true}}
 }
 
-// Table C.6, HTTP STATUS_PROBE: what a real peer over a real connection says, and what it is read as.
+// TestProbeRows checks how each response of a real server to a probe is classified.
 func TestProbeRows(t *testing.T) {
 	redirect := deliverytest.Say("HTTP/1.1 302 Found\r\nLocation: /elsewhere\r\nContent-Length: 0\r\n\r\n")
 	endless := deliverytest.Say("HTTP/1.1 200 OK\r\nContent-Length: 1000000000000\r\n\r\n" + strings.Repeat("x", 1<<20))

@@ -136,7 +136,8 @@ func newUpload(s *sending) *upload {
 
 func (u *upload) end() { u.once.Do(func() { close(u.over) }) }
 
-// Close is how net/http says that a request is over, whatever ended it. A write with the last byte may still be under way, and then has the last word.
+// Close is how net/http signals that a request is over, for whatever reason. A write of the last byte may still be
+// under way, and its result then takes precedence.
 func (u *upload) Close() error {
 	if u.s.cut() {
 		u.end()

@@ -84,7 +84,8 @@ func patience(class string) time.Duration {
 	return time.Minute
 }
 
-// TestStatusRows is table C.1 with DESIGN 6's change, each status against a real connection, both verdicts.
+// TestStatusRows checks the classification of each status over a real connection, with both settings of
+// status_verdicts.
 func TestStatusRows(t *testing.T) {
 	type want struct {
 		rule string
@@ -219,7 +220,7 @@ func TestBodyNeverChangesA2xx(t *testing.T) {
 	}
 }
 
-// TestRequestIsWhatItShouldBe: headers of DESIGN 12, bytes exactly the payload, whatever they are.
+// A request has the documented headers, and its body is exactly the payload, whatever bytes that has.
 func TestRequestIsWhatItShouldBe(t *testing.T) {
 	payloads := map[string][]byte{
 		"none": nil, "json with odd spacing": []byte("{ \"a\" :1,\n\"a\":2 }  "), "html": []byte("& < > \u2028 😀"), "nul and invalid": {0, 0xff, 0xfe, '\n', 0},
@@ -286,7 +287,7 @@ func TestMissingSecretBlocks(t *testing.T) {
 	}
 }
 
-// TestGateRefuses: a gate that says no at the last moment means that not one byte left (P2).
+// If the gate refuses at the last moment, not one byte is sent.
 func TestGateRefuses(t *testing.T) {
 	r := deliverytest.NewReceiver(t, deliverytest.Answer("200 OK"))
 	target := open(t, Spec{URL: r.URL()})

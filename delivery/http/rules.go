@@ -32,7 +32,7 @@ const (
 	classHTTP11Required = "HTTP_1_1_REQUIRED"
 )
 
-// rule is one row of table C.1.
+// rule is one row of the table that classifies responses and errors. Evidence records carry its ID.
 type rule struct {
 	id          string
 	side        policy.SideEffect
@@ -57,11 +57,12 @@ var (
 	ruleDowngrade = rule{"HTTP_H17", policy.NotPublished, policy.Fenced}
 )
 
-// statusRule finds the row of a complete final head.
+// statusRule finds the rule for a complete final response.
 //
-// Statuses that the table does not name are read by their class. Another 3xx is a moved target (H7). Another 4xx means 400, as RFC 9110
-// section 15 tells a client to take it: the message is refused (H8). From 500 on, and from 600 on, which is no HTTP status at all, nobody who
-// could know has spoken: UNKNOWN (H16). A status below 200 is not final (H6).
+// A status that the table does not list is classified by its class. Any other 3xx is a moved target (H7). Any other 4xx
+// is treated as 400, as RFC 9110 section 15 requires: the message is refused (H8). Any other status from 500 on,
+// including invalid ones from 600 on, may not come from the receiver itself, so it is UNKNOWN (H16). A status below 200
+// is not final (H6).
 func statusRule(status int, retryAfter, strict bool) rule {
 	switch status {
 	case 401, 403, 407:
@@ -93,8 +94,8 @@ func statusRule(status int, retryAfter, strict bool) rule {
 	return rule{"HTTP_H16", policy.Unknown, policy.MessageRetriable}
 }
 
-// serverRule is DESIGN 6's change to H16: a complete 500, 501, 503, 505, 507 or 508 is the receiver's own statement that it did not accept.
-// 502, 504, 52x and whatever else is from 500 on are a gateway's or nobody's, which cannot know.
+// serverRule classifies a 5xx. A complete 500, 501, 503, 505, 507 or 508 is the receiver's own statement that it did
+// not accept the message. 502, 504, 52x and any other status from 500 on may come from a gateway, which cannot know.
 func serverRule(status int, retryAfter bool) rule {
 	switch status {
 	case 503:
@@ -166,10 +167,11 @@ func classifyUnbuildable(err error) delivery.Outcome {
 	return before(ruleUnbuilt, classBuild, err.Error())
 }
 
-// classifyUnsent is row H1: nothing was written. A connection that was found closed costs the message nothing. Where its peer had answered on it before,
-// this is no word about the target either: servers close connections when they are idle and when they are replaced, all at once then, and the next dial
-// shows whether there is anybody. A new one that is closed at once is the lane's trouble, like a refused dial, and so is a deadline: over HTTP/2 a server
-// may permit no stream for as long as it likes. A cancel is neither's, and is counted.
+// classifyUnsent is rule H1: nothing was written. A connection that was found closed does not use the message's retry
+// budget. If it had served a request before, it says nothing about the target either: servers close idle connections,
+// and close all at once when they are replaced, and the next dial shows whether the target is up. A new connection that
+// is closed at once is a lane failure, like a refused dial. So is a deadline, since an HTTP/2 server may withhold
+// streams indefinitely. A cancel is the fault of neither, and is counted.
 func classifyUnsent(err error, proven bool) delivery.Outcome {
 	switch {
 	case errors.Is(err, context.Canceled):
@@ -203,7 +205,7 @@ func classifyStreamLost(code uint32) delivery.Outcome {
 // errCutShort: the receiver said that it has the message before it had all of it, and then did not take the rest.
 var errCutShort = errors.New("answered before the request was complete, and then did not take the rest")
 
-// classifyLost is for bytes that were written and an answer that did not come: UNKNOWN. The class is for people and statistics.
+// classifyLost handles a request that was written but got no response: UNKNOWN. The error class is only informational.
 func classifyLost(ctx context.Context, err error, informational bool) delivery.Outcome {
 	r := ruleLost
 	if informational {

@@ -105,8 +105,9 @@ func (h *hand) awaitUpload(ctx context.Context, resp *http.Response, accepted de
 	return cutShort(ctx, accepted, s)
 }
 
-// cutShort is for a 2xx from a receiver that then did not take the rest of its request: it spoke of a message that it did not have, and may have failed
-// since. So this is as unknown as any request that was broken off; what the answer said is kept for people.
+// cutShort handles a 2xx from a receiver that then did not read the rest of the request. It acknowledged a message that
+// it did not have, and may have failed since, so the outcome is as unknown as that of any interrupted request. The
+// response is kept in the evidence.
 func cutShort(ctx context.Context, accepted delivery.Outcome, s *sending) delivery.Outcome {
 	out := classifyLost(ctx, errCutShort, false)
 	if code := s.reset.Load(); code >= 0 {
@@ -116,7 +117,7 @@ func cutShort(ctx context.Context, accepted delivery.Outcome, s *sending) delive
 	return out
 }
 
-// withheld stands in place of a library's complaint about an answer, which quotes it: a receiver may have echoed what it was sent.
+// withheld replaces a library's error text that quotes a response, because a receiver may have echoed what it was sent.
 const withheld = "the answer could not be read; it is not quoted, since the request held secrets"
 
 // headersTooLarge is in the library's error where an HTTP/2 receiver has said that it takes no such headers: the message's fault, not the connection's. The error

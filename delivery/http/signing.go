@@ -15,8 +15,8 @@ import (
 	"github.com/sealane/sealane/delivery/internal/egress"
 )
 
-// SecretTime is how long a resolved secret is used before its reference is read again, so that a rotated secret needs no new version of the
-// destination (R201).
+// SecretTime is how long a resolved secret is used before its reference is read again, so that a rotated secret needs
+// no new version of the destination.
 const SecretTime = 30 * time.Second
 
 const secretPrefix = "whsec_"

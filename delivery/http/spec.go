@@ -47,7 +47,8 @@ const (
 	firstWrite = 16 << 10
 	// pieceBytes bounds the writes after the first one. An early 408 proves something only until the last of them has begun.
 	pieceBytes = 32 << 10
-	// lastWords is how long an answer is still waited for after a write has failed; lastWrite, how long a write may still take after the answer.
+	// lastWords is how long to wait for a response after a write has failed. lastWrite is how long a write may take
+	// after the response.
 	lastWords = time.Second
 	lastWrite = 50 * time.Millisecond
 	// DefaultTotalConns bounds the connections of all targets where the node names no bound.
@@ -143,8 +144,8 @@ type Options struct {
 	Secret func(SecretRef) (string, error)
 	// Roots are the certificate authorities; nil is the system's.
 	Roots *x509.CertPool
-	// MaxConns bounds the connections of all targets together; 0 is DefaultTotalConns. From half of it on the one that is idle for the longest,
-	// and for a second at least, makes room for each that is new or given back.
+	// MaxConns limits the connections of all targets together; 0 is DefaultTotalConns. Once half of them are open, each
+	// new or released connection closes the longest-idle one, if that has been idle for at least a second.
 	MaxConns int
 	// Now is the clock of timestamps, evidence and idle times; nil is time.Now.
 	Now func() time.Time
@@ -296,8 +297,8 @@ func percentEncode(s string) string {
 	return string(b)
 }
 
-// inASCII writes an international host name as the network knows it. Everybody then uses the same form: who looks it up, who checks a certificate for it,
-// and the Host header. It is false for what no name can be.
+// inASCII converts an international host name to its ASCII form, so that the DNS lookup, the certificate check and the
+// Host header all use the same one. It returns false for an invalid name.
 func inASCII(u *url.URL) bool {
 	host := u.Hostname()
 	if strings.IndexFunc(host, func(r rune) bool { return r >= utf8.RuneSelf }) < 0 {

@@ -63,8 +63,8 @@ type conn struct {
 	secrets *secrets
 }
 
-// lookAfter is how long an HTTP/2 connection must have been idle for TryConn to look at its socket too. On one used more recently the connection's
-// own reader has noticed, or the look before the first byte will.
+// lookAfter is how long an HTTP/2 connection must have been idle for TryConn to check its socket too. On one that was
+// used more recently, a close is noticed by the connection's own reader or by the check before the first byte.
 const lookAfter = time.Second
 
 // An HTTP/1 connection that has carried busyAnswers requests, the last within busyPause, is handed out without a look at
@@ -86,7 +86,7 @@ func (c *conn) close() {
 	c.wire.Close()
 }
 
-// gone tells whether an idle connection is known to be of no more use. Over HTTP/2 its own reader has noticed; over HTTP/1 nobody reads while it is
+// gone reports whether an idle connection is known to be of no more use. Over HTTP/2 its own reader has noticed; over HTTP/1 nobody reads while it is
 // idle, so its socket is looked at, which costs a system call.
 func (c *conn) gone() bool {
 	if c.h2 != nil {
@@ -110,7 +110,7 @@ func (c *conn) reserve(now time.Time) bool {
 	return c.h2 == nil || (idle < lookAfter || !c.wire.spoiled()) && c.h2.Reserve() == nil
 }
 
-// hand is a connection in hand, for one attempt.
+// hand is a reserved connection, for one attempt.
 type hand struct {
 	*conn
 	spent    bool // the reservation is used up

@@ -172,7 +172,8 @@ func TestIdleAndLifeTime(t *testing.T) {
 	})
 }
 
-// TestSecretRotation: a secret is read again after its time (R201); one that is gone then stops sending, and costs the message nothing.
+// A secret is read again after SecretTime. If it is gone by then, sending stops without using the message's retry
+// budget.
 func TestSecretRotation(t *testing.T) {
 	secret := func(s string) string { return secretPrefix + base64.StdEncoding.EncodeToString([]byte(s)) }
 	first, second := secret("first secret, long enough"), secret("second secret, long enough")

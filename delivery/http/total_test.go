@@ -14,8 +14,8 @@ import (
 	"github.com/sealane/sealane/delivery/internal/egress"
 )
 
-// TestTotalConnections: the targets of one node share a bound, so that many destinations cannot take the files that the node needs. Those at work keep
-// what they have of it, and what rests makes room until half is free.
+// The targets of one node share a connection limit, so that many destinations cannot use up the node's file
+// descriptors. Busy targets keep their connections, and idle ones are closed until half of the limit is free.
 func TestTotalConnections(t *testing.T) {
 	r := deliverytest.NewReceiver(t, deliverytest.Answer("200 OK"))
 	clock := newClock()

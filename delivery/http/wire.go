@@ -39,9 +39,9 @@ type socket struct {
 	hurried *wire // set while the connection is only looked at
 }
 
-// Write refuses while the connection is only looked at. Reading makes TLS write where the peer sent a broken record or wants new keys; with a peer that
-// does not read, that would wait for ever, and with it whoever looks: the loop of a shard, or the sweep with its target locked. What TLS had to say is
-// lost, so the connection is of no more use.
+// Write fails while the connection is only being peeked at. Reading makes TLS write if the peer sent a broken record or
+// wants new keys. If the peer does not read, that write would block forever, and with it the caller: a shard's loop, or
+// the sweep with its target locked. The TLS message is lost, so the connection cannot be used again.
 func (s *socket) Write(p []byte) (int, error) {
 	if w := s.hurried; w != nil {
 		w.unasked.Store(true)
@@ -85,7 +85,7 @@ func (w *wire) discardUnsent() {
 	}
 }
 
-// spoiled tells whether an idle connection can carry no further request: its peer closed or reset it, or said something unasked, which could be taken
+// spoiled reports whether an idle connection can carry no further request: its peer closed or reset it, or said something unasked, which could be taken
 // for the answer to the next request. Over HTTP/2 a peer may speak at any time.
 func (w *wire) spoiled() bool {
 	switch {
@@ -119,8 +119,8 @@ const (
 // errSpoiled: the connection turned out to be closed by its peer before anything was written to it.
 var errSpoiled = errors.New("the peer closed the connection while it was idle")
 
-// sending is one request's way over a wire. Exactly one of begun and barred follows waiting, in whatever order the writer and the caller come;
-// likewise endSent and endCut.
+// sending is the state of one request on a wire. Exactly one of begun and barred follows waiting, whether the writer or
+// the caller comes first; likewise endSent and endCut.
 type sending struct {
 	gate    delivery.Gate
 	now     func() time.Time
@@ -161,12 +161,12 @@ func (s *sending) begin(w *wire) error {
 	return nil
 }
 
-// bar makes sure that a request that has not begun never will, and tells whether it had begun.
+// bar makes sure that a request that has not begun never will, and reports whether it had begun.
 func (s *sending) bar() (hadBegun bool) {
 	return !s.phase.CompareAndSwap(waiting, barred) && s.phase.Load() == begun
 }
 
-// cut makes sure that the last byte of a request is never written, and tells whether that came in time.
+// cut makes sure that the last byte of a request is never written, and reports whether that came in time.
 func (s *sending) cut() bool {
 	return s.end.CompareAndSwap(endOpen, endCut) || s.end.Load() == endCut
 }
@@ -190,7 +190,7 @@ func (s *sending) hear(p []byte) {
 	}
 }
 
-// informational tells whether an HTTP/1 answer began with a 1xx head.
+// informational reports whether an HTTP/1 answer began with a 1xx head.
 func (s *sending) informational() bool {
 	return int(s.heard.Load()) == len(s.start) && bytes.HasPrefix(s.start[:], []byte("HTTP/1.")) && s.start[8] == ' ' && s.start[9] == '1'
 }

@@ -59,8 +59,9 @@ type sent struct {
 	id          string
 }
 
-// Run tells the story. It returns ErrAudit if the end does not balance, and another error if a step failed. Nothing is left running; the
-// temporary directory is kept only after a failure, and the error names it; an interrupted run keeps nothing.
+// Run runs the demo. It returns ErrAudit if the final audit fails, and another error if a step fails. It leaves nothing
+// running. The temporary directory is kept only after a failure, and the error names it; an interrupted run keeps
+// nothing.
 func Run(ctx context.Context, o Options) (err error) {
 	dir, err := os.MkdirTemp(o.Parent, "sealane-demo-")
 	if err != nil {
@@ -177,8 +178,8 @@ func (d *demo) await(ctx context.Context, id string, want sealanev1.GenerationSt
 	return m, nil
 }
 
-// until asks again and again until the answer is yes, the step's bound is reached, or the node has gone. A node that is not reachable for a
-// moment is asked again.
+// until polls until the condition holds, the step times out, or the node exits. It retries while the node is briefly
+// unreachable.
 func (d *demo) until(ctx context.Context, ask func(context.Context) (bool, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, stepBound)
 	defer cancel()

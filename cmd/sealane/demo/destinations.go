@@ -36,7 +36,7 @@ func destinations(url string) []*sealanev1.Destination {
 	}
 	flow := http(events, eventsPath)
 	flow.Lane = &sealanev1.LaneLimits{MaxInFlight: eventsInFlight}
-	// The receiver of events promises to treat a repeated webhook-id as one, so the policy may repeat what nobody can tell about.
+	// The receiver of events deduplicates by webhook-id, so the policy may retry attempts whose outcome is unknown.
 	flow.Uncertainty = &sealanev1.UncertaintyPolicy{
 		OnUncertain: sealanev1.OnUncertain_retry, MaxRetries: 3, ReceiverDedupWindow: durationpb.New(time.Hour),
 	}

@@ -1,15 +1,14 @@
-// Package demo tells the story of one node in under a minute: deliveries, a retry, a dead letter, an uncertainty that an operator settles, a
-// circuit that opens and recovers, a node that is killed under load, and an audit of all of it.
+// Package demo runs a scripted demonstration of one node in under a minute: deliveries, a retry, a dead letter, an
+// uncertain message that an operator resolves, a circuit that opens and recovers, a stream, a kill under load, and an
+// audit of all of it.
 //
-// What it is. A script. The node is a real child process of the same binary with a temporary data directory, so that it can be killed; the
-// receiver is the scriptable sink in this process, whose record is an append-only file written before each answer. What the story says happened
-// is read back from the ledger and from that record, never assumed.
+// The node is a child process of the same binary with a temporary data directory, so that it can be killed. The
+// receiver is a sink in this process, which appends each request to a file before it responds. What the demo reports is
+// read back from the node and from that file, never assumed.
 //
-// What it may not do. It reaches into nothing: it uses the public API as any client would. It waits for nothing without a bound, and pauses for
-// nothing but what it waits for. It never passes when the audit does not.
+// The demo uses only the public API. Every wait has a time limit, and there are no artificial pauses. It fails if the
+// audit fails. The audit checks that no acknowledged message is lost, every message is in exactly one state, every
+// request that the receiver saw has its own admitted attempt, and every repetition was permitted.
 //
-// Invariants it checks, as the audit of DESIGN 1 P4 counts them: no acknowledged message is lost, every message is in exactly one state, every
-// request the receiver saw has its own admission, and every repetition has its permission.
-//
-// Where to start. demo.go has the order of the scenes; audit.go has the judgement.
+// demo.go has the order of the scenes, and audit.go the audit.
 package demo

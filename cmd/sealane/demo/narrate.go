@@ -5,7 +5,8 @@ import (
 	"io"
 )
 
-// narrator prints the story. A failed write is remembered by nobody: the story is for people, the result is the returned error.
+// narrator prints the demo's commentary. It ignores write errors, because the demo's result is the error that Run
+// returns.
 type narrator struct {
 	w      io.Writer
 	bold   bool

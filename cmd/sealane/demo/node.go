@@ -17,7 +17,8 @@ import (
 
 const nodeID = "demo"
 
-// node is the child process. Its addresses are drawn at the first start and kept over restarts, so that clients find it again.
+// node is the child process. Its addresses are chosen at the first start and kept across restarts, so that clients find
+// it again.
 type node struct {
 	binary, dataDir, logPath string
 	env                      []string
@@ -73,7 +74,8 @@ func (n *node) start(ctx context.Context, flags ...string) error {
 	}
 }
 
-// watchOutput passes the line that says ready on, empty if there is none, and reads the rest so that the child never waits for us.
+// watchOutput forwards the child's ready line, or an empty one if there is none. It drains the rest, so that the child
+// never blocks on a write.
 func watchOutput(out io.Reader, ready chan<- string) {
 	lines := bufio.NewScanner(out)
 	for lines.Scan() {

@@ -9,7 +9,8 @@ import (
 
 const shippingMessages = 10
 
-// circuit: the receiver refuses everybody, so the lane stops by itself; the receiver is repaired, and the lane goes on by itself.
+// circuit shows a lane that stops by itself while its receiver refuses everything, and resumes once the receiver is
+// fixed.
 func (d *demo) circuit(ctx context.Context) error {
 	d.receiver.sink.SetMode(shippingPath, "/status/401")
 	ids := make([]string, shippingMessages)

@@ -29,7 +29,7 @@ type Link struct {
 	session  Session
 	identity string
 	scope    string       // begins each checkpoint
-	claims   atomic.Int64 // connections in hand
+	claims   atomic.Int64 // reserved connections
 	invalid  atomic.Bool
 	blamed   atomic.Bool // a failure that attempts share has been counted against the circuit
 

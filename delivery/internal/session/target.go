@@ -176,7 +176,7 @@ func (t *Target) closeIfUnused(l *Link) {
 	}
 }
 
-// claim turns an acquired session into a connection in hand, or releases it if the server would queue the request.
+// claim turns an acquired session into a reserved connection, or releases it if the server would queue the request.
 func (t *Target) claim(l *Link) (delivery.Conn, bool) {
 	if n := l.claims.Add(1); l.Capacity > 0 && n > int64(l.Capacity) {
 		l.claims.Add(-1)

@@ -84,7 +84,7 @@ func (a *App) LookupEnv(name string) (string, bool) {
 	return "", false
 }
 
-// IsTerminal tells whether a stream is a terminal, where people would wait for a prompt or want colour.
+// IsTerminal reports whether a stream is a terminal, where people would wait for a prompt or want colour.
 func IsTerminal(stream any) bool {
 	f, ok := stream.(*os.File)
 	if !ok {

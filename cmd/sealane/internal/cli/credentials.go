@@ -12,7 +12,8 @@ import (
 	"github.com/sealane/sealane/server/access"
 )
 
-// credentials are the flags that say who calls. The names of their variables differ from the node's own: a shell may have both.
+// credentials holds the flags that identify the caller. Their environment variables differ from the node's own, because
+// one shell may set both.
 type credentials struct{ ca, cert, key, apiKey string }
 
 const (
@@ -31,7 +32,8 @@ func (c *credentials) flags(cmd *cobra.Command) {
 	f.StringVar(&c.apiKey, "api-key", "", "file that contains the API key ("+EnvAPIKeyFile+", or "+EnvAPIKey+" for the key itself)")
 }
 
-// credentials are what the flags and variables give a client. An API key never stands on a command line, where other users of the machine see it.
+// credentials reads the client's TLS settings and API key from flags and variables. A key is never accepted on the
+// command line, where other users of the machine can see it.
 func (a *App) credentials() (config *tls.Config, apiKey string, err error) {
 	c := a.caller
 	variable := func(name string) string {

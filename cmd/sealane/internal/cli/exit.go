@@ -134,7 +134,7 @@ func (f Failure) Print(w io.Writer) {
 	line("try:", f.Try)
 }
 
-// Explain turns any error into what people are told.
+// Explain turns any error into the message, advice and exit code that the user gets.
 func (a *App) Explain(err error) Failure {
 	var usage *UsageError
 	var pending *pendingError
@@ -185,7 +185,7 @@ func (a *App) Explain(err error) Failure {
 	return Failure{Message: err.Error(), ExitCode: ExitRefused}
 }
 
-// lastWords is the last error of several tries, without the code where there is no reason.
+// lastWords returns the text of the last error of several tries. It omits the status code if the error has no reason.
 func lastWords(err error) string {
 	if e, ok := client.AsError(err); ok && e.Reason == "" {
 		return e.Message
@@ -193,7 +193,7 @@ func lastWords(err error) string {
 	return err.Error()
 }
 
-// explainCall is the same for what a node answered, or for the lack of an answer.
+// explainCall is Explain for a node's error response, or for the lack of a response.
 func (a *App) explainCall(e *client.Error) Failure {
 	f := Failure{Message: e.Message, Reason: e.Reason, Code: codeName(e.Code), Field: e.Field,
 		Details: maps.Clone(e.Metadata), Try: advice(e), ExitCode: ExitRefused}
@@ -247,7 +247,7 @@ type RerunError struct{ Err error }
 
 func (e *RerunError) Error() string { return e.Err.Error() }
 
-// NotAwaitedError: an operation was not waited for to its end. It goes on by itself.
+// NotAwaitedError means that the command stopped waiting for an operation, which continues.
 type NotAwaitedError struct {
 	ID    string
 	State sealanev1.OperationState_Value

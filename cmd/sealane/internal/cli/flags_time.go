@@ -31,7 +31,7 @@ func (a *App) pastFlag(name, text, dayAgo string) (*timestamppb.Timestamp, error
 	return t, err
 }
 
-// FromNow tells whether a time is given as a duration.
+// FromNow reports whether a time is given as a duration.
 func FromNow(text string) bool {
 	_, err := input.Relative(text)
 	return err == nil

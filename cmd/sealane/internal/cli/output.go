@@ -69,7 +69,7 @@ func PrintRowsJSON[M proto.Message](a *App, name string, rows []M, next string) 
 // Table prints rows in columns as wide as their widest cell.
 type Table struct{ rows [][]string }
 
-// Add takes cells as they are; much of them was written by others.
+// Add appends a row. It escapes control characters, because cells often hold text from outside.
 func (t *Table) Add(cells ...string) {
 	for i, c := range cells {
 		cells[i] = Printable(c)
@@ -105,7 +105,7 @@ func (t *Table) Print(w io.Writer) {
 	}
 }
 
-// StatusLine replaces the line of work under way on a terminal.
+// StatusLine replaces the progress line on a terminal. Elsewhere it prints nothing.
 func (a *App) StatusLine(text string) {
 	if IsTerminal(a.Err) {
 		fmt.Fprintf(a.Err, "\r\x1b[K%s", text)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// What others wrote cannot move the cursor or turn the order of what a table shows.
+// Untrusted text in a table cannot move the cursor or change the writing direction.
 func TestTablesShowNoControlCharacters(t *testing.T) {
 	var out strings.Builder
 	cells := &Table{}

@@ -35,7 +35,7 @@ func (p Paging) Check() error {
 	return nil
 }
 
-// FetchPages reads pages until the limit; next goes on where it ended, and is empty where there is no more.
+// FetchPages reads pages up to the limit. next is the token of the following page, and is empty after the last.
 func FetchPages[T any](p Paging, page func(size int32, token string) ([]T, string, error)) (rows []T, next string, err error) {
 	next = p.token
 	for len(rows) < p.Limit {
@@ -52,7 +52,7 @@ func FetchPages[T any](p Paging, page func(size int32, token string) ([]T, strin
 	return rows, next, nil
 }
 
-// PrintRows prints a list's table, or says that there is nothing, and tells where it goes on.
+// PrintRows prints a list's table, or the text none if it is empty, and the token of the next page.
 func (a *App) PrintRows(t *Table, rows int, none, next string) {
 	if rows == 0 {
 		fmt.Fprintln(a.Err, none)

@@ -61,7 +61,8 @@ func YesNo(b bool) string {
 	return "no"
 }
 
-// Printable makes text of others safe to show on a terminal: control characters and those that change the direction of writing become visible.
+// Printable makes untrusted text safe to show on a terminal: it replaces control characters, and those that change the
+// writing direction, by question marks.
 func Printable(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r < ' ' || r == 0x7f || r >= 0x80 && r < 0xa0 || r == 0x2028 || r == 0x2029 || unicode.Is(unicode.Bidi_Control, r) {

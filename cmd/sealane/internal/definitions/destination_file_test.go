@@ -14,7 +14,7 @@ import (
 	"github.com/sealane/sealane/internal/input"
 )
 
-// The example of DESIGN 12, as it stands there.
+// billingFile is a destination file that uses every section.
 const billingFile = `
 name: billing
 http:

@@ -32,7 +32,7 @@ func writeDestination(w io.Writer, d *sealanev1.Destination) error {
 // shortRetries is the span below which retries are unlikely to outlast an ordinary outage. Apply warns at the same one.
 const shortRetries = 10 * time.Minute
 
-// noteShortRetries names the destinations that an ordinary outage would cost messages, and says what to do.
+// noteShortRetries names the destinations whose retries would not outlast an ordinary outage, and says what to do.
 func noteShortRetries(w io.Writer, rows []*sealanev1.Destination) {
 	var short []string
 	for _, d := range rows {

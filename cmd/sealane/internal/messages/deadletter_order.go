@@ -25,7 +25,7 @@ them, when and why is kept. Dead letters that wait for export are skipped. This 
 Give message IDs, or select dead letters with the same flags as for replay; --all selects all. Preview
 with --dry-run.`
 
-// deadLetterChoice is which dead letters an operation means: some messages, or what a filter finds.
+// deadLetterChoice holds the flags that select the dead letters of an operation.
 type deadLetterChoice struct {
 	destination, state, failure, class string
 	failed                             cli.Period
@@ -44,7 +44,7 @@ func (d *deadLetterChoice) flags(c *cobra.Command) {
 	f.BoolVar(&d.all, "all", false, "select all dead letters")
 }
 
-// filter reads the flags; nil where messages are named.
+// deadLetterFilter builds a filter from the flags. It returns nil if message IDs are given.
 func deadLetterFilter(a *cli.App, cmd *cobra.Command, d *deadLetterChoice, ids []string) (*sealanev1.DeadLetterFilter, error) {
 	chosen := *d != deadLetterChoice{all: d.all}
 	switch {
@@ -72,7 +72,8 @@ func deadLetterFilter(a *cli.App, cmd *cobra.Command, d *deadLetterChoice, ids [
 	}, nil
 }
 
-// orderingDeadLetters makes a command that gives an operation on dead letters, which are named or selected. build gets which.
+// orderingDeadLetters makes a command that starts an operation on dead letters. build receives either a filter or
+// message IDs.
 func orderingDeadLetters(a *cli.App, use, short, long string, dryRun *bool,
 	build func(req *sealanev1.CreateOperationRequest, filter *sealanev1.DeadLetterFilter,
 		ids []string) error) *cobra.Command {

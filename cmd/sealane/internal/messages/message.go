@@ -64,7 +64,7 @@ func messageGet(a *cli.App) *cobra.Command {
 	return c
 }
 
-// readAt is the time that an answer speaks of: the shard's clock, or this machine's where the node did not say.
+// readAt returns the time of a read: the shard's clock, or this machine's if that is later or the node sent none.
 func readAt(r *sealanev1.ReadMetadata, now time.Time) time.Time {
 	if t := r.GetShardClock(); t != nil && t.AsTime().After(now) {
 		return t.AsTime()

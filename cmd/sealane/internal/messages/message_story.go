@@ -14,7 +14,7 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
 
-// story tells what became of one message, from what the node answered. It adds no knowledge of its own: only words.
+// story prints the history of one message. It only puts the node's response into words.
 type story struct {
 	w     io.Writer
 	now   time.Time
@@ -59,8 +59,8 @@ func (s *story) tell() {
 	s.safe()
 }
 
-// removed tells what is still known of a message that was purged or trimmed. Its attempts are gone, those of earlier generations too, so nothing is left
-// that could prove that the receiver does not have it.
+// removed prints what is still known of a message that was purged or trimmed. The attempts of all its generations are
+// gone, so nothing can prove that the receiver does not have it.
 func (s *story) removed() {
 	t, state := s.m.GetTombstone(), s.m.GetState()
 	s.line("%s was removed; its payload and its attempts are gone, this record stays", s.m.GetId())
@@ -298,7 +298,7 @@ func (s *story) unknown() (numbers []uint32) {
 	return numbers
 }
 
-// endedBefore tells whether a generation failed or was delivered: what was cancelled since was a replay, and can be made again.
+// endedBefore reports whether a generation failed or was delivered: what was cancelled since was a replay, and can be made again.
 func (s *story) endedBefore() bool {
 	return slices.ContainsFunc(s.m.GetGenerations(), func(g *sealanev1.Generation) bool {
 		state := g.GetState()
@@ -306,7 +306,7 @@ func (s *story) endedBefore() bool {
 	})
 }
 
-// mayHaveIt tells whether any attempt of any generation was published or is unknown.
+// mayHaveIt reports whether any attempt of any generation was published or is unknown.
 func (s *story) mayHaveIt() bool {
 	for _, g := range s.m.GetGenerations() {
 		for _, t := range g.GetAttempts() {

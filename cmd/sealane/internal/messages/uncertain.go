@@ -78,7 +78,7 @@ func uncertainList(a *cli.App) *cobra.Command {
 	return c
 }
 
-// printInbox prints one line for each attempt, or, of one message, all that is known. What to type next goes to the other stream.
+// printInbox prints one line for each attempt, or all details if full is set. Suggested commands go to standard error.
 func printInbox(a *cli.App, all *sealanev1.ListUncertainAttemptsResponse, full bool) {
 	rows, t := all.GetUncertainAttempts(), &cli.Table{}
 	if full {
@@ -186,7 +186,7 @@ func byItself(u *sealanev1.UncertainAttempt) string {
 	return "asked again " + cli.Time(u.GetLastProbe().GetNextAt())
 }
 
-// printUncertain is one item of the inbox: age, cause, what is known, what may be done and what it would mean.
+// printUncertain prints one attempt in full: its age and cause, what is known, and the effect of each verdict.
 func printUncertain(w io.Writer, u *sealanev1.UncertainAttempt) {
 	line := func(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
 	line("%s generation %d attempt %d to %s", u.GetMessageId(), u.GetGeneration(), u.GetAttempt(), u.GetDestination())

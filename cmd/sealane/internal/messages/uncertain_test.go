@@ -9,7 +9,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// TestByItself: what comes without a person is said while a question is under way, too.
+// The next automatic step is also reported while a probe is in flight.
 func TestByItself(t *testing.T) {
 	soon := timestamppb.New(time.Unix(0, 0))
 	for want, p := range map[string]*sealanev1.ProbeReport{

@@ -52,7 +52,7 @@ same DIR is refused. An interrupted command removes only the files that it wrote
 					Retried: backupWaits(a), Patience: a.Timeout,
 				})
 				a.StatusLine("")
-				if err == context.Canceled { // itself: nothing went wrong when the files were removed
+				if err == context.Canceled { // not wrapped, so removing the files succeeded
 					return errors.New("the backup was interrupted; nothing of it is left")
 				}
 				if errors.Is(err, backup.ErrNoState) {
@@ -73,7 +73,8 @@ same DIR is refused. An interrupted command removes only the files that it wrote
 	return c
 }
 
-// backupWaits tells what a backup waits for: in a pipe too, where it would look as if nothing happened, and there each thing once.
+// backupWaits returns a callback that reports why a backup is waiting. It also reports outside a terminal, where the
+// command would seem to hang, but does not repeat itself there.
 func backupWaits(a *cli.App) func(error) {
 	last := ""
 	return func(err error) {

@@ -57,8 +57,8 @@ Start a node:
 	return cli.Group("certs", "Generate certificates for trying out TLS", dev)
 }
 
-// howToCall shows how to call a node that runs with the files of a directory. The key and the certificate stay in files, where no list of
-// processes shows them.
+// howToCall prints example calls for a node that uses the files in dir. The key and the certificate are passed as
+// files, so that they do not appear in process listings.
 func howToCall(a *cli.App, dir, http string) {
 	fmt.Fprintf(a.Out, `Call it, as the role whose key you take (%[3]s), or with the client's certificate, which has them all:
   sealane message list --tls-ca %[1]s/ca.pem --api-key %[1]s/keys/reader
@@ -100,7 +100,8 @@ func MakeDevCerts(dir string, hosts []string) error {
 	return writePrivate(dir, contents)
 }
 
-// writePrivate writes files that only their owner can read. The directory of keys must be new: of two commands at once, one goes no further.
+// writePrivate writes files that only their owner can read. The keys directory must not exist yet, so that only one of
+// two concurrent commands proceeds.
 func writePrivate(dir string, contents map[string][]byte) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
@@ -122,7 +123,7 @@ func UseDevCerts(cfg *server.Config, dir string) {
 		in(devPrincipals)
 }
 
-// isSecured tells whether a directory holds what MakeDevCerts makes.
+// isSecured reports whether a directory holds what MakeDevCerts makes.
 func isSecured(dir string) bool {
 	entries, err := os.ReadDir(dir)
 	return err == nil && slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == devPrincipals })

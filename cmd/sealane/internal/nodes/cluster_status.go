@@ -14,7 +14,7 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
 
-// muchBehind is a lag that is worth a word: a replica that far behind takes noticeable time to lead.
+// muchBehind is the lag from which a replica is reported: one that far behind is slow to take over as leader.
 const muchBehind = 10_000
 
 func clusterStatus(a *cli.App) *cobra.Command {
@@ -79,7 +79,7 @@ func nodeState(n *sealanev1.Node) string {
 	return n.GetState().String()
 }
 
-// replicas lists a shard's replicas with their role, and how far they are behind where they are.
+// replicas lists a shard's replicas with their roles, and their lag if they have any.
 func replicas(s *sealanev1.Shard) string {
 	list := make([]string, 0, len(s.GetReplicas()))
 	for _, r := range s.GetReplicas() {

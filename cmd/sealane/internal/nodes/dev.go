@@ -67,7 +67,7 @@ func devCommand(a *cli.App) *cobra.Command {
 	return c
 }
 
-// holdsData tells whether a directory has been used before; its number of shards is then fixed.
+// holdsData reports whether a directory has been used before; its number of shards is then fixed.
 func holdsData(dir string) bool {
 	if dir == "" {
 		return false

@@ -10,7 +10,7 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/malloc"
 )
 
-// garbageRoom is how much garbage may gather between two collections at least, where the limit allows.
+// garbageRoom is the least garbage that may accumulate between two collections, if the memory limit allows it.
 const garbageRoom = 48 << 20
 
 // bytesPerArena is how much of the limit justifies one more arena of the C allocator.

@@ -197,8 +197,8 @@ func stopNode(n *server.Node, signals <-chan os.Signal) error {
 	}
 }
 
-// libraryLog takes what libraries print through the standard logger. What net/http says there is about receivers, and a receiver can make it say
-// it without end, so it is for debugging.
+// libraryLog redirects the standard logger, which libraries use, to debug level. net/http logs there about receivers,
+// and a receiver could otherwise flood the log.
 func libraryLog(to *slog.Logger) {
 	bridge := slog.NewLogLogger(to.Handler(), slog.LevelDebug)
 	stdlog.SetFlags(0)

@@ -153,7 +153,7 @@ func (s setting) applyTo(f *pflag.Flag) error {
 	return nil
 }
 
-// isKey tells whether a flag can be set by file and environment; --config and --help cannot.
+// isKey reports whether a flag can be set by file and environment; --config and --help cannot.
 func isKey(f *pflag.Flag) bool {
 	return f != nil && f.Name != "config" && f.Name != "help" && f.Name != "output"
 }

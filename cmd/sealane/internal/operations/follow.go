@@ -100,7 +100,8 @@ func Start(a *cli.App, cmd *cobra.Command, o Flags, req *sealanev1.CreateOperati
 	})
 }
 
-// unregistered names the operation id where the caller needs it: without a verdict the same id makes a repetition harmless.
+// unregistered returns err. If the operation may have been registered anyway, it first prints the ID that makes a
+// repetition safe.
 func unregistered(a *cli.App, id string, err error) error {
 	e, ok := client.AsError(err)
 	if ok && !client.NeverSent(err) && (e.Reason == "" && e.Code != codes.InvalidArgument || e.Reason == "MAYBE_ACCEPTED") {
@@ -119,7 +120,8 @@ func registered(a *cli.App, op *sealanev1.Operation) error {
 	return err
 }
 
-// follow shows an operation's progress on standard error until it is done, and then how it ended. ctx is the wait.
+// follow shows an operation's progress on standard error until it is done, and then its result. Cancelling ctx ends
+// only the wait.
 func follow(ctx context.Context, a *cli.App, c *client.Client, op *sealanev1.Operation) error {
 	last := ""
 	for now, err := range c.WatchOperation(ctx, op.GetOperationId()) {

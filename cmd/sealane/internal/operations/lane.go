@@ -92,7 +92,7 @@ func laneTable(rows []*sealanev1.Lane) *cli.Table {
 	return t
 }
 
-// slotOf is the lane's slot, or that it carries dead letters which are exported to the destination.
+// slotOf returns the lane's slot number, or "exports" for a lane of exported dead letters.
 func slotOf(l *sealanev1.Lane) string {
 	if l.GetExports() {
 		return "exports"
@@ -150,7 +150,8 @@ func laneGet(a *cli.App) *cobra.Command {
 	return c
 }
 
-// otherLanes lists the lanes of a destination beside slot 0, which was shown. Programs get the one lane that they asked for; the others are mentioned.
+// otherLanes lists a destination's lanes other than slot 0, which was already shown. With JSON output it only mentions
+// them on standard error.
 func otherLanes(ctx context.Context, a *cli.App, c *client.Client, destination string) error {
 	var others []*sealanev1.Lane
 	for l, err := range c.Lanes(ctx, &sealanev1.ListLanesRequest{Destination: destination}) {

@@ -16,8 +16,8 @@ const Pinned = "pinned"
 // maxHinted is how many messages of a replay are looked at for a hint.
 const maxHinted = 20
 
-// hintNewest tells who replays under the version that failed that there is a newer one. It is advice about an operation that is registered already: what
-// cannot be read now gives no hint, and no error.
+// hintNewest warns if a replay uses the destination version that failed although a newer one exists. The operation is
+// already registered, so a failed read gives no hint and no error.
 func hintNewest(ctx context.Context, a *cli.App, c *client.Client, p *sealanev1.Replay) {
 	newest := map[string]uint32{}
 	for _, m := range replayedMessages(ctx, c, p) {

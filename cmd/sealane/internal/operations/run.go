@@ -19,7 +19,7 @@ func RunFlags(c *cobra.Command, operation, why *string, dryRun *bool) {
 	c.Flags().BoolVar(dryRun, "dry-run", false, "show what would happen, and change nothing")
 }
 
-// Run registers a control operation and waits until it is done. done is what people read then.
+// Run registers a control operation and waits until it is done. It prints the text done on success.
 func Run(ctx context.Context, a *cli.App, c *client.Client, id, why string, req *sealanev1.CreateOperationRequest, done string) error {
 	if id == "" {
 		id = client.NewKey()

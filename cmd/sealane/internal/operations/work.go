@@ -48,7 +48,7 @@ func thingsOf(op *sealanev1.Operation, n uint64) string {
 	return cli.Plural(int(n), "step")
 }
 
-// onlyCounts tells whether an operation, or the request for one, is a dry run.
+// onlyCounts reports whether an operation, or the request for one, is a dry run.
 func onlyCounts(m proto.Message) bool {
 	r := m.ProtoReflect()
 	field := r.WhichOneof(r.Descriptor().Oneofs().ByName("parameters"))
@@ -60,7 +60,8 @@ func onlyCounts(m proto.Message) bool {
 	return flag != nil && p.Get(flag).Bool()
 }
 
-// printWork tells how an operation on lanes or messages ended: in numbers, why some were left out, and of a dry run a sample.
+// printWork prints the result of an operation on lanes or messages: its counts, why items were skipped, and for a dry
+// run a sample.
 func printWork(w io.Writer, op *sealanev1.Operation) {
 	p := op.GetProgress()
 	kind, _ := workOf(op)
