@@ -94,7 +94,7 @@ type Namespace struct {
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// It is not revoked.
 	Active bool `protobuf:"varint,2,opt,name=active,proto3" json:"active,omitempty"`
-	// The answering node's file of principals names it.
+	// The namespace appears in the responding node's principals file.
 	InFile bool `protobuf:"varint,3,opt,name=in_file,json=inFile,proto3" json:"in_file,omitempty"`
 	// Absent for `default`, and for a namespace that only the file names.
 	Created *AuditRecord `protobuf:"bytes,4,opt,name=created,proto3" json:"created,omitempty"`
@@ -178,7 +178,7 @@ func (x *Namespace) GetReopened() *AuditRecord {
 	return nil
 }
 
-// What is known of an API key. It never holds the key or its hash.
+// An API key's metadata. It never includes the key or its hash.
 type ApiKey struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The 10 hex digits after `slk_`. They are not secret.
@@ -409,9 +409,9 @@ func (x *CreateNamespaceResponse) GetUnchanged() bool {
 // Which namespaces to list.
 type ListNamespacesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Most rows of a page, 1 to 1 000. 0: 100.
+	// Most rows of a page, 1 to 1,000. 0 means 100.
 	PageSize int32 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// next_page_token of the page before. Empty: the first page.
+	// next_page_token of the previous page. Empty: the first page.
 	PageToken     string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -814,9 +814,9 @@ type ListApiKeysRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Empty: the caller's.
 	Namespace string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	// Most rows of a page, 1 to 1 000. 0: 100.
+	// Most rows of a page, 1 to 1,000. 0 means 100.
 	PageSize int32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// next_page_token of the page before. Empty: the first page.
+	// next_page_token of the previous page. Empty: the first page.
 	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -26,7 +26,8 @@ const (
 // The cluster as one node sees it.
 type Cluster struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Drawn when the cluster was made, 16 hexadecimal digits; part of every message id and of the meaning of every position.
+	// A random ID that was generated with the cluster, 16 hexadecimal digits. It is part of every message ID, and
+	// positions are valid only within it.
 	Incarnation string `protobuf:"bytes,1,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	// The node that answered.
 	AnsweredBy string `protobuf:"bytes,2,opt,name=answered_by,json=answeredBy,proto3" json:"answered_by,omitempty"`
@@ -36,11 +37,12 @@ type Cluster struct {
 	Shards []*Shard `protobuf:"bytes,4,rep,name=shards,proto3" json:"shards,omitempty"`
 	// The control group, which holds destinations, placement and operations.
 	ControlGroup *Shard `protobuf:"bytes,5,opt,name=control_group,json=controlGroup,proto3" json:"control_group,omitempty"`
-	// How many voters a shard wants. With fewer ACTIVE nodes than that it has fewer, and says so in its trouble; a cluster of one node has no more to give.
+	// The target number of voters per shard. With fewer ACTIVE nodes a shard has fewer voters and reports that in
+	// `trouble`, except in a cluster of one node.
 	ReplicationFactor uint32 `protobuf:"varint,6,opt,name=replication_factor,json=replicationFactor,proto3" json:"replication_factor,omitempty"`
-	// It was restored from a backup, and nothing is sent, expired or removed until an operation resume_cluster.
+	// The cluster was restored from a backup. Nothing is sent, expired or removed until a resume_cluster operation.
 	Paused bool `protobuf:"varint,7,opt,name=paused,proto3" json:"paused,omitempty"`
-	// The newest backup that it was restored from; absent where there is none.
+	// The newest backup that it was restored from; absent if there is none.
 	Restored *RestoredBackup `protobuf:"bytes,8,opt,name=restored,proto3" json:"restored,omitempty"`
 	// The apply version whose features are available. It rises when every group has been raised.
 	ApplyVersion uint32 `protobuf:"varint,9,opt,name=apply_version,json=applyVersion,proto3" json:"apply_version,omitempty"`
@@ -228,27 +230,28 @@ type Node struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Its id.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Where clients reach it, gRPC `host:port`; empty where not known.
+	// Where clients reach it, gRPC `host:port`; empty if not known.
 	GrpcAddress string `protobuf:"bytes,2,opt,name=grpc_address,json=grpcAddress,proto3" json:"grpc_address,omitempty"`
-	// Where clients reach it, HTTP `host:port`; empty where not known.
+	// Where clients reach it, HTTP `host:port`; empty if not known.
 	HttpAddress string `protobuf:"bytes,3,opt,name=http_address,json=httpAddress,proto3" json:"http_address,omitempty"`
 	// Where peers reach it, `host:port`.
 	PeerAddress string `protobuf:"bytes,4,opt,name=peer_address,json=peerAddress,proto3" json:"peer_address,omitempty"`
-	// Version of its binary; empty where not known.
+	// Version of its binary; empty if not known.
 	Version string `protobuf:"bytes,5,opt,name=version,proto3" json:"version,omitempty"`
-	// Boot id of its process, 16 hexadecimal digits; empty where not known.
+	// Boot id of its process, 16 hexadecimal digits; empty if not known.
 	BootId string `protobuf:"bytes,6,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
-	// When its process started; absent where not known.
+	// When its process started; absent if not known.
 	StartedAt *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
-	// The answering node can reach it.
+	// The responding node can reach it.
 	Reachable bool `protobuf:"varint,8,opt,name=reachable,proto3" json:"reachable,omitempty"`
-	// Its clock made a step: it admits and expires nothing until its peers agree.
+	// Its wall clock jumped. It starts no attempts and expires nothing until its peers agree on the time.
 	ClockGateClosed bool `protobuf:"varint,9,opt,name=clock_gate_closed,json=clockGateClosed,proto3" json:"clock_gate_closed,omitempty"`
-	// Shards that it leads, as the answering node knows.
+	// Shards that it leads, as the responding node knows.
 	Leading uint32 `protobuf:"varint,10,opt,name=leading,proto3" json:"leading,omitempty"`
-	// Whether it takes part, as the control group has it.
+	// Its membership state, as recorded by the control group.
 	State NodeState_Value `protobuf:"varint,11,opt,name=state,proto3,enum=sealane.v1.NodeState_Value" json:"state,omitempty"`
-	// Its replica id: node id, '@', the first 16 hexadecimal digits of its store id. A wiped node comes back under another.
+	// Its replica ID: the node ID, '@', and the first 16 hexadecimal digits of its store ID. A node whose data was wiped
+	// gets a new one.
 	ReplicaId string `protobuf:"bytes,12,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
 	// The highest apply version that its binary supports; 0 when it cannot be reached.
 	MaxApplyVersion uint32 `protobuf:"varint,13,opt,name=max_apply_version,json=maxApplyVersion,proto3" json:"max_apply_version,omitempty"`
@@ -400,29 +403,29 @@ type Shard struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Its number, from 0. Without meaning for the control group.
 	Number uint32 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
-	// The node that leads it; empty where there is none, or none is known.
+	// The node that leads it; empty if there is none, or none is known.
 	Leader string `protobuf:"bytes,2,opt,name=leader,proto3" json:"leader,omitempty"`
-	// The newest Raft term that the answering node knows.
+	// The newest Raft term that the responding node knows.
 	Term uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
 	// Its replicas, by node.
 	Replicas []*Replica `protobuf:"bytes,4,rep,name=replicas,proto3" json:"replicas,omitempty"`
-	// `shard:index` up to which the answering node has applied; empty where it holds no replica.
+	// `shard:index` up to which the responding node has applied; empty if it holds no replica.
 	AppliedPosition string `protobuf:"bytes,5,opt,name=applied_position,json=appliedPosition,proto3" json:"applied_position,omitempty"`
-	// The shard clock there; absent where it holds no replica.
+	// The shard clock there; absent if it holds no replica.
 	ShardClock *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=shard_clock,json=shardClock,proto3" json:"shard_clock,omitempty"`
 	// Generations pending there, of all namespaces; 0 for callers with neither role monitor nor cluster.
 	Pending uint64 `protobuf:"varint,7,opt,name=pending,proto3" json:"pending,omitempty"`
 	// Attempts UNKNOWN there, in the same way.
 	UncertainAttempts uint64 `protobuf:"varint,8,opt,name=uncertain_attempts,json=uncertainAttempts,proto3" json:"uncertain_attempts,omitempty"`
-	// It has a leader, and most of its voters are reachable, as the answering node knows.
+	// It has a leader, and most of its voters are reachable, as the responding node knows.
 	Available bool `protobuf:"varint,9,opt,name=available,proto3" json:"available,omitempty"`
-	// What is wrong with it, for people; empty where nothing is.
+	// A human-readable description of what is wrong; empty if nothing is.
 	Trouble string `protobuf:"bytes,10,opt,name=trouble,proto3" json:"trouble,omitempty"`
 	// The version of the rules by which its leader applies the log; 0 when no leader is known.
 	ApplyVersion uint32 `protobuf:"varint,11,opt,name=apply_version,json=applyVersion,proto3" json:"apply_version,omitempty"`
 	// When the digests of its replicas were last compared; absent if never.
 	VerifiedAt *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=verified_at,json=verifiedAt,proto3" json:"verified_at,omitempty"`
-	// Its replicas are known to differ. Trouble says what to do.
+	// Its replicas are known to differ. `trouble` says what to do.
 	Diverged      bool `protobuf:"varint,13,opt,name=diverged,proto3" json:"diverged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -556,13 +559,13 @@ type Replica struct {
 	NodeId string `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	// The part it plays.
 	Role ReplicaRole_Value `protobuf:"varint,2,opt,name=role,proto3,enum=sealane.v1.ReplicaRole_Value" json:"role,omitempty"`
-	// Index up to which it has applied; 0 where the answering node does not know.
+	// Index up to which it has applied; 0 if the responding node does not know.
 	AppliedIndex uint64 `protobuf:"varint,3,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
-	// How long ago it had heard from the leader, as it says; absent where the answering node does not know.
+	// The time since it last heard from the leader, by its own report; absent if the responding node does not know.
 	LastContact *durationpb.Duration `protobuf:"bytes,4,opt,name=last_contact,json=lastContact,proto3" json:"last_contact,omitempty"`
-	// ADDING, VOTER, REMOVING or TOMBSTONE, as the control group has it.
+	// ADDING, VOTER, REMOVING or TOMBSTONE, as recorded by the control group.
 	Placement string `protobuf:"bytes,5,opt,name=placement,proto3" json:"placement,omitempty"`
-	// Entries it has yet to apply, compared with the leader's commit index; absent where the answering node does not know.
+	// Entries it has yet to apply, compared with the leader's commit index; absent if the responding node does not know.
 	Lag *uint64 `protobuf:"varint,6,opt,name=lag,proto3,oneof" json:"lag,omitempty"`
 	// Its state differs from the majority's. It still votes, but neither leads nor serves reads until it is repaired.
 	Quarantined   bool `protobuf:"varint,7,opt,name=quarantined,proto3" json:"quarantined,omitempty"`

@@ -62,7 +62,7 @@ func (*GetClusterRequest) Descriptor() ([]byte, []int) {
 // The cluster.
 type GetClusterResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What the answering node knows.
+	// What the responding node knows.
 	Cluster       *Cluster `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -108,9 +108,10 @@ func (x *GetClusterResponse) GetCluster() *Cluster {
 // Asks for a state.
 type BackupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The shard. Absent: the control group. Back it up last: it must know what the shards know.
+	// The shard. Absent: the control group. Back up the control group last, so that it covers everything that the shards
+	// refer to.
 	Shard *uint32 `protobuf:"varint,1,opt,name=shard,proto3,oneof" json:"shard,omitempty"`
-	// The most that is read and sent in a second, so that deliveries go on, at least 65 536. 0: no bound.
+	// Maximum bytes to read and send per second, so that deliveries keep running; at least 65,536. 0: no limit.
 	BytesPerSecond uint64 `protobuf:"varint,2,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -160,7 +161,7 @@ func (x *BackupRequest) GetBytesPerSecond() uint64 {
 	return 0
 }
 
-// A part of the answer: progress while the state is read out, then once what it is, then the state.
+// One part of the response stream: first progress reports, then one description of the state, then the state's data.
 type BackupResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Exactly one.
@@ -279,7 +280,7 @@ type BackupHeader struct {
 	Bytes uint64 `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	// Digest of the state, 64 lower-case hexadecimal digits, as verify_digests computes it.
 	Digest string `protobuf:"bytes,6,opt,name=digest,proto3" json:"digest,omitempty"`
-	// Version of the log commands that made the state: what restores it must know them.
+	// Version of the log commands that produced the state. The binary that restores it must support that version.
 	LogVersion uint32 `protobuf:"varint,7,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
 	// The node's clock when the call came.
 	Began         *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=began,proto3" json:"began,omitempty"`

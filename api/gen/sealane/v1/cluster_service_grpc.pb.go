@@ -29,11 +29,12 @@ const (
 //
 // The cluster itself. Role: any, unless a call says otherwise.
 type ClusterServiceClient interface {
-	// Nodes and shards as the answering node sees them.
+	// Nodes and shards as the responding node sees them.
 	GetCluster(ctx context.Context, in *GetClusterRequest, opts ...grpc.CallOption) (*GetClusterResponse, error)
-	// Reads the state of one shard, or of the control group, for a backup: one consistent state that holds everything acknowledged before the call. Any
-	// node takes the call. `sealane backup create` asks for all shards and then for the control group, and writes what comes. A node reads out one
-	// at a time for backups: RESOURCE_EXHAUSTED, BACKUP_RUNNING. Not available over REST. Role: cluster.
+	// Streams the state of one shard, or of the control group, for a backup. The state is consistent and includes
+	// everything acknowledged before the call. Any node accepts the call. `sealane backup create` calls it for every
+	// shard and then for the control group. A node serves one backup at a time, and refuses another with
+	// RESOURCE_EXHAUSTED, BACKUP_RUNNING. Not available over REST. Role: cluster.
 	Backup(ctx context.Context, in *BackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupResponse], error)
 }
 
@@ -80,11 +81,12 @@ type ClusterService_BackupClient = grpc.ServerStreamingClient[BackupResponse]
 //
 // The cluster itself. Role: any, unless a call says otherwise.
 type ClusterServiceServer interface {
-	// Nodes and shards as the answering node sees them.
+	// Nodes and shards as the responding node sees them.
 	GetCluster(context.Context, *GetClusterRequest) (*GetClusterResponse, error)
-	// Reads the state of one shard, or of the control group, for a backup: one consistent state that holds everything acknowledged before the call. Any
-	// node takes the call. `sealane backup create` asks for all shards and then for the control group, and writes what comes. A node reads out one
-	// at a time for backups: RESOURCE_EXHAUSTED, BACKUP_RUNNING. Not available over REST. Role: cluster.
+	// Streams the state of one shard, or of the control group, for a backup. The state is consistent and includes
+	// everything acknowledged before the call. Any node accepts the call. `sealane backup create` calls it for every
+	// shard and then for the control group. A node serves one backup at a time, and refuses another with
+	// RESOURCE_EXHAUSTED, BACKUP_RUNNING. Not available over REST. Role: cluster.
 	Backup(*BackupRequest, grpc.ServerStreamingServer[BackupResponse]) error
 	mustEmbedUnimplementedClusterServiceServer()
 }

@@ -26,7 +26,8 @@ const (
 // What to do. The actor is taken from the credential.
 type CreateOperationRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The caller's id for it, 1 to 255 bytes, `[A-Za-z0-9._:-]`. The key of idempotency: never use it for two different things.
+	// An ID chosen by the caller, 1 to 255 bytes, `[A-Za-z0-9._:-]`. It is the idempotency key: never reuse it for a
+	// different operation.
 	OperationId string `protobuf:"bytes,1,opt,name=operation_id,json=operationId,proto3" json:"operation_id,omitempty"`
 	// Why, for the audit, 1 to 256 bytes.
 	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
@@ -365,7 +366,7 @@ type CreateOperationRequest_ResumeLane struct {
 }
 
 type CreateOperationRequest_CloseLane struct {
-	// Stops for ever and dead-letters what was not admitted.
+	// Closes lanes and dead-letters their unsent messages.
 	CloseLane *CloseLane `protobuf:"bytes,16,opt,name=close_lane,json=closeLane,proto3,oneof"`
 }
 
@@ -649,9 +650,9 @@ type ListOperationsRequest struct {
 	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Only by this actor. Empty: all.
 	Actor string `protobuf:"bytes,3,opt,name=actor,proto3" json:"actor,omitempty"`
-	// Most rows of a page, 1 to 1 000. 0: 100.
+	// Most rows of a page, 1 to 1,000. 0 means 100.
 	PageSize int32 `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// next_page_token of the page before. Empty: the first page.
+	// next_page_token of the previous page. Empty: the first page.
 	PageToken     string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -882,11 +883,11 @@ type PreflightRequest struct {
 	Attempt uint32 `protobuf:"varint,4,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	// For replay: the destination version as in Replay.version.
 	Version string `protobuf:"bytes,5,opt,name=version,proto3" json:"version,omitempty"`
-	// How fresh the answer must be. Unset: position where one is given, else local.
+	// How fresh the response must be. Unset: position where one is given, else local.
 	Consistency Consistency_Value `protobuf:"varint,6,opt,name=consistency,proto3,enum=sealane.v1.Consistency_Value" json:"consistency,omitempty"`
-	// `shard:index`: the answer must be at least as new. A position of another shard or of another cluster is INVALID_ARGUMENT.
+	// `shard:index`: the response must include this position. A position of another shard or of another cluster is INVALID_ARGUMENT.
 	Position string `protobuf:"bytes,7,opt,name=position,proto3" json:"position,omitempty"`
-	// How long to wait for the position, up to 60 s; then the answer is PENDING. Absent: 5 s.
+	// How long to wait for the position, up to 60 s; then the status is PENDING. Absent: 5 s.
 	Wait          *durationpb.Duration `protobuf:"bytes,8,opt,name=wait,proto3" json:"wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -981,9 +982,9 @@ func (x *PreflightRequest) GetWait() *durationpb.Duration {
 // What would happen.
 type PreflightResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Whether the action would be taken now; with allow_duplicate, where needs_allow_duplicate says so.
+	// Whether the action would be allowed now. If needs_allow_duplicate is set, only with allow_duplicate.
 	Allowed bool `protobuf:"varint,1,opt,name=allowed,proto3" json:"allowed,omitempty"`
-	// Why not, as the reason of the error that it would give; empty where it is allowed.
+	// The error reason that the action would fail with; empty if it is allowed.
 	RefusalReason string `protobuf:"bytes,2,opt,name=refusal_reason,json=refusalReason,proto3" json:"refusal_reason,omitempty"`
 	// The same for people.
 	RefusalExplanation string `protobuf:"bytes,3,opt,name=refusal_explanation,json=refusalExplanation,proto3" json:"refusal_explanation,omitempty"`
@@ -1103,7 +1104,7 @@ type PreflightAnswer struct {
 	Question PreflightQuestion_Value `protobuf:"varint,1,opt,name=question,proto3,enum=sealane.v1.PreflightQuestion_Value" json:"question,omitempty"`
 	// The answer.
 	Verdict PreflightVerdict_Value `protobuf:"varint,2,opt,name=verdict,proto3,enum=sealane.v1.PreflightVerdict_Value" json:"verdict,omitempty"`
-	// Why, for people.
+	// Why, as human-readable text.
 	Explanation string `protobuf:"bytes,3,opt,name=explanation,proto3" json:"explanation,omitempty"`
 	// Positions of the log entries that the answer rests on, oldest first; at most the newest 20.
 	Positions     []string `protobuf:"bytes,4,rep,name=positions,proto3" json:"positions,omitempty"`

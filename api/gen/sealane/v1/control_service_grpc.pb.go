@@ -30,13 +30,14 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Administrative acts as control operations: authenticated, idempotent, audited. Role: operator or admin; admin alone for what
-// cannot be undone; operations on the cluster: cluster.
+// Administrative changes, as control operations that are authenticated, idempotent and audited. Role: operator or
+// admin; admin for what cannot be undone; cluster for operations on the cluster.
 type ControlServiceClient interface {
-	// Registers an operation. The answer means registered, not carried out: read or watch it. The same operation_id with the same content
-	// gives the first receipt, from any node; with other content it is ALREADY_EXISTS, OPERATION_CONFLICT.
+	// Registers an operation. Success means that it is registered, not that it is done: get or watch it. Repeating an
+	// operation_id with the same content returns the existing operation, on any node. With other content it fails with
+	// ALREADY_EXISTS, OPERATION_CONFLICT.
 	CreateOperation(ctx context.Context, in *CreateOperationRequest, opts ...grpc.CallOption) (*CreateOperationResponse, error)
-	// One operation with its targets and its progress. Over REST the answer is the operation itself.
+	// One operation with its targets and its progress. Over REST the response is the operation itself.
 	GetOperation(ctx context.Context, in *GetOperationRequest, opts ...grpc.CallOption) (*GetOperationResponse, error)
 	// Operations, newest first.
 	ListOperations(ctx context.Context, in *ListOperationsRequest, opts ...grpc.CallOption) (*ListOperationsResponse, error)
@@ -117,13 +118,14 @@ func (c *controlServiceClient) Preflight(ctx context.Context, in *PreflightReque
 // All implementations must embed UnimplementedControlServiceServer
 // for forward compatibility.
 //
-// Administrative acts as control operations: authenticated, idempotent, audited. Role: operator or admin; admin alone for what
-// cannot be undone; operations on the cluster: cluster.
+// Administrative changes, as control operations that are authenticated, idempotent and audited. Role: operator or
+// admin; admin for what cannot be undone; cluster for operations on the cluster.
 type ControlServiceServer interface {
-	// Registers an operation. The answer means registered, not carried out: read or watch it. The same operation_id with the same content
-	// gives the first receipt, from any node; with other content it is ALREADY_EXISTS, OPERATION_CONFLICT.
+	// Registers an operation. Success means that it is registered, not that it is done: get or watch it. Repeating an
+	// operation_id with the same content returns the existing operation, on any node. With other content it fails with
+	// ALREADY_EXISTS, OPERATION_CONFLICT.
 	CreateOperation(context.Context, *CreateOperationRequest) (*CreateOperationResponse, error)
-	// One operation with its targets and its progress. Over REST the answer is the operation itself.
+	// One operation with its targets and its progress. Over REST the response is the operation itself.
 	GetOperation(context.Context, *GetOperationRequest) (*GetOperationResponse, error)
 	// Operations, newest first.
 	ListOperations(context.Context, *ListOperationsRequest) (*ListOperationsResponse, error)

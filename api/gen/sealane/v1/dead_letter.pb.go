@@ -23,8 +23,8 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// The durable record of a failed generation (DEAD_LETTERED), or of one that ran out of time (EXPIRED). Its decision core never changes;
-// only possible_duplicate, attempts_unknown, export and replayed_as move on.
+// The durable record of a generation that failed (DEAD_LETTERED) or ran out of time (EXPIRED). Only possible_duplicate,
+// attempts_unknown, export and replayed_as change after it is written.
 type DeadLetter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Message id.
@@ -45,9 +45,9 @@ type DeadLetter struct {
 	State GenerationState_Value `protobuf:"varint,8,opt,name=state,proto3,enum=sealane.v1.GenerationState_Value" json:"state,omitempty"`
 	// Why it failed.
 	Reason TerminalReason_Value `protobuf:"varint,9,opt,name=reason,proto3,enum=sealane.v1.TerminalReason_Value" json:"reason,omitempty"`
-	// Error class of the first attempt that was not published; empty where there was none.
+	// Error class of the first attempt that was not published; empty if there was none.
 	FirstErrorClass string `protobuf:"bytes,10,opt,name=first_error_class,json=firstErrorClass,proto3" json:"first_error_class,omitempty"`
-	// Error class of the last attempt that was not published; empty where there was none.
+	// Error class of the last attempt that was not published; empty if there was none.
 	LastErrorClass string `protobuf:"bytes,11,opt,name=last_error_class,json=lastErrorClass,proto3" json:"last_error_class,omitempty"`
 	// When it failed (not when the message was made, and not when this record was read).
 	FailedAt *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=failed_at,json=failedAt,proto3" json:"failed_at,omitempty"`
@@ -57,19 +57,19 @@ type DeadLetter struct {
 	AcceptedAt *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=accepted_at,json=acceptedAt,proto3" json:"accepted_at,omitempty"`
 	// Attempts admitted in this generation.
 	AttemptCount uint32 `protobuf:"varint,15,opt,name=attempt_count,json=attemptCount,proto3" json:"attempt_count,omitempty"`
-	// Settlements after the first that counted towards the budget.
+	// Attempts after the first that counted towards the retry budget.
 	RetryCount uint32 `protobuf:"varint,16,opt,name=retry_count,json=retryCount,proto3" json:"retry_count,omitempty"`
 	// Attempts that are UNKNOWN.
 	AttemptsUnknown uint32 `protobuf:"varint,17,opt,name=attempts_unknown,json=attemptsUnknown,proto3" json:"attempts_unknown,omitempty"`
-	// Whether the receiver can have it although it is listed here. Only ever rises.
+	// The receiver may have the message even though it failed. Once true, it stays true.
 	PossibleDuplicate bool `protobuf:"varint,18,opt,name=possible_duplicate,json=possibleDuplicate,proto3" json:"possible_duplicate,omitempty"`
 	// Where its export stands.
 	Export *DeadLetterExport `protobuf:"bytes,19,opt,name=export,proto3" json:"export,omitempty"`
-	// The generation that a replay made of it; 0 where none did.
+	// The generation that a replay made of it; 0 if none did.
 	ReplayedAs uint32 `protobuf:"varint,20,opt,name=replayed_as,json=replayedAs,proto3" json:"replayed_as,omitempty"`
-	// Retention and purge leave it alone: its export is not settled.
+	// Retention and purge skip it, because its export is not finished.
 	Held bool `protobuf:"varint,21,opt,name=held,proto3" json:"held,omitempty"`
-	// As submitted; empty where none was given.
+	// As submitted; empty if none was given.
 	OrderingKey string `protobuf:"bytes,22,opt,name=ordering_key,json=orderingKey,proto3" json:"ordering_key,omitempty"`
 	// Size of the payload in bytes.
 	PayloadSize uint32 `protobuf:"varint,23,opt,name=payload_size,json=payloadSize,proto3" json:"payload_size,omitempty"`
@@ -85,7 +85,7 @@ type DeadLetter struct {
 	ConsumerGroup string `protobuf:"bytes,28,opt,name=consumer_group,json=consumerGroup,proto3" json:"consumer_group,omitempty"`
 	// Who held the last lease.
 	Consumer string `protobuf:"bytes,29,opt,name=consumer,proto3" json:"consumer,omitempty"`
-	// As submitted; empty where none was given.
+	// As submitted; empty if none was given.
 	IdempotencyKey string `protobuf:"bytes,30,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -336,13 +336,13 @@ type DeadLetterExport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The state.
 	State ExportState_Value `protobuf:"varint,1,opt,name=state,proto3,enum=sealane.v1.ExportState_Value" json:"state,omitempty"`
-	// The same for every physical export of this dead letter; empty where no export is configured.
+	// The same in every attempt to export this dead letter; empty if no export is configured.
 	ExportId string `protobuf:"bytes,2,opt,name=export_id,json=exportId,proto3" json:"export_id,omitempty"`
-	// The destination it goes to; empty where no export is configured.
+	// The destination it goes to; empty if no export is configured.
 	Destination string `protobuf:"bytes,3,opt,name=destination,proto3" json:"destination,omitempty"`
 	// Export attempts admitted so far.
 	Attempts uint32 `protobuf:"varint,4,opt,name=attempts,proto3" json:"attempts,omitempty"`
-	// When the next one is due; absent where none is planned.
+	// When the next one is due; absent if none is planned.
 	NextAttemptAt *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=next_attempt_at,json=nextAttemptAt,proto3" json:"next_attempt_at,omitempty"`
 	// The last outcome; absent before the first. Where the state is PUBLISHED, the one that proves it.
 	LastOutcome *Outcome `protobuf:"bytes,6,opt,name=last_outcome,json=lastOutcome,proto3" json:"last_outcome,omitempty"`
@@ -476,7 +476,7 @@ func (x *DeadLetterExport) GetAbandonedReason() string {
 	return ""
 }
 
-// One open obligation: an attempt of which nobody can tell whether the receiver has it.
+// An attempt whose outcome is unknown: the receiver may or may not have the message.
 type UncertainAttempt struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Message id.
@@ -497,27 +497,30 @@ type UncertainAttempt struct {
 	Shard uint32 `protobuf:"varint,8,opt,name=shard,proto3" json:"shard,omitempty"`
 	// Since when it is UNKNOWN.
 	Since *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=since,proto3" json:"since,omitempty"`
-	// How long it has been UNKNOWN by the clock of the node that answers, not negative. It grows while the shard is idle and its clock stands still.
+	// How long it has been UNKNOWN, by the responding node's clock; never negative. It also grows while the shard is idle
+	// and the shard clock does not advance.
 	Age *durationpb.Duration `protobuf:"bytes,10,opt,name=age,proto3" json:"age,omitempty"`
 	// Error class of the unknown outcome, for example `TIMEOUT` or `RECOVERY`.
 	Cause string `protobuf:"bytes,11,opt,name=cause,proto3" json:"cause,omitempty"`
 	// The attempt with its evidence.
 	Ledger *Attempt `protobuf:"bytes,12,opt,name=ledger,proto3" json:"ledger,omitempty"`
-	// State of its generation: UNCERTAIN, or terminal where the generation was given up with the obligation open.
+	// State of its generation: UNCERTAIN, or a terminal state if the generation was given up while this attempt was still
+	// unknown.
 	GenerationState GenerationState_Value `protobuf:"varint,13,opt,name=generation_state,json=generationState,proto3,enum=sealane.v1.GenerationState_Value" json:"generation_state,omitempty"`
-	// When the policy sends again; absent where it does not.
+	// When the policy sends again; absent if it does not.
 	NextAttemptAt *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=next_attempt_at,json=nextAttemptAt,proto3" json:"next_attempt_at,omitempty"`
-	// The ordering key that it holds back; empty where it holds none.
+	// The ordering key that it holds back; empty if it holds none.
 	HoldsOrderingKey string `protobuf:"bytes,15,opt,name=holds_ordering_key,json=holdsOrderingKey,proto3" json:"holds_ordering_key,omitempty"`
-	// What is known, one sentence each, for people.
+	// Human-readable facts about the attempt, one sentence each.
 	Known []string `protobuf:"bytes,16,rep,name=known,proto3" json:"known,omitempty"`
-	// What an operator may do, and what it would mean.
+	// The verdicts that an operator can give, and the effect of each.
 	Actions []*SafeAction `protobuf:"bytes,17,rep,name=actions,proto3" json:"actions,omitempty"`
-	// What the receiver said when the leader last asked it. Absent: nobody asks it, or the leader could not be reached. Kept in the leader's memory, since an answer that settles nothing changes nothing: a new leader asks again.
+	// The result of the last probe. Absent if the receiver is not probed, or the leader could not be reached. An
+	// inconclusive result changes no state, so it is kept only in the leader's memory, and a new leader probes again.
 	LastProbe *ProbeReport `protobuf:"bytes,18,opt,name=last_probe,json=lastProbe,proto3" json:"last_probe,omitempty"`
 	// How to find this generation at the receiver.
 	ReceiverKey *ReceiverKey `protobuf:"bytes,19,opt,name=receiver_key,json=receiverKey,proto3" json:"receiver_key,omitempty"`
-	// As submitted; empty where none was given.
+	// As submitted; empty if none was given.
 	IdempotencyKey string `protobuf:"bytes,20,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -693,24 +696,24 @@ func (x *UncertainAttempt) GetIdempotencyKey() string {
 	return ""
 }
 
-// One answer of a receiver to the question whether it has a message (`uncertainty.probe`).
+// The result of a probe, which asks the receiver whether it has a message (`uncertainty.probe`).
 type ProbeReport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// When it was asked; absent while there was no answer yet. Then there is at most `next_at`.
+	// When the probe was sent. Absent before the first result; then only `next_at` can be set.
 	AskedAt *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=asked_at,json=askedAt,proto3" json:"asked_at,omitempty"`
 	// What it said.
 	Answer ProbeAnswer_Value `protobuf:"varint,2,opt,name=answer,proto3,enum=sealane.v1.ProbeAnswer_Value" json:"answer,omitempty"`
-	// The HTTP status; 0 where there was no answer.
+	// The HTTP status; 0 if there was no answer.
 	Status uint32 `protobuf:"varint,3,opt,name=status,proto3" json:"status,omitempty"`
-	// Why there was no answer, or none that says anything, from a closed list; empty for FOUND and ABSENT.
+	// Why the probe failed or was inconclusive, from a fixed list; empty for FOUND and ABSENT.
 	ErrorClass string `protobuf:"bytes,4,opt,name=error_class,json=errorClass,proto3" json:"error_class,omitempty"`
-	// For people, up to 256 bytes, never evaluated by Sealane.
+	// Human-readable text, up to 256 bytes, never evaluated by Sealane.
 	Detail string `protobuf:"bytes,5,opt,name=detail,proto3" json:"detail,omitempty"`
-	// The address that was asked, `ip:port`; empty where none was reached.
+	// The address that was asked, `ip:port`; empty if none was reached.
 	RemoteAddress string `protobuf:"bytes,6,opt,name=remote_address,json=remoteAddress,proto3" json:"remote_address,omitempty"`
-	// Why it settles nothing, for people.
+	// Why it settles nothing, as human-readable text.
 	Meaning string `protobuf:"bytes,7,opt,name=meaning,proto3" json:"meaning,omitempty"`
-	// From when on the same answer would settle the attempt; absent where time changes nothing.
+	// From this time on, the same result would resolve the attempt; absent if time makes no difference.
 	CountsFrom *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=counts_from,json=countsFrom,proto3" json:"counts_from,omitempty"`
 	// When it is asked again; absent while a question is under way.
 	NextAt        *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=next_at,json=nextAt,proto3" json:"next_at,omitempty"`
@@ -895,7 +898,7 @@ type SafeAction struct {
 	DuplicatePossible bool `protobuf:"varint,3,opt,name=duplicate_possible,json=duplicatePossible,proto3" json:"duplicate_possible,omitempty"`
 	// It would be recorded as an override, since nothing verifies it.
 	Override bool `protobuf:"varint,4,opt,name=override,proto3" json:"override,omitempty"`
-	// Why, for people.
+	// Why, as human-readable text.
 	Explanation   string `protobuf:"bytes,5,opt,name=explanation,proto3" json:"explanation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

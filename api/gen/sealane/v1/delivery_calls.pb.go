@@ -23,8 +23,8 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// One message to deliver. What makes two submits with one idempotency key the same message is everything here except traceparent and
-// submit_by.
+// One message to deliver. Two submits with the same idempotency key must agree in every field except traceparent,
+// tracestate and submit_by.
 type SubmitRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of a destination in the caller's namespace. Required.
@@ -33,24 +33,26 @@ type SubmitRequest struct {
 	Payload []byte `protobuf:"bytes,2,opt,name=payload,proto3" json:"payload,omitempty"`
 	// Media type that is passed on, up to 255 bytes of printable ASCII. Empty: `application/octet-stream`.
 	ContentType string `protobuf:"bytes,3,opt,name=content_type,json=contentType,proto3" json:"content_type,omitempty"`
-	// Up to 255 bytes. A repeated submit with the same key, destination and ordering key inside the destination's idempotency window gives the
-	// first answer. Empty: a repeated submit makes a second message (the Go client always sets one).
+	// Up to 255 bytes. Repeating a submit with the same key, destination and ordering key within the destination's
+	// idempotency window returns the first response. Empty: a repeated submit creates a second message (the Go client
+	// always sets a key).
 	IdempotencyKey string `protobuf:"bytes,4,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	// Up to 255 bytes. Messages of one destination with the same key are delivered in the order of (deliver_at, position), one at a time.
 	// Empty: no order.
 	OrderingKey string `protobuf:"bytes,5,opt,name=ordering_key,json=orderingKey,proto3" json:"ordering_key,omitempty"`
 	// Earliest delivery, up to 366 days ahead. Absent or past: at once.
 	DeliverAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=deliver_at,json=deliverAt,proto3" json:"deliver_at,omitempty"`
-	// Last instant at which an attempt may be admitted; later than deliver_at and than the time of acceptance, up to 732 days
-	// ahead. Absent: only the lifetime bounds it.
+	// No attempt starts after this time. It must be later than deliver_at and the time of acceptance, and at most 732
+	// days ahead. Absent: only the retry policy's lifetime applies.
 	ExpireAt *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=expire_at,json=expireAt,proto3" json:"expire_at,omitempty"`
-	// A submit stamped later than this is refused (SUBMIT_BY_PASSED), so that a late retry cannot outlive its idempotency key. At most first
-	// try plus the idempotency window. Absent: no bound.
+	// A submit that arrives after this time is refused (SUBMIT_BY_PASSED), so that a late retry cannot outlive its
+	// idempotency key. Set it no later than the first try plus the idempotency window. Absent: no limit.
 	SubmitBy *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=submit_by,json=submitBy,proto3" json:"submit_by,omitempty"`
 	// Passed on as `sealane-attr-<name>`: up to 64, 8 KiB of names and values together. Names `[a-z0-9][a-z0-9-]{0,62}`, values printable
 	// ASCII. Kept sorted by name.
 	Attributes map[string]string `protobuf:"bytes,9,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// W3C traceparent that is passed on with every attempt; a node that traces puts its own spans between. Empty: the one of the call, if any.
+	// W3C traceparent, passed on with every attempt. A node with tracing on inserts its own spans. Empty: the traceparent
+	// of the call, if any.
 	Traceparent string `protobuf:"bytes,10,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
 	// Headers of this message, sent with every attempt: up to 64, 8 KiB together, with values of printable ASCII. The
 	// destination must allow each name (`http.forward_headers`). Names have no case.
@@ -184,7 +186,7 @@ type SubmitResponse struct {
 	Generation uint32 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
 	// Where it is in the log, `shard:index`. A read at this position sees it.
 	Position string `protobuf:"bytes,3,opt,name=position,proto3" json:"position,omitempty"`
-	// An earlier submit with the same key had been accepted; this is its answer.
+	// An earlier submit with the same key was accepted, and this is its response.
 	Deduplicated  bool `protobuf:"varint,4,opt,name=deduplicated,proto3" json:"deduplicated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -253,7 +255,7 @@ type SubmitErrorDetail struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Whether the message can have been accepted.
 	Acceptance Acceptance_Value `protobuf:"varint,1,opt,name=acceptance,proto3,enum=sealane.v1.Acceptance_Value" json:"acceptance,omitempty"`
-	// Field of the request that caused it, for example `idempotency_key` or `deliver_at`; empty where no field did.
+	// Field of the request that caused it, for example `idempotency_key` or `deliver_at`; empty if no field did.
 	Field         string `protobuf:"bytes,2,opt,name=field,proto3" json:"field,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -306,7 +308,7 @@ func (x *SubmitErrorDetail) GetField() string {
 // Several messages.
 type SubmitBatchRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 1 to 1 000 messages, 16 MiB of payload together (or one message of any permitted size).
+	// 1 to 1,000 messages, 16 MiB of payload together (or one message of any permitted size).
 	Messages      []*SubmitRequest `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -474,7 +476,7 @@ type SubmitResult_Submitted struct {
 }
 
 type SubmitResult_Error struct {
-	// It was not, or nobody knows; read its SubmitErrorDetail.
+	// The message was not accepted, or the result is unknown. Its SubmitErrorDetail says which.
 	Error *status.Status `protobuf:"bytes,2,opt,name=error,proto3,oneof"`
 }
 
@@ -482,10 +484,10 @@ func (*SubmitResult_Submitted) isSubmitResult_Result() {}
 
 func (*SubmitResult_Error) isSubmitResult_Result() {}
 
-// Some messages of a stream. Packing several into one saves work on both sides.
+// One or more messages on a submit stream. Batching several saves work on both sides.
 type SubmitStreamRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 1 to 1 000 items.
+	// 1 to 1,000 items.
 	Items         []*SubmitStreamItem `protobuf:"bytes,1,rep,name=items,proto3" json:"items,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -717,7 +719,7 @@ type SubmitStreamResult_Submitted struct {
 }
 
 type SubmitStreamResult_Error struct {
-	// It was not, or nobody knows; read its SubmitErrorDetail.
+	// The message was not accepted, or the result is unknown. Its SubmitErrorDetail says which.
 	Error *status.Status `protobuf:"bytes,3,opt,name=error,proto3,oneof"`
 }
 
@@ -871,9 +873,10 @@ type RescheduleRequest struct {
 	Generation uint32 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
 	// Earliest delivery of the new generation, up to 366 days ahead. Absent or past: at once.
 	DeliverAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=deliver_at,json=deliverAt,proto3" json:"deliver_at,omitempty"`
-	// Last instant at which an attempt may be admitted. Absent: the old one stays.
+	// No attempt starts after this time. Absent: unchanged.
 	ExpireAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=expire_at,json=expireAt,proto3" json:"expire_at,omitempty"`
-	// Up to 255 bytes. A repeated call with the same id gives the first answer. Empty: a repeated call makes one more generation.
+	// Up to 255 bytes. Repeating a call with the same ID returns the first response. Empty: a repeated call creates
+	// another generation.
 	RequestId     string `protobuf:"bytes,5,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -953,7 +956,7 @@ type RescheduleResponse struct {
 	Generation uint32 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
 	// Where it was made.
 	Position string `protobuf:"bytes,3,opt,name=position,proto3" json:"position,omitempty"`
-	// An earlier call with the same request_id made it; this is its answer.
+	// An earlier call with the same request_id succeeded, and this is its response.
 	Deduplicated  bool `protobuf:"varint,4,opt,name=deduplicated,proto3" json:"deduplicated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -30,22 +30,25 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Hands messages over and takes them back. Role: submitter.
+// Submits, cancels and reschedules messages. Role: submitter.
 type DeliveryServiceClient interface {
-	// Submits one message. The answer means: durable on a majority, and Sealane is responsible for it.
+	// Submits one message. Success means that it is durable on a majority of replicas, and that Sealane is responsible
+	// for it.
 	//
-	// An error whose details hold SubmitErrorDetail with NOT_ACCEPTED means that the message was certainly not accepted. Any other error, a
-	// deadline or a lost connection included, leaves it open: submit again with the same idempotency key and the same content.
+	// An error with a SubmitErrorDetail of NOT_ACCEPTED means that the message was not accepted. After any other error,
+	// including a timeout or a lost connection, the result is unknown: submit again with the same idempotency key and the
+	// same content.
 	Submit(ctx context.Context, in *SubmitRequest, opts ...grpc.CallOption) (*SubmitResponse, error)
-	// Submits up to 1 000 messages, each with its own result; there is no all-or-nothing.
+	// Submits up to 1,000 messages. Each has its own result: the batch is not atomic.
 	SubmitBatch(ctx context.Context, in *SubmitBatchRequest, opts ...grpc.CallOption) (*SubmitBatchResponse, error)
-	// Submits continuously. Results carry the client's sequence numbers and may come in any order. When the stream ends, what has no result
-	// yet is maybe accepted. Not available over REST.
+	// Submits continuously. Results carry the client's sequence numbers and may arrive in any order. A message that has
+	// no result when the stream ends may have been accepted. Not available over REST.
 	SubmitStream(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SubmitStreamRequest, SubmitStreamResponse], error)
-	// Cancels a generation that has no attempt in flight and none unknown. After the point of no return: FAILED_PRECONDITION, TOO_LATE. A
-	// generation that has ended, by a cancel or otherwise: FAILED_PRECONDITION, ALREADY_TERMINAL, naming its state.
+	// Cancels a generation that has no attempt in flight and none unknown. Otherwise it fails with FAILED_PRECONDITION,
+	// TOO_LATE. If the generation has already ended, even by a cancel, it fails with FAILED_PRECONDITION,
+	// ALREADY_TERMINAL, and names the state.
 	Cancel(ctx context.Context, in *CancelRequest, opts ...grpc.CallOption) (*CancelResponse, error)
-	// Replaces the current generation by the next one with other times. The same limits as for Cancel.
+	// Replaces the current generation with a new one that has other delivery times. It fails in the same cases as Cancel.
 	Reschedule(ctx context.Context, in *RescheduleRequest, opts ...grpc.CallOption) (*RescheduleResponse, error)
 }
 
@@ -114,22 +117,25 @@ func (c *deliveryServiceClient) Reschedule(ctx context.Context, in *RescheduleRe
 // All implementations must embed UnimplementedDeliveryServiceServer
 // for forward compatibility.
 //
-// Hands messages over and takes them back. Role: submitter.
+// Submits, cancels and reschedules messages. Role: submitter.
 type DeliveryServiceServer interface {
-	// Submits one message. The answer means: durable on a majority, and Sealane is responsible for it.
+	// Submits one message. Success means that it is durable on a majority of replicas, and that Sealane is responsible
+	// for it.
 	//
-	// An error whose details hold SubmitErrorDetail with NOT_ACCEPTED means that the message was certainly not accepted. Any other error, a
-	// deadline or a lost connection included, leaves it open: submit again with the same idempotency key and the same content.
+	// An error with a SubmitErrorDetail of NOT_ACCEPTED means that the message was not accepted. After any other error,
+	// including a timeout or a lost connection, the result is unknown: submit again with the same idempotency key and the
+	// same content.
 	Submit(context.Context, *SubmitRequest) (*SubmitResponse, error)
-	// Submits up to 1 000 messages, each with its own result; there is no all-or-nothing.
+	// Submits up to 1,000 messages. Each has its own result: the batch is not atomic.
 	SubmitBatch(context.Context, *SubmitBatchRequest) (*SubmitBatchResponse, error)
-	// Submits continuously. Results carry the client's sequence numbers and may come in any order. When the stream ends, what has no result
-	// yet is maybe accepted. Not available over REST.
+	// Submits continuously. Results carry the client's sequence numbers and may arrive in any order. A message that has
+	// no result when the stream ends may have been accepted. Not available over REST.
 	SubmitStream(grpc.BidiStreamingServer[SubmitStreamRequest, SubmitStreamResponse]) error
-	// Cancels a generation that has no attempt in flight and none unknown. After the point of no return: FAILED_PRECONDITION, TOO_LATE. A
-	// generation that has ended, by a cancel or otherwise: FAILED_PRECONDITION, ALREADY_TERMINAL, naming its state.
+	// Cancels a generation that has no attempt in flight and none unknown. Otherwise it fails with FAILED_PRECONDITION,
+	// TOO_LATE. If the generation has already ended, even by a cancel, it fails with FAILED_PRECONDITION,
+	// ALREADY_TERMINAL, and names the state.
 	Cancel(context.Context, *CancelRequest) (*CancelResponse, error)
-	// Replaces the current generation by the next one with other times. The same limits as for Cancel.
+	// Replaces the current generation with a new one that has other delivery times. It fails in the same cases as Cancel.
 	Reschedule(context.Context, *RescheduleRequest) (*RescheduleResponse, error)
 	mustEmbedUnimplementedDeliveryServiceServer()
 }

@@ -23,10 +23,11 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// A destination, in the shape of a destination file. One version of it is immutable: applying a changed one makes the next version.
-// What a message pins is fixed when it is accepted (adapter, timeout, retry, uncertainty); the rest follows the newest version.
+// A destination, with the same fields as a destination file. A version is immutable: applying a change creates the next
+// version. A message keeps the adapter, timeout, retry and uncertainty settings of the version that accepted it. The
+// other settings follow the newest version.
 //
-// Durations: protobuf's JSON form in JSON (`5400s`), `1h30m` in files.
+// Durations are written `5400s` in JSON (protobuf's form) and `1h30m` in files.
 type Destination struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// `[a-z0-9][a-z0-9._-]{0,62}`, unique in the namespace.
@@ -65,7 +66,7 @@ type Destination struct {
 	Namespace string `protobuf:"bytes,32,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	// Output only, ignored in a request. Who applied this version: the principal, `local` where there was no authentication.
 	CreatedBy string `protobuf:"bytes,33,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
-	// Output only, ignored in a request. Where messages go, in the adapter's words and without credentials.
+	// Output only, ignored in a request. A description of the target, without credentials.
 	TargetDescription string `protobuf:"bytes,34,opt,name=target_description,json=targetDescription,proto3" json:"target_description,omitempty"`
 	// Output only, ignored in a request. How long a message that keeps failing is retried.
 	RetrySpan *durationpb.Duration `protobuf:"bytes,35,opt,name=retry_span,json=retrySpan,proto3" json:"retry_span,omitempty"`
@@ -320,12 +321,13 @@ func (*Destination_Stream) isDestination_Adapter() {}
 // An HTTP receiver: one request per attempt, with the Standard Webhooks headers.
 type HttpTarget struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Absolute `http` or `https` URL without user information and fragment, up to 2 048 bytes.
+	// Absolute `http` or `https` URL without user information and fragment, up to 2,048 bytes.
 	Url string `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
-	// From the first byte written to the head of the answer, 10 ms to 10 min. Absent: 15 s.
+	// Time from the first byte sent until the response headers arrive, 10 ms to 10 min. Absent: 15 s.
 	Timeout *durationpb.Duration `protobuf:"bytes,2,opt,name=timeout,proto3" json:"timeout,omitempty"`
-	// Sent with every request: up to 64, 8 KiB together. Names that Sealane sets itself are refused. They are stored and shown, so names that
-	// speak of a credential (Authorization, Cookie, and what ends in -Key, -Token, -Secret and the like) are refused: they belong in secret_headers.
+	// Headers sent with every request: up to 64, 8 KiB in total. Names that Sealane sets itself are refused. Values are
+	// stored and shown in clear, so names that suggest a credential (Authorization, Cookie, and names ending in -Key,
+	// -Token, -Secret and the like) are refused too: use secret_headers.
 	Headers map[string]string `protobuf:"bytes,3,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// How a 5xx is read. Unset: receiver.
 	StatusVerdicts StatusVerdicts_Value `protobuf:"varint,4,opt,name=status_verdicts,json=statusVerdicts,proto3,enum=sealane.v1.StatusVerdicts_Value" json:"status_verdicts,omitempty"`
@@ -333,8 +335,9 @@ type HttpTarget struct {
 	Tls *HttpTls `protobuf:"bytes,5,opt,name=tls,proto3" json:"tls,omitempty"`
 	// How requests are signed. Absent: not at all.
 	Signing *HttpSigning `protobuf:"bytes,6,opt,name=signing,proto3" json:"signing,omitempty"`
-	// Headers whose values are secrets, by name, up to 8. Each names its value by `encrypted`, or by `env` with a variable that begins with
-	// SEALANE_SECRET_: any other variable or file of a node could be sent to any receiver.
+	// Up to 8 headers whose values are secrets. Give each value as `encrypted`, or as `env` with a variable that begins
+	// with SEALANE_SECRET_. Other variables and files are refused, since they could leak a node's own secrets to a
+	// receiver.
 	SecretHeaders map[string]*SecretReference `protobuf:"bytes,7,rep,name=secret_headers,json=secretHeaders,proto3" json:"secret_headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// POST, PUT or PATCH. Empty: POST.
 	Method string `protobuf:"bytes,8,opt,name=method,proto3" json:"method,omitempty"`
@@ -344,14 +347,14 @@ type HttpTarget struct {
 	BasicAuth *HttpBasicAuth `protobuf:"bytes,10,opt,name=basic_auth,json=basicAuth,proto3" json:"basic_auth,omitempty"`
 	// A bearer token from the OAuth2 client credentials grant. Excludes basic_auth and an Authorization header.
 	Oauth2 *HttpOAuth2 `protobuf:"bytes,11,opt,name=oauth2,proto3" json:"oauth2,omitempty"`
-	// The headers that a message may bring: up to 32 names, or prefixes followed by `*`, such as `ce-*`. Credentials,
-	// headers of the connection and those that Sealane or the destination sets never match.
+	// The headers that a message may set: up to 32 names, or prefixes followed by `*`, such as `ce-*`. Credentials,
+	// connection headers and headers that Sealane or the destination sets never match.
 	ForwardHeaders []string `protobuf:"bytes,12,rep,name=forward_headers,json=forwardHeaders,proto3" json:"forward_headers,omitempty"`
 	// What webhook-id and Idempotency-Key identify. Unset: generation.
 	WebhookId WebhookId_Value `protobuf:"varint,13,opt,name=webhook_id,json=webhookId,proto3,enum=sealane.v1.WebhookId_Value" json:"webhook_id,omitempty"`
-	// The destination's own reading of statuses from 300 to 599, by status.
+	// Overrides how statuses from 300 to 599 are handled, by status code.
 	StatusRules map[string]StatusRule_Value `protobuf:"bytes,14,rep,name=status_rules,json=statusRules,proto3" json:"status_rules,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value,enum=sealane.v1.StatusRule_Value"`
-	// Asked before an open circuit spends a message on a trial. Absent: none.
+	// Checked before an open circuit sends a real message as a trial. Absent: no check.
 	HealthCheck *HttpHealthCheck `protobuf:"bytes,15,opt,name=health_check,json=healthCheck,proto3" json:"health_check,omitempty"`
 	// Keeps response bodies out of the evidence. False: the first 2 KiB of a failure's body are kept, without secrets.
 	OmitResponseBody bool `protobuf:"varint,16,opt,name=omit_response_body,json=omitResponseBody,proto3" json:"omit_response_body,omitempty"`
@@ -560,7 +563,7 @@ func (x *HttpBasicAuth) GetPassword() *SecretReference {
 // or after a 401.
 type HttpOAuth2 struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Absolute URL of the token endpoint, up to 2 048 bytes.
+	// Absolute URL of the token endpoint, up to 2,048 bytes.
 	TokenUrl string `protobuf:"bytes,1,opt,name=token_url,json=tokenUrl,proto3" json:"token_url,omitempty"`
 	// 1 to 512 bytes.
 	ClientId string `protobuf:"bytes,2,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
@@ -642,7 +645,7 @@ func (x *HttpOAuth2) GetParams() map[string]string {
 // A GET that tells whether the receiver is up.
 type HttpHealthCheck struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Absolute URL, up to 2 048 bytes, that returns a 2xx. It gets the destination's headers and credentials only if it
+	// Absolute URL, up to 2,048 bytes, that returns a 2xx. It gets the destination's headers and credentials only if it
 	// has the scheme, host and port of the destination's URL.
 	Url           string `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1173,8 +1176,8 @@ type RedisTarget struct {
 	Username string `protobuf:"bytes,5,opt,name=username,proto3" json:"username,omitempty"`
 	// `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_. Absent: no authentication.
 	Password *SecretReference `protobuf:"bytes,6,opt,name=password,proto3" json:"password,omitempty"`
-	// How long Redis keeps the receipt that settles a lost response: 1 min to 30 days, and at least twice the timeout.
-	// Absent: 15 min, or twice the timeout if that is longer.
+	// How long Redis keeps the receipt from which Sealane resolves a lost response: 1 min to 30 days, and at least twice
+	// the timeout. Absent: 15 min, or twice the timeout if that is longer.
 	ReceiptTtl    *durationpb.Duration `protobuf:"bytes,7,opt,name=receipt_ttl,json=receiptTtl,proto3" json:"receipt_ttl,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1274,9 +1277,9 @@ type GrpcTarget struct {
 	Token *SecretReference `protobuf:"bytes,5,opt,name=token,proto3" json:"token,omitempty"`
 	// Asked about an UNKNOWN attempt. Absent: nothing is asked.
 	Status *GrpcStatusMethod `protobuf:"bytes,6,opt,name=status,proto3" json:"status,omitempty"`
-	// ALREADY_EXISTS means that the receiver has this very message. False: it makes a dead letter.
+	// Treat ALREADY_EXISTS as proof that the receiver has this message. False: that status creates a dead letter.
 	AlreadyExistsIsDelivered bool `protobuf:"varint,7,opt,name=already_exists_is_delivered,json=alreadyExistsIsDelivered,proto3" json:"already_exists_is_delivered,omitempty"`
-	// The largest payload that the server takes. A larger one becomes a dead letter without being sent. 0: 4 MiB.
+	// The largest payload that the server takes. A larger one becomes a dead letter without being sent. 0 means 4 MiB.
 	MaxRequestBytes uint32 `protobuf:"varint,8,opt,name=max_request_bytes,json=maxRequestBytes,proto3" json:"max_request_bytes,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -1374,7 +1377,7 @@ type GrpcStatusMethod struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// `/package.Service/Method`, up to 255 bytes.
 	Method string `protobuf:"bytes,1,opt,name=method,proto3" json:"method,omitempty"`
-	// NOT_FOUND counts as evidence, once the sender is done with the attempt and in_flight_bound has passed since.
+	// Treat NOT_FOUND as proof of non-delivery, once in_flight_bound has passed since the sender finished the attempt.
 	AbsentIsAuthoritative bool `protobuf:"varint,2,opt,name=absent_is_authoritative,json=absentIsAuthoritative,proto3" json:"absent_is_authoritative,omitempty"`
 	// How long a call may still take effect after its sender is done with it: 1 ms to 24 h. Absent: 30 s.
 	InFlightBound *durationpb.Duration `protobuf:"bytes,3,opt,name=in_flight_bound,json=inFlightBound,proto3" json:"in_flight_bound,omitempty"`
@@ -1543,8 +1546,9 @@ func (x *TargetTls) GetClientKey() *SecretReference {
 	return nil
 }
 
-// Where a secret is found. The secret itself is never stored, logged or shown. Variables that begin with SEALANE_SECRET_TEAM_A__ are those of the
-// namespace team-a, which can name no others and no file; all that belongs to no other namespace is the default one's.
+// A reference to a secret. The secret is never stored, logged or shown in clear. Variables that begin with
+// SEALANE_SECRET_TEAM_A__ belong to the namespace team-a, which can use no other variables and no files. Everything
+// that belongs to no other namespace belongs to the default namespace.
 type SecretReference struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Exactly one.
@@ -1653,7 +1657,7 @@ type SecretReference_Env struct {
 }
 
 type SecretReference_File struct {
-	// Absolute path of a file on every node, up to 1 024 bytes.
+	// Absolute path of a file on every node, up to 1,024 bytes.
 	File string `protobuf:"bytes,2,opt,name=file,proto3,oneof"`
 }
 
@@ -1687,11 +1691,11 @@ func (*SecretReference_Generate) isSecretReference_Source() {}
 // When and how often to try again. A delay never exceeds max_backoff, and Retry-After is honoured up to it.
 type RetryPolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Attempts that count, the first included, 1 to 1 000 000. 0: 8.
+	// Maximum attempts that count towards the retry budget, including the first, 1 to 1,000,000. 0 means 8.
 	MaxAttempts uint32 `protobuf:"varint,1,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
-	// Delay before the second attempt, 0 s to max_backoff. Absent: 1 s. Zero stays zero.
+	// Delay before the second attempt, 0 s to max_backoff. Absent: 1 s. An explicit zero means no delay.
 	InitialBackoff *durationpb.Duration `protobuf:"bytes,2,opt,name=initial_backoff,json=initialBackoff,proto3" json:"initial_backoff,omitempty"`
-	// Growth of the delay per attempt, 1 to 10. 0: 2.
+	// Factor by which the delay grows with each attempt, 1 to 10. 0 means 2.
 	Multiplier uint32 `protobuf:"varint,3,opt,name=multiplier,proto3" json:"multiplier,omitempty"`
 	// Longest delay, up to 30 days. Absent: 1 h.
 	MaxBackoff *durationpb.Duration `protobuf:"bytes,4,opt,name=max_backoff,json=maxBackoff,proto3" json:"max_backoff,omitempty"`
@@ -1699,10 +1703,11 @@ type RetryPolicy struct {
 	Jitter Jitter_Value `protobuf:"varint,5,opt,name=jitter,proto3,enum=sealane.v1.Jitter_Value" json:"jitter,omitempty"`
 	// Explicit delays instead of the backoff: up to 100, each 0 s to 30 days. The last one repeats.
 	Schedule []*durationpb.Duration `protobuf:"bytes,6,rep,name=schedule,proto3" json:"schedule,omitempty"`
-	// From the later of acceptance and deliver_at until the generation is EXPIRED, more than 0 s to 366 days. Absent: 72 h.
+	// How long until the generation is EXPIRED, counted from acceptance or deliver_at, whichever is later. More than 0 s,
+	// up to 366 days. Absent: 72 h.
 	Lifetime *durationpb.Duration `protobuf:"bytes,7,opt,name=lifetime,proto3" json:"lifetime,omitempty"`
-	// A named policy. A destination that sets no retry field gets `standard`; one that sets others without it gets the
-	// defaults that those fields name.
+	// A named policy. A destination that sets no retry field gets `standard`. One that sets other retry fields but no
+	// preset gets the default of each field.
 	Preset        RetryPreset_Value `protobuf:"varint,8,opt,name=preset,proto3,enum=sealane.v1.RetryPreset_Value" json:"preset,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1799,17 +1804,17 @@ type UncertaintyPolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Hold or retry. Unset: hold.
 	OnUncertain OnUncertain_Value `protobuf:"varint,1,opt,name=on_uncertain,json=onUncertain,proto3,enum=sealane.v1.OnUncertain_Value" json:"on_uncertain,omitempty"`
-	// With retry: permitted retries of unknown attempts, at least 1 and less than max_attempts. 0 with
-	// accept_duplicates: as many as the retry policy allows.
+	// With retry: how often an unknown attempt may be retried, at least 1 and less than max_attempts. 0 with
+	// accept_duplicates: as often as the retry policy allows.
 	MaxRetries uint32 `protobuf:"varint,2,opt,name=max_retries,json=maxRetries,proto3" json:"max_retries,omitempty"`
-	// With retry: the receiver promises to treat a repeated webhook-id as one for this long, counted from the first admission. The retry must
-	// end inside it and is then no possible duplicate. Excludes accept_duplicates.
+	// With retry: how long the receiver deduplicates a repeated webhook-id, counted from the start of the first attempt.
+	// A retry must end within this window, and then does not count as a possible duplicate. Excludes accept_duplicates.
 	ReceiverDedupWindow *durationpb.Duration `protobuf:"bytes,3,opt,name=receiver_dedup_window,json=receiverDedupWindow,proto3" json:"receiver_dedup_window,omitempty"`
 	// With retry: duplicates are acceptable. Excludes receiver_dedup_window.
 	AcceptDuplicates bool `protobuf:"varint,4,opt,name=accept_duplicates,json=acceptDuplicates,proto3" json:"accept_duplicates,omitempty"`
 	// When the retries are used up. Unset: hold.
 	WhenExhausted WhenExhausted_Value `protobuf:"varint,5,opt,name=when_exhausted,json=whenExhausted,proto3,enum=sealane.v1.WhenExhausted_Value" json:"when_exhausted,omitempty"`
-	// Asks the receiver before anything else is done. Absent: no probe.
+	// A probe that is tried before any retry. Absent: no probe.
 	Probe         *HttpProbe `protobuf:"bytes,6,opt,name=probe,proto3" json:"probe,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1887,19 +1892,21 @@ func (x *UncertaintyPolicy) GetProbe() *HttpProbe {
 	return nil
 }
 
-// A question to the receiver whether it has a message.
+// A request that asks the receiver whether it has a message.
 type HttpProbe struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Absolute URL for a GET, up to 2 048 bytes. `{webhook_id}`, in its path or query, is replaced by the id that the deliveries carry.
+	// Absolute URL for a GET, up to 2,048 bytes. `{webhook_id}`, in its path or query, is replaced by the id that the deliveries carry.
 	Url string `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
-	// Statuses that say: it has it. 1 to 16 of them, 200 to 599.
+	// Statuses that mean the receiver has the message: 1 to 16 of them, 200 to 599.
 	Found []uint32 `protobuf:"varint,2,rep,packed,name=found,proto3" json:"found,omitempty"`
-	// Statuses that say: it does not have it. Up to 16, 200 to 599, none of them in found.
+	// Statuses that mean the receiver does not have the message: up to 16, 200 to 599, none of them in found.
 	Absent []uint32 `protobuf:"varint,3,rep,packed,name=absent,proto3" json:"absent,omitempty"`
-	// The receiver promises that what it does not find it has not taken. `absent` then counts as evidence, once the sender has certainly let go
-	// of the attempt and in_flight_bound has passed since. False: it only informs.
+	// The receiver guarantees that it has not accepted a message that it does not find. An `absent` status then proves
+	// non-delivery, once in_flight_bound has passed since the sender certainly finished the attempt. False: the status is
+	// only reported.
 	AbsentIsAuthoritative bool `protobuf:"varint,4,opt,name=absent_is_authoritative,json=absentIsAuthoritative,proto3" json:"absent_is_authoritative,omitempty"`
-	// How long a request may still take effect after its sender has let go of it (proxies, queues, a slow handler): 1 ms to 24 h. Absent: 30 s.
+	// How long a request may still take effect after its sender has finished with it (in proxies, queues or a slow
+	// handler): 1 ms to 24 h. Absent: 30 s.
 	InFlightBound *durationpb.Duration `protobuf:"bytes,5,opt,name=in_flight_bound,json=inFlightBound,proto3" json:"in_flight_bound,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1970,23 +1977,23 @@ func (x *HttpProbe) GetInFlightBound() *durationpb.Duration {
 	return nil
 }
 
-// Limits of a destination as a whole. Each is divided by spread, and each lane enforces its own share.
+// Limits of a whole destination. Each limit is divided by `spread` to give the limit of one lane.
 type LaneLimits struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Attempts in flight at once, spread to 10 000. 0: 32.
+	// Maximum attempts in flight, from `spread` to 10,000. 0 means 32.
 	MaxInFlight uint32 `protobuf:"varint,1,opt,name=max_in_flight,json=maxInFlight,proto3" json:"max_in_flight,omitempty"`
-	// Attempts per second, spread to 1 000 000. 0: no limit.
+	// Maximum attempts per second, from `spread` to 1,000,000. 0: no limit.
 	RatePerSecond uint32 `protobuf:"varint,2,opt,name=rate_per_second,json=ratePerSecond,proto3" json:"rate_per_second,omitempty"`
-	// Number of lanes, 1 to the number of shards and at most 64; fixed at the first apply. 0: 1.
+	// Number of lanes, from 1 to the number of shards and at most 64; fixed at the first apply. 0 means 1.
 	Spread uint32 `protobuf:"varint,3,opt,name=spread,proto3" json:"spread,omitempty"`
-	// Messages pending in all lanes together, 1 to 1 000 000 000. 0: 1 000 000. A submit to a lane that holds
-	// max_pending / spread messages is RESOURCE_EXHAUSTED.
+	// Maximum pending messages, divided among the lanes, 1 to 1,000,000,000. 0 means 1,000,000. A submit to a lane that
+	// has used its share fails with RESOURCE_EXHAUSTED.
 	MaxPending uint64 `protobuf:"varint,4,opt,name=max_pending,json=maxPending,proto3" json:"max_pending,omitempty"`
-	// Payload bytes pending in all lanes together, at least 1. 0: 10 GiB. A submit that would take its lane beyond
-	// max_pending_bytes / spread is RESOURCE_EXHAUSTED.
+	// Maximum pending payload bytes, divided among the lanes, at least 1. 0 means 10 GiB. A submit to a lane that has
+	// used its share fails with RESOURCE_EXHAUSTED.
 	MaxPendingBytes uint64 `protobuf:"varint,5,opt,name=max_pending_bytes,json=maxPendingBytes,proto3" json:"max_pending_bytes,omitempty"`
-	// Payload bytes in flight in all lanes together. Each lane gets max_bytes_in_flight / spread, which must be at
-	// least the payload limit. 0: 64 MiB.
+	// Maximum payload bytes in flight, divided among the lanes. The share of each lane must be at least the payload
+	// limit. 0 means 64 MiB.
 	MaxBytesInFlight uint64 `protobuf:"varint,6,opt,name=max_bytes_in_flight,json=maxBytesInFlight,proto3" json:"max_bytes_in_flight,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -2067,14 +2074,14 @@ func (x *LaneLimits) GetMaxBytesInFlight() uint64 {
 // When a target's circuit opens and how it closes again.
 type CircuitPolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Lane-level failures or unknowns in a row that open it, 1 to 10 000. 0: 5.
+	// Consecutive lane-level failures or unknown outcomes that open the circuit, 1 to 10,000. 0 means 5.
 	FailureThreshold uint32 `protobuf:"varint,1,opt,name=failure_threshold,json=failureThreshold,proto3" json:"failure_threshold,omitempty"`
-	// First open time, 10 ms to max_open_for; doubles with each opening. Absent: a fifth of the outage so far, from 1 s;
-	// but 30 s, doubling, where a failed trial would leave a message UNCERTAIN.
+	// How long the circuit first stays open, 10 ms to max_open_for. The time doubles with each opening. Absent: a fifth
+	// of the outage so far, at least 1 s; or 30 s, doubling, if a failed trial would leave a message UNCERTAIN.
 	OpenFor *durationpb.Duration `protobuf:"bytes,2,opt,name=open_for,json=openFor,proto3" json:"open_for,omitempty"`
 	// Longest open time, up to 24 h. Absent: 10 min.
 	MaxOpenFor *durationpb.Duration `protobuf:"bytes,3,opt,name=max_open_for,json=maxOpenFor,proto3" json:"max_open_for,omitempty"`
-	// Half-open successes in a row that close it, 1 to 1 000. 0: 3.
+	// Consecutive successes that close a half-open circuit, 1 to 1,000. 0 means 3.
 	HalfOpenSuccesses uint32 `protobuf:"varint,4,opt,name=half_open_successes,json=halfOpenSuccesses,proto3" json:"half_open_successes,omitempty"`
 	// When a half-open trial without an outcome counts as failed, 1 s to 1 h, or the attempt's own timeout if that is later. Absent: 60 s.
 	TrialTimeout *durationpb.Duration `protobuf:"bytes,5,opt,name=trial_timeout,json=trialTimeout,proto3" json:"trial_timeout,omitempty"`
@@ -2216,7 +2223,8 @@ type DeadLetterExportPolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of another destination in the same namespace; its newest version is used.
 	Destination string `protobuf:"bytes,1,opt,name=destination,proto3" json:"destination,omitempty"`
-	// Refusals by the target that end an export as FAILED_PERMANENT, up to 1 000 000. 0: it is tried until the target has it.
+	// Number of refusals by the target after which an export ends as FAILED_PERMANENT, up to 1,000,000. 0: retry until it
+	// succeeds.
 	MaxAttempts uint32 `protobuf:"varint,2,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
 	// A stream to publish them to, in place of a destination. Needs apply version 8.
 	Stream        string `protobuf:"bytes,3,opt,name=stream,proto3" json:"stream,omitempty"`

@@ -89,7 +89,7 @@ type ApplyDestinationResponse struct {
 	Unchanged bool `protobuf:"varint,3,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
 	// When that version was made.
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	// What is legal and probably not intended. Each begins with its field.
+	// Settings that are valid but probably unintended. Each warning begins with its field.
 	Warnings []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// How long a message that keeps failing is retried.
 	RetrySpan *durationpb.Duration `protobuf:"bytes,6,opt,name=retry_span,json=retrySpan,proto3" json:"retry_span,omitempty"`
@@ -282,9 +282,9 @@ func (x *GetDestinationResponse) GetDestination() *Destination {
 // Which destinations to list.
 type ListDestinationsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Most rows of a page, 1 to 1 000. 0: 100.
+	// Most rows of a page, 1 to 1,000. 0 means 100.
 	PageSize int32 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// next_page_token of the page before. Empty: the first page.
+	// next_page_token of the previous page. Empty: the first page.
 	PageToken     string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

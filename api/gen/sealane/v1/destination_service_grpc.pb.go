@@ -34,12 +34,12 @@ type DestinationServiceClient interface {
 	// Registers a destination, or the next version of one. Over REST the body is the destination, in the shape of a destination file.
 	// A definition equal to the newest version makes no new one.
 	ApplyDestination(ctx context.Context, in *ApplyDestinationRequest, opts ...grpc.CallOption) (*ApplyDestinationResponse, error)
-	// One version of a destination. Over REST the answer is the destination itself.
+	// One version of a destination. Over REST the response is the destination itself.
 	GetDestination(ctx context.Context, in *GetDestinationRequest, opts ...grpc.CallOption) (*GetDestinationResponse, error)
 	// The newest version of each destination, by name.
 	ListDestinations(ctx context.Context, in *ListDestinationsRequest, opts ...grpc.CallOption) (*ListDestinationsResponse, error)
-	// Ends a destination: it takes no new messages and is listed no longer. FAILED_PRECONDITION while any of its messages is pending or
-	// held. Applying the name again goes on with the next version number.
+	// Deletes a destination: it accepts no new messages and is no longer listed. Fails with FAILED_PRECONDITION while any
+	// of its messages is pending or held. Applying the name again continues with the next version number.
 	DeleteDestination(ctx context.Context, in *DeleteDestinationRequest, opts ...grpc.CallOption) (*DeleteDestinationResponse, error)
 }
 
@@ -100,12 +100,12 @@ type DestinationServiceServer interface {
 	// Registers a destination, or the next version of one. Over REST the body is the destination, in the shape of a destination file.
 	// A definition equal to the newest version makes no new one.
 	ApplyDestination(context.Context, *ApplyDestinationRequest) (*ApplyDestinationResponse, error)
-	// One version of a destination. Over REST the answer is the destination itself.
+	// One version of a destination. Over REST the response is the destination itself.
 	GetDestination(context.Context, *GetDestinationRequest) (*GetDestinationResponse, error)
 	// The newest version of each destination, by name.
 	ListDestinations(context.Context, *ListDestinationsRequest) (*ListDestinationsResponse, error)
-	// Ends a destination: it takes no new messages and is listed no longer. FAILED_PRECONDITION while any of its messages is pending or
-	// held. Applying the name again goes on with the next version number.
+	// Deletes a destination: it accepts no new messages and is no longer listed. Fails with FAILED_PRECONDITION while any
+	// of its messages is pending or held. Applying the name again continues with the next version number.
 	DeleteDestination(context.Context, *DeleteDestinationRequest) (*DeleteDestinationResponse, error)
 	mustEmbedUnimplementedDestinationServiceServer()
 }

@@ -29,25 +29,25 @@ type Lane struct {
 	Namespace string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	// Name of the destination.
 	Destination string `protobuf:"bytes,2,opt,name=destination,proto3" json:"destination,omitempty"`
-	// 0 to spread - 1. Of an export lane: 2 147 483 648 plus the number of its shard.
+	// 0 to spread - 1. Of an export lane: 2,147,483,648 plus the number of its shard.
 	Slot uint32 `protobuf:"varint,3,opt,name=slot,proto3" json:"slot,omitempty"`
 	// The shard that holds the lane.
 	Shard uint32 `protobuf:"varint,4,opt,name=shard,proto3" json:"shard,omitempty"`
 	// The gate, an administrative decision.
 	Gate Gate_Value `protobuf:"varint,5,opt,name=gate,proto3,enum=sealane.v1.Gate_Value" json:"gate,omitempty"`
-	// Why the gate is not OPEN; empty where it is.
+	// Why the gate is not OPEN; empty if it is.
 	GateReason string `protobuf:"bytes,6,opt,name=gate_reason,json=gateReason,proto3" json:"gate_reason,omitempty"`
-	// Who moved the gate last; empty where nobody did.
+	// Who last paused, resumed or closed the lane; empty if nobody did.
 	GateActor string `protobuf:"bytes,7,opt,name=gate_actor,json=gateActor,proto3" json:"gate_actor,omitempty"`
 	// Rises by one with each move of the gate.
 	ControlVersion uint64 `protobuf:"varint,8,opt,name=control_version,json=controlVersion,proto3" json:"control_version,omitempty"`
-	// Readiness of the target that the newest installed destination version names. Unset where the answering node does not lead the shard.
+	// Readiness of the target that the newest installed destination version names. Unset if the responding node does not lead the shard.
 	Readiness Readiness_Value `protobuf:"varint,9,opt,name=readiness,proto3,enum=sealane.v1.Readiness_Value" json:"readiness,omitempty"`
 	// Set where readiness is BLOCKED.
 	Blocked *BlockedReason `protobuf:"bytes,10,opt,name=blocked,proto3" json:"blocked,omitempty"`
 	// Whether it is sending at this moment, and if not, why.
 	Hold SendHold_Value `protobuf:"varint,11,opt,name=hold,proto3,enum=sealane.v1.SendHold_Value" json:"hold,omitempty"`
-	// The same for people, with numbers and times.
+	// A human-readable explanation of hold, with numbers and times.
 	HoldExplanation string `protobuf:"bytes,12,opt,name=hold_explanation,json=holdExplanation,proto3" json:"hold_explanation,omitempty"`
 	// The targets that messages of this lane are pinned to, oldest first.
 	Targets []*LaneTarget `protobuf:"bytes,13,rep,name=targets,proto3" json:"targets,omitempty"`
@@ -67,21 +67,21 @@ type Lane struct {
 	OpenAttempts uint64 `protobuf:"varint,20,opt,name=open_attempts,json=openAttempts,proto3" json:"open_attempts,omitempty"`
 	// Terminal generations that are still kept.
 	Kept *LaneKept `protobuf:"bytes,21,opt,name=kept,proto3" json:"kept,omitempty"`
-	// Due time of the oldest work that waits; absent where none does.
+	// Due time of the oldest work that waits; absent if none does.
 	OldestDueAt *timestamppb.Timestamp `protobuf:"bytes,22,opt,name=oldest_due_at,json=oldestDueAt,proto3" json:"oldest_due_at,omitempty"`
 	// When the first message arrived.
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,23,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	// The limits in force, after division by spread.
 	Limits *LaneShare `protobuf:"bytes,24,opt,name=limits,proto3" json:"limits,omitempty"`
-	// It is an export lane: it carries dead letters that are exported to the destination, and none of the destination's own messages. Each shard
-	// has at most one for a destination. Its numbers are those of exports that are not settled.
+	// This is an export lane: it carries the dead letters that are exported to the destination, and none of the
+	// destination's own messages. Each shard has at most one per destination. Its counts are of unfinished exports.
 	Exports bool `protobuf:"varint,25,opt,name=exports,proto3" json:"exports,omitempty"`
 	// Dead letters of this lane that are held: retention and purge leave them alone until their export is settled.
 	Held uint64 `protobuf:"varint,26,opt,name=held,proto3" json:"held,omitempty"`
-	// Messages that wait behind an UNCERTAIN head of their ordering key which will not be retried unless it is resolved.
-	// Only the lane's first 50 000 ordered messages are examined.
+	// Messages that are blocked by an earlier UNCERTAIN message with the same ordering key, which will not be retried
+	// until it is resolved. Only the lane's first 50,000 ordered messages are examined.
 	BehindUncertain uint64 `protobuf:"varint,27,opt,name=behind_uncertain,json=behindUncertain,proto3" json:"behind_uncertain,omitempty"`
-	// Message ID of the one such head that holds up the most.
+	// ID of the UNCERTAIN message that blocks the most others.
 	UncertainHead string `protobuf:"bytes,28,opt,name=uncertain_head,json=uncertainHead,proto3" json:"uncertain_head,omitempty"`
 	// The destination has been deleted. The lane stays for its history.
 	DestinationDeleted bool `protobuf:"varint,29,opt,name=destination_deleted,json=destinationDeleted,proto3" json:"destination_deleted,omitempty"`
@@ -562,9 +562,9 @@ func (x *LaneShare) GetMaxBytesInFlight() uint64 {
 // Why a target is not ready.
 type BlockedReason struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// From a closed list, for example `DNS`, `DIAL_REFUSED`, `TLS_PIN_CHANGED`, `CREDENTIALS`, `ADDRESS_FORBIDDEN`.
+	// From a fixed list, for example `DNS`, `DIAL_REFUSED`, `TLS_PIN_CHANGED`, `CREDENTIALS`, `ADDRESS_FORBIDDEN`.
 	Class string `protobuf:"bytes,1,opt,name=class,proto3" json:"class,omitempty"`
-	// For people, up to 256 bytes.
+	// Human-readable text, up to 256 bytes.
 	Detail string `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
 	// What the destination pins, where something changed.
 	Expected string `protobuf:"bytes,3,opt,name=expected,proto3" json:"expected,omitempty"`
@@ -644,9 +644,9 @@ func (x *BlockedReason) GetSince() *timestamppb.Timestamp {
 // One target of a lane. Readiness and circuit belong to it, so that messages pinned to a wrong URL do not hold up the corrected version.
 type LaneTarget struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What it is, for people: for HTTP the URL without credentials and query.
+	// A human-readable description: for HTTP, the URL without credentials and query.
 	Description string `protobuf:"bytes,1,opt,name=description,proto3" json:"description,omitempty"`
-	// Readiness; unset where the answering node does not lead the shard.
+	// Readiness; unset if the responding node does not lead the shard.
 	Readiness Readiness_Value `protobuf:"varint,2,opt,name=readiness,proto3,enum=sealane.v1.Readiness_Value" json:"readiness,omitempty"`
 	// Set where readiness is BLOCKED.
 	Blocked *BlockedReason `protobuf:"bytes,3,opt,name=blocked,proto3" json:"blocked,omitempty"`
@@ -656,7 +656,7 @@ type LaneTarget struct {
 	Hold SendHold_Value `protobuf:"varint,5,opt,name=hold,proto3,enum=sealane.v1.SendHold_Value" json:"hold,omitempty"`
 	// Attempts in flight, as the leader counts them.
 	InFlight uint32 `protobuf:"varint,6,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
-	// Due time of the oldest work that waits for this target; absent where none does.
+	// Due time of the oldest work that waits for this target; absent if none does.
 	OldestDueAt *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=oldest_due_at,json=oldestDueAt,proto3" json:"oldest_due_at,omitempty"`
 	// The newest destination version that names this target, from 1.
 	DestinationVersion uint32 `protobuf:"varint,8,opt,name=destination_version,json=destinationVersion,proto3" json:"destination_version,omitempty"`
@@ -780,11 +780,11 @@ type Circuit struct {
 	RampLimit uint32 `protobuf:"varint,8,opt,name=ramp_limit,json=rampLimit,proto3" json:"ramp_limit,omitempty"`
 	// Why it changed last.
 	Reason string `protobuf:"bytes,9,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Error class of the last lane-level failure; empty where there was none.
+	// Error class of the last lane-level failure; empty if there was none.
 	LastErrorClass string `protobuf:"bytes,10,opt,name=last_error_class,json=lastErrorClass,proto3" json:"last_error_class,omitempty"`
 	// The same for people.
 	LastErrorDetail string `protobuf:"bytes,11,opt,name=last_error_detail,json=lastErrorDetail,proto3" json:"last_error_detail,omitempty"`
-	// When it changed last; absent where it never did.
+	// When it changed last; absent if it never did.
 	ChangedAt     *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=changed_at,json=changedAt,proto3" json:"changed_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

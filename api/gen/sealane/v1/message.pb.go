@@ -23,9 +23,10 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Everything Sealane knows about one message: what was submitted, once, and each generation of its delivery.
+// Everything Sealane knows about one message: what was submitted, and each generation of its delivery. A submit creates
+// the first generation, and each reschedule or replay creates another.
 //
-// Positions are texts `shard:index`. Times inside a shard are on its shard clock, which never goes back.
+// A position is a place in a shard's log, written `shard:index`. Times are on the shard's clock, which never goes back.
 type Message struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Self-routing id, `msg_` and 48 characters.
@@ -38,9 +39,9 @@ type Message struct {
 	Slot uint32 `protobuf:"varint,4,opt,name=slot,proto3" json:"slot,omitempty"`
 	// The destination version that the current generation is pinned to, from 1.
 	DestinationVersion uint32 `protobuf:"varint,5,opt,name=destination_version,json=destinationVersion,proto3" json:"destination_version,omitempty"`
-	// As submitted; up to 255 bytes, empty where none was given.
+	// As submitted; up to 255 bytes, empty if none was given.
 	OrderingKey string `protobuf:"bytes,6,opt,name=ordering_key,json=orderingKey,proto3" json:"ordering_key,omitempty"`
-	// As submitted; up to 255 bytes, empty where none was given.
+	// As submitted; up to 255 bytes, empty if none was given.
 	IdempotencyKey string `protobuf:"bytes,7,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	// As submitted; up to 255 bytes.
 	ContentType string `protobuf:"bytes,8,opt,name=content_type,json=contentType,proto3" json:"content_type,omitempty"`
@@ -56,7 +57,7 @@ type Message struct {
 	Payload []byte `protobuf:"bytes,13,opt,name=payload,proto3" json:"payload,omitempty"`
 	// As submitted: the earliest time of delivery. Absent: at once.
 	DeliverAt *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=deliver_at,json=deliverAt,proto3" json:"deliver_at,omitempty"`
-	// As submitted: the last instant at which an attempt may be admitted. Absent: only the lifetime bounds it.
+	// As submitted: no attempt starts after this time. Absent: only the retry policy's lifetime applies.
 	ExpireAt *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=expire_at,json=expireAt,proto3" json:"expire_at,omitempty"`
 	// When the shard accepted it.
 	AcceptedAt *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=accepted_at,json=acceptedAt,proto3" json:"accepted_at,omitempty"`
@@ -68,13 +69,13 @@ type Message struct {
 	State GenerationState_Value `protobuf:"varint,19,opt,name=state,proto3,enum=sealane.v1.GenerationState_Value" json:"state,omitempty"`
 	// Why the current generation ended; unset while it has not.
 	Reason TerminalReason_Value `protobuf:"varint,20,opt,name=reason,proto3,enum=sealane.v1.TerminalReason_Value" json:"reason,omitempty"`
-	// Whether more than one attempt of any generation can have taken effect at the receiver. Only ever rises.
+	// More than one attempt, of any generation, may have taken effect at the receiver. Once true, it stays true.
 	PossibleDuplicate bool `protobuf:"varint,21,opt,name=possible_duplicate,json=possibleDuplicate,proto3" json:"possible_duplicate,omitempty"`
 	// All generations that are still kept, oldest first.
 	Generations []*Generation `protobuf:"bytes,22,rep,name=generations,proto3" json:"generations,omitempty"`
 	// Attempts that were still UNKNOWN when their generation was removed by retention.
 	TrimmedUnknownAttempts uint32 `protobuf:"varint,23,opt,name=trimmed_unknown_attempts,json=trimmedUnknownAttempts,proto3" json:"trimmed_unknown_attempts,omitempty"`
-	// What happened, with positions, oldest first. At most the newest 1 000 lines.
+	// What happened, with positions, oldest first. At most the newest 1,000 lines.
 	History []*HistoryEntry `protobuf:"bytes,24,rep,name=history,proto3" json:"history,omitempty"`
 	// Set once the message has been removed. Fields above that were removed with it are empty.
 	Tombstone *Tombstone `protobuf:"bytes,25,opt,name=tombstone,proto3" json:"tombstone,omitempty"`
@@ -375,17 +376,17 @@ type MessageSummary struct {
 	AcceptedAt *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=accepted_at,json=acceptedAt,proto3" json:"accepted_at,omitempty"`
 	// Earliest delivery of the current generation.
 	DeliverAt *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=deliver_at,json=deliverAt,proto3" json:"deliver_at,omitempty"`
-	// When the next attempt is due; absent where none is planned.
+	// When the next attempt is due; absent if none is planned.
 	NextAttemptAt *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=next_attempt_at,json=nextAttemptAt,proto3" json:"next_attempt_at,omitempty"`
 	// When the current generation ended; absent while it has not.
 	EndedAt *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
 	// Size of the payload in bytes.
 	PayloadSize uint32 `protobuf:"varint,14,opt,name=payload_size,json=payloadSize,proto3" json:"payload_size,omitempty"`
-	// As submitted; empty where none was given.
+	// As submitted; empty if none was given.
 	OrderingKey string `protobuf:"bytes,15,opt,name=ordering_key,json=orderingKey,proto3" json:"ordering_key,omitempty"`
-	// Error class of the last attempt that was not published; empty where there was none.
+	// Error class of the last attempt that was not published; empty if there was none.
 	LastErrorClass string `protobuf:"bytes,16,opt,name=last_error_class,json=lastErrorClass,proto3" json:"last_error_class,omitempty"`
-	// As submitted; empty where none was given.
+	// As submitted; empty if none was given.
 	IdempotencyKey string `protobuf:"bytes,17,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -561,18 +562,18 @@ type Generation struct {
 	CreatedPosition string `protobuf:"bytes,8,opt,name=created_position,json=createdPosition,proto3" json:"created_position,omitempty"`
 	// Earliest delivery.
 	DeliverAt *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=deliver_at,json=deliverAt,proto3" json:"deliver_at,omitempty"`
-	// The client's end of the admission window; absent where none was set.
+	// The client's deadline for starting attempts; absent if none was set.
 	ExpireAt *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=expire_at,json=expireAt,proto3" json:"expire_at,omitempty"`
-	// End of the admission window: the earlier of expire_at and the end of the lifetime.
-	// Under a retry preset, an ordered message's lifetime starts when it becomes the head. Until then only expire_at counts.
+	// No attempt starts after this time: the earlier of expire_at and the end of the lifetime. Under a retry preset, an
+	// ordered message's lifetime starts when it becomes the first of its key. Until then only expire_at counts.
 	Deadline *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=deadline,proto3" json:"deadline,omitempty"`
 	// Which of the two set the deadline.
 	DeadlineReason DeadlineReason_Value `protobuf:"varint,12,opt,name=deadline_reason,json=deadlineReason,proto3,enum=sealane.v1.DeadlineReason_Value" json:"deadline_reason,omitempty"`
-	// When the next attempt is due; absent where none is planned.
+	// When the next attempt is due; absent if none is planned.
 	NextAttemptAt *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=next_attempt_at,json=nextAttemptAt,proto3" json:"next_attempt_at,omitempty"`
-	// Why that time; unset where no attempt is planned.
+	// Why that time; unset if no attempt is planned.
 	NextAttemptReason NextAttemptReason_Value `protobuf:"varint,14,opt,name=next_attempt_reason,json=nextAttemptReason,proto3,enum=sealane.v1.NextAttemptReason_Value" json:"next_attempt_reason,omitempty"`
-	// What permits the next attempt; unset where none is planned.
+	// What permits the next attempt; unset if none is planned.
 	NextWork Work_Value `protobuf:"varint,15,opt,name=next_work,json=nextWork,proto3,enum=sealane.v1.Work_Value" json:"next_work,omitempty"`
 	// Attempts admitted so far, which is the number of the last one.
 	AttemptsAdmitted uint32 `protobuf:"varint,16,opt,name=attempts_admitted,json=attemptsAdmitted,proto3" json:"attempts_admitted,omitempty"`
@@ -584,11 +585,11 @@ type Generation struct {
 	AttemptsUnknown uint32 `protobuf:"varint,19,opt,name=attempts_unknown,json=attemptsUnknown,proto3" json:"attempts_unknown,omitempty"`
 	// Attempts that are admitted and have no outcome yet.
 	AttemptsInFlight uint32 `protobuf:"varint,20,opt,name=attempts_in_flight,json=attemptsInFlight,proto3" json:"attempts_in_flight,omitempty"`
-	// Whether more than one attempt can have taken effect. Only ever rises.
+	// More than one attempt may have taken effect. Once true, it stays true.
 	PossibleDuplicate bool `protobuf:"varint,21,opt,name=possible_duplicate,json=possibleDuplicate,proto3" json:"possible_duplicate,omitempty"`
 	// A message ahead of it under the same ordering key ended while an unknown attempt of it could still take effect.
 	OrderAfterUnknown bool `protobuf:"varint,22,opt,name=order_after_unknown,json=orderAfterUnknown,proto3" json:"order_after_unknown,omitempty"`
-	// It is the head of its ordering key: those behind it wait.
+	// It is first in line for its ordering key, and later messages wait for it.
 	OrderHead bool `protobuf:"varint,23,opt,name=order_head,json=orderHead,proto3" json:"order_head,omitempty"`
 	// When its first attempt was admitted; absent before.
 	FirstAdmittedAt *timestamppb.Timestamp `protobuf:"bytes,24,opt,name=first_admitted_at,json=firstAdmittedAt,proto3" json:"first_admitted_at,omitempty"`
@@ -596,9 +597,9 @@ type Generation struct {
 	EndedAt *timestamppb.Timestamp `protobuf:"bytes,25,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
 	// The position at which it ended; empty before.
 	EndedPosition string `protobuf:"bytes,26,opt,name=ended_position,json=endedPosition,proto3" json:"ended_position,omitempty"`
-	// Error class of the first attempt that was not published; empty where there was none.
+	// Error class of the first attempt that was not published; empty if there was none.
 	FirstErrorClass string `protobuf:"bytes,27,opt,name=first_error_class,json=firstErrorClass,proto3" json:"first_error_class,omitempty"`
-	// Error class of the last attempt that was not published; empty where there was none.
+	// Error class of the last attempt that was not published; empty if there was none.
 	LastErrorClass string `protobuf:"bytes,28,opt,name=last_error_class,json=lastErrorClass,proto3" json:"last_error_class,omitempty"`
 	// The operator who gave up on it; empty otherwise.
 	GivenUpBy string `protobuf:"bytes,29,opt,name=given_up_by,json=givenUpBy,proto3" json:"given_up_by,omitempty"`
@@ -848,7 +849,7 @@ func (x *Generation) GetAttempts() []*Attempt {
 	return nil
 }
 
-// One admitted try of a generation: the ledger entry that explains one request.
+// One delivery attempt. It is recorded (admitted) before its request is sent, and accounts for at most one request.
 type Attempt struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// From 1 in each generation.
@@ -861,19 +862,19 @@ type Attempt struct {
 	Owner *OwnerEpoch `protobuf:"bytes,4,opt,name=owner,proto3" json:"owner,omitempty"`
 	// SHA-256 of the request as rendered, 64 lower-case hexadecimal digits.
 	RequestSha256 string `protobuf:"bytes,5,opt,name=request_sha256,json=requestSha256,proto3" json:"request_sha256,omitempty"`
-	// Until when its owner may still be waiting for the answer.
+	// The time until which the sender may still be waiting for the response.
 	Deadline *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=deadline,proto3" json:"deadline,omitempty"`
 	// What permitted it.
 	Work Work_Value `protobuf:"varint,7,opt,name=work,proto3,enum=sealane.v1.Work_Value" json:"work,omitempty"`
 	// It was the trial of a half-open circuit.
 	HalfOpenTrial bool `protobuf:"varint,8,opt,name=half_open_trial,json=halfOpenTrial,proto3" json:"half_open_trial,omitempty"`
-	// It repeats an unknown attempt inside the window in which the receiver promises to treat the two as one.
+	// It repeats an unknown attempt within the receiver's deduplication window.
 	DuplicateSafe bool `protobuf:"varint,9,opt,name=duplicate_safe,json=duplicateSafe,proto3" json:"duplicate_safe,omitempty"`
 	// The initial outcome, exactly one; absent while the attempt is in flight.
 	Outcome *Outcome `protobuf:"bytes,10,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	// The side effect as known now: the outcome's, or what later evidence made of it. Unset while in flight.
 	SideEffect SideEffect_Value `protobuf:"varint,11,opt,name=side_effect,json=sideEffect,proto3,enum=sealane.v1.SideEffect_Value" json:"side_effect,omitempty"`
-	// What was decided on the outcome, for people: `DELIVERED`, `RETRY BACKOFF`, `HOLD HOLD_POLICY` and so on.
+	// What was decided on the outcome, as human-readable text: `DELIVERED`, `RETRY BACKOFF`, `HOLD HOLD_POLICY` and so on.
 	Decision string `protobuf:"bytes,12,opt,name=decision,proto3" json:"decision,omitempty"`
 	// The time of the next attempt where the decision was a retry.
 	NextAttemptAt *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=next_attempt_at,json=nextAttemptAt,proto3" json:"next_attempt_at,omitempty"`
@@ -881,7 +882,7 @@ type Attempt struct {
 	Resolutions []*Resolution `protobuf:"bytes,14,rep,name=resolutions,proto3" json:"resolutions,omitempty"`
 	// The newer destination version that supplied its credentials; 0 if they were those of the pinned version.
 	CredentialsVersion uint32 `protobuf:"varint,15,opt,name=credentials_version,json=credentialsVersion,proto3" json:"credentials_version,omitempty"`
-	// It was refused while other messages were published, so it used the message's budget despite its disposition.
+	// It was refused while other messages were delivered, so it counted towards the retry budget despite its disposition.
 	FailedAlone bool `protobuf:"varint,16,opt,name=failed_alone,json=failedAlone,proto3" json:"failed_alone,omitempty"`
 	// Who holds or held the lease, if the attempt is one.
 	Consumer      string `protobuf:"bytes,17,opt,name=consumer,proto3" json:"consumer,omitempty"`
@@ -1043,7 +1044,7 @@ type OwnerEpoch struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Node id, up to 255 bytes.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// Drawn anew at every start of the process, 16 hexadecimal digits.
+	// A random ID that is generated at every start of the process, 16 hexadecimal digits.
 	BootId string `protobuf:"bytes,2,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
 	// Raft term of the shard's group.
 	Term          uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
@@ -1102,14 +1103,14 @@ func (x *OwnerEpoch) GetTerm() uint64 {
 	return 0
 }
 
-// What is known about one attempt: two closed dimensions and the proof.
+// The result of one attempt: its side effect, its disposition and the evidence for them.
 type Outcome struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Whether the receiver has the message.
 	SideEffect SideEffect_Value `protobuf:"varint,1,opt,name=side_effect,json=sideEffect,proto3,enum=sealane.v1.SideEffect_Value" json:"side_effect,omitempty"`
 	// What it says about message and lane.
 	Disposition Disposition_Value `protobuf:"varint,2,opt,name=disposition,proto3,enum=sealane.v1.Disposition_Value" json:"disposition,omitempty"`
-	// How long the receiver asked to wait, not negative; absent where it did not ask.
+	// How long the receiver asked to wait, not negative; absent if it did not ask.
 	RetryAfter *durationpb.Duration `protobuf:"bytes,3,opt,name=retry_after,json=retryAfter,proto3" json:"retry_after,omitempty"`
 	// The proof.
 	Evidence *Evidence `protobuf:"bytes,4,opt,name=evidence,proto3" json:"evidence,omitempty"`
@@ -1198,15 +1199,15 @@ type Evidence struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The row of the classification table that decided, for example `HTTP_H4`, `RECOVERY`, `SEND_GATE`, `OPERATOR`.
 	Rule string `protobuf:"bytes,1,opt,name=rule,proto3" json:"rule,omitempty"`
-	// What kind of statement it is, from a closed list: `RECEIVER_ACCEPTED`, `RECEIVER_STATEMENT`, `BEFORE_OWNERSHIP`, `NONE` and others.
+	// What kind of statement it is, from a fixed list: `RECEIVER_ACCEPTED`, `RECEIVER_STATEMENT`, `BEFORE_OWNERSHIP`, `NONE` and others.
 	Statement string `protobuf:"bytes,2,opt,name=statement,proto3" json:"statement,omitempty"`
-	// The protocol's status (HTTP status code); 0 where there was none.
+	// The protocol's status (HTTP status code); 0 if there was none.
 	Status uint32 `protobuf:"varint,3,opt,name=status,proto3" json:"status,omitempty"`
-	// From a closed list, for example `DIAL_REFUSED`, `TLS`, `TIMEOUT`, `RESET_AFTER_WRITE`; empty for a success.
+	// From a fixed list, for example `DIAL_REFUSED`, `TLS`, `TIMEOUT`, `RESET_AFTER_WRITE`; empty for a success.
 	ErrorClass string `protobuf:"bytes,4,opt,name=error_class,json=errorClass,proto3" json:"error_class,omitempty"`
-	// For people, up to 256 bytes, never evaluated by Sealane. Holds no secret.
+	// Human-readable text, up to 256 bytes, never evaluated by Sealane. Holds no secret.
 	Detail string `protobuf:"bytes,5,opt,name=detail,proto3" json:"detail,omitempty"`
-	// The address that was dialled, `ip:port`; empty where none was.
+	// The address that was dialled, `ip:port`; empty if none was.
 	RemoteAddress string `protobuf:"bytes,6,opt,name=remote_address,json=remoteAddress,proto3" json:"remote_address,omitempty"`
 	// Bytes of the request that were handed to the operating system; 0 means that nothing left the process.
 	BytesWritten uint64 `protobuf:"varint,7,opt,name=bytes_written,json=bytesWritten,proto3" json:"bytes_written,omitempty"`
@@ -1217,7 +1218,7 @@ type Evidence struct {
 	// The first 2 KiB of a response that was not a success, as text, without the destination's secrets. The receiver
 	// wrote it: show it as text only.
 	ResponseBody string `protobuf:"bytes,10,opt,name=response_body,json=responseBody,proto3" json:"response_body,omitempty"`
-	// From the first byte written to the outcome. Absent where nothing was sent.
+	// From the first byte written to the outcome. Absent if nothing was sent.
 	Duration      *durationpb.Duration `protobuf:"bytes,11,opt,name=duration,proto3" json:"duration,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1459,13 +1460,13 @@ type HistoryEntry struct {
 	Event HistoryEvent_Value `protobuf:"varint,3,opt,name=event,proto3,enum=sealane.v1.HistoryEvent_Value" json:"event,omitempty"`
 	// The generation concerned, from 1.
 	Generation uint32 `protobuf:"varint,4,opt,name=generation,proto3" json:"generation,omitempty"`
-	// The attempt concerned, from 1; 0 where the event is about the generation.
+	// The attempt concerned, from 1; 0 if the event is about the generation.
 	Attempt uint32 `protobuf:"varint,5,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	// For people: the decision taken, with its reason.
+	// Human-readable text: the decision taken, with its reason.
 	Detail string `protobuf:"bytes,6,opt,name=detail,proto3" json:"detail,omitempty"`
 	// Who caused it; empty for the engine itself.
 	Actor string `protobuf:"bytes,7,opt,name=actor,proto3" json:"actor,omitempty"`
-	// The control operation that caused it; empty where there was none.
+	// The control operation that caused it; empty if there was none.
 	OperationId   string `protobuf:"bytes,8,opt,name=operation_id,json=operationId,proto3" json:"operation_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -69,7 +69,7 @@ type Operation struct {
 	CanonicalSha256 string `protobuf:"bytes,50,opt,name=canonical_sha256,json=canonicalSha256,proto3" json:"canonical_sha256,omitempty"`
 	// When it was registered.
 	RegisteredAt *timestamppb.Timestamp `protobuf:"bytes,51,opt,name=registered_at,json=registeredAt,proto3" json:"registered_at,omitempty"`
-	// Where, in the log of the control group, `control:index`. For the audit; not a position that reads can wait for.
+	// Its position in the control group's log, `control:index`. It is for the audit trail; reads cannot wait for it.
 	RegisteredPosition string `protobuf:"bytes,52,opt,name=registered_position,json=registeredPosition,proto3" json:"registered_position,omitempty"`
 	// When its state last changed.
 	UpdatedAt *timestamppb.Timestamp `protobuf:"bytes,53,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
@@ -464,7 +464,7 @@ type Operation_ResumeLane struct {
 }
 
 type Operation_CloseLane struct {
-	// Stops for ever and dead-letters what was not admitted.
+	// Closes lanes and dead-letters their unsent messages.
 	CloseLane *CloseLane `protobuf:"bytes,16,opt,name=close_lane,json=closeLane,proto3,oneof"`
 }
 
@@ -618,15 +618,15 @@ type OperationTarget struct {
 	Error *status.Status `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
 	// It is the control group.
 	ControlGroup bool `protobuf:"varint,7,opt,name=control_group,json=controlGroup,proto3" json:"control_group,omitempty"`
-	// What the operation waits for there, or found there, for people; empty where there is nothing to say.
+	// A human-readable note on what the operation waits for or found at this target; may be empty.
 	Note string `protobuf:"bytes,8,opt,name=note,proto3" json:"note,omitempty"`
 	// Digests of verify_digests and repair_replicas, one per replica.
 	Digests []*ReplicaDigest `protobuf:"bytes,9,rep,name=digests,proto3" json:"digests,omitempty"`
-	// What was matched there, by the reason of its end (EXHAUSTED, …).
+	// The items that matched at this target, by terminal reason (EXHAUSTED, …).
 	MatchedReasons []*OperationCount `protobuf:"bytes,10,rep,name=matched_reasons,json=matchedReasons,proto3" json:"matched_reasons,omitempty"`
-	// What was skipped or refused there, by the reason of that, as errors have it.
+	// The items that were skipped or refused at this target, by error reason.
 	Refusals []*OperationCount `protobuf:"bytes,11,rep,name=refusals,proto3" json:"refusals,omitempty"`
-	// The first things that were looked at there, at most 10.
+	// The first items that were examined at this target, at most 10.
 	Sample        []*OperationSample `protobuf:"bytes,12,rep,name=sample,proto3" json:"sample,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -746,7 +746,7 @@ func (x *OperationTarget) GetSample() []*OperationSample {
 	return nil
 }
 
-// A number of things that have a reason in common.
+// The number of items that share a reason.
 type OperationCount struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The reason.
@@ -812,7 +812,7 @@ type OperationSample struct {
 	Attempt uint32 `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	// State of the generation afterwards.
 	State GenerationState_Value `protobuf:"varint,4,opt,name=state,proto3,enum=sealane.v1.GenerationState_Value" json:"state,omitempty"`
-	// Why it was skipped or refused, as the reason of an error; empty where it was not.
+	// Why it was skipped or refused, as the reason of an error; empty if it was not.
 	Refused       string `protobuf:"bytes,5,opt,name=refused,proto3" json:"refused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -890,7 +890,7 @@ type ReplicaDigest struct {
 	NodeId string `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	// Where, `shard:index`.
 	Position string `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
-	// 64 lower-case hexadecimal digits; empty where it has none.
+	// 64 lower-case hexadecimal digits; empty if it has none.
 	Sha256 string `protobuf:"bytes,3,opt,name=sha256,proto3" json:"sha256,omitempty"`
 	// EQUAL or DIFFERENT, compared with the majority's (the leader's if there is no majority),
 	// or why there is none: PENDING, SKIPPED (a snapshot jumped over the index), UNKNOWN (its process
@@ -958,7 +958,8 @@ func (x *ReplicaDigest) GetState() string {
 	return ""
 }
 
-// What an operation did, in things (messages, attempts, lanes). matched is the sum of the other three once the operation is done.
+// Counts of the items (messages, attempts or lanes) that an operation handled. Once it is done, matched is the sum of
+// applied, skipped and failed.
 type OperationProgress struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Found so far.
@@ -967,11 +968,12 @@ type OperationProgress struct {
 	Applied uint64 `protobuf:"varint,2,opt,name=applied,proto3" json:"applied,omitempty"`
 	// Left alone, since there was nothing to do or the operation had been cancelled.
 	Skipped uint64 `protobuf:"varint,3,opt,name=skipped,proto3" json:"skipped,omitempty"`
-	// Refused one by one, for example for want of allow_duplicate.
+	// Refused individually, for example because allow_duplicate was not set.
 	Failed uint64 `protobuf:"varint,4,opt,name=failed,proto3" json:"failed,omitempty"`
-	// How many there are in all for the operation to look at, as counted in each shard at its first page. 0: not known, for example before every shard has begun.
+	// The total number of items to examine, as counted when each shard began. 0: unknown, for example before every shard
+	// has begun.
 	Total uint64 `protobuf:"varint,5,opt,name=total,proto3" json:"total,omitempty"`
-	// The total is an estimate: the operation selects by what is not counted, for example by time.
+	// The total is an estimate, because the filter selects by something that has no counter, such as time.
 	TotalEstimated bool `protobuf:"varint,6,opt,name=total_estimated,json=totalEstimated,proto3" json:"total_estimated,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -1164,12 +1166,12 @@ type Replay struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Which; either this or message_ids.
 	Filter *DeadLetterFilter `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
-	// Which, 1 to 1 000 ids. A delivered message may be named too: a deliberate resend.
+	// Which, 1 to 1,000 ids. A delivered message may be named too: a deliberate resend.
 	MessageIds []string `protobuf:"bytes,2,rep,name=message_ids,json=messageIds,proto3" json:"message_ids,omitempty"`
 	// The destination version of the new generations: `pinned` (the failed one's), `latest`, or a number, which needs message_ids or a
 	// filter.destination. Empty: pinned.
 	Version string `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
-	// New generations per second over all shards, up to 100 000. 0: 100.
+	// New generations per second over all shards, up to 100,000. 0 means 100.
 	RatePerSecond uint32 `protobuf:"varint,4,opt,name=rate_per_second,json=ratePerSecond,proto3" json:"rate_per_second,omitempty"`
 	// Replay also what the receiver may already have. Without it such a message counts as failed.
 	AllowDuplicate bool `protobuf:"varint,5,opt,name=allow_duplicate,json=allowDuplicate,proto3" json:"allow_duplicate,omitempty"`
@@ -1339,7 +1341,7 @@ type Resolve struct {
 	Evidence string `protobuf:"bytes,5,opt,name=evidence,proto3" json:"evidence,omitempty"`
 	// Which; either this or message_id.
 	Filter *UncertainFilter `protobuf:"bytes,6,opt,name=filter,proto3" json:"filter,omitempty"`
-	// Attempts per second over all shards, up to 100 000. 0: 1 000.
+	// Attempts per second over all shards, up to 100,000. 0 means 1,000.
 	RatePerSecond uint32 `protobuf:"varint,7,opt,name=rate_per_second,json=ratePerSecond,proto3" json:"rate_per_second,omitempty"`
 	// Only count.
 	DryRun        bool `protobuf:"varint,8,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
@@ -1438,9 +1440,9 @@ type Purge struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Which; either this or message_ids.
 	Filter *DeadLetterFilter `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
-	// Which, 1 to 1 000 ids.
+	// Which, 1 to 1,000 ids.
 	MessageIds []string `protobuf:"bytes,2,rep,name=message_ids,json=messageIds,proto3" json:"message_ids,omitempty"`
-	// Messages per second over all shards, up to 100 000. 0: 1 000.
+	// Messages per second over all shards, up to 100,000. 0 means 1,000.
 	RatePerSecond uint32 `protobuf:"varint,3,opt,name=rate_per_second,json=ratePerSecond,proto3" json:"rate_per_second,omitempty"`
 	// Only count.
 	DryRun        bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
@@ -1511,7 +1513,7 @@ type AbandonExport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Which; either this or message_ids.
 	Filter *DeadLetterFilter `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
-	// Which, 1 to 1 000 ids.
+	// Which, 1 to 1,000 ids.
 	MessageIds []string `protobuf:"bytes,2,rep,name=message_ids,json=messageIds,proto3" json:"message_ids,omitempty"`
 	// Only count.
 	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
@@ -1680,8 +1682,8 @@ func (x *ResumeLane) GetSlot() uint32 {
 	return 0
 }
 
-// Closes lanes until the destination is deleted and its name is used again. What was not admitted is dead-lettered with
-// LANE_CLOSED; what is in flight ends as it ends, without a retry. A closed lane refuses submits and replays.
+// Closes lanes until the destination is deleted and its name is used again. Unsent messages are dead-lettered with
+// LANE_CLOSED. Attempts in flight finish, but are not retried. A closed lane refuses submits and replays.
 type CloseLane struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the destination.
@@ -1810,7 +1812,7 @@ type RepinMessages struct {
 	FromVersion uint32 `protobuf:"varint,2,opt,name=from_version,json=fromVersion,proto3" json:"from_version,omitempty"`
 	// `latest` or a number. Empty: latest.
 	Version string `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
-	// Messages per second over all shards, up to 100 000. 0: 1 000.
+	// Messages per second over all shards, up to 100,000. 0 means 1,000.
 	RatePerSecond uint32 `protobuf:"varint,4,opt,name=rate_per_second,json=ratePerSecond,proto3" json:"rate_per_second,omitempty"`
 	// Only count.
 	DryRun        bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
@@ -1883,7 +1885,7 @@ func (x *RepinMessages) GetDryRun() bool {
 	return false
 }
 
-// Stops further pages of an operation. What took effect stays.
+// Stops an operation. Completed steps are not undone.
 type CancelOperation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The operation to cancel.
@@ -2103,12 +2105,12 @@ func (x *MoveReplica) GetToNodeId() string {
 	return ""
 }
 
-// Hands the leadership of a shard over, without an UNKNOWN attempt.
+// Transfers the leadership of a shard, without making any attempt UNKNOWN.
 type TransferLeadership struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The shard.
 	Shard uint32 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
-	// The node that shall lead. Empty: the most advanced one.
+	// The new leader. Empty: the most up-to-date replica.
 	ToNodeId      string `protobuf:"bytes,2,opt,name=to_node_id,json=toNodeId,proto3" json:"to_node_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2425,7 +2427,7 @@ type RepairReplicas struct {
 	Shard *uint32 `protobuf:"varint,1,opt,name=shard,proto3,oneof" json:"shard,omitempty"`
 	// Only the control group.
 	ControlGroup bool `protobuf:"varint,2,opt,name=control_group,json=controlGroup,proto3" json:"control_group,omitempty"`
-	// The node whose voter is right if there is no majority. It needs shard or control_group, and overrules no majority.
+	// The node to trust if there is no majority. It needs shard or control_group, and never overrules a majority.
 	FromNodeId    string `protobuf:"bytes,3,opt,name=from_node_id,json=fromNodeId,proto3" json:"from_node_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2482,7 +2484,8 @@ func (x *RepairReplicas) GetFromNodeId() string {
 	return ""
 }
 
-// Moves the cursor of a subscription. Pending messages stay, and the owner of an event_store subscription is deposed.
+// Moves the cursor of a subscription. Pending messages stay, and the owner of an event_store subscription loses
+// ownership.
 type Seek struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Its name.

@@ -136,7 +136,7 @@ func (x *GetCallerResponse) GetOperations() []string {
 // Asks for the state of the caller's namespace.
 type GetOverviewRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Most troubled lanes to return, 1 to 500. 0: 10.
+	// Most troubled lanes to return, 1 to 500. 0 means 10.
 	MaxTroubledLanes int32 `protobuf:"varint,1,opt,name=max_troubled_lanes,json=maxTroubledLanes,proto3" json:"max_troubled_lanes,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -531,7 +531,7 @@ type ListDestinationSummariesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Only names that begin with this, up to 255 bytes. Empty: all.
 	NamePrefix string `protobuf:"bytes,1,opt,name=name_prefix,json=namePrefix,proto3" json:"name_prefix,omitempty"`
-	// Most rows of a page, 1 to 1,000. 0: 100.
+	// Most rows of a page, 1 to 1,000. 0 means 100.
 	PageSize int32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// next_page_token of the previous page. Empty: the first page.
 	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`

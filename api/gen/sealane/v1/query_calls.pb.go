@@ -28,7 +28,7 @@ type ReadMetadata struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Whether the read was answered.
 	Status ReadStatus_Value `protobuf:"varint,1,opt,name=status,proto3,enum=sealane.v1.ReadStatus_Value" json:"status,omitempty"`
-	// `shard:index` up to which the answering replica had applied when it read.
+	// `shard:index` up to which the responding replica had applied when it read.
 	AppliedPosition string `protobuf:"bytes,2,opt,name=applied_position,json=appliedPosition,proto3" json:"applied_position,omitempty"`
 	// The shard clock there.
 	ShardClock *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=shard_clock,json=shardClock,proto3" json:"shard_clock,omitempty"`
@@ -36,7 +36,7 @@ type ReadMetadata struct {
 	Node string `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`
 	// That node led the shard when it answered.
 	Leader bool `protobuf:"varint,5,opt,name=leader,proto3" json:"leader,omitempty"`
-	// How long ago that node had heard from the leader: what is newer it may not know of. Absent where it led.
+	// The time since that node last heard from the leader. It may not know of newer changes. Absent if it is the leader.
 	LeaderContact *durationpb.Duration `protobuf:"bytes,6,opt,name=leader_contact,json=leaderContact,proto3" json:"leader_contact,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -121,11 +121,11 @@ type GetMessageRequest struct {
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// Return the payload as well.
 	IncludePayload bool `protobuf:"varint,2,opt,name=include_payload,json=includePayload,proto3" json:"include_payload,omitempty"`
-	// How fresh the answer must be. Unset: position where one is given, else local.
+	// How fresh the response must be. Unset: position where one is given, else local.
 	Consistency Consistency_Value `protobuf:"varint,3,opt,name=consistency,proto3,enum=sealane.v1.Consistency_Value" json:"consistency,omitempty"`
-	// `shard:index`: the answer must be at least as new. A position of another shard or of another cluster is INVALID_ARGUMENT.
+	// `shard:index`: the response must include this position. A position of another shard or of another cluster is INVALID_ARGUMENT.
 	Position string `protobuf:"bytes,4,opt,name=position,proto3" json:"position,omitempty"`
-	// How long to wait for the position, up to 60 s; then the answer is PENDING. Absent: 5 s.
+	// How long to wait for the position, up to 60 s; then the status is PENDING. Absent: 5 s.
 	Wait          *durationpb.Duration `protobuf:"bytes,5,opt,name=wait,proto3" json:"wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -199,7 +199,7 @@ func (x *GetMessageRequest) GetWait() *durationpb.Duration {
 // A message.
 type GetMessageResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The message; absent where read.status is PENDING.
+	// The message; absent if read.status is PENDING.
 	Message *Message `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
 	// How old it is.
 	Read          *ReadMetadata `protobuf:"bytes,2,opt,name=read,proto3" json:"read,omitempty"`
@@ -262,15 +262,15 @@ type ListMessagesRequest struct {
 	AcceptedAfter *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=accepted_after,json=acceptedAfter,proto3" json:"accepted_after,omitempty"`
 	// Only those accepted before this time.
 	AcceptedBefore *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=accepted_before,json=acceptedBefore,proto3" json:"accepted_before,omitempty"`
-	// How fresh the answer must be. Unset: position where any are given, else local.
+	// How fresh the response must be. Unset: position where any are given, else local.
 	Consistency Consistency_Value `protobuf:"varint,5,opt,name=consistency,proto3,enum=sealane.v1.Consistency_Value" json:"consistency,omitempty"`
-	// `shard:index`, at most one per shard: for each of these shards the answer must be at least as new.
+	// `shard:index`, at most one per shard: for each of these shards the response must include this position.
 	Positions []string `protobuf:"bytes,6,rep,name=positions,proto3" json:"positions,omitempty"`
-	// How long to wait for the positions, up to 60 s; then the answer is PENDING. Absent: 5 s.
+	// How long to wait for the positions, up to 60 s; then the status is PENDING. Absent: 5 s.
 	Wait *durationpb.Duration `protobuf:"bytes,7,opt,name=wait,proto3" json:"wait,omitempty"`
-	// Most rows of a page, 1 to 1 000. 0: 100.
+	// Most rows of a page, 1 to 1,000. 0 means 100.
 	PageSize int32 `protobuf:"varint,8,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// next_page_token of the page before, unchanged and with the same filters. Empty: the first page.
+	// next_page_token of the previous page, unchanged and with the same filters. Empty: the first page.
 	PageToken string `protobuf:"bytes,9,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// Only those that were submitted with this key, for as long as they are kept. Several can match: of other destinations
 	// or ordering keys, or after the key had expired. Empty: all.
@@ -459,15 +459,15 @@ type ListDeadLettersRequest struct {
 	FailedAfter *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=failed_after,json=failedAfter,proto3" json:"failed_after,omitempty"`
 	// Only those that failed before this time.
 	FailedBefore *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=failed_before,json=failedBefore,proto3" json:"failed_before,omitempty"`
-	// How fresh the answer must be. Unset: position where any are given, else local.
+	// How fresh the response must be. Unset: position where any are given, else local.
 	Consistency Consistency_Value `protobuf:"varint,7,opt,name=consistency,proto3,enum=sealane.v1.Consistency_Value" json:"consistency,omitempty"`
-	// `shard:index`, at most one per shard: for each of these shards the answer must be at least as new.
+	// `shard:index`, at most one per shard: for each of these shards the response must include this position.
 	Positions []string `protobuf:"bytes,8,rep,name=positions,proto3" json:"positions,omitempty"`
-	// How long to wait for the positions, up to 60 s; then the answer is PENDING. Absent: 5 s.
+	// How long to wait for the positions, up to 60 s; then the status is PENDING. Absent: 5 s.
 	Wait *durationpb.Duration `protobuf:"bytes,9,opt,name=wait,proto3" json:"wait,omitempty"`
-	// Most rows of a page, 1 to 1 000. 0: 100.
+	// Most rows of a page, 1 to 1,000. 0 means 100.
 	PageSize int32 `protobuf:"varint,10,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// next_page_token of the page before, unchanged and with the same filters. Empty: the first page.
+	// next_page_token of the previous page, unchanged and with the same filters. Empty: the first page.
 	PageToken string `protobuf:"bytes,11,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// Only of this consumer group. Excludes destination.
 	Subscription string `protobuf:"bytes,12,opt,name=subscription,proto3" json:"subscription,omitempty"`
@@ -670,11 +670,11 @@ type GetDeadLetterRequest struct {
 	MessageId string `protobuf:"bytes,1,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
 	// The generation, from 1. 0: the newest that failed.
 	Generation uint32 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
-	// How fresh the answer must be. Unset: position where one is given, else local.
+	// How fresh the response must be. Unset: position where one is given, else local.
 	Consistency Consistency_Value `protobuf:"varint,3,opt,name=consistency,proto3,enum=sealane.v1.Consistency_Value" json:"consistency,omitempty"`
-	// `shard:index`: the answer must be at least as new. A position of another shard or of another cluster is INVALID_ARGUMENT.
+	// `shard:index`: the response must include this position. A position of another shard or of another cluster is INVALID_ARGUMENT.
 	Position string `protobuf:"bytes,4,opt,name=position,proto3" json:"position,omitempty"`
-	// How long to wait for the position, up to 60 s; then the answer is PENDING. Absent: 5 s.
+	// How long to wait for the position, up to 60 s; then the status is PENDING. Absent: 5 s.
 	Wait          *durationpb.Duration `protobuf:"bytes,5,opt,name=wait,proto3" json:"wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -748,7 +748,7 @@ func (x *GetDeadLetterRequest) GetWait() *durationpb.Duration {
 // A dead letter.
 type GetDeadLetterResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The dead letter with its attempts; absent where read.status is PENDING.
+	// The dead letter with its attempts; absent if read.status is PENDING.
 	DeadLetter *DeadLetter `protobuf:"bytes,1,opt,name=dead_letter,json=deadLetter,proto3" json:"dead_letter,omitempty"`
 	// How old it is.
 	Read          *ReadMetadata `protobuf:"bytes,2,opt,name=read,proto3" json:"read,omitempty"`
@@ -809,15 +809,15 @@ type ListUncertainAttemptsRequest struct {
 	MessageId string `protobuf:"bytes,2,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
 	// Only those that have been UNKNOWN for at least this long.
 	MinAge *durationpb.Duration `protobuf:"bytes,3,opt,name=min_age,json=minAge,proto3" json:"min_age,omitempty"`
-	// How fresh the answer must be. Unset: position where any are given, else local.
+	// How fresh the response must be. Unset: position where any are given, else local.
 	Consistency Consistency_Value `protobuf:"varint,4,opt,name=consistency,proto3,enum=sealane.v1.Consistency_Value" json:"consistency,omitempty"`
-	// `shard:index`, at most one per shard: for each of these shards the answer must be at least as new.
+	// `shard:index`, at most one per shard: for each of these shards the response must include this position.
 	Positions []string `protobuf:"bytes,5,rep,name=positions,proto3" json:"positions,omitempty"`
-	// How long to wait for the positions, up to 60 s; then the answer is PENDING. Absent: 5 s.
+	// How long to wait for the positions, up to 60 s; then the status is PENDING. Absent: 5 s.
 	Wait *durationpb.Duration `protobuf:"bytes,6,opt,name=wait,proto3" json:"wait,omitempty"`
-	// Most rows of a page, 1 to 1 000. 0: 100.
+	// Most rows of a page, 1 to 1,000. 0 means 100.
 	PageSize int32 `protobuf:"varint,7,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// next_page_token of the page before, unchanged and with the same filters. Empty: the first page.
+	// next_page_token of the previous page, unchanged and with the same filters. Empty: the first page.
 	PageToken string `protobuf:"bytes,8,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// Only with this cause, for example `TIMEOUT` or `RECOVERY`. Empty: all.
 	Cause string `protobuf:"bytes,9,opt,name=cause,proto3" json:"cause,omitempty"`
@@ -938,7 +938,7 @@ type ListUncertainAttemptsResponse struct {
 	NextPageToken string `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// With include_counts: most first, of all pages together.
 	Counts []*UncertainCount `protobuf:"bytes,4,rep,name=counts,proto3" json:"counts,omitempty"`
-	// The counts are too low: they hold the oldest 100 000 attempts of each shard.
+	// The counts are too low: they hold the oldest 100,000 attempts of each shard.
 	CountsCapped  bool `protobuf:"varint,5,opt,name=counts_capped,json=countsCapped,proto3" json:"counts_capped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1021,15 +1021,15 @@ type ListLanesRequest struct {
 	// Only lanes whose gate is not OPEN, whose target is blocked or failing, or whose messages wait behind an uncertain one.
 	// The empty lanes of a deleted destination are left out.
 	TroubledOnly bool `protobuf:"varint,4,opt,name=troubled_only,json=troubledOnly,proto3" json:"troubled_only,omitempty"`
-	// How fresh the answer must be. Unset: position where any are given, else local.
+	// How fresh the response must be. Unset: position where any are given, else local.
 	Consistency Consistency_Value `protobuf:"varint,5,opt,name=consistency,proto3,enum=sealane.v1.Consistency_Value" json:"consistency,omitempty"`
-	// `shard:index`, at most one per shard: for each of these shards the answer must be at least as new.
+	// `shard:index`, at most one per shard: for each of these shards the response must include this position.
 	Positions []string `protobuf:"bytes,6,rep,name=positions,proto3" json:"positions,omitempty"`
-	// How long to wait for the positions, up to 60 s; then the answer is PENDING. Absent: 5 s.
+	// How long to wait for the positions, up to 60 s; then the status is PENDING. Absent: 5 s.
 	Wait *durationpb.Duration `protobuf:"bytes,7,opt,name=wait,proto3" json:"wait,omitempty"`
-	// Most rows of a page, 1 to 1 000. 0: 100.
+	// Most rows of a page, 1 to 1,000. 0 means 100.
 	PageSize int32 `protobuf:"varint,8,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// next_page_token of the page before, unchanged and with the same filters. Empty: the first page.
+	// next_page_token of the previous page, unchanged and with the same filters. Empty: the first page.
 	PageToken     string `protobuf:"bytes,9,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1199,11 +1199,11 @@ type GetLaneRequest struct {
 	Destination string `protobuf:"bytes,1,opt,name=destination,proto3" json:"destination,omitempty"`
 	// 0 to spread - 1.
 	Slot uint32 `protobuf:"varint,2,opt,name=slot,proto3" json:"slot,omitempty"`
-	// How fresh the answer must be. Unset: position where one is given, else local.
+	// How fresh the response must be. Unset: position where one is given, else local.
 	Consistency Consistency_Value `protobuf:"varint,3,opt,name=consistency,proto3,enum=sealane.v1.Consistency_Value" json:"consistency,omitempty"`
-	// `shard:index`: the answer must be at least as new. A position of another shard or of another cluster is INVALID_ARGUMENT.
+	// `shard:index`: the response must include this position. A position of another shard or of another cluster is INVALID_ARGUMENT.
 	Position string `protobuf:"bytes,4,opt,name=position,proto3" json:"position,omitempty"`
-	// How long to wait for the position, up to 60 s; then the answer is PENDING. Absent: 5 s.
+	// How long to wait for the position, up to 60 s; then the status is PENDING. Absent: 5 s.
 	Wait          *durationpb.Duration `protobuf:"bytes,5,opt,name=wait,proto3" json:"wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1277,7 +1277,7 @@ func (x *GetLaneRequest) GetWait() *durationpb.Duration {
 // A lane.
 type GetLaneResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The lane; absent where read.status is PENDING.
+	// The lane; absent if read.status is PENDING.
 	Lane *Lane `protobuf:"bytes,1,opt,name=lane,proto3" json:"lane,omitempty"`
 	// How old it is.
 	Read          *ReadMetadata `protobuf:"bytes,2,opt,name=read,proto3" json:"read,omitempty"`
@@ -1334,7 +1334,7 @@ type WatchMessageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Message id, or the webhook id of one of its requests.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// `shard:index`: send nothing that was already so at this position. Empty: send the present state first.
+	// `shard:index`: send only changes after this position. Empty: send the current state first.
 	Position string `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
 	// Return the payload with the first message.
 	IncludePayload bool `protobuf:"varint,3,opt,name=include_payload,json=includePayload,proto3" json:"include_payload,omitempty"`
@@ -1453,7 +1453,7 @@ type WaitPositionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// `shard:index`. Required.
 	Position string `protobuf:"bytes,1,opt,name=position,proto3" json:"position,omitempty"`
-	// How long to wait, up to 60 s; then the answer is PENDING. Absent: 5 s.
+	// How long to wait, up to 60 s; then the status is PENDING. Absent: 5 s.
 	Wait          *durationpb.Duration `protobuf:"bytes,2,opt,name=wait,proto3" json:"wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -48,7 +48,7 @@ type QueryServiceClient interface {
 	ListDeadLetters(ctx context.Context, in *ListDeadLettersRequest, opts ...grpc.CallOption) (*ListDeadLettersResponse, error)
 	// One dead letter with all its attempts.
 	GetDeadLetter(ctx context.Context, in *GetDeadLetterRequest, opts ...grpc.CallOption) (*GetDeadLetterResponse, error)
-	// Attempts of which nobody can tell whether the receiver has them, oldest first.
+	// Attempts whose outcome is unknown, oldest first.
 	ListUncertainAttempts(ctx context.Context, in *ListUncertainAttemptsRequest, opts ...grpc.CallOption) (*ListUncertainAttemptsResponse, error)
 	// Lanes, by destination and slot. A destination has lanes once messages have arrived.
 	ListLanes(ctx context.Context, in *ListLanesRequest, opts ...grpc.CallOption) (*ListLanesResponse, error)
@@ -56,7 +56,7 @@ type QueryServiceClient interface {
 	GetLane(ctx context.Context, in *GetLaneRequest, opts ...grpc.CallOption) (*GetLaneResponse, error)
 	// A message now and at each change, until its current generation is terminal.
 	WatchMessage(ctx context.Context, in *WatchMessageRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchMessageResponse], error)
-	// Waits until a position is applied on the answering replica. Not available over REST.
+	// Waits until a position is applied on the responding replica. Not available over REST.
 	WaitPosition(ctx context.Context, in *WaitPositionRequest, opts ...grpc.CallOption) (*WaitPositionResponse, error)
 	// The caller's name, namespace and roles. Every role may ask.
 	GetCaller(ctx context.Context, in *GetCallerRequest, opts ...grpc.CallOption) (*GetCallerResponse, error)
@@ -229,7 +229,7 @@ type QueryServiceServer interface {
 	ListDeadLetters(context.Context, *ListDeadLettersRequest) (*ListDeadLettersResponse, error)
 	// One dead letter with all its attempts.
 	GetDeadLetter(context.Context, *GetDeadLetterRequest) (*GetDeadLetterResponse, error)
-	// Attempts of which nobody can tell whether the receiver has them, oldest first.
+	// Attempts whose outcome is unknown, oldest first.
 	ListUncertainAttempts(context.Context, *ListUncertainAttemptsRequest) (*ListUncertainAttemptsResponse, error)
 	// Lanes, by destination and slot. A destination has lanes once messages have arrived.
 	ListLanes(context.Context, *ListLanesRequest) (*ListLanesResponse, error)
@@ -237,7 +237,7 @@ type QueryServiceServer interface {
 	GetLane(context.Context, *GetLaneRequest) (*GetLaneResponse, error)
 	// A message now and at each change, until its current generation is terminal.
 	WatchMessage(*WatchMessageRequest, grpc.ServerStreamingServer[WatchMessageResponse]) error
-	// Waits until a position is applied on the answering replica. Not available over REST.
+	// Waits until a position is applied on the responding replica. Not available over REST.
 	WaitPosition(context.Context, *WaitPositionRequest) (*WaitPositionResponse, error)
 	// The caller's name, namespace and roles. Every role may ask.
 	GetCaller(context.Context, *GetCallerRequest) (*GetCallerResponse, error)

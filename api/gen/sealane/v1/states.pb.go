@@ -33,13 +33,13 @@ const (
 	GenerationState_IN_FLIGHT GenerationState_Value = 2
 	// Every attempt ended NOT_PUBLISHED with evidence; another one is due later.
 	GenerationState_RETRY_WAIT GenerationState_Value = 3
-	// At least one attempt is UNKNOWN. Only evidence or an operator moves it out; never time.
+	// At least one attempt is UNKNOWN. Only evidence or an operator ends this state, never the passing of time.
 	GenerationState_UNCERTAIN GenerationState_Value = 4
 	// Terminal: an attempt was published, and evidence says so.
 	GenerationState_DELIVERED GenerationState_Value = 5
 	// Terminal: failed for good; there is a dead letter.
 	GenerationState_DEAD_LETTERED GenerationState_Value = 6
-	// Terminal: cancelled before the point of no return.
+	// Terminal: cancelled while no attempt was in flight or unknown.
 	GenerationState_CANCELLED GenerationState_Value = 7
 	// Terminal: expire_at or the lifetime passed.
 	GenerationState_EXPIRED GenerationState_Value = 8
@@ -266,7 +266,7 @@ const (
 	SideEffect_PUBLISHED SideEffect_Value = 1
 	// The receiver does not have it, with evidence.
 	SideEffect_NOT_PUBLISHED SideEffect_Value = 2
-	// Nobody can tell. Not a failure and not a success.
+	// The receiver may or may not have it. This is neither a failure nor a success.
 	SideEffect_UNKNOWN SideEffect_Value = 3
 )
 
@@ -642,9 +642,9 @@ func (Gate_Value) EnumDescriptor() ([]byte, []int) {
 type Readiness_Value int32
 
 const (
-	// Not stated, or the answering node does not lead the shard.
+	// Not stated, or the responding node does not lead the shard.
 	Readiness_READINESS_UNSPECIFIED Readiness_Value = 0
-	// The leader is settling what an earlier one left open, or has not connected yet.
+	// The leader is recovering the attempts that an earlier leader left open, or has not connected yet.
 	Readiness_RECOVERING Readiness_Value = 1
 	// Verified.
 	Readiness_READY Readiness_Value = 2
@@ -760,7 +760,7 @@ const (
 	SendHold_HOLD_UNSPECIFIED SendHold_Value = 0
 	// Nothing holds it up.
 	SendHold_SENDING SendHold_Value = 1
-	// The answering node does not lead the shard and cannot tell.
+	// The responding node does not lead the shard and cannot tell.
 	SendHold_NOT_LEADING SendHold_Value = 2
 	// The leader could not read the shard's state; the shard is stopping.
 	SendHold_FAILED SendHold_Value = 3
@@ -774,9 +774,9 @@ const (
 	SendHold_NOTHING_DUE SendHold_Value = 7
 	// All that is due waits behind the heads of its ordering keys.
 	SendHold_ORDER_WAIT SendHold_Value = 8
-	// The leader settles what an earlier leader left open.
+	// The leader is recovering the attempts that an earlier leader left open.
 	SendHold_RECOVERING SendHold_Value = 9
-	// The leader's wall clock made a step and is not trusted yet.
+	// The leader's wall clock jumped and is not trusted yet.
 	SendHold_CLOCK_GATE SendHold_Value = 10
 	// The circuit is open: until its time has passed and the readiness check succeeds.
 	SendHold_CIRCUIT_OPEN SendHold_Value = 11
@@ -790,7 +790,7 @@ const (
 	SendHold_AT_MAX_IN_FLIGHT SendHold_Value = 15
 	// rate_per_second is reached.
 	SendHold_RATE_LIMITED SendHold_Value = 16
-	// The log refused admissions for lack of room; they are proposed again after a pause.
+	// The log was too busy to record new attempts. They are proposed again after a pause.
 	SendHold_LOG_BUSY SendHold_Value = 17
 )
 
@@ -1001,13 +1001,13 @@ type ProbeAnswer_Value int32
 const (
 	// Not stated.
 	ProbeAnswer_PROBE_ANSWER_UNSPECIFIED ProbeAnswer_Value = 0
-	// Nobody answered, or what came cannot be read.
+	// There was no response, or it could not be read.
 	ProbeAnswer_NO_ANSWER ProbeAnswer_Value = 1
 	// It has it.
 	ProbeAnswer_FOUND ProbeAnswer_Value = 2
 	// It does not have it.
 	ProbeAnswer_ABSENT ProbeAnswer_Value = 3
-	// An answer that the destination does not name: in progress, a redirect, an error.
+	// A response that the destination lists as neither found nor absent, such as a redirect or an error.
 	ProbeAnswer_NO_STATEMENT ProbeAnswer_Value = 4
 )
 
@@ -1200,7 +1200,7 @@ const (
 	HistoryEvent_ACCEPTED HistoryEvent_Value = 1
 	// A generation was made.
 	HistoryEvent_GENERATION_CREATED HistoryEvent_Value = 2
-	// An attempt was admitted: the point of no return.
+	// An attempt was recorded and may be sent. From here on a cancel is too late.
 	HistoryEvent_ADMITTED HistoryEvent_Value = 3
 	// An attempt got its initial outcome; the detail names the decision taken on it.
 	HistoryEvent_OUTCOME HistoryEvent_Value = 4
@@ -1271,7 +1271,7 @@ const (
 	ReadStatus_READ_STATUS_UNSPECIFIED ReadStatus_Value = 0
 	// The answer is complete and at least as new as was asked.
 	ReadStatus_ANSWERED ReadStatus_Value = 1
-	// The position was not applied here in time; the answer holds nothing but how far the shard is. Ask again.
+	// The node did not apply the position in time. The response holds only the position that it has reached. Try again.
 	ReadStatus_PENDING ReadStatus_Value = 2
 )
 
@@ -1503,13 +1503,13 @@ func (PreflightVerdict_Value) EnumDescriptor() ([]byte, []int) {
 type ReplicaRole_Value int32
 
 const (
-	// Not known to the answering node.
+	// Not known to the responding node.
 	ReplicaRole_ROLE_UNSPECIFIED ReplicaRole_Value = 0
 	// Leads the shard.
 	ReplicaRole_LEADER ReplicaRole_Value = 1
 	// Votes and follows.
 	ReplicaRole_FOLLOWER ReplicaRole_Value = 2
-	// Follows without a vote, while it is being brought up.
+	// Replicates the log without voting, while it catches up.
 	ReplicaRole_LEARNER ReplicaRole_Value = 3
 )
 
@@ -1560,7 +1560,7 @@ func (ReplicaRole_Value) EnumDescriptor() ([]byte, []int) {
 type NodeState_Value int32
 
 const (
-	// Not known to the answering node.
+	// Not known to the responding node.
 	NodeState_NODE_STATE_UNSPECIFIED NodeState_Value = 0
 	// Holds replicas and leads.
 	NodeState_ACTIVE NodeState_Value = 1
@@ -1872,7 +1872,7 @@ func (*NextAttemptReason) Descriptor() ([]byte, []int) {
 	return file_sealane_v1_states_proto_rawDescGZIP(), []int{6}
 }
 
-// Which limit sets the end of a generation's admission window.
+// Which limit sets the time after which no attempt of a generation starts.
 type DeadlineReason struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1909,7 +1909,7 @@ func (*DeadlineReason) Descriptor() ([]byte, []int) {
 	return file_sealane_v1_states_proto_rawDescGZIP(), []int{7}
 }
 
-// A lane's gate: an administrative decision that the log orders.
+// A lane's administrative state: open, paused or closed.
 type Gate struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields

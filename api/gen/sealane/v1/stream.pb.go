@@ -28,7 +28,7 @@ type Stream struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// `[a-z0-9][a-z0-9._-]{0,62}`.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// 1 to 64, fixed at creation. 0: 1 for a new stream, and unchanged otherwise.
+	// 1 to 64, fixed at creation. 0 means 1 for a new stream, and unchanged otherwise.
 	Partitions uint32 `protobuf:"varint,2,opt,name=partitions,proto3" json:"partitions,omitempty"`
 	// Entries to keep in each partition; 0 keeps all. Absent: the largest among its subscriptions.
 	RetentionMaxlen *uint64 `protobuf:"varint,3,opt,name=retention_maxlen,json=retentionMaxlen,proto3,oneof" json:"retention_maxlen,omitempty"`

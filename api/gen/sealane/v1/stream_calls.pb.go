@@ -87,7 +87,7 @@ type ApplyStreamResponse struct {
 	Version uint32 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	// The definition was equal to the newest version.
 	Unchanged bool `protobuf:"varint,3,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
-	// What is legal and probably not intended. Each begins with its field.
+	// Settings that are valid but probably unintended. Each warning begins with its field.
 	Warnings      []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -365,7 +365,7 @@ func (x *DeleteStreamResponse) GetOperation() *Operation {
 // The streams to list.
 type ListStreamsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Most rows of a page, 1 to 1,000. 0: 100.
+	// Most rows of a page, 1 to 1,000. 0 means 100.
 	PageSize int32 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// next_page_token of the previous page. Empty: the first page.
 	PageToken     string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
@@ -844,7 +844,7 @@ type PublishResult_Published struct {
 }
 
 type PublishResult_Error struct {
-	// It was not, or nobody knows; read its SubmitErrorDetail.
+	// The entry was not appended, or the result is unknown. Its SubmitErrorDetail says which.
 	Error *status.Status `protobuf:"bytes,2,opt,name=error,proto3,oneof"`
 }
 
@@ -1087,7 +1087,7 @@ type PublishStreamResult_Published struct {
 }
 
 type PublishStreamResult_Error struct {
-	// It was not, or nobody knows; read its SubmitErrorDetail.
+	// The entry was not appended, or the result is unknown. Its SubmitErrorDetail says which.
 	Error *status.Status `protobuf:"bytes,3,opt,name=error,proto3,oneof"`
 }
 
@@ -1104,7 +1104,7 @@ type ListEntriesRequest struct {
 	Partition uint32 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
 	// Return entries after this offset, which must not be past the head. 0: from the oldest.
 	After uint64 `protobuf:"varint,3,opt,name=after,proto3" json:"after,omitempty"`
-	// Most entries, 1 to 1,000. 0: 100. A page also ends at about 2 MiB.
+	// Most entries, 1 to 1,000. 0 means 100. A page also ends at about 2 MiB.
 	PageSize      int32 `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -46,9 +46,9 @@ type Subscription struct {
 	Attributes map[string]string `protobuf:"bytes,8,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// push: where entries go. Required, and fixed at creation.
 	Destination string `protobuf:"bytes,9,opt,name=destination,proto3" json:"destination,omitempty"`
-	// stream, event_store: the count of a read that names none, 1 to 1,000. Default: 10.
+	// stream, event_store: entries per read if the read gives no count, 1 to 1,000. Default: 10.
 	MessagesPerTick *uint32 `protobuf:"varint,10,opt,name=messages_per_tick,json=messagesPerTick,proto3,oneof" json:"messages_per_tick,omitempty"`
-	// stream: the timeout of a read that names none, up to 60,000. Default: 5,000.
+	// stream: milliseconds that a read waits if it gives no timeout, up to 60,000. Default: 5,000.
 	BlockingTimeoutMs *uint32 `protobuf:"varint,11,opt,name=blocking_timeout_ms,json=blockingTimeoutMs,proto3,oneof" json:"blocking_timeout_ms,omitempty"`
 	// stream: deliveries after the first, up to 1,000. Nacks and ended leases both count. Default: 3.
 	MaxRetries *uint32 `protobuf:"varint,12,opt,name=max_retries,json=maxRetries,proto3,oneof" json:"max_retries,omitempty"`
@@ -61,14 +61,14 @@ type Subscription struct {
 	// stream: how long a consumer holds a message, default 30s. event_store: how long an owner may be silent, default
 	// 10s. From 100ms to 12h.
 	Lease *durationpb.Duration `protobuf:"bytes,16,opt,name=lease,proto3" json:"lease,omitempty"`
-	// stream: leases out at once, split evenly over the partitions, up to 10,000. Default: 1,000.
+	// stream: maximum messages leased at once, split evenly over the partitions, up to 10,000. Default: 1,000.
 	MaxInFlight *uint32 `protobuf:"varint,17,opt,name=max_in_flight,json=maxInFlight,proto3,oneof" json:"max_in_flight,omitempty"`
 	// stream: messages that are leased, wait for a retry or wait behind their ordering key, split likewise. Default:
 	// 100,000.
 	MaxPending *uint64 `protobuf:"varint,18,opt,name=max_pending,json=maxPending,proto3,oneof" json:"max_pending,omitempty"`
-	// stream: what follows a lease that ended. Default: retry.
+	// stream: what happens after a lease expires. Default: retry.
 	OnUncertain OnUncertain_Value `protobuf:"varint,19,opt,name=on_uncertain,json=onUncertain,proto3,enum=sealane.v1.OnUncertain_Value" json:"on_uncertain,omitempty"`
-	// stream: what follows when the retries are used and a lease had ended. Default: dead_letter.
+	// stream: what happens when the retries are exhausted and a lease had expired. Default: dead_letter.
 	WhenExhausted WhenExhausted_Value `protobuf:"varint,20,opt,name=when_exhausted,json=whenExhausted,proto3,enum=sealane.v1.WhenExhausted_Value" json:"when_exhausted,omitempty"`
 	// stream: a message expires this long after it could first be leased. Default: never.
 	Lifetime *durationpb.Duration `protobuf:"bytes,21,opt,name=lifetime,proto3" json:"lifetime,omitempty"`

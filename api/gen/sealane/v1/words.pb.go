@@ -241,10 +241,10 @@ func (WhenExhausted_Value) EnumDescriptor() ([]byte, []int) {
 type Consistency_Value int32
 
 const (
-	// `position` where the request names one. Otherwise like `local`, but including all that the answering node has
+	// `position` where the request names one. Otherwise like `local`, but including all that the responding node has
 	// acknowledged or reported as done, as long as a replica that has it can be reached.
 	Consistency_CONSISTENCY_UNSPECIFIED Consistency_Value = 0
-	// What the answering replica has applied. May be old; the answer says how far it is.
+	// What the responding replica has applied. May be old; the answer says how far it is.
 	Consistency_local Consistency_Value = 1
 	// At least as new as the position in the request. Any replica can answer.
 	Consistency_position Consistency_Value = 2

@@ -32,7 +32,7 @@ type Entry struct {
 	StampUnixNanos uint64 `protobuf:"fixed64,1,opt,name=stamp_unix_nanos,json=stampUnixNanos,proto3" json:"stamp_unix_nanos,omitempty"`
 	// The proposing node, up to 255 bytes.
 	NodeId string `protobuf:"bytes,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// The proposing process, drawn anew at every start; never 0.
+	// The proposing process, a random ID generated at every start; never 0.
 	BootId uint64 `protobuf:"fixed64,3,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
 	// The commands, at most 4 096.
 	Commands []*Command `protobuf:"bytes,4,rep,name=commands,proto3" json:"commands,omitempty"`
@@ -115,7 +115,7 @@ type ControlEntry struct {
 	StampUnixNanos uint64 `protobuf:"fixed64,1,opt,name=stamp_unix_nanos,json=stampUnixNanos,proto3" json:"stamp_unix_nanos,omitempty"`
 	// The proposing node, up to 255 bytes.
 	NodeId string `protobuf:"bytes,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// The proposing process, drawn anew at every start; never 0.
+	// The proposing process, a random ID generated at every start; never 0.
 	BootId uint64 `protobuf:"fixed64,3,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
 	// The commands, at most 4 096.
 	Commands []*CatalogCommand `protobuf:"bytes,4,rep,name=commands,proto3" json:"commands,omitempty"`

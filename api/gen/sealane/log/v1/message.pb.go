@@ -102,10 +102,10 @@ func (GenerationState) EnumDescriptor() ([]byte, []int) {
 	return file_sealane_log_v1_message_proto_rawDescGZIP(), []int{0}
 }
 
-// Takes responsibility for a message. Sizes and names were checked at the door; what depends on state is decided at apply.
+// Takes responsibility for a message. Sizes and names were checked by the receiving node; what depends on state is decided at apply.
 type Submit struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The id that the door made.
+	// The ID that the receiving node generated.
 	Id []byte `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// The tenant.
 	Namespace string `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`

@@ -147,7 +147,7 @@ type Proposal struct {
 	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	// The group.
 	Group uint32 `protobuf:"varint,2,opt,name=group,proto3" json:"group,omitempty"`
-	// They may use the engine's room in the queue.
+	// They may use the queue capacity that is reserved for the engine.
 	Engine bool `protobuf:"varint,3,opt,name=engine,proto3" json:"engine,omitempty"`
 	// One of them is a submit, which a node with a nearly full disk refuses.
 	Submit bool `protobuf:"varint,5,opt,name=submit,proto3" json:"submit,omitempty"`
