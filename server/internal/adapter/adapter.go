@@ -34,7 +34,7 @@ type Kind interface {
 	Opener(Node) delivery.SourceOpener
 }
 
-// UncertaintyDefaulter is a Kind whose receivers allow a better default than to hold what is uncertain.
+// UncertaintyDefaulter is a Kind whose receivers allow a better default than holding UNCERTAIN messages.
 type UncertaintyDefaulter interface {
 	// Uncertainty returns the policy of a destination with the kind's defaults. It does not change in.
 	Uncertainty(in *sealanev1.Destination) *sealanev1.UncertaintyPolicy
@@ -48,8 +48,9 @@ type Definition interface {
 	Show(*sealanev1.Destination)
 	// Secrets lists every secret that the target refers to.
 	Secrets() []Secret
-	// Warnings lists what is legal and probably not intended, each beginning with its field. secret gives the value of
-	// an encrypted secret; variables and files are not read for a caller, who could learn from it what a node has.
+	// Warnings lists settings that are valid but probably unintended. Each warning begins with its field. secret
+	// returns the value of an encrypted secret. Environment variables and files are not read, because the warnings
+	// would reveal to the caller what the node has.
 	Warnings(secret func(catalog.SecretRef) (value string, ok bool)) []string
 	// Forwards reports whether a message may bring its own header of this name, which is in lower case.
 	Forwards(header string) bool

@@ -31,8 +31,8 @@ func ParseSecret(c *request.Checker, field string, s *sealanev1.SecretReference)
 	return ParsePEMSecret(c, field, s)
 }
 
-// CheckSendable is for a secret that is sent to a receiver, or proves an identity to it. Whoever defines a destination
-// chooses the receiver, and so may use only what was meant for destinations.
+// CheckSendable checks a secret that is sent to a receiver or authenticates the sender to it. The author of a
+// destination chooses the receiver, so they may only use secrets that are meant for destinations.
 func CheckSendable(c *request.Checker, s Secret) {
 	if s.Ref.File != "" || s.Ref.Env != "" && !strings.HasPrefix(s.Ref.Env, catalog.HeaderSecretPrefix) {
 		c.Fail(s.Field, "must be encrypted, or env with a variable that begins with %s", catalog.HeaderSecretPrefix)

@@ -24,7 +24,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// rooms are the packages whose sentinels can reach a door, by their names in the table.
+// rooms lists the packages whose sentinel errors can reach the API, by the name that the table uses for them.
 var rooms = map[string]string{
 	"": ".", "shard": "../../../shard", "logcodec": "../../../shard/logcodec", "host": "../../../shard/host", "catalog": "../../../catalog", "lane": "../../../lane",
 	"policy": "../../../policy", "replication": "../../../replication", "storage": "../../../storage", "delivery": "../../../delivery", "webhook": "../../../delivery/http",
@@ -91,7 +91,7 @@ func tabled(t *testing.T) map[string]bool {
 	return out
 }
 
-// Every sentinel of every room has a row: an error without one would reach clients as INTERNAL by accident.
+// Every sentinel of those packages has a row. An error without one would reach clients as INTERNAL by accident.
 func TestErrorTableIsComplete(t *testing.T) {
 	have := tabled(t)
 	if len(have) != len(errorTable) {
@@ -128,7 +128,7 @@ func TestErrorTableIsComplete(t *testing.T) {
 	}
 }
 
-// docs/errors.md has one entry for each reason, with the code it comes with, and none that nothing gives.
+// docs/errors.md has one entry for each reason, with the right code, and no entry for a reason that is never returned.
 func TestErrorsAreDocumented(t *testing.T) {
 	b, err := os.ReadFile("../../../docs/errors.md")
 	if err != nil {
@@ -215,7 +215,7 @@ func TestStatusOf(t *testing.T) {
 	}
 }
 
-// What speaks of the node's inside is not shown to a client.
+// Node internals are not shown to a client.
 func TestInsideStaysInside(t *testing.T) {
 	for _, err := range []error{errors.New("secret path"), fmt.Errorf("%w: secret path", storage.ErrCorrupt)} {
 		if s := StatusOf(err).Message(); strings.Contains(s, "secret") {
@@ -254,7 +254,7 @@ func TestAcceptance(t *testing.T) {
 	}
 }
 
-// Names of packages go, the words of a sentence stay.
+// Package prefixes are stripped, and the words of the sentence stay.
 func TestPlainErrors(t *testing.T) {
 	for err, want := range map[string]string{
 		"catalog: http.url must name a host: an address":       "http.url must name a host: an address",
@@ -267,7 +267,7 @@ func TestPlainErrors(t *testing.T) {
 	}
 }
 
-// An error keeps its cause on its way out, for the log.
+// A converted error keeps its cause, for the log.
 func TestAnsweredKeepsTheCause(t *testing.T) {
 	err := Response(Response(storage.ErrCorrupt))
 	if !errors.Is(err, storage.ErrCorrupt) || status.Code(err) != codes.DataLoss || ReasonOf(status.Convert(err)) != "STATE_CORRUPT" {

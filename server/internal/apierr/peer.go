@@ -8,13 +8,14 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// inside is what nodes say to each other: for the log, not for clients, who would read addresses of nodes and words of the transport.
+// inside is an error between nodes. Its text is for the log only, because it may contain node addresses and transport
+// details.
 type inside string
 
 func (s inside) Error() string { return string(s) }
 
-// PeerError keeps the text of another node's error and drops its status, which was not meant for our callers. That time ran out or the caller gave
-// up stays what it is.
+// PeerError keeps the text of another node's error and drops its status, which was not meant for this node's callers.
+// Deadline and cancellation errors keep their meaning.
 func PeerError(err error) error {
 	if err == nil {
 		return ErrPeer

@@ -61,7 +61,7 @@ func Invalid(field, format string, args ...any) error {
 	return &InvalidRequest{Kind: ErrInvalidRequest, Violations: []Violation{{field, fmt.Sprintf(format, args...)}}}
 }
 
-// told is an error that tells programs one thing more, in the metadata of its ErrorInfo.
+// told is an error that adds one entry to the metadata of its ErrorInfo.
 type told struct {
 	error
 	name, value string
@@ -77,7 +77,7 @@ func FieldError(field string, err error) error {
 	return &InvalidRequest{Kind: err, Violations: []Violation{{field, "is refused: " + Plain(err)}}}
 }
 
-// Plain is an error's text as a client gets it: without the names of our packages, and a rejection as a sentence.
+// Plain returns an error's text for a client: package prefixes are stripped, and a rejection becomes a sentence.
 func Plain(err error) string {
 	var rej *shard.Rejection
 	if errors.As(err, &rej) {
@@ -140,7 +140,8 @@ var rejectionTexts = map[shard.Reason]string{
 	shard.ErrOffsetOutOfRange.Reason:     "out of range",
 }
 
-// answer is an error on its way out: the status that the client gets, and the cause that only the node's log gets.
+// answer is an error returned to a client. It holds the status that the client gets, and the cause, which is only
+// logged.
 type answer struct {
 	cause error
 	st    *status.Status
@@ -150,7 +151,7 @@ func (a *answer) Error() string { return a.cause.Error() }
 
 func (a *answer) Unwrap() error { return a.cause }
 
-// GRPCStatus is what both doors send.
+// GRPCStatus returns the status that both the gRPC and the REST API send.
 func (a *answer) GRPCStatus() *status.Status { return a.st }
 
 // Response is what a service returns for an error.
@@ -168,7 +169,8 @@ func withDetails(err error, more ...protoadapt.MessageV1) *status.Status {
 	row := RowOf(err)
 	code := row.code
 	if row.Reason == reasonMaybe {
-		// The caller's own deadline keeps its code: that is what its library expects. The reason says what it means for the message.
+		// The caller's own deadline keeps its code, as its library expects. The reason says what that means for the
+		// message.
 		switch {
 		case errors.Is(err, context.DeadlineExceeded):
 			code = codes.DeadlineExceeded
@@ -209,10 +211,11 @@ func withDetails(err error, more ...protoadapt.MessageV1) *status.Status {
 	return st
 }
 
-// valid is a text as protobuf takes it. One that is not would cost the answer its details, and a batch all of its answers.
+// valid makes a text valid UTF-8. Protobuf rejects anything else, which would cost an error its details and a batch all
+// of its results.
 func valid(s string) string { return strings.ToValidUTF8(s, "?") }
 
-// ViolationsOf are the fields an error speaks of.
+// ViolationsOf returns the field violations of an error.
 func ViolationsOf(err error) []Violation {
 	var bad *InvalidRequest
 	if errors.As(err, &bad) {
@@ -225,8 +228,9 @@ func ViolationsOf(err error) []Violation {
 	return nil
 }
 
-// SubmitStatus is StatusOf with a SubmitErrorDetail. certain says that the caller knows the message was not proposed; beyond that a
-// verdict of the shard and a refusal before the log are certain, and everything else is maybe.
+// SubmitStatus is StatusOf with a SubmitErrorDetail. certain means that the caller knows the message was not proposed.
+// A rejection by the shard and a refusal before the log also count as not accepted. After any other error the message
+// may have been accepted.
 func SubmitStatus(err error, certain bool) *status.Status {
 	detail := &sealanev1.SubmitErrorDetail{Acceptance: sealanev1.Acceptance_MAYBE_ACCEPTED}
 	if certain || NotAccepted(err) {
@@ -238,7 +242,7 @@ func SubmitStatus(err error, certain bool) *status.Status {
 	return withDetails(err, detail)
 }
 
-// NotAccepted tells whether an error proves that a proposed command did not and will not take effect.
+// NotAccepted reports whether an error proves that a proposed command did not and will not take effect.
 func NotAccepted(err error) bool {
 	if errors.Is(err, replication.ErrMaybeAccepted) {
 		return false

@@ -18,8 +18,8 @@ import (
 	"github.com/sealane/sealane/storage"
 )
 
-// Row says what an error is outside: its gRPC code and its stable reason. Rows marked inside never show their text to a client: it
-// speaks of the node, and the node's log has it.
+// Row maps an error to its gRPC code and its stable reason. The text of a row marked inside describes node internals,
+// so it is logged and never shown to a client.
 type Row struct {
 	err    error
 	code   codes.Code
@@ -27,7 +27,7 @@ type Row struct {
 	inside bool
 }
 
-// Reasons that several errors share, or that nodes tell each other.
+// Reasons that several errors share, or that nodes send to each other.
 const (
 	reasonInternal     = "INTERNAL"
 	reasonFailed       = "SHARD_FAILED"
@@ -55,8 +55,9 @@ const (
 	ReasonUpgradeRequired = "UPGRADE_REQUIRED"
 )
 
-// errorTable is the one table from our errors to gRPC codes. The first row that matches counts, so wrapping errors come before what they
-// wrap. A test holds it against every sentinel of the packages below, and against docs/errors.md.
+// errorTable is the only mapping from errors to gRPC codes. The first matching row wins, so a wrapping error comes
+// before the error that it wraps. Tests check the table against every sentinel of the lower packages and against
+// docs/errors.md.
 var errorTable = []Row{
 	// Decided by a shard at apply. The reason is the rejection's own.
 	{err: shard.ErrIdempotencyConflict, code: codes.AlreadyExists},
@@ -95,7 +96,7 @@ var errorTable = []Row{
 	{err: shard.ErrOutcomeIllegal, code: codes.InvalidArgument},
 	{err: shard.ErrInvalidArgument, code: codes.InvalidArgument},
 
-	// The doors.
+	// The API layer.
 	{err: ErrInvalidRequest, code: codes.InvalidArgument, Reason: ReasonInvalid},
 	{err: ErrTooLarge, code: codes.InvalidArgument, Reason: "TOO_LARGE"},
 	{err: ErrInvalidJSON, code: codes.InvalidArgument, Reason: "INVALID_JSON"},
@@ -184,7 +185,7 @@ var errorTable = []Row{
 	{err: catalog.ErrCorrupt, code: codes.DataLoss, Reason: reasonCorrupt, inside: true},
 	{err: catalog.ErrForeignState, code: codes.Internal, Reason: reasonStart, inside: true},
 
-	// Replication. What may have been accepted comes first: it wraps causes that by themselves would be certain.
+	// Replication. ErrMaybeAccepted comes first, because it wraps causes that alone would mean "not accepted".
 	{err: replication.ErrMaybeAccepted, code: codes.Unavailable, Reason: reasonMaybe},
 	{err: replication.ErrBarrier, code: codes.Unavailable, Reason: "READ_NOT_CONFIRMED"},
 	{err: replication.ErrContext, code: codes.DeadlineExceeded, Reason: reasonDeadline},
@@ -209,7 +210,7 @@ var errorTable = []Row{
 	{err: replication.ErrTransferFailed, code: codes.Aborted, Reason: reasonMembership},
 	{err: replication.ErrOptions, code: codes.Internal, Reason: reasonStart, inside: true},
 
-	// A shard's own trouble.
+	// Failures of a shard.
 	{err: shard.ErrCorrupt, code: codes.DataLoss, Reason: reasonCorrupt, inside: true},
 	{err: shard.ErrUnsupportedVersion, code: codes.Internal, Reason: reasonFailed, inside: true},
 	{err: shard.ErrInvalidDetails, code: codes.Internal, Reason: reasonFailed, inside: true},
@@ -257,7 +258,7 @@ var errorTable = []Row{
 	{err: storage.ErrBatchDone, code: codes.Internal, Reason: reasonInternal, inside: true},
 	{err: storage.ErrBatchStale, code: codes.Internal, Reason: reasonInternal, inside: true},
 
-	// What the caller's own context said.
+	// Errors of the caller's context.
 	{err: context.DeadlineExceeded, code: codes.DeadlineExceeded, Reason: reasonDeadline},
 	{err: context.Canceled, code: codes.Canceled, Reason: reasonCancelled},
 }

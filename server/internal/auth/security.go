@@ -22,11 +22,11 @@ import (
 	"github.com/sealane/sealane/server/secret"
 )
 
-// Security is how connections are secured and who may call. Both doors for clients are secured exactly when callers are known: keys must not
-// travel in clear, and TLS between nodes alone changes nothing for clients.
+// Security holds the TLS certificates and the known callers. The two client ports use TLS exactly when authentication
+// is on: keys must not travel in clear, and TLS between nodes alone changes nothing for clients.
 type Security struct {
 	Certificates *certificate.Files // nil: no TLS
-	Callers      *access.Callers    // nil: authentication is off, and the doors are on loopback
+	Callers      *access.Callers    // nil: authentication is off, and the client ports are on loopback
 }
 
 // Open reads the files that a configuration names.
@@ -53,7 +53,7 @@ func Open(cfg *config.Config) (*Security, error) {
 	return s, nil
 }
 
-// Peers are the credentials of the port between nodes, nil without TLS.
+// Peers returns the credentials of the peer port, or nil without TLS.
 func (s *Security) Peers() credentials.TransportCredentials {
 	if s.Certificates == nil {
 		return nil
@@ -61,10 +61,10 @@ func (s *Security) Peers() credentials.TransportCredentials {
 	return s.Certificates.Peers()
 }
 
-// refreshEvery is how often the files of certificates and principals are looked at.
+// refreshEvery is how often the certificate and principal files are checked for changes.
 const refreshEvery = time.Second
 
-// FollowFiles takes over files that change until the context ends. A bad file changes nothing, and the log says so once.
+// FollowFiles reloads changed files until the context ends. An invalid file is ignored and logged once.
 func (s *Security) FollowFiles(ctx context.Context, log *slog.Logger) {
 	tick := time.NewTicker(refreshEvery)
 	defer tick.Stop()
@@ -93,7 +93,8 @@ func (s *Security) FollowFiles(ctx context.Context, log *slog.Logger) {
 	}
 }
 
-// announceEnd says weeks before that the certificate in use ends, and again and again once it is of no use: connections that are open go on, so nothing else shows it.
+// announceEnd warns weeks before the current certificate expires, and repeatedly once it has expired. Open connections
+// keep working, so nothing else would show it.
 func (s *Security) announceEnd(log *slog.Logger, notices *certificate.Notices) {
 	now := time.Now()
 	from, to := s.Certificates.Span()
@@ -107,7 +108,7 @@ func (s *Security) announceEnd(log *slog.Logger, notices *certificate.Notices) {
 	log.Error("the node's certificate is not valid now: new connections of clients and nodes fail; replace the files of tls-cert and tls-key", "from", from, "end", to)
 }
 
-// caller finds out who calls, from the Authorization header and the connection.
+// caller identifies the caller from the Authorization header and the connection.
 func (s *Security) caller(authorization []string, conn *tls.ConnectionState) (*access.Caller, error) {
 	if s.Callers == nil {
 		return access.Local(catalog.DefaultNamespace), nil
@@ -119,7 +120,7 @@ func (s *Security) caller(authorization []string, conn *tls.ConnectionState) (*a
 	return s.Callers.Caller(authorization, shown)
 }
 
-// Admit decides whether a call with these roles may go on, and as whose.
+// Admit authenticates the caller and checks it against the roles that the call requires.
 func (s *Security) Admit(roles access.Roles, authorization []string, conn *tls.ConnectionState) (*access.Caller, error) {
 	c, err := s.caller(authorization, conn)
 	if roles&access.Everybody != 0 {
@@ -134,7 +135,7 @@ func (s *Security) Admit(roles access.Roles, authorization []string, conn *tls.C
 	return c, err
 }
 
-// AdmitGRPC is admit for a call of the gRPC door.
+// AdmitGRPC is Admit for a gRPC call.
 func (s *Security) AdmitGRPC(ctx context.Context, method string) (*access.Caller, error) {
 	var conn *tls.ConnectionState
 	if p, ok := peer.FromContext(ctx); ok {

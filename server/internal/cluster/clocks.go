@@ -9,15 +9,16 @@ import (
 )
 
 const (
-	// farClock is how far from most others' a node's wall clock may be when it meets them. Afterwards a step closes the clock gate, but what is wrong from the
-	// beginning was never seen to move.
+	// farClock is how far a node's wall clock may be from the majority's at first contact. A later step closes the
+	// clock gate, but a clock that is wrong from the start never steps.
 	farClock = time.Minute
-	// farClockWithin is for how long after that it is looked for.
+	// farClockWithin is how long after first contact that check applies.
 	farClockWithin = 10 * time.Second
 )
 
-// CompareClocks opens this node's clock gate when a majority of the cluster, itself included, has the same wall time, and keeps it closed
-// while a majority agrees on another one. A node that meets such a majority for the first time ends: it would stamp its time into every shard that it leads.
+// CompareClocks opens this node's clock gate when a majority of the cluster, itself included, agrees on the wall time,
+// and keeps it closed while a majority agrees on a different time. A node that finds such a majority at first contact
+// stops, because it would stamp its wrong time into every shard that it leads.
 func (mb *Member) CompareClocks(others []string) {
 	clock := mb.proc.Stamper.State()
 	mb.tellOfGate(clock)
@@ -31,7 +32,7 @@ func (mb *Member) CompareClocks(others []string) {
 		}
 		reached++
 		if g.Steps != clock.Steps {
-			continue // it was compared with the time before the step
+			continue // the skew was measured before the clock stepped
 		}
 		skews = append(skews, g.Skew)
 		if g.Skew.Abs() < host.MaxClockSkew && (!g.Answer.GetClockGateClosed() || clock.OpensIn == 0) { // all may have been suspended together
@@ -52,7 +53,8 @@ func (mb *Member) CompareClocks(others []string) {
 	}
 }
 
-// majorityAt is how far away the time is that most of a cluster agrees on, without this node; 0 where there is none.
+// majorityAt returns the offset of the time on which a majority of the cluster agrees without this node, or 0 if there
+// is no such majority.
 func majorityAt(skews []time.Duration, all int) time.Duration {
 	for _, at := range skews {
 		same := 0

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// Only a time that most of a cluster agrees on says that this node's is wrong: clocks that are all apart, or a single other one, say nothing.
+// Only a majority that agrees on another time proves this node's clock wrong. Clocks that all differ, or a single other
+// clock, prove nothing.
 func TestMajorityAt(t *testing.T) {
 	const h = time.Hour
 	for name, c := range map[string]struct {

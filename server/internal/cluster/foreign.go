@@ -14,10 +14,10 @@ import (
 	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 )
 
-// checkNamedPeers looks whether the settings lead to another cluster than this directory's.
+// checkNamedPeers checks whether the configured peers belong to a different cluster than this data directory.
 //
-// A restored node that is still alone and paused stops for that: a backup was probably restored on several nodes, and
-// each would deliver everything. Any other node only logs it, since an old address may have been given to others.
+// If so, a restored node that is still alone and paused stops: the backup was probably restored on several nodes, and
+// each would deliver everything. Any other node only logs it, since an old address may have been reassigned.
 func (mb *Member) checkNamedPeers(ctx context.Context) error {
 	if mb.groups.Cluster.Paused && len(mb.peers.Others()) == 0 {
 		for _, node := range mb.peers.Named() {
@@ -37,8 +37,8 @@ func (mb *Member) checkNamedPeers(ctx context.Context) error {
 	return nil
 }
 
-// isForeign leaves out a cluster that this one was restored from: a restored node may keep its old settings.
-// It compares text, because that is all of the transport's refusal that crosses the connection.
+// isForeign ignores the cluster that this one was restored from, because a restored node may keep its old settings. It
+// compares text, because only the text of the transport's refusal crosses the connection.
 func (mb *Member) isForeign(ctx context.Context, node string) bool {
 	_, err := mb.hello(ctx, node, askTimeout, &peerv1.HelloRequest{})
 	return err != nil && strings.Contains(err.Error(), peer.ErrIncarnation.Error()) &&

@@ -22,20 +22,21 @@ import (
 // How a start waits for other nodes.
 const (
 	askTimeout = 2 * time.Second
-	// complainEvery is how often a start that waits says for what.
+	// complainEvery is how often a waiting node logs what it is waiting for.
 	complainEvery = 5 * time.Second
 )
 
-// Founded tells whether this directory belongs to a cluster.
+// Founded reports whether this data directory belongs to a cluster.
 func (mb *Member) Founded() bool { return mb.proc.Incarnation.Load() != 0 || mb.proc.HadState }
 
-// founders decides how the control group begins here: with which voters it is bootstrapped, none where it has state or will be filled by others.
+// founders returns the voters with which the control group is bootstrapped on this node. It returns none if the group
+// already has state here or will be filled by its leader.
 func (mb *Member) founders(ctx context.Context) ([]string, error) {
 	switch {
 	case mb.proc.HadState:
 		return nil, nil
 	case (mb.cfg.Join == "" || config.JoinsItself(mb.cfg) != "") && mb.proc.Incarnation.Load() != 0:
-		return nil, nil // it was taken in by a cluster and stopped before anything was sent to it: it must not found another
+		return nil, nil // it joined a cluster and stopped before it received anything, so it must not found another
 	case mb.cfg.Join != "":
 		return nil, mb.join(ctx)
 	case len(mb.cfg.InitialCluster) == 0:
@@ -48,14 +49,14 @@ func (mb *Member) founders(ctx context.Context) ([]string, error) {
 	mb.founding = all
 	voters := catalog.FoundingVoters(all)
 	if !slices.Contains(voters, mb.proc.Replica) {
-		return nil, nil // it learns
+		return nil, nil // the leader will send it the state
 	}
 	return voters, nil
 }
 
-// meet asks every other founder who it is, until all have answered: only then is it certain that none of them has a cluster already, and which
-// data directories it begins with. All founders come to the same list. It gives none where they have founded the cluster already, with this node: then
-// the leader sends it everything.
+// meet asks every other founder for its identity until all have answered. Only then is it certain that none of them
+// already has a cluster, and which data directories the cluster begins with. All founders arrive at the same list. meet
+// returns none if the others have already founded the cluster with this node, whose leader then sends it the state.
 func (mb *Member) meet(ctx context.Context) ([]string, error) {
 	addresses := config.Founders(mb.cfg)
 	met := map[string]string{mb.cfg.NodeID: mb.proc.Replica}
@@ -63,7 +64,7 @@ func (mb *Member) meet(ctx context.Context) ([]string, error) {
 	complain := time.Now().Add(complainEvery)
 	for {
 		var missing []string
-		var refused error // the round goes on, so that every node hears what this one was told
+		var refused error // the round continues, so that every node learns this one's settings
 		for node := range addresses {
 			if met[node] != "" {
 				continue
@@ -110,7 +111,7 @@ func (mb *Member) meet(ctx context.Context) ([]string, error) {
 	return all, nil
 }
 
-// giveUp tells the other founders that this one will not be there, as far as they can be reached.
+// giveUp notifies the other reachable founders that this node will not take part.
 func (mb *Member) giveUp(ctx context.Context, why error) {
 	text, differ := strings.CutPrefix(why.Error(), apierr.ErrFoundersDiffer.Error()+": ")
 	if !differ {
@@ -126,11 +127,11 @@ func (mb *Member) giveUp(ctx context.Context, why error) {
 	}
 }
 
-// errFoundedWith: the cluster exists, and this node is of it.
+// errFoundedWith means that the cluster already exists and this node is a member.
 var errFoundedWith = errors.New("server: the cluster was founded with this node")
 
-// askFounder gives another founder's replica id. A founder may have come to its list earlier and begun: then its cluster must know this node by
-// this directory.
+// askFounder returns another founder's replica id. That founder may have completed its list earlier and started, in
+// which case its cluster must know this node by this data directory.
 func (mb *Member) askFounder(ctx context.Context, node string) (string, error) {
 	answer, err := mb.hello(ctx, node, askTimeout, &peerv1.HelloRequest{Founding: mb.ToFound()})
 	if err != nil {
@@ -147,13 +148,13 @@ func (mb *Member) askFounder(ctx context.Context, node string) (string, error) {
 		return "", err
 	}
 	if answer.GetFounded() && answer.GetRecordedReplica() == "" {
-		return "", errors.New("its cluster is just beginning") // it has begun and knows its members in a moment
+		return "", errors.New("its cluster is just beginning") // it has started, and will know its members in a moment
 	}
 	mb.metBoots[node] = answer.GetBoot()
 	return answer.GetReplica(), nil
 }
 
-// ToFound is the cluster that this node is to found with others; nil where it founds none.
+// ToFound describes the cluster that this node is configured to found with others, or returns nil.
 func (mb *Member) ToFound() *peerv1.Founding {
 	if len(mb.cfg.InitialCluster) == 0 || mb.proc.Incarnation.Load() != 0 {
 		return nil
@@ -161,8 +162,8 @@ func (mb *Member) ToFound() *peerv1.Founding {
 	return &peerv1.Founding{InitialCluster: slices.Sorted(slices.Values(mb.cfg.InitialCluster)), Shards: config.ShardCount(mb.cfg)}
 }
 
-// CompareFounding refuses a founder that was told something else than this one. Each asks all that it was told of, so two lists that differ are
-// compared wherever they have a node in common.
+// CompareFounding refuses a founder whose founding settings differ from this node's. Each founder asks every node in
+// its list, so two different lists are compared if they have a node in common.
 func (mb *Member) CompareFounding(node string, theirs *peerv1.Founding) error {
 	ours := mb.ToFound()
 	if theirs == nil || ours == nil {
@@ -180,9 +181,9 @@ func (mb *Member) CompareFounding(node string, theirs *peerv1.Founding) error {
 	return nil
 }
 
-// foundCluster fixes what the cluster is. The control group's leader does it once, in its first term.
+// foundCluster records the cluster's identity and settings. The control group's leader does so once, in its first term.
 func (mb *Member) foundCluster(ctx context.Context) error {
-	mb.beginning.Lock() // the term before may not be done with it
+	mb.beginning.Lock() // the call from the previous term may still be running
 	defer mb.beginning.Unlock()
 	if _, ok, err := catalog.GetCluster(mb.groups.Control.Local); err != nil || ok {
 		return err
@@ -205,8 +206,9 @@ func (mb *Member) foundCluster(ctx context.Context) error {
 	return err
 }
 
-// foundingNodes are the replica ids that the cluster begins with; none where it exists by now. A process that was restarted in the middle of the
-// founding has to meet the others again, and finds the same ones: the control group has begun with them.
+// foundingNodes returns the replica ids that the cluster begins with, or none if it exists by now. A process that was
+// restarted during the founding must meet the others again. It finds the same ones, because the control group was
+// bootstrapped with them.
 func (mb *Member) foundingNodes(ctx context.Context) ([]string, error) {
 	if len(mb.founding) > 0 {
 		return mb.founding, nil
@@ -225,7 +227,7 @@ func (mb *Member) foundingNodes(ctx context.Context) ([]string, error) {
 	return all, nil
 }
 
-// clusterKnown takes over what the cluster is, once this node's state says it.
+// clusterKnown adopts the cluster's record once it appears in this node's state.
 func (mb *Member) clusterKnown() (bool, error) {
 	cluster, ok, err := catalog.GetCluster(mb.groups.Control.Local)
 	if err != nil || !ok {

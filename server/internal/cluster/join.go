@@ -16,11 +16,12 @@ import (
 	"github.com/sealane/sealane/server/internal/wait"
 )
 
-// hopelessFor is how long in a row a join address may look like a mistake before the start ends: a name that nobody has, a port that speaks
-// something else. A member that is merely not there yet is waited for without a bound.
+// hopelessFor is how long a join address may keep looking like a mistake (an unknown host, or a port that speaks
+// another protocol) before startup fails. A member that is merely not up yet is awaited indefinitely.
 const hopelessFor = 5 * time.Second
 
-// join asks a member of the cluster to take this node in, until it does or says that it never will, or until the address is clearly wrong.
+// join asks a member of the cluster to admit this node. It retries until the member accepts or refuses for good, or
+// until the address is clearly wrong.
 func (mb *Member) join(ctx context.Context) error {
 	if why := config.JoinsItself(mb.cfg); why != "" {
 		return fmt.Errorf("%w: join is %q: %s", apierr.ErrJoin, mb.cfg.Join, why)
@@ -55,12 +56,13 @@ func (mb *Member) join(ctx context.Context) error {
 	}
 }
 
-// judge says in words why the node at the join address did not take this one in, and whether the address looks like a mistake.
+// judge explains why the node at the join address did not admit this one, and reports whether the address looks like a
+// mistake.
 func (mb *Member) judge(ctx context.Context, err error) (why string, hopeless bool) {
 	switch status.Code(err) {
 	case codes.Unimplemented, codes.Unauthenticated, codes.PermissionDenied:
 		return "what answers there is no peer port; it may be the port for clients. Give the peer-addr of a member", true
-	case codes.FailedPrecondition: // the transport's: identity, version, cluster
+	case codes.FailedPrecondition: // refused by the transport: identity, version or cluster
 		return status.Convert(err).Message(), true
 	}
 	speaks, dialled := mb.speaks(ctx)
@@ -76,13 +78,14 @@ func (mb *Member) judge(ctx context.Context, err error) (why string, hopeless bo
 	return status.Convert(err).Message(), false
 }
 
-// probeWait bounds the look at who is behind a port.
+// probeWait bounds the probe for the protocol of a port.
 const probeWait = time.Second
 
-// http2Preface is what a gRPC client says first, with an empty frame of settings.
+// http2Preface is what a gRPC client sends first, followed by an empty SETTINGS frame.
 const http2Preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00"
 
-// speaks dials the join address and tells what is spoken there where that is certainly not gRPC; the error is that of dialling.
+// speaks dials the join address and describes the protocol there if it is certainly not gRPC. Only dial errors are
+// returned.
 func (mb *Member) speaks(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeWait)
 	defer cancel()
@@ -108,7 +111,7 @@ func (mb *Member) speaks(ctx context.Context) (string, error) {
 	switch {
 	case got == len(first) && string(first) == "HTTP/":
 		return "HTTP", nil
-	case got > 0 && first[0] == 0x15 && mb.cfg.TLSCert == "": // an alert
+	case got > 0 && first[0] == 0x15 && mb.cfg.TLSCert == "": // a TLS alert
 		return "TLS, which this node is not configured for,", nil
 	}
 	return "", nil

@@ -13,7 +13,7 @@ import (
 	"github.com/sealane/sealane/server/internal/config"
 )
 
-// A name that nobody has is a mistake; a member that is not up yet is not.
+// An unknown host is a mistake; a member that is not up yet is not.
 func TestJudgeJoin(t *testing.T) {
 	for name, c := range map[string]struct {
 		dial     error

@@ -35,11 +35,11 @@ type Member struct {
 	metBoots    map[string]uint64 // boot ids of the other founders, by node
 	registering sync.Once
 	beginning   sync.Mutex     // one foundCluster at a time
-	Leading     sync.WaitGroup // what LeadControl begins, until the control group is closed
+	Leading     sync.WaitGroup // goroutines started by LeadControl, until the control group is closed
 
-	// Used by the goroutine of the greetings alone.
-	gateTold bool      // the log says that the clock gate is closed
-	met      time.Time // when most of the cluster answered for the first time
+	// Used only by the greeting goroutine.
+	gateTold bool      // the closed clock gate has been logged
+	met      time.Time // when a majority of the cluster first answered
 }
 
 // NewMember returns a member that has not looked for its cluster yet.
@@ -53,15 +53,15 @@ func NewMember(
 	}
 }
 
-// ClientAddresses are where clients reach a node.
+// ClientAddresses are the addresses at which clients reach a node.
 type ClientAddresses struct{ GRPC, HTTP string }
 
-// Alone tells whether this start depends on no other node.
+// Alone reports whether this node can start without any other node.
 func (mb *Member) Alone() bool {
 	return len(mb.cfg.InitialCluster) == 0 && mb.cfg.Join == "" && !mb.proc.HadState
 }
 
-// OpenControl brings up the control group and waits until it says what the cluster is.
+// OpenControl starts the control group and waits until it holds the cluster's record.
 func (mb *Member) OpenControl(ctx context.Context) error {
 	voters, err := mb.founders(ctx)
 	if err != nil {
@@ -71,7 +71,7 @@ func (mb *Member) OpenControl(ctx context.Context) error {
 		return err
 	}
 	if voters == nil && mb.founding == nil {
-		mb.stayRegistered() // others may not know where this node is, and it hears nothing until they do
+		mb.stayRegistered() // others may not know this node's address, and it receives nothing until they do
 	}
 	complain := time.Now().Add(complainEvery)
 	for {
@@ -97,7 +97,8 @@ func (mb *Member) OpenControl(ctx context.Context) error {
 	}
 }
 
-// LeadControl is told that this node leads the control group. That can happen until the group is closed, when nothing else runs any more.
+// LeadControl is called when this node becomes the control group's leader. That can happen until the group is closed,
+// even after everything else has stopped.
 func (mb *Member) LeadControl(term uint64) {
 	mb.Leading.Go(func() {
 		if err := mb.foundCluster(mb.proc.Running); err != nil && mb.groups.Control.Ref.Term.Load() == term && mb.proc.Running.Err() == nil {
@@ -108,7 +109,7 @@ func (mb *Member) LeadControl(term uint64) {
 	})
 }
 
-// AwaitLeaders waits until this node knows a leader of every group, and takes proposals where it is the leader itself.
+// AwaitLeaders waits until this node knows a leader of every group, and accepts proposals in the groups that it leads.
 func (mb *Member) AwaitLeaders(ctx context.Context) error {
 	complain := time.Now().Add(complainEvery)
 	for {
@@ -134,11 +135,11 @@ func (mb *Member) AwaitLeaders(ctx context.Context) error {
 	}
 }
 
-// leaderPoll is how often a start looks whether every group has a leader.
+// leaderPoll is how often a starting node checks whether every group has a leader.
 const leaderPoll = 10 * time.Millisecond
 
-// Follow makes this node what the control group's state says: with the replicas it shall hold and no other, and with destinations
-// installed in the shards it leads.
+// Follow keeps this node in line with the control group's state: it holds exactly the replicas placed on it, and the
+// shards that it leads have their destinations installed.
 func (mb *Member) Follow(ctx context.Context) {
 	mb.proc.Background.Go(func() { mb.installer.Run(ctx) })
 	mb.stayRegistered()

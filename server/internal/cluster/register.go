@@ -20,11 +20,11 @@ import (
 	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 )
 
-// The control group's record of a node says where it is reached, and by which process. A node that comes back at another address is called by
-// nobody until that record is right, and its own state may be too young or too old to know where the others are. So it registers through anybody
-// that it can reach.
+// The control group's record of a node holds its address and its current process. Nobody calls a node that restarts at
+// another address until that record is updated, and the node's own state may be too incomplete or too old to locate the
+// others. So it registers through any node that it can reach.
 
-// info is this node as the control group shall record it.
+// info returns this node's record for the control group.
 func (mb *Member) info() catalog.Node {
 	return catalog.Node{
 		ID: mb.cfg.NodeID, Replica: mb.proc.Replica, PeerAddress: mb.peers.Address(), Version: mb.proc.Version, Boot: mb.proc.Boot, LogVersion: logcodec.Version,
@@ -38,7 +38,7 @@ func (mb *Member) Register(ctx context.Context, node catalog.Node) error {
 	return err
 }
 
-// stayRegistered begins to keep this process registered. That may have to wait for the control group, and nothing else waits with it.
+// stayRegistered runs keepRegistered in the background, because it may have to wait for the control group.
 func (mb *Member) stayRegistered() {
 	mb.registering.Do(func() {
 		mb.proc.Background.Go(func() {
@@ -52,7 +52,7 @@ func (mb *Member) stayRegistered() {
 	})
 }
 
-// keepRegistered makes the control group's record say what this process is, and again whenever it does not.
+// keepRegistered registers this process whenever the control group's record does not match it.
 func (mb *Member) keepRegistered(ctx context.Context) {
 	self := mb.info()
 	have, ok, err := catalog.GetNode(mb.groups.Control.State, self.ID)
@@ -78,8 +78,8 @@ func (mb *Member) keepRegistered(ctx context.Context) {
 	}
 }
 
-// announce registers this process at the control group's leader, or through another node where none is known or it cannot be reached. It returns
-// only what no later try can change.
+// announce registers this process with the control group's leader, or through another node if no leader is known or
+// reachable. It returns only errors that a retry cannot fix.
 func (mb *Member) announce(ctx context.Context, self catalog.Node) error {
 	if mb.groups.Control.Ref.Leader() != "" {
 		bounded, cancel := context.WithTimeout(ctx, group.RefreshWait)
@@ -116,7 +116,8 @@ func nameOf(node, join string) string {
 	return "node " + node
 }
 
-// registerThrough asks another node, which may be config.JoinName, to register this one, and learns from it which cluster that is and where its nodes are.
+// registerThrough asks another node, which may be config.JoinName, to register this one. The answer identifies the
+// cluster and gives the addresses of its nodes.
 func (mb *Member) registerThrough(ctx context.Context, node string) error {
 	ctx, cancel := context.WithTimeout(ctx, group.RefreshWait+askTimeout)
 	defer cancel()
@@ -142,7 +143,8 @@ func (mb *Member) registerThrough(ctx context.Context, node string) error {
 	return nil
 }
 
-// refusal is what a refused registration means for this node; nil where another try, or another node, may do.
+// refusal converts a refused registration into this node's error. It returns nil if a retry or another node may
+// succeed.
 func (mb *Member) refusal(err error) error {
 	if errors.Is(err, apierr.ErrTwoProcesses) {
 		return err
@@ -159,19 +161,19 @@ func (mb *Member) refusal(err error) error {
 	return nil
 }
 
-// acquaintances are the nodes that may know the cluster: those that the state here has, those of the configuration and that were heard of, and
-// whoever is at the address to join at. Sorted; this node is not among them.
+// acquaintances returns the other nodes that may know the cluster, sorted: those in the local state, those in the
+// configuration, those reported by other nodes, and the node at the join address.
 func (mb *Member) acquaintances() []string {
 	out := append(mb.peers.Others(), mb.peers.Named()...)
 	slices.Sort(out)
 	return slices.DeleteFunc(slices.Compact(out), func(node string) bool { return node == mb.cfg.NodeID })
 }
 
-// confirmWait bounds a question whose answer the control group has to confirm.
+// confirmWait bounds a request whose answer the control group has to confirm.
 const confirmWait = group.RefreshWait + askTimeout
 
-// disowned asks the members of a cluster that have called this node, which belongs to none, whom they meant: where their control group has another
-// data directory under this node's id, this one was wiped, and whomever it waits for, it will not be taken in.
+// disowned checks with the cluster members that have called this node while it belongs to no cluster. If their control
+// group records another data directory under this node's id, this one was wiped, and the node will never be admitted.
 func (mb *Member) disowned(ctx context.Context) error {
 	for _, node := range mb.peers.Callers() {
 		if _, err := mb.hello(ctx, node, confirmWait, &peerv1.HelloRequest{Confirm: true}); errors.Is(err, apierr.ErrDirectoryLost) || errors.Is(err, apierr.ErrRemoved) {
@@ -181,7 +183,7 @@ func (mb *Member) disowned(ctx context.Context) error {
 	return nil
 }
 
-// hello asks a node who it is and whom it knows under this node's id.
+// hello asks a node for its identity, and for the replica that it has recorded under this node's id.
 func (mb *Member) hello(ctx context.Context, node string, within time.Duration, m *peerv1.HelloRequest) (*peerv1.HelloResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()

@@ -26,12 +26,12 @@ func (v *configProblems) advertised(key, address string) {
 
 const (
 	nameRetry = 500 * time.Millisecond
-	// nameReminder is the number of tries between two lines of the log.
+	// nameReminder is the number of tries between two log lines.
 	nameReminder = 20
 )
 
-// AwaitListen is Listen, but waits while the host is a name that does not lead to this machine. An orchestrator may
-// publish a node's name, or replace its old address, only after the node has started.
+// AwaitListen is Listen, but waits while the host name does not resolve to this machine. An orchestrator may publish a
+// node's name, or replace its old address, only after the node has started.
 func AwaitListen(ctx context.Context, c *Config, log *slog.Logger, key, address string) (net.Listener, error) {
 	host, _, _ := net.SplitHostPort(address)
 	_, notLiteral := netip.ParseAddr(host)

@@ -10,9 +10,9 @@ import (
 
 // Limits of a node's configuration.
 const (
-	// MaxShards bounds the shards of a cluster for now.
+	// MaxShards bounds the shards of a cluster.
 	MaxShards = 64
-	// DefaultShards is the number of a new cluster's shards, DevShards that of `dev`.
+	// DefaultShards is the shard count of a new cluster, and DevShards that of `dev`.
 	DefaultShards = 16
 	DevShards     = 4
 	// DefaultPayloadBytes and HardPayloadBytes bound a payload: the default and what a configuration may raise it to.
@@ -26,21 +26,22 @@ const (
 	DefaultMinFreeBytes = 256 << 20
 	// MinMemoryLimit is the lowest memory-limit.
 	MinMemoryLimit = 256 << 20
-	// ShardRequests bounds the requests in flight of a shard. One lane can have half of them, and so what a destination may be allowed, with others at
-	// work beside it.
+	// ShardRequests bounds a shard's requests in flight. One lane may use half of them, so it can reach the highest
+	// limit that a destination may set while other lanes keep working.
 	ShardRequests = 4 * catalog.MaxInFlight
 )
 
-// Config is everything a node is told. Each field names its key, which is also its flag and, in upper case with SEALANE_ before it, its
-// environment variable.
+// Config holds all settings of a node. Each field names its key, which is also its flag and, in upper case with the
+// prefix SEALANE_, its environment variable.
 type Config struct {
-	// NodeID names this node for ever; it is bound to the data directory. Key node-id.
+	// NodeID is the node's permanent name, bound to the data directory. Key node-id.
 	NodeID string `koanf:"node-id"`
 	// DataDir holds log and state. Empty only with InMemory. Key data-dir.
 	DataDir string `koanf:"data-dir"`
-	// InMemory keeps everything in memory: it promises nothing after the process ends. Not a key; `dev` sets it.
+	// InMemory keeps everything in memory, so nothing survives the process. Not a key; `dev` sets it.
 	InMemory bool `koanf:"-"`
-	// GRPCAddr, HTTPAddr and PeerAddr are where the doors listen, host:port; port 0 takes a free one. Keys grpc-addr, http-addr, peer-addr.
+	// GRPCAddr, HTTPAddr and PeerAddr are the listen addresses, as host:port; port 0 picks a free one. Keys grpc-addr,
+	// http-addr, peer-addr.
 	GRPCAddr string `koanf:"grpc-addr"`
 	HTTPAddr string `koanf:"http-addr"`
 	PeerAddr string `koanf:"peer-addr"`
@@ -59,19 +60,21 @@ type Config struct {
 	// VerifyInterval is the time between two comparisons of each group's replicas while this node leads the control
 	// group, at least a second. 0 turns the schedule off. Key verify-interval.
 	VerifyInterval time.Duration `koanf:"verify-interval"`
-	// TLSCert, TLSKey and TLSCA are PEM files: this node's certificate and key, and the authority that signed every node's. With them nodes
-	// prove themselves to each other, and the peer port may be beyond loopback. Keys tls-cert, tls-key, tls-ca.
+	// TLSCert, TLSKey and TLSCA are PEM files: this node's certificate and key, and the authority that signed every
+	// node's. With them nodes authenticate each other, and the peer port may listen beyond loopback. Keys tls-cert,
+	// tls-key, tls-ca.
 	TLSCert string `koanf:"tls-cert"`
 	TLSKey  string `koanf:"tls-key"`
 	TLSCA   string `koanf:"tls-ca"`
 	// ClientCA is the authority that signed clients' certificates, PEM. Empty: the same as the nodes'. Key client-ca.
 	ClientCA string `koanf:"client-ca"`
-	// AuthConfig is the YAML file of who may call (docs/security.md). With it the doors for clients have TLS, with the node's certificate, and may
-	// be beyond loopback; it needs TLSCert, TLSKey and TLSCA. Key auth-config.
+	// AuthConfig is the YAML file that lists who may call (docs/security.md). With it the client ports use TLS with the
+	// node's certificate, and may listen beyond loopback. It needs TLSCert, TLSKey and TLSCA. Key auth-config.
 	AuthConfig string `koanf:"auth-config"`
 	// ClusterKey is the file of keys that decrypt the secrets of destinations, the same on every node. Key cluster-key.
 	ClusterKey string `koanf:"cluster-key"`
-	// Shards of a new cluster, 1 to 64; fixed when it is founded. 0 takes the default of a new one and what is there of an old one. Key shards.
+	// Shards is the shard count, 1 to 64, fixed when the cluster is founded. 0 means the default for a new cluster and
+	// the recorded count for an existing one. Key shards.
 	Shards uint32 `koanf:"shards"`
 	// AllowPrivateDestinations permits HTTP destinations on private, loopback and link-local addresses. Key allow-private-destinations.
 	AllowPrivateDestinations bool `koanf:"allow-private-destinations"`
@@ -94,10 +97,10 @@ type Config struct {
 	OutboxRetention time.Duration `koanf:"outbox-retention"`
 	// MaxPayloadBytes bounds a payload, 1 to 16 MiB. Key max-payload-bytes.
 	MaxPayloadBytes int `koanf:"max-payload-bytes"`
-	// MinFreeBytes is the free space of the data directory's disk below which new messages are refused: 0 to look at
-	// nothing, or at least MinFreeFloor. The default is lowered on a volume below 2 GiB. Key min-free-bytes.
+	// MinFreeBytes is the free space on the data directory's disk below which new messages are refused: 0 to disable
+	// the check, or at least MinFreeFloor. The default is lowered on a volume below 2 GiB. Key min-free-bytes.
 	MinFreeBytes int64 `koanf:"min-free-bytes"`
-	// DrainTimeout bounds the wait for requests in flight at the end, 0 to 10 minutes. Key drain-timeout.
+	// DrainTimeout bounds the wait for requests in flight at shutdown, 0 to 10 minutes. Key drain-timeout.
 	DrainTimeout time.Duration `koanf:"drain-timeout"`
 	// MemoryLimit is the memory that the node sizes its caches, memtables and budgets for, at least MinMemoryLimit.
 	// 0: the limit of the cgroup, else the machine's memory. Key memory-limit.
@@ -113,11 +116,11 @@ type Config struct {
 	// LogFormat is text or json, LogLevel one of debug, info, warn, error. Keys log-format, log-level.
 	LogFormat string `koanf:"log-format"`
 	LogLevel  string `koanf:"log-level"`
-	// Seams replace a node's edges in simulations. Not a key.
+	// Seams replace a node's external dependencies in simulations. Not a key.
 	Seams Seams `koanf:"-"`
 }
 
-// DefaultConfig is what a node runs with when told nothing but a data directory.
+// DefaultConfig returns the default settings. The caller must still set a data directory.
 func DefaultConfig() Config {
 	return Config{
 		NodeID: "node-1", GRPCAddr: "127.0.0.1:7450", HTTPAddr: "127.0.0.1:7451", PeerAddr: "127.0.0.1:7452",
@@ -152,8 +155,8 @@ const MinFreeFloor = 192 << 20
 // JoinName is how the transport is asked for the member at an address whose node id is not known yet.
 const JoinName = peer.AnyNode
 
-// JoinsItself says why the join address cannot be a member's: it is this node's own. Only who still has to join needs another; a member starts with
-// whatever the flag says.
+// JoinsItself reports a join address that is this node's own. That matters only for a node that still has to join; a
+// member ignores the flag.
 func JoinsItself(c *Config) string {
 	switch c.Join {
 	case c.PeerAddr:

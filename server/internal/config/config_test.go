@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Each wrong setting of a cluster is refused by its key, and the right ones are not.
+// Each invalid cluster setting is refused with its key, and valid ones are accepted.
 func TestClusterConfig(t *testing.T) {
 	base := DefaultConfig()
 	base.NodeID, base.DataDir, base.PeerAddr = "n1", "/data", "127.0.0.1:7452"

@@ -9,7 +9,7 @@ import (
 	"github.com/sealane/sealane/shard/host"
 )
 
-// Seams are a node's edges: what a simulation puts its own in place of. A nil one is the real thing.
+// Seams are the external dependencies of a node that a simulation can replace. A nil field selects the real one.
 type Seams struct {
 	FS      vfs.FS
 	Listen  func(address string) (net.Listener, error)

@@ -96,7 +96,7 @@ func (v *configProblems) address(key, addr string, secure bool) {
 		fmt.Sprintf("is %q: beyond loopback clients need TLS and authentication: set tls-cert, tls-key, tls-ca and auth-config (`sealane certs dev DIR` makes all four to try it)", addr))
 }
 
-// hostPort checks the form and tells whether the host is a loopback one.
+// hostPort checks the form and reports whether the host is loopback.
 func (v *configProblems) hostPort(key, addr string) (loopback bool) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -109,7 +109,8 @@ func (v *configProblems) hostPort(key, addr string) (loopback bool) {
 	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
-// PeerAddressProblem says why other nodes cannot reach a node at an address; empty where they can, as far as its text tells.
+// PeerAddressProblem explains why other nodes cannot reach an address, judging by its text alone. It is empty if they
+// can.
 func PeerAddressProblem(address string, secure bool) string {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil || host == "" {

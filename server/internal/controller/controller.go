@@ -49,7 +49,8 @@ func New(
 	}
 }
 
-// Start runs a driver for one leadership, unless that is over already. The driver of an earlier one has ended before.
+// Start runs a driver for one leadership term, unless that term is already over. It first waits for the previous driver
+// to end.
 func (s *Controller) Start(term uint64) {
 	s.starting.Lock()
 	defer s.starting.Unlock()
@@ -91,7 +92,7 @@ func (s *Controller) Start(term uint64) {
 	}(s.ended)
 }
 
-// Lost ends the driver and does not wait for what it had begun: whoever tells of a lost leadership must not be held up.
+// Lost stops the driver without waiting for it, because the caller that reports a lost leadership must not block.
 func (s *Controller) Lost() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -109,7 +110,7 @@ func (s *Controller) Stop() {
 	}
 }
 
-// Poke asks for a round at once.
+// Poke asks for an immediate round.
 func (s *Controller) Poke() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -13,10 +13,11 @@ import (
 	"github.com/sealane/sealane/shard"
 )
 
-// operatorPorts give the coordinator of operations what it needs: the control group as the membership driver has it, and the ways to the shards.
+// operatorPorts give the coordinator of operations access to the control group, through the driver's ports, and to the
+// shards.
 type operatorPorts struct{ *driverPorts }
 
-// otherwise gives the coordinator's word for a lost leadership.
+// otherwise translates the driver's ErrNotLeading into the coordinator's.
 func otherwise(err error) error {
 	if errors.Is(err, membership.ErrNotLeading) {
 		return fmt.Errorf("%w: %w", coordinator.ErrNotLeading, err)
@@ -35,7 +36,7 @@ func (p operatorPorts) Propose(ctx context.Context, c catalog.Command) (catalog.
 	return r, otherwise(err)
 }
 
-// Step takes a step to a shard's leader.
+// Step sends a step to a shard's leader.
 func (p operatorPorts) Step(ctx context.Context, number uint16, c *shard.ControlStep) (shard.Result, error) {
 	sh, err := p.groups.ShardAt(number)
 	if err != nil {

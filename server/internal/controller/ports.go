@@ -20,7 +20,7 @@ import (
 	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 )
 
-// driverPorts give the driver what it needs.
+// driverPorts connect the membership driver to the node.
 type driverPorts struct {
 	*Controller
 	term uint64
@@ -33,7 +33,7 @@ func (p *driverPorts) leads() error {
 	return nil
 }
 
-// Read lets fn read a view of the control group's state. What this term committed before is applied here: it leads.
+// Read lets fn read a view of the control group's state. This node leads, so the view has what this term has committed.
 func (p *driverPorts) Read(_ context.Context, fn func(catalog.Reader) error) error {
 	if err := p.leads(); err != nil {
 		return err

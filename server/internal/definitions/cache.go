@@ -56,7 +56,7 @@ func New(groups *group.Set) *Cache {
 	return &Cache{groups: groups, entries: map[objectName]*Definition{}}
 }
 
-// Forget drops what a new version outdates.
+// Forget drops the entries that a new version makes stale.
 func (c *Cache) Forget(v catalog.Version) {
 	if v.Deleted && stream.IsStream(v.Spec.Name) { // its subscriptions go with it
 		c.ForgetAll()

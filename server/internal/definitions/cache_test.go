@@ -13,7 +13,7 @@ import (
 	"github.com/sealane/sealane/storage"
 )
 
-// A snapshot of the control group brings versions that nobody announced, so no cached one may outlive it.
+// A snapshot of the control group brings versions without announcing them, so it must invalidate the whole cache.
 func TestSnapshotOfDefinitions(t *testing.T) {
 	store, err := storage.Open(storage.Options{Dir: "memory", FS: vfs.NewMem(), NoSync: true})
 	if err != nil {

@@ -111,7 +111,7 @@ func (c *Cache) ScopeOf(ctx context.Context, namespace string, f DeadLetterScope
 	return destination, nil
 }
 
-// Namesake is a remark for the error about an unknown destination, if a stream or subscription has its name.
+// Namesake returns a hint for the error about an unknown destination, if a stream or subscription has that name.
 func (c *Cache) Namesake(namespace, name string) string {
 	if n, err := catalog.Streams.Lookup(c.groups.ControlState(), namespace, name); err == nil && n.Live {
 		return "; a stream has that name, and takes publishes"

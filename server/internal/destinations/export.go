@@ -13,9 +13,10 @@ import (
 	"github.com/sealane/sealane/shard"
 )
 
-// A destination that dead letters are exported to must be known wherever such dead letters can be: every shard has an export lane of its own.
+// Every shard has its own export lane, so an export target must be installed in every shard that can hold dead letters
+// for it.
 
-// wants tells whether a shard must know a version: it holds a lane of the destination, or may export dead letters to it.
+// wants reports whether a shard needs a version: it holds a lane of the destination, or may export dead letters to it.
 func (ins *Installer) wants(sh *group.Shard, v *catalog.Version) (bool, error) {
 	for slot := range v.Spec.Lane.Spread {
 		if ins.groups.ShardOfSlot(v.Namespace, v.Spec.Name, slot) == sh {
@@ -28,7 +29,7 @@ func (ins *Installer) wants(sh *group.Shard, v *catalog.Version) (bool, error) {
 // installExportTarget brings the destination that a version exports to into all shards, so that the first dead letter finds it there.
 func (ins *Installer) installExportTarget(ctx context.Context, v *catalog.Version) error {
 	if v.Spec.DeadLetter.Export != "" {
-		ins.groups.Control.CatchUp(ctx) // this node may not have seen the target, or that it is one now
+		ins.groups.Control.CatchUp(ctx) // this node may not have seen the target yet, or that it has become one
 	}
 	target, ok, err := ins.exportTarget(v)
 	if err != nil || !ok {
@@ -37,8 +38,8 @@ func (ins *Installer) installExportTarget(ctx context.Context, v *catalog.Versio
 	return ins.Install(ctx, target)
 }
 
-// pauseExports has the dead letters of a destination wait from the first one on, in a shard that is about to learn where they go, if the lanes of that
-// destination are paused: whoever paused them did so while nobody exported to it, and an operation works on the lanes that there are to be.
+// pauseExports pauses a shard's export lane before the shard learns of the export, if all lanes of the export target
+// are paused. They were paused while nothing exported to the target, so that operation did not cover the export lane.
 func (ins *Installer) pauseExports(ctx context.Context, sh *group.Shard, exporter *catalog.Version, fresh read.Freshness) error {
 	to, ok, err := ins.exportTarget(exporter)
 	if err != nil || !ok {
@@ -72,7 +73,7 @@ func (ins *Installer) exportTarget(v *catalog.Version) (catalog.Version, bool, e
 	return catalog.Newest(ins.groups.Control.State, v.Namespace, v.Spec.DeadLetter.Export)
 }
 
-// installChanged brings versions that were made into one shard, and what they export to.
+// installChanged installs new versions, and their export targets, in one shard.
 func (ins *Installer) installChanged(ctx context.Context, sh *group.Shard, changed []catalog.Version) error {
 	for i := range changed {
 		target, ok, err := ins.exportTarget(&changed[i])
@@ -89,7 +90,7 @@ func (ins *Installer) installChanged(ctx context.Context, sh *group.Shard, chang
 	return nil
 }
 
-// heldByExports says what must be exported, or given up, before a destination can go.
+// heldByExports describes what must be exported or abandoned before a destination can be deleted.
 func heldByExports(format string, args ...any) error {
 	return apierr.Violated(apierr.ErrDestinationInUse, "export", "is not settled: "+fmt.Sprintf(format, args...))
 }

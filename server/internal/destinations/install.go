@@ -45,8 +45,8 @@ func New(log *slog.Logger, groups *group.Set, defs *definitions.Cache, reader *r
 	}
 }
 
-// Apply records a definition in the control group and brings the version it makes into every shard that can hold its lanes
-// before it answers: whoever got the answer can submit.
+// Apply records a definition in the control group. Before it returns, it installs the new version in every shard that
+// can hold its lanes, so the caller can submit at once.
 func (ins *Installer) Apply(ctx context.Context, namespace string, spec catalog.Destination) (catalog.Version, bool, error) {
 	return ins.ApplyEdit(ctx, namespace, spec, catalog.Edit{})
 }
@@ -75,8 +75,8 @@ func (ins *Installer) ApplyEdit(
 	return r.Version, r.Changed, nil
 }
 
-// NotClosed prepares to use the name of a deleted destination again, and refuses if a lane would stay closed: the new
-// destination would look well and take no messages.
+// NotClosed prepares to reuse the name of a deleted destination. It refuses if a lane would stay closed, because the
+// new destination would look healthy but accept no messages.
 func (ins *Installer) NotClosed(ctx context.Context, namespace, name string) error {
 	ins.groups.Control.CatchUp(ctx)
 	last, known, err := catalog.Newest(ins.groups.Control.State, namespace, name)
@@ -109,7 +109,7 @@ func (ins *Installer) prepareReopen(ctx context.Context, deleted catalog.Version
 	return ins.installTo(ctx, ins.groups.ShardOfSlot(l.Namespace, l.Destination, l.Slot), deleted)
 }
 
-// recordedActor is who asks, for the record of a destination; "" while some node does not read that yet.
+// recordedActor returns the caller's name for a destination's record, or "" while some node cannot read that field.
 func (ins *Installer) recordedActor(ctx context.Context) (string, error) {
 	known, err := ins.groups.EveryNodeReads(logcodec.VersionSecrets)
 	if err != nil || !known {
@@ -154,7 +154,7 @@ func (ins *Installer) Delete(ctx context.Context, namespace, name string) error 
 	if err != nil {
 		return err
 	}
-	if now.Version == r.Version.Version { // else somebody has applied it anew, and theirs counts
+	if now.Version == r.Version.Version { // otherwise it was applied again meanwhile, and that version wins
 		if _, _, err := ins.Apply(ctx, namespace, last.Spec); err != nil {
 			return err
 		}
@@ -211,10 +211,10 @@ func (ins *Installer) installTo(ctx context.Context, sh *group.Shard, v catalog.
 
 // installs remembers which destinations may not have reached the shards that this node leads.
 type installs struct {
-	wake chan struct{} // holds one
+	wake chan struct{} // capacity 1
 
 	mu      sync.Mutex
-	shards  map[uint16]bool // all destinations of these
+	shards  map[uint16]bool // shards in which all destinations must be compared
 	changed []catalog.Version
 }
 
@@ -232,7 +232,7 @@ func (i *installs) all(number uint16) {
 	wait.Signal(i.wake)
 }
 
-// one notes a version that was made.
+// one records a new version.
 func (i *installs) one(v catalog.Version) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -249,15 +249,15 @@ func (i *installs) take() (shards map[uint16]bool, changed []catalog.Version) {
 	return shards, changed
 }
 
-// Run brings into the shards that this node leads what the control group has and they lack: whoever recorded a version may have stopped
-// before its install. Whatever it could not do it tries again.
+// Run installs, in the shards that this node leads, the versions that the control group has and they lack: the node
+// that recorded a version may have stopped before installing it. Failed installs are retried.
 func (ins *Installer) Run(ctx context.Context) {
 	for wait.Idle(ctx, ins.installs.wake, group.FollowEvery) {
 		shards, changed := ins.installs.take()
 		full := len(changed) >= maxChanged
 		for _, sh := range ins.groups.Shards() {
 			if !sh.Ref.Leads() {
-				continue // its leader compares when it begins to lead
+				continue // its leader compares when its term begins
 			}
 			var err error
 			if full || shards[sh.Number] {
@@ -297,8 +297,8 @@ func (ins *Installer) installIn(ctx context.Context, sh *group.Shard, v catalog.
 	return cmp.Or(err, res.Err())
 }
 
-// ShardDestination turns a recorded version into what the shards hold. Of its limits, those of what waits are split over the slots here; rate and
-// concurrency are split where a lane is led.
+// ShardDestination converts a recorded version to the shards' form. Backlog limits are split over the slots here; rate
+// and concurrency are split by each lane's leader.
 func ShardDestination(v catalog.Version) (shard.Destination, error) {
 	s := v.Spec
 	target, err := kinds.TargetOf(&s)
@@ -319,7 +319,7 @@ func ShardDestination(v catalog.Version) (shard.Destination, error) {
 	return d, nil
 }
 
-// Wake has the versions that were noted installed now.
+// Wake triggers the install of the noted versions.
 func (ins *Installer) Wake() { wait.Signal(ins.installs.wake) }
 
 // CompareShard asks for all destinations to be compared with what one shard has.
@@ -328,12 +328,12 @@ func (ins *Installer) CompareShard(number uint16) { ins.installs.all(number) }
 // NoteVersion remembers a new version for the shards that this node leads.
 func (ins *Installer) NoteVersion(v catalog.Version) { ins.installs.one(v) }
 
-// InstallBefore makes sure that a shard knows the version that an operation gives its messages. It may have been without a leader when that was applied, and a step
-// that it refuses is refused for good.
+// InstallBefore makes sure that a shard has the version that an operation assigns to its messages. The shard may have
+// had no leader when the version was applied, and a step that it refuses is never retried.
 func (ins *Installer) InstallBefore(ctx context.Context, sh *group.Shard, c *shard.ControlStep) error {
 	v, ok, err := catalog.GetVersion(ins.groups.ControlState(), c.Namespace, c.Selection.Destination, c.Version)
 	if err != nil || !ok {
-		return err // the shard says that there is none
+		return err // the shard reports a version that does not exist
 	}
 	return ins.installTo(ctx, sh, v)
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/sealane/sealane/storage"
 )
 
-// spaceEvery is how often free space is looked at.
+// spaceEvery is how often free space is checked.
 const spaceEvery = 250 * time.Millisecond
 
 // startFreeBytes is what a start needs: it replays the log and flushes.

@@ -10,8 +10,8 @@ import (
 	"github.com/sealane/sealane/server/internal/config"
 )
 
-// Volume is the size in bytes of the file system that holds the data directory. What a node needs beside its messages
-// shrinks with it, so that default settings work on a small one.
+// Volume is the size in bytes of the file system that holds the data directory. A node's fixed disk overhead scales
+// down with it, so that the default settings work on a small volume.
 type Volume int64
 
 // VolumeOf measures the volume. One that cannot be measured counts as large.

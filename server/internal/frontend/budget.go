@@ -32,8 +32,8 @@ func isWriteRequest(r *http.Request) bool {
 	return r.Method == http.MethodPost && (path == "/v1/messages" || path == "/v1/entries" || isRawSubmit(r.URL.Path))
 }
 
-// decoded reserves for the response to a request where that may be large. Reads of subscriptions wait for entries, and
-// reserve by themselves when they have found some.
+// decoded reserves memory for the response to a request if it may be large. Subscription reads wait for entries, and
+// reserve on their own once they have found some.
 func (g *guard) decoded(ctx context.Context, req any) error {
 	call, bytes := memory.CallOf(ctx), 0
 	call.Decoded()

@@ -10,7 +10,7 @@ import (
 	"github.com/sealane/sealane/server/internal/memory"
 )
 
-// A refused body is read for as long as each discardBytes arrive within discardWait.
+// A refused body is drained for as long as it keeps arriving at discardBytes per discardWait.
 const (
 	discardBytes = 256 << 10
 	discardWait  = 5 * time.Second
@@ -41,7 +41,7 @@ func (g *gateway) budgeted(next http.Handler) http.Handler {
 	})
 }
 
-// budgetedBody tells a call how its body arrives.
+// budgetedBody reports the progress of a body to its memory.Call.
 type budgetedBody struct {
 	io.ReadCloser
 	ctx        context.Context

@@ -12,8 +12,8 @@ import (
 	"github.com/sealane/sealane/server/internal/apierr"
 )
 
-// direct carries the calls of the HTTP door to the services: the same handlers behind the same rules as over gRPC, with no connection between.
-// A path can be written in many ways; what counts is the call that it turned out to be.
+// direct passes REST calls to the services in process, through the same handlers and access rules as gRPC. A path can
+// be spelled in many ways, so access is decided on the method that it resolves to.
 type direct struct {
 	guard   *guard
 	methods map[string]directMethod
@@ -34,7 +34,7 @@ func newDirect(g *guard, s *Services) *direct {
 	return c
 }
 
-// allowed tells whether the caller in a context may make a call.
+// allowed checks that the context's caller may call a method.
 func (c *direct) allowed(ctx context.Context, method string) error {
 	if err := access.From(ctx).May(access.OfCall(method)); err != nil {
 		return refused(method, err)
@@ -42,7 +42,7 @@ func (c *direct) allowed(ctx context.Context, method string) error {
 	return nil
 }
 
-// Invoke makes one call. Neither request nor answer is copied, only the answer's top.
+// Invoke makes one call. The request is not copied, and the response only shallowly.
 func (c *direct) Invoke(ctx context.Context, method string, args, reply any, _ ...grpc.CallOption) error {
 	if err := c.allowed(ctx, method); err != nil {
 		return err
@@ -72,7 +72,7 @@ func (c *direct) Invoke(ctx context.Context, method string, args, reply any, _ .
 	return nil
 }
 
-// NewStream refuses: the HTTP door has one call with a stream and serves it itself.
+// NewStream always fails: REST has one streaming call, which the gateway serves itself.
 func (c *direct) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
 	return nil, apierr.Response(apierr.ErrUnimplemented)
 }

@@ -28,11 +28,11 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// marshalJSON is how every answer of REST looks: the proto's names, and fields present also where they are false, zero or empty, so that a
-// client need not know which of them are left out. Messages that are absent stay absent.
+// marshalJSON is the format of every REST response. It uses the proto field names and includes false, zero and empty
+// fields, so that a client need not know which would be omitted. Unset messages are omitted.
 var marshalJSON = protojson.MarshalOptions{UseProtoNames: true, EmitDefaultValues: true}
 
-// gateway is the HTTP door: REST, the raw submit, watches, metrics and health.
+// gateway serves the HTTP port: REST, the raw submit, watches, metrics and health.
 type gateway struct {
 	cfg      *config.Config
 	guard    *guard
@@ -42,7 +42,7 @@ type gateway struct {
 	delivery sealanev1.DeliveryServiceClient // through calls
 }
 
-// newGateway joins everything that HTTP serves. REST calls go to the service implementations without a connection between.
+// newGateway assembles the HTTP routes. REST calls reach the services in process.
 func newGateway(cfg *config.Config, s *Services, guard *guard) (http.Handler, error) {
 	calls := newDirect(guard, s)
 	g := &gateway{cfg: cfg, guard: guard, services: s, calls: calls, delivery: sealanev1.NewDeliveryServiceClient(calls)}
@@ -85,7 +85,7 @@ func newGateway(cfg *config.Config, s *Services, guard *guard) (http.Handler, er
 	return g.around(g.sameHost(protection.Handler(g.admit(mux)))), nil
 }
 
-// admit finds out who calls and refuses what the path is not for, before anything of the body is read.
+// admit authenticates the caller and checks its access to the path, before any of the body is read.
 func (g *gateway) admit(mux *http.ServeMux) http.Handler {
 	next := g.budgeted(mux)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -99,9 +99,9 @@ func (g *gateway) admit(mux *http.ServeMux) http.Handler {
 	})
 }
 
-// sameHost refuses calls whose Host is neither an address nor localhost. While a node has no authentication it binds loopback only, and a page of
-// some other name that has its name resolve to loopback would otherwise count as the same origin (DNS rebinding). With authentication there is TLS,
-// and no such page has a certificate for its name.
+// sameHost refuses calls whose Host is neither an IP address nor localhost. A node without authentication binds only
+// loopback, but a web page whose host name resolves to loopback would still count as the same origin (DNS rebinding).
+// With authentication there is TLS, and the node has no certificate for such a name.
 func (g *gateway) sameHost(next http.Handler) http.Handler {
 	if g.guard.security.Callers != nil {
 		return next
@@ -119,7 +119,7 @@ func (g *gateway) sameHost(next http.Handler) http.Handler {
 	})
 }
 
-// around bounds bodies, and turns a panic into an answer.
+// around limits the size of bodies, and turns a panic into an error response.
 func (g *gateway) around(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body := &limitedBody{ReadCloser: r.Body, left: g.bodyLimit(r), limit: g.bodyLimit(r)}
@@ -143,7 +143,7 @@ func (g *gateway) around(next http.Handler) http.Handler {
 	})
 }
 
-// recorder remembers the status of an answer for the metrics.
+// recorder remembers the status of a response for the metrics.
 type recorder struct {
 	http.ResponseWriter
 	code int
@@ -157,7 +157,7 @@ func (r *recorder) WriteHeader(code int) {
 // Unwrap lets watches flush.
 func (r *recorder) Unwrap() http.ResponseWriter { return r.ResponseWriter }
 
-// log writes what an operator must see about a call: what is the node's fault.
+// log logs the calls that failed through the node's fault.
 func (g *gateway) log(r *http.Request, code int, err error) {
 	level := slog.LevelDebug
 	if code == http.StatusInternalServerError {
@@ -185,13 +185,13 @@ func isRawSubmit(path string) bool {
 		strings.HasPrefix(path, "/v1/streams/") && strings.HasSuffix(path, "/entries")
 }
 
-// restHeader passes on the headers of a REST call that services look at.
+// restHeader forwards the headers of a REST call that the services use.
 func restHeader(name string) (string, bool) {
 	name = strings.ToLower(name)
 	return name, name == "traceparent" || name == "tracestate"
 }
 
-// fail answers with an error made here.
+// fail responds with an error of the gateway itself.
 func (g *gateway) fail(w http.ResponseWriter, r *http.Request, err error) {
 	g.answerError(w, r, apierr.Response(err))
 }
@@ -212,19 +212,20 @@ func (g *gateway) restError(_ context.Context, _ *runtime.ServeMux, _ runtime.Ma
 		name, complaint, _ := strings.Cut(parameter, " ")
 		cause = apierr.Invalid(name, "%s", complaint)
 	}
-	if st.Code() != codes.InvalidArgument { // the call was made, and its answer could not be written
+	if st.Code() != codes.InvalidArgument { // the call was made, but its response could not be written
 		g.failCall(w, r, errors.New(st.Message()), false)
 		return
 	}
 	g.unread(w, r, cause)
 }
 
-// unread answers a call that did not reach its service: if it was a submit, it was certainly not accepted.
+// unread responds to a call that did not reach its service. A submit was therefore certainly not accepted.
 func (g *gateway) unread(w http.ResponseWriter, r *http.Request, err error) {
 	g.failCall(w, r, cmp.Or(bodyRefusal(r), err), true)
 }
 
-// failCall says to a submit what became of its message; certain: it was not accepted.
+// failCall writes an error and, for a submit, whether the message may have been accepted. certain means that it was
+// not.
 func (g *gateway) failCall(w http.ResponseWriter, r *http.Request, err error, certain bool) {
 	if isWriteRequest(r) {
 		g.answerError(w, r, apierr.WithStatus(err, apierr.SubmitStatus(err, certain)))
@@ -233,7 +234,7 @@ func (g *gateway) failCall(w http.ResponseWriter, r *http.Request, err error, ce
 	g.fail(w, r, err)
 }
 
-// routingError answers where no call has this path, or not with this method.
+// routingError responds to an unknown path, or to a method that the path does not have.
 func (g *gateway) routingError(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, r *http.Request, code int) {
 	if allow := allowedMethods(r.URL.Path); code == http.StatusMethodNotAllowed || allow != "" && isRawSubmit(r.URL.Path) {
 		st := status.New(codes.Unimplemented, r.Method+" is not a method of this path")
@@ -247,7 +248,7 @@ func (g *gateway) routingError(_ context.Context, _ *runtime.ServeMux, _ runtime
 	g.fail(w, r, fmt.Errorf("%w: %s", apierr.ErrNoRoute, request.Clipped(r.URL.Path)))
 }
 
-// answerError writes google.rpc.Status JSON. What is too large has HTTP's own status for it.
+// answerError writes google.rpc.Status JSON. A request that is too large gets HTTP 413.
 func (g *gateway) answerError(w http.ResponseWriter, r *http.Request, err error) {
 	st := status.Convert(err)
 	code := runtime.HTTPStatusFromCode(st.Code())

@@ -24,7 +24,7 @@ func (b *limitedBody) err() error {
 	return apierr.Violated(apierr.ErrTooLarge, "body", fmt.Sprintf("has more than %d bytes, the limit of this call", b.limit))
 }
 
-// Read reads one byte more than the limit to tell a body that is at it from one that is over it.
+// Read reads one byte beyond the limit, to distinguish a body at the limit from one over it.
 func (b *limitedBody) Read(p []byte) (int, error) {
 	if b.exceeded {
 		return 0, b.err()
@@ -43,7 +43,7 @@ func (b *limitedBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// invalidJSONPrefix marks the decoder's complaints, which reach the error handler only as text.
+// invalidJSONPrefix marks the decoder's errors, which reach the error handler only as text.
 const invalidJSONPrefix = "invalid JSON: "
 
 // jsonCodec writes protobuf's JSON, and reads it with the spellings and limits of package input.

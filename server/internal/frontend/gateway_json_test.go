@@ -50,7 +50,7 @@ func TestLimitedBody(t *testing.T) {
 	}
 }
 
-// TestBodyHasOneValue: a second value after the first would be dropped without a word.
+// A body with a second JSON value is refused, because the value would be dropped silently.
 func TestBodyHasOneValue(t *testing.T) {
 	for body, ok := range map[string]bool{
 		`{"destination":"ok"}`: true, "  {\"destination\":\"ok\"}\r\n ": true, `{"destination":"ok"} {"destination":"ok"}`: false,

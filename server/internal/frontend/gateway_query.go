@@ -15,16 +15,16 @@ import (
 	"github.com/sealane/sealane/server/internal/request"
 )
 
-// queryPrefix marks a complaint about a parameter or the length of a list, which reaches the error handler only as
-// text: the name follows, and what is wrong with it.
+// queryPrefix marks an error about a parameter or the length of a list, which reaches the error handler only as text.
+// The name and the problem follow it.
 const queryPrefix = "query parameter: "
 
-// strictQuery reads the query of a call, and refuses what the library reads over: a parameter that the call does not have would otherwise be a
-// filter that does not filter.
+// strictQuery parses the query of a call and refuses the unknown parameters that the library ignores. A misspelled
+// filter would otherwise silently select everything.
 type strictQuery struct{}
 
-// The library keeps its parser in a variable of the process, and sets it whenever a mux with this option is made. Once, before any node runs, is
-// the only time at which nobody reads it.
+// The library keeps its parser in a global variable, and sets it whenever a mux is created with this option. Doing that
+// once, before any node runs, avoids a race with its readers.
 var _ = runtime.NewServeMux(runtime.SetQueryParameterParser(&strictQuery{}))
 
 // Parse implements runtime.QueryParameterParser.
@@ -51,7 +51,7 @@ func (g *gateway) bodyOnly(next http.Handler) http.Handler {
 	})
 }
 
-// noParameters refuses a query where everything is said in headers and body.
+// noParameters refuses a query string on a call that takes only headers and a body.
 func noParameters(c *request.Checker, r *http.Request) {
 	for _, name := range slices.Sorted(maps.Keys(r.URL.Query())) {
 		c.Fail(request.Clipped(name), "is a query parameter, and this call takes none")

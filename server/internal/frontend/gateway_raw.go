@@ -32,7 +32,7 @@ const (
 	headerOrigin         = "Sealane-Origin-Stream"
 )
 
-// submitRaw takes the request's body as the payload, byte for byte: nothing parses it, and nothing looks at its encoding.
+// submitRaw takes the request's body as the payload, byte for byte, without parsing or decoding it.
 func (g *gateway) submitRaw(w http.ResponseWriter, r *http.Request) {
 	g.serveRaw(w, r, []string{headerDeliverAt, headerExpireAt}, func(ctx context.Context, m *sealanev1.SubmitRequest) (proto.Message, error) {
 		return g.delivery.Submit(ctx, m)

@@ -26,9 +26,10 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// Limits of the gRPC door.
+// Limits of the gRPC server.
 const (
-	// maxRequestBytes bounds one request: the largest batch, or one message of the largest payload, with everything around it.
+	// maxRequestBytes bounds one request: the largest batch, or one message with the largest payload, plus its
+	// envelope.
 	maxRequestBytes = request.MaxBatchBytes + 4<<20
 	// maxStreams bounds the calls of one connection that run at the same time.
 	maxStreams = 1024
@@ -65,7 +66,7 @@ type served struct {
 	server any
 }
 
-// all are the services of the contract.
+// all lists the services of the public API.
 func (s *Services) all() []served {
 	return []served{
 		{&sealanev1.DeliveryService_ServiceDesc, s.Delivery}, {&sealanev1.QueryService_ServiceDesc, s.Query},
@@ -101,8 +102,8 @@ func newGRPC(guard *guard, s *Services) (*grpc.Server, *health.Server) {
 	return srv, reporter.Server
 }
 
-// guard stands before every call: it knows who calls and what that caller may do, turns panics into INTERNAL, counts, and logs what an operator
-// must see.
+// guard intercepts every call. It authenticates and authorizes the caller, turns panics into INTERNAL, updates the
+// metrics, and logs the node's own failures.
 type guard struct {
 	log      *slog.Logger
 	metrics  *metrics.Metrics
@@ -112,26 +113,26 @@ type guard struct {
 	maxPayloadBytes int
 }
 
-// early makes a service's plain calls begin before their request is read, as streams do. gRPC would otherwise take in up to maxRequestBytes
-// from whoever asks before it is known who that is.
+// early registers a service's unary methods as streams, so that the guard runs before the request is read. gRPC would
+// otherwise read up to maxRequestBytes from an unauthenticated caller.
 func (g *guard) early(desc *grpc.ServiceDesc) *grpc.ServiceDesc {
 	out := *desc
 	out.Methods, out.Streams = nil, append([]grpc.StreamDesc(nil), desc.Streams...)
 	for _, m := range desc.Methods {
 		info := &grpc.StreamServerInfo{FullMethod: "/" + desc.ServiceName + "/" + m.MethodName}
 		out.Streams = append(out.Streams, grpc.StreamDesc{StreamName: m.MethodName, Handler: func(srv any, stream grpc.ServerStream) error {
-			return g.stream(srv, stream, info, g.plain(m)) // gRPC asks its interceptor for calls with streams only
+			return g.stream(srv, stream, info, g.plain(m)) // gRPC runs its stream interceptor only for streaming methods
 		}})
 	}
 	return &out
 }
 
-// plain serves a call with one request and one answer, once its caller is known.
+// plain serves a unary call once its caller is known.
 func (g *guard) plain(m grpc.MethodDesc) grpc.StreamHandler {
 	return func(srv any, stream grpc.ServerStream) error {
 		read := stream.RecvMsg
 		if access.From(stream.Context()).Name == "" {
-			read = func(any) error { return nil } // a stranger's question is the empty one: is the node well?
+			read = func(any) error { return nil } // an anonymous caller can only check health, so its request is not read
 		}
 		answer, err := m.Handler(srv, stream.Context(), read, g.request)
 		if err != nil {
@@ -141,12 +142,12 @@ func (g *guard) plain(m grpc.MethodDesc) grpc.StreamHandler {
 	}
 }
 
-// unary refuses: every plain call is served by early, and one that is not would have gone around the rules.
+// unary always fails. Every unary call is served through early, so one that arrives here has bypassed the access rules.
 func (g *guard) unary(_ context.Context, _ any, info *grpc.UnaryServerInfo, _ grpc.UnaryHandler) (any, error) {
 	return nil, g.done("grpc", info.FullMethod, nil, apierr.Response(fmt.Errorf("%w: %s has no guard", access.ErrRole, info.FullMethod)))
 }
 
-// request judges what only the request shows: an operation is for the roles of its kind.
+// request makes the access check that needs the request: each kind of operation requires its own roles.
 func (g *guard) request(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	if err := access.From(ctx).Still(); err != nil { // the request may arrive long after its headers
 		return nil, refused(info.FullMethod, err)
@@ -180,7 +181,7 @@ func (g *guard) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServe
 	return err
 }
 
-// refused answers a call that its caller may not make. A submit among them was certainly not accepted.
+// refused responds to a call that its caller may not make. A submit was certainly not accepted.
 func refused(method string, err error) error {
 	if isWriteMethod(method) {
 		return apierr.WithStatus(err, apierr.SubmitStatus(err, true))
@@ -188,8 +189,9 @@ func refused(method string, err error) error {
 	return apierr.Response(err)
 }
 
-// admitted is a call whose caller is known. It ends when the caller's credential does: with the next message, read where the client sends many,
-// so that what was read before is still answered, and else written.
+// admitted is the stream of an authenticated call. It ends at the next message after the caller's credential has become
+// invalid. A client-streaming call is checked on receive, so that earlier requests are still answered; any other call
+// is checked on send.
 type admitted struct {
 	grpc.ServerStream
 	ctx    context.Context

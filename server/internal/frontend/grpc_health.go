@@ -12,7 +12,7 @@ import (
 // healthWatchInterval is how soon a watcher hears of a change.
 const healthWatchInterval = 500 * time.Millisecond
 
-// readiness is gRPC's health service with the answer of /readyz. It costs nothing while nobody asks.
+// readiness is gRPC's health service, with the same result as /readyz. It does no work between calls.
 type readiness struct {
 	*health.Server
 	services []string

@@ -24,8 +24,8 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// A panic is an answer and a line in the log, not the end of the process; what is the node's fault is logged with its cause, what is the
-// client's is not.
+// A panic becomes an error response and a log line, and does not end the process. The node's own failures are logged
+// with their cause; the client's are not logged.
 func TestGuard(t *testing.T) {
 	for _, c := range []struct {
 		name    string
@@ -62,7 +62,7 @@ func TestGuard(t *testing.T) {
 	}
 }
 
-// The door is never laxer than the shard: what passes here has the shard's sizes.
+// The API's size limits are never laxer than the shard's.
 func TestDoorLimitsAreTheShards(t *testing.T) {
 	if request.MaxBatchBytes < shard.MaxPayloadBytes || config.HardPayloadBytes != shard.MaxPayloadBytes || maxRequestBytes < shard.MaxPayloadBytes+shard.MaxAttributeBytes {
 		t.Fatal("a permitted payload does not pass the door")

@@ -15,8 +15,8 @@ func (g *gateway) readyz(w http.ResponseWriter, r *http.Request) {
 	writeHealth(w, r, g.services.Unready())
 }
 
-// writeHealth answers 200, or 503 with the reasons. Probes have no credential; the reasons speak of the node's inside and are for those who may look
-// at it.
+// writeHealth responds with 200, or with 503 and the reasons. Probes have no credential. The reasons describe node
+// internals, so only authorized callers get them.
 func writeHealth(w http.ResponseWriter, r *http.Request, reasons []string) {
 	answer := struct {
 		Status  string   `json:"status"`

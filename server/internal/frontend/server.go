@@ -19,7 +19,7 @@ import (
 	"github.com/sealane/sealane/server/internal/process"
 )
 
-// Server are the listeners of a node and what serves them.
+// Server holds the client listeners of a node and the servers behind them.
 type Server struct {
 	GRPC    *grpc.Server
 	health  *health.Server
@@ -30,7 +30,7 @@ type Server struct {
 	early   *starting
 }
 
-// Listeners are the ports of the doors. They are bound before the node begins, so that a port that is taken is an error at once.
+// Listeners are the client ports. They are bound before the node starts, so that a port in use fails at once.
 type Listeners struct{ GRPC, HTTP net.Listener }
 
 // Listen binds the client ports.
@@ -46,7 +46,7 @@ func Listen(ctx context.Context, cfg *config.Config, log *slog.Logger) (*Listene
 	return l, nil
 }
 
-// Limits of the HTTP door.
+// Limits of the HTTP server.
 const (
 	maxHeaderBytes    = 64 << 10
 	ReadHeaderTimeout = 10 * time.Second
@@ -92,8 +92,8 @@ func (d *Server) Serve(s *Services) (err error) {
 	return nil
 }
 
-// Close tells clients that the node is stopping, ends the streams, waits for calls under way until the context ends, and then cuts what is
-// left. What is cut is maybe accepted for its callers.
+// Close notifies clients that the node is stopping and ends the streams. It waits for running calls until the context
+// ends, then aborts the rest. An aborted submit may have been accepted.
 func (d *Server) Close(ctx context.Context) error {
 	if d.GRPC == nil {
 		close(d.early.decided)
@@ -121,8 +121,8 @@ func (d *Server) Close(ctx context.Context) error {
 	return err
 }
 
-// Advertised is the address of a door as others are told it: where it is bound, but by the configured name, since certificates hold names, and
-// by the peer address's host for a door on all addresses.
+// Advertised returns the address of a client port to give to others. It uses the bound port with the configured host
+// name, since certificates hold names. For a listener on all interfaces it uses the host of the peer address.
 func Advertised(cfg *config.Config, configured string, bound net.Addr) string {
 	host, _, err := net.SplitHostPort(configured)
 	_, port, errBound := net.SplitHostPort(bound.String())

@@ -52,7 +52,7 @@ func (s *starting) probe(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path == "/readyz" {
 		reasons = []string{startingText}
 	}
-	caller := &access.Caller{} // keys cannot be checked yet, and strangers are not told reasons
+	caller := &access.Caller{} // keys cannot be checked yet, and anonymous callers get no reasons
 	if s.guard.security.Callers == nil {
 		caller, _ = s.guard.security.Admit(access.OfPath("GET /readyz"), nil, nil)
 	}

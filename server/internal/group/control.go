@@ -15,24 +15,25 @@ import (
 	"github.com/sealane/sealane/storage"
 )
 
-// Control is the control group on this node: what the cluster is, its nodes, where replicas belong, destinations. Every node has a replica, so
-// that each reads from its own state; it is the group's state machine.
+// Control is the control group's state machine on this node. The group holds the cluster's record, its nodes, the
+// placement of replicas and the destinations. Every node has a replica, so each reads its own state.
 type Control struct {
 	Ref *propose.Ref
 	// State reads the local replica, or another node's while that is quarantined. Reads may then block for a few
 	// seconds and fail with apierr.ErrNoReplica.
 	State catalog.Reader
-	// Local is the local replica, right or wrong: for what a node needs in order to reach the others.
+	// Local is the local replica, even while it is quarantined. It is for what a node needs in order to reach the
+	// others.
 	Local    *storage.State
 	Group    *replication.Group
-	Changed  chan struct{}         // holds one: something was applied
-	made     func(catalog.Version) // a version of a destination was made
-	replaced func()                // the whole state was, by a snapshot
+	Changed  chan struct{}         // capacity 1: something was applied
+	made     func(catalog.Version) // called for a new version of a destination
+	replaced func()                // called when the whole state may have changed, as by a snapshot
 	took     func(term uint64)     // leadership began
 	lost     func()                // leadership ended
 
-	pending []catalog.Version // made and not yet committed; apply goroutine only
-	touched bool              // an uncommitted command is about a destination, whatever its verdict here; likewise
+	pending []catalog.Version // new versions that are not yet committed; apply goroutine only
+	touched bool              // an uncommitted command concerns a destination, even if rejected here; apply goroutine only
 	seen    atomic.Uint64     // the index that reads on other nodes must include
 }
 
@@ -64,7 +65,7 @@ func (c *Control) Apply(b *storage.Batch, e replication.Entry) ([]any, error) {
 	return out, nil
 }
 
-// Committed hands on what was made and wakes what follows the state.
+// Committed announces the new versions and wakes the goroutine that follows the state.
 func (c *Control) Committed(applied uint64) {
 	trusted := c.trusted()
 	if trusted {
@@ -72,7 +73,7 @@ func (c *Control) Committed(applied uint64) {
 			c.made(v)
 		}
 	}
-	if c.touched && !(trusted && c.trusted()) { // asked again, since a quarantine may have begun meanwhile
+	if c.touched && !(trusted && c.trusted()) { // checked again, since a quarantine may have begun meanwhile
 		if c.Ref.Quarantined() {
 			c.see(applied)
 		}
@@ -82,7 +83,8 @@ func (c *Control) Committed(applied uint64) {
 	wait.Signal(c.Changed)
 }
 
-// Installed wakes what follows the state. It does not tell which versions it brought.
+// Installed is called after a snapshot, and wakes the goroutine that follows the state. The versions that the snapshot
+// brought are not announced one by one.
 func (c *Control) Installed(uint64) {
 	c.pending = c.pending[:0]
 	c.replaced()
@@ -152,7 +154,7 @@ func (c *Control) CatchUp(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, catchUpWait)
 	defer cancel()
 	if index, err := c.Ref.TryReadIndex(ctx); err == nil {
-		_ = c.await(ctx, index) // an old answer is better than none, and this call makes no promise
+		_ = c.await(ctx, index) // a stale read is better than none, and this call promises nothing
 	}
 }
 

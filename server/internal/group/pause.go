@@ -7,9 +7,9 @@ import (
 	"github.com/sealane/sealane/server/internal/apierr"
 )
 
-// A cluster that was restored from a backup is paused: no host leads, so that nothing is claimed, admitted, probed, exported, expired or removed,
-// whoever leads the shards. The control group's state says so. It goes from paused to not paused once and never back, so that a node that has not heard
-// of the end is late and not wrong.
+// A cluster that was restored from a backup is paused: no host leads, so nothing is claimed, admitted, probed,
+// exported, expired or removed, whichever node leads the shards. The pause is recorded in the control group. It ends
+// once and never returns, so a node that has not yet seen its end is late but never wrong.
 
 // FollowPause lets the hosts of led shards begin once the control group says that the pause is over.
 func (gs *Set) FollowPause() error {
@@ -18,7 +18,7 @@ func (gs *Set) FollowPause() error {
 	}
 	c, _, err := catalog.GetCluster(gs.Control.State)
 	if errors.Is(err, apierr.ErrNoReplica) {
-		return nil // asked again in a moment
+		return nil // the next call checks again
 	}
 	if err != nil || c.Paused {
 		return err
@@ -31,7 +31,7 @@ func (gs *Set) FollowPause() error {
 	return nil
 }
 
-// lead lets the host begin, unless the cluster is paused: then its term waits.
+// lead starts the host's leadership. While the cluster is paused it only remembers the term.
 func (r *Replica) lead(term uint64) {
 	r.leadership.Lock()
 	defer r.leadership.Unlock()

@@ -41,7 +41,7 @@ func (gs *Set) Reconcile(ctx context.Context) error {
 }
 
 func (gs *Set) careFor(sh *Shard) (err error) {
-	sh.unsure.Store(true) // before its record is read: whoever asks must not take it for gone
+	sh.unsure.Store(true) // set before the record is read, so that a report cannot show the replica as gone
 	defer func() { sh.unsure.Store(err != nil) }()
 	p, ok, err := catalog.GetPlacement(gs.Control.State, sh.Ref.Number)
 	if err != nil || !ok {
@@ -60,8 +60,8 @@ func (gs *Set) careFor(sh *Shard) (err error) {
 	return nil
 }
 
-// bootstrapOf are the voters that this node's replica of a shard begins with: those of the founding where it is itself of the founding and has
-// been since. Every other replica is filled by the leader.
+// bootstrapOf returns the voters with which this node's replica of a shard is bootstrapped: the founding replicas, if
+// it is one of them and has been placed here ever since. Every other replica is filled by the leader.
 func (gs *Set) bootstrapOf(p *catalog.Placement) []string {
 	for _, r := range p.Replicas {
 		if r.ID == gs.proc.Replica && r.Since == 0 && slices.Contains(p.Founding, gs.proc.Replica) {
@@ -134,8 +134,8 @@ func (gs *Set) awaitFilled(r *Replica) {
 	}
 }
 
-// dropReplica lets the host of a removed replica finish, and then closes and destroys the replica. Until that is done the node reports the
-// replica, so that nobody takes the node for done with it.
+// dropReplica lets the host of a removed replica finish, then closes and destroys the replica. The node reports the
+// replica until then, so that the removal is not considered complete too early.
 func (gs *Set) dropReplica(sh *Shard) {
 	defer sh.leaving.Store(false)
 	if r := sh.Replica.Load(); r != nil {
@@ -172,6 +172,6 @@ func (gs *Set) destroy(sh *Shard) error {
 	return gs.store.DestroyGroup(sh.Ref.Number)
 }
 
-// leaveWithin bounds how long a removed replica waits for its requests in flight and for their outcomes to be taken by the leader. It covers the
-// longest timeouts that are sensible; what is still out after it is recovered as UNKNOWN.
+// leaveWithin bounds how long a removed replica waits for its requests in flight, and for the leader to record their
+// outcomes. It covers the longest reasonable timeouts. Attempts still open after it are recovered as UNKNOWN.
 const leaveWithin = 2 * time.Minute

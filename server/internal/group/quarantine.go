@@ -14,7 +14,7 @@ import (
 	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 )
 
-// ErrQuarantined is ErrNoSuchGroup to a reader, who asks another node.
+// ErrQuarantined matches ErrNoSuchGroup, so that a reader asks another node.
 var ErrQuarantined = fmt.Errorf("%w that may be read: it is quarantined", ErrNoSuchGroup)
 
 // Remote reads other nodes' replicas in place of a quarantined one.
@@ -29,7 +29,7 @@ type Remote interface {
 // SetRemote must be called before any replica starts.
 func (gs *Set) SetRemote(r Remote) { gs.remote = r }
 
-// LastCheck returns the newest comparison of digests that a replica was told of; nil before the first.
+// LastCheck returns the latest digest comparison recorded for a replica, or nil before the first.
 func LastCheck(g *replication.Group) (*peerv1.DigestCheck, error) {
 	stored := g.LastCheck()
 	if stored.Index == 0 {
@@ -69,8 +69,8 @@ func (gs *Set) recordCheck(number uint32, g *replication.Group, c *peerv1.Digest
 	return nil
 }
 
-// reopen opens a shard's replica if it is on the disk. It stands in for careFor while the placement cannot be read,
-// because the shard may need this node's vote.
+// reopen opens a shard's replica if it is on the disk. It is used while the placement cannot be read, because the shard
+// may need this node's vote.
 func (gs *Set) reopen(sh *Shard) error {
 	if sh.Replica.Load() != nil || sh.leaving.Load() {
 		return nil
@@ -85,7 +85,7 @@ func (gs *Set) reopen(sh *Shard) error {
 // trustedControl is Control.State.
 type trustedControl struct{ groups *Set }
 
-// source also stays away from a replica that was just released, until it has what was read elsewhere.
+// source also avoids a replica that was just released from quarantine, until it has applied what was read elsewhere.
 func (t trustedControl) source() catalog.Reader {
 	c := t.groups.Control
 	if g, seen := c.Ref.Local.Load(), c.seen.Load(); g != nil && (g.Quarantined() || g.Applied() < seen) {

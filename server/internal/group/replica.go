@@ -21,8 +21,8 @@ import (
 	"github.com/sealane/sealane/storage"
 )
 
-// Replica is one shard on this node: its replication group, the machine that gives entries their meaning, and the host that delivers
-// while this node leads. It is the group's state machine.
+// Replica is one shard on this node: its replication group, the machine that applies entries, and the host that
+// delivers while this node leads. It is the group's state machine.
 type Replica struct {
 	Shard         uint16
 	Ref           *propose.Ref
@@ -32,18 +32,18 @@ type Replica struct {
 	Host          *host.Host
 	Stamper       *host.Stamper
 	Group         *replication.Group
-	Unplug        func() error // takes the closed group off the peers, so that it can be opened again
+	Unplug        func() error // removes the closed group from the peer transport, so that it can be reopened
 	Watch         *watch.Watchers
 	Activity      activity.Recorder
 	metrics       *metrics.Metrics
 	notices       *notice.Log
 	took          func(*Replica) // a leadership began
 	streamChanged func(uint16, *shard.Effect)
-	filled        atomic.Bool // it had, once, everything that was committed before
+	filled        atomic.Bool // it has caught up with its leader at least once
 
-	paused     func() bool // the cluster is (pause.go)
-	leadership sync.Mutex  // the host hears of one change at a time
-	waiting    uint64      // the term in which the host shall lead once the cluster is not paused; 0: none
+	paused     func() bool // whether the cluster is paused (pause.go)
+	leadership sync.Mutex  // the host is notified of one change at a time
+	waiting    uint64      // the term in which the host will lead once the pause ends; 0: none
 
 	circuits metrics.Circuits // phases seen so far; apply goroutine only
 
@@ -53,7 +53,7 @@ type Replica struct {
 // Of is the number of a shard's group in the store; 0 is the control group.
 func Of(shardNumber uint16) uint32 { return uint32(shardNumber) + 1 }
 
-// Apply runs one entry. Commands that do not decode stop the shard: they were written by what this build does not know.
+// Apply runs one entry. A command that does not decode stops the shard, because this build does not know its encoding.
 func (r *Replica) Apply(b *storage.Batch, e replication.Entry) ([]any, error) {
 	fault.Stall(fault.PointApply)
 	own := e.BootID == r.boot // only the process that proposed an entry waits for its results, and sends its messages
@@ -91,8 +91,9 @@ func (r *Replica) Apply(b *storage.Batch, e replication.Entry) ([]any, error) {
 	return out, nil
 }
 
-// Committed hands the effects on: what they speak of is visible in the state now. Followers do so too: their host may have requests in
-// flight of a term that is over, and their watchers wait. Only the leader counts, so that sums over nodes are right.
+// Committed passes the effects on, now that their changes are visible in the state. Followers do so too: their host may
+// have requests in flight from an earlier term, and they have watchers. Only the leader updates the metrics, so that
+// sums over nodes are correct.
 func (r *Replica) Committed(uint64) {
 	effects := r.pending
 	if len(effects) == 0 {
@@ -117,10 +118,10 @@ func (r *Replica) Committed(uint64) {
 	}
 }
 
-// keptEffects bounds the room for effects that a replica keeps between commits.
+// keptEffects bounds the capacity of the effects buffer that a replica keeps between commits.
 const keptEffects = 4096
 
-// Installed drops what was derived from a state that another replica's has replaced.
+// Installed drops what was derived from the state that a snapshot has replaced.
 func (r *Replica) Installed(uint64) {
 	r.machine.Reset()
 	r.Activity.Reset(r.Stamper.Stamp())
@@ -144,7 +145,7 @@ func (r *Replica) Deposed() {
 
 func (r *Replica) Leading() bool { return r.Ref.Leads() }
 
-// stillLeads is asked at the send gate.
+// stillLeads is checked just before a request is sent.
 func (r *Replica) stillLeads(term uint64) bool {
 	fault.Stall(fault.PointGate)
 	return r.Ref.Term.Load() == term
@@ -154,7 +155,7 @@ func (r *Replica) close(ctx context.Context) error {
 	return errors.Join(r.Host.Close(), r.Group.Close(ctx), r.Unplug())
 }
 
-// Snapshot is a view of the shard's state that does not move while several keys are read.
+// Snapshot returns a consistent view of the shard's state, for reading several keys.
 func (r *Replica) Snapshot() (shard.Reader, func()) {
 	s := r.state.NewSnapshot()
 	return s, func() { _ = s.Close() }
@@ -163,13 +164,13 @@ func (r *Replica) Snapshot() (shard.Reader, func()) {
 // Reader is the shard's committed state, for the host and for queries.
 func (r *Replica) Reader() shard.Reader { return r.state }
 
-// logClasses are the rooms of the log's queue for what a host proposes.
+// logClasses maps a host's proposals to the classes of the log's queue.
 var logClasses = map[host.Class]replication.Class{
 	host.ClassAdmission: replication.Client, host.ClassEngine: replication.Engine, host.ClassPatient: replication.Patient,
 }
 
-// Propose is the host's log. A host that leads proposes here; one that was deposed has outcomes of its requests left, and hands them to the
-// leader, wherever that is.
+// Propose is the host's log. A leading host proposes locally. A deposed host may still have outcomes of its requests,
+// which are forwarded to the current leader.
 func (r *Replica) Propose(cmds []shard.Command, class host.Class, done func([]shard.Result, error)) error {
 	encoded, err := propose.Encode(cmds)
 	if err != nil {
@@ -194,7 +195,7 @@ func (r *Replica) Submit(c *shard.Submit, encoded []byte, done func(shard.Result
 	return c.OrderingKey == "" && c.DeliverAt == 0 && r.Host.Submit(&host.Submitted{Submit: c, Encoded: encoded, Done: done})
 }
 
-// NotAccepted tells certain refusals from maybes.
+// NotAccepted reports whether an error proves that a proposal was not accepted.
 func (r *Replica) NotAccepted(err error) bool { return apierr.NotAccepted(err) }
 
 // WalkPage is how many records one step of a walk over a shard reads.

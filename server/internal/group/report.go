@@ -16,7 +16,7 @@ import (
 	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 )
 
-// NotOpen is what is told of a replica that is on the disk, or may be, and does not run.
+// NotOpen is the failure reported for a replica that is, or may be, on the disk but is not running.
 const NotOpen = "is not open"
 
 // Report is what this node knows of its groups.
@@ -29,7 +29,8 @@ func (gs *Set) Report() *peerv1.ReportResponse {
 	for number, ref := range gs.Refs() {
 		group := ref.Local.Load()
 		if group == nil {
-			// What is not destroyed yet is told of: else its record would be forgotten, and it would stay for ever. After a start that may be any.
+			// A replica is reported until it is destroyed. Otherwise its record would be dropped and its data would
+			// stay forever. Right after a start, any shard may have such a replica.
 			if number == catalog.ControlGroup {
 				continue
 			}
@@ -116,12 +117,12 @@ func (gs *Set) ChangeGroup(ctx context.Context, m *peerv1.ChangeGroupRequest) (*
 	return out, err
 }
 
-// ContactOf is how long ago a replica heard from its leader, by its own report.
+// ContactOf returns how long ago a replica heard from its leader, according to its report.
 func ContactOf(g *peerv1.GroupReport) time.Duration {
 	return time.Duration(g.GetLeaderContactMillis()) * time.Millisecond
 }
 
-// SinceContact is how long ago a replica heard from a leader; since the start of the process where it never did.
+// SinceContact returns how long ago a replica heard from a leader, or the age of the process if it never did.
 func SinceContact(last, started time.Time) time.Duration {
 	if last.IsZero() {
 		last = started
@@ -129,7 +130,7 @@ func SinceContact(last, started time.Time) time.Duration {
 	return max(time.Since(last), 0)
 }
 
-// reportWait bounds the question to the other nodes. A node that does not answer is shown as not reachable.
+// reportWait bounds the request to the other nodes. A node that does not answer is shown as unreachable.
 const reportWait = time.Second
 
 // Reports asks every node for its groups, this one included.

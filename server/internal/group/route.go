@@ -19,7 +19,8 @@ func (gs *Set) ShardFor(id shard.MessageID) (*Shard, error) {
 	return gs.ShardAt(id.Shard())
 }
 
-// Restored says more of a message that is not found: an id of the cluster that this one was restored from names one that the backup does not hold.
+// Restored adds an explanation to a not-found error if the id comes from the cluster that this one was restored from:
+// the backup does not hold that message.
 func (gs *Set) Restored(id shard.MessageID, err error) error {
 	if r := gs.Cluster.RestoredFrom(id.Incarnation()); r != nil && errors.Is(err, shard.ErrMessageNotFound) {
 		return fmt.Errorf("%w: message %s was accepted after the backup of %s, or had been removed", apierr.ErrNotInBackup, id, day(r.Began))
@@ -29,7 +30,8 @@ func (gs *Set) Restored(id shard.MessageID, err error) error {
 
 func day(t policy.Time) string { return time.Unix(0, int64(t)).UTC().Format(time.RFC3339) }
 
-// CheckPosition refuses a position that this cluster will never reach: the one that it was restored from made it after the backup.
+// CheckPosition refuses a position that this cluster will never reach, because the original cluster produced it after
+// the backup.
 func (gs *Set) CheckPosition(p shard.Position) error {
 	if r := gs.Cluster.Lost(Of(p.Shard), p.Index); r != nil {
 		return fmt.Errorf("%w: position %s came after the backup of %s, which ends at %s", apierr.ErrNotInBackup, p, day(r.Began),

@@ -57,7 +57,7 @@ type Events struct {
 	StreamChanged          func(number uint16, e *shard.Effect) // in a shard that this node leads
 }
 
-// NewSet makes the control group's place, so that it is there before other nodes ask for it. No replica runs yet.
+// NewSet creates the control group's Ref, so that it exists before other nodes ask for it. No replica runs yet.
 func NewSet(
 	proc *process.Process, store *storage.Store, m *metrics.Metrics,
 	space *disk.Monitor, carrier host.Carrier, others *peers.Peers, events Events,
@@ -74,12 +74,13 @@ func NewSet(
 	return gs
 }
 
-// newRef makes the way to a group.
+// newRef creates the handle through which a group is reached.
 func (gs *Set) newRef(number uint32) *propose.Ref {
 	return propose.NewRef(number, gs.cfg.NodeID, gs.peers.Link)
 }
 
-// controlReplaced: the control group's state came as a snapshot, with versions of destinations that this node was not told of one by one.
+// controlReplaced is called when the control group's state was replaced by a snapshot, whose versions of destinations
+// were not announced one by one.
 func (gs *Set) controlReplaced() {
 	gs.events.ControlReplaced()
 	for _, sh := range gs.Shards() {
@@ -122,8 +123,8 @@ func (gs *Set) openGroup(number uint32, machine replication.StateMachine, stampe
 	return group, unplug, nil
 }
 
-// processGone tells whether a process is known to have ended. This node's earlier ones have: the data directory is locked. Another node's have
-// once a later process of it has registered, or the node was removed.
+// processGone reports whether a process is known to have ended. This node's earlier processes have, because the data
+// directory is locked. Another node's process has once a later one has registered or the node was removed.
 func (gs *Set) processGone(node string, boot uint64) bool {
 	if node == gs.cfg.NodeID {
 		return boot != gs.proc.Boot
@@ -237,7 +238,7 @@ func (gs *Set) NoteLeader(node string, number uint32) {
 	}
 }
 
-// EveryNodeReads tells whether every node of the cluster reads a version of the log, so that what came with it may be proposed.
+// EveryNodeReads reports whether every node can read a log version, so that its features may be proposed.
 func (gs *Set) EveryNodeReads(version uint32) (bool, error) {
 	nodes, err := catalog.Nodes(gs.ControlState())
 	for i := range nodes {
@@ -248,5 +249,5 @@ func (gs *Set) EveryNodeReads(version uint32) (bool, error) {
 	return true, err
 }
 
-// ErrNoSuchGroup: this node has no replica of the group.
+// ErrNoSuchGroup means that this node has no replica of the group.
 var ErrNoSuchGroup = errors.New("server: no replica of the group on this node")

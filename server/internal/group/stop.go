@@ -33,7 +33,8 @@ func (gs *Set) Close(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// HandOver moves every leadership to another node, all at once. Where there is none to take it, or it fails, the others elect.
+// HandOver transfers all leaderships to other nodes in parallel. If there is no candidate or a transfer fails, the
+// remaining nodes hold an election.
 func (gs *Set) HandOver(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
 	defer cancel()

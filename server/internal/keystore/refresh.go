@@ -23,7 +23,7 @@ type sharedRefresh struct {
 	waiting atomic.Int32
 	begun   atomic.Uint64
 
-	turn  chan struct{} // holds one; guards what follows
+	turn  chan struct{} // capacity 1; guards the fields below
 	ended time.Time
 	ok    bool
 }

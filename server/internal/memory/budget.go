@@ -13,7 +13,7 @@ import (
 // its limit when it is alone, and can be charged for memory that is in use already.
 type Budget struct {
 	limit      int64
-	maxWaiting int // beyond so many, those that may be refused are refused at once
+	maxWaiting int // with more waiters, reservations that may be refused are refused at once
 
 	mu          sync.Mutex
 	used        int64
@@ -41,7 +41,7 @@ func (b *Budget) Usage() Usage {
 	return Usage{Used: b.used, Limit: b.limit, Refusals: b.refusals, LastRefusal: b.lastRefusal}
 }
 
-// Waits of reserve with a meaning of their own.
+// Special values of reserve's wait.
 const (
 	noWait  time.Duration = 0
 	forever time.Duration = -1

@@ -11,7 +11,7 @@ const (
 	// SmallBytes is the size up to which a request is read, or a response is built, without a reservation. A
 	// connection's buffers are as large.
 	SmallBytes = 32 << 10
-	// itemBytes is what one message of a request is counted for beside its bytes: its records and its result.
+	// itemBytes is the overhead counted for each message of a request: its records and its result.
 	itemBytes = 512
 	// reserveWait is how long a call waits for memory before it is refused.
 	reserveWait = 2 * time.Second
@@ -47,7 +47,7 @@ type Call struct {
 	node     *Node
 	wait     time.Duration
 	write    bool
-	progress atomic.Int64 // bytes of the body since it was last looked at
+	progress atomic.Int64 // bytes of the body read since the last check
 
 	mu       sync.Mutex
 	request  reservation

@@ -23,13 +23,14 @@ import (
 const (
 	ResultAccepted     = "accepted"
 	ResultDeduplicated = "deduplicated"
-	resultInvalid      = "invalid"      // refused by the door
+	resultInvalid      = "invalid"      // refused by request validation
 	ResultRejected     = "rejected"     // refused by the shard at apply
 	ResultNotAccepted  = "not_accepted" // the log did not take it
 	resultMaybe        = "maybe_accepted"
 )
 
-// Metrics are a node's numbers. Labels are from closed sets, a shard's number, or a destination's name; never an id, a URL or a text.
+// Metrics are a node's instruments. A label value comes from a closed set or is a shard's number or a destination's
+// name. It is never an id, a URL or free text.
 type Metrics struct {
 	Registry *prometheus.Registry
 
@@ -66,7 +67,8 @@ type Metrics struct {
 	filling prometheus.Gauge
 }
 
-// waitForCPU is how long what could run waited for a processor: the first thing to look at when everything is late at once.
+// waitForCPU measures how long runnable goroutines waited for a processor. It is the first thing to check when
+// everything is late at once.
 var waitForCPU = collectors.GoRuntimeMetricsRule{Matcher: regexp.MustCompile(`^/sched/latencies:seconds$`)}
 
 // New makes a node's metrics in a registry of their own, so that several nodes fit one process.
@@ -182,10 +184,10 @@ func Lower(s string) string {
 	return string(b)
 }
 
-// Submitted counts one submit by what became of it.
+// Submitted counts one submit by its result.
 func (m *Metrics) Submitted(res shard.Result, err error) { m.submits[ResultOf(res, err)].Inc() }
 
-// ResultOf names what became of a proposed submit.
+// ResultOf returns the result label of a proposed submit.
 func ResultOf(res shard.Result, err error) string {
 	switch {
 	case err == nil && res.Rejected != nil:
@@ -200,13 +202,13 @@ func ResultOf(res shard.Result, err error) string {
 	return resultMaybe
 }
 
-// Traced counts spans by what became of them.
+// Traced counts spans by their result.
 func (m *Metrics) Traced(r tracing.Result, spans int) { m.Spans[r].Add(float64(spans)) }
 
-// Probed is told each answer of a receiver to a question about unknown attempts.
+// Probed counts a receiver's answer to a probe about UNKNOWN attempts.
 func (m *Metrics) Probed(a policy.ProbeAnswer) { inc(m.probes[:], int(a)) }
 
-// Count is told what was applied on this node, on the apply goroutine.
+// Count counts the effects applied on this node. It runs on the apply goroutine.
 func (m *Metrics) Count(effects []shard.Effect) {
 	for i := range effects {
 		e := &effects[i]
@@ -251,7 +253,7 @@ type circuitKey struct {
 	target shard.TargetID
 }
 
-// Observe reads the lanes whose circuits may have changed and counts the changes. changed is told of each.
+// Observe reads the lanes whose circuits may have changed, counts the changes, and calls changed for each.
 func (c *Circuits) Observe(m *Metrics, r shard.Reader, effects []shard.Effect, changed func(*shard.LaneRecord, *shard.TargetRecord)) {
 	for i := range effects {
 		e := &effects[i]
@@ -260,7 +262,7 @@ func (c *Circuits) Observe(m *Metrics, r shard.Reader, effects []shard.Effect, c
 		}
 		rec, ok, err := shard.GetLane(r, e.Lane)
 		if err != nil {
-			m.readErrors.Inc() // only a number is lost: whoever needs the lane reads it again and meets the error
+			m.readErrors.Inc() // only a count is lost; other readers of the lane get the error themselves
 			continue
 		}
 		if key, t := (circuitKey{e.Lane, e.Target}), rec.Target(e.Target); ok && t != nil {
@@ -358,7 +360,7 @@ func (m *Metrics) Membership() membership.Observer { return driverObserver{m} }
 
 type driverObserver struct{ m *Metrics }
 
-// Round needs nothing: the cluster's numbers are read when they are scraped.
+// Round does nothing, because the cluster's metrics are read at scrape time.
 func (o driverObserver) Round(int, int, int) {}
 
 func (o driverObserver) Step(kind plan.StepKind, err error) {

@@ -22,7 +22,7 @@ func TestCountEffects(t *testing.T) {
 		{Kind: shard.EffectSettled, SideEffect: policy.NotPublished},
 		{Kind: shard.EffectTerminal, State: shard.StateDelivered},
 		{Kind: shard.EffectContradiction}, {Kind: shard.EffectWork},
-		{Kind: shard.EffectSettled, First: true, SideEffect: 99, Disposition: 99}, // not ours to judge; never a crash
+		{Kind: shard.EffectSettled, First: true, SideEffect: 99, Disposition: 99}, // an invalid value must not cause a panic
 	})
 	for name, c := range map[string]struct {
 		counter prometheus.Counter

@@ -102,7 +102,7 @@ func (l *Log) allow(k key) (suppressed int, ok bool) {
 		return 0, false
 	}
 	l.logged[k] = true
-	if k.event == circuitOpened { // the log must not end with an opening that is over
+	if k.event == circuitOpened { // the last line must not show a circuit as open after it has closed
 		delete(l.logged, key{circuitClosed, k.namespace, k.destination})
 	}
 	suppressed, l.suppressed = l.suppressed, 0

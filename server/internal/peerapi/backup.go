@@ -28,7 +28,7 @@ func (p peerBackup) Data(b []byte) error {
 	return p.stream.Send(&peerv1.BackupResponse{Part: &peerv1.BackupResponse_Data{Data: b}})
 }
 
-// Backup reads out a state for the node that a client asked.
+// Backup streams a state to the node that received the client's request.
 func (s *Service) Backup(m *peerv1.BackupRequest, stream peerv1.PeerService_BackupServer) error {
 	err := s.reader.ReadOut(stream.Context(), m.GetGroup(), m.GetBytesPerSecond(), peerBackup{stream})
 	switch {

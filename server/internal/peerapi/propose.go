@@ -15,7 +15,8 @@ import (
 	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 )
 
-// Propose takes proposals of another node for groups that this one leads. It holds nothing back: the other node waits, and knows where to go.
+// Propose receives another node's proposals for groups that this one leads. It refuses rather than waits: the other
+// node does the waiting and finds the leader.
 func (s *Service) Propose(stream peerv1.PeerService_ProposeServer) error {
 	a := &answers{wake: make(chan struct{}, 1), leader: s.groups.LeaderOf, budget: &s.proc.Memory.Proposals}
 	ended := make(chan error, 1)
@@ -68,7 +69,7 @@ func (s *Service) proposeHere(p *peerv1.Proposal, a *answers) {
 	}
 	group, err := s.groups.Group(p.GetGroup())
 	if err != nil {
-		a.refuse(p, fmt.Errorf("%w: %w", replication.ErrNotLeader, err)) // it has no replica here: the caller's idea of the leader is old
+		a.refuse(p, fmt.Errorf("%w: %w", replication.ErrNotLeader, err)) // no replica here: the caller's idea of the leader is stale
 		return
 	}
 	if p.GetSubmit() && s.space.Low.Load() {
@@ -90,7 +91,8 @@ func (s *Service) proposeHere(p *peerv1.Proposal, a *answers) {
 	}
 }
 
-// submitHere takes a message that another node's client submitted the way of one that came to this node. False: it is proposed like any command.
+// submitHere gives a forwarded submit the same fast path as a local one. If it returns false, the message is proposed
+// like any other command.
 func (s *Service) submitHere(p *peerv1.Proposal, a *answers) bool {
 	r, err := s.groups.ReplicaOfGroup(p.GetGroup())
 	if err != nil {
@@ -110,7 +112,7 @@ func (s *Service) submitHere(p *peerv1.Proposal, a *answers) bool {
 	})
 }
 
-// answers gathers what is to be sent back on one stream. Callbacks of the log only add to it.
+// answers collects the results to send back on one stream. The log's callbacks only append to it.
 type answers struct {
 	wake   chan struct{}
 	leader func(group uint32) string
@@ -120,7 +122,7 @@ type answers struct {
 	ready []*peerv1.ProposalAnswer
 }
 
-// maxPackedAnswers bounds one message back.
+// maxPackedAnswers bounds the results in one response message.
 const maxPackedAnswers = 1024
 
 // maxPackedLeases ends a message that holds so many bytes of leased payloads.

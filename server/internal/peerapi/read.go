@@ -149,7 +149,7 @@ func readStep(r shard.Reader, step *peerv1.ViewRequest) (*peerv1.ViewResponse, e
 	return out, nil
 }
 
-// Watch tells another node when a message changes here.
+// Watch notifies another node when a message changes here.
 func (s *Service) Watch(m *peerv1.WatchRequest, stream peerv1.PeerService_WatchServer) error {
 	r, err := s.groups.ReplicaOfGroup(m.GetGroup())
 	if err != nil {
@@ -209,7 +209,7 @@ func (s *Service) LaneStatus(ctx context.Context, m *peerv1.LaneStatusRequest) (
 	return out, nil
 }
 
-// Probes gives what receivers last said, where this node leads the shard.
+// Probes returns the latest probe answers of receivers, if this node leads the shard.
 func (s *Service) Probes(ctx context.Context, m *peerv1.ProbesRequest) (*peerv1.ProbesResponse, error) {
 	r, err := s.groups.ReplicaOfGroup(m.GetGroup())
 	if err != nil {

@@ -50,7 +50,7 @@ func New(
 	}
 }
 
-// Hello says who this node is. It answers strangers too, since founding and joining begin with it.
+// Hello identifies this node. It answers non-members too, since founding and joining begin with it.
 func (s *Service) Hello(ctx context.Context, m *peerv1.HelloRequest) (*peerv1.HelloResponse, error) {
 	if m.GetConfirm() {
 		if s.groups.Control.Ref.Quarantined() {
@@ -76,8 +76,8 @@ func (s *Service) Hello(ctx context.Context, m *peerv1.HelloRequest) (*peerv1.He
 	return out, nil
 }
 
-// knows adds what the cluster has recorded of the node that asks. While a cluster is being founded, that is with whom its control group has begun:
-// who was named there by another data directory has lost one, and may have voted with it.
+// knows adds the cluster's record of the calling node. During the founding, that is the replica with which the control
+// group was bootstrapped. A caller with a different replica id has lost a data directory, which may already have voted.
 func (s *Service) knows(out *peerv1.HelloResponse, from peer.Peer) {
 	if group := s.groups.Control.Ref.Local.Load(); out.Incarnation == 0 && group != nil {
 		for _, replica := range group.Configured() {
@@ -99,7 +99,7 @@ func (s *Service) knows(out *peerv1.HelloResponse, from peer.Peer) {
 	}
 }
 
-// hears takes what a question says about the one who asks.
+// hears records what a Hello says about its caller.
 func (s *Service) hears(from peer.Peer, m *peerv1.HelloRequest) {
 	if s.proc.Incarnation.Load() != 0 {
 		s.hearsWhere(from, m.GetPeerAddress())
@@ -116,7 +116,8 @@ func (s *Service) hears(from peer.Peer, m *peerv1.HelloRequest) {
 	}
 }
 
-// hearsWhere believes a node of the cluster where it is. The record follows when the control group has a leader, which may need this to come about.
+// hearsWhere accepts the address that a member reports for itself. The record is updated once the control group has a
+// leader, and electing one may need this address.
 func (s *Service) hearsWhere(from peer.Peer, address string) {
 	known, ok, err := catalog.GetNode(s.groups.Control.Local, from.Node)
 	if err == nil && ok && known.Replica == from.Replica && !slices.Contains(known.PastBoots[:], from.Boot) {
@@ -164,7 +165,7 @@ func (s *Service) ReadIndex(ctx context.Context, m *peerv1.ReadIndexRequest) (*p
 	return &peerv1.ReadIndexResponse{Index: index}, nil
 }
 
-// Report tells the state of every group here.
+// Report returns the state of every group on this node.
 func (s *Service) Report(context.Context, *peerv1.ReportRequest) (*peerv1.ReportResponse, error) {
 	return s.groups.Report(), nil
 }

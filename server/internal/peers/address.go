@@ -10,7 +10,7 @@ import (
 	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 )
 
-// resolve gives an address at which to try a node now.
+// resolve returns the address at which to try a node now.
 func (p *Peers) resolve(node string) (string, bool) {
 	recorded := ""
 	if known, ok, err := catalog.GetNode(p.state, node); err == nil && ok {
@@ -19,7 +19,7 @@ func (p *Peers) resolve(node string) (string, bool) {
 	return p.choose(node, recorded)
 }
 
-// Learn keeps what another node said about where nodes are.
+// Learn records the node addresses that another node reported.
 func (p *Peers) Learn(nodes []*peerv1.NodeInfo) {
 	for _, node := range nodes {
 		known, _, err := catalog.GetNode(p.state, node.GetId())
@@ -29,20 +29,21 @@ func (p *Peers) Learn(nodes []*peerv1.NodeInfo) {
 	}
 }
 
-// hearsay is where a node is by the word of another one. It counts until the state here says something else than it did then.
+// hearsay is an address that another node reported, and the locally recorded address that it overrides. It is used
+// until the local record changes.
 type hearsay struct{ address, instead string }
 
-// attempt counts tries to reach a node that followed each other closely: none came to anything.
+// attempt counts tries to reach a node in quick succession, which means that they failed.
 type attempt struct {
 	at    time.Time
 	count int
 }
 
-// attemptGap parts the tries of one connection from those of the next.
+// attemptGap separates the tries for one connection from those for the next.
 const attemptGap = 5 * time.Second
 
-// choose gives the addresses that may be right, one after the other: what was heard, what the control group has recorded, what the configuration
-// says. All nodes may have moved since any of these was true.
+// choose cycles through the candidate addresses: the reported one, the control group's record, the configured one, and
+// the one that the node gave when it called. Any of them may be stale, since all nodes may have moved.
 func (p *Peers) choose(node, recorded string) (string, bool) {
 	p.naming.Lock()
 	defer p.naming.Unlock()
@@ -75,14 +76,14 @@ func (p *Peers) tell(node string, what hearsay) {
 	}
 }
 
-// Named are the nodes whose addresses the configuration or another node gave.
+// Named returns the nodes whose addresses came from the configuration or from another node.
 func (p *Peers) Named() []string {
 	p.naming.Lock()
 	defer p.naming.Unlock()
 	return slices.AppendSeq(slices.Collect(maps.Keys(p.flags)), maps.Keys(p.told))
 }
 
-// NoteCaller keeps where a member of a cluster is that calls this node, which belongs to none.
+// NoteCaller records the address of a cluster member that calls this node while it belongs to no cluster.
 func (p *Peers) NoteCaller(node, address string) {
 	p.naming.Lock()
 	defer p.naming.Unlock()

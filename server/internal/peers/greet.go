@@ -14,7 +14,7 @@ import (
 	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 )
 
-// Pace of the greetings between nodes: who is there, who leads what, what time it is.
+// Timing of the greetings: periodic Hello calls that exchange liveness, leaderships and wall time.
 const (
 	greetEvery   = time.Second
 	greetTimeout = 2 * time.Second
@@ -22,31 +22,31 @@ const (
 	reachableFor = 5 * time.Second
 )
 
-// contact is whether a recorded replica answers this process. The control group's leader asks everybody for it before it believes that a node is
-// gone.
+// contact tracks whether a recorded replica answers this process. The control group's leader collects it from all nodes
+// before it considers a node gone.
 type contact struct {
 	replica  string
 	answered bool      // now or earlier
-	silent   time.Time // since when it has not; zero: it answered when it was last asked
+	silent   time.Time // since when it has not answered; zero if it answered the last call
 }
 
-// Greeting is what a node said last.
+// Greeting is a node's latest answer to Hello.
 type Greeting struct {
 	at     time.Time
 	Answer *peerv1.HelloResponse
-	Steps  uint64        // of this node's wall clock, before it was compared
+	Steps  uint64        // steps of this node's wall clock before the comparison
 	Skew   time.Duration // its wall clock against this node's, at the middle of the call
 }
 
 func (g *Greeting) Reachable() bool { return g.Answer != nil && time.Since(g.at) < reachableFor }
 
-// Observer is told what the greetings find.
+// Observer receives the results of the greetings.
 type Observer struct {
 	Leads     func(node string, group uint32) // a node says that it leads a group
 	RoundDone func(others []string)           // all other nodes were greeted once more
 }
 
-// Greet keeps in touch with the other nodes until the node stops.
+// Greet greets the other nodes periodically until this node stops.
 func (p *Peers) Greet(ctx context.Context, o Observer) {
 	tick := time.NewTicker(greetEvery)
 	defer tick.Stop()
@@ -80,14 +80,14 @@ func (p *Peers) greetAll(ctx context.Context, o Observer) {
 				p.proc.Fail(outdated)
 			}
 			if err != nil {
-				return // how long since shows in greetings
+				return // the age of its last greeting shows the failure
 			}
 			if answer.GetRemoved() && answer.GetIncarnation() == p.proc.Incarnation.Load() {
-				p.proc.Fail(fmt.Errorf("%w: node %s says so", apierr.ErrRemoved, node)) // it was out of reach when that was recorded
+				p.proc.Fail(fmt.Errorf("%w: node %s says so", apierr.ErrRemoved, node)) // this node was unreachable when it was removed
 				return
 			}
 			if answer.GetSuperseded() && answer.GetIncarnation() == p.proc.Incarnation.Load() {
-				p.proc.Fail(fmt.Errorf("%w: node %s says so", apierr.ErrTwoProcesses, node)) // the others talk to the later one, so that only they can tell
+				p.proc.Fail(fmt.Errorf("%w: node %s says so", apierr.ErrTwoProcesses, node)) // only the others can tell, since they talk to the later one
 				return
 			}
 			middle := wall.Add(time.Since(began) / 2)
@@ -102,7 +102,8 @@ func (p *Peers) greetAll(ctx context.Context, o Observer) {
 	p.forgetRemoved()
 }
 
-// noteReach logs when a node falls silent and when it is back. Raft's own lines about it, one per group and try, are not for operators.
+// noteReach logs when a node stops answering and when it is back. Raft's own lines, one per group and try, are too
+// noisy for operators.
 func (p *Peers) noteReach(node string, err error) {
 	p.mu.Lock()
 	was := p.silent[node]
@@ -116,11 +117,12 @@ func (p *Peers) noteReach(node string, err error) {
 	}
 }
 
-// noteContact keeps which replica answered for a node; empty: none did. One whose disk was wiped answers as another than the recorded one.
+// noteContact records which replica answered for a node, or "" if none did. A node whose disk was wiped answers with a
+// different replica id than the recorded one.
 func (p *Peers) noteContact(node, replica string) {
 	known, ok, err := catalog.GetNode(p.state, node)
 	if err != nil || !ok {
-		return // others, which named the node, reports what is wrong
+		return // Others, which listed the node, reports the error
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -137,7 +139,7 @@ func (p *Peers) noteContact(node, replica string) {
 	p.contact[node] = c
 }
 
-// Contacts are for a report.
+// Contacts returns the contacts for this node's report.
 func (p *Peers) Contacts() (out []*peerv1.Contact) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -157,7 +159,7 @@ func (p *Peers) noteGreeting(node string, g Greeting) {
 	p.mu.Unlock()
 }
 
-// Greetings are what every other node said last.
+// Greetings returns the latest greeting of every other node.
 func (p *Peers) Greetings() map[string]Greeting {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 )
 
-// Limits of what is on its way to one other node.
+// Limits on the proposals forwarded to one other node.
 const (
 	// maxLinkQueue and maxLinkBytes bound proposals that wait to be sent, maxLinkInFlight those that wait for their answer.
 	maxLinkQueue    = 16384
@@ -33,7 +33,7 @@ const (
 type Link struct {
 	conn grpc.ClientConnInterface
 	ctx  context.Context // of the node
-	wake chan struct{}   // holds one
+	wake chan struct{}   // capacity 1
 
 	mu       sync.Mutex
 	queue    []Proposal
@@ -103,7 +103,7 @@ func (l *Link) run() {
 	}
 }
 
-// fail answers everything when a stream has ended: what was sent as maybe, what waits as certainly not.
+// fail fails all proposals when a stream has ended: sent ones as maybe accepted, queued ones as not accepted.
 func (l *Link) fail(cause error) {
 	l.mu.Lock()
 	sent, waiting := l.inFlight, l.queue
@@ -117,7 +117,7 @@ func (l *Link) fail(cause error) {
 	}
 }
 
-// linkOpen bounds the wait for a connection; what waits is tried elsewhere, or answered, after it.
+// linkOpen bounds the wait for a connection. After it, queued proposals are tried elsewhere or fail.
 const linkOpen = time.Second
 
 func (l *Link) stream() error {
@@ -126,7 +126,7 @@ func (l *Link) stream() error {
 	opened := time.AfterFunc(linkOpen, cancel)
 	stream, err := l.Peer().Propose(ctx)
 	if err == nil {
-		_, err = stream.Header() // the transport on the other side sends it at once: the connection is there
+		_, err = stream.Header() // the remote transport sends the header at once, which confirms the connection
 	}
 	if !opened.Stop() && err == nil {
 		err = context.DeadlineExceeded
@@ -145,7 +145,7 @@ func (l *Link) stream() error {
 	for {
 		for batch := l.take(); batch != nil; batch = l.take() {
 			if err := stream.Send(batch); err != nil {
-				return apierr.PeerError(<-broken) // Recv knows why
+				return apierr.PeerError(<-broken) // Recv has the cause
 			}
 		}
 		select {
@@ -156,7 +156,7 @@ func (l *Link) stream() error {
 	}
 }
 
-// take moves what waits into flight.
+// take moves queued proposals into flight.
 func (l *Link) take() *peerv1.ProposeRequest {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 	"github.com/sealane/sealane/server/internal/apierr"
 )
 
-// TestClientsReadNoAddressesOfPeers: what a broken connection between nodes says stays in the log.
+// The error text of a broken connection between nodes goes only to the log.
 func TestClientsReadNoAddressesOfPeers(t *testing.T) {
 	var got failures
 	l := &Link{inFlight: map[uint64]Proposal{1: &got}, queue: []Proposal{&got}}

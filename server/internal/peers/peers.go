@@ -35,12 +35,12 @@ type Peers struct {
 	listener net.Listener
 	required atomic.Uint32 // apply version of the control group, as last read
 
-	naming sync.Mutex        // of the following alone: the transport resolves names while a link is made
+	naming sync.Mutex        // guards only the fields below: the transport resolves names while a link is created
 	flags  map[string]string // addresses from the configuration, by node id or JoinName
 	told   map[string]hearsay
 	tried  map[string]attempt
 	called map[string]string // addresses of members of a cluster that called while this node belonged to none
-	differ error             // why a cluster cannot be founded: another node says that it was told something else
+	differ error             // why the founding cannot succeed: another founder has different settings
 
 	mu      sync.Mutex
 	links   map[string]*Link
@@ -51,7 +51,7 @@ type Peers struct {
 	starts starts // of the other nodes
 }
 
-// New knows the nodes that the configuration names. It reaches none before Listen.
+// New starts with the nodes in the configuration. It contacts none before Listen.
 func New(proc *process.Process, store *storage.Store) *Peers {
 	p := &Peers{
 		cfg: proc.Config, log: proc.Log, proc: proc, store: store, state: store.State(catalog.ControlGroup),
@@ -64,7 +64,7 @@ func New(proc *process.Process, store *storage.Store) *Peers {
 	return p
 }
 
-// Listen binds the peer port and begins to talk.
+// Listen binds the peer port and starts the transport.
 func (p *Peers) Listen(ctx context.Context, creds credentials.TransportCredentials, service peerv1.PeerServiceServer) error {
 	if p.cfg.PeerAddr == "" {
 		return nil
@@ -101,7 +101,7 @@ func (p *Peers) Disagreed() error {
 	return p.differ
 }
 
-// Link gives the way to another node.
+// Link returns the link to another node.
 func (p *Peers) Link(node string) (*Link, error) {
 	if p.Network == nil {
 		return nil, apierr.ErrNoPeers
@@ -136,11 +136,11 @@ func (p *Peers) Others() []string {
 	return out
 }
 
-// forgetRemoved ends the connections to nodes that were removed, which would be tried for ever.
+// forgetRemoved closes the connections to removed nodes, which would otherwise be retried forever.
 func (p *Peers) forgetRemoved() {
 	nodes, err := catalog.Nodes(p.state)
 	if err != nil || p.Network == nil {
-		return // others, which named them all, reports what is wrong
+		return // Others, which listed them all, reports the error
 	}
 	for i := range nodes {
 		if nodes[i].State != catalog.NodeRemoved {
@@ -153,7 +153,7 @@ func (p *Peers) forgetRemoved() {
 			p.log.Debug("closing the connection to a removed node", "peer", nodes[i].ID, "error", err)
 		}
 		p.mu.Lock()
-		delete(p.links, nodes[i].ID) // only now: one made in between would stay with the closed connection
+		delete(p.links, nodes[i].ID) // only now: a link created in between would keep the closed connection
 		p.mu.Unlock()
 	}
 }

@@ -19,14 +19,14 @@ import (
 // boot ID, and every node remembers the newest process of each other node. It refuses an earlier process, or a
 // different one with the same count, before any Raft message is exchanged.
 
-// A boot id tells a process from every other in owner epochs: a mark, the number of the start, and random bits.
+// A boot id identifies a process in owner epochs. It consists of a marker, the start count and random bits.
 const (
 	bootMark   = 0x5ea1
 	startBits  = 20
 	randomBits = 64 - 16 - startBits
 )
 
-// ownStart is the note of this directory's starts; those of others are under their replica ids.
+// ownStart is the key of this directory's start count. Those of other nodes are stored under their replica ids.
 const ownStart = "start"
 
 // CountStart counts a start durably and generates its boot ID.
@@ -39,7 +39,7 @@ func CountStart(store *storage.Store) (boot uint64, err error) {
 	return bootOf(start, process.Draw()), store.SetNote(ownStart, start)
 }
 
-// bootOf makes a boot id. A start beyond the last number has none: 0 is never refused.
+// bootOf builds a boot id. A count that is too large is stored as 0, which is never refused.
 func bootOf(start, random uint64) uint64 {
 	if start >= 1<<startBits {
 		start = 0
@@ -47,7 +47,7 @@ func bootOf(start, random uint64) uint64 {
 	return bootMark<<(64-16) | start<<randomBits | random&(1<<randomBits-1)
 }
 
-// startOf is the number of a boot id; 0: it has none.
+// startOf returns the start count in a boot id, or 0 if it has none.
 func startOf(boot uint64) uint64 {
 	if boot>>(64-16) != bootMark {
 		return 0

@@ -26,7 +26,8 @@ func TestOlder(t *testing.T) {
 	}
 }
 
-// A node that refuses an older copy of another is not itself refused: both read the same, but for who is named.
+// Refusing another node's older copy must not be mistaken for being refused. The two errors differ only in the replica
+// that they name.
 func TestRefusingIsNotBeingRefused(t *testing.T) {
 	n := &Peers{proc: &process.Process{Replica: "n1@0000000000000001"}}
 	refusal := fmt.Errorf("%w: %s: %w", peer.ErrIdentity, "n3@0000000000000003", errOlder)

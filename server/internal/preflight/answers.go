@@ -83,7 +83,8 @@ func (p *preflight) outcomesDefinite() *sealanev1.PreflightAnswer {
 	return p.say(q, sealanev1.PreflightVerdict_YES, settled, "All %d attempts ended with evidence.", len(settled))
 }
 
-// sentElsewhere tells whether a generation may have reached the receiver by an attempt that only the cluster before a restore knows of.
+// sentElsewhere reports whether a generation may have reached the receiver through an attempt that only the original
+// cluster of a restore knows of.
 func (p *preflight) sentElsewhere() bool {
 	return slices.ContainsFunc(p.before.Generations, func(g shard.GenerationView) bool {
 		return g.Generation.Reached && !slices.ContainsFunc(g.Attempts, func(a *shard.Attempt) bool { return a.SideEffect == policy.Published })
@@ -116,7 +117,7 @@ func (p *preflight) withinPolicy() (*sealanev1.PreflightAnswer, error) {
 	}
 }
 
-// laneReady holds the gate and the circuit, which the log orders, beside what the leader knows of the target.
+// laneReady combines the gate and the circuit, which are replicated, with the leader's knowledge of the target.
 func (p *preflight) laneReady() (*sealanev1.PreflightAnswer, error) {
 	const q = sealanev1.PreflightQuestion_LANE_READY
 	g := p.looked.Generation
@@ -154,7 +155,7 @@ func (p *preflight) laneReady() (*sealanev1.PreflightAnswer, error) {
 	return p.say(q, sealanev1.PreflightVerdict_NOT_KNOWN, nil, "The lane is open; its leader could not be asked about the target."), nil
 }
 
-// sends tells whether the action can bring one more request to the receiver.
+// sends reports whether the action can cause another request to the receiver.
 func (p *preflight) sends() bool {
 	switch p.action {
 	case sealanev1.IntendedAction_reschedule, sealanev1.IntendedAction_replay, sealanev1.IntendedAction_resolve_not_published, sealanev1.IntendedAction_resolve_retry:

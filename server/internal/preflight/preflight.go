@@ -42,7 +42,7 @@ func Run(ctx context.Context, reader *read.Reader, m *sealanev1.PreflightRequest
 	return out, nil
 }
 
-// intention is what somebody thinks of doing.
+// intention is the action that the operator is considering.
 type intention struct {
 	action     sealanev1.IntendedAction_Value
 	ID         shard.MessageID
@@ -91,7 +91,7 @@ func (i *intention) verdict() shard.ResolveVerdict {
 	return 0
 }
 
-// preflight is one question: an intention, and the state it is held against.
+// preflight is one request: an intention and the state that it is checked against.
 type preflight struct {
 	intention
 	ctx              context.Context
@@ -134,7 +134,7 @@ func (p *preflight) answer() (*sealanev1.PreflightResponse, error) {
 	return out, err
 }
 
-// rehearse has the log's own code judge. An action that only lacks allow_duplicate would be taken with it.
+// rehearse lets the shard's apply code decide. It also finds out whether a refused action only lacks allow_duplicate.
 func (p *preflight) rehearse() error {
 	refused, after, err := p.try(false)
 	if err == nil && refused != nil && refused.Is(shard.ErrAllowDuplicate) {

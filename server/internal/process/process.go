@@ -42,7 +42,7 @@ type Process struct {
 	failOnce   sync.Once
 }
 
-// New begins the lifetime of a node.
+// New starts the lifetime of a node.
 func New(cfg *config.Config, log *slog.Logger, version string) *Process {
 	p := &Process{Config: cfg, Log: log, Version: version, Started: time.Now(), Failed: make(chan error, 1)}
 	p.Memory = memory.NewNode(memory.NewPlan(cfg))
@@ -56,7 +56,8 @@ func (p *Process) StartClock() {
 	p.Stamper = host.NewStamper(p.clock, 0)
 }
 
-// MayNotLead tells the cluster to move this node's leaderships away: it stops, or its clock keeps it from sending anything.
+// MayNotLead reports whether this node's leaderships should move away: it is stopping, or its clock keeps it from
+// sending.
 func (p *Process) MayNotLead() bool { return p.Draining.Load() || p.ClockDisputed.Load() }
 
 // Wall is the wall clock as the stamper sees it.
@@ -65,7 +66,7 @@ func (p *Process) Wall() policy.Time {
 	return wall
 }
 
-// Await waits for a signal or a while, the end of the context, or the failure of the node.
+// Await waits for a signal, a timeout, the end of the context or the failure of the node.
 func (p *Process) Await(ctx context.Context, signal <-chan struct{}, most time.Duration) error {
 	t := time.NewTimer(most)
 	defer t.Stop()
@@ -82,7 +83,8 @@ func (p *Process) Await(ctx context.Context, signal <-chan struct{}, most time.D
 	}
 }
 
-// Fail is called when the process must stop: a write to the log failed, or a shard met what it cannot apply. The first reason counts.
+// Fail is called when the process must stop, for example because a write to the log failed or a shard cannot apply an
+// entry. Only the first reason is kept.
 func (p *Process) Fail(err error) {
 	p.failOnce.Do(func() {
 		p.Log.Error("the node must stop", "error", err)
@@ -90,7 +92,7 @@ func (p *Process) Fail(err error) {
 	})
 }
 
-// Draw gives a random number that is not 0.
+// Draw returns a nonzero random number.
 func Draw() uint64 {
 	var b [8]byte
 	rand.Read(b[:]) // never fails: the runtime ends the process instead

@@ -17,8 +17,8 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// uncertainOf is one row of the inbox: what is known about an attempt of which nobody can tell whether the receiver has it, and what an
-// operator may do about it.
+// uncertainOf builds one row of the inbox: what is known about an UNKNOWN attempt, and what an operator may do about
+// it.
 func uncertainOf(v *read.View, mv *shard.MessageView, g *shard.GenerationView, a *shard.Attempt) (*sealanev1.UncertainAttempt, error) {
 	m, gen := mv.Message, g.Generation
 	out := &sealanev1.UncertainAttempt{
@@ -99,7 +99,7 @@ func decisionText(decision string) string {
 	return strings.ToLower(strings.ReplaceAll(decision, "_", " "))
 }
 
-// actionsFor tells for each verdict whether the shard would take it now, by the checks that it makes at apply, and what it would mean.
+// actionsFor reports, for each verdict, whether the shard's own checks would accept it now and what it would mean.
 func actionsFor(v *read.View, g *shard.Generation, a *shard.Attempt, key *sealanev1.ReceiverKey) ([]*sealanev1.SafeAction, error) {
 	if v.Judge == nil {
 		var err error

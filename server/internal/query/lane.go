@@ -128,7 +128,7 @@ func versionOfTarget(r shard.Reader, l *shard.LaneRecord, key string, newest uin
 	return 0, nil
 }
 
-// showGroup corrects what the leader's runtime, which sends nothing for a consumer group, says about its lane.
+// showGroup corrects the status of a consumer group's lane, for which the leader's runtime sends nothing.
 func showGroup(out *sealanev1.Lane) {
 	out.Readiness = sealanev1.Readiness_READY
 	for _, t := range out.Targets {

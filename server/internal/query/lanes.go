@@ -45,7 +45,7 @@ func (s *Service) ListLanes(ctx context.Context, m *sealanev1.ListLanesRequest) 
 	return out, nil
 }
 
-// lanePlace is the name of a lane: what a listing of lanes goes on after.
+// lanePlace is the cursor of a lane listing: the name of the last lane returned.
 type lanePlace struct {
 	destination string
 	slot        uint32

@@ -20,8 +20,8 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// Listings that are merged over shards: dead letters, newest first, and the inbox of uncertain attempts, oldest first. Their index keys
-// begin with a time and name no shard, so the key of the last row is the place to go on from in every shard.
+// Two listings are merged over shards: dead letters, newest first, and the inbox of uncertain attempts, oldest first.
+// Their index keys begin with a time and name no shard, so the key of the last row is the cursor for every shard.
 
 // found is one row before it is converted.
 type found struct {
@@ -32,14 +32,14 @@ type found struct {
 	lane shard.LaneID
 }
 
-// part is what one shard gave for a page: rows in order, and how far it looked if it did not reach its end.
+// part is one shard's contribution to a page: its rows in order, and how far it scanned if it did not reach its end.
 type part struct {
 	rows     []found
-	frontier []byte // nil: nothing is left behind the rows
+	frontier []byte // nil: the scan reached the end
 }
 
-// merged puts parts together in the order of cmp. Rows behind the nearest frontier are left for the next page, since what another shard
-// has not looked at yet might come before them. next is the key to go on from, nil at the end.
+// merged merges parts in the order of cmp. Rows beyond the nearest frontier are left for the next page, since rows that
+// another shard has not scanned yet might precede them. next is the cursor, or nil at the end.
 func merged(parts []part, limit int, order func(a, b []byte) int) (rows []found, next []byte) {
 	for _, p := range parts {
 		if p.frontier != nil && (next == nil || order(p.frontier, next) < 0) {
@@ -121,7 +121,7 @@ type mergedPage struct {
 	of      request.Listing
 	filters uint64 // hash of the request's
 	limit   int
-	cursor  []byte // to go on from
+	cursor  []byte // where to resume
 	fresh   read.Freshness
 }
 
@@ -226,7 +226,8 @@ func (s *Service) deadLetterRequest(m *sealanev1.ListDeadLettersRequest, f *filt
 	return s.mergedPage(request.ListDeadLetters, m)
 }
 
-// look opens the shards that a filter can find something in, for as long as use runs. It does not run where a shard is behind what was asked for.
+// look opens views of the shards that can match a filter and calls use with them. It skips use if a shard has not
+// reached the requested position.
 func (s *Service) look(ctx context.Context, f *filter, fresh read.Freshness, use func([]*read.View) error) ([]*sealanev1.ReadMetadata, error) {
 	replicas, err := s.groups.ShardsOf(f.namespace, f.destination)
 	if err != nil {

@@ -30,7 +30,7 @@ const (
 	lanePage    = 256
 )
 
-// messagesPlace is where a listing of messages goes on: a shard, a lane in it, and the place in the lane's index.
+// messagesPlace is the cursor of a message listing: a shard, a lane in it, and a position in the lane's index.
 type messagesPlace struct {
 	shard  uint16
 	lane   shard.LaneID
@@ -141,7 +141,7 @@ func (s *Service) messageLister(ctx context.Context, m *sealanev1.ListMessagesRe
 	return l, place, f, err
 }
 
-// fill adds the messages of one shard from a place on, and sets next where the page is full.
+// fill adds the messages of one shard from a cursor, and sets next if the page is full.
 func (l *messageLister) fill(v *read.View, place messagesPlace) error {
 	if l.req.GetDestination() != "" {
 		lanes, err := lanesOf(v.State, l.namespace, l.req.GetDestination())
@@ -181,7 +181,7 @@ func lanesOf(r shard.Reader, namespace, destination string) ([]shard.LaneRecord,
 	return lanes, nil
 }
 
-// lanes looks into lanes from the place on; false means that the page is full.
+// lanes scans lanes from the cursor. It returns false if the page is full.
 func (l *messageLister) lanes(v *read.View, lanes []shard.LaneRecord, place *messagesPlace) (bool, error) {
 	for i := range lanes {
 		rec := &lanes[i]
@@ -203,7 +203,7 @@ func (l *messageLister) lanes(v *read.View, lanes []shard.LaneRecord, place *mes
 	return true, nil
 }
 
-// one looks into one lane; false means that the page is full.
+// one scans one lane. It returns false if the page is full.
 func (l *messageLister) one(v *read.View, rec *shard.LaneRecord, cursor []byte) (bool, error) {
 	for holds(rec, l.filter.State) {
 		if len(l.rows) >= l.limit || l.scanLeft <= 0 {
@@ -228,7 +228,7 @@ func (l *messageLister) one(v *read.View, rec *shard.LaneRecord, cursor []byte) 
 	return true, nil
 }
 
-// holds tells from a lane's counters whether it can hold a message in a state.
+// holds reports whether a lane's counters allow a message in the given state.
 func holds(rec *shard.LaneRecord, s shard.GenerationState) bool {
 	c := &rec.Counts
 	switch {

@@ -51,7 +51,8 @@ func (s *Service) GetMessage(ctx context.Context, m *sealanev1.GetMessageRequest
 	return out, nil
 }
 
-// readMessage reads a message of a namespace, or what is left of it. An unknown one and another tenant's look the same.
+// readMessage reads a message of a namespace, or what remains of it. An unknown message and another tenant's look the
+// same.
 func readMessage(v *read.View, namespace string, id shard.MessageID, withPayload bool) (*sealanev1.Message, error) {
 	mv, err := shard.GetMessage(v.State, id, withPayload)
 	if err != nil {
@@ -179,7 +180,7 @@ func (s *Service) WatchMessage(m *sealanev1.WatchMessageRequest, stream sealanev
 	return nil
 }
 
-// Watch is WatchMessage for any way of sending.
+// Watch is WatchMessage for any transport.
 func (s *Service) Watch(ctx context.Context, m *sealanev1.WatchMessageRequest, send func(*sealanev1.WatchMessageResponse) error) error {
 	id, err := request.MessageID("id", m.GetId())
 	if err != nil {
@@ -202,7 +203,7 @@ func (s *Service) Watch(ctx context.Context, m *sealanev1.WatchMessageRequest, s
 	since := f.Positions[r.Number]
 	payload := m.GetIncludePayload()
 	for {
-		if wait.IsClosed(w.Gone) || w.Remote() && r.Here() != nil { // it is read elsewhere from now on, and who tells of changes may be ahead of that
+		if wait.IsClosed(w.Gone) || w.Remote() && r.Here() != nil { // reads now go to another node, which may be behind the one that reports changes
 			next, end, err := s.reader.Subscribe(ctx, r, id)
 			if err != nil {
 				return err
@@ -228,7 +229,7 @@ func (s *Service) Watch(ctx context.Context, m *sealanev1.WatchMessageRequest, s
 			return nil
 		}
 		if now.msg == nil && !wait.IsClosed(s.draining) {
-			continue // the position is not applied yet; looking again waits for it
+			continue // the position is not applied yet; the next read waits for it
 		}
 		select {
 		case <-w.Changed:
@@ -254,7 +255,7 @@ func sameMessage(now, last *sealanev1.Message) bool {
 	return same
 }
 
-// watchedState is what one look of a watch found.
+// watchedState is the result of one read by a watch.
 type watchedState struct {
 	msg       *sealanev1.Message // nil while the watch's position is not reached
 	read      *sealanev1.ReadMetadata

@@ -17,7 +17,8 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// maxUncertainCounted bounds the attempts of one shard that an answer with counts looks at: they are counted from their index, without being read.
+// maxUncertainCounted bounds how many attempts are counted in one shard. They are counted from the index, without being
+// read.
 const maxUncertainCounted = 100_000
 
 // ListUncertainAttempts lists the inbox, oldest first over all shards.
@@ -58,7 +59,7 @@ func (s *Service) ListUncertainAttempts(ctx context.Context, m *sealanev1.ListUn
 	return out, nil
 }
 
-// addProbes adds what receivers last said, with one question for each shard.
+// addProbes adds the latest probe answers, with one request for each shard.
 func addProbes(ctx context.Context, rows []found, list []*sealanev1.UncertainAttempt) {
 	refs, of := map[*read.View][]shard.Ref{}, map[*read.View][]*sealanev1.UncertainAttempt{}
 	for i, row := range rows {
@@ -110,7 +111,7 @@ func (s *Service) uncertainRequest(m *sealanev1.ListUncertainAttemptsRequest, f 
 	return s.mergedPage(request.ListUncertain, m, "include_counts")
 }
 
-// latest is the last time of becoming UNKNOWN that the filter wants.
+// latest returns the latest time of becoming UNKNOWN that the filter accepts.
 func (f *filter) latest(v *read.View) policy.Time {
 	if f.minAge == 0 {
 		return policy.MaxTime
@@ -118,7 +119,7 @@ func (f *filter) latest(v *read.View) policy.Time {
 	return v.Now - policy.Time(min(f.minAge, int64(v.Now)))
 }
 
-// selects tells whether the filter wants an entry of the inbox.
+// selects reports whether an inbox entry matches the filter.
 func (f *filter) selects(it *shard.UncertainItem, names *laneNames) bool {
 	return (f.message.IsZero() || it.Ref.ID == f.message) && (f.errorClass == "" || it.Cause == f.errorClass) && names.wanted(it.Lane)
 }
@@ -191,7 +192,7 @@ func countInbox(vs []*read.View, f *filter) (out []*sealanev1.UncertainCount, ca
 	return out, capped, nil
 }
 
-// count takes one shard's; capped means that it has more than are looked at.
+// count counts one shard's attempts. capped means that the count stopped at its limit.
 func (n inboxCounts) count(v *read.View, f *filter) (capped bool, err error) {
 	names, latest := &laneNames{f: f, r: v.State}, f.latest(v)
 	var cursor []byte

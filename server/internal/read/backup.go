@@ -27,9 +27,9 @@ const (
 	backupChunk = 256 << 10
 	// backupWait bounds how long a replica may take to catch up with what was acknowledged before the call.
 	backupWait = 30 * time.Second
-	// MinBackupRate keeps a backup from holding a place for days.
+	// MinBackupRate keeps a backup from occupying its slot for days.
 	MinBackupRate = 64 << 10
-	// backupProgress is how often the reader hears while nothing can be sent yet.
+	// backupProgress is how often progress is reported while there is no data to send yet.
 	backupProgress = time.Second
 )
 
@@ -40,7 +40,8 @@ type backupOut interface {
 	Data(p []byte) error
 }
 
-// ReadOut reads the state of this node's replica of a group, as it is once everything that was acknowledged before the call is in it.
+// ReadOut streams the state of this node's replica of a group, once it includes everything acknowledged before the
+// call.
 func (rd *Reader) ReadOut(ctx context.Context, number uint32, rate uint64, out backupOut) error {
 	ref, err := rd.groups.Ref(number)
 	if err != nil {
@@ -70,7 +71,7 @@ func (rd *Reader) ReadOut(ctx context.Context, number uint32, rate uint64, out b
 	if err != nil {
 		return readError(ctx, err)
 	}
-	if err := out.Progress(0); err != nil { // who asked has waited for a leader and need not fear for one any more
+	if err := out.Progress(0); err != nil { // tells the caller that its wait for a leader is over
 		return err
 	}
 	p := &pacer{ctx: ctx, rate: rate, began: time.Now()}
@@ -85,8 +86,8 @@ func (rd *Reader) ReadOut(ctx context.Context, number uint32, rate uint64, out b
 	if err != nil {
 		return err
 	}
-	defer func() { _ = e.Close() }() // what it leaves is removed at the next start
-	if e.Applied() < index {         // the replica has left meanwhile, and came back without its state
+	defer func() { _ = e.Close() }() // leftovers are removed at the next start
+	if e.Applied() < index {         // the replica was removed meanwhile, and came back empty
 		return fmt.Errorf("%w: the replica here was replaced", apierr.ErrNoReplica)
 	}
 	if grp.Quarantined() { // found during the export
@@ -124,25 +125,25 @@ func sendState(e io.Reader, p *pacer, out backupOut) error {
 	}
 }
 
-// pacer holds back whoever is ahead of a rate.
+// pacer limits a transfer to a rate.
 type pacer struct {
 	ctx   context.Context
 	rate  uint64 // bytes per second; 0: none
 	began time.Time
 }
 
-// reach waits until so many bytes may have gone since the beginning, or the context ends.
+// reach waits until the rate allows this many bytes since the start, or until the context ends.
 func (p *pacer) reach(bytes uint64) {
 	if p.rate == 0 {
 		return
 	}
 	due := p.began.Add(time.Duration(float64(bytes) / float64(p.rate) * float64(time.Second)))
 	if d := time.Until(due); d > 0 {
-		_ = wait.Pause(p.ctx, d) // whoever is held back looks at the context next
+		_ = wait.Pause(p.ctx, d) // the caller checks the context next
 	}
 }
 
-// RelayBackup passes on what a node with a replica reads out.
+// RelayBackup forwards the backup stream of a node that has a replica.
 func (rd *Reader) RelayBackup(ctx context.Context, number uint32, rate uint64, out backupOut) error {
 	ref, err := rd.groups.Ref(number)
 	if err != nil {
@@ -163,7 +164,7 @@ func (rd *Reader) RelayBackup(ctx context.Context, number uint32, rate uint64, o
 	return failed
 }
 
-// relay passes on one node's stream. begun: the header was passed on, so no other node can take over.
+// relay forwards one node's stream. begun means that the header was forwarded, so no other node can take over.
 func relay(ctx context.Context, l *peers.Link, node string, m *peerv1.BackupRequest, out backupOut) (begun bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -23,8 +23,8 @@ type Freshness struct {
 	Consistency sealanev1.Consistency_Value
 	Positions   map[uint16]uint64 // shard to index
 	Wait        time.Duration
-	// Confirm: the caller asked for nothing in particular. A message that is not found then is looked for at the leader before it is said to be
-	// unknown, since it may have been accepted a moment ago on another node.
+	// Confirm is set if the caller named no consistency. A message that is not found is then looked up at the leader
+	// before it is reported as unknown, since another node may have just accepted it.
 	Confirm bool
 }
 
@@ -106,7 +106,7 @@ func (rd *Reader) Single(sh *group.Shard, c sealanev1.Consistency_Value, positio
 	return f, nil
 }
 
-// Need is what a read asks of one shard.
+// Need is the freshness that a read requires of one shard.
 type Need struct {
 	Linearizable bool
 	Index        uint64 // 0: none

@@ -12,8 +12,8 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// ReadOne reads from the shard that holds a message. read is called with a view, again with a fresh one where it did not find the message and the
-// caller left it to us how fresh is fresh enough. What it is given last is closed by the time ReadOne returns.
+// ReadOne calls read with a view of the shard that holds a message. If the message is not found and the caller named no
+// consistency, it calls read again with a fresh view. The views are closed when ReadOne returns.
 func (rd *Reader) ReadOne(ctx context.Context, field, text string, fresh func(*group.Shard) (Freshness, error),
 	read func(v *View, id shard.MessageID) error) (*sealanev1.ReadMetadata, error) {
 	id, err := request.MessageID(field, text)
@@ -32,10 +32,10 @@ func (rd *Reader) ReadOne(ctx context.Context, field, text string, fresh func(*g
 	return meta, rd.groups.Restored(id, err)
 }
 
-// lookTries bounds how often a read begins again because the node that it reads from went away.
+// lookTries bounds how often a read restarts because the node that served it went away.
 const lookTries = 3
 
-// Look reads one shard as ReadOne says.
+// Look reads one shard in the way that ReadOne describes.
 func (rd *Reader) Look(ctx context.Context, sh *group.Shard, f Freshness, read func(*View) error) (*sealanev1.ReadMetadata, error) {
 	for try := 1; ; try++ {
 		v, pending, err := rd.View(ctx, sh, f)

@@ -35,7 +35,7 @@ type Reader struct {
 	peers  *peers.Peers
 	groups *group.Set
 
-	backups chan struct{} // holds one: a state is read for a backup
+	backups chan struct{} // capacity 1: held while a state is read for a backup
 }
 
 // New returns the reader of a node.
@@ -46,7 +46,7 @@ func New(proc *process.Process, store *storage.Store, others *peers.Peers, group
 	}
 }
 
-// View is what a read works on: a state that does not move, and how old it is.
+// View is a consistent snapshot of a shard's state, with its age.
 type View struct {
 	reader  *Reader
 	Shard   *group.Shard
@@ -59,11 +59,12 @@ type View struct {
 	Close   func()
 	Read    *sealanev1.ReadMetadata
 	runtime map[shard.LaneID]host.LaneStatus // of lanes that were asked for
-	Judge   *shard.Judge                     // of decisions about uncertain attempts, once one was asked about
+	Judge   *shard.Judge                     // evaluates decisions about uncertain attempts; set on first use
 }
 
-// View waits until a replica is as new as the read asks and takes a snapshot there: of the replica here, or, where there is none, of one on
-// another node. pending means that the position was not reached in time: the view then has nothing but its metadata.
+// View waits until a replica is as fresh as the read requires, and takes a snapshot of it. It uses the local replica,
+// or another node's if there is none. pending means that the position was not reached in time, and the view has only
+// its metadata.
 func (rd *Reader) View(ctx context.Context, sh *group.Shard, f Freshness) (v *View, pending bool, err error) {
 	if f.Confirm {
 		v, err = rd.defaultView(ctx, sh)
@@ -167,7 +168,7 @@ func (rd *Reader) LocalView(ctx context.Context, r *group.Replica, w Need) (v *V
 	return v, pending, nil
 }
 
-// readError says that a read was not confirmed in time, unless it was the caller who gave up.
+// readError reports that a read was not confirmed in time, unless the caller itself gave up.
 func readError(ctx context.Context, err error) error {
 	if ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("%w: no leader confirmed itself in time", replication.ErrBarrier)
@@ -208,7 +209,7 @@ func (rd *Reader) RemoteView(ctx context.Context, sh *group.Shard, w Need) (v *V
 	return nil, false, err
 }
 
-// waitApplied waits at most so long. The caller's own deadline is an error, this one is the answer PENDING.
+// waitApplied waits for a bounded time. The caller's own deadline gives an error; this bound gives PENDING.
 func waitApplied(ctx context.Context, r *group.Replica, index uint64, wait time.Duration) (pending bool, err error) {
 	if r.Group.Applied() >= index {
 		return false, nil
@@ -257,7 +258,7 @@ func (v *View) Paused() bool { return v.reader.groups.Paused.Load() }
 func (rd *Reader) holders(ref *propose.Ref) []string {
 	state := rd.groups.ControlState()
 	if ref.Number == catalog.ControlGroup {
-		state = rd.groups.Control.Local // any other has yet to be found
+		state = rd.groups.Control.Local // no other replica has been located yet
 	}
 	p, ok, err := catalog.GetPlacement(state, ref.Number)
 	if err != nil || !ok {

@@ -17,7 +17,7 @@ import (
 const (
 	ViewPairs = 512
 	ViewBytes = 1 << 20
-	// ViewIdle ends a view whose reader is silent: a view keeps old state from being dropped.
+	// ViewIdle ends a view whose reader is idle, because an open view keeps old state from being dropped.
 	ViewIdle = time.Minute
 )
 

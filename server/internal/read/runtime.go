@@ -13,13 +13,13 @@ import (
 	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 )
 
-// MaxLaneStatuses bounds one question for the runtime of lanes.
+// MaxLaneStatuses bounds the lanes in one runtime request.
 const MaxLaneStatuses = 1024
 
-// runtimeWait bounds the question for a runtime on another node: without the answer the lane is still shown.
+// runtimeWait bounds a runtime request to another node. Without an answer the lane is still shown.
 const runtimeWait = time.Second
 
-// RuntimeOf is what the leader's runtime knows of a lane. Where none could be asked, the lane is shown without.
+// RuntimeOf returns the leader's runtime status of a lane. If no leader answers, the lane is shown without it.
 func RuntimeOf(ctx context.Context, v *View, id shard.LaneID) (host.LaneStatus, error) {
 	if st, known := v.runtime[id]; known {
 		return st, nil
@@ -84,8 +84,8 @@ func (v *View) askLeader(ctx context.Context, ids []shard.LaneID) [][]byte {
 	return out.GetStatuses()
 }
 
-// ProbesOf is what the receivers of uncertain generations last said, one report for each. Only the leader knows; where it cannot be asked the
-// inbox is shown without.
+// ProbesOf returns the latest probe report for each uncertain generation. Only the leader has them; if it does not
+// answer, the inbox is shown without them.
 func (v *View) ProbesOf(ctx context.Context, refs []shard.Ref) []host.ProbeReport {
 	if r := v.Shard.Replica.Load(); r != nil && r.Leading() {
 		if reports, err := r.Host.Probes(ctx, refs); err == nil {

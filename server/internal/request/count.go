@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// maxElements bounds the elements of all lists and maps of one request. A full batch whose messages have all the
-	// attributes and headers that they may has fewer.
+	// maxElements bounds the elements of all lists and maps in one request. It exceeds those of a full batch with the
+	// maximum of attributes and headers.
 	maxElements = 150_000
 	maxDepth    = 32
 )

@@ -39,7 +39,7 @@ func TestCountItems(t *testing.T) {
 	}
 }
 
-// What CountItems passes, the decoder builds few items of, even where it fails in the end.
+// For any input that CountItems accepts, the decoder builds few items, even if decoding fails in the end.
 func FuzzCountItems(f *testing.F) {
 	f.Add([]byte{}, []byte{0x0a, 0})
 	f.Add([]byte{0x13, 0x14, 0x0a, 1, 0xff}, []byte{0x0a, 2, 0x4a, 0})

@@ -31,7 +31,7 @@ func TestTraceStateLosesWholeMembers(t *testing.T) {
 	}
 }
 
-// Whatever a call's headers say, the result is a tracestate that a submit may have.
+// Any header values yield a tracestate that is valid in a submit.
 func FuzzTraceState(f *testing.F) {
 	f.Add("a=1,\tb=2", "\xff")
 	f.Add(strings.Repeat("x", 600), "")

@@ -16,7 +16,7 @@ import (
 const (
 	defaultPageSize = 100
 	MaxPageSize     = 1000
-	// maxTokenBytes bounds the text of a page token that is looked at.
+	// maxTokenBytes bounds the length of a page token.
 	maxTokenBytes = 4096
 	tokenVersion  = 1
 )
@@ -24,7 +24,7 @@ const (
 // Listing says which listing a page token belongs to.
 type Listing byte
 
-// Listings. A token names its own, so that it cannot go on another one.
+// Listings. A token names its listing, so that it cannot be used with another one.
 const (
 	ListMessages      Listing = 1
 	ListDeadLetters   Listing = 2
@@ -49,7 +49,8 @@ func PageSize(n int32) (int, error) {
 	return int(n), nil
 }
 
-// A token is: version, listing, first 8 bytes of a hash of the filters, what the listing needs to go on, and a CRC32C over all of it.
+// A token holds a version, the listing, the first 8 bytes of a hash of the filters, the listing's cursor, and a CRC32C
+// over all of these.
 const (
 	tokenHead = 1 + 1 + 8
 	tokenTail = 4
@@ -57,7 +58,7 @@ const (
 
 var tokenSums = crc32.MakeTable(crc32.Castagnoli)
 
-// PageToken makes the text that goes on after a page.
+// PageToken encodes the token for the next page.
 func PageToken(l Listing, filters uint64, state []byte) string {
 	b := make([]byte, 0, tokenHead+len(state)+tokenTail)
 	b = append(b, tokenVersion, byte(l))
@@ -67,7 +68,7 @@ func PageToken(l Listing, filters uint64, state []byte) string {
 	return base64.RawURLEncoding.EncodeToString(b)
 }
 
-// ParsePageToken gives back the state. An empty text is the first page: no state.
+// ParsePageToken returns the cursor in a token. An empty token means the first page, which has no cursor.
 func ParsePageToken(l Listing, filters uint64, text string) ([]byte, error) {
 	if text == "" {
 		return nil, nil

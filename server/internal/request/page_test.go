@@ -42,7 +42,7 @@ func TestPageToken(t *testing.T) {
 	}
 }
 
-// What selects rows is part of a token; how many rows, how fresh and the token itself are not.
+// The filters are part of a token. The page size, the freshness and the token itself are not.
 func TestFiltersOf(t *testing.T) {
 	base := FiltersOf(&sealanev1.ListMessagesRequest{Destination: "a"})
 	same := &sealanev1.ListMessagesRequest{

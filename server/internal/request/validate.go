@@ -30,7 +30,7 @@ const (
 	maxAttributeName = 63
 	// maxViolations bounds the problems that one error lists.
 	maxViolations = 16
-	// maxTimestamp is the end of what a time in nanoseconds can say, in seconds: 2262-04-11.
+	// maxTimestamp is the last second that a time in nanoseconds can represent: 2262-04-11.
 	maxTimestamp = 1<<63/1_000_000_000 - 1
 )
 
@@ -244,7 +244,7 @@ func (c *Checker) Time(field string, ts *timestamppb.Timestamp, needed bool) pol
 func Clipped(s string) string {
 	s = strings.ToValidUTF8(s, "?")
 	if len(s) > 64 {
-		return strings.ToValidUTF8(s[:64], "") + "…" // not the half of a character: protobuf refuses it, and the whole answer with it
+		return strings.ToValidUTF8(s[:64], "") + "…" // a split character would make protobuf refuse the whole response
 	}
 	return s
 }
@@ -277,7 +277,7 @@ func (c *Checker) tracestate(s string) {
 	}
 }
 
-// Text checks something that people wrote for the record. Longer texts are cut by the shard, as the contract says.
+// Text checks free text that is recorded for the audit. The shard truncates long texts, as the API documents.
 func (c *Checker) Text(field, s string) {
 	if !utf8.ValidString(s) {
 		c.Fail(field, "is not UTF-8")

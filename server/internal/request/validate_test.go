@@ -159,7 +159,7 @@ func TestAttributesAreSorted(t *testing.T) {
 	}
 }
 
-// What a destination may be allowed to have in flight, one lane can have in flight.
+// One lane can reach the highest in-flight limit that a destination may set.
 func TestLaneLimitCanBeReached(t *testing.T) {
 	if last := catalog.MaxInFlight - 1; !policy.HasRoom(config.ShardRequests, last, last) {
 		t.Fatalf("a lane stops before %d of %d requests", catalog.MaxInFlight, config.ShardRequests)
@@ -190,7 +190,7 @@ func FuzzSubmitShape(f *testing.F) {
 			}
 			return
 		}
-		// What passes can become headers: no control character anywhere.
+		// Accepted values can become headers, so they have no control characters.
 		for _, s := range []string{cmd.ContentType, cmd.TraceParent, cmd.IdempotencyKey, cmd.OrderingKey, cmd.Destination} {
 			if strings.IndexFunc(s, IsControl) >= 0 {
 				t.Fatalf("%q has a control character", s)

@@ -11,7 +11,7 @@ import (
 	"github.com/sealane/sealane/server/internal/metrics"
 )
 
-// cluster gives what concerns more than one node.
+// cluster collects the cluster-wide metrics.
 func (sh *sheet) cluster() {
 	if sh.s.groups.Control.Group == nil {
 		return
@@ -71,7 +71,7 @@ func (sh *sheet) cluster() {
 	sh.gauge("proposals_held", float64(held))
 }
 
-// checks gives the last comparison of digests of each group that has a replica here.
+// checks collects the last digest comparison of each group that has a replica here.
 func (sh *sheet) checks() {
 	for number, ref := range sh.s.groups.Refs() {
 		g := ref.Local.Load()
@@ -98,7 +98,7 @@ func (sh *sheet) checks() {
 	}
 }
 
-// peers gives the numbers of the peer transport.
+// peers collects the metrics of the peer transport.
 func (sh *sheet) peers() {
 	network := sh.s.peers.Network
 	if network == nil {

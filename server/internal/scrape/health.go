@@ -12,7 +12,7 @@ import (
 	"github.com/sealane/sealane/shard"
 )
 
-// hostTimeout bounds the question to a shard's host, so that a stuck one does not stop the scrape.
+// hostTimeout bounds the request to a shard's host, so that a stuck host does not block the scrape.
 const hostTimeout = time.Second
 
 // health is the worst of what a destination's lanes show.

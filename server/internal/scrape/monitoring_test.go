@@ -68,7 +68,7 @@ func (d described) check(t *testing.T, where, expr string) {
 	}
 }
 
-// The alerts and the dashboard ask for what nodes tell, and each alert says what to do.
+// The alerts and the dashboard use only metrics that nodes export, and each alert says what to do.
 func TestMonitoringFilesFitTheMetrics(t *testing.T) {
 	d := described{}
 	(&metrics.Metrics{}).Register(d)

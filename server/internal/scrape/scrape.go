@@ -22,12 +22,13 @@ import (
 
 // Limits of a scrape.
 const (
-	// maxMetricDestinations bounds the values of label destination; what comes after them in the order of names is summed up in one series.
+	// maxMetricDestinations bounds the values of the destination label. Later names, in sort order, are summed into one
+	// series.
 	maxMetricDestinations = 1000
 	otherDestinations     = "_other"
 )
 
-// Collector reads, when it is asked, the numbers that state and storage keep anyway.
+// Collector reads, at scrape time, the values that state and storage already keep.
 type Collector struct {
 	cfg      *config.Config
 	proc     *process.Process
@@ -51,7 +52,7 @@ func New(
 	}
 }
 
-// family is one family that scrape gives.
+// family describes one metric family of the collector.
 type family struct {
 	name, help string
 	labels     []string
@@ -138,14 +139,14 @@ func describeFamilies() map[string]*prometheus.Desc {
 	return descs
 }
 
-// Describe tells the registry every family.
+// Describe sends the description of every family.
 func (s *Collector) Describe(ch chan<- *prometheus.Desc) {
 	for _, f := range families {
 		ch <- s.descs[f.name]
 	}
 }
 
-// sheet is one scrape under way.
+// sheet holds the state of one scrape.
 type sheet struct {
 	s      *Collector
 	ch     chan<- prometheus.Metric

@@ -4,7 +4,8 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 )
 
-// Attributes of spans. They hold names, ids, numbers and words of closed sets: no payload, URL, header or text of a receiver.
+// Span attributes. They hold names, ids, numbers and enumerated values, never a payload, URL, header or receiver's
+// text.
 const (
 	Namespace   = attribute.Key("sealane.namespace")
 	Destination = attribute.Key("sealane.destination")

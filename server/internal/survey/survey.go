@@ -73,7 +73,7 @@ func (sv *Surveyor) Describe(ctx context.Context) (*sealanev1.Cluster, error) {
 	return out, nil
 }
 
-// survey is what one look at the cluster found.
+// survey holds the records and reports gathered for one description of the cluster.
 type survey struct {
 	*Surveyor
 	nodes      []catalog.Node
@@ -145,7 +145,7 @@ func reportOf(r *peerv1.ReportResponse, grp uint32) *peerv1.GroupReport {
 	return nil
 }
 
-// group joins what the control group wants of a group with what its replicas say.
+// group joins a group's placement with the reports of its replicas.
 func (c *survey) group(p *catalog.Placement) *sealanev1.Shard {
 	leader, at := c.leader(p)
 	out := &sealanev1.Shard{Leader: leader, Term: at.GetTerm()}
@@ -197,8 +197,8 @@ func (c *survey) group(p *catalog.Placement) *sealanev1.Shard {
 	return out
 }
 
-// shortage says that a group has fewer voters than the replication factor: the failures that it is meant to survive are more than it would. The
-// only node of a cluster has every vote there can be.
+// shortage describes a group that has fewer voters than the replication factor, and so survives fewer failures than
+// intended. A single-node cluster is never short.
 func (c *survey) shortage(group uint32, voters int) string {
 	factor := int(c.groups.Cluster.ReplicationFactor)
 	if group == catalog.ControlGroup {

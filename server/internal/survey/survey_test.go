@@ -7,7 +7,8 @@ import (
 	"github.com/sealane/sealane/server/internal/group"
 )
 
-// TestShortage: fewer voters than the replication factor is trouble wherever another node could help, and says whether help is under way.
+// Fewer voters than the replication factor is reported unless the cluster has a single node. The text says whether more
+// voters are being added.
 func TestShortage(t *testing.T) {
 	node := func(states ...catalog.NodeState) (list []catalog.Node) {
 		for _, s := range states {

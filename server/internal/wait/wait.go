@@ -32,7 +32,7 @@ func Pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// Idle waits for a signal or a while; false when the node stops.
+// Idle waits for a signal or a timeout. It returns false when the node stops.
 func Idle(ctx context.Context, wake <-chan struct{}, most time.Duration) bool {
 	t := time.NewTimer(most)
 	defer t.Stop()

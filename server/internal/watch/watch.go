@@ -17,20 +17,20 @@ const (
 	// maxWatchers bounds the watches of one shard, maxMessageWatchers those of one message.
 	maxWatchers        = 4096
 	maxMessageWatchers = 64
-	// maxUnread is how many changes a watcher may leave unread before it is cut. They are coalesced, so they hold no memory: a client that
-	// is that far behind does not read at all.
+	// maxUnread is how many changes a watcher may leave unread before it is dropped. Changes are coalesced and take no
+	// memory, but a client that is this far behind is not reading at all.
 	maxUnread = 1024
 )
 
-// Watchers tell who waits for changes of a message. Changes are not queued: a watcher is poked and reads the state itself, so a slow one
-// costs nothing but its place.
+// Watchers tracks who waits for changes of a message. Changes are not queued: a watcher is woken and reads the state
+// itself, so a slow one costs only its slot.
 type Watchers struct {
 	Count atomic.Int64 // so that notifying without watchers takes no lock
 
 	mu     sync.Mutex
 	topics int64 // watchers of topics; each node has at most two for a subscription, so they need no limit
 	m      map[shard.MessageID][]*Watcher
-	gone   chan struct{} // closed when the replica leaves this node: nothing is told of here any more
+	gone   chan struct{} // closed when the replica leaves this node and notifications end
 	away   chan struct{} // closed then too, and during a quarantine
 	once   sync.Once
 }
@@ -58,15 +58,16 @@ func (w *Watchers) Redirect(away bool) {
 
 // Watcher is one subscription. Register, then read, then wait for changed: a change between the two is not lost.
 type Watcher struct {
-	Changed chan struct{}   // holds one
-	Gone    <-chan struct{} // closed when nothing is told here any more; nil for one on another node
+	Changed chan struct{}   // capacity 1
+	Gone    <-chan struct{} // closed when local notifications end; nil for a remote watcher
 	unread  atomic.Int32
 }
 
-// remoteLook is how often a message is read again whose changes another node tells of: it may be read from a third one, which was behind at that moment.
+// remoteLook is how often a remotely watched message is read again. The read may go to a third node, which may have
+// been behind when the notification came.
 const remoteLook = 5 * time.Second
 
-// Remote tells whether another node tells of the changes.
+// Remote reports whether the notifications come from another node.
 func (s *Watcher) Remote() bool { return s.Gone == nil }
 
 func (s *Watcher) Again() <-chan time.Time {
@@ -134,7 +135,7 @@ func (w *Watchers) Notify(effects []shard.Effect) {
 	}
 }
 
-// NotifyAll pokes every watcher: the whole state may have changed.
+// NotifyAll wakes every watcher, because the whole state may have changed.
 func (w *Watchers) NotifyAll() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -156,5 +157,5 @@ func (s *Watcher) Poke() {
 // Seen marks everything up to now as read; false means that the watcher had fallen too far behind.
 func (s *Watcher) Seen() bool { return s.unread.Swap(0) <= maxUnread }
 
-// isTopic tells a shard.Topic from the ID of a message.
+// isTopic distinguishes a shard.Topic from a message ID.
 func isTopic(id shard.MessageID) bool { return id.Incarnation() == 0 }

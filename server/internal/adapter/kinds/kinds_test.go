@@ -38,7 +38,7 @@ func TestEveryAdapterOfTheAPIIsRegistered(t *testing.T) {
 	}
 }
 
-// Shards hold these bytes and keys already. Others would give a running destination a second circuit.
+// Shards already store these bytes and keys. Changing them would give a running destination a second circuit.
 func TestStoredWebhooksKeepTheirBytes(t *testing.T) {
 	d := catalog.Destination{
 		HTTP:  &catalog.HTTPTarget{URL: "https://a.example/?x&y", TLSPin: "sha256/p", SigningSecrets: []catalog.SecretRef{{Env: "S"}}},

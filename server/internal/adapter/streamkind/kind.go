@@ -19,7 +19,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// keyWindow is how long a stream remembers at least what a destination published, whatever its own window is.
+// keyWindow is the minimum time for which a stream deduplicates what a destination published, whatever its own window.
 const keyWindow = 72 * time.Hour
 
 // Stream is the kind of a destination that publishes to a stream.
