@@ -30,7 +30,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// open starts a node that may be refused, and gives why it ended: while it started, or within patience after.
+// open starts a node that may be refused, and returns why it stopped, during startup or shortly afterwards.
 func (c *trio) open(cfg Config, disk *vfs.MemFS) (*Node, error) {
 	c.t.Helper()
 	cfg.Seams.FS = disk
@@ -39,7 +39,7 @@ func (c *trio) open(cfg Config, disk *vfs.MemFS) (*Node, error) {
 	return Open(ctx, cfg, testLog(cfg.NodeID))
 }
 
-// refusal starts a node that must not be taken in, and gives the reason.
+// refusal starts a node that must be refused, and returns the reason.
 func (c *trio) refusal(cfg Config, disk *vfs.MemFS) error {
 	c.t.Helper()
 	n, err := c.open(cfg, disk)
@@ -59,7 +59,7 @@ func (c *trio) refusal(cfg Config, disk *vfs.MemFS) error {
 	return err
 }
 
-// command has the control group do something that is harmless to repeat, also while its leadership moves.
+// command proposes an idempotent command to the control group, retrying while its leadership moves.
 func (c *trio) command(ctx context.Context, through string, cmd catalog.Command) {
 	c.t.Helper()
 	for {
@@ -73,7 +73,7 @@ func (c *trio) command(ctx context.Context, through string, cmd catalog.Command)
 	}
 }
 
-// A directory that was removed is refused for ever, also after another one had its node id and was removed too.
+// A removed directory is refused forever, even after another one has used its node id and was removed too.
 func TestRemovedDirectoryReturns(t *testing.T) {
 	c := startCluster(t, 3)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
@@ -108,7 +108,7 @@ func TestRemovedDirectoryReturns(t *testing.T) {
 	}
 }
 
-// emptyDisk makes a data directory and tells its replica id.
+// emptyDisk creates a data directory and returns its replica id.
 func (c *trio) emptyDisk(id string) (*vfs.MemFS, string) {
 	c.t.Helper()
 	disk, replica := vfs.NewMem(), ""
@@ -157,7 +157,7 @@ func (c *trio) young(ctx context.Context, cfg Config) *vfs.MemFS {
 	return disk
 }
 
-// A crash of any founders in the middle of the founding does not keep the cluster from coming about, with all of them in it.
+// Whichever founders crash during the founding, the cluster is still formed with all of them.
 func TestFoundingInterrupted(t *testing.T) {
 	for _, begun := range []int{1, 2, 3} {
 		t.Run(fmt.Sprint(begun), func(t *testing.T) {
@@ -198,7 +198,8 @@ func TestFoundingInterrupted(t *testing.T) {
 	}
 }
 
-// refusedFounder starts one founder on an empty disk while another one, which had begun, waits; and gives why it was refused.
+// refusedFounder starts one founder on an empty disk while another, already bootstrapped, waits. It returns why the
+// first was refused.
 func (c *trio) refusedFounder(id, waiting string) error {
 	c.t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -217,7 +218,8 @@ func (c *trio) refusedFounder(id, waiting string) error {
 	return err
 }
 
-// A node that joined, crashed when it knew nothing yet, and comes back at another address, finds its cluster by --join, or hears that it was removed.
+// A node that joined, crashed before it had any state and restarts at another address finds its cluster by --join, or
+// learns that it was removed.
 func TestYoungNodeMoves(t *testing.T) {
 	c := startCluster(t, 1)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
@@ -246,7 +248,7 @@ func TestYoungNodeMoves(t *testing.T) {
 	})
 }
 
-// All nodes come back at other addresses: what the new --initial-cluster says brings them together, or one --join of each.
+// When all nodes restart at other addresses, they find each other by the new --initial-cluster, or by one --join each.
 func TestClusterMoves(t *testing.T) {
 	c := startCluster(t, 3)
 	ctx, cancel := context.WithTimeout(t.Context(), 4*patience)
@@ -281,7 +283,7 @@ func TestClusterMoves(t *testing.T) {
 	}
 }
 
-// A wiped node that is told to ask nodes that are gone hears from the members that call it why it is not taken in.
+// A wiped node whose configured peers are gone learns why it is refused from the members that call it.
 func TestWipedNodeWithoutSeeds(t *testing.T) {
 	c := startCluster(t, 3)
 	c.stop("n3")
@@ -297,7 +299,7 @@ func TestWipedNodeWithoutSeeds(t *testing.T) {
 	}
 }
 
-// Nodes that were told different things found nothing, and each says what differs on which.
+// Founders with different settings found no cluster, and each reports what differs on which node.
 func TestFoundersDiffer(t *testing.T) {
 	c := &trio{t: t}
 	for name, test := range map[string]struct {
@@ -337,7 +339,7 @@ func TestFoundersDiffer(t *testing.T) {
 	}
 }
 
-// A join address that is a mistake ends the start with a word about what is wrong.
+// A wrong join address fails the start with an explanation.
 func TestJoinAtTheWrongPlace(t *testing.T) {
 	c := startCluster(t, 1)
 	web := httptest.NewServer(nil)
@@ -365,7 +367,8 @@ func TestJoinAtTheWrongPlace(t *testing.T) {
 
 func port(address string) string { return address[strings.LastIndexByte(address, ':')+1:] }
 
-// An addition is refused where its address cannot be, or is another's; one that never comes can be cancelled.
+// Adding a node is refused if its address is invalid or belongs to another node. An addition whose node never comes can
+// be cancelled.
 func TestAddAndCancel(t *testing.T) {
 	c := startCluster(t, 1)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -408,8 +411,8 @@ func TestAddAndCancel(t *testing.T) {
 	}
 }
 
-// A node that comes back with an older copy of its data directory does not know what it has confirmed since: the others refuse it before it can vote, however often
-// it tries. With the directory it had it is welcome.
+// A node that returns with an older copy of its data directory has forgotten what it confirmed since. The others refuse
+// it before it can vote, however often it tries. With its current directory it is accepted.
 func TestOlderCopyIsRefused(t *testing.T) {
 	c := startCluster(t, 3)
 	ctx, cancel := context.WithTimeout(t.Context(), 4*patience)
@@ -427,14 +430,14 @@ func TestOlderCopyIsRefused(t *testing.T) {
 			t.Errorf("with an older copy: %v", err)
 		}
 	}
-	for id, n := range c.nodes { // whoever refuses it goes on
+	for id, n := range c.nodes { // the nodes that refuse it keep running
 		select {
 		case err := <-n.Failed():
 			t.Errorf("%s has failed: %v", id, err)
 		default:
 		}
 	}
-	c.stop("n1") // the others remember it, also when they have been away
+	c.stop("n1") // the others remember it, even across a restart
 	if c.start("n1") == nil {
 		t.FailNow()
 	}
@@ -445,7 +448,8 @@ func TestOlderCopyIsRefused(t *testing.T) {
 	c.until(ctx, "n1", "everything is there again", replicated(3))
 }
 
-// A watch goes on when the replica that it was told by leaves its node, and so does one on a node that had none.
+// A watch continues when the replica that notified it leaves its node, and so does a watch on a node that had no
+// replica.
 func TestWatchOutlivesTheReplica(t *testing.T) {
 	recv := newReceiver(t)
 	c := startCluster(t, 4)
@@ -515,7 +519,8 @@ func (c wrongClock) Read() (time.Duration, policy.Time) {
 	return mono, wall.Add(time.Hour)
 }
 
-// A node that starts with a wrong wall clock would stamp it into the log of each shard that it leads: it ends, and says why.
+// A node that starts with a wrong wall clock would stamp it into the log of each shard that it leads, so it stops and
+// says why.
 func TestWrongClockAtTheStart(t *testing.T) {
 	c := startCluster(t, 3)
 	c.stop("n3")

@@ -280,7 +280,7 @@ func (c *trio) until(ctx context.Context, id, what string, ok func(*sealanev1.Cl
 	}
 }
 
-// replicated tells whether every shard has so many voters and a leader, and every voter is up to date within a few entries.
+// replicated reports whether every shard has a leader and the given number of voters, each within a few entries of it.
 func replicated(voters int) func(*sealanev1.Cluster) bool {
 	return func(now *sealanev1.Cluster) bool {
 		for _, sh := range append(now.GetShards(), now.GetControlGroup()) {
@@ -338,7 +338,7 @@ func TestClusterGrows(t *testing.T) {
 		}
 		return true
 	})
-	// The first node goes; what it had is there, and goes on.
+	// The first node stops. Its data is still available, and delivery continues.
 	c.stop("n1")
 	submit("n2", "after")
 	submit("n3", "after too")
@@ -350,12 +350,12 @@ func TestClusterGrows(t *testing.T) {
 		}
 		return true
 	})
-	// It comes back with a join flag that means nothing any more: that of a member names itself, where all nodes are started alike.
+	// It restarts with a join flag that names itself, as when all nodes are started alike. A member ignores the flag.
 	cfg := c.cfg["n1"]
 	cfg.InitialCluster, cfg.Shards, cfg.Join = nil, 0, cfg.PeerAddr
 	c.cfg["n1"] = cfg
 	c.start("n1")
-	// A node that is none yet learns what is wrong.
+	// A node that is not a member yet gets an error.
 	cfg = c.config("n4")
 	cfg.Join = cfg.PeerAddr
 	if n, err := Open(ctx, cfg, testLog("n4")); !errors.Is(err, ErrJoin) || !strings.Contains(err.Error(), "own peer-addr") {

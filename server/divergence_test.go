@@ -231,7 +231,8 @@ func TestAlteredFollowerIsFoundAndRepaired(t *testing.T) {
 	}
 }
 
-// At apply version 7 nothing compares before the verify does, so the altered replicas lead when they are found.
+// At apply version 7 nothing compares replicas before the verify operation, so the altered replicas lead when they are
+// found.
 func TestAlteredLeaderInAHeldCluster(t *testing.T) {
 	d := startDivergence(t, func(cfg *Config) { cfg.HoldUpgrade = true })
 	d.alter("n1", wrongText, catalog.ControlGroup, onlyShard)

@@ -26,7 +26,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// What a raw submit says in headers reaches message and receiver.
+// The headers of a raw submit reach the message and the receiver.
 func TestRawSubmitHeaders(t *testing.T) {
 	r := newReceiver(t)
 	b := startNode(t)
@@ -277,8 +277,8 @@ func TestDeadLetters(t *testing.T) {
 	}
 }
 
-// A lost answer is uncertain: it is in the inbox with what is known and what may be done, and an operator decides. The same operation
-// again gives the same answer; its id for anything else is a conflict.
+// A lost response makes a message UNCERTAIN. It is in the inbox with the evidence and the possible actions, and an
+// operator decides. Repeating the operation gives the same result; reusing its id for anything else is a conflict.
 func TestUncertainAndResolve(t *testing.T) {
 	r := newReceiver(t)
 	b := startNode(t)
@@ -394,7 +394,7 @@ func TestPauseAndResume(t *testing.T) {
 	}
 }
 
-// What an operator and a prober look at.
+// The endpoints that operators and probes use.
 func TestHealthMetricsAndCluster(t *testing.T) {
 	r := newReceiver(t)
 	b := startNode(t)
@@ -490,7 +490,7 @@ func TestDestinations(t *testing.T) {
 	if h := out["http"].(map[string]any); code != http.StatusOK || h["timeout"] != "90s" || h["status_verdicts"] != "receiver" {
 		t.Fatal(code, out)
 	}
-	// What a node answers can be applied again as it is, and changes nothing.
+	// A definition that a node returns can be applied again as it is, and changes nothing.
 	code, again := b.call(t, http.MethodPut, "/v1/destinations/billing", asJSON(t, out))
 	if code != http.StatusOK || again["version"] != 1.0 || again["unchanged"] != true {
 		t.Fatal(code, again)
@@ -514,7 +514,8 @@ func TestDestinations(t *testing.T) {
 	}
 }
 
-// TestCutNames: a refusal that quotes the half of a character, or bytes that are no text, is still an answer, and the others in its batch keep theirs.
+// A refusal that quotes half a character or invalid UTF-8 can still be encoded, and the other items of its batch keep
+// their results.
 func TestCutNames(t *testing.T) {
 	b := startNode(t)
 	b.apply(t, "out", "http://127.0.0.1:1/never")

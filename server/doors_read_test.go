@@ -220,7 +220,7 @@ func TestWatch(t *testing.T) {
 	if states[len(states)-1] != "2DELIVERED" {
 		t.Fatal(states)
 	}
-	// At a position at which it had ended there is nothing to send.
+	// A watch from the position at which it had ended has nothing to send.
 	position := b.get(t, id).GetGenerations()[1].GetEndedPosition()
 	stream, err := b.query.WatchMessage(t.Context(), &sealanev1.WatchMessageRequest{Id: id, Position: position})
 	if err != nil {
@@ -235,7 +235,7 @@ func TestWatch(t *testing.T) {
 	}
 }
 
-// A node that stops ends its streams with a reason, answers what it took, and leaves nothing running.
+// A stopping node ends its streams with a reason, answers the requests that it has read, and leaves nothing running.
 func TestStopWithOpenStreams(t *testing.T) {
 	b := startNode(t)
 	b.apply(t, "out", "http://127.0.0.1:1/never")

@@ -16,7 +16,7 @@ func exportTo(name string) func(*sealanev1.Destination) {
 	}
 }
 
-// TestExport: a dead letter is held until its export has arrived, through the public API and with a real receiver.
+// A dead letter is held until its export has arrived, through the public API and with a real receiver.
 func TestExport(t *testing.T) {
 	r := newReceiver(t)
 	b := startNode(t)
@@ -45,7 +45,7 @@ func TestExport(t *testing.T) {
 	}
 	b.exportLanes(t)
 
-	b.apply(t, "archive", r.URL+"/ok") // corrected: what is held follows
+	b.apply(t, "archive", r.URL+"/ok") // once the target is fixed, the held exports follow
 	for _, id := range ids {
 		b.until(t, "exported", func() bool { return b.deadLetter(t, id).GetExport().GetState() == sealanev1.ExportState_PUBLISHED })
 	}
@@ -131,7 +131,7 @@ func (b *bench) until(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-// TestGiveUpExport: pausing a destination pauses what is exported to it, in every shard; an export that is given up frees its dead letter.
+// Pausing a destination pauses the exports to it in every shard. Giving up an export releases its dead letter.
 func TestGiveUpExport(t *testing.T) {
 	r := newReceiver(t)
 	b := startNode(t)
@@ -175,7 +175,7 @@ func TestGiveUpExport(t *testing.T) {
 	order("o3", "purge", `{"message_ids":["`+id+`"]}`)
 }
 
-// TestExportToPaused: a pause of a destination holds back dead letters from whoever begins to export to it later, too, until it is resumed.
+// A paused destination also holds back exports that are configured later, until it is resumed.
 func TestExportToPaused(t *testing.T) {
 	for _, spread := range []uint32{1, 4} { // with one slot, most shards have nothing to resume
 		t.Run(fmt.Sprint(spread), func(t *testing.T) { exportToPaused(t, spread) })
@@ -223,8 +223,8 @@ func exportToPaused(t *testing.T, spread uint32) {
 	}
 }
 
-// TestFormerExportTarget: what is still owed to a destination goes there, and can be paused, resumed and sent to its newest address, also when nobody exports to
-// it any more.
+// Pending exports still go to a destination that is no longer an export target. They can be paused, resumed and sent to
+// its newest address.
 func TestFormerExportTarget(t *testing.T) {
 	r := newReceiver(t)
 	b := startNode(t)

@@ -31,7 +31,7 @@ func unknownBatch(tb testing.TB, conn *grpc.ClientConn, size int) {
 	}
 }
 
-// Each question to the leader is an entry of its log, so the log counts them.
+// Each request to the leader adds an entry to its log, so the log counts them.
 func TestBatchAsksTheLeaderOnce(t *testing.T) {
 	c := startCluster(t, 3)
 	id := c.follower()

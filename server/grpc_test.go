@@ -7,7 +7,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// The trace of a call goes with the message unless the message has its own; an invalid one is as good as none.
+// A message inherits the call's trace unless it has its own. An invalid trace context is ignored.
 func TestTraceOfTheCall(t *testing.T) {
 	b := startNode(t)
 	b.apply(t, "out", "http://127.0.0.1:1/never")
@@ -29,7 +29,8 @@ func TestTraceOfTheCall(t *testing.T) {
 	}
 }
 
-// A message that a full disk would endanger is refused with certainty, over every way in, and taken again when there is room.
+// On a nearly full disk a submit is refused as not accepted through every API, and is accepted again once there is
+// room.
 func TestDiskLow(t *testing.T) {
 	b := startNode(t)
 	b.apply(t, "out", "http://127.0.0.1:1/never")

@@ -13,7 +13,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// TestResolveAllUncertain: one operation without a destination decides about the UNKNOWN attempts of all of them, in every shard.
+// One operation without a destination resolves the UNKNOWN attempts of all destinations, in every shard.
 func TestResolveAllUncertain(t *testing.T) {
 	r := newReceiver(t)
 	b := startNode(t)
@@ -66,7 +66,7 @@ func (b *bench) operation(t *testing.T, id string) *sealanev1.Operation {
 	return resp.GetOperation()
 }
 
-// TestOperationTotal: an operation that takes a while says of how many things in all it has done how many. What is cancelled can be done by another.
+// A long operation reports its progress and its total. What a cancelled one left undone can be done by another.
 func TestOperationTotal(t *testing.T) {
 	const messages = 40
 	r := newReceiver(t)
@@ -104,8 +104,8 @@ func TestOperationTotal(t *testing.T) {
 	}
 }
 
-// TestOperationIDsOfTheCluster: who operates a namespace neither blocks the ids of operations on the cluster nor hears of them. Who knows both must be able to
-// tell them apart.
+// A namespace's operator can neither occupy nor see the ids of cluster operations. A caller who sees both kinds must be
+// able to tell them apart.
 func TestOperationIDsOfTheCluster(t *testing.T) {
 	s := startSecured(t)
 	s.as(t, "admin").apply(t, "hook", "http://127.0.0.1:9/")
@@ -141,7 +141,8 @@ func TestOperationIDsOfTheCluster(t *testing.T) {
 	}
 }
 
-// TestCancellationIsSeenWithItsOperation: who may see what was cancelled sees the cancellation, and nobody else does. Nor can somebody cancel who may not decide there.
+// A cancellation is visible to exactly those who may see the cancelled operation. Only a caller who may operate there
+// can cancel it.
 func TestCancellationIsSeenWithItsOperation(t *testing.T) {
 	s := securedFiles(t)
 	s.principals(t, append(everyRole(), principal{"looks", "default", "reader, cluster"})...)

@@ -34,7 +34,7 @@ func (c *trio) dead(ctx context.Context, name string, messages int) (ids []strin
 	return ids
 }
 
-// order gives an operation through a node, again where nobody leads at the moment.
+// order creates an operation through a node, retrying while there is no leader.
 func (c *trio) order(ctx context.Context, node string, req *sealanev1.CreateOperationRequest) *sealanev1.Operation {
 	c.t.Helper()
 	for {
@@ -123,8 +123,8 @@ func TestOperationOverLeaders(t *testing.T) {
 	}
 }
 
-// TestEveryNodeKnowsTheEnd: the answer that says that an operation is done has the whole of what all its shards did, whichever node gives it and however far
-// its replicas are behind.
+// A response that reports an operation as done includes the complete results of all its shards, whichever node gives it
+// and however far its replicas are behind.
 func TestEveryNodeKnowsTheEnd(t *testing.T) {
 	const messages = 24
 	recv := newReceiver(t)
@@ -158,7 +158,7 @@ func TestEveryNodeKnowsTheEnd(t *testing.T) {
 	}
 }
 
-// TestUnreadRecord: what a shard did beyond its record in the register is never left out without a word.
+// If a shard's own record of an operation is gone or cannot be read, the result says so in a note.
 func TestUnreadRecord(t *testing.T) {
 	b := startNode(t)
 	o := &catalog.Operation{ID: "none", State: catalog.OperationCompleted, Work: &controlops.Work{Namespace: "default"}, Targets: []catalog.OperationTarget{
@@ -191,7 +191,7 @@ func (c *trio) finished(ctx context.Context, node, id string) *sealanev1.Operati
 	}
 }
 
-// TestOperationParameters: what was asked for is shown as it was asked for, and what cannot be is refused by name.
+// An operation shows its parameters as they were given, and invalid ones are refused by field name.
 func TestOperationParameters(t *testing.T) {
 	r := newReceiver(t)
 	b := startNode(t)
@@ -305,7 +305,8 @@ func votersOf(sh *sealanev1.Shard) (ids []string) {
 	return ids
 }
 
-// silencing finds two nodes without which some shards have no majority, and the control group and other shards do; and one that stays.
+// silencing finds two nodes whose loss takes the majority from some shards, but not from the control group and other
+// shards. It also returns a node that stays.
 func silencing(now *sealanev1.Cluster) (away []string, stays string) {
 	lost := func(sh *sealanev1.Shard, a, b string) bool {
 		n := 0

@@ -26,7 +26,7 @@ type ledger struct {
 	has     map[string]bool
 	keeps   bool // what it is sent
 	answers bool // to deliveries
-	status  int  // of every answer to a question; 0: 200 or 404, as it is
+	status  int  // of every probe response; 0: 200 or 404, truthfully
 }
 
 func newLedger(t *testing.T) *ledger {
@@ -67,8 +67,8 @@ func (l *ledger) probe(d *sealanev1.Destination) {
 	}}
 }
 
-// The way of a probe from the destination's definition to the ledger: what the receiver has is delivered, what it does not have is sent again, and
-// neither needed an operator.
+// A probe from the destination's definition to the ledger: what the receiver has becomes DELIVERED, what it lacks is
+// sent again, and neither needs an operator.
 func TestProbeDecides(t *testing.T) {
 	l := newLedger(t)
 	b := startNode(t)
@@ -98,8 +98,8 @@ func TestProbeDecides(t *testing.T) {
 	}
 }
 
-// Issue 4: found, absent, absent but not authoritative, in progress, garbage and unreachable, each from a real peer over a real connection: only the
-// first two settle anything.
+// Probe results over a real connection: found, absent, absent but not authoritative, in progress, garbage and
+// unreachable. Only the first two settle anything.
 func TestProbeAnswers(t *testing.T) {
 	lost := newReceiver(t)
 	peer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -159,7 +159,7 @@ func TestProbeAnswers(t *testing.T) {
 	}
 }
 
-// TestFirstQuestion: a question under way is one, before there was any answer.
+// A first probe in flight is shown, although it has no answer yet.
 func TestFirstQuestion(t *testing.T) {
 	lost, over := newReceiver(t), make(chan struct{})
 	peer := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-over }))
@@ -176,7 +176,7 @@ func TestFirstQuestion(t *testing.T) {
 	})
 }
 
-// TestTimePassesWhileIdle: what a read tells of ages goes on with time on every node, although nothing happens in the shard and its clock stands still.
+// The ages in a read advance on every node, even while the shard is idle and its clock stands still.
 func TestTimePassesWhileIdle(t *testing.T) {
 	c := startCluster(t, 3)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -230,7 +230,7 @@ func (b *bench) inbox(t *testing.T, what string, ok func(*sealanev1.UncertainAtt
 	}
 }
 
-// Any node shows what the leader last heard, and judges an action like it.
+// Any node shows the leader's latest probe answer, and judges an action as the leader does.
 func TestProbeAcrossNodes(t *testing.T) {
 	l := newLedger(t)
 	l.set(func(l *ledger) { l.status = http.StatusAccepted })

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// TestProfiles: a port of their own, on loopback, and only if asked for.
+// Profiles are served on their own loopback port, and only if configured.
 func TestProfiles(t *testing.T) {
 	b := startNode(t, func(cfg *Config) { cfg.ProfileAddr = "127.0.0.1:0" })
 	fetch := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: patience}

@@ -23,7 +23,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// outputs is everything that a node said, by where.
+// outputs holds all output of a node, by channel.
 type outputs struct {
 	mu   sync.Mutex
 	said map[string]*bytes.Buffer
@@ -44,7 +44,7 @@ func (o *outputs) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// find tells where a text was said, as it is or in base64.
+// find returns the outputs that contain a text, plain or in base64.
 func (o *outputs) find(text string) (where []string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -56,7 +56,7 @@ func (o *outputs) find(text string) (where []string) {
 	return where
 }
 
-// echo is a receiver that answers with no HTTP, and quotes what it was sent.
+// echo is a receiver that answers with invalid HTTP that quotes the request.
 func echo(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -79,7 +79,8 @@ func echo(t *testing.T) string {
 	return "http://" + l.Addr().String() + "/"
 }
 
-// A secret in every place where one can be configured, and a search for it in everything that a node says and writes.
+// Puts a secret in every place where one can be configured, and searches for it in all responses, logs and files of a
+// node.
 func TestNothingTellsSecrets(t *testing.T) {
 	said := &outputs{said: map[string]*bytes.Buffer{}}
 	plant := map[string]string{}
@@ -208,7 +209,7 @@ func checkReceived(t *testing.T, seen []received, plant map[string]string, secre
 	}
 }
 
-// mistakes are what people do: a secret where its reference belongs.
+// mistakes makes a common user error: a secret where its reference belongs.
 func mistakes(t *testing.T, b *bench, put func(string) string) {
 	t.Helper()
 	for _, body := range []string{

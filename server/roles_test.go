@@ -156,8 +156,8 @@ func overHTTP(method, path, body string) func(*testing.T, *bench) codes.Code {
 	}
 }
 
-// Every role against every call, over gRPC and REST, on a running node: the table of docs/reference/roles.md is what is enforced. A call that the table
-// does not have fails here, and is for nobody.
+// Tries every role against every call, over gRPC and REST, to show that a running node enforces the table of
+// docs/reference/roles.md. A call that the table lacks fails this test, and is denied to everyone.
 func TestEveryCall(t *testing.T) {
 	s := startSecured(t)
 	table := roleTable(t)

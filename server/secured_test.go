@@ -85,7 +85,7 @@ func (s *secured) write(t *testing.T, name string, b []byte) {
 	}
 }
 
-// principals writes the file anew. Keys stay, those of new principals are drawn.
+// principals rewrites the file. Existing keys stay, and new principals get random ones.
 func (s *secured) principals(t *testing.T, list ...principal) {
 	t.Helper()
 	text := "principals:\n"
@@ -99,13 +99,13 @@ func (s *secured) principals(t *testing.T, list ...principal) {
 	s.write(t, "auth.yaml", []byte(text))
 }
 
-// as are the clients of a principal, by its key.
+// as returns the clients of a principal, authenticated by its key.
 func (s *secured) as(t *testing.T, name string) *bench {
 	t.Helper()
 	return s.showing(t, "Bearer "+s.keys[name].Text, nil)
 }
 
-// showing are clients that show an Authorization header, a certificate, both or nothing.
+// showing returns clients that present an Authorization header, a certificate, both or neither.
 func (s *secured) showing(t *testing.T, authorization string, own *certificate.Pair) *bench {
 	t.Helper()
 	config := &tls.Config{RootCAs: s.roots, ServerName: "localhost"}

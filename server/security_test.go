@@ -107,7 +107,7 @@ func submitDetail(err error) *sealanev1.SubmitErrorDetail {
 	return nil
 }
 
-// A certificate says who calls where no key does. One of a stranger's authority gets no connection.
+// A certificate identifies the caller if no key does. One from an unknown authority gets no connection.
 func TestCertificatesOfClients(t *testing.T) {
 	s := startSecured(t)
 	known, err := s.authority.Client("reader")
@@ -220,7 +220,7 @@ func TestCertificatesChange(t *testing.T) {
 	})
 }
 
-// What belongs to another namespace looks exactly like what is not there.
+// An object of another namespace looks exactly like one that does not exist.
 func TestForeignLooksUnknown(t *testing.T) {
 	r := newReceiver(t)
 	s := startSecured(t)
@@ -282,7 +282,8 @@ func TestForeignLooksUnknown(t *testing.T) {
 	}
 }
 
-// No tenant signs, or fills a header, with what belongs to another: neither is it taken into a definition, nor read for one that is there already.
+// A tenant cannot sign or fill a header with another tenant's secret. The reference is refused in a new definition, and
+// is not resolved for an existing one.
 func TestSecretsOfOthersAreRefused(t *testing.T) {
 	t.Setenv("SEALANE_SECRET_ELSEWHERE__KEY", "theirs")
 	t.Setenv("BILLING_WEBHOOK_SECRET", "of the default namespace")
@@ -331,7 +332,7 @@ func TestClusterTellsNoCounts(t *testing.T) {
 		if who == "reader" {
 			want = 0
 		}
-		eventually(t, who+" sees what it may", func() bool { // a look at the cluster serves others for a while
+		eventually(t, who+" sees what it may", func() bool { // the cluster's description is cached for a while
 			out, err := b.cluster.GetCluster(t.Context(), &sealanev1.GetClusterRequest{})
 			pending := uint64(0)
 			for _, one := range out.GetCluster().GetShards() {
@@ -357,7 +358,7 @@ func TestActorIsThePrincipal(t *testing.T) {
 	}
 }
 
-// A client's certificate, though of the nodes' authority, does not open the port between nodes.
+// A client's certificate is refused on the peer port, even if the nodes' authority signed it.
 func TestClientsDoNotReachPeers(t *testing.T) {
 	s := startSecured(t)
 	client, err := s.authority.Client("n2")
@@ -391,7 +392,7 @@ func TestClientsDoNotReachPeers(t *testing.T) {
 	}
 }
 
-// No spelling of a path makes a call something else than it is.
+// No spelling of a path turns a call into a different one.
 func TestPathsDoNotEscalate(t *testing.T) {
 	r := newReceiver(t)
 	s := startSecured(t)
@@ -418,7 +419,7 @@ func TestPathsDoNotEscalate(t *testing.T) {
 	}
 }
 
-// Guessing costs a node no memory, and headers have a limit.
+// Guessing keys costs a node no memory, and headers have a limit.
 func TestStrangersCostNothing(t *testing.T) {
 	s := startSecured(t)
 	b := s.showing(t, "Bearer "+access.NewKey().Text, nil)
@@ -460,7 +461,7 @@ func TestStrangersCostNothing(t *testing.T) {
 	}
 }
 
-// A stranger's body is not read: the answer comes while it is still being sent.
+// The body of an unauthenticated request is not read: the response comes while it is still being sent.
 func TestStrangersAreNotRead(t *testing.T) {
 	s := startSecured(t)
 	b := s.showing(t, "", nil)
@@ -478,7 +479,7 @@ func TestStrangersAreNotRead(t *testing.T) {
 	}
 }
 
-// HTTP/2 that is none, or half of it, ends its own connection only.
+// Invalid or truncated HTTP/2 ends only its own connection.
 func TestOddConnections(t *testing.T) {
 	s := startSecured(t)
 	for _, addr := range []string{s.GRPCAddr(), s.HTTPAddr()} {
@@ -541,7 +542,7 @@ func TestDoorsNeedSecurity(t *testing.T) {
 	}
 }
 
-// What one node forwards to another is done as whoever called the first: every node sees the same owner and the same actor (issue 4).
+// A forwarded call keeps the identity of the original caller: every node sees the same owner and the same actor.
 func TestPrincipalsTravel(t *testing.T) {
 	r := newReceiver(t)
 	s := securedFiles(t)
@@ -580,7 +581,8 @@ func TestPrincipalsTravel(t *testing.T) {
 	}
 }
 
-// A node whose certificate has run out starts and says so; the next one is taken over, and one with which nobody would accept the node is not.
+// A node whose certificate has expired starts and logs that. A renewed certificate is loaded, but one that no peer
+// would accept is not.
 func TestCertificateRunsOut(t *testing.T) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

@@ -80,7 +80,7 @@ func spanText(s *tracev1.Span) string {
 	return strings.Join(out, " ")
 }
 
-// of are the spans of one message: that of its submit, and those of its attempts in their order.
+// of returns the spans of one message: that of its submit, then those of its attempts in order.
 func (c *spanCollector) of(t *testing.T, id string) (submit *tracev1.Span, attempts []*tracev1.Span) {
 	t.Helper()
 	c.mu.Lock()
@@ -281,7 +281,7 @@ func TestNotSampled(t *testing.T) {
 	}
 }
 
-// A collector that is not there changes no delivery, and the spans that it costs are counted.
+// An unreachable collector does not affect delivery, and the lost spans are counted.
 func TestCollectorIsDown(t *testing.T) {
 	r := newReceiver(t)
 	b := startNode(t, func(cfg *Config) { cfg.TraceEndpoint = "http://127.0.0.1:1" })

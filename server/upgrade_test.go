@@ -20,7 +20,7 @@ import (
 
 const newestVersion = uint32(rules.Newest)
 
-// atVersion tells whether the features and every group are at an apply version.
+// atVersion reports whether the features and every group are at an apply version.
 func atVersion(want uint32) func(*sealanev1.Cluster) bool {
 	return func(c *sealanev1.Cluster) bool {
 		return c.GetApplyVersion() == want && c.GetControlGroup().GetApplyVersion() == want &&

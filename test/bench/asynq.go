@@ -12,8 +12,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// Of Asynq's runs. A server takes one task at a time from Redis and waits for the sync of it, so several of them share the syncs; with one the rate is that
-// of the disk's syncs.
+// Settings of Asynq's runs. A server takes one task at a time from Redis and waits for its sync, so several servers are
+// needed to share syncs. With one, the rate would be the disk's sync rate.
 const (
 	asynqCallers = 256 // enqueues under way
 	asynqServers = 32

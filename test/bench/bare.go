@@ -9,7 +9,7 @@ import (
 // bareWorkers is how many POSTs the bare loop has under way.
 const bareWorkers = 32
 
-// bareLoop is the bound: the same POSTs from a plain loop that stores nothing.
+// bareLoop is the upper bound: the same POSTs from a plain loop that stores nothing.
 func bareLoop() *contender {
 	return &contender{
 		name: "bare", title: "bare Go POST loop", product: productBare,

@@ -12,7 +12,7 @@ type contender struct {
 	product  string   // what its other configurations have in common; empty if it has none
 	nodes    int      // 0 means one
 	settings []string // what was set, and why; printed with the results
-	peer     bool     // not ours, and not the bound
+	peer     bool     // neither Sealane nor the bare loop
 	absent   string   // why it cannot run here; empty where it can
 	holds    bool     // it stores messages: it takes part in `accept` and `latency`
 	group    bool     // it is a consumer group: it takes part in `streams` only
@@ -32,7 +32,8 @@ type engine interface {
 	// submit hands a message over. done is called once, from any goroutine, when the system has acknowledged the message or failed to. submit may block
 	// while the client's own window is full. An error means that done will not be called.
 	submit(ctx context.Context, payload []byte, done func(error)) error
-	// settled tells whether the results of the first n messages submitted are recorded, as far as the system can tell.
+	// settled reports whether the results of the first n submitted messages are recorded, as far as the system can
+	// tell.
 	settled(ctx context.Context, n uint64) (bool, error)
 	// processes are the roots of the process trees that do the work; the client, which is this process, is not among them.
 	processes() []int

@@ -38,7 +38,7 @@ func TestEstimate(t *testing.T) {
 	}
 }
 
-// TestRatio: a ratio is taken within a round, and a round in which one of the two failed says nothing.
+// A ratio is taken within a round, and a round in which either system failed is ignored.
 func TestRatio(t *testing.T) {
 	r := results{Runs: []run{
 		{System: "a", Part: partDeliver, Round: 1, Rate: 100}, {System: "b", Part: partDeliver, Round: 1, Rate: 50},
@@ -51,7 +51,7 @@ func TestRatio(t *testing.T) {
 	}
 }
 
-// TestSettings: what several systems share is said once, and each group of systems has one heading.
+// Settings that several systems share are printed once, and each group of systems has one heading.
 func TestSettings(t *testing.T) {
 	r := results{Systems: []system{
 		{Title: "A", Settings: []string{"shared", "also shared"}}, {Title: "B", Settings: []string{"shared", "its own", "also shared"}},

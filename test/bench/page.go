@@ -129,7 +129,7 @@ func (e estimate) interval() string {
 	return fmt.Sprintf("[%.2f, %.2f]", e.Low, e.High)
 }
 
-// orNot is for what not every system tells.
+// orNot formats a figure that not every system reports.
 func (e estimate) orNot() string {
 	if e.Rounds == 0 {
 		return "?"

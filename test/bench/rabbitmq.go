@@ -10,7 +10,8 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// rabbitPrefetch is how many messages a consumer may hold unacknowledged. RabbitMQ's own advice is 100 to 300 for throughput; twice the workers and some.
+// rabbitPrefetch is how many messages a consumer may hold unacknowledged. RabbitMQ recommends 100 to 300 for
+// throughput; this is a little over twice the workers.
 const rabbitPrefetch = 256
 
 func rabbitMQ(nodes, queues int) *contender {

@@ -14,13 +14,13 @@ import (
 	"time"
 )
 
-// counts is what the receiver tells.
+// counts is what the receiver reports.
 type counts struct {
 	Requests   uint64  `json:"requests"` // answered with 200
 	Failed     uint64  `json:"failed"`   // on purpose
 	Invalid    uint64  `json:"invalid"`
 	Handshakes uint64  `json:"handshakes"`
-	Lags       []int64 `json:"lags_ns"` // from the time in a payload to its request, of payloads that carry one; given once, to who asks for them
+	Lags       []int64 `json:"lags_ns"` // from the time in a payload to its request; returned once, and only when asked for
 }
 
 // arrivals are the receiver's counters.

@@ -88,7 +88,7 @@ func (r *results) ratio(part, name, to string, number func(run) *float64) estima
 	return estimateOf(v)
 }
 
-// has tells whether a system gave a run in a part.
+// has reports whether a system has a run in a part.
 func (r *results) has(part, name string) bool {
 	return slices.ContainsFunc(r.Runs, func(x run) bool { return x.Part == part && x.System == name })
 }

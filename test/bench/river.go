@@ -21,7 +21,7 @@ import (
 	"github.com/riverqueue/river/rivermigrate"
 )
 
-// Of River's runs.
+// Settings of River's runs.
 const (
 	riverInserters = 4    // connections that insert, each a batch at a time
 	riverBatch     = 1000 // jobs in a batch at most

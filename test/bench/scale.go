@@ -12,7 +12,7 @@ import (
 const (
 	// idleFor is how long an idle cluster is watched.
 	idleFor = 30 * time.Second
-	// hundred is how many lanes carry the load wherever two nodes are compared.
+	// hundred is the number of loaded lanes whenever two nodes are compared.
 	hundred = 100
 	// oneLaneRequests are as many as a hundred lanes have in flight under full load.
 	oneLaneRequests = 512
@@ -21,7 +21,7 @@ const (
 	calmCPU = 0.05
 	// calmBetween is the same limit between two runs. A node that retention keeps busy never becomes calm.
 	calmBetween = 20 * time.Second
-	// restFor is how long lanes have had nothing to do before they count as idle: a node lets go of their targets after a minute.
+	// restFor is how long lanes must have had no work to count as idle. A node releases their targets after a minute.
 	restFor = 150 * time.Second
 )
 
@@ -59,7 +59,7 @@ func (b *bench) noteGoal(f fact, format string, args ...any) {
 	fmt.Printf("%-78s %s %s\n", f.What, f.value(), f.Unit)
 }
 
-// ground is one node of Sealane with a set of lanes to load, measured several times.
+// ground is one Sealane node with a set of lanes to load, measured several times.
 type ground struct {
 	*stage
 	e *sealane
@@ -109,7 +109,7 @@ func (b *bench) kept(g ground) side {
 	}
 }
 
-// empty measures a new node each time. One that is used again holds the earlier rounds, and flatters the other side.
+// empty measures a new node each time. A reused one would hold the data of earlier rounds, and flatter the other side.
 func (b *bench) empty(c *contender) side {
 	return func(ctx context.Context) (float64, error) {
 		g, err := b.openGround(ctx, c)

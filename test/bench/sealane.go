@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 )
 
-// Of Sealane's runs.
+// Settings of Sealane's runs.
 const (
 	defaultShards = 16
 	sealaneLanes  = 16

@@ -10,11 +10,11 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 )
 
-// soakStep is how often a soak tells how it goes.
+// soakStep is how often a soak reports its progress.
 const soakStep = time.Minute
 
-// soak loads one node as fast as it takes it for a long time. What was delivered is kept for a part of that, so that from then on as much history goes
-// as comes. Then the node is compared with an empty one.
+// soak loads one node at full speed for a long time. Retention is shorter than the run, so the history stops growing
+// after a while. Then the node is compared with an empty one.
 func (b *bench) soak(ctx context.Context, systems []*contender) error {
 	return b.alone(ctx, partSoak, systems, map[string]func(context.Context, *contender) error{"sealane": b.soakOne})
 }
@@ -80,7 +80,8 @@ func (b *bench) keepLoading(ctx context.Context, g ground) (steps []soakReading,
 	return steps, nil
 }
 
-// noteSoak sums a soak up by its thirds: a system that does not keep up is slower, larger or deeper in debt at the end than in the middle.
+// noteSoak summarizes a soak by thirds. A system that does not keep up is slower, larger or has more compaction debt at
+// the end than in the middle.
 func (b *bench) noteSoak(steps []soakReading) {
 	total := 0
 	for _, s := range steps {

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// Of every run.
+// Settings of every run.
 const (
 	unanswered = 4096            // submits that may wait for their acknowledgement, for every system alike
 	drainFor   = 2 * time.Minute // how long a run may take to finish what was submitted
@@ -225,7 +225,7 @@ func (s *stage) openLoop(ctx context.Context, rate int, d time.Duration, stamp f
 
 // meter reads what the processes use while fn runs.
 func (s *stage) meter(ctx context.Context, fn func() (span, error)) (run, error) {
-	runtime.GC() // what earlier runs left is none of this one's
+	runtime.GC() // garbage of earlier runs must not count
 	roots := s.engine.processes()
 	live, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -36,7 +36,8 @@ func TestATallyKnowsWhatFailed(t *testing.T) {
 	}
 }
 
-// Inserters share a channel: one that waits for more with a batch in its hands would keep the others' acknowledgements from ever coming.
+// Inserters share a channel. One that waited for more while holding a batch would block the others' acknowledgements
+// forever.
 func TestABatchOfRiverTakesOnlyWhatIsThere(t *testing.T) {
 	e := &riverEngine{jobs: make(chan riverJob, 4)}
 	e.jobs <- riverJob{}

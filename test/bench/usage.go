@@ -13,7 +13,8 @@ import (
 	"time"
 )
 
-// usage is what process trees have used since they began. Linux tells it; elsewhere it stays zero and the page says "not measured".
+// usage is what process trees have used since they began. Only Linux reports it; elsewhere it stays zero and the page
+// says "not measured".
 type usage struct {
 	cpu     float64 // seconds, of children that have ended too
 	written float64 // bytes that had to go to the disk
@@ -113,7 +114,7 @@ func processorsNow() (p processors) {
 	return p
 }
 
-// stolenSince is the share that others got, 0 to 1.
+// stolenSince is the share of processor time that the host gave to other machines, 0 to 1.
 func (p processors) stolenSince(before processors) float64 {
 	if all := p.all - before.all; all > 0 {
 		return (p.stolen - before.stolen) / all

@@ -37,7 +37,7 @@ func BenchmarkDeliver(b *testing.B) {
 				}})
 			}
 			if stream.Send(q) != nil {
-				return // Recv says why
+				return // Recv reports the cause
 			}
 		}
 		_ = stream.CloseSend() // as above

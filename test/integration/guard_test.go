@@ -60,7 +60,7 @@ func guard(b *testing.B, vector int) {
 	for unit, v := range n.logged(b) {
 		b.ReportMetric((v-before[unit])/float64(b.N*vector), unit)
 	}
-	b.ReportMetric(0, "ns/op") // it says how long the polling took
+	b.ReportMetric(0, "ns/op") // it would only measure the polling
 }
 
 // logged reads what went into the node's log so far, by the unit under which the benchmark reports it.

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
-// scale is how many messages a troubled lane holds: thousands in every run, more in nightly.
+// scale is how many messages a failing lane holds: thousands by default, more in the nightly run.
 func scale(t *testing.T, name string, small int) int {
 	t.Helper()
 	v := os.Getenv(name)
@@ -48,7 +48,7 @@ func (n *node) fill(t *testing.T, destination string, count int, at time.Time) {
 				q.Items = append(q.Items, &sealanev1.SubmitStreamItem{Sequence: uint64(j), Message: &sealanev1.SubmitRequest{Destination: destination, Payload: []byte("x"), DeliverAt: due}})
 			}
 			if stream.Send(q) != nil {
-				return // Recv below says why
+				return // Recv below reports the cause
 			}
 		}
 		_ = stream.CloseSend() // as above
@@ -67,8 +67,9 @@ func (n *node) fill(t *testing.T, destination string, count int, at time.Time) {
 	}
 }
 
-// TestIsolation: one lane hangs, one is refused, one answers 401 to everything, one has everything overdue at once. The healthy lane beside them
-// delivers every message; nothing behind the trouble is dead-lettered; goroutines stay bounded.
+// TestIsolation runs a healthy lane beside four troubled ones: one hangs, one is refused, one gets 401 for everything,
+// and one has everything overdue at once. The healthy lane must deliver every message, no waiting message may be
+// dead-lettered, and goroutines must stay bounded.
 func TestIsolation(t *testing.T) {
 	n := open(t, t.TempDir())
 	hung, release := context.WithCancel(t.Context())
@@ -122,7 +123,7 @@ func TestIsolation(t *testing.T) {
 	if g := runtime.NumGoroutine(); g > 1500 {
 		t.Errorf("%d goroutines", g)
 	}
-	if backlog <= 50_000 { // a larger one takes longer than a test should; that the others were not held up is what this is about
+	if backlog <= 50_000 { // a larger backlog takes too long to drain, and isolation is already shown
 		eventually(t, "the overdue lane caught up", func() bool { return overdue.Load() == int64(backlog) })
 	}
 	release()

@@ -44,7 +44,8 @@ func (n *node) reach(t *testing.T, id string, state sealanev1.GenerationState_Va
 	})
 }
 
-// TestOperationsAfterRestore: in a restored cluster operators decide about the messages of the old one, and are told that it may have replayed them.
+// In a restored cluster operators can decide about the old cluster's messages, and are warned that it may have replayed
+// them.
 func TestOperationsAfterRestore(t *testing.T) {
 	url := serve(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/drop" {

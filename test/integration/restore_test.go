@@ -125,7 +125,7 @@ func (f *fleet) cluster(id string) *sealanev1.Cluster {
 	return c.GetCluster()
 }
 
-// whole tells whether every shard has so many voters.
+// whole reports whether every shard has the given number of voters.
 func (f *fleet) whole(id string, voters int) bool {
 	c := f.cluster(id)
 	for _, s := range append(c.GetShards(), c.GetControlGroup()) {
@@ -224,7 +224,7 @@ func reasonOf(err error) string {
 // accepted is one acknowledged submit.
 type accepted struct{ id, position, key string }
 
-// client talks to one node, and repeats what got no verdict or came while a shard had no leader, with the same key.
+// client talks to one node. With the same key, it retries calls that got no verdict or found a shard without a leader.
 func (f *fleet) client(id string) *client.Client {
 	f.t.Helper()
 	c, err := client.Dial(f.nodes[id].GRPCAddr(), client.Options{Static: true, RetryFor: 5 * time.Minute})
@@ -278,7 +278,7 @@ func (f *fleet) load(prefix string) *load {
 	return l
 }
 
-// acknowledged is how many were so far.
+// acknowledged counts the submits acknowledged so far.
 func (l *load) acknowledged() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -309,7 +309,7 @@ func TestRestoreOfBackupUnderLoad(t *testing.T) {
 	tomorrow := old.submit("n1", client.Message{Destination: "later", Payload: []byte("x"), DeliverAt: time.Now().Add(24 * time.Hour)})
 	early := old.load("early")
 	eventually(t, "some load", func() bool { return r.total("/ok") > 200 })
-	for shard := range uint32(4) { // a leadership that moves costs no submit, and the drill does not depend on quiet
+	for shard := range uint32(4) { // a leadership transfer must not fail a submit or disturb the drill
 		op := old.operate("n2", &sealanev1.CreateOperationRequest{OperationId: fmt.Sprintf("transfer-%d", shard), Parameters: &sealanev1.CreateOperationRequest_TransferLeadership{
 			TransferLeadership: &sealanev1.TransferLeadership{Shard: shard},
 		}})
@@ -400,8 +400,8 @@ func TestRestoreOfBackupUnderLoad(t *testing.T) {
 	}
 }
 
-// sameDigests: the digests in a backup are those that the replicas compute. Nothing is sent, but a leadership that moves leaves an entry, and with it another
-// time, in the state: then both are asked again.
+// sameDigests checks that the digests in a backup equal those that the replicas compute. Nothing is sent, but a change
+// of leader adds an entry and so changes the time in the state; then both are read again.
 func sameDigests(t *testing.T, f *fleet) {
 	t.Helper()
 	tries := 0
@@ -419,7 +419,8 @@ func sameDigests(t *testing.T, f *fleet) {
 	})
 }
 
-// known: what was acknowledged before the backup is there under its id, position and key; what came after it is refused by name.
+// known checks that what was acknowledged before the backup is found by id, position and key, and that what came after
+// it is refused with an explanation.
 func known(t *testing.T, f *fleet, before, late []accepted) {
 	t.Helper()
 	n := f.nodes["n2"]
@@ -447,7 +448,8 @@ func known(t *testing.T, f *fleet, before, late []accepted) {
 	}
 }
 
-// sameLater: what was in flight is UNKNOWN with the reason, and what is for later may have been delivered.
+// sameLater checks that what was in flight is UNKNOWN with the reason, and that what is scheduled for later is marked
+// as possibly delivered.
 func sameLater(t *testing.T, f *fleet, hanging, tomorrow client.Accepted) {
 	t.Helper()
 	n := f.nodes["n3"]

@@ -1,4 +1,6 @@
-// Package layering proves the shape of the house: who may import whom, that the pure rooms are pure, and that functions stay readable.
+// Package layering checks the structure of the repository: which package may import which, that the pure packages are
+// pure, and that functions stay short.
 //
-// It may not be imported. It checks invariant I11 (docs/internals/invariants.md). Start at rules.go, which is the whole plan of the house as data.
+// It must not be imported. It checks invariant I11 (docs/internals/invariants.md). Start at rules.go, which holds the
+// rules as data.
 package layering

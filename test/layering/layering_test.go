@@ -165,7 +165,8 @@ func isFloatType(obj types.Object) bool {
 	return ok && obj.Pkg() == nil && (tn.Name() == "float64" || tn.Name() == "float32")
 }
 
-// checkMapRange allows a range over a map only where the line says that the order does not matter, for example because it is sorted next.
+// checkMapRange allows a range over a map only where a comment on the line says that the order does not matter, for
+// example because the result is sorted next.
 func checkMapRange(t *testing.T, p *packages.Package, f *ast.File, n *ast.RangeStmt) {
 	t.Helper()
 	tv, ok := p.TypesInfo.Types[n.X]
@@ -204,7 +205,7 @@ func checkNoSleep(t *testing.T, fset *token.FileSet, f *ast.File) {
 	})
 }
 
-// TestPackages checks what every package must have: a comment that says what it is, and a name that says what belongs in it.
+// TestPackages checks that every package has a package comment and a name that says what belongs in it.
 func TestPackages(t *testing.T) {
 	commented := map[string]bool{}
 	packagesSeen := map[string]bool{}

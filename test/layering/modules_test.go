@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// TestOtherModules holds the rules that need no types over the modules below the repository's own, which exist so that their dependencies are no burden to it.
+// TestOtherModules applies the rules that need no type information to the nested modules. These exist to keep their
+// dependencies out of the main module.
 func TestOtherModules(t *testing.T) {
 	for _, dir := range otherModules {
 		commented, files := false, 0

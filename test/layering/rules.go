@@ -3,15 +3,15 @@ package layering
 // module is the import path of the repository's root.
 const module = "github.com/sealane/sealane"
 
-// room is one package or subtree of the house and what of ours it may import. Subtrees end in "/...".
+// room is the rule for one package or subtree: which of our packages it may import. Subtrees end in "/...".
 type room struct {
 	path string
 	may  []string
 	pure bool
 }
 
-// house lists every room, from the ground up. The first match counts, so a special room stands before the subtree it is in. A package that
-// no room covers fails the test: every line of code belongs somewhere.
+// house lists the rules, lowest layer first. The first match wins, so a specific rule comes before that of its subtree.
+// A package that no rule covers fails the test.
 var house = []room{
 	{path: "internal/rules", pure: true},
 	{path: "policy", pure: true},
@@ -46,16 +46,16 @@ var house = []room{
 	{path: "test/...", may: []string{"..."}},
 }
 
-// otherModules are the modules below this one. They may import what of ours a program outside may, and what tests may.
+// otherModules are the nested modules. They may import what an external program may, and what tests may.
 var otherModules = []string{"test/bench"}
 
-// testsMay is what test files may import beyond their room's rule.
+// testsMay is what test files may import in addition to their package's rule.
 var testsMay = []string{"internal/doctest",
 	"shard/shardtest", "storage/storagetest", "delivery/deliverytest", "replication/peer/peertest", "replication",
 	"server/internal/metrics/metricstest", "shard/host", "shard/logcodec", "delivery/http", "server", "internal/outboxrelay",
 	"server/internal/streams", "sink", "storage", "shard", "policy", "lane", "client", "api/..."}
 
-// impure are the standard packages that no pure room imports.
+// impure are the standard packages that no pure package may import.
 var impure = []string{
 	"os", "net", "net/http", "sync", "sync/atomic", "math/rand", "math/rand/v2", "crypto/rand", "log", "log/slog", "io", "context", "runtime",
 	"syscall", "os/exec", "math", "unsafe", "reflect", "path/filepath", "io/fs", "testing",

@@ -42,8 +42,8 @@ type auditor struct {
 	ordered  map[string][]orderedMessage
 }
 
-// Audit reads the ledger of all messages, page by page, and compares it with what the submitters were told and what the receiver saw. The
-// cluster must have come to rest.
+// Audit reads the ledger of all messages, page by page, and compares it with the submitters' results and the receiver's
+// requests. The cluster must be idle.
 func Audit(ctx context.Context, query sealanev1.QueryServiceClient, submitted []Submitted, seen []Seen) (*Report, error) {
 	return auditLedger(ctx, query, submitted, seen, nil)
 }
@@ -71,7 +71,7 @@ func auditLedger(
 	return a.report, nil
 }
 
-// answers takes in what the submitters were told.
+// answers records the submitters' results.
 func (a *auditor) answers(submitted []Submitted) {
 	r := a.report
 	for i := range submitted {
@@ -127,7 +127,7 @@ func (a *auditor) list(ctx context.Context) ([]string, error) {
 	return ids, nil
 }
 
-// again repeats a read for a while: the audit itself must not depend on one connection.
+// again retries a read for a while, so that the audit does not depend on one connection.
 func again[T any](ctx context.Context, do func(context.Context) (T, error)) (T, error) {
 	var last error
 	for try := 0; try < 10 && ctx.Err() == nil; try++ {
@@ -251,11 +251,11 @@ func (a *auditor) attempt(name string, payload [32]byte, earlier []*sealanev1.At
 	a.permitted(name, earlier, at)
 }
 
-// beforeOwnership is the statement of what was never sent.
+// beforeOwnership is the evidence statement of an attempt that was never sent.
 const beforeOwnership = "BEFORE_OWNERSHIP"
 
-// permitted checks P4: an attempt follows only attempts that certainly had no effect, or unknown ones that the policy or an operator
-// permitted to be repeated.
+// permitted checks that an attempt follows only attempts that certainly had no effect, or UNKNOWN ones that the policy
+// or an operator allowed to be repeated.
 func (a *auditor) permitted(id string, earlier []*sealanev1.Attempt, at *sealanev1.Attempt) {
 	r := a.report
 	for _, e := range earlier {
@@ -273,7 +273,8 @@ func (a *auditor) permitted(id string, earlier []*sealanev1.Attempt, at *sealane
 	}
 }
 
-// requests checks P2 from the receiver's side, and the ledger's words against what the receiver did.
+// requests checks that every request at the receiver has an admission, that no attempt made two, and that the ledger
+// agrees with what the receiver did.
 func (a *auditor) requests(seen []Seen) {
 	r := a.report
 	counts := make(map[attemptKey]int, len(seen))
@@ -298,7 +299,7 @@ func (a *auditor) requests(seen []Seen) {
 	}
 }
 
-// compare holds the ledger's word about one attempt against what the receiver did with it.
+// compare checks the ledger's outcome of one attempt against what the receiver did with it.
 func (a *auditor) compare(name string, s *Seen, at ledgerAttempt) {
 	r := a.report
 	if s.Body != at.payload {

@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// build makes the binary that a test runs, once; SEALANE_TEST_BINARY names one that is there already.
+// build builds the binary that a test runs, once. SEALANE_TEST_BINARY names a prebuilt one.
 func build(t *testing.T, tags string) string {
 	t.Helper()
 	if bin := os.Getenv("SEALANE_TEST_BINARY"); bin != "" {

@@ -15,7 +15,7 @@ import (
 	"github.com/sealane/sealane/test/internal/streamload"
 )
 
-// chaosFor is how long the chaos test harms: a short mix in every run, SEALANE_TEST_CHAOS in nightly.
+// chaosFor is how long the chaos test injects faults: briefly by default, SEALANE_TEST_CHAOS in the nightly run.
 func chaosFor(t *testing.T) time.Duration {
 	t.Helper()
 	v := os.Getenv("SEALANE_TEST_CHAOS")
@@ -29,7 +29,7 @@ func chaosFor(t *testing.T) time.Duration {
 	return d
 }
 
-// network gives namespaces where the machine permits them, and else plain loopback, and says which.
+// network uses namespaces if the machine permits them and loopback otherwise, and logs which.
 func network(t *testing.T, faults func(id string) *Faults) Net {
 	t.Helper()
 	if os.Getenv("SEALANE_TEST_NET") != "loopback" {
@@ -103,8 +103,9 @@ func chaosFaults(t *testing.T, clustered bool) []Fault {
 	return all
 }
 
-// TestChaos harms a cluster of real processes for a while, under load, and then audits: nothing acknowledged is lost, no request is
-// unexplained, all replicas are equal, reads were linearizable, and once the faults have stopped everything due moves.
+// TestChaos injects faults into a cluster of real processes under load, and then audits: nothing acknowledged is lost,
+// no request is unexplained, all replicas are equal, reads were linearizable, and everything due makes progress once
+// the faults have stopped.
 func TestChaos(t *testing.T) {
 	d := chaosFor(t)
 	s := seed(t)
@@ -143,7 +144,7 @@ func chaosNodes(t *testing.T) int {
 	return 0
 }
 
-// finish ends a run, prints its summary, and fails the test for everything that must not be.
+// finish ends a run, prints its summary, and fails the test for every finding.
 func finish(ctx context.Context, t *testing.T, r *Run, events []Event, random *rand.Rand) *Ending {
 	t.Helper()
 	e, err := r.Finish(ctx, random)

@@ -33,13 +33,13 @@ type ClusterOptions struct {
 	Log    func(format string, args ...any)
 }
 
-// Cluster is some nodes as real processes, which a test can hurt one by one.
+// Cluster is a set of nodes that run as real processes, so that a test can inject faults into each.
 type Cluster struct {
 	o    ClusterOptions
 	ca   *Authority
 	mu   sync.Mutex
-	all  []*Member // in the order in which they were made; those that have left too
-	dead []string  // ends that nothing explains: findings
+	all  []*Member // in order of creation, including those that have left
+	dead []string  // unexplained process exits, which are findings
 	logs []io.Closer
 
 	flags []string // see Use
@@ -52,7 +52,7 @@ type Member struct {
 	Site   *Site
 	Dir    string
 	Faults *Faults
-	// MayEnd is set while a fault is at work that may make the process end by itself.
+	// MayEnd is set while an active fault may make the process exit by itself.
 	MayEnd atomic.Bool
 	// Gone is set when the node has left the cluster.
 	Gone atomic.Bool
@@ -91,7 +91,7 @@ func NewCluster(o ClusterOptions) (*Cluster, error) {
 	return c, nil
 }
 
-// place makes the site of a node.
+// place creates the site of a node.
 func (c *Cluster) place(id string) (*Member, error) {
 	s, err := c.o.Net.Site(id)
 	if err != nil {
@@ -100,7 +100,7 @@ func (c *Cluster) place(id string) (*Member, error) {
 	return &Member{ID: id, Site: s, Dir: filepath.Join(c.o.Dir, id), Faults: NewFaults(s)}, nil
 }
 
-// equip makes the process of a node and the client that talks to it alone, and counts it among the members.
+// equip creates a node's process and a client for that node alone, and adds the node to the members.
 func (c *Cluster) equip(m *Member, args ...string) error {
 	args = append([]string{
 		"--node-id", m.ID, "--data-dir", m.Dir, "--grpc-addr", m.Site.GRPC, "--http-addr", m.Site.HTTP, "--peer-addr", m.Site.Peer,
@@ -196,7 +196,7 @@ func (c *Cluster) Start(ctx context.Context) error {
 // called while another goroutine launches nodes.
 func (c *Cluster) Use(binary string, flags ...string) { c.o.Binary, c.flags = binary, flags }
 
-// Launch runs one node with nothing wrong, and watches for its end.
+// Launch starts one node without faults, and watches for its exit.
 func (c *Cluster) Launch(m *Member) error {
 	m.Faults.Forget()
 	m.MayEnd.Store(false)
@@ -215,19 +215,19 @@ func (c *Cluster) Launch(m *Member) error {
 	return nil
 }
 
-// Kill ends a node the hard way. Whatever was wrong with it ends with it.
+// Kill sends SIGKILL to a node. Its injected faults end with it.
 func (c *Cluster) Kill(m *Member) error {
 	m.MayEnd.Store(true)
 	return m.Process.Kill()
 }
 
-// Terminate ends a node the soft way.
+// Terminate stops a node with SIGTERM.
 func (c *Cluster) Terminate(ctx context.Context, m *Member) error {
 	m.MayEnd.Store(true)
 	return m.Process.Terminate(ctx)
 }
 
-// Ends are the ends of processes that nothing explains.
+// Ends returns the unexplained process exits.
 func (c *Cluster) Ends() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -239,7 +239,7 @@ func lastLines(s string, n int) string {
 	return "    " + strings.Join(lines[max(0, len(lines)-n):], "\n    ")
 }
 
-// AwaitReady waits until every member answers and every shard has a leader in the eyes of all.
+// AwaitReady waits until every member answers and knows a leader of every shard.
 func (c *Cluster) AwaitReady(ctx context.Context) error {
 	for _, m := range c.Members() {
 		if err := m.Ready(ctx); err != nil {
@@ -335,7 +335,8 @@ func positionIndex(position string) uint64 {
 	return n
 }
 
-// unfinished tells what a view's placement still lacks: every shard wants so many voters, and no replica on its way in or out.
+// unfinished describes what a view's placement still lacks. Every shard needs the given number of voters, and no
+// replica may be joining or leaving.
 func unfinished(v *sealanev1.Cluster, voters int) string {
 	for _, s := range v.GetShards() {
 		n := 0

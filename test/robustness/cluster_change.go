@@ -12,7 +12,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// ErrOperation: a cluster operation did not come to the end it should. The text says which and why.
+// ErrOperation means that a cluster operation did not end as expected. The text says which and why.
 var ErrOperation = errors.New("robustness: operation")
 
 // dial finds the member by its address, and enters its namespace.

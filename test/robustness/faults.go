@@ -16,18 +16,18 @@ import (
 	"github.com/sealane/sealane/server/fault"
 )
 
-// Link is what is wrong with the connections to one peer.
+// Link describes the faults on the connections to one peer.
 type Link = fault.Link
 
-// Faults steers what is wrong inside one node of the fault build. It remembers what it asked for, so that a node that was started again can
-// be made to suffer as before.
+// Faults controls the faults injected into one node of the fault build. It remembers them, so that they can be applied
+// again after a restart.
 type Faults struct {
 	address string
 	client  *http.Client
 
 	mu   sync.Mutex
 	spec fault.Spec
-	held bool // the process stands still and could not answer
+	held bool // the process is paused and cannot answer
 }
 
 // NewFaults makes the control of one node.
@@ -36,7 +36,7 @@ func NewFaults(s *Site) *Faults {
 	return &Faults{address: s.Faults, client: &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}}
 }
 
-// Set changes what is wrong. Where the node does not run it takes effect with Renew.
+// Set changes the faults. If the node is not running, they take effect with Renew.
 func (f *Faults) Set(ctx context.Context, change func(*fault.Spec)) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -44,7 +44,7 @@ func (f *Faults) Set(ctx context.Context, change func(*fault.Spec)) error {
 	return f.put(ctx)
 }
 
-// Link changes what is wrong with the connections to one peer address.
+// Link changes the faults on the connections to one peer address.
 func (f *Faults) Link(ctx context.Context, peer string, change func(*Link)) error {
 	return f.Set(ctx, func(s *fault.Spec) {
 		if s.Links == nil {
@@ -58,17 +58,17 @@ func (f *Faults) Link(ctx context.Context, peer string, change func(*Link)) erro
 	})
 }
 
-// Renew tells a node that was started again what is wrong.
+// Renew applies the faults again to a restarted node.
 func (f *Faults) Renew(ctx context.Context) error { return f.Set(ctx, func(*fault.Spec) {}) }
 
-// Hold keeps what is asked for from now on until Release: the process is about to be stopped.
+// Hold defers changes until Release, because the process is about to be paused.
 func (f *Faults) Hold() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.held = true
 }
 
-// Release tells a process that runs again what was asked for meanwhile.
+// Release sends the deferred changes to the resumed process.
 func (f *Faults) Release(ctx context.Context) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -76,14 +76,14 @@ func (f *Faults) Release(ctx context.Context) error {
 	return f.put(ctx)
 }
 
-// Forget drops what was asked for, without telling the node: it is about to be started again.
+// Forget drops the faults without telling the node, which is about to be restarted.
 func (f *Faults) Forget() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.spec = fault.Spec{}
 }
 
-// putTries is how often the endpoint of a node is asked: a process that was paused, or a busy machine, may let a call time out.
+// putTries is how often a node's endpoint is tried. A paused process or a busy machine may make a call time out.
 const putTries = 4
 
 func (f *Faults) put(ctx context.Context) (err error) {
@@ -109,7 +109,7 @@ func (f *Faults) putOnce(ctx context.Context) error {
 	}
 	r, err := f.client.Do(q)
 	if errors.Is(err, syscall.ECONNREFUSED) {
-		return nil // the node is down and suffers nothing; Renew tells it when it is back
+		return nil // the node is down; Renew applies the faults when it is back
 	}
 	if err != nil {
 		return err
@@ -122,7 +122,7 @@ func (f *Faults) putOnce(ctx context.Context) error {
 	return nil
 }
 
-// Counts tells how often each fault acted in the process that runs now.
+// Counts returns how often each fault has fired in the current process.
 func (f *Faults) Counts(ctx context.Context) (map[string]uint64, error) {
 	q, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+f.address+"/", nil)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/sealane/sealane/test/internal/streamload"
 )
 
-// moveWithin is how long a due message may wait once the faults have stopped (I22).
+// moveWithin is how long a due message may wait once the faults have stopped.
 const moveWithin = 10 * time.Second
 
 // Ending is what the last phase of a run found.
@@ -22,8 +22,8 @@ type Ending struct {
 	Audit     *Report
 	Whole     time.Duration // until every shard took a write
 	Drained   time.Duration // until nothing was due any more
-	WorstWait time.Duration // the longest that a lane with due work stood still, since then
-	WorstLane string        // where, and what the lane said about it
+	WorstWait time.Duration // the longest stall of a lane with due work, since then
+	WorstLane string        // that lane, and its own explanation
 	Digests   string
 	Footprint []Footprint
 
@@ -78,8 +78,8 @@ func (r *Run) Finish(ctx context.Context, random *rand.Rand) (*Ending, error) {
 	return e, err
 }
 
-// motion tells how long lanes with due work have stood still: nothing of them changed, not even when the next message is due. A lane that works off a
-// backlog moves, however long that takes.
+// motion tracks how long lanes with due work have stalled: nothing about them changed, not even their next due time. A
+// lane that works off a backlog is making progress, however long that takes.
 type motion map[string]rest
 
 type rest struct {
@@ -96,7 +96,8 @@ func (m motion) still(l *sealanev1.Lane) time.Duration {
 	return time.Since(m[lane].since)
 }
 
-// drain waits until nothing is left to do, and watches that what is due moves. While the probes go on, theirs never is empty.
+// drain waits until nothing is left to do, and checks that due work makes progress. The probes' lanes are never empty
+// while the probes run.
 func (r *Run) drain(ctx context.Context, e *Ending, probing bool) error {
 	began, lanes := time.Now(), motion{}
 	for {
@@ -120,7 +121,7 @@ func (r *Run) drain(ctx context.Context, e *Ending, probing bool) error {
 	}
 }
 
-// waiting shows messages of a lane that are not at an end, for the report.
+// waiting lists a lane's unfinished messages, for the report.
 func (r *Run) waiting(ctx context.Context, lane string) string {
 	name, _, _ := strings.Cut(lane, "/")
 	var b strings.Builder
@@ -138,8 +139,9 @@ func (r *Run) waiting(ctx context.Context, lane string) string {
 	return b.String()
 }
 
-// backlog looks at every lane but that of the registers: what is left to do, and which lane with due work has stood still for longest. What cannot be
-// sent anywhere is left to do until it expires, and does not count as waiting.
+// backlog examines every lane except that of the registers. It returns what is left to do, and which lane with due work
+// has stalled for longest. A message that cannot be sent anywhere is left to do until it expires, but does not count as
+// stalled.
 func (r *Run) backlog(ctx context.Context, lanes motion, probing bool) (wait time.Duration, where, left string, err error) {
 	q := &sealanev1.ListLanesRequest{PageSize: 1000, Consistency: sealanev1.Consistency_linearizable}
 	for {
@@ -178,7 +180,7 @@ func (r *Run) compare(ctx context.Context, when string) string {
 	defer cancel()
 	op, err := r.VerifyDigests(ctx)
 	if errors.Is(err, ErrOperation) && op.GetProgress().GetFailed() == 0 && op.GetProgress().GetApplied() > 0 {
-		err = nil // some replicas could not be compared, since they were filled over the mark: that is not unequal
+		err = nil // replicas that got a snapshot past the mark cannot be compared, which is no mismatch
 	}
 	if err != nil {
 		r.Problem("digests %s: %v", when, err)

@@ -15,13 +15,13 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 )
 
-// kills is how often the node is killed: a few in every run, SEALANE_TEST_KILLS in nightly.
+// kills is how often the node is killed: a few times by default, SEALANE_TEST_KILLS in the nightly run.
 func kills(t *testing.T) int {
 	t.Helper()
 	return number(t, "SEALANE_TEST_KILLS", 12, 10_000)
 }
 
-// number reads how much of something a run wants from its environment: 1 to most, or the usual.
+// number reads a count from 1 to most from the environment, or returns the default.
 func number(t *testing.T, variable string, usual, most int) int {
 	t.Helper()
 	v := os.Getenv(variable)
@@ -47,8 +47,8 @@ func seed(t *testing.T) uint64 {
 	return uint64(time.Now().UnixNano())
 }
 
-// TestKillAudit kills a node under load again and again, then audits: every acknowledged submit is in exactly one state, every request the
-// receiver saw has its admission, nothing is lost, no duplicate is unexplained (issue: "Kill -9 two hundred times").
+// TestKillAudit repeatedly kills a node under load, then audits: every acknowledged submit is in exactly one state,
+// every request at the receiver has an admission, nothing is lost, and no duplicate is unexplained.
 func TestKillAudit(t *testing.T) {
 	n, s := kills(t), seed(t)
 	t.Logf("repeat with: SEALANE_TEST_KILLS=%d SEALANE_TEST_SEED=%d go test -count=1 -run TestKillAudit -v ./test/robustness", n, s)
@@ -111,7 +111,7 @@ func destinations(ctx context.Context, t *testing.T, node *Process, url string) 
 	return applyAll(ctx, t, node, hold, retry)
 }
 
-// patient is a destination that many failures neither stop nor delay for long.
+// patient returns a destination that keeps retrying quickly through many failures.
 func patient(name, url string) *sealanev1.Destination {
 	return &sealanev1.Destination{
 		Name:    name,

@@ -10,42 +10,43 @@ import (
 	"time"
 )
 
-// Fault is one kind of harm.
+// Fault is one kind of injected failure.
 type Fault struct {
-	Name string // with its number in the test plan
-	// Weight is how often it is drawn, against the others.
+	Name string // for reports and SEALANE_TEST_FAULTS
+	// Weight is its relative probability of being chosen.
 	Weight int
-	// Hold is how long it lasts, from and to.
+	// Hold is its shortest and longest duration.
 	Hold [2]time.Duration
-	// Planned says that it is an operator's ordinary act: no attempt may become UNKNOWN by it.
+	// Planned marks an ordinary operator action, which must not make any attempt UNKNOWN.
 	Planned bool
-	// Alone says that no other fault may be at work at the same time.
+	// Alone means that no other fault may be active at the same time.
 	Alone bool
-	// Do does the harm and returns what it did and how it is undone; undo may be nil.
+	// Do injects the fault, and returns a description and the function that undoes it. undo may be nil.
 	Do func(ctx context.Context, r *Run, random *rand.Rand) (what string, undo func(context.Context) error, err error)
 }
 
-// Event is one fault that was done, and what it cost.
+// Event is one injected fault and its impact.
 type Event struct {
 	Fault            string
 	What             string
 	Began, Healed    time.Time
-	WriteGap, Resume time.Duration // longest time without a write of some shard; from healing until all shards took one
+	WriteGap, Resume time.Duration // longest write outage of a shard; time from healing until all shards took a write
 	Planned          bool
 	Err              error
 }
 
-// undone is a fault at work.
+// undone is an active fault.
 type undone struct {
 	event *Event
 	undo  func(context.Context) error
 	until time.Time
 }
 
-// recoverWithin is how long the cluster may take, after the faults have stopped, until every shard takes a write (I20).
+// recoverWithin is how long every shard may take to accept a write after the faults have stopped.
 const recoverWithin = 30 * time.Second
 
-// Harm does one fault after another, sometimes two at a time, until the time is over, and waits after each for the cluster to be whole.
+// Harm injects one fault after another, sometimes two at a time, until the time is over. After each round it waits for
+// the cluster to recover.
 func (r *Run) Harm(ctx context.Context, faults []Fault, random *rand.Rand, until time.Time) []Event {
 	var events []Event
 	for n := 1; time.Now().Before(until) && ctx.Err() == nil; n++ {
@@ -68,7 +69,7 @@ func (r *Run) Harm(ctx context.Context, faults []Fault, random *rand.Rand, until
 	return events
 }
 
-// compareEvery is after how many rounds the replicas are compared: later a snapshot may cover up what was unequal.
+// compareEvery is the number of rounds between comparisons of the replicas. Later a snapshot may hide a mismatch.
 const compareEvery = 10
 
 func draw(faults []Fault, random *rand.Rand) Fault {
@@ -86,7 +87,7 @@ func draw(faults []Fault, random *rand.Rand) Fault {
 	panic("unreachable: weights are positive")
 }
 
-// round does some faults together, undoes them, brings back who has died, and waits until every shard takes writes.
+// round injects some faults together, undoes them, restarts dead nodes, and waits until every shard takes writes.
 func (r *Run) round(ctx context.Context, faults []Fault, random *rand.Rand) []Event {
 	began := time.Now()
 	var active []undone
@@ -94,7 +95,7 @@ func (r *Run) round(ctx context.Context, faults []Fault, random *rand.Rand) []Ev
 		e := &Event{Fault: f.Name, Began: time.Now(), Planned: f.Planned}
 		patience, beside := 3*time.Minute, f.Planned && len(faults) > 1
 		if beside {
-			patience = 10 * time.Second // the other fault may have taken the majority, and is undone only when both were done
+			patience = 10 * time.Second // the other fault may have removed the majority, and is undone only after both
 		}
 		limit, cancel := context.WithTimeout(ctx, patience)
 		what, undo, err := f.Do(limit, r, random)
@@ -103,7 +104,7 @@ func (r *Run) round(ctx context.Context, faults []Fault, random *rand.Rand) []Ev
 			what, err = what+", waits for the other fault's end", nil
 		}
 		if errors.Is(err, errNobody) && len(faults) > 1 {
-			what, err = "nobody was left", nil // the other fault of the round had taken all
+			what, err = "nobody was left", nil // the round's other fault took all nodes down
 		}
 		e.What, e.Err = what, err
 		hold := f.Hold[0]

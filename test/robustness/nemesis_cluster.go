@@ -44,7 +44,7 @@ func clusterFaults() []Fault {
 func flap(ctx context.Context, r *Run, random *rand.Rand) (string, func(context.Context) error, error) {
 	until, n := time.Now().Add(time.Duration(2+random.IntN(3))*time.Second), 0
 	for time.Now().Before(until) {
-		// A refusal is no harm: the shard may be between two leaders. What counts is what the audit says.
+		// A refusal is fine: the shard may be between two leaders. The audit decides.
 		call, cancel := context.WithTimeout(ctx, 5*time.Second)
 		if err := r.Transfer(call, uint32(random.IntN(int(r.o.Shards))), ""); err == nil {
 			n++
@@ -73,7 +73,7 @@ func cutTransfer(ctx context.Context, r *Run, random *rand.Rand) (string, func(c
 		defer close(done)
 		call, cancel := context.WithTimeout(ctx, 10*time.Second)
 		defer cancel()
-		_ = r.Transfer(call, shard, target.ID) // it may fail: that is what is tried
+		_ = r.Transfer(call, shard, target.ID) // failing is the point of this fault
 	}()
 	pause(ctx, time.Duration(random.IntN(60))*time.Millisecond)
 	list := both([]string{leader.ID}, []string{target.ID})
@@ -147,7 +147,7 @@ func (c *Cluster) AwaitReplicas(ctx context.Context) error {
 	}
 }
 
-// removedWhileCutOff removes a node that cannot hear of it, and lets it return.
+// removedWhileCutOff removes a partitioned node, and then heals the partition.
 func removedWhileCutOff(ctx context.Context, r *Run, random *rand.Rand) (string, func(context.Context) error, error) {
 	m := r.Pick(random)
 	if m == nil {
@@ -164,7 +164,7 @@ func removedWhileCutOff(ctx context.Context, r *Run, random *rand.Rand) (string,
 	if err := r.o.Net.Plug(ctx, m.ID); err != nil {
 		return m.ID, nil, err
 	}
-	pause(ctx, 3*time.Second) // it disturbs, if it can
+	pause(ctx, 3*time.Second) // gives it time to disturb the cluster
 	if err := r.Kill(m); err != nil {
 		return m.ID, nil, err
 	}
@@ -196,7 +196,8 @@ func wiped(ctx context.Context, r *Run, random *rand.Rand) (string, func(context
 	case <-m.Ended():
 	case <-waiting.Done():
 		if out := m.Output(); strings.Contains(out, "waiting for the other nodes of the initial cluster") || strings.Contains(out, "waiting to join the cluster") {
-			// The nodes that it was told to ask have left the cluster, so nobody can tell it; it founds nothing without them, and takes no part.
+			// The nodes in its configuration have left the cluster, so none can refuse it. Without them it founds
+			// nothing and takes no part.
 			if err := r.Kill(m); err != nil {
 				return m.ID, nil, err
 			}
@@ -207,7 +208,7 @@ func wiped(ctx context.Context, r *Run, random *rand.Rand) (string, func(context
 	return m.ID + ", refused and replaced", nil, r.Replace(ctx, m)
 }
 
-// torn writes a part of a record at the end of the newest write-ahead log, as a loss of power does: the start must get over it.
+// torn appends a partial record to the newest write-ahead log, as a power loss does. The node must start despite it.
 func torn(_ context.Context, r *Run, random *rand.Rand) (string, func(context.Context) error, error) {
 	m := r.Pick(random)
 	if m == nil {
@@ -251,8 +252,9 @@ func newest(dir, suffix string) (string, error) {
 	return found, err
 }
 
-// flipped flips one bit in one file at rest. The node must notice and stop, now or when it reads there, or live with it where the bit means
-// nothing; it must never serve what is wrong. It is replaced in the end: a damaged directory is not trusted again.
+// flipped flips one bit in one file of a stopped node. The node must notice and stop, at startup or when it reads
+// there, unless the bit is unused. It must never serve wrong data. It is replaced in the end, because a damaged
+// directory is not trusted again.
 func flipped(ctx context.Context, r *Run, random *rand.Rand) (string, func(context.Context) error, error) {
 	m := r.Pick(random)
 	if m == nil {

@@ -58,7 +58,8 @@ func diskFaults() []Fault {
 	}
 }
 
-// suffer makes something wrong inside some nodes; undoing it touches nothing else that may be wrong with them. mayEnd says that the process may stop for it.
+// suffer injects a fault into some nodes. Undoing it leaves their other faults in place. mayEnd means that the fault
+// may stop the process.
 func (r *Run) suffer(
 	ctx context.Context, members []*Member, what string, mayEnd bool, change func(*fault.Spec),
 ) (string, func(context.Context) error, error) {

@@ -106,7 +106,7 @@ func oneWay(ids []string) ([]cut, string) {
 	return []cut{{ids[0], ids[1]}}, fmt.Sprintf("%s does not reach %s", ids[0], ids[1])
 }
 
-// deaf hears nobody and is heard by all; mute is the other way round.
+// deaf drops all traffic to a node but none from it; mute does the opposite.
 func deaf(ids []string) (out []cut, what string) {
 	for _, other := range ids[1:] {
 		out = append(out, cut{other, ids[0]})
@@ -121,7 +121,7 @@ func mute(ids []string) (out []cut, what string) {
 	return out, ids[0]
 }
 
-// links sets what is wrong with all links of some nodes. A wildcard cannot clash with the cuts of single peers.
+// links sets a fault on all links of some nodes. A wildcard cannot clash with the cuts of single peers.
 func (r *Run) links(ctx context.Context, members []*Member, link Link) (func(context.Context) error, error) {
 	set := func(ctx context.Context, k Link) error {
 		var last error

@@ -86,7 +86,7 @@ func (r *Run) killSeveral(random *rand.Rand, n int) (string, func(context.Contex
 	return idsOf(members), nil, nil
 }
 
-// stopAll sends SIGTERM to all at once: the last ones have no majority to hand anything over to, and must come to their end all the same.
+// stopAll sends SIGTERM to all nodes at once. The last ones have no majority to hand over to, and must still exit.
 func stopAll(ctx context.Context, r *Run, random *rand.Rand) (string, func(context.Context) error, error) {
 	members := r.several(random, len(r.Members()))
 	for _, m := range members {
@@ -115,7 +115,7 @@ func freeze(ctx context.Context, r *Run, random *rand.Rand) (string, func(contex
 	return m.ID, thaw, m.Signal(syscall.SIGSTOP)
 }
 
-// RollingRestart stops each member softly and starts it again, and waits each time until every shard takes writes.
+// RollingRestart gracefully restarts each member in turn, and waits each time until every shard takes writes.
 func (r *Run) RollingRestart(ctx context.Context) error {
 	for _, m := range r.Members() {
 		if err := r.Restart(ctx, m); err != nil {
@@ -141,7 +141,7 @@ func (c *Cluster) Restart(ctx context.Context, m *Member) error {
 	return c.AwaitCaughtUp(ctx, m)
 }
 
-// AwaitCaughtUp waits until a member's own view says that it has applied what the leaders had when it was asked first.
+// AwaitCaughtUp waits until a member reports that it has applied what the leaders had at the first check.
 func (c *Cluster) AwaitCaughtUp(ctx context.Context, m *Member) error {
 	want := map[uint32]uint64{}
 	for _, v := range c.View(ctx) {

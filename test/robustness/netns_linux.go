@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrNoNamespaces: this machine does not let the test make network namespaces. The text says what failed.
+// ErrNoNamespaces means that this machine does not let the test create network namespaces. The text says what failed.
 var ErrNoNamespaces = errors.New("robustness: no network namespaces here")
 
 // namePrefix begins the names of all namespaces of these tests; the process id follows, so that left-over ones are recognised.
@@ -29,9 +29,9 @@ const bridgeHardware = "02:77:00:00:00:fe"
 // nobodysHardware is a link address that no interface has: what is sent to it disappears.
 const nobodysHardware = "02:00:00:00:00:01"
 
-// Namespaces gives every node its own network namespace, joined by a bridge in a hub. Peers and the receiver talk over the bridge, the public
-// doors stay on each namespace's loopback. A cut in one direction is a wrong neighbour entry, a pulled cable is a link set down: both are
-// silent, as in reality.
+// Namespaces gives every node its own network namespace, joined by a bridge in a hub namespace. Peers and the receiver
+// talk over the bridge; the client ports stay on each namespace's loopback. A one-way cut is a wrong neighbour entry,
+// and a pulled cable is a link set down. Both are silent, as in reality.
 type Namespaces struct {
 	prefix string
 	hub    *namespace
@@ -75,7 +75,7 @@ func NewNamespaces() (Net, error) {
 func sweep() {
 	out, err := exec.Command("ip", "netns", "list").Output()
 	if err != nil {
-		return // making the hub will say what is wrong
+		return // creating the hub will report the problem
 	}
 	for line := range strings.Lines(string(out)) {
 		name, _, _ := strings.Cut(strings.TrimSpace(line), " ")
@@ -123,7 +123,8 @@ func (n *Namespaces) add(id string, number int) (*namespace, error) {
 
 func (s *namespace) address() string { return fmt.Sprintf("10.77.0.%d", s.number) }
 
-// enter runs f on an operating system thread inside the namespace. The thread is thrown away after it: none can stray.
+// enter runs f on an operating system thread inside the namespace. The thread is discarded afterwards, so no other
+// goroutine runs in the namespace.
 func (s *namespace) enter(f func() error) error {
 	done := make(chan error, 1)
 	go func() {
@@ -160,7 +161,8 @@ func (n *Namespaces) Site(id string) (*Site, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The doors are on loopback in every namespace, on ports of their own, so that the address alone names the node.
+	// The client ports are on each namespace's loopback. Their numbers are unique, so the address alone identifies the
+	// node.
 	return &Site{
 		ID: id, GRPC: fmt.Sprintf("127.0.0.1:%d", 7400+10*number), HTTP: fmt.Sprintf("127.0.0.1:%d", 7401+10*number),
 		Peer: s.address() + ":7452", Faults: fmt.Sprintf("127.0.0.1:%d", 7403+10*number), Dial: s.dial, Launch: s.launch,
@@ -200,7 +202,7 @@ func (n *Namespaces) node(id string) (*namespace, error) {
 	return nil, fmt.Errorf("no namespace for %s", id)
 }
 
-// Block makes a node send what is for another to nobody.
+// Block makes one node's packets to another disappear.
 func (n *Namespaces) Block(_ context.Context, from, to string) error {
 	a, err := n.node(from)
 	if err != nil {
@@ -213,7 +215,7 @@ func (n *Namespaces) Block(_ context.Context, from, to string) error {
 	return ip("-n", a.name, "neigh", "replace", b.address(), "lladdr", nobodysHardware, "dev", "eth0", "nud", "permanent")
 }
 
-// Unblock lets it find the other again.
+// Unblock undoes Block.
 func (n *Namespaces) Unblock(_ context.Context, from, to string) error {
 	a, err := n.node(from)
 	if err != nil {

@@ -43,7 +43,7 @@ func TestNamespaces(t *testing.T) {
 	}
 	arrives := func(from, to int) bool {
 		t.Helper()
-		for range 3 { // the first one may only look for its neighbour
+		for range 3 { // the first packet may only trigger neighbour discovery
 			_, _ = conns[from].WriteTo([]byte("x"), addresses[to]) // a pulled cable may be an error here
 			if err := conns[to].SetReadDeadline(time.Now().Add(100 * time.Millisecond)); err != nil {
 				t.Fatal(err)
@@ -85,7 +85,7 @@ func TestNamespaces(t *testing.T) {
 	hubIsReached(ctx, t, n)
 }
 
-// hubIsReached dials the receiver's place from inside a namespace.
+// hubIsReached dials the receiver's address from inside a namespace.
 func hubIsReached(ctx context.Context, t *testing.T, n Net) {
 	t.Helper()
 	l, err := n.Listen()

@@ -4,8 +4,8 @@ package robustness
 
 import "errors"
 
-// ErrNoNamespaces: this system has no network namespaces.
+// ErrNoNamespaces means that this system has no network namespaces.
 var ErrNoNamespaces = errors.New("robustness: no network namespaces here: not Linux")
 
-// NewNamespaces says so.
+// NewNamespaces returns ErrNoNamespaces.
 func NewNamespaces() (Net, error) { return nil, ErrNoNamespaces }

@@ -8,13 +8,14 @@ import (
 	"time"
 )
 
-// rounds is how often a scenario repeats what it does: a few times in every run, SEALANE_TEST_ROUNDS in nightly.
+// rounds is how often a scenario is repeated: a few times by default, SEALANE_TEST_ROUNDS in the nightly run.
 func rounds(t *testing.T) int {
 	t.Helper()
 	return number(t, "SEALANE_TEST_ROUNDS", 3, 1000)
 }
 
-// startScenario starts three nodes, with probes that are close enough to measure gaps, and a load that knows the whole cluster only.
+// startScenario starts three nodes, with probes frequent enough to measure gaps, and a load that uses only the
+// cluster-wide client.
 func startScenario(t *testing.T, change func(*RunOptions)) (context.Context, *Run) {
 	t.Helper()
 	s := seed(t)
@@ -34,7 +35,7 @@ func startScenario(t *testing.T, change func(*RunOptions)) (context.Context, *Ru
 	return ctx, r
 }
 
-// mustPlan checks what operator's acts may never cost.
+// mustPlan fails the test for any disruption that planned operations must not cause.
 func mustPlan(t *testing.T, r *Run, e *Ending) {
 	t.Helper()
 	for _, d := range r.disruptions(e) {

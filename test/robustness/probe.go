@@ -41,7 +41,8 @@ func ProbeName(shard, shards uint32) string {
 	}
 }
 
-// Run probes until the context ends. Each probe has a second, and several may wait at a time: a slow one does not hide how long it took.
+// Run probes until the context ends. Each probe has a one-second timeout. Several may be in flight, so a slow one does
+// not delay the next.
 func (p *Probe) Run(ctx context.Context) {
 	p.began = map[string]int64{}
 	p.wg.Go(func() {
@@ -90,7 +91,7 @@ func (p *Probe) one(ctx context.Context, n int) {
 	p.Record(s)
 }
 
-// WrittenSince tells when the first probe that began at or after a time was accepted.
+// WrittenSince returns when the first probe that began at or after a time was accepted.
 func (p *Probe) WrittenSince(t time.Time) (time.Time, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -113,7 +114,7 @@ func (p *Probe) Gap(from, to time.Time) time.Duration {
 	return longestGap(ends, from, to)
 }
 
-// SentSince tells when the receiver got the first probe that was submitted at or after a time.
+// SentSince returns when the receiver got the first probe that was submitted at or after a time.
 func (p *Probe) SentSince(r *Receiver, t time.Time) (time.Time, bool) {
 	for _, s := range r.Since(t, "/"+p.Destination) {
 		id := s.WebhookID[:max(0, len(s.WebhookID)-2)]

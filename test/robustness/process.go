@@ -30,8 +30,8 @@ type Spec struct {
 	Binary string
 	Args   []string // after `serve`
 	Env    []string // beside the environment of the test
-	GRPC   string   // where its gRPC door listens
-	HTTP   string   // where its HTTP door does
+	GRPC   string   // its gRPC address
+	HTTP   string   // its HTTP address
 	// Dial opens a connection to the process; nil is plain TCP. Launch starts the command; nil starts it here.
 	Dial   func(ctx context.Context, address string) (net.Conn, error)
 	Launch func(*exec.Cmd) error
@@ -152,12 +152,13 @@ func (p *Process) launch(binary string, flags []string) error {
 	return nil
 }
 
-// Environment leaves out the variables that steer these tests: a node takes SEALANE_… as its own and refuses what it does not know.
+// Environment omits the variables that control these tests, because a node refuses SEALANE_… variables that it does not
+// know.
 func Environment() []string {
 	return slices.DeleteFunc(os.Environ(), func(kv string) bool { return strings.HasPrefix(kv, "SEALANE_") })
 }
 
-// ErrEnded: the process ended while it was waited for.
+// ErrEnded means that the process exited while it was awaited.
 var ErrEnded = errors.New("robustness: the process has ended")
 
 // Ready polls with short calls until the node answers, ends, or the context ends.
@@ -191,14 +192,14 @@ func (p *Process) Ended() <-chan struct{} {
 	return p.ended
 }
 
-// Why tells how the process ended: nil for exit code 0, or while it runs.
+// Why returns the process's exit error: nil for exit code 0, or while it runs.
 func (p *Process) Why() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.why
 }
 
-// Signal sends a signal. No process is no error: it may have ended by itself.
+// Signal sends a signal. A missing process is not an error, since it may have exited by itself.
 func (p *Process) Signal(s syscall.Signal) error {
 	pid := p.PID()
 	if pid == 0 {
@@ -227,7 +228,8 @@ func (p *Process) Terminate(ctx context.Context) error {
 	return p.AwaitEnd(ctx)
 }
 
-// AwaitEnd waits for the end of a node that has had SIGTERM, and gives what Terminate gives. A second signal would cut the stop short.
+// AwaitEnd waits for a node that has already had SIGTERM, and returns the same as Terminate. A second signal would cut
+// the shutdown short.
 func (p *Process) AwaitEnd(ctx context.Context) error {
 	select {
 	case <-p.Ended():
@@ -252,7 +254,7 @@ func (p *Process) PID() int {
 	return p.cmd.Process.Pid
 }
 
-// Running tells whether the process is there.
+// Running reports whether the process is running.
 func (p *Process) Running() bool { return p.PID() != 0 }
 
 // Output is the last of what the process printed.

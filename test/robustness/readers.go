@@ -72,7 +72,7 @@ func (r *Readers) one(ctx context.Context, random *rand.Rand) {
 	}
 }
 
-// Violations are what must not be.
+// Violations returns the incorrect reads.
 func (r *Readers) Violations() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()

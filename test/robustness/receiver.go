@@ -34,12 +34,12 @@ type Seen struct {
 	Answer    int // a status, or one of the constants above
 }
 
-// Took tells whether the receiver acted on the request as if all was well, whatever the sender learned.
+// Took reports whether the receiver processed the request, whatever the sender learned.
 func (s Seen) Took() bool {
 	return s.Answer >= 200 && s.Answer <= 299 || s.Answer <= Late
 }
 
-// share is how often of a hundred something is answered.
+// share is the percentage of requests that get one kind of answer.
 type share struct{ percent, answer int }
 
 // Receiver is a webhook endpoint whose answers are drawn from a seed. It belongs to the test process and survives every kill of a node. The
@@ -53,7 +53,7 @@ type Receiver struct {
 	url    string
 }
 
-// behaviours are the answers by the beginning of the last part of the path; the rest is 200.
+// behaviours maps a prefix of the path's last segment to its answers. The remaining requests get 200.
 var behaviours = map[string][]share{
 	"":           {{3, Dropped}, {5, 500}, {1, 422}, {1, 502}, {1, Truncated}, {1, Doubled}, {1, Dripping}},
 	"probe":      {},
@@ -154,7 +154,7 @@ func (r *Receiver) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	case Hung:
 		<-q.Context().Done()
 	case Late:
-		select { // the sender gives up first and closes its side; what is answered then finds nobody
+		select { // the sender gives up and closes first, so the answer reaches nobody
 		case <-q.Context().Done():
 		case <-r.calm:
 		}
@@ -166,7 +166,7 @@ func (r *Receiver) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	}
 }
 
-// raw answers past the HTTP library. Errors do not matter: the sender may have gone.
+// raw answers on the connection, bypassing net/http. Errors are ignored, since the sender may be gone.
 func raw(w http.ResponseWriter, answer int) {
 	h, ok := w.(http.Hijacker)
 	if !ok {
@@ -200,7 +200,7 @@ func drip(buf *bufio.ReadWriter, text string) {
 	}
 }
 
-// record draws the answer and writes the request down, before anything is sent back.
+// record chooses the answer and records the request, before anything is sent back.
 func (r *Receiver) record(q *http.Request, body []byte) int {
 	attempt, _ := strconv.Atoi(q.Header.Get("Sealane-Attempt"))
 	r.mu.Lock()

@@ -15,16 +15,17 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
-// Bounds of one register's life. Few open writes keep the judgement cheap: each may have taken effect at any later time.
+// Bounds of one register's history. Few open writes keep the check cheap, since each may have taken effect at any later
+// time.
 const (
 	registerOps  = 200
 	registerOpen = 8
 	registerLife = 20 * time.Second
 )
 
-// Registers use messages as registers: a message scheduled far ahead is rescheduled by several writers, each to a time of its own, and read
-// back, linearizably, on random nodes. What was read and when goes to porcupine. A write without a verdict stays open. Reads at a position
-// are checked on the spot: they must not be older than the write that answered with it.
+// Registers use messages as registers. Several writers reschedule a far-future message, each to a unique time, and it
+// is read back linearizably on random nodes. Porcupine checks the history, in which a write without a verdict stays
+// open. Reads at a position are checked at once: they must not be older than the write that returned the position.
 type Registers struct {
 	Cluster *Cluster
 	Seed    uint64
@@ -61,7 +62,7 @@ type registerOutput struct {
 	registerState
 }
 
-// registerModel judges: a write makes the next generation, a read returns the newest.
+// registerModel is the specification: a write makes the next generation, and a read returns the newest.
 var registerModel = porcupine.Model{
 	Init: func() any { return registerState{generation: 1} },
 	Step: func(state, input, output any) (bool, any) {
@@ -261,7 +262,7 @@ func (g *Registers) violate(format string, args ...any) {
 	g.violation = append(g.violation, fmt.Sprintf(format, args...))
 }
 
-// judge gives a history to porcupine.
+// judge checks a history with porcupine.
 func (g *Registers) judge(key string, ops []porcupine.Operation) {
 	result, _ := porcupine.CheckOperationsVerbose(registerModel, ops, 20*time.Second)
 	g.mu.Lock()
@@ -303,7 +304,7 @@ func (g *Registers) discard(ctx context.Context, id string) {
 	}
 }
 
-// Violations are what must not be.
+// Violations returns the consistency violations found.
 func (g *Registers) Violations() []string {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -10,7 +10,8 @@ import (
 	"github.com/sealane/sealane/server/fault"
 )
 
-// TestReleaseHasNoFaults looks into both builds: what injects faults is in the one that asks for it, and nothing of it is in the other.
+// TestReleaseHasNoFaults inspects both builds: the fault injection code is in the fault build, and none of it is in the
+// release build.
 func TestReleaseHasNoFaults(t *testing.T) {
 	if os.Getenv("SEALANE_TEST_BINARY") != "" {
 		t.Skip("SEALANE_TEST_BINARY is set: there is one binary only, and nobody knows which")

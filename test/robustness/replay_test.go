@@ -13,8 +13,9 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// mayGrow bounds how much more memory a node may hold during a replay than it held when the dead letters had just been made. It is room for what fills
-// once and stays so, the store's tables in memory and garbage between two collections; a replay that kept 4 KiB of each of 100 000 would exceed it.
+// mayGrow bounds how much a node's memory may grow during a replay, from just after the dead letters were made. It
+// allows for one-time growth: the store's memtables and garbage between two collections. A replay that kept 4 KiB for
+// each of 100 000 messages would exceed it.
 const mayGrow = 256 << 20
 
 // bulk is one replay of everything that a node has, which is interrupted by kills.
@@ -28,8 +29,8 @@ type bulk struct {
 	most     int // memory seen during the replay, bytes
 }
 
-// TestReplayAudit replays dead letters at a set rate and kills the node twice meanwhile. The replay must go on by itself, and both the ledger and the
-// receiver must know of exactly one replay of each (issue: "Bulk replay of 100 000 dead letters at a set rate, interrupted by a kill, resumed").
+// TestReplayAudit replays dead letters at a set rate and kills the node twice meanwhile. The replay must resume by
+// itself, and both the ledger and the receiver must show exactly one replay of each.
 func TestReplayAudit(t *testing.T) {
 	n, s := number(t, "SEALANE_TEST_DEAD_LETTERS", 2000, 1_000_000), seed(t)
 	t.Logf("repeat with: SEALANE_TEST_DEAD_LETTERS=%d SEALANE_TEST_SEED=%d go test -count=1 -timeout 30m -run TestReplayAudit -v ./test/robustness", n, s)
@@ -156,7 +157,7 @@ func (b *bulk) await(ctx context.Context, t *testing.T, enough func(*sealanev1.O
 	}
 }
 
-// point writes down how much memory the node holds, and how far the receiver is.
+// point records the node's memory and the receiver's progress.
 func (b *bulk) point(ctx context.Context, t *testing.T, when string) int {
 	t.Helper()
 	const resident = "process_resident_memory_bytes"
@@ -171,7 +172,8 @@ func (b *bulk) point(ctx context.Context, t *testing.T, when string) int {
 	return int(m[resident])
 }
 
-// once checks that everything was replayed, and nothing twice: by the messages, by the lanes' books, and by what the receiver accepted.
+// once checks that everything was replayed exactly once, according to the messages, the lanes' counters and the
+// receiver.
 func (b *bulk) once(ctx context.Context, t *testing.T, report *Report) {
 	t.Helper()
 	if want := "SUBMIT; REPLAY bulk; "; len(report.Histories) != 1 || report.Histories[want] != b.total {

@@ -31,7 +31,7 @@ func newReport() *Report {
 	return &Report{States: map[string]int{}, Histories: map[string]int{}, UnknownBy: map[string]int{}, NotSentBy: map[string]int{}}
 }
 
-// Failed tells whether the audit found what must not be.
+// Failed reports whether the audit found a violation.
 func (r *Report) Failed() bool {
 	return len(r.Lost)+len(r.Unexplained)+len(r.WithoutAdmission)+len(r.Wrong)+len(r.Disorder) > 0
 }
@@ -75,7 +75,7 @@ func (r *Report) String() string {
 	return b.String()
 }
 
-// sort makes two reports of one run the same text.
+// sort makes the report's text deterministic.
 func (r *Report) sort() {
 	for _, list := range [][]string{r.Lost, r.Unexplained, r.WithoutAdmission, r.Wrong, r.Disorder} {
 		slices.Sort(list)

@@ -19,11 +19,12 @@ type Site struct {
 	Launch                   func(*exec.Cmd) error
 }
 
-// Net is the network between the nodes of a test: how they are cut off from each other. Cuts are silent: nothing is refused, nothing arrives.
+// Net is the network between the nodes of a test, which can partition them. Cuts are silent: nothing is refused and
+// nothing arrives.
 type Net interface {
 	// Site makes the place for a node; called once for each id.
 	Site(id string) (*Site, error)
-	// Listen listens where every node can reach it: the receiver's place.
+	// Listen opens the receiver's listener, where every node can reach it.
 	Listen() (net.Listener, error)
 	// Block drops what one node sends to another; Unblock ends that.
 	Block(ctx context.Context, from, to string) error
@@ -31,7 +32,7 @@ type Net interface {
 	// Unplug cuts a node off from everything but this test, the receiver too if it can; Plug ends that.
 	Unplug(ctx context.Context, id string) error
 	Plug(ctx context.Context, id string) error
-	// TLS tells whether peers are not on loopback and must prove who they are.
+	// TLS reports whether peers are off loopback and so must authenticate.
 	TLS() bool
 	Close() error
 }
@@ -79,7 +80,7 @@ func (l *Loopback) Block(ctx context.Context, from, to string) error {
 	return l.hold(ctx, from, to, true)
 }
 
-// Unblock ends that.
+// Unblock undoes Block.
 func (l *Loopback) Unblock(ctx context.Context, from, to string) error {
 	return l.hold(ctx, from, to, false)
 }
@@ -104,7 +105,7 @@ func (l *Loopback) site(id string) *Site {
 // Unplug blocks a node from and to every other one.
 func (l *Loopback) Unplug(ctx context.Context, id string) error { return l.all(ctx, id, l.Block) }
 
-// Plug ends that.
+// Plug undoes Unplug.
 func (l *Loopback) Plug(ctx context.Context, id string) error { return l.all(ctx, id, l.Unblock) }
 
 func (l *Loopback) all(ctx context.Context, id string, do func(ctx context.Context, from, to string) error) error {

@@ -120,8 +120,9 @@ func TestMinority(t *testing.T) {
 	finish(ctx, t, r, nil, rand.New(rand.NewPCG(r.o.Seed, 4)))
 }
 
-// TestPausedLeader stops a leader for longer than an election takes and lets it go on: what it answers then must not be old (porcupine judges
-// the registers, which also read from it), and it must not send again what the new leader has taken over (the audit).
+// TestPausedLeader pauses a leader for longer than an election takes and then resumes it. It must not serve stale
+// reads, which porcupine checks through the registers, and must not resend what the new leader has taken over, which
+// the audit checks.
 func TestPausedLeader(t *testing.T) {
 	ctx, r := startScenario(t, func(o *RunOptions) { o.Registers = 8 })
 	for i := range rounds(t) {

@@ -13,7 +13,7 @@ const root = "../.."
 
 var testName = regexp.MustCompile(`\b(?:Test|Fuzz)[A-Z][A-Za-z0-9]*`)
 
-// TestInvariantTable: every test that docs/internals/invariants.md names exists in the package it names, and no invariant is left out.
+// Every test that docs/internals/invariants.md names exists in the package that it names, and no invariant is left out.
 func TestInvariantTable(t *testing.T) {
 	b, err := os.ReadFile(root + "/docs/internals/invariants.md")
 	if err != nil {

@@ -101,7 +101,7 @@ func (m *member) forget() {
 	m.machine.Reset()
 }
 
-// restart stops the member in order: nothing that was applied is lost.
+// restart stops and starts the member cleanly, so nothing that was applied is lost.
 func (m *member) restart() {
 	m.c.t.Helper()
 	m.c.did["restart"]++
@@ -141,7 +141,7 @@ func (m *member) wipe() {
 	m.newDisk()
 }
 
-// compare holds the state against the reference at the same index.
+// compare checks the state against the reference at the same index.
 func (m *member) compare() {
 	m.c.t.Helper()
 	at := m.applied()

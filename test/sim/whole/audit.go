@@ -22,7 +22,7 @@ type report struct {
 	found                          int // maybes that were accepted
 	messages, attempts, requests   int
 	exports                        int // dead letters that arrived at the archive
-	lied                           int // NOT_PUBLISHED by the receiver's own, false word
+	lied                           int // NOT_PUBLISHED because the receiver answered falsely
 	asked                          int // UNKNOWN until a probe settled them
 	unknown                        map[string]int
 	states                         map[string]int
@@ -316,7 +316,8 @@ func (a *audit) requests() {
 	}
 }
 
-// admitted reads a message once more, for an attempt that it did not have: whoever has seen the request must find its admission.
+// admitted rereads a message to find an attempt that the first read lacked. Once a request was seen, its admission must
+// be readable.
 func (a *audit) admitted(k ledgerKey) (entry, bool) {
 	m, err := a.read(k.message, a.r.cluster.up(), 0)
 	if err != nil {

@@ -27,12 +27,13 @@ func (a *audit) changes() {
 	}
 }
 
-// lastOpen tells whether a generation's last attempt can have taken effect: what was cancelled in time cannot.
+// lastOpen reports whether a generation's last attempt can have taken effect. One that was cancelled in time cannot.
 func lastOpen(g *sealanev1.Generation) bool {
 	return g.GetAttempts()[len(g.GetAttempts())-1].GetSideEffect() == sealanev1.SideEffect_PUBLISHED
 }
 
-// positions checks that the log's order is the order of time: a submit that began after another was acknowledged stands behind it.
+// positions checks that log order matches real time: a submit that began after another was acknowledged has a later
+// position.
 func (a *audit) positions() {
 	type point struct {
 		began, ended time.Time
@@ -71,7 +72,8 @@ func (a *audit) positions() {
 	}
 }
 
-// epochs checks that a term had one leader: all admissions of one term in one shard are of one process, and a higher term stands behind a lower.
+// epochs checks that each term had one leader: all admissions of a term in a shard come from one process, and a higher
+// term has later positions than a lower one.
 func (a *audit) epochs() {
 	type term struct {
 		shard uint32
@@ -180,7 +182,7 @@ func (a *audit) ordered() {
 	}
 }
 
-// overtook tells whether y, which stands behind x, was taken before x although x could have gone.
+// overtook reports whether y, which is ordered after x, was taken before x although x could have been sent.
 func overtook(name string, x, y queued, first map[string]time.Time, m *sealanev1.Message) string {
 	tx, sentX := first[x.id]
 	ty, sentY := first[y.id]

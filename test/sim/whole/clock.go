@@ -33,14 +33,14 @@ func (c *clock) wrong(now time.Time) time.Duration {
 	return c.off + time.Duration(int64(now.Sub(c.since))/1000*c.drift/1000)
 }
 
-// away is how far the wall is from the right time.
+// away is the error of the wall clock.
 func (c *clock) away() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.wrong(time.Now())
 }
 
-// step moves the wall by d, and from now on it gains so many parts per million.
+// step moves the wall clock by d, and sets its drift in parts per million.
 func (c *clock) step(d time.Duration, drift int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -48,7 +48,7 @@ func (c *clock) step(d time.Duration, drift int64) {
 	c.off, c.since, c.drift = c.wrong(now)+d, now, drift
 }
 
-// correct sets the wall right.
+// correct sets the wall clock to the right time.
 func (c *clock) correct() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

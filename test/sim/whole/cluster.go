@@ -34,10 +34,10 @@ type cluster struct {
 	doors   map[string]door
 	short   bool      // fewer than a majority serve
 	enough  time.Time // when that last ended
-	alone   []stopped // processes that were stopped in such a time
+	alone   []stopped // processes that were stopped while there was no majority
 }
 
-// stopped is a process that was stopped in order.
+// stopped is a process that was stopped gracefully.
 type stopped struct {
 	node     string
 	from, to time.Time
@@ -156,7 +156,7 @@ func (c *cluster) live(ctx context.Context, p *process, cfg server.Config) {
 	p.node = node
 	close(p.opened)
 	if err != nil {
-		stopped := ctx.Err() != nil && errors.Is(err, context.Canceled) // in order, before it was open
+		stopped := ctx.Err() != nil && errors.Is(err, context.Canceled) // gracefully, before it was open
 		if !stopped && !c.wasKilled(p) {
 			c.ended(p, fmt.Errorf("open: %w", err))
 		}
@@ -176,7 +176,7 @@ func (c *cluster) live(ctx context.Context, p *process, cfg server.Config) {
 	}
 	patience := time.Minute
 	if c.wasKilled(p) {
-		patience = 20 * time.Second // what is left of it talks to nobody; it must end all the same
+		patience = 20 * time.Second // it is cut off from everything, but must still exit
 	}
 	leave, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
@@ -194,7 +194,7 @@ func (c *cluster) wasKilled(p *process) bool {
 	return p.killed
 }
 
-// ended is told that a process stopped by itself.
+// ended is called when a process has stopped by itself.
 func (c *cluster) ended(p *process, err error) {
 	c.mu.Lock()
 	if p.m.process == p {
@@ -208,8 +208,8 @@ func (c *cluster) ended(p *process, err error) {
 	c.run.stopped(p.m.id, err)
 }
 
-// crash ends a process at any moment, keeping a part of what was not synced. The network goes first: what the dead process still does in its
-// world reaches nobody.
+// crash ends a process at any moment, keeping a part of its unsynced writes. The network is cut first, so nothing that
+// its goroutines still do reaches anyone.
 func (c *cluster) crash(id string, keep int, silently bool, random *rand.Rand) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -231,7 +231,7 @@ func (c *cluster) crash(id string, keep int, silently bool, random *rand.Rand) {
 	}
 }
 
-// stop ends a process in order and waits.
+// stop stops a process gracefully and waits.
 func (c *cluster) stop(id string) {
 	c.mu.Lock()
 	p := c.members[id].process
@@ -257,7 +257,7 @@ func (c *cluster) stop(id string) {
 	c.run.trace.note("cluster", "%s is stopped", id)
 }
 
-// count looks whether a majority serves, now that a process is open or is being stopped.
+// count checks whether a majority serves, after a process has opened or begun to stop.
 func (c *cluster) count(p *process, leaving bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -278,7 +278,8 @@ func (c *cluster) count(p *process, leaving bool) {
 	}
 }
 
-// stoppedAlone tells whether an attempt was under way when its process was stopped while no majority served: nobody could record its outcome.
+// stoppedAlone reports whether an attempt was in flight when its process was stopped without a majority, so that nobody
+// could record its outcome.
 func (c *cluster) stoppedAlone(at *sealanev1.Attempt) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -295,14 +296,14 @@ func (c *cluster) wipe(id string) {
 	c.members[id].disk = vfs.NewCrashableMem()
 }
 
-// up are the machines with a process, in the order in which they came.
+// up returns the machines with a process, in order of creation.
 func (c *cluster) up() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.filter(func(m *member) bool { return m.process != nil })
 }
 
-// staying are those of them that no fault is taking out: through another one nobody could join.
+// staying returns the running machines that no fault is removing. Only these can be joined through.
 func (c *cluster) staying() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -333,7 +334,7 @@ func (c *cluster) everybody() (out []string) {
 	return out
 }
 
-// machine is the name of the machine that came after so many others.
+// machine returns the name of the machine with the given index.
 func machine(after int) string { return fmt.Sprintf("n%d", after+1) }
 
 func (c *cluster) filter(ok func(*member) bool) []string {
@@ -382,7 +383,7 @@ func isClosed(ch <-chan struct{}) bool {
 	}
 }
 
-// closeAll ends every process in order, and then every connection of the clients.
+// closeAll stops every process gracefully, and then closes the clients' connections.
 func (c *cluster) closeAll() {
 	var wg sync.WaitGroup
 	for _, id := range c.up() {
@@ -453,7 +454,8 @@ func (c *cluster) awaitNode(id string) bool {
 	}
 }
 
-// awaitRefusal waits a while for a process that may not open. It can wait for ever where nobody can tell it so; then it is ended.
+// awaitRefusal waits a while for a process that must not open. If no node can refuse it, it would wait forever, so it
+// is then stopped.
 func (c *cluster) awaitRefusal(p *process) {
 	t := time.NewTimer(10 * time.Second)
 	defer t.Stop()
@@ -491,7 +493,8 @@ func (c *cluster) joins(id, through string) {
 	m.joiningThrough = through
 }
 
-// leave lets one fault take a node out; false where another one does already, or too few would stay.
+// leave reserves a node for removal by one fault. It returns false if another fault is already doing so, or too few
+// nodes would remain.
 func (c *cluster) leave(id string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -513,7 +516,7 @@ func (c *cluster) leave(id string) bool {
 	return true
 }
 
-// returns ends what leave began: the node is a member again.
+// returns undoes leave: the node is a member again.
 func (c *cluster) returns(id string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -19,11 +19,11 @@ type pipe struct {
 	changed sync.Cond
 	pieces  []piece
 	size    int
-	last    time.Time // when the newest piece is due: nothing overtakes
+	last    time.Time // when the newest piece is due; keeps pieces in order
 	ended   bool      // by the writer; the reader gets what is left first
-	readErr error     // what the reader is told
-	lost    bool      // the writer is dead or gone, or the reader is: what is written leads nowhere
-	lostErr error     // what the writer is told; nil while it knows nothing
+	readErr error     // returned to the reader
+	lost    bool      // one side is dead or gone, so writes are dropped
+	lostErr error     // returned to the writer; nil until it learns of the loss
 }
 
 // piece is what one write put in.
@@ -129,7 +129,7 @@ func (c *conn) Write(b []byte) (int, error) {
 			return 0, errReset
 		case passed(c.writeBy):
 			return 0, os.ErrDeadlineExceeded
-		case p.lost && p.size < pipeBytes: // nobody is there, and nobody says so
+		case p.lost && p.size < pipeBytes: // the other side is gone, silently
 			p.size += len(b)
 			return len(b), nil
 		case !p.lost && p.size < pipeBytes:
@@ -144,8 +144,9 @@ func (c *conn) Write(b []byte) (int, error) {
 	}
 }
 
-// told tells whether the news that the other side has closed has arrived. It comes behind everything that was sent before, so that reads end when
-// writes do: gRPC tries a connection that can only be read again and again, and no simulated time would pass.
+// told reports whether the other side's close has arrived. It arrives after all data sent before it, so that reads and
+// writes fail together. Otherwise gRPC would spin on a connection that can only be read, and no simulated time would
+// pass.
 func (c *conn) told() bool {
 	return c.in.readErr != nil || c.s.n.link(c.in.way).held == 0 && len(c.in.pieces) == 0
 }
@@ -205,7 +206,7 @@ func (c *conn) deadline(by *time.Time, p *pipe, t time.Time) {
 	defer c.s.n.mu.Unlock()
 	*by = t
 	if !t.IsZero() {
-		time.AfterFunc(time.Until(t), p.wake) // one that was moved wakes in vain
+		time.AfterFunc(time.Until(t), p.wake) // spurious if the deadline was moved
 	}
 	p.changed.Broadcast()
 }

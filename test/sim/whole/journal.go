@@ -45,7 +45,7 @@ type pausing struct {
 	began, resumed map[uint32]uint64 // by shard
 }
 
-// floor is what a linearizable read has shown of a message: later ones may not show less.
+// floor is what a linearizable read has shown of a message. Later reads must not show less.
 type floor struct {
 	generation uint32
 	attempts   map[uint32]uint32 // admitted, by generation
@@ -156,7 +156,7 @@ func (j *journal) floorOf(id string) *floor {
 	return j.floors[id]
 }
 
-// saw compares a read with what was known before it began, and raises what is known.
+// saw compares a read with the floor from before it began, and raises the floor.
 func (j *journal) saw(r *Run, before *floor, m *sealanev1.Message) {
 	now := &floor{
 		generation: m.GetGeneration(), attempts: map[uint32]uint32{}, ended: map[uint32]sealanev1.GenerationState_Value{},
@@ -187,7 +187,7 @@ func (j *journal) saw(r *Run, before *floor, m *sealanev1.Message) {
 	}
 }
 
-// above tells whether f shows something that other does not: then it is the newer of two reads at the same time.
+// above reports whether f shows something that other does not, which makes it the newer of two concurrent reads.
 func (f *floor) above(other *floor) bool {
 	if f.generation != other.generation {
 		return f.generation > other.generation
@@ -195,7 +195,7 @@ func (f *floor) above(other *floor) bool {
 	return f.attempts[f.generation] > other.attempts[f.generation]
 }
 
-// compare checks that nothing was taken back.
+// compare checks that nothing has regressed.
 func (f *floor) compare(r *Run, id string, now *floor, resolved map[attempt]bool) {
 	if now.generation < f.generation {
 		r.problem("%s: generation %d was read, and then %d", id, f.generation, now.generation)

@@ -220,7 +220,7 @@ func (l *load) reschedule(random *rand.Rand, id, key string) {
 	}
 }
 
-// query picks a node by chance and gives its query service: what the node says counts, not what another would.
+// query returns the query service of a random node, so that this node's own answer is checked.
 func (l *load) query(random *rand.Rand) (sealanev1.QueryServiceClient, string) {
 	id := pick(random, l.run.cluster.up())
 	if id == "" {

@@ -118,7 +118,7 @@ func (n *nemesis) crashMany(ids []string) {
 	}
 }
 
-// absence is long enough for the others to cut their logs behind it: the node comes back to a snapshot.
+// absence keeps a node down until the others have truncated their logs past it, so it needs a snapshot.
 func (n *nemesis) absence() {
 	id := n.dice.pick(n.cluster.up())
 	if id == "" {
@@ -215,7 +215,7 @@ func (n *nemesis) clockDrift() {
 	n.cluster.clockOf(id).correct()
 }
 
-// stall lets processes stand still between admission and gate, some beyond the send window.
+// stall pauses sends between admission and the send gate, some beyond the send window.
 func (n *nemesis) stall() {
 	n.receivers.stall(3 * time.Second)
 	n.dice.rest(500, 5000)

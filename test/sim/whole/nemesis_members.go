@@ -15,7 +15,7 @@ const operationWait = 60 * time.Second
 // operate registers a cluster operation and waits for its end.
 func (n *nemesis) operate(req *sealanev1.CreateOperationRequest) { n.operateWithin(req, operationWait) }
 
-// operateWithin tells whether the operation came to its end in time.
+// operateWithin reports whether the operation ended in time.
 func (n *nemesis) operateWithin(req *sealanev1.CreateOperationRequest, wait time.Duration) (ended bool) {
 	req.Reason = "simulation"
 	o, err := n.load.operation(req, wait)
@@ -129,7 +129,7 @@ func (n *nemesis) joinThrough(id, through string) {
 	n.cluster.awaitNode(id)
 }
 
-// remove takes a node out in order, with its help. It stops by itself when it learns that it was removed.
+// remove gracefully removes a running node. It stops by itself when it learns that it was removed.
 func (n *nemesis) remove() {
 	all := n.cluster.all()
 	id := n.dice.pick(all)
@@ -142,8 +142,8 @@ func (n *nemesis) remove() {
 	n.cluster.retire(id)
 }
 
-// takeOut removes a node. The removal must end once the other faults have: while they go on, all processes may be crashed faster than a node's
-// silence is believed, and nobody is left who knows how long it lasts.
+// takeOut removes a node. The removal only has to finish after the other faults have ended: until then, all processes
+// may crash too often for any of them to observe the node's silence for long enough.
 func (n *nemesis) takeOut(name, node string, gone bool) {
 	req := &sealanev1.CreateOperationRequest{OperationId: n.name(name), Parameters: &sealanev1.CreateOperationRequest_RemoveNode{
 		RemoveNode: &sealanev1.RemoveNode{NodeId: node, Gone: gone},
@@ -153,7 +153,8 @@ func (n *nemesis) takeOut(name, node string, gone bool) {
 	}
 }
 
-// wiped is a node that loses its disk: under its old name it may not come back, until it was removed; then it joins as another replica.
+// wiped wipes a node's disk. The node must not come back under its old name until it was removed; then it joins as a
+// new replica.
 func (n *nemesis) wiped() {
 	id := n.dice.pick(n.cluster.up())
 	if id == "" || !n.cluster.leave(id) {
@@ -174,7 +175,7 @@ func (n *nemesis) wiped() {
 	}
 }
 
-// removedCutOff removes a node that cannot hear of it, and lets it come back.
+// removedCutOff removes a partitioned node, and then heals the partition.
 func (n *nemesis) removedCutOff() {
 	all := n.cluster.all()
 	id := n.dice.pick(n.cluster.up())

@@ -66,7 +66,8 @@ type station struct {
 	conns     map[*conn]struct{}
 }
 
-// boot begins a process on a host. What an earlier one left silent is reset: its machine answers again and does not know those connections.
+// boot starts a process on a host. Connections that an earlier process left silent are reset, because the machine
+// answers again and does not know them.
 func (n *network) boot(host string) *station {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -78,14 +79,15 @@ func (n *network) boot(host string) *station {
 	return s
 }
 
-// kill ends a process at once. Silently, as when a machine loses power: nobody is told, and nothing answers. Otherwise its connections are reset.
+// kill ends a process at once. A silent kill is like a power loss: nobody is notified and nothing answers. Otherwise
+// its connections are reset.
 func (s *station) kill(silently bool) {
 	s.n.mu.Lock()
 	defer s.n.mu.Unlock()
 	s.dead = true
 	for c := range s.conns {
 		c.in.cut(errReset, false)  // the dead process reads nothing more
-		c.out.cut(errReset, false) // and what it writes leaves no more
+		c.out.cut(errReset, false) // and its writes go nowhere
 	}
 	if !silently {
 		s.resetAll()
@@ -182,7 +184,7 @@ func (n *network) release(from, to string) {
 	n.set(from, to, func(l *link) { l.held = max(0, l.held-1) })
 }
 
-// slow makes one direction take so long, and reset so many of a thousand pieces' connections.
+// slow sets the delay of one direction, and how many of a thousand pieces reset their connection.
 func (n *network) slow(from, to string, delay time.Duration, resets int) {
 	n.set(from, to, func(l *link) { l.delay, l.resets = delay, resets })
 }

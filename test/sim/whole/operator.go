@@ -142,7 +142,7 @@ func (l *load) resolve(u *sealanev1.UncertainAttempt, random *rand.Rand) {
 	l.run.trace.note("operator", "resolve %s-%d attempt %d as %s: %v", u.GetMessageId(), u.GetGeneration(), u.GetAttempt(), v, err)
 }
 
-// old tells whether an attempt has been known as unknown for long enough.
+// old reports whether an attempt has been UNKNOWN for long enough.
 func (r *Run) old(id string, at attempt) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -155,7 +155,7 @@ func (r *Run) old(id string, at attempt) bool {
 	return time.Since(since) >= lateEnough
 }
 
-// took tells whether the receiver accepted a request of an attempt.
+// took reports whether the receiver accepted a request of an attempt.
 func (r *receivers) took(id string, generation, number uint32) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -10,13 +10,14 @@ import (
 	"github.com/sealane/sealane/shard/host"
 )
 
-// probed are receivers that can be asked what they have. Bytes arrive up to 0.9 s late, whatever became of the process that sent them.
+// probed is the probe policy of receivers that can be asked what they have. Bytes arrive up to 0.9 s late, even if the
+// process that sent them has died.
 var probed = policy.Probe{AbsentIsAuthoritative: true, InFlightBound: time.Second}
 
 // Probes implements host.Prober.
 func (t *target) Probes() (policy.Probe, bool) { return probed, strings.HasPrefix(t.dest, "drop-ask") }
 
-// Probe tells the truth, or nothing.
+// Probe answers truthfully or not at all.
 func (t *target) Probe(ctx context.Context, message string, generation uint32) host.ProbeResult {
 	r := t.c.r
 	r.mu.Lock()
@@ -34,7 +35,7 @@ func (t *target) Probe(ctx context.Context, message string, generation uint32) h
 	return host.ProbeResult{Answer: policy.ProbeAbsent, Status: 404}
 }
 
-// has tells whether a receiver took any attempt of a generation.
+// has reports whether a receiver took any attempt of a generation.
 func (r *receivers) has(message string, generation uint32) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -46,8 +47,8 @@ func (r *receivers) has(message string, generation uint32) bool {
 	return false
 }
 
-// foundInstead tells whether an attempt is credited with what a probe found, and the receiver took another one of its generation: it can be asked about
-// the generation only.
+// foundInstead reports whether a probe credited an attempt although the receiver took another attempt of the same
+// generation. A probe can only ask about the generation.
 func (r *Run) foundInstead(e entry) bool {
 	for _, s := range e.at.GetResolutions() {
 		if s.GetEvidence().GetRule() == host.RuleProbeFound {

@@ -30,7 +30,7 @@ const (
 
 func (r reaction) took() bool { return r <= mute || r == lies }
 
-// temper is how one receiver behaves: per mille of requests for each reaction, the rest is taken. Latency is that of an answer.
+// temper is how one receiver behaves: the per-mille share of each reaction. The remaining requests are accepted.
 type temper struct {
 	shares  map[reaction]int
 	latency time.Duration // answers take from a tenth of it to all of it
@@ -66,14 +66,14 @@ func (r *request) name() string {
 	return fmt.Sprintf("%s-%d attempt %d", r.message, r.generation, r.attempt)
 }
 
-// receivers are all destinations, seen from their side. They are not part of the cluster and survive everything.
+// receivers simulate the endpoints of all destinations. They are outside the cluster and survive every fault.
 type receivers struct {
 	mu     sync.Mutex
 	random *rand.Rand
 	calm   bool
 	seen   []request
 	flying int           // requests that were sent and have not arrived
-	stalls time.Duration // how long a send may stand still before its gate
+	stalls time.Duration // how long a send may stall before its gate
 	run    *Run
 }
 
@@ -223,7 +223,7 @@ func (h *hand) Send(ctx context.Context, d *host.Delivery, gate func() error) sh
 	}
 }
 
-// arrive lets a request come in, writes it down, and answers.
+// arrive records a request and answers it.
 func (r *receivers) arrive(req request, travel time.Duration, answer chan<- shard.Outcome) {
 	time.Sleep(travel)
 	r.mu.Lock()
@@ -265,7 +265,7 @@ func outcome(side policy.SideEffect, disposition policy.Disposition, rule, state
 	}}
 }
 
-// stall lets sends stand still before their gates, each for up to d.
+// stall makes sends stall before their gates, each for up to d.
 func (r *receivers) stall(d time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

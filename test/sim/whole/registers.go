@@ -17,16 +17,16 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// Bounds of one register. Few open writes keep the judgement cheap: each may take effect at any later time.
+// Bounds of one register. Few open writes keep the check cheap, since each may take effect at any later time.
 const (
 	registerOps  = 80
 	registerOpen = 6
 	registerFar  = 100 * time.Hour
 )
 
-// registers use messages as registers: each is scheduled far ahead and rescheduled by several writers, each to a time of its own, and read
-// linearizably on all nodes. What was read and when goes to porcupine; a write without a verdict stays open. Reads at a position are judged at
-// once: they may not be older than the write that answered with it.
+// registers use messages as registers. Several writers reschedule a far-future message, each to a unique time, and it
+// is read linearizably on all nodes. Porcupine checks the history, in which a write without a verdict stays open. Reads
+// at a position are checked at once: they must not be older than the write that returned the position.
 type registers struct {
 	run     *Run
 	began   time.Time
@@ -63,7 +63,7 @@ type registerState struct {
 	token      int64
 }
 
-// registerModel judges: a write makes the next generation, a read returns the newest.
+// registerModel is the specification: a write makes the next generation, and a read returns the newest.
 var registerModel = porcupine.Model{
 	Init: func() any { return registerState{generation: 1} },
 	Step: func(state, input, output any) (bool, any) {
@@ -95,7 +95,7 @@ func (g *registers) begin() {
 	}
 }
 
-// live makes one register after the other: a history is bounded.
+// live uses one register after another, to keep each history short.
 func (g *registers) live(i int) {
 	for n := 0; !isClosed(g.run.load.stop); n++ {
 		g.one(i, n)

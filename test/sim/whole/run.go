@@ -22,9 +22,10 @@ type plan struct {
 	faults          []fault       // drawn from these; none: nothing is done to the cluster
 	snapshotEntries uint64
 	trailingEntries uint64
-	// planned runs hold only what operators do on purpose: no attempt may become unknown by it while a majority serves.
+	// planned runs have only deliberate operator actions, which must not make an attempt UNKNOWN while a majority
+	// serves.
 	planned bool
-	// clocks are wrong in this run: nothing can be said about when requests are early.
+	// clocks marks a run with clock faults, in which early requests cannot be detected.
 	clocks bool
 }
 
@@ -49,7 +50,7 @@ type Run struct {
 	mu           sync.Mutex
 	problems     []string
 	expected     map[string][]error   // why a node may stop by itself
-	unknownSince map[string]time.Time // unknown attempts, since operators saw them
+	unknownSince map[string]time.Time // when operators first saw each UNKNOWN attempt
 	did          map[string]int       // how often each fault was made
 }
 
@@ -67,7 +68,7 @@ func newRun(seed uint64, p plan) *Run {
 // maxProblems bounds what is kept: one cause often shows a hundred times.
 const maxProblems = 50
 
-// problem notes what must not be.
+// problem records a violation.
 func (r *Run) problem(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	r.trace.note("PROBLEM", "%s", text)
@@ -78,7 +79,7 @@ func (r *Run) problem(format string, args ...any) {
 	}
 }
 
-// bad tells whether something was found.
+// bad reports whether a violation was found.
 func (r *Run) bad() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -92,7 +93,7 @@ func (r *Run) expect(id string, why ...error) {
 	r.expected[id] = why
 }
 
-// stopped is told of a process that ended by itself.
+// stopped is called for a process that ended by itself.
 func (r *Run) stopped(id string, err error) {
 	r.mu.Lock()
 	why := r.expected[id]
@@ -109,7 +110,7 @@ func (r *Run) stopped(id string, err error) {
 	r.problem("%s stopped by itself: %v", id, err)
 }
 
-// restartOnceRight is what a supervisor does with a node that does not start with a wrong clock.
+// restartOnceRight acts like a supervisor for a node that refuses to start with a wrong clock.
 func (r *Run) restartOnceRight(id string) {
 	for r.cluster.clockOf(id).away().Abs() > time.Second {
 		time.Sleep(time.Second)
@@ -146,7 +147,7 @@ func (r *Run) execute() {
 	r.background.Wait()
 }
 
-// perform does what the run is for: load and faults, then rest, then judgement.
+// perform runs the load and the faults, waits for the cluster to settle, and audits.
 func (r *Run) perform() {
 	if err := r.subscribe(); err != nil {
 		r.problem("start the subscribers: %v", err)

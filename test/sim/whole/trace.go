@@ -31,7 +31,7 @@ func (t *trace) save(path string) error {
 	return os.WriteFile(path, t.buf.Bytes(), 0o600)
 }
 
-// logger gives a node's log lines a place in the trace.
+// logger returns a logger that writes a node's lines into the trace.
 func (t *trace) logger(who string) *slog.Logger { return slog.New(&lines{t: t, who: who}) }
 
 // lines is a slog.Handler that writes into a trace.
