@@ -76,7 +76,7 @@ verify-vet: ## go vet
 	$(GO) vet ./...
 
 .PHONY: verify-lint
-verify-lint: $(TOOLS)/staticcheck ## staticcheck; the house's own rules are in test/layering
+verify-lint: $(TOOLS)/staticcheck ## staticcheck; the project's own rules are in test/layering
 	$(TOOLS)/staticcheck ./...
 
 .PHONY: verify-shell

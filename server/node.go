@@ -184,7 +184,7 @@ func (n *Node) openStore() error {
 	return err
 }
 
-// hasControlState tells whether a directory holds a control group: entries of its log, or a snapshot of it. A term or a vote alone is no state: a
+// hasControlState reports whether a directory holds a control group: entries of its log, or a snapshot of it. A term or a vote alone is no state: a
 // process that stopped in the middle of founding or joining begins that again.
 func hasControlState(store *storage.Store) (bool, error) {
 	groups, err := store.Groups()

@@ -210,7 +210,7 @@ func (t *table) lapsed(c *credential, now time.Time) bool {
 	return !k.expires.IsZero() && !now.Before(k.expires)
 }
 
-// May tells whether a caller has one of these roles.
+// May reports whether a caller has one of these roles.
 func (c *Caller) May(roles Roles) error {
 	if c.Roles&roles != 0 {
 		return nil

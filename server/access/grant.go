@@ -15,7 +15,7 @@ func RoleNamed(name string) Roles {
 	return 0
 }
 
-// MayManage tells whether the caller may create, list and revoke the keys of a namespace.
+// MayManage reports whether the caller may create, list and revoke the keys of a namespace.
 func (c *Caller) MayManage(namespace string) error {
 	if namespace == c.Namespace {
 		return c.May(Admin | Cluster)

@@ -32,10 +32,10 @@ func NewKey() Key {
 	return Key{ID: id, Text: text, SHA256: hex.EncodeToString(sum[:])}
 }
 
-// IsKey tells whether a text has the form of an API key.
+// IsKey reports whether a text has the form of an API key.
 func IsKey(text string) bool { return keyID(text) != "" }
 
-// IsKeyID tells whether a text has the form of a key's id.
+// IsKeyID reports whether a text has the form of a key's id.
 func IsKeyID(text string) bool { return validKeyID(text) }
 
 // keyID takes the id out of a key, "" if it is none.

@@ -51,7 +51,7 @@ func (d *disk) ill(name string) *situation {
 	return s
 }
 
-// write is asked before anything that changes the disk: it waits while the disk hangs and tells whether the change fails.
+// write is asked before anything that changes the disk: it waits while the disk hangs and reports whether the change fails.
 func (d *disk) write(name string, needsRoom bool) error {
 	s := d.waitHang(name)
 	if s == nil {

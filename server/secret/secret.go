@@ -145,7 +145,7 @@ func (r *Ring) Open(namespace, text string) (string, error) {
 	return string(plain), nil
 }
 
-// IsSealed tells whether a text has the form of an encrypted secret.
+// IsSealed reports whether a text has the form of an encrypted secret.
 func IsSealed(text string) bool { return len(text) <= MaxSealed && IsSealedPEM(text) }
 
 // IsSealedPEM is IsSealed with the larger bound of certificates and keys.

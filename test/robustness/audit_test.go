@@ -50,7 +50,7 @@ func (l *ledger) GetMessage(_ context.Context, q *sealanev1.GetMessageRequest, _
 
 var noon = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 
-// told is a message that was acknowledged, delivered with one attempt, and seen once: the start of every case.
+// told is a message that was acknowledged, delivered with one attempt, and seen once. Every case starts from it.
 func told(n int) (Submitted, *sealanev1.Message, Seen) {
 	payload := []byte(fmt.Sprint("payload ", n))
 	sum := sha256.Sum256(payload)
@@ -80,7 +80,7 @@ type story struct {
 
 func (s *story) first() *sealanev1.Message { return s.ledger.messages[0] }
 
-// TestAuditFinds gives the audit one thing that must not be at a time: it must find exactly that, and nothing in what is right.
+// TestAuditFinds injects one violation at a time. The audit must find exactly that one, and none in a correct history.
 func TestAuditFinds(t *testing.T) {
 	cases := []struct {
 		name   string

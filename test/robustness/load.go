@@ -16,7 +16,7 @@ import (
 // Verdict is what a submitter learned in the end.
 type Verdict int
 
-// The three answers of a submit (DESIGN 3).
+// The three results of a submit.
 const (
 	WasAccepted Verdict = iota
 	WasNotAccepted

@@ -43,8 +43,8 @@ func (a *auditor) orderedBy(id string, m *sealanev1.Message) {
 	a.ordered[name] = append(a.ordered[name], o)
 }
 
-// order checks that no message of an ordering key was taken by the receiver before one that stands ahead of it: by (deliver_at, position), each
-// waits until the one before has ended. Repeated requests of an unknown attempt may come late; the first that was taken counts.
+// order checks that the receiver took no message of an ordering key before one that precedes it by (deliver_at,
+// position). Repeated requests of an UNKNOWN attempt may arrive late, so only the first one taken counts.
 func (a *auditor) order(seen []Seen) {
 	first := map[string]time.Time{}
 	for i := range seen {

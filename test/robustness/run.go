@@ -114,7 +114,8 @@ func (r *Run) destinations() []*sealanev1.Destination {
 		}
 	}
 	accept := &sealanev1.UncertaintyPolicy{OnUncertain: sealanev1.OnUncertain_retry, MaxRetries: 10, AcceptDuplicates: true}
-	// Given up in the end, or one message whose second attempt is refused for good would hold its ordering key for ever, as it should.
+	// Messages are given up in the end. Otherwise one whose second attempt is refused for good would, correctly, hold
+	// its ordering key forever.
 	dedup := &sealanev1.UncertaintyPolicy{OnUncertain: sealanev1.OnUncertain_retry, MaxRetries: 15, ReceiverDedupWindow: durationpb.New(24 * time.Hour), WhenExhausted: sealanev1.WhenExhausted_dead_letter}
 	giveUp := &sealanev1.UncertaintyPolicy{
 		OnUncertain: sealanev1.OnUncertain_retry, MaxRetries: 2, AcceptDuplicates: true, WhenExhausted: sealanev1.WhenExhausted_dead_letter,
@@ -200,7 +201,7 @@ func (r *Run) Silence() {
 	}
 }
 
-// Problem writes down what should not have been, beside what the audit finds.
+// Problem records a violation that was found outside the audit.
 func (r *Run) Problem(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	r.o.Log("PROBLEM: %s", text)
@@ -209,7 +210,7 @@ func (r *Run) Problem(format string, args ...any) {
 	r.problems = append(r.problems, text)
 }
 
-// Problems are all of them, ends of processes that nothing explains included.
+// Problems returns all recorded violations, including unexplained process exits.
 func (r *Run) Problems() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()

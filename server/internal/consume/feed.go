@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// noteEvery is how often consumers are noted again and idle feeds are dropped; notePause gathers newcomers.
+	// noteEvery is how often consumers are recorded again and idle feeds are dropped. notePause batches new consumers.
 	noteEvery = shard.ConsumerMemory / 3
 	notePause = 100 * time.Millisecond
 	// retryPause is the wait for a leader or a replica that is missing, which no apply reports.
@@ -35,8 +35,8 @@ type feed struct {
 	s       *Service
 	first   *group.Shard // of partition 0
 	isGroup bool
-	turn    chan struct{} // holds one
-	changed chan struct{} // holds one
+	turn    chan struct{} // capacity 1
+	changed chan struct{} // capacity 1
 	stop    context.CancelFunc
 	next    atomic.Uint32 // the partition that the next read begins with
 
@@ -151,7 +151,7 @@ func (f *feed) await(ctx context.Context, deadline time.Time, look func() (pause
 		}
 		over := !time.Now().Before(deadline)
 		if over && pause == forever {
-			return nil // its last look met no trouble to confirm, and whoever gets the turn next looks again
+			return nil // its last check had no error to confirm, and the next holder of the turn checks again
 		}
 		if pause, err = look(); pause == 0 || err != nil || over {
 			return err
@@ -160,7 +160,7 @@ func (f *feed) await(ctx context.Context, deadline time.Time, look func() (pause
 	}
 }
 
-// tend notes consumers in the log, so that every node counts the same ones, and drops what is idle.
+// tend records consumers in the log, so that every node counts the same ones, and drops idle feeds.
 func (s *Service) tend() {
 	ctx := s.proc.Running
 	for due := time.Now().Add(noteEvery); wait.Idle(ctx, s.newcomer, time.Until(due)); _ = wait.Pause(ctx, notePause) {

@@ -33,8 +33,8 @@ import (
 const (
 	// maxReads bounds the reads that one node serves at a time.
 	maxReads = 16 << 10
-	// maxSettling bounds the receipts that one node has in the logs. They use the engine's room there, so that an
-	// overload of publishes ends no lease.
+	// maxSettling bounds the receipts that one node has in the logs. They use the Engine queue, so that an overload of
+	// publishes cannot make leases expire.
 	maxSettling = 8 << 10
 )
 
@@ -47,7 +47,7 @@ type Service struct {
 	upgrader    *upgrade.Upgrader
 	draining    <-chan struct{} // closed when the node begins to stop
 	settling    *semaphore.Weighted
-	newcomer    chan struct{} // holds one: a consumer has not been noted yet
+	newcomer    chan struct{} // capacity 1: a consumer has not been recorded yet
 
 	mu    sync.Mutex
 	feeds map[shard.Part]*feed

@@ -28,9 +28,9 @@ type session struct {
 	d        *definitions.Definition
 	call     sealanev1.SubscriptionService_ConsumeServer
 	credit   atomic.Int64
-	credited chan struct{} // holds one
+	credited chan struct{} // capacity 1
 
-	sending chan struct{} // holds one
+	sending chan struct{} // capacity 1
 	ended   bool          // the handler has returned; guarded by sending
 }
 

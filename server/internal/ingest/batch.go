@@ -35,7 +35,7 @@ func runBatch[In, Out any](ctx context.Context, defs *definitions.Cache, items [
 	case <-complete:
 	case <-ctx.Done():
 	}
-	if !wait.IsClosed(complete) { // what is still open may be accepted, and the call's own status says so
+	if !wait.IsClosed(complete) { // pending items may still be accepted, and the call's status says so
 		return nil, apierr.SubmitStatus(fmt.Errorf("%w: %w", replication.ErrMaybeAccepted, ctx.Err()), false).Err()
 	}
 	return results, nil

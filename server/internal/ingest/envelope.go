@@ -45,8 +45,8 @@ func (s *Service) traceOf(parent, state string, e *envelope) (string, string) {
 	return parent, state
 }
 
-// setHeaders applies the destination's allow-list. A header that a client names must be allowed; of a raw submit the
-// others are the call's own and are ignored.
+// setHeaders applies the destination's allow-list. A header that a client names explicitly must be allowed. In a raw
+// submit, headers that are not on the list belong to the HTTP call and are ignored.
 func setHeaders(cmd *shard.Submit, d *catalog.Destination, raw http.Header) error {
 	if len(cmd.Headers) == 0 && (raw == nil || d.Target == nil) {
 		return nil

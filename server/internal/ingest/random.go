@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// randomPool draws from the system's generator in blocks: one system call for many ids.
+// randomPool reads the system's random generator in blocks, so that one system call serves many ids.
 type randomPool struct {
 	mu   sync.Mutex
 	buf  [4096]byte

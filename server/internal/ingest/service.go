@@ -29,7 +29,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// Service is the way in: it checks the shape of what clients send, makes ids, and proposes.
+// Service validates what clients submit, assigns ids, and proposes.
 type Service struct {
 	sealanev1.UnimplementedDeliveryServiceServer
 	cfg         *config.Config
@@ -241,7 +241,7 @@ func (s *Service) find(ctx context.Context, text string) (shard.MessageID, *grou
 	return id, r, nil
 }
 
-// namespaceOfMessage reads whose a message is. The namespace of a message never changes, so an old read will do where it has the message.
+// namespaceOfMessage reads a message's namespace. It never changes, so a stale read is enough if it finds the message.
 func (s *Service) namespaceOfMessage(ctx context.Context, sh *group.Shard, id shard.MessageID) (namespace string, err error) {
 	f := read.Freshness{Consistency: sealanev1.Consistency_local, Confirm: true, Wait: read.DefaultWait}
 	_, err = s.reader.Look(ctx, sh, f, func(v *read.View) error {

@@ -57,7 +57,7 @@ type pipeline[In, Out any] struct {
 	write func([]Out) error
 
 	envelope   envelope
-	wake, room chan struct{} // hold one: results are ready, in flight went down
+	wake, room chan struct{} // capacity 1: results are ready; the in-flight count went down
 
 	mu       sync.Mutex
 	ready    []Out
@@ -187,7 +187,7 @@ func (st *pipeline[In, Out]) send(ctx context.Context) error {
 	}
 }
 
-// give sends results in responses of at most maxBatch and makes room for as many messages.
+// give sends results in responses of at most MaxBatch, and makes room for as many messages.
 func (st *pipeline[In, Out]) give(batch []Out) error {
 	for part := batch; len(part) > 0; {
 		n := min(len(part), request.MaxBatch)
@@ -212,7 +212,7 @@ func (st *pipeline[In, Out]) stop() {
 	wait.Signal(st.room)
 }
 
-// endOf is the stream's status: OK where the client ended it, else why it was ended.
+// endOf returns the stream's status: OK if the client ended it, otherwise the reason.
 func endOf(ended error) error {
 	switch {
 	case ended == nil:

@@ -197,7 +197,7 @@ func durationMicros(e *delivery.Evidence) uint64 {
 	return uint64(max(e.At.Sub(e.FirstByteAt).Microseconds(), 1))
 }
 
-// Files a node keeps for itself: the store's tables and logs, doors and their clients.
+// File descriptors that a node reserves for itself: the store's tables and logs, the listeners and their clients.
 const (
 	filesForNode  = 4096
 	leastForSends = 256

@@ -8,7 +8,7 @@ import (
 	"github.com/sealane/sealane/shard/host"
 )
 
-// Probes tells whether the receiver can be asked what became of a message, and how much its answers prove.
+// Probes reports whether the receiver can be asked what became of a message, and how much its answers prove.
 func (c carried) Probes() (policy.Probe, bool) {
 	if p, ok := c.target.(interface{ Probes() (policy.Probe, bool) }); ok {
 		return p.Probes()

@@ -24,7 +24,7 @@ func (o *outgoing) Encode(id uint64) *peerv1.Proposal {
 	return &peerv1.Proposal{Id: id, Group: o.ref.Number, Engine: o.p.class != replication.Client, Submit: o.p.submit, Commands: o.p.cmds}
 }
 
-// Answer hands an answer to whoever waits for it.
+// Answer passes the leader's answer to the proposal's callback.
 func (o *outgoing) Answer(a *peerv1.ProposalAnswer) {
 	if e := a.GetError(); e != nil {
 		if e.GetAcceptance() == peerv1.ProposalError_ACCEPTANCE_NOT_LEADER {
@@ -51,7 +51,7 @@ func (o *outgoing) Answer(a *peerv1.ProposalAnswer) {
 	o.ref.answered(o.p, results, a.GetIndex(), nil)
 }
 
-// proposalError turns what the leader said back into the sentinel of the same certainty.
+// proposalError converts the leader's error back into a sentinel, keeping whether the proposal may have been accepted.
 func proposalError(e *peerv1.ProposalError) error {
 	var kind error
 	switch e.GetAcceptance() {
@@ -73,7 +73,7 @@ func proposalError(e *peerv1.ProposalError) error {
 	return fmt.Errorf("%w: %w: %s", kind, apierr.ErrPeer, e.GetText())
 }
 
-// ErrorOfProposal is the other direction.
+// ErrorOfProposal is the inverse of proposalError.
 func ErrorOfProposal(err error, leader string) *peerv1.ProposalError {
 	e := &peerv1.ProposalError{Text: err.Error(), Leader: leader}
 	switch {

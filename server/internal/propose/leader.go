@@ -4,23 +4,24 @@ import (
 	"time"
 )
 
-// leaderHint is a node that was said to lead, and when.
+// leaderHint is a node that was reported as the leader, and when.
 type leaderHint struct {
 	node string
 	at   time.Time
 }
 
-// doubt is a node that refused as one that does not lead. For a while, what was heard of others since then is believed before it, whatever the replica here says:
-// one that is being filled learns nothing new until it is full, and would name its old leader for minutes.
+// doubt is a node that refused a proposal because it does not lead. For a while, newer hints about other nodes take
+// precedence over the local replica's view. A replica that is being filled learns nothing new until it is complete, and
+// would name its old leader for minutes.
 type doubt struct {
 	node      string
 	at, until time.Time
 }
 
-// doubtFor is how long. Greetings, which tell who leads, come more often.
+// doubtFor is how long a doubt lasts. Greetings, which report the leaders, come more often.
 const doubtFor = 3 * time.Second
 
-// refused notes that a node which was asked as the leader is none.
+// refused records that a node which was taken for the leader does not lead.
 func (g *Ref) refused(node string) {
 	now := time.Now()
 	d := &doubt{node, now, now.Add(doubtFor)}
@@ -30,7 +31,7 @@ func (g *Ref) refused(node string) {
 	g.doubt.Store(d)
 }
 
-// Leader is the node that leads as far as this node knows: what its own replica says, else what was heard last.
+// Leader returns the leader as far as this node knows: that of its own replica, or else the latest hint.
 func (g *Ref) Leader() string {
 	if group := g.Local.Load(); group != nil {
 		return g.believe(group.LeaderNode())
@@ -38,7 +39,7 @@ func (g *Ref) Leader() string {
 	return g.believe("")
 }
 
-// believe chooses between what the replica here says, if anything, and what was heard last.
+// believe chooses between the local replica's leader, if any, and the latest hint.
 func (g *Ref) believe(own string) string {
 	said := g.hint.Load()
 	if said == nil {
@@ -54,10 +55,10 @@ func (g *Ref) believe(own string) string {
 	return own
 }
 
-// Leads tells whether the replica here leads and takes proposals.
+// Leads reports whether the local replica leads and accepts proposals.
 func (g *Ref) Leads() bool { return g.Term.Load() != 0 }
 
-// NoteLeader notes who is said to lead. A replica here knows better, unless the node that it names refuses.
+// NoteLeader records a hint. A local replica's view takes precedence, unless the node that it names refuses.
 func (g *Ref) NoteLeader(node string) {
 	if node != "" {
 		g.hint.Store(&leaderHint{node, time.Now()})

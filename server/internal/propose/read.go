@@ -46,12 +46,12 @@ func (g *Ref) TryReadIndex(ctx context.Context) (uint64, error) {
 		if ctx.Err() == nil {
 			g.refused(node)
 		}
-		return 0, fmt.Errorf("%w: %w: %w", replication.ErrBarrier, apierr.ErrLeaderUnreachable, apierr.PeerError(err)) // asking again is harmless
+		return 0, fmt.Errorf("%w: %w: %w", replication.ErrBarrier, apierr.ErrLeaderUnreachable, apierr.PeerError(err)) // retrying is harmless
 	}
 	return answer.GetIndex(), nil
 }
 
-// LinearizableWait is how long a linearizable read waits for a leader to confirm itself when it names no wait of its own.
+// LinearizableWait is the default time that a linearizable read waits for a leader to confirm its leadership.
 const LinearizableWait = 5 * time.Second
 
 // NoteReported records that a caller was told of the effects of an index, which the replica here may not have yet.

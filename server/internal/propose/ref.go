@@ -16,7 +16,7 @@ import (
 
 // Limits of proposals that wait for a leader. A leadership change takes about two seconds; a client whose submit is held meanwhile sees no error.
 const (
-	// holdFor is how long a proposal that was certainly not accepted is tried again before its caller is told.
+	// holdFor is how long a proposal that was certainly not accepted is retried before it fails.
 	holdFor = 5 * time.Second
 	// holdPause is the time between two tries.
 	holdPause = 20 * time.Millisecond
@@ -25,9 +25,9 @@ const (
 	maxHeldBytes = 32 << 20
 )
 
-// Ref is one group as this node's callers see it, wherever its replicas are: proposals go to the replica here if it leads, else over the
-// peer connection to the node that does, and wait a moment while nobody does. It decides nothing: the three answers of a proposal
-// are the leader's.
+// Ref routes proposals to one group, wherever its replicas are. They go to the local replica if it leads, otherwise
+// over the peer connection to the leader, and wait briefly while there is none. Ref decides nothing: whether a proposal
+// was accepted, not accepted or maybe accepted comes from the leader.
 type Ref struct {
 	Number uint32
 	self   string // this node
@@ -35,10 +35,10 @@ type Ref struct {
 
 	Local atomic.Pointer[replication.Group] // this node's replica, nil without one
 	Term  atomic.Uint64                     // the term in which it leads, 0 when it does not
-	hint  atomic.Pointer[leaderHint]        // node that was last said to lead
-	doubt atomic.Pointer[doubt]             // node that said of itself that it does not
+	hint  atomic.Pointer[leaderHint]        // the node last reported as the leader
+	doubt atomic.Pointer[doubt]             // the node that last refused as not leading
 
-	reported atomic.Uint64 // the newest index whose effects this node has told a caller of
+	reported atomic.Uint64 // the newest index whose effects this node has reported to a caller
 
 	mu     sync.Mutex
 	held   []*proposal
@@ -63,9 +63,9 @@ type proposal struct {
 	class  replication.Class
 	submit bool
 	cmds   [][]byte
-	until  time.Time       // held back and tried again until then; zero: not at all
+	until  time.Time       // held and retried until then; zero: not at all
 	to     string          // the other node that it was sent to last
-	gone   <-chan struct{} // closed when nobody waits for the answer any more: it is not tried again then; nil: never
+	gone   <-chan struct{} // closed when nobody waits for the answer, which ends the retries; nil: never
 	done   func(results []any, index uint64, err error)
 }
 
@@ -128,7 +128,7 @@ func await[T any](ctx context.Context, start func(done func(T, error))) (T, erro
 	}
 }
 
-// propose sends a proposal on its way. It never blocks.
+// propose routes a proposal. It never blocks.
 func (g *Ref) propose(p *proposal) {
 	fault.Stall(fault.PointPropose)
 	select {
@@ -160,7 +160,7 @@ func (g *Ref) propose(p *proposal) {
 	l.Propose(&outgoing{g, p})
 }
 
-// answered ends a proposal, or holds it where it certainly was not accepted and another try may be.
+// answered completes a proposal, or holds it if it certainly was not accepted and a retry may succeed.
 func (g *Ref) answered(p *proposal, results []any, index uint64, err error) {
 	if err != nil && !p.until.IsZero() && worthHolding(err) && g.hold(p) {
 		return
@@ -169,7 +169,7 @@ func (g *Ref) answered(p *proposal, results []any, index uint64, err error) {
 	p.done(results, index, err)
 }
 
-// worthHolding tells whether an error says only that nobody could take the proposal at this moment.
+// worthHolding reports whether an error only means that nobody could take the proposal at this moment.
 func worthHolding(err error) bool {
 	if errors.Is(err, replication.ErrMaybeAccepted) {
 		return false
@@ -195,7 +195,7 @@ func (g *Ref) hold(p *proposal) bool {
 	return true
 }
 
-// retry tries everything that is held again, in its order.
+// retry retries all held proposals, in order.
 func (g *Ref) retry() {
 	g.mu.Lock()
 	held := g.held
@@ -206,7 +206,7 @@ func (g *Ref) retry() {
 	}
 }
 
-// Close answers what is held: certainly not accepted.
+// Close fails the held proposals as not accepted.
 func (g *Ref) Close() {
 	g.mu.Lock()
 	held := g.held

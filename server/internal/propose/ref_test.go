@@ -23,7 +23,7 @@ func noWay(err error) *Ref {
 	return g
 }
 
-// What certainly was not accepted is tried again until its time is over, and then told as what it is: not accepted.
+// A proposal that was certainly not accepted is retried until its time is over, and then fails as not accepted.
 func TestProposalsAreHeld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := noWay(errors.New("no road"))
@@ -35,7 +35,7 @@ func TestProposalsAreHeld(t *testing.T) {
 		if waited := time.Since(began); waited < holdFor || waited > holdFor+time.Second {
 			t.Errorf("held for %s, want about %s", waited, holdFor)
 		}
-		// A caller that gives up earlier is told that it may have been accepted: the proposal is still on its way.
+		// A caller that gives up earlier gets "maybe accepted", because the proposal is still pending.
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, _, err := g.Do(ctx, replication.Client, []byte("c")); err == nil {
@@ -45,7 +45,7 @@ func TestProposalsAreHeld(t *testing.T) {
 	})
 }
 
-// What its caller has given up is not tried again: the registration of a process that has died meanwhile must not come after its successor's.
+// A proposal whose caller has given up is not retried: a dead process's registration must not follow its successor's.
 func TestGivenUpIsNotHeld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := noWay(errors.New("no road"))
@@ -62,7 +62,7 @@ func TestGivenUpIsNotHeld(t *testing.T) {
 	})
 }
 
-// What may have been accepted is never tried again by us.
+// A proposal that may have been accepted is never retried.
 func TestMaybeIsNotHeld(t *testing.T) {
 	for _, err := range []error{
 		replication.ErrMaybeAccepted, fmt.Errorf("%w: %w", replication.ErrMaybeAccepted, replication.ErrNotLeader), replication.ErrQueueFull,
@@ -79,7 +79,7 @@ func TestMaybeIsNotHeld(t *testing.T) {
 	}
 }
 
-// Held proposals are bounded in number and bytes; what does not fit is told at once, and closing tells the rest.
+// Held proposals are bounded in number and bytes. One that does not fit fails at once, and Close fails the rest.
 func TestHeldProposalsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := noWay(errors.New("no road"))
@@ -116,7 +116,7 @@ func TestHeldProposalsAreBounded(t *testing.T) {
 	})
 }
 
-// The certainty of an answer survives the way between nodes, whatever it is.
+// Forwarding between nodes preserves whether a proposal may have been accepted.
 func TestCertaintyTravels(t *testing.T) {
 	for _, err := range []error{
 		replication.ErrNotLeader, replication.ErrTransferring, replication.ErrQueueFull, replication.ErrStopped, replication.ErrFailed,
@@ -133,7 +133,8 @@ func TestCertaintyTravels(t *testing.T) {
 	}
 }
 
-// A replica that is being filled names the leader of before for as long as that takes. Once that one has refused, the others' word counts, and not for ever.
+// A replica that is being filled keeps naming the old leader. Once that node has refused, hints from other nodes take
+// precedence, for a limited time.
 func TestWhoLeads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := &Ref{self: "n1"}

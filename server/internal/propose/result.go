@@ -99,7 +99,8 @@ func CommandResults(results []any) ([]*peerv1.CommandResult, error) {
 	return out, nil
 }
 
-// travelling is a verdict of the control group on its way to another node. Errors are rebuilt there from their sentinel's text.
+// travelling is the wire form of a verdict of the control group. The receiver rebuilds errors from their sentinel's
+// text.
 type travelling struct {
 	Result catalog.Result
 	Kind   string `json:",omitempty"` // text of the sentinel

@@ -51,7 +51,7 @@ func (s *Shard) Do(ctx context.Context, class replication.Class, c shard.Command
 	return results[0], nil
 }
 
-// Accepted turns the rejection in what Do returned into the error.
+// Accepted converts a rejection in Do's result into an error.
 func Accepted(res shard.Result, err error) (shard.Result, error) {
 	return res, cmp.Or(err, res.Err())
 }

@@ -34,7 +34,7 @@ type subscriber struct {
 
 	scanned uint64 // while it is behind: every match through this offset is queued or taken
 	queue   []*shard.StreamEntry
-	marks   map[uint32]uint64 // by slot, as far as the lanes have told
+	marks   map[uint32]uint64 // by slot, as last reported by the lanes
 	busy    bool              // it waits to send, or has sent
 	blocked string
 	pause   time.Duration // after the last refusal
@@ -51,7 +51,7 @@ type fanOut struct {
 	behind      map[*subscriber]bool
 	front       uint64
 	caughtUp    uint64    // where the last scan for those behind ended
-	catchUpAt   time.Time // none of them can use a scan before
+	catchUpAt   time.Time // no subscription that is behind needs a scan before this
 	queued      int
 	unsaved     bool
 	savedAt     time.Time

@@ -23,7 +23,7 @@ type Runner struct {
 	log         *slog.Logger
 	groups      *group.Set
 	definitions *definitions.Cache
-	wake        chan struct{} // holds one
+	wake        chan struct{} // capacity 1
 
 	mu      sync.Mutex
 	workers map[shard.Part]*worker

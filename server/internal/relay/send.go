@@ -199,7 +199,7 @@ func (f *fanOut) skipTaken(s *subscriber) {
 	f.fallBehind(s, max(s.scanned, lowest))
 }
 
-// refused has a subscription begin again at an offset, after a pause. It holds no entries meanwhile.
+// refused restarts a subscription at an offset, after a pause. It holds no entries meanwhile.
 func (f *fanOut) refused(s *subscriber, offset uint64, why error) {
 	s.busy, s.pause = false, min(max(2*s.pause, minPause), maxPause)
 	s.retryAt = time.Now().Add(s.pause)

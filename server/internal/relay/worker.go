@@ -41,7 +41,7 @@ type worker struct {
 	replica     *group.Replica
 	term        uint64
 
-	wake, trimWake chan struct{} // each holds one
+	wake, trimWake chan struct{} // capacity 1 each
 	pushes, trims  atomic.Bool   // whether each is wanted for every publish
 
 	mu        sync.Mutex

@@ -1,5 +1,5 @@
-// Package streams defines, lists, browses and deletes streams and subscriptions, and reports how far they are.
-// Package ingest publishes, and package consume reads.
+// Package streams defines, lists, browses and deletes streams and subscriptions, and reports their progress. Package
+// ingest publishes, and package consume reads.
 package streams
 
 import (
