@@ -9,6 +9,7 @@ import (
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/memory"
+	"github.com/sealane/sealane/server/internal/propose"
 	"github.com/sealane/sealane/server/internal/request"
 	"github.com/sealane/sealane/server/internal/wait"
 )
@@ -24,6 +25,7 @@ func runBatch[In, Out any](ctx context.Context, defs *definitions.Cache, items [
 	var answered atomic.Int64
 	complete := make(chan struct{})
 	lookup, e := defs.NewLookup(), envelopeOf(ctx)
+	e.sequence = new(propose.Sequence)
 	for i, item := range items {
 		start(ctx, &lookup, &e, item, func(result Out) {
 			if results[i] = result; answered.Add(1) == int64(len(results)) {
@@ -31,6 +33,7 @@ func runBatch[In, Out any](ctx context.Context, defs *definitions.Cache, items [
 			}
 		})
 	}
+	e.sequence.Flush()
 	select {
 	case <-complete:
 	case <-ctx.Done():

@@ -13,6 +13,7 @@ import (
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/server/internal/adapter/kinds"
 	"github.com/sealane/sealane/server/internal/auth"
+	"github.com/sealane/sealane/server/internal/propose"
 	"github.com/sealane/sealane/server/internal/request"
 	"github.com/sealane/sealane/shard"
 )
@@ -21,7 +22,8 @@ import (
 type envelope struct {
 	namespace               string
 	traceParent, traceState string
-	rawHeaders              http.Header // of a raw submit
+	rawHeaders              http.Header       // of a raw submit
+	sequence                *propose.Sequence // keeps the order of each ordering key; nil in a unary submit
 }
 
 // envelopeOf treats an invalid traceparent as none, as the W3C's rules say.

@@ -81,7 +81,7 @@ func (p Publisher) start(ctx context.Context, lookup *definitions.Lookup, e *env
 		return
 	}
 	sh := p.route(d, cmd)
-	sh.Propose(replication.Client, []shard.Command{cmd}, func(results []shard.Result, err error) {
+	e.sequence.Add(sh.Shard, cmd, func(results []shard.Result, err error) {
 		if err == nil {
 			err = results[0].Err()
 		}

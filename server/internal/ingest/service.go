@@ -154,7 +154,7 @@ func (s *Service) start(ctx context.Context, lookup *definitions.Lookup, e *enve
 		return
 	}
 	span := s.startSubmit(cmd)
-	r.Propose(replication.Client, []shard.Command{cmd}, func(results []shard.Result, err error) {
+	e.sequence.Add(r.Shard, cmd, func(results []shard.Result, err error) {
 		var res shard.Result
 		if err == nil {
 			res = results[0]

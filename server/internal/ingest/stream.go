@@ -12,6 +12,7 @@ import (
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/memory"
+	"github.com/sealane/sealane/server/internal/propose"
 	"github.com/sealane/sealane/server/internal/request"
 	"github.com/sealane/sealane/server/internal/wait"
 
@@ -68,6 +69,7 @@ type pipeline[In, Out any] struct {
 
 func (st *pipeline[In, Out]) run(ctx context.Context) error {
 	st.envelope, st.wake, st.room = envelopeOf(ctx), make(chan struct{}, 1), make(chan struct{}, 1)
+	st.envelope.sequence = new(propose.Sequence)
 	go st.receive(ctx)
 	return st.send(ctx)
 }
@@ -110,6 +112,7 @@ func (st *pipeline[In, Out]) take(ctx context.Context, items []In) error {
 	for _, item := range items {
 		st.start(ctx, &lookup, &st.envelope, item, answer)
 	}
+	st.envelope.sequence.Flush()
 	return nil
 }
 
