@@ -209,6 +209,7 @@ func (s *nodeStream) end(err error) {
 
 func (s *nodeStream) SendMsg(m any) error {
 	req := m.(*sealanev1.SubmitStreamRequest)
+	failed := map[string]bool{} // as a real node does, it refuses the items behind a failed one of their ordering key
 	for _, it := range req.GetItems() {
 		select {
 		case <-s.ended:
@@ -220,10 +221,16 @@ func (s *nodeStream) SendMsg(m any) error {
 		if s.node.isSilent() {
 			continue
 		}
-		resp, nth, err := s.node.take(it.GetMessage())
-		if s.node.breaksOff(nth) {
-			s.end(status.Error(codes.Unavailable, "connection lost"))
-			return io.EOF
+		var resp *sealanev1.SubmitResponse
+		err := refusal(codes.Unavailable, "LEADER_UNREACHABLE", sealanev1.Acceptance_NOT_ACCEPTED, "")
+		if key := it.GetMessage().GetOrderingKey(); !failed[key] {
+			var nth int
+			resp, nth, err = s.node.take(it.GetMessage())
+			if s.node.breaksOff(nth) {
+				s.end(status.Error(codes.Unavailable, "connection lost"))
+				return io.EOF
+			}
+			failed[key] = key != "" && err != nil
 		}
 		r := &sealanev1.SubmitStreamResult{Sequence: it.GetSequence(), Result: &sealanev1.SubmitStreamResult_Submitted{Submitted: resp}}
 		if err != nil {

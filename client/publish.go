@@ -88,8 +88,8 @@ func (c *Client) PublishBatch(ctx context.Context, entries []Entry) ([]PublishRe
 // Publisher publishes many entries at once, with the window, packing and retries of a Stream. It is safe for
 // concurrent use.
 //
-// Entries with the same stream and ordering key are sent in the order of their Publish calls. If one has to be tried
-// again, a later one may be accepted first; for strict order, publish a key's next entry after the previous answer.
+// Entries with the same stream and ordering key are appended in the order of their Publish calls, also when they have
+// to be tried again. An entry that ends in an error does not hold back the later ones.
 type Publisher struct{ stream *Stream }
 
 // Publisher opens a publisher. Close it after use. Cancelling ctx ends it at once, as it ends a Stream.

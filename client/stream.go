@@ -20,8 +20,8 @@ var ErrStreamClosed = errors.New("client: stream is closed")
 // again with the same keys on another node, for up to Options.RetryFor; what is left then ends as *MaybeAcceptedError. Safe for concurrent
 // use.
 //
-// Messages with the same destination and ordering key are handed over in the order of their Submit calls, on the same call; where one of
-// them has to be tried again a later one may be accepted first. Who needs more submits the next when the one before is answered.
+// Messages with the same destination and ordering key are accepted in the order of their Submit calls, also when they
+// have to be tried again. A message that ends in an error does not hold back the later ones.
 type Stream struct {
 	client *Client
 	wire   wire
@@ -57,13 +57,6 @@ type item struct {
 	done     func(writeResponse, error)
 
 	mayBeUnknown bool // req has fields that an older node would ignore
-}
-
-// order keeps the messages of one ordering key on one call while any of them waits.
-type order struct {
-	key   string
-	e     *endpoint
-	count int
 }
 
 // answered is an item with the result for its caller.
@@ -188,11 +181,7 @@ func (s *Stream) settleLocked(it *item) {
 		k.owed--
 	}
 	it.sent, it.call = false, nil
-	if o := it.order; o != nil {
-		if o.count--; o.count == 0 {
-			delete(s.orders, o.key)
-		}
-	}
+	s.leaveOrderLocked(it)
 }
 
 // expiredLocked: the time of an item is over, or the client is closed. What was never sent counts from the start of the outage: waiting its turn is not failing.

@@ -67,7 +67,7 @@ func (k *streamCall) run() {
 	if k.watch != nil {
 		k.watch.Stop()
 	}
-	over := s.endedLocked(k, err)
+	over := s.advanceOrdersLocked(s.endedLocked(k, err))
 	s.changed.Broadcast()
 	s.mu.Unlock()
 	s.handOut(over)
@@ -154,32 +154,37 @@ func (k *streamCall) take() []*item {
 	s := k.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	n, bytes := 0, 0
-	for n < len(k.queue) && n < maxPackedItems && bytes < maxPackedBytes {
-		bytes += len(k.queue[n].req.GetPayload())
-		n++
-	}
-	if n == 0 {
-		return nil
-	}
-	batch := make([]*item, 0, n)
 	now := time.Now()
 	if k.owed == 0 {
 		k.worked = now
 	}
-	for _, it := range k.queue[:n] {
-		if s.waiting[it.number] != it || it.call != k {
-			continue // answered meanwhile
-		}
+	batch := make([]*item, 0, min(len(k.queue), maxPackedItems))
+	taken, bytes := 0, 0
+	hasRoom := func() bool { return len(batch) < maxPackedItems && bytes < maxPackedBytes }
+	pack := func(it *item) {
 		if it.verdicts.tries == 0 {
 			it.since = now
 		}
-		batch = append(batch, it)
-		it.sent = true
+		it.call, it.sent = k, true
 		k.owed++
+		bytes += len(it.req.GetPayload())
+		batch = append(batch, it)
 	}
-	clear(k.queue[:n])
-	k.queue = k.queue[n:]
+	for ; taken < len(k.queue) && hasRoom(); taken++ {
+		it := k.queue[taken]
+		if s.waiting[it.number] != it || it.call != k {
+			continue // answered meanwhile
+		}
+		pack(it)
+		for next := range it.followers() {
+			if !hasRoom() {
+				break
+			}
+			pack(next)
+		}
+	}
+	clear(k.queue[:taken])
+	k.queue = k.queue[taken:]
 	if len(batch) == 0 {
 		return nil
 	}
@@ -219,6 +224,7 @@ func (k *streamCall) answer(results []writeResult) {
 			final = append(final, a)
 		}
 	}
+	final = s.advanceOrdersLocked(final)
 	s.live++
 	s.changed.Broadcast()
 	s.mu.Unlock()

@@ -6,24 +6,12 @@ import (
 	"time"
 )
 
-// enterOrderLocked joins an item to those of its ordering key.
-func (s *Stream) enterOrderLocked(it *item) {
-	if it.req.GetOrderingKey() == "" {
-		return
-	}
-	key := keyed(targetOf(it.req), it.req.GetOrderingKey())
-	o := s.orders[key]
-	if o == nil {
-		o = &order{key: key}
-		s.orders[key] = o
-	}
-	o.count++
-	it.order = o
-}
-
 // dispatchLocked gives items to the calls of the nodes that are best for them, and opens calls where there are none.
 func (s *Stream) dispatchLocked(items []*item) {
 	for _, it := range items {
+		if !it.takeTurn() {
+			continue
+		}
 		e := s.placeLocked(it)
 		if e == nil {
 			continue // the client was closed; the item ends after a moment
@@ -43,18 +31,11 @@ func (s *Stream) dispatchLocked(items []*item) {
 
 // placeLocked chooses the node for an item.
 func (s *Stream) placeLocked(it *item) *endpoint {
-	o := it.order
-	if o != nil && o.count > 1 && o.e != nil && o.e != it.not {
-		return o.e
-	}
 	e, err := s.client.nodes.choose(s.client.wanted(it.req), it.not)
 	if err != nil {
 		s.lastErr = err
 		s.parkLocked([]*item{it}, firstPause)
 		return nil
-	}
-	if o != nil {
-		o.e = e
 	}
 	return e
 }
@@ -68,7 +49,9 @@ func (s *Stream) againLocked(items []*item, at bool, pause time.Duration) (over 
 			over = append(over, s.giveUpLocked(it))
 			continue
 		}
-		left = append(left, it)
+		if it.takeTurn() {
+			left = append(left, it)
+		}
 	}
 	switch {
 	case len(left) == 0:
@@ -89,7 +72,7 @@ func (s *Stream) parkLocked(items []*item, pause time.Duration) {
 			s.mu.Unlock()
 			return
 		}
-		over := s.againLocked(items, true, 0)
+		over := s.advanceOrdersLocked(s.againLocked(items, true, 0))
 		s.live++
 		s.mu.Unlock()
 		s.handOut(over)
