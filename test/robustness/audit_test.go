@@ -123,6 +123,17 @@ func TestAuditFinds(t *testing.T) {
 			}
 			s.seen[1].At = noon
 		}, disorder, "msg_2 was taken before msg_1"},
+		{"a stream in order", func(s *story) { s.streamed(0, 1) }, disorder, ""},
+		{"a stream reordered in the log", func(s *story) { s.streamed(1, 0) }, disorder, "msg_1 was accepted before msg_2"},
+		{"a stream reordered in one entry", func(s *story) {
+			s.streamed(1, 0)
+			s.ledger.messages[1].AcceptedPosition = "0:1"
+		}, disorder, "msg_1 was taken before msg_2"},
+		{"accepted ahead of what was acknowledged", func(s *story) {
+			s.streamed(0, 0)
+			s.submitted[0].Sequence = 0
+			s.submitted[0].Began, s.submitted[1].Ended = noon.Add(time.Second), noon
+		}, disorder, "msg_1 was accepted before msg_2"},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
@@ -143,6 +154,14 @@ func TestAuditFinds(t *testing.T) {
 				t.Errorf("want %q in %v\n%s", c.want, c.where(r), r)
 			}
 		})
+	}
+}
+
+// streamed makes the messages items of one client stream, with one ordering key.
+func (s *story) streamed(items ...int) {
+	for i, item := range items {
+		s.ledger.messages[i].OrderingKey = "o"
+		s.submitted[i].Sequence, s.submitted[i].Item = 1, item
 	}
 }
 

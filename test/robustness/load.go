@@ -32,12 +32,15 @@ type Submitted struct {
 	Began, Ended                  time.Time
 	Verdict                       Verdict
 	Why                           string // of the last refusal
+	Sequence                      uint64 // the same for the messages of one client stream; 0 for a single submit
+	Item                          int    // its place in that stream
 }
 
 // Stream is one kind of message that a load submits.
 type Stream struct {
 	Destination string
 	Keys        int           // ordering keys, 0 for none
+	Sequence    int           // so many messages of one key go through a client stream at once; 0 for a single submit
 	Later       time.Duration // deliver_at lies up to this far ahead, 0 for at once
 	Expire      time.Duration // expire_at lies this far ahead, 0 for never
 }
@@ -45,6 +48,7 @@ type Stream struct {
 // Submitter gives one message to Sealane: a client of the whole cluster, or of one node.
 type Submitter interface {
 	Submit(context.Context, client.Message) (client.Accepted, error)
+	Stream(context.Context) *client.Stream
 }
 
 // Load submits messages with unique keys and known payloads until it is stopped, and writes down every answer.
@@ -149,6 +153,20 @@ func (l *Load) Recent(random *rand.Rand) (s Submitted, ok bool) {
 
 func (l *Load) one(giveUp context.Context, random *rand.Rand, n uint64) {
 	stream := l.Streams[n%uint64(len(l.Streams))]
+	if stream.Sequence > 0 {
+		l.sequence(giveUp, random, stream, n)
+		return
+	}
+	m, s := l.message(random, stream, n)
+	l.submit(giveUp, random, m, &s)
+	l.keep(s)
+	if s.Verdict == WasAccepted && random.IntN(50) == 0 {
+		l.again(giveUp, random, m, s)
+	}
+}
+
+// message makes the load's nth message and its record.
+func (l *Load) message(random *rand.Rand, stream Stream, n uint64) (client.Message, Submitted) {
 	payload := []byte(fmt.Sprintf(`{"n": %d,  "n": "again & <again>"}`, n))
 	m := client.Message{
 		Destination: stream.Destination, Payload: payload, ContentType: "application/json", IdempotencyKey: fmt.Sprintf("key-%d-%d", l.Seed, n),
@@ -166,11 +184,7 @@ func (l *Load) one(giveUp context.Context, random *rand.Rand, n uint64) {
 	if stream.Expire > 0 {
 		m.ExpireAt = s.Began.Add(stream.Expire)
 	}
-	l.submit(giveUp, random, m, &s)
-	l.keep(s)
-	if s.Verdict == WasAccepted && random.IntN(50) == 0 {
-		l.again(giveUp, random, m, s)
-	}
+	return m, s
 }
 
 // submit asks until there is a verdict. Some that have none are given up at once: a client may die with the question open.

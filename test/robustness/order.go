@@ -13,6 +13,7 @@ import (
 // orderedMessage is what the audit keeps of a message with an ordering key.
 type orderedMessage struct {
 	id       string
+	submit   *Submitted // nil unless it was acknowledged and had no deliver_at
 	due      time.Time
 	index    uint64
 	ended    bool
@@ -30,6 +31,9 @@ func (a *auditor) orderedBy(id string, m *sealanev1.Message) {
 	o := orderedMessage{id: id, index: n, due: m.GetAcceptedAt().AsTime()}
 	if at := m.GetDeliverAt(); at != nil && at.AsTime().After(o.due) {
 		o.due = at.AsTime()
+	}
+	if m.GetDeliverAt() == nil {
+		o.submit = a.byID[id]
 	}
 	for _, g := range m.GetGenerations() {
 		o.givenUp = g.GetState() == sealanev1.GenerationState_DEAD_LETTERED && g.GetPossibleDuplicate()
@@ -55,7 +59,9 @@ func (a *auditor) order(seen []Seen) {
 		}
 	}
 	for name, list := range a.ordered {
-		slices.SortFunc(list, orderedMessage.compare)
+		slices.SortFunc(list, func(x, y orderedMessage) int { return cmp.Or(x.compare(y), cmp.Compare(x.item(), y.item())) })
+		a.submissionOrder(name, list)
+		a.entryOrder(name, list, first)
 		var newest, newestAhead time.Time // of what was taken so far, and without those that are packed into the same entry
 		var before, beforeAhead string
 		for i, m := range list {
@@ -78,7 +84,60 @@ func (a *auditor) order(seen []Seen) {
 	}
 }
 
+// submissionOrder checks the log against the order in which the clients submitted: no message stands behind one that
+// followed it in the same stream, or that was submitted after it had been acknowledged. The list is in log order.
+func (a *auditor) submissionOrder(name string, list []orderedMessage) {
+	for i, m := range list {
+		for _, ahead := range list[:i] {
+			if ahead.index < m.index && m.submittedBefore(ahead) {
+				a.report.Disorder = append(a.report.Disorder, fmt.Sprintf("%s: %s was accepted before %s", name, ahead.id, m.id))
+			}
+		}
+	}
+}
+
+// entryOrder checks the messages that share a log entry, whose positions are equal, against the order of submission.
+func (a *auditor) entryOrder(name string, list []orderedMessage, taken map[string]time.Time) {
+	for i, x := range list {
+		for _, y := range list[i+1:] {
+			if y.index != x.index {
+				break
+			}
+			early, late := x, y
+			if y.submittedBefore(x) {
+				early, late = y, x
+			}
+			at, sent := taken[late.id]
+			// The attempt of a message that was given up may arrive at any time, which marks its successor.
+			announced := early.givenUp && slices.ContainsFunc(list[i:], func(m orderedMessage) bool { return m.possible })
+			if early.submittedBefore(late) && sent && at.Before(taken[early.id]) && !late.possible && !announced {
+				a.report.Disorder = append(a.report.Disorder, fmt.Sprintf("%s: %s was taken before %s", name, late.id, early.id))
+			}
+		}
+	}
+}
+
+// submittedBefore reports whether the client put m before other.
+func (m orderedMessage) submittedBefore(other orderedMessage) bool {
+	s, o := m.submit, other.submit
+	if s == nil || o == nil {
+		return false
+	}
+	if s.Sequence != 0 && s.Sequence == o.Sequence {
+		return s.Item < o.Item
+	}
+	return s.Ended.Before(o.Began)
+}
+
 // compare orders by (deliver_at, position). Messages of one log entry are equal here: their order inside it is not shown.
 func (m orderedMessage) compare(other orderedMessage) int {
 	return cmp.Or(m.due.Compare(other.due), cmp.Compare(m.index, other.index))
+}
+
+// item is the message's place in its client stream.
+func (m orderedMessage) item() int {
+	if m.submit == nil {
+		return 0
+	}
+	return m.submit.Item
 }

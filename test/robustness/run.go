@@ -95,7 +95,7 @@ func (r *Run) start(ctx context.Context) error {
 // streams are the kinds of messages that the load submits, in turn.
 func streams() []Stream {
 	return []Stream{
-		{Destination: "hold"}, {Destination: "retry"}, {Destination: "ordered", Keys: 200}, {Destination: "later", Later: 6 * time.Second},
+		{Destination: "hold"}, {Destination: "retry"}, {Destination: "ordered", Keys: 200, Sequence: 3}, {Destination: "later", Later: 6 * time.Second},
 		{Destination: "hold"}, {Destination: "retry"}, {Destination: "ordered", Keys: 20}, {Destination: "flaky"},
 		{Destination: "hold"}, {Destination: "retry"}, {Destination: "late"}, {Destination: "nowhere", Expire: 4 * time.Second},
 	}

@@ -1,0 +1,40 @@
+package robustness
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/sealane/sealane/client"
+)
+
+// sequence submits several messages of one ordering key without waiting for the answers, so that only the client and
+// the nodes keep them in order.
+func (l *Load) sequence(giveUp context.Context, random *rand.Rand, stream Stream, n uint64) {
+	pipe := l.Pick(random).Stream(giveUp)
+	defer pipe.Close()
+	first, template := l.message(random, stream, n)
+	for i := range stream.Sequence {
+		m, s := first, template
+		m.IdempotencyKey = fmt.Sprintf("%s-%d", first.IdempotencyKey, i)
+		s.Key, s.Sequence, s.Item = m.IdempotencyKey, n, i
+		err := pipe.Submit(m, func(a client.Accepted, err error) {
+			s.Ended, s.MessageID, s.Position = time.Now(), a.MessageID, a.Position
+			if err != nil {
+				l.fail(err)
+				s.Verdict, s.Why = WasNotAccepted, err.Error()
+			}
+			if _, maybe := errors.AsType[*client.MaybeAcceptedError](err); maybe {
+				l.maybe.Add(1)
+				s.Verdict = MaybeAccepted
+			}
+			l.keep(s)
+		})
+		if err != nil {
+			l.fail(err)
+			return
+		}
+	}
+}
