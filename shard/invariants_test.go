@@ -158,6 +158,9 @@ func TestPossibleDuplicate(t *testing.T) {
 
 // TestDeadLetterIsImmutable is invariant 22: the record is the same bytes as long as it is kept, whatever evidence comes.
 func TestDeadLetterIsImmutable(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs 60 histories")
+	}
 	records := map[string]*shard.DeadLetter{}
 	changed := 0
 	for seed := range uint64(60) {

@@ -92,6 +92,9 @@ func (s *lookupShard) readAll(f shard.MessageFilter) (ids []string) {
 }
 
 func TestLookupsAgreeWithReadingEverything(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs 40 histories")
+	}
 	found := 0
 	for seed := range uint64(40) {
 		r, s := rand.New(rand.NewPCG(seed, 0)), newLookupShard(t)
@@ -129,6 +132,9 @@ func TestLookupsAgreeWithReadingEverything(t *testing.T) {
 }
 
 func TestLookupsReadWhatTheyReturn(t *testing.T) {
+	if testing.Short() {
+		t.Skip("recounts after each of 600 submits")
+	}
 	s := newLookupShard(t)
 	s.do(&shard.RaiseVersion{To: uint32(rules.Newest)})
 	for i := range 600 {

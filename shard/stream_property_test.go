@@ -30,6 +30,9 @@ func noError(t fataler, errs ...error) {
 }
 
 func TestStreamModel(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many histories")
+	}
 	seen := map[string]int{}
 	for seed := range streamSeeds(80) {
 		t, s := seeded{t, seed}, shardtest.NewShard()
@@ -59,6 +62,9 @@ func TestStreamModel(t *testing.T) {
 
 // TestWildStreamTraffic also restores the shard twice in each history.
 func TestWildStreamTraffic(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many histories")
+	}
 	for seed := range streamSeeds(25) {
 		t, s, incarnation := seeded{t, seed}, shardtest.NewShard(), uint64(shardtest.Incarnation)
 		traffic := shardtest.NewStreamTraffic(rand.New(rand.NewPCG(seed, 2)))

@@ -16,7 +16,11 @@ import (
 // The invariants under a log that delays, refuses, loses and forgets to answer, while leadership moves and destinations misbehave. Every third time
 // one process leads throughout: a new leader reads everything anew, and would hide work that the old one had lost sight of.
 func TestFaults(t *testing.T) {
-	for seed := range uint64(12) {
+	seeds := uint64(12)
+	if testing.Short() {
+		seeds = 2
+	}
+	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { faults(t, seed) })
 		})

@@ -407,6 +407,9 @@ func TestStuckConnectsLeaveRoom(t *testing.T) {
 }
 
 func TestRateLimit(t *testing.T) {
+	if testing.Short() {
+		t.Skip("delivers 500 messages one by one")
+	}
 	inBubble(t, nil, func(r *rig) {
 		rc := r.destination("a", func(d *shard.Destination) { d.Limits.RatePerSecond = 100 })
 		ids := r.submit("a", 500, nil)
