@@ -26,8 +26,9 @@ const (
 	EffectWorkGone EffectKind = 8
 	// EffectContradiction: evidence PUBLISHED came after a decision on NOT_PUBLISHED, or the other way round.
 	EffectContradiction EffectKind = 9
-	// EffectStream: readers of a stream or subscription should look again. Namespace and Destination name it, Attempt is
-	// the partition and Ref.ID its Topic. First is set if it was defined, moved or deleted.
+	// EffectStream: readers of a stream or subscription should look again. Namespace, Destination and Partition name
+	// it, and Redefined is set if it was defined, moved or deleted. For programs that predate those fields, Attempt
+	// repeats Partition, First repeats Redefined, and Ref.ID is its Topic.
 	EffectStream EffectKind = 10
 )
 
@@ -36,7 +37,9 @@ const (
 type Effect struct {
 	Kind        EffectKind
 	Export      bool
-	Leased      bool // of a consumer group's lane
+	Leased      bool   // of a consumer group's lane
+	Redefined   bool   // of EffectStream; it and Partition fill the padding before Owner
+	Partition   uint32 // of EffectStream
 	Owner       Epoch
 	Index       uint64
 	Ref         Ref
@@ -53,6 +56,9 @@ type Effect struct {
 	Namespace   string
 	Destination string
 }
+
+// Topic returns the ID under which readers watch the stream or subscription of an EffectStream.
+func (e *Effect) Topic() MessageID { return Topic(e.Namespace, e.Destination) }
 
 // usualEffects sizes an entry's effects, which are the largest allocation of apply.
 func usualEffects(commands []Command) (n int) {

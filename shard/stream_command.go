@@ -151,15 +151,42 @@ func (*TrimEntries) Kind() Kind   { return KindTrimEntries }
 func (*HoldEntries) Kind() Kind   { return KindHoldEntries }
 func (*NoteConsumers) Kind() Kind { return KindNoteConsumers }
 
-// StreamResult is the part of a Result that only these commands have.
+// StreamResult is the part of a Result that only these commands have. Each command sets at most one of the numbers.
 type StreamResult struct {
-	// Number is the offset of a Publish, the fencing number of an Own, the lane's mark after a Relay, the unread entries
-	// that a TrimEntries removed, or about how many more messages a Lease could have had.
+	Offset    uint64 // Publish: the entry's offset
+	Fence     uint64 // Own: the owner's fencing number
+	Mark      uint64 // Relay: the last offset that the lane has taken
+	Dropped   uint64 // TrimEntries: how many unread entries it removed
+	Available uint64 // Lease: about how many more messages it could have had
+	Leases    []byte // Lease: see DecodeLeases
+
+	// Number repeats whichever of the numbers above the command sets.
+	//
+	// Deprecated: use Offset, Fence, Mark, Dropped or Available.
 	Number uint64
-	Leases []byte // see DecodeLeases
 }
 
-func numbered(n uint64) Result { return Result{Stream: &StreamResult{Number: n}} }
+// NewStreamResult returns the result of a command of this kind, from its one number. With Value it carries a result
+// through the peer protocol, which has a single field for all kinds.
+func NewStreamResult(kind Kind, value uint64, leases []byte) *StreamResult {
+	r := &StreamResult{Number: value, Leases: leases}
+	switch kind {
+	case KindPublish:
+		r.Offset = value
+	case KindOwn:
+		r.Fence = value
+	case KindRelay:
+		r.Mark = value
+	case KindTrimEntries:
+		r.Dropped = value
+	case KindLease:
+		r.Available = value
+	}
+	return r
+}
+
+// Value returns the number that NewStreamResult was given.
+func (r *StreamResult) Value() uint64 { return r.Number }
 
 // Rejections of these commands.
 var (

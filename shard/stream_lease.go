@@ -107,7 +107,7 @@ func (t *tx) lease(c *Lease) (Result, error) {
 		err = cmp.Or(t.circuitEvent(l, groupTarget, lane.EventReadyToTry, 0), w.takeDue(), w.takeEntries(&s.Filter))
 	}
 	more, _ := w.Ready(t.now)
-	return Result{Stream: &StreamResult{Number: more, Leases: w.out.b}}, err
+	return Result{Stream: NewStreamResult(KindLease, more, w.out.b)}, err
 }
 
 // fits charges one more message to the response and to the log entry, if both have room. The first one always fits a

@@ -32,7 +32,7 @@ func TestLargestLeaseFits(t *testing.T) {
 	s.must(publish)
 	lease := &shard.Lease{Part: workers, Count: 2, MaxBytes: 1 << 30}
 	s.must(lease, s.operation(shard.ActionCloseLane, "e"))
-	if r := s.run(lease, lease); len(r[0].Stream.Leases) < shard.MaxPayloadBytes || r[1].Stream.Number == 0 {
+	if r := s.run(lease, lease); len(r[0].Stream.Leases) < shard.MaxPayloadBytes || r[1].Stream.Available == 0 {
 		t.Error("the first lease should get one entry, and the second should say that one is left")
 	}
 }

@@ -150,8 +150,8 @@ func (t *tx) finishStreams() error {
 	for _, h := range t.streams.order {
 		if n := h.name; h.announce || h.redefined {
 			t.emit(Effect{
-				Kind: EffectStream, Ref: Ref{ID: Topic(n.Namespace, n.Key)}, Namespace: n.Namespace, Destination: n.Key,
-				Attempt: n.Partition, First: h.redefined,
+				Kind: EffectStream, Namespace: n.Namespace, Destination: n.Key, Partition: n.Partition, Redefined: h.redefined,
+				Ref: Ref{ID: Topic(n.Namespace, n.Key)}, Attempt: n.Partition, First: h.redefined, // see EffectStream
 			})
 		}
 	}

@@ -35,7 +35,7 @@ func (t *tx) own(c *Own) (Result, error) {
 	case c.Claim || cursor.OwnedUntil != 0: // a renewal that the release overtook must not lock the next owner out
 		cursor.OwnedUntil = t.now.Add(d.Timeout)
 	}
-	return numbered(cursor.fence), nil
+	return Result{Stream: NewStreamResult(KindOwn, cursor.fence, nil)}, nil
 }
 
 func (t *tx) claim(cursor *Cursor, c *Own) *Rejection {

@@ -95,7 +95,7 @@ func streamStep(t fataler, traffic *shardtest.StreamTraffic, s *shardtest.Shard,
 	woken := map[shard.Part]bool{}
 	for _, f := range effects {
 		if f.Kind == shard.EffectStream {
-			woken[shardtest.Part(f.Destination, f.Attempt)] = true
+			woken[shardtest.Part(f.Destination, f.Partition)] = true
 		}
 	}
 	for _, was := range before {
@@ -154,7 +154,7 @@ func probeReady(t fataler, m *shard.Machine, st shard.State, e shard.Entry, v *s
 	for _, f := range effects {
 		did = did || f.Kind == shard.EffectAdmitted || f.Kind == shard.EffectWorkGone
 	}
-	if more := results[0].Stream.Number; did && ready == 0 || !did && more > 0 {
+	if more := results[0].Stream.Available; did && ready == 0 || !did && more > 0 {
 		t.Fatalf("index %d: %v had %d ready and now has %d; the lease did something: %v", e.Index, name, ready, more, did)
 	}
 }

@@ -52,7 +52,7 @@ func (t *tx) publish(c *Publish) (Result, error) {
 			return Result{}, err
 		}
 	}
-	return numbered(e.Offset), t.saveEntry(p, &e)
+	return Result{Stream: NewStreamResult(KindPublish, e.Offset, nil)}, t.saveEntry(p, &e)
 }
 
 func (e *StreamEntry) shape() *Rejection {
@@ -138,7 +138,7 @@ func (f *published) repeat(p *Partition, e *StreamEntry) Result {
 			return Result{Rejected: ErrIdempotencyConflict.with(field, "differs from that of entry %d-%d", p.Partition, f.offset)}
 		}
 	}
-	return Result{Stream: &StreamResult{Number: f.offset}, Index: f.index, Deduplicated: true}
+	return Result{Stream: NewStreamResult(KindPublish, f.offset, nil), Index: f.index, Deduplicated: true}
 }
 
 func (f *published) encode(space []byte) []byte {

@@ -95,7 +95,7 @@ func (t *tx) relay(c *Relay) (Result, error) {
 		mark.offset = e.Offset
 	}
 	mark.highest = max(mark.highest, mark.offset)
-	return Result{Rejected: rej, Stream: &StreamResult{Number: mark.offset}}, t.st.Set(key, encodeRelayMark(t.record(), mark))
+	return Result{Rejected: rej, Stream: NewStreamResult(KindRelay, mark.offset, nil)}, t.st.Set(key, encodeRelayMark(t.record(), mark))
 }
 
 func (t *tx) relayEntry(from *Cursor, e *StreamEntry, d *Destination, l *LaneRecord) error {

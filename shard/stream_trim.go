@@ -158,7 +158,7 @@ func (t *tx) trimEntries(c *TrimEntries) (Result, error) {
 	}
 	p.DroppedUnread += dropped
 	h.dirty = true
-	return numbered(dropped), cmp.Or(err, errGroup)
+	return Result{Stream: NewStreamResult(KindTrimEntries, dropped, nil)}, cmp.Or(err, errGroup)
 }
 
 // removeEntry leaves an idempotency key that has not expired, and lists it for later removal.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -39,6 +40,16 @@ func Decode(b []byte) (shard.Command, error) {
 		return c, nil
 	}
 	return decodeGeneral(b)
+}
+
+// KindOf returns the kind of a command that Append wrote, without decoding it, or 0 for other bytes that begin with no
+// field. A command is one protobuf field, whose number is its kind.
+func KindOf(b []byte) shard.Kind {
+	number, _, n := protowire.ConsumeTag(b)
+	if kind := shard.Kind(number); n > 0 && protowire.Number(kind) == number {
+		return kind
+	}
+	return 0
 }
 
 func decodeGeneral(b []byte) (shard.Command, error) {

@@ -77,3 +77,15 @@ func TestBadStreamCommands(t *testing.T) {
 		}
 	}
 }
+
+func TestKindOf(t *testing.T) {
+	for _, c := range streamSamples() {
+		b, err := logcodec.Append(nil, c)
+		if got := logcodec.KindOf(b); err != nil || got != c.Kind() {
+			t.Errorf("%T: kind %d, %v; want %d", c, got, err, c.Kind())
+		}
+	}
+	if got := logcodec.KindOf(nil); got != 0 {
+		t.Errorf("no bytes: kind %d, want 0", got)
+	}
+}

@@ -226,7 +226,7 @@ func (m *StreamModel) publish(c *shard.Publish, res *shard.Result) *shard.Reject
 		p.entries = append(p.entries, e)
 		p.keys[key] = refKey{e.Offset, m.now.Add(max(m.newest[c.Key].IdempotencyWindow, c.KeepKey))}
 	}
-	agree(m, "offset", res.Stream.Number, p.keys[key].offset)
+	agree(m, "offset", res.Stream.Offset, p.keys[key].offset)
 	agree(m, "deduplicated", res.Deduplicated, repeat)
 	return nil
 }
@@ -273,6 +273,6 @@ func (m *StreamModel) trimEntries(c *shard.TrimEntries, res *shard.Result) *shar
 		}
 	}
 	p.dropped += dropped
-	agree(m, "dropped", res.Stream.Number, dropped)
+	agree(m, "dropped", res.Stream.Dropped, dropped)
 	return nil
 }

@@ -28,7 +28,7 @@ func (m *StreamModel) own(cmd *shard.Own, res *shard.Result) *shard.Rejection {
 	if c.offset, c.ownedUntil = max(c.offset, cmd.Offset), m.now.Add(m.newest[c.Key].Timeout); released {
 		c.ownedUntil = 0
 	}
-	agree(m, "fence", res.Stream.Number, c.fence)
+	agree(m, "fence", res.Stream.Fence, c.fence)
 	return nil
 }
 
@@ -51,7 +51,7 @@ func (m *StreamModel) relay(cmd *shard.Relay, res *shard.Result) (rej *shard.Rej
 			c.mark, c.highestMark, m.pushed = e.Offset, max(c.highestMark, e.Offset), m.pushed+1
 		}
 	}
-	agree(m, "mark", res.Stream.Number, c.mark)
+	agree(m, "mark", res.Stream.Mark, c.mark)
 	return rej
 }
 

@@ -98,7 +98,7 @@ func (f *following) claim(ctx context.Context) error {
 	}
 	var rest []shard.Own
 	for partition := 1; partition < len(f.d.Shards); partition++ {
-		first.Partition, first.Fence = uint32(partition), r.Stream.Number
+		first.Partition, first.Fence = uint32(partition), r.Stream.Fence
 		rest = append(rest, first)
 	}
 	return own(ctx, f.d, rest)

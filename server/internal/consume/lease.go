@@ -270,7 +270,7 @@ func (r *reading) propose(ctx context.Context, c *claim, cmd shard.Lease) {
 		r.unreserve(c, 0)
 		return
 	}
-	c.more, c.grantedAt, c.received = result.Stream.Number, result.At, time.Now()
+	c.more, c.grantedAt, c.received = result.Stream.Available, result.At, time.Now()
 	c.leased, c.err = shard.DecodeLeases(result.Stream.Leases, cmd.Token)
 	r.unreserve(c, result.Index)
 }

@@ -91,7 +91,7 @@ func (p Publisher) start(ctx context.Context, lookup *definitions.Lookup, e *env
 		}
 		r := &results[0]
 		done(&sealanev1.PublishResult{Result: &sealanev1.PublishResult_Published{Published: &sealanev1.PublishResponse{
-			EntryId:  stream.EntryID{Partition: cmd.Partition, Offset: r.Stream.Number}.String(),
+			EntryId:  stream.EntryID{Partition: cmd.Partition, Offset: r.Stream.Offset}.String(),
 			Position: convert.PositionText(sh.Number, r.Index), Deduplicated: r.Deduplicated,
 		}}})
 	})
@@ -142,7 +142,7 @@ func (p Publisher) Append(ctx context.Context, namespace, name string, cmd *shar
 	}
 	r, err := p.route(d, cmd).Do(ctx, replication.Client, cmd)
 	if err = cmp.Or(err, r.Err()); err == nil {
-		return stream.EntryID{Partition: cmd.Partition, Offset: r.Stream.Number}.String(), nil
+		return stream.EntryID{Partition: cmd.Partition, Offset: r.Stream.Offset}.String(), nil
 	}
 	if !apierr.NotAccepted(err) {
 		err = fmt.Errorf("%w: %w", replication.ErrMaybeAccepted, err)

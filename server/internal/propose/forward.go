@@ -34,18 +34,18 @@ func (o *outgoing) Answer(a *peerv1.ProposalAnswer) {
 		o.Fail(proposalError(e))
 		return
 	}
+	if len(a.GetResults()) != len(o.p.cmds) {
+		o.Fail(fmt.Errorf("%w: %d results for %d commands", replication.ErrMaybeAccepted, len(a.GetResults()), len(o.p.cmds)))
+		return
+	}
 	results := make([]any, len(a.GetResults()))
 	for i, r := range a.GetResults() {
-		v, err := decodeResult(o.ref.Number, r)
+		v, err := decodeResult(o.ref.Number, o.p.cmds[i], r)
 		if err != nil {
 			o.Fail(fmt.Errorf("%w: the leader's answer: %w", replication.ErrMaybeAccepted, err))
 			return
 		}
 		results[i] = v
-	}
-	if len(results) != len(o.p.cmds) {
-		o.Fail(fmt.Errorf("%w: %d results for %d commands", replication.ErrMaybeAccepted, len(results), len(o.p.cmds)))
-		return
 	}
 	o.ref.NoteReported(a.GetIndex())
 	o.ref.answered(o.p, results, a.GetIndex(), nil)

@@ -10,16 +10,17 @@ import (
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/shard"
+	"github.com/sealane/sealane/shard/logcodec"
 
 	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 )
 
-// decodeResult reads a result that the leader of a group has sent.
-func decodeResult(group uint32, m *peerv1.CommandResult) (any, error) {
+// decodeResult reads the result that the leader of a group has sent for a command.
+func decodeResult(group uint32, command []byte, m *peerv1.CommandResult) (any, error) {
 	if group == catalog.ControlGroup {
 		return catalogResult(m)
 	}
-	return shardResult(m)
+	return shardResult(logcodec.KindOf(command), m)
 }
 
 // shardResultOf and its inverse carry a shard's verdict between nodes.
@@ -35,7 +36,7 @@ func shardResultOf(r *shard.Result) (*peerv1.ShardResult, error) {
 		out.Rejected, out.Field, out.Detail = string(r.Rejected.Reason), r.Rejected.Field, r.Rejected.Detail
 	}
 	if r.Stream != nil {
-		out.StreamNumber, out.Leases = &r.Stream.Number, r.Stream.Leases
+		out.StreamNumber, out.Leases = new(r.Stream.Value()), r.Stream.Leases
 	}
 	if r.Operation == nil {
 		return out, nil
@@ -45,7 +46,7 @@ func shardResultOf(r *shard.Result) (*peerv1.ShardResult, error) {
 	return out, err
 }
 
-func shardResult(m *peerv1.CommandResult) (any, error) {
+func shardResult(kind shard.Kind, m *peerv1.CommandResult) (any, error) {
 	in := m.GetShard()
 	if in == nil {
 		return nil, errors.New("no verdict of a shard")
@@ -65,7 +66,7 @@ func shardResult(m *peerv1.CommandResult) (any, error) {
 		r.Rejected = &shard.Rejection{Reason: shard.Reason(in.GetRejected()), Field: in.GetField(), Detail: in.GetDetail()}
 	}
 	if in.StreamNumber != nil {
-		r.Stream = &shard.StreamResult{Number: in.GetStreamNumber(), Leases: in.GetLeases()}
+		r.Stream = shard.NewStreamResult(kind, in.GetStreamNumber(), in.GetLeases())
 	}
 	if b := in.GetOperation(); len(b) > 0 {
 		if err := json.Unmarshal(b, &r.Operation); err != nil {

@@ -40,14 +40,14 @@ func (r *Runner) Wake() { wait.Signal(r.wake) }
 
 // Changed takes an EffectStream of a shard that this node leads. It does not block.
 func (r *Runner) Changed(number uint16, e *shard.Effect) {
-	if !e.First && !stream.IsStream(e.Destination) {
+	if !e.Redefined && !stream.IsStream(e.Destination) {
 		return // a group's progress is found by the next plan to trim
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if w := r.workers[shard.Part{Namespace: e.Namespace, Key: stream.Of(e.Destination), Partition: e.Attempt}]; w != nil {
+	if w := r.workers[shard.Part{Namespace: e.Namespace, Key: stream.Of(e.Destination), Partition: e.Partition}]; w != nil {
 		w.notify(e)
-	} else if e.First {
+	} else if e.Redefined {
 		r.unseen[number] = true
 		r.Wake()
 	}

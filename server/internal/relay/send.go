@@ -170,7 +170,7 @@ func (f *fanOut) finish(r *round) {
 	first := uint64(math.MaxUint64) // that no lane is known to have
 	for _, b := range r.batches {
 		if b.result.Stream != nil {
-			s.marks[b.Slot] = b.result.Stream.Number
+			s.marks[b.Slot] = b.result.Stream.Mark
 		}
 		if b.err != nil {
 			refusal, first = b.err, min(first, max(b.Entries[0].Offset, s.marks[b.Slot]+1))

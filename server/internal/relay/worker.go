@@ -49,15 +49,15 @@ type worker struct {
 }
 
 func (w *worker) notify(e *shard.Effect) {
-	if e.First {
+	if e.Redefined {
 		w.mu.Lock()
 		w.redefined = append(w.redefined, e.Destination)
 		w.mu.Unlock()
 	}
-	if e.First || w.pushes.Load() {
+	if e.Redefined || w.pushes.Load() {
 		wait.Signal(w.wake)
 	}
-	if e.First || w.trims.Load() {
+	if e.Redefined || w.trims.Load() {
 		wait.Signal(w.trimWake)
 	}
 }
@@ -95,10 +95,10 @@ func (w *worker) trim(ctx context.Context) error {
 			if err != nil && !errors.Is(err, shard.ErrStale) {
 				return err
 			}
-			if err == nil && r.Stream.Number > 0 && time.Since(logged) > dropLogEvery {
+			if err == nil && r.Stream.Dropped > 0 && time.Since(logged) > dropLogEvery {
 				logged = time.Now()
 				w.log.Warn("retention removed entries that the consumer group had not read", "subscription", stream.Name(plan.Overtake),
-					"through", plan.Through, "dropped_unread", p.DroppedUnread+r.Stream.Number, "retention_maxlen", plan.Maxlen)
+					"through", plan.Through, "dropped_unread", p.DroppedUnread+r.Stream.Dropped, "retention_maxlen", plan.Maxlen)
 			}
 			if pause = trimEvery; plan.Through-p.Trimmed < shard.MaxTrim && !p.Deleted && plan.Wake > now.Add(-trimIdle) {
 				_ = wait.Pause(ctx, rest) // the loop looks at the context

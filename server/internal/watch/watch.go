@@ -126,6 +126,9 @@ func (w *Watchers) Notify(effects []shard.Effect) {
 	defer w.mu.Unlock()
 	for i := range effects {
 		id := effects[i].Ref.ID
+		if effects[i].Kind == shard.EffectStream {
+			id = effects[i].Topic()
+		}
 		if id.IsZero() {
 			continue
 		}
