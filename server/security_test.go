@@ -31,16 +31,15 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/sealane/sealane/catalog"
+	webhook "github.com/sealane/sealane/delivery/http"
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/certificate"
 	"github.com/sealane/sealane/server/internal/auth"
 	"github.com/sealane/sealane/server/internal/outbound"
 	"github.com/sealane/sealane/shard"
-	"github.com/sealane/sealane/shard/logcodec"
 
 	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
-	webhook "github.com/sealane/sealane/delivery/http"
 )
 
 // eventually asks until an answer is right.
@@ -552,10 +551,6 @@ func TestPrincipalsTravel(t *testing.T) {
 		at.Node = c.nodes[id]
 		return at.as(t, who)
 	}
-	eventually(t, "every node has said which log it reads", func() bool {
-		known, err := c.nodes["n1"].groups.EveryNodeReads(logcodec.VersionSecrets)
-		return err == nil && known
-	})
 	on("n1", "admin").apply(t, "hook", r.URL+"/ok")
 	for _, id := range []string{"n1", "n2", "n3"} {
 		sent := on(id, "submitter").submit(t, &sealanev1.SubmitRequest{Destination: "hook", Payload: []byte(id)})

@@ -1,7 +1,7 @@
 package logcodec
 
-// Version numbers the set of commands that this build can read. A node announces it when it registers, and a kind of command that was added
-// with a version is proposed only once every node of the cluster announces that version (REPLICATION, Transport security and versions).
+// Version numbers the set of commands that this build can read. Nodes record it when they register, and backups carry
+// it. What may be proposed is decided by the apply version, not by this number.
 //
 //	1  one node
 //	2  nodes, placement, cluster operations
@@ -12,4 +12,6 @@ package logcodec
 const Version = 5
 
 // VersionSecrets is the first that reads destinations with encrypted secrets, secret headers and their actor.
+//
+// Deprecated: every release reads them.
 const VersionSecrets = 3

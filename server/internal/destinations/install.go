@@ -21,7 +21,6 @@ import (
 	"github.com/sealane/sealane/server/internal/upgrade"
 	"github.com/sealane/sealane/server/internal/wait"
 	"github.com/sealane/sealane/shard"
-	"github.com/sealane/sealane/shard/logcodec"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -55,14 +54,10 @@ func (ins *Installer) Apply(ctx context.Context, namespace string, spec catalog.
 func (ins *Installer) ApplyEdit(
 	ctx context.Context, namespace string, spec catalog.Destination, edit catalog.Edit,
 ) (catalog.Version, bool, error) {
-	actor, err := ins.recordedActor(ctx)
-	if err == nil {
-		err = ins.findStreams(ctx, namespace, &spec)
-	}
-	if err != nil {
+	if err := ins.findStreams(ctx, namespace, &spec); err != nil {
 		return catalog.Version{}, false, err
 	}
-	r, err := ins.groups.Control.Do(ctx, &catalog.ApplyDestination{Namespace: namespace, Spec: spec, Actor: actor, Edit: edit})
+	r, err := ins.groups.Control.Do(ctx, &catalog.ApplyDestination{Namespace: namespace, Spec: spec, Actor: auth.ActorOf(ctx), Edit: edit})
 	if err != nil {
 		return catalog.Version{}, false, err
 	}
@@ -109,15 +104,6 @@ func (ins *Installer) prepareReopen(ctx context.Context, deleted catalog.Version
 	return ins.installTo(ctx, ins.groups.ShardOfSlot(l.Namespace, l.Destination, l.Slot), deleted)
 }
 
-// recordedActor returns the caller's name for a destination's record, or "" while some node cannot read that field.
-func (ins *Installer) recordedActor(ctx context.Context) (string, error) {
-	known, err := ins.groups.EveryNodeReads(logcodec.VersionSecrets)
-	if err != nil || !known {
-		return "", err
-	}
-	return auth.ActorOf(ctx), nil
-}
-
 // Delete closes a destination to new messages, unless something of it is pending.
 func (ins *Installer) Delete(ctx context.Context, namespace, name string) error {
 	last, err := ins.definitions.Destination(ctx, namespace, name)
@@ -127,11 +113,7 @@ func (ins *Installer) Delete(ctx context.Context, namespace, name string) error 
 	if err := ins.nothingPending(ctx, last); err != nil {
 		return err
 	}
-	actor, err := ins.recordedActor(ctx)
-	if err != nil {
-		return err
-	}
-	r, err := ins.groups.Control.Do(ctx, &catalog.DeleteDestination{Namespace: namespace, Name: name, Actor: actor})
+	r, err := ins.groups.Control.Do(ctx, &catalog.DeleteDestination{Namespace: namespace, Name: name, Actor: auth.ActorOf(ctx)})
 	if errors.Is(err, catalog.ErrExportedTo) {
 		return apierr.FieldError("dead_letter.export.destination", err)
 	}

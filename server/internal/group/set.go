@@ -238,16 +238,5 @@ func (gs *Set) NoteLeader(node string, number uint32) {
 	}
 }
 
-// EveryNodeReads reports whether every node can read a log version, so that its features may be proposed.
-func (gs *Set) EveryNodeReads(version uint32) (bool, error) {
-	nodes, err := catalog.Nodes(gs.ControlState())
-	for i := range nodes {
-		if nodes[i].State != catalog.NodeRemoved && nodes[i].LogVersion < version {
-			return false, err
-		}
-	}
-	return true, err
-}
-
-// ErrNoSuchGroup means that this node has no replica of the group.
+// ErrNoSuchGroup: this node has no replica of the group.
 var ErrNoSuchGroup = errors.New("server: no replica of the group on this node")
