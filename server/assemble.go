@@ -5,7 +5,10 @@ import (
 	"context"
 
 	"github.com/sealane/sealane/catalog"
-	"github.com/sealane/sealane/server/internal/admin"
+	"github.com/sealane/sealane/server/internal/admin/accessapi"
+	"github.com/sealane/sealane/server/internal/admin/clusterapi"
+	"github.com/sealane/sealane/server/internal/admin/destinationapi"
+	"github.com/sealane/sealane/server/internal/admin/operationapi"
 	"github.com/sealane/sealane/server/internal/cluster"
 	"github.com/sealane/sealane/server/internal/consume"
 	"github.com/sealane/sealane/server/internal/controller"
@@ -72,26 +75,31 @@ func (n *Node) assemble() {
 
 // services makes the public API.
 func (n *Node) services() *frontend.Services {
-	control := admin.NewControlService(n.proc, n.groups, n.definitions, n.reader, n.controller, n.upgrader)
+	control := operationapi.New(n.proc, n.groups, n.definitions, n.reader, n.controller, n.upgrader)
 	logs, subscriptions := streams.New(n.cfg, n.groups, n.definitions, n.reader, n.installer, n.upgrader, control)
-	destination := admin.NewDestinationService(n.cfg, n.groups, n.definitions, n.installer, n.upgrader)
+	destination := destinationapi.New(n.cfg, n.groups, n.definitions, n.installer, n.upgrader)
+	tenants := accessapi.New(n.log, n.security.Callers, n.groups, n.reader, n.upgrader)
 	consumers := consume.New(n.proc, n.groups, n.definitions, n.reader, n.upgrader, n.refusing)
 	return &frontend.Services{
 		Delivery:     n.ingest,
 		Query:        query.New(n.groups, n.definitions, n.reader, n.refusing),
 		Destination:  destination,
-		Access:       admin.NewAccessService(n.log, n.security.Callers, n.reader, destination),
+		Access:       accessService{tenants, destination.Rotator(n.log)},
 		Control:      control,
 		Stream:       streamService{logs, n.ingest.Publisher()},
 		Subscription: subscriptionService{subscriptions, consumers},
-		Cluster:      admin.NewClusterService(n.groups, n.reader, n.surveyor),
+		Cluster:      clusterapi.New(n.groups, n.reader, n.surveyor),
 		Failures:     n.failures,
 		Unready:      n.unready,
 	}
 }
 
-// These two services have their definitions and their traffic in different packages.
+// Each of these services is made of two packages.
 type (
+	accessService struct {
+		*accessapi.Service
+		destinationapi.Rotator
+	}
 	streamService struct {
 		*streams.Streams
 		ingest.Publisher

@@ -9,7 +9,7 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/controlops"
-	"github.com/sealane/sealane/server/internal/admin"
+	"github.com/sealane/sealane/server/internal/admin/operationapi"
 	"github.com/sealane/sealane/server/internal/wait"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -164,9 +164,9 @@ func TestUnreadRecord(t *testing.T) {
 	o := &catalog.Operation{ID: "none", State: catalog.OperationCompleted, Work: &controlops.Work{Namespace: "default"}, Targets: []catalog.OperationTarget{
 		{Group: 1, State: catalog.TargetCompleted, LastIndex: 1, Matched: 3}, {Group: 2, State: catalog.TargetCompleted, LastIndex: 1 << 40, Matched: 4},
 	}}
-	out := admin.OperationOf(o)
-	b.n.services().Control.(*admin.ControlService).LookAtShards(t.Context(), o, out)
-	if got := out.GetTargets(); got[0].GetNote() != admin.ForgottenRecord || got[1].GetNote() != admin.UnreadRecord || out.GetProgress().GetMatched() != 7 {
+	out := operationapi.OperationOf(o)
+	b.n.services().Control.(*operationapi.Service).LookAtShards(t.Context(), o, out)
+	if got := out.GetTargets(); got[0].GetNote() != operationapi.ForgottenRecord || got[1].GetNote() != operationapi.UnreadRecord || out.GetProgress().GetMatched() != 7 {
 		t.Errorf("%v", out)
 	}
 }

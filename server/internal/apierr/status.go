@@ -275,3 +275,11 @@ func ReasonOf(st *status.Status) string {
 func MessageNotFound(id shard.MessageID) error {
 	return &shard.Rejection{Reason: shard.ErrMessageNotFound.Reason, Field: "message_id", Detail: id.String()}
 }
+
+// Respond returns a handler's response, or its error as the API shows it.
+func Respond[M any](out *M, err error) (*M, error) {
+	if err != nil {
+		return nil, Response(err)
+	}
+	return out, nil
+}

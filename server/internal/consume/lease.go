@@ -16,7 +16,6 @@ import (
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/convert"
-	"github.com/sealane/sealane/server/internal/destinations"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/memory"
 	"github.com/sealane/sealane/server/internal/read"
@@ -158,7 +157,7 @@ func (r *reading) currentLimits(ctx context.Context) (*shard.Destination, error)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.limits == nil || r.limits.Version != d.Version.Version {
-		limits, err := destinations.ShardDestination(d.Version)
+		limits, err := convert.ShardDestination(d.Version)
 		if err != nil {
 			return nil, err
 		}

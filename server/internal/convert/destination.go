@@ -12,6 +12,7 @@ import (
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/internal/adapter/kinds"
 	"github.com/sealane/sealane/server/internal/request"
+	"github.com/sealane/sealane/shard"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -217,3 +218,25 @@ func uncertaintyOf(u *policy.Uncertainty) *sealanev1.UncertaintyPolicy {
 }
 
 func scheduleField(i int) string { return fmt.Sprintf("retry.schedule[%d]", i) }
+
+// ShardDestination turns a recorded version into what the shards hold. Of its limits, those of what waits are split over the slots here; rate and
+// concurrency are split where a lane is led.
+func ShardDestination(v catalog.Version) (shard.Destination, error) {
+	s := v.Spec
+	target, err := kinds.TargetOf(&s)
+	if err != nil {
+		return shard.Destination{}, err
+	}
+	spread := max(s.Lane.Spread, 1)
+	d := shard.Destination{
+		Namespace: v.Namespace, Name: s.Name, Version: v.Version,
+		Adapter: target.Kind, Target: target.Spec, TargetKey: target.LaneKey(), Timeout: target.Timeout, Retry: s.Retry,
+		Uncertainty: s.Uncertainty, Spread: spread, Circuit: s.Circuit, Retention: s.Retention, DeadLetterRetention: s.DeadLetter.Retention,
+		IdempotencyWindow: s.IdempotencyWindow, ExportTo: s.DeadLetter.Export, ExportAttempts: s.DeadLetter.ExportAttempts, Deleted: v.Deleted,
+		Limits: shard.LaneLimits{
+			MaxInFlight: s.Lane.MaxInFlight, RatePerSecond: s.Lane.RatePerSecond, MaxBytesInFly: s.Lane.MaxBytesInFlight,
+			MaxPending: max(s.Lane.MaxPending/uint64(spread), 1), MaxPendingBytes: max(s.Lane.MaxPendingBytes/uint64(spread), 1),
+		},
+	}
+	return d, nil
+}

@@ -12,9 +12,9 @@ import (
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/replication"
-	"github.com/sealane/sealane/server/internal/adapter/kinds"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/auth"
+	"github.com/sealane/sealane/server/internal/convert"
 	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/read"
@@ -177,7 +177,7 @@ func (ins *Installer) installTo(ctx context.Context, sh *group.Shard, v catalog.
 	if err != nil || !wanted {
 		return err
 	}
-	d, err := ShardDestination(v)
+	d, err := convert.ShardDestination(v)
 	if err != nil {
 		return err
 	}
@@ -271,7 +271,7 @@ func (ins *Installer) installIn(ctx context.Context, sh *group.Shard, v catalog.
 	if err := ins.pauseExports(ctx, sh, &v, read.Freshness{Consistency: sealanev1.Consistency_local}); err != nil {
 		return err
 	}
-	d, err := ShardDestination(v)
+	d, err := convert.ShardDestination(v)
 	if err != nil {
 		return err
 	}
@@ -279,29 +279,7 @@ func (ins *Installer) installIn(ctx context.Context, sh *group.Shard, v catalog.
 	return cmp.Or(err, res.Err())
 }
 
-// ShardDestination converts a recorded version to the shards' form. Backlog limits are split over the slots here; rate
-// and concurrency are split by each lane's leader.
-func ShardDestination(v catalog.Version) (shard.Destination, error) {
-	s := v.Spec
-	target, err := kinds.TargetOf(&s)
-	if err != nil {
-		return shard.Destination{}, err
-	}
-	spread := max(s.Lane.Spread, 1)
-	d := shard.Destination{
-		Namespace: v.Namespace, Name: s.Name, Version: v.Version,
-		Adapter: target.Kind, Target: target.Spec, TargetKey: target.LaneKey(), Timeout: target.Timeout, Retry: s.Retry,
-		Uncertainty: s.Uncertainty, Spread: spread, Circuit: s.Circuit, Retention: s.Retention, DeadLetterRetention: s.DeadLetter.Retention,
-		IdempotencyWindow: s.IdempotencyWindow, ExportTo: s.DeadLetter.Export, ExportAttempts: s.DeadLetter.ExportAttempts, Deleted: v.Deleted,
-		Limits: shard.LaneLimits{
-			MaxInFlight: s.Lane.MaxInFlight, RatePerSecond: s.Lane.RatePerSecond, MaxBytesInFly: s.Lane.MaxBytesInFlight,
-			MaxPending: max(s.Lane.MaxPending/uint64(spread), 1), MaxPendingBytes: max(s.Lane.MaxPendingBytes/uint64(spread), 1),
-		},
-	}
-	return d, nil
-}
-
-// Wake triggers the install of the noted versions.
+// Wake has the versions that were noted installed now.
 func (ins *Installer) Wake() { wait.Signal(ins.installs.wake) }
 
 // CompareShard asks for all destinations to be compared with what one shard has.

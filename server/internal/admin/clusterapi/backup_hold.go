@@ -1,4 +1,4 @@
-package admin
+package clusterapi
 
 import (
 	"context"
@@ -19,7 +19,7 @@ const entryHold = 2 * time.Minute
 
 // holdEntries suspends trimming for push subscriptions in every shard, before a shard is read and for as long as ctx
 // lasts. If that fails on the way, it cancels the backup.
-func (s *ClusterService) holdEntries(ctx context.Context, cancel context.CancelCauseFunc) error {
+func (s *Service) holdEntries(ctx context.Context, cancel context.CancelCauseFunc) error {
 	c, _, err := catalog.GetCluster(s.groups.ControlState())
 	used := false
 	if err == nil && rules.Stored(c.FeatureVersion).Has(rules.Streams) {
@@ -38,7 +38,7 @@ func (s *ClusterService) holdEntries(ctx context.Context, cancel context.CancelC
 	return s.renewHold(ctx)
 }
 
-func (s *ClusterService) renewHold(ctx context.Context) error {
+func (s *Service) renewHold(ctx context.Context) error {
 	now := time.Now()
 	if last := s.held.Load(); last != nil && now.Sub(*last) < entryHold/8 {
 		return nil

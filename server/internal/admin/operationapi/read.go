@@ -1,4 +1,4 @@
-package admin
+package operationapi
 
 import (
 	"context"
@@ -15,7 +15,7 @@ import (
 )
 
 // GetOperation reads one registered operation.
-func (s *ControlService) GetOperation(ctx context.Context, m *sealanev1.GetOperationRequest) (*sealanev1.GetOperationResponse, error) {
+func (s *Service) GetOperation(ctx context.Context, m *sealanev1.GetOperationRequest) (*sealanev1.GetOperationResponse, error) {
 	if !validOperationID(m.GetId()) {
 		return nil, apierr.Response(apierr.Invalid("id", "must be 1 to %d of A-Z, a-z, 0-9, '.', '_', ':' and '-'", shard.MaxKeyBytes))
 	}
@@ -28,7 +28,7 @@ func (s *ControlService) GetOperation(ctx context.Context, m *sealanev1.GetOpera
 }
 
 // operation reads an operation of the caller's namespace, or one on the cluster. live: with what its shards know by now.
-func (s *ControlService) operation(ctx context.Context, id string, live bool) (*sealanev1.Operation, error) {
+func (s *Service) operation(ctx context.Context, id string, live bool) (*sealanev1.Operation, error) {
 	o, ok, err := s.findOperation(ctx, id)
 	if err == nil && !ok {
 		err = fmt.Errorf("%w: %s", catalog.ErrOperationNotFound, id)
@@ -54,7 +54,7 @@ func (s *ControlService) operation(ctx context.Context, id string, live bool) (*
 }
 
 // show converts an operation for a caller, whose next reads through this node must include what it has done.
-func (s *ControlService) show(o *catalog.Operation) *sealanev1.Operation {
+func (s *Service) show(o *catalog.Operation) *sealanev1.Operation {
 	for i := range o.Targets {
 		if ref, err := s.groups.Ref(o.Targets[i].Group); err == nil {
 			ref.NoteReported(o.Targets[i].LastIndex)
@@ -78,7 +78,7 @@ func visible(ctx context.Context, o *catalog.Operation) bool {
 const operationsAtOnce = 100
 
 // ListOperations lists registered operations, newest first.
-func (s *ControlService) ListOperations(ctx context.Context, m *sealanev1.ListOperationsRequest) (*sealanev1.ListOperationsResponse, error) {
+func (s *Service) ListOperations(ctx context.Context, m *sealanev1.ListOperationsRequest) (*sealanev1.ListOperationsResponse, error) {
 	limit, err := request.PageSize(m.GetPageSize())
 	if err != nil {
 		return nil, apierr.Response(err)
@@ -123,7 +123,7 @@ func (s *ControlService) ListOperations(ctx context.Context, m *sealanev1.ListOp
 }
 
 // row is an operation in a listing: without its targets, and of its message ids with the only one at most.
-func (s *ControlService) row(o *catalog.Operation) (*sealanev1.Operation, error) {
+func (s *Service) row(o *catalog.Operation) (*sealanev1.Operation, error) {
 	out := s.show(o)
 	out.Targets = nil
 	if o.Work == nil || o.Work.Named != 1 {
@@ -151,7 +151,7 @@ const (
 )
 
 // WatchOperation sends an operation now and after each change, until it is done.
-func (s *ControlService) WatchOperation(m *sealanev1.WatchOperationRequest, stream sealanev1.ControlService_WatchOperationServer) error {
+func (s *Service) WatchOperation(m *sealanev1.WatchOperationRequest, stream sealanev1.ControlService_WatchOperationServer) error {
 	ctx := stream.Context()
 	s.groups.Control.CatchUp(ctx)
 	version, last := uint64(0), ""

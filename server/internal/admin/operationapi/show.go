@@ -1,15 +1,13 @@
-package admin
+package operationapi
 
 import (
 	"context"
 	"encoding/hex"
-	"strconv"
 	"sync"
 	"time"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/controlops"
-	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/convert"
@@ -34,7 +32,7 @@ const (
 
 // LookAtShards fills in what an operation's shards know and the register does not hold: numbers of this moment, reasons and samples. Of one that is
 // done, each shard is read at a position that has the whole of its part; where that cannot be had the target says so.
-func (s *ControlService) LookAtShards(ctx context.Context, o *catalog.Operation, out *sealanev1.Operation) {
+func (s *Service) LookAtShards(ctx context.Context, o *catalog.Operation, out *sealanev1.Operation) {
 	within := lookWithin
 	if o.State.Done() {
 		within = endWithin
@@ -64,7 +62,7 @@ func (s *ControlService) LookAtShards(ctx context.Context, o *catalog.Operation,
 }
 
 // recordIn reads a shard's own record of an operation: as it is here while the operation is at work, and with all of its part once it is done.
-func (s *ControlService) recordIn(ctx context.Context, o *catalog.Operation, t *catalog.OperationTarget) (r shard.OperationRecord, ok bool, err error) {
+func (s *Service) recordIn(ctx context.Context, o *catalog.Operation, t *catalog.OperationTarget) (r shard.OperationRecord, ok bool, err error) {
 	sh, err := s.groups.ShardAt(uint16(t.Group - 1))
 	if err != nil {
 		return r, false, err
@@ -116,90 +114,4 @@ func showRecord(t *sealanev1.OperationTarget, r *shard.OperationRecord, number u
 		}
 		t.Sample = append(t.Sample, one)
 	}
-}
-
-// setWorkParameters shows what an operation on lanes or messages shall do, as it was asked for.
-func setWorkParameters(out *sealanev1.Operation, w *controlops.Work) {
-	ids := make([]string, len(w.Messages))
-	for i, id := range w.Messages {
-		ids[i] = id.String()
-	}
-	var slot *uint32
-	if !w.AllSlots {
-		slot = &w.Slot
-	}
-	switch w.Kind {
-	case controlops.Replay:
-		out.Parameters = &sealanev1.Operation_Replay{Replay: &sealanev1.Replay{
-			Filter: filterOf(w), MessageIds: ids, Version: versionText(w.Version), RatePerSecond: w.Rate, AllowDuplicate: w.AllowDuplicate, DryRun: w.DryRun,
-		}}
-	case controlops.Resolve:
-		out.Parameters = &sealanev1.Operation_Resolve{Resolve: resolveOf(w, ids)}
-	case controlops.Purge:
-		out.Parameters = &sealanev1.Operation_Purge{Purge: &sealanev1.Purge{Filter: filterOf(w), MessageIds: ids, RatePerSecond: w.Rate, DryRun: w.DryRun}}
-	case controlops.AbandonExport:
-		out.Parameters = &sealanev1.Operation_AbandonExport{AbandonExport: &sealanev1.AbandonExport{Filter: filterOf(w), MessageIds: ids, DryRun: w.DryRun}}
-	case controlops.PauseLane:
-		out.Parameters = &sealanev1.Operation_PauseLane{PauseLane: &sealanev1.PauseLane{Destination: w.Destination, Slot: slot}}
-	case controlops.ResumeLane:
-		out.Parameters = &sealanev1.Operation_ResumeLane{ResumeLane: &sealanev1.ResumeLane{Destination: w.Destination, Slot: slot}}
-	case controlops.CloseLane:
-		out.Parameters = &sealanev1.Operation_CloseLane{CloseLane: &sealanev1.CloseLane{
-			Destination: w.Destination, Slot: slot, DeleteDestination: w.RemovesDestination(),
-		}}
-	case controlops.ResetCircuit:
-		out.Parameters = &sealanev1.Operation_ResetCircuit{ResetCircuit: &sealanev1.ResetCircuit{Destination: w.Destination, Slot: slot}}
-	case controlops.Seek, controlops.DeleteSubscription, controlops.DeleteStream:
-		setStreamParameters(out, w)
-	case controlops.RepinMessages:
-		out.Parameters = &sealanev1.Operation_RepinMessages{RepinMessages: &sealanev1.RepinMessages{
-			Destination: w.Destination, FromVersion: uint32(w.FromVersion), Version: versionText(w.Version), RatePerSecond: w.Rate, DryRun: w.DryRun,
-		}}
-	}
-}
-
-func resolveOf(w *controlops.Work, ids []string) *sealanev1.Resolve {
-	p := &sealanev1.Resolve{
-		Generation: w.Generation, Attempt: w.Attempt, Verdict: sealanev1.ResolveVerdict_Value(w.Verdict), Evidence: w.Evidence, RatePerSecond: w.Rate,
-		DryRun: w.DryRun,
-	}
-	if w.Attempt != 0 {
-		if len(ids) > 0 {
-			p.MessageId = ids[0]
-		}
-		return p
-	}
-	f := &w.Filter
-	p.Filter = &sealanev1.UncertainFilter{
-		Destination: f.Destination, ErrorClass: f.ErrorClass, SinceAfter: convert.Timestamp(f.FailedAfter), SinceBefore: convert.Timestamp(f.FailedBefore),
-	}
-	return p
-}
-
-// filterOf is absent where messages are named. A listing does not read their ids, and shows no filter then either.
-func filterOf(w *controlops.Work) *sealanev1.DeadLetterFilter {
-	f := &w.Filter
-	if w.Named > 0 {
-		return nil
-	}
-	out := &sealanev1.DeadLetterFilter{
-		Destination: f.Destination, Reason: sealanev1.TerminalReason_Value(f.Reason), ErrorClass: f.ErrorClass, FailedAfter: convert.Timestamp(f.FailedAfter),
-		FailedBefore: convert.Timestamp(f.FailedBefore), State: sealanev1.GenerationState_Value(f.State),
-	}
-	if stream.IsStream(f.Destination) {
-		out.Destination, out.Stream = "", stream.Name(f.Destination)
-	} else if stream.IsKey(f.Destination) {
-		out.Destination, out.Subscription = "", stream.Name(f.Destination)
-	}
-	return out
-}
-
-func versionText(v uint64) string {
-	switch v {
-	case 0:
-		return "pinned"
-	case controlops.VersionLatest:
-		return latest
-	}
-	return strconv.FormatUint(v, 10)
 }

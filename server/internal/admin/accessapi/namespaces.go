@@ -1,4 +1,4 @@
-package admin
+package accessapi
 
 import (
 	"context"
@@ -16,7 +16,7 @@ import (
 )
 
 // CreateNamespace creates or reopens a namespace. A name in use is refused, or two tenants would share their data.
-func (s *AccessService) CreateNamespace(
+func (s *Service) CreateNamespace(
 	ctx context.Context, m *sealanev1.CreateNamespaceRequest,
 ) (*sealanev1.CreateNamespaceResponse, error) {
 	var c request.Checker
@@ -54,7 +54,7 @@ func activatedBy(n *catalog.Namespace, c *catalog.CreateNamespace) bool {
 }
 
 // RevokeNamespace revokes a namespace with all its stored keys.
-func (s *AccessService) RevokeNamespace(
+func (s *Service) RevokeNamespace(
 	ctx context.Context, m *sealanev1.RevokeNamespaceRequest,
 ) (*sealanev1.RevokeNamespaceResponse, error) {
 	const stillInFile = "the file of principals has callers of this namespace; they keep their access until they are removed there"
@@ -82,11 +82,11 @@ func (s *AccessService) RevokeNamespace(
 }
 
 // ListNamespaces lists the stored namespaces together with those of the file.
-func (s *AccessService) ListNamespaces(
+func (s *Service) ListNamespaces(
 	ctx context.Context, m *sealanev1.ListNamespacesRequest,
 ) (*sealanev1.ListNamespacesResponse, error) {
 	inFile := s.callers.FileNamespaces()
-	rows, next, err := pageOf(request.ListNamespaces, m, func(n *catalog.Namespace) string { return n.Name },
+	rows, next, err := request.PageOf(request.ListNamespaces, m, func(n *catalog.Namespace) string { return n.Name },
 		func(after string, limit int) ([]catalog.Namespace, error) {
 			s.groups.Control.CatchUp(ctx)
 			rows, err := catalog.Namespaces(s.groups.ControlState(), after, limit)
@@ -102,7 +102,7 @@ func (s *AccessService) ListNamespaces(
 	for i := range rows {
 		out.Namespaces = append(out.Namespaces, namespaceOf(&rows[i], inFile))
 	}
-	return respond(out, err)
+	return apierr.Respond(out, err)
 }
 
 func namespaceOf(n *catalog.Namespace, inFile []string) *sealanev1.Namespace {

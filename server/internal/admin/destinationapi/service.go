@@ -1,4 +1,4 @@
-package admin
+package destinationapi
 
 import (
 	"cmp"
@@ -27,8 +27,8 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// DestinationService registers where messages go.
-type DestinationService struct {
+// Service registers where messages go.
+type Service struct {
 	sealanev1.UnimplementedDestinationServiceServer
 	cfg         *config.Config
 	groups      *group.Set
@@ -37,26 +37,26 @@ type DestinationService struct {
 	upgrader    *upgrade.Upgrader
 }
 
-// NewDestinationService returns the service.
-func NewDestinationService(
+// New returns the service.
+func New(
 	cfg *config.Config, groups *group.Set, defs *definitions.Cache, installer *destinations.Installer,
 	upgrader *upgrade.Upgrader,
-) *DestinationService {
-	return &DestinationService{
+) *Service {
+	return &Service{
 		cfg: cfg, groups: groups, definitions: defs, installer: installer, upgrader: upgrader,
 	}
 }
 
 // ApplyDestination registers a destination or its next version. When it answers, every shard that can hold its lanes knows the version.
-func (s *DestinationService) ApplyDestination(ctx context.Context, m *sealanev1.ApplyDestinationRequest) (*sealanev1.ApplyDestinationResponse, error) {
+func (s *Service) ApplyDestination(ctx context.Context, m *sealanev1.ApplyDestinationRequest) (*sealanev1.ApplyDestinationResponse, error) {
 	if sealing.Needed(m.GetDestination()) {
-		return respond(s.applySealed(ctx, m))
+		return apierr.Respond(s.applySealed(ctx, m))
 	}
-	return respond(s.apply(ctx, m, catalog.Edit{}))
+	return apierr.Respond(s.apply(ctx, m, catalog.Edit{}))
 }
 
 // apply takes a definition without plain secrets.
-func (s *DestinationService) apply(
+func (s *Service) apply(
 	ctx context.Context, m *sealanev1.ApplyDestinationRequest, edit catalog.Edit,
 ) (*sealanev1.ApplyDestinationResponse, error) {
 	spec, err := s.spec(ctx, m)
@@ -76,7 +76,7 @@ func (s *DestinationService) apply(
 }
 
 // record stores and installs a definition that has been checked.
-func (s *DestinationService) record(
+func (s *Service) record(
 	ctx context.Context, spec catalog.Destination, edit catalog.Edit,
 ) (*sealanev1.ApplyDestinationResponse, error) {
 	warnings, err := s.warnings(auth.NamespaceOf(ctx), &spec)
@@ -94,7 +94,7 @@ func (s *DestinationService) record(
 }
 
 // spec reads and checks a definition; every problem is reported, by field.
-func (s *DestinationService) spec(ctx context.Context, m *sealanev1.ApplyDestinationRequest) (catalog.Destination, error) {
+func (s *Service) spec(ctx context.Context, m *sealanev1.ApplyDestinationRequest) (catalog.Destination, error) {
 	d := m.GetDestination()
 	if d == nil {
 		return catalog.Destination{}, apierr.Invalid("destination", "is required")
@@ -123,7 +123,7 @@ func (s *DestinationService) spec(ctx context.Context, m *sealanev1.ApplyDestina
 }
 
 // withDefaults fills in the defaults of the cluster's apply version, and refuses policies that need a newer one.
-func (s *DestinationService) withDefaults(ctx context.Context, d catalog.Destination, given catalog.Given) (catalog.Destination, error) {
+func (s *Service) withDefaults(ctx context.Context, d catalog.Destination, given catalog.Given) (catalog.Destination, error) {
 	status, err := s.upgrader.Await(ctx, rules.OutagePolicies)
 	switch u := d.Uncertainty; {
 	case err != nil:
@@ -140,7 +140,7 @@ func (s *DestinationService) withDefaults(ctx context.Context, d catalog.Destina
 }
 
 // warnings lists what is legal and probably not intended. Only encrypted secrets are read: the caller supplied those.
-func (s *DestinationService) warnings(namespace string, d *catalog.Destination) ([]string, error) {
+func (s *Service) warnings(namespace string, d *catalog.Destination) ([]string, error) {
 	target, err := kinds.TargetOf(d)
 	if err != nil {
 		return nil, err
@@ -154,7 +154,7 @@ func (s *DestinationService) warnings(namespace string, d *catalog.Destination) 
 	}), d.Warnings()...), nil
 }
 
-func (s *DestinationService) decrypt(namespace string, ref catalog.SecretRef) (string, error) {
+func (s *Service) decrypt(namespace string, ref catalog.SecretRef) (string, error) {
 	ring, err := auth.ClusterKeys(s.cfg.ClusterKey)
 	if err != nil {
 		return "", err
@@ -172,7 +172,7 @@ func notYours(namespace string) string {
 
 // secrets refuses those of other namespaces, and encrypted ones that would block the destination's lanes: they must open here, for this namespace.
 // Variables and files are not looked at, so that nobody learns what a node has.
-func (s *DestinationService) secrets(namespace string, d *catalog.Destination) error {
+func (s *Service) secrets(namespace string, d *catalog.Destination) error {
 	var c request.Checker
 	target, err := kinds.TargetOf(d)
 	if err != nil {
@@ -199,7 +199,7 @@ func (s *DestinationService) secrets(namespace string, d *catalog.Destination) e
 }
 
 // GetDestination reads one version, the newest unless a number is given.
-func (s *DestinationService) GetDestination(ctx context.Context, m *sealanev1.GetDestinationRequest) (*sealanev1.GetDestinationResponse, error) {
+func (s *Service) GetDestination(ctx context.Context, m *sealanev1.GetDestinationRequest) (*sealanev1.GetDestinationResponse, error) {
 	var c request.Checker
 	c.Destination("name", m.GetName())
 	if err := c.Err(); err != nil {
@@ -216,7 +216,7 @@ func (s *DestinationService) GetDestination(ctx context.Context, m *sealanev1.Ge
 	return &sealanev1.GetDestinationResponse{Destination: d}, nil
 }
 
-func (s *DestinationService) read(ctx context.Context, namespace, name string, version uint64) (catalog.Version, error) {
+func (s *Service) read(ctx context.Context, namespace, name string, version uint64) (catalog.Version, error) {
 	s.groups.Control.CatchUp(ctx)
 	if version == 0 {
 		return s.definitions.Destination(ctx, namespace, name)
@@ -229,8 +229,8 @@ func (s *DestinationService) read(ctx context.Context, namespace, name string, v
 }
 
 // ListDestinations lists the newest versions by name.
-func (s *DestinationService) ListDestinations(ctx context.Context, m *sealanev1.ListDestinationsRequest) (*sealanev1.ListDestinationsResponse, error) {
-	page, next, err := pageOf(request.ListDestinations, m, func(v *catalog.Version) string { return v.Spec.Name },
+func (s *Service) ListDestinations(ctx context.Context, m *sealanev1.ListDestinationsRequest) (*sealanev1.ListDestinationsResponse, error) {
+	page, next, err := request.PageOf(request.ListDestinations, m, func(v *catalog.Version) string { return v.Spec.Name },
 		func(after string, limit int) ([]catalog.Version, error) {
 			s.groups.Control.CatchUp(ctx)
 			return catalog.List(s.groups.Control.State, auth.NamespaceOf(ctx), after, limit)
@@ -250,7 +250,7 @@ func (s *DestinationService) ListDestinations(ctx context.Context, m *sealanev1.
 }
 
 // DeleteDestination closes a destination to new messages; refused while anything of it is pending.
-func (s *DestinationService) DeleteDestination(ctx context.Context, m *sealanev1.DeleteDestinationRequest) (*sealanev1.DeleteDestinationResponse, error) {
+func (s *Service) DeleteDestination(ctx context.Context, m *sealanev1.DeleteDestinationRequest) (*sealanev1.DeleteDestinationResponse, error) {
 	var c request.Checker
 	c.Destination("name", m.GetName())
 	err := c.Err()

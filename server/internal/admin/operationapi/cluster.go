@@ -1,4 +1,4 @@
-package admin
+package operationapi
 
 import (
 	"context"
@@ -26,7 +26,7 @@ import (
 // their creation is the receipt.
 
 // clusterOperation turns the parameters of a cluster operation into those of the control group; false for every other kind.
-func (s *ControlService) clusterOperation(m *sealanev1.CreateOperationRequest) (*catalog.RegisterOperation, bool, error) {
+func (s *Service) clusterOperation(m *sealanev1.CreateOperationRequest) (*catalog.RegisterOperation, bool, error) {
 	op := &catalog.RegisterOperation{ID: m.GetOperationId(), Actor: "", Reason: m.GetReason()}
 	var c request.Checker
 	node := func(field, id string) string { return nodeID(&c, field, id) }
@@ -97,7 +97,7 @@ func nodeID(c *request.Checker, field, id string) string {
 	return id
 }
 
-func (s *ControlService) shardGroup(c *request.Checker, field string, number uint32) uint32 {
+func (s *Service) shardGroup(c *request.Checker, field string, number uint32) uint32 {
 	if shards := len(s.groups.Shards()); int64(number) >= int64(shards) {
 		c.Fail(field, "is %d, the cluster has shards 0 to %d", number, shards-1)
 		return 0
@@ -106,7 +106,7 @@ func (s *ControlService) shardGroup(c *request.Checker, field string, number uin
 }
 
 // registerCluster registers a cluster operation and answers with its receipt.
-func (s *ControlService) registerCluster(ctx context.Context, op *catalog.RegisterOperation) (*sealanev1.Operation, error) {
+func (s *Service) registerCluster(ctx context.Context, op *catalog.RegisterOperation) (*sealanev1.Operation, error) {
 	id, of := op.ID, onCluster
 	if op.Kind == catalog.CancelOperation {
 		stored, err := s.mayCancel(ctx, op.Params.Operation)
@@ -150,7 +150,7 @@ func (s *ControlService) registerCluster(ctx context.Context, op *catalog.Regist
 
 // beginUpgrade raises the control group, which cannot record the operation at its old version. The raise cannot be
 // undone, so an id that would be refused is refused first.
-func (s *ControlService) beginUpgrade(ctx context.Context, op *catalog.RegisterOperation) error {
+func (s *Service) beginUpgrade(ctx context.Context, op *catalog.RegisterOperation) error {
 	s.groups.Control.CatchUp(ctx)
 	earlier, known, err := catalog.GetOperation(s.groups.ControlState(), op.ID)
 	switch {
@@ -165,7 +165,7 @@ func (s *ControlService) beginUpgrade(ctx context.Context, op *catalog.RegisterO
 }
 
 // mayCancel lets operators and admins cancel what works on their own namespace; the rest is about the cluster. It returns the id in the register.
-func (s *ControlService) mayCancel(ctx context.Context, id string) (stored string, err error) {
+func (s *Service) mayCancel(ctx context.Context, id string) (stored string, err error) {
 	s.groups.Control.CatchUp(ctx)
 	o, ok, err := s.findOperation(ctx, id)
 	if err != nil {

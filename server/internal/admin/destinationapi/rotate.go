@@ -1,10 +1,11 @@
-package admin
+package destinationapi
 
 import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/sealane/sealane/catalog"
@@ -25,14 +26,23 @@ const (
 	retryShowsSecret = 10 * time.Minute
 )
 
+// Rotator is the part of the AccessService that rotates signing secrets, which is an edit of a destination.
+type Rotator struct {
+	log          *slog.Logger
+	destinations *Service
+}
+
+// Rotator returns the service's part of the AccessService.
+func (s *Service) Rotator(log *slog.Logger) Rotator { return Rotator{log, s} }
+
 // RotateSecret makes the next version of a webhook with a new signing secret, and changes nothing else.
-func (s *AccessService) RotateSecret(
+func (s Rotator) RotateSecret(
 	ctx context.Context, m *sealanev1.RotateSecretRequest,
 ) (out *sealanev1.RotateSecretResponse, err error) {
 	var c request.Checker
 	c.Destination("name", m.GetName())
 	c.Key("request_id", m.GetRequestId())
-	checkReason(&c, m.GetReason())
+	c.Reason(m.GetReason())
 	r := sealing.Rotation{Value: m.GetValue(), Grace: defaultGrace, Force: m.GetForce()}
 	if m.GetGrace() != nil {
 		if r.Grace = c.AnyDuration("grace", m.GetGrace()); r.Grace < 0 || r.Grace > maxGrace {
@@ -60,10 +70,13 @@ func (s *AccessService) RotateSecret(
 		out, err = s.rotate(ctx, base, r, edit)
 		return err
 	})
-	return respond(out, err)
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	return out, nil
 }
 
-func (s *AccessService) rotate(
+func (s Rotator) rotate(
 	ctx context.Context, base *editBase, r sealing.Rotation, edit catalog.Edit,
 ) (*sealanev1.RotateSecretResponse, error) {
 	sealed, err := base.Rotate(base.current, r, time.Now())
@@ -81,7 +94,8 @@ func (s *AccessService) rotate(
 	if err != nil {
 		return nil, err
 	}
-	s.logChange(ctx, "a signing secret was rotated", edit.Reason, "namespace", base.Namespace, "destination", spec.Name)
+	s.log.Info("a signing secret was rotated",
+		"namespace", base.Namespace, "destination", spec.Name, "actor", auth.ActorOf(ctx), "reason", edit.Reason)
 	return &sealanev1.RotateSecretResponse{
 		Name: spec.Name, Version: applied.GetVersion(), GeneratedSecret: sealed.Generated, Warnings: applied.GetWarnings(),
 		PreviousSecretExpiresAt: sealing.Signing(sealed.Destination).GetPreviousSecretExpiresAt(),
@@ -89,7 +103,7 @@ func (s *AccessService) rotate(
 }
 
 // earlierRotation returns the response to a rotation that has been done already, or nil.
-func (s *AccessService) earlierRotation(base *editBase, value, fingerprint string) (*sealanev1.RotateSecretResponse, error) {
+func (s Rotator) earlierRotation(base *editBase, value, fingerprint string) (*sealanev1.RotateSecretResponse, error) {
 	done, err := s.versionMadeBy(base.last, fingerprint)
 	if err != nil || done == nil && value == "" {
 		return nil, err
@@ -111,12 +125,12 @@ func (s *AccessService) earlierRotation(base *editBase, value, fingerprint strin
 }
 
 // versionMadeBy searches backwards from v for the version that a request made.
-func (s *AccessService) versionMadeBy(v catalog.Version, fingerprint string) (_ *sealanev1.Destination, err error) {
+func (s Rotator) versionMadeBy(v catalog.Version, fingerprint string) (_ *sealanev1.Destination, err error) {
 	for n := 0; fingerprint != "" && n < retryVersions && v.Version > 0 && !v.Deleted && err == nil; n++ {
 		if v.Request == fingerprint {
 			return convert.DestinationOf(&v)
 		}
-		v, _, err = catalog.GetVersion(s.groups.ControlState(), v.Namespace, v.Spec.Name, v.Version-1)
+		v, _, err = catalog.GetVersion(s.destinations.groups.ControlState(), v.Namespace, v.Spec.Name, v.Version-1)
 	}
 	return nil, err
 }

@@ -1,4 +1,4 @@
-package admin
+package clusterapi
 
 import (
 	"context"
@@ -16,9 +16,9 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// ClusterService shows the cluster as this node sees it: what the control group's state here says, and what every node that can be reached
+// Service shows the cluster as this node sees it: what the control group's state here says, and what every node that can be reached
 // says of itself.
-type ClusterService struct {
+type Service struct {
 	sealanev1.UnimplementedClusterServiceServer
 	groups   *group.Set
 	reader   *read.Reader
@@ -31,16 +31,16 @@ type ClusterService struct {
 	applied uint64 // index of the control group when last was made
 }
 
-// NewClusterService returns the service.
-func NewClusterService(groups *group.Set, reader *read.Reader, surveyor *survey.Surveyor) *ClusterService {
-	return &ClusterService{groups: groups, reader: reader, surveyor: surveyor, lock: make(chan struct{}, 1)}
+// New returns the service.
+func New(groups *group.Set, reader *read.Reader, surveyor *survey.Surveyor) *Service {
+	return &Service{groups: groups, reader: reader, surveyor: surveyor, lock: make(chan struct{}, 1)}
 }
 
 // surveyFor is how long a look at the cluster serves others. Clients look every few seconds to find the leaders, and a look asks every node.
 const surveyFor = 500 * time.Millisecond
 
 // GetCluster reads nodes and shards.
-func (s *ClusterService) GetCluster(ctx context.Context, _ *sealanev1.GetClusterRequest) (*sealanev1.GetClusterResponse, error) {
+func (s *Service) GetCluster(ctx context.Context, _ *sealanev1.GetClusterRequest) (*sealanev1.GetClusterResponse, error) {
 	select { // not a mutex: the holder waits for other nodes, and a caller must be able to give up
 	case s.lock <- struct{}{}:
 		defer func() { <-s.lock }()

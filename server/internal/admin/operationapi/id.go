@@ -1,4 +1,4 @@
-package admin
+package operationapi
 
 import (
 	"context"
@@ -36,7 +36,7 @@ func registeredFor(registered string) string {
 }
 
 // findOperation reads what the caller calls by an id: an operation of its namespace, or else one on the cluster. Only what the caller may see is found.
-func (s *ControlService) findOperation(ctx context.Context, id string) (catalog.Operation, bool, error) {
+func (s *Service) findOperation(ctx context.Context, id string) (catalog.Operation, bool, error) {
 	for _, stored := range []string{registeredID(auth.NamespaceOf(ctx), id), registeredID(onCluster, id)} {
 		o, ok, err := catalog.GetOperation(s.groups.ControlState(), stored)
 		if err != nil || ok && visible(ctx, &o) {
@@ -48,7 +48,7 @@ func (s *ControlService) findOperation(ctx context.Context, id string) (catalog.
 
 // notTaken refuses an id under which the caller knows an operation already, of its namespace or on the cluster: it could not be told from the new one, which
 // stands in the register as stored.
-func (s *ControlService) notTaken(ctx context.Context, id, stored string) error {
+func (s *Service) notTaken(ctx context.Context, id, stored string) error {
 	if _, known, err := catalog.GetOperation(s.groups.ControlState(), stored); err != nil || known {
 		return err // the register tells a repetition from another operation
 	}

@@ -1,4 +1,4 @@
-package admin
+package operationapi
 
 import (
 	"github.com/sealane/sealane/catalog"
@@ -7,7 +7,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-func (s *ControlService) repairParams(c *request.Checker, m *sealanev1.RepairReplicas) (p catalog.OperationParams) {
+func (s *Service) repairParams(c *request.Checker, m *sealanev1.RepairReplicas) (p catalog.OperationParams) {
 	switch {
 	case m.Shard == nil:
 		p.AllShards = !m.GetControlGroup()

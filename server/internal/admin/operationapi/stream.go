@@ -1,4 +1,4 @@
-package admin
+package operationapi
 
 import (
 	"cmp"
@@ -24,7 +24,7 @@ import (
 const relayWait = time.Second
 
 // streamWork reads the parameters of a seek, or of the deletion of a stream or subscription.
-func (s *ControlService) streamWork(ctx context.Context, m *sealanev1.CreateOperationRequest, r *workReader) error {
+func (s *Service) streamWork(ctx context.Context, m *sealanev1.CreateOperationRequest, r *workReader) error {
 	w, object := r.w, catalog.Subscriptions
 	name := cmp.Or(m.GetSeek().GetSubscription(), m.GetDeleteSubscription().GetSubscription(), m.GetDeleteStream().GetStream())
 	w.AllSlots, w.Force = true, m.GetDeleteSubscription().GetForce() || m.GetDeleteStream().GetForce()
@@ -66,7 +66,7 @@ func (s *ControlService) streamWork(ctx context.Context, m *sealanev1.CreateOper
 }
 
 // checkSeek refuses an entry ID that the shard would reject.
-func (s *ControlService) checkSeek(ctx context.Context, r *workReader, d *definitions.Definition) error {
+func (s *Service) checkSeek(ctx context.Context, r *workReader, d *definitions.Definition) error {
 	id := r.EntryID("seek.to", r.w.SeekTo, len(d.Shards))
 	if err := r.Err(); err != nil {
 		return err
@@ -82,7 +82,7 @@ func (s *ControlService) checkSeek(ctx context.Context, r *workReader, d *defini
 
 // checkSettled refuses to delete a subscription that owes something. A message that is leased after the check becomes a
 // dead letter, so nothing is lost.
-func (s *ControlService) checkSettled(ctx context.Context, d *definitions.Definition) error {
+func (s *Service) checkSettled(ctx context.Context, d *definitions.Definition) error {
 	for began := time.Now(); ; {
 		switch now := streams.Describe(ctx, s.reader, (*streams.Survey).Subscription, d)[0]; {
 		case now.Status == streams.StatusUnknown:
@@ -103,7 +103,7 @@ func (s *ControlService) checkSettled(ctx context.Context, d *definitions.Defini
 }
 
 // checkNoLoss refuses a deletion that leaves a single group, if retention would then overtake it.
-func (s *ControlService) checkNoLoss(ctx context.Context, d *definitions.Definition) error {
+func (s *Service) checkNoLoss(ctx context.Context, d *definitions.Definition) error {
 	for partition, sh := range d.Shards {
 		err := s.reader.Confirmed(ctx, sh, false, func(v *read.View) error {
 			p, err := shard.OpenPartition(v.State, d.Part(uint32(partition)).Stream())
@@ -125,7 +125,7 @@ func (s *ControlService) checkNoLoss(ctx context.Context, d *definitions.Definit
 }
 
 // findGroups resolves what an operation on lanes or dead letters says about consumer groups.
-func (s *ControlService) findGroups(ctx context.Context, m *sealanev1.CreateOperationRequest, w *controlops.Work) (err error) {
+func (s *Service) findGroups(ctx context.Context, m *sealanev1.CreateOperationRequest, w *controlops.Work) (err error) {
 	if f := cmp.Or(m.GetReplay().GetFilter(), m.GetPurge().GetFilter(), m.GetAbandonExport().GetFilter()); f != nil {
 		w.Filter.Destination, err = s.definitions.ScopeOf(ctx, w.Namespace, f)
 	}
@@ -139,7 +139,7 @@ func (s *ControlService) findGroups(ctx context.Context, m *sealanev1.CreateOper
 }
 
 // checkGroup refuses the lanes of a subscription that has none, or that no longer exists.
-func (s *ControlService) checkGroup(ctx context.Context, w *controlops.Work) error {
+func (s *Service) checkGroup(ctx context.Context, w *controlops.Work) error {
 	d, err := s.definitions.Definition(ctx, catalog.Subscriptions, w.Namespace, stream.Name(w.Destination))
 	switch field := w.Kind.String() + ".destination"; {
 	case err != nil:

@@ -1,4 +1,4 @@
-package admin
+package accessapi
 
 import (
 	"cmp"
@@ -22,7 +22,7 @@ import (
 )
 
 // CreateApiKey stores the hash of a new key.
-func (s *AccessService) CreateApiKey(ctx context.Context, m *sealanev1.CreateApiKeyRequest) (*sealanev1.CreateApiKeyResponse, error) {
+func (s *Service) CreateApiKey(ctx context.Context, m *sealanev1.CreateApiKeyRequest) (*sealanev1.CreateApiKeyResponse, error) {
 	var c request.Checker
 	caller, key, roles := access.From(ctx), keyIn(&c, m), rolesIn(&c, m.GetRoles())
 	grant := catalog.Grant{
@@ -58,7 +58,7 @@ func (s *AccessService) CreateApiKey(ctx context.Context, m *sealanev1.CreateApi
 }
 
 // storeKey also records the key's namespace, if so far only the file of principals names it.
-func (s *AccessService) storeKey(ctx context.Context, c *catalog.CreateAPIKey) (catalog.Result, error) {
+func (s *Service) storeKey(ctx context.Context, c *catalog.CreateAPIKey) (catalog.Result, error) {
 	if s.callers.FileKey(c.ID) != nil {
 		return catalog.Result{}, fmt.Errorf("%w: the id %s is taken", catalog.ErrAPIKeyExists, c.ID)
 	}
@@ -109,7 +109,7 @@ func rolesIn(c *request.Checker, names []string) (roles access.Roles) {
 }
 
 // RevokeApiKey revokes a stored key.
-func (s *AccessService) RevokeApiKey(ctx context.Context, m *sealanev1.RevokeApiKeyRequest) (*sealanev1.RevokeApiKeyResponse, error) {
+func (s *Service) RevokeApiKey(ctx context.Context, m *sealanev1.RevokeApiKeyRequest) (*sealanev1.RevokeApiKeyResponse, error) {
 	var c request.Checker
 	checkKeyID(&c, m.GetId())
 	if err := s.begin(ctx, &c, "revoking an API key", m.GetReason()); err != nil {
@@ -130,7 +130,7 @@ func (s *AccessService) RevokeApiKey(ctx context.Context, m *sealanev1.RevokeApi
 }
 
 // checkRevocable makes another tenant's key look like one that does not exist.
-func (s *AccessService) checkRevocable(caller *access.Caller, id string) error {
+func (s *Service) checkRevocable(caller *access.Caller, id string) error {
 	k, ok, err := catalog.GetAPIKey(s.groups.ControlState(), id)
 	switch inFile := s.callers.FileKey(id); {
 	case err != nil:
@@ -144,7 +144,7 @@ func (s *AccessService) checkRevocable(caller *access.Caller, id string) error {
 }
 
 // ListApiKeys lists the stored keys of a namespace.
-func (s *AccessService) ListApiKeys(ctx context.Context, m *sealanev1.ListApiKeysRequest) (*sealanev1.ListApiKeysResponse, error) {
+func (s *Service) ListApiKeys(ctx context.Context, m *sealanev1.ListApiKeysRequest) (*sealanev1.ListApiKeysResponse, error) {
 	var c request.Checker
 	caller := access.From(ctx)
 	namespace := cmp.Or(m.GetNamespace(), caller.Namespace)
@@ -152,7 +152,7 @@ func (s *AccessService) ListApiKeys(ctx context.Context, m *sealanev1.ListApiKey
 	if err := cmp.Or(c.Err(), caller.MayManage(namespace)); err != nil {
 		return nil, apierr.Response(err)
 	}
-	rows, next, err := pageOf(request.ListAPIKeys, m, func(k *catalog.APIKey) string { return k.ID },
+	rows, next, err := request.PageOf(request.ListAPIKeys, m, func(k *catalog.APIKey) string { return k.ID },
 		func(after string, limit int) ([]catalog.APIKey, error) {
 			s.groups.Control.CatchUp(ctx)
 			return catalog.APIKeys(s.groups.ControlState(), namespace, after, limit)
@@ -161,7 +161,7 @@ func (s *AccessService) ListApiKeys(ctx context.Context, m *sealanev1.ListApiKey
 	for i := range rows {
 		out.ApiKeys = append(out.ApiKeys, apiKeyOf(&rows[i]))
 	}
-	return respond(out, err)
+	return apierr.Respond(out, err)
 }
 
 func apiKeyOf(k *catalog.APIKey) *sealanev1.ApiKey {

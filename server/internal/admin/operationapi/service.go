@@ -1,4 +1,4 @@
-package admin
+package operationapi
 
 import (
 	"context"
@@ -28,9 +28,9 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// ControlService registers control operations in the control group and shows how far they are. Who carries them out is at that group's leader:
+// Service registers control operations in the control group and shows how far they are. Who carries them out is at that group's leader:
 // server/membership those on the cluster, controlops/coordinator those on lanes and messages.
-type ControlService struct {
+type Service struct {
 	sealanev1.UnimplementedControlServiceServer
 	cfg         *config.Config
 	proc        *process.Process
@@ -41,18 +41,18 @@ type ControlService struct {
 	upgrader    *upgrade.Upgrader
 }
 
-// NewControlService returns the service.
-func NewControlService(
+// New returns the service.
+func New(
 	proc *process.Process, groups *group.Set, defs *definitions.Cache, reader *read.Reader, ctl *controller.Controller,
 	upgrader *upgrade.Upgrader,
-) *ControlService {
-	return &ControlService{
+) *Service {
+	return &Service{
 		cfg: proc.Config, proc: proc, groups: groups, definitions: defs, reader: reader, controller: ctl, upgrader: upgrader,
 	}
 }
 
 // CreateOperation registers an operation. The answer is its receipt; a quick one is done by then.
-func (s *ControlService) CreateOperation(ctx context.Context, m *sealanev1.CreateOperationRequest) (*sealanev1.CreateOperationResponse, error) {
+func (s *Service) CreateOperation(ctx context.Context, m *sealanev1.CreateOperationRequest) (*sealanev1.CreateOperationResponse, error) {
 	out, err := s.create(ctx, m)
 	if err != nil {
 		return nil, apierr.Response(err)
@@ -60,7 +60,7 @@ func (s *ControlService) CreateOperation(ctx context.Context, m *sealanev1.Creat
 	return &sealanev1.CreateOperationResponse{Operation: out}, nil
 }
 
-func (s *ControlService) create(ctx context.Context, m *sealanev1.CreateOperationRequest) (*sealanev1.Operation, error) {
+func (s *Service) create(ctx context.Context, m *sealanev1.CreateOperationRequest) (*sealanev1.Operation, error) {
 	if err := checkOperation(m); err != nil {
 		return nil, err
 	}
@@ -89,7 +89,7 @@ func checkOperation(m *sealanev1.CreateOperationRequest) error {
 	if !validOperationID(m.GetOperationId()) {
 		c.Fail("operation_id", "must be 1 to %d of A-Z, a-z, 0-9, '.', '_', ':' and '-'", shard.MaxKeyBytes)
 	}
-	checkReason(&c, m.GetReason())
+	c.Reason(m.GetReason())
 	if m.GetParameters() == nil {
 		c.Fail("parameters", "exactly one kind of operation is required, for example pause_lane")
 	}
@@ -110,7 +110,7 @@ func validOperationID(s string) bool {
 }
 
 // registerWork registers an operation on lanes or messages, and waits a moment for its end.
-func (s *ControlService) registerWork(ctx context.Context, m *sealanev1.CreateOperationRequest, w *controlops.Work) (*sealanev1.Operation, error) {
+func (s *Service) registerWork(ctx context.Context, m *sealanev1.CreateOperationRequest, w *controlops.Work) (*sealanev1.Operation, error) {
 	stored := registeredID(w.Namespace, m.GetOperationId())
 	if err := s.notTaken(ctx, m.GetOperationId(), stored); err != nil {
 		return nil, err
@@ -141,7 +141,7 @@ func (s *ControlService) registerWork(ctx context.Context, m *sealanev1.CreateOp
 }
 
 // beyond says which parameter is beyond what its destination has: a slot or a version. Everything else was checked before.
-func (s *ControlService) beyond(ctx context.Context, w *controlops.Work) error {
+func (s *Service) beyond(ctx context.Context, w *controlops.Work) error {
 	d, err := s.definitions.Destination(ctx, w.Namespace, w.OnDestination())
 	switch {
 	case err != nil:
@@ -167,7 +167,7 @@ const (
 )
 
 // settle returns when an operation is done, or after a while. What it is like is read afterwards.
-func (s *ControlService) settle(ctx context.Context, id string) {
+func (s *Service) settle(ctx context.Context, id string) {
 	ctx, cancel := context.WithTimeout(ctx, settleWait)
 	defer cancel()
 	for {
@@ -180,6 +180,6 @@ func (s *ControlService) settle(ctx context.Context, id string) {
 
 // Preflight says what would happen if an action were taken on a message now. It rehearses the very command on a copy of the state, so that it
 // cannot judge otherwise than the log would.
-func (s *ControlService) Preflight(ctx context.Context, m *sealanev1.PreflightRequest) (*sealanev1.PreflightResponse, error) {
+func (s *Service) Preflight(ctx context.Context, m *sealanev1.PreflightRequest) (*sealanev1.PreflightResponse, error) {
 	return preflight.Run(ctx, s.reader, m)
 }

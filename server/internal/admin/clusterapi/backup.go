@@ -1,4 +1,4 @@
-package admin
+package clusterapi
 
 import (
 	"cmp"
@@ -21,7 +21,7 @@ import (
 )
 
 // Backup reads a shard or the control group for a backup, here or on a node that has a replica.
-func (s *ClusterService) Backup(m *sealanev1.BackupRequest, stream sealanev1.ClusterService_BackupServer) error {
+func (s *Service) Backup(m *sealanev1.BackupRequest, stream sealanev1.ClusterService_BackupServer) error {
 	out := &clientBackup{groups: s.groups, stream: stream, began: time.Now()}
 	number := uint32(catalog.ControlGroup)
 	if m.Shard != nil {

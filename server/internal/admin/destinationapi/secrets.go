@@ -1,4 +1,4 @@
-package admin
+package destinationapi
 
 import (
 	"cmp"
@@ -29,7 +29,7 @@ type editBase struct {
 
 // editSecrets calls edit with the newest version, and again if that was overtaken. Without the check, two calls at once
 // could each show a generated secret, of which only one signs.
-func (s *DestinationService) editSecrets(ctx context.Context, name, what string, edit func(*editBase) error) error {
+func (s *Service) editSecrets(ctx context.Context, name, what string, edit func(*editBase) error) error {
 	if err := s.upgrader.Require(ctx, rules.Onboarding, what); err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func (s *DestinationService) editSecrets(ctx context.Context, name, what string,
 }
 
 // applySealed applies a definition that has secrets with value or generate.
-func (s *DestinationService) applySealed(
+func (s *Service) applySealed(
 	ctx context.Context, m *sealanev1.ApplyDestinationRequest,
 ) (out *sealanev1.ApplyDestinationResponse, err error) {
 	name := cmp.Or(m.GetDestination().GetName(), m.GetName())
