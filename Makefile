@@ -44,10 +44,21 @@ test-dist: dist ## run the demo from an archive, from a Debian package and after
 $(TOOLS)/nfpm:
 	GOBIN=$(TOOLS) $(GO) install github.com/goreleaser/nfpm/v2/cmd/nfpm@$(NFPM_VERSION)
 
+PROGRAMS := chromium curl ip promtool nginx node tinyproxy postgres redis-server helm
+
+# These packages start clusters, servers or a browser, and much of their time is waiting. They are listed first so that
+# they overlap with the others: go test starts packages in the order in which they are named.
+SLOW := test/robustness test/sim/whole server test/brokers test/console test/integration test/outbox test/resources test/client
+OTHERS = $$($(GO) list ./... | grep -vE "/sealane/($$(tr ' ' '|' <<< '$(SLOW) $(1)'))$$")
+
+.PHONY: test-fast
+test-fast: ## the quick tests, for use while editing; installs nothing
+	$(GO) test -short -vet=off $(call OTHERS,test/sim)
+
 .PHONY: test
 test: ## every test, the crash audit included
-	@test/internal/programs/install chromium promtool nginx node tinyproxy postgres redis-server helm
-	$(GO) test -timeout 20m $$($(GO) list ./... | grep -v /test/compat)
+	@test/internal/programs/install $(PROGRAMS)
+	$(GO) test -vet=off -timeout 20m -p 3 $(SLOW:%=./%) $(call OTHERS,test/compat)
 	@$(MAKE) --no-print-directory test-compat
 
 # These run after the others, so that their clusters do not compete with those of test/robustness.
@@ -58,10 +69,16 @@ test-compat:
 
 .PHONY: race
 race: ## the tests of the concurrent packages under the race detector
-	$(GO) test -race -timeout 20m ./storage/... ./replication/... ./shard/... ./delivery/... ./server/... ./sink/... ./client/... ./test/brokers
+	@test/internal/programs/install $(PROGRAMS)
+	$(GO) test -race -vet=off -timeout 40m ./server/... ./replication/... ./storage/... ./shard/host ./controlops/coordinator \
+	  ./delivery/... ./sink ./client ./test/client ./test/brokers ./test/outbox ./cmd/...
+
+.PHONY: race-short
+race-short: ## the part of make race that make check runs
+	$(GO) test -race -short -vet=off -timeout 10m ./storage/... ./replication ./shard/host
 
 .PHONY: check
-check: verify-format verify-vet verify-lint verify-shell verify-proto verify-proto-compat verify-go-compat verify-generated verify-bench verify-console test ## all that CI runs
+check: verify-format verify-vet verify-lint verify-shell verify-proto verify-proto-compat verify-go-compat verify-generated verify-bench verify-console test race-short ## all that CI runs
 
 .PHONY: verify-format
 verify-format: ## is the code formatted? (fix: make fix-format)

@@ -84,6 +84,9 @@ func (r *receiver) wantSigned(t *testing.T, payload string, secrets ...string) r
 // The commands are those of docs/onboarding.md, in one shell, with no pause between them.
 func TestOnboardingWithCurl(t *testing.T) {
 	if _, err := exec.LookPath("curl"); err != nil {
+		if os.Getenv("CI") == "true" {
+			t.Fatal(err)
+		}
 		t.Skip("curl is not installed")
 	}
 	page, err := os.ReadFile("../docs/onboarding.md")

@@ -7,10 +7,13 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"github.com/sealane/sealane/test/internal/programs"
 )
 
 // TestNamespaces shows that the cuts cut what they say, and nothing else.
 func TestNamespaces(t *testing.T) {
+	programs.Find(t, "ip")
 	n, err := NewNamespaces()
 	if err != nil {
 		t.Skip(err)
