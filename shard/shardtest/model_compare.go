@@ -95,7 +95,7 @@ func (m *Model) removedMessage(r shard.Reader, id shard.MessageID, msg *modelMes
 			m.fail("%s-%d was removed while it was held for its export (35)", id, g.number)
 		}
 		if !m.trims || !g.state.Terminal() || inFlight > 0 {
-			m.fail("%s-%d in %s with %d in flight was removed (I12)", id, g.number, g.state, inFlight)
+			m.fail("%s-%d in %s with %d in flight was removed", id, g.number, g.state, inFlight)
 		}
 	}
 	if key := keyOf(msg.submit); key.idempotency != "" && m.keys[key] == id {
@@ -125,7 +125,7 @@ func (m *Model) removedGenerations(id shard.MessageID, msg *modelMessage, v *sha
 			continue
 		}
 		if !m.trims || !g.state.Terminal() || g == msg.current() || g.heldFor() {
-			m.fail("%s-%d in %s is gone (I12, 35)", id, g.number, g.state)
+			m.fail("%s-%d in %s is gone", id, g.number, g.state)
 		}
 		g.removed = true
 	}

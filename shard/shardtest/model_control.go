@@ -148,7 +148,7 @@ func (m *Model) ended(c *shard.ControlStep, it shard.OperationItem) {
 	switch c.Action {
 	case shard.ActionPurge:
 		if !msg.current().state.Terminal() || inFlight > 0 {
-			m.fail("%s-%d was purged in %s with %d in flight (I12)", it.Ref.ID, g.number, g.state, inFlight)
+			m.fail("%s-%d was purged in %s with %d in flight", it.Ref.ID, g.number, g.state, inFlight)
 		}
 		msg.removed, msg.purged = true, true
 	case shard.ActionCloseLane:

@@ -20,8 +20,8 @@ func clusterFaults() []Fault {
 			s := uint32(random.IntN(int(r.o.Shards)))
 			return fmt.Sprint("shard ", s), nil, r.Transfer(ctx, s, "")
 		}},
-		{Name: "F12 flapping", Weight: 3, Planned: true, Do: flap},
-		{Name: "F13 cut transfer", Weight: 3, Hold: span2(2*time.Second, 6*time.Second), Do: cutTransfer},
+		{Name: "flapping", Weight: 3, Planned: true, Do: flap},
+		{Name: "cut transfer", Weight: 3, Hold: span2(2*time.Second, 6*time.Second), Do: cutTransfer},
 		{Name: "drain and activate", Weight: 2, Planned: true, Alone: true, Do: func(ctx context.Context, r *Run, random *rand.Rand) (string, func(context.Context) error, error) {
 			m := r.Pick(random)
 			if m == nil {
@@ -29,14 +29,14 @@ func clusterFaults() []Fault {
 			}
 			return m.ID, func(ctx context.Context) error { return r.Activate(ctx, m.ID) }, r.Drain(ctx, m.ID)
 		}},
-		{Name: "F20 away for long", Weight: 2, Hold: span2(12*time.Second, 18*time.Second), Do: func(_ context.Context, r *Run, random *rand.Rand) (string, func(context.Context) error, error) {
+		{Name: "away for long", Weight: 2, Hold: span2(12*time.Second, 18*time.Second), Do: func(_ context.Context, r *Run, random *rand.Rand) (string, func(context.Context) error, error) {
 			return r.killSeveral(random, 1)
 		}},
-		{Name: "F21 come and go", Weight: 3, Alone: true, Do: comeAndGo},
-		{Name: "F22 removed while cut off", Weight: 1, Alone: true, Do: removedWhileCutOff},
-		{Name: "F23 wiped disk", Weight: 2, Alone: true, Do: wiped},
-		{Name: "F5 torn write", Weight: 3, Hold: span2(0, time.Second), Do: torn},
-		{Name: "F6 flipped bit", Weight: 2, Alone: true, Do: flipped},
+		{Name: "come and go", Weight: 3, Alone: true, Do: comeAndGo},
+		{Name: "removed while cut off", Weight: 1, Alone: true, Do: removedWhileCutOff},
+		{Name: "wiped disk", Weight: 2, Alone: true, Do: wiped},
+		{Name: "torn write", Weight: 3, Hold: span2(0, time.Second), Do: torn},
+		{Name: "flipped bit", Weight: 2, Alone: true, Do: flipped},
 	}
 }
 

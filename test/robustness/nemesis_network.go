@@ -24,23 +24,23 @@ func networkFaults() []Fault {
 		}}
 	}
 	return []Fault{
-		partition("F9 isolate one", 6, isolate),
-		partition("F9 halves", 3, halves),
-		partition("F9 bridge", 2, bridge),
-		partition("F9 ring", 2, ring),
-		partition("F10 one way", 4, oneWay),
-		partition("F10 deaf", 3, deaf),
-		partition("F10 mute", 3, mute),
-		{Name: "F9 unplugged", Weight: 4, Hold: span2(2*time.Second, 8*time.Second), Do: func(ctx context.Context, r *Run, random *rand.Rand) (string, func(context.Context) error, error) {
+		partition("isolate one", 6, isolate),
+		partition("halves", 3, halves),
+		partition("bridge", 2, bridge),
+		partition("ring", 2, ring),
+		partition("one way", 4, oneWay),
+		partition("deaf", 3, deaf),
+		partition("mute", 3, mute),
+		{Name: "unplugged", Weight: 4, Hold: span2(2*time.Second, 8*time.Second), Do: func(ctx context.Context, r *Run, random *rand.Rand) (string, func(context.Context) error, error) {
 			m := r.victim(ctx, random)
 			if m == nil {
 				return "", nil, errNobody
 			}
 			return m.ID, func(ctx context.Context) error { return r.o.Net.Plug(ctx, m.ID) }, r.o.Net.Unplug(ctx, m.ID)
 		}},
-		{Name: "F11 slow network", Weight: 4, Hold: span2(2*time.Second, 8*time.Second), Do: slowNetwork},
-		{Name: "F11 lossy network", Weight: 4, Hold: span2(2*time.Second, 8*time.Second), Do: lossyNetwork},
-		{Name: "F11 cut connections", Weight: 3, Hold: span2(100*time.Millisecond, time.Second), Do: cutConnections},
+		{Name: "slow network", Weight: 4, Hold: span2(2*time.Second, 8*time.Second), Do: slowNetwork},
+		{Name: "lossy network", Weight: 4, Hold: span2(2*time.Second, 8*time.Second), Do: lossyNetwork},
+		{Name: "cut connections", Weight: 3, Hold: span2(100*time.Millisecond, time.Second), Do: cutConnections},
 	}
 }
 

@@ -45,22 +45,22 @@ func idsOf(members []*Member) string {
 // processFaults are kills, restarts and pauses.
 func processFaults() []Fault {
 	return []Fault{
-		{Name: "F1 kill one", Weight: 8, Hold: span2(0, 4*time.Second), Do: func(ctx context.Context, r *Run, random *rand.Rand) (string, func(context.Context) error, error) {
+		{Name: "kill one", Weight: 8, Hold: span2(0, 4*time.Second), Do: func(ctx context.Context, r *Run, random *rand.Rand) (string, func(context.Context) error, error) {
 			m := r.victim(ctx, random)
 			if m == nil {
 				return "", nil, errNobody
 			}
 			return m.ID, nil, r.Kill(m)
 		}},
-		{Name: "F1 kill the majority", Weight: 3, Hold: span2(0, 3*time.Second), Do: func(_ context.Context, r *Run, random *rand.Rand) (string, func(context.Context) error, error) {
+		{Name: "kill the majority", Weight: 3, Hold: span2(0, 3*time.Second), Do: func(_ context.Context, r *Run, random *rand.Rand) (string, func(context.Context) error, error) {
 			return r.killSeveral(random, len(r.Members())/2+1)
 		}},
-		{Name: "F33 kill all", Weight: 3, Hold: span2(0, 2*time.Second), Do: func(_ context.Context, r *Run, random *rand.Rand) (string, func(context.Context) error, error) {
+		{Name: "kill all", Weight: 3, Hold: span2(0, 2*time.Second), Do: func(_ context.Context, r *Run, random *rand.Rand) (string, func(context.Context) error, error) {
 			return r.killSeveral(random, len(r.Members()))
 		}},
-		{Name: "F33 stop all softly", Alone: true, Weight: 1, Hold: span2(0, time.Second), Do: stopAll},
-		{Name: "F8 short pause", Weight: 4, Hold: span2(100*time.Millisecond, 500*time.Millisecond), Do: freeze},
-		{Name: "F8 long pause", Weight: 5, Hold: span2(3*time.Second, 8*time.Second), Do: freeze},
+		{Name: "stop all softly", Alone: true, Weight: 1, Hold: span2(0, time.Second), Do: stopAll},
+		{Name: "short pause", Weight: 4, Hold: span2(100*time.Millisecond, 500*time.Millisecond), Do: freeze},
+		{Name: "long pause", Weight: 5, Hold: span2(3*time.Second, 8*time.Second), Do: freeze},
 		{Name: "rolling restart", Weight: 2, Planned: true, Alone: true, Do: func(ctx context.Context, r *Run, _ *rand.Rand) (string, func(context.Context) error, error) {
 			return "all, one by one", nil, r.RollingRestart(ctx)
 		}},
