@@ -234,7 +234,7 @@ func TestSecretReferences(t *testing.T) {
 	}
 }
 
-// The history tells decisions in the order of their positions, whatever generation and attempt they are about.
+// The history lists decisions in the order of their positions, whatever generation and attempt they concern.
 func TestHistory(t *testing.T) {
 	g1 := &shard.Generation{Number: 1, State: shard.StateSuperseded, TerminalReason: shard.ReasonRescheduled, TerminalIndex: 9, TerminalAt: 9, DestinationVersion: 1}
 	g2 := &shard.Generation{Number: 2, Origin: shard.OriginReschedule, CreatedIndex: 9, CreatedAt: 9, State: shard.StateUncertain}

@@ -171,7 +171,7 @@ func RetrySpan(d *catalog.Destination) *durationpb.Duration {
 	return durationpb.New(span)
 }
 
-// GivenIn tells what a definition sets explicitly.
+// GivenIn reports which fields a definition sets explicitly.
 func GivenIn(d *sealanev1.Destination) catalog.Given {
 	c := d.GetCircuit()
 	return catalog.Given{Retry: proto.Size(d.GetRetry()) > 0, OnServerErrors: c != nil && c.OnServerErrors != nil}
@@ -219,8 +219,8 @@ func uncertaintyOf(u *policy.Uncertainty) *sealanev1.UncertaintyPolicy {
 
 func scheduleField(i int) string { return fmt.Sprintf("retry.schedule[%d]", i) }
 
-// ShardDestination turns a recorded version into what the shards hold. Of its limits, those of what waits are split over the slots here; rate and
-// concurrency are split where a lane is led.
+// ShardDestination converts a recorded version into what the shards store. The backlog limits are divided by spread
+// here; the leader of each lane divides the rate and concurrency limits.
 func ShardDestination(v catalog.Version) (shard.Destination, error) {
 	s := v.Spec
 	target, err := kinds.TargetOf(&s)

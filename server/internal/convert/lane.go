@@ -22,7 +22,7 @@ func ReadinessOf(r lane.Readiness) sealanev1.Readiness_Value {
 	return sealanev1.Readiness_Value(sealanev1.Readiness_Value_value[r.String()])
 }
 
-// HoldOf maps the runtime's word; a test holds the two lists together.
+// HoldOf converts the host's reason for not sending. A test keeps the two lists in step.
 func HoldOf(w host.Why) sealanev1.SendHold_Value {
 	return sealanev1.SendHold_Value(sealanev1.SendHold_Value_value[string(w)])
 }

@@ -87,7 +87,8 @@ func originOf(s string) sealanev1.GenerationOrigin_Value {
 	return sealanev1.GenerationOrigin_Value(sealanev1.GenerationOrigin_Value_value[s])
 }
 
-// nextReasonOf maps the shard's word; what a submit or a reschedule planned is the client's deliver_at.
+// nextReasonOf converts the shard's reason for a due time. One that a submit or reschedule set is the client's
+// deliver_at.
 func nextReasonOf(s string) sealanev1.NextAttemptReason_Value {
 	if v, ok := sealanev1.NextAttemptReason_Value_value[s]; ok {
 		return sealanev1.NextAttemptReason_Value(v)
@@ -151,7 +152,7 @@ func pairsOf(list []shard.Attribute) map[string]string {
 	return out
 }
 
-// line is one line of a history before it is cut and converted. Lines of one entry keep the order of what they speak of.
+// line is one event of a history before it is cut and converted. Events of one log entry keep their logical order.
 type line struct {
 	at         policy.Time
 	index      uint64
@@ -164,7 +165,7 @@ type line struct {
 	operation  string
 }
 
-// historyOf tells what happened, from the records: each decision with the position that ordered it, oldest first.
+// historyOf builds a message's history from its records: each decision with its log position, oldest first.
 func historyOf(v *shard.MessageView, number uint16) []*sealanev1.HistoryEntry {
 	var lines []line
 	add := func(l line) {

@@ -22,7 +22,8 @@ import (
 	"github.com/sealane/sealane/shard/host"
 )
 
-// Carrier joins the host's idea of a target to the adapters.
+// Carrier gives the host the delivery adapters. It copies between their types because both sets are public API, and
+// neither package may import the other.
 type Carrier struct {
 	adapters *delivery.Registry
 	tracer   *tracing.Tracer // nil: attempts are not traced
@@ -37,8 +38,8 @@ func New(cfg *config.Config, log *slog.Logger, t *tracing.Tracer, publish adapte
 // errSecret hides why a secret could not be had: the text of the cause may hold a path or a value.
 var errSecret = errors.New("server: secret is not available")
 
-// SecretsOf gives the function that reads a secret where its reference points on this node. It reads anew each time, the file of cluster keys too,
-// so that what was rotated counts; the adapter keeps the result for half a minute.
+// SecretsOf returns the function that resolves a secret reference on this node. It reads the secret and the cluster
+// keys on every call, so that rotations take effect; the adapter caches the result for half a minute.
 func SecretsOf(clusterKey string) func(namespace string, ref catalog.SecretRef) (string, error) {
 	return func(namespace string, ref catalog.SecretRef) (string, error) {
 		switch {

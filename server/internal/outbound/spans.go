@@ -72,7 +72,8 @@ func (c tracedConn) Send(ctx context.Context, d *host.Delivery, gate func() erro
 	return o
 }
 
-// endAttempt says what is known about an attempt. UNKNOWN is neither right nor wrong, and no more is one that the send gate stopped.
+// endAttempt records an attempt's outcome on its span. The status stays unset for UNKNOWN, and for an attempt that the
+// send gate stopped.
 func endAttempt(span *tracing.Span, o *shard.Outcome) {
 	span.SetAttributes(spanattr.SideEffect.String(o.SideEffect.String()), spanattr.Disposition.String(o.Disposition.String()), spanattr.Rule.String(o.Evidence.Rule))
 	if o.Evidence.Status != 0 {

@@ -45,7 +45,7 @@ func (s *Service) CreateNamespace(
 	return &sealanev1.CreateNamespaceResponse{Namespace: namespaceOf(r.Namespace, s.callers.FileNamespaces()), Unchanged: !r.Changed}, nil
 }
 
-// activatedBy tells whether this command, or an earlier try of it, made the namespace active.
+// activatedBy reports whether this command, or an earlier try of it, made the namespace active.
 func activatedBy(n *catalog.Namespace, c *catalog.CreateNamespace) bool {
 	if n.Reopened.IsZero() {
 		return n.CreatedBy == c.Actor && n.Reason == c.Reason

@@ -16,8 +16,8 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// Service shows the cluster as this node sees it: what the control group's state here says, and what every node that can be reached
-// says of itself.
+// Service shows the cluster as this node sees it: its copy of the control group's state, and the reports of the nodes
+// that it can reach.
 type Service struct {
 	sealanev1.UnimplementedClusterServiceServer
 	groups   *group.Set
@@ -25,7 +25,7 @@ type Service struct {
 	surveyor *survey.Surveyor
 	held     atomic.Pointer[time.Time] // when a backup last suspended trimming
 
-	lock    chan struct{} // held while one looks: those who ask meanwhile get what it finds
+	lock    chan struct{} // held during a survey; callers that arrive meanwhile share its result
 	last    *sealanev1.Cluster
 	at      time.Time
 	applied uint64 // index of the control group when last was made
@@ -36,7 +36,8 @@ func New(groups *group.Set, reader *read.Reader, surveyor *survey.Surveyor) *Ser
 	return &Service{groups: groups, reader: reader, surveyor: surveyor, lock: make(chan struct{}, 1)}
 }
 
-// surveyFor is how long a look at the cluster serves others. Clients look every few seconds to find the leaders, and a look asks every node.
+// surveyFor is how long a survey is reused. Clients ask every few seconds to find the leaders, and a survey asks every
+// node.
 const surveyFor = 500 * time.Millisecond
 
 // GetCluster reads nodes and shards.
@@ -60,7 +61,8 @@ func (s *Service) GetCluster(ctx context.Context, _ *sealanev1.GetClusterRequest
 	return &sealanev1.GetClusterResponse{Cluster: shownTo(ctx, out)}, nil
 }
 
-// shownTo leaves out what tells of other namespaces, for those who do not look after the nodes: everybody may ask where the leaders are.
+// shownTo hides what concerns other namespaces from callers who do not administer the cluster. Every caller may ask
+// where the leaders are.
 func shownTo(ctx context.Context, c *sealanev1.Cluster) *sealanev1.Cluster {
 	if access.From(ctx).May(access.Monitor|access.Cluster) == nil {
 		return c

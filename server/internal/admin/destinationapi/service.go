@@ -27,7 +27,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// Service registers where messages go.
+// Service defines, reads and deletes destinations.
 type Service struct {
 	sealanev1.UnimplementedDestinationServiceServer
 	cfg         *config.Config
@@ -162,7 +162,7 @@ func (s *Service) decrypt(namespace string, ref catalog.SecretRef) (string, erro
 	return ring.Open(namespace, ref.Encrypted)
 }
 
-// notYours says what a namespace may name in place of another's secret.
+// notYours explains which secrets a namespace may refer to.
 func notYours(namespace string) string {
 	if own := catalog.SecretVariables(namespace); own != "" {
 		return "must be encrypted, or in namespace " + namespace + " a variable that begins with " + own
@@ -170,8 +170,9 @@ func notYours(namespace string) string {
 	return "must be encrypted: namespace " + namespace + " has no variables"
 }
 
-// secrets refuses those of other namespaces, and encrypted ones that would block the destination's lanes: they must open here, for this namespace.
-// Variables and files are not looked at, so that nobody learns what a node has.
+// secrets refuses references to another namespace's secrets, and encrypted secrets that this node cannot decrypt for
+// the namespace, which would block the lanes. It does not read variables or files, so that a caller cannot learn which
+// ones a node has.
 func (s *Service) secrets(namespace string, d *catalog.Destination) error {
 	var c request.Checker
 	target, err := kinds.TargetOf(d)

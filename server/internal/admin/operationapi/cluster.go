@@ -206,7 +206,8 @@ func OperationOf(o *catalog.Operation) *sealanev1.Operation {
 	return out
 }
 
-// sum adds the progress of the targets up. There is a total once each target has one; of a target that came to its end it is what was found.
+// sum adds up the progress of the targets. There is a total once every target has one; a finished target's total is the
+// number that it matched.
 func sum(out *sealanev1.Operation) {
 	p, counted := &sealanev1.OperationProgress{}, true
 	for _, t := range out.Targets {

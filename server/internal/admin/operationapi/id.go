@@ -35,7 +35,8 @@ func registeredFor(registered string) string {
 	return catalog.DefaultNamespace
 }
 
-// findOperation reads what the caller calls by an id: an operation of its namespace, or else one on the cluster. Only what the caller may see is found.
+// findOperation reads the operation that the caller means by an id: one of its namespace, or else a cluster operation.
+// It finds only what the caller may see.
 func (s *Service) findOperation(ctx context.Context, id string) (catalog.Operation, bool, error) {
 	for _, stored := range []string{registeredID(auth.NamespaceOf(ctx), id), registeredID(onCluster, id)} {
 		o, ok, err := catalog.GetOperation(s.groups.ControlState(), stored)
@@ -46,8 +47,8 @@ func (s *Service) findOperation(ctx context.Context, id string) (catalog.Operati
 	return catalog.Operation{}, false, nil
 }
 
-// notTaken refuses an id under which the caller knows an operation already, of its namespace or on the cluster: it could not be told from the new one, which
-// stands in the register as stored.
+// notTaken refuses an id that already names an operation visible to the caller, other than the one registered as
+// stored. The caller could not tell the two apart.
 func (s *Service) notTaken(ctx context.Context, id, stored string) error {
 	if _, known, err := catalog.GetOperation(s.groups.ControlState(), stored); err != nil || known {
 		return err // the register tells a repetition from another operation
@@ -63,7 +64,7 @@ func idConflict(o *catalog.Operation) error {
 	return apierr.FieldError("operation_id", fmt.Errorf("%w: %q is a %s", catalog.ErrOperationConflict, convert.CallersID(o.ID), o.Kind))
 }
 
-// seesOperation tells whether a caller may know of an operation of a namespace; "" stands for those on the cluster.
+// seesOperation reports whether the caller may see the operations of a namespace; "" stands for cluster operations.
 func seesOperation(ctx context.Context, namespace string) bool {
 	c := access.From(ctx)
 	if namespace == "" {

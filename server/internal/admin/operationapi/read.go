@@ -63,7 +63,8 @@ func (s *Service) show(o *catalog.Operation) *sealanev1.Operation {
 	return OperationOf(o)
 }
 
-// visible tells whether the caller may know of an operation. A cancellation belongs where the operation does that it ends.
+// visible reports whether the caller may see an operation. A cancellation is visible wherever the cancelled operation
+// is.
 func visible(ctx context.Context, o *catalog.Operation) bool {
 	switch {
 	case o.Work != nil:
@@ -122,7 +123,7 @@ func (s *Service) ListOperations(ctx context.Context, m *sealanev1.ListOperation
 	}
 }
 
-// row is an operation in a listing: without its targets, and of its message ids with the only one at most.
+// row converts an operation for a listing. It leaves out the targets, and the message ids unless there is only one.
 func (s *Service) row(o *catalog.Operation) (*sealanev1.Operation, error) {
 	out := s.show(o)
 	out.Targets = nil
@@ -144,9 +145,9 @@ func matches(m *sealanev1.ListOperationsRequest, o *catalog.Operation) bool {
 }
 
 const (
-	// watchOperationEvery is how often a watched operation is looked at.
+	// watchOperationEvery is how often a watched operation is polled.
 	watchOperationEvery = 200 * time.Millisecond
-	// lookEvery is how many of those looks ask its shards too.
+	// lookEvery says that every so many polls also ask the operation's shards.
 	lookEvery = 5
 )
 

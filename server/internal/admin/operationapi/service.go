@@ -28,8 +28,8 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// Service registers control operations in the control group and shows how far they are. Who carries them out is at that group's leader:
-// server/membership those on the cluster, controlops/coordinator those on lanes and messages.
+// Service registers control operations in the control group and reports their progress. That group's leader carries
+// them out: server/membership runs cluster operations, and controlops/coordinator those on lanes and messages.
 type Service struct {
 	sealanev1.UnimplementedControlServiceServer
 	cfg         *config.Config
@@ -140,7 +140,7 @@ func (s *Service) registerWork(ctx context.Context, m *sealanev1.CreateOperation
 	return s.operation(ctx, m.GetOperationId(), true)
 }
 
-// beyond says which parameter is beyond what its destination has: a slot or a version. Everything else was checked before.
+// beyond refuses a slot or version that the destination does not have. Everything else was checked before.
 func (s *Service) beyond(ctx context.Context, w *controlops.Work) error {
 	d, err := s.definitions.Destination(ctx, w.Namespace, w.OnDestination())
 	switch {
@@ -166,7 +166,7 @@ const (
 	settlePoll = 5 * time.Millisecond
 )
 
-// settle returns when an operation is done, or after a while. What it is like is read afterwards.
+// settle waits until an operation is done, for at most settleWait. The caller reads its state afterwards.
 func (s *Service) settle(ctx context.Context, id string) {
 	ctx, cancel := context.WithTimeout(ctx, settleWait)
 	defer cancel()
@@ -178,8 +178,8 @@ func (s *Service) settle(ctx context.Context, id string) {
 	}
 }
 
-// Preflight says what would happen if an action were taken on a message now. It rehearses the very command on a copy of the state, so that it
-// cannot judge otherwise than the log would.
+// Preflight reports what an action on a message would do now. It applies the real command to a copy of the state, so
+// its verdict cannot differ from the log's.
 func (s *Service) Preflight(ctx context.Context, m *sealanev1.PreflightRequest) (*sealanev1.PreflightResponse, error) {
 	return preflight.Run(ctx, s.reader, m)
 }

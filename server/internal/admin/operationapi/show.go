@@ -20,18 +20,18 @@ import (
 const (
 	// lookWithin bounds the time in which an operation's shards are asked; what does not answer is shown as it was recorded.
 	lookWithin = time.Second
-	// endWithin is the same for one that is done: what is said of it then is what people keep.
+	// endWithin is that bound for a finished operation. It is longer because people keep the final report.
 	endWithin = 3 * time.Second
 )
 
-// What a target says whose shard's own record is not in the answer.
+// Notes on a target whose shard's record is missing from the answer.
 const (
 	UnreadRecord    = "its reasons and sample could not be read now; ask again"
 	ForgottenRecord = "its reasons and sample are no longer kept"
 )
 
-// LookAtShards fills in what an operation's shards know and the register does not hold: numbers of this moment, reasons and samples. Of one that is
-// done, each shard is read at a position that has the whole of its part; where that cannot be had the target says so.
+// LookAtShards adds what only an operation's shards know: current counts, reasons and samples. For a finished
+// operation, each shard is read at a position that includes its last step. If that fails, the target gets a note.
 func (s *Service) LookAtShards(ctx context.Context, o *catalog.Operation, out *sealanev1.Operation) {
 	within := lookWithin
 	if o.State.Done() {
