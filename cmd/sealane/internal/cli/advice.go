@@ -76,7 +76,7 @@ var adviceByCode = map[codes.Code]string{
 	codes.InvalidArgument:   "correct what is named above; nothing was changed",
 	codes.ResourceExhausted: "a limit is reached; lower the size or the rate, or try again later",
 	codes.Unavailable:       "try again in a moment",
-	codes.Unimplemented:     "what listens there cannot do that: is --addr the node's address for clients (--grpc-addr), not the one for other nodes? `sealane version` on its machine shows which it is",
+	codes.Unimplemented:     "either the node runs an older binary (`sealane cluster status` shows it), or --addr is its peer address instead of its --grpc-addr",
 	codes.Internal:          "this is a fault of the node; its log has the details",
 }
 

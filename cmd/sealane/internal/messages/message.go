@@ -167,7 +167,7 @@ func messageCancel(a *cli.App) *cobra.Command {
 	var generation uint32
 	var why string
 	c := &cobra.Command{
-		Use: "cancel ID", Short: "Cancel a message that has not been sent", Args: cli.Args("ID"),
+		Use: "cancel ID", Short: "Cancel a message that waits for its first attempt or a retry", Args: cli.Args("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
 				resp, err := c.Delivery().Cancel(ctx,
@@ -193,7 +193,7 @@ func messageReschedule(a *cli.App) *cobra.Command {
 	var generation uint32
 	var deliver, expire, request string
 	c := &cobra.Command{
-		Use: "reschedule ID --deliver-at TIME", Short: "Reschedule an unsent message",
+		Use: "reschedule ID --deliver-at TIME", Short: "Reschedule a message that waits for its first attempt or a retry",
 		Args: cli.Args("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if deliver == "" {
@@ -217,6 +217,11 @@ func messageReschedule(a *cli.App) *cobra.Command {
 				}
 				if a.JSON() {
 					return a.PrintJSON(resp)
+				}
+				if resp.GetDeduplicated() { // the stored time is that of the first request, which the response lacks
+					_, err = fmt.Fprintf(a.Out, "%s: generation %d was made at %s by an earlier request with this ID; nothing changed\n",
+						resp.GetMessageId(), resp.GetGeneration(), resp.GetPosition())
+					return err
 				}
 				_, err = fmt.Fprintf(a.Out, "%s: generation %d made at %s, deliver at %s\n", resp.GetMessageId(),
 					resp.GetGeneration(), resp.GetPosition(), cli.Time(req.GetDeliverAt()))

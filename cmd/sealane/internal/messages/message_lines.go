@@ -27,8 +27,11 @@ import (
 
 const linesHelp = `
 
---lines FILE submits each line that is not blank as one message, and stops at the first that is refused. Keys are made
-from the file's path, or from --idempotency-key, and the line's text. So within the destination's idempotency window, the
+--lines FILE submits each line that is not blank as one message. After a refusal it reads no further, but later lines
+that were already sent may be accepted; with --ordering-key, none is.
+
+Keys are made from the file's path, or from --idempotency-key, and the line's text.
+So within the destination's idempotency window, the
 same command can be run again after an interruption or an edit, and submits only what is missing. For standard input
 or a pipe, a rerun needs the --idempotency-key that the first run prints. A .jsonl file is sent as application/json.`
 
@@ -142,7 +145,7 @@ func submitLines(a *cli.App, cmd *cobra.Command, m client.Message, s submission)
 		return cli.Usagef("lines excludes payload and file")
 	}
 	if cli.FromNow(s.deliver) || cli.FromNow(s.expire) {
-		return cli.Usagef("a time counted from now would differ in a rerun; with lines give it as 2030-01-02T15:04:05Z")
+		return cli.Usagef("a time counted from now would differ in a rerun; with lines give it as YYYY-MM-DDThh:mm:ssZ")
 	}
 	identity, err := fileIdentity(s.lines)
 	if err != nil {

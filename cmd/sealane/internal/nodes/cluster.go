@@ -190,18 +190,6 @@ also works before resuming.`, nil,
 		})
 }
 
-func clusterUpgrade(a *cli.App) *cobra.Command {
-	const long = `Raises the cluster to the newest apply version, even if nodes run with --hold-upgrade. Without that flag the cluster
-upgrades itself. Every node must be reachable and run a binary that supports the version.
-
-This cannot be undone: afterwards older binaries refuse the data directories and new backups.`
-	return operations.NewCommand(a, "upgrade", "Finish an upgrade that is held by --hold-upgrade", long, nil,
-		func(_ *cobra.Command, _ []string, req *sealanev1.CreateOperationRequest) error {
-			req.Parameters = &sealanev1.CreateOperationRequest_UpgradeCluster{UpgradeCluster: &sealanev1.UpgradeCluster{}}
-			return nil
-		})
-}
-
 func shardNumber(text string) (uint32, error) {
 	n, err := strconv.ParseUint(text, 10, 32)
 	if err != nil || n > maxShard {
