@@ -98,13 +98,10 @@ func (s session) finishVersion8(restored bool) {
 	if p := s.publish(c, entries[0]); !p.Deduplicated || p.EntryID != "0-1" {
 		s.t.Errorf("a repeated publish gave %+v", p)
 	}
-	group := &sealanev1.ReadRequest{Name: "workers", Count: 10}
+	s.read(c, &sealanev1.ReadRequest{Name: "workers", Count: 10}, entries[3]) // the third entry is still leased
+	s.ack(c, s.v8.receipt)
 	projection := &sealanev1.ReadRequest{Name: "projection", Count: 10}
-	if restored {
-		s.read(c, group, entries[2:]...) // a restore ends leases and ownership
-	} else {
-		s.read(c, group, entries[3])
-		s.ack(c, s.v8.receipt)
+	if !restored { // after a restore the owner must claim again
 		projection.OwnerToken, projection.After = s.v8.ownerToken, []string{"0-2"}
 	}
 	s.read(c, projection, entries[2:]...)
@@ -139,7 +136,7 @@ func (s session) checkAPIKeys(p program, flags ...string) {
 		return err
 	}
 	eventually(s.t, func() error { return list(s.v8.activeKey) })
-	if err := list(s.v8.revokedKey); !strings.Contains(fmt.Sprint(err), "UNAUTHENTICATED") {
+	if err := list(s.v8.revokedKey); !strings.Contains(fmt.Sprint(err), "CREDENTIAL_INVALID") {
 		s.t.Errorf("with the revoked key: %v", err)
 	}
 	must(s.t, s.cluster.Kill(s.node))

@@ -22,7 +22,7 @@ func testHeldUpgradeAndRollback(t *testing.T, r release) {
 	roll := func(nodes []*robustness.Member, p program, flags ...string) {
 		for _, m := range nodes {
 			c.replace(m, p, flags...)
-			must(t, checkVersion(c.Cluster, r.version))
+			awaitVersion(t, c.Cluster, r.version)
 		}
 	}
 	nodes := c.Members()

@@ -21,7 +21,7 @@ func testRollingUpgrade(t *testing.T, r release) {
 	released, current := r.binary(t), currentBinary(t)
 	c := startLoadedCluster(t, r)
 	for _, m := range c.Members() {
-		must(t, checkVersion(c.Cluster, r.version))
+		awaitVersion(t, c.Cluster, r.version)
 		c.replace(m, current)
 	}
 	awaitVersion(t, c.Cluster, rules.Newest)

@@ -34,6 +34,8 @@ func checkVersion(c *robustness.Cluster, want rules.Version) error {
 	return nil
 }
 
+// awaitVersion outlasts an election, during which a group reports no version. Versions never fall, so it also shows that
+// the cluster has not gone past the one wanted.
 func awaitVersion(t *testing.T, c *robustness.Cluster, want rules.Version) {
 	t.Helper()
 	eventually(t, func() error { return checkVersion(c, want) })
