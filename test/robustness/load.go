@@ -48,7 +48,6 @@ type Stream struct {
 // Submitter gives one message to Sealane: a client of the whole cluster, or of one node.
 type Submitter interface {
 	Submit(context.Context, client.Message) (client.Accepted, error)
-	Stream(context.Context) *client.Stream
 }
 
 // Load submits messages with unique keys and known payloads until it is stopped, and writes down every answer.
@@ -154,8 +153,10 @@ func (l *Load) Recent(random *rand.Rand) (s Submitted, ok bool) {
 func (l *Load) one(giveUp context.Context, random *rand.Rand, n uint64) {
 	stream := l.Streams[n%uint64(len(l.Streams))]
 	if stream.Sequence > 0 {
-		l.sequence(giveUp, random, stream, n)
-		return
+		if s, ok := l.Pick(random).(streamer); ok {
+			l.sequence(giveUp, s, random, stream, n)
+			return
+		}
 	}
 	m, s := l.message(random, stream, n)
 	l.submit(giveUp, random, m, &s)

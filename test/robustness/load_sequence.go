@@ -10,10 +10,17 @@ import (
 	"github.com/sealane/sealane/client"
 )
 
+// streamer is a Submitter that can open a stream. With any other, a Load submits single messages only.
+type streamer interface {
+	Stream(context.Context) *client.Stream
+}
+
+var _ streamer = (*client.Client)(nil)
+
 // sequence submits several messages of one ordering key without waiting for the answers, so that only the client and
 // the nodes keep them in order.
-func (l *Load) sequence(giveUp context.Context, random *rand.Rand, stream Stream, n uint64) {
-	pipe := l.Pick(random).Stream(giveUp)
+func (l *Load) sequence(giveUp context.Context, to streamer, random *rand.Rand, stream Stream, n uint64) {
+	pipe := to.Stream(giveUp)
 	defer pipe.Close()
 	first, template := l.message(random, stream, n)
 	for i := range stream.Sequence {
