@@ -25,6 +25,6 @@ func streamVerdict(v *shard.Result) string {
 	if v.Stream == nil {
 		return ""
 	}
-	//lint:ignore SA1019 this file is also compiled against the release, which has only Number
+	//lint:ignore SA1019 Release 8 has only Number, and nodes still forward it.
 	return fmt.Sprintf(" number=%d leases=%x", v.Stream.Number, v.Stream.Leases)
 }
