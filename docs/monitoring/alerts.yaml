@@ -58,7 +58,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: A receiver refused a message that it had taken, or the other way round.
-          description: The message's ledger has both statements. Its status codes cannot be relied on; consider `status_verdicts: strict`.
+          description: "The message's ledger has both statements. Its status codes cannot be relied on; consider `status_verdicts: strict`."
   # Every node exports the same cluster-wide values, so these take the maximum.
   - name: sealane-streams
     rules:
