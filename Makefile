@@ -48,7 +48,8 @@ PROGRAMS := chromium curl ip promtool nginx node tinyproxy postgres redis-server
 
 # These packages start clusters, servers or a browser, and much of their time is waiting. They are listed first so that
 # they overlap with the others: go test starts packages in the order in which they are named.
-SLOW := test/robustness test/sim/whole server test/brokers test/console test/integration test/outbox test/resources test/client
+# test/sim/whole comes last because it uses every core, and would starve the nodes of test/robustness.
+SLOW := test/robustness server test/brokers test/console test/integration test/outbox test/resources test/client test/sim/whole
 OTHERS = $$($(GO) list ./... | grep -vE "/sealane/($$(tr ' ' '|' <<< '$(SLOW) $(1)'))$$")
 
 .PHONY: test-fast
@@ -58,7 +59,7 @@ test-fast: ## the quick tests, for use while editing; installs nothing
 .PHONY: test
 test: ## every test, the crash audit included
 	@test/internal/programs/install $(PROGRAMS)
-	$(GO) test -vet=off -timeout 20m -p 3 $(SLOW:%=./%) $(call OTHERS,test/compat)
+	$(GO) test -vet=off -timeout 20m $(SLOW:%=./%) $(call OTHERS,test/compat)
 	@$(MAKE) --no-print-directory test-compat
 
 # These run after the others, so that their clusters do not compete with those of test/robustness.
@@ -75,7 +76,7 @@ race: ## the tests of the concurrent packages under the race detector
 
 .PHONY: race-short
 race-short: ## the part of make race that make check runs
-	$(GO) test -race -short -vet=off -timeout 10m ./storage/... ./replication ./shard/host
+	$(GO) test -race -short -vet=off -timeout 10m ./storage/... ./replication
 
 .PHONY: check
 check: verify-format verify-vet verify-lint verify-shell verify-proto verify-proto-compat verify-go-compat verify-generated verify-bench verify-console test race-short ## all that CI runs

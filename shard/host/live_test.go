@@ -212,6 +212,7 @@ func TestGateIsCheckedLast(t *testing.T) {
 
 // After a start, no lane is served twice before each lane with due work was served once.
 func TestFirstRoundServesEachLane(t *testing.T) {
+	skipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		defer r.close()

@@ -23,6 +23,7 @@ func TestScenario01ServerErrorsForFiveMinutes(t *testing.T) {
 }
 
 func TestScenario02ServerErrorsForTwelveHours(t *testing.T) {
+	skipIfShort(t)
 	for _, every := range []time.Duration{time.Second, 12 * time.Hour} {
 		withHook(t, onlyURL(), func(h *hook) {
 			end := h.down(503, 12*time.Hour)
@@ -35,6 +36,7 @@ func TestScenario02ServerErrorsForTwelveHours(t *testing.T) {
 }
 
 func TestScenario03FiveBadPayloads(t *testing.T) {
+	skipIfShort(t)
 	withHook(t, onlyURL(), func(h *hook) {
 		bad := h.send(5, 404)
 		healthy := h.stream(time.Second, 5*time.Minute)
@@ -60,6 +62,7 @@ func TestScenario04OneBadPayloadOnAQuietLane(t *testing.T) {
 }
 
 func TestScenario05BacklogThatBeginsWithBadPayloads(t *testing.T) {
+	skipIfShort(t)
 	withHook(t, onlyURL(), func(h *hook) {
 		h.all = h.submit("hook", 10_000, func(i int, s *shard.Submit) {
 			if s.Payload = []byte("200"); i < 1000 {

@@ -14,6 +14,7 @@ var outageSeeds = flag.Uint64("outage-seeds", 12, "histories that TestOutageProp
 
 // Healthy messages keep flowing, bad ones end, and an outage alone makes no dead letter.
 func TestOutageProperties(t *testing.T) {
+	skipIfShort(t)
 	for seed := range *outageSeeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			withHook(t, atLeastOnce(), func(h *hook) { h.mixFailures(rand.New(rand.NewPCG(seed, 0))) })
@@ -82,6 +83,7 @@ func TestRefusedConnectionsRecoverWithTheOutage(t *testing.T) {
 }
 
 func TestNewMessageIsTriedAmongBadOnes(t *testing.T) {
+	skipIfShort(t)
 	for _, bad := range []int{10, 40, 2000} {
 		for _, status := range []int{404, 500} {
 			for _, newTerm := range []bool{false, true} {

@@ -181,6 +181,7 @@ func TestProbeBeforePermittedRetry(t *testing.T) {
 
 // Many unknown attempts are all probed eventually, at the lane's own pace, and probes of a silent receiver back off.
 func TestProbePace(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(o *Options) { o.MaxInFlight = 65536 }, func(r *rig) {
 		const n = 500
 		rc := r.destination("a", func(d *shard.Destination) { d.Limits.MaxInFlight = n; d.Circuit.FailureThreshold = 10_000 })

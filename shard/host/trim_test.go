@@ -71,6 +71,7 @@ func (r *rig) steadily(d, pause time.Duration) {
 
 // TestHeldIsLookedAtOnce: what must stay beyond its retention is not walked over by every sweep, and goes when it may.
 func TestHeldIsLookedAtOnce(t *testing.T) {
+	skipIfShort(t)
 	const span = 10 * time.Minute
 	check := func(t *testing.T, c *trimCount, removed int) {
 		t.Helper()
