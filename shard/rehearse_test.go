@@ -40,6 +40,9 @@ func TestRehearsal(t *testing.T) {
 
 // TestJudge: on random histories, what the judge says of each verdict on each uncertain attempt is what the operation then says.
 func TestJudge(t *testing.T) {
+	if testing.Short() {
+		t.Skip("the short run has too few histories to reach every verdict")
+	}
 	judged := map[string]bool{}
 	histories(t, 200, func(t fataler, src shardtest.Source) {
 		traffic, s := anyVersion(src), shardtest.NewShard()
