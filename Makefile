@@ -54,7 +54,7 @@ OTHERS = $$($(GO) list ./... | grep -vE "/sealane/($$(tr ' ' '|' <<< '$(SLOW) $(
 
 .PHONY: test-fast
 test-fast: ## the quick tests, for use while editing; installs nothing
-	$(GO) test -short -vet=off $(call OTHERS,test/sim test/layering)
+	$(GO) test -short -vet=off $(call OTHERS,test/.*)
 
 .PHONY: test
 test: ## every test, the crash audit included
