@@ -17,6 +17,9 @@ type Source struct {
 	// Credentials is the specification of a newer version that sends to the same place. If it is set, the target uses
 	// its credentials in place of those in Spec.
 	Credentials []byte
+	// RetriesUnknown says that an UNKNOWN attempt is retried rather than held. An adapter may then let requests share a
+	// fate, such as that of one connection.
+	RetriesUnknown bool
 }
 
 // SourceOpener is an Opener that is also told whose target it opens.

@@ -104,32 +104,42 @@ func TestClientCertificate(t *testing.T) {
 	}
 }
 
-// The server's verdict comes after the request. Only an alert proves that the request was not read.
+// Over HTTP/1 the server's verdict may come after the request. Only an alert proves that the request was not read.
 func TestLateCertificateAlert(t *testing.T) {
 	cert, key := clientPair(t)
-	for _, http1 := range []bool{false, true} {
-		for want, verdict := range map[string]error{"lane": errors.New("refused"), "uncertain": nil} {
-			decide := make(chan struct{})
-			s := serveTLS(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, func(s *httptest.Server) {
-				s.TLS.ClientAuth = tls.RequestClientCert
-				s.TLS.VerifyConnection = func(tls.ConnectionState) error { <-decide; return verdict }
-			})
-			spec := Spec{URL: s.URL, HTTP1Only: http1, ClientCert: cert, ClientKey: key}
-			c, result := deliverytest.Claim(t, openWith(t, trusting(s), spec)), make(chan delivery.Outcome)
-			go func() { result <- c.Send(t.Context(), message(), openGate) }()
-			eventually(t, "the request is not written", func() bool {
-				s := c.(*hand).wire.current.Load()
-				return s != nil && s.end.Load() == endDone
-			})
-			close(decide)
-			o := <-result
-			c.Release()
-			deliverytest.CheckOutcome(t, o)
-			if resultWord(o) != want || (o.Evidence.ErrorClass == ClassClientCert) != (verdict != nil) {
-				t.Errorf("HTTP/1 %v: %+v, want %s", http1, o, want)
-			}
+	for want, verdict := range map[string]error{"lane": errors.New("refused"), "uncertain": nil} {
+		decide := make(chan struct{})
+		s := serveTLS(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, func(s *httptest.Server) {
+			s.TLS.ClientAuth = tls.RequestClientCert
+			s.TLS.VerifyConnection = func(tls.ConnectionState) error { <-decide; return verdict }
+		})
+		spec := Spec{URL: s.URL, HTTP1Only: true, ClientCert: cert, ClientKey: key}
+		c, result := deliverytest.Claim(t, openWith(t, trusting(s), spec)), make(chan delivery.Outcome)
+		go func() { result <- c.Send(t.Context(), message(), openGate) }()
+		eventually(t, "the request is not written", func() bool {
+			s := c.(*hand).wire.current.Load()
+			return s != nil && s.end.Load() == endDone
+		})
+		close(decide)
+		o := <-result
+		c.Release()
+		deliverytest.CheckOutcome(t, o)
+		if resultWord(o) != want || (o.Evidence.ErrorClass == ClassClientCert) != (verdict != nil) {
+			t.Errorf("%+v, want %s", o, want)
 		}
 	}
+}
+
+// Over HTTP/2 the dial waits for the verdict, also after the server has accepted the certificate before.
+func TestCertificateAlertOverHTTP2(t *testing.T) {
+	cert, key := clientPair(t)
+	s := serveTLS(t, accept, func(s *httptest.Server) {
+		s.TLS.ClientAuth = tls.RequestClientCert
+		s.TLS.VerifyConnection = func(tls.ConnectionState) error { return errors.New("refused") }
+	})
+	target := openWith(t, trusting(s), Spec{URL: s.URL, ClientCert: cert, ClientKey: key})
+	target.answering.Store(true)
+	wantFailure(t, connectError(t, target), ClassClientCert, "")
 }
 
 func TestNextAddressAfterTLSFailure(t *testing.T) {

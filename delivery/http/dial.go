@@ -5,6 +5,7 @@ import (
 	"net"
 
 	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/delivery/http/internal/h2"
 	"github.com/sealane/sealane/delivery/internal/egress"
 	"github.com/sealane/sealane/delivery/internal/oauth"
 )
@@ -49,7 +50,7 @@ func (t *Target) dial(ctx context.Context, s *secrets) (*conn, error) {
 		return nil, f
 	}
 	raw := l.Raw
-	if l.Unconfirmed && !t.answering.Load() {
+	if l.Unconfirmed && !l.H2 && !t.answering.Load() {
 		if f := l.AwaitVerdict(); f != nil {
 			raw.Close()
 			return nil, f
@@ -57,19 +58,37 @@ func (t *Target) dial(ctx context.Context, s *secrets) (*conn, error) {
 	}
 	c := &conn{t: t, link: l, wire: newWire(raw, l.Top, l.H2), remote: raw.RemoteAddr().String(), born: t.a.opt.Now()}
 	c.idle.since = c.born
-	var err error
 	if l.H2 {
-		if c.h2, err = t.a.h2.NewClientConn(context.WithValue(ctx, handed{}, c.wire), "http", t.address); err != nil {
-			raw.Close()
-			return nil, egress.DialError(err)
-		}
-		err = c.h2.Reserve()
-	} else if c.wire.spoiled() {
-		err = errSpoiled
+		return c, c.greet(ctx)
 	}
-	if err != nil {
+	if c.wire.spoiled() {
 		c.close()
-		return nil, egress.Failure(ClassDial, "the peer closed the connection at once", err)
+		return nil, egress.Failure(ClassDial, "the peer closed the connection at once", errSpoiled)
 	}
 	return c, nil
+}
+
+// greet starts HTTP/2. A server that rejects the client certificate says so in place of its settings.
+func (c *conn) greet(ctx context.Context) (err error) {
+	c.h2, err = h2.New(ctx, c.link.Top, h2.Options{
+		MaxHead: MaxResponseHeader, MaxBody: MaxResponseBody, Now: c.t.a.opt.Now,
+		HangUp: func(discard bool) {
+			if discard {
+				c.wire.discardUnsent()
+			}
+			c.wire.Close()
+		},
+	})
+	if err != nil {
+		defer c.wire.Close()
+		if rejected := c.link.LateRejection(); rejected != nil {
+			return rejected
+		}
+		return egress.DialError(err)
+	}
+	if !c.h2.Reserve() {
+		c.close()
+		return egress.Failure(ClassDial, "the peer takes no request on a new connection", nil)
+	}
+	return nil
 }

@@ -12,12 +12,11 @@
 // parses. A connection has no goroutine, so nothing reads an idle one. Instead its socket is checked before it is
 // handed out, right before the first byte, and every second.
 //
-// Over HTTP/2 net/http writes and reads. A connection carries one request at a time, so that the wire knows which
-// request its bytes belong to. The wire reads from the frames what the library's errors hide (REFUSED_STREAM, the last
-// stream of a GOAWAY).
+// Over HTTP/2 a request is a stream of internal/h2, which checks the gate in the wire's place (http2.go). Requests share
+// a connection only where its loss would leave none of them waiting for an operator (share.go).
 //
-// The adapter never resends: a request is bound to one connection (over HTTP/2 an http.ClientConn, which retries
-// nothing), follows no redirect and uses a proxy only as a tunnel. Secrets appear in no error, log or evidence. Private
+// The adapter never resends: a request is bound to one connection, follows no redirect and uses a proxy only as a
+// tunnel. Secrets appear in no error, log or evidence. Private
 // addresses are refused by the address that is actually dialled (for proxies, see delivery/internal/egress). The rules
 // of package delivery apply too.
 //

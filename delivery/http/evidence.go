@@ -1,11 +1,9 @@
 package webhook
 
 import (
-	"io"
 	"net/http"
 	"regexp"
 	"strings"
-	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -24,30 +22,30 @@ const (
 // pickedHeaders are canonical names, so that looking them up needs no conversion.
 var pickedHeaders = [...]string{"Date", "X-Request-Id", "Request-Id", "X-Correlation-Id", "X-Amzn-Requestid", "Cf-Ray"}
 
-// redact removes the secrets of the connection's current request.
-func (c *conn) redact(text string, limit int, broken bool) string {
-	if c.token != nil {
-		return redact.Text(text, limit, broken, c.secrets.hidden, c.token.hidden)
+// redact removes the secrets of the request.
+func (h *hand) redact(text string, limit int, broken bool) string {
+	if h.token != nil {
+		return redact.Text(text, limit, broken, h.secrets.hidden, h.token.hidden)
 	}
-	return redact.Text(text, limit, broken, c.secrets.hidden)
+	return redact.Text(text, limit, broken, h.secrets.hidden)
 }
 
 // picks takes what helps to find the request in the receiver's logs. The date of a 2xx is not worth its storage.
-func (c *conn) picks(resp *http.Response) (out []delivery.Attribute) {
+func (h *hand) picks(resp *http.Response) (out []delivery.Attribute) {
 	for _, name := range pickedHeaders {
 		if v := resp.Header[name]; len(v) > 0 && v[0] != "" && (name != "Date" || resp.StatusCode/100 != 2) {
-			out = append(out, delivery.Attribute{Name: name, Value: delivery.CleanTo(c.redact(v[0], maxPick, false), maxPick)})
+			out = append(out, delivery.Attribute{Name: name, Value: delivery.CleanTo(h.redact(v[0], maxPick, false), maxPick)})
 		}
 	}
 	if to := resp.Header.Get("Location"); to != "" && resp.StatusCode/100 == 3 { // where the URL should point instead
-		out = append(out, delivery.Attribute{Name: "Location", Value: delivery.CleanTo(c.redact(to, maxLocation, false), maxLocation)})
+		out = append(out, delivery.Attribute{Name: "Location", Value: delivery.CleanTo(h.redact(to, maxLocation, false), maxLocation)})
 	}
 	return out
 }
 
-func (c *conn) readsBody(resp *http.Response, o *delivery.Outcome) bool {
+func (h *hand) readsBody(resp *http.Response, o *delivery.Outcome) bool {
 	return o.SideEffect != policy.Published && resp.StatusCode >= 300 && resp.ContentLength != 0 &&
-		(!c.t.spec.OmitBody || resp.StatusCode == http.StatusBadRequest)
+		(!h.t.spec.OmitBody || resp.StatusCode == http.StatusBadRequest)
 }
 
 // certificatePage matches how nginx refuses a client certificate: it completes the handshake and answers 400. Read as
@@ -55,33 +53,25 @@ func (c *conn) readsBody(resp *http.Response, o *delivery.Outcome) bool {
 var certificatePage = regexp.MustCompile(
 	`^<html>\s*<head><title>400 (No required SSL certificate was sent|The SSL certificate error)</title>`)
 
-// noteBody adds what the body of a failure says to its outcome.
-func (c *conn) noteBody(resp *http.Response, o *delivery.Outcome) {
-	body := c.readBody(resp)
-	if !c.t.spec.OmitBody {
+// noteBody adds what the body of a failure says to its outcome. broken means that it is not complete.
+func (h *hand) noteBody(resp *http.Response, raw []byte, broken bool, o *delivery.Outcome) {
+	body := h.bodyText(resp, raw, broken)
+	if !h.t.spec.OmitBody {
 		o.Evidence.Body = body
 	}
-	_, overridden := c.t.spec.StatusRules[http.StatusBadRequest]
+	_, overridden := h.t.spec.StatusRules[http.StatusBadRequest]
 	if resp.StatusCode == http.StatusBadRequest && !overridden && certificatePage.MatchString(body) {
 		o.Disposition, o.Evidence.Rule, o.Evidence.ErrorClass = ruleRejected.disposition, ruleRejected.id, ClassClientCert
-		c.broken = true // the connection keeps the certificate that it began with
-		c.close()
+		h.discard() // the connection keeps the certificate that it began with
 	}
 }
 
-// readBody returns the beginning of a body as text. A body that is too long, too slow or broken costs the connection.
-func (c *conn) readBody(resp *http.Response) string {
-	timer := time.AfterFunc(ResponseBodyTime, c.wire.hangUp)
-	body, err := io.ReadAll(io.LimitReader(resp.Body, MaxResponseBody+1))
-	broken := err != nil || len(body) > MaxResponseBody
-	if !timer.Stop() || broken {
-		c.broken = true
-		c.close()
-	}
+// bodyText returns the beginning of a body as text.
+func (h *hand) bodyText(resp *http.Response, body []byte, broken bool) string {
 	if coding := resp.Header.Get("Content-Encoding"); coding != "" && !strings.EqualFold(coding, "identity") && !utf8.Valid(body) {
 		return "[compressed body]" // not asked for, and secrets in it could not be found
 	}
-	return printable(c.redact(string(body), maxBodyShown, broken))
+	return printable(h.redact(string(body), maxBodyShown, broken))
 }
 
 // printable keeps lines and tabs, and nothing else that a terminal would act on.

@@ -2,6 +2,7 @@ package webhook
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -11,16 +12,18 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/delivery/http/internal/h2"
 	"github.com/sealane/sealane/policy"
 )
 
 // errHeadTooLong: the heads of an answer, informational ones included, have more than MaxResponseHeader bytes.
 var errHeadTooLong = errors.New("the answer's head is too long")
 
-// scratch holds the buffers of one HTTP/1 exchange. It is reused between requests and not tied to a connection, so an
+// scratch holds the buffers of one exchange. It is reused between requests and not tied to a connection, so an
 // idle connection has none.
 type scratch struct {
 	fields []Header
+	block  h2.Head // HTTP/2; the rest is for HTTP/1
 	out    []byte
 	in     *bufio.Reader // reads the wire through Read
 	wire   *wire
@@ -39,7 +42,7 @@ func (b *scratch) free() {
 	clear(b.fields)
 	b.fields, b.out, b.wire = b.fields[:0], b.out[:0], nil
 	b.in.Reset(b)
-	if max(cap(b.out), cap(b.head)) <= 2*firstWrite { // a head of unusual size is not kept
+	if max(cap(b.out), cap(b.head), b.block.Cap()) <= 2*firstWrite { // a head of unusual size is not kept
 		scratches.Put(b)
 	}
 }
@@ -59,6 +62,9 @@ func (b *scratch) Read(p []byte) (int, error) {
 
 // overHTTP1 writes the request and reads its answer on this goroutine. When ctx ends it closes the connection, which ends whatever waits.
 func (h *hand) overHTTP1(ctx context.Context, b *scratch, payload []byte, s *sending) (out delivery.Outcome) {
+	s.body = &s.payload
+	s.body.Reset(payload)
+	h.wire.current.Store(s)
 	stop := context.AfterFunc(ctx, h.wire.hangUp)
 	b.wire, b.left = h.wire, MaxResponseHeader
 	b.out = h.t.appendHead(b.out, b.fields, len(payload))
@@ -66,26 +72,73 @@ func (h *hand) overHTTP1(ctx context.Context, b *scratch, payload []byte, s *sen
 	resp, err := b.answer(s, err)
 	if err != nil {
 		out = h.failed(ctx, err, s)
-	} else if out = h.answered(resp, s); rest != nil && out.SideEffect == policy.Published {
+	} else if out = h.headRead(resp, s); rest != nil && out.SideEffect == policy.Published {
 		h.broken = !b.finishEarly(resp, rest, len(payload)) || h.broken
 		rest = nil
 	} else if h.readsBody(resp, &out) {
 		b.left = math.MaxInt
-		h.noteBody(resp, &out)
+		body, broken := h.readBody(resp)
+		h.noteBody(resp, body, broken, &out)
 		h.broken = h.broken || !b.reusable(resp)
 	} else {
 		h.broken = h.broken || !b.finish(resp)
 	}
 	if out.SideEffect == policy.Published && s.end.Load() != endDone {
-		out = cutShort(ctx, out, s)
+		out = cutShort(out, classifyLost(ctx, errCutShort, false))
 	}
 	if rest != nil {
 		h.join(rest, s)
 	}
-	if !stop() {
-		h.broken = true // it is closed, or will be at any moment
+	// Once ctx has ended the connection is closed, or soon will be. The rest of a request may still be on its way.
+	if h.broken = !stop() || !s.whole.Load() || h.broken; !h.broken {
+		h.wire.current.Store(nil)
 	}
 	return out
+}
+
+// headRead classifies a response by its head, and gives up a connection that it leaves unusable.
+func (h *hand) headRead(resp *http.Response, s *sending) delivery.Outcome {
+	h.answers++
+	h.idle.announced = cmp.Or(announcedTimeout(resp.Header), h.idle.announced)
+	cut := resp.StatusCode == http.StatusRequestTimeout && s.cut()
+	if cut || resp.StatusCode < 200 { // 101 is final and takes the connection away; it says nothing about the message
+		h.discard()
+	}
+	return h.answered(resp, !cut)
+}
+
+// readBody returns the beginning of a body. One that is too long, too slow or broken costs the connection.
+func (h *hand) readBody(resp *http.Response) (body []byte, broken bool) {
+	timer := time.AfterFunc(ResponseBodyTime, h.wire.hangUp)
+	body, err := io.ReadAll(io.LimitReader(resp.Body, MaxResponseBody+1))
+	broken = err != nil || len(body) > MaxResponseBody
+	if !timer.Stop() || broken {
+		h.discard()
+	}
+	return body, broken
+}
+
+// failed reads a request without a usable answer. After it, no further byte of the request is written.
+func (h *hand) failed(ctx context.Context, err error, s *sending) delivery.Outcome {
+	hadBegun := s.bar()
+	var rejected *delivery.ConnectError
+	if !h.proven.Load() && s.heard.Load() == 0 && s.refused.Load() == nil {
+		h.t.answering.Store(false)
+		rejected = h.link.LateRejection()
+	}
+	if hadBegun {
+		h.wire.discardUnsent()
+	}
+	h.discard()
+	switch p := s.refused.Load(); {
+	case p != nil:
+		return classifyGate(*p)
+	case rejected != nil:
+		return classifyRejected(rejected)
+	case !hadBegun || s.failed.Load():
+		return classifyUnsent(cmp.Or(ctx.Err(), err), h.proven.Load())
+	}
+	return h.lost(ctx, err, s.informational())
 }
 
 // sendAndWait is send, and then waits until there is something to read. A read right after the write would be a system
@@ -215,8 +268,7 @@ func (b *scratch) drain(body io.Reader) bool {
 // short wait if its last write has begun.
 func (h *hand) join(rest <-chan struct{}, s *sending) {
 	if h.broken || !s.whole.Load() {
-		h.broken = true
-		h.close()
+		h.discard()
 	} else if h.wire.raw.SetWriteDeadline(time.Now().Add(lastWrite)) != nil {
 		h.broken = true
 	}

@@ -222,7 +222,13 @@ func TestHeadAsNetHTTP(t *testing.T) {
 			t.Fatal(err)
 		}
 		var theirs bytes.Buffer
-		if err := target.request(t.Context(), fields, newUpload(&sending{body: bytes.NewReader(m.Payload)})).Write(&theirs); err != nil {
+		q := &http.Request{
+			Method: "POST", URL: target.url, Header: http.Header{}, Body: io.NopCloser(bytes.NewReader(m.Payload)), ContentLength: int64(len(m.Payload)),
+		}
+		for _, f := range fields {
+			q.Header.Add(f.Name, f.Value)
+		}
+		if err := q.Write(&theirs); err != nil {
 			t.Fatal(err)
 		}
 		ours := append(target.appendHead(nil, fields, len(m.Payload)), m.Payload...)

@@ -2,8 +2,6 @@ package webhook
 
 import (
 	"bytes"
-	"context"
-	"encoding/binary"
 	"strings"
 	"testing"
 	"time"
@@ -216,8 +214,8 @@ func TestHeadersTooLarge(t *testing.T) {
 	}
 }
 
-// TestFrameNoStream: the server takes back its permission for streams after a connection was claimed, and never gives it again. Nothing is written, and
-// that is not the message's fault.
+// TestFrameNoStream: the server takes back its permission for streams after a connection was claimed. Nothing is written,
+// and that is not the message's fault.
 func TestFrameNoStream(t *testing.T) {
 	streams := make(chan *deliverytest.Stream, 1)
 	r := deliverytest.NewFrameReceiver(t, false, func(s *deliverytest.Stream) (bool, error) {
@@ -232,82 +230,15 @@ func TestFrameNoStream(t *testing.T) {
 	if err := (<-streams).Framer.WriteSettings(http2.Setting{ID: http2.SettingMaxConcurrentStreams, Val: 0}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the settings do not arrive", func() bool { return conn.(*hand).h2.Available() == 0 })
-	ctx, cancel := context.WithTimeout(t.Context(), patience(classTimeout))
-	defer cancel()
-	o := conn.Send(ctx, message(), openGate)
-	if !is(o, "HTTP_H1", policy.NotPublished, policy.LaneUnavailable, classTimeout) || o.Evidence.Statement != delivery.StatementBefore || r.Requests() != 1 {
+	eventually(t, "the settings do not arrive", func() bool {
+		free := conn.(*hand).h2.Reserve()
+		if free {
+			conn.(*hand).h2.Release()
+		}
+		return !free
+	})
+	o := conn.Send(t.Context(), message(), openGate)
+	if !is(o, "HTTP_H1", policy.NotPublished, policy.Fenced, classIdleClosed) || o.Evidence.Statement != delivery.StatementBefore || r.Requests() != 1 {
 		t.Errorf("%+v", o)
 	}
-}
-
-// TestFramesAnyCut: the frame scanner sees the same events however the bytes are split.
-func TestFramesAnyCut(t *testing.T) {
-	var b bytes.Buffer
-	f := http2.NewFramer(&b, nil)
-	for _, err := range []error{
-		f.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: 1}),
-		f.WriteHeaders(http2.HeadersFrameParam{StreamID: 7, BlockFragment: make([]byte, 300), EndHeaders: true}),
-		f.WriteData(7, true, make([]byte, 20)), f.WriteRSTStream(7, http2.ErrCodeRefusedStream), f.WriteGoAway(5, http2.ErrCodeNo, []byte("debug")),
-		f.WritePing(false, [8]byte{}),
-	} {
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	want := seen{headers: true, stream: 7, ended: true, reset: true, resetOn: 7, resetCode: codeRefusedStream, goAway: true, lastID: 5}
-	for size := 1; size <= b.Len(); size++ {
-		if got := inPieces(b.Bytes(), size); got != want {
-			t.Fatalf("in pieces of %d: %+v", size, got)
-		}
-	}
-}
-
-// TestFramesEnd: a stream ends with the last byte of its last frame, not with the head of that.
-func TestFramesEnd(t *testing.T) {
-	var b bytes.Buffer
-	if err := http2.NewFramer(&b, nil).WriteData(7, true, make([]byte, 20)); err != nil {
-		t.Fatal(err)
-	}
-	var f frames
-	if f.scan(b.Next(b.Len()-1)).ended || !f.scan(b.Next(1)).ended {
-		t.Error("the end is seen elsewhere")
-	}
-}
-
-// inPieces scans and joins what the pieces contained.
-func inPieces(p []byte, size int) (all seen) {
-	var f frames
-	for len(p) > 0 {
-		n := min(size, len(p))
-		one := f.scan(p[:n])
-		p = p[n:]
-		if one.headers {
-			all.headers, all.stream = true, one.stream
-		}
-		all.ended = all.ended || one.ended
-		all.http1 = all.http1 || one.http1
-		if one.reset && (!all.reset || one.resetOn > all.resetOn) {
-			all.reset, all.resetOn, all.resetCode = true, one.resetOn, one.resetCode
-		}
-		if one.goAway {
-			all.goAway, all.lastID = true, one.lastID
-		}
-	}
-	return all
-}
-
-func FuzzFrames(f *testing.F) {
-	f.Add([]byte{0, 0, 4, frameReset, 0, 0, 0, 0, 1, 0, 0, 0, 7}, 3)
-	f.Add([]byte{0, 0, 8, frameGoAway, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0}, 1)
-	f.Add([]byte{0, 0, 0, frameGoAway, 0, 0, 0, 0, 0, 0, 0, 3, frameHeaders, 5, 0, 0, 0, 1, 1, 2, 3}, 5)
-	f.Add(binary.BigEndian.AppendUint64(nil, ^uint64(0)), 2)
-	f.Fuzz(func(t *testing.T, p []byte, size int) {
-		if size < 1 || size > len(p) {
-			return
-		}
-		if whole, pieces := inPieces(p, len(p)), inPieces(p, size); whole != pieces {
-			t.Errorf("whole %+v, in pieces of %d %+v", whole, size, pieces)
-		}
-	})
 }

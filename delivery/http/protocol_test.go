@@ -116,7 +116,7 @@ func TestFallBackToHTTP1(t *testing.T) {
 		s := serveTLS(t, accept, func(s *httptest.Server) {
 			s.Config.TLSNextProto = map[string]func(*http.Server, *tls.Conn, http.Handler){
 				"h2": func(_ *http.Server, c *tls.Conn, _ http.Handler) {
-					_, _ = io.CopyN(io.Discard, c, clientPrefaceBytes)
+					_, _ = io.CopyN(io.Discard, c, int64(len(http2.ClientPreface)))
 					f := http2.NewFramer(c, c)
 					for err := f.WriteSettings(); err == nil; {
 						var frame http2.Frame

@@ -2,7 +2,6 @@ package webhook
 
 import (
 	"bytes"
-	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
@@ -14,7 +13,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"golang.org/x/net/http/httpguts"
@@ -134,51 +132,6 @@ func checkFields(r *delivery.Request) error {
 	return nil
 }
 
-// upload is the body of a request over HTTP/2.
-type upload struct {
-	*bytes.Reader
-	size int
-	s    *sending
-	once sync.Once
-	over chan struct{} // closed when the write with the last byte has returned, or there will be none
-}
-
-func newUpload(s *sending) *upload {
-	return &upload{Reader: s.body, size: s.body.Len(), s: s, over: make(chan struct{})}
-}
-
-func (u *upload) end() { u.once.Do(func() { close(u.over) }) }
-
-// Close is how net/http signals that a request is over, for whatever reason. A write of the last byte may still be
-// under way, and its result then takes precedence.
-func (u *upload) Close() error {
-	if u.s.cut() {
-		u.end()
-	}
-	return nil
-}
-
-// request renders an attempt for HTTP/2. It is only for an http.ClientConn, which never sends a request twice.
-func (t *Target) request(ctx context.Context, fields []Header, body *upload) *http.Request {
-	header, values := make(http.Header, len(fields)), make([]string, len(fields)) // one array for nearly all values
-	for i, f := range fields {
-		if before, twice := header[f.Name]; twice {
-			header[f.Name] = append(before, f.Value)
-			continue
-		}
-		values[i] = f.Value
-		header[f.Name] = values[i : i+1 : i+1]
-	}
-	req := &http.Request{
-		Method: t.spec.Method, URL: t.url, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Header: header, Body: body,
-		ContentLength: int64(body.size), Host: t.url.Host,
-	}
-	if body.size == 0 {
-		req.Body = http.NoBody // with any other body, a length of 0 means unknown and is not sent
-	}
-	return req.WithContext(ctx)
-}
-
 // firstLines are the request line and the Host header of every HTTP/1 request to a URL, as net/http writes them. It is false for a host that no
 // request can name.
 func firstLines(method string, u *url.URL) ([]byte, bool) {
@@ -190,13 +143,16 @@ func firstLines(method string, u *url.URL) ([]byte, bool) {
 	return bytes.CutSuffix(b.Bytes(), []byte("Content-Length: 0\r\n\r\n"))
 }
 
+// suppressed is how a destination says that it wants no User-Agent.
+func (f Header) suppressed() bool { return f.Value == "" && f.Name == "User-Agent" }
+
 // appendHead renders the head of an HTTP/1 request. The length is always said, so that a payload is never sent in chunks.
 func (t *Target) appendHead(b []byte, fields []Header, length int) []byte {
 	b = append(append(b, t.first...), "Content-Length: "...)
 	b = append(strconv.AppendInt(b, int64(length), 10), "\r\n"...)
 	for _, f := range fields {
-		if f.Value == "" && f.Name == "User-Agent" {
-			continue // how a destination says that it wants none, over HTTP/2 too
+		if f.suppressed() {
+			continue
 		}
 		b = append(append(append(append(b, f.Name...), ": "...), textproto.TrimString(f.Value)...), "\r\n"...)
 	}

@@ -28,6 +28,7 @@ const (
 	classRefusedStream = "HTTP2_REFUSED_STREAM"
 	classGoAway        = "HTTP2_GOAWAY"
 	classStreamReset   = "HTTP2_STREAM_RESET"
+	classCrowded       = "HTTP2_CONNECTION_BUSY"
 
 	classHTTP11Required = "HTTP_1_1_REQUIRED"
 )
@@ -53,8 +54,8 @@ var (
 	ruleGate          = rule{"HTTP_GATE", policy.NotPublished, policy.Fenced}
 	ruleMisuse        = rule{"HTTP_MISUSE", policy.NotPublished, policy.AdapterBug}
 	ruleRejected      = rule{"HTTP_TLS_REJECTED", policy.NotPublished, policy.LaneUnavailable}
-	// The next attempt uses HTTP/1.1, so this one counts against neither the message nor the lane.
-	ruleDowngrade = rule{"HTTP_H17", policy.NotPublished, policy.Fenced}
+	// The refusal concerns only the connection, so it counts against neither the message nor the lane.
+	ruleResent = rule{"HTTP_H17", policy.NotPublished, policy.Fenced}
 )
 
 // statusRule finds the rule for a complete final response.

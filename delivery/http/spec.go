@@ -108,8 +108,11 @@ type Spec struct {
 	Secrets []SecretRef
 	// SecretHeaders are sent like Headers; their values are resolved like Secrets.
 	SecretHeaders []SecretHeader
-	// MaxConns bounds the connections, idle ones included; 0: the node's bound alone counts. One request at a time uses a connection, over HTTP/2 too.
+	// MaxConns bounds the connections, idle ones included; 0: the node's bound alone counts.
 	MaxConns int
+	// ShareConns lets requests use an HTTP/2 connection at the same time. If it is lost, all of them are UNKNOWN, so set
+	// this only where such attempts are retried. Otherwise each request has a connection to itself.
+	ShareConns bool
 	// Probe asks the receiver what it knows of a message; nil: it cannot be asked.
 	Probe *Probe
 
@@ -166,7 +169,6 @@ type Adapter struct {
 	opt  Options
 	open atomic.Int64 // connections of all targets
 	idle idleOrder
-	h2   *http.Transport // it only wraps connections that it is handed; it pools, dials and retries nothing
 
 	tokens tokenCaches
 	lookup func(ctx context.Context, network, host string) ([]netip.Addr, error)
@@ -181,31 +183,9 @@ func New(o Options) *Adapter {
 		o.MaxConns = DefaultTotalConns
 	}
 	return &Adapter{
-		opt: o, h2: newTransport(), lookup: net.DefaultResolver.LookupNetIP,
+		opt: o, lookup: net.DefaultResolver.LookupNetIP,
 		tokens: tokenCaches{byKey: map[string]*tokenCache{}},
 	}
-}
-
-// handed is the context key under which dial gives its connection to a transport.
-type handed struct{}
-
-var errNotHanded = errors.New("webhook: a transport tried to dial by itself")
-
-// newTransport is for HTTP/2 only.
-func newTransport() *http.Transport {
-	t := &http.Transport{
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			if w, ok := ctx.Value(handed{}).(*wire); ok {
-				return w, nil
-			}
-			return nil, errNotHanded
-		},
-		Protocols: new(http.Protocols), DisableCompression: true, MaxResponseHeaderBytes: MaxResponseHeader,
-		WriteBufferSize: 8 << 10, ReadBufferSize: 4 << 10,
-		HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: 2 * MaxResponseBody, MaxReceiveBufferPerConnection: 4 * MaxResponseBody},
-	}
-	t.Protocols.SetUnencryptedHTTP2(true) // in clear for net/http: the wire below it does TLS
-	return t
 }
 
 // Kind is "http".
@@ -250,7 +230,7 @@ func (a *Adapter) Open(s Spec) (delivery.Target, error) {
 	// Newer credentials may bring a signature whose header the older version set itself.
 	maps.DeleteFunc(fixed, func(name string, _ []string) bool { return s.SetsSignatureHeader(name) })
 	t := &Target{a: a, spec: s, url: u, address: egress.HTTPAddress(u), fixed: fixed, first: first, common: commonFields(fixed)}
-	t.pin, t.prefixed = pin, s.prefixedHeaders()
+	t.path, t.pin, t.prefixed = u.RequestURI(), pin, s.prefixedHeaders()
 	t.http1Only.Store(s.HTTP1Only)
 	if s.Probe != nil {
 		t.spec.Probe = new(*s.Probe)

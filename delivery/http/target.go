@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/delivery/http/internal/h2"
 	"github.com/sealane/sealane/delivery/internal/egress"
 )
 
@@ -23,6 +24,7 @@ type Target struct {
 	address  string // host:port to dial
 	fixed    http.Header
 	first    []byte   // HTTP/1: the request line and the Host header
+	path     string   // HTTP/2: with the query
 	common   []Header // what every request has, where there are no secret headers
 	pin      []byte   // nil without one
 	prefixed []string // see Spec.prefixedHeaders
@@ -41,27 +43,26 @@ type Target struct {
 	armed  bool
 
 	keepAlive keepAlive
+	sharing   sharing
 }
 
 // conn is one connection to the target's peer.
 type conn struct {
 	t      *Target
-	h2     *http.ClientConn // nil over HTTP/1, where Send itself writes and reads
+	h2     *h2.Conn // nil over HTTP/1, where Send itself writes and reads
 	wire   *wire
+	link   *egress.Link
 	remote string
 	born   time.Time
-	used   time.Time // when it became idle
-	broken bool
-	reused bool
-	proven bool      // its peer has answered a request on it
-	order  ring.Ring // its place in the adapter's idleOrder
+	used   time.Time   // when it became idle
+	proven atomic.Bool // its peer has answered a request on it
+	order  ring.Ring   // its place in the adapter's idleOrder
+	idle   idleState
+	guests int // HTTP/2: attempts that use it beside the first; under the target's lock
 
+	// HTTP/1 only.
+	broken  bool
 	answers uint64
-	link    *egress.Link
-	idle    idleState
-	// What the current request is sent with, and its response is cleaned of.
-	token   *token
-	secrets *secrets
 }
 
 // lookAfter is how long an HTTP/2 connection must have been idle for TryConn to check its socket too. On one that was
@@ -75,23 +76,31 @@ const (
 	busyPause   = 20 * time.Millisecond
 )
 
-// close does not block.
+// close does not block. It leaves the requests of other attempts alone.
 func (c *conn) close() {
-	if c.h2 != nil {
-		if c.wire.wantsHTTP1.Load() {
-			c.t.http1Only.Store(true)
-		}
-		c.h2.Close()
+	if c.h2 == nil {
+		c.wire.Close()
 		return
 	}
-	c.wire.Close()
+	if c.h2.WantsHTTP1() {
+		c.t.http1Only.Store(true)
+	}
+	c.h2.Retire()
+}
+
+// discard makes sure that the connection is not used again.
+func (c *conn) discard() {
+	if c.h2 == nil {
+		c.broken = true
+	}
+	c.close()
 }
 
 // gone reports whether an idle connection is known to be of no more use. Over HTTP/2 its own reader has noticed; over HTTP/1 nobody reads while it is
 // idle, so its socket is looked at, which costs a system call.
 func (c *conn) gone() bool {
 	if c.h2 != nil {
-		return c.h2.Err() != nil
+		return c.h2.Retired()
 	}
 	return c.wire.spoiled()
 }
@@ -108,17 +117,24 @@ func (c *conn) reserve(now time.Time) bool {
 		c.t.noteClosed(c, now)
 		return false
 	}
-	return c.h2 == nil || (idle < lookAfter || !c.wire.spoiled()) && c.h2.Reserve() == nil
+	return c.h2 == nil || (idle < lookAfter || !c.wire.spoiled()) && c.h2.Reserve()
 }
 
 // hand is a reserved connection, for one attempt.
 type hand struct {
 	*conn
-	spent    bool // the reservation is used up
+	reused   bool      // it was idle before
+	joined   bool      // another attempt was using it
+	sendBy   time.Time // see idleState
+	spent    bool      // the reservation is used up
 	released bool
+
+	// What the request is sent with, and its response is cleaned of.
+	token   *token
+	secrets *secrets
 }
 
-// TryConn takes the most recently used idle connection that is still good. One that its peer has closed is thrown away here, before anything
+// TryConn joins a shared connection, or takes the most recently used idle one that is still good. One that its peer has closed is thrown away here, before anything
 // is admitted. The same look is taken once more right before the first byte; what remains is a close that is on its way in the network at that
 // instant, and its outcome is UNKNOWN.
 func (t *Target) TryConn() (delivery.Conn, bool) {
@@ -127,14 +143,18 @@ func (t *Target) TryConn() (delivery.Conn, bool) {
 	if !ok {
 		return nil, false // Connect fetches one
 	}
+	if c := t.join(now); c != nil {
+		return &hand{conn: c, joined: true, token: bearer}, true
+	}
 	for {
 		c := t.takeIdle(now)
 		if c == nil {
 			return nil, false
 		}
 		if c.reserve(now) { // outside the lock: it may look at the socket
-			c.reused, c.token = true, bearer
-			return &hand{conn: c}, true
+			h := &hand{conn: c, reused: true, sendBy: c.idle.sendBy, token: bearer}
+			t.offer(c)
+			return h, true
 		}
 		t.drop(c)
 	}
@@ -174,7 +194,7 @@ func (t *Target) dropLocked(c *conn) {
 	c.close()
 }
 
-// Connect dials a new connection and reserves it. The error is a *delivery.ConnectError.
+// Connect dials a new connection and reserves it, or joins one that another call has just made. The error is a *delivery.ConnectError.
 func (t *Target) Connect(ctx context.Context) (delivery.Conn, error) {
 	s, err := t.resolve(t.a.opt.Now())
 	if err != nil {
@@ -183,6 +203,13 @@ func (t *Target) Connect(ctx context.Context) (delivery.Conn, error) {
 	bearer, err := t.token(ctx, s)
 	if err != nil {
 		return nil, err
+	}
+	shared, done := t.awaitDialTurn(ctx)
+	defer done()
+	if shared {
+		if c := t.join(t.a.opt.Now()); c != nil {
+			return &hand{conn: c, joined: true, token: bearer}, nil
+		}
 	}
 	if err := t.takeSlot(); err != nil {
 		return nil, err
@@ -196,8 +223,8 @@ func (t *Target) Connect(ctx context.Context) (delivery.Conn, error) {
 		t.a.open.Add(-1)
 		return nil, err
 	}
-	c.token = bearer
-	return &hand{conn: c}, nil
+	t.offer(c)
+	return &hand{conn: c, token: bearer}, nil
 }
 
 // takeSlot counts a connection to be, closing an idle one if the bound wants that.
@@ -237,14 +264,17 @@ func (h *hand) Release() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.a.opt.Now()
-	if c.broken || t.closed || now.Sub(c.born) >= LifeTime || c.h2 != nil && c.h2.Err() != nil {
+	if h.spent {
+		c.idle.since, c.idle.survived = now, 0
+	}
+	if !t.leaveLocked(c) {
+		return
+	}
+	if c.broken || t.closed || now.Sub(c.born) >= LifeTime || c.h2 != nil && c.h2.Retired() {
 		t.dropLocked(c)
 		return
 	}
 	c.used = now
-	if h.spent {
-		c.idle.since, c.idle.survived = now, 0
-	}
 	t.idle = append(t.idle, c)
 	t.a.idle.add(c)
 	t.armLocked()
@@ -274,7 +304,7 @@ func (t *Target) reap() {
 	for _, c := range t.idle {
 		keep := t.keepAlive.stillOpen(c, now) && !c.expired(now)
 		if keep && !t.keepAlive.reusable(c, now) {
-			keep = c.proven && !watching
+			keep = c.proven.Load() && !watching
 			watching = watching || keep
 		}
 		if keep {

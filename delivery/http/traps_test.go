@@ -285,9 +285,6 @@ func TestNoRedirectNoProxy(t *testing.T) {
 	if n := len(elsewhere.Requests()); n != 0 {
 		t.Errorf("%d redirects were followed", n)
 	}
-	if New(Options{}).h2.Proxy != nil {
-		t.Error("a proxy is configured")
-	}
 }
 
 // TestUnbuildable is row H2: what cannot be a header is the message's own fault, and nothing of it is written.

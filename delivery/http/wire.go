@@ -13,24 +13,20 @@ import (
 	"github.com/sealane/sealane/delivery"
 )
 
-// wire is the connection that requests are written to, over HTTP/2 by net/http. It lies above TLS, so it sees each request in clear: it asks the gate
-// on the first byte of a request and can stop every byte after that.
+// wire is the connection that HTTP/1 requests are written to. It lies above TLS, so it sees each request in clear: it
+// asks the gate on the first byte of a request and can stop every byte after that. HTTP/2 uses it only for its socket.
 type wire struct {
 	net.Conn          // TLS, or the same as raw
 	raw      net.Conn // TCP
 	h2       bool
-	out, in  frames // HTTP/2 only; out is used by the writer, in by the reader
 	current  atomic.Pointer[sending]
-	// lastStream is the smallest last stream id of a GOAWAY, or noStream.
-	lastStream atomic.Uint32
-	wantsHTTP1 atomic.Bool     // HTTP/2: the peer said HTTP_1_1_REQUIRED
-	ended      atomic.Bool     // reading came to an end or failed
-	unasked    atomic.Bool     // HTTP/1: the peer said something while no request had begun
-	syscall    syscall.RawConn // nil where the platform has none
-	peek       peeker
-	secured    *socket // HTTP/1: the TCP connection as TLS reads it, or nil without TLS
-	one        [1]byte
-	hangUp     func() // closes the connection; made once, because every request needs it
+	ended    atomic.Bool     // reading came to an end or failed
+	unasked  atomic.Bool     // the peer said something while no request had begun
+	syscall  syscall.RawConn // nil where the platform has none
+	peek     peeker
+	secured  *socket // HTTP/1: the TCP connection as TLS reads it, or nil without TLS
+	one      [1]byte
+	hangUp   func() // closes the connection; made once, because every request needs it
 }
 
 // socket is a TCP connection as TLS uses it.
@@ -50,14 +46,10 @@ func (s *socket) Write(p []byte) (int, error) {
 	return s.Conn.Write(p)
 }
 
-const noStream = ^uint32(0)
-
 func newWire(raw, secured net.Conn, h2 bool) *wire {
 	w := &wire{Conn: secured, raw: raw, h2: h2}
-	w.out.skip = clientPrefaceBytes
-	w.lastStream.Store(noStream)
 	w.hangUp = func() {
-		if s := w.current.Load(); s != nil && !h2 && s.heard.Load() == 0 {
+		if s := w.current.Load(); s != nil && s.heard.Load() == 0 {
 			w.discardUnsent()
 		}
 		w.raw.Close()
@@ -124,19 +116,16 @@ var errSpoiled = errors.New("the peer closed the connection while it was idle")
 type sending struct {
 	gate    delivery.Gate
 	now     func() time.Time
-	body    *bytes.Reader // what of the payload was not given to the wire yet; over HTTP/1 only the writing goroutine looks at it
+	body    *bytes.Reader // what of the payload was not given to the wire yet; only the writing goroutine looks at it
 	payload bytes.Reader  // where body is, outside of tests
 	reused  bool          // the connection was idle before: look once more whether it still stands
 	phase   atomic.Int32
 	end     atomic.Int32
-	stream  atomic.Uint32 // HTTP/2
 	refused atomic.Pointer[error]
 	failed  atomic.Bool // the first write failed and the kernel took nothing
 	whole   atomic.Bool // the write with the last byte has begun and not failed: an answer can overtake its return
 	written atomic.Int64
 	first   atomic.Int64  // Unix nanoseconds of the first write, 0 before it
-	reset   atomic.Int64  // HTTP/2: the code of RST_STREAM on our stream, or -1
-	upload  *upload       // HTTP/2
 	heard   atomic.Uint32 // HTTP/1: bytes of the answer's start in start
 	start   [len("HTTP/1.1 1")]byte
 }
@@ -178,9 +167,6 @@ func (s *sending) finish(err error) {
 	} else {
 		s.end.Store(endDone)
 	}
-	if s.upload != nil {
-		s.upload.end()
-	}
 }
 
 // hear keeps the first bytes of an HTTP/1 answer, enough to know an informational head.
@@ -197,16 +183,6 @@ func (s *sending) informational() bool {
 
 func (w *wire) Write(p []byte) (int, error) {
 	s := w.current.Load()
-	starts, last := true, false
-	if w.h2 {
-		saw := w.out.scan(p)
-		starts, last = saw.headers, saw.ended
-		if s != nil && saw.headers {
-			s.stream.Store(saw.stream)
-		}
-	} else if s != nil {
-		last = s.body.Len() == 0
-	}
 	if s == nil {
 		return w.Conn.Write(p)
 	}
@@ -214,13 +190,11 @@ func (w *wire) Write(p []byte) (int, error) {
 	case barred:
 		return 0, net.ErrClosed
 	case waiting:
-		if !starts {
-			return w.Conn.Write(p) // HTTP/2 housekeeping
-		}
 		if err := s.begin(w); err != nil {
 			return 0, err
 		}
 	}
+	last := s.body.Len() == 0
 	if last && !s.end.CompareAndSwap(endOpen, endSent) && s.end.Load() == endCut {
 		return 0, net.ErrClosed
 	}
@@ -242,25 +216,11 @@ func (w *wire) Read(p []byte) (int, error) {
 	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 		w.ended.Store(true)
 	}
-	s := w.current.Load()
-	if !w.h2 {
-		switch {
-		case s != nil && s.phase.Load() == begun:
-			s.hear(p[:n])
-		case n > 0:
-			w.unasked.Store(true)
-		}
-		return n, err
-	}
-	saw := w.in.scan(p[:n])
-	if saw.http1 {
-		w.wantsHTTP1.Store(true)
-	}
-	if saw.goAway && saw.lastID < w.lastStream.Load() {
-		w.lastStream.Store(saw.lastID)
-	}
-	if saw.reset && s != nil && saw.resetOn == s.stream.Load() {
-		s.reset.CompareAndSwap(-1, int64(saw.resetCode))
+	switch s := w.current.Load(); {
+	case s != nil && s.phase.Load() == begun:
+		s.hear(p[:n])
+	case n > 0:
+		w.unasked.Store(true)
 	}
 	return n, err
 }

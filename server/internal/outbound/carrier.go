@@ -78,7 +78,10 @@ func (c *Carrier) TargetWithCredentials(d, newer *shard.Destination) (host.Targe
 }
 
 func (c *Carrier) open(d *shard.Destination, credentials []byte) (host.Target, error) {
-	t, err := c.adapters.OpenSource(d.Adapter, delivery.Source{Namespace: d.Namespace, Spec: d.Target, Credentials: credentials})
+	t, err := c.adapters.OpenSource(d.Adapter, delivery.Source{
+		Namespace: d.Namespace, Spec: d.Target, Credentials: credentials,
+		RetriesUnknown: d.Uncertainty.OnUncertain == policy.UncertainRetry,
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -34,7 +34,9 @@ func (Kind) Opener(n adapter.Node) delivery.SourceOpener {
 			}
 			d.takeCredentials(newer)
 		}
-		return shared.Open(d.spec(s.Namespace))
+		spec := d.spec(s.Namespace)
+		spec.ShareConns = s.RetriesUnknown
+		return shared.Open(spec)
 	}
 }
 

@@ -1,0 +1,113 @@
+package webhook
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/textproto"
+	"strconv"
+
+	"golang.org/x/net/http2"
+
+	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/delivery/http/internal/h2"
+	"github.com/sealane/sealane/policy"
+)
+
+// overHTTP2 makes the request as one stream of its connection.
+func (h *hand) overHTTP2(ctx context.Context, b *scratch, payload []byte, s *sending) delivery.Outcome {
+	h.t.renderHTTP2(&b.block, b.fields, len(payload))
+	stream, err := h.h2.Open(ctx, &b.block, payload, func() error { return s.begin(h.wire) })
+	if err != nil {
+		return h.unopened(err, s)
+	}
+	var out delivery.Outcome
+	resp, err := stream.Response(ctx)
+	if err == nil {
+		out = h.streamAnswered(ctx, stream, resp)
+	} else {
+		out = h.streamFailed(ctx, err)
+	}
+	s.written.Store(stream.Bytes)
+	s.whole.Store(stream.Whole)
+	if blame := stream.Close(); blame != h2.Own && out.SideEffect == policy.Unknown {
+		h.t.stopSharing()
+		if blame == h2.Further {
+			out.Disposition = policy.Fenced // the circuit counts a lost connection once
+		}
+	}
+	return out
+}
+
+func (t *Target) renderHTTP2(head *h2.Head, fields []Header, length int) {
+	head.Reset(t.spec.Method, t.url.Host, t.path)
+	head.Add("content-length", strconv.Itoa(length))
+	for _, f := range fields {
+		if !f.suppressed() {
+			head.Add(f.Name, textproto.TrimString(f.Value))
+		}
+	}
+}
+
+// unopened classifies a request of which nothing was written.
+func (h *hand) unopened(err error, s *sending) delivery.Outcome {
+	switch refusal := s.refused.Load(); {
+	case refusal != nil:
+		return classifyGate(*refusal)
+	case errors.Is(err, h2.ErrHeadTooLarge): // another connection would have the same limit
+		return classifyUnbuildable(err)
+	case errors.Is(err, h2.ErrCrowded):
+		h.t.stopSharing()
+		return before(ruleOutlived, classCrowded, err.Error())
+	}
+	h.discard()
+	// Of the requests that were to share a new connection, only the one that dialled counts against the lane.
+	return classifyUnsent(err, h.proven.Load() || h.joined)
+}
+
+func (h *hand) streamAnswered(ctx context.Context, stream *h2.Stream, resp *http.Response) delivery.Outcome {
+	out := h.answered(resp, stream.LastBegun)
+	var unsent error
+	if out.SideEffect == policy.Published && !stream.Whole {
+		unsent = stream.Finish(ctx)
+	}
+	body, complete := stream.Body(ctx, ResponseBodyTime)
+	if h.readsBody(resp, &out) {
+		h.noteBody(resp, body, !complete, &out)
+	}
+	reset, wasReset := errors.AsType[*h2.ResetError](unsent)
+	// A complete 2xx and then NO_ERROR is how a server says that its answer does not depend on the rest, and a client must
+	// not discard it (RFC 9113, section 8.1). Go's server does so for each handler that does not read the body.
+	if unsent == nil || complete && wasReset && reset.Code == http2.ErrCodeNo {
+		return out
+	}
+	if wasReset {
+		return cutShort(out, classifyStreamLost(uint32(reset.Code)))
+	}
+	return cutShort(out, classifyLost(ctx, errCutShort, false))
+}
+
+// streamFailed classifies a request that was begun and has no usable response.
+func (h *hand) streamFailed(ctx context.Context, err error) delivery.Outcome {
+	reset, wasReset := errors.AsType[*h2.ResetError](err)
+	away, unprocessed := errors.AsType[*h2.GoAwayError](err)
+	switch {
+	case wasReset && reset.Code == http2.ErrCodeHTTP11Required, unprocessed && away.Code == http2.ErrCodeHTTP11Required:
+		h.t.http1Only.Store(true)
+		return classifyRefused(ruleResent, classHTTP11Required)
+	case unprocessed && h.t.spec.ShareConns && away.Code == http2.ErrCodeNo && away.Served:
+		// Servers retire a connection after so many requests. On a shared one, some are always on their way by then.
+		return classifyRefused(ruleResent, classGoAway)
+	case unprocessed:
+		return classifyRefused(ruleRefused, classGoAway)
+	case wasReset && reset.Code == http2.ErrCodeRefusedStream:
+		return classifyRefused(ruleRefused, classRefusedStream)
+	case wasReset:
+		return classifyStreamLost(uint32(reset.Code))
+	}
+	out := h.lost(ctx, err, false)
+	if out.Evidence.ErrorClass == classGarbled && errors.Is(err, h2.ErrLost) {
+		out.Evidence.ErrorClass = classReset
+	}
+	return out
+}

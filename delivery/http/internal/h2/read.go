@@ -1,0 +1,249 @@
+package h2
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"strconv"
+	"time"
+
+	"golang.org/x/net/http2"
+	"golang.org/x/net/http2/hpack"
+)
+
+var (
+	errNoSettings  = errors.New("the peer did not begin with its settings")
+	errPush        = errors.New("the peer pushed a response unasked")
+	errWindow      = errors.New("the peer granted a window beyond the limit")
+	errHeadTooLong = errors.New("the answer's head is too long")
+	errStatus      = errors.New("the answer has no valid status")
+	errEarlyData   = errors.New("the answer has a body before its head")
+)
+
+// reader turns the frames of a connection into the state of its streams.
+type reader struct {
+	c      *Conn
+	framer *http2.Framer
+	lost   bool // the socket has failed
+}
+
+func newReader(c *Conn) *reader {
+	r := &reader{c: c}
+	r.framer = http2.NewFramer(nil, r)
+	r.framer.SetReuseFrames()
+	r.framer.SetMaxReadFrameSize(frameBytes)
+	r.framer.MaxHeaderListSize = uint32(c.opt.MaxHead)
+	r.framer.ReadMetaHeaders = hpack.NewDecoder(defaultTable, nil)
+	return r
+}
+
+func (r *reader) Read(p []byte) (int, error) {
+	n, err := r.c.socket.Read(p)
+	r.lost = r.lost || err != nil && n == 0
+	return n, err
+}
+
+// greet sends the preface and reads the peer's.
+func (r *reader) greet() error {
+	if _, err := r.c.socket.Write(preface(&r.c.opt)); err != nil {
+		return err
+	}
+	f, err := r.framer.ReadFrame()
+	if err != nil {
+		return err
+	}
+	first, ok := f.(*http2.SettingsFrame)
+	if !ok || first.IsAck() {
+		return errNoSettings
+	}
+	r.c.mu.Lock()
+	defer r.c.mu.Unlock()
+	return r.c.onSettings(first)
+}
+
+func (r *reader) run() {
+	c := r.c
+	for closed := false; !closed; {
+		f, err := r.framer.ReadFrame()
+		c.mu.Lock()
+		if broken, ok := errors.AsType[http2.StreamError](err); ok {
+			err = nil
+			if s := c.streams[broken.StreamID]; s != nil {
+				s.fail(broken)
+			}
+		} else if err == nil {
+			c.quietSince, c.pingedAt = time.Time{}, time.Time{}
+			err = c.onFrame(f)
+		}
+		switch {
+		case err == nil:
+		case c.writeErr != nil:
+			c.end(c.writeErr)
+		case r.lost:
+			c.end(fmt.Errorf("%w: %w", ErrLost, err))
+		default:
+			c.end(err)
+		}
+		closed = c.closed
+		c.mu.Unlock()
+	}
+}
+
+// The methods below need the connection's mu. Their errors end the connection.
+
+func (c *Conn) onFrame(frame http2.Frame) error {
+	s := c.streams[frame.Header().StreamID]
+	if s != nil && s.err != nil {
+		s = nil
+	}
+	switch f := frame.(type) {
+	case *http2.MetaHeadersFrame:
+		if s != nil {
+			s.onHeaders(f)
+		}
+	case *http2.DataFrame:
+		if c.received += int(f.Length); c.received >= receiveWindow/2 {
+			c.sayNumber(http2.FrameWindowUpdate, 0, uint32(c.received))
+			c.received = 0
+		}
+		if s != nil {
+			s.onData(f)
+		}
+	case *http2.WindowUpdateFrame:
+		return c.onWindow(s, f)
+	case *http2.RSTStreamFrame:
+		c.onReset(s, f.ErrCode)
+	case *http2.GoAwayFrame:
+		c.onGoAway(f)
+	case *http2.SettingsFrame:
+		if !f.IsAck() {
+			return c.onSettings(f)
+		}
+	case *http2.PingFrame:
+		if !f.IsAck() {
+			c.say(http2.FramePing, http2.FlagPingAck, 0, f.Data[:])
+		}
+	case *http2.PushPromiseFrame:
+		return errPush
+	}
+	return nil
+}
+
+func (c *Conn) onSettings(f *http2.SettingsFrame) error {
+	before := c.peer.window
+	err := f.ForeachSetting(func(s http2.Setting) error {
+		switch s.ID {
+		case http2.SettingMaxConcurrentStreams:
+			c.peer.streams = min(s.Val, maxStreams)
+		case http2.SettingInitialWindowSize:
+			c.peer.window = int64(s.Val)
+		case http2.SettingMaxHeaderListSize:
+			c.peer.headBytes = s.Val
+		case http2.SettingHeaderTableSize:
+			c.peer.shrinkTable = c.peer.shrinkTable || s.Val < defaultTable
+		}
+		return s.Valid()
+	})
+	if err != nil {
+		return err
+	}
+	for _, s := range c.streams {
+		s.window += c.peer.window - before
+		s.signal()
+	}
+	c.say(http2.FrameSettings, http2.FlagSettingsAck, 0, nil)
+	return nil
+}
+
+func (c *Conn) onWindow(s *Stream, f *http2.WindowUpdateFrame) error {
+	if s != nil {
+		if s.window += int64(f.Increment); !s.Whole {
+			s.signal()
+		}
+	}
+	if f.StreamID != 0 {
+		return nil
+	}
+	if c.window <= 0 {
+		for _, s := range c.streams {
+			s.signal()
+		}
+	}
+	if c.window += int64(f.Increment); c.window > math.MaxInt32 {
+		return errWindow
+	}
+	return nil
+}
+
+func (c *Conn) onReset(s *Stream, code http2.ErrCode) {
+	if s == nil {
+		return
+	}
+	s.reset = true
+	s.fail(&ResetError{code})
+	c.wantsHTTP1 = c.wantsHTTP1 || code == http2.ErrCodeHTTP11Required
+	// The next request would meet the same refusal, whereas a new connection may reach another server.
+	c.retired = c.retired || c.wantsHTTP1 || code == http2.ErrCodeRefusedStream
+}
+
+func (c *Conn) onGoAway(f *http2.GoAwayFrame) {
+	c.retired, c.wantsHTTP1 = true, c.wantsHTTP1 || f.ErrCode == http2.ErrCodeHTTP11Required
+	for id, s := range c.streams {
+		if id > f.LastStreamID {
+			s.reset = true
+			s.fail(&GoAwayError{Code: f.ErrCode, Served: f.LastStreamID > 0})
+		}
+	}
+	c.closeIfDone()
+}
+
+func (s *Stream) onHeaders(f *http2.MetaHeadersFrame) {
+	if s.head != nil { // trailers
+		s.ended = s.ended || f.StreamEnded()
+		s.signal()
+		return
+	}
+	for _, field := range f.Fields {
+		s.headBytes += int(field.Size())
+	}
+	text := f.PseudoValue("status")
+	status, err := strconv.Atoi(text)
+	switch {
+	case f.Truncated || s.headBytes > s.c.opt.MaxHead:
+		s.fail(errHeadTooLong)
+	case err != nil || len(text) != 3 || status < 100 || status < 200 && f.StreamEnded():
+		s.fail(errStatus)
+	case status >= 200:
+		s.head, s.ended = response(status, f), f.StreamEnded()
+		s.signal()
+	}
+}
+
+func response(status int, f *http2.MetaHeadersFrame) *http.Response {
+	fields := f.RegularFields()
+	r := &http.Response{StatusCode: status, Header: make(http.Header, len(fields)), ContentLength: -1}
+	for _, field := range fields {
+		r.Header.Add(field.Name, field.Value)
+	}
+	if f.StreamEnded() {
+		r.ContentLength = 0
+	}
+	return r
+}
+
+func (s *Stream) onData(f *http2.DataFrame) {
+	switch {
+	case s.head == nil:
+		s.fail(errEarlyData)
+		return
+	case s.ended || s.bodyRoom < 0:
+		return
+	case s.head.StatusCode >= 300:
+		s.body = append(s.body, f.Data()[:min(len(f.Data()), max(s.c.opt.MaxBody-len(s.body), 0))]...)
+	}
+	s.bodyRoom -= len(f.Data())
+	if s.ended = f.StreamEnded(); s.ended || s.bodyRoom < 0 {
+		s.signal()
+	}
+}

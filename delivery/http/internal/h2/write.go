@@ -1,0 +1,180 @@
+package h2
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"golang.org/x/net/http2"
+)
+
+const (
+	// writeBytes bounds the payload in one write, so that other requests get their turn.
+	writeBytes = 2 * frameBytes
+	// writeGrace is how long a write may outlast its request. Interrupting it costs the whole connection.
+	writeGrace = 100 * time.Millisecond
+	// lastWords is how long to wait for responses after a write has failed.
+	lastWords = time.Second
+	// maxControl bounds the frames that wait for a peer which asks for answers and does not read them.
+	maxControl = 64 << 10
+	// emptyTable is a dynamic table size update to zero (RFC 7541, section 6.3).
+	emptyTable = 0x20
+)
+
+var errFlood = errors.New("the peer does not read the answers that it asks for")
+
+var buffers = sync.Pool{New: func() any { return new([]byte) }}
+
+func (c *Conn) takeWriter(ctx context.Context) error {
+	select {
+	case c.writer <- struct{}{}:
+		return nil
+	default:
+	}
+	select {
+	case c.writer <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (c *Conn) releaseWriter() { <-c.writer }
+
+// send makes one write: waiting control frames, the headers if given, and the payload that the windows allow. The
+// caller holds the writer and mu, and send unlocks mu.
+func (s *Stream) send(ctx context.Context, head *Head) {
+	c := s.c
+	buffer := buffers.Get().(*[]byte)
+	b := append((*buffer)[:0], c.control...)
+	foreign := len(b)
+	c.control = nil
+	if head != nil {
+		b = appendHead(b, s.id, head.block, c.peer.shrinkTable, len(s.rest) == 0)
+		c.peer.shrinkTable = false
+	}
+	n := max(min(int64(len(s.rest)), s.window, c.window, writeBytes), 0)
+	s.window -= n
+	c.window -= n
+	s.setUploading(int64(len(s.rest))-n > c.window)
+	c.mu.Unlock()
+
+	b = appendData(b, s.id, s.rest[:n], int(n) == len(s.rest))
+	s.rest = s.rest[n:]
+	s.LastBegun = len(s.rest) == 0
+	written, err := c.write(ctx, b)
+	s.Bytes += int64(max(written-foreign, 0))
+	c.mu.Lock()
+	s.Whole = s.LastBegun && err == nil
+	c.mu.Unlock()
+	if *buffer = b; cap(b) <= 4*writeBytes {
+		buffers.Put(buffer)
+	}
+}
+
+// write returns soon after ctx ends. The caller holds the writer.
+func (c *Conn) write(ctx context.Context, p []byte) (int, error) {
+	this := c.writes // changed only by holders of the writer
+	stop := context.AfterFunc(ctx, func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if c.writes == this {
+			_ = c.socket.SetWriteDeadline(time.Now().Add(writeGrace)) // fails only if the write does too
+		}
+	})
+	n, err := c.socket.Write(p)
+	if stop() && err == nil {
+		return n, nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.writes++
+	if err == nil {
+		_ = c.socket.SetWriteDeadline(time.Time{})
+	} else if c.writeErr == nil {
+		// A peer may answer and close without reading everything, so it is the reader that ends the connection.
+		c.writeErr, c.retired = fmt.Errorf("%w: %w", ErrLost, err), true
+		_ = c.socket.SetReadDeadline(time.Now().Add(lastWords))
+	}
+	return n, err
+}
+
+// say has a control frame written soon. It needs mu.
+func (c *Conn) say(kind http2.FrameType, flags http2.Flags, stream uint32, payload []byte) {
+	if len(c.control) > maxControl {
+		c.end(errFlood)
+	}
+	if c.closed {
+		return
+	}
+	c.control = append(appendFrame(c.control, kind, flags, stream, len(payload)), payload...)
+	if !c.flushing {
+		c.flushing = true
+		go c.flush()
+	}
+}
+
+func (c *Conn) sayNumber(kind http2.FrameType, stream, number uint32) {
+	c.say(kind, 0, stream, binary.BigEndian.AppendUint32(nil, number))
+}
+
+func (c *Conn) flush() {
+	c.writer <- struct{}{}
+	defer c.releaseWriter()
+	c.mu.Lock()
+	frames := c.control
+	c.control, c.flushing = nil, false
+	c.mu.Unlock()
+	if len(frames) > 0 {
+		_, _ = c.write(context.Background(), frames) // write has dealt with an error
+	}
+}
+
+func appendFrame(b []byte, kind http2.FrameType, flags http2.Flags, stream uint32, length int) []byte {
+	b = append(b, byte(length>>16), byte(length>>8), byte(length), byte(kind), byte(flags))
+	return binary.BigEndian.AppendUint32(b, stream)
+}
+
+func appendHead(b []byte, stream uint32, block []byte, shrinkTable, last bool) []byte {
+	if shrinkTable {
+		block = append([]byte{emptyTable}, block...)
+	}
+	kind, flags := http2.FrameHeaders, http2.Flags(0)
+	if last {
+		flags = http2.FlagHeadersEndStream
+	}
+	for ; len(block) > frameBytes; block = block[frameBytes:] {
+		b = append(appendFrame(b, kind, flags, stream, frameBytes), block[:frameBytes]...)
+		kind, flags = http2.FrameContinuation, 0
+	}
+	return append(appendFrame(b, kind, flags|http2.FlagHeadersEndHeaders, stream, len(block)), block...)
+}
+
+func appendData(b []byte, stream uint32, data []byte, last bool) []byte {
+	for len(data) > 0 {
+		n, flags := min(len(data), frameBytes), http2.Flags(0)
+		if last && n == len(data) {
+			flags = http2.FlagDataEndStream
+		}
+		b = append(appendFrame(b, http2.FrameData, flags, stream, n), data[:n]...)
+		data = data[n:]
+	}
+	return b
+}
+
+// preface is what a client says first.
+func preface(o *Options) []byte {
+	list := []http2.Setting{
+		{ID: http2.SettingEnablePush, Val: 0},
+		{ID: http2.SettingInitialWindowSize, Val: uint32(2 * o.MaxBody)},
+		{ID: http2.SettingMaxHeaderListSize, Val: uint32(o.MaxHead)},
+	}
+	b := appendFrame([]byte(http2.ClientPreface), http2.FrameSettings, 0, 0, 6*len(list))
+	for _, s := range list {
+		b = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint16(b, uint16(s.ID)), s.Val)
+	}
+	return binary.BigEndian.AppendUint32(appendFrame(b, http2.FrameWindowUpdate, 0, 0, 4), receiveWindow-defaultWindow)
+}

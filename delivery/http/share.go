@@ -1,0 +1,90 @@
+package webhook
+
+import (
+	"context"
+	"slices"
+	"time"
+)
+
+// aloneTime is how long a target gives each request a connection of its own after sharing has done harm: a connection
+// was lost with requests on it, or uploads were in each other's way.
+const aloneTime = 10 * time.Minute
+
+// sharing is a target's state for Spec.ShareConns. The target's lock guards it.
+type sharing struct {
+	inUse      []*conn // over HTTP/2, and reserved by at least one attempt
+	aloneUntil time.Time
+	offered    bool          // the last connection that was made speaks HTTP/2
+	dialTurn   chan struct{} // capacity 1; made once it is needed
+}
+
+func (t *Target) stopSharing() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.sharing.aloneUntil = t.a.opt.Now().Add(aloneTime)
+}
+
+// join reserves a place on a connection that is in use, or returns nil.
+func (t *Target) join(now time.Time) *conn {
+	if !t.spec.ShareConns {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.closed || now.Before(t.sharing.aloneUntil) || t.http1Only.Load() {
+		return nil
+	}
+	for _, c := range t.sharing.inUse {
+		if now.Sub(c.born) < LifeTime && c.h2.Reserve() {
+			c.guests++
+			return c
+		}
+	}
+	return nil
+}
+
+// offer lets other attempts join a connection that one has reserved.
+func (t *Target) offer(c *conn) {
+	if !t.spec.ShareConns {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.sharing.offered = c.h2 != nil; c.h2 != nil {
+		t.sharing.inUse = append(t.sharing.inUse, c)
+	}
+}
+
+// leaveLocked ends one attempt's use of a connection, and reports whether it was the last.
+func (t *Target) leaveLocked(c *conn) bool {
+	if c.guests > 0 {
+		c.guests--
+		return false
+	}
+	if i := slices.Index(t.sharing.inUse, c); i >= 0 {
+		t.sharing.inUse = slices.Delete(t.sharing.inUse, i, i+1)
+	}
+	return true
+}
+
+// awaitDialTurn makes dials take turns while one connection is likely to serve them all, and reports whether it is. The
+// caller must call done.
+func (t *Target) awaitDialTurn(ctx context.Context) (shared bool, done func()) {
+	t.mu.Lock()
+	s := &t.sharing
+	likely := s.offered && !t.a.opt.Now().Before(s.aloneUntil)
+	if likely && s.dialTurn == nil {
+		s.dialTurn = make(chan struct{}, 1)
+	}
+	turn := s.dialTurn
+	t.mu.Unlock()
+	if !likely {
+		return false, func() {}
+	}
+	select {
+	case turn <- struct{}{}:
+		return true, func() { <-turn }
+	case <-ctx.Done():
+		return false, func() {} // the dial reports it
+	}
+}
