@@ -87,6 +87,8 @@ var mainGoals = []ratioGoal{
 	{deliverRate, 3, isPeer, 1},
 	{deliverRate, 3, named("nats-r3-1"), 1},
 	{deliverRate, 3, named("nats-r3-8"), 1},
+	{lifelikeRate, 3, named("nats-r3-1"), 0.9},
+	{lifelikeRate, 1, ofProduct(productRabbitMQ), 1.2},
 	{deliverRate, 1, isPeer, 1.3},
 	{deliverRate, 1, ofProduct(productBare), 0.5},
 	{peakMemory, 1, ofProduct(productRabbitMQ), 1},
@@ -153,6 +155,7 @@ func (r *results) judge(goals []ratioGoal) (out []goal) {
 
 func (r *results) goalTables(b *strings.Builder) {
 	first, further := r.judge(mainGoals), r.judge(furtherGoals)
+	first = append(first, goal{"REST submits / streamed ones: messages/s end to end", r.ratio(partDeliver, "sealane-rest", "sealane", rate), 0.6, true})
 	if r.Rate == goalRate {
 		further = append(further,
 			goal{"p99 ms from due to requested", r.figure(partLatency, sealaneDue, requestedP99), 10, false},

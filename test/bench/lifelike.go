@@ -49,6 +49,7 @@ func (b *bench) lifelike(ctx context.Context, systems []*contender) error {
 
 func (r *results) lifelikeTables(b *strings.Builder) {
 	r.rates(b, partLifelike, wrap("LIFELIKE, end to end, closed loop. "+lifelikeSettings, 128, "\n"), "bare", rate)
+	r.rates(b, partCustomers, wrap("CUSTOMERS, end to end, closed loop. "+customersSettings, 128, "\n"), "bare", rate)
 	t := table{title: "LIFELIKE, at the receiver, for 1 000 messages", head: []string{"failed on purpose", "TLS handshakes"}}
 	for _, s := range r.Systems {
 		if r.has(partLifelike, s.Name) {
@@ -72,7 +73,7 @@ func (a *arrivals) lifelikeHandler(t target) (http.HandlerFunc, error) {
 		if err != nil {
 			return // the request was cut off, which the sender notices
 		}
-		serial, _ := markOf(body, markSerial)
+		serial := serialOf(body)
 		if len(body) != lifelikeBytes || t.URL+r.URL.Path != t.urlOf(int(serial%lifelikeDestinations)) ||
 			verifier.Verify(body, r.Header) != nil {
 			a.invalid.Add(1)

@@ -14,6 +14,9 @@ func clientCPU(r run) *float64    { return &r.ClientCPU }
 func engineCPU(r run) *float64    { return &r.EngineCPU }
 func receiverCPU(r run) *float64  { return &r.ReceiverCPU }
 func allCPU(r run) *float64       { return ptr(r.ClientCPU + r.EngineCPU + r.ReceiverCPU) }
+func busiestCPU(r run) *float64   { return &r.BusiestCPU }
+func endMemory(r run) *float64    { return &r.EndMemory }
+func kept(r run) *float64         { return &r.KeptBytes }
 func written(r run) *float64      { return &r.WrittenBytes }
 func syncs(r run) *float64        { return r.Syncs }
 func flushes(r run) *float64      { return r.Flushes }
@@ -59,8 +62,9 @@ func (r *results) stolen() estimate {
 func (r *results) rates(b *strings.Builder, part, title, bound string, number func(run) *float64) {
 	t := table{title: title, head: []string{
 		"messages/s", "[low, high]", "of " + bound, "[low, high]", "Sealane's ratio", "[low, high]"}}
-	cost := table{title: "  Costs. CPU seconds, syncs and flushes are for 1 000 messages.", head: []string{
-		"all CPU", "client CPU", "engine CPU", "receiver CPU", "bytes/message", "syncs", "flushes", "engine's peak MiB"}}
+	cost := table{title: "  Costs. CPU seconds, syncs and flushes are for 1 000 messages, bytes for one.", head: []string{
+		"all CPU", "client CPU", "engine CPU", "busiest node", "receiver CPU", "bytes written", "bytes kept", "syncs", "flushes",
+		"peak MiB", "MiB at the end"}}
 	for _, s := range r.Systems {
 		if !r.has(part, s.Name) {
 			continue
@@ -72,8 +76,9 @@ func (r *results) rates(b *strings.Builder, part, title, bound string, number fu
 		e := r.figure(part, s.Name, number)
 		t.add(s.Title, m("%.0f", number), fmt.Sprintf("[%.0f, %.0f]", e.Low, e.High),
 			to.median(), to.interval(), ours.median(), ours.interval())
-		cost.add(s.Title, m("%.3f", allCPU), m("%.3f", clientCPU), m("%.3f", engineCPU),
-			m("%.3f", receiverCPU), m("%.0f", written), r.figure(part, s.Name, syncs).orNot(), r.figure(part, s.Name, flushes).orNot(), m("%.0f", memory))
+		cost.add(s.Title, m("%.3f", allCPU), m("%.3f", clientCPU), m("%.3f", engineCPU), m("%.3f", busiestCPU),
+			m("%.3f", receiverCPU), m("%.0f", written), m("%.0f", kept), r.figure(part, s.Name, syncs).orNot(),
+			r.figure(part, s.Name, flushes).orNot(), m("%.0f", memory), m("%.0f", endMemory))
 	}
 	t.write(b)
 	cost.write(b)

@@ -20,6 +20,7 @@ type part struct {
 var allParts = []part{
 	{name: partDeliver, run: (*bench).deliver},
 	{name: partLifelike, run: (*bench).lifelike},
+	{name: partCustomers, run: (*bench).customers},
 	{name: partAccept, run: (*bench).accept},
 	{name: partLatency, run: (*bench).latency},
 	{name: partIdle, run: (*bench).idle},

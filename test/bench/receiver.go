@@ -27,7 +27,7 @@ type counts struct {
 type arrivals struct{ requests, failed, invalid, handshakes atomic.Uint64 }
 
 // receive is the child process role of the receiver, for the part that its argument names. It prints the URL of its
-// counts, then its target. In all parts but lifelike it answers every POST with 200 at once.
+// counts, then its target. In all parts but lifelike and customers it answers every POST with 200 at once.
 func receive(ctx context.Context, args []string, ready func(string)) error {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -37,10 +37,11 @@ func receive(ctx context.Context, args []string, ready func(string)) error {
 	var a arrivals
 	url := "http://" + l.Addr().String()
 	to := target{URL: url}
-	if args[0] == partLifelike {
+	if args[0] == partLifelike || args[0] == partCustomers {
 		if to, err = a.serveLifelike(ctx); err != nil {
 			return err
 		}
+		to.Events = args[0] == partCustomers
 	}
 	var mu sync.Mutex
 	var lags []int64

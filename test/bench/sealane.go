@@ -29,6 +29,8 @@ const (
 const (
 	unaryGRPC = "unary gRPC"
 	unaryREST = "REST"
+	// unaryEvents publishes to the stream of a customer.
+	unaryEvents = "REST events"
 )
 
 // The variables in which nodes find the lifelike receiver's certificate and signing secret.
@@ -108,13 +110,18 @@ func openSealane(ctx context.Context, s site, a arrangement) (engine, error) {
 		at := time.Now().Add(farAway)
 		e.due = func([]byte) time.Time { return at }
 	}
-	e.rest = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: unaryCallers}, Timeout: drainFor}
+	if s.receiver.Events {
+		e.unary, e.calls = unaryEvents, make(chan struct{}, customerCallers)
+	}
+	e.rest = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: cap(e.calls)}, Timeout: drainFor}
 	lanes := sealaneLanes
 	if s.receiver.lifelike() {
 		lanes = lifelikeDestinations
 	}
 	err := e.open(ctx, s)
-	if err == nil {
+	if err == nil && s.receiver.Events {
+		e.names, err = e.signUp(ctx, s.receiver)
+	} else if err == nil {
 		e.names, err = e.destinations(ctx, s.receiver, "d", lanes, nil)
 	}
 	if err != nil {
@@ -130,7 +137,15 @@ func openSealane(ctx context.Context, s site, a arrangement) (engine, error) {
 
 // open starts the nodes and waits until they lead.
 func (e *sealane) open(ctx context.Context, s site) error {
-	var founders []string
+	var founders, flags, env []string
+	var err error
+	if s.receiver.Events {
+		if flags, env, err = e.prepareCustomers(s); err != nil {
+			return err
+		}
+	} else if s.receiver.lifelike() {
+		env = []string{envCA + "=" + s.receiver.CA, envSecret + "=" + s.receiver.Secret}
+	}
 	for i := range e.arrangement.nodes {
 		var at [4]string
 		for p := range at {
@@ -152,17 +167,14 @@ func (e *sealane) open(ctx context.Context, s site) error {
 		if len(e.args) > 1 {
 			e.args[i] = append(e.args[i], "--initial-cluster", strings.Join(founders, ","))
 		}
-		cmd := exec.Command(e.binary, e.args[i]...)
-		if s.receiver.lifelike() {
-			cmd.Env = append(os.Environ(), envCA+"="+s.receiver.CA, envSecret+"="+s.receiver.Secret)
-		}
+		cmd := exec.Command(e.binary, append(e.args[i], flags...)...)
+		cmd.Env = append(os.Environ(), env...)
 		c, err := start(cmd)
 		if err != nil {
 			return err
 		}
 		e.nodes = append(e.nodes, c)
 	}
-	var err error
 	if e.client, err = client.Dial(strings.Join(e.grpc, ","), client.Options{}); err != nil {
 		return err
 	}
@@ -256,11 +268,15 @@ func (e *sealane) submit(ctx context.Context, payload []byte, done func(error)) 
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+	node := e.http[e.next%len(e.http)]
 	go func() {
 		var err error
-		if e.unary == unaryREST {
+		switch e.unary {
+		case unaryEvents:
+			err = e.publishEvent(ctx, node, m.Destination, payload)
+		case unaryREST:
 			err = e.submitREST(ctx, m)
-		} else {
+		default:
 			_, err = e.client.Submit(ctx, m)
 		}
 		<-e.calls

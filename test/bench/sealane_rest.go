@@ -24,11 +24,19 @@ func (e *sealane) submitREST(ctx context.Context, m client.Message) error {
 	if err != nil {
 		return err
 	}
-	q, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+e.http[0]+"/v1/messages", bytes.NewReader(body))
+	return e.call(ctx, http.MethodPost, e.http[0], "/v1/messages", body)
+}
+
+// call makes a REST call. header has names and values in turn.
+func (e *sealane) call(ctx context.Context, method, node, path string, body []byte, header ...string) error {
+	q, err := http.NewRequestWithContext(ctx, method, "http://"+node+path, bytes.NewReader(body))
 	if err != nil {
 		return err
 	}
 	q.Header.Set("Content-Type", "application/json")
+	for i := 0; i < len(header); i += 2 {
+		q.Header.Set(header[i], header[i+1])
+	}
 	r, err := e.rest.Do(q)
 	if err != nil {
 		return err

@@ -60,6 +60,9 @@ func (s *stage) close() error {
 
 // payload is that of the next message of a closed loop.
 func (s *stage) payload() []byte {
+	if s.receiver.target.Events {
+		return event(s.total)
+	}
 	if s.receiver.target.lifelike() {
 		return marked(lifelikeBytes, markSerial, s.total)
 	}
@@ -242,18 +245,24 @@ func (s *stage) meter(ctx context.Context, fn func() (span, error)) (run, error)
 	}
 	flushes, _ := s.disk.flushes()
 	had := processorsNow()
-	client, engine, receiver := selfCPU(), usageOf(roots), usageOf(pids([]*child{s.receiver.child}))
+	client, engine, receiver := selfCPU(), usagesOf(roots), usageOf(pids([]*child{s.receiver.child}))
 	sp, err := fn()
 	if err != nil {
 		return run{}, err
 	}
 	stolen := processorsNow().stolenSince(had)
 	perThousand := 1000 / float64(sp.messages)
-	used := usageOf(roots).since(engine)
+	var used usage
+	busiest := 0.0
+	for i, now := range usagesOf(roots) {
+		one := now.since(engine[i])
+		used, busiest = usage{used.cpu + one.cpu, used.written + one.written}, max(busiest, one.cpu)
+	}
 	out := run{
 		Messages: sp.messages, AcceptedRate: float64(sp.messages) / sp.accepted.Seconds(), Rate: float64(sp.messages) / sp.finished.Seconds(),
 		ClientCPU: (selfCPU() - client) * perThousand, EngineCPU: used.cpu * perThousand,
 		ReceiverCPU: usageOf(pids([]*child{s.receiver.child})).since(receiver).cpu * perThousand, WrittenBytes: used.written / float64(sp.messages), Stolen: stolen,
+		BusiestCPU: busiest * perThousand, EndMemory: memoryOf(roots), KeptBytes: allocated(s.dir) / float64(max(s.total, 1)),
 	}
 	if now, known := s.disk.flushes(); known {
 		out.Flushes = ptr((now - flushes) * perThousand)

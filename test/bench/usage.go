@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -73,6 +74,26 @@ func usageOf(roots []int) (u usage) {
 		u.written += field(fmt.Sprintf("/proc/%d/io", pid), "write_bytes:")
 	}
 	return u
+}
+
+// usagesOf is usageOf for each root by itself.
+func usagesOf(roots []int) (each []usage) {
+	for _, root := range roots {
+		each = append(each, usageOf([]int{root}))
+	}
+	return each
+}
+
+// allocated is the disk space of the files below a directory, in bytes. Files that vanish meanwhile are left out.
+func allocated(dir string) (total float64) {
+	_ = filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error {
+		var s syscall.Stat_t
+		if syscall.Lstat(path, &s) == nil {
+			total += float64(s.Blocks) * 512
+		}
+		return nil
+	})
+	return total
 }
 
 // selfCPU is what this process, the client, has used itself, in seconds.
