@@ -127,7 +127,7 @@ func (c *Cache) commit(b *Batch, applied uint64) error {
 			return err
 		}
 		if full || r.young.bytes() >= reuseFrom {
-			r.rotate()
+			r.rotate(limit)
 		}
 	}
 	if !r.enabled || size > limit {

@@ -104,15 +104,27 @@ func (r *recent) put(e *entry) {
 	}
 }
 
-// rotate empties the young table, which Pebble must have caught up with.
-func (r *recent) rotate() {
+// rotate empties the young table, which Pebble must have caught up with. The old table is emptied only once it has
+// reached half of the limit: among many lanes, a lane's record is read again only after several rotations.
+func (r *recent) rotate(limit int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.old.reset()
+	if r.old.bytes() >= limit/2 {
+		r.old.reset()
+	}
 	for n := range r.young.cells {
-		if c := &r.young.cells[n]; r.kinds[c.kind] && !c.deleted {
-			kept := r.old.add(r.young.index.hashes[n], r.young.keyOf(c))
+		c := &r.young.cells[n]
+		if !r.kinds[c.kind] {
+			continue
+		}
+		hash, key := r.young.index.hashes[n], r.young.keyOf(c)
+		kept := r.old.find(hash, key)
+		if kept < 0 && !c.deleted {
+			kept = r.old.add(hash, key)
+		}
+		if kept >= 0 {
 			r.old.set(&r.old.cells[kept], r.young.valueOf(c))
+			r.old.cells[kept].deleted = c.deleted
 		}
 	}
 	r.young.reset()

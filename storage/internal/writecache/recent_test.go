@@ -45,6 +45,37 @@ func TestKeepRecentChangesNoAnswer(t *testing.T) {
 	}
 }
 
+// Among many lanes a record is read again only after several rotations, and may have changed or gone meanwhile.
+func TestHotKeysOutlastRotations(t *testing.T) {
+	c := newTestStore(t).group(1)
+	c.KeepRecent('a')
+	steps := []func(*Batch){
+		func(b *Batch) {
+			for _, key := range []string{"a kept", "a changed", "a deleted", "a back"} {
+				b.Set([]byte(key), []byte("old"))
+			}
+		},
+		func(b *Batch) {
+			b.Set([]byte("a changed"), []byte("longer"))
+			b.Delete([]byte("a deleted"))
+			b.Delete([]byte("a back"))
+		},
+		func(b *Batch) { b.Set([]byte("a back"), []byte("new")) },
+		func(*Batch) {}, func(*Batch) {},
+	}
+	for i, step := range steps {
+		commit(t, c, uint64(i)+1, func(b *Batch) {
+			step(b)
+			b.Set([]byte{'p', byte(i)}, make([]byte, recentBytes*2/3)) // no two fit into a table
+		})
+	}
+	for key, want := range map[string]string{"a kept": "old", "a changed": "longer", "a deleted": "", "a back": "new"} {
+		if value, ok, known := c.Get([]byte(key)); !known || ok != (want != "") || string(value) != want {
+			t.Errorf("%s: %q, found %v, known %v", key, value, ok, known)
+		}
+	}
+}
+
 func TestPassingKeysNeverReachPebble(t *testing.T) {
 	s := newTestStore(t)
 	c := s.group(1)
