@@ -6,6 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/sstable"
+	"github.com/cockroachdb/pebble/v2/sstable/block"
 )
 
 // formatMajor is Pebble's on-disk format, pinned: a newer library must not raise it silently, since an older program could then not open
@@ -58,14 +59,15 @@ func (s *Store) commonOptions(name string) *pebble.Options {
 	return o
 }
 
-// logOptions: entries live shortly and are read from the ring, so nothing is spent on compression or filters, and early compaction of
-// the first level is avoided.
+// logOptions: entries live shortly, are read from the ring, and come compressed if they are large. So nothing is spent
+// on compression or filters, and early compaction of the first level is avoided.
 func (s *Store) logOptions() *pebble.Options {
 	o := s.commonOptions(logName)
 	o.MemTableSize = min(o.MemTableSize, maxLogMemTable)
 	o.L0CompactionThreshold = 8
 	o.CompactionConcurrencyRange = func() (int, int) { return 1, 1 }
 	o.FlushDelayDeleteRange = truncateFlushWait
+	o.WALMinSyncInterval = syncPause
 	o.Experimental.ValueSeparationPolicy = s.blobPolicy(&s.reclaim.log, logBlobAge, logBlobGarbage)
 	for i := range o.Levels {
 		o.Levels[i].Compression = func() *sstable.CompressionProfile { return sstable.NoCompression }
@@ -95,6 +97,16 @@ func tuneStateTables(o *pebble.Options) {
 		o.Levels[i].BlockSize = 16 << 10
 		o.Levels[i].IndexBlockSize = 256 << 10
 		o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
-		o.Levels[i].Compression = func() *sstable.CompressionProfile { return sstable.MinLZCompression }
+		o.Levels[i].Compression = func() *sstable.CompressionProfile { return payloadCompression }
 	}
+	o.Levels[len(o.Levels)-1].Compression = func() *sstable.CompressionProfile { return block.BalancedCompression }
 }
+
+// payloadCompression gives Zstandard to values, where samples show that it saves a fifth more than MinLZ. It cannot
+// wait for the last level, because compactions leave blob files as they are. Keys are rewritten on their way down, and
+// get it only there.
+var payloadCompression = func() *sstable.CompressionProfile {
+	p := *block.BalancedCompression
+	p.Name, p.DataBlocks = "Payloads", p.OtherBlocks
+	return &p
+}()
