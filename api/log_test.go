@@ -48,8 +48,8 @@ func TestLogEntryWireForm(t *testing.T) {
 func TestControlEntryHasTheEnvelopeOfEntry(t *testing.T) {
 	a := (&logv1.Entry{}).ProtoReflect().Descriptor().Fields()
 	b := (&logv1.ControlEntry{}).ProtoReflect().Descriptor().Fields()
-	if a.Len() != 5 || b.Len() != a.Len() {
-		t.Fatalf("%d and %d fields, want 5", a.Len(), b.Len())
+	if a.Len() != 6 || b.Len() != a.Len() {
+		t.Fatalf("%d and %d fields, want 6", a.Len(), b.Len())
 	}
 	for i := range a.Len() {
 		x, y := a.Get(i), b.ByNumber(a.Get(i).Number())

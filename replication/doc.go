@@ -31,7 +31,8 @@
 //
 // Where to start:
 //   - group.go opens and closes a group. options.go has its limits and timings.
-//   - propose.go, queue.go and proposer.go take a command to Raft. fsm.go and apply.go take an entry to the state.
+//   - propose.go, queue.go and proposer.go take a command to Raft, and compress.go shrinks large entries.
+//   - fsm.go and apply.go take an entry to the state.
 //   - supervisor.go and leader.go follow leadership. transfer.go moves it, and members.go changes the replicas.
 //   - snapshot.go truncates the log and sends the state to replicas that are too far behind.
 //   - digest.go, quarantine.go and refill.go find and repair a replica whose state differs.

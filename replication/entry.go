@@ -21,6 +21,8 @@ const (
 	fieldBootID   protowire.Number = 3
 	fieldCommands protowire.Number = 4
 	fieldDigest   protowire.Number = 5
+
+	fieldCompressed protowire.Number = 6
 )
 
 // commandTag is the one byte that begins a command.
@@ -87,7 +89,8 @@ const (
 )
 
 // DecodeEntry reads the wire form. It is strict: an unknown field, a repeated scalar, a missing node id or an over-long list is ErrEntry,
-// because an entry that is not understood in full must stop the group and not be half applied. The commands alias data.
+// because an entry that is not understood in full must stop the group and not be half applied. The commands alias data,
+// unless they were compressed.
 func DecodeEntry(data []byte) (Entry, error) {
 	var e Entry
 	err := decodeEntry(data, &e)
@@ -97,7 +100,7 @@ func DecodeEntry(data []byte) (Entry, error) {
 // decodeEntry fills e, reusing its Commands slice and, when equal, its NodeID string.
 func decodeEntry(data []byte, e *Entry) error {
 	e.Stamp, e.BootID, e.Digest, e.Commands = 0, 0, 0, e.Commands[:0]
-	var seen [fieldDigest + 1]bool
+	var seen [fieldCompressed + 1]bool
 	for rest := data; len(rest) > 0; {
 		if rest[0] == commandTag && len(e.Commands) < maxDecodedCommands {
 			// The common case, at a third of the cost.
@@ -127,14 +130,14 @@ func decodeEntry(data []byte, e *Entry) error {
 }
 
 // decodeField reads the value of one field and returns the number of bytes it took.
-func decodeField(rest []byte, field protowire.Number, wire protowire.Type, e *Entry, seen *[fieldDigest + 1]bool) (int, error) {
+func decodeField(rest []byte, field protowire.Number, wire protowire.Type, e *Entry, seen *[fieldCompressed + 1]bool) (int, error) {
 	want := protowire.BytesType
 	switch field {
 	case fieldStamp, fieldBootID:
 		want = protowire.Fixed64Type
 	case fieldDigest:
 		want = protowire.VarintType
-	case fieldNodeID, fieldCommands:
+	case fieldNodeID, fieldCommands, fieldCompressed:
 	default:
 		return 0, errors.New("unknown; written by a newer version?")
 	}
@@ -181,14 +184,21 @@ func decodeField(rest []byte, field protowire.Number, wire protowire.Type, e *En
 		e.Commands = append(e.Commands, v)
 		return n, nil
 	}
+	if field == fieldCompressed {
+		return n, decodeCompressed(v, e)
+	}
+	return n, decodeNodeID(v, e)
+}
+
+func decodeNodeID(v []byte, e *Entry) error {
 	if len(v) == 0 || len(v) > maxNodeIDBytes {
-		return 0, fmt.Errorf("node_id has %d bytes, want 1 to %d", len(v), maxNodeIDBytes)
+		return fmt.Errorf("node_id has %d bytes, want 1 to %d", len(v), maxNodeIDBytes)
 	}
 	if !utf8.Valid(v) {
-		return 0, errors.New("node_id is not UTF-8")
+		return errors.New("node_id is not UTF-8")
 	}
 	if e.NodeID != string(v) {
 		e.NodeID = string(v)
 	}
-	return n, nil
+	return nil
 }

@@ -83,8 +83,8 @@ func TestDecodeEntryRefuses(t *testing.T) {
 		"truncated":     {good[:len(good)-1], "field 4"},
 		"truncated tag": {append(bytes.Clone(good), 0x80), "offset"},
 		"unknown field": {with(func(b []byte) []byte {
-			return protowire.AppendVarint(protowire.AppendTag(b, 6, protowire.VarintType), 1)
-		}), "field 6"},
+			return protowire.AppendVarint(protowire.AppendTag(b, 7, protowire.VarintType), 1)
+		}), "field 7"},
 		"mark of a newer version": {AppendEntry(nil, &Entry{NodeID: "n1", Digest: 2}), "digest version 2"},
 		"mark of version 0": {protowire.AppendVarint(protowire.AppendTag(AppendEntry(nil, &Entry{NodeID: "n1"}),
 			fieldDigest, protowire.VarintType), 0), "digest version 0"},

@@ -223,6 +223,9 @@ type Options struct {
 	// LogBytes is about how large the log should get. It lowers the defaults of SnapshotBytes and TrailingEntries.
 	// Default: no such limit.
 	LogBytes uint64
+	// MayCompress reports whether every replica can read a compressed entry, which released versions cannot. It is asked
+	// for each entry with large commands, from one goroutine at a time. Default: never.
+	MayCompress func() bool
 }
 
 // withDefaults fills what was left zero.

@@ -28,6 +28,19 @@ type flight struct {
 	settled bool // callers have been answered, or there are none
 }
 
+func (f *flight) appendCommands(dst []byte) []byte {
+	for i := range f.items {
+		it := &f.items[i]
+		if it.doneMany == nil {
+			dst = appendCommand(dst, it.one)
+		}
+		for _, c := range it.many {
+			dst = appendCommand(dst, c)
+		}
+	}
+	return dst
+}
+
 // hurrier is a Transport that delays appends which carry nothing new, for as long as no entries follow.
 type hurrier interface{ Hurry() }
 
@@ -44,6 +57,8 @@ type proposer struct {
 	// stuck one (see hashicorp/raft#696).
 	refused func()
 	hurry   func() // tells the transport that entries follow
+
+	mayCompress func() bool // nil: never
 
 	flights  [MaxEntriesInFlight]*flight
 	free     chan *flight
@@ -63,7 +78,7 @@ func newProposer(q *queue, current func() applier, o Options, now func() int64, 
 	p := &proposer{
 		queue: q, raft: current, nodeID: o.NodeID, bootID: o.BootID, stamp: o.Stamp, now: now, watch: o.Observer, refused: refused, hurry: func() {},
 		free: make(chan *flight, MaxEntriesInFlight), draining: make(chan struct{}, 1), answers: make(chan *flight, MaxEntriesInFlight),
-		stop: make(chan struct{}), packed: make(chan struct{}), ended: make(chan struct{}),
+		stop: make(chan struct{}), packed: make(chan struct{}), ended: make(chan struct{}), mayCompress: o.MayCompress,
 	}
 	if t, ok := o.Transport.(hurrier); ok {
 		p.hurry = t.Hurry
@@ -104,17 +119,11 @@ func (p *proposer) handOver(f *flight) {
 	f.mu.Lock()
 	f.settled = false
 	f.mu.Unlock()
-	data := make([]byte, 0, headerBytes+f.bytes)
-	data = appendHeader(data, p.stamp(), p.nodeID, p.bootID)
-	for i := range f.items {
-		it := &f.items[i]
-		if it.doneMany == nil {
-			data = appendCommand(data, it.one)
-			continue
-		}
-		for _, c := range it.many {
-			data = appendCommand(data, c)
-		}
+	var data []byte
+	if f.worthCompressing() && p.mayCompress != nil && p.mayCompress() {
+		data = f.appendCompressed(appendHeader(nil, p.stamp(), p.nodeID, p.bootID))
+	} else {
+		data = f.appendCommands(appendHeader(make([]byte, 0, headerBytes+f.bytes), p.stamp(), p.nodeID, p.bootID))
 	}
 	if f.mark {
 		data = appendDigest(data, digestVersion)

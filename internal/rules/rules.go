@@ -126,6 +126,8 @@ const (
 	EventLookups Rule = 9
 	// EventTypes lets a stream declare its event types.
 	EventTypes Rule = 9
+	// CompressedEntries lets the leader of a shard compress the commands of a log entry.
+	CompressedEntries Rule = 9
 )
 
 // Has reports whether a group at this version follows the rule.

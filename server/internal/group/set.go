@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/fault"
 	"github.com/sealane/sealane/server/internal/apierr"
@@ -106,6 +107,11 @@ func (gs *Set) openGroup(number uint32, machine replication.StateMachine, stampe
 	if number != catalog.ControlGroup {
 		o.BatchBytes = max(int(gs.perShard(gs.proc.Memory.Plan.Batches)), replication.MaxEntryBytes)
 		o.LogBytes = uint64(gs.perShard(gs.space.Volume.LogBytes()))
+		// An applied raise precedes any new entry in the log, whoever leads.
+		o.MayCompress = func() bool {
+			version, err := shard.ApplyVersion(gs.store.State(number))
+			return err == nil && rules.Version(version).Has(rules.CompressedEntries)
+		}
 	}
 	if gs.cfg.Seams.SnapshotEntries != 0 {
 		o.SnapshotEntries = gs.cfg.Seams.SnapshotEntries

@@ -38,9 +38,11 @@ type Entry struct {
 	Commands []*Command `protobuf:"bytes,4,rep,name=commands,proto3" json:"commands,omitempty"`
 	// 1 in a digest mark, which has no commands and changes nothing but the applied index: each replica computes the digest of its state exactly
 	// there. Absent otherwise.
-	Digest        uint32 `protobuf:"varint,5,opt,name=digest,proto3" json:"digest,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Digest uint32 `protobuf:"varint,5,opt,name=digest,proto3" json:"digest,omitempty"`
+	// In place of commands: their encoding as that field, up to 2 MiB, in one Zstandard frame. From apply version 9.
+	CompressedCommands []byte `protobuf:"bytes,6,opt,name=compressed_commands,json=compressedCommands,proto3" json:"compressed_commands,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Entry) Reset() {
@@ -108,6 +110,13 @@ func (x *Entry) GetDigest() uint32 {
 	return 0
 }
 
+func (x *Entry) GetCompressedCommands() []byte {
+	if x != nil {
+		return x.CompressedCommands
+	}
+	return nil
+}
+
 // What the control group's log holds. The envelope is that of Entry, field for field.
 type ControlEntry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -120,9 +129,11 @@ type ControlEntry struct {
 	// The commands, at most 4 096.
 	Commands []*CatalogCommand `protobuf:"bytes,4,rep,name=commands,proto3" json:"commands,omitempty"`
 	// As in Entry.
-	Digest        uint32 `protobuf:"varint,5,opt,name=digest,proto3" json:"digest,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Digest uint32 `protobuf:"varint,5,opt,name=digest,proto3" json:"digest,omitempty"`
+	// As in Entry, but never written.
+	CompressedCommands []byte `protobuf:"bytes,6,opt,name=compressed_commands,json=compressedCommands,proto3" json:"compressed_commands,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *ControlEntry) Reset() {
@@ -190,23 +201,32 @@ func (x *ControlEntry) GetDigest() uint32 {
 	return 0
 }
 
+func (x *ControlEntry) GetCompressedCommands() []byte {
+	if x != nil {
+		return x.CompressedCommands
+	}
+	return nil
+}
+
 var File_sealane_log_v1_entry_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_entry_proto_rawDesc = "" +
 	"\n" +
-	"\x1asealane/log/v1/entry.proto\x12\x0esealane.log.v1\x1a$sealane/log/v1/catalog_command.proto\x1a\x1csealane/log/v1/command.proto\"\xb0\x01\n" +
+	"\x1asealane/log/v1/entry.proto\x12\x0esealane.log.v1\x1a$sealane/log/v1/catalog_command.proto\x1a\x1csealane/log/v1/command.proto\"\xe1\x01\n" +
 	"\x05Entry\x12(\n" +
 	"\x10stamp_unix_nanos\x18\x01 \x01(\x06R\x0estampUnixNanos\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x17\n" +
 	"\aboot_id\x18\x03 \x01(\x06R\x06bootId\x123\n" +
 	"\bcommands\x18\x04 \x03(\v2\x17.sealane.log.v1.CommandR\bcommands\x12\x16\n" +
-	"\x06digest\x18\x05 \x01(\rR\x06digest\"\xbe\x01\n" +
+	"\x06digest\x18\x05 \x01(\rR\x06digest\x12/\n" +
+	"\x13compressed_commands\x18\x06 \x01(\fR\x12compressedCommands\"\xef\x01\n" +
 	"\fControlEntry\x12(\n" +
 	"\x10stamp_unix_nanos\x18\x01 \x01(\x06R\x0estampUnixNanos\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x17\n" +
 	"\aboot_id\x18\x03 \x01(\x06R\x06bootId\x12:\n" +
 	"\bcommands\x18\x04 \x03(\v2\x1e.sealane.log.v1.CatalogCommandR\bcommands\x12\x16\n" +
-	"\x06digest\x18\x05 \x01(\rR\x06digestB9Z7github.com/sealane/sealane/api/gen/sealane/log/v1;logv1b\x06proto3"
+	"\x06digest\x18\x05 \x01(\rR\x06digest\x12/\n" +
+	"\x13compressed_commands\x18\x06 \x01(\fR\x12compressedCommandsB9Z7github.com/sealane/sealane/api/gen/sealane/log/v1;logv1b\x06proto3"
 
 var (
 	file_sealane_log_v1_entry_proto_rawDescOnce sync.Once
