@@ -3,6 +3,7 @@ package relay
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"github.com/sealane/sealane/internal/stream"
@@ -14,7 +15,8 @@ import (
 
 const (
 	// scanPage is how many entries one scan reads.
-	scanPage = 1024
+	scanPage   = 1024
+	fewEntries = 8
 	// A subscription that has maxQueue entries waiting leaves the shared scan, and catches up later.
 	maxQueue = 2048
 	// Scanning stops while all queues together hold maxQueued entries.
@@ -72,8 +74,22 @@ func (f *fanOut) cheapToRebuild() bool {
 func (f *fanOut) step(ctx context.Context) (idle time.Duration, err error) {
 	f.pushes.Store(true)
 	keys := f.takeRedefined()
-	state, done := f.replica.Snapshot()
-	defer done()
+	if f.p == nil || len(keys) > 0 || len(f.behind) > 0 {
+		state, done := f.replica.Snapshot()
+		defer done()
+		return f.stepOn(ctx, state, keys)
+	}
+	// A snapshot would write out the shard's recent commits for each event. Without one, what is read can only vanish.
+	if idle, err = f.stepOn(ctx, f.replica.Reader(), nil); errors.Is(err, shard.ErrCorrupt) {
+		return 0, errOvertaken
+	}
+	return idle, err
+}
+
+// errOvertaken means that an entry was trimmed or erased while it was read. Real damage shows in the next step.
+var errOvertaken = errors.New("the entries changed while they were read")
+
+func (f *fanOut) stepOn(ctx context.Context, state shard.Reader, keys []string) (idle time.Duration, err error) {
 	if err := f.load(state, keys); err != nil {
 		return 0, err
 	}
@@ -174,7 +190,7 @@ func (f *fanOut) scan(state shard.Reader, after, through uint64, offer func(*sub
 		return after, nil
 	}
 	through, f.unsaved = min(through, after+scanPage), true
-	err := f.p.ScanEntries(state, after, func(e *shard.StreamEntry) (bool, error) {
+	err := f.readEntries(state, after, through, func(e *shard.StreamEntry) (bool, error) {
 		if !e.Erased() {
 			f.index.Match(e.Labels, func(s *subscriber) { offer(s, e) })
 		}
@@ -182,6 +198,24 @@ func (f *fanOut) scan(state shard.Reader, after, through uint64, offer func(*sub
 		return after < through && f.queued < maxQueued, nil
 	})
 	return after, err
+}
+
+// readEntries calls fn until it returns false, at through at the latest. A few entries are read by key, which finds
+// recent ones in memory.
+func (f *fanOut) readEntries(state shard.Reader, after, through uint64, fn func(*shard.StreamEntry) (bool, error)) error {
+	if through-after > fewEntries {
+		return f.p.ScanEntries(state, after, fn)
+	}
+	for more := true; more; after++ {
+		e, err := f.p.Entry(state, after+1)
+		if err == nil {
+			more, err = fn(e)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // advance moves the front.

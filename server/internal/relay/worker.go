@@ -112,6 +112,9 @@ func (w *worker) relay(ctx context.Context) (time.Duration, error) {
 	if err != nil || idle == forever && !w.rested && w.fanOut.cheapToRebuild() {
 		w.fanOut = nil
 	}
+	if errors.Is(err, errOvertaken) {
+		return 0, nil
+	}
 	w.rested = w.rested || idle == forever
 	if errors.Is(err, shard.ErrStreamNotFound) {
 		return forever, nil
