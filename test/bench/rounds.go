@@ -47,12 +47,13 @@ type run struct {
 	Flushes      *float64     `json:"flushes,omitempty"` // disk cache flushes by any process, per 1 000 messages
 	PeakMemory   float64      `json:"peak_memory_mib"`
 	EndMemory    float64      `json:"end_memory_mib"`
-	KeptBytes    float64      `json:"kept_bytes"` // on disk at the end, logs included, per message since the start
-	Stolen       float64      `json:"stolen"`     // share of CPU time that the host gave to other machines
-	Repeated     uint64       `json:"repeated"`   // requests beyond one for each message
-	Retried      float64      `json:"retried"`    // requests failed on purpose, per 1 000 messages
-	Handshakes   float64      `json:"handshakes"` // TLS handshakes at the receiver, per 1 000 messages
-	Wall         float64      `json:"wall_s"`     // from start-up to removal
+	KeptBytes    float64      `json:"kept_bytes"`  // on disk at the end, logs included, per message since the start
+	StateBytes   float64      `json:"state_bytes"` // of those, Sealane's state, which stays until retention removes it
+	Stolen       float64      `json:"stolen"`      // share of CPU time that the host gave to other machines
+	Repeated     uint64       `json:"repeated"`    // requests beyond one for each message
+	Retried      float64      `json:"retried"`     // requests failed on purpose, per 1 000 messages
+	Handshakes   float64      `json:"handshakes"`  // TLS handshakes at the receiver, per 1 000 messages
+	Wall         float64      `json:"wall_s"`      // from start-up to removal
 	Accepted     *percentiles `json:"accepted,omitempty"`
 	Requested    *percentiles `json:"requested,omitempty"`
 	// Steps holds the durations of Sealane's internal steps, by histogram name.

@@ -262,8 +262,10 @@ func (s *stage) meter(ctx context.Context, fn func() (span, error)) (run, error)
 		Messages: sp.messages, AcceptedRate: float64(sp.messages) / sp.accepted.Seconds(), Rate: float64(sp.messages) / sp.finished.Seconds(),
 		ClientCPU: (selfCPU() - client) * perThousand, EngineCPU: used.cpu * perThousand,
 		ReceiverCPU: usageOf(pids([]*child{s.receiver.child})).since(receiver).cpu * perThousand, WrittenBytes: used.written / float64(sp.messages), Stolen: stolen,
-		BusiestCPU: busiest * perThousand, EndMemory: memoryOf(roots), KeptBytes: allocated(s.dir) / float64(max(s.total, 1)),
+		BusiestCPU: busiest * perThousand, EndMemory: memoryOf(roots),
 	}
+	all, state := allocated(s.dir)
+	out.KeptBytes, out.StateBytes = all/float64(max(s.total, 1)), state/float64(max(s.total, 1))
 	if now, known := s.disk.flushes(); known {
 		out.Flushes = ptr((now - flushes) * perThousand)
 	}

@@ -84,16 +84,20 @@ func usagesOf(roots []int) (each []usage) {
 	return each
 }
 
-// allocated is the disk space of the files below a directory, in bytes. Files that vanish meanwhile are left out.
-func allocated(dir string) (total float64) {
+// allocated is the disk space of the files below a directory, in bytes, and the part of it that is Sealane's state.
+// Files that vanish meanwhile are left out.
+func allocated(dir string) (total, state float64) {
 	_ = filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error {
 		var s syscall.Stat_t
-		if syscall.Lstat(path, &s) == nil {
-			total += float64(s.Blocks) * 512
+		if syscall.Lstat(path, &s) != nil {
+			return nil
+		}
+		if total += float64(s.Blocks) * 512; filepath.Base(filepath.Dir(path)) == "state" {
+			state += float64(s.Blocks) * 512
 		}
 		return nil
 	})
-	return total
+	return total, state
 }
 
 // selfCPU is what this process, the client, has used itself, in seconds.
