@@ -20,21 +20,19 @@ const (
 	codecs = 4
 )
 
-var compressor = sync.OnceValue(func() *zstd.Encoder {
-	return built(zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithAllLitEntropyCompression(true),
-		zstd.WithEncoderCRC(false), zstd.WithWindowSize(MaxEntryBytes), zstd.WithEncoderConcurrency(codecs)))
-})
+var compressor, decompressor = newCodecs()
 
-var decompressor = sync.OnceValue(func() *zstd.Decoder {
-	return built(zstd.NewReader(nil, zstd.WithDecoderMaxMemory(compressUpTo), zstd.WithDecoderConcurrency(codecs)))
-})
-
-// built is for constructors that fail only on invalid options.
-func built[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
+// newCodecs runs at start-up, and uses the encoder once. It would otherwise make its channel on first use, which ties it
+// to the synctest bubble of whichever simulation comes first.
+func newCodecs() (*zstd.Encoder, *zstd.Decoder) {
+	e, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithAllLitEntropyCompression(true),
+		zstd.WithEncoderCRC(false), zstd.WithWindowSize(MaxEntryBytes), zstd.WithEncoderConcurrency(codecs))
+	d, err2 := zstd.NewReader(nil, zstd.WithDecoderMaxMemory(compressUpTo), zstd.WithDecoderConcurrency(codecs))
+	if err := errors.Join(err, err2); err != nil {
+		panic(err) // only invalid options fail
 	}
-	return v
+	e.EncodeAll([]byte{0}, nil)
+	return e, d
 }
 
 var workBuffers = sync.Pool{New: func() any { return new([]byte) }}
@@ -62,7 +60,7 @@ func (f *flight) worthCompressing() bool {
 func (f *flight) appendCompressed(dst []byte) []byte {
 	work := workBuffers.Get().(*[]byte)
 	plain := f.appendCommands((*work)[:0])
-	both := compressor().EncodeAll(plain, plain)
+	both := compressor.EncodeAll(plain, plain)
 	if packed := both[len(plain):]; len(packed) < len(plain)-len(plain)/8 {
 		dst = protowire.AppendBytes(protowire.AppendTag(dst, fieldCompressed, protowire.BytesType), packed)
 	} else {
@@ -76,7 +74,7 @@ func (f *flight) appendCompressed(dst []byte) []byte {
 
 // decodeCompressed adds the commands of that field to e. They get memory of their own.
 func decodeCompressed(packed []byte, e *Entry) error {
-	rest, err := decompressor().DecodeAll(packed, nil)
+	rest, err := decompressor.DecodeAll(packed, nil)
 	if err != nil {
 		return err
 	}

@@ -20,7 +20,7 @@ func flightOf(commands ...[]byte) *flight {
 
 func compressedField(plain []byte) []byte {
 	tag := protowire.AppendTag(appendHeader(nil, 1, "n1", 1), fieldCompressed, protowire.BytesType)
-	return protowire.AppendBytes(tag, compressor().EncodeAll(plain, nil))
+	return protowire.AppendBytes(tag, compressor.EncodeAll(plain, nil))
 }
 
 func TestCompressedEntries(t *testing.T) {

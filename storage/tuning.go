@@ -67,7 +67,9 @@ func (s *Store) logOptions() *pebble.Options {
 	o.L0CompactionThreshold = 8
 	o.CompactionConcurrencyRange = func() (int, int) { return 1, 1 }
 	o.FlushDelayDeleteRange = truncateFlushWait
-	o.WALMinSyncInterval = syncPause
+	if s.opts.FS == nil { // in memory a sync costs nothing
+		o.WALMinSyncInterval = syncPause
+	}
 	o.Experimental.ValueSeparationPolicy = s.blobPolicy(&s.reclaim.log, logBlobAge, logBlobGarbage)
 	for i := range o.Levels {
 		o.Levels[i].Compression = func() *sstable.CompressionProfile { return sstable.NoCompression }
