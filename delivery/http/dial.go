@@ -81,8 +81,10 @@ func (c *conn) greet(ctx context.Context) (err error) {
 	})
 	if err != nil {
 		defer c.wire.Close()
-		if rejected := c.link.LateRejection(); rejected != nil {
-			return rejected
+		if c.link.Unconfirmed && ctx.Err() == nil { // the next read fails in the same way
+			if rejected := c.link.AwaitVerdict(); rejected != nil {
+				return rejected
+			}
 		}
 		return egress.DialError(err)
 	}

@@ -87,10 +87,8 @@ func (l *Link) AwaitVerdict() *delivery.ConnectError {
 	switch {
 	case err != nil && !IsTimeout(err):
 		return l.rejection(err)
-	case len(early) > 0 && !l.H2:
-		return Failure(ClassDial, "the server sent data before any request", nil)
 	case len(early) > 0:
-		l.Top = &prefixedConn{l.Top, early}
+		return Failure(ClassDial, "the server sent data before any request", nil)
 	}
 	return nil
 }
@@ -101,11 +99,7 @@ func (l *Link) LateRejection() *delivery.ConnectError {
 	if !l.Unconfirmed {
 		return nil
 	}
-	below := *l
-	if p, ok := l.Top.(*prefixedConn); ok {
-		below.Top = p.Conn // the prefix belongs to HTTP/2's reader
-	}
-	if _, err := below.readByte(minVerdictWait); certificateAlert(err) {
+	if _, err := l.readByte(minVerdictWait); certificateAlert(err) {
 		return l.rejection(err)
 	}
 	return nil
