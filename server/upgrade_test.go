@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -63,6 +64,33 @@ func TestNewClusterStartsAtTheNewestVersion(t *testing.T) {
 	}
 	c.join("n2", "n1")
 	c.wantFormat(newestVersion)
+}
+
+// A released binary stops at a compressed entry, so there is none while a rollback is possible.
+func TestEntriesAreCompressedOnlyAfterTheUpgrade(t *testing.T) {
+	for _, held := range []bool{true, false} {
+		b := startNode(t, func(cfg *Config) { cfg.HoldUpgrade, cfg.Shards = held, 1 })
+		if code, answer := b.call(t, "PUT", "/v1/destinations/hook", `{"http":{"url":"http://127.0.0.1:1/"}}`); code != 200 {
+			t.Fatal(code, answer)
+		}
+		payload := strings.Repeat(`{"invoice":17}`, 10_000)
+		code, answer := b.call(t, "POST", "/v1/destinations/hook/messages", payload, "Sealane-Deliver-At", time.Now().Add(time.Hour).Format(time.RFC3339))
+		if code != 200 || string(b.get(t, answer["message_id"].(string)).GetPayload()) != payload {
+			t.Fatal(code, answer)
+		}
+		log, err := b.n.store.RaftLog(1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		largest := 0
+		for i, _ := log.LastIndex(); i > 0; i-- {
+			info, _ := log.Describe(i)
+			largest = max(largest, int(info.Bytes))
+		}
+		if largest > len(payload) != held {
+			t.Errorf("held %v: the largest entry has %d bytes", held, largest)
+		}
+	}
 }
 
 func TestHeldUpgrade(t *testing.T) {

@@ -55,8 +55,9 @@ func TestManualTables(t *testing.T) {
 	for words, r := range map[string]rule{
 		"reused connection": ruleOutlived, "new connection": ruleNotSent, "Cancelled": ruleCancelled,
 		"not fit": ruleUnbuilt, "lost connection": ruleLost, "1xx": ruleInformational, "408 before": ruleUnwritten,
-		"REFUSED_STREAM": ruleRefused, "HTTP_1_1": ruleResent, "stream reset": ruleStreamLost,
-		"TLS 1.3": ruleRejected, "right to send": ruleGate,
+		"REFUSED_STREAM": ruleRefused, "HTTP_1_1": ruleResent, "orderly GOAWAY": ruleResent, "Another upload": ruleOutlived,
+		"stream reset": ruleStreamLost,
+		"TLS 1.3":      ruleRejected, "right to send": ruleGate,
 	} {
 		check(outcome(r, ""), func(cell string) bool { return strings.Contains(cell, words) })
 	}

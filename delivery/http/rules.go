@@ -171,8 +171,8 @@ func classifyUnbuildable(err error) delivery.Outcome {
 // classifyUnsent is rule H1: nothing was written. A connection that was found closed does not use the message's retry
 // budget. If it had served a request before, it says nothing about the target either: servers close idle connections,
 // and close all at once when they are replaced, and the next dial shows whether the target is up. A new connection that
-// is closed at once is a lane failure, like a refused dial. So is a deadline, since an HTTP/2 server may withhold
-// streams indefinitely. A cancel is the fault of neither, and is counted.
+// is closed at once is a lane failure, like a refused dial. So is a deadline, since an HTTP/2 server may stop
+// reading indefinitely. A cancel is the fault of neither, and is counted.
 func classifyUnsent(err error, proven bool) delivery.Outcome {
 	switch {
 	case errors.Is(err, context.Canceled):
