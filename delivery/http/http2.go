@@ -16,6 +16,9 @@ import (
 
 // overHTTP2 makes the request as one stream of its connection.
 func (h *hand) overHTTP2(ctx context.Context, b *scratch, payload []byte, s *sending) delivery.Outcome {
+	if len(payload) > h2.LargeBytes && h.t.spec.ShareConns {
+		h.t.stopSharing()
+	}
 	h.t.renderHTTP2(&b.block, b.fields, len(payload))
 	stream, err := h.h2.Open(ctx, &b.block, payload, func() error { return s.begin(h.wire) })
 	if err != nil {
@@ -57,9 +60,9 @@ func (h *hand) unopened(err error, s *sending) delivery.Outcome {
 	case errors.Is(err, h2.ErrHeadTooLarge): // another connection would have the same limit
 		return classifyUnbuildable(err)
 	case errors.Is(err, h2.ErrCrowded):
-		h.t.stopSharing()
 		return before(ruleOutlived, classCrowded, err.Error())
 	}
+	h.t.learnLimit(h.conn)
 	h.discard()
 	// Of the requests that were to share a new connection, only the one that dialled counts against the lane.
 	return classifyUnsent(err, h.proven.Load() || h.joined)
@@ -95,8 +98,9 @@ func (h *hand) streamFailed(ctx context.Context, err error) delivery.Outcome {
 	case wasReset && reset.Code == http2.ErrCodeHTTP11Required, unprocessed && away.Code == http2.ErrCodeHTTP11Required:
 		h.t.http1Only.Store(true)
 		return classifyRefused(ruleResent, classHTTP11Required)
-	case unprocessed && h.t.spec.ShareConns && away.Code == http2.ErrCodeNo && away.Served:
+	case unprocessed && h.t.spec.ShareConns && away.Code == http2.ErrCodeNo && away.Served > 0:
 		// Servers retire a connection after so many requests. On a shared one, some are always on their way by then.
+		h.t.learnLimit(h.conn)
 		return classifyRefused(ruleResent, classGoAway)
 	case unprocessed:
 		return classifyRefused(ruleRefused, classGoAway)

@@ -7,13 +7,15 @@ import (
 )
 
 // aloneTime is how long a target gives each request a connection of its own after sharing has done harm: a connection
-// was lost with requests on it, or uploads were in each other's way.
+// was lost with requests on it, or it sends payloads that would be in each other's way. A learnt limit lasts as long.
 const aloneTime = 10 * time.Minute
 
 // sharing is a target's state for Spec.ShareConns. The target's lock guards it.
 type sharing struct {
 	inUse      []*conn // over HTTP/2, and reserved by at least one attempt
 	aloneUntil time.Time
+	limit      int // how many requests the receiver takes on one connection; counts until limitUntil
+	limitUntil time.Time
 	offered    bool          // the last connection that was made speaks HTTP/2
 	dialTurn   chan struct{} // capacity 1; made once it is needed
 }
@@ -22,6 +24,22 @@ func (t *Target) stopSharing() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.sharing.aloneUntil = t.a.opt.Now().Add(aloneTime)
+}
+
+// learnLimit is called when an attempt was too late for a connection. Many servers retire one after so many requests,
+// and each attempt beyond that has to be made again.
+func (t *Target) learnLimit(c *conn) {
+	away := c.h2.GoAway()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if away == nil || c.taught {
+		return
+	}
+	s, now, limit := &t.sharing, t.a.opt.Now(), away.Served
+	if now.Before(s.limitUntil) && c.taken <= s.limit {
+		limit = min(limit, s.limit/2) // a server that takes what is on its way hides its real limit
+	}
+	c.taught, s.limit, s.limitUntil = true, limit, now.Add(aloneTime)
 }
 
 // join reserves a place on a connection that is in use, or returns nil.
@@ -35,8 +53,10 @@ func (t *Target) join(now time.Time) *conn {
 		return nil
 	}
 	for _, c := range t.sharing.inUse {
-		if now.Sub(c.born) < LifeTime && c.h2.Reserve() {
+		usedUp := c.taken >= t.sharing.limit && now.Before(t.sharing.limitUntil)
+		if !usedUp && now.Sub(c.born) < LifeTime && c.h2.Reserve() {
 			c.guests++
+			c.taken++
 			return c
 		}
 	}
@@ -52,6 +72,7 @@ func (t *Target) offer(c *conn) {
 	defer t.mu.Unlock()
 	if t.sharing.offered = c.h2 != nil; c.h2 != nil {
 		t.sharing.inUse = append(t.sharing.inUse, c)
+		c.taken++
 	}
 }
 
@@ -72,7 +93,8 @@ func (t *Target) leaveLocked(c *conn) bool {
 func (t *Target) awaitDialTurn(ctx context.Context) (shared bool, done func()) {
 	t.mu.Lock()
 	s := &t.sharing
-	likely := s.offered && !t.a.opt.Now().Before(s.aloneUntil)
+	now := t.a.opt.Now()
+	likely := s.offered && !now.Before(s.aloneUntil) && (s.limit > 1 || !now.Before(s.limitUntil))
 	if likely && s.dialTurn == nil {
 		s.dialTurn = make(chan struct{}, 1)
 	}

@@ -193,6 +193,40 @@ func TestRoutineGoAway(t *testing.T) {
 	if words["delivered "] != 1 || words["resend "+classGoAway] != 2 || words["resend "+classIdleClosed] != 1 || target.Stats().Open != 0 {
 		t.Errorf("%v, %+v", words, target.Stats())
 	}
+	for _, c := range claimAll(t, target, 3) {
+		defer c.Release()
+	}
+	if open := target.Stats().Open; open != 3 {
+		t.Errorf("%d connections for 3 requests to a server that takes one on each", open)
+	}
+}
+
+// A burst of small payloads waits for the window of its connection, which is 64 KiB in Node.js.
+func TestSmallPayloadsShareASmallWindow(t *testing.T) {
+	var conns atomic.Int32
+	s := serveTLS(t, accept, counting(&conns), func(s *httptest.Server) {
+		s.Config.HTTP2 = &http.HTTP2Config{MaxReceiveBufferPerConnection: 64 << 10}
+	})
+	target := openWith(t, trusting(s), Spec{URL: s.URL, ShareConns: true})
+	m := message()
+	m.Payload = make([]byte, 16<<10)
+	var running []<-chan delivery.Outcome
+	for _, conn := range claimAll(t, target, 64) {
+		running = append(running, begin(t.Context(), conn, m))
+	}
+	for _, done := range running {
+		if o := <-done; o.SideEffect != policy.Published || conns.Load() != 1 {
+			t.Fatalf("%d connections, %+v", conns.Load(), o)
+		}
+	}
+}
+
+func TestLossNamesTheGoAway(t *testing.T) {
+	r := deliverytest.NewFrameReceiver(t, false, deliverytest.GoAway(0, http2.ErrCodeEnhanceYourCalm))
+	o := send(t, openWith(t, Options{AllowLoopback: true, Roots: r.Roots()}, Spec{URL: r.URL()}), message(), time.Minute)
+	if !is(o, "HTTP_H3", policy.Unknown, policy.MessageRetriable, classReset) || !strings.Contains(o.Evidence.Detail, "ENHANCE_YOUR_CALM") {
+		t.Errorf("%+v", o)
+	}
 }
 
 // TestQuietConnection: a slow receiver answers pings and keeps its connection. A dead one gets no further request.

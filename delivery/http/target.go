@@ -58,7 +58,11 @@ type conn struct {
 	proven atomic.Bool // its peer has answered a request on it
 	order  ring.Ring   // its place in the adapter's idleOrder
 	idle   idleState
-	guests int // HTTP/2: attempts that use it beside the first; under the target's lock
+
+	// Only for sharing, under the target's lock.
+	guests int  // attempts that use it beside the first
+	taken  int  // reservations so far
+	taught bool // its GOAWAY has set the target's limit
 
 	// HTTP/1 only.
 	broken  bool

@@ -26,6 +26,9 @@ const (
 	quietTime = time.Second
 )
 
+// LargeBytes is the size above which a payload would hold up the others that wait for the connection's window.
+const LargeBytes = 32 << 10
+
 // Reasons why Open wrote nothing.
 var (
 	// ErrRetired means that the connection has ended, or takes no further request.
@@ -57,7 +60,7 @@ type Conn struct {
 	mu        sync.Mutex
 	streams   map[uint32]*Stream
 	reserved  int
-	uploading int // streams that have waited for the connection's window
+	uploading int // large payloads that wait for the connection's window
 	nextID    uint32
 	peer      settings
 	window    int64 // what may still be sent on the connection
@@ -69,11 +72,13 @@ type Conn struct {
 
 	quietSince time.Time // the first request since the peer last said anything; zero without one
 	pingedAt   time.Time // zero unless a ping is unanswered
+	fullSince  time.Time // when the connection's window was used up; zero while it is open
 
 	retired    bool
 	abandoned  bool // a request was given up, and part of it may not have left yet
 	blamed     bool // a request has failed for the whole connection
 	wantsHTTP1 bool
+	goAway     *GoAwayError // the last one
 	writeErr   error
 	closed     bool
 }
@@ -110,7 +115,7 @@ func New(ctx context.Context, socket net.Conn, o Options) (*Conn, error) {
 func (c *Conn) Reserve() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.retired || c.users() >= int(c.peer.streams) || c.users() > 0 && (c.uploading > 0 || !c.responsive()) {
+	if c.retired || c.users() >= int(c.peer.streams) || c.users() > 0 && (c.congested() || !c.responsive()) {
 		return false
 	}
 	c.reserved++
@@ -140,6 +145,13 @@ func (c *Conn) Retired() bool {
 	return c.retired
 }
 
+// GoAway returns the peer's last GOAWAY, or nil.
+func (c *Conn) GoAway() *GoAwayError {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.goAway
+}
+
 // WantsHTTP1 reports whether the peer has said HTTP_1_1_REQUIRED.
 func (c *Conn) WantsHTTP1() bool {
 	c.mu.Lock()
@@ -150,6 +162,11 @@ func (c *Conn) WantsHTTP1() bool {
 // The methods below need mu.
 
 func (c *Conn) users() int { return c.reserved + len(c.streams) }
+
+// congested reports whether a payload would wait long for the window. A burst of small ones fills it only briefly.
+func (c *Conn) congested() bool {
+	return c.uploading > 0 || !c.fullSince.IsZero() && c.opt.Now().Sub(c.fullSince) >= quietTime
+}
 
 // responsive tells a slow receiver from a dead connection, which would swallow every request until the first times out.
 func (c *Conn) responsive() bool {

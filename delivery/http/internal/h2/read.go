@@ -78,6 +78,8 @@ func (r *reader) run() {
 		}
 		switch {
 		case err == nil:
+		case c.goAway != nil && c.goAway.Code != http2.ErrCodeNo: // all that nginx says of a header that is too long
+			c.end(fmt.Errorf("%w after %s", ErrLost, c.goAway.Error()))
 		case c.writeErr != nil:
 			c.end(c.writeErr)
 		case r.lost:
@@ -166,6 +168,7 @@ func (c *Conn) onWindow(s *Stream, f *http2.WindowUpdateFrame) error {
 		return nil
 	}
 	if c.window <= 0 {
+		c.fullSince = time.Time{}
 		for _, s := range c.streams {
 			s.signal()
 		}
@@ -189,10 +192,11 @@ func (c *Conn) onReset(s *Stream, code http2.ErrCode) {
 
 func (c *Conn) onGoAway(f *http2.GoAwayFrame) {
 	c.retired, c.wantsHTTP1 = true, c.wantsHTTP1 || f.ErrCode == http2.ErrCodeHTTP11Required
+	c.goAway = &GoAwayError{Code: f.ErrCode, Served: int(min(f.LastStreamID+1, c.nextID) / 2)}
 	for id, s := range c.streams {
 		if id > f.LastStreamID {
 			s.reset = true
-			s.fail(&GoAwayError{Code: f.ErrCode, Served: f.LastStreamID > 0})
+			s.fail(c.goAway)
 		}
 	}
 	c.closeIfDone()

@@ -17,7 +17,7 @@ func (e *ResetError) Error() string { return fmt.Sprintf("RST_STREAM with %v", e
 // GoAwayError means that the peer is closing the connection, and promises that it did not process the request.
 type GoAwayError struct {
 	Code   http2.ErrCode
-	Served bool // it did take earlier ones
+	Served int // how many requests of the connection it has taken
 }
 
 func (e *GoAwayError) Error() string { return fmt.Sprintf("GOAWAY with %v", e.Code) }
@@ -44,10 +44,11 @@ const (
 // Stream is one request. One goroutine uses it, and must call Close.
 type Stream struct {
 	Progress
-	c    *Conn
-	id   uint32
-	rest []byte        // of the payload
-	wake chan struct{} // capacity 1
+	c     *Conn
+	id    uint32
+	rest  []byte // of the payload
+	large bool
+	wake  chan struct{} // capacity 1
 
 	// Guarded by the connection's mu.
 	window    int64
@@ -72,7 +73,7 @@ func (c *Conn) Open(ctx context.Context, head *Head, payload []byte, gate func()
 		return nil, err
 	}
 	defer c.releaseWriter()
-	s := &Stream{c: c, rest: payload, wake: make(chan struct{}, 1), bodyRoom: c.opt.MaxBody}
+	s := &Stream{c: c, rest: payload, large: len(payload) > LargeBytes, wake: make(chan struct{}, 1), bodyRoom: c.opt.MaxBody}
 	c.mu.Lock()
 	err := c.admits(head, len(payload))
 	c.mu.Unlock()
@@ -101,7 +102,7 @@ func (c *Conn) admits(head *Head, size int) error {
 		return ErrRetired
 	case head.size > uint64(c.peer.headBytes):
 		return ErrHeadTooLarge
-	case c.uploading > 0 && int64(size) > c.window:
+	case c.uploading > 0 && size > LargeBytes:
 		return ErrCrowded
 	}
 	return nil

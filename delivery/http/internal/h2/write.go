@@ -59,7 +59,10 @@ func (s *Stream) send(ctx context.Context, head *Head) {
 	n := max(min(int64(len(s.rest)), s.window, c.window, writeBytes), 0)
 	s.window -= n
 	c.window -= n
-	s.setUploading(int64(len(s.rest))-n > c.window)
+	s.setUploading(s.large && int64(len(s.rest))-n > c.window)
+	if n > 0 && c.window == 0 {
+		c.fullSince = c.opt.Now()
+	}
 	c.mu.Unlock()
 
 	b = appendData(b, s.id, s.rest[:n], int(n) == len(s.rest))
