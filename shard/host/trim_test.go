@@ -221,8 +221,12 @@ func TestLongerRetentionStopsRemoval(t *testing.T) {
 		const n = 20 * trimPage
 		r.submit("a", n, nil)
 		r.until("all are delivered", time.Minute, func() bool { return r.lane("a").Counts.Terminal[0] == n })
+		elapse(time.Hour - 2*time.Minute)
+		r.log.mu.Lock()
+		r.log.delay = func() time.Duration { return 300 * time.Millisecond } // or removal may be over between two looks
+		r.log.mu.Unlock()
 		c := r.countTrims()
-		r.until("removal begins", 2*time.Hour, func() bool { r.log.mu.Lock(); defer r.log.mu.Unlock(); return c.removed > 0 })
+		r.until("removal begins", 5*time.Minute, func() bool { r.log.mu.Lock(); defer r.log.mu.Unlock(); return c.removed > 0 })
 		r.destination("a", set(24*time.Hour))
 		elapse(time.Second)
 		left := r.lane("a").Counts.Terminal[0]
