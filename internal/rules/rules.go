@@ -96,8 +96,6 @@ const (
 	CapitalsInNames Rule = 9
 	// Platform adds the labels, quotas and deletion of namespaces, and capitals in their names and those of destinations.
 	Platform Rule = 9
-	// SignatureFormats adds webhook signatures that a node of an earlier release would leave out.
-	SignatureFormats Rule = 9
 	// ResourceObservations stores with a lane's target what its server lacks, and lets its identity move while the data stays.
 	ResourceObservations Rule = 9
 	// SpentIDs tells adapters about earlier attempts, so that they can replace a deduplication ID that a broker has spoilt.
