@@ -16,9 +16,8 @@
 // a connection only where its loss would leave none of them waiting for an operator (share.go).
 //
 // The adapter never resends: a request is bound to one connection, follows no redirect and uses a proxy only as a
-// tunnel. Secrets appear in no error, log or evidence. Private
-// addresses are refused by the address that is actually dialled (for proxies, see delivery/internal/egress). The rules
-// of package delivery apply too.
+// tunnel. Secrets appear in no error, log or evidence. Private addresses are refused by the address that is actually
+// dialled (for proxies, see delivery/internal/egress). The rules of package delivery apply too.
 //
 // Start with target.go for connections, wire.go for the gate, send.go and exchange.go for one request, and rules.go for
 // what a response means.
