@@ -13,7 +13,7 @@
 // handed out, right before the first byte, and every second.
 //
 // Over HTTP/2 a request is a stream of internal/h2, which checks the gate in the wire's place (http2.go). Requests share
-// a connection only where its loss would leave none of them waiting for an operator (share.go).
+// a connection only where the destination retries uncertain attempts, since its loss makes them all uncertain (share.go).
 //
 // The adapter never resends: a request is bound to one connection, follows no redirect and uses a proxy only as a
 // tunnel. Secrets appear in no error, log or evidence. Private addresses are refused by the address that is actually

@@ -2,6 +2,7 @@ package webhook
 
 import (
 	"context"
+	"math"
 	"slices"
 	"time"
 )
@@ -20,6 +21,14 @@ type sharing struct {
 	dialTurn   chan struct{} // capacity 1; made once it is needed
 }
 
+// most returns how many requests one connection may carry in all.
+func (s *sharing) most(now time.Time) int {
+	if now.Before(s.limitUntil) {
+		return s.limit
+	}
+	return math.MaxInt
+}
+
 func (t *Target) stopSharing() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -36,8 +45,8 @@ func (t *Target) learnLimit(c *conn) {
 		return
 	}
 	s, now, limit := &t.sharing, t.a.opt.Now(), away.Served
-	if now.Before(s.limitUntil) && c.taken <= s.limit {
-		limit = min(limit, s.limit/2) // a server that takes what is on its way hides its real limit
+	if most := s.most(now); c.taken <= most {
+		limit = min(limit, most/2) // a server that takes what is on its way hides its real limit
 	}
 	c.taught, s.limit, s.limitUntil = true, limit, now.Add(aloneTime)
 }
@@ -53,8 +62,7 @@ func (t *Target) join(now time.Time) *conn {
 		return nil
 	}
 	for _, c := range t.sharing.inUse {
-		usedUp := c.taken >= t.sharing.limit && now.Before(t.sharing.limitUntil)
-		if !usedUp && now.Sub(c.born) < LifeTime && c.h2.Reserve() {
+		if c.taken < t.sharing.most(now) && now.Sub(c.born) < LifeTime && c.h2.Reserve() {
 			c.guests++
 			c.taken++
 			return c
@@ -94,7 +102,7 @@ func (t *Target) awaitDialTurn(ctx context.Context) (shared bool, done func()) {
 	t.mu.Lock()
 	s := &t.sharing
 	now := t.a.opt.Now()
-	likely := s.offered && !now.Before(s.aloneUntil) && (s.limit > 1 || !now.Before(s.limitUntil))
+	likely := s.offered && !now.Before(s.aloneUntil) && s.most(now) > 1
 	if likely && s.dialTurn == nil {
 		s.dialTurn = make(chan struct{}, 1)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -198,6 +199,28 @@ func TestRoutineGoAway(t *testing.T) {
 	}
 	if open := target.Stats().Open; open != 3 {
 		t.Errorf("%d connections for 3 requests to a server that takes one on each", open)
+	}
+}
+
+// A server that finishes what was on its way reports more than its real limit, so keeping to that is not enough.
+func TestLimitHalvesWhileRequestsComeTooLate(t *testing.T) {
+	retire := func(s *deliverytest.Stream) (bool, error) {
+		err := s.Framer.WriteGoAway(7, http2.ErrCodeNo, nil)
+		for s.ID = 1; s.ID <= 7; s.ID += 2 {
+			err = errors.Join(err, s.Head(200, true))
+		}
+		return true, err
+	}
+	c, ignore := newClock(), deliverytest.IgnoreFrames
+	r := deliverytest.NewFrameReceiver(t, false, ignore, ignore, ignore, ignore, retire)
+	target := openWith(t, Options{AllowLoopback: true, Roots: r.Roots(), Now: c.now}, Spec{URL: r.URL(), ShareConns: true})
+	target.sharing.limit, target.sharing.limitUntil = 6, c.now().Add(aloneTime)
+	sendAll(t, claimAll(t, target, 5))
+	if got := target.sharing.most(c.now()); got != 3 {
+		t.Errorf("the limit is %d after the fifth of six requests was refused, want 3", got)
+	}
+	if got := target.sharing.most(c.now().Add(aloneTime)); got != math.MaxInt {
+		t.Errorf("the limit is still %d after %s", got, aloneTime)
 	}
 }
 

@@ -61,7 +61,7 @@ type conn struct {
 
 	// Only for sharing, under the target's lock.
 	guests int  // attempts that use it beside the first
-	taken  int  // reservations so far
+	taken  int  // reservations so far; an unused one only retires the connection earlier
 	taught bool // its GOAWAY has set the target's limit
 
 	// HTTP/1 only.
