@@ -2,7 +2,6 @@ package replication
 
 import (
 	"errors"
-	"fmt"
 	"sync"
 
 	"github.com/klauspost/compress/zstd"
@@ -80,13 +79,13 @@ func decodeCompressed(packed []byte, e *Entry) error {
 	}
 	for len(rest) > 0 {
 		c, n := protowire.ConsumeBytes(rest[1:])
-		switch {
-		case rest[0] != commandTag || n < 0:
+		if rest[0] != commandTag || n < 0 {
 			return errors.New("holds something other than commands")
-		case len(e.Commands) == maxDecodedCommands:
-			return fmt.Errorf("more than %d commands", maxDecodedCommands)
 		}
-		e.Commands, rest = append(e.Commands, c), rest[1+n:]
+		if err := decodeCommand(c, e); err != nil {
+			return err
+		}
+		rest = rest[1+n:]
 	}
 	return nil
 }

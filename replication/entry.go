@@ -178,16 +178,20 @@ func decodeField(rest []byte, field protowire.Number, wire protowire.Type, e *En
 		return 0, protowire.ParseError(n)
 	}
 	if field == fieldCommands {
-		if len(e.Commands) == maxDecodedCommands {
-			return 0, fmt.Errorf("more than %d commands", maxDecodedCommands)
-		}
-		e.Commands = append(e.Commands, v)
-		return n, nil
+		return n, decodeCommand(v, e)
 	}
 	if field == fieldCompressed {
 		return n, decodeCompressed(v, e)
 	}
 	return n, decodeNodeID(v, e)
+}
+
+func decodeCommand(v []byte, e *Entry) error {
+	if len(e.Commands) == maxDecodedCommands {
+		return fmt.Errorf("more than %d commands", maxDecodedCommands)
+	}
+	e.Commands = append(e.Commands, v)
+	return nil
 }
 
 func decodeNodeID(v []byte, e *Entry) error {

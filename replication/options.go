@@ -224,7 +224,7 @@ type Options struct {
 	// Default: no such limit.
 	LogBytes uint64
 	// MayCompress reports whether every replica can read a compressed entry, which released versions cannot. It is asked
-	// for each entry with large commands, from one goroutine at a time. Default: never.
+	// for entries with large commands, from one goroutine at a time, and must not go back to false. Default: never.
 	MayCompress func() bool
 }
 

@@ -59,6 +59,7 @@ type proposer struct {
 	hurry   func() // tells the transport that entries follow
 
 	mayCompress func() bool // nil: never
+	compresses  bool        // mayCompress has said yes
 
 	flights  [MaxEntriesInFlight]*flight
 	free     chan *flight
@@ -120,7 +121,11 @@ func (p *proposer) handOver(f *flight) {
 	f.settled = false
 	f.mu.Unlock()
 	var data []byte
-	if f.worthCompressing() && p.mayCompress != nil && p.mayCompress() {
+	worth := f.worthCompressing()
+	if worth && !p.compresses && p.mayCompress != nil {
+		p.compresses = p.mayCompress()
+	}
+	if worth && p.compresses {
 		data = f.appendCompressed(appendHeader(nil, p.stamp(), p.nodeID, p.bootID))
 	} else {
 		data = f.appendCommands(appendHeader(make([]byte, 0, headerBytes+f.bytes), p.stamp(), p.nodeID, p.bootID))
