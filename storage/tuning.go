@@ -101,6 +101,9 @@ func tuneStateTables(o *pebble.Options) {
 		o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 		o.Levels[i].Compression = func() *sstable.CompressionProfile { return payloadCompression }
 	}
+	// Blob files take their block size from the level for which they are written. Payloads compress better when
+	// more of them share a block, at the price of a dearer single read.
+	o.Levels[0].BlockSize = 32 << 10
 	o.Levels[len(o.Levels)-1].Compression = func() *sstable.CompressionProfile { return block.BalancedCompression }
 }
 
