@@ -99,28 +99,31 @@ func (c loadedCluster) audit() {
 	}
 }
 
-// stopAndCompareControl stops all nodes and compares the control group on disk, since the released digest operation
-// covers shards only. If the nodes stopped at different entries, they run once more.
-func (c loadedCluster) stopAndCompareControl(p program) {
+// compareControlAndStop compares the control group, stops all nodes and verifies their directories. Every node must run
+// the current build, where the digest operation also starts a comparison of the control group. Nodes that stop together
+// hand leaderships over, so only some of the directories may be at the same entry.
+func (c loadedCluster) compareControlAndStop(p program) {
 	c.t.Helper()
-	c.Use(string(p))
+	began := time.Now()
 	eventually(c.t, func() error {
-		for _, m := range c.Members() {
-			must(c.t, m.Signal(syscall.SIGTERM))
+		compareShards(c.t, c.Cluster)
+		view, err := c.Admin.Cluster().GetCluster(step(c.t), &sealanev1.GetClusterRequest{})
+		control := view.GetCluster().GetControlGroup()
+		if err == nil && (control.GetVerifiedAt().AsTime().Before(began) || control.GetDiverged() || control.GetTrouble() != "") {
+			err = fmt.Errorf("the control group was not found equal since %s: %v", began, control)
 		}
-		byIndex, distinct := map[uint64]string{}, map[string]bool{}
-		for _, m := range c.Members() {
-			must(c.t, m.AwaitEnd(step(c.t)))
-			control := p.verify(c.t, m.Dir).Groups[0]
-			if other, ok := byIndex[control.DurableApplied]; control.Digest == "" || ok && other != control.Digest {
-				c.t.Fatalf("%s has %+v, another node the digest %s", m.ID, control, other)
-			}
-			byIndex[control.DurableApplied], distinct[control.Digest] = control.Digest, true
-		}
-		if len(distinct) == 1 {
-			return nil
-		}
-		must(c.t, c.Start(step(c.t)))
-		return fmt.Errorf("the digests of the control group differ; by index: %v", byIndex)
+		return err
 	})
+	for _, m := range c.Members() {
+		must(c.t, m.Signal(syscall.SIGTERM))
+	}
+	byIndex := map[uint64]string{}
+	for _, m := range c.Members() {
+		must(c.t, m.AwaitEnd(step(c.t)))
+		control := p.verify(c.t, m.Dir).Groups[0]
+		if other, ok := byIndex[control.DurableApplied]; control.Digest == "" || ok && other != control.Digest {
+			c.t.Fatalf("%s has %+v, another node the digest %s", m.ID, control, other)
+		}
+		byIndex[control.DurableApplied] = control.Digest
+	}
 }

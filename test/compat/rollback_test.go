@@ -42,7 +42,7 @@ func testHeldUpgradeAndRollback(t *testing.T, r release) {
 	awaitVersion(t, c.Cluster, rules.Newest)
 	c.workAndCompare()
 	c.audit()
-	c.stopAndCompareControl(current)
+	c.compareControlAndStop(current)
 
 	// A restored node has no log to send, so a node that joins it receives every group as a snapshot.
 	flags := map[program][]string{current: {"--hold-upgrade"}}

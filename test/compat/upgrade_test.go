@@ -41,7 +41,7 @@ func testRollingUpgrade(t *testing.T, r release) {
 	if nodes := view.GetCluster().GetNodes(); len(nodes) != 3 {
 		t.Errorf("the released node was registered: %v", nodes)
 	}
-	c.stopAndCompareControl(current)
+	c.compareControlAndStop(current)
 	for _, m := range c.Members() {
 		c.checkDirectoryRefused(m, released)
 	}
@@ -90,7 +90,7 @@ func testKillDuringUpgrade(t *testing.T, r release) {
 	awaitVersion(t, c.Cluster, rules.Newest)
 	c.workAndCompare()
 	c.audit()
-	c.stopAndCompareControl(current)
+	c.compareControlAndStop(current)
 }
 
 // launchStalled starts a node with the stalls set on all nodes. It gets its own as soon as its fault endpoint listens,
