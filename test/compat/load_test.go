@@ -18,7 +18,9 @@ import (
 // subscription of each type.
 type loadedCluster struct {
 	*robustness.Run
-	t *testing.T
+	t        *testing.T
+	release  program
+	upgraded map[string]bool // the nodes that do not run the release
 }
 
 func startLoadedCluster(t *testing.T, r release) loadedCluster {
@@ -28,6 +30,7 @@ func startLoadedCluster(t *testing.T, r release) loadedCluster {
 	})
 	must(t, err)
 	t.Cleanup(func() { must(t, run.Close()) })
+	run.Load.Reorders.Store(true)
 	logOnFailure(t, run.Cluster)
 	awaitVersion(t, run.Cluster, r.version)
 	if r.version.Has(rules.Streams) {
@@ -36,7 +39,7 @@ func startLoadedCluster(t *testing.T, r release) loadedCluster {
 			Groups: 1, Consumers: 2, Lease: 6 * time.Second, KillEvery: 201, Mirror: true,
 		}))
 	}
-	c := loadedCluster{run, t}
+	c := loadedCluster{run, t, r.binary(t), map[string]bool{}}
 	c.workAndCompare()
 	return c
 }
@@ -46,12 +49,20 @@ func (c loadedCluster) replace(m *robustness.Member, p program, flags ...string)
 	c.t.Helper()
 	c.t.Logf("%s restarting %s as %s %v", time.Now().Format("15:04:05.000"), m.ID, p, flags)
 	c.Use(string(p), flags...)
+	c.Load.Reorders.Store(true)
 	must(c.t, c.Restart(step(c.t), m))
+	c.runs(m, p)
 	// With one shard led by each node, each build applies what the other proposed.
 	for shard, leader := range c.Members() {
 		must(c.t, c.Transfer(step(c.t), uint32(shard), leader.ID))
 	}
 	c.workAndCompare()
+}
+
+// runs records a node's binary. Once none is the release, the audit checks the order within calls too.
+func (c loadedCluster) runs(m *robustness.Member, p program) {
+	c.upgraded[m.ID] = p != c.release
+	c.Load.Reorders.Store(slices.ContainsFunc(c.Members(), func(m *robustness.Member) bool { return !c.upgraded[m.ID] }))
 }
 
 func (c loadedCluster) workAndCompare() {

@@ -77,6 +77,7 @@ func testKillDuringUpgrade(t *testing.T, r release) {
 	c.replace(c.Member("n2"), current)
 	down := c.Member("n3")
 	must(t, c.Terminate(step(t), down))
+	c.runs(down, current)
 	for _, point := range []string{fault.PointUpgradeMarked, fault.PointUpgradeShard} {
 		c.launchStalled(down, map[string]fault.Pause{point: {For: -1}})
 		down = awaitStall(t, c.Cluster, point)

@@ -62,6 +62,9 @@ type Load struct {
 	// Most is the number of messages to submit; 0 is unlimited.
 	Most uint64
 	Seed uint64
+	// Reorders is set while a released node runs. Such a node can reorder the items of one call during a leadership
+	// change (docs/guarantees.md), so those items are recorded as if they had been submitted separately.
+	Reorders atomic.Bool
 
 	next     atomic.Uint64
 	maybe    atomic.Uint64 // submits that ended without a verdict, most of which were repeated

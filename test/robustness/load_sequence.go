@@ -23,12 +23,16 @@ func (l *Load) sequence(giveUp context.Context, to streamer, random *rand.Rand, 
 	pipe := to.Stream(giveUp)
 	defer pipe.Close()
 	first, template := l.message(random, stream, n)
+	reordered := l.Reorders.Load()
 	for i := range stream.Sequence {
 		m, s := first, template
 		m.IdempotencyKey = fmt.Sprintf("%s-%d", first.IdempotencyKey, i)
 		s.Key, s.Sequence, s.Item = m.IdempotencyKey, n, i
 		err := pipe.Submit(m, func(a client.Accepted, err error) {
 			s.Ended, s.MessageID, s.Position = time.Now(), a.MessageID, a.Position
+			if reordered || l.Reorders.Load() {
+				s.Sequence = 0
+			}
 			if err != nil {
 				l.fail(err)
 				s.Verdict, s.Why = WasNotAccepted, err.Error()
