@@ -27,7 +27,7 @@ import (
 //	503  a leader whose disk hangs stays leader                     a deadline on log writes                   storage: TestLogWriteDeadline
 //	614  a failing log keeps winning elections                      the first failure is fatal                 TestNothingIsAcknowledgedAfterALogFailure; storage: TestSyncErrorIsFatal
 //	661  a vote is written in two steps                             one batch                                  storage: TestVoteIsAtomic
-//	612  the stock pipeline wedges a follower                       no pipeline                                peer: TestNoPipeline
+//	612  the stock pipeline wedges a follower                       no pipeline                                TestTransportIsShielded; peer: TestNoPipeline
 //	498  futures never return after a shutdown                      contexts, linger, abandon                  TestAbandonedFuture, TestCloseWhileProposing, TestChangeThatIsNeverAnswered
 //	603  VerifyLeader confirms a deposed leader                     a read takes an entry                      TestDeposedLeaderConfirmsNoRead, TestReadIndexIsNeverOld
 //	     RestoreCommittedLogs loses the configuration               never enabled                              TestRestoreCommittedLogsStaysOff
@@ -44,7 +44,7 @@ import (
 //	     followers notice a lost leader after one to three timeouts watchLeader                                TestElectionTimes
 //	     "unexpected command" in an error is a granted pre-vote     no such text                               TestLoopbackHasNoPeers; peer
 //	     truncation overtakes the reading of entries to send        what is gone is marked, and not sent       TestTruncatedEntriesAreNotSent
-//	     a follower applies entries that no append has compared     an append tells of its own commits only    peer: TestCommitsStayWithinAnAppend
+//	     a follower applies entries that no append has compared     an append tells of its own commits only    TestAppendLoadsOnlyWhatItSends; peer: TestCommitsStayWithinAnAppend
 //	     a shutdown waits for the whole of a state that comes in    Interrupt ends it                          peer: TestInterruptedSnapshots
 
 // RestoreCommittedLogs, new in hashicorp/raft 1.8, needs both the setting and support in the log store. Neither is

@@ -16,7 +16,7 @@ type hookedTransport struct {
 	hanging   atomic.Int64
 	delayed   chan raft.RPC // see delayIncoming
 	stopDelay chan struct{}
-	// hook, if set, sees every call except pipelined appends. call sends it and waits for the answer.
+	// hook, if set, sees every call. call sends it and waits for the answer.
 	hook atomic.Pointer[func(kind string, to raft.ServerID, call func() error) error]
 }
 
@@ -34,13 +34,6 @@ func (h *hookedTransport) through(kind string, to raft.ServerID, call func() err
 		return (*hook)(kind, to, call)
 	}
 	return call()
-}
-
-func (h *hookedTransport) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddress) (raft.AppendPipeline, error) {
-	if h.hook.Load() != nil {
-		return nil, raft.ErrPipelineReplicationNotSupported
-	}
-	return h.InmemTransport.AppendEntriesPipeline(id, to)
 }
 
 func (h *hookedTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, in *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) error {

@@ -38,6 +38,10 @@ type spyTransport struct {
 
 func (s *spyTransport) SetHeartbeatHandler(func(raft.RPC)) { s.handlers.Add(1) }
 
+func (s *spyTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
+	return nil, nil
+}
+
 func (s *spyTransport) Close() error {
 	s.closed.Add(1)
 	return nil
@@ -54,6 +58,9 @@ func TestTransportIsShielded(t *testing.T) {
 	closeGroup(t, g)
 	if spy.handlers.Load() != 0 || spy.closed.Load() != 0 {
 		t.Fatalf("heartbeat handler set %d times, transport closed %d times", spy.handlers.Load(), spy.closed.Load())
+	}
+	if _, err := (shield{inner: spy}).AppendEntriesPipeline("n2", "n2"); !errors.Is(err, raft.ErrPipelineReplicationNotSupported) {
+		t.Errorf("the transport's pipeline is offered: %v", err)
 	}
 }
 

@@ -72,37 +72,14 @@ func (t loadingTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress,
 	size := 0
 	for i, e := range in.Entries {
 		if size += dataBytes(e); i > 0 && size > t.maxBytes {
-			// Beyond the last entry sent, the follower may have an old leader's entries, which it must not commit.
-			in.Entries, in.LeaderCommitIndex = in.Entries[:i], min(in.LeaderCommitIndex, e.Index-1)
+			in.Entries = in.Entries[:i]
 			break
 		}
 		if in.Entries[i], err = t.log.load(e); err != nil {
 			return err
 		}
 	}
+	// Beyond the last entry sent, the follower may have an old leader's entries, which it must not commit.
+	in.LeaderCommitIndex = min(in.LeaderCommitIndex, in.PrevLogEntry+uint64(len(in.Entries)))
 	return t.Transport.AppendEntries(id, to, in, out)
-}
-
-func (t loadingTransport) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddress) (raft.AppendPipeline, error) {
-	p, err := t.Transport.AppendEntriesPipeline(id, to)
-	if err != nil {
-		return nil, err
-	}
-	return loadingPipeline{p, t.log}, nil
-}
-
-// loadingPipeline does not cut, since Raft would not send the rest until the next write.
-type loadingPipeline struct {
-	raft.AppendPipeline
-	log lazyLog
-}
-
-func (p loadingPipeline) AppendEntries(in *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) (
-	_ raft.AppendFuture, err error) {
-	for i, e := range in.Entries {
-		if in.Entries[i], err = p.log.load(e); err != nil {
-			return nil, err
-		}
-	}
-	return p.AppendPipeline.AppendEntries(in, out)
 }

@@ -36,6 +36,10 @@ func TestAppendLoadsOnlyWhatItSends(t *testing.T) {
 	if !errors.Is(err, ErrNoPeers) || len(in.Entries) != 3 || in.LeaderCommitIndex != 3 {
 		t.Fatalf("sent %d entries with commit index %d, want 3 and 3: %v", len(in.Entries), in.LeaderCommitIndex, err)
 	}
+	empty := &raft.AppendEntriesRequest{PrevLogEntry: 3, LeaderCommitIndex: 10}
+	if err := (loadingTransport{newLoopback("n1"), log, lazyBytes}).AppendEntries("n2", "n2", empty, nil); empty.LeaderCommitIndex != 3 {
+		t.Errorf("an empty append after entry 3 has commit index %d: %v", empty.LeaderCommitIndex, err)
+	}
 	for _, e := range in.Entries {
 		if !bytes.Equal(e.Data, largeEntry(e.Index, 1).Data) || e.Extensions != nil {
 			t.Errorf("entry %d differs from the stored one", e.Index)

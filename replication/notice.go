@@ -22,7 +22,7 @@ const (
 //
 // A notice is an ordinary append without entries. It names the last entry that the follower has confirmed in this
 // term and commits nothing beyond it: Raft's follower takes any tail up to the commit index as committed, compared or
-// not. A notice is sent once; if it is lost, or the transport pipelines appends, Raft's own timer remains.
+// not. A notice is sent once; if it is lost, Raft's own timer remains.
 type commitNotifier struct {
 	Transport
 	// committed returns the commit index, or 0 unless this replica still leads in term.

@@ -126,7 +126,7 @@ func (c Class) String() string {
 
 // Transport carries Raft's messages between the replicas of one group. Pre-vote is required. A heartbeat must travel
 // like any other append: Raft's separate heartbeat handler can make replicas diverge, and is never passed on (see
-// hashicorp/raft#695). The owner closes the transport, after Group.Close.
+// hashicorp/raft#695). Its pipeline is not used. The owner closes the transport, after Group.Close.
 type Transport interface {
 	raft.Transport
 	raft.WithPreVote

@@ -19,12 +19,12 @@ func TestTransfersUnderLoad(t *testing.T) {
 		open func(*testing.T) *cluster
 		next func(old, round int) int
 	}{
-		"one append at a time": {func(t *testing.T) *cluster { return newSlowCluster(t, time.Millisecond) }, around},
-		"pipelined": {func(t *testing.T) *cluster {
-			return newPipelinedCluster(t, 3, time.Millisecond, 5*time.Millisecond)
+		"even": {func(t *testing.T) *cluster { return newSlowCluster(t, time.Millisecond) }, around},
+		"one slow replica": {func(t *testing.T) *cluster {
+			return newDelayedCluster(t, 3, time.Millisecond, 5*time.Millisecond)
 		}, around},
 		"ahead of the majority": {func(t *testing.T) *cluster {
-			return newPipelinedCluster(t, 5, time.Millisecond, 20*time.Millisecond)
+			return newDelayedCluster(t, 5, time.Millisecond, 20*time.Millisecond)
 		}, func(old, _ int) int { return 1 - old }},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -84,9 +84,8 @@ func (c *cluster) transfers() (n uint64) {
 	return n
 }
 
-// newPipelinedCluster leaves appends pipelined. Calls are delayed by there, and the answers of all but the first two of
-// n replicas by back.
-func newPipelinedCluster(t *testing.T, n int, there, back time.Duration) *cluster {
+// newDelayedCluster delays calls by there, and the answers of all but the first two of n replicas by back.
+func newDelayedCluster(t *testing.T, n int, there, back time.Duration) *cluster {
 	t.Helper()
 	return newClusterWith(t, n, n, func(c *cluster) {
 		for i, r := range c.replicas {

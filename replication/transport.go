@@ -72,7 +72,7 @@ func (t *loopback) SetHeartbeatHandler(func(raft.RPC)) {}
 //
 // It hides Close, since a transport outlives one instance of Raft and belongs to the caller. It drops the heartbeat
 // handler, so that heartbeats take Raft's main loop whatever the transport would do (see hashicorp/raft#695). It does
-// not send entries that were truncated.
+// not send entries that were truncated. It offers no pipeline, since that would bypass every check of an append.
 //
 // While the log's writes hang, it sends nothing that keeps or wins a leadership. Raft's heartbeats come from their own
 // goroutines, and would keep a leader that can write nothing for as long as its disk hangs (see hashicorp/raft#503).
@@ -103,8 +103,8 @@ func (s shield) Consumer() <-chan raft.RPC          { return s.inner.Consumer() 
 func (s shield) LocalAddr() raft.ServerAddress      { return s.inner.LocalAddr() }
 func (s shield) SetHeartbeatHandler(func(raft.RPC)) {}
 
-func (s shield) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddress) (raft.AppendPipeline, error) {
-	return s.inner.AppendEntriesPipeline(id, to)
+func (s shield) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
+	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
 func (s shield) AppendEntries(id raft.ServerID, to raft.ServerAddress, in *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) error {
