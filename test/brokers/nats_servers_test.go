@@ -59,7 +59,11 @@ func startNATSServers(t *testing.T, count int, config jetstream.StreamConfig) *n
 		c.start(i)
 	}
 	urls := "nats://" + strings.Join(c.spec.Servers, ",nats://")
-	conn := must(nats.Connect(urls, nats.Timeout(time.Minute), nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond)))
+	var conn *nats.Conn
+	c.insist("a server greets", func(context.Context) (err error) { // one that is starting may reset a connection
+		conn, err = nats.Connect(urls, nats.Timeout(time.Minute), nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond))
+		return err
+	})
 	t.Cleanup(conn.Close)
 	c.js = must(jetstream.New(conn))
 	c.create(config)
