@@ -102,7 +102,7 @@ func (b *bench) kept(g ground) side {
 		if err != nil {
 			return 0, err
 		}
-		if used := g.awaitCalm(ctx, calmBetween); used >= calmCPU {
+		if used := awaitCalm(ctx, g.e, calmBetween); used >= calmCPU {
 			b.note(100*used, "% of a core", "a node still busy %v after its run, which slows the other side", calmBetween)
 		}
 		return rate, ctx.Err()
@@ -292,15 +292,15 @@ func (s *stage) submitAll(ctx context.Context, n int) (time.Duration, error) {
 // calm waits until a filled node has finished its background work, and records how long that took.
 func (b *bench) calm(ctx context.Context, g ground) error {
 	began := time.Now()
-	g.awaitCalm(ctx, calmFor)
+	awaitCalm(ctx, g.e, calmFor)
 	b.note(time.Since(began).Seconds(), "s", "until the node was calm after that")
 	return ctx.Err()
 }
 
 // awaitCalm waits until the node's CPU use is below calmCPU or the time is over, and returns its last CPU use in cores.
-func (g ground) awaitCalm(ctx context.Context, limit time.Duration) float64 {
+func awaitCalm(ctx context.Context, e engine, limit time.Duration) float64 {
 	for began := time.Now(); ; {
-		used := coresUsed(ctx, g.e, 500*time.Millisecond)
+		used := coresUsed(ctx, e, 500*time.Millisecond)
 		if used < calmCPU || time.Since(began) > limit || ctx.Err() != nil {
 			return used
 		}

@@ -264,8 +264,8 @@ func (s *stage) meter(ctx context.Context, fn func() (span, error)) (run, error)
 		ReceiverCPU: usageOf(pids([]*child{s.receiver.child})).since(receiver).cpu * perThousand, WrittenBytes: used.written / float64(sp.messages), Stolen: stolen,
 		BusiestCPU: busiest * perThousand, EndMemory: memoryOf(roots),
 	}
-	all, state := allocated(s.dir)
-	out.KeptBytes, out.StateBytes = all/float64(max(s.total, 1)), state/float64(max(s.total, 1))
+	all, _ := allocated(s.dir)
+	out.KeptBytes = all / float64(max(s.total, 1))
 	if now, known := s.disk.flushes(); known {
 		out.Flushes = ptr((now - flushes) * perThousand)
 	}
@@ -279,7 +279,18 @@ func (s *stage) meter(ctx context.Context, fn func() (span, error)) (run, error)
 	out.Repeated = max(c.Requests, s.total) - s.total
 	out.Retried = float64(c.Failed-before.Failed) * perThousand
 	out.Handshakes = float64(c.Handshakes-before.Handshakes) * perThousand
+	out.StateBytes = s.stateAtRest(ctx) / float64(max(s.total, 1))
 	return out, errors.Join(err, err2)
+}
+
+// stateAtRest returns the bytes of Sealane's state. It waits for compactions, whose files would count twice.
+func (s *stage) stateAtRest(ctx context.Context) float64 {
+	_, state := allocated(s.dir)
+	if state > 0 {
+		awaitCalm(ctx, s.engine, 5*time.Second)
+		_, state = allocated(s.dir)
+	}
+	return state
 }
 
 // weigh samples the memory of process trees until the context ends, and returns the peak in MiB.
