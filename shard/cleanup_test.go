@@ -22,7 +22,11 @@ func TestCleanupModel(t *testing.T) {
 		t.Skip("runs many histories")
 	}
 	removed := map[string]uint32{}
+	seeds := []uint64{530} // reopens a lane that still has a dead letter from its closing
 	for seed := range streamSeeds(60) {
+		seeds = append(seeds, seed)
+	}
+	for _, seed := range seeds {
 		t, s, cold := seeded{t, seed}, shardtest.NewShard(), shardtest.NewShard()
 		traffic, model := shardtest.NewTraffic(rand.New(rand.NewPCG(seed, 3))), shardtest.NewModel()
 		traffic.RaiseAt, traffic.Cleanup = 1+seed%2*20, true

@@ -272,7 +272,8 @@ func (m *Model) deadForAReason(lane modelLane, g *modelGeneration, got *shard.Ge
 	case shard.ReasonUncertaintyGiveUp:
 		return got.PossibleDuplicate && g.pinned.Uncertainty.WhenExhausted == policy.ExhaustedDeadLetter
 	case shard.ReasonLaneClosed:
-		return m.closed[lane]
+		// A reused name opens the lane again, so the gate counts only when the generation is first seen dead.
+		return m.closed[lane] || g.last != nil && g.last.TerminalReason == shard.ReasonLaneClosed
 	case shard.ReasonOperatorGiveUp:
 		return got.PossibleDuplicate && got.GivenUpBy != ""
 	}
