@@ -202,9 +202,8 @@ func TestClusterDelivers(t *testing.T) {
 			}
 		}
 	}
-	if sum := c.sum(ctx, "sealane_shard_leading{"); sum != 4 {
-		t.Errorf("%v shards are led, as the nodes' metrics say, want 4", sum)
-	}
+	// The nodes are scraped in turn, so a leadership that moves meanwhile counts twice or not at all.
+	eventually(t, "the metrics show four led shards", func() bool { return c.sum(ctx, "sealane_shard_leading{") == 4 })
 }
 
 // metrics reads a node's metrics.

@@ -256,16 +256,17 @@ func TestLossNamesTheGoAway(t *testing.T) {
 func TestQuietConnection(t *testing.T) {
 	for _, dead := range []bool{false, true} {
 		c := newClock()
-		r := deliverytest.NewFrameReceiver(t, false, func(*deliverytest.Stream) (bool, error) {
+		r := deliverytest.NewFrameReceiver(t, false, deliverytest.AnswerFrames(200), func(*deliverytest.Stream) (bool, error) {
 			if dead {
 				<-t.Context().Done()
 			}
 			return true, nil
 		})
 		target := openWith(t, Options{AllowLoopback: true, Roots: r.Roots(), Now: c.now}, Spec{URL: r.URL(), ShareConns: true})
+		send(t, target, message(), time.Minute) // a late acknowledgement of the settings would count as a sign of life
 		ctx, cancel := context.WithCancel(t.Context())
 		waiting := begin(ctx, deliverytest.Claim(t, target), message())
-		eventually(t, "no request", func() bool { return r.Requests() == 1 })
+		eventually(t, "no request", func() bool { return r.Requests() == 2 })
 		joins := func() bool {
 			conn, ok := target.TryConn()
 			if ok {
