@@ -16,7 +16,7 @@ var serverRules = []room{
 	library("server/internal/stateversion", "storage"),
 	library("server/internal/activity"),
 	library("server/internal/console"),
-	library("server/internal/s3"),
+	library("server/internal/s3", "./wait"),
 	library("server/backup", "./s3", "./group", "./stateversion", "replication", "shard/logcodec", "storage"),
 
 	// What every component may import.
@@ -76,7 +76,7 @@ var serverRules = []room{
 	component("consume", "./definitions", "./propose", "./watch",
 		"./auth", "./convert", "./destinations", "./group", "./read", "./request", "./upgrade", "delivery",
 		"replication", "server/access"),
-	component("autobackup", "./group", "./peers", "server/backup"),
+	component("autobackup", "./auth", "./group", "./peers", "server/backup", "server/secret"),
 	component("quota"),
 	component("keystore", "./group", "./upgrade", "server/access"),
 	component("sealing", "./request", "delivery/http", "server/secret"),
@@ -87,7 +87,7 @@ var serverRules = []room{
 	component("admin/operationapi", "./auth", "./controller", "./convert", "./definitions", "./group", "./preflight", "./read",
 		"./request", "./streams", "./upgrade", "replication", "server/access"),
 	component("admin/clusterapi", "./auth", "./group", "./propose", "./read", "./survey", "./usage", "replication", "server/access",
-		"shard/logcodec"),
+		"server/secret", "shard/logcodec"),
 	component("portal", "./auth", "./convert", "./group", "./request", "./upgrade", "internal/input", "server/access", "server/secret"),
 	component("sdkgen", "./frontend", "internal/idempotent"),
 	component("frontend", "./portal", "replication", "internal/input", "./console", "./convert", "./auth", "./metrics", "./request", "server/access"),

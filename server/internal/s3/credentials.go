@@ -2,16 +2,28 @@ package s3
 
 import (
 	"cmp"
+	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net/http"
 	"os"
+	"os/exec"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
-	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/aws/aws-sdk-go-v2/aws"
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
+	"github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/credentials"
+	"github.com/aws/aws-sdk-go-v2/credentials/ec2rolecreds"
+	"github.com/aws/aws-sdk-go-v2/credentials/endpointcreds"
+	"github.com/aws/aws-sdk-go-v2/credentials/processcreds"
+	"github.com/aws/aws-sdk-go-v2/credentials/stscreds"
+	"github.com/aws/aws-sdk-go-v2/feature/ec2/imds"
+	"github.com/aws/aws-sdk-go-v2/service/sts"
+	"github.com/aws/smithy-go/logging"
 )
 
 // credentialsTimeout bounds one request for role credentials.
@@ -21,85 +33,106 @@ const credentialsTimeout = 20 * time.Second
 var ErrNoCredentials = errors.New("no S3 credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY or AWS_PROFILE, " +
 	"or AWS_EC2_METADATA_DISABLED=false for the role of an EC2 instance")
 
-// source is where credentials come from. It remembers the secrets that passed through it, because a server or a proxy
-// may repeat a request in its error.
-type source struct {
-	credentials.Provider
-	name string
-
-	mu      sync.Mutex
-	secrets []string
+// credentialKeys are the keys with which a profile names a source of credentials.
+var credentialKeys = []string{
+	"aws_access_key_id", "aws_secret_access_key", "role_arn", "credential_process", "sso_role_name", "login_session",
 }
 
 // chooseSource takes the first source that is configured, in the order of the AWS tools. One that fails is an error
 // and not a reason to try the next, which would act as somebody else. Unlike those tools it asks the instance metadata
 // service only when told to: that role belongs to the machine, and may allow far more than was meant for this program.
-func chooseSource(s settings, remote, local http.RoundTripper) (*source, error) {
+func chooseSource(s settings) (*source, error) {
 	set := func(variable string) bool { return os.Getenv(variable) != "" }
-	inProfile := func(keys ...string) bool {
-		return slices.ContainsFunc(keys, func(key string) bool { return s.profile[key] != "" })
-	}
-	role := func(name, endpoint string, through http.RoundTripper) *source {
-		client := &http.Client{Transport: through, Timeout: credentialsTimeout}
-		return &source{name: name, Provider: &credentials.IAM{Client: client, Endpoint: endpoint, Region: s.region}}
-	}
+	inProfile := slices.ContainsFunc(credentialKeys, func(key string) bool { return s.profile[key] != "" })
 	switch {
 	case set("AWS_ACCESS_KEY_ID") != set("AWS_SECRET_ACCESS_KEY"):
 		return nil, errors.New("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY must be set together")
 	case set("AWS_ACCESS_KEY_ID"):
-		return &source{name: "AWS_ACCESS_KEY_ID", Provider: &credentials.EnvAWS{}}, nil
-	case set("AWS_WEB_IDENTITY_TOKEN_FILE") && !set("AWS_PROFILE"):
-		return role("AWS_WEB_IDENTITY_TOKEN_FILE", stsEndpoint(), remote), nil
-	case inProfile("role_arn"):
-		return nil, errors.New("role_arn in an AWS profile is not supported; use credential_process, or a web identity")
-	case inProfile("aws_access_key_id", "aws_secret_access_key", "credential_process", "sso_role_name"):
-		return &source{name: "the AWS profile", Provider: &credentials.FileAWSCredentials{}}, nil
-	case set("AWS_WEB_IDENTITY_TOKEN_FILE"):
-		return role("AWS_WEB_IDENTITY_TOKEN_FILE", stsEndpoint(), remote), nil
+		return &source{name: "AWS_ACCESS_KEY_ID", provider: credentials.NewStaticCredentialsProvider(
+			os.Getenv("AWS_ACCESS_KEY_ID"), os.Getenv("AWS_SECRET_ACCESS_KEY"), os.Getenv("AWS_SESSION_TOKEN"))}, nil
+	case set("AWS_WEB_IDENTITY_TOKEN_FILE") && !(inProfile && set("AWS_PROFILE")):
+		return &source{name: "AWS_WEB_IDENTITY_TOKEN_FILE", provider: webIdentity(s)}, nil
+	case inProfile:
+		return profileSource(s)
 	case set("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") || set("AWS_CONTAINER_CREDENTIALS_FULL_URI"):
-		return role("the container's credentials endpoint", "", local), nil
-	case strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "false"):
-		endpoint := strings.TrimSuffix(os.Getenv("AWS_EC2_METADATA_SERVICE_ENDPOINT"), "/")
-		return role("the instance metadata service", endpoint, local), nil
+		return loadSource("the container's credentials endpoint", s)
+	case metadataAllowed():
+		return loadSource("the instance metadata service", s)
 	}
 	return nil, ErrNoCredentials
 }
 
-// stsEndpoint is empty for that of the region.
-func stsEndpoint() string {
-	return cmp.Or(os.Getenv("AWS_ENDPOINT_URL_STS"), os.Getenv("AWS_ENDPOINT_URL"))
+func metadataAllowed() bool {
+	return strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "false")
 }
 
-// RetrieveWithCredContext is part of credentials.Provider.
-func (s *source) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
-	if token, err := os.ReadFile(os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE")); err == nil {
-		s.remember(strings.TrimSpace(string(token)))
+// webIdentity is not left to loadSource, because the token service of a compatible server is at AWS_ENDPOINT_URL and
+// may need no AWS_ROLE_ARN. The library's chain supports neither.
+func webIdentity(s settings) aws.CredentialsProvider {
+	options := sts.Options{Region: stsRegion(s), HTTPClient: remoteClient(s), Retryer: aws.NopRetryer{}}
+	if endpoint := cmp.Or(os.Getenv("AWS_ENDPOINT_URL_STS"), os.Getenv("AWS_ENDPOINT_URL")); endpoint != "" {
+		options.BaseEndpoint = &endpoint
 	}
-	v, err := s.Provider.RetrieveWithCredContext(cc)
-	if err == nil && (v.AccessKeyID == "" || v.SecretAccessKey == "") {
-		err = errors.New("it returned no key")
-	}
+	token := stscreds.IdentityTokenFile(os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE"))
+	provider := stscreds.NewWebIdentityRoleProvider(sts.New(options), os.Getenv("AWS_ROLE_ARN"), token,
+		func(o *stscreds.WebIdentityRoleOptions) { o.RoleSessionName = os.Getenv("AWS_ROLE_SESSION_NAME") })
+	return aws.NewCredentialsCache(provider, renewEarly)
+}
+
+func profileSource(s settings) (*source, error) {
+	source, err := loadSource("the AWS profile", s)
 	if err != nil {
-		return credentials.Value{}, fmt.Errorf("get credentials from %s: %w", s.name, err)
+		return nil, err
 	}
-	s.remember(v.SecretAccessKey)
-	s.remember(v.SessionToken)
-	return v, nil
+	is := func(kind aws.CredentialsProvider) bool { return aws.IsCredentialsProvider(source.provider, kind) }
+	if is(&endpointcreds.Provider{}) || is(&ec2rolecreds.Provider{}) { // the library went on to the next source
+		return nil, fmt.Errorf("the credentials of the AWS profile %.64q are incomplete", profileName())
+	}
+	// The library runs a credential_process through a shell, and the container image has none.
+	args := strings.Fields(s.profile["credential_process"])
+	if _, err := exec.LookPath("sh"); err != nil && len(args) > 0 && is(&processcreds.Provider{}) {
+		direct := processcreds.NewCommandBuilderFunc(func(ctx context.Context) (*exec.Cmd, error) {
+			return exec.CommandContext(ctx, args[0], args[1:]...), nil
+		})
+		source.provider = aws.NewCredentialsCache(processcreds.NewProviderCommand(direct), renewEarly)
+	}
+	return source, nil
 }
 
-func (s *source) remember(secret string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if secret != "" && !slices.Contains(s.secrets, secret) {
-		s.secrets = append(s.secrets, secret)
+// loadSource uses the library's chain from the profile on. It sends nothing yet.
+func loadSource(name string, s settings) (*source, error) {
+	// A proxy would get the credentials of its own machine.
+	local := remoteClient(s).WithTransportOptions(func(t *http.Transport) { t.Proxy = nil })
+	metadata := imds.Options{HTTPClient: local, Retryer: aws.NopRetryer{}, ClientEnableState: imds.ClientDisabled}
+	if metadataAllowed() {
+		metadata.ClientEnableState = imds.ClientEnabled
 	}
+	cfg, err := config.LoadDefaultConfig(context.Background(),
+		config.WithSharedConfigProfile(os.Getenv("AWS_PROFILE")), // which puts it before a web identity
+		config.WithRegion(stsRegion(s)),
+		config.WithHTTPClient(remoteClient(s)),
+		config.WithLogger(logging.Nop{}),
+		config.WithRetryer(func() aws.Retryer { return aws.NopRetryer{} }), // Client.do repeats
+		config.WithDefaultsMode(aws.DefaultsModeStandard),                  // the mode auto asks the metadata service
+		config.WithCredentialsCacheOptions(renewEarly),
+		config.WithEndpointCredentialOptions(func(o *endpointcreds.Options) { o.HTTPClient = local }),
+		config.WithEC2RoleCredentialOptions(func(o *ec2rolecreds.Options) { o.Client = imds.New(metadata) }),
+	)
+	if err != nil {
+		return nil, fmt.Errorf("get credentials from %s: %w", name, err)
+	}
+	return &source{name: name, provider: cfg.Credentials}, nil
 }
 
-func (s *source) redact(text string) string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, secret := range s.secrets {
-		text = strings.ReplaceAll(text, secret, "[redacted]")
-	}
-	return text
+// renewEarly allows for a slow request and for a clock that is a little behind.
+func renewEarly(o *aws.CredentialsCacheOptions) { o.ExpiryWindow = 2 * time.Minute }
+
+func stsRegion(s settings) string { return cmp.Or(s.region, "aws-global") }
+
+// remoteClient keeps no connections, because the library has no call that would close them.
+func remoteClient(s settings) *awshttp.BuildableClient {
+	return awshttp.NewBuildableClient().WithTimeout(credentialsTimeout).WithTransportOptions(func(t *http.Transport) {
+		t.DisableKeepAlives = true
+		t.TLSClientConfig = &tls.Config{RootCAs: s.roots, MinVersion: tls.VersionTLS12}
+	})
 }

@@ -18,59 +18,71 @@ type Download struct {
 	at     Address
 	body   io.ReadCloser
 	offset int64
-	broken int // times in a row that the connection broke before a byte came
 }
+
+var errNotResumed = errors.New("the download broke off, and the server did not send the rest")
 
 // Download opens an object. Errors: fs.ErrNotExist.
 func (c *Client) Download(ctx context.Context, at Address) (*Download, error) {
-	body, info, _, err := c.core.GetObject(ctx, at.Bucket, at.Prefix, minio.GetObjectOptions{})
+	d := &Download{client: c, ctx: ctx, at: at}
+	err := c.do(ctx, "read", at, func() (err error) {
+		d.Size, err = d.open()
+		return err
+	})
 	if err != nil {
-		return nil, c.failed(ctx, "read", at, err)
+		return nil, err
 	}
-	return &Download{Size: info.Size, client: c, ctx: ctx, at: at, body: body}, nil
+	return d, nil
 }
 
-// Read never takes a broken connection for the end of the object.
-func (d *Download) Read(p []byte) (int, error) {
-	for {
-		n, err := d.body.Read(p)
-		d.offset += int64(n)
-		switch {
-		case n > 0:
-			d.broken = 0
-			return n, nil // the next call gets the error again
-		case err == nil:
-			return 0, nil
-		case d.offset >= d.Size:
-			return 0, io.EOF
-		}
-		d.broken++
-		if d.broken < tries {
-			err = d.resume()
-		}
-		if err != nil {
-			return 0, d.client.failed(d.ctx, "read", d.at, err)
-		}
-	}
-}
-
-func (d *Download) resume() error {
-	_ = d.body.Close() // it has failed already
+// open asks for the object from the offset on, and returns the length of the response.
+func (d *Download) open() (int64, error) {
 	var options minio.GetObjectOptions
 	if d.offset > 0 {
 		if err := options.SetRange(d.offset, 0); err != nil {
-			return err
+			return 0, err
 		}
 	}
 	body, info, _, err := d.client.core.GetObject(d.ctx, d.at.Bucket, d.at.Prefix, options)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	d.body = body
-	if info.Size != d.Size-d.offset {
-		return errors.New("the download broke off, and the server did not send the rest")
+	return info.Size, nil
+}
+
+// Read never takes a broken connection for the end of the object.
+func (d *Download) Read(p []byte) (int, error) {
+	n, err := d.read(p)
+	if err == nil {
+		return n, nil
 	}
-	return nil
+	if d.offset >= d.Size {
+		return 0, io.EOF
+	}
+	err = d.client.do(d.ctx, "read", d.at, func() error {
+		_ = d.body.Close() // it has failed already
+		rest, err := d.open()
+		if err != nil {
+			return err
+		}
+		if rest != d.Size-d.offset {
+			_ = d.body.Close() // so that no later Read takes these bytes
+			return errNotResumed
+		}
+		n, err = d.read(p)
+		return err
+	})
+	return n, err
+}
+
+func (d *Download) read(p []byte) (int, error) {
+	n, err := d.body.Read(p)
+	d.offset += int64(n)
+	if n > 0 {
+		return n, nil // the next call gets the error again
+	}
+	return 0, err
 }
 
 // Close ends the download.

@@ -43,6 +43,7 @@ func TestPartsStayWithinTheirLimits(t *testing.T) {
 type mock struct {
 	*httptest.Server
 	mu     sync.Mutex
+	busy   int // requests that it will refuse with 503
 	issued int
 	seen   string // the last request to the bucket
 }
@@ -57,11 +58,15 @@ func (m *mock) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	imds := r.Header.Get("X-Aws-Ec2-Metadata-Token") == "session"
 	switch path := r.URL.Path; {
+	case m.busy > 0:
+		m.busy--
+		w.WriteHeader(http.StatusServiceUnavailable)
 	case strings.HasPrefix(path, "/bucket/"): // like a proxy that shows the request in its error
 		m.seen = r.Header.Get("Authorization")
 		http.Error(w, "refused "+r.Header.Get("X-Amz-Security-Token"), http.StatusBadRequest)
 	case path == "/latest/api/token":
 		m.issued++
+		w.Header().Set("X-Aws-Ec2-Metadata-Token-Ttl-Seconds", "300")
 		fmt.Fprint(w, "session")
 	case imds && strings.HasSuffix(path, "/security-credentials/"):
 		fmt.Fprint(w, "role")
@@ -69,14 +74,20 @@ func (m *mock) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		role("INSTANCE")
 	case path == "/pod" && r.Header.Get("Authorization") == "hidden-token":
 		role("POD")
-	case r.FormValue("WebIdentityToken") == "hidden-token" && r.FormValue("RoleArn") == "allowed":
+	case r.FormValue("WebIdentityToken") == "hidden-token" && r.FormValue("RoleArn") != "other":
 		m.issued++
 		fmt.Fprintf(w, `<AssumeRoleWithWebIdentityResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/">
 			<AssumeRoleWithWebIdentityResult><Credentials><AccessKeyId>WEB</AccessKeyId><SecretAccessKey>hidden1</SecretAccessKey>
 			<SessionToken>hidden2</SessionToken><Expiration>%s</Expiration></Credentials></AssumeRoleWithWebIdentityResult>
 			</AssumeRoleWithWebIdentityResponse>`, expires)
+	case r.FormValue("Action") == "AssumeRole" && strings.Contains(r.Header.Get("Authorization"), "Credential=FILE/"):
+		m.issued++
+		fmt.Fprintf(w, `<AssumeRoleResponse><AssumeRoleResult><Credentials><AccessKeyId>ROLE</AccessKeyId>
+			<SecretAccessKey>hidden1</SecretAccessKey><SessionToken>hidden2</SessionToken><Expiration>%s</Expiration>
+			</Credentials></AssumeRoleResult></AssumeRoleResponse>`, expires)
 	default:
-		http.Error(w, "<Error><Code>Denied</Code><Message>not for "+r.FormValue("WebIdentityToken")+"</Message></Error>", http.StatusForbidden)
+		http.Error(w, "<ErrorResponse><Error><Code>Denied</Code><Message>not for "+r.FormValue("WebIdentityToken")+"</Message></Error></ErrorResponse>",
+			http.StatusForbidden)
 	}
 }
 
@@ -91,7 +102,9 @@ func startMock(t *testing.T, env, config string) *mock {
 		}
 	}
 	dir := t.TempDir()
-	for name, text := range map[string]string{"token": "hidden-token", "config": config} {
+	expand := strings.NewReplacer("MOCK", m.URL, "DIR", dir).Replace
+	const key = `{"Version": 1, "AccessKeyId": "PROCESS", "SecretAccessKey": "hidden1"}`
+	for name, text := range map[string]string{"token": "hidden-token", "key": key, "a key": key, "config": expand(config)} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -100,7 +113,7 @@ func startMock(t *testing.T, env, config string) *mock {
 		"AWS_CONFIG_FILE=DIR/config AWS_SHARED_CREDENTIALS_FILE=DIR/none "
 	for pair := range strings.FieldsSeq(always + env) {
 		name, value, _ := strings.Cut(pair, "=")
-		t.Setenv(name, strings.NewReplacer("MOCK", m.URL, "DIR", dir).Replace(value))
+		t.Setenv(name, expand(value))
 	}
 	return m
 }
@@ -113,26 +126,40 @@ func TestCredentials(t *testing.T) {
 		optIn   = "AWS_EC2_METADATA_DISABLED=false "
 		profile = "[profile ops]\nregion = eu-test-2\naws_access_key_id = FILE\naws_secret_access_key = hidden1\n" +
 			"s3 =\n  addressing_style = path\n"
+		role    = "[default]\nrole_arn = a\n"
+		process = "[default]\ncredential_process = /bin/cat "
 	)
 	for name, c := range map[string]struct {
 		env, config string
 		want        string // in the signature of the request, or in the error
 		issued      int
 	}{
-		"variables first":     {keys + optIn + web + "allowed", "", "Credential=ENV/", 0},
-		"profile":             {"AWS_PROFILE=ops", profile, "Credential=FILE/", 0},
-		"region of a profile": {"AWS_PROFILE=ops AWS_REGION=", profile, "/eu-test-2/s3/", 0},
-		"web identity":        {web + "allowed", "", "Credential=WEB/", 1},
-		"pod identity":        {pod, "", "Credential=POD/", 1},
-		"instance":            {optIn, "", "Credential=INSTANCE/", 2},
-		"instance not asked":  {"", "", "no S3 credentials", 0},
-		"no fallback":         {optIn + web + "other", "", "get credentials from AWS_WEB_IDENTITY_TOKEN_FILE", 0},
-		"half a key":          {"AWS_SECRET_ACCESS_KEY=hidden1", "", "must be set together", 0},
-		"unknown profile":     {optIn + "AWS_PROFILE=other", profile, `AWS_PROFILE is "other"`, 0},
-		"role in a profile":   {optIn, "[default]\nrole_arn = a\n", "role_arn", 0},
-		"broken file":         {"", "[default]\naws_secret_access_key hidden1\n", "not an INI file", 0},
-		"password in the URL": {keys + "AWS_ENDPOINT_URL_S3=http://u:hidden@127.0.0.1:1", "", "AWS_ENDPOINT_URL must be", 0},
-		"not a CA":            {keys + "AWS_CA_BUNDLE=DIR/token", "", "no PEM certificate", 0},
+		"variables first":         {keys + optIn + web + "allowed", "", "Credential=ENV/", 0},
+		"profile":                 {"AWS_PROFILE=ops", profile, "Credential=FILE/", 0},
+		"region of a profile":     {"AWS_PROFILE=ops AWS_REGION=", profile, "/eu-test-2/s3/", 0},
+		"web identity":            {web + "allowed", "", "Credential=WEB/", 1},
+		"pod identity":            {pod, "", "Credential=POD/", 1},
+		"instance":                {optIn, "", "Credential=INSTANCE/", 2},
+		"instance not asked":      {"", "", "no S3 credentials", 0},
+		"no fallback":             {optIn + web + "other", "", "get credentials from AWS_WEB_IDENTITY_TOKEN_FILE", 0},
+		"half a key":              {"AWS_SECRET_ACCESS_KEY=hidden1", "", "must be set together", 0},
+		"unknown profile":         {optIn + "AWS_PROFILE=other", profile, `AWS_PROFILE is "other"`, 0},
+		"named profile first":     {"AWS_PROFILE=ops " + web + "allowed", profile, "Credential=FILE/", 0},
+		"default profile second":  {web + "allowed", process + "DIR/key", "Credential=WEB/", 1},
+		"profile without keys":    {"AWS_PROFILE=ops " + web + "allowed", "[profile ops]\nregion = a", "Credential=WEB/", 1},
+		"compatible STS":          {"AWS_ENDPOINT_URL_STS= " + web, "", "Credential=WEB/", 1},
+		"role in a profile":       {"", role + "source_profile = ops\n" + profile, "Credential=ROLE/", 1},
+		"role without a source":   {"", role, "access disabled", 0},
+		"role from the instance":  {"", role + "credential_source = Ec2InstanceMetadata", "access disabled", 0},
+		"defaults mode auto":      {"AWS_PROFILE=ops AWS_DEFAULTS_MODE=auto", profile, "Credential=FILE/", 0},
+		"half a profile":          {optIn, "[default]\naws_secret_access_key = hidden1", "profile", 0},
+		"process":                 {"", process + `"DIR/a key"`, "Credential=PROCESS/", 0},
+		"process without a shell": {"PATH=DIR", process + "DIR/key", "Credential=PROCESS/", 0},
+		"process without JSON":    {"", process + "DIR/token", "credential_process: invalid character", 0},
+		"no token file":           {"AWS_WEB_IDENTITY_TOKEN_FILE=DIR/none", "", "no such file", 0},
+		"broken file":             {"", "[default]\naws_secret_access_key hidden1\n", "not an INI file", 0},
+		"password in the URL":     {keys + "AWS_ENDPOINT_URL_S3=http://u:hidden@127.0.0.1:1", "", "AWS_ENDPOINT_URL must be", 0},
+		"not a CA":                {keys + "AWS_CA_BUNDLE=DIR/token", "", "no PEM certificate", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := startMock(t, c.env, c.config)
@@ -148,5 +175,38 @@ func TestCredentials(t *testing.T) {
 				t.Errorf("%s; want %q, and %d requests for credentials, not %d", got, c.want, c.issued, m.issued)
 			}
 		})
+	}
+}
+
+func TestProfileValuesAreReadAsAWSToolsDo(t *testing.T) {
+	for text, want := range map[string]string{"abc#def": "abc#def", "abc;def": "abc;def", `abc\`: `abc\`, "abc #note": "abc"} {
+		startMock(t, "", "[default]\naws_secret_access_key = "+text+"\naws_access_key_id = FILE\nca = "+text)
+		c, err := Connect()
+		if err != nil {
+			t.Fatal(err)
+		}
+		key, err := c.source.provider.Retrieve(t.Context())
+		profile, _ := readProfile()
+		if err != nil || key.SecretAccessKey != want || profile["ca"] != want {
+			t.Errorf("%s is read as %q and %q: %v", text, key.SecretAccessKey, profile["ca"], err)
+		}
+	}
+}
+
+func TestBusyCredentialsServiceIsWaitedFor(t *testing.T) {
+	for _, env := range []string{
+		"AWS_WEB_IDENTITY_TOKEN_FILE=DIR/token", "AWS_EC2_METADATA_DISABLED=false",
+		"AWS_CONTAINER_CREDENTIALS_FULL_URI=MOCK/pod AWS_CONTAINER_AUTHORIZATION_TOKEN=hidden-token",
+	} {
+		m := startMock(t, env, "")
+		m.busy = 2
+		c, err := Connect()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := c.Put(t.Context(), Address{"bucket", "key"}, nil); !strings.Contains(fmt.Sprint(err), "refused") {
+			t.Errorf("with %s the bucket was not reached: %v", env, err)
+		}
+		c.Close()
 	}
 }

@@ -2,6 +2,7 @@ package s3
 
 import (
 	"cmp"
+	"context"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/minio/minio-go/v7"
 	"gopkg.in/ini.v1"
 )
@@ -29,10 +31,7 @@ func readSettings() (s settings, err error) {
 		return s, err
 	}
 	s.region = cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), s.profile["region"])
-	s.endpoint, err = parseEndpoint(cmp.Or(
-		os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), s.profile["endpoint_url"],
-		"https://s3.amazonaws.com", // the library replaces it with the host of the bucket's region
-	))
+	s.endpoint, err = readEndpoint(s.profile)
 	if err != nil {
 		return s, err
 	}
@@ -52,8 +51,21 @@ func readSettings() (s settings, err error) {
 	return s, err
 }
 
-// parseEndpoint does not quote the text, which may hold a password.
-func parseEndpoint(text string) (*url.URL, error) {
+// readEndpoint does not quote the text, which may hold a password.
+func readEndpoint(profile map[string]string) (*url.URL, error) {
+	text := cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
+	if text == "" && profile["services"] != "" {
+		shared, err := config.LoadSharedConfigProfile(context.Background(), profileName(),
+			func(o *config.LoadSharedConfigOptions) {
+				o.ConfigFiles = []string{configFile()}
+				o.CredentialsFiles = []string{credentialsFile()}
+			})
+		if err != nil {
+			return nil, fmt.Errorf("the AWS profile: %w", err)
+		}
+		text = shared.Services.ServiceValues["s3"]["endpoint_url"]
+	}
+	text = cmp.Or(text, profile["endpoint_url"], "https://"+globalHost)
 	u, err := url.Parse(strings.TrimSuffix(text, "/"))
 	plain := err == nil && u.Hostname() != "" && *u == url.URL{Scheme: u.Scheme, Host: u.Host}
 	if !plain || u.Scheme != "http" && u.Scheme != "https" {
@@ -78,13 +90,13 @@ func readRoots(path string) (*x509.CertPool, error) {
 	return roots, nil
 }
 
-// readProfile returns the keys that the config and credentials files have for the chosen profile.
+// readProfile returns the keys that the config and credentials files have for the chosen profile. AWS's library, which
+// reads the credentials, cannot do this part: it drops addressing_style, and an endpoint_url that is nested under "s3".
+// It also takes a file that it cannot read for an empty one.
 func readProfile() (map[string]string, error) {
-	name := cmp.Or(os.Getenv("AWS_PROFILE"), "default")
+	name := profileName()
 	keys, found := map[string]string{}, false
-	for _, path := range []string{
-		sharedFile("AWS_CONFIG_FILE", "config"), sharedFile("AWS_SHARED_CREDENTIALS_FILE", "credentials"),
-	} {
+	for _, path := range []string{configFile(), credentialsFile()} {
 		text, err := os.ReadFile(path)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
@@ -92,7 +104,7 @@ func readProfile() (map[string]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		file, err := ini.Load(text)
+		file, err := ini.LoadSources(awsSyntax, text)
 		if err != nil {
 			return nil, fmt.Errorf("%s is not an INI file", path) // the parser would quote the line, and so a key
 		}
@@ -111,6 +123,17 @@ func readProfile() (map[string]string, error) {
 	}
 	return keys, nil
 }
+
+// awsSyntax keeps a "#" or ";" inside a value, and a backslash at its end.
+var awsSyntax = ini.LoadOptions{SpaceBeforeInlineComment: true, IgnoreContinuation: true, InsensitiveKeys: true}
+
+func profileName() string {
+	return cmp.Or(os.Getenv("AWS_PROFILE"), os.Getenv("AWS_DEFAULT_PROFILE"), "default")
+}
+
+func configFile() string { return sharedFile("AWS_CONFIG_FILE", "config") }
+
+func credentialsFile() string { return sharedFile("AWS_SHARED_CREDENTIALS_FILE", "credentials") }
 
 // sharedFile returns "" for a user without a home directory.
 func sharedFile(variable, name string) string {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/md5"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
@@ -17,6 +18,8 @@ const (
 	// PartBytes is the size of a part, unless the object would need more than maxParts of them.
 	PartBytes = 8 << 20
 	maxParts  = 10_000
+	// markKey names the metadata by which an upload recognises its own object.
+	markKey = "Sealane-Upload"
 )
 
 // Upload writes one object of a known size, and holds one part of it in memory. The object appears only with Commit.
@@ -26,6 +29,7 @@ type Upload struct {
 	at     Address
 	buffer []byte
 	id     string // of the multipart upload, once a second part is needed
+	mark   string // random; stored with the object under markKey
 	parts  []minio.CompletePart
 }
 
@@ -53,24 +57,33 @@ func (u *Upload) Write(p []byte) (written int, err error) {
 	return written, nil
 }
 
-func (u *Upload) sendPart() (err error) {
-	core := u.client.core
+func (u *Upload) begin() error {
+	u.mark = rand.Text()
+	options := minio.PutObjectOptions{UserMetadata: map[string]string{markKey: u.mark}}
+	return u.client.do(u.ctx, "write", u.at, func() (err error) {
+		u.id, err = u.client.core.NewMultipartUpload(u.ctx, u.at.Bucket, u.at.Prefix, options)
+		return err
+	})
+}
+
+func (u *Upload) sendPart() error {
 	if u.id == "" {
-		u.id, err = core.NewMultipartUpload(u.ctx, u.at.Bucket, u.at.Prefix, minio.PutObjectOptions{})
-		if err != nil {
-			return u.client.failed(u.ctx, "write", u.at, err)
+		if err := u.begin(); err != nil {
+			return err
 		}
 	}
 	options := minio.PutObjectPartOptions{DisableContentSha256: true} // see Client.put
 	options.Md5Base64, options.Sha256Hex = checksums(u.buffer)
-	number, body := len(u.parts)+1, bytes.NewReader(u.buffer)
-	part, err := core.PutObjectPart(u.ctx, u.at.Bucket, u.at.Prefix, u.id, number, body, body.Size(), options)
-	if err != nil {
-		return u.client.failed(u.ctx, "write", u.at, err)
-	}
-	u.parts = append(u.parts, minio.CompletePart{PartNumber: number, ETag: part.ETag})
-	u.buffer = u.buffer[:0]
-	return nil
+	return u.client.do(u.ctx, "write", u.at, func() error {
+		number, body := len(u.parts)+1, bytes.NewReader(u.buffer)
+		part, err := u.client.core.PutObjectPart(u.ctx, u.at.Bucket, u.at.Prefix, u.id, number, body, body.Size(), options)
+		if err != nil {
+			return err
+		}
+		u.parts = append(u.parts, minio.CompletePart{PartNumber: number, ETag: part.ETag})
+		u.buffer = u.buffer[:0]
+		return nil
+	})
 }
 
 // Commit sends the rest and makes the object visible.
@@ -81,8 +94,27 @@ func (u *Upload) Commit() error {
 	if err := u.sendPart(); err != nil {
 		return err
 	}
-	_, err := u.client.core.CompleteMultipartUpload(u.ctx, u.at.Bucket, u.at.Prefix, u.id, u.parts, minio.PutObjectOptions{})
-	return u.client.failed(u.ctx, "write", u.at, err)
+	core := u.client.core
+	err := u.client.do(u.ctx, "write", u.at, func() error {
+		_, err := core.CompleteMultipartUpload(u.ctx, u.at.Bucket, u.at.Prefix, u.id, u.parts, minio.PutObjectOptions{})
+		return err
+	})
+	if err != nil && !u.stored() {
+		return err
+	}
+	return nil
+}
+
+// stored reports whether the object is this upload's. If the response to a completion is lost, the repeated request
+// fails, because the upload no longer exists. Neither the size nor the ETag would tell the object from an earlier one:
+// an encrypted object's ETag cannot be computed.
+func (u *Upload) stored() bool {
+	var info minio.ObjectInfo
+	err := u.client.do(u.ctx, "read", u.at, func() (err error) {
+		info, err = u.client.core.StatObject(u.ctx, u.at.Bucket, u.at.Prefix, minio.StatObjectOptions{})
+		return err
+	})
+	return err == nil && info.UserMetadata[markKey] == u.mark
 }
 
 // checksums are verified by the server. A bucket with object lock demands the first, and the second is signed.
@@ -95,16 +127,22 @@ func checksums(data []byte) (md5Base64, sha256Hex string) {
 // whole key, because some servers list uploads by nothing else.
 func (c *Client) AbortUploads(ctx context.Context, at Address) error {
 	for keyMarker, idMarker := "", ""; ; {
-		page, err := c.core.ListMultipartUploads(ctx, at.Bucket, at.Prefix, keyMarker, idMarker, "", 1000)
-		if err = c.failed(ctx, "list the uploads of", at, err); err != nil {
+		var page minio.ListMultipartUploadsResult
+		err := c.do(ctx, "list the uploads of", at, func() (err error) {
+			page, err = c.core.ListMultipartUploads(ctx, at.Bucket, at.Prefix, keyMarker, idMarker, "", 1000)
+			return err
+		})
+		if err != nil {
 			return ignore(err, fs.ErrNotExist, errors.ErrUnsupported)
 		}
 		for _, upload := range page.Uploads {
 			if upload.Key != at.Prefix {
 				continue
 			}
-			err := c.core.AbortMultipartUpload(ctx, at.Bucket, at.Prefix, upload.UploadID)
-			if err = ignore(c.failed(ctx, "abort an upload of", at, err), fs.ErrNotExist); err != nil {
+			err := c.do(ctx, "abort an upload of", at, func() error {
+				return c.core.AbortMultipartUpload(ctx, at.Bucket, at.Prefix, upload.UploadID)
+			})
+			if ignore(err, fs.ErrNotExist) != nil {
 				return err
 			}
 		}
@@ -113,13 +151,4 @@ func (c *Client) AbortUploads(ctx context.Context, at Address) error {
 		}
 		keyMarker, idMarker = page.NextKeyMarker, page.NextUploadIDMarker
 	}
-}
-
-func ignore(err error, kinds ...error) error {
-	for _, kind := range kinds {
-		if errors.Is(err, kind) {
-			return nil
-		}
-	}
-	return err
 }

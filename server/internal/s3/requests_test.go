@@ -1,0 +1,183 @@
+package s3
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/iotest"
+	"testing/synctest"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+)
+
+const envKeys = "AWS_ACCESS_KEY_ID=ENV AWS_SECRET_ACCESS_KEY=hidden1 "
+
+// responder stands in for the network.
+type responder func(*http.Request) (*http.Response, error)
+
+func (f responder) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
+
+// connectTo returns a client that opens no connection.
+func connectTo(t *testing.T, server responder) *Client {
+	c, err := Connect()
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.transport.Proxy = nil
+	c.transport.DialContext = func(context.Context, string, string) (net.Conn, error) { panic("the test has dialled") }
+	c.transport.RegisterProtocol("http", server)
+	c.transport.RegisterProtocol("https", server)
+	return c
+}
+
+func respond(status int, body string) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
+	w.Header().Set("Content-Length", fmt.Sprint(len(body)))
+	w.WriteHeader(status)
+	w.Body.WriteString(body)
+	return w.Result(), nil
+}
+
+func refuse(status int, code string) responder {
+	return func(*http.Request) (*http.Response, error) {
+		return respond(status, "<Error><Code>"+code+"</Code></Error>")
+	}
+}
+
+func fail(err error) responder {
+	return func(*http.Request) (*http.Response, error) { return nil, err }
+}
+
+func TestHosts(t *testing.T) {
+	const (
+		explicit = "AWS_REGION= AWS_ENDPOINT_URL=https://"
+		region   = "AWS_ENDPOINT_URL= AWS_REGION="
+	)
+	for _, c := range []struct{ env, config, bucket, want, signedFor string }{
+		{region + "eu-west-1", "", "bkt", "bkt.s3.eu-west-1.amazonaws.com/k", "eu-west-1"},
+		{region + "cn-north-1", "", "bkt", "bkt.s3.cn-north-1.amazonaws.com.cn/k", "cn-north-1"},
+		{region + "eusc-de-east-1", "", "bkt", "bkt.s3.eusc-de-east-1.amazonaws.eu/k", "eusc-de-east-1"},
+		{region + "eu-future-7", "", "a.b", "s3.eu-future-7.amazonaws.com/a.b/k", "eu-future-7"},
+		{region, "", "bkt", "bkt.s3.eu-asked-1.amazonaws.com/k", "eu-asked-1"},
+		{explicit + "s3.dualstack.eu-west-1.amazonaws.com", "", "bkt", "bkt.s3.dualstack.eu-west-1.amazonaws.com/k", "eu-west-1"},
+		{explicit + "s3.dualstack.eu-west-1.amazonaws.com", "", "a.b", "s3.dualstack.eu-west-1.amazonaws.com/a.b/k", "eu-west-1"},
+		{explicit + "s3.eu-future-7.amazonaws.com", "", "bkt", "bkt.s3.eu-future-7.amazonaws.com/k", "eu-future-7"},
+		{explicit + "s3-fips.us-east-1.amazonaws.com", "", "bkt", "bkt.s3-fips.us-east-1.amazonaws.com/k", "us-east-1"},
+		{explicit + "bucket.vpce-1.s3.us-east-1.vpce.amazonaws.com", "", "bkt", "bkt.bucket.vpce-1.s3.us-east-1.vpce.amazonaws.com/k", "us-east-1"},
+		{"AWS_ENDPOINT_URL=https://s3-accelerate.amazonaws.com", "", "bkt", "bkt.s3-accelerate.amazonaws.com/k", "eu-test-1"},
+		{region + "a", "[default]\ns3 =\n  endpoint_url = https://nested.test", "bkt", "nested.test/bkt/k", "a"},
+		{region + "a", "[default]\nservices = own\n[services own]\ns3 =\n  endpoint_url = https://own.test", "bkt", "own.test/bkt/k", "a"},
+	} {
+		startMock(t, envKeys+c.env, c.config)
+		got := ""
+		client := connectTo(t, func(r *http.Request) (*http.Response, error) {
+			if r.URL.Query().Has("location") {
+				return respond(http.StatusOK, "<LocationConstraint>eu-asked-1</LocationConstraint>")
+			}
+			got = r.URL.Host + r.URL.Path
+			checkSignature(t, r, c.signedFor)
+			return respond(http.StatusNoContent, "")
+		})
+		if err := client.Remove(t.Context(), Address{c.bucket, "k"}); err != nil || got != c.want {
+			t.Errorf("%s: %s, want %s: %v", c.env, got, c.want, err)
+		}
+	}
+	startMock(t, envKeys+region+"eu/west", "")
+	if _, err := Connect(); !strings.Contains(fmt.Sprint(err), "AWS_REGION is") {
+		t.Errorf("an invalid region: %v", err)
+	}
+}
+
+// checkSignature compares with the signature of AWS's own library.
+func checkSignature(t *testing.T, r *http.Request, region string) {
+	signedAt, _ := time.Parse("20060102T150405Z", r.Header.Get("X-Amz-Date"))
+	want := r.Clone(t.Context())
+	key := aws.Credentials{AccessKeyID: "ENV", SecretAccessKey: "hidden1"}
+	err := v4.NewSigner().SignHTTP(t.Context(), key, want, r.Header.Get("X-Amz-Content-Sha256"), "s3", region, signedAt)
+	if got := r.Header.Get("Authorization"); err != nil || got != want.Header.Get("Authorization") || r.Host != r.URL.Host {
+		t.Errorf("%s is signed with %s, want %s: %v", r.URL, got, want.Header.Get("Authorization"), err)
+	}
+}
+
+func TestPatience(t *testing.T) {
+	startMock(t, envKeys, "")
+	const soon, long = 5 * time.Second, time.Minute
+	refused := fail(&net.OpError{Op: "dial", Err: syscall.ECONNREFUSED})
+	cutShort := func(*http.Request) (*http.Response, error) {
+		response, err := respond(http.StatusOK, "data")
+		response.Body = io.NopCloser(iotest.ErrReader(io.ErrUnexpectedEOF))
+		return response, err
+	}
+	for name, c := range map[string]struct {
+		fault        responder
+		workedBefore bool
+		waits        time.Duration
+	}{
+		"slow down":           {refuse(503, "SlowDown"), false, long},
+		"too many requests":   {refuse(429, "TooManyRequests"), false, long},
+		"bad gateway":         {refuse(502, ""), false, long},
+		"idle upload":         {refuse(400, "RequestTimeout"), false, long},
+		"a restart":           {refused, true, long},
+		"a reset":             {fail(&net.OpError{Op: "read", Err: syscall.ECONNRESET}), false, long},
+		"a broken download":   {cutShort, false, long},
+		"a wrong endpoint":    {refused, false, soon},
+		"a wrong key":         {refuse(403, "InvalidAccessKeyId"), true, 0},
+		"a wrong certificate": {fail(&tls.CertificateVerificationError{Err: errors.New("expired")}), true, time.Second},
+		"a full server":       {refuse(507, "XMinioStorageFull"), true, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var faultEnds time.Time
+			client := connectTo(t, func(r *http.Request) (*http.Response, error) {
+				if time.Now().Before(faultEnds) {
+					return c.fault(r)
+				}
+				return respond(http.StatusOK, "data")
+			})
+			reports := 0
+			// read fails the test unless the read ends as wanted, within a time.
+			read := func(ctx context.Context, fault time.Duration, succeeds bool, within time.Duration) {
+				t.Helper()
+				began := time.Now()
+				faultEnds = began.Add(fault)
+				d, err := client.Download(WithWaits(ctx, func(error) { reports++ }), Address{"bucket", "key"})
+				if err == nil {
+					_, err = io.ReadAll(d)
+				}
+				if (err == nil) != succeeds || time.Since(began) > within {
+					t.Errorf("%s for %s: %v after %s", name, fault, err, time.Since(began))
+				}
+			}
+			if c.workedBefore {
+				read(t.Context(), 0, true, 0)
+			}
+			if c.waits != long {
+				read(t.Context(), time.Hour, false, c.waits)
+				return
+			}
+			read(t.Context(), long, true, long+lastPause+time.Second)
+			if reports < 5 || reports > 25 {
+				t.Errorf("%s: %d waits in a minute", name, reports)
+			}
+			interrupted, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+			defer cancel()
+			read(interrupted, time.Hour, false, 30*time.Second)
+			read(t.Context(), time.Hour, false, long+lastPause+time.Second)
+			if name != "a broken download" { // there the server works until the body
+				read(t.Context(), time.Hour, false, soon)
+			}
+			read(t.Context(), 0, true, 0)
+			read(t.Context(), long, true, 2*long)
+		})
+	}
+}
