@@ -25,8 +25,9 @@ func (e *AmbiguousError) Error() string { return ErrAmbiguous.Error() + ": " + e
 func (e *AmbiguousError) Unwrap() error { return ErrAmbiguous }
 
 // Find returns the location itself if it is a backup, or else that of the newest finished backup directly under it. It
-// does not pass over a damaged one, because going further back loses messages and is for the operator to decide. Of
-// several clusters it chooses only one that has replaced all the others by restores. Errors: ErrUnfinished, ErrAmbiguous.
+// does not pass over a damaged or unreadable one, because going further back loses messages and is for the operator to
+// decide. Of several clusters it chooses only one that has replaced all the others by restores. Errors: ErrUnfinished,
+// ErrAmbiguous.
 func Find(ctx context.Context, location string) (string, error) {
 	f, err := openFolder(location)
 	if err != nil {
@@ -52,6 +53,9 @@ func Find(ctx context.Context, location string) (string, error) {
 
 // choose takes finished backups, oldest first.
 func choose(location string, all []Listed) (string, error) {
+	if first := all[0]; first.Status == Unreadable && first.Began.IsZero() {
+		return "", &AmbiguousError{first.Location + " cannot be read, and may be the newest", all}
+	}
 	clusters := map[string][]Listed{}
 	for _, b := range all {
 		if cluster := b.cluster(); cluster != "" {

@@ -10,6 +10,12 @@ import (
 	"github.com/sealane/sealane/server/internal/s3"
 )
 
+// WithWaits returns a context under which the functions of this package call report with each transient failure of a
+// bucket that they wait out, one call at a time.
+func WithWaits(ctx context.Context, report func(error)) context.Context {
+	return s3.WithWaits(ctx, report)
+}
+
 // prefix is a folder in a bucket. Not every server can create an object exclusively, so the unfinished manifest holds the
 // ID of its writer, who reads it back after writing it and again before publishing.
 type prefix struct {

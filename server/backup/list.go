@@ -16,14 +16,16 @@ type Status string
 
 // The statuses.
 const (
-	// Complete: it has a manifest, and every file that this names. Verify reads the files too.
+	// Complete: it has a manifest, and every file that this names has the right size. Only Verify reads the files.
 	Complete Status = "complete"
 	// Unfinished: it has no manifest. It is being written or removed, or that was interrupted.
 	Unfinished Status = "unfinished"
-	// Damaged: its manifest cannot be read, or a file is missing or has another size.
+	// Damaged: its manifest is not what was written, or a file is missing or has another size.
 	Damaged Status = "damaged"
 	// OtherVersion: see ErrVersion.
 	OtherVersion Status = "other_version"
+	// Unreadable: its folder or its manifest cannot be read, for example because it is archived. It may be intact.
+	Unreadable Status = "unreadable"
 )
 
 // Listed is one backup in a directory or under a prefix.
@@ -31,14 +33,17 @@ type Listed struct {
 	// Location is what Verify and Restore take.
 	Location string `json:"location"`
 	Status   Status `json:"status"`
-	// Began is the manifest's. Without one it is when the oldest file was written.
+	// Checked says what Status rests on: "names" of files, or "manifest_and_sizes". It never covers the files' contents.
+	Checked string `json:"checked"`
+	// Began is the manifest's. Without one it is when the oldest file was written. An unreadable backup is dated by its
+	// name if it is a scheduled one, and may have no time at all.
 	Began time.Time `json:"began"`
 	Bytes int64     `json:"bytes"`
 	// ID, Incarnation and Scheduled are the manifest's, if it can be read.
 	ID          string `json:"id,omitempty"`
 	Incarnation string `json:"incarnation,omitempty"`
 	Scheduled   bool   `json:"scheduled,omitempty"`
-	// Problem explains Damaged and OtherVersion.
+	// Problem explains Damaged, OtherVersion and Unreadable.
 	Problem string `json:"problem,omitempty"`
 
 	folder   folder
@@ -48,9 +53,18 @@ type Listed struct {
 // cluster returns the incarnation, from the name of a scheduled backup if need be, or "".
 func (b Listed) cluster() string {
 	if name := scheduledName.FindStringSubmatch(filepath.Base(b.Location)); b.Incarnation == "" && name != nil {
-		return name[1]
+		return name[2]
 	}
 	return b.Incarnation
+}
+
+// setUnreadable prefers the time in the name, because that of a file changes when the file is copied.
+func (b *Listed) setUnreadable(why error) {
+	b.Status = Unreadable
+	b.Problem = why.Error()
+	if name := scheduledName.FindStringSubmatch(filepath.Base(b.Location)); name != nil {
+		b.Began, _ = time.Parse(scheduledTime, name[1]) // zero for a date that does not exist
+	}
 }
 
 func byTime(a, b Listed) int {
@@ -77,10 +91,10 @@ func list(ctx context.Context, f folder) ([]Listed, error) {
 		return nil, err
 	}
 	if ok {
-		return []Listed{self}, nil
+		return []Listed{self}, ctx.Err()
 	}
 	all, err := inspectChildren(ctx, f, func(name string) bool { return name != "lost+found" })
-	return slices.DeleteFunc(all, func(b Listed) bool { return b.Began.IsZero() }), err
+	return slices.DeleteFunc(all, func(b Listed) bool { return b.Began.IsZero() && b.Status != Unreadable }), err
 }
 
 // inspectChildren returns the wanted folders in f, oldest first. One without any file of a backup has no time.
@@ -91,25 +105,44 @@ func inspectChildren(ctx context.Context, f folder, wanted func(name string) boo
 	}
 	entries = slices.DeleteFunc(entries, func(e entry) bool { return !e.IsPrefix || !wanted(e.Name) })
 	all := make([]Listed, len(entries))
-	inspecting, ctx := errgroup.WithContext(ctx)
+	var inspecting errgroup.Group
 	inspecting.SetLimit(maxInspecting)
 	for i, e := range entries {
-		inspecting.Go(func() (err error) {
-			all[i], _, err = inspect(ctx, f.child(e.Name))
-			return err
+		inspecting.Go(func() error {
+			all[i] = inspectChild(ctx, f, e)
+			return nil
 		})
 	}
-	if err := inspecting.Wait(); err != nil {
+	_ = inspecting.Wait() // none of them fails
+	if err := checkLocation(ctx, f, all...); err != nil {
 		return nil, err
 	}
 	slices.SortFunc(all, byTime)
 	return all, nil
 }
 
-// inspect reports false for a folder without any file of a backup. An error means that the folder could not be read,
-// which says nothing about the backup.
+// inspectChild does not fail, so that one backup that cannot be read does not hide the others.
+func inspectChild(ctx context.Context, parent folder, e entry) Listed {
+	b, _, err := inspect(ctx, parent.child(e.Name))
+	if err != nil {
+		b.Began = e.Modified
+		b.setUnreadable(err)
+	}
+	return b
+}
+
+// checkLocation fails if backups are unreadable only because their whole location has become so.
+func checkLocation(ctx context.Context, f folder, found ...Listed) error {
+	if !slices.ContainsFunc(found, func(b Listed) bool { return b.Status == Unreadable }) {
+		return nil
+	}
+	_, err := f.list(ctx)
+	return err
+}
+
+// inspect reports false for a folder without any file of a backup. An error means that the folder could not be listed.
 func inspect(ctx context.Context, f folder) (b Listed, ok bool, err error) {
-	b = Listed{Location: f.path(""), Status: Unfinished, folder: f}
+	b = Listed{Location: f.path(""), Status: Unfinished, Checked: "names", folder: f}
 	entries, err := f.list(ctx)
 	if err != nil {
 		return b, false, err
@@ -133,6 +166,7 @@ func inspect(ctx context.Context, f folder) (b Listed, ok bool, err error) {
 	if err == nil {
 		b.Began, b.ID, b.Incarnation, b.Scheduled = m.Began, m.ID, m.Incarnation, m.Scheduled
 		b.manifest = m
+		b.Checked = "manifest_and_sizes"
 		err = checkFiles(f, entries, m)
 	}
 	switch {
@@ -143,7 +177,7 @@ func inspect(ctx context.Context, f folder) (b Listed, ok bool, err error) {
 	case errors.Is(err, ErrVersion):
 		b.Status, b.Problem = OtherVersion, err.Error()
 	case !errors.Is(err, ErrUnfinished):
-		return b, true, err
+		b.setUnreadable(err)
 	}
 	return b, true, nil
 }

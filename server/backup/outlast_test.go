@@ -31,7 +31,7 @@ func TestCleanupDoesNotHoldAStop(t *testing.T) {
 		"a node, a frozen server":    {true, 0, time.Hour, 3 * time.Second, false},
 		"a node, a slow server":      {true, 0, 2 * time.Second, 3 * time.Second, false},
 		"a stop during the cleanup":  {true, time.Second, time.Hour, 4 * time.Second, false},
-		"no stop":                    {true, time.Hour, time.Hour, 15 * time.Second, false},
+		"no stop":                    {true, time.Hour, time.Minute, 3 * time.Minute, true},
 		"a command, a frozen server": {false, 0, time.Hour, 3 * time.Second, false},
 		"a command, a slow server":   {false, 0, 2 * time.Second, 6 * time.Second, true},
 	} {

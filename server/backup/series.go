@@ -23,7 +23,9 @@ type Series struct {
 	shards      uint32
 }
 
-var scheduledName = regexp.MustCompile(`^scheduled-\d{8}T\d{6}\.\d{3}Z-([0-9a-f]{16})$`)
+const scheduledTime = "20060102T150405.000Z"
+
+var scheduledName = regexp.MustCompile(`^scheduled-(\d{8}T\d{6}\.\d{3}Z)-([0-9a-f]{16})$`)
 
 // OpenSeries takes a directory or s3://bucket/prefix. Close the series after use.
 func OpenSeries(location string, incarnation uint64, shards uint32) (*Series, error) {
@@ -45,7 +47,7 @@ func (s *Series) List(ctx context.Context) ([]Listed, error) {
 
 func (s *Series) named(folder string) bool {
 	name := scheduledName.FindStringSubmatch(folder)
-	return name != nil && name[1] == s.incarnation
+	return name != nil && name[2] == s.incarnation
 }
 
 func (s *Series) foreign(b Listed) bool {
@@ -62,8 +64,8 @@ func (s *Series) Newest(ctx context.Context, limit time.Time) (time.Time, error)
 	entries = slices.DeleteFunc(entries, func(e entry) bool { return !e.IsPrefix || !s.named(e.Name) })
 	slices.SortFunc(entries, func(a, b entry) int { return cmp.Compare(b.Name, a.Name) })
 	for _, e := range entries {
-		b, _, err := inspect(ctx, s.folder.child(e.Name))
-		if err != nil {
+		b := inspectChild(ctx, s.folder, e)
+		if err := checkLocation(ctx, s.folder, b); err != nil {
 			return time.Time{}, err
 		}
 		if b.Status == Complete && !s.foreign(b) && !b.Began.After(limit) {
@@ -87,7 +89,7 @@ func (s *Series) OtherClusters(ctx context.Context) (others []string, err error)
 
 // Take adds a backup, and returns its location.
 func (s *Series) Take(ctx context.Context, from Exporter, o TakeOptions) (*Manifest, string, error) {
-	f := s.folder.child("scheduled-" + time.Now().UTC().Format("20060102T150405.000Z") + "-" + s.incarnation)
+	f := s.folder.child("scheduled-" + time.Now().UTC().Format(scheduledTime) + "-" + s.incarnation)
 	m, err := take(ctx, from, f, o, s)
 	if err != nil {
 		f.removeIfEmpty()
@@ -114,7 +116,7 @@ func (s *Series) Tidy(ctx context.Context, all []Listed) error {
 
 // Prune removes the finished backups that are older than the newest keep complete ones, and returns their locations.
 // The backup at latest counts as the newest, whatever the clocks of other nodes once said. Unless that is complete,
-// nothing is removed.
+// nothing is removed. A damaged or unreadable backup does not count towards keep, and is removed by its age alone.
 func (s *Series) Prune(ctx context.Context, keep int, latest string) (removed []string, err error) {
 	all, err := s.List(ctx)
 	if err != nil {

@@ -45,7 +45,7 @@ func create(ctx context.Context, f folder, createdBy string) (*writer, error) {
 	if err := w.checkEmpty(ctx, false); err != nil {
 		return nil, err
 	}
-	claiming, cancel := outlast(ctx, cleanupTimeout, stopGrace)
+	claiming, cancel := outlast(ctx, stopGrace)
 	defer cancel()
 	err := f.claim(claiming, w.manifest.ID)
 	if errors.Is(err, fs.ErrExist) {
@@ -164,7 +164,7 @@ func (w *writer) finish(ctx context.Context, now time.Time) (*Manifest, error) {
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := outlast(ctx, cleanupTimeout, stopGrace)
+	ctx, cancel := outlast(ctx, stopGrace)
 	defer cancel()
 	return m, w.folder.publish(ctx, m.ID, text)
 }
@@ -173,14 +173,14 @@ func (w *writer) finish(ctx context.Context, now time.Time) (*Manifest, error) {
 // ended. After an error the unfinished manifest may be left with the rest.
 func (w *writer) abandon(ctx context.Context) error {
 	// An interrupted command goes on while the server answers. A node that stops leaves the rest to the next attempt.
-	began := time.Now()
+	stopping, cancel := outlast(ctx, stopGrace)
+	defer cancel()
 	step := func(do func(context.Context, string) error, arg string) error {
-		spent, grace := time.Since(began), stopGrace
-		if w.manifest.Scheduled {
-			grace -= spent
-		}
-		ctx, cancel := outlast(ctx, cleanupTimeout-spent, grace)
+		ctx, cancel := outlast(ctx, stopGrace)
 		defer cancel()
+		if w.manifest.Scheduled {
+			ctx = stopping
+		}
 		err := do(ctx, arg)
 		if err != nil && ctx.Err() != nil {
 			return errors.New("it could not be removed in time")
