@@ -114,7 +114,7 @@ func (n *Node) services() *frontend.Services {
 		Control:      control,
 		Stream:       streamService{logs, n.ingest.Publisher()},
 		Subscription: subscriptionService{subscriptions, consumers},
-		Cluster:      clusterapi.New(n.groups, n.reader, n.surveyor, n.meter),
+		Cluster:      clusterapi.New(n.cfg, n.groups, n.reader, n.surveyor, n.meter),
 		OverQuota:    n.intake.Refusal,
 		Failures:     n.failures,
 		Unready:      n.unready,

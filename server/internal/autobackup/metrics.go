@@ -1,6 +1,7 @@
 package autobackup
 
 import (
+	"fmt"
 	"math"
 	"time"
 
@@ -49,14 +50,31 @@ func (s *Scheduler) Collect(ch chan<- prometheus.Metric) {
 // Faults returns the warnings about scheduled backups. One is overdue if there is none from the last two intervals. A
 // node that has just started, or whose cluster is paused, gives the first one time.
 func (s *Scheduler) Faults() (faults []*peerv1.Fault) {
-	if err := s.failure.Load(); err != nil {
-		faults = append(faults, finding.Fault(finding.BackupFailed, "the scheduled backup failed on node %s: %.300v", s.cfg.NodeID, *err))
+	node, newest := s.cfg.NodeID, s.newest.Load()
+	failure, left := s.failure.Load(), s.leftover.Load()
+	cause := ""
+	switch {
+	case failure != nil:
+		cause = fmt.Sprintf("; the last attempt on node %s failed: %.*v", node, maxCause, *failure)
+		faults = append(faults, finding.Fault(finding.BackupFailed,
+			"the scheduled backup failed on node %s: %.*v", node, maxCause, *failure))
+	case left != nil && newest <= left.backup:
+		faults = append(faults, finding.Fault(finding.BackupFailed,
+			"node %s took a backup, but could not remove old ones: %.*v", node, maxCause, left.err))
+	}
+	if cause == "" && s.proc.BackupSchedule.Load().GetRunning() {
+		cause = "; node " + node + " is still taking one"
 	}
 	settled := time.Since(s.proc.Started) > min(2*s.cfg.BackupEvery, firstBackupWithin) && !s.groups.Paused.Load()
-	if s.cfg.BackupTo != "" && settled && time.Since(time.Unix(0, s.newest.Load())) > 2*s.cfg.BackupEvery {
-		faults = append(faults, finding.Fault(finding.BackupOverdue, "there is no good backup from the last %s", 2*s.cfg.BackupEvery))
+	if s.cfg.BackupTo != "" && settled && time.Since(time.Unix(0, newest)) > 2*s.cfg.BackupEvery {
+		faults = append(faults, finding.Fault(finding.BackupOverdue,
+			"there is no good backup from the last %s%s", 2*s.cfg.BackupEvery, cause))
 	}
 	return faults
 }
 
-const firstBackupWithin = time.Hour
+const (
+	firstBackupWithin = time.Hour
+	// maxCause bounds an error in a finding. It leaves room for the server's reason after the name of an object.
+	maxCause = 500
+)

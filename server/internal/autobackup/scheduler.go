@@ -7,8 +7,8 @@
 package autobackup
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -18,11 +18,13 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/server/backup"
+	"github.com/sealane/sealane/server/internal/auth"
 	"github.com/sealane/sealane/server/internal/config"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/peers"
 	"github.com/sealane/sealane/server/internal/process"
 	"github.com/sealane/sealane/server/internal/wait"
+	"github.com/sealane/sealane/server/secret"
 
 	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -50,6 +52,7 @@ type Scheduler struct {
 	failures atomic.Uint64
 	newest   atomic.Int64          // knowledge.newest in Unix nanoseconds, for the metric
 	failure  atomic.Pointer[error] // of the last attempt; nil unless it failed
+	leftover atomic.Pointer[leftover]
 
 	// These belong to the goroutine of Start.
 	source   backup.Exporter
@@ -60,6 +63,13 @@ type Scheduler struct {
 	running  bool
 	pause    time.Duration // after the last attempt; 0 unless it failed
 	retryAt  time.Time
+}
+
+// leftover is a failure to remove files from the location. It holds until there is a newer backup, on whichever node,
+// because the removal is tried again with that one.
+type leftover struct {
+	err    error
+	backup int64 // when the backup began with which it was tried, in Unix nanoseconds
 }
 
 // New returns a scheduler that the other nodes already count on, so that none of them steps in while this node starts.
@@ -83,7 +93,7 @@ func (s *Scheduler) Start(cluster sealanev1.ClusterServiceServer, stopping <-cha
 			"nor for two minutes after it")
 	}
 	s.source = localSource(cluster)
-	ctx, cancel := context.WithCancel(s.proc.Running)
+	ctx, cancel := context.WithCancel(backup.WithWaits(s.proc.Running, s.waits()))
 	s.proc.Background.Go(func() {
 		defer cancel()
 		select {
@@ -125,7 +135,7 @@ func (s *Scheduler) look(ctx context.Context) {
 		s.pause = min(max(2*s.pause, firstRetry), lastRetry, s.cfg.BackupEvery)
 		s.retryAt = time.Now().Add(s.pause)
 		s.log.Error("the scheduled backup failed", "error", err, "retry_in", s.pause)
-	case !s.due():
+	case !s.due() || s.groups.Paused.Load():
 		s.pause, s.dueSince = 0, time.Time{}
 	}
 }
@@ -215,18 +225,20 @@ func (s *Scheduler) attempt(ctx context.Context) error {
 			s.log.Warn("this node steps in for nodes that did not begin a due backup; "+
 				"check that all have the same backup-to and backup-every", "nodes", nodes)
 		}
-		all, err := series.List(ctx)
-		if err != nil {
-			return err
-		}
-		if err := series.Tidy(ctx, all); err != nil && ctx.Err() == nil {
-			s.log.Warn("what an interrupted backup left could not be removed", "error", err)
-		}
 		return s.take(ctx, series)
 	})
 }
 
+// take makes room, takes a backup, and removes the old ones.
 func (s *Scheduler) take(ctx context.Context, series *backup.Series) error {
+	all, err := series.List(ctx)
+	if err != nil {
+		return err
+	}
+	untidy := series.Tidy(ctx, all)
+	if untidy != nil && ctx.Err() == nil {
+		s.log.Warn("what an interrupted backup left could not be removed", "error", untidy)
+	}
 	s.log.Info("a scheduled backup begins")
 	m, location, err := series.Take(ctx, s.source, backup.TakeOptions{
 		CreatedBy: "sealane " + s.proc.Version, BytesPerSecond: bytesPerSecond, Progress: s.progress(),
@@ -234,20 +246,50 @@ func (s *Scheduler) take(ctx context.Context, series *backup.Series) error {
 	if err != nil {
 		return err
 	}
-	s.known.listed(m.Began)
+	// A backup that the next listing does not find would be taken again every minute, and never be reported.
+	began, err := series.Newest(ctx, time.Now().Add(maxAhead))
+	if err != nil {
+		return err
+	}
+	if began.Before(m.Began) {
+		return fmt.Errorf("%s was written but cannot be read back; `sealane backup list` says why", location)
+	}
+	s.known.listed(began)
 	s.pause, s.dueSince = 0, time.Time{}
 	s.announce()
 	s.log.Info("a scheduled backup is complete", "location", location, "took", m.Finished.Sub(m.Began))
-	removed, err := series.Prune(ctx, s.cfg.BackupKeep, location)
-	for _, old := range removed {
-		s.log.Info("an old backup was removed", "location", old)
+	if warning := secret.KeyWarning(auth.ClusterKeyFile(s.cfg), s.cfg.DataDir); warning != "" {
+		s.log.Warn(warning)
 	}
-	if err != nil && !errors.Is(err, context.Canceled) {
+	unpruned := s.prune(ctx, series, location)
+	if err := cmp.Or(unpruned, untidy); err != nil && ctx.Err() == nil {
 		s.failures.Add(1)
-		s.log.Warn("old backups could not be removed", "error", err)
+		s.leftover.Store(&leftover{err, began.UnixNano()})
 	}
 	s.warnOfOtherClusters(ctx, series)
 	return nil
+}
+
+func (s *Scheduler) prune(ctx context.Context, series *backup.Series, latest string) error {
+	removed, err := series.Prune(ctx, s.cfg.BackupKeep, latest)
+	for _, old := range removed {
+		s.log.Info("an old backup was removed", "location", old)
+	}
+	if err != nil && ctx.Err() == nil {
+		s.log.Warn("old backups could not be removed", "error", err)
+	}
+	return err
+}
+
+// waits logs the failures that the bucket's client waits out, at most one in ten seconds.
+func (s *Scheduler) waits() func(error) {
+	var logged time.Time
+	return func(err error) {
+		if time.Since(logged) >= 10*time.Second {
+			logged = time.Now()
+			s.log.Warn("waiting for the backup location, trying again", "error", err)
+		}
+	}
 }
 
 // progress logs once a minute.

@@ -10,6 +10,7 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/config"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/read"
 	"github.com/sealane/sealane/server/internal/survey"
@@ -22,6 +23,7 @@ import (
 // that it can reach.
 type Service struct {
 	sealanev1.UnimplementedClusterServiceServer
+	cfg      *config.Config
 	groups   *group.Set
 	reader   *read.Reader
 	surveyor *survey.Surveyor
@@ -35,8 +37,10 @@ type Service struct {
 }
 
 // New returns the service.
-func New(groups *group.Set, reader *read.Reader, surveyor *survey.Surveyor, meter *usage.Meter) *Service {
-	return &Service{groups: groups, reader: reader, surveyor: surveyor, meter: meter, lock: make(chan struct{}, 1)}
+func New(
+	cfg *config.Config, groups *group.Set, reader *read.Reader, surveyor *survey.Surveyor, meter *usage.Meter,
+) *Service {
+	return &Service{cfg: cfg, groups: groups, reader: reader, surveyor: surveyor, meter: meter, lock: make(chan struct{}, 1)}
 }
 
 // surveyFor is how long a survey is reused. Clients ask every few seconds to find the leaders, and a survey asks every
