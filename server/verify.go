@@ -47,6 +47,13 @@ type VerifyGroup struct {
 // entry, that each log is continuous with its state, and every shard's counters. It changes nothing. The error is
 // ErrVerify if there are problems.
 func Verify(ctx context.Context, dir string, progress func(VerifyProgress)) (VerifyReport, error) {
+	return verify(ctx, dir, progress)
+}
+
+// verify is Verify with further checks of each group.
+func verify(
+	ctx context.Context, dir string, progress func(VerifyProgress), more ...storage.GroupCheck,
+) (VerifyReport, error) {
 	digests := map[uint32]string{}
 	check := func(_ context.Context, group uint32, state *storage.Snapshot) []error {
 		return checkGroup(group, state, digests)
@@ -55,7 +62,7 @@ func Verify(ctx context.Context, dir string, progress func(VerifyProgress)) (Ver
 		if progress != nil {
 			progress(VerifyProgress{p.Stage, p.Done, p.Total})
 		}
-	}, check)
+	}, append(more, check)...)
 	if err != nil {
 		return VerifyReport{}, err
 	}

@@ -30,7 +30,7 @@ import (
 
 const (
 	accessKey = "TESTACCESSKEY"
-	secretKey = "test-secret-that-no-output-shows"
+	secretKey = "test#secret-that-no-output-shows"
 	bucket    = "backups"
 )
 

@@ -21,8 +21,8 @@ import (
 func backupCommand(a *cli.App) *cobra.Command {
 	create := backupCreate(a)
 	a.ConnectionFlags(create)
-	return cli.Group("backup", "Create, list, verify and restore backups",
-		create, backupList(a), backupVerify(a), backupRestore(a))
+	return cli.Group("backup", "Create, list, verify, rehearse and restore backups",
+		create, backupList(a), backupVerify(a), backupDrill(a), backupRestore(a))
 }
 
 // defaultBackupRate leaves most of a disk to the deliveries.
@@ -40,7 +40,7 @@ that was acknowledged before the command began.
 The backup is complete once DIR has a MANIFEST, which is written last. Until then a second command for the
 same DIR is refused. An interrupted command removes only the files that it wrote.` + s3Help + salvageHelp,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
+			ctx, stop := signal.NotifyContext(backupContext(a, cmd), syscall.SIGTERM, syscall.SIGINT)
 			defer stop()
 			if len(stopped.DataDirs) > 0 {
 				return salvage(ctx, a, args[0], stopped)
@@ -52,7 +52,8 @@ same DIR is refused. An interrupted command removes only the files that it wrote
 				return cli.Usagef("accept-loss needs from-data-dir")
 			}
 			return a.Dial(cmd, func(c *client.Client) error {
-				m, err := backup.Take(ctx, c.Cluster(), args[0], backup.TakeOptions{
+				cluster := &keyWatcher{ClusterServiceClient: c.Cluster()}
+				m, err := backup.Take(ctx, cluster, args[0], backup.TakeOptions{
 					CreatedBy: "sealane " + server.Version, BytesPerSecond: uint64(rate) << 20, Progress: backupProgress(a),
 					Retried: backupWaits(a), Patience: a.Timeout,
 				})
@@ -66,6 +67,7 @@ same DIR is refused. An interrupted command removes only the files that it wrote
 				if err != nil {
 					return err
 				}
+				defer cluster.warn(a)
 				return printBackup(a, args[0], m)
 			})
 		},
@@ -78,6 +80,11 @@ same DIR is refused. An interrupted command removes only the files that it wrote
 	c.Flags().BoolVar(&stopped.AcceptLoss, "accept-loss", false,
 		"take what can still be read from a damaged data directory")
 	return c
+}
+
+// backupContext returns the command's context, under which waiting for a bucket is reported.
+func backupContext(a *cli.App, cmd *cobra.Command) context.Context {
+	return backup.WithWaits(cmd.Context(), backupWaits(a))
 }
 
 // backupWaits returns a callback that reports why a backup is waiting. It also reports outside a terminal, where the
@@ -129,12 +136,13 @@ func backupVerify(a *cli.App) *cobra.Command {
 anything is damaged, it names the files and exits with 1. In a bucket, a file above 128 MiB is checked
 only against its checksum, which covers every byte.` + newestHelp + s3Help,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			location, err := findBackup(cmd.Context(), a, args[0])
+			ctx := backupContext(a, cmd)
+			location, err := findBackup(ctx, a, args[0])
 			if err != nil {
 				return err
 			}
 			var large []string
-			m, problems, err := backup.VerifyWith(cmd.Context(), location, backup.VerifyOptions{
+			m, problems, err := backup.VerifyWith(ctx, location, backup.VerifyOptions{
 				Progress: backupProgress(a), NotRecounted: func(file string) { large = append(large, file) },
 			})
 			a.StatusLine("")
@@ -200,7 +208,7 @@ that were pending or replayable in the backup are marked as possible duplicates.
 			if err := cfg.Validate(); err != nil {
 				return &cli.UsageError{Err: err, Try: ""}
 			}
-			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
+			ctx, stop := signal.NotifyContext(backupContext(a, cmd), syscall.SIGTERM, syscall.SIGINT)
 			defer stop()
 			location, err := findBackup(ctx, a, args[0])
 			if err != nil {
@@ -217,18 +225,24 @@ that were pending or replayable in the backup are marked as possible duplicates.
 			if a.JSON() {
 				return a.PrintRaw(r)
 			}
-			fmt.Fprintf(a.Out, `restored backup %s of cluster %s, begun %s, as cluster %s
-  %d attempts that were in flight are UNKNOWN
-  %d deliveries that had not ended, or had failed and could be replayed, may have been made since
-  a stream with retention_max_age loses what is too old at the resume, even if unread; raise the limit before
-
+			printRestored(a, r)
+			fmt.Fprintf(a.Out, `
 next: sealane serve --data-dir %s --node-id %s …      then on other nodes: sealane serve --join PEER-ADDRESS …
       sealane cluster resume --reason TEXT             nothing is sent before
-`, r.BackupID, r.From, r.Began.UTC().Format(time.RFC3339), r.Incarnation, r.Settled, r.Duplicates, dir, node)
+`, dir, node)
 			return nil
 		},
 	}
 	c.Flags().StringVar(&dir, "data-dir", "", "the directory of the new node; required")
 	c.Flags().StringVar(&node, "node-id", server.DefaultConfig().NodeID, "ID of the new node")
 	return c
+}
+
+// printRestored prints the result of a restore, for `backup restore` and `backup drill`.
+func printRestored(a *cli.App, r *backup.Restored) {
+	fmt.Fprintf(a.Out, `restored backup %s of cluster %s, begun %s, as cluster %s
+  %d attempts that were in flight are UNKNOWN
+  %d deliveries that had not ended, or had failed and could be replayed, may have been made since
+  a stream with retention_max_age loses what is too old at the resume, even if unread; raise the limit before
+`, r.BackupID, r.From, r.Began.UTC().Format(time.RFC3339), r.Incarnation, r.Settled, r.Duplicates)
 }

@@ -28,11 +28,12 @@ and exits with 1.`
 func backupList(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "list DIR", Short: "List the backups in a directory or bucket; needs no cluster", Args: cli.Args("DIR"),
-		Long: `Lists the backups directly under DIR, oldest first. A backup is complete if it has a manifest and all its
-files have the right size. Only ` + "`sealane backup verify`" + ` reads the files. The exit code is 0
-even if a backup is damaged or there is none.` + s3Help,
+		Long: `Lists the backups directly under DIR, oldest first. It reads only their manifests and the sizes of their
+files. If those agree, a backup is "unverified", or "complete" in JSON; ` + "`sealane backup verify`" + ` reads the
+files. The exit code is 0 even if a backup is damaged or unreadable, or there is none.` + s3Help,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			all, err := backup.List(cmd.Context(), args[0])
+			all, err := backup.List(backupContext(a, cmd), args[0])
+			a.StatusLine("")
 			if err != nil {
 				return err
 			}
@@ -52,13 +53,23 @@ func printBackups(out io.Writer, all []backup.Listed) {
 		fmt.Fprintln(out, "no backups")
 		return
 	}
-	t := &cli.Table{}
+	t, unverified := &cli.Table{}, false
 	t.Add("BEGUN", "STATUS", "SIZE", "CLUSTER", "LOCATION")
 	for _, b := range all {
-		began := b.Began.UTC().Format(time.RFC3339)
-		t.Add(began, string(b.Status), amount(b.Bytes), cmp.Or(b.Incarnation, "-"), cli.Printable(b.Location))
+		began, status := "-", string(b.Status)
+		if !b.Began.IsZero() {
+			began = b.Began.UTC().Format(time.RFC3339)
+		}
+		if b.Status == backup.Complete {
+			status = "unverified"
+			unverified = true
+		}
+		t.Add(began, status, amount(b.Bytes), cmp.Or(b.Incarnation, "-"), cli.Printable(b.Location))
 	}
 	t.Print(out)
+	if unverified {
+		fmt.Fprintln(out, "unverified: every file is there with the right size; `sealane backup verify` reads them")
+	}
 	for _, b := range all {
 		if b.Problem != "" {
 			fmt.Fprintln(out, "problem:", cli.Printable(b.Problem))
@@ -69,6 +80,7 @@ func printBackups(out io.Writer, all []backup.Listed) {
 // findBackup says which backup it chose, or which the user has to choose from, if the location holds several.
 func findBackup(ctx context.Context, a *cli.App, location string) (string, error) {
 	found, err := backup.Find(ctx, location)
+	a.StatusLine("")
 	if ambiguous, ok := errors.AsType[*backup.AmbiguousError](err); ok {
 		printBackups(a.Err, ambiguous.Candidates)
 	}

@@ -25,6 +25,9 @@ func salvage(ctx context.Context, a *cli.App, dir string, o backup.SalvageOption
 	o.CreatedBy, o.Progress = "sealane "+server.Version, backupProgress(a)
 	s, err := backup.Salvage(ctx, dir, o)
 	a.StatusLine("")
+	if err == nil {
+		defer warnOfKeysIn(a, o.DataDirs)
+	}
 	switch {
 	case errors.Is(err, backup.ErrShardsLost):
 		return fmt.Errorf("%w; add --from-data-dir for a node that has them, or give them up with --allow-lost-shards", err)

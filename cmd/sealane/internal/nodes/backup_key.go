@@ -1,0 +1,46 @@
+package nodes
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/server/secret"
+)
+
+// keyWatcher keeps the response header of the last call of Backup, in which a node warns about its cluster key.
+type keyWatcher struct {
+	sealanev1.ClusterServiceClient
+	header metadata.MD
+}
+
+func (w *keyWatcher) Backup(
+	ctx context.Context, m *sealanev1.BackupRequest, options ...grpc.CallOption,
+) (sealanev1.ClusterService_BackupClient, error) {
+	stream, err := w.ClusterServiceClient.Backup(ctx, m, options...)
+	if err != nil {
+		return nil, err
+	}
+	w.header, _ = stream.Header() // Recv returns the same error
+	return stream, nil
+}
+
+func (w *keyWatcher) warn(a *cli.App) {
+	for _, warning := range w.header.Get(secret.KeyWarningHeader) {
+		fmt.Fprintln(a.Err, "warning:", cli.Printable(warning))
+	}
+}
+
+// warnOfKeysIn gives the same warning for the directories of stopped nodes.
+func warnOfKeysIn(a *cli.App, dataDirs []string) {
+	for _, dir := range dataDirs {
+		if warning := secret.KeyWarning(filepath.Join(dir, secret.KeyFileName), dir); warning != "" {
+			fmt.Fprintln(a.Err, "warning:", cli.Printable(warning))
+		}
+	}
+}

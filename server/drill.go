@@ -1,0 +1,129 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/server/backup"
+	"github.com/sealane/sealane/server/internal/adapter/kinds"
+	"github.com/sealane/sealane/server/internal/auth"
+	"github.com/sealane/sealane/server/secret"
+	"github.com/sealane/sealane/storage"
+)
+
+// DrillOptions say how a restore is rehearsed.
+type DrillOptions struct {
+	// ScratchDir is where the temporary data directory is made. Empty: the system's directory for temporary files.
+	ScratchDir string
+	// ClusterKey is the file of cluster keys. Empty: there is none, so no encrypted secret opens.
+	ClusterKey string
+	// Progress may be nil.
+	Progress func(backup.Progress)
+}
+
+// DrillReport is what a rehearsal found.
+type DrillReport struct {
+	Restored *backup.Restored `json:"restored"`
+	Verify   VerifyReport     `json:"verify"`
+	Secrets  DrillSecrets     `json:"secrets"`
+}
+
+// DrillSecrets counts the secrets of the destinations' newest versions.
+type DrillSecrets struct {
+	Opened   int              `json:"opened"`
+	Unopened []UnopenedSecret `json:"unopened"`
+	// External ones are in variables or files of the nodes, and are not checked.
+	External int `json:"external"`
+	// UnopenedOlder are in earlier versions, which only messages from that time still use. They do not fail the drill,
+	// because a key that was retired would fail it for ever.
+	UnopenedOlder int `json:"unopened_in_older_versions"`
+}
+
+// UnopenedSecret is an encrypted secret that the cluster keys do not decrypt.
+type UnopenedSecret struct {
+	Namespace   string `json:"namespace"`
+	Destination string `json:"destination"`
+	Field       string `json:"field"`
+	Reason      string `json:"reason"`
+}
+
+// Drill restores the backup at a location into a temporary directory, checks that as Verify does, tries the cluster
+// keys on its secrets, and removes the directory. It starts no node. If the backup was restored but something is wrong
+// with the result, it returns both a report and an error.
+func Drill(ctx context.Context, location string, o DrillOptions) (_ *DrillReport, err error) {
+	var ring *secret.Ring
+	if o.ClusterKey != "" {
+		ring, err = auth.ClusterKeys(o.ClusterKey)
+		if err != nil {
+			return nil, fmt.Errorf("cluster-key: %w", err)
+		}
+	}
+	dir, err := os.MkdirTemp(o.ScratchDir, "sealane-drill-")
+	if err != nil {
+		return nil, fmt.Errorf("scratch-dir: %w", err)
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	r := &DrillReport{Secrets: DrillSecrets{Unopened: []UnopenedSecret{}}}
+	r.Restored, err = backup.Restore(ctx, location, backup.RestoreOptions{
+		DataDir: dir, NodeID: "drill", CreatedBy: "sealane " + Version, Progress: o.Progress,
+		Logger: slog.New(slog.DiscardHandler),
+	})
+	if err != nil {
+		return nil, err
+	}
+	trySecrets := func(_ context.Context, group uint32, state *storage.Snapshot) []error {
+		if group != catalog.ControlGroup {
+			return nil
+		}
+		if err := catalog.All(state, func(v catalog.Version) error { return r.Secrets.try(ring, state, v) }); err != nil {
+			return []error{err}
+		}
+		return nil
+	}
+	r.Verify, err = verify(ctx, dir, nil, trySecrets)
+	if err != nil && !errors.Is(err, ErrVerify) {
+		return nil, err
+	}
+	if n := len(r.Secrets.Unopened); n > 0 {
+		err = errors.Join(err, fmt.Errorf("%d of %d encrypted secrets cannot be opened", n, n+r.Secrets.Opened))
+	}
+	return r, err
+}
+
+// try counts the secrets of one version of a destination. ring may be nil.
+func (s *DrillSecrets) try(ring *secret.Ring, state catalog.Reader, v catalog.Version) error {
+	if v.Deleted {
+		return nil
+	}
+	target, err := kinds.TargetOf(&v.Spec)
+	if err != nil {
+		return fmt.Errorf("destination %s/%s: %w", v.Namespace, v.Spec.Name, err)
+	}
+	newest, err := catalog.NewestNumber(state, catalog.Name{Namespace: v.Namespace, Name: v.Spec.Name})
+	if err != nil {
+		return err
+	}
+	for _, use := range target.Secrets() {
+		err := errors.New("there is no cluster key")
+		if ring != nil {
+			_, err = ring.Open(v.Namespace, use.Ref.Encrypted)
+		}
+		switch encrypted := use.Ref.Encrypted != ""; {
+		case v.Version != newest:
+			if encrypted && err != nil {
+				s.UnopenedOlder++
+			}
+		case !encrypted:
+			s.External++
+		case err != nil:
+			s.Unopened = append(s.Unopened, UnopenedSecret{v.Namespace, v.Spec.Name, use.Field, err.Error()})
+		default:
+			s.Opened++
+		}
+	}
+	return nil
+}
