@@ -8,6 +8,9 @@ import (
 // LogBytes estimates the disk space of the log entries up to and including an index.
 func (g *Group) LogBytes(through uint64) uint64 { return g.log.Bytes(through) }
 
+// KeptTail is how many applied entries ShrinkLog leaves with keepTail.
+const KeptTail = leastTrailingEntries
+
 // ShrinkLog removes the log entries up to an index, although Options.TrailingEntries would keep them. It takes a
 // snapshot first if the newest does not cover them. The newest applied entry stays.
 //
@@ -16,7 +19,7 @@ func (g *Group) LogBytes(through uint64) uint64 { return g.log.Bytes(through) }
 func (g *Group) ShrinkLog(ctx context.Context, through uint64, keepTail bool) error {
 	keep := uint64(1)
 	if keepTail {
-		keep = leastTrailingEntries
+		keep = KeptTail
 	}
 	applied := g.Applied()
 	through = min(through, applied-min(applied, keep))

@@ -28,10 +28,11 @@
 //
 // Where to start:
 //   - store.go opens and closes the directory. flush.go makes state durable, and health.go handles failures.
-//   - reclaim.go returns the space of deleted data.
+//   - reclaim.go returns the space of deleted data, and scrub.go removes its last bytes.
 //   - raftlog.go is the log, stable.go holds votes, and truncate.go keeps the log consistent with snapshots.
 //   - state.go reads a group's state, and batch.go writes it.
-//   - export.go, receive.go and install.go move a state between stores. archive.go reads an exported one in place.
+//   - export.go, receive.go and install.go move a state between stores, and pinned.go bounds what an export holds.
+//     archive.go reads an exported state in place.
 //   - verify.go checks the directory of a stopped node. damage.go runs those checks at the start and reports damage
 //     that is met later, refill.go sets damaged instances aside, and rescue.go copies what can still be read.
 //   - keys.go, entry.go, marker.go, pending.go, stream.go and identity.go define the bytes on disk.

@@ -1,50 +1,60 @@
 package storage
 
 import (
-	"bytes"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"hash"
 	"io"
+	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/sstable"
-	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // ErrNoState means that a group that was to be exported has no state: nothing was ever applied. A programming error.
 var ErrNoState = errors.New("storage: group has no state")
 
-// Export is the whole state of one group at one moment, written to the disk as tables and read as one stream
-// (stream.go). It is for one goroutine. Close it: it takes as much disk space as the state, and one of MaxExports
-// slots.
+// Export is the whole state of one group at one moment, read as one stream (stream.go). It is for one goroutine. Close
+// it: it takes one of MaxExports slots, and pins the files of that moment.
+//
+// The stream's header has the size and the checksum of every table, and Raft needs the length beforehand too. Writing
+// the tables out first would take as much disk space as the state. So they are encoded twice from one iterator: first
+// to measure them, and again while the stream is read. The encoding is deterministic, and the second pass checks that.
+//
+// The store may interrupt an export whose pinned files it needs to remove; see pinned.go.
 type Export struct {
 	store  *Store
-	dir    string
 	header streamHeader
+	pins   uint64 // bytes of the state's files at the start
 	closed bool
 
-	part    int // of the stream: 0 header, then the tables, then the trailer
-	current io.Reader
-	file    vfs.File // behind current while it is a table
-	sum     hash.Hash
-	digest  *Digester // nil where nobody asked for it
+	mu          sync.Mutex       // guards the two fields below, which an interruption changes
+	it          *pebble.Iterator // nil once nothing is pinned
+	interrupted error
+
+	table   *tableWriter // being encoded; nil between two tables
+	sent    int          // tables whose bytes have all gone to pending
+	pending []byte       // what Read returns next
+	sum     hash.Hash    // of what Read has been given; nil after the trailer
 }
 
 // ExportProgress reports how far Export is.
 type ExportProgress struct {
 	Tables int    // finished
-	Keys   uint64 // written
+	Keys   uint64 // measured
 	Bytes  uint64 // of keys and values, before compression
 }
 
-// progressKeys is the number of keys after which an export checks its context and reports progress.
-const progressKeys = 512
+// A step of an export ends after so many keys or bytes. It then checks its context, and reports progress.
+const (
+	progressKeys  = 512
+	progressBytes = 256 << 10
+)
 
-// Export reads the state of a group as it is now and writes it out. Memory is bounded whatever the size of the state. It waits for
-// one of MaxExports places. progress may be nil. Errors: ErrBusy, ErrNoState, ErrDiskFull, ErrCorrupt, the context's; then nothing is left behind.
+// Export takes the state of a group as it is now, and reads it once to measure it. It writes nothing, and its memory is
+// bounded whatever the size of the state. It waits for one of MaxExports places. progress may be nil. Errors: ErrBusy,
+// ErrNoState, ErrCorrupt, the context's.
 func (s *Store) Export(ctx context.Context, group uint32, progress func(ExportProgress)) (*Export, error) {
 	return s.export(ctx, group, progress, nil)
 }
@@ -68,124 +78,139 @@ func (s *Store) export(ctx context.Context, group uint32, progress func(ExportPr
 	if err := takeSlot(ctx, s.spool.exports); err != nil {
 		return nil, err
 	}
-	e := &Export{store: s, header: streamHeader{group: group}, sum: sha256.New(), digest: digest}
-	if err := e.write(ctx, progress); err != nil {
-		s.spool.exportsFailed.Add(1)
-		err = s.checkRead(stateName, err)
-		return nil, errors.Join(fmt.Errorf("export state of group %d: %w", group, s.annotate(err)), e.Close())
+	e := &Export{store: s, header: streamHeader{group: group}, sum: sha256.New()}
+	err := e.pin()
+	if err == nil {
+		err = e.measure(ctx, progress, digest)
 	}
+	if err != nil {
+		return nil, errors.Join(e.failed(err), e.Close())
+	}
+	e.pending = e.header.encode()
+	e.sum.Write(e.pending)
 	s.spool.exported.Add(1)
 	return e, nil
 }
 
-// CheckRoomToExport returns the error with which Export would refuse a group for lack of space, or nil.
-func (s *Store) CheckRoomToExport(group uint32) error {
-	if !s.users.enter() {
-		return ErrClosed
-	}
-	defer s.users.leave()
-	size, err := s.state.EstimateDiskUsage(groupKey(kindGroup, group), groupEnd(kindGroup, group))
-	if err != nil {
-		return err
-	}
-	return s.checkRoom(size + s.opts.MemTableBytes)
+func (e *Export) failed(err error) error {
+	s := e.store
+	s.spool.exportsFailed.Add(1)
+	return fmt.Errorf("export state of group %d: %w", e.header.group, s.annotate(s.checkRead(stateName, err)))
 }
 
-func (e *Export) write(ctx context.Context, progress func(ExportProgress)) (err error) {
+// CheckRoomToExport returns nil unless the store is closed.
+//
+// Deprecated: an export needs no room.
+func (s *Store) CheckRoomToExport(uint32) error {
+	if s.users.closed() {
+		return ErrClosed
+	}
+	return nil
+}
+
+// pin opens the iterator, and reads the applied index.
+func (e *Export) pin() (err error) {
 	s, group := e.store, e.header.group
 	if !s.users.enter() {
 		return ErrClosed
 	}
 	defer s.users.leave()
-	from, to := groupKey(kindGroup, group), groupEnd(kindGroup, group)
-	if err := s.CheckRoomToExport(group); err != nil {
-		return err
-	}
-	if e.dir, _, err = s.newSpoolDir(exportPrefix); err != nil {
-		return err
-	}
 	if err := s.State(group).cache.WriteOut(); err != nil {
 		return err
 	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.pins = s.liveBytes()
+	s.spool.addExport(e)
 	// One iterator is the state of one moment. Unlike a snapshot of Pebble's it also stays whole while an install replaces the range.
-	it, err := s.state.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
+	e.it, err = s.state.NewIter(&pebble.IterOptions{LowerBound: groupKey(kindGroup, group), UpperBound: groupEnd(kindGroup, group)})
 	if err != nil {
 		return err
 	}
-	return errors.Join(e.writeTables(ctx, it, progress), it.Close())
-}
-
-func (e *Export) writeTables(ctx context.Context, it *pebble.Iterator, progress func(ExportProgress)) error {
-	if !it.First() {
-		return errors.Join(it.Error(), ErrNoState)
+	s.users.track(e.it)
+	if !e.it.First() {
+		return errors.Join(e.it.Error(), ErrNoState)
 	}
-	value, err := it.ValueAndErr()
+	value, err := e.it.ValueAndErr()
 	if err != nil {
 		return err
 	}
-	if len(it.Key()) != prefixBytes {
+	if len(e.it.Key()) != prefixBytes {
 		return fmt.Errorf("%w: state has no applied index", ErrCorrupt)
 	}
-	if e.header.applied, err = decodeApplied(e.header.group, value); err != nil {
-		return err
-	}
+	e.header.applied, err = decodeApplied(group, value)
+	return err
+}
+
+// measure is the first pass, which fills in the header.
+func (e *Export) measure(ctx context.Context, progress func(ExportProgress), digest *Digester) error {
 	var done ExportProgress
-	for it.Valid() {
-		if err := e.writeTable(ctx, it, &done, progress); err != nil {
+	count := func(key, value []byte) {
+		done.Keys++
+		done.Bytes += uint64(len(key) + len(value))
+		if digest != nil && len(key) > prefixBytes {
+			digest.Add(key[prefixBytes:], value)
+		}
+	}
+	for {
+		_, finished, last, err := e.step(count)
+		if err != nil {
 			return err
 		}
-		done.Tables++
-		progress(done)
-	}
-	return it.Error()
-}
-
-// writeTable writes keys from where the iterator stands until the table is large enough.
-func (e *Export) writeTable(ctx context.Context, it *pebble.Iterator, done *ExportProgress, progress func(ExportProgress)) error {
-	if len(e.header.tables) == maxStreamTables {
-		return fmt.Errorf("%w: state needs more than %d tables", ErrTooLarge, maxStreamTables)
-	}
-	file, err := e.store.opts.fs().Create(e.tablePath(len(e.header.tables)), vfs.WriteCategoryUnspecified)
-	if err != nil {
-		return err
-	}
-	out := &tableFile{file: file}
-	w := sstable.NewWriter(out, tableOptions())
-	fill := func() error {
-		for size := uint64(0); it.Valid() && size < e.store.spool.tableBytes; it.Next() {
-			if e.store.users.closed() {
-				return ErrClosed
+		if finished != nil {
+			if len(e.header.tables) == maxStreamTables {
+				return fmt.Errorf("%w: state needs more than %d tables", ErrTooLarge, maxStreamTables)
 			}
-			value, err := it.ValueAndErr()
-			if err != nil {
-				return err
-			}
-			if err := w.Set(it.Key(), value); err != nil {
-				return err
-			}
-			if e.digest != nil && len(it.Key()) > prefixBytes {
-				e.digest.Add(it.Key()[prefixBytes:], value)
-			}
-			n := uint64(len(it.Key()) + len(value))
-			size += n
-			done.Bytes += n
-			if done.Keys++; done.Keys%progressKeys == 0 {
-				if err := ctx.Err(); err != nil {
-					return err
-				}
-				progress(*done)
-			}
+			e.header.tables = append(e.header.tables, *finished)
+			done.Tables++
 		}
-		return ctx.Err()
+		progress(done)
+		if err := ctx.Err(); err != nil || last {
+			return err
+		}
 	}
-	if err := errors.Join(fill(), w.Close()); err != nil {
-		return err
-	}
-	e.header.tables = append(e.header.tables, streamTable{bytes: out.bytes, sum: out.sum})
-	return nil
 }
 
-func (e *Export) tablePath(n int) string { return e.store.opts.fs().PathJoin(e.dir, tableName(n)) }
+// step encodes the next few keys, and returns the bytes that have become ready. finished is set at the end of a table,
+// and last at the end of the state. The step after that begins again at the first key.
+func (e *Export) step(visit func(key, value []byte)) (data []byte, finished *streamTable, last bool, err error) {
+	if !e.store.users.enter() {
+		return nil, nil, false, ErrClosed
+	}
+	defer e.store.users.leave()
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.interrupted != nil {
+		return nil, nil, false, e.interrupted
+	}
+	if !e.it.Valid() {
+		e.it.First()
+	}
+	if e.table == nil {
+		e.table = newTableWriter()
+	}
+	t := e.table
+	full := func() bool { return !e.it.Valid() || t.raw >= e.store.spool.tableBytes }
+	for keys, until := 0, t.raw+progressBytes; keys < progressKeys && t.raw < until && !full(); keys++ {
+		value, err := e.it.ValueAndErr()
+		if err != nil {
+			return nil, nil, false, err
+		}
+		if err := t.add(e.it.Key(), value); err != nil {
+			return nil, nil, false, err
+		}
+		visit(e.it.Key(), value)
+		e.it.Next()
+	}
+	if err := e.it.Error(); err != nil || !full() {
+		return t.take(), nil, false, err
+	}
+	e.table = nil
+	if err := t.writer.Close(); err != nil {
+		return nil, nil, false, err
+	}
+	return t.take(), &t.written, !e.it.Valid(), nil
+}
 
 // Size gives the exact length of the stream in bytes.
 func (e *Export) Size() int64 { return e.header.bytes() }
@@ -193,72 +218,76 @@ func (e *Export) Size() int64 { return e.header.bytes() }
 // Applied gives the applied index of the exported state.
 func (e *Export) Applied() uint64 { return e.header.applied }
 
-// Read gives the next bytes of the stream, once through.
+// Read gives the next bytes of the stream, once through. ErrBusy means that the store has interrupted the export.
 func (e *Export) Read(p []byte) (int, error) {
-	for {
-		if e.closed {
-			return 0, ErrClosed
-		}
-		if e.current == nil {
-			if err := e.nextPart(); err != nil {
-				return 0, err
-			}
-		}
-		n, err := e.current.Read(p)
-		e.sum.Write(p[:n])
-		e.store.spool.exportedBytes.Add(int64(n))
-		if errors.Is(err, io.EOF) {
-			if err = e.endPart(); n == 0 && err == nil {
-				continue
-			}
-		}
-		return n, err
+	if e.closed {
+		return 0, ErrClosed
 	}
+	for len(e.pending) == 0 {
+		switch {
+		case e.sum == nil:
+			return 0, io.EOF
+		case e.sent == len(e.header.tables):
+			e.pending, e.sum = e.sum.Sum(nil), nil
+		default:
+			if err := e.encodeAgain(); err != nil {
+				e.interrupt(err) // a step cannot be repeated
+				return 0, e.failed(err)
+			}
+		}
+	}
+	n := copy(p, e.pending)
+	e.pending = e.pending[n:]
+	e.store.spool.exportedBytes.Add(int64(n))
+	return n, nil
 }
 
-// nextPart makes current the part that comes next, or gives io.EOF.
-func (e *Export) nextPart() error {
-	switch table := e.part - 1; {
-	case table < 0:
-		e.current = bytes.NewReader(e.header.encode())
-	case table < len(e.header.tables):
-		file, err := e.store.opts.fs().Open(e.tablePath(table))
-		if err != nil {
-			return fmt.Errorf("read export of group %d: %w", e.header.group, err)
-		}
-		e.file, e.current = file, file
-	case table == len(e.header.tables):
-		e.current = bytes.NewReader(e.sum.Sum(nil))
-	default:
-		return io.EOF
+// encodeAgain is one step of the second pass.
+func (e *Export) encodeAgain() error {
+	data, finished, last, err := e.step(func(_, _ []byte) {})
+	if err != nil {
+		return err
 	}
+	if finished != nil {
+		if *finished != e.header.tables[e.sent] {
+			return fmt.Errorf("table %d was encoded in two ways", e.sent)
+		}
+		e.sent++
+	}
+	if last {
+		e.interrupt(ErrClosed)
+	}
+	e.sum.Write(data)
+	e.pending = data
 	return nil
 }
 
-func (e *Export) endPart() error {
-	e.part++
-	e.current = nil
-	if e.file == nil {
-		return nil
+// interrupt releases the pinned files. Every later step fails with the first reason. Any goroutine may call it.
+func (e *Export) interrupt(why error) (first bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.interrupted != nil {
+		return false
 	}
-	file := e.file
-	e.file = nil
-	return file.Close()
+	e.interrupted = why
+	if e.it != nil {
+		_ = e.store.users.closeHandle(e.it) // a step has reported the iterator's error, if it matters
+	}
+	e.it = nil
+	e.store.spool.removeExport(e)
+	return true
 }
 
-// Close removes what was written and gives the place to the next export. Closing twice is fine.
+// Close gives the place to the next export. Closing twice is fine.
 func (e *Export) Close() error {
 	if e.closed {
 		return nil
 	}
 	e.closed = true
-	var err error
-	if e.file != nil {
-		err = e.file.Close()
-	}
-	if e.dir != "" {
-		e.store.removeSpool(e.dir)
+	e.interrupt(ErrClosed)
+	if e.table != nil {
+		_ = e.table.writer.Close() // it ends the writer's goroutine; nobody needs the table
 	}
 	<-e.store.spool.exports
-	return err
+	return nil
 }

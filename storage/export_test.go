@@ -92,3 +92,11 @@ func (b *Batch) ProvesAbsent(key []byte) bool { return b.state.cache.ProvesAbsen
 
 // StateListener returns a listener like the one that Pebble reports the state's background work to.
 func (s *Store) StateListener() pebble.EventListener { return s.listener(stateName) }
+
+// CompactState merges all of the state into the last level.
+func (s *Store) CompactState(t testing.TB) {
+	t.Helper()
+	if err := s.state.Compact(t.Context(), []byte{0}, []byte{0xff}, false); err != nil {
+		t.Fatal(err)
+	}
+}

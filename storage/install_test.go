@@ -514,8 +514,7 @@ func TestReceiveLimits(t *testing.T) {
 func TestLeftOversAreRemoved(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	s, opts := target(t, fs)
-	_, err := s.Export(t.Context(), 1, nil)
-	must(t, err)
+	must(t, fs.MkdirAll(fs.PathJoin(storagetest.Dir, "snapshots", "export-7"), 0o750)) // as release 0.9 left it
 	r, err := s.Receive(t.Context(), 1)
 	must(t, err)
 	_, err = r.Write(exported(t, source(t), 1)[:5000])

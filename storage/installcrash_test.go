@@ -286,28 +286,16 @@ func readAll(t *testing.T, fs vfs.FS, path string) []byte {
 	return b
 }
 
-// TestCrashDuringExport: an export changes nothing, and what it has written is gone after a crash at any of its writes.
-func TestCrashDuringExport(t *testing.T) {
+func TestExportWritesNothing(t *testing.T) {
 	c, fs := newCutter(vfs.NewCrashableMem(), 100)
-	s, opts := target(t, fs)
+	s, _ := target(t, fs)
 	must(t, s.Flush(t.Context()))
-	want := content(t, s, 1)
 	s.SetTableBytes(20 << 10)
 	c.arm(true)
 	exported(t, s, 1)
 	c.arm(false)
-	if len(c.points) < 10 {
-		t.Fatalf("only %d writes", len(c.points))
-	}
-	for i := 0; i < len(c.points); i += unlessShort(crashStride, 8) {
-		opts.FS = c.points[i].fs
-		again, err := storage.Open(opts)
-		must(t, err)
-		sameContent(t, fmt.Sprintf("point %d", i), content(t, again, 1), want)
-		if names := again.SpoolNames(t); len(names) != 0 {
-			t.Fatalf("point %d: left over: %v", i, names)
-		}
-		must(t, again.Close())
+	if len(c.points) != 0 {
+		t.Errorf("%d writes", len(c.points))
 	}
 }
 
@@ -321,13 +309,6 @@ func TestDiskFullOnTheWay(t *testing.T) {
 		hit  func(op errorfs.Op) bool
 		run  func(t *testing.T, s *storage.Store) error
 	}{
-		{"export", inSpool, func(t *testing.T, s *storage.Store) error {
-			e, err := s.Export(t.Context(), 1, nil)
-			if err == nil {
-				must(t, e.Close())
-			}
-			return err
-		}},
 		{"receive", inSpool, func(t *testing.T, s *storage.Store) error { return receive(t, s, 1, stream, mark) }},
 		{"install", linksOrCopies, func(t *testing.T, s *storage.Store) error {
 			must(t, receive(t, s, 1, stream, mark))
@@ -382,18 +363,17 @@ func inSpool(op errorfs.Op) bool {
 	return strings.Contains(op.Path, "/snapshots/") && slices.Contains(writes, op.Kind)
 }
 
-// TestNoRoomForAState: a state that would use up the disk reserve is refused before it is written, on either side.
+// TestNoRoomForAState: a state that would use up the disk reserve is refused before it is written. Sending
+// one needs no room.
 func TestNoRoomForAState(t *testing.T) {
 	stream := exported(t, source(t), 1)
 	fs := &smallDisk{FS: vfs.NewMem()}
 	s, _ := target(t, fs)
 	fs.free.Store(256<<20 + 1000)
 	wantErr(t, receive(t, s, 1, stream, mark), storage.ErrDiskFull)
-	_, err := s.Export(t.Context(), 1, nil)
-	wantErr(t, err, storage.ErrDiskFull)
+	exported(t, s, 1)
 	fs.free.Store(1 << 40)
 	must(t, receive(t, s, 1, stream, mark))
-	exported(t, s, 1)
 }
 
 // A state that has only begun to arrive does not show in the free space yet.

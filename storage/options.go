@@ -68,7 +68,7 @@ type Options struct {
 	// GroupCacheBytes bounds what all groups together keep of recent entries, the newest included, and of recently
 	// written state. They share it equally. Default: only the bounds of each group apply.
 	GroupCacheBytes int
-	// SpoolReserve is the free space that must be left when a copy of a state is written, to be sent or installed.
+	// SpoolReserve is the free space that must be left when a state is received.
 	// Default 256 MiB, or a quarter of a smaller volume.
 	SpoolReserve uint64
 	// OnFatal is told, once and on its own goroutine, why the store has failed. The process must stop: nothing written after that

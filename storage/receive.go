@@ -49,7 +49,7 @@ func (s *Store) Receive(ctx context.Context, group uint32) (*Receiver, error) {
 	}
 	r := &Receiver{store: s, group: group, sum: sha256.New()}
 	var err error
-	if r.dir, r.number, err = s.newSpoolDir(installPrefix); err != nil {
+	if r.dir, r.number, err = s.newSpoolDir(); err != nil {
 		<-s.spool.receives
 		return nil, s.annotate(err)
 	}
@@ -261,6 +261,9 @@ func (r *Receiver) complete(m SnapshotMarker, fits func() error) error {
 		if err := syncDir(fs, dir); err != nil {
 			return err
 		}
+	}
+	if err := r.store.noteArrival(); err != nil {
+		return err
 	}
 	return r.store.setPending(r.group, pendingInstall{spool: r.number, applied: r.header.applied, marker: m})
 }

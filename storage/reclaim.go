@@ -46,6 +46,7 @@ type reclaimer struct {
 type garbage struct {
 	bytes atomic.Uint64 // an estimate of what was deleted from flushed files since the last pass
 	roomy atomic.Bool   // at the last look, the disk had room for a second copy of the instance
+	none  atomic.Bool   // a scrub wants blob files without any
 
 	// Only the loop uses these.
 	flushed uint64    // bytes that the instance had flushed at the last look
@@ -236,6 +237,9 @@ func (s *Store) blobPolicy(g *garbage, age time.Duration, unused float64) func()
 			p.TargetGarbageRatio = urgentBlobGarbage
 		} else if g.roomy.Load() {
 			p.MaxBlobReferenceDepth = blobDepth
+		}
+		if g.none.Load() {
+			p.TargetGarbageRatio = 0
 		}
 		return p
 	}

@@ -15,13 +15,13 @@ import (
 var ErrBusy = errors.New("storage: too many states are sent or received")
 
 const (
-	// MaxExports and MaxReceives bound how many states are read out for other stores, and received from them, at a time. Each costs disk
-	// space for a whole state, and a good part of the disk's speed.
+	// MaxExports and MaxReceives bound how many states are read out for other stores, and received from them, at a time. Each costs
+	// a good part of the disk's speed.
 	MaxExports  = 2
 	MaxReceives = 2
 
 	spoolName     = "snapshots"
-	exportPrefix  = "export-"
+	exportPrefix  = "export-" // left by a release that wrote a state out before it sent it
 	installPrefix = "install-"
 	headerName    = "HEADER"
 	// The default of Options.SpoolReserve, which lets the log go on.
@@ -31,7 +31,7 @@ const (
 	defaultTableBytes = 64 << 20
 )
 
-// spool is the directory for states that are being sent or received. Its content belongs to an Export or a Receiver of
+// spool is the directory for states that are being received. Its content belongs to a Receiver of
 // this process, or to a pending install. Anything else is left over from a crash, and is removed when the store opens.
 type spool struct {
 	exports  chan struct{} // a token for each running one
@@ -40,8 +40,11 @@ type spool struct {
 	mu      sync.Mutex
 	next    uint64 // number of the next directory
 	pending map[uint32]pendingInstall
+	pinning []*Export // oldest first
 
 	promised uint64 // bytes that running receives have still to write
+
+	counting sync.Mutex // one noteArrival at a time
 
 	tableBytes uint64 // what an export aims at
 
@@ -80,7 +83,7 @@ func installName(number uint64) string { return installPrefix + strconv.FormatUi
 func tableName(n int) string { return fmt.Sprintf("%06d.sst", n) }
 
 // newSpoolDir makes an empty directory under a number that was not used since the store was opened.
-func (s *Store) newSpoolDir(prefix string) (path string, number uint64, err error) {
+func (s *Store) newSpoolDir() (path string, number uint64, err error) {
 	s.spool.mu.Lock()
 	number = s.spool.next
 	s.spool.next++
@@ -89,7 +92,7 @@ func (s *Store) newSpoolDir(prefix string) (path string, number uint64, err erro
 	if err := makeDir(fs, s.spoolDir()); err != nil {
 		return "", 0, err
 	}
-	path = s.spoolPath(prefix + strconv.FormatUint(number, 10))
+	path = s.spoolPath(installName(number))
 	if err := fs.MkdirAll(path, 0o750); err != nil {
 		return "", 0, fmt.Errorf("create %s: %w", path, err)
 	}
@@ -118,13 +121,9 @@ func (s *Store) spoolReserve() uint64 {
 	return s.volumeShare(spoolReserve, spoolVolumeShare)
 }
 
-// checkRoom refuses to write bytes if the disk would be left without the reserve.
-func (s *Store) checkRoom(bytes uint64) error {
-	return s.checkRoomAbove(s.spoolReserve(), bytes)
-}
-
-// checkRoomToReceive is checkRoom for a state that will replace a group's own. One that is much smaller may use half of
-// the reserve: a replica that stopped following because its disk is full has no other way to learn what was deleted.
+// checkRoomToReceive refuses a state that would leave the disk without the reserve. One that is much smaller than the
+// group's own may use half of the reserve: a replica that stopped following because its disk is full has no other way
+// to learn what was deleted.
 // It leaves room for the other states that are being received, and promises the bytes until they are passed to release.
 func (s *Store) checkRoomToReceive(group uint32, bytes uint64) error {
 	if !s.users.enter() {
@@ -159,7 +158,7 @@ func (s *Store) checkRoomAbove(reserve, bytes uint64) error {
 		return err
 	}
 	if free < reserve || free-reserve < bytes {
-		return fmt.Errorf("%w: %s: %d bytes free, a state needs %d and %d must stay", ErrDiskFull, s.opts.Dir, free, bytes, reserve)
+		return fmt.Errorf("%w: %s: %d bytes free, %d are needed and %d must stay", ErrDiskFull, s.opts.Dir, free, bytes, reserve)
 	}
 	return nil
 }

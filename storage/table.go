@@ -6,39 +6,68 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// tableFile is a table that is being written, as Pebble's table writer wants it. It is not synced: nobody needs it after a crash.
-type tableFile struct {
-	file  vfs.File
-	bytes uint64
-	sum   uint32
+// tableWriter encodes one table into memory, from where the bytes are taken as they become ready.
+type tableWriter struct {
+	writer *sstable.Writer
+	raw    uint64 // bytes of the keys and values that were added
+
+	mu      sync.Mutex // the writer passes blocks on from a goroutine of its own
+	ready   bytes.Buffer
+	written streamTable
 }
 
-// Write is part of objstorage.Writable. The sum comes first: a file may change what it is given.
-func (f *tableFile) Write(p []byte) error {
-	f.sum = crc32.Update(f.sum, castagnoli, p)
-	f.bytes += uint64(len(p))
-	_, err := f.file.Write(p)
-	return err
+func newTableWriter() *tableWriter {
+	t := &tableWriter{}
+	t.writer = sstable.NewWriter(t, tableOptions())
+	return t
+}
+
+func (t *tableWriter) add(key, value []byte) error {
+	t.raw += uint64(len(key) + len(value))
+	return t.writer.Set(key, value)
+}
+
+// take returns a copy of what is ready.
+func (t *tableWriter) take() []byte {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	defer t.ready.Reset()
+	return bytes.Clone(t.ready.Bytes())
+}
+
+// Write is part of objstorage.Writable.
+func (t *tableWriter) Write(p []byte) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.written.sum = crc32.Update(t.written.sum, castagnoli, p)
+	t.written.bytes += uint64(len(p))
+	t.ready.Write(p)
+	return nil
 }
 
 // Finish is part of objstorage.Writable.
-func (f *tableFile) Finish() error { return f.file.Close() }
+func (*tableWriter) Finish() error { return nil }
 
-// Abort is part of objstorage.Writable. The caller removes the file, so an error of closing it does not matter.
-func (f *tableFile) Abort() { _ = f.file.Close() }
+// Abort is part of objstorage.Writable.
+func (*tableWriter) Abort() {}
 
-// tableOptions give tables like those that the state instance writes itself.
+// tableOptions give tables like those that the state instance writes itself, except that the same keys always give the
+// same bytes: the adaptive choice of a compression takes random samples.
 func tableOptions() sstable.WriterOptions {
 	o := &pebble.Options{FormatMajorVersion: formatMajor}
 	tuneStateTables(o)
 	o.EnsureDefaults()
-	return o.MakeWriterOptions(len(o.Levels)-1, formatMajor.MaxTableFormat())
+	w := o.MakeWriterOptions(len(o.Levels)-1, formatMajor.MaxTableFormat())
+	w.Compression = new(*w.Compression)
+	w.Compression.AdaptiveReductionCutoffPercent = 0
+	return w
 }
 
 // tableRange is what check has seen of a state so far.

@@ -20,6 +20,7 @@ import (
 type FS struct {
 	vfs.FS
 	frozen    atomic.Bool
+	replacing atomic.Bool // see ReplaceLogs
 	errFrozen error
 	mark      *markWriter                          // nil unless KeepMark was called
 	onDamage  func(path string, cause error) error // nil unless WatchFiles was called
@@ -30,6 +31,10 @@ func New(fs vfs.FS, errFrozen error) *FS { return &FS{FS: fs, errFrozen: errFroz
 
 // Freeze refuses, from now on, to remove files, to create any but write-ahead logs, and to write to the MANIFEST.
 func (fs *FS) Freeze() { fs.frozen.Store(true) }
+
+// ReplaceLogs says whether a write-ahead log that Pebble wants to reuse is replaced with an empty file instead. A reused
+// one keeps its old records beyond the new ones.
+func (fs *FS) ReplaceLogs(replace bool) { fs.replacing.Store(replace) }
 
 // KeepMark makes every sync update the Mark of the instance in dir. Call it before the instance is opened, and
 // CloseMark after it is closed. The mark is written through disk, which must outlive the instance.
@@ -86,6 +91,12 @@ func (fs *FS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, err
 
 // ReuseForWrite is part of vfs.FS. Pebble reuses only write-ahead logs.
 func (fs *FS) ReuseForWrite(from, to string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	if fs.replacing.Load() && !fs.frozen.Load() {
+		if err := fs.FS.Remove(from); err != nil {
+			return nil, err
+		}
+		return fs.Create(to, category)
+	}
 	f, err := fs.FS.ReuseForWrite(from, to, category)
 	if err != nil {
 		return nil, err

@@ -42,12 +42,9 @@ func (p *Pass) Next(levels [][]pebble.SSTableInfo, room uint64, all bool) (from,
 }
 
 func (p *Pass) begin(levels [][]pebble.SSTableInfo) {
-	p.begun = true
+	p.begun, p.newest = true, Newest(levels)
 	for _, tables := range levels {
 		p.steps += len(tables) * len(levels)
-		for i := range tables {
-			p.newest = max(p.newest, tables[i].LargestSeqNum)
-		}
 	}
 }
 

@@ -1,0 +1,59 @@
+package tombstones
+
+import (
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// Step is one compaction of a scrub.
+type Step struct {
+	From, To []byte
+	// Touch says that something must first be written into the range. Pebble rewrites a table of the last level only
+	// to merge another into it.
+	Touch bool
+	// Bytes estimates what the compaction writes.
+	Bytes uint64
+}
+
+// Chooser returns the next step for the present tables by level, or false when there is none.
+type Chooser func(levels [][]pebble.SSTableInfo) (Step, bool)
+
+// Newest returns the highest sequence number in any table.
+func Newest(levels [][]pebble.SSTableInfo) (newest pebble.SeqNum) {
+	for _, t := range slices.Concat(levels...) {
+		newest = max(newest, t.LargestSeqNum)
+	}
+	return newest
+}
+
+// AboveLast chooses the highest table above the last level that has a key up to a sequence number.
+func AboveLast(levels [][]pebble.SSTableInfo, newest pebble.SeqNum) (Step, bool) {
+	for level, tables := range levels[:len(levels)-1] {
+		for i := range tables {
+			if t := &tables[i]; t.SmallestSeqNum <= newest {
+				from, to := inside(t)
+				return Step{From: from, To: to, Bytes: rewritten(levels, level, t)}, true
+			}
+		}
+	}
+	return Step{}, false
+}
+
+// Unmerged returns a Chooser for those of the last level's present tables whose files may hold keys that are no longer
+// visible. The tables must come with their properties.
+func Unmerged(levels [][]pebble.SSTableInfo) Chooser {
+	files := map[uint64]bool{}
+	for _, t := range levels[len(levels)-1] {
+		files[uint64(t.BackingSSTNum)] = t.Virtual || t.Properties.NumDeletions+t.Properties.SnapshotPinnedKeys > 0
+	}
+	return func(levels [][]pebble.SSTableInfo) (Step, bool) {
+		for _, t := range levels[len(levels)-1] {
+			if files[uint64(t.BackingSSTNum)] {
+				from, to := inside(&t)
+				return Step{From: from, To: to, Touch: true, Bytes: t.Size}, true
+			}
+		}
+		return Step{}, false
+	}
+}
