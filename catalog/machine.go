@@ -116,6 +116,8 @@ type meta struct {
 	IndexFrom string `json:"index_from,omitempty"`
 	// Reset is the last time that Clock was set back.
 	Reset ClockReset `json:"reset,omitzero"`
+	// Erased says which erasures of entries have ended.
+	Erased Erased `json:"erased,omitzero"`
 	// index is that of the entry being applied; not stored.
 	index uint64
 	// version selects the rules of the command being applied. It is stored as Cluster.ApplyVersion.

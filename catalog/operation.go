@@ -231,6 +231,8 @@ type Operation struct {
 	Owner string `json:"owner,omitempty"`
 	// Queued means that it is in its namespace's queue; see QueuedOperations. From apply version 9.
 	Queued bool `json:"queued,omitempty"`
+	// ErasedIndex is the control group's index at which an erasure ended; see Erased. From apply version 10.
+	ErasedIndex uint64 `json:"erased_index,omitempty"`
 }
 
 // Target gives the stage in one group; nil where the group is no target.

@@ -85,6 +85,7 @@ func saveOperation(st State, m *meta, o *Operation) (Result, error) {
 	o.Version++
 	o.UpdatedAt = m.Clock
 	o.Detail = cut(o.Detail)
+	noteErased(m, o)
 	open := sequenceKey(keyOperationOpen, o.Sequence)
 	var err error
 	if o.Queued {

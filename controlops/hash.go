@@ -61,6 +61,9 @@ func (w *Work) Hash(reason string) [32]byte {
 	if w.Kind == Erase {
 		number(w.Offset)
 	}
+	if w.Urgent {
+		text("urgent")
+	}
 	if w.Kind == Recover {
 		flag(w.IncludeDelivered)
 	}

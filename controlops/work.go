@@ -64,6 +64,8 @@ type Work struct {
 	Offset uint64 `json:"offset,omitempty"`
 	// AsOf is that of shard.EntryToErase. No part of the request.
 	AsOf policy.Time `json:"as_of,omitempty"`
+	// Urgent makes the nodes remove what is erased from their files at once.
+	Urgent bool `json:"urgent,omitempty"`
 	// IncludeDelivered makes a recover replay delivered messages too.
 	IncludeDelivered bool `json:"include_delivered,omitempty"`
 	// Unrelayed counts the entries that waited to be relayed to a recover's destination when it was requested, and

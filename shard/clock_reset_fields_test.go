@@ -18,7 +18,7 @@ var storedTimes = map[string][]string{
 		"Generation: DeliverAt NextAt Deadline", "Attempt: Deadline", "OpenAttempt: Deadline", "rowTimes: Deadline",
 		"Export: NextAt", "CircuitState: OpenUntil TrialDeadline", "Health: Until NotifyAt", "Outbox: NotBefore TallyAt",
 		"LaneRecordInternal: HealthDue", "Cursor: OwnedUntil", "CursorInternal: Seeking DueFrom", "groupQueues: From",
-		"Departure: Until",
+		"Departure: Until", "Notices: KeptUntil",
 	},
 	"a wait is measured from it, so it is lowered": {
 		"Generation: FirstAdmittedAt", "TargetRecord: ChangedAt", "CircuitState: OutageSince ThrottledSince",
@@ -36,7 +36,7 @@ var storedTimes = map[string][]string{
 	"it stays, and a retention or an idempotency window gets longer": {
 		"Generation: TerminalAt", "rowTimes: AckedAt", "Export: SettledAt", "Tombstone: KeptSince", "erasureMark: Since",
 		"StreamEntryInternal: KeyUntil", "Published: Until", "PartitionInternal: HiddenUntil", "OperationRecord: LastAt",
-		"Operation: CompletedAt",
+		"Operation: CompletedAt", "Erased: At",
 	},
 	"it stays, and selections reach up to record.LatestTime": {
 		"OperationRecord: FirstAt", "DeadLetter: FailedAt", "Attempt: OutcomeAt",

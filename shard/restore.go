@@ -18,15 +18,20 @@ const RuleRestored = "RESTORED"
 type Restore struct {
 	From uint64 // the incarnation of the backup's cluster
 	Last uint64 // the applied index of the backup
+	// Mender may be nil.
+	Mender Mender
 
 	// What was done so far.
 	Settled    uint64 // attempts that became UNKNOWN
 	Duplicates uint64 // generations that may have been delivered since
 
 	begun      bool
-	after      []byte // the last generation examined
-	afterPart  []byte // the last partition or cursor examined
-	afterLease []byte // the last open lease examined
+	floored    bool
+	mending    Command // taken from the Mender, and not finished
+	afterLane  LaneID  // the last lane examined
+	after      []byte  // the last generation examined
+	afterPart  []byte  // the last partition or cursor examined
+	afterLease []byte  // the last open lease examined
 }
 
 // Bounds of one step.
@@ -36,9 +41,10 @@ const (
 )
 
 // Step runs the next step, at an index of its own; done is true after the last. First the shard takes the new cluster's
-// identity, while still recognizing the old one's IDs. Then every attempt in flight becomes UNKNOWN, because its
-// outcome will never reach this cluster. Then every generation that is pending or can be replayed is marked as a
-// possible duplicate: the old cluster may have delivered or replayed it after the backup.
+// identity, while still recognizing the old one's IDs. Then it gets the entries that other shards had handed over after
+// it was copied, and a floor for new offsets. Then every attempt in flight becomes UNKNOWN, because its outcome will
+// never reach this cluster. Then every generation that is pending or can be replayed is marked as a possible duplicate:
+// the old cluster may have delivered or replayed it after the backup.
 func (r *Restore) Step(m *Machine, st State, e *Entry) (done bool, err error) {
 	if !r.begun {
 		if err := r.adopt(m, st, e.Index); err != nil {
@@ -46,11 +52,23 @@ func (r *Restore) Step(m *Machine, st State, e *Entry) (done bool, err error) {
 		}
 		r.begun = true
 	}
+	if done, err := r.mend(m, st, e.Index); err != nil || !done {
+		return false, err
+	}
+	if !r.floored {
+		if err := raiseOffsetFloor(m, st, e.Stamp); err != nil {
+			return false, err
+		}
+		r.floored = true
+	}
 	settled, err := r.settle(m, st, e)
 	if err != nil || !settled {
 		return false, err
 	}
 	if done, err := r.endRecovers(m, st, e); err != nil || !done {
+		return false, err
+	}
+	if done, err := r.restoreNotices(m, st, e); err != nil || !done {
 		return false, err
 	}
 	if done, err := r.restoreStreams(st, len(m.workspace.Past)); err != nil || !done {

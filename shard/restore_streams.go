@@ -4,12 +4,50 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/internal/query"
 	"github.com/sealane/sealane/shard/internal/record"
 	"github.com/sealane/sealane/shard/internal/streams"
 )
+
+// The floor of offsets follows the time of the restore. It is then above the offsets of the old cluster, and of every
+// cluster that was restored earlier from the same backup, unless a partition takes 100,000 entries a second for its
+// whole life.
+const (
+	floorEpoch     = policy.Time(1_735_689_600 * time.Second) // the start of 2025
+	floorEvery     = 10 * time.Second
+	floorStep      = 1_000_000
+	maxFloorByTime = 1 << 47 // half of the offsets that fit an event ID; reached in 2069
+	// floorSpan is the gap that is left if the clock is too early or too late to be used.
+	floorSpan = 10_000_000_000
+)
+
+// OffsetFloor returns the offset above which the partitions of a restored shard go on, or 0.
+func OffsetFloor(r Reader) (uint64, error) { return record.OffsetFloor(r) }
+
+// raiseOffsetFloor keeps the shard's partitions, those of new streams too, from using the old cluster's offsets again.
+func raiseOffsetFloor(m *Machine, st State, now policy.Time) error {
+	highest, err := record.OffsetFloor(st)
+	if err != nil {
+		return err
+	}
+	err = ScanPartitions(st, func(p *Partition) (bool, error) {
+		highest = max(highest, p.Head)
+		return true, nil
+	})
+	if err != nil {
+		return err
+	}
+	floor := uint64(max(now, floorEpoch).Sub(floorEpoch)/floorEvery) * floorStep
+	if floor <= highest || floor > maxFloorByTime {
+		floor = (highest/floorSpan + 2) * floorSpan
+	}
+	m.Reset()
+	return record.SetOffsetFloor(st, floor)
+}
 
 // restoreStreams adapts a page of the partitions, and then of the cursors, to a restore. The old cluster may have
 // handed out any entry after the backup. A push subscription starts over, because its lanes may be from an earlier
@@ -27,10 +65,7 @@ func (r *Restore) restoreStreams(st State, restores int) (done bool, err error) 
 			if err != nil {
 				return false, err
 			}
-			for len(p.Restored) < restores-1 {
-				p.Restored = append(p.Restored, 0)
-			}
-			p.Restored = append(p.Restored, p.Head)
+			streams.NoteRestore(p, restores)
 			return seen < restoreGenerations, st.Set(k, record.EncodePartition(nil, p))
 		})
 	return seen < restoreGenerations, err

@@ -41,7 +41,7 @@ type relayPair struct {
 }
 
 func (p *relayPair) messages() (all []*shard.Message) {
-	noError(p.sink.t, shard.ScanEntryMessages(p.sink.State, orders, 1, 1<<32, func(m *shard.Message) (bool, error) {
+	noError(p.sink.t, shard.ScanEntryMessages(p.sink.State, orders, 1, 1<<48, func(m *shard.Message) (bool, error) {
 		all = append(all, m)
 		return true, nil
 	}))

@@ -136,6 +136,12 @@ const (
 	ClockReset Rule = 10
 	// OvertakenRegistrations ignores the registration of a process when a later one of its directory is recorded.
 	OvertakenRegistrations Rule = 10
+	// OffsetsSkipRestores lets a restored partition leave out the offsets that the old cluster may have used.
+	OffsetsSkipRestores Rule = 10
+	// BackupsKeepNotifications keeps the notifications that are published during a backup, so that a restore has them.
+	BackupsKeepNotifications Rule = 10
+	// ErasureDeadline records which erasures the nodes must remove from their files, and lets one ask for that at once.
+	ErasureDeadline Rule = 10
 )
 
 // Has reports whether a group at this version follows the rule.

@@ -13,7 +13,8 @@ import (
 const EventIDPrefix = "evt_"
 
 // EventID names an entry for good. It is computed from what the entry and each of its messages already have, so it is
-// never stored. A restore and a reused name repeat offsets, but not the nanosecond at which an entry was published.
+// never stored. A reused name repeats offsets, as does a restore before apply version 10, but not the nanosecond at
+// which an entry was published.
 //
 // Its parts are that time, the partition, the offset, and a hash of these with the namespace and the stream's key. The
 // layout is a promise: receivers keep the IDs, and a retry after an upgrade must send the same one.

@@ -25,6 +25,7 @@ type trimmer struct {
 	least     time.Duration // the shortest pause after the last sweep
 	group     []trimWork    // what is to be removed from the last page of lanes
 	earliest  policy.Time   // the earliest end of retention among the history that this sweep keeps
+	backup    bool          // a backup holds the shard
 	late      bool          // retention is more than trimLate behind
 	early     bool          // the next sweep follows after the shortest pause, whatever this sweep finds
 	payloadAt time.Duration // mono time at which a payload is due that was delivered since this sweep began; 0: none
@@ -129,6 +130,9 @@ func (tr *trimmer) lookAtHistory() error {
 	if err != nil {
 		return err
 	}
+	if tr.backup, err = shard.BackupHolds(reader, tr.loop.stamp); err != nil {
+		return err
+	}
 	for i := range page {
 		if err := tr.lookAtLane(reader, &page[i]); err != nil {
 			return err
@@ -157,6 +161,9 @@ func (tr *trimmer) lookAtLane(reader shard.Reader, l *shard.LaneRecord) error {
 	if err != nil {
 		return err
 	}
+	if held, err := tr.heldForBackup(reader, &d); err != nil || held {
+		return err
+	}
 	name := destinationName{l.Namespace, l.Destination}
 	for s := lastTrimState; s >= firstTrimState; s-- {
 		if l.Counts.Terminal[s-firstTrimState] == 0 {
@@ -169,6 +176,15 @@ func (tr *trimmer) lookAtLane(reader shard.Reader, l *shard.LaneRecord) error {
 		}
 	}
 	return tr.lookAtPayloads(reader, l, &d)
+}
+
+// heldForBackup reports whether a backup needs a destination's history. A restore takes from it the entries that were
+// handed to a stream after the backup had copied that stream.
+func (tr *trimmer) heldForBackup(reader shard.Reader, d *shard.Destination) (bool, error) {
+	if !tr.backup {
+		return false, nil
+	}
+	return shard.HandsOver(reader, d)
 }
 
 // lookAtPayloads adds the payloads that have reached the destination's payload retention to the group.

@@ -20,7 +20,7 @@ func workToLog(w *controlops.Work) *logv1.OperationWork {
 		Generation: w.Generation, Attempt: w.Attempt, Verdict: uint32(w.Verdict), Evidence: w.Evidence, Version: w.Version, FromVersion: w.FromVersion,
 		Rate: w.Rate, AllowDuplicate: w.AllowDuplicate, DryRun: w.DryRun, SeekTo: w.SeekTo, Force: w.Force,
 		SkipMissed: w.SkipMissed, Missed: missedToLog(w.Missed),
-		Offset: w.Offset, AsOf: int64(w.AsOf),
+		Offset: w.Offset, AsOf: int64(w.AsOf), Urgent: w.Urgent,
 		IncludeDelivered: w.IncludeDelivered, Unrelayed: w.Unrelayed, Dropped: w.Dropped,
 	}
 	if f := w.Filter; f != (controlops.Filter{}) {
@@ -63,7 +63,7 @@ func workFromLog(kind controlops.Kind, m *logv1.OperationWork) (*controlops.Work
 		Generation: m.Generation, Attempt: m.Attempt, Verdict: shard.ResolveVerdict(m.Verdict), Evidence: m.Evidence, Version: m.Version,
 		FromVersion: m.FromVersion, Rate: m.Rate, AllowDuplicate: m.AllowDuplicate, DryRun: m.DryRun, SeekTo: m.SeekTo, Force: m.Force,
 		SkipMissed: m.SkipMissed, Missed: missed,
-		Offset: m.Offset, AsOf: policy.Time(m.AsOf),
+		Offset: m.Offset, AsOf: policy.Time(m.AsOf), Urgent: m.Urgent,
 		IncludeDelivered: m.IncludeDelivered, Unrelayed: m.Unrelayed, Dropped: m.Dropped,
 	}, nil
 }

@@ -34,7 +34,10 @@ func (c *checker) streams() error {
 	if err != nil {
 		return err
 	}
-	if _, err := streams.HeldUntil(c.r); err != nil { // a backup's hold can only be checked for being readable
+	if _, err := query.HeldUntil(c.r); err != nil { // a backup's hold can only be checked for being readable
+		return err
+	}
+	if _, err := record.OffsetFloor(c.r); err != nil {
 		return err
 	}
 	for _, step := range []func() error{c.definedParts, c.relayMarks, c.groupLanes, c.consumers, c.byAge} {
@@ -59,13 +62,13 @@ func (c *checker) streams() error {
 
 // partition checks that a partition's entries are consecutive and match its counters, and checks its other records.
 func (c *checker) partition(p *record.Partition, totals *streamTotals) error {
-	next := p.Trimmed + 1
+	last := p.Trimmed
 	var size uint64
 	err := p.ScanEntries(c.r, 0, func(e *record.StreamEntry) (bool, error) {
-		if e.Offset != next {
-			c.report("%v: entry %d is followed by %d", p.Part, next-1, e.Offset)
+		if e.Offset != p.Forward(last, 1) {
+			c.report("%v: entry %d is followed by %d", p.Part, last, e.Offset)
 		}
-		next = e.Offset + 1
+		last = e.Offset
 		size += e.PayloadBytes
 		totals.entries++
 		if e.PayloadBytes > record.SmallPayload {
@@ -76,9 +79,9 @@ func (c *checker) partition(p *record.Partition, totals *streamTotals) error {
 	if err != nil {
 		return err
 	}
-	if next != p.Head+1 || size != p.Bytes || p.Relayed > p.Head {
+	if last != p.Head || size != p.Bytes || p.Relayed > p.Head {
 		c.report("%v: head %d, relayed %d, %d bytes; recount head %d, %d bytes",
-			p.Part, p.Head, p.Relayed, p.Bytes, next-1, size)
+			p.Part, p.Head, p.Relayed, p.Bytes, last, size)
 	}
 	if err := c.retained(p, totals); err != nil {
 		return err

@@ -111,7 +111,8 @@ type TrimEntries struct {
 }
 
 // HoldEntries suspends trimming in the partitions with push subscriptions. Shards are backed up one after another, so a
-// restored lane may need entries again that its partition had already relayed. It also suspends EraseDefinitions.
+// restored lane may need entries again that its partition had already relayed. It also suspends EraseDefinitions,
+// and the leader keeps the messages and dead letters that went to a stream.
 type HoldEntries struct{ For time.Duration }
 
 // NoteConsumers records who is reading from a group.

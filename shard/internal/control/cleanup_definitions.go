@@ -7,8 +7,8 @@ import (
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/internal/command"
+	"github.com/sealane/sealane/shard/internal/query"
 	"github.com/sealane/sealane/shard/internal/record"
-	"github.com/sealane/sealane/shard/internal/streams"
 	"github.com/sealane/sealane/shard/internal/txn"
 )
 
@@ -199,7 +199,7 @@ func (t *Tx) checkEpoch(epoch uint64) *record.Rejection {
 // BackupHolds reports whether a backup suspends the erasure of definitions. A backup reads the control group last, and
 // the control group must then still know every definition that the backup found in a shard.
 func BackupHolds(r record.Reader, now policy.Time) (bool, error) {
-	until, err := streams.HeldUntil(r)
+	until, err := query.HeldUntil(r)
 	return until > now, err
 }
 

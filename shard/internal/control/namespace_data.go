@@ -163,7 +163,7 @@ func (w *namespaceDeleter) countEntries(key string) error {
 	prefix := record.NewKey(record.KeyPartition).Text(w.namespace).Text(key)
 	return record.ScanRecords(w.State, prefix, record.PrefixEnd(prefix), record.DecodePartition,
 		func(p *record.Partition) (bool, error) {
-			w.countRemoved(p.Head - p.Trimmed)
+			w.countRemoved(p.Len())
 			return true, nil
 		})
 }

@@ -247,6 +247,7 @@ func (t *Tx) RewindLane(key, _ []byte) error {
 			b.NotBefore = r.Rewind(b.NotBefore, t.Now)
 			b.TallyAt = r.Rewind(b.TallyAt, t.Now)
 		}
+		n.KeptUntil = r.Rewind(n.KeptUntil, t.Now)
 		if l.Slot == 0 { // the reports of other lanes must go on rising; see ReportHealth
 			t.NotAfterNow(&n.Last)
 		}

@@ -48,27 +48,26 @@ func (t *Tx) freezeExport(ref record.Ref) error {
 	if err != nil {
 		return err
 	}
-	if m == nil || rec == nil {
-		return fmt.Errorf("%w: %s-%d is exported and has no record", record.ErrCorrupt, ref.ID, ref.Generation)
-	}
-	w := jsonText{shard: ref.ID.Shard()}
-	w.deadLetter(m, rec)
-	if err := t.exportedAttempts(&w, m, ref, rec.Attempts); err != nil {
-		return err
-	}
-	w.name("payload")
-	w.b = append(w.b, '"') // LoadExport appends the payload, and closes the string and the object
-	return t.State.Set(record.ExportBodyKey(ref.ID.Local(), ref.Generation), w.b)
-}
-
-func (t *Tx) exportedAttempts(w *jsonText, m *record.Message, ref record.Ref, attempts uint32) error {
 	g, err := t.Generation(ref)
 	if err != nil {
 		return err
 	}
-	if g == nil {
-		return fmt.Errorf("%w: %s-%d is exported and missing", record.ErrCorrupt, ref.ID, ref.Generation)
+	if m == nil || rec == nil || g == nil {
+		return fmt.Errorf("%w: %s-%d is exported and has no record", record.ErrCorrupt, ref.ID, ref.Generation)
 	}
+	text, err := exportText(m, g, rec, func(n uint32) (*record.Attempt, error) { return t.Attempt(ref.ID, g, n) })
+	if err != nil {
+		return err
+	}
+	return t.State.Set(record.ExportBodyKey(ref.ID.Local(), ref.Generation), text)
+}
+
+// exportText returns the body of an export up to its payload, which withPayload adds.
+func exportText(
+	m *record.Message, g *record.Generation, rec *record.DeadLetter, attempt func(uint32) (*record.Attempt, error),
+) ([]byte, error) {
+	w, attempts := jsonText{shard: m.ID.Shard()}, rec.Attempts
+	w.deadLetter(m, rec)
 	if s := m.Source; s != nil {
 		w.text("original_stream", stream.Name(stream.Of(s.Subscription)))
 		w.text("original_id", s.Entry.String())
@@ -87,17 +86,25 @@ func (t *Tx) exportedAttempts(w *jsonText, m *record.Message, ref record.Ref, at
 		if omitted > 0 && n == ExportFirst+1 {
 			n += omitted
 		}
-		a, err := t.Attempt(ref.ID, g, n)
+		a, err := attempt(n)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if a == nil {
-			return fmt.Errorf("%w: attempt %d of %s-%d is missing", record.ErrCorrupt, n, ref.ID, ref.Generation)
+			return nil, fmt.Errorf("%w: attempt %d of %s-%d is missing", record.ErrCorrupt, n, m.ID, g.Number)
 		}
 		w.attempt(a)
 	}
 	w.close(']')
-	return nil
+	w.name("payload")
+	return append(w.b, '"'), nil
+}
+
+// withPayload returns the whole body of an export.
+func withPayload(text, payload []byte) []byte {
+	body := make([]byte, 0, len(text)+base64.StdEncoding.EncodedLen(len(payload))+len(`"}`))
+	body = append(body, text...)
+	return append(base64.StdEncoding.AppendEncode(body, payload), '"', '}')
 }
 
 func (w *jsonText) deadLetter(m *record.Message, l *record.DeadLetter) {
@@ -215,8 +222,6 @@ func (d *ExportDelivery) load(r record.Reader, ref record.Ref) error {
 	if !found {
 		return fmt.Errorf("%w: %s-%d is to be exported and has no body", record.ErrCorrupt, ref.ID, ref.Generation)
 	}
-	d.Body = make([]byte, 0, len(frozen)+base64.StdEncoding.EncodedLen(int(d.Export.PayloadBytes))+len(`"}`))
-	d.Body = append(d.Body, frozen...)
 	m, err := query.LoadMessage(r, nil, ref.ID)
 	if err != nil {
 		return err
@@ -229,6 +234,6 @@ func (d *ExportDelivery) load(r record.Reader, ref record.Ref) error {
 	if err != nil {
 		return err
 	}
-	d.Body = append(base64.StdEncoding.AppendEncode(d.Body, payload), '"', '}')
+	d.Body = withPayload(frozen, payload)
 	return nil
 }

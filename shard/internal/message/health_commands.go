@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
@@ -34,7 +35,13 @@ func (t *Tx) AdvanceHealth(c *command.AdvanceHealth) (command.Result, error) {
 		return command.Result{}, nil
 	}
 	if b := &n.Boxes[c.Audience]; len(b.Queue) > 0 && b.Queue[0].At == c.Notification {
+		if !c.Refused && t.Follows(rules.BackupsKeepNotifications) {
+			keepNotification(n, c.Audience, b.Queue[0])
+		}
 		settleOutbox(b, c.Refused, t.Now)
+	}
+	if err := t.dropKept(l); err != nil {
+		return command.Result{}, err
 	}
 	for _, a := range listeners {
 		if b := &n.Boxes[a]; tallyDue(b) <= t.Now {

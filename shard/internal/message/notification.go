@@ -42,15 +42,18 @@ func stampNotice(n *record.Notices, now policy.Time) policy.Time {
 // reportCondition reports a change of a lane's condition. A destination's first lane notifies the listeners itself; any
 // other lane queues the change for the first lane.
 func (t *Tx) reportCondition(l *record.LaneRecord, silent bool) {
-	h := &l.Health
 	reported := lane.Healthy
 	if l.Internal.Notices != nil {
 		reported = l.Internal.Notices.Reported
 	}
-	if reported == h.Condition {
-		return
+	if reported != l.Health.Condition {
+		t.queueCondition(l, silent)
 	}
-	n := openNotices(l)
+}
+
+// queueCondition is reportCondition for a condition that need not have changed.
+func (t *Tx) queueCondition(l *record.LaneRecord, silent bool) {
+	h, n := &l.Health, openNotices(l)
 	n.Reported = h.Condition
 	change := record.Notification{
 		Condition: h.Condition, Cause: h.Cause, Since: h.Since, ErrorClass: h.ErrorClass, Detail: h.Detail,
@@ -157,6 +160,9 @@ func NextHealthDue(l *record.LaneRecord) policy.Time {
 	if n := l.Internal.Notices; n != nil {
 		for i := range record.Audiences {
 			due = min(due, n.Boxes[i].OfferDue(), tallyDue(&n.Boxes[i]))
+		}
+		if len(n.Kept) > 0 {
+			due = min(due, n.KeptUntil)
 		}
 	}
 	if due == policy.MaxTime {

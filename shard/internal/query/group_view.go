@@ -109,7 +109,7 @@ func (v *GroupView) waiting() uint64 { return max(v.Lane.Counts.Scheduled+v.Lane
 // GroupFresh estimates the entries and messages that never failed and could be leased.
 func GroupFresh(v *GroupView, now policy.Time) (n uint64) {
 	if !v.Full() {
-		n = v.Partition.Head - v.Cursor.Offset
+		n = v.Partition.Count(v.Cursor.Offset, v.Partition.Head)
 	}
 	if v.Cursor.Internal.DueFrom <= now {
 		n += v.waiting()

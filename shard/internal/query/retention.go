@@ -90,7 +90,7 @@ func (n *needs) ByLength(
 	r record.Reader, p *record.Partition, s *stream.Stream, most uint64,
 ) (through uint64, holder string, err error) {
 	rule, maxlen := n.Readers.Retention(s)
-	most = max(min(most, p.Head-min(p.Head, maxlen)), p.Trimmed)
+	most = max(min(most, p.Back(p.Head, maxlen)), p.Trimmed)
 	switch rule {
 	case stream.KeepNewest:
 		return most, n.slowest, nil
@@ -107,7 +107,7 @@ func (n *needs) Settled(r record.Reader, p *record.Partition, most uint64) (thro
 	if n.pending && plan.Through > p.Trimmed {
 		err = plan.keepUnsettled(r, p, n.departedSince)
 	}
-	return plan.Through, plan.Oldest, err
+	return p.Back(plan.Through, 0), plan.Oldest, err // a trim that ended in a gap would be due for ever
 }
 
 // keepUnsettled stops the plan before the first entry of which a group has a pending message, or had one when it was
@@ -155,9 +155,7 @@ func PlanByAge(plan *TrimPlan, r record.Reader, p *record.Partition, n *needs, n
 	if plan.MaxAge == 0 || plan.Through == p.Head {
 		return nil
 	}
-	window := record.Partition{Part: p.Part, Trimmed: plan.Through, Head: most}
-	window.Internal.ID = p.Internal.ID
-	window.Internal.Resets = p.Internal.Resets
+	window := record.Partition{Part: p.Part, Trimmed: plan.Through, Head: most, Internal: p.Internal}
 	aged, err := window.OlderThan(r, plan.MaxAge, now)
 	if err != nil {
 		return err
@@ -168,7 +166,7 @@ func PlanByAge(plan *TrimPlan, r record.Reader, p *record.Partition, n *needs, n
 		plan.OvertakeAll = aged > n.Floor
 	}
 	if plan.Through == p.Trimmed {
-		next, err := p.Entry(r, p.Trimmed+1)
+		next, err := p.Entry(r, p.Forward(p.Trimmed, 1))
 		if err != nil {
 			return err
 		}

@@ -3,6 +3,7 @@ package query
 import (
 	"fmt"
 
+	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/internal/record"
 )
 
@@ -98,4 +99,15 @@ func EntryMessage(r record.Reader, k, v []byte) (*record.Message, error) {
 		err = fmt.Errorf("%w: %s is listed for an entry and was not made of one", record.ErrCorrupt, id)
 	}
 	return m, err
+}
+
+// HeldUntil returns when the hold of HoldEntries ends, or 0 if there never was one.
+func HeldUntil(r record.Reader) (policy.Time, error) {
+	b, ok, err := r.Get(record.NewKey(record.KeyEntryHold))
+	if err != nil || !ok {
+		return 0, err
+	}
+	d := record.OpenRecord("entry hold", b)
+	until := d.Time()
+	return until, d.Finish()
 }

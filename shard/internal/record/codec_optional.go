@@ -125,6 +125,8 @@ const (
 	tagClockReset       fieldTag = 121 // ShardMeta
 	tagEntryResets      fieldTag = 122 // Partition
 	tagRequestedAt      fieldTag = 123 // Generation
+	tagGaps             fieldTag = 124 // Partition
+	tagKeptNotices      fieldTag = 125 // LaneRecord
 )
 
 // Optional adds a field at the current position, unless its value is empty.

@@ -63,6 +63,7 @@ func (e *Encoder) health(l *LaneRecord) {
 		var f Encoder
 		f.notices(n)
 		e.Optional(tagNotices, f.B)
+		e.keptNotices(n)
 	}
 	e.optionalUint(tagHealthDue, uint64(l.Internal.HealthDue))
 	e.optionalBool(tagPausedToo, l.Internal.PausedToo)
@@ -97,6 +98,7 @@ func (d *Decoder) health(l *LaneRecord) {
 		if f.Finish() != nil {
 			d.fail("malformed notifications")
 		}
+		d.keptNotices(l.Internal.Notices)
 	}
 	l.Internal.HealthDue = policy.Time(d.optionalUint(tagHealthDue, uint64(policy.MaxTime)))
 	l.Internal.PausedToo = d.optionalBool(tagPausedToo)

@@ -22,6 +22,18 @@ type Notices struct {
 	// Used by the first lane.
 	Told  lane.Condition // the destination's condition, as last announced
 	Slots []SlotReport   // by slot; index 0 is unused
+
+	// Kept are notifications that were published during a backup, oldest first. The backup may have copied their
+	// streams before, so its restore offers them again. KeptUntil is when to see whether the backup has ended.
+	// From apply version 10.
+	Kept      []KeptNotification
+	KeptUntil policy.Time
+}
+
+// KeptNotification is a notification that its audience has taken.
+type KeptNotification struct {
+	Audience Audience
+	Notification
 }
 
 // SlotReport is the last condition that another lane of the destination has reported to the first lane.
@@ -93,7 +105,8 @@ func (l *LaneRecord) Owed(a Audience, now policy.Time) *Notification {
 // DropSpentNotices removes a lane's Notices once they can no longer affect what the lane does.
 func DropSpentNotices(l *LaneRecord, now policy.Time) {
 	n := l.Internal.Notices
-	if n == nil || n.Last >= now || n.Reported != lane.Healthy || n.Told != lane.Healthy || len(n.Slots) > 0 {
+	if n == nil || n.Last >= now || n.Reported != lane.Healthy || n.Told != lane.Healthy ||
+		len(n.Slots)+len(n.Kept) > 0 {
 		return
 	}
 	inUse := func(b Outbox) bool { return len(b.Queue) > 0 || b.Tally.OfMessages() || b.TallyAt > now }
@@ -143,6 +156,34 @@ func (d *Decoder) notices() *Notices {
 		n.Boxes[i] = b
 	}
 	return n
+}
+
+func (e *Encoder) keptNotices(n *Notices) {
+	if len(n.Kept) == 0 {
+		return
+	}
+	var field Encoder
+	field.Time(n.KeptUntil)
+	for i := range n.Kept {
+		field.byte(byte(n.Kept[i].Audience))
+		field.notification(&n.Kept[i].Notification)
+	}
+	e.Optional(tagKeptNotices, field.B)
+}
+
+func (d *Decoder) keptNotices(n *Notices) {
+	field := Decoder{B: d.Optional(tagKeptNotices)}
+	if field.B == nil {
+		return
+	}
+	n.KeptUntil = field.Time()
+	for len(field.B) > 0 && field.err == nil {
+		n.Kept = append(n.Kept, KeptNotification{Audience(field.byte()), field.notification()})
+	}
+	unknown := func(k KeptNotification) bool { return k.Audience >= Audiences }
+	if field.err != nil || len(n.Kept) == 0 || slices.ContainsFunc(n.Kept, unknown) {
+		d.fail("malformed kept notifications")
+	}
 }
 
 func (e *Encoder) notification(n *Notification) {

@@ -59,7 +59,7 @@ func (p *Partition) LossWithout(r Reader, key string) (group string, lost uint64
 		if c.Key != key {
 			others.Add(c.Type, c.Maxlen)
 			group = c.Key
-			lost = p.Head - c.Position(p)
+			lost = p.Count(c.Position(p), p.Head)
 		}
 		return others.Pushes == 0 && others.Groups < 2, nil
 	})
@@ -89,7 +89,7 @@ func (c *Cursor) Unrelayed(r Reader, p *Partition, after uint64) (uint64, error)
 // Dropped counts the entries that retention has removed ahead of a push subscription since the subscription last kept
 // up, whether or not its filter selects them. The count is 0 if all of them were published before since.
 func (c *Cursor) Dropped(r Reader, p *Partition, since policy.Time) (n uint64, err error) {
-	n = c.Position(p) - CursorReached(c, p)
+	n = p.Count(CursorReached(c, p), c.Position(p))
 	if !c.Following {
 		n += c.Internal.Dropped
 	}
@@ -114,7 +114,7 @@ type labelWindow struct {
 }
 
 // end is the offset of the last entry in the window.
-func (w *labelWindow) end() uint64 { return w.after + uint64(len(w.labels)) }
+func (w *labelWindow) end() uint64 { return w.p.Forward(w.after, uint64(len(w.labels))) }
 
 // loss counts the entries between a cursor's position and through that its filter selects. The window only grows
 // forward, so calls must come in the order of the cursors' positions.
@@ -125,12 +125,13 @@ func (w *labelWindow) loss(c *Cursor, through uint64) (Loss, error) {
 		return Loss{}, err
 	}
 	if s.Filter.SelectsAll() {
-		return Loss{Key: c.Key, Entries: through - at}, nil
+		return Loss{Key: c.Key, Entries: w.p.Count(at, through)}, nil
 	}
 	if len(w.labels) == 0 {
 		w.after = at
 	}
-	if last := min(through, w.after+lossScan); w.end() < last {
+	through = w.p.Back(through, 0)
+	if last := min(through, w.p.Forward(w.after, lossScan)); w.end() < last {
 		err = w.p.ScanEntries(w.r, w.end(), func(e *StreamEntry) (bool, error) {
 			w.labels = append(w.labels, Readable(e))
 			return e.Offset < last, nil
@@ -140,13 +141,13 @@ func (w *labelWindow) loss(c *Cursor, through uint64) (Loss, error) {
 		}
 	}
 	loss := Loss{Key: c.Key, AtMost: through > w.end()}
-	for offset := at; offset < min(through, w.end()); offset++ {
-		if e := w.labels[offset-w.after]; e != nil && s.Filter.Matches(*e) {
+	for i, end := w.p.Count(w.after, at), w.p.Count(w.after, min(through, w.end())); i < end; i++ {
+		if e := w.labels[i]; e != nil && s.Filter.Matches(*e) {
 			loss.Entries++
 		}
 	}
 	if loss.AtMost {
-		loss.Entries += through - max(at, w.end())
+		loss.Entries += w.p.Count(max(at, w.end()), through)
 	}
 	return loss, nil
 }

@@ -16,6 +16,7 @@ type Part struct {
 func (p Part) Stream() Part { return Part{p.Namespace, stream.Of(p.Key), p.Partition} }
 
 // Partition is the state of one partition of a stream. Readers see the entries in (Trimmed, Head].
+// A restore leaves a gap in their offsets, so count them with Len or Count.
 //
 // Shared payloads. From apply version 9, the message that a group makes of an entry stores no payload, because a copy
 // for each group would multiply the bytes written. The message names the partition in MessageInternal.SharedIn and the
@@ -56,6 +57,7 @@ type PartitionInternal struct {
 
 	Departed []Departure  // oldest first
 	Resets   []entryReset // oldest first; see EntryTime
+	Gaps     []gap        // oldest first
 
 	// These fields are not stored. They are valid only while one log entry is applied.
 	Unlisted uint64  // entries retained by this log entry and not yet listed under KeyRetainedRun
@@ -91,6 +93,7 @@ func EncodePartition(space []byte, p *Partition) []byte {
 	e.optionalUints(tagShared, p.Internal.Shared, p.Internal.Freed, p.Retained, p.RetainedBytes)
 	e.optionalUints(tagErasedEntries, p.Erasures, uint64(p.Internal.HiddenUntil))
 	e.entryResets(p.Internal.Resets)
+	e.gaps(p.Internal.Gaps)
 	return e.B
 }
 
@@ -116,6 +119,7 @@ func DecodePartition(b []byte) (*Partition, error) {
 	d.optionalUints(tagErasedEntries, &p.Erasures, &hiddenUntil)
 	p.Internal.HiddenUntil = policy.Time(hiddenUntil)
 	p.Internal.Resets = d.entryResets()
+	p.Internal.Gaps = d.gaps()
 	return p, d.Finish()
 }
 

@@ -81,7 +81,8 @@ func (p *Partition) CheckOffset(field string, offset uint64) *Rejection {
 // CheckSeek refuses an offset that cannot be the next one to read.
 func (p *Partition) CheckSeek(next uint64) *Rejection {
 	if next <= p.Trimmed || next > p.Head+1 {
-		return ErrOffsetOutOfRange.With("to", "must be from %d-%d to %[1]d-%[3]d", p.Partition, p.Trimmed+1, p.Head+1)
+		return ErrOffsetOutOfRange.With("to", "must be from %d-%d to %[1]d-%[3]d", p.Partition,
+			p.Forward(p.Trimmed, 1), p.Head+1)
 	}
 	return nil
 }
@@ -131,7 +132,7 @@ func (p *Partition) FindEntries(
 	if low >= high {
 		return 0, nil
 	}
-	left = high - low
+	left = p.Count(low, high)
 	lower := KeyInPartition(p, nil, KeyEntry).U64(low + 1)
 	upper := KeyInPartition(p, nil, KeyEntry).U64(high + 1)
 	err = r.Scan(lower, upper, newestFirst, func(_, v []byte) (bool, error) {
@@ -150,7 +151,7 @@ func (p *Partition) FindEntries(
 func OffsetBefore(p *Partition, r Reader, at policy.Time) (uint64, error) {
 	low, high := p.Trimmed, p.Head
 	for at != 0 && low < high {
-		middle := high - (high-low)/2
+		middle := p.Back(high, p.Count(low, high)/2)
 		e, err := p.Entry(r, middle)
 		if err != nil {
 			return 0, err
@@ -158,7 +159,7 @@ func OffsetBefore(p *Partition, r Reader, at policy.Time) (uint64, error) {
 		if EntryTime(p, e) < at {
 			low = middle
 		} else {
-			high = middle - 1
+			high = p.Back(middle, 1)
 		}
 	}
 	return low, nil

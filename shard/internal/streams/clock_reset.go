@@ -104,7 +104,7 @@ func (t *Tx) RewindCursor(_, value []byte) error {
 
 // RewindHold brings forward the end of a backup's hold.
 func (t *Tx) RewindHold(key, _ []byte) error {
-	held, err := HeldUntil(t.State)
+	held, err := query.HeldUntil(t.State)
 	if err != nil {
 		return err
 	}

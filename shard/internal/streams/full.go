@@ -89,7 +89,7 @@ func (t *Tx) trimSettled(h *txn.HeldPart, s *stream.Stream, size uint64) (why st
 	if err != nil {
 		return "", err
 	}
-	held, err := HeldUntil(t.State)
+	held, err := query.HeldUntil(t.State)
 	if err != nil || present.Readers.Pushes > 0 && held > t.Now {
 		return "a backup keeps its entries for now", err
 	}
@@ -138,7 +138,7 @@ func (t *Tx) overtakeStopped(h *txn.HeldPart, s *stream.Stream, size uint64) (fi
 	if err != nil {
 		return false, err
 	}
-	held, err := HeldUntil(t.State)
+	held, err := query.HeldUntil(t.State)
 	if err != nil || n.Running == n.Floor || held > t.Now {
 		return false, err
 	}
@@ -197,7 +197,7 @@ func (t *Tx) measureRoom(p *record.Partition, floor, bytes, spare uint64) (enoug
 		}
 		most = e.Offset
 		freed += e.PayloadBytes
-		return most <= floor && freed < bytes+spare && most < enough+spareEntries, nil
+		return most <= floor && freed < bytes+spare && p.Count(enough, most) < spareEntries, nil
 	})
 	return enough, most, err
 }

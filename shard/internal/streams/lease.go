@@ -91,7 +91,7 @@ func (w *leasing) takeEntries(filter *stream.Filter) error {
 	if w.left == 0 || w.Full() {
 		return nil
 	}
-	w.reserve(min(w.left, w.Partition.Head-w.Cursor.Offset))
+	w.reserve(min(w.left, w.unread()))
 	behindHead := 0
 	var current record.StreamEntry // reused, because no callee keeps the entry
 	decode := func(b []byte) (*record.StreamEntry, error) {
@@ -278,12 +278,15 @@ func (w *leasing) charge(e *record.StreamEntry) bool {
 // reserve allocates for n leases of average size, so that neither the result nor the effects grow by copying.
 func (w *leasing) reserve(n uint64) {
 	const overhead = 176 // of an encoded lease
-	size := w.Partition.Bytes/max(w.Partition.Head-w.Partition.Trimmed, 1) + overhead
+	size := w.Partition.Bytes/max(w.Partition.Len(), 1) + overhead
 	if !w.out.SizeOnly {
 		w.out.B = slices.Grow(w.out.B, int(min(n*size, uint64(w.c.MaxBytes), uint64(max(w.Streams.Budget, 0)))))
 	}
 	w.Effects = slices.Grow(w.Effects, int(n)+2)
 }
+
+// unread counts the entries after the group's cursor.
+func (w *leasing) unread() uint64 { return w.Partition.Count(w.Cursor.Offset, w.Partition.Head) }
 
 func (w *leasing) consumer() string { return query.ConsumerName(w.c.Consumer) }
 

@@ -43,7 +43,7 @@ func (w *leasing) addRow() (record.MessageID, *record.LeaseRow, error) {
 			Ordinal:   w.Ordinal,
 			Owner:     w.Entry.Owner,
 			Seeks:     w.Cursor.Seeks,
-			Rows:      make([]record.LeaseRow, 0, min(w.left, w.Partition.Head-w.Cursor.Offset, record.MaxRows)),
+			Rows:      make([]record.LeaseRow, 0, min(w.left, w.unread(), record.MaxRows)),
 		}}
 		w.Records.Keep(w.rec)
 		if err := w.IndexMessage(w.Lane, &record.Message{ID: first, AcceptedAt: w.Now}); err != nil {

@@ -2,12 +2,14 @@ package streams
 
 import (
 	"hash/crc32"
+	"time"
 
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/internal/command"
 	"github.com/sealane/sealane/shard/internal/query"
 	"github.com/sealane/sealane/shard/internal/record"
+	"github.com/sealane/sealane/shard/internal/txn"
 )
 
 // Publish appends an entry. As for a submit, the order is shape, deduplication, validation, quota.
@@ -54,8 +56,27 @@ func (t *Tx) Publish(c *command.Publish) (command.Result, error) {
 			return command.Result{Rejected: rej}, err
 		}
 	}
+	err = t.appendEntry(h, &e, key, max(d.IdempotencyWindow, c.KeepKey))
+	return command.Result{Stream: command.NewStreamResult(record.KindPublish, e.Offset, nil)}, err
+}
+
+// nextOffset returns the offset that the partition's next entry gets.
+func (t *Tx) nextOffset(p *record.Partition) uint64 {
+	if t.Follows(rules.OffsetsSkipRestores) {
+		return max(p.Head, t.Workspace.OffsetFloor) + 1
+	}
+	return p.Head + 1
+}
+
+// appendEntry gives an entry its offset and time, and stores it. Its idempotency key, unless key is nil, is remembered
+// for keep.
+func (t *Tx) appendEntry(h *txn.HeldPart, e *record.StreamEntry, key []byte, keep time.Duration) error {
+	p := h.Partition
 	if reset := &t.Meta.Internal.Reset; reset.UnderWay() {
 		record.NoteReset(p, reset) // its pages may not have come here yet
+	}
+	if last := t.nextOffset(p) - 1; last > p.Head {
+		record.SkipTo(p, last)
 	}
 	p.Head++
 	p.Bytes += e.PayloadBytes
@@ -65,18 +86,18 @@ func (t *Tx) Publish(c *command.Publish) (command.Result, error) {
 	e.At = t.Now
 	if key != nil {
 		// A scan of kept keys ends before MaxTime, so the key must expire earlier.
-		e.Internal.KeyUntil = min(t.Now.Add(max(d.IdempotencyWindow, c.KeepKey)), policy.MaxTime-1)
+		e.Internal.KeyUntil = min(t.Now.Add(keep), policy.MaxTime-1)
 		first := record.Published{
-			Offset: e.Offset, Index: t.Entry.Index, Until: e.Internal.KeyUntil, Fingerprints: EntryFingerprints(&e),
+			Offset: e.Offset, Index: t.Entry.Index, Until: e.Internal.KeyUntil, Fingerprints: EntryFingerprints(e),
 		}
 		if t.Follows(rules.EventLookups) {
 			first.At = e.At
 		}
 		if err := t.State.Set(key, first.Encode(t.RecordBuf())); err != nil {
-			return command.Result{}, err
+			return err
 		}
 	}
-	return command.Result{Stream: command.NewStreamResult(record.KindPublish, e.Offset, nil)}, t.SaveEntry(p, &e)
+	return t.SaveEntry(p, e)
 }
 
 func validateEntry(e *record.StreamEntry) *record.Rejection {

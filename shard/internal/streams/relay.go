@@ -190,7 +190,7 @@ func (t *Tx) noteDropped(c *record.Cursor, p *record.Partition) {
 	if c.Following {
 		c.Internal.Dropped = 0
 	}
-	c.Internal.Dropped += c.Position(p) - record.CursorReached(c, p)
+	c.Internal.Dropped += p.Count(record.CursorReached(c, p), c.Position(p))
 }
 
 // RelayedThrough returns the offset through which a lane has taken the entries of a push subscription. The cursor is
@@ -224,7 +224,7 @@ func CountMissed(r record.Reader, cursor record.Part, stop func() error) (comman
 	m := command.Missed{Subscription: cursor.Key, Partition: cursor.Partition, Seeks: c.Seeks, Through: p.Head}
 	s, err := record.Definition[stream.Subscription](r, cursor)
 	if err != nil || s.Filter.SelectsAll() && p.Erasures == 0 {
-		m.Entries = p.Head - c.Position(p)
+		m.Entries = p.Count(c.Position(p), p.Head)
 		return m, err
 	}
 	err = p.ScanEntries(r, c.Position(p), func(e *record.StreamEntry) (bool, error) {

@@ -30,7 +30,7 @@ func PlanTrim(r record.Reader, p *record.Partition, now policy.Time, limit uint6
 	if err != nil {
 		return plan, err
 	}
-	if err := chooseTrim(&plan, r, p, now, min(p.Head, p.Trimmed+limit)); err != nil {
+	if err := chooseTrim(&plan, r, p, now, min(p.Head, p.Forward(p.Trimmed, limit))); err != nil {
 		return plan, err
 	}
 	if p.Deleted {
@@ -40,7 +40,7 @@ func PlanTrim(r record.Reader, p *record.Partition, now policy.Time, limit uint6
 		err = planRelease(&plan, r, p, now)
 		return plan, err
 	}
-	held, err := HeldUntil(r)
+	held, err := query.HeldUntil(r)
 	if err != nil {
 		return plan, err
 	}
@@ -67,7 +67,7 @@ func chooseTrim(plan *query.TrimPlan, r record.Reader, p *record.Partition, now 
 	}
 	maxlen := n.Readers.Maxlen(s)
 	plan.Readers = n.Readers
-	plan.Internal.TooLong = maxlen > 0 && p.Head-p.Trimmed > maxlen
+	plan.Internal.TooLong = maxlen > 0 && p.Len() > maxlen
 	plan.MaxAge = s.MaxAge
 	plan.TrimSettled = s.TrimSettled
 	plan.Rule, plan.Maxlen = n.Readers.Retention(s)
@@ -227,22 +227,11 @@ func (t *Tx) removeCursors(p *record.Partition, charge func(cost int) bool) erro
 
 // HoldEntries begins or extends the hold that a backup puts on trimming.
 func (t *Tx) HoldEntries(c *command.HoldEntries) error {
-	held, err := HeldUntil(t.State)
+	held, err := query.HeldUntil(t.State)
 	if err != nil {
 		return err
 	}
 	e := record.NewRecord(16)
 	e.Time(max(held, t.Now.Add(c.For)))
 	return t.State.Set(record.NewKey(record.KeyEntryHold), e.B)
-}
-
-// HeldUntil returns when the hold of HoldEntries ends, or 0 if there never was one.
-func HeldUntil(r record.Reader) (policy.Time, error) {
-	b, ok, err := r.Get(record.NewKey(record.KeyEntryHold))
-	if err != nil || !ok {
-		return 0, err
-	}
-	d := record.OpenRecord("entry hold", b)
-	until := d.Time()
-	return until, d.Finish()
 }

@@ -22,7 +22,7 @@ func (t *Tx) overtake(p *record.Partition, c *command.TrimEntries, gone []*strea
 	if err != nil || of != p || group.Cursor.Offset >= p.Trimmed {
 		return 0, err
 	}
-	dropped = p.Trimmed - group.Cursor.Offset
+	dropped = p.Count(group.Cursor.Offset, p.Trimmed)
 	if t.Follows(rules.StreamRetention) {
 		dropped, err = t.countUnread(group.Cursor, p, gone)
 	}
@@ -63,7 +63,7 @@ func (t *Tx) overtakeAll(p *record.Partition, gone []*stream.Labels) (dropped ui
 // countUnread counts the entries just removed that a cursor selects and has not passed. It clears them in gone, so that
 // no other cursor counts them again.
 func (t *Tx) countUnread(c *record.Cursor, p *record.Partition, gone []*stream.Labels) (n uint64, err error) {
-	unpassed := min(p.Trimmed-record.CursorReached(c, p), uint64(len(gone)))
+	unpassed := min(p.Count(record.CursorReached(c, p), p.Trimmed), uint64(len(gone)))
 	entries := gone[uint64(len(gone))-unpassed:]
 	if !slices.ContainsFunc(entries, func(e *stream.Labels) bool { return e != nil }) {
 		return 0, nil

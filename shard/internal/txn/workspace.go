@@ -29,6 +29,7 @@ type Workspace struct {
 	Shard       uint16
 	Incarnation uint64
 	Past        []record.Past // the shard's earlier incarnations, if its cluster was restored from a backup
+	OffsetFloor uint64        // see record.OffsetFloor
 	bound       bool          // the state's identity was checked
 
 	Destinations map[DestinationName]*record.Destination
@@ -85,6 +86,9 @@ func (w *Workspace) bind(st record.State) error {
 		if err := st.Set(record.IncarnationKey(), identity.Encode()); err != nil {
 			return err
 		}
+	}
+	if w.OffsetFloor, err = record.OffsetFloor(st); err != nil {
+		return err
 	}
 	w.Past = have.Past
 	w.bound = true

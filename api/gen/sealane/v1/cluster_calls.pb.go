@@ -113,8 +113,11 @@ type BackupRequest struct {
 	Shard *uint32 `protobuf:"varint,1,opt,name=shard,proto3,oneof" json:"shard,omitempty"`
 	// Maximum bytes to read and send per second, so that deliveries keep running; at least 65,536. 0: no limit.
 	BytesPerSecond uint64 `protobuf:"varint,2,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Send nothing. Every call keeps retention from removing what a restore needs, for two minutes. A caller that may
+	// pause for over a minute between two states repeats this call meanwhile. An older node begins to send the state.
+	HoldOnly      bool `protobuf:"varint,3,opt,name=hold_only,json=holdOnly,proto3" json:"hold_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BackupRequest) Reset() {
@@ -159,6 +162,13 @@ func (x *BackupRequest) GetBytesPerSecond() uint64 {
 		return x.BytesPerSecond
 	}
 	return 0
+}
+
+func (x *BackupRequest) GetHoldOnly() bool {
+	if x != nil {
+		return x.HoldOnly
+	}
+	return false
 }
 
 // One part of the response stream: first progress reports, then one description of the state, then the state's data.
@@ -501,10 +511,11 @@ const file_sealane_v1_cluster_calls_proto_rawDesc = "" +
 	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/cluster.proto\x1a\x15sealane/v1/disk.proto\"\x13\n" +
 	"\x11GetClusterRequest\"C\n" +
 	"\x12GetClusterResponse\x12-\n" +
-	"\acluster\x18\x01 \x01(\v2\x13.sealane.v1.ClusterR\acluster\"^\n" +
+	"\acluster\x18\x01 \x01(\v2\x13.sealane.v1.ClusterR\acluster\"{\n" +
 	"\rBackupRequest\x12\x19\n" +
 	"\x05shard\x18\x01 \x01(\rH\x00R\x05shard\x88\x01\x01\x12(\n" +
-	"\x10bytes_per_second\x18\x02 \x01(\x04R\x0ebytesPerSecondB\b\n" +
+	"\x10bytes_per_second\x18\x02 \x01(\x04R\x0ebytesPerSecond\x12\x1b\n" +
+	"\thold_only\x18\x03 \x01(\bR\bholdOnlyB\b\n" +
 	"\x06_shard\"\x83\x01\n" +
 	"\x0eBackupResponse\x12\x1f\n" +
 	"\n" +

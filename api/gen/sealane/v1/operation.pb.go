@@ -84,7 +84,10 @@ type Operation struct {
 	// The sum over all targets.
 	Progress *OperationProgress `protobuf:"bytes,56,opt,name=progress,proto3" json:"progress,omitempty"`
 	// Why it was REJECTED; absent otherwise.
-	Error         *status.Status `protobuf:"bytes,57,opt,name=error,proto3" json:"error,omitempty"`
+	Error *status.Status `protobuf:"bytes,57,opt,name=error,proto3" json:"error,omitempty"`
+	// Of an erasure that is done: which nodes have removed the bytes from their files too. Absent for a dry run, and for
+	// an erasure that ended before apply version 10.
+	FileErasure   *FileErasure `protobuf:"bytes,58,opt,name=file_erasure,json=fileErasure,proto3" json:"file_erasure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -469,6 +472,13 @@ func (x *Operation) GetError() *status.Status {
 	return nil
 }
 
+func (x *Operation) GetFileErasure() *FileErasure {
+	if x != nil {
+		return x.FileErasure
+	}
+	return nil
+}
+
 type isOperation_Parameters interface {
 	isOperation_Parameters()
 }
@@ -669,6 +679,70 @@ func (*Operation_RepairReplicas) isOperation_Parameters() {}
 
 func (*Operation_ResetClock) isOperation_Parameters() {}
 
+// How far the nodes are in removing erased bytes from their files. It follows the end of the operation.
+type FileErasure struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// By when every node that runs is to be done.
+	Deadline *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=deadline,proto3" json:"deadline,omitempty"`
+	// The nodes whose files no longer hold the bytes.
+	DoneNodes []string `protobuf:"bytes,2,rep,name=done_nodes,json=doneNodes,proto3" json:"done_nodes,omitempty"`
+	// The other members. One that is away is listed here, unless it was heard to be done.
+	PendingNodes  []string `protobuf:"bytes,3,rep,name=pending_nodes,json=pendingNodes,proto3" json:"pending_nodes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FileErasure) Reset() {
+	*x = FileErasure{}
+	mi := &file_sealane_v1_operation_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FileErasure) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FileErasure) ProtoMessage() {}
+
+func (x *FileErasure) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_operation_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FileErasure.ProtoReflect.Descriptor instead.
+func (*FileErasure) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *FileErasure) GetDeadline() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Deadline
+	}
+	return nil
+}
+
+func (x *FileErasure) GetDoneNodes() []string {
+	if x != nil {
+		return x.DoneNodes
+	}
+	return nil
+}
+
+func (x *FileErasure) GetPendingNodes() []string {
+	if x != nil {
+		return x.PendingNodes
+	}
+	return nil
+}
+
 // An operation's stage in one shard.
 type OperationTarget struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -702,7 +776,7 @@ type OperationTarget struct {
 
 func (x *OperationTarget) Reset() {
 	*x = OperationTarget{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[1]
+	mi := &file_sealane_v1_operation_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -714,7 +788,7 @@ func (x *OperationTarget) String() string {
 func (*OperationTarget) ProtoMessage() {}
 
 func (x *OperationTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[1]
+	mi := &file_sealane_v1_operation_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -727,7 +801,7 @@ func (x *OperationTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationTarget.ProtoReflect.Descriptor instead.
 func (*OperationTarget) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{1}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *OperationTarget) GetShard() uint32 {
@@ -827,7 +901,7 @@ type OperationCount struct {
 
 func (x *OperationCount) Reset() {
 	*x = OperationCount{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[2]
+	mi := &file_sealane_v1_operation_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -839,7 +913,7 @@ func (x *OperationCount) String() string {
 func (*OperationCount) ProtoMessage() {}
 
 func (x *OperationCount) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[2]
+	mi := &file_sealane_v1_operation_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -852,7 +926,7 @@ func (x *OperationCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationCount.ProtoReflect.Descriptor instead.
 func (*OperationCount) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{2}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *OperationCount) GetReason() string {
@@ -888,7 +962,7 @@ type OperationSample struct {
 
 func (x *OperationSample) Reset() {
 	*x = OperationSample{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[3]
+	mi := &file_sealane_v1_operation_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -900,7 +974,7 @@ func (x *OperationSample) String() string {
 func (*OperationSample) ProtoMessage() {}
 
 func (x *OperationSample) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[3]
+	mi := &file_sealane_v1_operation_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -913,7 +987,7 @@ func (x *OperationSample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationSample.ProtoReflect.Descriptor instead.
 func (*OperationSample) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{3}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *OperationSample) GetMessageId() string {
@@ -970,7 +1044,7 @@ type ReplicaDigest struct {
 
 func (x *ReplicaDigest) Reset() {
 	*x = ReplicaDigest{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[4]
+	mi := &file_sealane_v1_operation_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -982,7 +1056,7 @@ func (x *ReplicaDigest) String() string {
 func (*ReplicaDigest) ProtoMessage() {}
 
 func (x *ReplicaDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[4]
+	mi := &file_sealane_v1_operation_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -995,7 +1069,7 @@ func (x *ReplicaDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaDigest.ProtoReflect.Descriptor instead.
 func (*ReplicaDigest) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{4}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ReplicaDigest) GetNodeId() string {
@@ -1055,7 +1129,7 @@ type OperationProgress struct {
 
 func (x *OperationProgress) Reset() {
 	*x = OperationProgress{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[5]
+	mi := &file_sealane_v1_operation_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1067,7 +1141,7 @@ func (x *OperationProgress) String() string {
 func (*OperationProgress) ProtoMessage() {}
 
 func (x *OperationProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[5]
+	mi := &file_sealane_v1_operation_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1080,7 +1154,7 @@ func (x *OperationProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationProgress.ProtoReflect.Descriptor instead.
 func (*OperationProgress) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{5}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *OperationProgress) GetMatched() uint64 {
@@ -1172,7 +1246,7 @@ type DeadLetterFilter struct {
 
 func (x *DeadLetterFilter) Reset() {
 	*x = DeadLetterFilter{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[6]
+	mi := &file_sealane_v1_operation_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1184,7 +1258,7 @@ func (x *DeadLetterFilter) String() string {
 func (*DeadLetterFilter) ProtoMessage() {}
 
 func (x *DeadLetterFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[6]
+	mi := &file_sealane_v1_operation_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1197,7 +1271,7 @@ func (x *DeadLetterFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetterFilter.ProtoReflect.Descriptor instead.
 func (*DeadLetterFilter) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{6}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DeadLetterFilter) GetDestination() string {
@@ -1278,7 +1352,7 @@ type Replay struct {
 
 func (x *Replay) Reset() {
 	*x = Replay{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[7]
+	mi := &file_sealane_v1_operation_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1290,7 +1364,7 @@ func (x *Replay) String() string {
 func (*Replay) ProtoMessage() {}
 
 func (x *Replay) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[7]
+	mi := &file_sealane_v1_operation_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1303,7 +1377,7 @@ func (x *Replay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replay.ProtoReflect.Descriptor instead.
 func (*Replay) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{7}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Replay) GetFilter() *DeadLetterFilter {
@@ -1365,7 +1439,7 @@ type UncertainFilter struct {
 
 func (x *UncertainFilter) Reset() {
 	*x = UncertainFilter{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[8]
+	mi := &file_sealane_v1_operation_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1377,7 +1451,7 @@ func (x *UncertainFilter) String() string {
 func (*UncertainFilter) ProtoMessage() {}
 
 func (x *UncertainFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[8]
+	mi := &file_sealane_v1_operation_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1390,7 +1464,7 @@ func (x *UncertainFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UncertainFilter.ProtoReflect.Descriptor instead.
 func (*UncertainFilter) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{8}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *UncertainFilter) GetDestination() string {
@@ -1446,7 +1520,7 @@ type Resolve struct {
 
 func (x *Resolve) Reset() {
 	*x = Resolve{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[9]
+	mi := &file_sealane_v1_operation_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1458,7 +1532,7 @@ func (x *Resolve) String() string {
 func (*Resolve) ProtoMessage() {}
 
 func (x *Resolve) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[9]
+	mi := &file_sealane_v1_operation_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1471,7 +1545,7 @@ func (x *Resolve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resolve.ProtoReflect.Descriptor instead.
 func (*Resolve) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{9}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Resolve) GetMessageId() string {
@@ -1547,7 +1621,7 @@ type Purge struct {
 
 func (x *Purge) Reset() {
 	*x = Purge{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[10]
+	mi := &file_sealane_v1_operation_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1559,7 +1633,7 @@ func (x *Purge) String() string {
 func (*Purge) ProtoMessage() {}
 
 func (x *Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[10]
+	mi := &file_sealane_v1_operation_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1572,7 +1646,7 @@ func (x *Purge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Purge.ProtoReflect.Descriptor instead.
 func (*Purge) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{10}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Purge) GetFilter() *DeadLetterFilter {
@@ -1618,7 +1692,7 @@ type AbandonExport struct {
 
 func (x *AbandonExport) Reset() {
 	*x = AbandonExport{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[11]
+	mi := &file_sealane_v1_operation_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1630,7 +1704,7 @@ func (x *AbandonExport) String() string {
 func (*AbandonExport) ProtoMessage() {}
 
 func (x *AbandonExport) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[11]
+	mi := &file_sealane_v1_operation_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1643,7 +1717,7 @@ func (x *AbandonExport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbandonExport.ProtoReflect.Descriptor instead.
 func (*AbandonExport) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{11}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *AbandonExport) GetFilter() *DeadLetterFilter {
@@ -1680,7 +1754,7 @@ type PauseLane struct {
 
 func (x *PauseLane) Reset() {
 	*x = PauseLane{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[12]
+	mi := &file_sealane_v1_operation_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1692,7 +1766,7 @@ func (x *PauseLane) String() string {
 func (*PauseLane) ProtoMessage() {}
 
 func (x *PauseLane) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[12]
+	mi := &file_sealane_v1_operation_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1705,7 +1779,7 @@ func (x *PauseLane) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseLane.ProtoReflect.Descriptor instead.
 func (*PauseLane) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{12}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PauseLane) GetDestination() string {
@@ -1738,7 +1812,7 @@ type ResumeLane struct {
 
 func (x *ResumeLane) Reset() {
 	*x = ResumeLane{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[13]
+	mi := &file_sealane_v1_operation_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1750,7 +1824,7 @@ func (x *ResumeLane) String() string {
 func (*ResumeLane) ProtoMessage() {}
 
 func (x *ResumeLane) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[13]
+	mi := &file_sealane_v1_operation_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1763,7 +1837,7 @@ func (x *ResumeLane) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeLane.ProtoReflect.Descriptor instead.
 func (*ResumeLane) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{13}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ResumeLane) GetDestination() string {
@@ -1804,7 +1878,7 @@ type CloseLane struct {
 
 func (x *CloseLane) Reset() {
 	*x = CloseLane{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[14]
+	mi := &file_sealane_v1_operation_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1816,7 +1890,7 @@ func (x *CloseLane) String() string {
 func (*CloseLane) ProtoMessage() {}
 
 func (x *CloseLane) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[14]
+	mi := &file_sealane_v1_operation_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1829,7 +1903,7 @@ func (x *CloseLane) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseLane.ProtoReflect.Descriptor instead.
 func (*CloseLane) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{14}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CloseLane) GetDestination() string {
@@ -1866,7 +1940,7 @@ type ResetCircuit struct {
 
 func (x *ResetCircuit) Reset() {
 	*x = ResetCircuit{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[15]
+	mi := &file_sealane_v1_operation_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1878,7 +1952,7 @@ func (x *ResetCircuit) String() string {
 func (*ResetCircuit) ProtoMessage() {}
 
 func (x *ResetCircuit) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[15]
+	mi := &file_sealane_v1_operation_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1891,7 +1965,7 @@ func (x *ResetCircuit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetCircuit.ProtoReflect.Descriptor instead.
 func (*ResetCircuit) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{15}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ResetCircuit) GetDestination() string {
@@ -1927,7 +2001,7 @@ type RepinMessages struct {
 
 func (x *RepinMessages) Reset() {
 	*x = RepinMessages{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[16]
+	mi := &file_sealane_v1_operation_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1939,7 +2013,7 @@ func (x *RepinMessages) String() string {
 func (*RepinMessages) ProtoMessage() {}
 
 func (x *RepinMessages) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[16]
+	mi := &file_sealane_v1_operation_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1952,7 +2026,7 @@ func (x *RepinMessages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepinMessages.ProtoReflect.Descriptor instead.
 func (*RepinMessages) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{16}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RepinMessages) GetDestination() string {
@@ -2001,7 +2075,7 @@ type CancelOperation struct {
 
 func (x *CancelOperation) Reset() {
 	*x = CancelOperation{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[17]
+	mi := &file_sealane_v1_operation_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2013,7 +2087,7 @@ func (x *CancelOperation) String() string {
 func (*CancelOperation) ProtoMessage() {}
 
 func (x *CancelOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[17]
+	mi := &file_sealane_v1_operation_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2026,7 +2100,7 @@ func (x *CancelOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelOperation.ProtoReflect.Descriptor instead.
 func (*CancelOperation) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{17}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CancelOperation) GetOperationId() string {
@@ -2049,7 +2123,7 @@ type AddNode struct {
 
 func (x *AddNode) Reset() {
 	*x = AddNode{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[18]
+	mi := &file_sealane_v1_operation_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2061,7 +2135,7 @@ func (x *AddNode) String() string {
 func (*AddNode) ProtoMessage() {}
 
 func (x *AddNode) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[18]
+	mi := &file_sealane_v1_operation_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2074,7 +2148,7 @@ func (x *AddNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNode.ProtoReflect.Descriptor instead.
 func (*AddNode) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{18}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AddNode) GetNodeId() string {
@@ -2104,7 +2178,7 @@ type RemoveNode struct {
 
 func (x *RemoveNode) Reset() {
 	*x = RemoveNode{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[19]
+	mi := &file_sealane_v1_operation_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2116,7 +2190,7 @@ func (x *RemoveNode) String() string {
 func (*RemoveNode) ProtoMessage() {}
 
 func (x *RemoveNode) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[19]
+	mi := &file_sealane_v1_operation_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2129,7 +2203,7 @@ func (x *RemoveNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNode.ProtoReflect.Descriptor instead.
 func (*RemoveNode) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{19}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RemoveNode) GetNodeId() string {
@@ -2161,7 +2235,7 @@ type MoveReplica struct {
 
 func (x *MoveReplica) Reset() {
 	*x = MoveReplica{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[20]
+	mi := &file_sealane_v1_operation_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2173,7 +2247,7 @@ func (x *MoveReplica) String() string {
 func (*MoveReplica) ProtoMessage() {}
 
 func (x *MoveReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[20]
+	mi := &file_sealane_v1_operation_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2186,7 +2260,7 @@ func (x *MoveReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveReplica.ProtoReflect.Descriptor instead.
 func (*MoveReplica) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{20}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *MoveReplica) GetShard() uint32 {
@@ -2223,7 +2297,7 @@ type TransferLeadership struct {
 
 func (x *TransferLeadership) Reset() {
 	*x = TransferLeadership{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[21]
+	mi := &file_sealane_v1_operation_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2235,7 +2309,7 @@ func (x *TransferLeadership) String() string {
 func (*TransferLeadership) ProtoMessage() {}
 
 func (x *TransferLeadership) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[21]
+	mi := &file_sealane_v1_operation_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2248,7 +2322,7 @@ func (x *TransferLeadership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadership.ProtoReflect.Descriptor instead.
 func (*TransferLeadership) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{21}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *TransferLeadership) GetShard() uint32 {
@@ -2276,7 +2350,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[22]
+	mi := &file_sealane_v1_operation_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2288,7 +2362,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[22]
+	mi := &file_sealane_v1_operation_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2301,7 +2375,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{22}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Snapshot) GetShard() uint32 {
@@ -2322,7 +2396,7 @@ type VerifyDigests struct {
 
 func (x *VerifyDigests) Reset() {
 	*x = VerifyDigests{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[23]
+	mi := &file_sealane_v1_operation_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2334,7 +2408,7 @@ func (x *VerifyDigests) String() string {
 func (*VerifyDigests) ProtoMessage() {}
 
 func (x *VerifyDigests) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[23]
+	mi := &file_sealane_v1_operation_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2347,7 +2421,7 @@ func (x *VerifyDigests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyDigests.ProtoReflect.Descriptor instead.
 func (*VerifyDigests) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{23}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *VerifyDigests) GetShard() uint32 {
@@ -2368,7 +2442,7 @@ type DrainNode struct {
 
 func (x *DrainNode) Reset() {
 	*x = DrainNode{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[24]
+	mi := &file_sealane_v1_operation_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2380,7 +2454,7 @@ func (x *DrainNode) String() string {
 func (*DrainNode) ProtoMessage() {}
 
 func (x *DrainNode) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[24]
+	mi := &file_sealane_v1_operation_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2393,7 +2467,7 @@ func (x *DrainNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNode.ProtoReflect.Descriptor instead.
 func (*DrainNode) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{24}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DrainNode) GetNodeId() string {
@@ -2414,7 +2488,7 @@ type ActivateNode struct {
 
 func (x *ActivateNode) Reset() {
 	*x = ActivateNode{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[25]
+	mi := &file_sealane_v1_operation_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2426,7 +2500,7 @@ func (x *ActivateNode) String() string {
 func (*ActivateNode) ProtoMessage() {}
 
 func (x *ActivateNode) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[25]
+	mi := &file_sealane_v1_operation_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2439,7 +2513,7 @@ func (x *ActivateNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivateNode.ProtoReflect.Descriptor instead.
 func (*ActivateNode) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{25}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ActivateNode) GetNodeId() string {
@@ -2458,7 +2532,7 @@ type ResumeCluster struct {
 
 func (x *ResumeCluster) Reset() {
 	*x = ResumeCluster{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[26]
+	mi := &file_sealane_v1_operation_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2470,7 +2544,7 @@ func (x *ResumeCluster) String() string {
 func (*ResumeCluster) ProtoMessage() {}
 
 func (x *ResumeCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[26]
+	mi := &file_sealane_v1_operation_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2483,7 +2557,7 @@ func (x *ResumeCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeCluster.ProtoReflect.Descriptor instead.
 func (*ResumeCluster) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{26}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{27}
 }
 
 // Raises the cluster to the newest apply version, even if nodes run with --hold-upgrade. It cannot be undone. While a
@@ -2496,7 +2570,7 @@ type UpgradeCluster struct {
 
 func (x *UpgradeCluster) Reset() {
 	*x = UpgradeCluster{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[27]
+	mi := &file_sealane_v1_operation_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2508,7 +2582,7 @@ func (x *UpgradeCluster) String() string {
 func (*UpgradeCluster) ProtoMessage() {}
 
 func (x *UpgradeCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[27]
+	mi := &file_sealane_v1_operation_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2521,7 +2595,7 @@ func (x *UpgradeCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeCluster.ProtoReflect.Descriptor instead.
 func (*UpgradeCluster) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{27}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{28}
 }
 
 // Sets the time of each shard, and of the control group, back to the time on which a majority of its voters agrees. It
@@ -2534,7 +2608,7 @@ type ResetClock struct {
 
 func (x *ResetClock) Reset() {
 	*x = ResetClock{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[28]
+	mi := &file_sealane_v1_operation_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2546,7 +2620,7 @@ func (x *ResetClock) String() string {
 func (*ResetClock) ProtoMessage() {}
 
 func (x *ResetClock) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[28]
+	mi := &file_sealane_v1_operation_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2559,7 +2633,7 @@ func (x *ResetClock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetClock.ProtoReflect.Descriptor instead.
 func (*ResetClock) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{28}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{29}
 }
 
 // Compares digests, replaces the state of each replica that differs from the majority, and compares again. Without
@@ -2578,7 +2652,7 @@ type RepairReplicas struct {
 
 func (x *RepairReplicas) Reset() {
 	*x = RepairReplicas{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[29]
+	mi := &file_sealane_v1_operation_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2590,7 +2664,7 @@ func (x *RepairReplicas) String() string {
 func (*RepairReplicas) ProtoMessage() {}
 
 func (x *RepairReplicas) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[29]
+	mi := &file_sealane_v1_operation_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2603,7 +2677,7 @@ func (x *RepairReplicas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairReplicas.ProtoReflect.Descriptor instead.
 func (*RepairReplicas) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{29}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RepairReplicas) GetShard() uint32 {
@@ -2643,7 +2717,7 @@ type Seek struct {
 
 func (x *Seek) Reset() {
 	*x = Seek{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[30]
+	mi := &file_sealane_v1_operation_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2655,7 +2729,7 @@ func (x *Seek) String() string {
 func (*Seek) ProtoMessage() {}
 
 func (x *Seek) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[30]
+	mi := &file_sealane_v1_operation_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2668,7 +2742,7 @@ func (x *Seek) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Seek.ProtoReflect.Descriptor instead.
 func (*Seek) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{30}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Seek) GetSubscription() string {
@@ -2699,7 +2773,7 @@ type DeleteSubscription struct {
 
 func (x *DeleteSubscription) Reset() {
 	*x = DeleteSubscription{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[31]
+	mi := &file_sealane_v1_operation_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2711,7 +2785,7 @@ func (x *DeleteSubscription) String() string {
 func (*DeleteSubscription) ProtoMessage() {}
 
 func (x *DeleteSubscription) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[31]
+	mi := &file_sealane_v1_operation_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2724,7 +2798,7 @@ func (x *DeleteSubscription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSubscription.ProtoReflect.Descriptor instead.
 func (*DeleteSubscription) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{31}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DeleteSubscription) GetSubscription() string {
@@ -2754,7 +2828,7 @@ type DeleteStream struct {
 
 func (x *DeleteStream) Reset() {
 	*x = DeleteStream{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[32]
+	mi := &file_sealane_v1_operation_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2766,7 +2840,7 @@ func (x *DeleteStream) String() string {
 func (*DeleteStream) ProtoMessage() {}
 
 func (x *DeleteStream) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[32]
+	mi := &file_sealane_v1_operation_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2779,7 +2853,7 @@ func (x *DeleteStream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteStream.ProtoReflect.Descriptor instead.
 func (*DeleteStream) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{32}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DeleteStream) GetStream() string {
@@ -2803,17 +2877,20 @@ type Erase struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The name of the stream. If that was deleted, the last stream that had the name.
 	Stream string `protobuf:"bytes,1,opt,name=stream,proto3" json:"stream,omitempty"`
-	// `<partition>-<offset>`. The entry may have been trimmed.
+	// `<partition>-<offset>`, or the entry's event ID. The entry may have been trimmed.
 	EntryId string `protobuf:"bytes,2,opt,name=entry_id,json=entryId,proto3" json:"entry_id,omitempty"`
 	// Only count.
-	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Remove the bytes from the nodes' files within minutes instead of a day. Each node then rewrites much of its data
+	// at full speed, and transfers for backups and new replicas start again. It needs apply version 10.
+	Urgent        bool `protobuf:"varint,4,opt,name=urgent,proto3" json:"urgent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Erase) Reset() {
 	*x = Erase{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[33]
+	mi := &file_sealane_v1_operation_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2825,7 +2902,7 @@ func (x *Erase) String() string {
 func (*Erase) ProtoMessage() {}
 
 func (x *Erase) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[33]
+	mi := &file_sealane_v1_operation_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2838,7 +2915,7 @@ func (x *Erase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erase.ProtoReflect.Descriptor instead.
 func (*Erase) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{33}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Erase) GetStream() string {
@@ -2858,6 +2935,13 @@ func (x *Erase) GetEntryId() string {
 func (x *Erase) GetDryRun() bool {
 	if x != nil {
 		return x.DryRun
+	}
+	return false
+}
+
+func (x *Erase) GetUrgent() bool {
+	if x != nil {
+		return x.Urgent
 	}
 	return false
 }
@@ -2889,7 +2973,7 @@ type Recover struct {
 
 func (x *Recover) Reset() {
 	*x = Recover{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[34]
+	mi := &file_sealane_v1_operation_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2901,7 +2985,7 @@ func (x *Recover) String() string {
 func (*Recover) ProtoMessage() {}
 
 func (x *Recover) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[34]
+	mi := &file_sealane_v1_operation_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2914,7 +2998,7 @@ func (x *Recover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recover.ProtoReflect.Descriptor instead.
 func (*Recover) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{34}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Recover) GetDestination() string {
@@ -2994,7 +3078,7 @@ type RecoverResult struct {
 
 func (x *RecoverResult) Reset() {
 	*x = RecoverResult{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[35]
+	mi := &file_sealane_v1_operation_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3006,7 +3090,7 @@ func (x *RecoverResult) String() string {
 func (*RecoverResult) ProtoMessage() {}
 
 func (x *RecoverResult) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[35]
+	mi := &file_sealane_v1_operation_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3019,7 +3103,7 @@ func (x *RecoverResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverResult.ProtoReflect.Descriptor instead.
 func (*RecoverResult) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{35}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RecoverResult) GetDeadLettered() uint64 {
@@ -3105,7 +3189,7 @@ type RecoverLeftOut struct {
 
 func (x *RecoverLeftOut) Reset() {
 	*x = RecoverLeftOut{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[36]
+	mi := &file_sealane_v1_operation_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3117,7 +3201,7 @@ func (x *RecoverLeftOut) String() string {
 func (*RecoverLeftOut) ProtoMessage() {}
 
 func (x *RecoverLeftOut) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[36]
+	mi := &file_sealane_v1_operation_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3130,7 +3214,7 @@ func (x *RecoverLeftOut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverLeftOut.ProtoReflect.Descriptor instead.
 func (*RecoverLeftOut) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{36}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RecoverLeftOut) GetUncertain() uint64 {
@@ -3180,7 +3264,7 @@ type DeleteNamespace struct {
 
 func (x *DeleteNamespace) Reset() {
 	*x = DeleteNamespace{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[37]
+	mi := &file_sealane_v1_operation_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3192,7 +3276,7 @@ func (x *DeleteNamespace) String() string {
 func (*DeleteNamespace) ProtoMessage() {}
 
 func (x *DeleteNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[37]
+	mi := &file_sealane_v1_operation_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3205,7 +3289,7 @@ func (x *DeleteNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNamespace.ProtoReflect.Descriptor instead.
 func (*DeleteNamespace) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{37}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DeleteNamespace) GetNamespace() string {
@@ -3220,7 +3304,7 @@ var File_sealane_v1_operation_proto protoreflect.FileDescriptor
 const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\n" +
 	"\x1asealane/v1/operation.proto\x12\n" +
-	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17sealane/v1/states.proto\"\xa7\x12\n" +
+	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17sealane/v1/states.proto\"\xe3\x12\n" +
 	"\tOperation\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x14\n" +
@@ -3270,9 +3354,15 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\fcompleted_at\x186 \x01(\v2\x1a.google.protobuf.TimestampR\vcompletedAt\x125\n" +
 	"\atargets\x187 \x03(\v2\x1b.sealane.v1.OperationTargetR\atargets\x129\n" +
 	"\bprogress\x188 \x01(\v2\x1d.sealane.v1.OperationProgressR\bprogress\x12(\n" +
-	"\x05error\x189 \x01(\v2\x12.google.rpc.StatusR\x05errorB\f\n" +
+	"\x05error\x189 \x01(\v2\x12.google.rpc.StatusR\x05error\x12:\n" +
+	"\ffile_erasure\x18: \x01(\v2\x17.sealane.v1.FileErasureR\vfileErasureB\f\n" +
 	"\n" +
-	"parametersJ\x04\b#\x10$R\x06backup\"\xac\x04\n" +
+	"parametersJ\x04\b#\x10$R\x06backup\"\x89\x01\n" +
+	"\vFileErasure\x126\n" +
+	"\bdeadline\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\bdeadline\x12\x1d\n" +
+	"\n" +
+	"done_nodes\x18\x02 \x03(\tR\tdoneNodes\x12#\n" +
+	"\rpending_nodes\x18\x03 \x03(\tR\fpendingNodes\"\xac\x04\n" +
 	"\x0fOperationTarget\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x123\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x1d.sealane.v1.TargetState.ValueR\x05state\x12-\n" +
@@ -3435,11 +3525,12 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"<\n" +
 	"\fDeleteStream\x12\x16\n" +
 	"\x06stream\x18\x01 \x01(\tR\x06stream\x12\x14\n" +
-	"\x05force\x18\x02 \x01(\bR\x05force\"S\n" +
+	"\x05force\x18\x02 \x01(\bR\x05force\"k\n" +
 	"\x05Erase\x12\x16\n" +
 	"\x06stream\x18\x01 \x01(\tR\x06stream\x12\x19\n" +
 	"\bentry_id\x18\x02 \x01(\tR\aentryId\x12\x17\n" +
-	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"\xa6\x02\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\x12\x16\n" +
+	"\x06urgent\x18\x04 \x01(\bR\x06urgent\"\xa6\x02\n" +
 	"\aRecover\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x120\n" +
@@ -3479,118 +3570,121 @@ func file_sealane_v1_operation_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_operation_proto_rawDescData
 }
 
-var file_sealane_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
+var file_sealane_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
 var file_sealane_v1_operation_proto_goTypes = []any{
 	(*Operation)(nil),             // 0: sealane.v1.Operation
-	(*OperationTarget)(nil),       // 1: sealane.v1.OperationTarget
-	(*OperationCount)(nil),        // 2: sealane.v1.OperationCount
-	(*OperationSample)(nil),       // 3: sealane.v1.OperationSample
-	(*ReplicaDigest)(nil),         // 4: sealane.v1.ReplicaDigest
-	(*OperationProgress)(nil),     // 5: sealane.v1.OperationProgress
-	(*DeadLetterFilter)(nil),      // 6: sealane.v1.DeadLetterFilter
-	(*Replay)(nil),                // 7: sealane.v1.Replay
-	(*UncertainFilter)(nil),       // 8: sealane.v1.UncertainFilter
-	(*Resolve)(nil),               // 9: sealane.v1.Resolve
-	(*Purge)(nil),                 // 10: sealane.v1.Purge
-	(*AbandonExport)(nil),         // 11: sealane.v1.AbandonExport
-	(*PauseLane)(nil),             // 12: sealane.v1.PauseLane
-	(*ResumeLane)(nil),            // 13: sealane.v1.ResumeLane
-	(*CloseLane)(nil),             // 14: sealane.v1.CloseLane
-	(*ResetCircuit)(nil),          // 15: sealane.v1.ResetCircuit
-	(*RepinMessages)(nil),         // 16: sealane.v1.RepinMessages
-	(*CancelOperation)(nil),       // 17: sealane.v1.CancelOperation
-	(*AddNode)(nil),               // 18: sealane.v1.AddNode
-	(*RemoveNode)(nil),            // 19: sealane.v1.RemoveNode
-	(*MoveReplica)(nil),           // 20: sealane.v1.MoveReplica
-	(*TransferLeadership)(nil),    // 21: sealane.v1.TransferLeadership
-	(*Snapshot)(nil),              // 22: sealane.v1.Snapshot
-	(*VerifyDigests)(nil),         // 23: sealane.v1.VerifyDigests
-	(*DrainNode)(nil),             // 24: sealane.v1.DrainNode
-	(*ActivateNode)(nil),          // 25: sealane.v1.ActivateNode
-	(*ResumeCluster)(nil),         // 26: sealane.v1.ResumeCluster
-	(*UpgradeCluster)(nil),        // 27: sealane.v1.UpgradeCluster
-	(*ResetClock)(nil),            // 28: sealane.v1.ResetClock
-	(*RepairReplicas)(nil),        // 29: sealane.v1.RepairReplicas
-	(*Seek)(nil),                  // 30: sealane.v1.Seek
-	(*DeleteSubscription)(nil),    // 31: sealane.v1.DeleteSubscription
-	(*DeleteStream)(nil),          // 32: sealane.v1.DeleteStream
-	(*Erase)(nil),                 // 33: sealane.v1.Erase
-	(*Recover)(nil),               // 34: sealane.v1.Recover
-	(*RecoverResult)(nil),         // 35: sealane.v1.RecoverResult
-	(*RecoverLeftOut)(nil),        // 36: sealane.v1.RecoverLeftOut
-	(*DeleteNamespace)(nil),       // 37: sealane.v1.DeleteNamespace
-	(OperationState_Value)(0),     // 38: sealane.v1.OperationState.Value
-	(*timestamppb.Timestamp)(nil), // 39: google.protobuf.Timestamp
-	(*status.Status)(nil),         // 40: google.rpc.Status
-	(TargetState_Value)(0),        // 41: sealane.v1.TargetState.Value
-	(GenerationState_Value)(0),    // 42: sealane.v1.GenerationState.Value
-	(TerminalReason_Value)(0),     // 43: sealane.v1.TerminalReason.Value
-	(ResolveVerdict_Value)(0),     // 44: sealane.v1.ResolveVerdict.Value
+	(*FileErasure)(nil),           // 1: sealane.v1.FileErasure
+	(*OperationTarget)(nil),       // 2: sealane.v1.OperationTarget
+	(*OperationCount)(nil),        // 3: sealane.v1.OperationCount
+	(*OperationSample)(nil),       // 4: sealane.v1.OperationSample
+	(*ReplicaDigest)(nil),         // 5: sealane.v1.ReplicaDigest
+	(*OperationProgress)(nil),     // 6: sealane.v1.OperationProgress
+	(*DeadLetterFilter)(nil),      // 7: sealane.v1.DeadLetterFilter
+	(*Replay)(nil),                // 8: sealane.v1.Replay
+	(*UncertainFilter)(nil),       // 9: sealane.v1.UncertainFilter
+	(*Resolve)(nil),               // 10: sealane.v1.Resolve
+	(*Purge)(nil),                 // 11: sealane.v1.Purge
+	(*AbandonExport)(nil),         // 12: sealane.v1.AbandonExport
+	(*PauseLane)(nil),             // 13: sealane.v1.PauseLane
+	(*ResumeLane)(nil),            // 14: sealane.v1.ResumeLane
+	(*CloseLane)(nil),             // 15: sealane.v1.CloseLane
+	(*ResetCircuit)(nil),          // 16: sealane.v1.ResetCircuit
+	(*RepinMessages)(nil),         // 17: sealane.v1.RepinMessages
+	(*CancelOperation)(nil),       // 18: sealane.v1.CancelOperation
+	(*AddNode)(nil),               // 19: sealane.v1.AddNode
+	(*RemoveNode)(nil),            // 20: sealane.v1.RemoveNode
+	(*MoveReplica)(nil),           // 21: sealane.v1.MoveReplica
+	(*TransferLeadership)(nil),    // 22: sealane.v1.TransferLeadership
+	(*Snapshot)(nil),              // 23: sealane.v1.Snapshot
+	(*VerifyDigests)(nil),         // 24: sealane.v1.VerifyDigests
+	(*DrainNode)(nil),             // 25: sealane.v1.DrainNode
+	(*ActivateNode)(nil),          // 26: sealane.v1.ActivateNode
+	(*ResumeCluster)(nil),         // 27: sealane.v1.ResumeCluster
+	(*UpgradeCluster)(nil),        // 28: sealane.v1.UpgradeCluster
+	(*ResetClock)(nil),            // 29: sealane.v1.ResetClock
+	(*RepairReplicas)(nil),        // 30: sealane.v1.RepairReplicas
+	(*Seek)(nil),                  // 31: sealane.v1.Seek
+	(*DeleteSubscription)(nil),    // 32: sealane.v1.DeleteSubscription
+	(*DeleteStream)(nil),          // 33: sealane.v1.DeleteStream
+	(*Erase)(nil),                 // 34: sealane.v1.Erase
+	(*Recover)(nil),               // 35: sealane.v1.Recover
+	(*RecoverResult)(nil),         // 36: sealane.v1.RecoverResult
+	(*RecoverLeftOut)(nil),        // 37: sealane.v1.RecoverLeftOut
+	(*DeleteNamespace)(nil),       // 38: sealane.v1.DeleteNamespace
+	(OperationState_Value)(0),     // 39: sealane.v1.OperationState.Value
+	(*timestamppb.Timestamp)(nil), // 40: google.protobuf.Timestamp
+	(*status.Status)(nil),         // 41: google.rpc.Status
+	(TargetState_Value)(0),        // 42: sealane.v1.TargetState.Value
+	(GenerationState_Value)(0),    // 43: sealane.v1.GenerationState.Value
+	(TerminalReason_Value)(0),     // 44: sealane.v1.TerminalReason.Value
+	(ResolveVerdict_Value)(0),     // 45: sealane.v1.ResolveVerdict.Value
 }
 var file_sealane_v1_operation_proto_depIdxs = []int32{
-	38, // 0: sealane.v1.Operation.state:type_name -> sealane.v1.OperationState.Value
-	7,  // 1: sealane.v1.Operation.replay:type_name -> sealane.v1.Replay
-	9,  // 2: sealane.v1.Operation.resolve:type_name -> sealane.v1.Resolve
-	10, // 3: sealane.v1.Operation.purge:type_name -> sealane.v1.Purge
-	11, // 4: sealane.v1.Operation.abandon_export:type_name -> sealane.v1.AbandonExport
-	12, // 5: sealane.v1.Operation.pause_lane:type_name -> sealane.v1.PauseLane
-	13, // 6: sealane.v1.Operation.resume_lane:type_name -> sealane.v1.ResumeLane
-	14, // 7: sealane.v1.Operation.close_lane:type_name -> sealane.v1.CloseLane
-	15, // 8: sealane.v1.Operation.reset_circuit:type_name -> sealane.v1.ResetCircuit
-	16, // 9: sealane.v1.Operation.repin_messages:type_name -> sealane.v1.RepinMessages
-	17, // 10: sealane.v1.Operation.cancel_operation:type_name -> sealane.v1.CancelOperation
-	30, // 11: sealane.v1.Operation.seek:type_name -> sealane.v1.Seek
-	31, // 12: sealane.v1.Operation.delete_subscription:type_name -> sealane.v1.DeleteSubscription
-	32, // 13: sealane.v1.Operation.delete_stream:type_name -> sealane.v1.DeleteStream
-	33, // 14: sealane.v1.Operation.erase:type_name -> sealane.v1.Erase
-	34, // 15: sealane.v1.Operation.recover:type_name -> sealane.v1.Recover
-	37, // 16: sealane.v1.Operation.delete_namespace:type_name -> sealane.v1.DeleteNamespace
-	18, // 17: sealane.v1.Operation.add_node:type_name -> sealane.v1.AddNode
-	19, // 18: sealane.v1.Operation.remove_node:type_name -> sealane.v1.RemoveNode
-	20, // 19: sealane.v1.Operation.move_replica:type_name -> sealane.v1.MoveReplica
-	21, // 20: sealane.v1.Operation.transfer_leadership:type_name -> sealane.v1.TransferLeadership
-	22, // 21: sealane.v1.Operation.snapshot:type_name -> sealane.v1.Snapshot
-	23, // 22: sealane.v1.Operation.verify_digests:type_name -> sealane.v1.VerifyDigests
-	24, // 23: sealane.v1.Operation.drain_node:type_name -> sealane.v1.DrainNode
-	25, // 24: sealane.v1.Operation.activate_node:type_name -> sealane.v1.ActivateNode
-	26, // 25: sealane.v1.Operation.resume_cluster:type_name -> sealane.v1.ResumeCluster
-	27, // 26: sealane.v1.Operation.upgrade_cluster:type_name -> sealane.v1.UpgradeCluster
-	29, // 27: sealane.v1.Operation.repair_replicas:type_name -> sealane.v1.RepairReplicas
-	28, // 28: sealane.v1.Operation.reset_clock:type_name -> sealane.v1.ResetClock
-	39, // 29: sealane.v1.Operation.registered_at:type_name -> google.protobuf.Timestamp
-	39, // 30: sealane.v1.Operation.updated_at:type_name -> google.protobuf.Timestamp
-	39, // 31: sealane.v1.Operation.completed_at:type_name -> google.protobuf.Timestamp
-	1,  // 32: sealane.v1.Operation.targets:type_name -> sealane.v1.OperationTarget
-	5,  // 33: sealane.v1.Operation.progress:type_name -> sealane.v1.OperationProgress
-	40, // 34: sealane.v1.Operation.error:type_name -> google.rpc.Status
-	41, // 35: sealane.v1.OperationTarget.state:type_name -> sealane.v1.TargetState.Value
-	5,  // 36: sealane.v1.OperationTarget.progress:type_name -> sealane.v1.OperationProgress
-	40, // 37: sealane.v1.OperationTarget.error:type_name -> google.rpc.Status
-	4,  // 38: sealane.v1.OperationTarget.digests:type_name -> sealane.v1.ReplicaDigest
-	2,  // 39: sealane.v1.OperationTarget.matched_reasons:type_name -> sealane.v1.OperationCount
-	2,  // 40: sealane.v1.OperationTarget.refusals:type_name -> sealane.v1.OperationCount
-	3,  // 41: sealane.v1.OperationTarget.sample:type_name -> sealane.v1.OperationSample
-	42, // 42: sealane.v1.OperationSample.state:type_name -> sealane.v1.GenerationState.Value
-	35, // 43: sealane.v1.OperationProgress.recover:type_name -> sealane.v1.RecoverResult
-	43, // 44: sealane.v1.DeadLetterFilter.reason:type_name -> sealane.v1.TerminalReason.Value
-	39, // 45: sealane.v1.DeadLetterFilter.failed_after:type_name -> google.protobuf.Timestamp
-	39, // 46: sealane.v1.DeadLetterFilter.failed_before:type_name -> google.protobuf.Timestamp
-	42, // 47: sealane.v1.DeadLetterFilter.state:type_name -> sealane.v1.GenerationState.Value
-	6,  // 48: sealane.v1.Replay.filter:type_name -> sealane.v1.DeadLetterFilter
-	39, // 49: sealane.v1.UncertainFilter.since_after:type_name -> google.protobuf.Timestamp
-	39, // 50: sealane.v1.UncertainFilter.since_before:type_name -> google.protobuf.Timestamp
-	44, // 51: sealane.v1.Resolve.verdict:type_name -> sealane.v1.ResolveVerdict.Value
-	8,  // 52: sealane.v1.Resolve.filter:type_name -> sealane.v1.UncertainFilter
-	6,  // 53: sealane.v1.Purge.filter:type_name -> sealane.v1.DeadLetterFilter
-	6,  // 54: sealane.v1.AbandonExport.filter:type_name -> sealane.v1.DeadLetterFilter
-	39, // 55: sealane.v1.Recover.since:type_name -> google.protobuf.Timestamp
-	39, // 56: sealane.v1.Recover.until:type_name -> google.protobuf.Timestamp
-	36, // 57: sealane.v1.RecoverResult.left_out:type_name -> sealane.v1.RecoverLeftOut
-	58, // [58:58] is the sub-list for method output_type
-	58, // [58:58] is the sub-list for method input_type
-	58, // [58:58] is the sub-list for extension type_name
-	58, // [58:58] is the sub-list for extension extendee
-	0,  // [0:58] is the sub-list for field type_name
+	39, // 0: sealane.v1.Operation.state:type_name -> sealane.v1.OperationState.Value
+	8,  // 1: sealane.v1.Operation.replay:type_name -> sealane.v1.Replay
+	10, // 2: sealane.v1.Operation.resolve:type_name -> sealane.v1.Resolve
+	11, // 3: sealane.v1.Operation.purge:type_name -> sealane.v1.Purge
+	12, // 4: sealane.v1.Operation.abandon_export:type_name -> sealane.v1.AbandonExport
+	13, // 5: sealane.v1.Operation.pause_lane:type_name -> sealane.v1.PauseLane
+	14, // 6: sealane.v1.Operation.resume_lane:type_name -> sealane.v1.ResumeLane
+	15, // 7: sealane.v1.Operation.close_lane:type_name -> sealane.v1.CloseLane
+	16, // 8: sealane.v1.Operation.reset_circuit:type_name -> sealane.v1.ResetCircuit
+	17, // 9: sealane.v1.Operation.repin_messages:type_name -> sealane.v1.RepinMessages
+	18, // 10: sealane.v1.Operation.cancel_operation:type_name -> sealane.v1.CancelOperation
+	31, // 11: sealane.v1.Operation.seek:type_name -> sealane.v1.Seek
+	32, // 12: sealane.v1.Operation.delete_subscription:type_name -> sealane.v1.DeleteSubscription
+	33, // 13: sealane.v1.Operation.delete_stream:type_name -> sealane.v1.DeleteStream
+	34, // 14: sealane.v1.Operation.erase:type_name -> sealane.v1.Erase
+	35, // 15: sealane.v1.Operation.recover:type_name -> sealane.v1.Recover
+	38, // 16: sealane.v1.Operation.delete_namespace:type_name -> sealane.v1.DeleteNamespace
+	19, // 17: sealane.v1.Operation.add_node:type_name -> sealane.v1.AddNode
+	20, // 18: sealane.v1.Operation.remove_node:type_name -> sealane.v1.RemoveNode
+	21, // 19: sealane.v1.Operation.move_replica:type_name -> sealane.v1.MoveReplica
+	22, // 20: sealane.v1.Operation.transfer_leadership:type_name -> sealane.v1.TransferLeadership
+	23, // 21: sealane.v1.Operation.snapshot:type_name -> sealane.v1.Snapshot
+	24, // 22: sealane.v1.Operation.verify_digests:type_name -> sealane.v1.VerifyDigests
+	25, // 23: sealane.v1.Operation.drain_node:type_name -> sealane.v1.DrainNode
+	26, // 24: sealane.v1.Operation.activate_node:type_name -> sealane.v1.ActivateNode
+	27, // 25: sealane.v1.Operation.resume_cluster:type_name -> sealane.v1.ResumeCluster
+	28, // 26: sealane.v1.Operation.upgrade_cluster:type_name -> sealane.v1.UpgradeCluster
+	30, // 27: sealane.v1.Operation.repair_replicas:type_name -> sealane.v1.RepairReplicas
+	29, // 28: sealane.v1.Operation.reset_clock:type_name -> sealane.v1.ResetClock
+	40, // 29: sealane.v1.Operation.registered_at:type_name -> google.protobuf.Timestamp
+	40, // 30: sealane.v1.Operation.updated_at:type_name -> google.protobuf.Timestamp
+	40, // 31: sealane.v1.Operation.completed_at:type_name -> google.protobuf.Timestamp
+	2,  // 32: sealane.v1.Operation.targets:type_name -> sealane.v1.OperationTarget
+	6,  // 33: sealane.v1.Operation.progress:type_name -> sealane.v1.OperationProgress
+	41, // 34: sealane.v1.Operation.error:type_name -> google.rpc.Status
+	1,  // 35: sealane.v1.Operation.file_erasure:type_name -> sealane.v1.FileErasure
+	40, // 36: sealane.v1.FileErasure.deadline:type_name -> google.protobuf.Timestamp
+	42, // 37: sealane.v1.OperationTarget.state:type_name -> sealane.v1.TargetState.Value
+	6,  // 38: sealane.v1.OperationTarget.progress:type_name -> sealane.v1.OperationProgress
+	41, // 39: sealane.v1.OperationTarget.error:type_name -> google.rpc.Status
+	5,  // 40: sealane.v1.OperationTarget.digests:type_name -> sealane.v1.ReplicaDigest
+	3,  // 41: sealane.v1.OperationTarget.matched_reasons:type_name -> sealane.v1.OperationCount
+	3,  // 42: sealane.v1.OperationTarget.refusals:type_name -> sealane.v1.OperationCount
+	4,  // 43: sealane.v1.OperationTarget.sample:type_name -> sealane.v1.OperationSample
+	43, // 44: sealane.v1.OperationSample.state:type_name -> sealane.v1.GenerationState.Value
+	36, // 45: sealane.v1.OperationProgress.recover:type_name -> sealane.v1.RecoverResult
+	44, // 46: sealane.v1.DeadLetterFilter.reason:type_name -> sealane.v1.TerminalReason.Value
+	40, // 47: sealane.v1.DeadLetterFilter.failed_after:type_name -> google.protobuf.Timestamp
+	40, // 48: sealane.v1.DeadLetterFilter.failed_before:type_name -> google.protobuf.Timestamp
+	43, // 49: sealane.v1.DeadLetterFilter.state:type_name -> sealane.v1.GenerationState.Value
+	7,  // 50: sealane.v1.Replay.filter:type_name -> sealane.v1.DeadLetterFilter
+	40, // 51: sealane.v1.UncertainFilter.since_after:type_name -> google.protobuf.Timestamp
+	40, // 52: sealane.v1.UncertainFilter.since_before:type_name -> google.protobuf.Timestamp
+	45, // 53: sealane.v1.Resolve.verdict:type_name -> sealane.v1.ResolveVerdict.Value
+	9,  // 54: sealane.v1.Resolve.filter:type_name -> sealane.v1.UncertainFilter
+	7,  // 55: sealane.v1.Purge.filter:type_name -> sealane.v1.DeadLetterFilter
+	7,  // 56: sealane.v1.AbandonExport.filter:type_name -> sealane.v1.DeadLetterFilter
+	40, // 57: sealane.v1.Recover.since:type_name -> google.protobuf.Timestamp
+	40, // 58: sealane.v1.Recover.until:type_name -> google.protobuf.Timestamp
+	37, // 59: sealane.v1.RecoverResult.left_out:type_name -> sealane.v1.RecoverLeftOut
+	60, // [60:60] is the sub-list for method output_type
+	60, // [60:60] is the sub-list for method input_type
+	60, // [60:60] is the sub-list for extension type_name
+	60, // [60:60] is the sub-list for extension extendee
+	0,  // [0:60] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_operation_proto_init() }
@@ -3629,20 +3723,20 @@ func file_sealane_v1_operation_proto_init() {
 		(*Operation_RepairReplicas)(nil),
 		(*Operation_ResetClock)(nil),
 	}
-	file_sealane_v1_operation_proto_msgTypes[12].OneofWrappers = []any{}
 	file_sealane_v1_operation_proto_msgTypes[13].OneofWrappers = []any{}
 	file_sealane_v1_operation_proto_msgTypes[14].OneofWrappers = []any{}
 	file_sealane_v1_operation_proto_msgTypes[15].OneofWrappers = []any{}
-	file_sealane_v1_operation_proto_msgTypes[22].OneofWrappers = []any{}
+	file_sealane_v1_operation_proto_msgTypes[16].OneofWrappers = []any{}
 	file_sealane_v1_operation_proto_msgTypes[23].OneofWrappers = []any{}
-	file_sealane_v1_operation_proto_msgTypes[29].OneofWrappers = []any{}
+	file_sealane_v1_operation_proto_msgTypes[24].OneofWrappers = []any{}
+	file_sealane_v1_operation_proto_msgTypes[30].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_operation_proto_rawDesc), len(file_sealane_v1_operation_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   38,
+			NumMessages:   39,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

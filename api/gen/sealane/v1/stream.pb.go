@@ -276,7 +276,9 @@ type PartitionStatus struct {
 	// The cap in effect, from the stream or its subscriptions. 0: nothing is trimmed.
 	RetentionMaxlen uint64 `protobuf:"varint,6,opt,name=retention_maxlen,json=retentionMaxlen,proto3" json:"retention_maxlen,omitempty"`
 	// The subscription that keeps the oldest entry from being trimmed, if any.
-	HeldBy        string `protobuf:"bytes,7,opt,name=held_by,json=heldBy,proto3" json:"held_by,omitempty"`
+	HeldBy string `protobuf:"bytes,7,opt,name=held_by,json=heldBy,proto3" json:"held_by,omitempty"`
+	// Entries that were ever published. It equals head unless a restore has left out offsets.
+	Published     uint64 `protobuf:"varint,8,opt,name=published,proto3" json:"published,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -358,6 +360,13 @@ func (x *PartitionStatus) GetHeldBy() string {
 		return x.HeldBy
 	}
 	return ""
+}
+
+func (x *PartitionStatus) GetPublished() uint64 {
+	if x != nil {
+		return x.Published
+	}
+	return 0
 }
 
 // One entry of a stream.
@@ -547,7 +556,7 @@ const file_sealane_v1_stream_proto_rawDesc = "" +
 	"\x0f_dropped_unread\"A\n" +
 	"\tEventType\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
-	"\vdescription\x18\x02 \x01(\tR\vdescription\"\xc9\x01\n" +
+	"\vdescription\x18\x02 \x01(\tR\vdescription\"\xe7\x01\n" +
 	"\x0fPartitionStatus\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\rR\x05shard\x12\x14\n" +
@@ -555,7 +564,8 @@ const file_sealane_v1_stream_proto_rawDesc = "" +
 	"\x04head\x18\x04 \x01(\x04R\x04head\x12\x14\n" +
 	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\x12)\n" +
 	"\x10retention_maxlen\x18\x06 \x01(\x04R\x0fretentionMaxlen\x12\x17\n" +
-	"\aheld_by\x18\a \x01(\tR\x06heldBy\"\xc6\x04\n" +
+	"\aheld_by\x18\a \x01(\tR\x06heldBy\x12\x1c\n" +
+	"\tpublished\x18\b \x01(\x04R\tpublished\"\xc6\x04\n" +
 	"\x05Entry\x12\x19\n" +
 	"\bentry_id\x18\x01 \x01(\tR\aentryId\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12!\n" +

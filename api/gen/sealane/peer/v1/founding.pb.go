@@ -221,7 +221,9 @@ type HelloResponse struct {
 	// Its vitals; only in the answer to a greeting of a member.
 	Vitals *Vitals `protobuf:"bytes,16,opt,name=vitals,proto3" json:"vitals,omitempty"`
 	// The nodes whose peer port refuses its connections now.
-	RefusedBy     []string `protobuf:"bytes,17,rep,name=refused_by,json=refusedBy,proto3" json:"refused_by,omitempty"`
+	RefusedBy []string `protobuf:"bytes,17,rep,name=refused_by,json=refusedBy,proto3" json:"refused_by,omitempty"`
+	// The control group's index up to which erasures have left its files.
+	Scrubbed      uint64 `protobuf:"varint,18,opt,name=scrubbed,proto3" json:"scrubbed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -373,6 +375,13 @@ func (x *HelloResponse) GetRefusedBy() []string {
 		return x.RefusedBy
 	}
 	return nil
+}
+
+func (x *HelloResponse) GetScrubbed() uint64 {
+	if x != nil {
+		return x.Scrubbed
+	}
+	return 0
 }
 
 // What nodes tell each other so that only one of them takes a scheduled backup.
@@ -730,7 +739,7 @@ const file_sealane_peer_v1_founding_proto_rawDesc = "" +
 	"\apadding\x18\b \x01(\fR\apadding\"K\n" +
 	"\bFounding\x12'\n" +
 	"\x0finitial_cluster\x18\x01 \x03(\tR\x0einitialCluster\x12\x16\n" +
-	"\x06shards\x18\x02 \x01(\rR\x06shards\"\x83\x05\n" +
+	"\x06shards\x18\x02 \x01(\rR\x06shards\"\x9f\x05\n" +
 	"\rHelloResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\areplica\x18\x02 \x01(\tR\areplica\x12\x12\n" +
@@ -753,7 +762,8 @@ const file_sealane_peer_v1_founding_proto_rawDesc = "" +
 	"\x0fbackup_schedule\x18\x0f \x01(\v2\x1f.sealane.peer.v1.BackupScheduleR\x0ebackupSchedule\x12/\n" +
 	"\x06vitals\x18\x10 \x01(\v2\x17.sealane.peer.v1.VitalsR\x06vitals\x12\x1d\n" +
 	"\n" +
-	"refused_by\x18\x11 \x03(\tR\trefusedBy\"p\n" +
+	"refused_by\x18\x11 \x03(\tR\trefusedBy\x12\x1a\n" +
+	"\bscrubbed\x18\x12 \x01(\x04R\bscrubbed\"p\n" +
 	"\x0eBackupSchedule\x12\x18\n" +
 	"\arunning\x18\x01 \x01(\bR\arunning\x12\x18\n" +
 	"\afailing\x18\x02 \x01(\bR\afailing\x12*\n" +
