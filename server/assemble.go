@@ -27,6 +27,7 @@ import (
 	"github.com/sealane/sealane/server/internal/read"
 	"github.com/sealane/sealane/server/internal/relay"
 	"github.com/sealane/sealane/server/internal/scrape"
+	"github.com/sealane/sealane/server/internal/scrub"
 	"github.com/sealane/sealane/server/internal/streams"
 	"github.com/sealane/sealane/server/internal/survey"
 	"github.com/sealane/sealane/server/internal/upgrade"
@@ -82,6 +83,7 @@ func (n *Node) assemble() {
 	n.surveyor = survey.New(n.proc, n.peers, n.groups, n.monitor)
 	n.ingest = ingest.New(n.cfg, n.metrics, n.tracer, n.groups, n.definitions, n.reader, n.upgrader, n.refusing)
 	n.relay = relay.New(n.log, n.groups, n.definitions)
+	n.scrubber = scrub.New(n.proc, n.store, n.groups)
 	n.backups = autobackup.New(n.proc, n.peers, n.groups)
 	n.metrics.Registry.MustRegister(n.backups, n.proc.Descriptors.Metric())
 	n.metrics.Registry.MustRegister(n.relay.Metrics()...)
@@ -97,7 +99,7 @@ func (n *Node) assemble() {
 
 // services makes the public API.
 func (n *Node) services() *frontend.Services {
-	control := operationapi.New(n.proc, n.groups, n.definitions, n.reader, n.controller, n.upgrader)
+	control := operationapi.New(n.proc, n.peers, n.groups, n.definitions, n.reader, n.controller, n.upgrader)
 	logs, subscriptions := streams.New(n.cfg, n.groups, n.definitions, n.reader, n.installer, n.upgrader, control)
 	destination := destinationapi.New(n.cfg, n.groups, n.definitions, n.installer, n.upgrader, subscriptions.Endpoints(), control)
 	destination.Inspector = n.inspector

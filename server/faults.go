@@ -13,7 +13,7 @@ import (
 
 // faults collects what the components have found wrong with this node. The list may hold nils.
 func (n *Node) faults() []*peerv1.Fault {
-	own := []*peerv1.Fault{n.certificateFault(), n.space.CopyFault()}
+	own := []*peerv1.Fault{n.certificateFault(), n.scrubber.Fault()}
 	if shed, limit := n.proc.Descriptors.Shedding(); shed {
 		own = append(own, finding.Fault(finding.ClientsShed, "node %s closes idle connections to stay within %d open files", n.cfg.NodeID, limit))
 	}
@@ -49,6 +49,7 @@ func (n *Node) watchSelf() {
 	start(n.member.WatchForGaps)
 	start(n.groups.ReplaceEndedLeaders)
 	start(n.groups.FinishClockResets)
+	start(n.scrubber.Run)
 	start(func(ctx context.Context) { n.surveyor.Watch(ctx, n.relay.AnnounceFindings) })
 	if n.outbound != nil {
 		start(func(ctx context.Context) { n.outbound.WatchEgress(ctx, n.cfg.NodeID, n.peers.TryReceivers) })

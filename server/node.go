@@ -37,6 +37,7 @@ import (
 	"github.com/sealane/sealane/server/internal/read"
 	"github.com/sealane/sealane/server/internal/relay"
 	"github.com/sealane/sealane/server/internal/reserve"
+	"github.com/sealane/sealane/server/internal/scrub"
 	"github.com/sealane/sealane/server/internal/survey"
 	"github.com/sealane/sealane/server/internal/upgrade"
 	"github.com/sealane/sealane/server/internal/usage"
@@ -79,6 +80,7 @@ type Node struct {
 	ingest      *ingest.Service
 	relay       *relay.Runner
 	backups     *autobackup.Scheduler
+	scrubber    *scrub.Scrubber
 	frontend    *frontend.Server
 
 	started   atomic.Bool   // it has known a leader of every group

@@ -128,7 +128,9 @@ type busyCluster struct {
 }
 
 func (c busyCluster) Backup(ctx context.Context, m *sealanev1.BackupRequest, o ...grpc.CallOption) (sealanev1.ClusterService_BackupClient, error) {
-	c.before()
+	if !m.HoldOnly {
+		c.before()
+	}
 	return c.ClusterServiceClient.Backup(ctx, m, o...)
 }
 
@@ -165,7 +167,7 @@ func TestRestoreResumesRelaying(t *testing.T) {
 		restored := startNode(t, func(c *server.Config) { c.InMemory, c.DataDir, c.NodeID, c.MinFreeBytes = false, data, "new", 0 })
 		s = newStreamer(t, restored.n)
 		reused := s.publish(name, "new")
-		s.equal("the offset is used again", reused.EntryId, "0-4")
+		s.equal("no offset is used again", reused.EntryId, "0-3153600000001")
 		s.put("subscriptions/workers", `{"stream":"`+name+`"}`)
 		s.empty("workers") // until the cluster is resumed
 		s.operate(`"resume_cluster":{}`)

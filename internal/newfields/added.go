@@ -50,6 +50,7 @@ var added = map[string]rules.Version{
 	"Destination.redis":                           8,
 	"Destination.stream":                          8,
 	"Destination.subscribe":                       9,
+	"Erase.urgent":                                10,
 	"GetOverviewRequest.all_namespaces":           9,
 	"HttpSigning.hmac":                            9,
 	"HttpTarget.basic_auth":                       8,

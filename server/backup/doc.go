@@ -6,7 +6,8 @@
 // directories of stopped nodes, Verify checks one without a cluster, and Restore makes it the data directory of the
 // first node of a new cluster. A Series is the scheduled backups of a cluster, and List and Find look for backups.
 //
-// What it may not do. It does not decide what a restore means: shard.Restore and catalog.Restore do.
+// What it may not do. It does not decide what a restore means: shard.Restore and catalog.Restore do. It only finds for
+// them what one group has handed to another whose copy is older (mend.go).
 //
 // Invariants it keeps:
 //   - The manifest is written last. A directory without one is no backup, whatever else is in it.

@@ -45,6 +45,10 @@ type Restored struct {
 	NodeID     string    `json:"node_id"`
 	Settled    uint64    `json:"attempts_unknown"`    // attempts in flight at the backup, now UNKNOWN
 	Duplicates uint64    `json:"possible_duplicates"` // generations pending or failed at the backup: the old cluster may have delivered or replayed them since
+	// Mended counts the entries that destinations and exports had handed to streams whose copy in the backup is older.
+	Mended uint64 `json:"entries_mended"`
+	// Missing says what is, or may be, missing although the ledger shows it as handed over.
+	Missing []string `json:"missing"`
 }
 
 // Restore makes the backup in a directory or at s3://bucket/prefix the data directory of the first node of a new
@@ -119,11 +123,23 @@ func (r *restoring) run(ctx context.Context) error {
 			}
 			return fmt.Errorf("%s: %w", r.folder.path(s.File), err)
 		}
-		next := r.shard
-		if s.Group == catalog.ControlGroup {
-			next = r.control
+		done += s.Bytes
+	}
+	menders, err := r.findLacking(ctx)
+	if err != nil {
+		return fmt.Errorf("compare the shards: %w", err)
+	}
+	for i := range r.m.States {
+		s := &r.m.States[i]
+		if r.Progress != nil {
+			r.Progress(Progress{File: s.File, Done: total, Total: total})
 		}
-		if err := next(ctx, s); err != nil {
+		if s.Group == catalog.ControlGroup {
+			err = r.control(s)
+		} else {
+			err = r.shard(ctx, s, menders[s.Group-1])
+		}
+		if err != nil {
 			return fmt.Errorf("restore %s: %w", catalog.GroupName(s.Group), err)
 		}
 		if err := r.markFormat(s.Group); err != nil {
@@ -132,7 +148,9 @@ func (r *restoring) run(ctx context.Context) error {
 		if err := replication.Found(ctx, r.store, s.Group, r.self); err != nil {
 			return err
 		}
-		done += s.Bytes
+	}
+	if err := r.reportMissing(menders); err != nil {
+		return err
 	}
 	return r.store.SetNode(r.NodeID, r.incarnation)
 }
@@ -187,9 +205,9 @@ func (r *restoring) fill(ctx context.Context, s *State, at Progress) error {
 }
 
 // shard gives a shard to the new cluster, in steps that have an index each.
-func (r *restoring) shard(ctx context.Context, s *State) error {
+func (r *restoring) shard(ctx context.Context, s *State, lacking *mender) error {
 	machine := shard.NewMachine(uint16(s.Group-1), r.incarnation)
-	steps := &shard.Restore{From: r.m.incarnation(), Last: s.Index}
+	steps := &shard.Restore{From: r.m.incarnation(), Last: s.Index, Mender: lacking}
 	for index, done := r.first, false; !done; index++ {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -208,7 +226,7 @@ func (r *restoring) shard(ctx context.Context, s *State) error {
 }
 
 // control makes this node the founder of the new cluster.
-func (r *restoring) control(_ context.Context, s *State) error {
+func (r *restoring) control(s *State) error {
 	return r.apply(s.Group, r.first, func(b *storage.Batch) error {
 		return catalog.Restore(b, &catalog.Entry{Index: r.first, Stamp: r.now}, &catalog.RestoreCluster{
 			From: r.m.incarnation(), Incarnation: r.incarnation, Backup: r.m.ID, Began: policy.Time(r.m.Began.UnixNano()), Last: r.last, First: r.first,

@@ -106,22 +106,33 @@ type taking struct {
 	TakeOptions
 	source Exporter
 	w      *writer
+	hold   hold
 }
 
-// run asks for the shards and then for the control group, which must know what they know.
 func (t *taking) run(ctx context.Context) (*Manifest, error) {
-	for shard := uint32(0); shard == 0 || shard < t.w.manifest.Shards; shard++ {
-		if err := t.state(ctx, &shard); err != nil {
-			return nil, err
+	defer t.hold.keep(ctx, t.source)()
+	err := t.states(ctx)
+	for try := 1; errors.Is(err, errHoldLapsed) && try < holdTries; try++ {
+		if t.Retried != nil {
+			t.Retried(err)
 		}
+		t.w.manifest.States = nil
+		err = t.states(ctx)
 	}
-	if err := t.state(ctx, nil); err != nil {
-		return nil, err
-	}
-	if err := ctx.Err(); err != nil {
+	if err := cmp.Or(err, ctx.Err()); err != nil {
 		return nil, err
 	}
 	return t.w.finish(ctx, time.Now())
+}
+
+// states asks for the shards and then for the control group, which must know what they know.
+func (t *taking) states(ctx context.Context) error {
+	for shard := uint32(0); shard == 0 || shard < t.w.manifest.Shards; shard++ {
+		if err := t.state(ctx, &shard); err != nil {
+			return err
+		}
+	}
+	return t.state(ctx, nil)
 }
 
 func (t *taking) state(ctx context.Context, shard *uint32) error {
@@ -169,11 +180,15 @@ func (t *taking) read(ctx context.Context, group uint32, shard *uint32, within t
 	defer cancel(nil)
 	silent := time.AfterFunc(within, func() { cancel(errSilent) })
 	defer silent.Stop()
-	p := Progress{File: fileOf(group)}
+	p, asked := Progress{File: fileOf(group)}, time.Now()
 	request := &sealanev1.BackupRequest{Shard: shard, BytesPerSecond: t.BytesPerSecond}
 	err = t.source(ctx, request, func(part *sealanev1.BackupResponse) (err error) {
 		if !began {
 			began = silent.Stop()
+			t.hold.renewed(asked)
+			if lapsed := t.hold.takeLapse(); lapsed && len(t.w.manifest.States) > 0 {
+				return errHoldLapsed
+			}
 		}
 		switch is := part.GetPart().(type) {
 		case *sealanev1.BackupResponse_ReadBytes:

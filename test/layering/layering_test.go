@@ -60,6 +60,7 @@ func roomOf(path string) (room, bool) {
 
 func TestHouse(t *testing.T) {
 	pkgs := load(t)
+	checkHandOvers(t, pkgs)
 	seen := map[string]bool{}
 	for _, p := range pkgs {
 		path := short(p)

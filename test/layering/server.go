@@ -17,7 +17,8 @@ var serverRules = []room{
 	library("server/internal/activity"),
 	library("server/internal/console"),
 	library("server/internal/s3", "./wait"),
-	library("server/backup", "./s3", "./group", "./stateversion", "replication", "shard/logcodec", "storage"),
+	library("server/backup", "./s3", "./group", "./stateversion", "./convert", "./adapter/streamkind", "delivery",
+		"replication", "shard/logcodec", "storage"),
 
 	// What every component may import.
 	library("server/internal/wait"),
@@ -77,6 +78,7 @@ var serverRules = []room{
 		"./auth", "./convert", "./destinations", "./group", "./read", "./request", "./upgrade", "delivery",
 		"replication", "server/access"),
 	component("autobackup", "./auth", "./group", "./peers", "server/backup", "server/secret"),
+	component("scrub", "./group", "replication", "storage"),
 	component("quota"),
 	component("keystore", "./group", "./upgrade", "server/access"),
 	component("sealing", "./request", "delivery/http", "server/secret"),
@@ -85,7 +87,7 @@ var serverRules = []room{
 	component("admin/destinationapi", "./adapter/kinds", "./auth", "./convert", "./definitions", "./destinations", "./group",
 		"./request", "./sealing", "./streams", "./upgrade", "internal/input", "internal/newfields", "server/access", "server/secret"),
 	component("admin/operationapi", "./auth", "./controller", "./convert", "./definitions", "./group", "./preflight", "./read",
-		"./request", "./streams", "./upgrade", "replication", "server/access"),
+		"./peers", "./request", "./streams", "./upgrade", "replication", "server/access"),
 	component("admin/clusterapi", "./auth", "./group", "./propose", "./read", "./survey", "./usage", "replication", "server/access",
 		"server/secret", "shard/logcodec"),
 	component("portal", "./auth", "./convert", "./group", "./request", "./upgrade", "internal/input", "server/access", "server/secret"),

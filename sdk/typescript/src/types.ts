@@ -1056,20 +1056,24 @@ export interface EntryMessage {
 export interface Erase {
   /** Only count. */
   dry_run?: boolean;
-  /** `<partition>-<offset>`. The entry may have been trimmed. */
+  /** `<partition>-<offset>`, or the entry's event ID. The entry may have been trimmed. */
   entry_id?: string;
   /** The name of the stream. If that was deleted, the last stream that had the name. */
   stream?: string;
+  /** Remove the bytes from the nodes' files within minutes instead of a day. Each node then rewrites much of its data at full speed, and transfers for backups and new replicas start again. It needs apply version 10. */
+  urgent?: boolean;
 }
 
 /** Removes the payload, attributes, keys and trace context of an entry and of every message that was made of it, with the error texts and response bodies of their attempts. Pending messages are cancelled, and held exports are abandoned. It cannot be undone. It needs apply version 9. */
 export interface EraseOutput {
   /** Only count. */
   dry_run: boolean;
-  /** `<partition>-<offset>`. The entry may have been trimmed. */
+  /** `<partition>-<offset>`, or the entry's event ID. The entry may have been trimmed. */
   entry_id: string;
   /** The name of the stream. If that was deleted, the last stream that had the name. */
   stream: string;
+  /** Remove the bytes from the nodes' files within minutes instead of a day. Each node then rewrites much of its data at full speed, and transfers for backups and new replicas start again. It needs apply version 10. */
+  urgent: boolean;
 }
 
 /** Detail of every error. */
@@ -1160,6 +1164,16 @@ export interface FieldViolation {
   field: string;
   /** Empty. */
   reason: string;
+}
+
+/** How far the nodes are in removing erased bytes from their files. It follows the end of the operation. */
+export interface FileErasure {
+  /** By when every node that runs is to be done. */
+  deadline?: string;
+  /** The nodes whose files no longer hold the bytes. */
+  done_nodes: string[];
+  /** The other members. One that is away is listed here, unless it was heard to be done. */
+  pending_nodes: string[];
 }
 
 /** Something that is wrong with the cluster. A finding ends by itself with its cause. Its subject is the node, or else the groups that it names, or else the whole cluster. */
@@ -2662,6 +2676,8 @@ export interface Operation {
   erase?: EraseOutput;
   /** Why it was REJECTED; absent otherwise. */
   error?: Status;
+  /** Of an erasure that is done: which nodes have removed the bytes from their files too. Absent for a dry run, and for an erasure that ended before apply version 10. */
+  file_erasure?: FileErasure;
   /** Moves a replica from one node to another. */
   move_replica?: MoveReplicaOutput;
   /** The tenant; empty for operations on the cluster. */
@@ -2831,6 +2847,8 @@ export interface PartitionStatus {
   held_by?: string;
   /** From 0. */
   partition?: number;
+  /** Entries that were ever published. It equals head unless a restore has left out offsets. */
+  published?: number | string;
   /** The cap in effect, from the stream or its subscriptions. 0: nothing is trimmed. */
   retention_maxlen?: number | string;
   /** The shard that holds it. */
@@ -2849,6 +2867,8 @@ export interface PartitionStatusOutput {
   held_by: string;
   /** From 0. */
   partition: number;
+  /** Entries that were ever published. It equals head unless a restore has left out offsets. */
+  published: string;
   /** The cap in effect, from the stream or its subscriptions. 0: nothing is trimmed. */
   retention_maxlen: string;
   /** The shard that holds it. */

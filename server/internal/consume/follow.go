@@ -173,7 +173,7 @@ func (f *following) scan(ctx context.Context, v *read.View, partition uint32) er
 			f.out = append(f.out, convert.DeliveryOf(p.Part, e))
 		}
 		f.after[partition], f.scanned = e.Offset, true
-		return len(f.out) < int(f.count) && e.Offset-from < maxScan, nil
+		return len(f.out) < int(f.count) && p.Count(from, e.Offset) < maxScan, nil
 	})
 }
 

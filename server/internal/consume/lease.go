@@ -174,7 +174,7 @@ func (r *reading) view(v *read.View, partition uint32, limits *shard.Destination
 // averageBytes is the size of a payload that a group may be given.
 func averageBytes(g *shard.GroupView) uint64 {
 	p, n := g.Partition, &g.Lane.Counts
-	return (p.Bytes + n.PendingBytes) / max(p.Head-p.Trimmed+n.Pending(), 1)
+	return (p.Bytes + n.PendingBytes) / max(p.Len()+n.Pending(), 1)
 }
 
 // currentLimits follows changes of the subscription while a read waits.

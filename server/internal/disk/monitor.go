@@ -2,7 +2,6 @@ package disk
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -10,12 +9,9 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/server/internal/config"
-	"github.com/sealane/sealane/server/internal/finding"
 	"github.com/sealane/sealane/server/internal/process"
 	"github.com/sealane/sealane/server/internal/wait"
 	"github.com/sealane/sealane/storage"
-
-	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 )
 
 const (
@@ -43,9 +39,6 @@ type Monitor struct {
 	shrank               time.Time // when the free space last fell near the reserve; used only by check
 
 	intake intake
-
-	copyFault     *peerv1.Fault // used only by CopyFault
-	copyCheckedAt time.Time
 
 	mu    sync.Mutex
 	trend trend
@@ -149,6 +142,8 @@ func (m *Monitor) check() time.Duration {
 		return sampleEvery
 	}
 	before, backlog := m.free.Swap(free), m.backlog.Load()
+	// A transfer of a state may pin half of the room above the reserve, and then starts again.
+	m.store.LimitPinned(free - min(free, m.MinFree+backlog))
 	m.SetLevel(nextLevel(m.Level(), free, m.MinFree, backlog))
 	if free < before && free < m.MinFree+backlog+closeBytes {
 		m.shrank = time.Now()
@@ -169,24 +164,4 @@ func (m *Monitor) sample() {
 		m.trend = nil
 	}
 	m.trend.add(m.free.Load())
-}
-
-// copyCheckEvery is how long the result of CopyFault is kept.
-const copyCheckEvery = 30 * time.Second
-
-// CopyFault warns if the disk has no room for the copy of a group that a backup or a new replica needs. It is for one
-// caller.
-func (m *Monitor) CopyFault() *peerv1.Fault {
-	if !m.Watching() || time.Since(m.copyCheckedAt) < copyCheckEvery {
-		return m.copyFault
-	}
-	m.copyCheckedAt, m.copyFault = time.Now(), nil
-	groups, _ := m.store.Groups() // a store that has failed reports that itself
-	for _, group := range groups {
-		if errors.Is(m.store.CheckRoomToExport(group), storage.ErrDiskFull) {
-			m.copyFault = finding.Fault(finding.NoRoomForCopy,
-				"the disk of node %s has no room for the copy of a shard that a backup or a new replica needs", m.cfg.NodeID)
-		}
-	}
-	return m.copyFault
 }

@@ -58,7 +58,7 @@ const (
 // Warnings.
 const (
 	DiskFilling       Kind = "disk_filling"
-	NoRoomForCopy     Kind = "no_room_for_copy"
+	ErasureOverdue    Kind = "erasure_overdue"
 	BackupFailed      Kind = "backup_failed"
 	BackupOverdue     Kind = "backup_overdue"
 	CertificateEnding Kind = "certificate_ending"
@@ -122,7 +122,7 @@ var Rules = map[Kind]Rule{
 	ZoneHoldsMajority: {Shared: true, Needs: rules.Zones, Next: "wait until `sealane cluster status` shows no replica on the move; start any node that is down"},
 
 	DiskFilling:       {Warning: true, Next: showDisk},
-	NoRoomForCopy:     {Warning: true, Next: showDisk},
+	ErasureOverdue:    {Warning: true, Next: "do as the cause says; `sealane operation get ID` shows the nodes that are done"},
 	BackupFailed:      {Warning: true, Next: checkBackup},
 	BackupOverdue:     {Warning: true, Shared: true, Next: checkBackup},
 	CertificateEnding: {Warning: true, Next: replaceTLS},

@@ -41,6 +41,8 @@ type Process struct {
 
 	// BackupSchedule is what other nodes are told about scheduled backups; nil without backup-to.
 	BackupSchedule atomic.Pointer[peerv1.BackupSchedule]
+	// Scrubbed is the control group's index up to which erasures have left this node's files.
+	Scrubbed atomic.Uint64
 
 	Running    context.Context // ends when the node closes
 	Stop       context.CancelFunc

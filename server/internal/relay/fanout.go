@@ -189,7 +189,7 @@ func (f *fanOut) scan(state shard.Reader, after, through uint64, offer func(*sub
 	if after = max(after, f.p.Trimmed); after >= through || f.queued >= maxQueued {
 		return after, nil
 	}
-	through, f.unsaved = min(through, after+scanPage), true
+	through, f.unsaved = min(through, f.p.Forward(after, scanPage)), true
 	err := f.readEntries(state, after, through, func(e *shard.StreamEntry) (bool, error) {
 		if !e.Erased() {
 			f.index.Match(e.Labels, func(s *subscriber) { offer(s, e) })
@@ -203,11 +203,12 @@ func (f *fanOut) scan(state shard.Reader, after, through uint64, offer func(*sub
 // readEntries calls fn until it returns false, at through at the latest. A few entries are read by key, which finds
 // recent ones in memory.
 func (f *fanOut) readEntries(state shard.Reader, after, through uint64, fn func(*shard.StreamEntry) (bool, error)) error {
-	if through-after > fewEntries {
+	if f.p.Count(after, through) > fewEntries {
 		return f.p.ScanEntries(state, after, fn)
 	}
-	for more := true; more; after++ {
-		e, err := f.p.Entry(state, after+1)
+	for more := true; more; {
+		after = f.p.Forward(after, 1)
+		e, err := f.p.Entry(state, after)
 		if err == nil {
 			more, err = fn(e)
 		}

@@ -48,7 +48,7 @@ func (w *worker) trim(ctx context.Context) (time.Duration, error) {
 	}
 	// An entry that is kept for its age has set a timer, which no later one makes earlier.
 	w.trims.Store(plan.Rule != stream.KeepAll || plan.TrimSettled || plan.MaxAge > 0 && p.Head == p.Trimmed)
-	w.held.Store((plan.Rule == stream.KeepUnsettled || plan.Delayed) && p.Head-p.Trimmed > plan.Maxlen)
+	w.held.Store((plan.Rule == stream.KeepUnsettled || plan.Delayed) && p.Len() > plan.Maxlen)
 	rest := max(trimEvery, 20*time.Since(began)) // a plan walks over all subscriptions
 	idle := forever
 	switch {
@@ -58,7 +58,7 @@ func (w *worker) trim(ctx context.Context) (time.Duration, error) {
 		if err := w.proposeTrim(ctx, p, &plan, losses); err != nil {
 			return 0, err
 		}
-		if plan.Through-p.Trimmed >= shard.MaxTrim || p.Deleted || plan.Wake <= now.Add(-trimLate) {
+		if p.Count(p.Trimmed, plan.Through) >= shard.MaxTrim || p.Deleted || plan.Wake <= now.Add(-trimLate) {
 			rest = 0
 		}
 		idle = 0

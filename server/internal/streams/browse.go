@@ -58,8 +58,10 @@ func (s *Streams) GetEntry(ctx context.Context, m *sealanev1.GetEntryRequest) (*
 		}
 	}
 	err = s.browse(ctx, d, "entry_id", id, func(r shard.Reader, p *shard.Partition) error {
-		gone := noSuchEntry("was trimmed; the oldest offset that is kept is %d", p.Trimmed+1)
-		if id.Offset > p.Trimmed {
+		gone := noSuchEntry("was trimmed; the oldest offset that is kept is %d", p.Forward(p.Trimmed, 1))
+		if p.Skipped(id.Offset) {
+			gone = noSuchEntry("was not published before the backup that this cluster was restored from")
+		} else if id.Offset > p.Trimmed {
 			e, err := p.Entry(r, id.Offset)
 			if err != nil {
 				return err

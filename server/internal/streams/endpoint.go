@@ -138,7 +138,7 @@ func (s *service) historyWarning(ctx context.Context, of *definitions.Definition
 		err = cmp.Or(err, s.reader.Confirmed(ctx, sh, true, func(v *read.View) error {
 			p, err := shard.GetPartition(v.State, of.Part(uint32(partition)).Stream())
 			if p != nil {
-				here = p.Head - p.Trimmed
+				here = p.Len()
 			}
 			return err
 		}))

@@ -53,7 +53,7 @@ func Losses(ctx context.Context, reader *read.Reader, d *definitions.Definition,
 		}
 		return p.Losses(v.State, func(key string) uint64 {
 			if key == e.Group {
-				return max(aged, p.Head-min(p.Head, e.Maxlen))
+				return max(aged, p.Back(p.Head, e.Maxlen))
 			}
 			return aged
 		})

@@ -107,7 +107,7 @@ func collectStream(ch chan<- prometheus.Metric, s *sealanev1.Stream) {
 	}
 	var published uint64
 	for _, p := range s.PartitionStatus {
-		published += p.Head
+		published += p.Published
 	}
 	send := func(d *prometheus.Desc, kind prometheus.ValueType, v uint64) {
 		ch <- prometheus.MustNewConstMetric(d, kind, float64(v), s.Namespace, s.Name)

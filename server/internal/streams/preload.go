@@ -99,7 +99,7 @@ func readRecords(v *read.View) (*records, error) {
 	}
 	for name, c := range all.cursors {
 		if p := all.partitions[name.Stream()]; p != nil && p.knownOffset == 0 && c.Position(p.Partition) < p.Head {
-			if _, err := p.publishedAt(c.Position(p.Partition) + 1); err != nil {
+			if _, err := p.publishedAt(p.Forward(c.Position(p.Partition), 1)); err != nil {
 				return nil, err
 			}
 		}

@@ -104,11 +104,11 @@ func (t *tally) addCursor(p *partition, name shard.Part) error {
 	out, at := t.out, c.Position(p.Partition)
 	out.Positions = append(out.Positions, &sealanev1.SubscriptionPosition{Partition: name.Partition, Position: at, Head: p.Head})
 	if at < p.Head {
-		oldest, err := p.publishedAt(at + 1)
+		oldest, err := p.publishedAt(p.Forward(at, 1))
 		if err != nil {
 			return err
 		}
-		t.lag += p.Head - at
+		t.lag += p.Count(at, p.Head)
 		t.unread = max(t.unread, p.age(oldest))
 	}
 	out.HoldsRetention = out.HoldsRetention || p.plan.Holder() == name.Key

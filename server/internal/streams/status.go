@@ -139,10 +139,10 @@ func (s *Survey) Stream(d *definitions.Definition) *sealanev1.Stream {
 	var length, size, dropped uint64
 	for number := range out.Partitions {
 		if p := s.partition(d, number); p != nil {
-			length, size, dropped = length+p.Head-p.Trimmed, size+p.Bytes, dropped+p.DroppedUnread
+			length, size, dropped = length+p.Len(), size+p.Bytes, dropped+p.DroppedUnread
 			out.PartitionStatus = append(out.PartitionStatus, &sealanev1.PartitionStatus{
-				Partition: number, Shard: uint32(d.Shards[number].Number), First: p.Trimmed + 1, Head: p.Head, Bytes: p.Bytes,
-				RetentionMaxlen: p.plan.Maxlen, HeldBy: stream.Name(p.plan.Holder()),
+				Partition: number, Shard: uint32(d.Shards[number].Number), First: p.Forward(p.Trimmed, 1), Head: p.Head,
+				Published: p.Count(0, p.Head), Bytes: p.Bytes, RetentionMaxlen: p.plan.Maxlen, HeldBy: stream.Name(p.plan.Holder()),
 			})
 		}
 	}

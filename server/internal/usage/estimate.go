@@ -72,7 +72,7 @@ func measureOf(
 		add(l.Namespace, l.Destination, size)
 	}
 	err = scanPartitions(func(p *shard.Partition) (bool, error) {
-		n := p.Head - p.Trimmed + p.Retained
+		n := p.Len() + p.Retained
 		add(p.Namespace, p.Key, Size{n, p.Bytes + p.RetainedBytes + n*entryBytes})
 		return true, nil
 	})
@@ -114,12 +114,12 @@ func Backlog(r shard.Reader) (bytes uint64, err error) {
 		return 0, err
 	}
 	err = shard.ScanPartitions(r, func(p *shard.Partition) (bool, error) {
-		entries := p.Head - p.Trimmed
+		entries := p.Len()
 		if entries == 0 || p.Deleted {
 			return true, nil
 		}
 		return true, p.ScanCursors(r, func(c *shard.Cursor) (bool, error) {
-			switch unread := min(p.Head-min(c.Position(p), p.Head), entries); {
+			switch unread := p.Count(c.Position(p), p.Head); {
 			case c.Type == stream.EventStore: // its owner reads the entries in place
 			case c.Type == stream.Group && shared:
 				bytes += unread * messageBytes

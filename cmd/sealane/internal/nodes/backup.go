@@ -245,4 +245,10 @@ func printRestored(a *cli.App, r *backup.Restored) {
   %d deliveries that had not ended, or had failed and could be replayed, may have been made since
   a stream with retention_max_age loses what is too old at the resume, even if unread; raise the limit before
 `, r.BackupID, r.From, r.Began.UTC().Format(time.RFC3339), r.Incarnation, r.Settled, r.Duplicates)
+	if r.Mended > 0 {
+		fmt.Fprintf(a.Out, "  %d entries that reached their streams during the backup were added from their messages\n", r.Mended)
+	}
+	for _, text := range r.Missing {
+		fmt.Fprintln(a.Out, "  warning:", cli.Printable(text))
+	}
 }

@@ -23,8 +23,8 @@ func (w *keyWatcher) Backup(
 	ctx context.Context, m *sealanev1.BackupRequest, options ...grpc.CallOption,
 ) (sealanev1.ClusterService_BackupClient, error) {
 	stream, err := w.ClusterServiceClient.Backup(ctx, m, options...)
-	if err != nil {
-		return nil, err
+	if err != nil || m.GetHoldOnly() { // such a call runs beside the others, and has no warning
+		return stream, err
 	}
 	w.header, _ = stream.Header() // Recv returns the same error
 	return stream, nil

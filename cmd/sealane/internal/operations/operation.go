@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os/signal"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -108,6 +109,9 @@ func printOperation(w io.Writer, o *sealanev1.Operation) {
 	if o.GetCompletedAt() != nil {
 		line("  ended      %s", cli.Time(o.GetCompletedAt()))
 	}
+	if e := o.GetFileErasure(); e != nil {
+		line("  files      %s", fileErasureText(e))
+	}
 	if e := o.GetError(); e != nil {
 		line("  why        %s", cli.Printable(e.GetMessage()))
 	}
@@ -119,6 +123,15 @@ func printOperation(w io.Writer, o *sealanev1.Operation) {
 			t.Print(w)
 		}
 	}
+}
+
+// fileErasureText says which nodes still have erased bytes in their files.
+func fileErasureText(e *sealanev1.FileErasure) string {
+	if len(e.GetPendingNodes()) == 0 {
+		return "the bytes have left every node"
+	}
+	return fmt.Sprintf("the bytes are still on %s, until %s at the latest%s", strings.Join(e.GetPendingNodes(), ", "),
+		cli.Time(e.GetDeadline()), cli.Prefixed("; done: ", strings.Join(e.GetDoneNodes(), ", ")))
 }
 
 func operationWatch(a *cli.App) *cobra.Command {

@@ -108,6 +108,9 @@ func printWork(a *cli.App, op *sealanev1.Operation) {
 	if p.GetSkipped() > 0 && op.GetErase() != nil {
 		fmt.Fprintf(w, "  %-8s %d erased before\n", "left", p.GetSkipped())
 	}
+	if e := op.GetFileErasure(); e != nil {
+		fmt.Fprintf(w, "  %-8s %s\n", "files", fileErasureText(e))
+	}
 	if op.GetResumeLane().GetSkipMissed() {
 		fmt.Fprintf(w, "  %-8s %d skipped\n", "missed", p.GetMissedSkipped())
 	}

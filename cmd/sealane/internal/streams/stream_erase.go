@@ -16,8 +16,9 @@ const streamEraseHelp = `Removes the payload, attributes and keys of an entry, a
 audited operation. Pending messages are cancelled, held exports are abandoned, and readers skip the entry. It also
 works after the entry was trimmed. This cannot be undone. Preview with --dry-run.
 
-Backups keep what was erased, and the nodes' files do until they are compacted. The reason is kept: put no personal
-data in it.`
+ENTRY_ID is PARTITION-OFFSET or an event ID. The bytes leave the files of every running node within a day, or with
+--urgent within minutes; ` + "`sealane operation get`" + ` shows which nodes are done. Backups keep what was erased. The
+reason is kept: put no personal data in it.`
 
 func streamErase(a *cli.App) *cobra.Command {
 	var p sealanev1.Erase
@@ -32,6 +33,7 @@ func streamErase(a *cli.App) *cobra.Command {
 			return nil
 		})
 	c.Flags().BoolVar(&p.DryRun, "dry-run", false, "count, show a sample, and change nothing")
+	c.Flags().BoolVar(&p.Urgent, "urgent", false, "have the nodes rewrite their files at once and at full speed")
 	return operations.WaitByDefault(c)
 }
 

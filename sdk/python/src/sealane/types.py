@@ -1057,9 +1057,11 @@ class Erase(TypedDict):
     dry_run: NotRequired[bool]
     """Only count."""
     entry_id: NotRequired[str]
-    """`<partition>-<offset>`. The entry may have been trimmed."""
+    """`<partition>-<offset>`, or the entry's event ID. The entry may have been trimmed."""
     stream: NotRequired[str]
     """The name of the stream. If that was deleted, the last stream that had the name."""
+    urgent: NotRequired[bool]
+    """Remove the bytes from the nodes' files within minutes instead of a day. Each node then rewrites much of its data at full speed, and transfers for backups and new replicas start again. It needs apply version 10."""
 
 
 class EraseOutput(TypedDict):
@@ -1067,9 +1069,11 @@ class EraseOutput(TypedDict):
     dry_run: bool
     """Only count."""
     entry_id: str
-    """`<partition>-<offset>`. The entry may have been trimmed."""
+    """`<partition>-<offset>`, or the entry's event ID. The entry may have been trimmed."""
     stream: str
     """The name of the stream. If that was deleted, the last stream that had the name."""
+    urgent: bool
+    """Remove the bytes from the nodes' files within minutes instead of a day. Each node then rewrites much of its data at full speed, and transfers for backups and new replicas start again. It needs apply version 10."""
 
 
 ErrorInfo = TypedDict("ErrorInfo", {
@@ -1157,6 +1161,16 @@ class FieldViolation(TypedDict):
     """Its path in the request."""
     reason: str
     """Empty."""
+
+
+class FileErasure(TypedDict):
+    """How far the nodes are in removing erased bytes from their files. It follows the end of the operation."""
+    deadline: NotRequired[str]
+    """By when every node that runs is to be done."""
+    done_nodes: list[str]
+    """The nodes whose files no longer hold the bytes."""
+    pending_nodes: list[str]
+    """The other members. One that is away is listed here, unless it was heard to be done."""
 
 
 class Finding(TypedDict):
@@ -2660,6 +2674,8 @@ class Operation(TypedDict):
     """Removes the content of an entry, and of every message that was made of it."""
     error: NotRequired['Status']
     """Why it was REJECTED; absent otherwise."""
+    file_erasure: NotRequired['FileErasure']
+    """Of an erasure that is done: which nodes have removed the bytes from their files too. Absent for a dry run, and for an erasure that ended before apply version 10."""
     move_replica: NotRequired['MoveReplicaOutput']
     """Moves a replica from one node to another."""
     namespace: str
@@ -2829,6 +2845,8 @@ class PartitionStatus(TypedDict):
     """The subscription that keeps the oldest entry from being trimmed, if any."""
     partition: NotRequired[int]
     """From 0."""
+    published: NotRequired[int | str]
+    """Entries that were ever published. It equals head unless a restore has left out offsets."""
     retention_maxlen: NotRequired[int | str]
     """The cap in effect, from the stream or its subscriptions. 0: nothing is trimmed."""
     shard: NotRequired[int]
@@ -2847,6 +2865,8 @@ class PartitionStatusOutput(TypedDict):
     """The subscription that keeps the oldest entry from being trimmed, if any."""
     partition: int
     """From 0."""
+    published: str
+    """Entries that were ever published. It equals head unless a restore has left out offsets."""
     retention_maxlen: str
     """The cap in effect, from the stream or its subscriptions. 0: nothing is trimmed."""
     shard: int

@@ -36,8 +36,9 @@ func (t *target) RequestHash(r *delivery.Request) [32]byte {
 	return [32]byte(h.Sum(nil))
 }
 
-// publish takes the labels of the entry from the attributes in which a push subscription sends them.
-func publish(r *delivery.Request) *shard.Publish {
+// Publish returns the command for a request, without its partition and the payload's hash. It takes the labels of the
+// entry from the attributes in which a push subscription sends them.
+func Publish(r *delivery.Request) *shard.Publish {
 	e := shard.StreamEntry{
 		OrderingKey: r.OrderingKey, IdempotencyKey: idempotencyKey(r.MessageID, r.Generation), ContentType: r.ContentType,
 		TraceParent: r.TraceParent, TraceState: r.TraceState, Payload: r.Payload,
@@ -62,10 +63,10 @@ func (t *target) Send(ctx context.Context, r *delivery.Request, gate delivery.Ga
 		}}
 	}
 	began := time.Now()
-	entryID, err := t.append(ctx, t.namespace, t.name, publish(r))
+	entryID, err := t.append(ctx, t.namespace, t.name, Publish(r))
 	e := delivery.Evidence{Rule: "STREAM_APPENDED", Statement: delivery.StatementAccepted, FirstByteAt: began, At: time.Now()}
 	if err == nil {
-		e.Headers = []delivery.Attribute{{Name: "entry_id", Value: entryID}}
+		e.Headers = []delivery.Attribute{{Name: shard.DetailEntryID, Value: entryID}}
 		return delivery.Outcome{SideEffect: policy.Published, Disposition: policy.OK, Evidence: e}
 	}
 	e.Rule, e.Statement = "STREAM_REFUSED", delivery.StatementReceiver

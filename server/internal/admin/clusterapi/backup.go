@@ -39,6 +39,9 @@ func (s *Service) Backup(m *sealanev1.BackupRequest, stream sealanev1.ClusterSer
 	if err := s.holdEntries(ctx, cancel); err != nil {
 		return apierr.Response(err)
 	}
+	if m.GetHoldOnly() {
+		return nil
+	}
 	err := s.reader.ReadOut(ctx, number, m.GetBytesPerSecond(), out)
 	if errors.Is(err, group.ErrNoSuchGroup) {
 		err = s.reader.RelayBackup(ctx, number, m.GetBytesPerSecond(), out)

@@ -17,8 +17,8 @@ import (
 // between shards, and ends by itself if the client is gone.
 const entryHold = 2 * time.Minute
 
-// holdEntries suspends trimming for push subscriptions, and the erasure of deleted definitions, in every shard. It
-// begins before a group is read and lasts as long as ctx. If that fails on the way, it cancels the backup.
+// holdEntries makes every shard keep what a restore needs of it; see shard.HoldEntries. The hold begins before a group
+// is read and lasts as long as ctx. If renewing it fails, the backup is cancelled.
 func (s *Service) holdEntries(ctx context.Context, cancel context.CancelCauseFunc) error {
 	c, _, err := catalog.GetCluster(s.groups.ControlState())
 	used := rules.Stored(c.FeatureVersion).Has(rules.DefinitionCleanup) // anything may be deleted during the backup

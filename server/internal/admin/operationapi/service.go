@@ -17,6 +17,7 @@ import (
 	"github.com/sealane/sealane/server/internal/controller"
 	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/peers"
 	"github.com/sealane/sealane/server/internal/preflight"
 	"github.com/sealane/sealane/server/internal/process"
 	"github.com/sealane/sealane/server/internal/read"
@@ -34,6 +35,7 @@ type Service struct {
 	sealanev1.UnimplementedControlServiceServer
 	cfg         *config.Config
 	proc        *process.Process
+	peers       *peers.Peers
 	groups      *group.Set
 	definitions *definitions.Cache
 	reader      *read.Reader
@@ -43,11 +45,12 @@ type Service struct {
 
 // New returns the service.
 func New(
-	proc *process.Process, groups *group.Set, defs *definitions.Cache, reader *read.Reader, ctl *controller.Controller,
-	upgrader *upgrade.Upgrader,
+	proc *process.Process, others *peers.Peers, groups *group.Set, defs *definitions.Cache, reader *read.Reader,
+	ctl *controller.Controller, upgrader *upgrade.Upgrader,
 ) *Service {
 	return &Service{
-		cfg: proc.Config, proc: proc, groups: groups, definitions: defs, reader: reader, controller: ctl, upgrader: upgrader,
+		cfg: proc.Config, proc: proc, peers: others, groups: groups, definitions: defs, reader: reader, controller: ctl,
+		upgrader: upgrader,
 	}
 }
 

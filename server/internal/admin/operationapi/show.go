@@ -59,6 +59,7 @@ func (s *Service) LookAtShards(ctx context.Context, o *catalog.Operation, out *s
 	}
 	looking.Wait()
 	sum(out)
+	out.FileErasure = s.fileErasure(o)
 	if o.Work.Kind == controlops.Recover {
 		showRecovered(out, o, records)
 	}

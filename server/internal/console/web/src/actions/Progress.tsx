@@ -1,6 +1,6 @@
 import { errorText, refusalText } from "../api/errors";
 import { isOpen, kindOf } from "../api/operations";
-import type { Operation } from "../api/schema";
+import type { FileErasure, Operation } from "../api/schema";
 import { count, sentence, sum, words } from "../lib/format";
 import { toneOf } from "../ui/Badge";
 import { Notice } from "../ui/states";
@@ -71,6 +71,7 @@ export function Progress({ operation }: { operation: Operation }) {
         </li>
       </ol>
       {open && <ProgressBar operation={operation} />}
+      {operation.file_erasure && <FileErasureNote erasure={operation.file_erasure} />}
       {recovered ? (
         <RecoverSummary
           result={recovered}
@@ -85,5 +86,16 @@ export function Progress({ operation }: { operation: Operation }) {
       )}
       {error && <Notice tone="bad">{sentence(errorText(error))}</Notice>}
     </>
+  );
+}
+
+function FileErasureNote({ erasure: { pending_nodes, deadline } }: { erasure: FileErasure }) {
+  if (pending_nodes.length === 0) {
+    return <p>The erased bytes have left the files of every node.</p>;
+  }
+  return (
+    <p>
+      The erased bytes are still in the files of {pending_nodes.join(", ")}. Deadline: <Time at={deadline} />
+    </p>
   );
 }

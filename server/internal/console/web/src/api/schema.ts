@@ -409,6 +409,7 @@ export type Erase = {
   stream: string;
   entry_id: string;
   dry_run: boolean;
+  urgent: boolean;
 };
 export type EventType = {
   name: string;
@@ -439,6 +440,11 @@ export type FailedCount = {
   reason: TerminalReason;
   kept: string;
   replayed: string;
+};
+export type FileErasure = {
+  deadline?: string;
+  done_nodes: string[];
+  pending_nodes: string[];
 };
 export type Finding = {
   kind: string;
@@ -970,6 +976,7 @@ export type Operation = {
   targets: OperationTarget[];
   progress?: OperationProgress;
   error?: Status;
+  file_erasure?: FileErasure;
 };
 export type OperationCount = {
   reason: string;
@@ -1029,6 +1036,7 @@ export type PartitionStatus = {
   bytes: string;
   retention_maxlen: string;
   held_by: string;
+  published: string;
 };
 export type PauseLane = {
   destination: string;

@@ -85,15 +85,14 @@ export function StreamPage({ name }: { name: string }) {
 
 const entriesShown = 10;
 
-function Entries({ stream, status: { partition, first, head } }: { stream: string; status: PartitionStatus }) {
+function Entries({ stream, status: { partition } }: { stream: string; status: PartitionStatus }) {
+  // Pages follow tokens and not offsets, which have a gap after a restore.
   const { last } = useParams();
-  const oldest = Math.max(0, Number(first) - 1);
-  const after = Math.max(oldest, (Number(last) || Number(head)) - entriesShown);
-  // The key leaves out the head, so that the list does not blank whenever the stream grows.
+  const params = { partition, newest_first: true, page_token: last, page_size: entriesShown };
   const query = useQuery(`${partition}/${last}`, {
-    load: () =>
-      get<ListEntriesResponse>(api(["streams", stream, "entries"], { partition, after, page_size: entriesShown })),
+    load: () => get<ListEntriesResponse>(api(["streams", stream, "entries"], params)),
   });
+  const older = query.data?.next_page_token;
   const entryColumns: Column<Entry>[] = [
     {
       title: "Entry",
@@ -112,14 +111,14 @@ function Entries({ stream, status: { partition, first, head } }: { stream: strin
       aside={
         <div class="inline">
           {last && <a href={withParams({ last: undefined })}>Newest</a>}
-          {after > oldest && <a href={withParams({ last: after })}>Older</a>}
+          {older && <a href={withParams({ last: older })}>Older</a>}
         </div>
       }
     >
       <Loaded query={query}>
         {({ entries }) => (
           <Table
-            rows={entries.toReversed()}
+            rows={entries}
             id={(entry) => entry.entry_id}
             columns={entryColumns}
             empty={<p class="padded muted">There are none.</p>}

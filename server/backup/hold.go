@@ -1,0 +1,86 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+const (
+	renewEvery = 20 * time.Second
+	// holdLasts is how long a call certainly holds the shards. A node asks them for two minutes, but skips a renewal
+	// that follows another within 15 s.
+	holdLasts = 100 * time.Second
+	// holdTries bounds how often a backup begins, if its hold lapses.
+	holdTries = 3
+)
+
+var (
+	errHoldLapsed = errors.New("the cluster was out of reach for too long to keep the states consistent")
+	errRenewed    = errors.New("the hold is renewed")
+)
+
+// hold keeps retention from removing what a restore needs to make the states of a backup consistent. A node renews it
+// while it sends a state, but storing that state may take minutes more.
+type hold struct {
+	mu     sync.Mutex
+	since  time.Time // when the last call that renewed it was made
+	lapsed bool
+}
+
+// keep renews the hold in the background until the returned function is called.
+func (h *hold) keep(ctx context.Context, source Exporter) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var renewing sync.WaitGroup
+	renewing.Go(func() {
+		tick := time.NewTicker(renewEvery)
+		defer tick.Stop()
+		for {
+			select {
+			case <-tick.C:
+				h.renew(ctx, source)
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
+	return func() {
+		cancel()
+		renewing.Wait()
+	}
+}
+
+// renew makes one call. An older node renews the hold too, and then begins to send a state, or says that it is busy.
+func (h *hold) renew(ctx context.Context, source Exporter) {
+	ctx, cancel := context.WithTimeout(ctx, renewEvery)
+	defer cancel()
+	asked := time.Now()
+	err := source(ctx, &sealanev1.BackupRequest{HoldOnly: true}, func(*sealanev1.BackupResponse) error { return errRenewed })
+	if err == nil || errors.Is(err, errRenewed) || status.Code(err) == codes.ResourceExhausted {
+		h.renewed(asked)
+	}
+}
+
+// renewed notes that a call which was made at a time has renewed the hold by now.
+func (h *hold) renewed(asked time.Time) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.lapsed = h.lapsed || !h.since.IsZero() && time.Since(h.since) > holdLasts
+	if asked.After(h.since) {
+		h.since = asked
+	}
+}
+
+// takeLapse reports whether the hold may have lapsed since the last call.
+func (h *hold) takeLapse() (lapsed bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	lapsed, h.lapsed = h.lapsed, false
+	return lapsed
+}

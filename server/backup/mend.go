@@ -1,0 +1,219 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/server/internal/adapter/streamkind"
+	"github.com/sealane/sealane/server/internal/convert"
+	"github.com/sealane/sealane/shard"
+)
+
+// A backup copies one shard after another while the cluster runs. A destination or an export may hand a message to a
+// stream whose shard is copied already, and then record that in a shard that is copied later. The ledger would say that
+// the stream has an entry which it lacks. So a restore compares the evidence of every hand-over with the head of its
+// partition, and appends what is lacking from the sender's own copy of the message.
+
+// clocksDiffer allows for the clocks of two groups when their times are compared.
+const clocksDiffer = time.Second
+
+// target is the stream that a name stands for in the backup.
+type target struct {
+	catalog.Name
+	since  policy.Time // a hand-over before this went to an earlier stream of the name
+	shards []uint16    // by partition; nil if no stream has the name
+	heads  []uint64    // by partition
+}
+
+// lack is a hand-over whose entry is not in the backup's copy of its stream.
+type lack struct {
+	shard.HandOver
+	to *target
+}
+
+// mender is the shard.Mender of one shard.
+type mender struct {
+	*restoring
+	lacks   []lack          // by stream, partition and offset
+	defined *target         // the last stream whose definitions were queued
+	queue   []shard.Command // of installs
+	last    *target         // of the last Publish that Next returned; nil after an install
+	lost    map[catalog.Name]uint64
+}
+
+func (r *restoring) controlState() catalog.Reader { return r.store.State(catalog.ControlGroup) }
+
+func (r *restoring) shardState(number uint16) shard.Reader { return r.store.State(uint32(number) + 1) }
+
+// findLacking returns the mender of each shard. All states must be filled, and none changed yet.
+func (r *restoring) findLacking(ctx context.Context) ([]*mender, error) {
+	menders := make([]*mender, r.m.Shards)
+	for i := range menders {
+		menders[i] = &mender{restoring: r, lost: map[catalog.Name]uint64{}}
+	}
+	targets := map[catalog.Name]*target{}
+	compare := func(h shard.HandOver) (err error) {
+		name := catalog.Name{Namespace: h.Namespace, Name: h.Stream}
+		if targets[name] == nil {
+			if targets[name], err = r.findTarget(name); err != nil {
+				return err
+			}
+		}
+		to, partition := targets[name], int(h.Entry.Partition)
+		if partition < len(to.shards) && h.Entry.Offset > to.heads[partition] && h.At >= to.since {
+			m := menders[to.shards[partition]]
+			m.lacks = append(m.lacks, lack{h, to})
+		}
+		return ctx.Err()
+	}
+	for number := range uint16(r.m.Shards) {
+		if err := shard.ScanHandOvers(r.shardState(number), compare); err != nil {
+			return nil, fmt.Errorf("shard %d: %w", number, err)
+		}
+	}
+	for _, m := range menders {
+		slices.SortStableFunc(m.lacks, func(a, b lack) int {
+			return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Stream, b.Stream),
+				cmp.Compare(a.Entry.Partition, b.Entry.Partition), cmp.Compare(a.Entry.Offset, b.Entry.Offset))
+		})
+	}
+	return menders, nil
+}
+
+func (r *restoring) findTarget(name catalog.Name) (*target, error) {
+	named, err := catalog.Streams.Lookup(r.controlState(), name.Namespace, name.Name)
+	if err != nil || !named.Live {
+		return &target{}, err
+	}
+	to := &target{Name: catalog.Name{Namespace: name.Namespace, Name: named.Key}}
+	versions, err := catalog.VersionsUpTo(r.controlState(), to.Name, 1<<63)
+	if err != nil || len(versions) == 0 {
+		return to, err
+	}
+	oldest, _, err := catalog.GetVersion(r.controlState(), name.Namespace, named.Key, versions[0])
+	if err != nil {
+		return nil, err
+	}
+	s, err := stream.Decode[stream.Stream](oldest.Spec.Target.Spec)
+	if err != nil {
+		return nil, err
+	}
+	to.since, to.shards, to.heads = oldest.CreatedAt.Add(-clocksDiffer), s.Shards, make([]uint64, len(s.Shards))
+	for partition, number := range s.Shards {
+		p, err := shard.GetPartition(r.shardState(number), to.part(uint32(partition)))
+		if err != nil {
+			return nil, err
+		}
+		if p != nil {
+			to.heads[partition] = p.Head
+		}
+	}
+	return to, nil
+}
+
+func (t *target) part(partition uint32) shard.Part {
+	return shard.Part{Namespace: t.Namespace, Key: t.Name.Name, Partition: partition}
+}
+
+// Next implements shard.Mender.
+func (m *mender) Next() (c shard.Command, err error) {
+	for m.last = nil; c == nil && err == nil && len(m.lacks) > 0; {
+		switch next := &m.lacks[0]; {
+		case len(m.queue) > 0:
+			c, m.queue = m.queue[0], m.queue[1:]
+		case m.defined != next.to:
+			m.defined = next.to
+			err = m.queueDefinitions(next.to)
+		default:
+			m.lacks = m.lacks[1:]
+			c, err = m.publishOf(next)
+		}
+	}
+	return c, err
+}
+
+// queueDefinitions installs a stream and its subscriptions, which may be newer than the copy of the shard. A
+// subscription that was installed after the entries could skip them.
+func (m *mender) queueDefinitions(to *target) error {
+	keys, err := catalog.SubscriptionsOf(m.controlState(), to.Namespace, to.Name.Name)
+	if err != nil {
+		return err
+	}
+	for _, key := range slices.Insert(keys, 0, to.Name.Name) {
+		v, _, err := catalog.Newest(m.controlState(), to.Namespace, key)
+		if err != nil {
+			return err
+		}
+		install := &shard.InstallDestination{}
+		if install.Epoch, err = catalog.Epoch(m.controlState()); err != nil {
+			return err
+		}
+		if install.Destination, err = convert.ShardDestination(v); err != nil {
+			return err
+		}
+		m.queue = append(m.queue, install)
+	}
+	return nil
+}
+
+// publishOf returns nil if the sender no longer has the payload.
+func (m *mender) publishOf(l *lack) (shard.Command, error) {
+	sent, err := shard.LoadHandOver(m.shardState(l.Ref.ID.Shard()), &l.HandOver)
+	if err != nil || sent == nil {
+		m.lost[l.to.Name]++
+		return nil, err
+	}
+	request := &delivery.Request{
+		MessageID: sent.Name, Generation: l.Ref.Generation, OrderingKey: sent.OrderingKey, ContentType: sent.ContentType,
+		TraceParent: sent.TraceParent, TraceState: sent.TraceState, Payload: sent.Payload,
+	}
+	for _, a := range sent.Attributes {
+		request.Attributes = append(request.Attributes, delivery.Attribute(a))
+	}
+	c := streamkind.Publish(request)
+	c.Part, c.Entry.Offset, c.Entry.PayloadHash = l.to.part(l.Entry.Partition), l.Entry.Offset, sha256.Sum256(sent.Payload)
+	m.last = l.to
+	m.out.Mended++
+	return c, nil
+}
+
+// Refused implements shard.Mender. A refused install shows in the entries that follow it.
+func (m *mender) Refused() {
+	if m.last != nil {
+		m.lost[m.last.Name]++
+		m.out.Mended--
+	}
+}
+
+// reportMissing says what could not be mended, and what an older backup cannot show.
+func (r *restoring) reportMissing(menders []*mender) error {
+	lost := map[string]uint64{}
+	for _, m := range menders {
+		for name, n := range m.lost {
+			lost[name.Namespace+"/"+stream.Name(name.Name)] += n
+		}
+	}
+	r.out.Missing = []string{}
+	for _, name := range slices.Sorted(maps.Keys(lost)) {
+		r.out.Missing = append(r.out.Missing, fmt.Sprintf("stream %s lacks %d entries that the ledger shows as handed "+
+			"to it: their payloads or their partition are not in the backup", name, lost[name]))
+	}
+	if r.m.LogVersion >= rules.Version(rules.BackupsKeepNotifications).LogVersion() || r.m.Shards == 1 {
+		return nil
+	}
+	return catalog.Streams.Scan(r.controlState(), "", "", func(_, _ string) (bool, error) {
+		r.out.Missing = append(r.out.Missing, "the backup is from before apply version 10, so streams may lack "+
+			"notifications from its time, and entries whose messages retention removed while it was taken")
+		return false, nil
+	})
+}

@@ -1,0 +1,99 @@
+package layering
+
+import (
+	"go/ast"
+	"go/types"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"golang.org/x/tools/go/packages"
+)
+
+// A backup copies the groups at different moments. So wherever one group hands something to another, a restore must
+// make the two copies agree. These tables name every package above the shards that makes a shard's command, and the
+// commands that it makes.
+
+// handOvers are the commands that come from the state of another group, each with what a restore does about it.
+// docs/decisions/0010-backup.md explains them.
+var handOvers = map[string]string{
+	"server/internal/adapter/streamkind Publish": "the entry is appended from the sender's message or dead letter",
+	"server/internal/relay Relay":                "the cursor starts over, and the lane's mark skips what it has",
+	"server/internal/relay Publish":              "the lane keeps the notification during a backup, and offers it again",
+	"server/internal/relay ReportHealth":         "every lane reports its condition to the first lane again",
+	"server/internal/relay WakeRelay":            "a new leader tries every stopped subscription",
+	"server/internal/consume Own":                "every owner must claim again, in all partitions",
+
+	"server/internal/destinations InstallDestination": "the control group is copied last, and a new leader installs what it lacks",
+	"server/internal/destinations ControlStep":        "the pause of an export lane is part of an install",
+	"server/internal/cleanup EraseDefinitions":        "it waits for the backup",
+	"server/internal/cleanup RemoveVersions":          "the control group forgets a version only after every shard",
+	"server/internal/upgrade RaiseVersion":            "the upgrade is finished",
+	"server/internal/group ResetClock":                "each group finishes its own reset",
+	"controlops ControlStep":                          "the operation is cancelled, or shown as outstanding in that shard",
+	"controlops/coordinator ControlStep":              "as in controlops",
+}
+
+// ownCommands come from a caller, or from the state of the shard that they go to.
+var ownCommands = []string{
+	"server/backup InstallDestination", "server/backup Publish",
+	"server/internal/admin/clusterapi HoldEntries",
+	"server/internal/consume Lease", "server/internal/consume NoteConsumers", "server/internal/consume Settle",
+	"server/internal/ingest Cancel", "server/internal/ingest Publish", "server/internal/ingest Reschedule",
+	"server/internal/ingest Submit",
+	"server/internal/preflight Cancel", "server/internal/preflight ControlStep", "server/internal/preflight Reschedule",
+	"server/internal/relay AdvanceHealth", "server/internal/relay SaveRelay", "server/internal/relay TrimEntries",
+	"server/internal/request Publish", "server/internal/request Submit",
+}
+
+// checkHandOvers compares the tables with the code.
+func checkHandOvers(t *testing.T, pkgs []*packages.Package) {
+	made := map[string]bool{}
+	for _, p := range pkgs {
+		if path := short(p); strings.HasPrefix(path, "server") || strings.HasPrefix(path, "controlops") {
+			for _, f := range p.Syntax {
+				if !strings.HasSuffix(p.Fset.Position(f.Pos()).Filename, "_test.go") {
+					ast.Inspect(f, func(n ast.Node) bool {
+						made[path+" "+commandOf(p, n)] = true
+						return true
+					})
+				}
+			}
+		}
+	}
+	maps.DeleteFunc(made, func(place string, _ bool) bool { return strings.HasSuffix(place, " ") })
+	for _, place := range slices.Concat(ownCommands, slices.Collect(maps.Keys(handOvers))) {
+		if !made[place] {
+			t.Errorf("%q is listed in handover_test.go, but that package makes no such command", place)
+		}
+		delete(made, place)
+	}
+	for place := range made {
+		t.Errorf("%q is new: list it in handover_test.go, and if it comes from another group, make a restore cover it", place)
+	}
+}
+
+// commandOf returns the name of the shard's command that a literal, a call or an address gives, or "".
+func commandOf(p *packages.Package, n ast.Node) string {
+	switch n.(type) {
+	case *ast.CompositeLit, *ast.CallExpr, *ast.UnaryExpr:
+	default:
+		return ""
+	}
+	of := p.TypesInfo.TypeOf(n.(ast.Expr))
+	if results, ok := of.(*types.Tuple); ok && results.Len() > 0 {
+		of = results.At(0).Type()
+	}
+	if pointer, ok := types.Unalias(of).(*types.Pointer); ok {
+		of = pointer.Elem()
+	}
+	named, ok := types.Unalias(of).(*types.Named)
+	if !ok || named.Obj().Pkg() == nil || !strings.Contains(named.Obj().Pkg().Path(), "/shard/internal/") {
+		return ""
+	}
+	if kind := types.NewMethodSet(types.NewPointer(named)).Lookup(nil, "Kind"); kind == nil || len(kind.Index()) > 1 {
+		return "" // a plan only contains a command
+	}
+	return named.Obj().Name()
+}
