@@ -15,12 +15,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/sealane/sealane/server/backup"
-
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/server"
+	"github.com/sealane/sealane/server/backup"
 )
 
 // TestBackupsAreConsistent takes a backup at a random moment and pace, under a load that makes every kind of hand-over
@@ -116,11 +115,13 @@ func (l *cutLoad) define() {
 	l.put("destinations/to-copy", `{"stream":{"name":"copy"},"lane":{"spread":2}}`)
 	l.put("destinations/to-late", `{"stream":{"name":"ledger"},"lane":{"spread":4}}`)
 	l.operate(`"pause_lane":{"destination":"to-late"}`)
-	l.put("destinations/doomed", fmt.Sprintf(`{"http":{"url":%q},"lane":{"spread":4},"dead_letter":{"export":{"stream":"dead"}}}`,
-		newMoodyReceiver(l.t, http.StatusBadRequest).URL))
+	// An attempt in flight is UNKNOWN after the restore, and would wait for an operator by default.
+	const retry = `"uncertainty":{"on_uncertain":"retry","accept_duplicates":true},`
+	l.put("destinations/doomed", fmt.Sprintf(`{%s"http":{"url":%q},"lane":{"spread":4},"dead_letter":{"export":{"stream":"dead"}}}`,
+		retry, newMoodyReceiver(l.t, http.StatusBadRequest).URL))
 	l.put("subscriptions/copier", `{"stream":"events","destination":"to-copy"}`)
 	l.put("subscriptions/workers", `{"stream":"events"}`)
-	l.push("crm", l.receiver.URL, `"lane":{"spread":3},`, `"stream":"events"`)
+	l.push("crm", l.receiver.URL, retry+`"lane":{"spread":3},`, `"stream":"events"`)
 }
 
 // changeDefinitions sends messages that were acknowledged earlier to a stream that the first copies do not know.
@@ -175,7 +176,7 @@ func auditCut(s *streamer, before map[string][]string, old map[string]string) {
 	s.until("the lanes drain", func() bool {
 		lanes := rest(s, &sealanev1.ListLanesResponse{}, "GET lanes?consistency=linearizable", "").Lanes
 		time.Sleep(time.Second)
-		return !slices.ContainsFunc(lanes, func(l *sealanev1.Lane) bool { return l.Pending > 0 && !strings.Contains(l.Destination, ":") })
+		return !slices.ContainsFunc(lanes, func(l *sealanev1.Lane) bool { return l.Pending > 0 })
 	})
 	s.caughtUp("crm", "copier")
 	for _, name := range cutStreams[:4] {

@@ -50,6 +50,9 @@ func ExportShard(slot uint32) (shard uint16, ok bool) {
 	return message.ExportShard(slot)
 }
 
+// ExportPrefix begins every ExportName.
+const ExportPrefix = message.ExportPrefix
+
 // ExportName is what an export is sent as in place of the message id; with the generation it is the export id.
 func ExportName(id MessageID) string {
 	return message.ExportName(id)

@@ -29,7 +29,7 @@ func CutGeneration(s string) (id string, generation uint32) {
 	if err != nil || n == 0 {
 		return s, 0
 	}
-	if rest, export := strings.CutPrefix(id, "exp_"); export {
+	if rest, export := strings.CutPrefix(id, shard.ExportPrefix); export {
 		id = shard.IDPrefix + rest
 	}
 	return id, uint32(n)

@@ -26,8 +26,11 @@ func ExportShard(slot uint32) (shard uint16, ok bool) {
 	return uint16(slot), slot >= record.ExportSlots && slot <= record.ExportSlots+1<<16-1
 }
 
+// ExportPrefix begins every ExportName.
+const ExportPrefix = "exp_"
+
 // ExportName is what an export is sent under in place of the message ID. With the generation it makes the ExportID.
-func ExportName(id record.MessageID) string { return "exp_" + id.String()[len(record.IDPrefix):] }
+func ExportName(id record.MessageID) string { return ExportPrefix + id.String()[len(record.IDPrefix):] }
 
 // ExportID identifies the export of one dead letter. It is the same for every attempt.
 func ExportID(r record.Ref) string { return fmt.Sprintf("%s-%d", ExportName(r.ID), r.Generation) }

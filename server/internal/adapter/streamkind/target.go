@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/sealane/sealane/delivery"
@@ -75,6 +76,11 @@ func (t *target) Send(ctx context.Context, r *delivery.Request, gate delivery.Ga
 	case errors.Is(err, replication.ErrMaybeAccepted):
 		e.Rule, e.Statement = "STREAM_NO_RESULT", delivery.StatementNone
 		return delivery.Outcome{SideEffect: policy.Unknown, Disposition: policy.LaneUnavailable, Evidence: e}
+	case errors.Is(err, shard.ErrIdempotencyConflict) && strings.HasPrefix(r.MessageID, shard.ExportPrefix):
+		// A restored cluster may make a dead letter again whose export the stream already has. The two bodies differ in
+		// their times and evidence, but the key stands for that one dead letter.
+		e.Rule, e.Statement, e.ErrorClass = "STREAM_HAS_EXPORT", delivery.StatementAccepted, ""
+		return delivery.Outcome{SideEffect: policy.Published, Disposition: policy.OK, Evidence: e}
 	case errors.Is(err, shard.ErrInvalidArgument), errors.Is(err, shard.ErrIdempotencyConflict):
 		return delivery.Outcome{SideEffect: policy.NotPublished, Disposition: policy.MessagePermanent, Evidence: e}
 	}
