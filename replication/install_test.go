@@ -93,6 +93,10 @@ func TestFollowerPastTruncation(t *testing.T) {
 		if first <= mark {
 			t.Fatalf("the leader's log begins at %d: the test shows nothing", first)
 		}
+		<-time.After(time.Minute)
+		if n := c.replicas[leader].group.opts.Store.Metrics().Exports; n != 0 {
+			t.Fatalf("%d states were exported for a replica that is away", n)
+		}
 		c.connect(away)
 		<-time.After(12 * time.Second) // Raft's longest backoff before it tries again
 		leader = c.leader(t, -1)

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -59,8 +60,12 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 		rendered = append(rendered, a)
 	}
 	at := levels[level]
-	// A follower that needs entries from before the log begins gets a snapshot instead.
-	if routine[msg] || msg == "failed to get log" && slices.Contains(rendered, any(raft.ErrLogNotFound)) {
+	// A follower that needs entries from before the log begins gets a snapshot instead, when it can take one.
+	expected := func(arg any) bool {
+		err, _ := arg.(error)
+		return msg == "failed to get log" && errors.Is(err, raft.ErrLogNotFound) || errors.Is(err, errSendLater)
+	}
+	if routine[msg] || slices.ContainsFunc(rendered, expected) {
 		at = slog.LevelDebug
 	}
 	l.to.Log(context.Background(), at, msg, rendered...)

@@ -161,13 +161,26 @@ func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if !ok || markerID(m) != id {
 		return nil, nil, s.outdated(id)
 	}
-	out, err := s.send(m)
-	if err != nil {
-		return nil, nil, err
+	if s.quarantined() {
+		return nil, nil, errQuarantined
 	}
-	meta := metaOf(id, m)
-	meta.Size = out.Size()
-	return meta, out, nil
+	return metaOf(id, m), &offer{owner: s, marker: m}, nil
+}
+
+// offer is a state that Raft has opened for a peer. Raft does not say for which, and keeps trying one that is away.
+// So the export begins only in shield.InstallSnapshot, once the peer has answered.
+type offer struct {
+	*sending // nil until then
+	owner    *snapshots
+	marker   storage.SnapshotMarker
+}
+
+// Close is part of io.Closer.
+func (o *offer) Close() error {
+	if o.sending == nil {
+		return nil
+	}
+	return o.sending.Close()
 }
 
 // outdated makes Raft ask again for the newest.
@@ -183,7 +196,7 @@ func (s *snapshots) send(m storage.SnapshotMarker) (*sending, error) {
 	}
 	began := time.Now()
 	if after := s.sendAfter.Load(); after != nil && began.Before(*after) {
-		return nil, errResendLater
+		return nil, fmt.Errorf("%w: the last one was not taken", errSendLater)
 	}
 	waited, ok := s.index.log.Hold(m.Index, maxHeldBytes)
 	if !ok {
@@ -217,7 +230,8 @@ const (
 	maxResendPause = 2 * time.Minute
 )
 
-var errResendLater = errors.New("replication: the last state was not taken, so the next one is sent later")
+// errSendLater is the reason for a state that was not even exported. It is no fault of this replica.
+var errSendLater = errors.New("replication: the state is sent later")
 
 // followTime is how long the log is held after a state was sent, so that the receiver can install the state and then
 // catch up from the log. A state may be larger, and the group busier, than TrailingEntries allows for. maxHeldBytes

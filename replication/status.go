@@ -33,6 +33,7 @@ type Status struct {
 
 	CommitIndex   uint64
 	AppliedIndex  uint64 // visible in the state
+	FirstIndex    uint64 // of the log; 0 while that is empty
 	LastIndex     uint64 // of the log
 	SnapshotIndex uint64 // of the newest marker; 0 without one
 
@@ -72,6 +73,7 @@ func (g *Group) Status() Status {
 		Transfers: g.transfers.Load(), FailedTransfers: g.failedTransfers.Load(),
 		Installs: g.fsm.installs.Load(), DigestBytes: g.fsm.digests.hashed.Load(),
 	}
+	s.FirstIndex, _ = g.log.FirstIndex() // it is held in memory
 	s.LeaderNode, _, _ = SplitReplicaID(s.LeaderID)
 	s.ClientQueue, s.EngineQueue = g.queue.depth()
 	g.describeMembers(&s, r.Raft)

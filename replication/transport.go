@@ -2,6 +2,7 @@ package replication
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"slices"
 	"time"
@@ -73,6 +74,7 @@ func (t *loopback) SetHeartbeatHandler(func(raft.RPC)) {}
 // It hides Close, since a transport outlives one instance of Raft and belongs to the caller. It drops the heartbeat
 // handler, so that heartbeats take Raft's main loop whatever the transport would do (see hashicorp/raft#695). It does
 // not send entries that were truncated. It offers no pipeline, since that would bypass every check of an append.
+// It exports a state only for a peer that answers, since one that is away would occupy the store's few exports.
 //
 // While the log's writes hang, it sends nothing that keeps or wins a leadership. Raft's heartbeats come from their own
 // goroutines, and would keep a leader that can write nothing for as long as its disk hangs (see hashicorp/raft#503).
@@ -132,6 +134,17 @@ func (s shield) RequestPreVote(id raft.ServerID, to raft.ServerAddress, in *raft
 }
 
 func (s shield) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, in *raft.InstallSnapshotRequest, out *raft.InstallSnapshotResponse, data io.Reader) error {
+	if o, ok := data.(*offer); ok {
+		heartbeat := &raft.AppendEntriesRequest{RPCHeader: in.RPCHeader, Term: in.Term}
+		err := s.AppendEntries(id, to, heartbeat, &raft.AppendEntriesResponse{})
+		if err != nil {
+			return fmt.Errorf("%w: %w", errSendLater, err)
+		}
+		if o.sending, err = o.owner.send(o.marker); err != nil {
+			return err
+		}
+		in.Size = o.Size()
+	}
 	return s.inner.InstallSnapshot(id, to, in, out, data)
 }
 
