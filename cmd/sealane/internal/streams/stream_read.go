@@ -14,6 +14,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/stream"
 )
 
 const (
@@ -71,8 +72,13 @@ func streamRead(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if trimmed := found.GetNextAfter() - uint64(len(found.GetEntries())); after > 0 && trimmed > after {
-					fmt.Fprintf(a.Err, "offsets up to %d were trimmed\n", trimmed)
+				absent := found.GetNextAfter()
+				if entries := found.GetEntries(); len(entries) > 0 {
+					first, _ := stream.ParseEntryID(entries[0].GetEntryId())
+					absent = max(first.Offset, 1) - 1
+				}
+				if after > 0 && absent > after {
+					fmt.Fprintf(a.Err, "offsets up to %d were trimmed, or skipped by a restore\n", absent)
 				}
 				if a.JSON() {
 					return a.PrintJSON(found)
