@@ -11,10 +11,12 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/storage/storagetest"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testscale"
 )
 
 // filesWith lists the files of the cluster's nodes that hold a text, as stored or compressed.
@@ -107,11 +109,68 @@ func TestErasedBytesLeaveTheFiles(t *testing.T) {
 		s.awaitFiles("e2", 0, "n3")
 		s.equal("only the node that is away has it", c.nodesWith(large), "[n3]")
 		c.Start("n3")
+		c.until(t.Context(), "n1", "healthy, and only once n3 has the states that replace the cut logs", func(now *sealanev1.Cluster) bool {
+			for _, sh := range now.Shards {
+				for _, r := range sh.Replicas {
+					if len(now.Findings) == 0 && r.GetLag() >= replication.KeptTail {
+						t.Fatalf("no finding, although a replica is behind the log: %v", sh)
+					}
+				}
+			}
+			return len(now.Findings) == 0
+		})
 		s.awaitFiles("e3", catalog.EraseFilesUrgentlyWithin)
 		s.equal("files with the second entry", c.filesWith(large), "[]")
 
 		s.equal("the other entry stays", c.nodesWith(kept), "[n1 n2 n3]")
 		s.operate(`"verify_digests":{}`)
 		checkShards(t, slices.Collect(maps.Values(c.Nodes()))...)
+	})
+}
+
+// A node cannot cut its logs without a majority. It says so at the deadline, and goes on when it can.
+func TestOverdueErasureIsAFinding(t *testing.T) {
+	t.Parallel()
+	testnode.Simulate(t, func(t *testnode.T) {
+		const name = "ada-lovelace-1815"
+		c, s := personalData(t)
+		s.person(name, 0)
+		s.eraseEntry("e1", `"entry_id":"0-1","urgent":true`)
+		c.Stop("n3")
+		c.Stop("n2")
+		overdue := func(want bool) func(*sealanev1.Cluster) bool {
+			return func(now *sealanev1.Cluster) bool {
+				return want == slices.ContainsFunc(now.Findings, func(f *sealanev1.Finding) bool { return f.Kind == "erasure_overdue" })
+			}
+		}
+		time.Sleep(catalog.EraseFilesUrgentlyWithin - time.Minute)
+		s.equal("overdue before the deadline", overdue(true)(c.status(t.Context(), "n1")), false)
+		time.Sleep(time.Minute)
+		c.until(t.Context(), "n1", "the erasure is overdue", overdue(true))
+		c.Start("n2")
+		c.Start("n3")
+		s = newStreamer(t, c.Node("n1"))
+		c.until(t.Context(), "n1", "all voters", replicated(3))
+		s.awaitFiles("e1", catalog.EraseFilesUrgentlyWithin)
+		c.until(t.Context(), "n1", "the finding is gone", overdue(false))
+		s.equal("files with the entry", c.filesWith(name), "[]")
+	})
+}
+
+func TestErasuresAreGatheredForHalfADay(t *testing.T) {
+	t.Parallel()
+	testscale.OnlyFull(t, "it simulates three nodes for twelve hours")
+	testnode.Simulate(t, func(t *testnode.T) {
+		const name = "grace-hopper-1906"
+		c, s := personalData(t)
+		s.person("ada-lovelace-1815", 0)
+		s.person(name, 0)
+		s.eraseEntry("e1", `"entry_id":"0-1"`)
+		s.awaitFiles("e1", catalog.EraseFilesUrgentlyWithin)
+		s.eraseEntry("e2", `"entry_id":"0-2"`)
+		time.Sleep(catalog.EraseFilesWithin/2 - time.Hour)
+		s.equal("nodes that wait", rest(s, &sealanev1.Operation{}, "GET operations/e2", "").FileErasure.PendingNodes, "[n1 n2 n3]")
+		s.awaitFiles("e2", 2*time.Hour)
+		s.equal("files with the entry", c.filesWith(name), "[]")
 	})
 }

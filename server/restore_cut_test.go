@@ -90,6 +90,9 @@ func backUpUnderLoad(t *testnode.T, seed uint64) {
 	s.equal("missing", restored.Missing, "[]")
 	t.Logf("%d entries were mended", restored.Mended)
 	releaseLate(s) // an operation from the time of the backup must be repeated
+	// Attempts that were in flight are UNCERTAIN, and wait for an operator.
+	s.operate(`"resolve":{"filter":{"destination":"crm"},"verdict":"RETRY","evidence":"the receiver has no record"}`)
+	s.operate(`"resolve":{"filter":{"destination":"doomed"},"verdict":"NOT_PUBLISHED","evidence":"the receiver refuses all"}`)
 	s.operate(`"resume_cluster":{}`)
 	auditCut(s, before, old)
 }
@@ -115,13 +118,11 @@ func (l *cutLoad) define() {
 	l.put("destinations/to-copy", `{"stream":{"name":"copy"},"lane":{"spread":2}}`)
 	l.put("destinations/to-late", `{"stream":{"name":"ledger"},"lane":{"spread":4}}`)
 	l.operate(`"pause_lane":{"destination":"to-late"}`)
-	// An attempt in flight is UNKNOWN after the restore, and would wait for an operator by default.
-	const retry = `"uncertainty":{"on_uncertain":"retry","accept_duplicates":true},`
-	l.put("destinations/doomed", fmt.Sprintf(`{%s"http":{"url":%q},"lane":{"spread":4},"dead_letter":{"export":{"stream":"dead"}}}`,
-		retry, newMoodyReceiver(l.t, http.StatusBadRequest).URL))
+	l.put("destinations/doomed", fmt.Sprintf(`{"http":{"url":%q},"lane":{"spread":4},"dead_letter":{"export":{"stream":"dead"}}}`,
+		newMoodyReceiver(l.t, http.StatusBadRequest).URL))
 	l.put("subscriptions/copier", `{"stream":"events","destination":"to-copy"}`)
 	l.put("subscriptions/workers", `{"stream":"events"}`)
-	l.push("crm", l.receiver.URL, retry+`"lane":{"spread":3},`, `"stream":"events"`)
+	l.push("crm", l.receiver.URL, `"lane":{"spread":3},`, `"stream":"events"`)
 }
 
 // changeDefinitions sends messages that were acknowledged earlier to a stream that the first copies do not know.

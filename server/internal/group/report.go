@@ -46,6 +46,7 @@ func (gs *Set) Report() *peerv1.ReportResponse {
 		r := &peerv1.GroupReport{
 			Group: number, Term: st.Term, Leader: st.LeaderID, Leads: st.Ready && st.Role == replication.RoleLeader, CommitIndex: st.CommitIndex,
 			AppliedIndex: st.AppliedIndex, LastIndex: st.LastIndex, LeaderContactMillis: uint64(SinceContact(st.LastContact, gs.proc.Started).Milliseconds()),
+			FirstIndex: st.FirstIndex,
 		}
 		version, err := stateversion.Read(gs.store, number)
 		r.ApplyVersion = uint32(version)

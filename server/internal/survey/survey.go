@@ -244,8 +244,12 @@ func (c *survey) describeReplica(out *sealanev1.Replica, own, leader *peerv1.Gro
 	if leader != nil {
 		lag := c.groups.Cluster.Behind(own.GetAppliedIndex(), leader.GetCommitIndex())
 		out.Lag = &lag
-		if lag >= muchBehind {
+		switch {
+		case lag >= muchBehind:
 			c.add(finding.ReplicaBehind, node, fmt.Sprintf("node %s is %d entries behind", node, lag), own.GetGroup())
+		case out.GetRole() == sealanev1.ReplicaRole_FOLLOWER && own.GetLastIndex()+1 < leader.GetFirstIndex():
+			// Until the state has arrived, the group cannot commit without its other voters.
+			c.add(finding.ReplicaBehind, node, fmt.Sprintf("node %s is behind its leader's log, and waits for the state", node), own.GetGroup())
 		}
 	}
 	if own.GetFailure() != "" && !isDamaged(own) {

@@ -589,7 +589,9 @@ type GroupReport struct {
 	// The newest comparison of digests that the replica was told of; absent before the first.
 	Check *DigestCheck `protobuf:"bytes,13,opt,name=check,proto3" json:"check,omitempty"`
 	// The code of failure's cause, such as DAMAGED; empty without a failure, and from releases up to 0.9.
-	FailureCause  string `protobuf:"bytes,14,opt,name=failure_cause,json=failureCause,proto3" json:"failure_cause,omitempty"`
+	FailureCause string `protobuf:"bytes,14,opt,name=failure_cause,json=failureCause,proto3" json:"failure_cause,omitempty"`
+	// First index of the log; 0 while it is empty, and from releases up to 0.9.
+	FirstIndex    uint64 `protobuf:"varint,15,opt,name=first_index,json=firstIndex,proto3" json:"first_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -720,6 +722,13 @@ func (x *GroupReport) GetFailureCause() string {
 		return x.FailureCause
 	}
 	return ""
+}
+
+func (x *GroupReport) GetFirstIndex() uint64 {
+	if x != nil {
+		return x.FirstIndex
+	}
+	return 0
 }
 
 // A member of a group.
@@ -1227,7 +1236,7 @@ const file_sealane_peer_v1_group_proto_rawDesc = "" +
 	"\aContact\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\tR\areplica\x12\x1a\n" +
 	"\banswered\x18\x02 \x01(\bR\banswered\x12#\n" +
-	"\rsilent_millis\x18\x03 \x01(\x04R\fsilentMillis\"\x81\x04\n" +
+	"\rsilent_millis\x18\x03 \x01(\x04R\fsilentMillis\"\xa2\x04\n" +
 	"\vGroupReport\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x16\n" +
@@ -1244,7 +1253,9 @@ const file_sealane_peer_v1_group_proto_rawDesc = "" +
 	"\afailure\x18\v \x01(\tR\afailure\x12#\n" +
 	"\rapply_version\x18\f \x01(\rR\fapplyVersion\x122\n" +
 	"\x05check\x18\r \x01(\v2\x1c.sealane.peer.v1.DigestCheckR\x05check\x12#\n" +
-	"\rfailure_cause\x18\x0e \x01(\tR\ffailureCause\"=\n" +
+	"\rfailure_cause\x18\x0e \x01(\tR\ffailureCause\x12\x1f\n" +
+	"\vfirst_index\x18\x0f \x01(\x04R\n" +
+	"firstIndex\"=\n" +
 	"\vGroupMember\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\tR\areplica\x12\x14\n" +
 	"\x05voter\x18\x02 \x01(\bR\x05voter\"\x9e\x04\n" +
