@@ -177,7 +177,8 @@ func auditCut(s *streamer, before map[string][]string, old map[string]string) {
 	s.until("the lanes drain", func() bool {
 		lanes := rest(s, &sealanev1.ListLanesResponse{}, "GET lanes?consistency=linearizable", "").Lanes
 		time.Sleep(time.Second)
-		return !slices.ContainsFunc(lanes, func(l *sealanev1.Lane) bool { return l.Pending > 0 })
+		// A lease that was open at the backup waits for a consumer, and none reads here.
+		return !slices.ContainsFunc(lanes, func(l *sealanev1.Lane) bool { return l.Pending > 0 && l.Destination != "events:workers" })
 	})
 	s.caughtUp("crm", "copier")
 	for _, name := range cutStreams[:4] {
