@@ -72,12 +72,7 @@ func streamRead(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				absent := found.GetNextAfter()
-				if entries := found.GetEntries(); len(entries) > 0 {
-					first, _ := stream.ParseEntryID(entries[0].GetEntryId())
-					absent = max(first.Offset, 1) - 1
-				}
-				if after > 0 && absent > after {
+				if absent := offsetBefore(found); after > 0 && absent > after {
 					fmt.Fprintf(a.Err, "offsets up to %d were trimmed, or skipped by a restore\n", absent)
 				}
 				if a.JSON() {
@@ -198,4 +193,14 @@ func entryTable(resp *sealanev1.GetEntryResponse) *cli.Table {
 		row("messages", "none")
 	}
 	return t
+}
+
+// offsetBefore returns the offset before the first entry of a page. It cannot be counted back from the last one,
+// because a restore leaves a gap in the offsets.
+func offsetBefore(page *sealanev1.ListEntriesResponse) uint64 {
+	if len(page.GetEntries()) == 0 {
+		return page.GetNextAfter()
+	}
+	first, _ := stream.ParseEntryID(page.GetEntries()[0].GetEntryId())
+	return max(first.Offset, 1) - 1
 }
