@@ -87,7 +87,7 @@ func backUpUnderLoad(t *testnode.T, seed uint64) {
 	c.StopAll()
 
 	s, restored := restoreAlone(t, dir)
-	s.equal("missing", restored.Missing, "[]")
+	s.equal("missing", restored.Missing, "")
 	t.Logf("%d entries were mended", restored.Mended)
 	releaseLate(s) // an operation from the time of the backup must be repeated
 	// Attempts that were in flight are UNCERTAIN, and wait for an operator.

@@ -203,17 +203,16 @@ func (r *restoring) reportMissing(menders []*mender) error {
 			lost[name.Namespace+"/"+stream.Name(name.Name)] += n
 		}
 	}
-	r.out.Missing = []string{}
 	for _, name := range slices.Sorted(maps.Keys(lost)) {
-		r.out.Missing = append(r.out.Missing, fmt.Sprintf("stream %s lacks %d entries that the ledger shows as handed "+
-			"to it: their payloads or their partition are not in the backup", name, lost[name]))
+		r.out.Missing += fmt.Sprintf("stream %s lacks %d entries that the ledger shows as handed "+
+			"to it: their payloads or their partition are not in the backup\n", name, lost[name])
 	}
 	if r.m.LogVersion >= rules.Version(rules.BackupsKeepNotifications).LogVersion() || r.m.Shards == 1 {
 		return nil
 	}
 	return catalog.Streams.Scan(r.controlState(), "", "", func(_, _ string) (bool, error) {
-		r.out.Missing = append(r.out.Missing, "the backup is from before apply version 10, so streams may lack "+
-			"notifications from its time, and entries whose messages retention removed while it was taken")
+		r.out.Missing += "the backup is from before apply version 10, so streams may lack " +
+			"notifications from its time, and entries whose messages retention removed while it was taken\n"
 		return false, nil
 	})
 }

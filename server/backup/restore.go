@@ -47,8 +47,9 @@ type Restored struct {
 	Duplicates uint64    `json:"possible_duplicates"` // generations pending or failed at the backup: the old cluster may have delivered or replayed them since
 	// Mended counts the entries that destinations and exports had handed to streams whose copy in the backup is older.
 	Mended uint64 `json:"entries_mended"`
-	// Missing says what is, or may be, missing although the ledger shows it as handed over.
-	Missing []string `json:"missing"`
+	// Missing says what is, or may be, missing although the ledger shows it as handed over, in one line for each
+	// cause. It is no slice, because programs may compare values of this type.
+	Missing string `json:"missing,omitempty"`
 }
 
 // Restore makes the backup in a directory or at s3://bucket/prefix the data directory of the first node of a new

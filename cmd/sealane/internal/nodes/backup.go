@@ -248,7 +248,8 @@ func printRestored(a *cli.App, r *backup.Restored) {
 	if r.Mended > 0 {
 		fmt.Fprintf(a.Out, "  %d entries that reached their streams during the backup were added from their messages\n", r.Mended)
 	}
-	for _, text := range r.Missing {
+	for line := range strings.Lines(r.Missing) {
+		text := strings.TrimSuffix(line, "\n")
 		fmt.Fprintln(a.Out, "  warning:", cli.Printable(text))
 	}
 }
