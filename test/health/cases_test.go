@@ -316,7 +316,8 @@ func TestFounderWithAnotherKey(t *testing.T) {
 		if longest, _ := l.audit(began); longest > time.Minute {
 			t.Errorf("a message waited for %s", longest)
 		}
-		t.Must(c.finds("secret_missing n3", three...)())
+		// The messages can arrive within the second that n3's finding needs to reach the other nodes.
+		c.within(time.Now(), 2*time.Second, "the node is named", c.finds("secret_missing n3", three...))
 	})
 }
 
