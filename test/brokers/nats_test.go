@@ -67,8 +67,17 @@ func startNATSWith(t *testing.T, o *natsserver.Options, login ...nats.Option) *n
 func (b *natsBroker) start(t *testing.T) { b.server = startLinkedNATS(t, b.options.Clone()) }
 
 func startLinkedNATS(t *testing.T, o *natsserver.Options) *natsserver.Server {
-	server := must(natsserver.NewServer(o))
-	server.Start()
+	// A server that cannot bind its port gives up without a word. The port may be busy for a moment, because a program
+	// that another test starts holds this process's old listener between fork and exec.
+	var server *natsserver.Server
+	testwait.Until(t, "nats-server listens", func() bool {
+		server = must(natsserver.NewServer(o.Clone()))
+		if server.Start(); server.Addr() == nil {
+			server.Shutdown()
+			return false
+		}
+		return true
+	})
 	t.Cleanup(server.Shutdown)
 	if !server.ReadyForConnections(testwait.Limit) {
 		t.Fatal("nats-server did not start")
