@@ -32,6 +32,7 @@ var mayBeIgnored = map[protoreflect.FullName]bool{
 	"sealane.v1.Destination.retry_span":                true,
 	"sealane.v1.Destination.rotation_reason":           true,
 	"sealane.v1.Destination.set_by_profile":            true,
+	"sealane.v1.PartitionStatus.published":             true,
 	"sealane.v1.Subscription.owned_by_destination":     true,
 	"sealane.v1.Subscription.consumers":                true,
 	"sealane.v1.Subscription.oldest_unsettled_seconds": true,
