@@ -232,6 +232,9 @@ func hasControlState(store *storage.Store) (bool, error) {
 	return marked, err
 }
 
+// Reload makes the node read its certificates and principals again at once, and open its audit log again.
+func (n *Node) Reload() { n.security.Reload() }
+
 // Failed delivers at most one error: why the process must stop. Fail-stop is the remedy; state is recovered from the log at the next start.
 func (n *Node) Failed() <-chan error { return n.proc.Failed }
 

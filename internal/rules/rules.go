@@ -142,6 +142,10 @@ const (
 	BackupsKeepNotifications Rule = 10
 	// ErasureDeadline records which erasures the nodes must remove from their files, and lets one ask for that at once.
 	ErasureDeadline Rule = 10
+	// MemberKeys records the public key of each node, and the invitations of new ones.
+	MemberKeys Rule = 10
+	// KeyRotation adds the operation that encrypts the stored secrets again, in place.
+	KeyRotation Rule = 10
 )
 
 // Has reports whether a group at this version follows the rule.

@@ -9,16 +9,10 @@
 package certificate
 
 import (
-	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
-	"net"
 	"sync/atomic"
 	"time"
-
-	"google.golang.org/grpc/credentials"
 
 	"github.com/sealane/sealane/server/files"
 )
@@ -87,75 +81,3 @@ func (f *Files) Refresh() (changed bool, err error) {
 	f.now.Store(l)
 	return true, nil
 }
-
-// Peers returns the mutual TLS credentials for connections between nodes.
-func (f *Files) Peers() credentials.TransportCredentials {
-	return &transport{
-		client: func() *tls.Config {
-			l := f.now.Load()
-			return &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{l.own}, RootCAs: l.nodes}
-		},
-		server: func() *tls.Config {
-			l := f.now.Load()
-			return &tls.Config{
-				MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{l.own}, ClientCAs: l.nodes, ClientAuth: tls.RequireAndVerifyClientCert,
-				SessionTicketsDisabled: true, VerifyConnection: func(s tls.ConnectionState) error { return isNode(s.PeerCertificates, l.nodes) },
-			}
-		},
-	}
-}
-
-// isNode distinguishes nodes from clients of the same authority: only a node's certificate allows server use.
-func isNode(chain []*x509.Certificate, nodes *x509.CertPool) error {
-	between := x509.NewCertPool()
-	for _, c := range chain[1:] {
-		between.AddCert(c)
-	}
-	o := x509.VerifyOptions{Roots: nodes, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}
-	if _, err := chain[0].Verify(o); err != nil {
-		return fmt.Errorf("%w: %w", ErrNotANode, err)
-	}
-	return nil
-}
-
-// GRPC secures the gRPC listener.
-func (f *Files) GRPC() credentials.TransportCredentials {
-	return &transport{client: func() *tls.Config { return &tls.Config{MinVersion: tls.VersionTLS13} }, server: f.door}
-}
-
-// HTTP secures the HTTP listener.
-func (f *Files) HTTP() *tls.Config {
-	return &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
-		c := f.door()
-		c.NextProtos = []string{"h2", "http/1.1"}
-		return c, nil
-	}}
-}
-
-// door configures a client listener. A client certificate is optional, since the caller may have an API key. Session
-// tickets are off, so that removing an authority takes effect at the next connection.
-func (f *Files) door() *tls.Config {
-	l := f.now.Load()
-	return &tls.Config{
-		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{l.own}, ClientCAs: l.clients, ClientAuth: tls.VerifyClientCertIfGiven,
-		SessionTicketsDisabled: true,
-	}
-}
-
-// transport fetches the current TLS configuration for every handshake.
-type transport struct{ client, server func() *tls.Config }
-
-func (t *transport) ClientHandshake(ctx context.Context, authority string, c net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	return credentials.NewTLS(t.client()).ClientHandshake(ctx, authority, c)
-}
-
-func (t *transport) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	return credentials.NewTLS(t.server()).ServerHandshake(c)
-}
-
-func (t *transport) Info() credentials.ProtocolInfo { return credentials.NewTLS(&tls.Config{}).Info() }
-
-func (t *transport) Clone() credentials.TransportCredentials { return &transport{t.client, t.server} }
-
-// OverrideServerName does nothing: the host that is dialled is the name. gRPC has no use for it any more.
-func (t *transport) OverrideServerName(string) error { return nil }

@@ -20,6 +20,7 @@ import (
 	"github.com/sealane/sealane/server/files"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/config"
+	"github.com/sealane/sealane/server/internal/wait"
 	"github.com/sealane/sealane/server/secret"
 )
 
@@ -30,11 +31,13 @@ type Security struct {
 	Callers      *access.Callers       // nil: authentication is off, and the client ports are on loopback
 	Namespaces   access.NamespaceStore // set before the first call is served
 	Links        Links                 // likewise
+
+	reload chan struct{} // capacity 1
 }
 
 // Open reads the files that a configuration names.
 func Open(cfg *config.Config) (*Security, error) {
-	s := &Security{}
+	s := &Security{reload: make(chan struct{}, 1)}
 	var err error
 	if cfg.TLSCert != "" {
 		p := certificate.Paths{Cert: cfg.TLSCert, Key: cfg.TLSKey, CA: cfg.TLSCA, ClientCA: cfg.ClientCA}
@@ -90,11 +93,15 @@ func (s *Security) FollowFiles(ctx context.Context, log *slog.Logger) {
 		}
 		select {
 		case <-tick.C:
+		case <-s.reload:
 		case <-ctx.Done():
 			return
 		}
 	}
 }
+
+// Reload makes FollowFiles look at once.
+func (s *Security) Reload() { wait.Signal(s.reload) }
 
 // announceEnd warns weeks before the current certificate expires, and repeatedly once it has expired. Open connections
 // keep working, so nothing else would show it.

@@ -81,6 +81,22 @@ type Config struct {
 	// AuthConfig is the YAML file that lists who may call (docs/operating/security.md). With it the client ports use TLS with the
 	// node's certificate, and may listen beyond loopback. It needs TLSCert, TLSKey and TLSCA. Key auth-config.
 	AuthConfig string `koanf:"auth-config"`
+	// APITLSCert and APITLSKey are PEM files of a certificate for the client ports alone, which may be for server use
+	// only. Empty: the node's own. Keys api-tls-cert, api-tls-key.
+	APITLSCert string `koanf:"api-tls-cert"`
+	APITLSKey  string `koanf:"api-tls-key"`
+	// APIPlaintext authenticates clients without TLS, for a node behind a proxy or mesh that ends TLS. Key api-plaintext.
+	APIPlaintext bool `koanf:"api-plaintext"`
+	// MonitorAddr is the host:port of a plain listener for health checks and metrics. Empty: none. Key monitor-addr.
+	MonitorAddr string `koanf:"monitor-addr"`
+	// AuditLog is the file to which audit records are appended, or "stderr". Empty: none are written. Key audit-log.
+	AuditLog string `koanf:"audit-log"`
+	// CredentialsDir is the directory that `sealane init` has filled. It stands for TLSCert, TLSKey, TLSCA and
+	// ClusterKey, and the node keeps its files up to date. Key credentials-dir.
+	CredentialsDir string `koanf:"credentials-dir"`
+	// CertificateLifetime is how long the certificates last that a node with CredentialsDir signs. 0: 90 days. Key
+	// certificate-lifetime.
+	CertificateLifetime time.Duration `koanf:"certificate-lifetime"`
 	// ClusterKey is the file of keys that decrypt the secrets of destinations, the same on every node. Key cluster-key.
 	ClusterKey string `koanf:"cluster-key"`
 	// PortalURL is where customers reach this cluster's path /portal/, for the links to it. Empty: this node's own HTTP

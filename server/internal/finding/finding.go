@@ -38,6 +38,7 @@ const (
 	ReplicaBehind      Kind = "replica_behind"
 	ReplicaQuarantined Kind = "replica_quarantined"
 	StorageDamaged     Kind = "storage_damaged"
+	AuditFailing       Kind = "audit_failing"
 )
 
 // Problems for which no single node is at fault.
@@ -65,6 +66,8 @@ const (
 	ZonesNotSpread    Kind = "zones_not_spread"
 	RemovalHeld       Kind = "removal_held"
 	SettingIgnored    Kind = "setting_ignored"
+	AdmissionOpen     Kind = "admission_open"
+	FileRefused       Kind = "file_refused"
 )
 
 // Rule is what holds for all findings of a kind.
@@ -108,6 +111,7 @@ var Rules = map[Kind]Rule{
 	ReplicaBehind:      {Next: "if `sealane cluster status` does not show it catching up, check its disk and processor"},
 	ReplicaQuarantined: {Next: "run `sealane cluster repair --reason TEXT`"},
 	StorageDamaged:     {Next: "keep the other nodes running while they refill it, and check its disk with `dmesg`"},
+	AuditFailing:       {Next: "free or replace the volume of --audit-log; the node writes on by itself, and records how many lines it lost"},
 
 	LinkBroken:        {Shared: true, Unfit: true, Next: "check the firewall between them against the peer addresses in `sealane cluster status`"},
 	AllDisksSlow:      {Shared: true, Next: "check the disks with `iostat -x`; lower the load, or use faster ones"},
@@ -129,6 +133,8 @@ var Rules = map[Kind]Rule{
 	ZonesNotSpread:    {Warning: true, Shared: true, Next: "add nodes in other zones, so that there are at least three; `sealane cluster status` shows them"},
 	RemovalHeld:       {Warning: true, Next: "if `date` is wrong there, correct it and run `sealane cluster reset-clock --reason TEXT`"},
 	SettingIgnored:    {Warning: true, Next: "do as the cause says; `sealane serve --help` describes the settings"},
+	AdmissionOpen:     {Warning: true, Next: "start every node with --cluster-key and the same file; `sealane secret new-key FILE` makes one"},
+	FileRefused:       {Warning: true, Next: "correct the file; no restart is needed"},
 }
 
 // Fault returns a finding that a node makes about itself.

@@ -1,0 +1,59 @@
+package certificate
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net"
+
+	"google.golang.org/grpc/credentials"
+)
+
+// Peers returns the mutual TLS credentials for connections between nodes.
+func (f *Files) Peers() credentials.TransportCredentials {
+	return &transport{
+		client: func() *tls.Config {
+			l := f.now.Load()
+			return &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{l.own}, RootCAs: l.nodes}
+		},
+		server: func() *tls.Config {
+			l := f.now.Load()
+			return &tls.Config{
+				MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{l.own}, ClientCAs: l.nodes, ClientAuth: tls.RequireAndVerifyClientCert,
+				SessionTicketsDisabled: true, VerifyConnection: func(s tls.ConnectionState) error { return isNode(s.PeerCertificates, l.nodes) },
+			}
+		},
+	}
+}
+
+// isNode distinguishes nodes from clients of the same authority: only a node's certificate allows server use.
+func isNode(chain []*x509.Certificate, nodes *x509.CertPool) error {
+	between := x509.NewCertPool()
+	for _, c := range chain[1:] {
+		between.AddCert(c)
+	}
+	o := x509.VerifyOptions{Roots: nodes, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}
+	if _, err := chain[0].Verify(o); err != nil {
+		return fmt.Errorf("%w: %w", ErrNotANode, err)
+	}
+	return nil
+}
+
+// transport fetches the current TLS configuration for every handshake.
+type transport struct{ client, server func() *tls.Config }
+
+func (t *transport) ClientHandshake(ctx context.Context, authority string, c net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	return credentials.NewTLS(t.client()).ClientHandshake(ctx, authority, c)
+}
+
+func (t *transport) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	return credentials.NewTLS(t.server()).ServerHandshake(c)
+}
+
+func (t *transport) Info() credentials.ProtocolInfo { return credentials.NewTLS(&tls.Config{}).Info() }
+
+func (t *transport) Clone() credentials.TransportCredentials { return &transport{t.client, t.server} }
+
+// OverrideServerName does nothing: the host that is dialled is the name. gRPC has no use for it any more.
+func (t *transport) OverrideServerName(string) error { return nil }
