@@ -120,7 +120,7 @@ func saveFounders(st State, m *meta, c Cluster, founders []Node) error {
 	replicas := make([]string, 0, len(founders))
 	for _, n := range founders {
 		n.State, n.RegisteredAt, n.RemovedAt = NodeActive, m.Clock, 0
-		n.Zone = "" // a cluster begins at the oldest apply version, so a founder registers its zone later
+		n.Zone, n.Key = "", "" // a cluster begins at the oldest apply version, so a founder registers these later
 		if err := saveNode(st, n); err != nil {
 			return err
 		}

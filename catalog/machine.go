@@ -151,6 +151,7 @@ const (
 	keyAPIKeyIndex      byte = 0x15 // namespace, id -> nothing
 	keyDeleted          byte = 0x16 // namespace, name -> nothing, or one byte once its erasure has begun
 	keyOldVersions      byte = 0x17 // namespace, name -> nothing: it may have versions before the newest policy.KeptVersions
+	keyInvitations      byte = 0x52 // -> Invitations
 )
 
 // Apply runs an entry's commands in order. An error means that the control group must stop at this index.
@@ -213,6 +214,14 @@ func apply(st State, m *meta, c Command) (Result, error) {
 		return finishOperation(st, m, c)
 	case *RaiseVersion:
 		return raiseVersion(st, m, c)
+	case *Invite:
+		if m.version.Has(rules.MemberKeys) {
+			return invite(st, m, c)
+		}
+	case *Redeem:
+		if m.version.Has(rules.MemberKeys) {
+			return redeem(st, m, c)
+		}
 	case *OpenFeatures:
 		return openFeatures(st, m, c)
 	case *SetClockBack:
@@ -320,7 +329,7 @@ func save(st State, m *meta, last *Version, v Version) error {
 
 // storedValue lists the types that are stored as JSON. Replicas are compared by digest, so TestStoredJSON pins their bytes.
 type storedValue interface {
-	meta | *meta | Cluster | Version | Namespace | APIKey | Node | Placement | *Operation | Named
+	meta | *meta | Cluster | Version | Namespace | APIKey | Node | Placement | *Operation | Named | Invitations
 }
 
 func put[V storedValue](st State, key []byte, v V) error {

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -72,6 +73,9 @@ type Node struct {
 	LogVersion uint32               `json:"log_version,omitempty"` // newest version of log commands it knows
 	// Zone is the node's failure domain; empty if it has none.
 	Zone string `json:"zone,omitempty"`
+	// Key is the public key with which the node proves its membership, in hexadecimal. It is empty until the node has
+	// registered at an apply version that records it.
+	Key string `json:"key,omitempty"`
 	// State is kept over restarts: a DRAINING node that registers again is still DRAINING.
 	State        NodeState   `json:"state"`
 	RegisteredAt policy.Time `json:"registered_at"`
@@ -163,6 +167,9 @@ func (n *Node) check() error {
 	if len(n.Zone) > MaxZoneBytes || !utf8.ValidString(n.Zone) {
 		return bad("zone", "must be at most %d bytes of UTF-8", MaxZoneBytes)
 	}
+	if n.Key != "" && !validPublicKey(n.Key) {
+		return bad("key", "must be %d lower-case hex digits", publicKeyDigits)
+	}
 	if n.Boot == 0 {
 		return bad("boot", "must not be 0")
 	}
@@ -212,9 +219,13 @@ func registerNode(st State, m *meta, c *RegisterNode) (Result, error) {
 	if !m.version.Has(rules.Zones) {
 		next.Zone = ""
 	}
+	if !m.version.Has(rules.MemberKeys) {
+		next.Key = ""
+	}
 	switch {
 	case ok && have.Replica == next.Replica:
 		next.State, next.RegisteredAt = have.State, have.RegisteredAt
+		next.Key = cmp.Or(next.Key, have.Key)
 		next.follow(&have, m.version)
 		return Result{Node: &next, Changed: next != have}, saveNode(st, next)
 	case ok && have.State != NodeRemoved:
@@ -229,6 +240,11 @@ func registerNode(st State, m *meta, c *RegisterNode) (Result, error) {
 	if ok {
 		next.PastBoots[0] = have.Boot // the process that used the removed directory has ended
 		copy(next.PastBoots[1:], have.PastBoots[:])
+	}
+	if m.version.Has(rules.MemberKeys) {
+		if err := endInvitation(st, m, next.ID); err != nil {
+			return Result{}, err
+		}
 	}
 	return Result{Node: &next, Changed: true}, saveNode(st, next)
 }

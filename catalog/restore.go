@@ -102,7 +102,7 @@ func Restore(st State, e *Entry, c *RestoreCluster) error {
 	if err := endOperations(st, &m, c); err != nil {
 		return err
 	}
-	for _, kind := range []byte{keyNode, keyPlacement} {
+	for _, kind := range []byte{keyNode, keyPlacement, keyInvitations} {
 		if err := clearKind(st, kind); err != nil {
 			return err
 		}

@@ -79,6 +79,7 @@ func (n *Node) assemble() {
 	n.installer = destinations.New(n.log, n.peers, n.groups, n.definitions, n.reader, n.upgrader)
 	n.controller = controller.New(n.proc, n.metrics, n.peers, n.groups, n.installer, n.upgrader)
 	n.member = cluster.NewMember(n.proc, n.store, n.peers, n.groups, n.installer, n.controller, addresses)
+	n.assembleAdmission()
 	n.monitor = vitals.New(n.proc, n.store, n.peers, n.groups, vitals.Sources{Faults: n.faults, Secrets: n.installer.Secrets})
 	n.surveyor = survey.New(n.proc, n.peers, n.groups, n.monitor)
 	n.ingest = ingest.New(n.cfg, n.metrics, n.tracer, n.groups, n.definitions, n.reader, n.upgrader, n.refusing)
@@ -116,7 +117,7 @@ func (n *Node) services() *frontend.Services {
 		Control:      control,
 		Stream:       streamService{logs, n.ingest.Publisher()},
 		Subscription: subscriptionService{subscriptions, consumers},
-		Cluster:      clusterapi.New(n.cfg, n.groups, n.reader, n.surveyor, n.meter),
+		Cluster:      clusterapi.New(n.cfg, n.groups, n.reader, n.surveyor, n.meter, n.gate, n.upgrader),
 		OverQuota:    n.intake.Refusal,
 		Failures:     n.failures,
 		Unready:      n.unready,

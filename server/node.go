@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"crypto/ed25519"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -17,10 +18,12 @@ import (
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/fault"
 	"github.com/sealane/sealane/server/internal/admin/destinationapi"
+	"github.com/sealane/sealane/server/internal/admission"
 	"github.com/sealane/sealane/server/internal/auth"
 	"github.com/sealane/sealane/server/internal/autobackup"
 	"github.com/sealane/sealane/server/internal/cleanup"
 	"github.com/sealane/sealane/server/internal/cluster"
+	"github.com/sealane/sealane/server/internal/config"
 	"github.com/sealane/sealane/server/internal/controller"
 	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/destinations"
@@ -30,7 +33,6 @@ import (
 	"github.com/sealane/sealane/server/internal/ingest"
 	"github.com/sealane/sealane/server/internal/metrics"
 	"github.com/sealane/sealane/server/internal/outbound"
-	"github.com/sealane/sealane/server/internal/peerapi"
 	"github.com/sealane/sealane/server/internal/peers"
 	"github.com/sealane/sealane/server/internal/process"
 	"github.com/sealane/sealane/server/internal/quota"
@@ -63,6 +65,10 @@ type Node struct {
 	security *auth.Security
 	bound    *frontend.Listeners
 
+	memberKey ed25519.PrivateKey
+	keeper    *admission.Keeper // nil without credentials-dir
+	gate      *admission.Gate
+
 	peers       *peers.Peers
 	groups      *group.Set
 	definitions *definitions.Cache
@@ -92,6 +98,7 @@ type Node struct {
 // Open starts a node. It opens the store, joins or founds its cluster, starts its replicas and opens its listeners. It
 // returns once it knows a leader of every shard. On error nothing is left running.
 func Open(ctx context.Context, cfg Config, log *slog.Logger) (*Node, error) {
+	cfg = config.WithCredentials(cfg)
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
@@ -124,20 +131,19 @@ func (n *Node) open(ctx context.Context) error {
 	}
 	n.space = disk.NewMonitor(n.proc, n.store)
 	n.space.Watch(n.proc.Running)
-	var err error
-	if n.security, err = auth.Open(n.cfg); err != nil {
+	if err := n.openCredentials(); err != nil {
 		return err
 	}
+	var err error
 	if n.bound, err = frontend.Listen(ctx, n.cfg, n.log); err != nil {
 		return err
 	}
 	n.assemble()
 	n.frontend = frontend.Start(n.proc, n.security, n.metrics, n.bound)
-	service := peerapi.New(n.proc, n.space, n.peers, n.groups, n.reader, n.member, n.upgrader, n.intake)
-	service.Outbound = n.outbound
-	if err := n.peers.Listen(ctx, n.security.Peers(), service); err != nil {
+	if err := n.listenToPeers(ctx); err != nil {
 		return err
 	}
+	n.followCredentials() // the start may wait for a corrected file
 	if n.member.Alone() {
 		bounded, cancel := context.WithTimeout(ctx, startTimeout)
 		defer cancel()
@@ -146,9 +152,8 @@ func (n *Node) open(ctx context.Context) error {
 	if err := n.member.OpenControl(ctx); err != nil {
 		return err
 	}
-	n.proc.Background.Go(func() { n.security.FollowFiles(n.proc.Running, n.log) })
 	n.proc.Background.Go(func() {
-		n.peers.Greet(n.proc.Running, peers.Observer{Leads: n.groups.NoteLeader, RoundDone: n.member.CompareClocks})
+		n.peers.Greet(n.proc.Running, peers.Observer{Leads: n.groups.NoteLeader, RoundDone: n.afterGreetings})
 	})
 	n.watchSelf()
 	n.proc.Background.Go(func() { n.member.Follow(n.proc.Running) })

@@ -24,6 +24,10 @@ const (
 	NoRoom       Code = "NO_ROOM"       // a replica refuses entries for now
 	Damaged      Code = "DAMAGED"       // a replica has met a damaged file
 	Refilling    Code = "REFILLING"     // a replica has set damaged files aside, and the others are refilling it
+	NotMember    Code = "NOT_MEMBER"    // the other end has a cluster key, and has not proved a membership
+	NoCommonKey  Code = "NO_COMMON_KEY" // the other end has proved neither a membership nor a cluster key
+	WrongKey     Code = "WRONG_KEY"     // the caller has another member key than it has registered
+	Removed      Code = "REMOVED"       // the ID is that of a replica that was removed from the cluster
 )
 
 // Cause is a code with the IDs that it is about.

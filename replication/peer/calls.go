@@ -25,6 +25,7 @@ func (c *calls) Invoke(ctx context.Context, method string, request, answer any, 
 	options = append(options[:len(options):len(options)], grpc.Header(&header))
 	err := c.l.cc.Invoke(metadata.AppendToOutgoingContext(ctx, pairs...), method, request, answer, options...)
 	if err != nil && len(header.Get(identityKey)) == 0 {
+		c.l.proveAgain(err)
 		return err // nobody answered, or it was refused
 	}
 	if wrong := c.answered(header); wrong != nil {

@@ -9,6 +9,7 @@
 //
 //   - A frame for replica n2@x is never handed to the Raft of a process whose replica id is n2@y: the sender compares the id the other side
 //     showed when the stream was opened, and the receiver compares the target in each frame.
+//   - Options.Authorize sees every call of either direction before any byte of it is sent or handled.
 //   - Heartbeats take Raft's main loop like any other append (hashicorp/raft#695).
 //   - A group that does not take its messages holds up neither the receiving goroutine nor any other group; what overflows is answered with
 //     an error and counted.

@@ -56,6 +56,7 @@ func newLink(n *Network, node string, stats *counters) (*link, error) {
 	var err error
 	l.cc, err = grpc.NewClient("passthrough:///"+node,
 		grpc.WithTransportCredentials(hostCredentials{secure.Clone()}), grpc.WithContextDialer(l.dial),
+		grpc.WithPerRPCCredentials(outgoingCheck{l}),
 		grpc.WithDisableRetry(), grpc.WithDisableServiceConfig(), grpc.WithIdleTimeout(0), grpc.WithNoProxy(),
 		grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: n.patience(dialTimeout),
 			Backoff: backoff.Config{BaseDelay: reconnectFirst, Multiplier: 1.6, Jitter: 0.2, MaxDelay: reconnectLast}}),

@@ -27,6 +27,7 @@ type Network struct {
 	links    map[string]*link
 	groups   map[uint32]*Transport
 	counters map[string]*counters
+	streams  map[*Call]struct{} // the incoming ones
 }
 
 // New serves the peer port at once. The groups follow: see Transport.
@@ -38,6 +39,7 @@ func New(o Options) (*Network, error) {
 	n := &Network{
 		opts: o, codec: newCodec(), began: time.Now(), served: make(chan error, 1),
 		links: map[string]*link{}, groups: map[uint32]*Transport{}, counters: map[string]*counters{},
+		streams: map[*Call]struct{}{},
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	credentials := o.Credentials

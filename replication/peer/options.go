@@ -40,6 +40,9 @@ type Options struct {
 	Register func(grpc.ServiceRegistrar)
 	// ServerOptions are further options of the peer server. Chained interceptors see only the calls that were admitted.
 	ServerOptions []grpc.ServerOption
+	// Authorize may refuse a call by its connection, before this node sends or reveals anything. A caller receives the
+	// reason. It is called for every call, and must not wait for other nodes. The default allows all.
+	Authorize func(Call) error
 	// Admit may refuse a process of another node, in both directions; that process receives the reason. It is called
 	// for every call, so it may block only for a new process. The default admits all.
 	Admit func(Peer) error
@@ -88,6 +91,9 @@ func (o Options) withDefaults() Options {
 	o.ElectionTimeout = cmp.Or(o.ElectionTimeout, replication.DefaultElectionTimeout)
 	if o.Dial == nil {
 		o.Dial = newDialer().dial
+	}
+	if o.Authorize == nil {
+		o.Authorize = func(Call) error { return nil }
 	}
 	if o.Refused == nil {
 		o.Refused = func(string) {}

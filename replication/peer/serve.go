@@ -38,9 +38,12 @@ func serveSnapshot(server any, s grpc.ServerStream) error {
 }
 
 // admit checks who calls.
-func (n *Network) admit(ctx context.Context) (Peer, error) {
+func (n *Network) admit(ctx context.Context, method string) (Peer, error) {
 	md, _ := metadata.FromIncomingContext(ctx)
 	p, to, err := identityFrom(md)
+	if err == nil {
+		err = n.opts.Authorize(incomingCall(ctx, method, p)) // first, since the other refusals name this node
+	}
 	switch {
 	case err != nil:
 	case to != "" && to != n.opts.Node:
@@ -55,8 +58,8 @@ func (n *Network) admit(ctx context.Context) (Peer, error) {
 	return p, nil
 }
 
-func (n *Network) receiveUnary(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
-	p, err := n.admit(ctx)
+func (n *Network) receiveUnary(ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+	p, err := n.admit(ctx, info.FullMethod)
 	if err != nil {
 		return nil, err
 	}
@@ -67,11 +70,12 @@ func (n *Network) receiveUnary(ctx context.Context, request any, _ *grpc.UnarySe
 	return handler(context.WithValue(ctx, peerKey{}, p), request)
 }
 
-func (n *Network) receiveStream(server any, s grpc.ServerStream, _ *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-	p, err := n.admit(s.Context())
+func (n *Network) receiveStream(server any, s grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+	p, err := n.admit(s.Context(), info.FullMethod)
 	if err != nil {
 		return err
 	}
+	defer n.track(incomingCall(s.Context(), info.FullMethod, p))()
 	pairs := n.metadataTo("")
 	if err := s.SendHeader(metadata.Pairs(pairs...)); err != nil { // at once: the caller waits to learn who answers
 		return err

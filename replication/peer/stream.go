@@ -82,6 +82,7 @@ func (s *stream) run() {
 				s.l.n.opts.Logger.Warn("a node refuses this one, or this one it", "node", s.l.node, "error", err)
 			}
 			s.l.elsewhere(err)
+			s.l.proveAgain(err)
 		} else {
 			s.l.stats.failed(err)
 		}

@@ -33,9 +33,11 @@ type Paths struct {
 
 // Files are the certificates of a node.
 type Files struct {
-	set  *files.Set
-	host string
-	now  atomic.Pointer[loaded]
+	set    *files.Set
+	host   string
+	now    atomic.Pointer[loaded]
+	newest atomic.Pointer[loaded] // now, or files that were refused
+	others atomic.Pointer[func() map[string]Authorities]
 
 	refused string // why the newest contents are not in use; they may become valid later
 }
@@ -53,6 +55,7 @@ func Load(p Paths) (*Files, error) {
 		return nil, err
 	}
 	f.now.Store(l)
+	f.newest.Store(l)
 	return f, nil
 }
 
@@ -69,6 +72,10 @@ func (f *Files) Refresh() (changed bool, err error) {
 	l, err := parse(b)
 	if err == nil {
 		err = l.follows(f.now.Load(), f.host, time.Now())
+	}
+	if err == nil {
+		f.newest.Store(l)
+		err = f.fitsOthers(l, time.Now())
 	}
 	if err != nil {
 		if !changed && f.refused == err.Error() {

@@ -12,6 +12,7 @@ type loaded struct {
 	own            tls.Certificate
 	nodes, clients *x509.CertPool
 	from, to       time.Time // the result of Span
+	authorities    Authorities
 }
 
 // parse decodes the contents of the files, in the order of Paths. Other nodes must accept the certificate at some time.
@@ -23,6 +24,7 @@ func parse(b [][]byte) (l *loaded, err error) {
 	if l.nodes, err = pool("tls-ca", b[2]); err != nil {
 		return nil, err
 	}
+	l.authorities = authoritiesOf(l.own.Certificate, b[2])
 	l.clients = l.nodes
 	if b[3] != nil { // an empty file is one that is being written
 		if l.clients, err = pool("client-ca", b[3]); err != nil {

@@ -12,18 +12,25 @@ import (
 
 // Peers returns the mutual TLS credentials for connections between nodes.
 func (f *Files) Peers() credentials.TransportCredentials {
-	return &transport{
-		client: func() *tls.Config {
-			l := f.now.Load()
-			return &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{l.own}, RootCAs: l.nodes}
-		},
-		server: func() *tls.Config {
-			l := f.now.Load()
-			return &tls.Config{
-				MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{l.own}, ClientCAs: l.nodes, ClientAuth: tls.RequireAndVerifyClientCert,
-				SessionTicketsDisabled: true, VerifyConnection: func(s tls.ConnectionState) error { return isNode(s.PeerCertificates, l.nodes) },
-			}
-		},
+	return &transport{client: f.PeerClient, server: f.PeerServer}
+}
+
+// PeerClient returns the configuration for one connection to another node.
+func (f *Files) PeerClient() *tls.Config {
+	l := f.now.Load()
+	return &tls.Config{
+		MinVersion: tls.VersionTLS13, RootCAs: l.nodes,
+		// Sent even to a node that asks for another authority, so that its refusal names that cause.
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &l.own, nil },
+	}
+}
+
+// PeerServer returns the configuration for one connection from another node.
+func (f *Files) PeerServer() *tls.Config {
+	l := f.now.Load()
+	return &tls.Config{
+		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{l.own}, ClientCAs: l.nodes, ClientAuth: tls.RequireAndVerifyClientCert,
+		SessionTicketsDisabled: true, VerifyConnection: func(s tls.ConnectionState) error { return isNode(s.PeerCertificates, l.nodes) },
 	}
 }
 

@@ -62,6 +62,10 @@ func DecodeCatalog(b []byte) (catalog.Command, error) {
 		return &catalog.ChangePlacement{
 			Group: v.Group, ExpectVersion: v.ExpectVersion, Replica: v.Replica, State: catalog.ReplicaState(v.State),
 		}, known(v, v.State)
+	case *logv1.CatalogCommand_Invite:
+		return &catalog.Invite{Node: k.Invite.Node, Token: k.Invite.Token}, known(k.Invite)
+	case *logv1.CatalogCommand_Redeem:
+		return &catalog.Redeem{Token: k.Redeem.Token, Member: k.Redeem.Member}, known(k.Redeem)
 	case *logv1.CatalogCommand_PreferLeader:
 		v := k.PreferLeader
 		return &catalog.PreferLeader{Group: v.Group, ExpectVersion: v.ExpectVersion, Node: v.Node}, known(v)

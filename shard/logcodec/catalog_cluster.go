@@ -30,6 +30,10 @@ func clusterToLog(m *logv1.CatalogCommand, c catalog.Command) bool {
 		m.Kind = &logv1.CatalogCommand_SetClockBack{SetClockBack: &logv1.SetClockBack{Order: c.Order, To: int64(c.To)}}
 	case *catalog.OpenFeatures:
 		m.Kind = &logv1.CatalogCommand_OpenFeatures{OpenFeatures: &logv1.OpenFeatures{Version: c.Version}}
+	case *catalog.Invite:
+		m.Kind = &logv1.CatalogCommand_Invite{Invite: &logv1.Invite{Node: c.Node, Token: c.Token}}
+	case *catalog.Redeem:
+		m.Kind = &logv1.CatalogCommand_Redeem{Redeem: &logv1.Redeem{Token: c.Token, Member: c.Member}}
 	default:
 		return false
 	}
@@ -59,13 +63,13 @@ func foundFromLog(m *logv1.FoundCluster) (*catalog.FoundCluster, error) {
 func nodeToLog(n *catalog.Node) *logv1.ClusterNode {
 	return &logv1.ClusterNode{
 		Id: n.ID, Replica: n.Replica, PeerAddress: n.PeerAddress, GrpcAddress: n.GRPCAddress, HttpAddress: n.HTTPAddress, Version: n.Version,
-		Boot: n.Boot, LogVersion: n.LogVersion, Zone: n.Zone,
+		Boot: n.Boot, LogVersion: n.LogVersion, Zone: n.Zone, Key: n.Key,
 	}
 }
 
 func nodeFromLog(m *logv1.ClusterNode) (catalog.Node, error) {
 	return catalog.Node{
 		ID: m.GetId(), Replica: m.GetReplica(), PeerAddress: m.GetPeerAddress(), GRPCAddress: m.GetGrpcAddress(), HTTPAddress: m.GetHttpAddress(),
-		Version: m.GetVersion(), Boot: m.GetBoot(), LogVersion: m.GetLogVersion(), Zone: m.GetZone(),
+		Version: m.GetVersion(), Boot: m.GetBoot(), LogVersion: m.GetLogVersion(), Zone: m.GetZone(), Key: m.GetKey(),
 	}, known(m)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -37,10 +38,16 @@ func (mb *Member) founders(ctx context.Context) ([]string, error) {
 		return nil, nil
 	case (mb.cfg.Join == "" || config.JoinsItself(mb.cfg) != "") && mb.proc.Incarnation.Load() != 0:
 		return nil, nil // it joined a cluster and stopped before it received anything, so it must not found another
-	case mb.cfg.Join != "":
-		return nil, mb.join(ctx)
-	case len(mb.cfg.InitialCluster) == 0:
+	case mb.cfg.Join == "" && len(mb.cfg.InitialCluster) == 0:
 		return []string{mb.proc.Replica}, nil
+	}
+	if mb.cfg.Join != "" || len(mb.cfg.InitialCluster) > 1 {
+		if err := mb.awaitCertificate(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if mb.cfg.Join != "" {
+		return nil, mb.join(ctx)
 	}
 	all, err := mb.meet(ctx)
 	if err != nil || all == nil {
@@ -63,8 +70,8 @@ func (mb *Member) meet(ctx context.Context) ([]string, error) {
 	mb.metBoots = map[string]uint64{}
 	complain := time.Now().Add(complainEvery)
 	for {
-		var missing []string
-		var refused error // the round continues, so that every node learns this one's settings
+		missing := map[string]string{} // with the reasons
+		var refused error              // the round continues, so that every node learns this one's settings
 		for node := range addresses {
 			if met[node] != "" {
 				continue
@@ -78,7 +85,7 @@ func (mb *Member) meet(ctx context.Context) ([]string, error) {
 			case errors.Is(err, apierr.ErrAlreadyFounded) || errors.Is(err, apierr.ErrDirectoryLost) || errors.Is(err, apierr.ErrRemoved) || errors.Is(err, apierr.ErrFoundersDiffer):
 				refused = err
 			default:
-				missing = append(missing, node)
+				missing[node] = explain(err)
 			}
 		}
 		if refused == nil {
@@ -92,8 +99,9 @@ func (mb *Member) meet(ctx context.Context) ([]string, error) {
 			break
 		}
 		if time.Now().After(complain) {
-			slices.Sort(missing)
-			mb.log.Info("waiting for the other nodes of the initial cluster", "missing", strings.Join(missing, ","))
+			for _, node := range slices.Sorted(maps.Keys(missing)) {
+				mb.log.Info("waiting for the other nodes of the initial cluster", "missing", node, "why", missing[node])
+			}
 			if err := mb.disowned(ctx); err != nil {
 				return nil, err
 			}
@@ -199,7 +207,7 @@ func (mb *Member) foundCluster(ctx context.Context) error {
 		f := catalog.Node{ID: node, Replica: replica, PeerAddress: addresses[node], Boot: mb.metBoots[node]}
 		if node == mb.cfg.NodeID {
 			f = mb.info()
-			f.Zone = "" // another founder may run a release that cannot read it
+			f.Zone, f.Key = "", "" // another founder may run a release that cannot read them
 		}
 		cmd.Founders = append(cmd.Founders, f)
 	}

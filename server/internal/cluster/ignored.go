@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/server/internal/config"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/wait"
@@ -92,7 +93,7 @@ func (mb *Member) strangers() []string {
 }
 
 func (mb *Member) ignoredZone() string {
-	if mb.cfg.Zone == "" || time.Since(mb.proc.Started) < zoneGrace || mb.recordsZones() {
+	if mb.cfg.Zone == "" || time.Since(mb.proc.Started) < zoneGrace || mb.records(rules.Zones) {
 		return ""
 	}
 	return "zone is ignored until the cluster's upgrade is done; `sealane cluster status` says what that waits for"

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/sealane/sealane/internal/cause"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/config"
 	"github.com/sealane/sealane/server/internal/peers"
@@ -59,6 +60,12 @@ func (mb *Member) join(ctx context.Context) error {
 // judge explains why the node at the join address did not admit this one, and reports whether the address looks like a
 // mistake.
 func (mb *Member) judge(ctx context.Context, err error) (why string, hopeless bool) {
+	switch cause.Of(err).Code {
+	case cause.NoCommonKey: // a file can be corrected, but a missing setting or invitation cannot
+		return explain(err), mb.cfg.ClusterKey == "" || mb.cfg.CredentialsDir != ""
+	case cause.NotMember, cause.WrongKey:
+		return explain(err), true
+	}
 	switch status.Code(err) {
 	case codes.Unimplemented, codes.Unauthenticated, codes.PermissionDenied:
 		return "what answers there is no peer port; it may be the port for clients. Give the peer-addr of a member", true
@@ -75,7 +82,7 @@ func (mb *Member) judge(ctx context.Context, err error) (why string, hopeless bo
 	case speaks != "":
 		return "what answers there speaks " + speaks + " and not the protocol between nodes. Give the peer-addr of a member", true
 	}
-	return status.Convert(err).Message(), false
+	return explain(err), false
 }
 
 // probeWait bounds the probe for the protocol of a port.

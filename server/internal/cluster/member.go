@@ -34,6 +34,11 @@ type Member struct {
 	controller *controller.Controller
 	addresses  ClientAddresses
 
+	// Key is this node's public member key. CheckCertificate says why the others could not call this node. Both are set
+	// before OpenControl.
+	Key              string
+	CheckCertificate func() error
+
 	founding    []string          // replica ids of the founders; nil unless this start founds a cluster
 	metBoots    map[string]uint64 // boot ids of the other founders, by node
 	registering sync.Once
@@ -53,7 +58,7 @@ func NewMember(
 ) *Member {
 	return &Member{
 		cfg: proc.Config, log: proc.Log, proc: proc, store: store, peers: others, groups: groups,
-		installer: installer, controller: ctl, addresses: addresses,
+		installer: installer, controller: ctl, addresses: addresses, CheckCertificate: func() error { return nil },
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/cause"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/config"
@@ -29,27 +30,30 @@ import (
 func (mb *Member) info() catalog.Node {
 	return catalog.Node{
 		ID: mb.cfg.NodeID, Replica: mb.proc.Replica, PeerAddress: mb.peers.Address(), Version: mb.proc.Version, Boot: mb.proc.Boot, LogVersion: logcodec.Version,
-		GRPCAddress: mb.addresses.GRPC, HTTPAddress: mb.addresses.HTTP, Zone: mb.cfg.Zone,
+		GRPCAddress: mb.addresses.GRPC, HTTPAddress: mb.addresses.HTTP, Zone: mb.cfg.Zone, Key: mb.Key,
 	}
 }
 
-// recordsZones reports whether the control group is known to have reached the apply version that records zones.
-func (mb *Member) recordsZones() bool {
+// records reports whether the control group is known to follow a rule.
+func (mb *Member) records(rule rules.Rule) bool {
 	cluster, _, err := catalog.GetCluster(mb.groups.Control.State)
-	return err == nil && rules.Version(cluster.ApplyVersion).Has(rules.Zones)
+	return err == nil && rules.Version(cluster.ApplyVersion).Has(rule)
 }
 
-// Register records a node's process in the control group. It leaves out the zone while a member may be unable to read
-// it. The node then registers again after the upgrade.
+// Register records a node's process in the control group. It leaves out the zone and the key while a member may be
+// unable to read them. The node then registers again after the upgrade.
 func (mb *Member) Register(ctx context.Context, node catalog.Node) error {
-	if node.Zone != "" && !mb.recordsZones() {
+	if !mb.records(rules.Zones) {
 		// If the local state were only behind, the command would erase a recorded zone.
 		if err := mb.groups.Control.Refresh(ctx); err != nil {
 			return err
 		}
-		if !mb.recordsZones() {
-			node.Zone = ""
-		}
+	}
+	if !mb.records(rules.Zones) {
+		node.Zone = ""
+	}
+	if !mb.records(rules.MemberKeys) {
+		node.Key = ""
 	}
 	_, err := mb.groups.Control.Do(ctx, &catalog.RegisterNode{Node: node})
 	return err
@@ -98,7 +102,8 @@ func (mb *Member) keepRegistered(ctx context.Context) {
 // upToDate reports whether registering again would leave this node's record as it is.
 func (mb *Member) upToDate(have, self *catalog.Node) bool {
 	return have.Boot == self.Boot && have.PeerAddress == self.PeerAddress && have.GRPCAddress == self.GRPCAddress &&
-		have.HTTPAddress == self.HTTPAddress && (have.Zone == self.Zone || !mb.recordsZones())
+		have.HTTPAddress == self.HTTPAddress && (have.Zone == self.Zone || !mb.records(rules.Zones)) &&
+		(have.Key == self.Key || !mb.records(rules.MemberKeys))
 }
 
 // announce registers this process with the control group's leader, or through another node if no leader is known or
@@ -120,8 +125,8 @@ func (mb *Member) announce(ctx context.Context, self catalog.Node) error {
 		if err == nil || ctx.Err() != nil {
 			return nil
 		}
-		if outdated := mb.peers.Outdated(node, err); outdated != nil {
-			return outdated
+		if expelled := mb.peers.Expelled(node, err); expelled != nil {
+			return expelled
 		}
 		if verdict := mb.refusal(err); verdict != nil {
 			return fmt.Errorf("%w (as %s says)", verdict, nameOf(node, mb.cfg.Join))
@@ -158,6 +163,12 @@ func (mb *Member) registerThrough(ctx context.Context, node string) error {
 			return fmt.Errorf("%w: process %016x", apierr.ErrTwoProcesses, recorded.GetBoot())
 		}
 	}
+	if slices.ContainsFunc(answer.GetNodes(), func(n *peerv1.NodeInfo) bool { return n.GetKey() != "" }) {
+		// From the mark on, this node demands proofs, although it has no state yet.
+		if err := mb.store.MarkFormat(uint32(rules.MemberKeys)); err != nil {
+			return err
+		}
+	}
 	if err := mb.store.SetNode(mb.cfg.NodeID, answer.GetIncarnation()); err != nil {
 		return err
 	}
@@ -171,6 +182,9 @@ func (mb *Member) registerThrough(ctx context.Context, node string) error {
 func (mb *Member) refusal(err error) error {
 	if errors.Is(err, apierr.ErrTwoProcesses) {
 		return err
+	}
+	if cause.Of(err).Code == cause.Removed {
+		return fmt.Errorf("%w: %s", apierr.ErrRemoved, mb.proc.Replica)
 	}
 	st := status.Convert(err)
 	switch apierr.ReasonOf(st) {
@@ -211,6 +225,9 @@ func (mb *Member) hello(ctx context.Context, node string, within time.Duration, 
 	ctx, cancel := context.WithTimeout(ctx, config.Patience(mb.cfg, within))
 	defer cancel()
 	greeting, err := mb.peers.Hello(ctx, node, m)
+	if cause.Of(err).Code == cause.Removed {
+		return nil, fmt.Errorf("%w: node %s says so", apierr.ErrRemoved, node)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -233,13 +250,13 @@ func (mb *Member) hello(ctx context.Context, node string, within time.Duration, 
 func NodeFromPeer(m *peerv1.NodeInfo) catalog.Node {
 	return catalog.Node{
 		ID: m.GetId(), Replica: m.GetReplica(), PeerAddress: m.GetPeerAddress(), GRPCAddress: m.GetGrpcAddress(), HTTPAddress: m.GetHttpAddress(),
-		Version: m.GetVersion(), Boot: m.GetBoot(), LogVersion: m.GetLogVersion(), Zone: m.GetZone(),
+		Version: m.GetVersion(), Boot: m.GetBoot(), LogVersion: m.GetLogVersion(), Zone: m.GetZone(), Key: m.GetKey(),
 	}
 }
 
 func NodeToPeer(n *catalog.Node) *peerv1.NodeInfo {
 	return &peerv1.NodeInfo{
 		Id: n.ID, Replica: n.Replica, PeerAddress: n.PeerAddress, GrpcAddress: n.GRPCAddress, HttpAddress: n.HTTPAddress, Version: n.Version,
-		Boot: n.Boot, LogVersion: n.LogVersion, Zone: n.Zone,
+		Boot: n.Boot, LogVersion: n.LogVersion, Zone: n.Zone, Key: n.Key,
 	}
 }

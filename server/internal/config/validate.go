@@ -20,6 +20,7 @@ import (
 // Validate returns every problem at once, each naming its key, or nil.
 func (c Config) Validate() error {
 	var v configProblems
+	c = WithCredentials(c)
 	v.check(c.NodeID != JoinName, "node-id", fmt.Sprintf("must not be %q, which stands for a node that is not known yet", JoinName))
 	v.check(ValidNodeID(c.NodeID), "node-id", "must be 1 to 63 of a-z, 0-9, '.', '_' and '-', beginning with a letter or digit")
 	v.check(c.Zone == "" || ValidNodeID(c.Zone), "zone",
@@ -140,6 +141,7 @@ func PeerAddressProblem(address string, secure bool) string {
 const maxInitialNodes = 64
 
 func (c Config) validatePeers(v *configProblems) {
+	c.validateCredentials(v)
 	secure := c.TLSCert != "" || c.TLSKey != "" || c.TLSCA != ""
 	if secure {
 		v.check(c.TLSCert != "" && c.TLSKey != "" && c.TLSCA != "", "tls-cert", "goes together with tls-key and tls-ca: all three or none")

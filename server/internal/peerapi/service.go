@@ -13,6 +13,8 @@ import (
 	"github.com/sealane/sealane/internal/cause"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/replication/peer"
+	"github.com/sealane/sealane/server/certificate"
+	"github.com/sealane/sealane/server/internal/admission"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/cluster"
 	"github.com/sealane/sealane/server/internal/config"
@@ -42,7 +44,10 @@ type Service struct {
 	intake   *quota.Intake
 
 	// Outbound tries receivers for other nodes. It is nil where a test replaces the carrier.
-	Outbound *outbound.Carrier
+	Outbound     *outbound.Carrier
+	Gate         *admission.Gate
+	Keeper       *admission.Keeper  // nil without credentials-dir
+	Certificates *certificate.Files // nil without TLS
 }
 
 // New returns the service.
@@ -57,7 +62,7 @@ func New(
 	}
 }
 
-// Hello identifies this node. It answers non-members too, since founding and joining begin with it.
+// Hello identifies this node. It answers those who may become members too, since founding and joining begin with it.
 func (s *Service) Hello(ctx context.Context, m *peerv1.HelloRequest) (*peerv1.HelloResponse, error) {
 	if m.GetConfirm() {
 		if s.groups.Control.Ref.Quarantined() {
@@ -74,6 +79,10 @@ func (s *Service) Hello(ctx context.Context, m *peerv1.HelloRequest) (*peerv1.He
 	}
 	out.Draining = s.proc.Draining.Load() || s.peers.Vitals().GetUnfit() != "" // a controller of release 0.9 reads no vitals
 	out.BackupSchedule, out.Scrubbed = s.proc.BackupSchedule.Load(), s.proc.Scrubbed.Load()
+	if s.Certificates != nil {
+		a := s.Certificates.Authorities()
+		out.Authorities = &peerv1.Authorities{Issuers: a.Issuers, Trusted: a.Trusted}
+	}
 	if from, ok := peer.From(ctx); ok {
 		if from.Incarnation != 0 {
 			out.Vitals, out.RefusedBy = s.peers.Vitals(), s.peers.RefusedBy()
@@ -154,8 +163,12 @@ func (s *Service) Register(ctx context.Context, m *peerv1.RegisterRequest) (*pee
 	if err := s.upgrader.CheckJoin(from); err != nil {
 		return nil, apierr.Response(err)
 	}
-	s.hearsWhere(from, m.GetNode().GetPeerAddress())
-	if err := s.member.Register(ctx, cluster.NodeFromPeer(m.GetNode())); err != nil {
+	node := cluster.NodeFromPeer(m.GetNode())
+	if err := s.Gate.CheckRegistration(ctx, &node); err != nil {
+		return nil, err
+	}
+	s.hearsWhere(from, node.PeerAddress)
+	if err := s.member.Register(ctx, node); err != nil {
 		return nil, apierr.Response(err)
 	}
 	nodes, err := catalog.Nodes(s.groups.ControlState())

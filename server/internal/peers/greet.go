@@ -72,6 +72,9 @@ func (p *Peers) greetAll(ctx context.Context, o Observer) {
 	wg.Wait()
 	o.RoundDone(others)
 	p.forgetRemoved()
+	if p.Network != nil {
+		p.Network.Recheck()
+	}
 }
 
 func (p *Peers) greet(ctx context.Context, node string, o Observer) {
@@ -88,8 +91,8 @@ func (p *Peers) greet(ctx context.Context, node string, o Observer) {
 	p.noteReach(node, err)
 	p.noteContact(node, g.Answer.GetReplica())
 	p.NoteDisk(node, g.Answer.GetDiskLevel())
-	if outdated := p.Outdated(node, err); outdated != nil {
-		p.proc.Fail(outdated)
+	if expelled := p.Expelled(node, err); expelled != nil {
+		p.proc.Fail(expelled)
 	}
 	if err != nil {
 		return // the age of its last greeting shows the failure

@@ -80,8 +80,15 @@ func New(proc *process.Process, store *storage.Store) *Peers {
 	return p
 }
 
+// Gate secures the peer port.
+type Gate interface {
+	// Credentials is nil without TLS.
+	Credentials() credentials.TransportCredentials
+	Authorize(peer.Call) error
+}
+
 // Listen binds the peer port and starts the transport.
-func (p *Peers) Listen(ctx context.Context, creds credentials.TransportCredentials, service peerv1.PeerServiceServer) error {
+func (p *Peers) Listen(ctx context.Context, gate Gate, service peerv1.PeerServiceServer) error {
 	if p.cfg.PeerAddr == "" {
 		return nil
 	}
@@ -94,7 +101,8 @@ func (p *Peers) Listen(ctx context.Context, creds credentials.TransportCredentia
 	p.listener = listener
 	p.Network, err = peer.New(peer.Options{
 		Node: p.cfg.NodeID, Replica: p.proc.Replica, Boot: p.proc.Boot, Incarnation: p.proc.Incarnation.Load, Listener: listener,
-		Dial: fault.Dial(p.cfg.Seams.Dial), Resolve: p.resolve, Credentials: creds, Logger: p.log, Admit: p.admitPeer,
+		Dial: fault.Dial(p.cfg.Seams.Dial), Resolve: p.resolve, Logger: p.log,
+		Credentials: gate.Credentials(), Authorize: gate.Authorize, Admit: p.admitPeer,
 		ApplyVersions: p.applyVersions, ElectionTimeout: p.cfg.ElectionTimeout, Refused: p.noteRefusal,
 		ServerOptions: pool.ServerOptions(),
 		Register:      func(r grpc.ServiceRegistrar) { peerv1.RegisterPeerServiceServer(r, service) },

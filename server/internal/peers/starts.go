@@ -91,11 +91,16 @@ func (p *Peers) admitPeer(from peer.Peer) error {
 	return nil
 }
 
-// Outdated returns the error with which this process must stop if another node refused it as outdated. The start is
-// uncounted, so that the next one is refused too. The replica ID is checked because this node's own refusal of the
-// other node has the same cause.
-func (p *Peers) Outdated(node string, err error) error {
-	if why := cause.Of(err); why.Code != cause.Outdated || !slices.Contains(why.IDs, p.proc.Replica) {
+// Expelled returns the error with which this process must stop if another node refused it as removed or outdated. An
+// outdated start is uncounted, so that the next one is refused too. The replica ID is checked because this node's own
+// refusal of the other node has the same cause.
+func (p *Peers) Expelled(node string, err error) error {
+	switch why := cause.Of(err); {
+	case !slices.Contains(why.IDs, p.proc.Replica):
+		return nil
+	case why.Code == cause.Removed:
+		return fmt.Errorf("%w: node %s says so", apierr.ErrRemoved, node)
+	case why.Code != cause.Outdated:
 		return nil
 	}
 	return errors.Join(fmt.Errorf("%w: node %s says so; %s", apierr.ErrTwoProcesses, node, LostAdvice(p.cfg.NodeID)), p.store.SetNote(ownStart, bootid.Start(p.proc.Boot)-1))

@@ -30,6 +30,7 @@ type notification struct {
 	Detail          string            `json:"detail,omitempty"`
 	Merged          uint64            `json:"merged,omitempty"`
 	Messages        *failedMessages   `json:"messages,omitempty"`
+	Node            string            `json:"node,omitempty"`
 	Findings        []notifiedFinding `json:"findings,omitempty"`
 }
 

@@ -105,6 +105,116 @@ func (x *GetClusterResponse) GetCluster() *Cluster {
 	return nil
 }
 
+// Invites a node.
+type CreateInvitationRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID that the new node gets. No member may have it.
+	NodeId string `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	// Why, for the audit log; up to 256 bytes, and may be empty.
+	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CreateInvitationRequest) Reset() {
+	*x = CreateInvitationRequest{}
+	mi := &file_sealane_v1_cluster_calls_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CreateInvitationRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CreateInvitationRequest) ProtoMessage() {}
+
+func (x *CreateInvitationRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_cluster_calls_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CreateInvitationRequest.ProtoReflect.Descriptor instead.
+func (*CreateInvitationRequest) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_cluster_calls_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *CreateInvitationRequest) GetNodeId() string {
+	if x != nil {
+		return x.NodeId
+	}
+	return ""
+}
+
+func (x *CreateInvitationRequest) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+// An invitation.
+type CreateInvitationResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The secret for `sealane init --token-file`. It is not stored, and admits one node.
+	Token string `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	// When the token expires.
+	ExpiresAt     *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CreateInvitationResponse) Reset() {
+	*x = CreateInvitationResponse{}
+	mi := &file_sealane_v1_cluster_calls_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CreateInvitationResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CreateInvitationResponse) ProtoMessage() {}
+
+func (x *CreateInvitationResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_cluster_calls_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CreateInvitationResponse.ProtoReflect.Descriptor instead.
+func (*CreateInvitationResponse) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_cluster_calls_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *CreateInvitationResponse) GetToken() string {
+	if x != nil {
+		return x.Token
+	}
+	return ""
+}
+
+func (x *CreateInvitationResponse) GetExpiresAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ExpiresAt
+	}
+	return nil
+}
+
 // Asks for a state.
 type BackupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -122,7 +232,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_sealane_v1_cluster_calls_proto_msgTypes[2]
+	mi := &file_sealane_v1_cluster_calls_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -134,7 +244,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_cluster_calls_proto_msgTypes[2]
+	mi := &file_sealane_v1_cluster_calls_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -147,7 +257,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_cluster_calls_proto_rawDescGZIP(), []int{2}
+	return file_sealane_v1_cluster_calls_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *BackupRequest) GetShard() uint32 {
@@ -188,7 +298,7 @@ type BackupResponse struct {
 
 func (x *BackupResponse) Reset() {
 	*x = BackupResponse{}
-	mi := &file_sealane_v1_cluster_calls_proto_msgTypes[3]
+	mi := &file_sealane_v1_cluster_calls_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -200,7 +310,7 @@ func (x *BackupResponse) String() string {
 func (*BackupResponse) ProtoMessage() {}
 
 func (x *BackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_cluster_calls_proto_msgTypes[3]
+	mi := &file_sealane_v1_cluster_calls_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -213,7 +323,7 @@ func (x *BackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupResponse.ProtoReflect.Descriptor instead.
 func (*BackupResponse) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_cluster_calls_proto_rawDescGZIP(), []int{3}
+	return file_sealane_v1_cluster_calls_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *BackupResponse) GetPart() isBackupResponse_Part {
@@ -300,7 +410,7 @@ type BackupHeader struct {
 
 func (x *BackupHeader) Reset() {
 	*x = BackupHeader{}
-	mi := &file_sealane_v1_cluster_calls_proto_msgTypes[4]
+	mi := &file_sealane_v1_cluster_calls_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -312,7 +422,7 @@ func (x *BackupHeader) String() string {
 func (*BackupHeader) ProtoMessage() {}
 
 func (x *BackupHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_cluster_calls_proto_msgTypes[4]
+	mi := &file_sealane_v1_cluster_calls_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -325,7 +435,7 @@ func (x *BackupHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupHeader.ProtoReflect.Descriptor instead.
 func (*BackupHeader) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_cluster_calls_proto_rawDescGZIP(), []int{4}
+	return file_sealane_v1_cluster_calls_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *BackupHeader) GetIncarnation() string {
@@ -397,7 +507,7 @@ type GetDiskUsageRequest struct {
 
 func (x *GetDiskUsageRequest) Reset() {
 	*x = GetDiskUsageRequest{}
-	mi := &file_sealane_v1_cluster_calls_proto_msgTypes[5]
+	mi := &file_sealane_v1_cluster_calls_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -409,7 +519,7 @@ func (x *GetDiskUsageRequest) String() string {
 func (*GetDiskUsageRequest) ProtoMessage() {}
 
 func (x *GetDiskUsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_cluster_calls_proto_msgTypes[5]
+	mi := &file_sealane_v1_cluster_calls_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -422,7 +532,7 @@ func (x *GetDiskUsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDiskUsageRequest.ProtoReflect.Descriptor instead.
 func (*GetDiskUsageRequest) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_cluster_calls_proto_rawDescGZIP(), []int{5}
+	return file_sealane_v1_cluster_calls_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GetDiskUsageRequest) GetInNamespace() string {
@@ -454,7 +564,7 @@ type GetDiskUsageResponse struct {
 
 func (x *GetDiskUsageResponse) Reset() {
 	*x = GetDiskUsageResponse{}
-	mi := &file_sealane_v1_cluster_calls_proto_msgTypes[6]
+	mi := &file_sealane_v1_cluster_calls_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -466,7 +576,7 @@ func (x *GetDiskUsageResponse) String() string {
 func (*GetDiskUsageResponse) ProtoMessage() {}
 
 func (x *GetDiskUsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_cluster_calls_proto_msgTypes[6]
+	mi := &file_sealane_v1_cluster_calls_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -479,7 +589,7 @@ func (x *GetDiskUsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDiskUsageResponse.ProtoReflect.Descriptor instead.
 func (*GetDiskUsageResponse) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_cluster_calls_proto_rawDescGZIP(), []int{6}
+	return file_sealane_v1_cluster_calls_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GetDiskUsageResponse) GetNamespaces() []*StoredNamespace {
@@ -511,7 +621,14 @@ const file_sealane_v1_cluster_calls_proto_rawDesc = "" +
 	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/cluster.proto\x1a\x15sealane/v1/disk.proto\"\x13\n" +
 	"\x11GetClusterRequest\"C\n" +
 	"\x12GetClusterResponse\x12-\n" +
-	"\acluster\x18\x01 \x01(\v2\x13.sealane.v1.ClusterR\acluster\"{\n" +
+	"\acluster\x18\x01 \x01(\v2\x13.sealane.v1.ClusterR\acluster\"J\n" +
+	"\x17CreateInvitationRequest\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"k\n" +
+	"\x18CreateInvitationResponse\x12\x14\n" +
+	"\x05token\x18\x01 \x01(\tR\x05token\x129\n" +
+	"\n" +
+	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"{\n" +
 	"\rBackupRequest\x12\x19\n" +
 	"\x05shard\x18\x01 \x01(\rH\x00R\x05shard\x88\x01\x01\x12(\n" +
 	"\x10bytes_per_second\x18\x02 \x01(\x04R\x0ebytesPerSecond\x12\x1b\n" +
@@ -555,31 +672,34 @@ func file_sealane_v1_cluster_calls_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_cluster_calls_proto_rawDescData
 }
 
-var file_sealane_v1_cluster_calls_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_sealane_v1_cluster_calls_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_sealane_v1_cluster_calls_proto_goTypes = []any{
-	(*GetClusterRequest)(nil),     // 0: sealane.v1.GetClusterRequest
-	(*GetClusterResponse)(nil),    // 1: sealane.v1.GetClusterResponse
-	(*BackupRequest)(nil),         // 2: sealane.v1.BackupRequest
-	(*BackupResponse)(nil),        // 3: sealane.v1.BackupResponse
-	(*BackupHeader)(nil),          // 4: sealane.v1.BackupHeader
-	(*GetDiskUsageRequest)(nil),   // 5: sealane.v1.GetDiskUsageRequest
-	(*GetDiskUsageResponse)(nil),  // 6: sealane.v1.GetDiskUsageResponse
-	(*Cluster)(nil),               // 7: sealane.v1.Cluster
-	(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
-	(*StoredNamespace)(nil),       // 9: sealane.v1.StoredNamespace
-	(*StoredObject)(nil),          // 10: sealane.v1.StoredObject
+	(*GetClusterRequest)(nil),        // 0: sealane.v1.GetClusterRequest
+	(*GetClusterResponse)(nil),       // 1: sealane.v1.GetClusterResponse
+	(*CreateInvitationRequest)(nil),  // 2: sealane.v1.CreateInvitationRequest
+	(*CreateInvitationResponse)(nil), // 3: sealane.v1.CreateInvitationResponse
+	(*BackupRequest)(nil),            // 4: sealane.v1.BackupRequest
+	(*BackupResponse)(nil),           // 5: sealane.v1.BackupResponse
+	(*BackupHeader)(nil),             // 6: sealane.v1.BackupHeader
+	(*GetDiskUsageRequest)(nil),      // 7: sealane.v1.GetDiskUsageRequest
+	(*GetDiskUsageResponse)(nil),     // 8: sealane.v1.GetDiskUsageResponse
+	(*Cluster)(nil),                  // 9: sealane.v1.Cluster
+	(*timestamppb.Timestamp)(nil),    // 10: google.protobuf.Timestamp
+	(*StoredNamespace)(nil),          // 11: sealane.v1.StoredNamespace
+	(*StoredObject)(nil),             // 12: sealane.v1.StoredObject
 }
 var file_sealane_v1_cluster_calls_proto_depIdxs = []int32{
-	7,  // 0: sealane.v1.GetClusterResponse.cluster:type_name -> sealane.v1.Cluster
-	4,  // 1: sealane.v1.BackupResponse.header:type_name -> sealane.v1.BackupHeader
-	8,  // 2: sealane.v1.BackupHeader.began:type_name -> google.protobuf.Timestamp
-	9,  // 3: sealane.v1.GetDiskUsageResponse.namespaces:type_name -> sealane.v1.StoredNamespace
-	10, // 4: sealane.v1.GetDiskUsageResponse.objects:type_name -> sealane.v1.StoredObject
-	5,  // [5:5] is the sub-list for method output_type
-	5,  // [5:5] is the sub-list for method input_type
-	5,  // [5:5] is the sub-list for extension type_name
-	5,  // [5:5] is the sub-list for extension extendee
-	0,  // [0:5] is the sub-list for field type_name
+	9,  // 0: sealane.v1.GetClusterResponse.cluster:type_name -> sealane.v1.Cluster
+	10, // 1: sealane.v1.CreateInvitationResponse.expires_at:type_name -> google.protobuf.Timestamp
+	6,  // 2: sealane.v1.BackupResponse.header:type_name -> sealane.v1.BackupHeader
+	10, // 3: sealane.v1.BackupHeader.began:type_name -> google.protobuf.Timestamp
+	11, // 4: sealane.v1.GetDiskUsageResponse.namespaces:type_name -> sealane.v1.StoredNamespace
+	12, // 5: sealane.v1.GetDiskUsageResponse.objects:type_name -> sealane.v1.StoredObject
+	6,  // [6:6] is the sub-list for method output_type
+	6,  // [6:6] is the sub-list for method input_type
+	6,  // [6:6] is the sub-list for extension type_name
+	6,  // [6:6] is the sub-list for extension extendee
+	0,  // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_cluster_calls_proto_init() }
@@ -589,8 +709,8 @@ func file_sealane_v1_cluster_calls_proto_init() {
 	}
 	file_sealane_v1_cluster_proto_init()
 	file_sealane_v1_disk_proto_init()
-	file_sealane_v1_cluster_calls_proto_msgTypes[2].OneofWrappers = []any{}
-	file_sealane_v1_cluster_calls_proto_msgTypes[3].OneofWrappers = []any{
+	file_sealane_v1_cluster_calls_proto_msgTypes[4].OneofWrappers = []any{}
+	file_sealane_v1_cluster_calls_proto_msgTypes[5].OneofWrappers = []any{
 		(*BackupResponse_ReadBytes)(nil),
 		(*BackupResponse_Header)(nil),
 		(*BackupResponse_Data)(nil),
@@ -601,7 +721,7 @@ func file_sealane_v1_cluster_calls_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_cluster_calls_proto_rawDesc), len(file_sealane_v1_cluster_calls_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -19,9 +19,10 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	ClusterService_GetCluster_FullMethodName   = "/sealane.v1.ClusterService/GetCluster"
-	ClusterService_GetDiskUsage_FullMethodName = "/sealane.v1.ClusterService/GetDiskUsage"
-	ClusterService_Backup_FullMethodName       = "/sealane.v1.ClusterService/Backup"
+	ClusterService_GetCluster_FullMethodName       = "/sealane.v1.ClusterService/GetCluster"
+	ClusterService_GetDiskUsage_FullMethodName     = "/sealane.v1.ClusterService/GetDiskUsage"
+	ClusterService_CreateInvitation_FullMethodName = "/sealane.v1.ClusterService/CreateInvitation"
+	ClusterService_Backup_FullMethodName           = "/sealane.v1.ClusterService/Backup"
 )
 
 // ClusterServiceClient is the client API for ClusterService service.
@@ -34,6 +35,9 @@ type ClusterServiceClient interface {
 	GetCluster(ctx context.Context, in *GetClusterRequest, opts ...grpc.CallOption) (*GetClusterResponse, error)
 	// Estimates what each namespace, destination, stream and subscription keeps on disk. Role: monitor or cluster.
 	GetDiskUsage(ctx context.Context, in *GetDiskUsageRequest, opts ...grpc.CallOption) (*GetDiskUsageResponse, error)
+	// Makes a token with which one new node can join a cluster that `sealane init` has made. It replaces any earlier
+	// token for that node ID. Role: cluster.
+	CreateInvitation(ctx context.Context, in *CreateInvitationRequest, opts ...grpc.CallOption) (*CreateInvitationResponse, error)
 	// Streams the state of one shard, or of the control group, for a backup. The state is consistent and includes
 	// everything acknowledged before the call. Any node accepts the call. `sealane backup create` calls it for every
 	// shard and then for the control group. A node serves one backup at a time, and refuses another with
@@ -69,6 +73,16 @@ func (c *clusterServiceClient) GetDiskUsage(ctx context.Context, in *GetDiskUsag
 	return out, nil
 }
 
+func (c *clusterServiceClient) CreateInvitation(ctx context.Context, in *CreateInvitationRequest, opts ...grpc.CallOption) (*CreateInvitationResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CreateInvitationResponse)
+	err := c.cc.Invoke(ctx, ClusterService_CreateInvitation_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterServiceClient) Backup(ctx context.Context, in *BackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &ClusterService_ServiceDesc.Streams[0], ClusterService_Backup_FullMethodName, cOpts...)
@@ -98,6 +112,9 @@ type ClusterServiceServer interface {
 	GetCluster(context.Context, *GetClusterRequest) (*GetClusterResponse, error)
 	// Estimates what each namespace, destination, stream and subscription keeps on disk. Role: monitor or cluster.
 	GetDiskUsage(context.Context, *GetDiskUsageRequest) (*GetDiskUsageResponse, error)
+	// Makes a token with which one new node can join a cluster that `sealane init` has made. It replaces any earlier
+	// token for that node ID. Role: cluster.
+	CreateInvitation(context.Context, *CreateInvitationRequest) (*CreateInvitationResponse, error)
 	// Streams the state of one shard, or of the control group, for a backup. The state is consistent and includes
 	// everything acknowledged before the call. Any node accepts the call. `sealane backup create` calls it for every
 	// shard and then for the control group. A node serves one backup at a time, and refuses another with
@@ -118,6 +135,9 @@ func (UnimplementedClusterServiceServer) GetCluster(context.Context, *GetCluster
 }
 func (UnimplementedClusterServiceServer) GetDiskUsage(context.Context, *GetDiskUsageRequest) (*GetDiskUsageResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetDiskUsage not implemented")
+}
+func (UnimplementedClusterServiceServer) CreateInvitation(context.Context, *CreateInvitationRequest) (*CreateInvitationResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CreateInvitation not implemented")
 }
 func (UnimplementedClusterServiceServer) Backup(*BackupRequest, grpc.ServerStreamingServer[BackupResponse]) error {
 	return status.Error(codes.Unimplemented, "method Backup not implemented")
@@ -179,6 +199,24 @@ func _ClusterService_GetDiskUsage_Handler(srv interface{}, ctx context.Context, 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ClusterService_CreateInvitation_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CreateInvitationRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).CreateInvitation(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_CreateInvitation_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).CreateInvitation(ctx, req.(*CreateInvitationRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _ClusterService_Backup_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(BackupRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -204,6 +242,10 @@ var ClusterService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetDiskUsage",
 			Handler:    _ClusterService_GetDiskUsage_Handler,
+		},
+		{
+			MethodName: "CreateInvitation",
+			Handler:    _ClusterService_CreateInvitation_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -9,11 +9,13 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/server/access"
+	"github.com/sealane/sealane/server/internal/admission"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/config"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/read"
 	"github.com/sealane/sealane/server/internal/survey"
+	"github.com/sealane/sealane/server/internal/upgrade"
 	"github.com/sealane/sealane/server/internal/usage"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -28,6 +30,8 @@ type Service struct {
 	reader   *read.Reader
 	surveyor *survey.Surveyor
 	meter    *usage.Meter
+	gate     *admission.Gate
+	upgrader *upgrade.Upgrader
 	held     atomic.Pointer[time.Time] // when a backup last suspended trimming
 
 	lock    chan struct{} // held during a survey; callers that arrive meanwhile share its result
@@ -39,8 +43,12 @@ type Service struct {
 // New returns the service.
 func New(
 	cfg *config.Config, groups *group.Set, reader *read.Reader, surveyor *survey.Surveyor, meter *usage.Meter,
+	gate *admission.Gate, upgrader *upgrade.Upgrader,
 ) *Service {
-	return &Service{cfg: cfg, groups: groups, reader: reader, surveyor: surveyor, meter: meter, lock: make(chan struct{}, 1)}
+	return &Service{
+		cfg: cfg, groups: groups, reader: reader, surveyor: surveyor, meter: meter, gate: gate, upgrader: upgrader,
+		lock: make(chan struct{}, 1),
+	}
 }
 
 // surveyFor is how long a survey is reused. Clients ask every few seconds to find the leaders, and a survey asks every

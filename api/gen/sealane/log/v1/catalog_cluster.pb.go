@@ -163,7 +163,9 @@ type ClusterNode struct {
 	// The newest version of log commands that it supports.
 	LogVersion uint32 `protobuf:"varint,8,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
 	// Its failure domain, up to 63 bytes; may be empty. Apply version 10.
-	Zone          string `protobuf:"bytes,9,opt,name=zone,proto3" json:"zone,omitempty"`
+	Zone string `protobuf:"bytes,9,opt,name=zone,proto3" json:"zone,omitempty"`
+	// Its public member key in hexadecimal; may be empty. Apply version 10.
+	Key           string `protobuf:"bytes,10,opt,name=key,proto3" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -261,6 +263,123 @@ func (x *ClusterNode) GetZone() string {
 	return ""
 }
 
+func (x *ClusterNode) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+// Lets one new node join. Apply version 10.
+type Invite struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The node's id.
+	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// The public key of the token, in hexadecimal.
+	Token         string `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Invite) Reset() {
+	*x = Invite{}
+	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Invite) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Invite) ProtoMessage() {}
+
+func (x *Invite) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Invite.ProtoReflect.Descriptor instead.
+func (*Invite) Descriptor() ([]byte, []int) {
+	return file_sealane_log_v1_catalog_cluster_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Invite) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *Invite) GetToken() string {
+	if x != nil {
+		return x.Token
+	}
+	return ""
+}
+
+// Uses up the token of an invitation. Apply version 10.
+type Redeem struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The public key of the token, in hexadecimal.
+	Token string `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	// The public member key of the new node, in hexadecimal.
+	Member        string `protobuf:"bytes,2,opt,name=member,proto3" json:"member,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Redeem) Reset() {
+	*x = Redeem{}
+	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Redeem) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Redeem) ProtoMessage() {}
+
+func (x *Redeem) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Redeem.ProtoReflect.Descriptor instead.
+func (*Redeem) Descriptor() ([]byte, []int) {
+	return file_sealane_log_v1_catalog_cluster_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Redeem) GetToken() string {
+	if x != nil {
+		return x.Token
+	}
+	return ""
+}
+
+func (x *Redeem) GetMember() string {
+	if x != nil {
+		return x.Member
+	}
+	return ""
+}
+
 // Records a node or a new start of its process.
 type RegisterNode struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -272,7 +391,7 @@ type RegisterNode struct {
 
 func (x *RegisterNode) Reset() {
 	*x = RegisterNode{}
-	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[1]
+	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -284,7 +403,7 @@ func (x *RegisterNode) String() string {
 func (*RegisterNode) ProtoMessage() {}
 
 func (x *RegisterNode) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[1]
+	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -297,7 +416,7 @@ func (x *RegisterNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterNode.ProtoReflect.Descriptor instead.
 func (*RegisterNode) Descriptor() ([]byte, []int) {
-	return file_sealane_log_v1_catalog_cluster_proto_rawDescGZIP(), []int{1}
+	return file_sealane_log_v1_catalog_cluster_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *RegisterNode) GetNode() *ClusterNode {
@@ -324,7 +443,7 @@ type SetNodeState struct {
 
 func (x *SetNodeState) Reset() {
 	*x = SetNodeState{}
-	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[2]
+	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -336,7 +455,7 @@ func (x *SetNodeState) String() string {
 func (*SetNodeState) ProtoMessage() {}
 
 func (x *SetNodeState) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[2]
+	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -349,7 +468,7 @@ func (x *SetNodeState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeState.ProtoReflect.Descriptor instead.
 func (*SetNodeState) Descriptor() ([]byte, []int) {
-	return file_sealane_log_v1_catalog_cluster_proto_rawDescGZIP(), []int{2}
+	return file_sealane_log_v1_catalog_cluster_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *SetNodeState) GetNode() string {
@@ -397,7 +516,7 @@ type ChangePlacement struct {
 
 func (x *ChangePlacement) Reset() {
 	*x = ChangePlacement{}
-	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[3]
+	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -409,7 +528,7 @@ func (x *ChangePlacement) String() string {
 func (*ChangePlacement) ProtoMessage() {}
 
 func (x *ChangePlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[3]
+	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -422,7 +541,7 @@ func (x *ChangePlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangePlacement.ProtoReflect.Descriptor instead.
 func (*ChangePlacement) Descriptor() ([]byte, []int) {
-	return file_sealane_log_v1_catalog_cluster_proto_rawDescGZIP(), []int{3}
+	return file_sealane_log_v1_catalog_cluster_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ChangePlacement) GetGroup() uint32 {
@@ -468,7 +587,7 @@ type PreferLeader struct {
 
 func (x *PreferLeader) Reset() {
 	*x = PreferLeader{}
-	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[4]
+	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -480,7 +599,7 @@ func (x *PreferLeader) String() string {
 func (*PreferLeader) ProtoMessage() {}
 
 func (x *PreferLeader) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[4]
+	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -493,7 +612,7 @@ func (x *PreferLeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreferLeader.ProtoReflect.Descriptor instead.
 func (*PreferLeader) Descriptor() ([]byte, []int) {
-	return file_sealane_log_v1_catalog_cluster_proto_rawDescGZIP(), []int{4}
+	return file_sealane_log_v1_catalog_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *PreferLeader) GetGroup() uint32 {
@@ -530,7 +649,7 @@ type RaiseClusterVersion struct {
 
 func (x *RaiseClusterVersion) Reset() {
 	*x = RaiseClusterVersion{}
-	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[5]
+	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -542,7 +661,7 @@ func (x *RaiseClusterVersion) String() string {
 func (*RaiseClusterVersion) ProtoMessage() {}
 
 func (x *RaiseClusterVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[5]
+	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -555,7 +674,7 @@ func (x *RaiseClusterVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseClusterVersion.ProtoReflect.Descriptor instead.
 func (*RaiseClusterVersion) Descriptor() ([]byte, []int) {
-	return file_sealane_log_v1_catalog_cluster_proto_rawDescGZIP(), []int{5}
+	return file_sealane_log_v1_catalog_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RaiseClusterVersion) GetTo() uint32 {
@@ -583,7 +702,7 @@ type OpenFeatures struct {
 
 func (x *OpenFeatures) Reset() {
 	*x = OpenFeatures{}
-	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[6]
+	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -595,7 +714,7 @@ func (x *OpenFeatures) String() string {
 func (*OpenFeatures) ProtoMessage() {}
 
 func (x *OpenFeatures) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[6]
+	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -608,7 +727,7 @@ func (x *OpenFeatures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenFeatures.ProtoReflect.Descriptor instead.
 func (*OpenFeatures) Descriptor() ([]byte, []int) {
-	return file_sealane_log_v1_catalog_cluster_proto_rawDescGZIP(), []int{6}
+	return file_sealane_log_v1_catalog_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *OpenFeatures) GetVersion() uint32 {
@@ -622,7 +741,7 @@ var File_sealane_log_v1_catalog_cluster_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_catalog_cluster_proto_rawDesc = "" +
 	"\n" +
-	"$sealane/log/v1/catalog_cluster.proto\x12\x0esealane.log.v1\"\x83\x02\n" +
+	"$sealane/log/v1/catalog_cluster.proto\x12\x0esealane.log.v1\"\x95\x02\n" +
 	"\vClusterNode\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\areplica\x18\x02 \x01(\tR\areplica\x12!\n" +
@@ -633,7 +752,15 @@ const file_sealane_log_v1_catalog_cluster_proto_rawDesc = "" +
 	"\x04boot\x18\a \x01(\x06R\x04boot\x12\x1f\n" +
 	"\vlog_version\x18\b \x01(\rR\n" +
 	"logVersion\x12\x12\n" +
-	"\x04zone\x18\t \x01(\tR\x04zone\"?\n" +
+	"\x04zone\x18\t \x01(\tR\x04zone\x12\x10\n" +
+	"\x03key\x18\n" +
+	" \x01(\tR\x03key\"2\n" +
+	"\x06Invite\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
+	"\x05token\x18\x02 \x01(\tR\x05token\"6\n" +
+	"\x06Redeem\x12\x14\n" +
+	"\x05token\x18\x01 \x01(\tR\x05token\x12\x16\n" +
+	"\x06member\x18\x02 \x01(\tR\x06member\"?\n" +
 	"\fRegisterNode\x12/\n" +
 	"\x04node\x18\x01 \x01(\v2\x1b.sealane.log.v1.ClusterNodeR\x04node\"\x81\x01\n" +
 	"\fSetNodeState\x12\x12\n" +
@@ -681,17 +808,19 @@ func file_sealane_log_v1_catalog_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_sealane_log_v1_catalog_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_sealane_log_v1_catalog_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_sealane_log_v1_catalog_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_sealane_log_v1_catalog_cluster_proto_goTypes = []any{
 	(NodeState)(0),              // 0: sealane.log.v1.NodeState
 	(ReplicaState)(0),           // 1: sealane.log.v1.ReplicaState
 	(*ClusterNode)(nil),         // 2: sealane.log.v1.ClusterNode
-	(*RegisterNode)(nil),        // 3: sealane.log.v1.RegisterNode
-	(*SetNodeState)(nil),        // 4: sealane.log.v1.SetNodeState
-	(*ChangePlacement)(nil),     // 5: sealane.log.v1.ChangePlacement
-	(*PreferLeader)(nil),        // 6: sealane.log.v1.PreferLeader
-	(*RaiseClusterVersion)(nil), // 7: sealane.log.v1.RaiseClusterVersion
-	(*OpenFeatures)(nil),        // 8: sealane.log.v1.OpenFeatures
+	(*Invite)(nil),              // 3: sealane.log.v1.Invite
+	(*Redeem)(nil),              // 4: sealane.log.v1.Redeem
+	(*RegisterNode)(nil),        // 5: sealane.log.v1.RegisterNode
+	(*SetNodeState)(nil),        // 6: sealane.log.v1.SetNodeState
+	(*ChangePlacement)(nil),     // 7: sealane.log.v1.ChangePlacement
+	(*PreferLeader)(nil),        // 8: sealane.log.v1.PreferLeader
+	(*RaiseClusterVersion)(nil), // 9: sealane.log.v1.RaiseClusterVersion
+	(*OpenFeatures)(nil),        // 10: sealane.log.v1.OpenFeatures
 }
 var file_sealane_log_v1_catalog_cluster_proto_depIdxs = []int32{
 	2, // 0: sealane.log.v1.RegisterNode.node:type_name -> sealane.log.v1.ClusterNode
@@ -715,7 +844,7 @@ func file_sealane_log_v1_catalog_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_log_v1_catalog_cluster_proto_rawDesc), len(file_sealane_log_v1_catalog_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   7,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

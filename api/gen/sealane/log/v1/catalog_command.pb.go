@@ -50,6 +50,8 @@ type CatalogCommand struct {
 	//	*CatalogCommand_FinishErasure
 	//	*CatalogCommand_RemoveVersions
 	//	*CatalogCommand_UpdateNamespace
+	//	*CatalogCommand_Invite
+	//	*CatalogCommand_Redeem
 	//	*CatalogCommand_ClearNamespace
 	//	*CatalogCommand_SetClockBack
 	Kind          isCatalogCommand_Kind `protobuf_oneof:"kind"`
@@ -292,6 +294,24 @@ func (x *CatalogCommand) GetUpdateNamespace() *UpdateNamespace {
 	return nil
 }
 
+func (x *CatalogCommand) GetInvite() *Invite {
+	if x != nil {
+		if x, ok := x.Kind.(*CatalogCommand_Invite); ok {
+			return x.Invite
+		}
+	}
+	return nil
+}
+
+func (x *CatalogCommand) GetRedeem() *Redeem {
+	if x != nil {
+		if x, ok := x.Kind.(*CatalogCommand_Redeem); ok {
+			return x.Redeem
+		}
+	}
+	return nil
+}
+
 func (x *CatalogCommand) GetClearNamespace() *ClearNamespace {
 	if x != nil {
 		if x, ok := x.Kind.(*CatalogCommand_ClearNamespace); ok {
@@ -424,6 +444,16 @@ type CatalogCommand_UpdateNamespace struct {
 	UpdateNamespace *UpdateNamespace `protobuf:"bytes,28,opt,name=update_namespace,json=updateNamespace,proto3,oneof"`
 }
 
+type CatalogCommand_Invite struct {
+	// Lets one new node join.
+	Invite *Invite `protobuf:"bytes,35,opt,name=invite,proto3,oneof"`
+}
+
+type CatalogCommand_Redeem struct {
+	// Uses up the token of an invitation.
+	Redeem *Redeem `protobuf:"bytes,36,opt,name=redeem,proto3,oneof"`
+}
+
 type CatalogCommand_ClearNamespace struct {
 	// Removes a page of the records of a namespace that is being deleted.
 	ClearNamespace *ClearNamespace `protobuf:"bytes,29,opt,name=clear_namespace,json=clearNamespace,proto3,oneof"`
@@ -477,6 +507,10 @@ func (*CatalogCommand_FinishErasure) isCatalogCommand_Kind() {}
 func (*CatalogCommand_RemoveVersions) isCatalogCommand_Kind() {}
 
 func (*CatalogCommand_UpdateNamespace) isCatalogCommand_Kind() {}
+
+func (*CatalogCommand_Invite) isCatalogCommand_Kind() {}
+
+func (*CatalogCommand_Redeem) isCatalogCommand_Kind() {}
 
 func (*CatalogCommand_ClearNamespace) isCatalogCommand_Kind() {}
 
@@ -823,7 +857,7 @@ var File_sealane_log_v1_catalog_command_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_catalog_command_proto_rawDesc = "" +
 	"\n" +
-	"$sealane/log/v1/catalog_command.proto\x12\x0esealane.log.v1\x1a#sealane/log/v1/catalog_access.proto\x1a$sealane/log/v1/catalog_cluster.proto\x1a&sealane/log/v1/catalog_operation.proto\x1a\x1csealane/log/v1/cleanup.proto\x1a\x1csealane/log/v1/command.proto\x1a sealane/log/v1/destination.proto\"\x8c\x0e\n" +
+	"$sealane/log/v1/catalog_command.proto\x12\x0esealane.log.v1\x1a#sealane/log/v1/catalog_access.proto\x1a$sealane/log/v1/catalog_cluster.proto\x1a&sealane/log/v1/catalog_operation.proto\x1a\x1csealane/log/v1/cleanup.proto\x1a\x1csealane/log/v1/command.proto\x1a sealane/log/v1/destination.proto\"\xf0\x0e\n" +
 	"\x0eCatalogCommand\x12C\n" +
 	"\rfound_cluster\x18\x01 \x01(\v2\x1c.sealane.log.v1.FoundClusterH\x00R\ffoundCluster\x12O\n" +
 	"\x11apply_destination\x18\x02 \x01(\v2 .sealane.log.v1.ApplyDestinationH\x00R\x10applyDestination\x12R\n" +
@@ -847,7 +881,9 @@ const file_sealane_log_v1_catalog_command_proto_rawDesc = "" +
 	"\rbegin_erasure\x18\x13 \x01(\v2\x18.sealane.log.v1.ErasuresH\x00R\fbeginErasure\x12A\n" +
 	"\x0efinish_erasure\x18\x14 \x01(\v2\x18.sealane.log.v1.ErasuresH\x00R\rfinishErasure\x12I\n" +
 	"\x0fremove_versions\x18\x15 \x01(\v2\x1e.sealane.log.v1.RemoveVersionsH\x00R\x0eremoveVersions\x12L\n" +
-	"\x10update_namespace\x18\x1c \x01(\v2\x1f.sealane.log.v1.UpdateNamespaceH\x00R\x0fupdateNamespace\x12I\n" +
+	"\x10update_namespace\x18\x1c \x01(\v2\x1f.sealane.log.v1.UpdateNamespaceH\x00R\x0fupdateNamespace\x120\n" +
+	"\x06invite\x18# \x01(\v2\x16.sealane.log.v1.InviteH\x00R\x06invite\x120\n" +
+	"\x06redeem\x18$ \x01(\v2\x16.sealane.log.v1.RedeemH\x00R\x06redeem\x12I\n" +
 	"\x0fclear_namespace\x18\x1d \x01(\v2\x1e.sealane.log.v1.ClearNamespaceH\x00R\x0eclearNamespace\x12D\n" +
 	"\x0eset_clock_back\x18  \x01(\v2\x1c.sealane.log.v1.SetClockBackH\x00R\fsetClockBackB\x06\n" +
 	"\x04kind\"\xb0\x01\n" +
@@ -912,12 +948,14 @@ var file_sealane_log_v1_catalog_command_proto_goTypes = []any{
 	(*Erasures)(nil),            // 18: sealane.log.v1.Erasures
 	(*RemoveVersions)(nil),      // 19: sealane.log.v1.RemoveVersions
 	(*UpdateNamespace)(nil),     // 20: sealane.log.v1.UpdateNamespace
-	(*ClearNamespace)(nil),      // 21: sealane.log.v1.ClearNamespace
-	(*SetClockBack)(nil),        // 22: sealane.log.v1.SetClockBack
-	(*ClusterNode)(nil),         // 23: sealane.log.v1.ClusterNode
-	(*NamespaceSettings)(nil),   // 24: sealane.log.v1.NamespaceSettings
-	(*DestinationSpec)(nil),     // 25: sealane.log.v1.DestinationSpec
-	(*Exposure)(nil),            // 26: sealane.log.v1.Exposure
+	(*Invite)(nil),              // 21: sealane.log.v1.Invite
+	(*Redeem)(nil),              // 22: sealane.log.v1.Redeem
+	(*ClearNamespace)(nil),      // 23: sealane.log.v1.ClearNamespace
+	(*SetClockBack)(nil),        // 24: sealane.log.v1.SetClockBack
+	(*ClusterNode)(nil),         // 25: sealane.log.v1.ClusterNode
+	(*NamespaceSettings)(nil),   // 26: sealane.log.v1.NamespaceSettings
+	(*DestinationSpec)(nil),     // 27: sealane.log.v1.DestinationSpec
+	(*Exposure)(nil),            // 28: sealane.log.v1.Exposure
 }
 var file_sealane_log_v1_catalog_command_proto_depIdxs = []int32{
 	1,  // 0: sealane.log.v1.CatalogCommand.found_cluster:type_name -> sealane.log.v1.FoundCluster
@@ -942,19 +980,21 @@ var file_sealane_log_v1_catalog_command_proto_depIdxs = []int32{
 	18, // 19: sealane.log.v1.CatalogCommand.finish_erasure:type_name -> sealane.log.v1.Erasures
 	19, // 20: sealane.log.v1.CatalogCommand.remove_versions:type_name -> sealane.log.v1.RemoveVersions
 	20, // 21: sealane.log.v1.CatalogCommand.update_namespace:type_name -> sealane.log.v1.UpdateNamespace
-	21, // 22: sealane.log.v1.CatalogCommand.clear_namespace:type_name -> sealane.log.v1.ClearNamespace
-	22, // 23: sealane.log.v1.CatalogCommand.set_clock_back:type_name -> sealane.log.v1.SetClockBack
-	23, // 24: sealane.log.v1.FoundCluster.founders:type_name -> sealane.log.v1.ClusterNode
-	24, // 25: sealane.log.v1.CreateNamespace.settings:type_name -> sealane.log.v1.NamespaceSettings
-	25, // 26: sealane.log.v1.ApplyDestination.spec:type_name -> sealane.log.v1.DestinationSpec
-	26, // 27: sealane.log.v1.ApplyDestination.accepted:type_name -> sealane.log.v1.Exposure
-	25, // 28: sealane.log.v1.ApplyDestination.subscription:type_name -> sealane.log.v1.DestinationSpec
-	26, // 29: sealane.log.v1.DeleteDestination.accepted:type_name -> sealane.log.v1.Exposure
-	30, // [30:30] is the sub-list for method output_type
-	30, // [30:30] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	21, // 22: sealane.log.v1.CatalogCommand.invite:type_name -> sealane.log.v1.Invite
+	22, // 23: sealane.log.v1.CatalogCommand.redeem:type_name -> sealane.log.v1.Redeem
+	23, // 24: sealane.log.v1.CatalogCommand.clear_namespace:type_name -> sealane.log.v1.ClearNamespace
+	24, // 25: sealane.log.v1.CatalogCommand.set_clock_back:type_name -> sealane.log.v1.SetClockBack
+	25, // 26: sealane.log.v1.FoundCluster.founders:type_name -> sealane.log.v1.ClusterNode
+	26, // 27: sealane.log.v1.CreateNamespace.settings:type_name -> sealane.log.v1.NamespaceSettings
+	27, // 28: sealane.log.v1.ApplyDestination.spec:type_name -> sealane.log.v1.DestinationSpec
+	28, // 29: sealane.log.v1.ApplyDestination.accepted:type_name -> sealane.log.v1.Exposure
+	27, // 30: sealane.log.v1.ApplyDestination.subscription:type_name -> sealane.log.v1.DestinationSpec
+	28, // 31: sealane.log.v1.DeleteDestination.accepted:type_name -> sealane.log.v1.Exposure
+	32, // [32:32] is the sub-list for method output_type
+	32, // [32:32] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_sealane_log_v1_catalog_command_proto_init() }
@@ -991,6 +1031,8 @@ func file_sealane_log_v1_catalog_command_proto_init() {
 		(*CatalogCommand_FinishErasure)(nil),
 		(*CatalogCommand_RemoveVersions)(nil),
 		(*CatalogCommand_UpdateNamespace)(nil),
+		(*CatalogCommand_Invite)(nil),
+		(*CatalogCommand_Redeem)(nil),
 		(*CatalogCommand_ClearNamespace)(nil),
 		(*CatalogCommand_SetClockBack)(nil),
 	}

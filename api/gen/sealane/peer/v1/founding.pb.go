@@ -223,7 +223,9 @@ type HelloResponse struct {
 	// The nodes whose peer port refuses its connections now.
 	RefusedBy []string `protobuf:"bytes,17,rep,name=refused_by,json=refusedBy,proto3" json:"refused_by,omitempty"`
 	// The control group's index up to which erasures have left its files.
-	Scrubbed      uint64 `protobuf:"varint,18,opt,name=scrubbed,proto3" json:"scrubbed,omitempty"`
+	Scrubbed uint64 `protobuf:"varint,18,opt,name=scrubbed,proto3" json:"scrubbed,omitempty"`
+	// The authorities in its certificate files; absent without TLS.
+	Authorities   *Authorities `protobuf:"bytes,19,opt,name=authorities,proto3" json:"authorities,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -384,6 +386,178 @@ func (x *HelloResponse) GetScrubbed() uint64 {
 	return 0
 }
 
+func (x *HelloResponse) GetAuthorities() *Authorities {
+	if x != nil {
+		return x.Authorities
+	}
+	return nil
+}
+
+// Certificate authorities, each as the first bytes of the hash of its public key.
+type Authorities struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Those that lead to the node's certificate.
+	Issuers []uint64 `protobuf:"fixed64,1,rep,packed,name=issuers,proto3" json:"issuers,omitempty"`
+	// Those whose certificates it accepts.
+	Trusted       []uint64 `protobuf:"fixed64,2,rep,packed,name=trusted,proto3" json:"trusted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Authorities) Reset() {
+	*x = Authorities{}
+	mi := &file_sealane_peer_v1_founding_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Authorities) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Authorities) ProtoMessage() {}
+
+func (x *Authorities) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_peer_v1_founding_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Authorities.ProtoReflect.Descriptor instead.
+func (*Authorities) Descriptor() ([]byte, []int) {
+	return file_sealane_peer_v1_founding_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Authorities) GetIssuers() []uint64 {
+	if x != nil {
+		return x.Issuers
+	}
+	return nil
+}
+
+func (x *Authorities) GetTrusted() []uint64 {
+	if x != nil {
+		return x.Trusted
+	}
+	return nil
+}
+
+// Gives a member of a cluster that `sealane init` has made the files that all members share.
+type ShareCredentialsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The file of cluster keys.
+	ClusterKeys []byte `protobuf:"bytes,1,opt,name=cluster_keys,json=clusterKeys,proto3" json:"cluster_keys,omitempty"`
+	// The trusted authorities, in PEM.
+	Trusted []byte `protobuf:"bytes,2,opt,name=trusted,proto3" json:"trusted,omitempty"`
+	// The authority that signs, with its encrypted key, in PEM.
+	Authority []byte `protobuf:"bytes,3,opt,name=authority,proto3" json:"authority,omitempty"`
+	// The member drops the keys and authorities that are not named here. Otherwise it keeps them.
+	Exact         bool `protobuf:"varint,4,opt,name=exact,proto3" json:"exact,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShareCredentialsRequest) Reset() {
+	*x = ShareCredentialsRequest{}
+	mi := &file_sealane_peer_v1_founding_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShareCredentialsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShareCredentialsRequest) ProtoMessage() {}
+
+func (x *ShareCredentialsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_peer_v1_founding_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShareCredentialsRequest.ProtoReflect.Descriptor instead.
+func (*ShareCredentialsRequest) Descriptor() ([]byte, []int) {
+	return file_sealane_peer_v1_founding_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ShareCredentialsRequest) GetClusterKeys() []byte {
+	if x != nil {
+		return x.ClusterKeys
+	}
+	return nil
+}
+
+func (x *ShareCredentialsRequest) GetTrusted() []byte {
+	if x != nil {
+		return x.Trusted
+	}
+	return nil
+}
+
+func (x *ShareCredentialsRequest) GetAuthority() []byte {
+	if x != nil {
+		return x.Authority
+	}
+	return nil
+}
+
+func (x *ShareCredentialsRequest) GetExact() bool {
+	if x != nil {
+		return x.Exact
+	}
+	return false
+}
+
+// The files are durable.
+type ShareCredentialsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShareCredentialsResponse) Reset() {
+	*x = ShareCredentialsResponse{}
+	mi := &file_sealane_peer_v1_founding_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShareCredentialsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShareCredentialsResponse) ProtoMessage() {}
+
+func (x *ShareCredentialsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_peer_v1_founding_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShareCredentialsResponse.ProtoReflect.Descriptor instead.
+func (*ShareCredentialsResponse) Descriptor() ([]byte, []int) {
+	return file_sealane_peer_v1_founding_proto_rawDescGZIP(), []int{5}
+}
+
 // What nodes tell each other so that only one of them takes a scheduled backup.
 type BackupSchedule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -399,7 +573,7 @@ type BackupSchedule struct {
 
 func (x *BackupSchedule) Reset() {
 	*x = BackupSchedule{}
-	mi := &file_sealane_peer_v1_founding_proto_msgTypes[3]
+	mi := &file_sealane_peer_v1_founding_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -411,7 +585,7 @@ func (x *BackupSchedule) String() string {
 func (*BackupSchedule) ProtoMessage() {}
 
 func (x *BackupSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_founding_proto_msgTypes[3]
+	mi := &file_sealane_peer_v1_founding_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -424,7 +598,7 @@ func (x *BackupSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupSchedule.ProtoReflect.Descriptor instead.
 func (*BackupSchedule) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_founding_proto_rawDescGZIP(), []int{3}
+	return file_sealane_peer_v1_founding_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *BackupSchedule) GetRunning() bool {
@@ -461,7 +635,7 @@ type LedGroup struct {
 
 func (x *LedGroup) Reset() {
 	*x = LedGroup{}
-	mi := &file_sealane_peer_v1_founding_proto_msgTypes[4]
+	mi := &file_sealane_peer_v1_founding_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -473,7 +647,7 @@ func (x *LedGroup) String() string {
 func (*LedGroup) ProtoMessage() {}
 
 func (x *LedGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_founding_proto_msgTypes[4]
+	mi := &file_sealane_peer_v1_founding_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -486,7 +660,7 @@ func (x *LedGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LedGroup.ProtoReflect.Descriptor instead.
 func (*LedGroup) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_founding_proto_rawDescGZIP(), []int{4}
+	return file_sealane_peer_v1_founding_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *LedGroup) GetGroup() uint32 {
@@ -514,7 +688,7 @@ type RegisterRequest struct {
 
 func (x *RegisterRequest) Reset() {
 	*x = RegisterRequest{}
-	mi := &file_sealane_peer_v1_founding_proto_msgTypes[5]
+	mi := &file_sealane_peer_v1_founding_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -526,7 +700,7 @@ func (x *RegisterRequest) String() string {
 func (*RegisterRequest) ProtoMessage() {}
 
 func (x *RegisterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_founding_proto_msgTypes[5]
+	mi := &file_sealane_peer_v1_founding_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -539,7 +713,7 @@ func (x *RegisterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterRequest.ProtoReflect.Descriptor instead.
 func (*RegisterRequest) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_founding_proto_rawDescGZIP(), []int{5}
+	return file_sealane_peer_v1_founding_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RegisterRequest) GetNode() *NodeInfo {
@@ -562,7 +736,7 @@ type RegisterResponse struct {
 
 func (x *RegisterResponse) Reset() {
 	*x = RegisterResponse{}
-	mi := &file_sealane_peer_v1_founding_proto_msgTypes[6]
+	mi := &file_sealane_peer_v1_founding_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -574,7 +748,7 @@ func (x *RegisterResponse) String() string {
 func (*RegisterResponse) ProtoMessage() {}
 
 func (x *RegisterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_founding_proto_msgTypes[6]
+	mi := &file_sealane_peer_v1_founding_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -587,7 +761,7 @@ func (x *RegisterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterResponse.ProtoReflect.Descriptor instead.
 func (*RegisterResponse) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_founding_proto_rawDescGZIP(), []int{6}
+	return file_sealane_peer_v1_founding_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RegisterResponse) GetIncarnation() uint64 {
@@ -624,14 +798,16 @@ type NodeInfo struct {
 	// The newest version of log commands that it supports.
 	LogVersion uint32 `protobuf:"varint,8,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
 	// Its failure domain; may be empty.
-	Zone          string `protobuf:"bytes,9,opt,name=zone,proto3" json:"zone,omitempty"`
+	Zone string `protobuf:"bytes,9,opt,name=zone,proto3" json:"zone,omitempty"`
+	// Its public member key in hexadecimal; empty if the cluster has not recorded it.
+	Key           string `protobuf:"bytes,10,opt,name=key,proto3" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_sealane_peer_v1_founding_proto_msgTypes[7]
+	mi := &file_sealane_peer_v1_founding_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -643,7 +819,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_founding_proto_msgTypes[7]
+	mi := &file_sealane_peer_v1_founding_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -656,7 +832,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_founding_proto_rawDescGZIP(), []int{7}
+	return file_sealane_peer_v1_founding_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -722,6 +898,13 @@ func (x *NodeInfo) GetZone() string {
 	return ""
 }
 
+func (x *NodeInfo) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
 var File_sealane_peer_v1_founding_proto protoreflect.FileDescriptor
 
 const file_sealane_peer_v1_founding_proto_rawDesc = "" +
@@ -739,7 +922,7 @@ const file_sealane_peer_v1_founding_proto_rawDesc = "" +
 	"\apadding\x18\b \x01(\fR\apadding\"K\n" +
 	"\bFounding\x12'\n" +
 	"\x0finitial_cluster\x18\x01 \x03(\tR\x0einitialCluster\x12\x16\n" +
-	"\x06shards\x18\x02 \x01(\rR\x06shards\"\x9f\x05\n" +
+	"\x06shards\x18\x02 \x01(\rR\x06shards\"\xdf\x05\n" +
 	"\rHelloResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\areplica\x18\x02 \x01(\tR\areplica\x12\x12\n" +
@@ -763,7 +946,17 @@ const file_sealane_peer_v1_founding_proto_rawDesc = "" +
 	"\x06vitals\x18\x10 \x01(\v2\x17.sealane.peer.v1.VitalsR\x06vitals\x12\x1d\n" +
 	"\n" +
 	"refused_by\x18\x11 \x03(\tR\trefusedBy\x12\x1a\n" +
-	"\bscrubbed\x18\x12 \x01(\x04R\bscrubbed\"p\n" +
+	"\bscrubbed\x18\x12 \x01(\x04R\bscrubbed\x12>\n" +
+	"\vauthorities\x18\x13 \x01(\v2\x1c.sealane.peer.v1.AuthoritiesR\vauthorities\"A\n" +
+	"\vAuthorities\x12\x18\n" +
+	"\aissuers\x18\x01 \x03(\x06R\aissuers\x12\x18\n" +
+	"\atrusted\x18\x02 \x03(\x06R\atrusted\"\x8a\x01\n" +
+	"\x17ShareCredentialsRequest\x12!\n" +
+	"\fcluster_keys\x18\x01 \x01(\fR\vclusterKeys\x12\x18\n" +
+	"\atrusted\x18\x02 \x01(\fR\atrusted\x12\x1c\n" +
+	"\tauthority\x18\x03 \x01(\fR\tauthority\x12\x14\n" +
+	"\x05exact\x18\x04 \x01(\bR\x05exact\"\x1a\n" +
+	"\x18ShareCredentialsResponse\"p\n" +
 	"\x0eBackupSchedule\x12\x18\n" +
 	"\arunning\x18\x01 \x01(\bR\arunning\x12\x18\n" +
 	"\afailing\x18\x02 \x01(\bR\afailing\x12*\n" +
@@ -775,7 +968,7 @@ const file_sealane_peer_v1_founding_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\v2\x19.sealane.peer.v1.NodeInfoR\x04node\"e\n" +
 	"\x10RegisterResponse\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x06R\vincarnation\x12/\n" +
-	"\x05nodes\x18\x02 \x03(\v2\x19.sealane.peer.v1.NodeInfoR\x05nodes\"\x80\x02\n" +
+	"\x05nodes\x18\x02 \x03(\v2\x19.sealane.peer.v1.NodeInfoR\x05nodes\"\x92\x02\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\areplica\x18\x02 \x01(\tR\areplica\x12!\n" +
@@ -786,7 +979,9 @@ const file_sealane_peer_v1_founding_proto_rawDesc = "" +
 	"\x04boot\x18\a \x01(\x06R\x04boot\x12\x1f\n" +
 	"\vlog_version\x18\b \x01(\rR\n" +
 	"logVersion\x12\x12\n" +
-	"\x04zone\x18\t \x01(\tR\x04zoneB;Z9github.com/sealane/sealane/api/gen/sealane/peer/v1;peerv1b\x06proto3"
+	"\x04zone\x18\t \x01(\tR\x04zone\x12\x10\n" +
+	"\x03key\x18\n" +
+	" \x01(\tR\x03keyB;Z9github.com/sealane/sealane/api/gen/sealane/peer/v1;peerv1b\x06proto3"
 
 var (
 	file_sealane_peer_v1_founding_proto_rawDescOnce sync.Once
@@ -800,32 +995,36 @@ func file_sealane_peer_v1_founding_proto_rawDescGZIP() []byte {
 	return file_sealane_peer_v1_founding_proto_rawDescData
 }
 
-var file_sealane_peer_v1_founding_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_sealane_peer_v1_founding_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_sealane_peer_v1_founding_proto_goTypes = []any{
-	(*HelloRequest)(nil),     // 0: sealane.peer.v1.HelloRequest
-	(*Founding)(nil),         // 1: sealane.peer.v1.Founding
-	(*HelloResponse)(nil),    // 2: sealane.peer.v1.HelloResponse
-	(*BackupSchedule)(nil),   // 3: sealane.peer.v1.BackupSchedule
-	(*LedGroup)(nil),         // 4: sealane.peer.v1.LedGroup
-	(*RegisterRequest)(nil),  // 5: sealane.peer.v1.RegisterRequest
-	(*RegisterResponse)(nil), // 6: sealane.peer.v1.RegisterResponse
-	(*NodeInfo)(nil),         // 7: sealane.peer.v1.NodeInfo
-	(*Vitals)(nil),           // 8: sealane.peer.v1.Vitals
+	(*HelloRequest)(nil),             // 0: sealane.peer.v1.HelloRequest
+	(*Founding)(nil),                 // 1: sealane.peer.v1.Founding
+	(*HelloResponse)(nil),            // 2: sealane.peer.v1.HelloResponse
+	(*Authorities)(nil),              // 3: sealane.peer.v1.Authorities
+	(*ShareCredentialsRequest)(nil),  // 4: sealane.peer.v1.ShareCredentialsRequest
+	(*ShareCredentialsResponse)(nil), // 5: sealane.peer.v1.ShareCredentialsResponse
+	(*BackupSchedule)(nil),           // 6: sealane.peer.v1.BackupSchedule
+	(*LedGroup)(nil),                 // 7: sealane.peer.v1.LedGroup
+	(*RegisterRequest)(nil),          // 8: sealane.peer.v1.RegisterRequest
+	(*RegisterResponse)(nil),         // 9: sealane.peer.v1.RegisterResponse
+	(*NodeInfo)(nil),                 // 10: sealane.peer.v1.NodeInfo
+	(*Vitals)(nil),                   // 11: sealane.peer.v1.Vitals
 }
 var file_sealane_peer_v1_founding_proto_depIdxs = []int32{
-	1, // 0: sealane.peer.v1.HelloRequest.founding:type_name -> sealane.peer.v1.Founding
-	8, // 1: sealane.peer.v1.HelloRequest.vitals:type_name -> sealane.peer.v1.Vitals
-	4, // 2: sealane.peer.v1.HelloResponse.leads:type_name -> sealane.peer.v1.LedGroup
-	1, // 3: sealane.peer.v1.HelloResponse.founding:type_name -> sealane.peer.v1.Founding
-	3, // 4: sealane.peer.v1.HelloResponse.backup_schedule:type_name -> sealane.peer.v1.BackupSchedule
-	8, // 5: sealane.peer.v1.HelloResponse.vitals:type_name -> sealane.peer.v1.Vitals
-	7, // 6: sealane.peer.v1.RegisterRequest.node:type_name -> sealane.peer.v1.NodeInfo
-	7, // 7: sealane.peer.v1.RegisterResponse.nodes:type_name -> sealane.peer.v1.NodeInfo
-	8, // [8:8] is the sub-list for method output_type
-	8, // [8:8] is the sub-list for method input_type
-	8, // [8:8] is the sub-list for extension type_name
-	8, // [8:8] is the sub-list for extension extendee
-	0, // [0:8] is the sub-list for field type_name
+	1,  // 0: sealane.peer.v1.HelloRequest.founding:type_name -> sealane.peer.v1.Founding
+	11, // 1: sealane.peer.v1.HelloRequest.vitals:type_name -> sealane.peer.v1.Vitals
+	7,  // 2: sealane.peer.v1.HelloResponse.leads:type_name -> sealane.peer.v1.LedGroup
+	1,  // 3: sealane.peer.v1.HelloResponse.founding:type_name -> sealane.peer.v1.Founding
+	6,  // 4: sealane.peer.v1.HelloResponse.backup_schedule:type_name -> sealane.peer.v1.BackupSchedule
+	11, // 5: sealane.peer.v1.HelloResponse.vitals:type_name -> sealane.peer.v1.Vitals
+	3,  // 6: sealane.peer.v1.HelloResponse.authorities:type_name -> sealane.peer.v1.Authorities
+	10, // 7: sealane.peer.v1.RegisterRequest.node:type_name -> sealane.peer.v1.NodeInfo
+	10, // 8: sealane.peer.v1.RegisterResponse.nodes:type_name -> sealane.peer.v1.NodeInfo
+	9,  // [9:9] is the sub-list for method output_type
+	9,  // [9:9] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_sealane_peer_v1_founding_proto_init() }
@@ -840,7 +1039,7 @@ func file_sealane_peer_v1_founding_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_peer_v1_founding_proto_rawDesc), len(file_sealane_peer_v1_founding_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

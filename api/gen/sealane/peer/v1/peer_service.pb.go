@@ -24,7 +24,8 @@ var File_sealane_peer_v1_peer_service_proto protoreflect.FileDescriptor
 
 const file_sealane_peer_v1_peer_service_proto_rawDesc = "" +
 	"\n" +
-	"\"sealane/peer/v1/peer_service.proto\x12\x0fsealane.peer.v1\x1a\x1esealane/peer/v1/activity.proto\x1a\x1csealane/peer/v1/backup.proto\x1a\x1esealane/peer/v1/founding.proto\x1a\x1bsealane/peer/v1/group.proto\x1a\x1esealane/peer/v1/proposal.proto\x1a\x1asealane/peer/v1/read.proto\x1a\x1csealane/peer/v1/vitals.proto2\xd2\t\n" +
+	"\"sealane/peer/v1/peer_service.proto\x12\x0fsealane.peer.v1\x1a\x1esealane/peer/v1/activity.proto\x1a\x1csealane/peer/v1/backup.proto\x1a\x1esealane/peer/v1/founding.proto\x1a\x1bsealane/peer/v1/group.proto\x1a\x1esealane/peer/v1/proposal.proto\x1a\x1asealane/peer/v1/read.proto\x1a\x1csealane/peer/v1/vitals.proto2\xbb\n" +
+	"\n" +
 	"\vPeerService\x12F\n" +
 	"\x05Hello\x12\x1d.sealane.peer.v1.HelloRequest\x1a\x1e.sealane.peer.v1.HelloResponse\x12O\n" +
 	"\bRegister\x12 .sealane.peer.v1.RegisterRequest\x1a!.sealane.peer.v1.RegisterResponse\x12P\n" +
@@ -42,39 +43,42 @@ const file_sealane_peer_v1_peer_service_proto_rawDesc = "" +
 	"\vShareIntake\x12#.sealane.peer.v1.ShareIntakeRequest\x1a$.sealane.peer.v1.ShareIntakeResponse\x12U\n" +
 	"\n" +
 	"MarkFormat\x12\".sealane.peer.v1.MarkFormatRequest\x1a#.sealane.peer.v1.MarkFormatResponse\x12[\n" +
-	"\fTryReceivers\x12$.sealane.peer.v1.TryReceiversRequest\x1a%.sealane.peer.v1.TryReceiversResponseB;Z9github.com/sealane/sealane/api/gen/sealane/peer/v1;peerv1b\x06proto3"
+	"\fTryReceivers\x12$.sealane.peer.v1.TryReceiversRequest\x1a%.sealane.peer.v1.TryReceiversResponse\x12g\n" +
+	"\x10ShareCredentials\x12(.sealane.peer.v1.ShareCredentialsRequest\x1a).sealane.peer.v1.ShareCredentialsResponseB;Z9github.com/sealane/sealane/api/gen/sealane/peer/v1;peerv1b\x06proto3"
 
 var file_sealane_peer_v1_peer_service_proto_goTypes = []any{
-	(*HelloRequest)(nil),         // 0: sealane.peer.v1.HelloRequest
-	(*RegisterRequest)(nil),      // 1: sealane.peer.v1.RegisterRequest
-	(*ProposeRequest)(nil),       // 2: sealane.peer.v1.ProposeRequest
-	(*ReadIndexRequest)(nil),     // 3: sealane.peer.v1.ReadIndexRequest
-	(*ReportRequest)(nil),        // 4: sealane.peer.v1.ReportRequest
-	(*ChangeGroupRequest)(nil),   // 5: sealane.peer.v1.ChangeGroupRequest
-	(*ViewRequest)(nil),          // 6: sealane.peer.v1.ViewRequest
-	(*WatchRequest)(nil),         // 7: sealane.peer.v1.WatchRequest
-	(*LaneStatusRequest)(nil),    // 8: sealane.peer.v1.LaneStatusRequest
-	(*BackupRequest)(nil),        // 9: sealane.peer.v1.BackupRequest
-	(*ProbesRequest)(nil),        // 10: sealane.peer.v1.ProbesRequest
-	(*ActivityRequest)(nil),      // 11: sealane.peer.v1.ActivityRequest
-	(*ShareIntakeRequest)(nil),   // 12: sealane.peer.v1.ShareIntakeRequest
-	(*MarkFormatRequest)(nil),    // 13: sealane.peer.v1.MarkFormatRequest
-	(*TryReceiversRequest)(nil),  // 14: sealane.peer.v1.TryReceiversRequest
-	(*HelloResponse)(nil),        // 15: sealane.peer.v1.HelloResponse
-	(*RegisterResponse)(nil),     // 16: sealane.peer.v1.RegisterResponse
-	(*ProposeResponse)(nil),      // 17: sealane.peer.v1.ProposeResponse
-	(*ReadIndexResponse)(nil),    // 18: sealane.peer.v1.ReadIndexResponse
-	(*ReportResponse)(nil),       // 19: sealane.peer.v1.ReportResponse
-	(*ChangeGroupResponse)(nil),  // 20: sealane.peer.v1.ChangeGroupResponse
-	(*ViewResponse)(nil),         // 21: sealane.peer.v1.ViewResponse
-	(*WatchResponse)(nil),        // 22: sealane.peer.v1.WatchResponse
-	(*LaneStatusResponse)(nil),   // 23: sealane.peer.v1.LaneStatusResponse
-	(*BackupResponse)(nil),       // 24: sealane.peer.v1.BackupResponse
-	(*ProbesResponse)(nil),       // 25: sealane.peer.v1.ProbesResponse
-	(*ActivityResponse)(nil),     // 26: sealane.peer.v1.ActivityResponse
-	(*ShareIntakeResponse)(nil),  // 27: sealane.peer.v1.ShareIntakeResponse
-	(*MarkFormatResponse)(nil),   // 28: sealane.peer.v1.MarkFormatResponse
-	(*TryReceiversResponse)(nil), // 29: sealane.peer.v1.TryReceiversResponse
+	(*HelloRequest)(nil),             // 0: sealane.peer.v1.HelloRequest
+	(*RegisterRequest)(nil),          // 1: sealane.peer.v1.RegisterRequest
+	(*ProposeRequest)(nil),           // 2: sealane.peer.v1.ProposeRequest
+	(*ReadIndexRequest)(nil),         // 3: sealane.peer.v1.ReadIndexRequest
+	(*ReportRequest)(nil),            // 4: sealane.peer.v1.ReportRequest
+	(*ChangeGroupRequest)(nil),       // 5: sealane.peer.v1.ChangeGroupRequest
+	(*ViewRequest)(nil),              // 6: sealane.peer.v1.ViewRequest
+	(*WatchRequest)(nil),             // 7: sealane.peer.v1.WatchRequest
+	(*LaneStatusRequest)(nil),        // 8: sealane.peer.v1.LaneStatusRequest
+	(*BackupRequest)(nil),            // 9: sealane.peer.v1.BackupRequest
+	(*ProbesRequest)(nil),            // 10: sealane.peer.v1.ProbesRequest
+	(*ActivityRequest)(nil),          // 11: sealane.peer.v1.ActivityRequest
+	(*ShareIntakeRequest)(nil),       // 12: sealane.peer.v1.ShareIntakeRequest
+	(*MarkFormatRequest)(nil),        // 13: sealane.peer.v1.MarkFormatRequest
+	(*TryReceiversRequest)(nil),      // 14: sealane.peer.v1.TryReceiversRequest
+	(*ShareCredentialsRequest)(nil),  // 15: sealane.peer.v1.ShareCredentialsRequest
+	(*HelloResponse)(nil),            // 16: sealane.peer.v1.HelloResponse
+	(*RegisterResponse)(nil),         // 17: sealane.peer.v1.RegisterResponse
+	(*ProposeResponse)(nil),          // 18: sealane.peer.v1.ProposeResponse
+	(*ReadIndexResponse)(nil),        // 19: sealane.peer.v1.ReadIndexResponse
+	(*ReportResponse)(nil),           // 20: sealane.peer.v1.ReportResponse
+	(*ChangeGroupResponse)(nil),      // 21: sealane.peer.v1.ChangeGroupResponse
+	(*ViewResponse)(nil),             // 22: sealane.peer.v1.ViewResponse
+	(*WatchResponse)(nil),            // 23: sealane.peer.v1.WatchResponse
+	(*LaneStatusResponse)(nil),       // 24: sealane.peer.v1.LaneStatusResponse
+	(*BackupResponse)(nil),           // 25: sealane.peer.v1.BackupResponse
+	(*ProbesResponse)(nil),           // 26: sealane.peer.v1.ProbesResponse
+	(*ActivityResponse)(nil),         // 27: sealane.peer.v1.ActivityResponse
+	(*ShareIntakeResponse)(nil),      // 28: sealane.peer.v1.ShareIntakeResponse
+	(*MarkFormatResponse)(nil),       // 29: sealane.peer.v1.MarkFormatResponse
+	(*TryReceiversResponse)(nil),     // 30: sealane.peer.v1.TryReceiversResponse
+	(*ShareCredentialsResponse)(nil), // 31: sealane.peer.v1.ShareCredentialsResponse
 }
 var file_sealane_peer_v1_peer_service_proto_depIdxs = []int32{
 	0,  // 0: sealane.peer.v1.PeerService.Hello:input_type -> sealane.peer.v1.HelloRequest
@@ -92,23 +96,25 @@ var file_sealane_peer_v1_peer_service_proto_depIdxs = []int32{
 	12, // 12: sealane.peer.v1.PeerService.ShareIntake:input_type -> sealane.peer.v1.ShareIntakeRequest
 	13, // 13: sealane.peer.v1.PeerService.MarkFormat:input_type -> sealane.peer.v1.MarkFormatRequest
 	14, // 14: sealane.peer.v1.PeerService.TryReceivers:input_type -> sealane.peer.v1.TryReceiversRequest
-	15, // 15: sealane.peer.v1.PeerService.Hello:output_type -> sealane.peer.v1.HelloResponse
-	16, // 16: sealane.peer.v1.PeerService.Register:output_type -> sealane.peer.v1.RegisterResponse
-	17, // 17: sealane.peer.v1.PeerService.Propose:output_type -> sealane.peer.v1.ProposeResponse
-	18, // 18: sealane.peer.v1.PeerService.ReadIndex:output_type -> sealane.peer.v1.ReadIndexResponse
-	19, // 19: sealane.peer.v1.PeerService.Report:output_type -> sealane.peer.v1.ReportResponse
-	20, // 20: sealane.peer.v1.PeerService.ChangeGroup:output_type -> sealane.peer.v1.ChangeGroupResponse
-	21, // 21: sealane.peer.v1.PeerService.View:output_type -> sealane.peer.v1.ViewResponse
-	22, // 22: sealane.peer.v1.PeerService.Watch:output_type -> sealane.peer.v1.WatchResponse
-	23, // 23: sealane.peer.v1.PeerService.LaneStatus:output_type -> sealane.peer.v1.LaneStatusResponse
-	24, // 24: sealane.peer.v1.PeerService.Backup:output_type -> sealane.peer.v1.BackupResponse
-	25, // 25: sealane.peer.v1.PeerService.Probes:output_type -> sealane.peer.v1.ProbesResponse
-	26, // 26: sealane.peer.v1.PeerService.Activity:output_type -> sealane.peer.v1.ActivityResponse
-	27, // 27: sealane.peer.v1.PeerService.ShareIntake:output_type -> sealane.peer.v1.ShareIntakeResponse
-	28, // 28: sealane.peer.v1.PeerService.MarkFormat:output_type -> sealane.peer.v1.MarkFormatResponse
-	29, // 29: sealane.peer.v1.PeerService.TryReceivers:output_type -> sealane.peer.v1.TryReceiversResponse
-	15, // [15:30] is the sub-list for method output_type
-	0,  // [0:15] is the sub-list for method input_type
+	15, // 15: sealane.peer.v1.PeerService.ShareCredentials:input_type -> sealane.peer.v1.ShareCredentialsRequest
+	16, // 16: sealane.peer.v1.PeerService.Hello:output_type -> sealane.peer.v1.HelloResponse
+	17, // 17: sealane.peer.v1.PeerService.Register:output_type -> sealane.peer.v1.RegisterResponse
+	18, // 18: sealane.peer.v1.PeerService.Propose:output_type -> sealane.peer.v1.ProposeResponse
+	19, // 19: sealane.peer.v1.PeerService.ReadIndex:output_type -> sealane.peer.v1.ReadIndexResponse
+	20, // 20: sealane.peer.v1.PeerService.Report:output_type -> sealane.peer.v1.ReportResponse
+	21, // 21: sealane.peer.v1.PeerService.ChangeGroup:output_type -> sealane.peer.v1.ChangeGroupResponse
+	22, // 22: sealane.peer.v1.PeerService.View:output_type -> sealane.peer.v1.ViewResponse
+	23, // 23: sealane.peer.v1.PeerService.Watch:output_type -> sealane.peer.v1.WatchResponse
+	24, // 24: sealane.peer.v1.PeerService.LaneStatus:output_type -> sealane.peer.v1.LaneStatusResponse
+	25, // 25: sealane.peer.v1.PeerService.Backup:output_type -> sealane.peer.v1.BackupResponse
+	26, // 26: sealane.peer.v1.PeerService.Probes:output_type -> sealane.peer.v1.ProbesResponse
+	27, // 27: sealane.peer.v1.PeerService.Activity:output_type -> sealane.peer.v1.ActivityResponse
+	28, // 28: sealane.peer.v1.PeerService.ShareIntake:output_type -> sealane.peer.v1.ShareIntakeResponse
+	29, // 29: sealane.peer.v1.PeerService.MarkFormat:output_type -> sealane.peer.v1.MarkFormatResponse
+	30, // 30: sealane.peer.v1.PeerService.TryReceivers:output_type -> sealane.peer.v1.TryReceiversResponse
+	31, // 31: sealane.peer.v1.PeerService.ShareCredentials:output_type -> sealane.peer.v1.ShareCredentialsResponse
+	16, // [16:32] is the sub-list for method output_type
+	0,  // [0:16] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name

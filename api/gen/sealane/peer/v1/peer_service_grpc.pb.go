@@ -19,21 +19,22 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	PeerService_Hello_FullMethodName        = "/sealane.peer.v1.PeerService/Hello"
-	PeerService_Register_FullMethodName     = "/sealane.peer.v1.PeerService/Register"
-	PeerService_Propose_FullMethodName      = "/sealane.peer.v1.PeerService/Propose"
-	PeerService_ReadIndex_FullMethodName    = "/sealane.peer.v1.PeerService/ReadIndex"
-	PeerService_Report_FullMethodName       = "/sealane.peer.v1.PeerService/Report"
-	PeerService_ChangeGroup_FullMethodName  = "/sealane.peer.v1.PeerService/ChangeGroup"
-	PeerService_View_FullMethodName         = "/sealane.peer.v1.PeerService/View"
-	PeerService_Watch_FullMethodName        = "/sealane.peer.v1.PeerService/Watch"
-	PeerService_LaneStatus_FullMethodName   = "/sealane.peer.v1.PeerService/LaneStatus"
-	PeerService_Backup_FullMethodName       = "/sealane.peer.v1.PeerService/Backup"
-	PeerService_Probes_FullMethodName       = "/sealane.peer.v1.PeerService/Probes"
-	PeerService_Activity_FullMethodName     = "/sealane.peer.v1.PeerService/Activity"
-	PeerService_ShareIntake_FullMethodName  = "/sealane.peer.v1.PeerService/ShareIntake"
-	PeerService_MarkFormat_FullMethodName   = "/sealane.peer.v1.PeerService/MarkFormat"
-	PeerService_TryReceivers_FullMethodName = "/sealane.peer.v1.PeerService/TryReceivers"
+	PeerService_Hello_FullMethodName            = "/sealane.peer.v1.PeerService/Hello"
+	PeerService_Register_FullMethodName         = "/sealane.peer.v1.PeerService/Register"
+	PeerService_Propose_FullMethodName          = "/sealane.peer.v1.PeerService/Propose"
+	PeerService_ReadIndex_FullMethodName        = "/sealane.peer.v1.PeerService/ReadIndex"
+	PeerService_Report_FullMethodName           = "/sealane.peer.v1.PeerService/Report"
+	PeerService_ChangeGroup_FullMethodName      = "/sealane.peer.v1.PeerService/ChangeGroup"
+	PeerService_View_FullMethodName             = "/sealane.peer.v1.PeerService/View"
+	PeerService_Watch_FullMethodName            = "/sealane.peer.v1.PeerService/Watch"
+	PeerService_LaneStatus_FullMethodName       = "/sealane.peer.v1.PeerService/LaneStatus"
+	PeerService_Backup_FullMethodName           = "/sealane.peer.v1.PeerService/Backup"
+	PeerService_Probes_FullMethodName           = "/sealane.peer.v1.PeerService/Probes"
+	PeerService_Activity_FullMethodName         = "/sealane.peer.v1.PeerService/Activity"
+	PeerService_ShareIntake_FullMethodName      = "/sealane.peer.v1.PeerService/ShareIntake"
+	PeerService_MarkFormat_FullMethodName       = "/sealane.peer.v1.PeerService/MarkFormat"
+	PeerService_TryReceivers_FullMethodName     = "/sealane.peer.v1.PeerService/TryReceivers"
+	PeerService_ShareCredentials_FullMethodName = "/sealane.peer.v1.PeerService/ShareCredentials"
 )
 
 // PeerServiceClient is the client API for PeerService service.
@@ -74,6 +75,8 @@ type PeerServiceClient interface {
 	MarkFormat(ctx context.Context, in *MarkFormatRequest, opts ...grpc.CallOption) (*MarkFormatResponse, error)
 	// Connects to receivers that the caller cannot reach, and sends them nothing. The node's own address guard applies.
 	TryReceivers(ctx context.Context, in *TryReceiversRequest, opts ...grpc.CallOption) (*TryReceiversResponse, error)
+	// Replaces the shared credentials. Only the leader of the control group may call it.
+	ShareCredentials(ctx context.Context, in *ShareCredentialsRequest, opts ...grpc.CallOption) (*ShareCredentialsResponse, error)
 }
 
 type peerServiceClient struct {
@@ -258,6 +261,16 @@ func (c *peerServiceClient) TryReceivers(ctx context.Context, in *TryReceiversRe
 	return out, nil
 }
 
+func (c *peerServiceClient) ShareCredentials(ctx context.Context, in *ShareCredentialsRequest, opts ...grpc.CallOption) (*ShareCredentialsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ShareCredentialsResponse)
+	err := c.cc.Invoke(ctx, PeerService_ShareCredentials_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // PeerServiceServer is the server API for PeerService service.
 // All implementations must embed UnimplementedPeerServiceServer
 // for forward compatibility.
@@ -296,6 +309,8 @@ type PeerServiceServer interface {
 	MarkFormat(context.Context, *MarkFormatRequest) (*MarkFormatResponse, error)
 	// Connects to receivers that the caller cannot reach, and sends them nothing. The node's own address guard applies.
 	TryReceivers(context.Context, *TryReceiversRequest) (*TryReceiversResponse, error)
+	// Replaces the shared credentials. Only the leader of the control group may call it.
+	ShareCredentials(context.Context, *ShareCredentialsRequest) (*ShareCredentialsResponse, error)
 	mustEmbedUnimplementedPeerServiceServer()
 }
 
@@ -350,6 +365,9 @@ func (UnimplementedPeerServiceServer) MarkFormat(context.Context, *MarkFormatReq
 }
 func (UnimplementedPeerServiceServer) TryReceivers(context.Context, *TryReceiversRequest) (*TryReceiversResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method TryReceivers not implemented")
+}
+func (UnimplementedPeerServiceServer) ShareCredentials(context.Context, *ShareCredentialsRequest) (*ShareCredentialsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ShareCredentials not implemented")
 }
 func (UnimplementedPeerServiceServer) mustEmbedUnimplementedPeerServiceServer() {}
 func (UnimplementedPeerServiceServer) testEmbeddedByValue()                     {}
@@ -606,6 +624,24 @@ func _PeerService_TryReceivers_Handler(srv interface{}, ctx context.Context, dec
 	return interceptor(ctx, in, info, handler)
 }
 
+func _PeerService_ShareCredentials_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ShareCredentialsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServiceServer).ShareCredentials(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: PeerService_ShareCredentials_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServiceServer).ShareCredentials(ctx, req.(*ShareCredentialsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // PeerService_ServiceDesc is the grpc.ServiceDesc for PeerService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -656,6 +692,10 @@ var PeerService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "TryReceivers",
 			Handler:    _PeerService_TryReceivers_Handler,
+		},
+		{
+			MethodName: "ShareCredentials",
+			Handler:    _PeerService_ShareCredentials_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

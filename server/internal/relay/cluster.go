@@ -29,15 +29,40 @@ type notifiedFinding struct {
 	NextStep string    `json:"next_step"`
 }
 
-// AnnounceFindings publishes the whole list of findings to the streams that take the cluster's notifications. The list
-// replaces earlier ones, so a repetition does no harm. It fails only if no stream has taken it, because another try
-// would repeat it in those that have.
+// AnnounceFindings publishes the whole list of findings. The list replaces earlier ones, so a repetition does no harm.
 func (r *Runner) AnnounceFindings(ctx context.Context, findings []*sealanev1.Finding) error {
+	now := time.Now().UTC()
+	sum := sha256.Sum256(fmt.Append(nil, wholeCluster, now.UnixNano()))
+	n := notification{ID: fmt.Sprintf("ntf_%x", sum[:16]), Type: "cluster.findings", Time: now, Cause: "HEALTHY"}
+	for _, f := range findings {
+		if f.GetSeverity() == sealanev1.Severity_PROBLEM {
+			n.Cause = "DEGRADED"
+		}
+		n.Findings = append(n.Findings, notifiedFinding{
+			Kind: f.GetKind(), Severity: strings.ToLower(f.GetSeverity().String()), Node: f.GetNodeId(),
+			Since: f.GetSince().AsTime(), Cause: f.GetCause(), NextStep: f.GetNextStep(),
+		})
+	}
+	return r.announce(ctx, n)
+}
+
+// AnnounceMember publishes that a node has joined. Every member calls it with the same record, so the notification has
+// one ID, and a stream keeps it once.
+func (r *Runner) AnnounceMember(ctx context.Context, node *catalog.Node) error {
+	sum := sha256.Sum256([]byte(wholeCluster + node.Replica))
+	return r.announce(ctx, notification{
+		ID: fmt.Sprintf("ntf_%x", sum[:16]), Type: "cluster.member_joined", Time: utc(node.RegisteredAt), Cause: "JOINED", Node: node.ID,
+	})
+}
+
+// announce publishes to the streams that take the cluster's notifications. It fails only if no stream has taken the
+// notification, because another try could repeat it in those that have.
+func (r *Runner) announce(ctx context.Context, n notification) error {
 	streams, err := catalog.Listeners(r.groups.ControlState(), "")
 	if err != nil || len(streams) == 0 {
 		return err
 	}
-	entry, err := findingsEntry(findings, time.Now().UTC())
+	entry, err := clusterEntry(n)
 	if err != nil {
 		return err
 	}
@@ -55,21 +80,9 @@ func (r *Runner) AnnounceFindings(ctx context.Context, findings []*sealanev1.Fin
 	return errors.Join(failures...)
 }
 
-func findingsEntry(findings []*sealanev1.Finding, now time.Time) (shard.StreamEntry, error) {
-	sum := sha256.Sum256(fmt.Append(nil, wholeCluster, now.UnixNano()))
-	n := notification{
-		ID: fmt.Sprintf("ntf_%x", sum[:16]), Type: "cluster.findings", Time: now, Destination: wholeCluster, Cause: "HEALTHY",
-		NamespaceLabels: map[string]string{}, Labels: map[string]string{},
-	}
-	for _, f := range findings {
-		if f.GetSeverity() == sealanev1.Severity_PROBLEM {
-			n.Cause = "DEGRADED"
-		}
-		n.Findings = append(n.Findings, notifiedFinding{
-			Kind: f.GetKind(), Severity: strings.ToLower(f.GetSeverity().String()), Node: f.GetNodeId(),
-			Since: f.GetSince().AsTime(), Cause: f.GetCause(), NextStep: f.GetNextStep(),
-		})
-	}
+func clusterEntry(n notification) (shard.StreamEntry, error) {
+	n.Destination = wholeCluster
+	n.NamespaceLabels, n.Labels = map[string]string{}, map[string]string{}
 	payload, err := json.Marshal(n)
 	labels := stream.Labels{
 		EventType: n.Type, Origin: shard.NotificationOrigin, Attributes: []stream.Attribute{{Name: "destination", Value: wholeCluster}},

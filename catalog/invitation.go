@@ -1,0 +1,134 @@
+package catalog
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sealane/sealane/policy"
+)
+
+// ErrInvitation means that a token admits nobody. The text says whether it is unknown, used or expired.
+var ErrInvitation = errors.New("catalog: the token is not valid")
+
+const (
+	// TokenLife is how long a token can be redeemed.
+	TokenLife = time.Hour
+	// JoinWithin is how long the node that has redeemed a token may take until its first start.
+	JoinWithin = 24 * time.Hour
+	// publicKeyDigits is the length of an Ed25519 public key in hexadecimal.
+	publicKeyDigits = 64
+)
+
+// Invitation lets one new node join. It holds public keys only, so neither the log nor a backup admits anybody.
+//
+// Its token is a private key. Whoever proves that key names the member key of the new node, which uses the token up.
+// The node with that member key may then register, which ends the invitation.
+type Invitation struct {
+	Node    string      `json:"node"`
+	Token   string      `json:"token"`
+	Member  string      `json:"member,omitempty"` // empty until the token is redeemed
+	Expires policy.Time `json:"expires"`
+}
+
+// Invitations are stored as one record, since there are at most MaxNodes.
+type Invitations []Invitation
+
+// Invite records an invitation in place of any earlier one for the same node ID.
+type Invite struct{ Node, Token string }
+
+// Redeem uses up a token. It may be repeated with the same member key.
+type Redeem struct{ Token, Member string }
+
+func (*Invite) command() {}
+func (*Redeem) command() {}
+
+// GetInvitations reads the invitations, of which some may have expired.
+func GetInvitations(r Reader) (Invitations, error) {
+	all, _, err := get[Invitations](r, []byte{keyInvitations})
+	return all, err
+}
+
+// Admit reports whether a node that proves a member key may register.
+func (all Invitations) Admit(node, member string, now policy.Time) bool {
+	return member != "" && slices.ContainsFunc(all, func(i Invitation) bool {
+		return i.Node == node && i.Member == member && now < i.Expires
+	})
+}
+
+// Find returns the position of the invitation that a command can redeem.
+func (all Invitations) Find(c *Redeem, now policy.Time) (int, error) {
+	at := slices.IndexFunc(all, func(i Invitation) bool { return i.Token == c.Token })
+	switch {
+	case at < 0:
+		return at, fmt.Errorf("%w: it was used or replaced, has expired, or is of another cluster", ErrInvitation)
+	case all[at].Member != "" && all[at].Member != c.Member:
+		return at, fmt.Errorf("%w: it was used", ErrInvitation)
+	case now >= all[at].Expires:
+		return at, fmt.Errorf("%w: it has expired", ErrInvitation)
+	}
+	return at, nil
+}
+
+func validPublicKey(key string) bool {
+	return len(key) == publicKeyDigits && strings.Trim(key, "0123456789abcdef") == ""
+}
+
+func invite(st State, m *meta, c *Invite) (Result, error) {
+	if !ValidNodeID(c.Node) || !validPublicKey(c.Token) {
+		return Result{Err: fmt.Errorf("%w: an invitation needs a node id and a public key", ErrInvalid)}, nil
+	}
+	have, ok, err := GetNode(st, c.Node)
+	if err != nil {
+		return Result{}, err
+	}
+	if ok && have.State != NodeRemoved {
+		return Result{Err: fmt.Errorf("%w: %s is a member", ErrNodeConflict, c.Node)}, nil
+	}
+	all, err := otherInvitations(st, m, c.Node)
+	if err != nil {
+		return Result{}, err
+	}
+	if len(all) >= MaxNodes {
+		return Result{Err: fmt.Errorf("%w: %d are invited, which is the limit", ErrTooManyNodes, len(all))}, nil
+	}
+	all = append(all, Invitation{Node: c.Node, Token: c.Token, Expires: m.Clock.Add(TokenLife)})
+	return Result{Changed: true}, put(st, []byte{keyInvitations}, all)
+}
+
+func redeem(st State, m *meta, c *Redeem) (Result, error) {
+	if !validPublicKey(c.Member) {
+		return Result{Err: fmt.Errorf("%w: a member key has %d hexadecimal digits", ErrInvalid, publicKeyDigits)}, nil
+	}
+	all, err := GetInvitations(st)
+	if err != nil {
+		return Result{}, err
+	}
+	at, verdict := all.Find(c, m.Clock)
+	if verdict != nil || all[at].Member != "" {
+		return Result{Err: verdict}, nil
+	}
+	all[at].Member = c.Member
+	all[at].Expires = m.Clock.Add(JoinWithin)
+	return Result{Changed: true}, put(st, []byte{keyInvitations}, all)
+}
+
+// otherInvitations returns the invitations that have not expired, except that of one node.
+func otherInvitations(r Reader, m *meta, node string) (Invitations, error) {
+	all, err := GetInvitations(r)
+	return slices.DeleteFunc(all, func(i Invitation) bool { return i.Node == node || m.Clock >= i.Expires }), err
+}
+
+// endInvitation removes the invitation of a node that has registered, and those that have expired.
+func endInvitation(st State, m *meta, node string) error {
+	all, err := otherInvitations(st, m, node)
+	if err != nil {
+		return err
+	}
+	if len(all) == 0 {
+		return st.Delete([]byte{keyInvitations})
+	}
+	return put(st, []byte{keyInvitations}, all)
+}

@@ -1,0 +1,171 @@
+package trust
+
+import (
+	"crypto/ecdsa"
+	"crypto/ed25519"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/sealane/sealane/server/files"
+	"github.com/sealane/sealane/server/secret"
+)
+
+// The files of a Dir.
+const (
+	ClusterKeysFile = secret.KeyFileName
+	TrustedFile     = "ca.pem"
+	AuthorityFile   = "authority.pem"
+	CertificateFile = "node.pem"
+	TLSKeyFile      = "node.key"
+	MemberKeyFile   = "member.key"
+)
+
+// Dir is a directory with the credentials of one node. Each file is replaced atomically, and in an order that leaves a
+// usable set after a crash. Only one goroutine at a time may change it.
+type Dir string
+
+// Path returns the path of one of its files.
+func (d Dir) Path(name string) string { return filepath.Join(string(d), name) }
+
+// NewMemberKey generates a member key.
+func NewMemberKey() ed25519.PrivateKey {
+	seed := make([]byte, ed25519.SeedSize)
+	rand.Read(seed) // never fails: the runtime ends the process instead
+	return ed25519.NewKeyFromSeed(seed)
+}
+
+// Create fills the directory for a new node. Renew then adds the certificate.
+func (d Dir) Create(s Shared, member ed25519.PrivateKey) error {
+	if err := os.MkdirAll(string(d), 0o700); err != nil {
+		return err
+	}
+	tlsKey, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return err
+	}
+	for name, key := range map[string]any{MemberKeyFile: member, TLSKeyFile: tlsKey} {
+		encoded, err := encodeKey(key)
+		if err != nil {
+			return err
+		}
+		if err := WriteFile(d.Path(name), encoded, 0o600); err != nil {
+			return err
+		}
+	}
+	return d.Install(s, true)
+}
+
+// MemberKey reads the node's member key.
+func (d Dir) MemberKey() (ed25519.PrivateKey, error) {
+	return readKey[ed25519.PrivateKey](d.Path(MemberKeyFile))
+}
+
+func readKey[K any](path string) (key K, err error) {
+	b, err := files.Read(path)
+	if err != nil {
+		return key, err
+	}
+	if key, err = decodeKey[K](b); err != nil {
+		return key, fmt.Errorf("%s: %w", path, err)
+	}
+	return key, nil
+}
+
+// Shared reads the files that all members have. With an error it returns those that could be read.
+func (d Dir) Shared() (Shared, error) {
+	keys, badKeys := files.Read(d.Path(ClusterKeysFile))
+	trusted, badTrusted := files.Read(d.Path(TrustedFile))
+	authority, badAuthority := files.Read(d.Path(AuthorityFile))
+	return Shared{ClusterKeys: keys, Trusted: trusted, Authority: authority}, errors.Join(badKeys, badTrusted, badAuthority)
+}
+
+// Install writes the shared files. Unless exact is set, the directory keeps the cluster keys and trusted authorities
+// that it has.
+func (d Dir) Install(s Shared, exact bool) error {
+	var kept Shared
+	if !exact {
+		var err error
+		if kept, err = d.Shared(); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+	}
+	s, err := s.merged(kept)
+	if err != nil {
+		return err
+	}
+	if err := WriteFile(d.Path(ClusterKeysFile), s.ClusterKeys, 0o600); err != nil {
+		return err
+	}
+	if err := WriteFile(d.Path(TrustedFile), s.Trusted, 0o644); err != nil {
+		return err
+	}
+	return WriteFile(d.Path(AuthorityFile), s.Authority, 0o600)
+}
+
+// Renew signs a new certificate unless the present one names the hosts, is from the present authority, and has half of
+// its life left. It needs no other node, so it also works after the certificate has expired.
+func (d Dir) Renew(hosts []string, life time.Duration, now time.Time) (renewed bool, err error) {
+	key, err := readKey[*ecdsa.PrivateKey](d.Path(TLSKeyFile))
+	if err != nil {
+		return false, err
+	}
+	contents, err := d.Shared()
+	if err != nil {
+		return false, err
+	}
+	s, err := contents.parse()
+	if err != nil {
+		return false, fmt.Errorf("%s: %w", d, err)
+	}
+	if cert := d.certificate(); cert != nil && key.PublicKey.Equal(cert.PublicKey) {
+		unnamed := slices.ContainsFunc(hosts, func(host string) bool { return cert.VerifyHostname(host) != nil })
+		left := cert.NotAfter.Sub(now)
+		current := !now.Before(cert.NotBefore) && left > life/2 && left <= life
+		if !unnamed && current && cert.CheckSignatureFrom(s.authority.cert) == nil {
+			return false, nil
+		}
+	}
+	chain, err := s.authority.signNode(&key.PublicKey, hosts, life, now)
+	if err != nil {
+		return false, err
+	}
+	return true, WriteFile(d.Path(CertificateFile), chain, 0o644)
+}
+
+// certificate returns the node's certificate, or nil if it is missing or damaged.
+func (d Dir) certificate() *x509.Certificate {
+	b, _ := files.Read(d.Path(CertificateFile))
+	certs, err := decodeCertificates(b)
+	if err != nil {
+		return nil
+	}
+	return certs[0]
+}
+
+// WriteFile replaces a file atomically and durably.
+func WriteFile(path string, contents []byte, mode os.FileMode) error {
+	next, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(next.Name()) // after a failure
+	_, err = next.Write(contents)
+	if err = errors.Join(err, next.Chmod(mode), next.Sync(), next.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(next.Name(), path); err != nil {
+		return err
+	}
+	parent, err := os.Open(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	return errors.Join(parent.Sync(), parent.Close())
+}

@@ -1,0 +1,9 @@
+// Package trust holds what a node shows to prove that it belongs to a cluster, and how a new node gets it.
+//
+// A certificate says only that a machine has a name. Membership rests on a member key, which each node makes for itself
+// and proves on every connection (proof.go). A cluster that `sealane init` has made also has an authority of its own
+// (authority.go), which all members share together with the cluster keys (shared.go) and keep in a directory (dir.go).
+// A new node receives those in exchange for a token (token.go, enroll.go).
+//
+// The package decides nothing about members: server/internal/admission does.
+package trust

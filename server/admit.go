@@ -1,0 +1,66 @@
+package server
+
+import (
+	"context"
+
+	"github.com/sealane/sealane/server/certificate"
+	"github.com/sealane/sealane/server/internal/admission"
+	"github.com/sealane/sealane/server/internal/auth"
+	"github.com/sealane/sealane/server/internal/peerapi"
+)
+
+// openCredentials reads the node's keys, certificates and principals.
+func (n *Node) openCredentials() (err error) {
+	if n.memberKey, err = admission.MemberKey(n.cfg, n.store); err != nil {
+		return err
+	}
+	if n.keeper, err = admission.OpenKeeper(n.proc); err != nil {
+		return err
+	}
+	n.security, err = auth.Open(n.cfg)
+	return err
+}
+
+// followCredentials keeps the credentials up to date from now on.
+func (n *Node) followCredentials() {
+	n.proc.Background.Go(func() { n.security.FollowFiles(n.proc.Running, n.log) })
+	if n.keeper != nil {
+		n.proc.Background.Go(func() { n.keeper.Run(n.proc.Running) })
+	}
+}
+
+func (n *Node) listenToPeers(ctx context.Context) error {
+	service := peerapi.New(n.proc, n.space, n.peers, n.groups, n.reader, n.member, n.upgrader, n.intake)
+	service.Outbound = n.outbound
+	service.Gate, service.Keeper, service.Certificates = n.gate, n.keeper, n.security.Certificates
+	return n.peers.Listen(ctx, n.gate, service)
+}
+
+// assembleAdmission connects the gate and the certificates with what the other nodes say.
+func (n *Node) assembleAdmission() {
+	files := n.security.Certificates
+	n.gate = admission.New(n.proc, n.store, n.groups, files, n.memberKey, func(string, string, string, error) {})
+	n.member.Key = n.gate.PublicKey()
+	if n.keeper != nil {
+		n.keeper.Peers, n.keeper.Reload = n.peers, n.security.Reload
+	}
+	if files != nil {
+		n.member.CheckCertificate = files.Names
+		files.CompareWith(n.authoritiesOfOthers)
+	}
+}
+
+func (n *Node) authoritiesOfOthers() map[string]certificate.Authorities {
+	greetings, others := n.peers.Greetings(), map[string]certificate.Authorities{}
+	for _, node := range n.peers.Others() {
+		said := greetings[node].Answer.GetAuthorities()
+		others[node] = certificate.Authorities{Issuers: said.GetIssuers(), Trusted: said.GetTrusted()}
+	}
+	return others
+}
+
+// afterGreetings follows each round of greetings.
+func (n *Node) afterGreetings(others []string) {
+	n.member.CompareClocks(others)
+	n.gate.Announce(n.relay.AnnounceMember)
+}

@@ -1,0 +1,87 @@
+package certificate
+
+import (
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/binary"
+	"encoding/pem"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+)
+
+// Authorities is what a node's files say about authorities. Each is the first bytes of the hash of its public key.
+type Authorities struct {
+	Issuers []uint64 // those that lead to its certificate
+	Trusted []uint64
+}
+
+func (a Authorities) accepts(other Authorities) bool {
+	return slices.ContainsFunc(other.Issuers, func(id uint64) bool { return slices.Contains(a.Trusted, id) })
+}
+
+// Authorities describes the newest files that fit each other, even if they are not in use. Nodes whose files change
+// together would otherwise each wait for the others.
+func (f *Files) Authorities() Authorities { return f.newest.Load().authorities }
+
+// CompareWith makes Refresh refuse files with which this node and another would not accept each other. others returns
+// the other members by their IDs, with the zero value for one that has not said what it has.
+func (f *Files) CompareWith(others func() map[string]Authorities) { f.others.Store(&others) }
+
+// Names returns an error if the certificate in use lacks the host at which other nodes reach this one.
+func (f *Files) Names() error { return f.now.Load().own.Leaf.VerifyHostname(f.host) }
+
+// fitsOthers returns an error if next would break a connection that the files in use allow.
+func (f *Files) fitsOthers(next *loaded, now time.Time) error {
+	old, ask := f.now.Load(), f.others.Load()
+	if ask == nil || now.After(old.to) {
+		return nil
+	}
+	const order = "add the new authority to tls-ca on all nodes, then replace the certificates, then remove the old authority"
+	others := (*ask)()
+	for _, node := range slices.Sorted(maps.Keys(others)) {
+		other := others[node]
+		if other.Trusted == nil {
+			other.Trusted = old.authorities.Trusted
+		}
+		if other.accepts(old.authorities) && !other.accepts(next.authorities) {
+			return fmt.Errorf("%w: node %s does not trust the authority of tls-cert; %s", ErrFiles, node, order)
+		}
+		if old.authorities.accepts(other) && !next.authorities.accepts(other) {
+			return fmt.Errorf("%w: tls-ca lacks the authority of node %s; %s", ErrFiles, node, order)
+		}
+	}
+	return nil
+}
+
+// authoritiesOf finds the issuers of a chain among its own certificates and the trusted ones, which are in PEM.
+func authoritiesOf(chain [][]byte, trusted []byte) (a Authorities) {
+	var candidates []*x509.Certificate
+	for _, der := range chain {
+		if c, err := x509.ParseCertificate(der); err == nil {
+			candidates = append(candidates, c)
+		}
+	}
+	for block, rest := pem.Decode(trusted); block != nil; block, rest = pem.Decode(rest) {
+		if c, err := x509.ParseCertificate(block.Bytes); err == nil {
+			candidates = append(candidates, c)
+			a.Trusted = append(a.Trusted, keyHash(c))
+		}
+	}
+	path := []*x509.Certificate{candidates[0]}
+	for i := 0; i < len(path); i++ {
+		a.Issuers = append(a.Issuers, keyHash(path[i]))
+		for _, c := range candidates {
+			if slices.Equal(c.RawSubject, path[i].RawIssuer) && !slices.Contains(path, c) && path[i].CheckSignatureFrom(c) == nil {
+				path = append(path, c)
+			}
+		}
+	}
+	return a
+}
+
+func keyHash(c *x509.Certificate) uint64 {
+	sum := sha256.Sum256(c.RawSubjectPublicKeyInfo)
+	return binary.BigEndian.Uint64(sum[:])
+}

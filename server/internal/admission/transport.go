@@ -1,0 +1,105 @@
+package admission
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/credentials"
+
+	"github.com/sealane/sealane/internal/trust"
+	"github.com/sealane/sealane/server/internal/auth"
+)
+
+// proven is what is known of the other end of a connection.
+type proven struct {
+	credentials.TLSInfo
+	trust.Proof
+	io.Closer // of the connection
+}
+
+// transport is TLS followed by an exchange of proofs. It reads the certificates and cluster keys for each connection.
+type transport struct{ *Gate }
+
+// Credentials returns those of the peer port, or nil without TLS.
+func (g *Gate) Credentials() credentials.TransportCredentials {
+	if g.certificates == nil {
+		return nil
+	}
+	return transport{g}
+}
+
+func (t transport) prover() trust.Prover {
+	ring, _ := auth.ClusterKeys(auth.ClusterKeyFile(t.cfg)) // without one, the node proves only its member key
+	return trust.Prover{Key: t.key, Ring: ring}
+}
+
+func (t transport) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	config := t.certificates.PeerClient()
+	config.NextProtos = []string{trust.MemberProtocol} // gRPC adds h2
+	conn, info, err := credentials.NewTLS(config).ClientHandshake(ctx, authority, raw)
+	if err != nil {
+		return nil, nil, err
+	}
+	other := proven{TLSInfo: info.(credentials.TLSInfo), Closer: raw}
+	if other.State.NegotiatedProtocol != trust.MemberProtocol {
+		return conn, other, nil
+	}
+	stop := context.AfterFunc(ctx, func() { _ = raw.SetDeadline(time.Now()) })
+	other.Proof, err = t.prover().AsClient(conn, &other.State)
+	if !stop() {
+		err = ctx.Err()
+	}
+	if err != nil {
+		_ = raw.Close() // the error of the exchange says more
+		return nil, nil, err
+	}
+	return conn, other, nil
+}
+
+// ServerHandshake runs under the deadline that gRPC has set on the connection.
+func (t transport) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	conn := tls.Server(raw, &tls.Config{GetConfigForClient: t.serverConfig})
+	if err := conn.Handshake(); err != nil {
+		return nil, nil, err
+	}
+	other := proven{Closer: raw}
+	other.State = conn.ConnectionState()
+	other.SecurityLevel = credentials.PrivacyAndIntegrity
+	protocol := other.State.NegotiatedProtocol
+	if protocol != trust.MemberProtocol && protocol != trust.EnrollProtocol {
+		return conn, other, nil
+	}
+	var err error
+	if other.Proof, err = t.prover().AsServer(conn, &other.State); err != nil {
+		return nil, nil, err
+	}
+	if protocol == trust.MemberProtocol {
+		return conn, other, nil
+	}
+	// A caller without a certificate never reaches gRPC, which closes the connection after an error.
+	err = trust.ServeEnrollment(conn, func(member string) (trust.Enrollment, error) {
+		return t.redeem(other.Key, member, raw.RemoteAddr().String())
+	})
+	return nil, nil, errors.Join(err, io.EOF)
+}
+
+func (t transport) serverConfig(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	config := t.certificates.PeerServer()
+	if t.cfg.CredentialsDir != "" && slices.Contains(hello.SupportedProtos, trust.EnrollProtocol) {
+		return trust.Dir(t.cfg.CredentialsDir).EnrollConfig(config.Certificates[0])
+	}
+	config.NextProtos = []string{trust.MemberProtocol, "h2"}
+	return config, nil
+}
+
+func (transport) Info() credentials.ProtocolInfo { return credentials.NewTLS(&tls.Config{}).Info() }
+
+func (t transport) Clone() credentials.TransportCredentials { return t }
+
+// OverrideServerName does nothing: the host that is dialled is the name.
+func (transport) OverrideServerName(string) error { return nil }

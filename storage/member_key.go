@@ -1,0 +1,63 @@
+package storage
+
+import (
+	"bytes"
+	"crypto/ed25519"
+	"crypto/rand"
+	"os"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// The member key is kept twice, like the identity: no other node could give it back.
+var memberKeyNames = [...]string{"MEMBERKEY", "MEMBERKEY.copy"}
+
+// MemberKey returns the key with which the directory's node proves its membership. The first call makes it. A damaged
+// copy is replaced from the other.
+func (s *Store) MemberKey() (ed25519.PrivateKey, error) {
+	fs := s.opts.fs()
+	var key ed25519.PrivateKey
+	var unsound []string
+	for _, name := range memberKeyNames {
+		content, err := readFile(fs, fs.PathJoin(s.opts.Dir, name), ed25519.PrivateKeySize)
+		switch {
+		case err != nil && !provesDamage(err):
+			return nil, s.annotate(err)
+		case isPrivateKey(content) && (key == nil || bytes.Equal(key, content)):
+			key = content
+		default:
+			unsound = append(unsound, name)
+		}
+	}
+	if key == nil {
+		seed := make([]byte, ed25519.SeedSize)
+		rand.Read(seed) // never fails: the runtime ends the process instead
+		key = ed25519.NewKeyFromSeed(seed)
+	}
+	for _, name := range unsound {
+		if err := replaceFile(privateFiles{fs}, s.opts.Dir, name, key); err != nil {
+			return nil, s.annotate(err)
+		}
+	}
+	return key, nil
+}
+
+// isPrivateKey checks a key by its second half, which is the public key of the first.
+func isPrivateKey(b []byte) bool {
+	return len(b) == ed25519.PrivateKeySize && bytes.Equal(b, ed25519.NewKeyFromSeed(b[:ed25519.SeedSize]))
+}
+
+// privateFiles creates files that only their owner can read.
+type privateFiles struct{ vfs.FS }
+
+func (p privateFiles) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	file, err := p.FS.Create(name, category)
+	if err != nil || file.Fd() == vfs.InvalidFd {
+		return file, err
+	}
+	if err := os.Chmod(name, 0o600); err != nil {
+		_ = file.Close() // it is empty
+		return nil, err
+	}
+	return file, nil
+}
