@@ -35,6 +35,7 @@ const about = `Sealane delivers messages to webhooks, brokers and consumers, and
 
   sealane dev       starts one in-memory node for development
   sealane demo      runs a demonstration that takes under a minute
+  sealane init      sets up a node of a secure cluster
   sealane serve     starts a node that stores its data on disk`
 
 // rootCommand builds the tree of commands.
@@ -56,7 +57,7 @@ func rootCommand(a *cli.App) *cobra.Command {
 	}
 	root.Flags().BoolVar(&version, "version", false, "print the version of this binary")
 	a.ConfigureRoot(root)
-	root.AddCommand(versionCommand(a), cli.ExitCodesTopic(), kubernetes.Command(a))
+	root.AddCommand(versionCommand(a), cli.ExitCodesTopic(), kubernetes.Command(a), a.ContextCommand())
 	root.AddCommand(nodes.Commands(a)...)
 	root.AddCommand(operations.Commands(a)...)
 	root.AddCommand(definitions.Commands(a)...)

@@ -40,6 +40,7 @@ var house = []room{
 	{path: "delivery/...", may: []string{"internal/dialtrace", "policy", "delivery/..."}},
 	{path: "replication/peer/peertest"},
 	{path: "internal/cause"},
+	{path: "internal/trust", may: []string{"server/files", "server/secret"}},
 	{path: "replication/internal/appends"},
 	{path: "replication/peer", may: []string{"internal/cause", "replication", "replication/internal/appends"}},
 	{path: "replication/...", may: []string{"replication/internal/appends", "storage", "api/gen/sealane/log/v1"}},
@@ -62,7 +63,7 @@ var house = []room{
 	{path: "api/openapi"},
 	{path: "api/gen/...", may: []string{"api/gen/..."}},
 	{path: "api/...", may: []string{"api/..."}},
-	{path: "cmd/sealane/...", may: []string{"internal/input", "outbox", "internal/outboxrelay", "internal/stream", "server/...", "client", "sink", "api/...", "cmd/sealane/..."}},
+	{path: "cmd/sealane/...", may: []string{"internal/input", "internal/trust", "outbox", "internal/outboxrelay", "internal/stream", "server/...", "client", "sink", "api/...", "cmd/sealane/..."}},
 	{path: "examples/...", may: []string{"outbox", "client", "api/gen/sealane/v1"}},
 	{path: "test/...", may: []string{"..."}},
 }

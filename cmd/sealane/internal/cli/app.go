@@ -30,6 +30,7 @@ type App struct {
 	Output    string
 	Timeout   time.Duration
 	caller    credentials
+	context   string
 	namespace string
 }
 

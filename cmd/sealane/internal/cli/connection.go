@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"regexp"
 	"strings"
@@ -40,6 +41,7 @@ func (a *App) ConnectionFlags(commands ...*cobra.Command) {
 		c.Flags().StringVar(&a.Addr, "addr", client.DefaultAddr,
 			"gRPC addresses of nodes, separated by commas (SEALANE_ADDR)")
 		c.Flags().DurationVar(&a.Timeout, "timeout", DefaultTimeout, "how long to wait for a response, 1ms to 10m")
+		c.Flags().StringVar(&a.context, "context", "", "context to use in place of the current one, or none ("+envContext+")")
 		a.caller.flags(c)
 	}
 }
@@ -56,25 +58,55 @@ func (a *App) Call(cmd *cobra.Command, f func(ctx context.Context, c *client.Cli
 	})
 }
 
+// Dial runs f with a client for the cluster that the flags, the variables and the context name.
 func (a *App) Dial(cmd *cobra.Command, f func(c *client.Client) error) error {
-	if v, ok := a.LookupEnv("SEALANE_ADDR"); ok && !cmd.Flags().Changed("addr") {
-		a.Addr = v
-	}
-	secured, key, err := a.credentials()
+	addr := a.givenAddr(cmd)
+	target, err := a.chooseContext(addr)
 	if err != nil {
 		return err
 	}
-	c, err := client.Dial(a.Addr, client.Options{
-		RetryFor: min(max(a.Timeout, time.Millisecond), client.MaxRetryFor), FailFast: true, TLS: secured, APIKey: key,
-	})
+	if target, err = a.withGiven(target, addr); err != nil {
+		return err
+	}
+	if _, set := a.LookupEnv(envAddr); addr == "" && (set || cmd.Flags().Changed("addr")) {
+		target.Addr = "" // an empty one is an error, since it is most likely a variable that was not set
+	} else {
+		target.Addr = cmp.Or(target.Addr, a.Addr)
+	}
+	a.Addr = target.Addr
+	c, err := a.open(target)
 	if err != nil {
-		return &UsageError{err, "for example --addr " + client.DefaultAddr + ", or several separated by commas"}
+		return err
 	}
 	err = f(a.inNamespace(cmd, c))
 	if closed := c.Close(); err == nil {
 		err = closed
 	}
 	return err
+}
+
+const envAddr = "SEALANE_ADDR"
+
+// givenAddr returns the address of the flag or the variable, or "".
+func (a *App) givenAddr(cmd *cobra.Command) string {
+	if cmd.Flags().Changed("addr") {
+		return a.Addr
+	}
+	return a.variable(envAddr)
+}
+
+func (a *App) open(target Context) (*client.Client, error) {
+	secured, err := target.tls()
+	if err != nil {
+		return nil, err
+	}
+	c, err := client.Dial(target.Addr, client.Options{
+		RetryFor: min(max(a.Timeout, time.Millisecond), client.MaxRetryFor), FailFast: true, TLS: secured, APIKey: target.APIKey,
+	})
+	if err != nil {
+		return nil, &UsageError{err, "for example --addr " + client.DefaultAddr + ", or several separated by commas"}
+	}
+	return c, nil
 }
 
 // inNamespace returns the client for the namespace of the flag or the variable. An empty flag is an error of every call.
@@ -99,10 +131,15 @@ func (a *App) inNamespace(cmd *cobra.Command, c *client.Client) *client.Client {
 // same namespace. Credentials and a namespace that came from the environment are still there.
 func (a *App) AddrFlag() string {
 	flags, c := AddrFlagFor(a.Addr), &a.caller
-	given := [][2]string{{"tls-ca", c.ca}, {"tls-cert", c.cert}, {"tls-key", c.key}, {"api-key", c.apiKey}, {"namespace", a.namespace}}
+	if c.plaintext {
+		flags += " --plaintext"
+	}
+	given := [][2]string{
+		{"context", a.context}, {"tls-ca", c.ca}, {"tls-cert", c.cert}, {"tls-key", c.key}, {"api-key", c.apiKey}, {"namespace", a.namespace},
+	}
 	for _, f := range given {
 		if f[1] != "" && !access.IsKey(f[1]) {
-			flags += " --" + f[0] + " " + shellWord(f[1])
+			flags += " --" + f[0] + " " + ShellWord(f[1])
 		}
 	}
 	return flags
@@ -111,7 +148,8 @@ func (a *App) AddrFlag() string {
 // plainWord matches what a shell takes as one word without quotes.
 var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
 
-func shellWord(s string) string {
+// ShellWord quotes a text for a shell if it has to.
+func ShellWord(s string) string {
 	if plainWord.MatchString(s) {
 		return s
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/tls"
 	"os"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,12 +15,16 @@ import (
 
 // credentials holds the flags that identify the caller. Their environment variables differ from the node's own, because
 // one shell may set both.
-type credentials struct{ ca, cert, key, apiKey string }
+type credentials struct {
+	ca, cert, key, apiKey string
+	plaintext             bool
+}
 
 const (
 	envCA         = "SEALANE_CLIENT_TLS_CA"
 	envCert       = "SEALANE_CLIENT_TLS_CERT"
 	envKey        = "SEALANE_CLIENT_TLS_KEY"
+	envPlaintext  = "SEALANE_CLIENT_PLAINTEXT"
 	EnvAPIKey     = "SEALANE_API_KEY"
 	EnvAPIKeyFile = "SEALANE_API_KEY_FILE"
 )
@@ -30,41 +35,68 @@ func (c *credentials) flags(cmd *cobra.Command) {
 	f.StringVar(&c.cert, "tls-cert", "", "PEM file of the client certificate ("+envCert+")")
 	f.StringVar(&c.key, "tls-key", "", "PEM file of the private key of --tls-cert ("+envKey+")")
 	f.StringVar(&c.apiKey, "api-key", "", "file that contains the API key ("+EnvAPIKeyFile+", or "+EnvAPIKey+" for the key itself)")
+	f.BoolVar(&c.plaintext, "plaintext", false, "send the API key without TLS, to a node with --api-plaintext ("+envPlaintext+"=true)")
 }
 
-// credentials reads the client's TLS settings and API key from flags and variables. A key is never accepted on the
-// command line, where other users of the machine can see it.
-func (a *App) credentials() (config *tls.Config, apiKey string, err error) {
-	c := a.caller
-	variable := func(name string) string {
-		v, _ := a.LookupEnv(name)
-		return v
+// variable returns the value of a variable, or "".
+func (a *App) variable(name string) string {
+	v, _ := a.LookupEnv(name)
+	return v
+}
+
+// withGiven replaces the parts of a context for which there are flags or variables.
+func (a *App) withGiven(c Context, addr string) (Context, error) {
+	apiKey, err := a.givenKey()
+	if err != nil {
+		return c, err
 	}
-	if access.IsKey(c.apiKey) {
-		return nil, "", Usagef("api-key names a file, and here stands a key: others can see it, so take it as lost. Put the next one into a file or into %s", EnvAPIKey)
+	cert := cmp.Or(a.caller.cert, a.variable(envCert))
+	if cert != "" {
+		c.APIKey = "" // it would count in place of the certificate
 	}
-	path := c.apiKey
-	if apiKey = variable(EnvAPIKey); path == "" && apiKey == "" {
-		path = variable(EnvAPIKeyFile)
+	c.Addr = cmp.Or(addr, c.Addr)
+	c.CA = cmp.Or(a.caller.ca, a.variable(envCA), c.CA)
+	c.Cert = cmp.Or(cert, c.Cert)
+	c.Key = cmp.Or(a.caller.key, a.variable(envKey), c.Key)
+	c.APIKey = cmp.Or(apiKey, c.APIKey)
+	plaintext, _ := strconv.ParseBool(a.variable(envPlaintext)) // anything else keeps TLS
+	c.Plaintext = c.Plaintext || a.caller.plaintext || plaintext
+	return c, nil
+}
+
+// givenKey reads the API key of the flag or the variables. A key is never accepted on the command line, where other
+// users of the machine can see it.
+func (a *App) givenKey() (string, error) {
+	path := a.caller.apiKey
+	if access.IsKey(path) {
+		return "", Usagef("api-key names a file, and here stands a key: others can see it, so take it as lost. Put the next one into a file or into %s", EnvAPIKey)
+	}
+	apiKey := a.variable(EnvAPIKey)
+	if path == "" && apiKey == "" {
+		path = a.variable(EnvAPIKeyFile)
 	}
 	if path != "" {
 		b, err := os.ReadFile(path)
 		if err != nil {
-			return nil, "", Usagef("api-key: %s: %w", path, Cause(err))
+			return "", Usagef("api-key: %s: %w", path, Cause(err))
 		}
 		apiKey = string(b)
 	}
 	apiKey = strings.TrimSpace(apiKey)
 	if apiKey != "" && !access.IsKey(apiKey) {
-		return nil, "", Usagef("api-key: %s holds no API key: slk_, 10 digits, _ and 64 digits", cmp.Or(path, EnvAPIKey))
+		return "", Usagef("api-key: %s holds no API key: slk_, 10 digits, _ and 64 digits", cmp.Or(path, EnvAPIKey))
 	}
-	ca, cert, key := cmp.Or(c.ca, variable(envCA)), cmp.Or(c.cert, variable(envCert)), cmp.Or(c.key, variable(envKey))
-	if ca == "" && cert == "" && key == "" && apiKey == "" {
-		return nil, "", nil
+	return apiKey, nil
+}
+
+// tls returns the TLS settings, or nil for plaintext. An API key turns TLS on, with the system's authorities.
+func (c Context) tls() (*tls.Config, error) {
+	if c.CA == "" && c.Cert == "" && c.Key == "" && (c.APIKey == "" || c.Plaintext) {
+		return nil, nil
 	}
-	config, err = client.LoadTLS(ca, cert, key)
+	config, err := client.LoadTLS(c.CA, c.Cert, c.Key)
 	if err != nil {
-		return nil, "", Usagef("tls-ca, tls-cert, tls-key: %w", err)
+		return nil, Usagef("tls-ca, tls-cert, tls-key: %w", err)
 	}
-	return config, apiKey, nil
+	return config, nil
 }

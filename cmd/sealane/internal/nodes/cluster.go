@@ -21,7 +21,7 @@ operation. The operation ID is printed: repeating a command with the same --oper
 
 func clusterCommand(a *cli.App) *cobra.Command {
 	commands := []*cobra.Command{
-		clusterStatus(a), clusterDisk(a), clusterAdd(a), clusterRemove(a), clusterDrain(a), clusterActivate(a),
+		clusterStatus(a), clusterDisk(a), clusterInvite(a), clusterAdd(a), clusterRemove(a), clusterDrain(a), clusterActivate(a),
 		clusterMove(a), clusterTransfer(a),
 		clusterSnapshot(a), clusterVerify(a), clusterRepair(a), clusterResume(a), clusterUpgrade(a),
 		clusterResetClock(a),

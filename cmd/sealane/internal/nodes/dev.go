@@ -50,6 +50,10 @@ func devCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			defer cleanup()
+			if contexts, _ := a.Contexts(); contexts.Current != "" {
+				a.PrintWarnings("context", []string{fmt.Sprintf("commands without --addr go to the cluster of the context %q; "+
+					"`sealane context use none` changes that", contexts.Current)})
+			}
 			return serve(cmd.Context(), a, cfg, func(n *server.Node) {
 				if dir != "" {
 					fmt.Fprintf(a.Out, "sealane dev is ready with TLS and authentication: gRPC %s, HTTP https://%s\n\n",

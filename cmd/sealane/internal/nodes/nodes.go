@@ -1,4 +1,4 @@
-// Package nodes holds the commands that run and maintain nodes: serve, dev, demo, sink, cluster, backup, certs and verify.
+// Package nodes holds the commands that run and maintain nodes: init, serve, dev, demo, sink, cluster, backup, certs and verify.
 package nodes
 
 import (
@@ -9,6 +9,6 @@ import (
 
 // Commands returns the top-level commands of this package.
 func Commands(a *cli.App) []*cobra.Command {
-	return []*cobra.Command{serveCommand(a), devCommand(a), demoCommand(a), sinkCommand(a), clusterCommand(a),
+	return []*cobra.Command{initCommand(a), serveCommand(a), devCommand(a), demoCommand(a), sinkCommand(a), clusterCommand(a),
 		backupCommand(a), certsCommand(a), verifyCommand(a)}
 }

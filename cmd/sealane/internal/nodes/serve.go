@@ -22,7 +22,9 @@ const serveHelp = `Starts a node that stores its data on disk. It prints one lin
 error.
 
 Each setting comes from its flag, else from its environment variable (--data-dir is SEALANE_DATA_DIR),
-else from the YAML file of --config, else from its default. An unknown setting is an error.
+else from the YAML file of --config, else from its default. An unknown setting is an error. Given neither
+a file nor a data directory, it reads ~/.config/sealane/sealane.yaml or /etc/sealane/sealane.yaml, which
+` + "`sealane init`" + ` writes.
 
 Without TLS and authentication a node listens only on loopback addresses. --tls-cert, --tls-key and
 --tls-ca secure the traffic between nodes. --auth-config lists who may call, and turns on TLS for clients
@@ -39,8 +41,11 @@ func serveCommand(a *cli.App) *cobra.Command {
 	cfg := server.DefaultConfig()
 	var config string
 	c := &cobra.Command{
-		Use: "serve --data-dir DIRECTORY", Short: "Start a node", Long: serveHelp, Args: cli.Args(),
+		Use: "serve [--config FILE | --data-dir DIRECTORY]", Short: "Start a node", Long: serveHelp, Args: cli.Args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if _, set := a.LookupEnv(envPrefix + "DATA_DIR"); config == "" && !set && !cmd.Flags().Changed("data-dir") {
+				config = defaultSettings(a)
+			}
 			if err := fillFlags(cmd.Flags(), config, a.Env); err != nil {
 				return err
 			}

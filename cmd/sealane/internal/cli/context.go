@@ -1,0 +1,126 @@
+package cli
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/sealane/sealane/internal/trust"
+	"github.com/sealane/sealane/server/files"
+)
+
+const (
+	envContext = "SEALANE_CLIENT_CONTEXT"
+	// NoContext stands where a context is named, and means none.
+	NoContext = "none"
+)
+
+// Context is how the CLI reaches one cluster. The TLS fields are absolute paths, so that they follow renewed files.
+type Context struct {
+	Addr      string `json:"addr"`
+	CA        string `json:"tls_ca,omitempty"`
+	Cert      string `json:"tls_cert,omitempty"`
+	Key       string `json:"tls_key,omitempty"`
+	APIKey    string `json:"api_key,omitempty"`
+	Plaintext bool   `json:"plaintext,omitempty"`
+}
+
+// Contexts is the file of a user's contexts.
+type Contexts struct {
+	Current string             `json:"current,omitempty"`
+	All     map[string]Context `json:"contexts"`
+}
+
+// ConfigDir returns the user's directory for Sealane's settings, or "" if the environment names no home.
+func (a *App) ConfigDir() string {
+	if dir := a.variable("XDG_CONFIG_HOME"); dir != "" {
+		return filepath.Join(dir, "sealane")
+	}
+	if home := a.variable("HOME"); home != "" {
+		return filepath.Join(home, ".config", "sealane")
+	}
+	return ""
+}
+
+func (a *App) contextsFile() string { return filepath.Join(a.ConfigDir(), "contexts.json") }
+
+// Contexts reads the user's contexts.
+func (a *App) Contexts() (Contexts, error) {
+	var c Contexts
+	if a.ConfigDir() != "" {
+		b, err := files.Read(a.contextsFile())
+		if err == nil {
+			err = json.Unmarshal(b, &c)
+		}
+		// After su or setpriv, HOME may still be that of another user.
+		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) {
+			return c, Usagef("contexts: %s: %w", a.contextsFile(), Cause(err))
+		}
+	}
+	if c.All == nil {
+		c.All = map[string]Context{}
+	}
+	return c, nil
+}
+
+// SaveContexts writes the user's contexts to a file that nobody else can read.
+func (a *App) SaveContexts(c Contexts) error {
+	if a.ConfigDir() == "" {
+		return errors.New("contexts need the variable HOME or XDG_CONFIG_HOME")
+	}
+	b, err := json.MarshalIndent(c, "", "  ")
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(a.ConfigDir(), 0o700); err != nil {
+		return err
+	}
+	return trust.WriteFile(a.contextsFile(), append(b, '\n'), 0o600)
+}
+
+// find returns a context by its name.
+func (c Contexts) find(name string) (Context, error) {
+	found, ok := c.All[name]
+	if !ok && name != NoContext {
+		names := cmp.Or(strings.Join(slices.Sorted(maps.Keys(c.All)), ", "), "none")
+		return found, &UsageError{fmt.Errorf("context is %.64q, and the saved ones are: %s", name, names), "`sealane context add` saves one"}
+	}
+	return found, nil
+}
+
+// chooseContext returns the context for a call, or the zero value. addr is the address that the user gave, if any.
+//
+// A context that was not asked for goes with another address only where that cannot misdirect its key: the context has
+// an authority of its own. Loopback addresses are left alone, since they are those of `sealane dev`.
+func (a *App) chooseContext(addr string) (Context, error) {
+	named := cmp.Or(a.context, a.variable(envContext))
+	if named == NoContext {
+		return Context{}, nil
+	}
+	all, err := a.Contexts()
+	if err != nil {
+		return Context{}, err
+	}
+	c, err := all.find(cmp.Or(named, all.Current, NoContext))
+	if err != nil || named != "" || addr == "" || addr == c.Addr {
+		return c, err
+	}
+	if c.CA == "" || slices.ContainsFunc(strings.Split(addr, ","), IsLoopback) {
+		return Context{}, nil
+	}
+	return c, nil
+}
+
+// IsLoopback reports whether a host:port is on this machine, judging by its text.
+func IsLoopback(address string) bool {
+	host, _, _ := net.SplitHostPort(strings.TrimSpace(address))
+	return host == "localhost" || net.ParseIP(host).IsLoopback()
+}

@@ -1,0 +1,41 @@
+package nodes
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+)
+
+const inviteHelp = `Prints a token with which one new node joins a cluster that ` + "`sealane init`" + ` has made. It can be used once,
+within an hour, and replaces any earlier token for that node. Whoever has it can get the cluster's keys,
+so pass it on as you would a password.`
+
+func clusterInvite(a *cli.App) *cobra.Command {
+	var reason string
+	c := &cobra.Command{
+		Use: "invite NODE", Short: "Print a token with which a new node joins", Long: inviteHelp, Args: cli.Args("NODE"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+				resp, err := c.Cluster().CreateInvitation(ctx, &sealanev1.CreateInvitationRequest{NodeId: args[0], Reason: reason})
+				if err != nil {
+					return err
+				}
+				if a.JSON() {
+					return a.PrintJSON(resp)
+				}
+				if _, err := fmt.Fprintln(a.Out, resp.GetToken()); err != nil {
+					return err
+				}
+				fmt.Fprintf(a.Err, "Within an hour, run this on the host of %s:\n  sealane init --advertise HOST --token-file FILE\n", args[0])
+				return nil
+			})
+		},
+	}
+	c.Flags().StringVar(&reason, "reason", "", "reason to record in the audit log")
+	return c
+}

@@ -1,0 +1,227 @@
+package nodes
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/trust"
+	"github.com/sealane/sealane/server/access"
+	"github.com/sealane/sealane/server/files"
+)
+
+const initHelp = `Sets up this host as a node with TLS and authentication. ` + "`sealane serve`" + `, or the systemd unit, then needs
+no flag.
+
+Without a token it makes a new cluster: a certificate authority, a cluster key, and the administrator's API
+key, which it prints once and saves in a context. With a token from ` + "`sealane cluster invite`" + ` it fetches
+the authority, the cluster key and the principals from a member. The node's own keys never leave the host.
+
+As root it writes to /etc/sealane and /var/lib/sealane, and otherwise to ~/.config/sealane and
+~/.local/state/sealane. It overwrites no earlier set-up.`
+
+// initOptions are the flags of init.
+type initOptions struct {
+	host, node, tokenFile, dir, keys, context string
+	port                                      uint16
+	set                                       []string
+}
+
+// initResult is what init has made. Its JSON form is the output.
+type initResult struct {
+	Node    string `json:"node_id"`
+	Config  string `json:"config"`
+	CA      string `json:"tls_ca"`
+	Context string `json:"context,omitempty"`
+	APIKey  string `json:"api_key,omitempty"`
+}
+
+func initCommand(a *cli.App) *cobra.Command {
+	var o initOptions
+	c := &cobra.Command{
+		Use: "init --advertise HOST [--token-file FILE]", Short: "Set up a node of a secure cluster", Long: initHelp, Args: cli.Args(),
+		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context(), a) },
+	}
+	f := c.Flags()
+	f.StringVar(&o.host, "advertise", "", "name or IP address at which nodes and clients reach this host; required")
+	f.StringVar(&o.tokenFile, "token-file", "", "file with a token from 'sealane cluster invite', or - for standard input")
+	f.StringVar(&o.node, "node-id", "", "ID of the first node; default: n1, or that of the token")
+	f.Uint16Var(&o.port, "port", 7450, "port for gRPC; the next is for REST, and the one after it for other nodes")
+	f.StringVar(&o.dir, "dir", "", "keep the settings, credentials and data in this directory")
+	f.StringArrayVar(&o.set, "set", nil, "a further setting of 'sealane serve', as key=value; may be repeated")
+	f.StringVar(&o.keys, "keys", "", "to restore a backup: the directory with the old cluster's cluster.keys and authority.pem")
+	f.StringVar(&o.context, "context", "", "name of the context to save; default: HOST")
+	return c
+}
+
+func (o *initOptions) run(ctx context.Context, a *cli.App) error {
+	token, err := o.check(a)
+	if err != nil {
+		return err
+	}
+	p, err := placesFor(a, o.dir)
+	if err != nil {
+		return err
+	}
+	settings, err := o.settings(a, p, token)
+	if err != nil {
+		return err
+	}
+	contexts, err := a.Contexts()
+	if err != nil {
+		return err
+	}
+	name := cmp.Or(o.context, o.host)
+	if _, taken := contexts.All[name]; name == cli.NoContext || taken && token == nil {
+		return &cli.UsageError{Err: fmt.Errorf("context %q is taken", name),
+			Try: "name another with --context, or forget it and its key with `sealane context remove`"}
+	}
+	if err := p.prepare(o.keys != ""); err != nil { // before the token is used up
+		return err
+	}
+	result := initResult{Node: o.node, Config: p.settings(), CA: p.credentials().Path(trust.TrustedFile)}
+	member := trust.NewMemberKey()
+	var e trust.Enrollment
+	if token == nil {
+		e, result.APIKey, err = o.found(a)
+	} else {
+		e, settings["join"], err = token.Enroll(ctx, dialPeer, member)
+	}
+	if err != nil {
+		return err
+	}
+	if err := p.write(e, member, settings); err != nil {
+		return err
+	}
+	if _, taken := contexts.All[name]; token == nil || !taken && contexts.Current == "" {
+		contexts.All[name] = cli.Context{Addr: o.address(0), CA: result.CA, APIKey: result.APIKey}
+		contexts.Current, result.Context = name, name
+		if err := a.SaveContexts(contexts); err != nil {
+			result.Context = ""
+			a.PrintWarnings("context", []string{"not saved: " + err.Error()})
+		}
+	}
+	return result.print(a, p, o)
+}
+
+// check validates the flags and returns the token, if there is one.
+func (o *initOptions) check(a *cli.App) (*trust.Token, error) {
+	o.host = strings.Trim(o.host, "[]")
+	ip := net.ParseIP(o.host)
+	switch {
+	case o.host == "":
+		return nil, cli.Usagef("advertise is missing: the name or IP address at which others reach this host")
+	case ip.IsUnspecified() || ip == nil && !hostName.MatchString(o.host):
+		return nil, cli.Usagef("advertise is %.64q, want one host name or IP address; --port sets the ports", o.host)
+	case o.port == 0 || o.port > 65533:
+		return nil, cli.Usagef("port is %d, want 1 to 65533", o.port)
+	case o.tokenFile == "":
+		o.node = cmp.Or(o.node, "n1")
+		return nil, nil
+	case o.keys != "":
+		return nil, cli.Usagef("keys is for the first node of a restored cluster; a token brings the keys")
+	}
+	token, err := readToken(a, o.tokenFile)
+	if err != nil {
+		return nil, err
+	}
+	if o.node != "" && o.node != token.Node {
+		return nil, cli.Usagef("node-id is %q, and the token is for %q", o.node, token.Node)
+	}
+	if cli.IsLoopback(o.address(0)) && !cli.IsLoopback(token.Members[0]) {
+		return nil, cli.Usagef("advertise is %q, which the member at %s cannot reach", o.host, token.Members[0])
+	}
+	o.node = token.Node
+	return &token, nil
+}
+
+func readToken(a *cli.App, path string) (trust.Token, error) {
+	if _, err := trust.ParseToken(path); err == nil {
+		return trust.Token{}, cli.Usagef("token-file names a file, and here stands a token: others can see it, so make a new one")
+	}
+	in := a.In
+	if path != "-" {
+		file, err := os.Open(path)
+		if err != nil {
+			return trust.Token{}, cli.Usagef("token-file: %.200s: %w", path, cli.Cause(err))
+		}
+		defer file.Close()
+		in = file
+	} else if cli.IsTerminal(in) {
+		fmt.Fprintln(a.Err, "Paste the token, then press Enter and Ctrl-D:")
+	}
+	text, err := io.ReadAll(io.LimitReader(in, trust.MaxTokenBytes))
+	if err != nil {
+		return trust.Token{}, cli.Usagef("token-file: %s: %w", path, cli.Cause(err))
+	}
+	token, err := trust.ParseToken(string(text))
+	if err != nil {
+		return token, cli.Usagef("token-file: %s %w", path, err)
+	}
+	return token, nil
+}
+
+// address returns the advertised address of the gRPC port, or of one of the two after it.
+func (o *initOptions) address(offset int) string {
+	return net.JoinHostPort(o.host, strconv.Itoa(int(o.port)+offset))
+}
+
+func dialPeer(ctx context.Context, address string) (net.Conn, error) {
+	return new(net.Dialer).DialContext(ctx, "tcp", address)
+}
+
+// found makes the credentials of a new cluster, and returns the administrator's key.
+func (o *initOptions) found(a *cli.App) (e trust.Enrollment, apiKey string, err error) {
+	var clusterKeys, authority []byte
+	if o.keys != "" {
+		if clusterKeys, err = files.Read(filepath.Join(o.keys, trust.ClusterKeysFile)); err != nil {
+			return e, "", cli.Usagef("keys: %w", err)
+		}
+		authority, err = files.Read(filepath.Join(o.keys, trust.AuthorityFile))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return e, "", cli.Usagef("keys: %w", err)
+		}
+	}
+	if e.Shared, err = trust.NewShared(clusterKeys, authority, a.Now()); err != nil {
+		return e, "", cli.Usagef("keys: %w", err)
+	}
+	key := access.NewKey()
+	e.Principals = fmt.Appendf(nil, `# Who may call, beside the keys of "sealane api-key create". Keep this file the same on all nodes.
+principals:
+  - name: admin
+    roles: [%s]
+    keys: [{id: %q, sha256: %q}]
+`, strings.Join(access.RoleNames(), ", "), key.ID, key.SHA256)
+	return e, key.Text, nil
+}
+
+func (r initResult) print(a *cli.App, p places, o *initOptions) error {
+	if a.JSON() {
+		return a.PrintRaw(r)
+	}
+	fmt.Fprintf(a.Out, "Node %s is set up in %s.\n\n", r.Node, r.Config)
+	if r.APIKey != "" {
+		fmt.Fprintf(a.Out, "The administrator's API key, which is not shown again:\n  %s\n", r.APIKey)
+		if r.Context != "" {
+			fmt.Fprintf(a.Out, "Your commands on this host use it, through the context %q.\n", r.Context)
+		}
+		fmt.Fprintf(a.Out, "Clients need a copy of %s. The console is at https://%s.\n\n", r.CA, o.address(1))
+		fmt.Fprintf(a.Out, "Keep that key, and copies of these files, in a safe place off this host. Backups hold none of them:\n  %s\n  %s\n\n",
+			p.credentials().Path(trust.ClusterKeysFile), p.credentials().Path(trust.AuthorityFile))
+		fmt.Fprintf(a.Out, "Start it, and invite each further node:\n  %s\n  sealane cluster invite NODE\n", p.start)
+		return nil
+	}
+	_, err := fmt.Fprintf(a.Out, "Start it within a day, and it joins the cluster:\n  %s\n", p.start)
+	return err
+}

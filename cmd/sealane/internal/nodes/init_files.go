@@ -1,0 +1,205 @@
+package nodes
+
+import (
+	"crypto/ed25519"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net"
+	"os"
+	"os/user"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/pflag"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/trust"
+	"github.com/sealane/sealane/server"
+)
+
+// Where the Debian package and its unit expect a node's files.
+const (
+	systemConfigDir = "/etc/sealane"
+	systemStateDir  = "/var/lib/sealane"
+	systemUser      = "sealane"
+	settingsFile    = "sealane.yaml"
+)
+
+var hostName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,252}$`)
+
+// places are the directories of a node. The node only reads config, and owns state.
+type places struct {
+	config, state string
+	owner         *user.User // who runs the node, if that is not the caller
+	start         string     // the command that starts it
+}
+
+func placesFor(a *cli.App, dir string) (places, error) {
+	home, _ := a.LookupEnv("HOME")
+	switch {
+	case dir != "":
+		abs, err := filepath.Abs(dir)
+		return places{config: abs, state: abs, start: "sealane serve --config " + cli.ShellWord(filepath.Join(dir, settingsFile))}, err
+	case os.Geteuid() == 0:
+		p := places{config: systemConfigDir, state: systemStateDir, start: "sealane serve"}
+		if owner, err := user.Lookup(systemUser); err == nil {
+			p.owner, p.start = owner, "systemctl enable --now sealane"
+		}
+		return p, nil
+	case home == "":
+		return places{}, cli.Usagef("dir is required, since the variable HOME is not set")
+	}
+	if _, err := os.Stat(filepath.Join(systemConfigDir, settingsFile)); err == nil {
+		return places{}, &cli.UsageError{Err: errors.New("only root can set up the node of the installed package"),
+			Try: "run this with sudo, or name a directory of your own with --dir"}
+	}
+	return places{config: a.ConfigDir(), state: filepath.Join(home, ".local", "state", "sealane"), start: "sealane serve"}, nil
+}
+
+// defaultSettings returns the file of settings that init has written without --dir, or "".
+func defaultSettings(a *cli.App) string {
+	for _, dir := range []string{a.ConfigDir(), systemConfigDir} {
+		path := filepath.Join(dir, settingsFile)
+		if _, err := os.Stat(path); dir != "" && err == nil {
+			return path
+		}
+	}
+	return ""
+}
+
+func (p places) settings() string       { return filepath.Join(p.config, settingsFile) }
+func (p places) principals() string     { return filepath.Join(p.config, devPrincipals) }
+func (p places) data() string           { return filepath.Join(p.state, "data") }
+func (p places) credentials() trust.Dir { return trust.Dir(filepath.Join(p.state, "credentials")) }
+
+// settings returns those of the node, checked as serve will check them.
+func (o *initOptions) settings(a *cli.App, p places, token *trust.Token) (map[string]string, error) {
+	listen := func(offset int) string {
+		if cli.IsLoopback(o.address(offset)) {
+			return o.address(offset)
+		}
+		return net.JoinHostPort("", strconv.Itoa(int(o.port)+offset))
+	}
+	own := map[string]string{"node-id": o.node, "credentials-dir": string(p.credentials()), "auth-config": p.principals()}
+	if token != nil {
+		own["join"] = token.Members[0]
+	}
+	settings := map[string]string{
+		"data-dir": p.data(), "audit-log": filepath.Join(p.state, "audit.log"),
+		"grpc-addr": listen(0), "http-addr": listen(1), "peer-addr": listen(2), "advertise-peer-addr": o.address(2),
+	}
+	maps.Copy(settings, own)
+	cfg := server.DefaultConfig()
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	serveFlags(flags, &cfg)
+	for _, pair := range o.set {
+		key, value, ok := strings.Cut(pair, "=")
+		if !ok || flags.Lookup(key) == nil {
+			return nil, &cli.UsageError{Err: fmt.Errorf("set has %.64q, want key=value with a setting of a node", key),
+				Try: "`sealane serve --help` shows the settings"}
+		}
+		if own[key] != "" || key == "join" {
+			return nil, cli.Usagef("set has %s, which init sets itself", key)
+		}
+		settings[key] = value
+	}
+	a.WrapFlags(flags)
+	for _, key := range slices.Sorted(maps.Keys(settings)) {
+		if err := flags.Lookup(key).Value.Set(settings[key]); err != nil {
+			return nil, cli.Usagef("set: %s is %.64q, %w", key, settings[key], err)
+		}
+	}
+	if err := cfg.Validate(); err != nil {
+		return nil, configError(err)
+	}
+	return settings, nil
+}
+
+// prepare makes the directories, and refuses those that hold another node. restoring permits data.
+func (p places) prepare(restoring bool) error {
+	occupied := []string{p.principals(), string(p.credentials()), filepath.Join(p.state, "IDENTITY")}
+	if !restoring && holdsData(p.data()) {
+		occupied = append(occupied, p.data())
+	}
+	if text, err := os.ReadFile(p.settings()); err == nil && !isPackageDefault(string(text)) {
+		occupied = append([]string{p.settings()}, occupied...)
+	}
+	occupied = slices.DeleteFunc(occupied, func(path string) bool {
+		_, err := os.Lstat(path)
+		return err != nil
+	})
+	if len(occupied) > 0 {
+		return &cli.UsageError{Err: fmt.Errorf("a node is set up here already: %s", strings.Join(occupied, ", ")),
+			Try: "name another directory with --dir; if that node is of no more use, stop it and move these away"}
+	}
+	for dir, mode := range map[string]fs.FileMode{p.config: 0o755, p.state: 0o750} {
+		if err := os.MkdirAll(dir, mode); err != nil {
+			return cli.Usagef("dir: %w", err)
+		}
+		probe, err := os.CreateTemp(dir, ".init")
+		if err != nil {
+			return cli.Usagef("dir: %s: %w", dir, cli.Cause(err))
+		}
+		if err := errors.Join(probe.Close(), os.Remove(probe.Name())); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isPackageDefault reports whether a file of settings says no more than that of the Debian package.
+func isPackageDefault(text string) bool {
+	for line := range strings.Lines(text) {
+		if line = strings.TrimSpace(line); line != "" && line[0] != '#' && line != "data-dir: "+systemStateDir {
+			return false
+		}
+	}
+	return true
+}
+
+// write stores the node's files. The settings come last, so a node never starts with a part of them.
+func (p places) write(e trust.Enrollment, member ed25519.PrivateKey, settings map[string]string) error {
+	if err := p.credentials().Create(e.Shared, member); err != nil {
+		return err
+	}
+	text, err := yaml.Marshal(settings)
+	if err != nil {
+		return err
+	}
+	text = append([]byte("# The keys are the flags of `sealane serve --help`.\n"), text...)
+	if err := trust.WriteFile(p.principals(), e.Principals, 0o640); err != nil {
+		return err
+	}
+	if err := trust.WriteFile(p.settings(), text, 0o640); err != nil {
+		return err
+	}
+	return p.handOver()
+}
+
+// handOver gives the state to the node's user, and lets its group read the settings.
+func (p places) handOver() error {
+	if p.owner == nil {
+		return nil
+	}
+	uid, err := strconv.Atoi(p.owner.Uid)
+	if err != nil {
+		return err
+	}
+	gid, err := strconv.Atoi(p.owner.Gid)
+	if err != nil {
+		return err
+	}
+	err = filepath.WalkDir(p.state, func(path string, _ fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		return os.Lchown(path, uid, gid)
+	})
+	return errors.Join(err, os.Chown(p.principals(), -1, gid), os.Chown(p.settings(), -1, gid))
+}
