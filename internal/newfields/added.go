@@ -31,6 +31,7 @@ var added = map[string]rules.Version{
 	"CreateOperationRequest.recover":              9,
 	"CreateOperationRequest.repair_replicas":      8,
 	"CreateOperationRequest.reset_clock":          10,
+	"CreateOperationRequest.rotate_keys":          10,
 	"CreateOperationRequest.seek":                 8,
 	"CreateOperationRequest.upgrade_cluster":      8,
 	"DeadLetterExportPolicy.stream":               8,

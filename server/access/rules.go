@@ -150,7 +150,7 @@ var operations = map[string]Roles{
 	"recover":  Operator | Admin,
 	"add_node": Cluster, "remove_node": Cluster, "move_replica": Cluster, "transfer_leadership": Cluster, "snapshot": Cluster, "resume_cluster": Cluster,
 	"verify_digests": Cluster, "drain_node": Cluster, "activate_node": Cluster, "upgrade_cluster": Cluster,
-	"repair_replicas": Cluster, "reset_clock": Cluster, "delete_namespace": Cluster | Platform,
+	"repair_replicas": Cluster, "reset_clock": Cluster, "rotate_keys": Cluster, "delete_namespace": Cluster | Platform,
 }
 
 // paths maps the HTTP endpoints that are not RPCs to their roles.

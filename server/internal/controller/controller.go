@@ -12,6 +12,7 @@ import (
 	"github.com/sealane/sealane/server/internal/config"
 	"github.com/sealane/sealane/server/internal/destinations"
 	"github.com/sealane/sealane/server/internal/group"
+	"github.com/sealane/sealane/server/internal/keyrotation"
 	"github.com/sealane/sealane/server/internal/metrics"
 	"github.com/sealane/sealane/server/internal/peers"
 	"github.com/sealane/sealane/server/internal/process"
@@ -21,6 +22,9 @@ import (
 
 // Controller runs the membership driver and the coordinator of operations while this node leads the control group.
 type Controller struct {
+	// Custodian may be set before Start, in a cluster whose nodes manage their own key files.
+	Custodian keyrotation.Custodian
+
 	cfg       *config.Config
 	log       *slog.Logger
 	proc      *process.Process

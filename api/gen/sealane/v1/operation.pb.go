@@ -68,6 +68,7 @@ type Operation struct {
 	//	*Operation_UpgradeCluster
 	//	*Operation_RepairReplicas
 	//	*Operation_ResetClock
+	//	*Operation_RotateKeys
 	Parameters isOperation_Parameters `protobuf_oneof:"parameters"`
 	// Canonical hash of kind, scope, parameters and reason, 64 lower-case hexadecimal digits. Equal for equal operations.
 	CanonicalSha256 string `protobuf:"bytes,50,opt,name=canonical_sha256,json=canonicalSha256,proto3" json:"canonical_sha256,omitempty"`
@@ -416,6 +417,15 @@ func (x *Operation) GetResetClock() *ResetClock {
 	return nil
 }
 
+func (x *Operation) GetRotateKeys() *RotateKeys {
+	if x != nil {
+		if x, ok := x.Parameters.(*Operation_RotateKeys); ok {
+			return x.RotateKeys
+		}
+	}
+	return nil
+}
+
 func (x *Operation) GetCanonicalSha256() string {
 	if x != nil {
 		return x.CanonicalSha256
@@ -623,6 +633,11 @@ type Operation_ResetClock struct {
 	ResetClock *ResetClock `protobuf:"bytes,42,opt,name=reset_clock,json=resetClock,proto3,oneof"`
 }
 
+type Operation_RotateKeys struct {
+	// Encrypt all stored secrets again with the newest cluster key.
+	RotateKeys *RotateKeys `protobuf:"bytes,43,opt,name=rotate_keys,json=rotateKeys,proto3,oneof"`
+}
+
 func (*Operation_Replay) isOperation_Parameters() {}
 
 func (*Operation_Resolve) isOperation_Parameters() {}
@@ -678,6 +693,8 @@ func (*Operation_UpgradeCluster) isOperation_Parameters() {}
 func (*Operation_RepairReplicas) isOperation_Parameters() {}
 
 func (*Operation_ResetClock) isOperation_Parameters() {}
+
+func (*Operation_RotateKeys) isOperation_Parameters() {}
 
 // How far the nodes are in removing erased bytes from their files. It follows the end of the operation.
 type FileErasure struct {
@@ -2636,6 +2653,54 @@ func (*ResetClock) Descriptor() ([]byte, []int) {
 	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{29}
 }
 
+// Waits until every node has the newest cluster key, and encrypts all stored secrets again with it. The note of the
+// control group's target then says which keys are no longer needed. In a cluster made by `sealane init` it also makes
+// the new key and removes the old ones. Only one runs at a time.
+type RotateKeys struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Also replace the certificate authority of the nodes. Only in a cluster made by `sealane init`.
+	Authority     bool `protobuf:"varint,1,opt,name=authority,proto3" json:"authority,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RotateKeys) Reset() {
+	*x = RotateKeys{}
+	mi := &file_sealane_v1_operation_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RotateKeys) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RotateKeys) ProtoMessage() {}
+
+func (x *RotateKeys) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_operation_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RotateKeys.ProtoReflect.Descriptor instead.
+func (*RotateKeys) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *RotateKeys) GetAuthority() bool {
+	if x != nil {
+		return x.Authority
+	}
+	return false
+}
+
 // Compares digests, replaces the state of each replica that differs from the majority, and compares again. Without
 // shard and control_group it covers every group. It needs apply version 8.
 type RepairReplicas struct {
@@ -2652,7 +2717,7 @@ type RepairReplicas struct {
 
 func (x *RepairReplicas) Reset() {
 	*x = RepairReplicas{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[30]
+	mi := &file_sealane_v1_operation_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2664,7 +2729,7 @@ func (x *RepairReplicas) String() string {
 func (*RepairReplicas) ProtoMessage() {}
 
 func (x *RepairReplicas) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[30]
+	mi := &file_sealane_v1_operation_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2677,7 +2742,7 @@ func (x *RepairReplicas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairReplicas.ProtoReflect.Descriptor instead.
 func (*RepairReplicas) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{30}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RepairReplicas) GetShard() uint32 {
@@ -2717,7 +2782,7 @@ type Seek struct {
 
 func (x *Seek) Reset() {
 	*x = Seek{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[31]
+	mi := &file_sealane_v1_operation_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2729,7 +2794,7 @@ func (x *Seek) String() string {
 func (*Seek) ProtoMessage() {}
 
 func (x *Seek) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[31]
+	mi := &file_sealane_v1_operation_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2742,7 +2807,7 @@ func (x *Seek) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Seek.ProtoReflect.Descriptor instead.
 func (*Seek) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{31}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Seek) GetSubscription() string {
@@ -2773,7 +2838,7 @@ type DeleteSubscription struct {
 
 func (x *DeleteSubscription) Reset() {
 	*x = DeleteSubscription{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[32]
+	mi := &file_sealane_v1_operation_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2785,7 +2850,7 @@ func (x *DeleteSubscription) String() string {
 func (*DeleteSubscription) ProtoMessage() {}
 
 func (x *DeleteSubscription) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[32]
+	mi := &file_sealane_v1_operation_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2798,7 +2863,7 @@ func (x *DeleteSubscription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSubscription.ProtoReflect.Descriptor instead.
 func (*DeleteSubscription) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{32}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DeleteSubscription) GetSubscription() string {
@@ -2828,7 +2893,7 @@ type DeleteStream struct {
 
 func (x *DeleteStream) Reset() {
 	*x = DeleteStream{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[33]
+	mi := &file_sealane_v1_operation_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2840,7 +2905,7 @@ func (x *DeleteStream) String() string {
 func (*DeleteStream) ProtoMessage() {}
 
 func (x *DeleteStream) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[33]
+	mi := &file_sealane_v1_operation_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2853,7 +2918,7 @@ func (x *DeleteStream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteStream.ProtoReflect.Descriptor instead.
 func (*DeleteStream) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{33}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DeleteStream) GetStream() string {
@@ -2890,7 +2955,7 @@ type Erase struct {
 
 func (x *Erase) Reset() {
 	*x = Erase{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[34]
+	mi := &file_sealane_v1_operation_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2902,7 +2967,7 @@ func (x *Erase) String() string {
 func (*Erase) ProtoMessage() {}
 
 func (x *Erase) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[34]
+	mi := &file_sealane_v1_operation_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2915,7 +2980,7 @@ func (x *Erase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erase.ProtoReflect.Descriptor instead.
 func (*Erase) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{34}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Erase) GetStream() string {
@@ -2973,7 +3038,7 @@ type Recover struct {
 
 func (x *Recover) Reset() {
 	*x = Recover{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[35]
+	mi := &file_sealane_v1_operation_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2985,7 +3050,7 @@ func (x *Recover) String() string {
 func (*Recover) ProtoMessage() {}
 
 func (x *Recover) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[35]
+	mi := &file_sealane_v1_operation_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2998,7 +3063,7 @@ func (x *Recover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recover.ProtoReflect.Descriptor instead.
 func (*Recover) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{35}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Recover) GetDestination() string {
@@ -3078,7 +3143,7 @@ type RecoverResult struct {
 
 func (x *RecoverResult) Reset() {
 	*x = RecoverResult{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[36]
+	mi := &file_sealane_v1_operation_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3090,7 +3155,7 @@ func (x *RecoverResult) String() string {
 func (*RecoverResult) ProtoMessage() {}
 
 func (x *RecoverResult) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[36]
+	mi := &file_sealane_v1_operation_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3103,7 +3168,7 @@ func (x *RecoverResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverResult.ProtoReflect.Descriptor instead.
 func (*RecoverResult) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{36}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RecoverResult) GetDeadLettered() uint64 {
@@ -3189,7 +3254,7 @@ type RecoverLeftOut struct {
 
 func (x *RecoverLeftOut) Reset() {
 	*x = RecoverLeftOut{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[37]
+	mi := &file_sealane_v1_operation_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3201,7 +3266,7 @@ func (x *RecoverLeftOut) String() string {
 func (*RecoverLeftOut) ProtoMessage() {}
 
 func (x *RecoverLeftOut) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[37]
+	mi := &file_sealane_v1_operation_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3214,7 +3279,7 @@ func (x *RecoverLeftOut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverLeftOut.ProtoReflect.Descriptor instead.
 func (*RecoverLeftOut) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{37}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RecoverLeftOut) GetUncertain() uint64 {
@@ -3264,7 +3329,7 @@ type DeleteNamespace struct {
 
 func (x *DeleteNamespace) Reset() {
 	*x = DeleteNamespace{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[38]
+	mi := &file_sealane_v1_operation_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3276,7 +3341,7 @@ func (x *DeleteNamespace) String() string {
 func (*DeleteNamespace) ProtoMessage() {}
 
 func (x *DeleteNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[38]
+	mi := &file_sealane_v1_operation_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3289,7 +3354,7 @@ func (x *DeleteNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNamespace.ProtoReflect.Descriptor instead.
 func (*DeleteNamespace) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{38}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DeleteNamespace) GetNamespace() string {
@@ -3304,7 +3369,7 @@ var File_sealane_v1_operation_proto protoreflect.FileDescriptor
 const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\n" +
 	"\x1asealane/v1/operation.proto\x12\n" +
-	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17sealane/v1/states.proto\"\xe3\x12\n" +
+	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17sealane/v1/states.proto\"\x9e\x13\n" +
 	"\tOperation\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x14\n" +
@@ -3345,7 +3410,9 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\x0fupgrade_cluster\x18( \x01(\v2\x1a.sealane.v1.UpgradeClusterH\x00R\x0eupgradeCluster\x12E\n" +
 	"\x0frepair_replicas\x18) \x01(\v2\x1a.sealane.v1.RepairReplicasH\x00R\x0erepairReplicas\x129\n" +
 	"\vreset_clock\x18* \x01(\v2\x16.sealane.v1.ResetClockH\x00R\n" +
-	"resetClock\x12)\n" +
+	"resetClock\x129\n" +
+	"\vrotate_keys\x18+ \x01(\v2\x16.sealane.v1.RotateKeysH\x00R\n" +
+	"rotateKeys\x12)\n" +
 	"\x10canonical_sha256\x182 \x01(\tR\x0fcanonicalSha256\x12?\n" +
 	"\rregistered_at\x183 \x01(\v2\x1a.google.protobuf.TimestampR\fregisteredAt\x12/\n" +
 	"\x13registered_position\x184 \x01(\tR\x12registeredPosition\x129\n" +
@@ -3510,7 +3577,10 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\rResumeCluster\"\x10\n" +
 	"\x0eUpgradeCluster\"\f\n" +
 	"\n" +
-	"ResetClock\"|\n" +
+	"ResetClock\"*\n" +
+	"\n" +
+	"RotateKeys\x12\x1c\n" +
+	"\tauthority\x18\x01 \x01(\bR\tauthority\"|\n" +
 	"\x0eRepairReplicas\x12\x19\n" +
 	"\x05shard\x18\x01 \x01(\rH\x00R\x05shard\x88\x01\x01\x12#\n" +
 	"\rcontrol_group\x18\x02 \x01(\bR\fcontrolGroup\x12 \n" +
@@ -3570,7 +3640,7 @@ func file_sealane_v1_operation_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_operation_proto_rawDescData
 }
 
-var file_sealane_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_sealane_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_sealane_v1_operation_proto_goTypes = []any{
 	(*Operation)(nil),             // 0: sealane.v1.Operation
 	(*FileErasure)(nil),           // 1: sealane.v1.FileErasure
@@ -3602,25 +3672,26 @@ var file_sealane_v1_operation_proto_goTypes = []any{
 	(*ResumeCluster)(nil),         // 27: sealane.v1.ResumeCluster
 	(*UpgradeCluster)(nil),        // 28: sealane.v1.UpgradeCluster
 	(*ResetClock)(nil),            // 29: sealane.v1.ResetClock
-	(*RepairReplicas)(nil),        // 30: sealane.v1.RepairReplicas
-	(*Seek)(nil),                  // 31: sealane.v1.Seek
-	(*DeleteSubscription)(nil),    // 32: sealane.v1.DeleteSubscription
-	(*DeleteStream)(nil),          // 33: sealane.v1.DeleteStream
-	(*Erase)(nil),                 // 34: sealane.v1.Erase
-	(*Recover)(nil),               // 35: sealane.v1.Recover
-	(*RecoverResult)(nil),         // 36: sealane.v1.RecoverResult
-	(*RecoverLeftOut)(nil),        // 37: sealane.v1.RecoverLeftOut
-	(*DeleteNamespace)(nil),       // 38: sealane.v1.DeleteNamespace
-	(OperationState_Value)(0),     // 39: sealane.v1.OperationState.Value
-	(*timestamppb.Timestamp)(nil), // 40: google.protobuf.Timestamp
-	(*status.Status)(nil),         // 41: google.rpc.Status
-	(TargetState_Value)(0),        // 42: sealane.v1.TargetState.Value
-	(GenerationState_Value)(0),    // 43: sealane.v1.GenerationState.Value
-	(TerminalReason_Value)(0),     // 44: sealane.v1.TerminalReason.Value
-	(ResolveVerdict_Value)(0),     // 45: sealane.v1.ResolveVerdict.Value
+	(*RotateKeys)(nil),            // 30: sealane.v1.RotateKeys
+	(*RepairReplicas)(nil),        // 31: sealane.v1.RepairReplicas
+	(*Seek)(nil),                  // 32: sealane.v1.Seek
+	(*DeleteSubscription)(nil),    // 33: sealane.v1.DeleteSubscription
+	(*DeleteStream)(nil),          // 34: sealane.v1.DeleteStream
+	(*Erase)(nil),                 // 35: sealane.v1.Erase
+	(*Recover)(nil),               // 36: sealane.v1.Recover
+	(*RecoverResult)(nil),         // 37: sealane.v1.RecoverResult
+	(*RecoverLeftOut)(nil),        // 38: sealane.v1.RecoverLeftOut
+	(*DeleteNamespace)(nil),       // 39: sealane.v1.DeleteNamespace
+	(OperationState_Value)(0),     // 40: sealane.v1.OperationState.Value
+	(*timestamppb.Timestamp)(nil), // 41: google.protobuf.Timestamp
+	(*status.Status)(nil),         // 42: google.rpc.Status
+	(TargetState_Value)(0),        // 43: sealane.v1.TargetState.Value
+	(GenerationState_Value)(0),    // 44: sealane.v1.GenerationState.Value
+	(TerminalReason_Value)(0),     // 45: sealane.v1.TerminalReason.Value
+	(ResolveVerdict_Value)(0),     // 46: sealane.v1.ResolveVerdict.Value
 }
 var file_sealane_v1_operation_proto_depIdxs = []int32{
-	39, // 0: sealane.v1.Operation.state:type_name -> sealane.v1.OperationState.Value
+	40, // 0: sealane.v1.Operation.state:type_name -> sealane.v1.OperationState.Value
 	8,  // 1: sealane.v1.Operation.replay:type_name -> sealane.v1.Replay
 	10, // 2: sealane.v1.Operation.resolve:type_name -> sealane.v1.Resolve
 	11, // 3: sealane.v1.Operation.purge:type_name -> sealane.v1.Purge
@@ -3631,12 +3702,12 @@ var file_sealane_v1_operation_proto_depIdxs = []int32{
 	16, // 8: sealane.v1.Operation.reset_circuit:type_name -> sealane.v1.ResetCircuit
 	17, // 9: sealane.v1.Operation.repin_messages:type_name -> sealane.v1.RepinMessages
 	18, // 10: sealane.v1.Operation.cancel_operation:type_name -> sealane.v1.CancelOperation
-	31, // 11: sealane.v1.Operation.seek:type_name -> sealane.v1.Seek
-	32, // 12: sealane.v1.Operation.delete_subscription:type_name -> sealane.v1.DeleteSubscription
-	33, // 13: sealane.v1.Operation.delete_stream:type_name -> sealane.v1.DeleteStream
-	34, // 14: sealane.v1.Operation.erase:type_name -> sealane.v1.Erase
-	35, // 15: sealane.v1.Operation.recover:type_name -> sealane.v1.Recover
-	38, // 16: sealane.v1.Operation.delete_namespace:type_name -> sealane.v1.DeleteNamespace
+	32, // 11: sealane.v1.Operation.seek:type_name -> sealane.v1.Seek
+	33, // 12: sealane.v1.Operation.delete_subscription:type_name -> sealane.v1.DeleteSubscription
+	34, // 13: sealane.v1.Operation.delete_stream:type_name -> sealane.v1.DeleteStream
+	35, // 14: sealane.v1.Operation.erase:type_name -> sealane.v1.Erase
+	36, // 15: sealane.v1.Operation.recover:type_name -> sealane.v1.Recover
+	39, // 16: sealane.v1.Operation.delete_namespace:type_name -> sealane.v1.DeleteNamespace
 	19, // 17: sealane.v1.Operation.add_node:type_name -> sealane.v1.AddNode
 	20, // 18: sealane.v1.Operation.remove_node:type_name -> sealane.v1.RemoveNode
 	21, // 19: sealane.v1.Operation.move_replica:type_name -> sealane.v1.MoveReplica
@@ -3647,44 +3718,45 @@ var file_sealane_v1_operation_proto_depIdxs = []int32{
 	26, // 24: sealane.v1.Operation.activate_node:type_name -> sealane.v1.ActivateNode
 	27, // 25: sealane.v1.Operation.resume_cluster:type_name -> sealane.v1.ResumeCluster
 	28, // 26: sealane.v1.Operation.upgrade_cluster:type_name -> sealane.v1.UpgradeCluster
-	30, // 27: sealane.v1.Operation.repair_replicas:type_name -> sealane.v1.RepairReplicas
+	31, // 27: sealane.v1.Operation.repair_replicas:type_name -> sealane.v1.RepairReplicas
 	29, // 28: sealane.v1.Operation.reset_clock:type_name -> sealane.v1.ResetClock
-	40, // 29: sealane.v1.Operation.registered_at:type_name -> google.protobuf.Timestamp
-	40, // 30: sealane.v1.Operation.updated_at:type_name -> google.protobuf.Timestamp
-	40, // 31: sealane.v1.Operation.completed_at:type_name -> google.protobuf.Timestamp
-	2,  // 32: sealane.v1.Operation.targets:type_name -> sealane.v1.OperationTarget
-	6,  // 33: sealane.v1.Operation.progress:type_name -> sealane.v1.OperationProgress
-	41, // 34: sealane.v1.Operation.error:type_name -> google.rpc.Status
-	1,  // 35: sealane.v1.Operation.file_erasure:type_name -> sealane.v1.FileErasure
-	40, // 36: sealane.v1.FileErasure.deadline:type_name -> google.protobuf.Timestamp
-	42, // 37: sealane.v1.OperationTarget.state:type_name -> sealane.v1.TargetState.Value
-	6,  // 38: sealane.v1.OperationTarget.progress:type_name -> sealane.v1.OperationProgress
-	41, // 39: sealane.v1.OperationTarget.error:type_name -> google.rpc.Status
-	5,  // 40: sealane.v1.OperationTarget.digests:type_name -> sealane.v1.ReplicaDigest
-	3,  // 41: sealane.v1.OperationTarget.matched_reasons:type_name -> sealane.v1.OperationCount
-	3,  // 42: sealane.v1.OperationTarget.refusals:type_name -> sealane.v1.OperationCount
-	4,  // 43: sealane.v1.OperationTarget.sample:type_name -> sealane.v1.OperationSample
-	43, // 44: sealane.v1.OperationSample.state:type_name -> sealane.v1.GenerationState.Value
-	36, // 45: sealane.v1.OperationProgress.recover:type_name -> sealane.v1.RecoverResult
-	44, // 46: sealane.v1.DeadLetterFilter.reason:type_name -> sealane.v1.TerminalReason.Value
-	40, // 47: sealane.v1.DeadLetterFilter.failed_after:type_name -> google.protobuf.Timestamp
-	40, // 48: sealane.v1.DeadLetterFilter.failed_before:type_name -> google.protobuf.Timestamp
-	43, // 49: sealane.v1.DeadLetterFilter.state:type_name -> sealane.v1.GenerationState.Value
-	7,  // 50: sealane.v1.Replay.filter:type_name -> sealane.v1.DeadLetterFilter
-	40, // 51: sealane.v1.UncertainFilter.since_after:type_name -> google.protobuf.Timestamp
-	40, // 52: sealane.v1.UncertainFilter.since_before:type_name -> google.protobuf.Timestamp
-	45, // 53: sealane.v1.Resolve.verdict:type_name -> sealane.v1.ResolveVerdict.Value
-	9,  // 54: sealane.v1.Resolve.filter:type_name -> sealane.v1.UncertainFilter
-	7,  // 55: sealane.v1.Purge.filter:type_name -> sealane.v1.DeadLetterFilter
-	7,  // 56: sealane.v1.AbandonExport.filter:type_name -> sealane.v1.DeadLetterFilter
-	40, // 57: sealane.v1.Recover.since:type_name -> google.protobuf.Timestamp
-	40, // 58: sealane.v1.Recover.until:type_name -> google.protobuf.Timestamp
-	37, // 59: sealane.v1.RecoverResult.left_out:type_name -> sealane.v1.RecoverLeftOut
-	60, // [60:60] is the sub-list for method output_type
-	60, // [60:60] is the sub-list for method input_type
-	60, // [60:60] is the sub-list for extension type_name
-	60, // [60:60] is the sub-list for extension extendee
-	0,  // [0:60] is the sub-list for field type_name
+	30, // 29: sealane.v1.Operation.rotate_keys:type_name -> sealane.v1.RotateKeys
+	41, // 30: sealane.v1.Operation.registered_at:type_name -> google.protobuf.Timestamp
+	41, // 31: sealane.v1.Operation.updated_at:type_name -> google.protobuf.Timestamp
+	41, // 32: sealane.v1.Operation.completed_at:type_name -> google.protobuf.Timestamp
+	2,  // 33: sealane.v1.Operation.targets:type_name -> sealane.v1.OperationTarget
+	6,  // 34: sealane.v1.Operation.progress:type_name -> sealane.v1.OperationProgress
+	42, // 35: sealane.v1.Operation.error:type_name -> google.rpc.Status
+	1,  // 36: sealane.v1.Operation.file_erasure:type_name -> sealane.v1.FileErasure
+	41, // 37: sealane.v1.FileErasure.deadline:type_name -> google.protobuf.Timestamp
+	43, // 38: sealane.v1.OperationTarget.state:type_name -> sealane.v1.TargetState.Value
+	6,  // 39: sealane.v1.OperationTarget.progress:type_name -> sealane.v1.OperationProgress
+	42, // 40: sealane.v1.OperationTarget.error:type_name -> google.rpc.Status
+	5,  // 41: sealane.v1.OperationTarget.digests:type_name -> sealane.v1.ReplicaDigest
+	3,  // 42: sealane.v1.OperationTarget.matched_reasons:type_name -> sealane.v1.OperationCount
+	3,  // 43: sealane.v1.OperationTarget.refusals:type_name -> sealane.v1.OperationCount
+	4,  // 44: sealane.v1.OperationTarget.sample:type_name -> sealane.v1.OperationSample
+	44, // 45: sealane.v1.OperationSample.state:type_name -> sealane.v1.GenerationState.Value
+	37, // 46: sealane.v1.OperationProgress.recover:type_name -> sealane.v1.RecoverResult
+	45, // 47: sealane.v1.DeadLetterFilter.reason:type_name -> sealane.v1.TerminalReason.Value
+	41, // 48: sealane.v1.DeadLetterFilter.failed_after:type_name -> google.protobuf.Timestamp
+	41, // 49: sealane.v1.DeadLetterFilter.failed_before:type_name -> google.protobuf.Timestamp
+	44, // 50: sealane.v1.DeadLetterFilter.state:type_name -> sealane.v1.GenerationState.Value
+	7,  // 51: sealane.v1.Replay.filter:type_name -> sealane.v1.DeadLetterFilter
+	41, // 52: sealane.v1.UncertainFilter.since_after:type_name -> google.protobuf.Timestamp
+	41, // 53: sealane.v1.UncertainFilter.since_before:type_name -> google.protobuf.Timestamp
+	46, // 54: sealane.v1.Resolve.verdict:type_name -> sealane.v1.ResolveVerdict.Value
+	9,  // 55: sealane.v1.Resolve.filter:type_name -> sealane.v1.UncertainFilter
+	7,  // 56: sealane.v1.Purge.filter:type_name -> sealane.v1.DeadLetterFilter
+	7,  // 57: sealane.v1.AbandonExport.filter:type_name -> sealane.v1.DeadLetterFilter
+	41, // 58: sealane.v1.Recover.since:type_name -> google.protobuf.Timestamp
+	41, // 59: sealane.v1.Recover.until:type_name -> google.protobuf.Timestamp
+	38, // 60: sealane.v1.RecoverResult.left_out:type_name -> sealane.v1.RecoverLeftOut
+	61, // [61:61] is the sub-list for method output_type
+	61, // [61:61] is the sub-list for method input_type
+	61, // [61:61] is the sub-list for extension type_name
+	61, // [61:61] is the sub-list for extension extendee
+	0,  // [0:61] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_operation_proto_init() }
@@ -3722,6 +3794,7 @@ func file_sealane_v1_operation_proto_init() {
 		(*Operation_UpgradeCluster)(nil),
 		(*Operation_RepairReplicas)(nil),
 		(*Operation_ResetClock)(nil),
+		(*Operation_RotateKeys)(nil),
 	}
 	file_sealane_v1_operation_proto_msgTypes[13].OneofWrappers = []any{}
 	file_sealane_v1_operation_proto_msgTypes[14].OneofWrappers = []any{}
@@ -3729,14 +3802,14 @@ func file_sealane_v1_operation_proto_init() {
 	file_sealane_v1_operation_proto_msgTypes[16].OneofWrappers = []any{}
 	file_sealane_v1_operation_proto_msgTypes[23].OneofWrappers = []any{}
 	file_sealane_v1_operation_proto_msgTypes[24].OneofWrappers = []any{}
-	file_sealane_v1_operation_proto_msgTypes[30].OneofWrappers = []any{}
+	file_sealane_v1_operation_proto_msgTypes[31].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_operation_proto_rawDesc), len(file_sealane_v1_operation_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   39,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
