@@ -112,7 +112,7 @@ type DeadLetter struct {
 	ExportAttempts uint32 `json:"export_attempts,omitempty"`
 }
 
-// Version is one immutable version of a destination as the control group recorded it.
+// Version is one version of a destination as the control group recorded it. Only Reencrypt changes it.
 type Version struct {
 	Namespace string      `json:"namespace"`
 	Version   uint64      `json:"version"`

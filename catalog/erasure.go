@@ -37,7 +37,7 @@ type FinishErasure struct {
 func (*BeginErasure) command()  {}
 func (*FinishErasure) command() {}
 
-// Epoch returns the erasure epoch, which is 0 until something is erased.
+// Epoch returns the erasure epoch, which is 0 until something is erased or encrypted again.
 func Epoch(r Reader) (uint64, error) {
 	m, _, err := get[meta](r, []byte{keyMeta})
 	return m.Epoch, err
@@ -50,6 +50,7 @@ func BeingErased(r Reader, n Name) (bool, error) {
 }
 
 // Installable reports whether a version that was read earlier may still be installed in a shard, and with which epoch.
+// It gives v the ciphertexts of that epoch.
 func Installable(r Reader, v *Version) (epoch uint64, ok bool, err error) {
 	// The reader may move between reads. This order makes sure that an erasure is seen or has a later epoch.
 	epoch, err = Epoch(r)
@@ -61,7 +62,11 @@ func Installable(r Reader, v *Version) (epoch uint64, ok bool, err error) {
 		return epoch, false, err
 	}
 	stored, ok, err := GetVersion(r, v.Namespace, v.Spec.Name, v.Version)
-	return epoch, ok && stored.CreatedAt == v.CreatedAt, err
+	if err != nil || !ok || stored.CreatedAt != v.CreatedAt {
+		return epoch, false, err
+	}
+	v.Spec = stored.Spec
+	return epoch, true, nil
 }
 
 // ErasureWaits reports whether the control group still needs a deleted definition: one of the open operations works on

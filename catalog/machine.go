@@ -71,6 +71,8 @@ type ApplyDestination struct {
 	Accepted  Exposure // of a stream, or of deleting an endpoint's subscription; from apply version 9
 	// Subscription is that of an endpoint, with its key. If it is nil and Spec has Subscribe, the present one stays.
 	Subscription *Destination
+	// AdoptedKey is KeyRotation.Key as the proposer knew it. If that has changed, the verdict is ErrStale.
+	AdoptedKey string
 }
 
 // DeleteDestination makes a version that takes no new messages and hides the destination from listings.
@@ -97,6 +99,8 @@ type Result struct {
 	APIKey    *APIKey    `json:",omitempty"`
 	// Subscriptions are the versions of an endpoint's subscriptions that go with Version, a deleted one first.
 	Subscriptions []Version `json:",omitempty"`
+	// Reencrypted are the versions that a Reencrypt changed, once for each secret.
+	Reencrypted []Version `json:",omitempty"`
 }
 
 type meta struct {
@@ -110,7 +114,7 @@ type meta struct {
 	Removed uint32 `json:"removed,omitempty"`
 	// Deleted counts the entries of keyDeleted. They are included in Destinations, but not in its limit.
 	Deleted uint32 `json:"deleted,omitempty"`
-	// Epoch counts the BeginErasure commands that took effect.
+	// Epoch counts the BeginErasure and Reencrypt commands that took effect.
 	Epoch uint64 `json:"epoch,omitempty"`
 	// IndexFrom is the key of keyNewest at which IndexDefinitions continues. It is empty if the indexes are complete.
 	IndexFrom string `json:"index_from,omitempty"`
@@ -219,6 +223,14 @@ func apply(st State, m *meta, c Command) (Result, error) {
 		if m.version.Has(rules.ClockReset) {
 			return setClockBack(st, m, c)
 		}
+	case *ChooseKey:
+		if m.version.Has(rules.KeyRotation) {
+			return chooseKey(st, c)
+		}
+	case *Reencrypt:
+		if m.version.Has(rules.KeyRotation) {
+			return reencrypt(st, m, c)
+		}
 	}
 	return applyCleanup(st, m, c)
 }
@@ -320,7 +332,7 @@ func save(st State, m *meta, last *Version, v Version) error {
 
 // storedValue lists the types that are stored as JSON. Replicas are compared by digest, so TestStoredJSON pins their bytes.
 type storedValue interface {
-	meta | *meta | Cluster | Version | Namespace | APIKey | Node | Placement | *Operation | Named
+	meta | *meta | Cluster | Version | Namespace | APIKey | Node | Placement | *Operation | Named | KeyRotation
 }
 
 func put[V storedValue](st State, key []byte, v V) error {

@@ -75,6 +75,8 @@ const (
 	RepairReplicas OperationKind = 21
 	// ResetClock sets back the clock of every group that is ahead of the clocks of its voters.
 	ResetClock OperationKind = 29
+	// RotateKeys encrypts the stored secrets again with the newest cluster key. Its one target is the control group.
+	RotateKeys OperationKind = 30
 )
 
 var kindNames = [...]string{
@@ -92,6 +94,8 @@ func (k OperationKind) String() string {
 		return "repair_replicas"
 	case k == ResetClock:
 		return "reset_clock"
+	case k == RotateKeys:
+		return "rotate_keys"
 	case k.control():
 		return controlops.Kind(k).String()
 	}
@@ -102,7 +106,8 @@ func (k OperationKind) String() string {
 }
 
 func (k OperationKind) known() bool {
-	return k >= AddNode && k <= ResumeCluster || k == CancelOperation || k == ResetClock || k.maintenance() || k.control()
+	return k >= AddNode && k <= ResumeCluster || k == CancelOperation || k == ResetClock || k == RotateKeys ||
+		k.maintenance() || k.control()
 }
 
 func (k OperationKind) maintenance() bool { return k == UpgradeCluster || k == RepairReplicas }
@@ -154,6 +159,8 @@ type OperationParams struct {
 	To string `json:"to,omitempty"`
 	// Operation of cancel_operation: the id of the one to cancel.
 	Operation string `json:"operation,omitempty"`
+	// Authority of rotate_keys: the certificate authority is replaced too.
+	Authority bool `json:"authority,omitempty"`
 }
 
 // OperationTarget is an operation's stage in one group. The groups are frozen at registration.

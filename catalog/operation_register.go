@@ -51,6 +51,9 @@ func OperationHash(kind OperationKind, p OperationParams, reason string) [32]byt
 	text(p.To)
 	text(p.Operation)
 	text(reason)
+	if p.Authority { // only if set, so that the hashes of stored operations stay
+		flag(true)
+	}
 	return sha256.Sum256(b)
 }
 
@@ -94,12 +97,7 @@ func registerOperation(st State, m *meta, c *RegisterOperation) (Result, error) 
 	if verdict, err := c.makeRoom(st, m, &next); verdict != nil || err != nil {
 		return Result{Err: verdict}, err
 	}
-	var first Result // the result of any effect that the operation has at registration
-	if c.Kind == CancelOperation {
-		first, err = cancelOperation(st, m, c)
-	} else if c.removes(m) {
-		first, err = deleteFor(st, m, c)
-	}
+	first, err := c.firstEffect(st, m)
 	if err != nil || first.Err != nil {
 		return first, err
 	}
@@ -122,6 +120,19 @@ func registerOperation(st State, m *meta, c *RegisterOperation) (Result, error) 
 	r, err := saveOperation(st, m, &next)
 	r.Version, r.Subscriptions = first.Version, first.Subscriptions
 	return r, err
+}
+
+// firstEffect applies what an operation does at its registration, if anything.
+func (c *RegisterOperation) firstEffect(st State, m *meta) (Result, error) {
+	switch {
+	case c.Kind == CancelOperation:
+		return cancelOperation(st, m, c)
+	case c.Kind == RotateKeys:
+		return Result{}, beginRotation(st, c.ID)
+	case c.removes(m):
+		return deleteFor(st, m, c)
+	}
+	return Result{}, nil
 }
 
 func (c *RegisterOperation) check() error {
@@ -175,6 +186,9 @@ func targetsOf(r Reader, kind OperationKind, p *OperationParams) (targets []Oper
 		return nodeTargets(r, kind, p.Node)
 	case ResumeCluster:
 		verdict, err = checkPaused(r)
+		return []OperationTarget{{Group: ControlGroup, State: TargetPending}}, verdict, err
+	case RotateKeys:
+		verdict, err = checkNoRotation(r)
 		return []OperationTarget{{Group: ControlGroup, State: TargetPending}}, verdict, err
 	case UpgradeCluster:
 		return []OperationTarget{{Group: ControlGroup, State: TargetPending}}, nil, nil

@@ -112,25 +112,52 @@ func ScanDestinationNames(r Reader, namespace, prefix string, fn func(name strin
 func All(r Reader, fn func(Version) error) error {
 	// A scan keeps all that it has read until it ends, so a large catalog is read in pages.
 	const page = 256
-	for from := []byte{keyVersion}; from != nil; {
-		lower, n := from, 0
-		from = nil
-		err := r.Scan(lower, []byte{keyVersion + 1}, false, func(key, b []byte) (bool, error) {
+	var from []byte
+	for {
+		n := 0
+		next, err := ScanVersions(r, from, func(v *Version) (bool, error) {
 			if n++; n > page {
-				from = slices.Clone(key)
 				return false, nil
 			}
-			var v Version
-			if err := json.Unmarshal(b, &v); err != nil {
-				return false, fmt.Errorf("%w: %w", ErrCorrupt, err)
-			}
-			return true, fn(v)
+			return true, fn(*v)
 		})
-		if err != nil {
+		if err != nil || next == nil {
 			return err
 		}
+		from = next
 	}
-	return nil
+}
+
+// ScanVersions calls fn with the stored versions until it returns false. It begins at the place from, or with nil at the
+// first. next is the place of the version for which fn returned false, or nil after the last.
+func ScanVersions(r Reader, from []byte, fn func(*Version) (bool, error)) (next []byte, err error) {
+	if from == nil {
+		from = []byte{keyVersion}
+	}
+	err = r.Scan(from, []byte{keyVersion + 1}, false, func(key, b []byte) (bool, error) {
+		var v Version
+		if err := json.Unmarshal(b, &v); err != nil {
+			return false, fmt.Errorf("%w: %w", ErrCorrupt, err)
+		}
+		more, err := fn(&v)
+		if !more {
+			next = slices.Clone(key)
+		}
+		return more, err
+	})
+	return next, err
+}
+
+// VersionIn returns the version that a record of the state holds, or nil for any other record.
+func VersionIn(key, value []byte) *Version {
+	if len(key) == 0 || key[0] != keyVersion {
+		return nil
+	}
+	v := &Version{}
+	if json.Unmarshal(value, v) != nil {
+		return nil
+	}
+	return v
 }
 
 // Clock returns the time of the control group's log: the latest stamp that it has applied.

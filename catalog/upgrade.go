@@ -97,6 +97,9 @@ func (k OperationKind) checkAvailable(v rules.Version) error {
 	if k == ResetClock {
 		rule = rules.ClockReset
 	}
+	if k == RotateKeys {
+		rule = rules.KeyRotation
+	}
 	if !v.Has(rule) {
 		return fmt.Errorf("%w: %s needs apply version %d, the cluster is at %d", ErrUpgradeRequired, k, rule, v)
 	}

@@ -76,8 +76,8 @@ func (n *Node) assemble() {
 		callers.UseStore(keys)
 	}
 	n.security.Namespaces = keys.Namespaces(n.upgrader)
-	n.installer = destinations.New(n.log, n.peers, n.groups, n.definitions, n.reader, n.upgrader)
-	n.controller = controller.New(n.proc, n.metrics, n.peers, n.groups, n.installer, n.upgrader)
+	n.installer = destinations.New(n.proc, n.peers, n.groups, n.definitions, n.reader, n.upgrader)
+	n.controller = controller.New(n.proc, n.metrics, n.peers, n.groups, n.installer, n.upgrader, n.reader)
 	n.member = cluster.NewMember(n.proc, n.store, n.peers, n.groups, n.installer, n.controller, addresses)
 	n.monitor = vitals.New(n.proc, n.store, n.peers, n.groups, vitals.Sources{Faults: n.faults, Secrets: n.installer.Secrets})
 	n.surveyor = survey.New(n.proc, n.peers, n.groups, n.monitor)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/server/backup"
@@ -41,6 +42,8 @@ type DrillSecrets struct {
 	// UnopenedOlder are in earlier versions, which only messages from that time still use. They do not fail the drill,
 	// because a key that was retired would fail it for ever.
 	UnopenedOlder int `json:"unopened_in_older_versions"`
+	// Keys are the IDs of the cluster keys that the secrets of all versions are encrypted with.
+	Keys []string `json:"cluster_keys,omitempty"`
 }
 
 // UnopenedSecret is an encrypted secret that the cluster keys do not decrypt.
@@ -108,6 +111,9 @@ func (s *DrillSecrets) try(ring *secret.Ring, state catalog.Reader, v catalog.Ve
 		return err
 	}
 	for _, use := range target.Secrets() {
+		if id := secret.KeyOf(use.Ref.Encrypted); id != "" && !slices.Contains(s.Keys, id) {
+			s.Keys = append(s.Keys, id)
+		}
 		err := errors.New("there is no cluster key")
 		if ring != nil {
 			_, err = ring.Open(v.Namespace, use.Ref.Encrypted)

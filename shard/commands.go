@@ -32,6 +32,7 @@ const (
 	KindTick               = record.KindTick
 	KindRaiseVersion       = record.KindRaiseVersion
 	KindResetClock         = record.KindResetClock
+	KindReencrypt          = record.KindReencrypt
 	KindPublish            = record.KindPublish
 	KindLease              = record.KindLease
 	KindSettle             = record.KindSettle

@@ -72,6 +72,10 @@ func (t *tx) apply(c Command) (Result, error) {
 		if t.Follows(rules.ClockReset) {
 			return t.ResetClock(c)
 		}
+	case *Reencrypt:
+		if t.Follows(rules.KeyRotation) {
+			return t.Reencrypt(c)
+		}
 	case *ExportAdmit:
 		return t.ExportAdmit(c)
 	case *ExportOutcome:

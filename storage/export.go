@@ -61,14 +61,25 @@ func (s *Store) Export(ctx context.Context, group uint32, progress func(ExportPr
 
 // ExportWithDigest is Export, and computes the digest of the state on the way.
 func (s *Store) ExportWithDigest(ctx context.Context, group uint32, progress func(ExportProgress)) (e *Export, digest [32]byte, err error) {
+	return s.ExportVisiting(ctx, group, func(_, _ []byte) {}, progress)
+}
+
+// ExportVisiting is ExportWithDigest, and shows each record to visit before it returns. visit must not keep the slices.
+func (s *Store) ExportVisiting(
+	ctx context.Context, group uint32, visit func(key, value []byte), progress func(ExportProgress),
+) (e *Export, digest [32]byte, err error) {
 	d := NewDigester()
-	if e, err = s.export(ctx, group, progress, d); err != nil {
+	e, err = s.export(ctx, group, progress, func(key, value []byte) {
+		d.Add(key, value)
+		visit(key, value)
+	})
+	if err != nil {
 		return nil, digest, err
 	}
 	return e, d.Sum(), nil
 }
 
-func (s *Store) export(ctx context.Context, group uint32, progress func(ExportProgress), digest *Digester) (*Export, error) {
+func (s *Store) export(ctx context.Context, group uint32, progress func(ExportProgress), visit func(key, value []byte)) (*Export, error) {
 	if err := s.usable(); err != nil {
 		return nil, err
 	}
@@ -81,7 +92,7 @@ func (s *Store) export(ctx context.Context, group uint32, progress func(ExportPr
 	e := &Export{store: s, header: streamHeader{group: group}, sum: sha256.New()}
 	err := e.pin()
 	if err == nil {
-		err = e.measure(ctx, progress, digest)
+		err = e.measure(ctx, progress, visit)
 	}
 	if err != nil {
 		return nil, errors.Join(e.failed(err), e.Close())
@@ -143,13 +154,13 @@ func (e *Export) pin() (err error) {
 }
 
 // measure is the first pass, which fills in the header.
-func (e *Export) measure(ctx context.Context, progress func(ExportProgress), digest *Digester) error {
+func (e *Export) measure(ctx context.Context, progress func(ExportProgress), visit func(key, value []byte)) error {
 	var done ExportProgress
 	count := func(key, value []byte) {
 		done.Keys++
 		done.Bytes += uint64(len(key) + len(value))
-		if digest != nil && len(key) > prefixBytes {
-			digest.Add(key[prefixBytes:], value)
+		if visit != nil && len(key) > prefixBytes {
+			visit(key[prefixBytes:], value)
 		}
 	}
 	for {

@@ -50,6 +50,7 @@ func (c *cluster) operation(o *catalog.Operation) {
 		}
 	case catalog.UpgradeCluster:
 		c.upgradeCluster(o)
+	case catalog.RotateKeys: // package keyrotation records its target
 	}
 	c.finish(o)
 }

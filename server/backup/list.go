@@ -6,6 +6,7 @@ import (
 	"errors"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -43,6 +44,8 @@ type Listed struct {
 	ID          string `json:"id,omitempty"`
 	Incarnation string `json:"incarnation,omitempty"`
 	Scheduled   bool   `json:"scheduled,omitempty"`
+	// ClusterKeys are the manifest's, separated by commas.
+	ClusterKeys string `json:"cluster_keys,omitempty"`
 	// Problem explains Damaged, OtherVersion and Unreadable.
 	Problem string `json:"problem,omitempty"`
 
@@ -165,6 +168,7 @@ func inspect(ctx context.Context, f folder) (b Listed, ok bool, err error) {
 	m, err := readManifest(ctx, f)
 	if err == nil {
 		b.Began, b.ID, b.Incarnation, b.Scheduled = m.Began, m.ID, m.Incarnation, m.Scheduled
+		b.ClusterKeys = strings.Join(m.ClusterKeys, ",")
 		b.manifest = m
 		b.Checked = "manifest_and_sizes"
 		err = checkFiles(f, entries, m)

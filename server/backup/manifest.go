@@ -62,6 +62,8 @@ type Manifest struct {
 	Scheduled bool `json:"scheduled,omitempty"`
 	// Ancestors are the clusters that this one descends from by restores. Only a scheduled backup names them.
 	Ancestors []Ancestor `json:"ancestors,omitempty"`
+	// ClusterKeys are the IDs of the keys that its secrets are encrypted with. Releases up to 0.9 name none.
+	ClusterKeys []string `json:"cluster_keys,omitempty"`
 	// States are by group: the control group, then the shards.
 	States []State `json:"states"`
 }

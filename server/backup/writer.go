@@ -101,6 +101,7 @@ func (w *writer) begin(ctx context.Context, group uint32, h *sealanev1.BackupHea
 		return fmt.Errorf("the nodes are of different clusters: %s with %d shards, and %s with %d", m.Incarnation, m.Shards, h.Incarnation, h.Shards)
 	}
 	m.LogVersion = max(m.LogVersion, h.LogVersion)
+	m.ClusterKeys = slices.Compact(slices.Sorted(slices.Values(append(m.ClusterKeys, h.ClusterKeys...))))
 	w.state = &State{
 		Group: group, File: fileOf(group), Position: positionOf(group, h.Index), Index: h.Index, Bytes: int64(h.Bytes), Digest: h.Digest,
 	}

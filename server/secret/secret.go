@@ -48,6 +48,7 @@ const (
 // key is one cluster key, ready to use.
 type key struct {
 	id   string
+	raw  []byte
 	aead cipher.AEAD
 }
 
@@ -87,7 +88,7 @@ func Parse(b []byte) (*Ring, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%w: line %d: %w", ErrRing, number, err)
 		}
-		r.keys = append(r.keys, key{id, aead})
+		r.keys = append(r.keys, key{id, raw, aead})
 	}
 	if len(r.keys) == 0 || len(r.keys) > MaxKeys {
 		return nil, fmt.Errorf("%w: it has %d keys, want 1 to %d", ErrRing, len(r.keys), MaxKeys)

@@ -60,7 +60,7 @@ func (h *Host) carrier(l *laneState, version uint64) (*carried, error) {
 	if err != nil {
 		return nil, err
 	}
-	k := versionName{l.id, version, successor}
+	k := versionName{l.id, version, successor, l.opening}
 	if c := h.carriers[k]; c != nil {
 		c.usedAt = h.mono
 		return c, nil

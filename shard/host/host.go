@@ -62,6 +62,7 @@ type Host struct {
 	lanes    map[shard.LaneID]*laneState
 	byName   map[destinationName][]*laneState
 	carriers map[versionName]*carried
+	openings uint64 // see laneState.opening
 	fair     *lane.Fair
 	fairIDs  map[lane.ID]*target
 	nextFair lane.ID
@@ -92,6 +93,7 @@ type versionName struct {
 	lane      shard.LaneID
 	version   uint64
 	successor uint64 // supplies the credentials; 0: none
+	opening   uint64 // see laneState.opening
 }
 
 type laneTarget struct {

@@ -33,6 +33,10 @@ type laneState struct {
 
 	successors map[uint64]uint64 // by pinned version; see Host.successor
 
+	// opening is part of the key of the lane's opened targets. It rises when their ciphertexts may have been replaced, so
+	// that they are opened again while requests in flight finish with the old ones.
+	opening uint64
+
 	inFlight  int    // connections held: claimed or sending
 	bytes     uint64 // payload bytes of those
 	wants     uint64 // size of the payload that last found no memory, so that it is not read again in vain
@@ -102,7 +106,7 @@ func (h *Host) lane(id shard.LaneID) *laneState {
 }
 
 func (h *Host) addLane(rec *shard.LaneRecord) *laneState {
-	l := &laneState{id: rec.ID, name: LaneName{rec.Namespace, rec.Destination, rec.Slot}, usedAt: h.mono}
+	l := &laneState{id: rec.ID, name: LaneName{rec.Namespace, rec.Destination, rec.Slot}, usedAt: h.mono, opening: h.openings}
 	h.lanes[l.id] = l
 	n := destinationName{rec.Namespace, rec.Destination}
 	h.byName[n] = append(h.byName[n], l)
@@ -234,6 +238,16 @@ func (h *Host) installed(n destinationName) {
 		h.reloadLane(l.id)
 	}
 	h.timers.trimmer.changed(n)
+}
+
+// reencrypted has the targets of a destination opened again, because their cluster key is about to be removed.
+func (h *Host) reencrypted(n destinationName) {
+	h.openings++
+	for _, l := range h.byName[n] {
+		l.opening = h.openings
+		l.successors = nil
+		h.pokeLane(l)
+	}
 }
 
 // poke has a target looked at in this turn.

@@ -178,7 +178,11 @@ func (h *Host) effect(e *shard.Effect, at time.Duration) {
 	case shard.EffectLane:
 		h.reloadLane(e.Lane)
 	case shard.EffectInstalled:
-		h.installed(destinationName{e.Namespace, e.Destination})
+		if name := (destinationName{e.Namespace, e.Destination}); e.Redefined {
+			h.reencrypted(name)
+		} else {
+			h.installed(name)
+		}
 	}
 }
 
@@ -252,6 +256,7 @@ func (h *Host) depose() {
 		}
 	}
 	h.leading = 0
+	h.openings++ // a follower is not told when ciphertexts are replaced
 	h.forget()
 	h.settler.endTerm()
 }

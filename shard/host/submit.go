@@ -128,7 +128,7 @@ func (h *Host) claimNew(s *shard.Submit) *claim {
 	if why, _ := h.permitObstacle(l); why != WhySending || l.tooLarge(size) || !h.opt.Payloads.allows(l, size) {
 		return nil
 	}
-	carried := h.carriers[versionName{l.id, l.newest, 0}]
+	carried := h.carriers[versionName{l.id, l.newest, 0, l.opening}]
 	if carried == nil {
 		return nil
 	}

@@ -19,12 +19,18 @@ func AppendCatalog(dst []byte, c catalog.Command) ([]byte, error) {
 		m.Kind = &logv1.CatalogCommand_ApplyDestination{ApplyDestination: &logv1.ApplyDestination{
 			Namespace: c.Namespace, Spec: specToLog(&c.Spec), Actor: c.Actor,
 			Version: c.Edit.Version, Reason: c.Edit.Reason, Request: c.Edit.Request, Accepted: exposureToLog(c.Accepted),
-			Subscription: subscriptionToLog(c.Subscription),
+			Subscription: subscriptionToLog(c.Subscription), AdoptedKey: c.AdoptedKey,
 		}}
 	case *catalog.DeleteDestination:
 		m.Kind = &logv1.CatalogCommand_DeleteDestination{DeleteDestination: &logv1.DeleteDestination{
 			Namespace: c.Namespace, Name: c.Name, Actor: c.Actor, Accepted: exposureToLog(c.Accepted),
 		}}
+	case *catalog.ChooseKey:
+		m.Kind = &logv1.CatalogCommand_ChooseKey{ChooseKey: &logv1.ChooseKey{
+			Operation: c.Operation, Key: c.Key, Adopt: c.Adopt, Retired: c.Retired,
+		}}
+	case *catalog.Reencrypt:
+		m.Kind = &logv1.CatalogCommand_Reencrypt{Reencrypt: reencryptToLog(c.Replacements, 0)}
 	default:
 		if !clusterToLog(m, c) && !operationToLog(m, c) && !accessToLog(m, c) && !catalogCleanupToLog(m, c) {
 			return dst, fmt.Errorf("%w: %T", ErrUnknown, c)
@@ -69,6 +75,12 @@ func DecodeCatalog(b []byte) (catalog.Command, error) {
 		return &catalog.RaiseVersion{To: k.RaiseVersion.To, Confirmed: k.RaiseVersion.Confirmed}, known(k.RaiseVersion)
 	case *logv1.CatalogCommand_SetClockBack:
 		return &catalog.SetClockBack{Order: k.SetClockBack.Order, To: stamp(k.SetClockBack.To)}, known(k.SetClockBack)
+	case *logv1.CatalogCommand_ChooseKey:
+		v := k.ChooseKey
+		return &catalog.ChooseKey{Operation: v.Operation, Key: v.Key, Adopt: v.Adopt, Retired: v.Retired}, known(v)
+	case *logv1.CatalogCommand_Reencrypt:
+		all, err := replacementsFromLog[catalog.Replacement](k.Reencrypt)
+		return &catalog.Reencrypt{Replacements: all}, errors.Join(err, unexpected(k.Reencrypt.Epoch != 0))
 	case *logv1.CatalogCommand_OpenFeatures:
 		return &catalog.OpenFeatures{Version: k.OpenFeatures.Version}, known(k.OpenFeatures)
 	case *logv1.CatalogCommand_RegisterOperation:

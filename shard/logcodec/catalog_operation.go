@@ -17,7 +17,7 @@ func operationToLog(m *logv1.CatalogCommand, c catalog.Command) bool {
 			Id: c.ID, Hash: c.Hash[:], Kind: logv1.OperationKind(c.Kind), Actor: c.Actor, Reason: c.Reason,
 			Params: &logv1.OperationParams{
 				Node: p.Node, PeerAddress: p.PeerAddress, Gone: p.Gone, Group: p.Group, AllShards: p.AllShards, From: p.From, To: p.To,
-				Operation: p.Operation,
+				Operation: p.Operation, Authority: p.Authority,
 			},
 			Work: workToLog(c.Work), Accepted: exposureToLog(c.Accepted),
 		}}
@@ -55,7 +55,7 @@ func registerOperationFromLog(m *logv1.RegisterOperation) (*catalog.RegisterOper
 		ID: m.Id, Hash: hash, Kind: catalog.OperationKind(m.Kind), Actor: m.Actor, Reason: m.Reason,
 		Params: catalog.OperationParams{
 			Node: p.GetNode(), PeerAddress: p.GetPeerAddress(), Gone: p.GetGone(), Group: p.GetGroup(), AllShards: p.GetAllShards(),
-			From: p.GetFrom(), To: p.GetTo(), Operation: p.GetOperation(),
+			From: p.GetFrom(), To: p.GetTo(), Operation: p.GetOperation(), Authority: p.GetAuthority(),
 		},
 		Work: work, Accepted: exposureFromLog(m.Accepted),
 	}, err

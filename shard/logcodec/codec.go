@@ -102,6 +102,8 @@ func toLog(c shard.Command) (*logv1.Command, error) {
 		return &logv1.Command{Kind: &logv1.Command_RaiseVersion{RaiseVersion: &logv1.RaiseShardVersion{To: c.To}}}, nil
 	case *shard.ResetClock:
 		return &logv1.Command{Kind: &logv1.Command_ResetClock{ResetClock: &logv1.SetClockBack{Order: c.Order, To: int64(c.To)}}}, nil
+	case *shard.Reencrypt:
+		return &logv1.Command{Kind: &logv1.Command_Reencrypt{Reencrypt: reencryptToLog(c.Replacements, c.Epoch)}}, nil
 	case *shard.Tick:
 		return &logv1.Command{Kind: &logv1.Command_Tick{Tick: &logv1.Tick{}}}, nil
 	}
@@ -149,6 +151,9 @@ func fromLog(m *logv1.Command) (shard.Command, error) {
 		return &shard.RaiseVersion{To: k.RaiseVersion.To}, known(k.RaiseVersion)
 	case *logv1.Command_ResetClock:
 		return &shard.ResetClock{Order: k.ResetClock.Order, To: stamp(k.ResetClock.To)}, known(k.ResetClock)
+	case *logv1.Command_Reencrypt:
+		all, err := replacementsFromLog[shard.Replacement](k.Reencrypt)
+		return &shard.Reencrypt{Replacements: all, Epoch: k.Reencrypt.Epoch}, err
 	case *logv1.Command_Tick:
 		return &shard.Tick{}, known(k.Tick)
 	}

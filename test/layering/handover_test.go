@@ -29,6 +29,7 @@ var handOvers = map[string]string{
 	"server/internal/destinations ControlStep":        "the pause of an export lane is part of an install",
 	"server/internal/cleanup EraseDefinitions":        "it waits for the backup",
 	"server/internal/cleanup RemoveVersions":          "the control group forgets a version only after every shard",
+	"server/internal/keyrotation Reencrypt":           "each copy of a secret opens by itself, and the manifest names the keys of all",
 	"server/internal/upgrade RaiseVersion":            "the upgrade is finished",
 	"server/internal/group ResetClock":                "each group finishes its own reset",
 	"controlops ControlStep":                          "the operation is cancelled, or shown as outstanding in that shard",

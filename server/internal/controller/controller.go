@@ -16,7 +16,9 @@ import (
 	"github.com/sealane/sealane/server/internal/metrics"
 	"github.com/sealane/sealane/server/internal/peers"
 	"github.com/sealane/sealane/server/internal/process"
+	"github.com/sealane/sealane/server/internal/read"
 	"github.com/sealane/sealane/server/internal/upgrade"
+	"github.com/sealane/sealane/server/internal/wait"
 	"github.com/sealane/sealane/server/membership"
 )
 
@@ -33,6 +35,8 @@ type Controller struct {
 	groups    *group.Set
 	installer *destinations.Installer
 	upgrader  *upgrade.Upgrader
+	reader    *read.Reader
+	rotations chan struct{} // capacity 1: wakes the runner of key rotations
 
 	clearing sync.Mutex // one page of a namespace's deletion at a time
 	starting sync.Mutex // one start at a time: a late one must not end the driver of a newer term
@@ -47,11 +51,11 @@ type Controller struct {
 // New returns a controller that is idle until Start.
 func New(
 	proc *process.Process, m *metrics.Metrics, others *peers.Peers, groups *group.Set, installer *destinations.Installer,
-	upgrader *upgrade.Upgrader,
+	upgrader *upgrade.Upgrader, reader *read.Reader,
 ) *Controller {
 	return &Controller{
 		cfg: proc.Config, log: proc.Log, proc: proc, metrics: m, peers: others, groups: groups,
-		installer: installer, upgrader: upgrader,
+		installer: installer, upgrader: upgrader, reader: reader, rotations: make(chan struct{}, 1),
 	}
 }
 
@@ -97,11 +101,17 @@ func (s *Controller) Start(term uint64) {
 		defer operating.Wait()
 		operating.Go(func() { s.runOperator(ctx, operator) })
 		operating.Go(func() { s.upgrader.Run(ctx) })
+		operating.Go(func() { s.runRotations(ctx) })
 		err := driver.Run(ctx)
 		if err != nil && ctx.Err() == nil && !errors.Is(err, membership.ErrNotLeading) {
 			s.log.Warn("the membership driver stopped", "error", err)
 		}
 	}(s.ended)
+}
+
+func (s *Controller) runRotations(ctx context.Context) {
+	r := keyrotation.Runner{Config: s.cfg, Log: s.log, Groups: s.groups, Peers: s.peers, Reader: s.reader, Custodian: s.Custodian}
+	r.Run(ctx, s.rotations)
 }
 
 // Lost stops the driver without waiting for it, because the caller that reports a lost leadership must not block.
@@ -130,5 +140,6 @@ func (s *Controller) Poke() {
 		s.driver.Poke()
 		s.operator.Poke()
 		s.upgrader.Poke()
+		wait.Signal(s.rotations)
 	}
 }

@@ -1,3 +1,3 @@
 // Package controller runs what only the leader of the control group does: the membership driver, the coordinator of
-// operations and the upgrade. All end with the leadership.
+// operations, the upgrade and the rotation of keys. All end with the leadership.
 package controller

@@ -7,22 +7,36 @@ import (
 	"io/fs"
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/auth"
-	"github.com/sealane/sealane/server/internal/config"
-	"github.com/sealane/sealane/server/internal/vitals"
 	"github.com/sealane/sealane/server/secret"
 )
 
-// Ring returns the keys that this node encrypts with. A node that is the whole cluster and was given none makes one in
-// its data directory. what names the need for the error.
-func (ins *Installer) Ring(ctx context.Context, cfg *config.Config, what string) (*secret.Ring, error) {
+// Ring returns this node's keys, set to encrypt with the newest that every member has. what names the need for the error.
+func (ins *Installer) Ring(ctx context.Context, what string) (*secret.Ring, error) {
+	ring, err := ins.ownKeys(ctx, what)
+	if err != nil {
+		return nil, err
+	}
+	rotation, err := catalog.GetKeyRotation(ins.groups.Control.State)
+	if err != nil {
+		return nil, err
+	}
+	shared, err := ins.sharedKeys(ring, &rotation, what)
+	if err != nil {
+		return nil, err
+	}
+	return ring.Using(shared[0]), nil
+}
+
+// ownKeys reads the key file. A node that is the whole cluster and was given none makes one in its data directory.
+func (ins *Installer) ownKeys(ctx context.Context, what string) (*secret.Ring, error) {
+	cfg := ins.cfg
 	path := auth.ClusterKeyFile(cfg)
 	if ring, err := auth.ClusterKeys(path); err == nil {
-		return ring, ins.checkKeyShared(ring, cfg.NodeID, what)
+		return ring, nil
 	}
 	ins.makingKey.Lock()
 	defer ins.makingKey.Unlock()
@@ -52,23 +66,6 @@ func (ins *Installer) Ring(ctx context.Context, cfg *config.Config, what string)
 func (ins *Installer) alone() bool {
 	nodes, err := catalog.Nodes(ins.groups.ControlState())
 	return err == nil && len(slices.DeleteFunc(nodes, func(n catalog.Node) bool { return n.State == catalog.NodeRemoved })) == 1
-}
-
-// checkKeyShared refuses a key that most nodes have not got although they have others. They could not decrypt what it
-// encrypts, and with secrets under two such keys no node could send to every destination.
-func (ins *Installer) checkKeyShared(ring *secret.Ring, node, what string) error {
-	id, others, heard := ring.IDs()[0], ins.peers.Others(), ins.peers.Heard()
-	var lacking []string
-	for _, other := range others {
-		if keys := heard[other].Vitals.GetKeys(); len(keys) > 0 && !slices.Contains(keys, vitals.Hash(id)) {
-			lacking = append(lacking, other)
-		}
-	}
-	if 2*len(lacking) <= len(others)+1 {
-		return nil
-	}
-	return fmt.Errorf("%w: %s on node %s would use the key %s, which nodes %s do not have; give all nodes the same --cluster-key file",
-		apierr.ErrNoClusterKey, what, node, id, strings.Join(lacking, ", "))
 }
 
 // keyInUse reports whether any definition has an encrypted secret, or whether that cannot be told.

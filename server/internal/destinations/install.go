@@ -15,10 +15,12 @@ import (
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/auth"
+	"github.com/sealane/sealane/server/internal/config"
 	"github.com/sealane/sealane/server/internal/convert"
 	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/peers"
+	"github.com/sealane/sealane/server/internal/process"
 	"github.com/sealane/sealane/server/internal/read"
 	"github.com/sealane/sealane/server/internal/upgrade"
 	"github.com/sealane/sealane/shard"
@@ -28,6 +30,7 @@ import (
 
 // Installer records versions of destinations and installs them in the shards that need them.
 type Installer struct {
+	cfg         *config.Config
 	log         *slog.Logger
 	groups      *group.Set
 	definitions *definitions.Cache
@@ -42,12 +45,13 @@ type Installer struct {
 
 // New returns an installer. Its background work begins with Run.
 func New(
-	log *slog.Logger, others *peers.Peers, groups *group.Set, defs *definitions.Cache, reader *read.Reader, upgrader *upgrade.Upgrader,
+	proc *process.Process, others *peers.Peers, groups *group.Set, defs *definitions.Cache, reader *read.Reader,
+	upgrader *upgrade.Upgrader,
 ) *Installer {
 	return &Installer{
-		log: log, peers: others, groups: groups, definitions: defs, reader: reader, upgrader: upgrader,
+		cfg: proc.Config, log: proc.Log, peers: others, groups: groups, definitions: defs, reader: reader, upgrader: upgrader,
 		installs: installs{wake: make(chan struct{}, 1)},
-		secrets:  secretUses{wake: make(chan struct{}, 1), uses: map[string]secretUse{}},
+		secrets:  secretUses{uses: map[string]secretUse{}},
 	}
 }
 
@@ -73,7 +77,7 @@ func (ins *Installer) ApplyCommand(ctx context.Context, c *catalog.ApplyDestinat
 		return catalog.Version{}, false, err
 	}
 	c.Actor = auth.ActorOf(ctx)
-	r, err := ins.groups.Control.Do(ctx, c)
+	r, err := ins.record(ctx, c)
 	if err != nil {
 		return catalog.Version{}, false, err
 	}
@@ -216,21 +220,21 @@ func (ins *Installer) holders(shards []*group.Shard, v *catalog.Version) ([]*gro
 	return holders, nil
 }
 
-// maxInstallTries bounds how often an install starts again because an erasure overtook it.
+// maxInstallTries bounds how often an install starts again because an erasure or a rotation of keys overtook it.
 const maxInstallTries = 16
 
 // propose installs a version, unless the control group has removed it or is erasing its definition.
 func (ins *Installer) propose(ctx context.Context, sh *group.Shard, v catalog.Version, fresh read.Freshness) error {
-	d, err := convert.ShardDestination(v)
-	if err != nil {
-		return err
-	}
 	for try := 1; ; try++ {
 		if err := ins.pauseExports(ctx, sh, &v, fresh); err != nil {
 			return err
 		}
 		epoch, ok, err := catalog.Installable(ins.groups.Control.State, &v)
 		if err != nil || !ok {
+			return err
+		}
+		d, err := convert.ShardDestination(v)
+		if err != nil {
 			return err
 		}
 		res, err := sh.Do(ctx, replication.Engine, &shard.InstallDestination{Destination: d, Epoch: epoch})

@@ -5,20 +5,23 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/server/internal/adapter"
 	"github.com/sealane/sealane/server/internal/adapter/kinds"
 	"github.com/sealane/sealane/server/internal/auth"
 	"github.com/sealane/sealane/server/internal/outbound"
 	"github.com/sealane/sealane/server/internal/vitals"
 	"github.com/sealane/sealane/server/internal/wait"
+	"github.com/sealane/sealane/server/secret"
 )
 
 const (
-	// checkSecretsEvery is the time between two looks at the key file and the other secrets, which may change on disk.
+	// checkKeysEvery is the time between two looks at the key file, and checkSecretsEvery at the other secrets.
+	checkKeysEvery    = time.Second
 	checkSecretsEvery = 10 * time.Second
 	// maxUses bounds the keys, variables and files that are watched.
 	maxUses = 1024
@@ -28,7 +31,7 @@ const (
 // There are few of them, however many definitions there are, so the catalog is walked only at the start, and when the
 // one definition of a missing secret has changed.
 type secretUses struct {
-	wake chan struct{} // capacity 1
+	woken atomic.Bool // a check is wanted before it is due
 
 	mu       sync.Mutex
 	complete bool // a walk has seen the whole catalog
@@ -53,9 +56,31 @@ func secretID(ref catalog.SecretRef) string {
 	case ref.File != "":
 		return "the file " + ref.File
 	}
-	_, rest, _ := strings.Cut(ref.Encrypted, ":")
-	key, _, _ := strings.Cut(rest, ":")
-	return "the cluster key " + key
+	return keyUse(secret.KeyOf(ref.Encrypted))
+}
+
+func keyUse(id string) string { return "the cluster key " + id }
+
+// usesKey reports whether a definition has been seen to use a cluster key.
+func (s *secretUses) usesKey(id string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, used := s.uses[keyUse(id)]
+	return used
+}
+
+// holds reports whether the newest version of the definition still has the reference. A rotation of the cluster keys
+// replaces references without making a version.
+func (u secretUse) holds(state catalog.Reader) (bool, error) {
+	v, ok, err := catalog.Newest(state, u.by.Namespace, u.by.Name)
+	if err != nil || !ok || v.Version != u.version {
+		return false, err
+	}
+	target, err := kinds.TargetOf(&v.Spec)
+	if err != nil {
+		return false, err
+	}
+	return slices.ContainsFunc(target.Secrets(), func(s adapter.Secret) bool { return s.Ref == u.ref }), nil
 }
 
 // addUses adds what a version uses, if it is the newest of its name.
@@ -101,7 +126,7 @@ func (ins *Installer) walkCatalog(visit visitor) error {
 	defer s.mu.Unlock()
 	s.complete = s.complete && err == nil
 	maps.Copy(s.uses, uses)
-	wait.Signal(s.wake)
+	s.woken.Store(true)
 	return err
 }
 
@@ -120,7 +145,7 @@ func (s *secretUses) note(v catalog.Version) {
 	} else {
 		s.complete = false
 	}
-	wait.Signal(s.wake)
+	s.woken.Store(true)
 }
 
 // Secrets returns the IDs of this node's cluster keys, and the secrets in use that it lacks, as of the last check.
@@ -133,24 +158,38 @@ func (ins *Installer) Secrets() (keys []string, lacks []vitals.Lack) {
 // WatchSecrets checks until ctx ends whether this node has the secrets in use. Without it a missing one would show only
 // when the node sends, and never in the rehearsal of a restore.
 func (ins *Installer) WatchSecrets(ctx context.Context, keyFile string) {
+	var due time.Time
 	for {
-		if err := ins.checkSecrets(ctx, keyFile); err != nil && ctx.Err() == nil {
-			ins.log.Debug("the secrets in use could not be listed", "error", err)
+		changed := ins.secrets.readKeys(keyFile)
+		if woken := ins.secrets.woken.Swap(false); woken || changed || !time.Now().Before(due) {
+			if err := ins.checkSecrets(ctx, keyFile); err != nil && ctx.Err() == nil {
+				ins.log.Debug("the secrets in use could not be listed", "error", err)
+			}
+			due = time.Now().Add(checkSecretsEvery)
 		}
-		if wait.Pause(ctx, time.Second) != nil || !wait.Idle(ctx, ins.secrets.wake, checkSecretsEvery) {
+		if wait.Pause(ctx, checkKeysEvery) != nil {
 			return
 		}
 	}
+}
+
+// readKeys reports whether the key file has other keys than before.
+func (s *secretUses) readKeys(keyFile string) (changed bool) {
+	var keys []string
+	if ring, err := auth.ClusterKeys(keyFile); err == nil {
+		keys = ring.IDs()
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	changed = !slices.Equal(keys, s.keys)
+	s.keys = keys
+	return changed
 }
 
 func (ins *Installer) checkSecrets(ctx context.Context, keyFile string) error {
 	uses, err := ins.secretsInUse(ctx)
 	if err != nil {
 		return err
-	}
-	var keys []string
-	if ring, err := auth.ClusterKeys(keyFile); err == nil {
-		keys = ring.IDs()
 	}
 	resolve := outbound.SecretsOf(keyFile)
 	var lacks []vitals.Lack
@@ -159,18 +198,18 @@ func (ins *Installer) checkSecrets(ctx context.Context, keyFile string) error {
 		if _, err := resolve(use.by.Namespace, use.ref); err == nil {
 			continue
 		}
-		newest, err := catalog.NewestNumber(ins.groups.Control.State, use.by)
+		holds, err := use.holds(ins.groups.Control.State)
 		if err != nil {
 			return err
 		}
-		if newest != use.version {
+		if !holds {
 			ins.secrets.drop(id)
 			return nil // the next check finds out whether another definition uses it
 		}
 		what := fmt.Sprintf("%s, which %s/%s uses", id, use.by.Namespace, use.by.Name)
 		lacks = append(lacks, vitals.Lack{ID: id, IsKey: use.ref.Encrypted != "", What: what})
 	}
-	ins.recordSecrets(keys, lacks)
+	ins.recordLacks(lacks)
 	return nil
 }
 
@@ -204,10 +243,10 @@ func (s *secretUses) drop(id string) {
 	defer s.mu.Unlock()
 	delete(s.uses, id)
 	s.complete = false
-	wait.Signal(s.wake)
+	s.woken.Store(true)
 }
 
-func (ins *Installer) recordSecrets(keys []string, lacks []vitals.Lack) {
+func (ins *Installer) recordLacks(lacks []vitals.Lack) {
 	s := &ins.secrets
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -216,5 +255,5 @@ func (ins *Installer) recordSecrets(keys []string, lacks []vitals.Lack) {
 		ins.log.Error("cluster-key does not decrypt every secret; give all nodes the same file", "missing", lacks[i].What,
 			"hint", "a cluster that began as one node without cluster-key has its key in that node's data directory, as cluster.keys")
 	}
-	s.keys, s.lacks = keys, lacks
+	s.lacks = lacks
 }

@@ -53,7 +53,7 @@ func (c *Control) Apply(b *storage.Batch, e replication.Entry) ([]any, error) {
 		}
 		entry.Commands[i] = cmd
 		switch cmd.(type) {
-		case *catalog.ApplyDestination, *catalog.DeleteDestination:
+		case *catalog.ApplyDestination, *catalog.DeleteDestination, *catalog.Reencrypt:
 			c.touched = true
 		case *catalog.SetClockBack:
 			c.resetApplied = true
@@ -69,6 +69,7 @@ func (c *Control) Apply(b *storage.Batch, e replication.Entry) ([]any, error) {
 		if r := &results[i]; r.Changed && r.Version.Version > 0 {
 			c.pending = append(append(c.pending, r.Version), r.Subscriptions...)
 		}
+		c.pending = append(c.pending, results[i].Reencrypted...)
 		if r := &results[i]; r.Changed && r.Namespace != nil && r.Namespace.Deletion != "" {
 			c.cleared, c.touched = append(c.cleared, r.Namespace.Name), true
 		}

@@ -27,6 +27,7 @@ var padding = make([]byte, padBytes)
 type Heard struct {
 	At     time.Time
 	Vitals *peerv1.Vitals // nil if it sent none, as release 0.9 does
+	Keys   []uint32       // from the last vitals that had any, so a node that stops keeps them
 }
 
 // reach is how the greetings to one node fare.
@@ -55,7 +56,11 @@ func (p *Peers) HearGreeting(node string, m *peerv1.HelloRequest) {
 func (p *Peers) hear(node string, v *peerv1.Vitals) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.heard[node] = Heard{At: time.Now(), Vitals: v}
+	h := Heard{At: time.Now(), Vitals: v, Keys: v.GetKeys()}
+	if len(h.Keys) == 0 {
+		h.Keys = p.heard[node].Keys
+	}
+	p.heard[node] = h
 }
 
 // Heard returns the last word of each other node, however old.

@@ -2,8 +2,6 @@ package portal
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/hex"
 	"maps"
 	"net/url"
 	"slices"
@@ -12,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/request"
 	"github.com/sealane/sealane/server/secret"
@@ -26,10 +25,7 @@ const ownLabel = "sealane.io/portal-headers"
 // maxSecretHeaders is the limit of a destination. It is checked here too, before anything is encrypted.
 const maxSecretHeaders = 8
 
-func mark(ref *sealanev1.SecretReference) string {
-	sum := sha256.Sum256([]byte(ref.GetEncrypted()))
-	return hex.EncodeToString(sum[:8])
-}
+func mark(ref *sealanev1.SecretReference) string { return catalog.SecretMark(ref.GetEncrypted()) }
 
 func isOwn(d *sealanev1.Destination, ref *sealanev1.SecretReference) bool {
 	return ref.GetEncrypted() != "" && slices.Contains(strings.Fields(d.GetLabels()[ownLabel]), mark(ref))
@@ -75,7 +71,7 @@ func (c *call) encrypt(field, value string) (*sealanev1.SecretReference, error) 
 	if value == "" || len(value) > secret.MaxBytes || strings.ContainsFunc(value, request.IsControl) {
 		return nil, apierr.Invalid(field, "needs a value of 1 to %d bytes on one line", secret.MaxBytes)
 	}
-	ring, err := c.ring()
+	ring, err := c.inner.Ring(c.ctx, "a secret header")
 	if err != nil {
 		return nil, err
 	}

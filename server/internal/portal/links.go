@@ -46,7 +46,7 @@ func (s *Service) createLink(ctx context.Context, m *sealanev1.CreatePortalLinkR
 	if err := s.upgrader.Require(ctx, rules.Endpoints, "a portal link"); err != nil {
 		return nil, err
 	}
-	ring, err := s.inner.Ring(ctx, s.cfg, "a portal link")
+	ring, err := s.inner.Ring(ctx, "a portal link")
 	if err != nil {
 		return nil, err
 	}

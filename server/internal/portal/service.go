@@ -37,8 +37,8 @@ type Inner struct {
 	Access      sealanev1.AccessServiceServer
 	Control     sealanev1.ControlServiceServer
 	Stream      sealanev1.StreamServiceServer
-	// Ring returns the cluster keys, which a single node makes if it has none.
-	Ring func(ctx context.Context, cfg *config.Config, what string) (*secret.Ring, error)
+	// Ring returns the cluster keys for encrypting, which a single node makes if it has none.
+	Ring func(ctx context.Context, what string) (*secret.Ring, error)
 }
 
 // Service makes links and serves the calls of their tokens.

@@ -76,7 +76,8 @@ func (rd *Reader) ReadOut(ctx context.Context, number uint32, rate uint64, out b
 	}
 	p := &pacer{ctx: ctx, rate: rate, began: time.Now()}
 	told := time.Now()
-	e, digest, err := rd.store.ExportWithDigest(ctx, number, func(done storage.ExportProgress) {
+	keys := neededKeys{group: number}
+	e, digest, err := rd.store.ExportVisiting(ctx, number, keys.visit, func(done storage.ExportProgress) {
 		p.reach(done.Bytes)
 		if time.Since(told) >= backupProgress {
 			told = time.Now()
@@ -97,7 +98,9 @@ func (rd *Reader) ReadOut(ctx context.Context, number uint32, rate uint64, out b
 	if err != nil {
 		return err
 	}
-	header := &peerv1.BackupHeader{Index: e.Applied(), Bytes: uint64(e.Size()), Digest: digest[:], ApplyVersion: uint32(version)}
+	header := &peerv1.BackupHeader{
+		Index: e.Applied(), Bytes: uint64(e.Size()), Digest: digest[:], ApplyVersion: uint32(version), ClusterKeys: keys.ids,
+	}
 	if err := out.Header(rd.cfg.NodeID, header); err != nil {
 		return err
 	}

@@ -13,7 +13,7 @@ type Effect struct {
 	Kind        EffectKind
 	Export      bool
 	Leased      bool   // of a consumer group's lane
-	Redefined   bool   // of EffectStream; it and Partition fill the padding before Owner
+	Redefined   bool   // of EffectStream and EffectInstalled; it and Partition fill the padding before Owner
 	Partition   uint32 // of EffectStream
 	Owner       record.Epoch
 	Index       uint64
@@ -59,7 +59,8 @@ const (
 	EffectTerminal EffectKind = 4
 	// EffectLane: gate, circuit or limits of (Lane, Target) changed; read the lane again.
 	EffectLane EffectKind = 5
-	// EffectInstalled: a destination version became known. Namespace and Destination name it.
+	// EffectInstalled: a destination version became known. Namespace and Destination name it. With Redefined, a
+	// version that was known has other ciphertexts now.
 	EffectInstalled EffectKind = 6
 	// EffectDeadline: the generation must be expired at Due.
 	EffectDeadline EffectKind = 7

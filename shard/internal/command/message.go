@@ -67,6 +67,23 @@ type InstallDestination struct {
 	Epoch uint64
 }
 
+// Reencrypt replaces ciphertexts in installed versions, and skips a version or a ciphertext that is gone. Afterwards
+// the shard refuses installs of an epoch before Epoch, which may have old ciphertexts.
+type Reencrypt struct {
+	Replacements []Replacement
+	Epoch        uint64
+}
+
+// Replacement is one secret of one version, encrypted with another key. Both texts have the same length, so the
+// specification of any adapter stays valid.
+type Replacement struct {
+	Namespace, Name string
+	Version         uint64
+	Old, New        string
+}
+
+func (*Reencrypt) Kind() record.Kind { return record.KindReencrypt }
+
 // Admit is the point of no return for one attempt. Attempt must be the generation's next number.
 type Admit struct {
 	ID          record.MessageID

@@ -203,8 +203,12 @@ func (t *Tx) RemoveVersions(c *command.RemoveVersions) (r command.Result, err er
 
 // removeVersion deletes a version from the state and from the workspace's caches.
 func (t *Tx) removeVersion(namespace, name string, version uint64) error {
+	t.uncacheVersion(namespace, name, version)
+	return t.State.Delete(record.DestinationKey(namespace, name, version))
+}
+
+func (t *Tx) uncacheVersion(namespace, name string, version uint64) {
 	cached := txn.DestinationName{Namespace: namespace, Name: name, Version: version}
 	delete(t.Workspace.Definitions, t.Workspace.Destinations[cached])
 	delete(t.Workspace.Destinations, cached)
-	return t.State.Delete(record.DestinationKey(namespace, name, version))
 }

@@ -1,6 +1,7 @@
 package record
 
 import (
+	"slices"
 	"time"
 
 	"github.com/sealane/sealane/internal/stream"
@@ -90,6 +91,26 @@ func NewestDestination(r Reader, namespace, name string) (Destination, bool, err
 		return Destination{}, false, err
 	}
 	return GetDestination(r, namespace, name, v)
+}
+
+// ScanDestinations calls fn with the installed versions from a key on, until it returns false, and returns that key.
+func ScanDestinations(r Reader, from []byte, fn func(*Destination) (bool, error)) (next []byte, err error) {
+	prefix := NewKey(KeyDestination)
+	if from == nil {
+		from = prefix
+	}
+	err = r.Scan(from, PrefixEnd(prefix), false, func(key, b []byte) (bool, error) {
+		d, err := DecodeDestination(b)
+		if err != nil {
+			return false, err
+		}
+		more, err := fn(d)
+		if !more {
+			next = slices.Clone(key)
+		}
+		return more, err
+	})
+	return next, err
 }
 
 // NewestVersion reads the number of a destination's newest installed version.

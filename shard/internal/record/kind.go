@@ -51,3 +51,6 @@ const (
 
 // KindResetClock sets the shard clock back, from apply version 10.
 const KindResetClock Kind = 41
+
+// KindReencrypt replaces ciphertexts in installed versions, from apply version 10.
+const KindReencrypt Kind = 42

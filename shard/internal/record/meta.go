@@ -25,7 +25,7 @@ type ShardMetaInternal struct {
 	Version    uint32 // apply version; 0 until it is first raised
 	Partitions uint32 // how many were ever created
 
-	Epoch        uint64 // the erasure epoch of the last EraseDefinitions
+	Epoch        uint64 // the erasure epoch of the last EraseDefinitions or Reencrypt
 	ErasureMarks uint64 // how many are stored, so that a Relay can usually skip the search for them
 
 	Reset ClockReset

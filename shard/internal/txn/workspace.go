@@ -23,8 +23,8 @@ const (
 //
 // Replicas restart at different entries, so their caches differ, and no result may depend on what a cache holds. The
 // caches therefore hold only facts that do not change once written, such as an installed version or the ID of a lane,
-// and a full cache is simply emptied. A command that removes such a record must remove it from the cache too. An entry
-// that fails must be followed by Reset, because the caches may hold facts that were never committed.
+// and a full cache is simply emptied. A command that removes or re-encrypts such a record must remove it from the cache
+// too. An entry that fails must be followed by Reset, because the caches may hold facts that were never committed.
 type Workspace struct {
 	Shard       uint16
 	Incarnation uint64

@@ -293,7 +293,9 @@ type BackupHeader struct {
 	// Version of the log commands that produced the state. The binary that restores it must support that version.
 	LogVersion uint32 `protobuf:"varint,7,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
 	// The node's clock when the call came.
-	Began         *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=began,proto3" json:"began,omitempty"`
+	Began *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=began,proto3" json:"began,omitempty"`
+	// IDs of the cluster keys that the secrets in the state are encrypted with. Releases up to 0.9 name none.
+	ClusterKeys   []string `protobuf:"bytes,9,rep,name=cluster_keys,json=clusterKeys,proto3" json:"cluster_keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -380,6 +382,13 @@ func (x *BackupHeader) GetLogVersion() uint32 {
 func (x *BackupHeader) GetBegan() *timestamppb.Timestamp {
 	if x != nil {
 		return x.Began
+	}
+	return nil
+}
+
+func (x *BackupHeader) GetClusterKeys() []string {
+	if x != nil {
+		return x.ClusterKeys
 	}
 	return nil
 }
@@ -522,7 +531,7 @@ const file_sealane_v1_cluster_calls_proto_rawDesc = "" +
 	"read_bytes\x18\x01 \x01(\x04H\x00R\treadBytes\x122\n" +
 	"\x06header\x18\x02 \x01(\v2\x18.sealane.v1.BackupHeaderH\x00R\x06header\x12\x14\n" +
 	"\x04data\x18\x03 \x01(\fH\x00R\x04dataB\x06\n" +
-	"\x04part\"\xf8\x01\n" +
+	"\x04part\"\x9b\x02\n" +
 	"\fBackupHeader\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\tR\vincarnation\x12\x16\n" +
 	"\x06shards\x18\x02 \x01(\rR\x06shards\x12\x17\n" +
@@ -532,7 +541,8 @@ const file_sealane_v1_cluster_calls_proto_rawDesc = "" +
 	"\x06digest\x18\x06 \x01(\tR\x06digest\x12\x1f\n" +
 	"\vlog_version\x18\a \x01(\rR\n" +
 	"logVersion\x120\n" +
-	"\x05began\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x05began\"N\n" +
+	"\x05began\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x05began\x12!\n" +
+	"\fcluster_keys\x18\t \x03(\tR\vclusterKeys\"N\n" +
 	"\x13GetDiskUsageRequest\x12!\n" +
 	"\fin_namespace\x18\x01 \x01(\tR\vinNamespace\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\"\xb0\x01\n" +

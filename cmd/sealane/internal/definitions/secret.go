@@ -22,9 +22,9 @@ destinations in the given namespace, and need not be kept secret.
 
   printf %s "$TOKEN" | sealane secret encrypt --cluster-key cluster.keys`
 
-const newKeyHelp = `Generates a cluster key and makes it the first line of FILE, which is created if it is missing. The first
-key encrypts, and all keys decrypt. Copy the file to every node (--cluster-key) before you use anything
-that the new key encrypted. Nodes reload the file within 30 seconds.`
+const newKeyHelp = `Generates a cluster key and makes it the first line of FILE, which is created if it is missing. Copy the
+file to every node (--cluster-key); no restart is needed. The new key encrypts once every node has it, and
+all keys decrypt. Run ` + "`sealane cluster rotate-keys`" + ` before you remove an old key.`
 
 func secretCommand(a *cli.App) *cobra.Command {
 	var path, namespace string

@@ -126,6 +126,9 @@ func printBackup(a *cli.App, dir string, m *backup.Manifest) error {
 		t.Add(s.File, s.Position, amount(s.Bytes), s.Digest[:16])
 	}
 	t.Print(a.Out)
+	if len(m.ClusterKeys) > 0 {
+		fmt.Fprintln(a.Out, "\nits secrets need the cluster keys:", cli.Printable(strings.Join(m.ClusterKeys, ", ")))
+	}
 	return nil
 }
 

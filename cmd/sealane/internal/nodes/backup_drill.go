@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -69,6 +70,9 @@ func clusterKeyAtHand() string {
 func printDrillSecrets(a *cli.App, s server.DrillSecrets, keyFile string) {
 	keys := cmp.Or(keyFile, "none; name the file with --cluster-key")
 	fmt.Fprintf(a.Out, "cluster keys: %s\n  %d of %d encrypted secrets open\n", keys, s.Opened, s.Opened+len(s.Unopened))
+	if len(s.Keys) > 0 {
+		fmt.Fprintf(a.Out, "  they need the keys: %s\n", strings.Join(s.Keys, ", "))
+	}
 	if s.UnopenedOlder > 0 {
 		fmt.Fprintf(a.Out, "  %d in earlier versions of destinations do not open; older messages may need them\n",
 			s.UnopenedOlder)

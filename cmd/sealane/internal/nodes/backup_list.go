@@ -54,7 +54,7 @@ func printBackups(out io.Writer, all []backup.Listed) {
 		return
 	}
 	t, unverified := &cli.Table{}, false
-	t.Add("BEGUN", "STATUS", "SIZE", "CLUSTER", "LOCATION")
+	t.Add("BEGUN", "STATUS", "SIZE", "CLUSTER", "LOCATION", "KEYS")
 	for _, b := range all {
 		began, status := "-", string(b.Status)
 		if !b.Began.IsZero() {
@@ -64,7 +64,8 @@ func printBackups(out io.Writer, all []backup.Listed) {
 			status = "unverified"
 			unverified = true
 		}
-		t.Add(began, status, amount(b.Bytes), cmp.Or(b.Incarnation, "-"), cli.Printable(b.Location))
+		t.Add(began, status, amount(b.Bytes), cmp.Or(b.Incarnation, "-"), cli.Printable(b.Location),
+			cli.Printable(cmp.Or(b.ClusterKeys, "-")))
 	}
 	t.Print(out)
 	if unverified {

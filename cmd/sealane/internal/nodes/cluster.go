@@ -24,7 +24,7 @@ func clusterCommand(a *cli.App) *cobra.Command {
 		clusterStatus(a), clusterDisk(a), clusterAdd(a), clusterRemove(a), clusterDrain(a), clusterActivate(a),
 		clusterMove(a), clusterTransfer(a),
 		clusterSnapshot(a), clusterVerify(a), clusterRepair(a), clusterResume(a), clusterUpgrade(a),
-		clusterResetClock(a),
+		clusterResetClock(a), clusterRotateKeys(a),
 	}
 	a.ConnectionFlags(commands...)
 	c := cli.Group("cluster", "Manage nodes, shards and replicas", commands...)

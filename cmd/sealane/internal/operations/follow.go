@@ -169,6 +169,10 @@ func finish(a *cli.App, op *sealanev1.Operation) error {
 	if op.GetVerifyDigests() != nil {
 		t, _, _ := digestTable(op.GetTargets())
 		t.Print(a.Out)
+	} else if op.GetRotateKeys() != nil {
+		if op.GetError() == nil { // which has the same text
+			fmt.Fprintln(a.Out, cli.Printable(op.GetTargets()[0].GetNote()))
+		}
 	} else if len(op.GetTargets()) > 1 || op.GetProgress().GetFailed() > 0 || op.GetRepairReplicas() != nil {
 		targetTable(op.GetTargets()).Print(a.Out)
 	}

@@ -48,6 +48,9 @@ func thingsOf(op *sealanev1.Operation, n uint64) string {
 	if w, ok := workOf(op); ok {
 		return cli.Plural(int(n), w.thing)
 	}
+	if op.GetRotateKeys() != nil {
+		return cli.Plural(int(n), "stored secret")
+	}
 	return cli.Plural(int(n), "step")
 }
 

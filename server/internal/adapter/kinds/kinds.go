@@ -3,6 +3,7 @@ package kinds
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/sealane/sealane/catalog"
@@ -83,6 +84,20 @@ func Decode(kind string, spec []byte) (adapter.Definition, error) {
 		return nil, err
 	}
 	return k.Decode(spec)
+}
+
+// Ciphertexts returns the encrypted secrets in a specification, each once and without a line break at its end.
+func Ciphertexts(kind string, spec []byte) (texts []string, err error) {
+	d, err := Decode(kind, spec)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range d.Secrets() {
+		if text := strings.TrimRight(s.Ref.Encrypted, "\r\n"); text != "" && !slices.Contains(texts, text) {
+			texts = append(texts, text)
+		}
+	}
+	return texts, nil
 }
 
 // Target is a stored target together with what its adapter reads from it.

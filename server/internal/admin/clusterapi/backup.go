@@ -67,7 +67,7 @@ func (c *clientBackup) Header(node string, h *peerv1.BackupHeader) error {
 	logVersion := rules.Stored(h.GetApplyVersion()).LogVersion()
 	return c.stream.Send(&sealanev1.BackupResponse{Part: &sealanev1.BackupResponse_Header{Header: &sealanev1.BackupHeader{
 		Incarnation: fmt.Sprintf("%016x", c.groups.Cluster.Incarnation), Shards: c.groups.Cluster.Shards, NodeId: node, Index: h.GetIndex(), Bytes: h.GetBytes(),
-		Digest: hex.EncodeToString(h.GetDigest()), LogVersion: logVersion, Began: timestamppb.New(c.began),
+		Digest: hex.EncodeToString(h.GetDigest()), LogVersion: logVersion, Began: timestamppb.New(c.began), ClusterKeys: h.GetClusterKeys(),
 	}}})
 }
 

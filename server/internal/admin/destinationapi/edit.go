@@ -81,7 +81,7 @@ func (s *Service) ring(ctx context.Context, what string) (*secret.Ring, error) {
 	if err := s.upgrader.Require(ctx, rules.Onboarding, what); err != nil {
 		return nil, err
 	}
-	return s.installer.Ring(ctx, s.cfg, what)
+	return s.installer.Ring(ctx, what)
 }
 
 // seal encrypts the secrets of a definition that are given as value or generate.

@@ -143,7 +143,8 @@ func (s *Service) secrets(namespace string, d *catalog.Destination) error {
 		}
 		_, err := s.decrypt(namespace, ref)
 		if errors.Is(err, secret.ErrSealed) {
-			c.Fail(field, "cannot be opened: it is damaged, its key is not among the node's cluster keys, or it was made for another namespace")
+			c.Fail(field, "cannot be opened: it is damaged, its key is not among the node's cluster keys, or it was made for another namespace; "+
+				"give the secret as value, or run `sealane secret encrypt` with the current key file")
 		} else if err != nil {
 			c.Fail(field, "cannot be opened: this node has no usable cluster-key; start it with --cluster-key and the file that encrypted the secret")
 		}

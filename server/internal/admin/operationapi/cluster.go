@@ -85,6 +85,8 @@ func (s *Service) clusterOperation(m *sealanev1.CreateOperationRequest) (*catalo
 		op.Kind, op.Params = catalog.RepairReplicas, s.repairParams(&c, p.RepairReplicas)
 	case *sealanev1.CreateOperationRequest_ResetClock:
 		op.Kind = catalog.ResetClock
+	case *sealanev1.CreateOperationRequest_RotateKeys:
+		op.Kind, op.Params = catalog.RotateKeys, s.rotateParams(&c, p.RotateKeys)
 	default:
 		return nil, false, nil
 	}
@@ -107,6 +109,21 @@ func (s *Service) shardGroup(c *request.Checker, field string, number uint32) ui
 	return group.Of(uint16(number))
 }
 
+func (s *Service) rotateParams(c *request.Checker, m *sealanev1.RotateKeys) catalog.OperationParams {
+	if m.GetAuthority() && s.controller.Custodian == nil {
+		c.Fail("rotate_keys.authority", "is only for a cluster made by `sealane init`; "+
+			"in this one, replace the files of --tls-ca, --tls-cert and --tls-key on each node")
+	}
+	return catalog.OperationParams{Authority: m.GetAuthority()}
+}
+
+// neededRules has the cluster operations that not every apply version knows.
+var neededRules = map[catalog.OperationKind]rules.Rule{
+	catalog.RepairReplicas: rules.MaintenanceOperations,
+	catalog.ResetClock:     rules.ClockReset,
+	catalog.RotateKeys:     rules.KeyRotation,
+}
+
 // registerCluster registers a cluster operation and answers with its receipt.
 func (s *Service) registerCluster(ctx context.Context, op *catalog.RegisterOperation) (*sealanev1.Operation, error) {
 	id, of := op.ID, onCluster
@@ -126,13 +143,8 @@ func (s *Service) registerCluster(ctx context.Context, op *catalog.RegisterOpera
 			return nil, err
 		}
 	}
-	if op.Kind == catalog.RepairReplicas {
-		if err := s.upgrader.Require(ctx, rules.MaintenanceOperations, op.Kind.String()); err != nil {
-			return nil, err
-		}
-	}
-	if op.Kind == catalog.ResetClock {
-		if err := s.upgrader.Require(ctx, rules.ClockReset, op.Kind.String()); err != nil {
+	if rule, ok := neededRules[op.Kind]; ok {
+		if err := s.upgrader.Require(ctx, rule, op.Kind.String()); err != nil {
 			return nil, err
 		}
 	}
@@ -296,6 +308,8 @@ func setClusterParameters(out *sealanev1.Operation, o *catalog.Operation) {
 		}}
 	case catalog.ResetClock:
 		out.Parameters = &sealanev1.Operation_ResetClock{ResetClock: &sealanev1.ResetClock{}}
+	case catalog.RotateKeys:
+		out.Parameters = &sealanev1.Operation_RotateKeys{RotateKeys: &sealanev1.RotateKeys{Authority: p.Authority}}
 	case catalog.ResumeCluster:
 		out.Parameters = &sealanev1.Operation_ResumeCluster{ResumeCluster: &sealanev1.ResumeCluster{}}
 	}

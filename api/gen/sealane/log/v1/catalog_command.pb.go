@@ -52,6 +52,8 @@ type CatalogCommand struct {
 	//	*CatalogCommand_UpdateNamespace
 	//	*CatalogCommand_ClearNamespace
 	//	*CatalogCommand_SetClockBack
+	//	*CatalogCommand_ChooseKey
+	//	*CatalogCommand_Reencrypt
 	Kind          isCatalogCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -310,6 +312,24 @@ func (x *CatalogCommand) GetSetClockBack() *SetClockBack {
 	return nil
 }
 
+func (x *CatalogCommand) GetChooseKey() *ChooseKey {
+	if x != nil {
+		if x, ok := x.Kind.(*CatalogCommand_ChooseKey); ok {
+			return x.ChooseKey
+		}
+	}
+	return nil
+}
+
+func (x *CatalogCommand) GetReencrypt() *Reencrypt {
+	if x != nil {
+		if x, ok := x.Kind.(*CatalogCommand_Reencrypt); ok {
+			return x.Reencrypt
+		}
+	}
+	return nil
+}
+
 type isCatalogCommand_Kind interface {
 	isCatalogCommand_Kind()
 }
@@ -434,6 +454,16 @@ type CatalogCommand_SetClockBack struct {
 	SetClockBack *SetClockBack `protobuf:"bytes,32,opt,name=set_clock_back,json=setClockBack,proto3,oneof"`
 }
 
+type CatalogCommand_ChooseKey struct {
+	// Records the cluster key of a rotation.
+	ChooseKey *ChooseKey `protobuf:"bytes,33,opt,name=choose_key,json=chooseKey,proto3,oneof"`
+}
+
+type CatalogCommand_Reencrypt struct {
+	// Replaces ciphertexts in stored versions.
+	Reencrypt *Reencrypt `protobuf:"bytes,34,opt,name=reencrypt,proto3,oneof"`
+}
+
 func (*CatalogCommand_FoundCluster) isCatalogCommand_Kind() {}
 
 func (*CatalogCommand_ApplyDestination) isCatalogCommand_Kind() {}
@@ -481,6 +511,10 @@ func (*CatalogCommand_UpdateNamespace) isCatalogCommand_Kind() {}
 func (*CatalogCommand_ClearNamespace) isCatalogCommand_Kind() {}
 
 func (*CatalogCommand_SetClockBack) isCatalogCommand_Kind() {}
+
+func (*CatalogCommand_ChooseKey) isCatalogCommand_Kind() {}
+
+func (*CatalogCommand_Reencrypt) isCatalogCommand_Kind() {}
 
 // Sets the cluster's identity and shape. It is the first command of the log.
 type FoundCluster struct {
@@ -655,7 +689,9 @@ type ApplyDestination struct {
 	// From apply version 9: what the proposer found harmless, or the caller accepted.
 	Accepted *Exposure `protobuf:"bytes,7,opt,name=accepted,proto3" json:"accepted,omitempty"`
 	// From apply version 9: the push subscription of an endpoint, which is applied with it, all or nothing.
-	Subscription  *DestinationSpec `protobuf:"bytes,8,opt,name=subscription,proto3" json:"subscription,omitempty"`
+	Subscription *DestinationSpec `protobuf:"bytes,8,opt,name=subscription,proto3" json:"subscription,omitempty"`
+	// From apply version 10: the ID of the last cluster key that a rotation adopted, as the proposer knew it.
+	AdoptedKey    string `protobuf:"bytes,9,opt,name=adopted_key,json=adoptedKey,proto3" json:"adopted_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -746,6 +782,13 @@ func (x *ApplyDestination) GetSubscription() *DestinationSpec {
 	return nil
 }
 
+func (x *ApplyDestination) GetAdoptedKey() string {
+	if x != nil {
+		return x.AdoptedKey
+	}
+	return ""
+}
+
 // Deletes a destination, so that it accepts no new messages.
 type DeleteDestination struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -823,7 +866,7 @@ var File_sealane_log_v1_catalog_command_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_catalog_command_proto_rawDesc = "" +
 	"\n" +
-	"$sealane/log/v1/catalog_command.proto\x12\x0esealane.log.v1\x1a#sealane/log/v1/catalog_access.proto\x1a$sealane/log/v1/catalog_cluster.proto\x1a&sealane/log/v1/catalog_operation.proto\x1a\x1csealane/log/v1/cleanup.proto\x1a\x1csealane/log/v1/command.proto\x1a sealane/log/v1/destination.proto\"\x8c\x0e\n" +
+	"$sealane/log/v1/catalog_command.proto\x12\x0esealane.log.v1\x1a#sealane/log/v1/catalog_access.proto\x1a$sealane/log/v1/catalog_cluster.proto\x1a&sealane/log/v1/catalog_operation.proto\x1a\x1csealane/log/v1/cleanup.proto\x1a\x1csealane/log/v1/command.proto\x1a sealane/log/v1/destination.proto\x1a\x19sealane/log/v1/keys.proto\"\x83\x0f\n" +
 	"\x0eCatalogCommand\x12C\n" +
 	"\rfound_cluster\x18\x01 \x01(\v2\x1c.sealane.log.v1.FoundClusterH\x00R\ffoundCluster\x12O\n" +
 	"\x11apply_destination\x18\x02 \x01(\v2 .sealane.log.v1.ApplyDestinationH\x00R\x10applyDestination\x12R\n" +
@@ -849,7 +892,10 @@ const file_sealane_log_v1_catalog_command_proto_rawDesc = "" +
 	"\x0fremove_versions\x18\x15 \x01(\v2\x1e.sealane.log.v1.RemoveVersionsH\x00R\x0eremoveVersions\x12L\n" +
 	"\x10update_namespace\x18\x1c \x01(\v2\x1f.sealane.log.v1.UpdateNamespaceH\x00R\x0fupdateNamespace\x12I\n" +
 	"\x0fclear_namespace\x18\x1d \x01(\v2\x1e.sealane.log.v1.ClearNamespaceH\x00R\x0eclearNamespace\x12D\n" +
-	"\x0eset_clock_back\x18  \x01(\v2\x1c.sealane.log.v1.SetClockBackH\x00R\fsetClockBackB\x06\n" +
+	"\x0eset_clock_back\x18  \x01(\v2\x1c.sealane.log.v1.SetClockBackH\x00R\fsetClockBack\x12:\n" +
+	"\n" +
+	"choose_key\x18! \x01(\v2\x19.sealane.log.v1.ChooseKeyH\x00R\tchooseKey\x129\n" +
+	"\treencrypt\x18\" \x01(\v2\x19.sealane.log.v1.ReencryptH\x00R\treencryptB\x06\n" +
 	"\x04kind\"\xb0\x01\n" +
 	"\fFoundCluster\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x06R\vincarnation\x12\x16\n" +
@@ -861,7 +907,7 @@ const file_sealane_log_v1_catalog_command_proto_rawDesc = "" +
 	"\x05actor\x18\x02 \x01(\tR\x05actor\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x16\n" +
 	"\x06reopen\x18\x04 \x01(\bR\x06reopen\x12=\n" +
-	"\bsettings\x18\x05 \x01(\v2!.sealane.log.v1.NamespaceSettingsR\bsettings\"\xc2\x02\n" +
+	"\bsettings\x18\x05 \x01(\v2!.sealane.log.v1.NamespaceSettingsR\bsettings\"\xe3\x02\n" +
 	"\x10ApplyDestination\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x123\n" +
 	"\x04spec\x18\x02 \x01(\v2\x1f.sealane.log.v1.DestinationSpecR\x04spec\x12\x14\n" +
@@ -870,7 +916,9 @@ const file_sealane_log_v1_catalog_command_proto_rawDesc = "" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x18\n" +
 	"\arequest\x18\x06 \x01(\tR\arequest\x124\n" +
 	"\baccepted\x18\a \x01(\v2\x18.sealane.log.v1.ExposureR\baccepted\x12C\n" +
-	"\fsubscription\x18\b \x01(\v2\x1f.sealane.log.v1.DestinationSpecR\fsubscription\"\x91\x01\n" +
+	"\fsubscription\x18\b \x01(\v2\x1f.sealane.log.v1.DestinationSpecR\fsubscription\x12\x1f\n" +
+	"\vadopted_key\x18\t \x01(\tR\n" +
+	"adoptedKey\"\x91\x01\n" +
 	"\x11DeleteDestination\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -914,10 +962,12 @@ var file_sealane_log_v1_catalog_command_proto_goTypes = []any{
 	(*UpdateNamespace)(nil),     // 20: sealane.log.v1.UpdateNamespace
 	(*ClearNamespace)(nil),      // 21: sealane.log.v1.ClearNamespace
 	(*SetClockBack)(nil),        // 22: sealane.log.v1.SetClockBack
-	(*ClusterNode)(nil),         // 23: sealane.log.v1.ClusterNode
-	(*NamespaceSettings)(nil),   // 24: sealane.log.v1.NamespaceSettings
-	(*DestinationSpec)(nil),     // 25: sealane.log.v1.DestinationSpec
-	(*Exposure)(nil),            // 26: sealane.log.v1.Exposure
+	(*ChooseKey)(nil),           // 23: sealane.log.v1.ChooseKey
+	(*Reencrypt)(nil),           // 24: sealane.log.v1.Reencrypt
+	(*ClusterNode)(nil),         // 25: sealane.log.v1.ClusterNode
+	(*NamespaceSettings)(nil),   // 26: sealane.log.v1.NamespaceSettings
+	(*DestinationSpec)(nil),     // 27: sealane.log.v1.DestinationSpec
+	(*Exposure)(nil),            // 28: sealane.log.v1.Exposure
 }
 var file_sealane_log_v1_catalog_command_proto_depIdxs = []int32{
 	1,  // 0: sealane.log.v1.CatalogCommand.found_cluster:type_name -> sealane.log.v1.FoundCluster
@@ -944,17 +994,19 @@ var file_sealane_log_v1_catalog_command_proto_depIdxs = []int32{
 	20, // 21: sealane.log.v1.CatalogCommand.update_namespace:type_name -> sealane.log.v1.UpdateNamespace
 	21, // 22: sealane.log.v1.CatalogCommand.clear_namespace:type_name -> sealane.log.v1.ClearNamespace
 	22, // 23: sealane.log.v1.CatalogCommand.set_clock_back:type_name -> sealane.log.v1.SetClockBack
-	23, // 24: sealane.log.v1.FoundCluster.founders:type_name -> sealane.log.v1.ClusterNode
-	24, // 25: sealane.log.v1.CreateNamespace.settings:type_name -> sealane.log.v1.NamespaceSettings
-	25, // 26: sealane.log.v1.ApplyDestination.spec:type_name -> sealane.log.v1.DestinationSpec
-	26, // 27: sealane.log.v1.ApplyDestination.accepted:type_name -> sealane.log.v1.Exposure
-	25, // 28: sealane.log.v1.ApplyDestination.subscription:type_name -> sealane.log.v1.DestinationSpec
-	26, // 29: sealane.log.v1.DeleteDestination.accepted:type_name -> sealane.log.v1.Exposure
-	30, // [30:30] is the sub-list for method output_type
-	30, // [30:30] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	23, // 24: sealane.log.v1.CatalogCommand.choose_key:type_name -> sealane.log.v1.ChooseKey
+	24, // 25: sealane.log.v1.CatalogCommand.reencrypt:type_name -> sealane.log.v1.Reencrypt
+	25, // 26: sealane.log.v1.FoundCluster.founders:type_name -> sealane.log.v1.ClusterNode
+	26, // 27: sealane.log.v1.CreateNamespace.settings:type_name -> sealane.log.v1.NamespaceSettings
+	27, // 28: sealane.log.v1.ApplyDestination.spec:type_name -> sealane.log.v1.DestinationSpec
+	28, // 29: sealane.log.v1.ApplyDestination.accepted:type_name -> sealane.log.v1.Exposure
+	27, // 30: sealane.log.v1.ApplyDestination.subscription:type_name -> sealane.log.v1.DestinationSpec
+	28, // 31: sealane.log.v1.DeleteDestination.accepted:type_name -> sealane.log.v1.Exposure
+	32, // [32:32] is the sub-list for method output_type
+	32, // [32:32] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_sealane_log_v1_catalog_command_proto_init() }
@@ -968,6 +1020,7 @@ func file_sealane_log_v1_catalog_command_proto_init() {
 	file_sealane_log_v1_cleanup_proto_init()
 	file_sealane_log_v1_command_proto_init()
 	file_sealane_log_v1_destination_proto_init()
+	file_sealane_log_v1_keys_proto_init()
 	file_sealane_log_v1_catalog_command_proto_msgTypes[0].OneofWrappers = []any{
 		(*CatalogCommand_FoundCluster)(nil),
 		(*CatalogCommand_ApplyDestination)(nil),
@@ -993,6 +1046,8 @@ func file_sealane_log_v1_catalog_command_proto_init() {
 		(*CatalogCommand_UpdateNamespace)(nil),
 		(*CatalogCommand_ClearNamespace)(nil),
 		(*CatalogCommand_SetClockBack)(nil),
+		(*CatalogCommand_ChooseKey)(nil),
+		(*CatalogCommand_Reencrypt)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -83,6 +83,8 @@ const (
 	OperationKind_OPERATION_KIND_RECOVER OperationKind = 27
 	// Sets back the clocks of the groups that are ahead. From apply version 10.
 	OperationKind_OPERATION_KIND_RESET_CLOCK OperationKind = 29
+	// Encrypts the stored secrets again with the newest cluster key. From apply version 10.
+	OperationKind_OPERATION_KIND_ROTATE_KEYS OperationKind = 30
 )
 
 // Enum value maps for OperationKind.
@@ -117,6 +119,7 @@ var (
 		28: "OPERATION_KIND_DELETE_NAMESPACE",
 		27: "OPERATION_KIND_RECOVER",
 		29: "OPERATION_KIND_RESET_CLOCK",
+		30: "OPERATION_KIND_ROTATE_KEYS",
 	}
 	OperationKind_value = map[string]int32{
 		"OPERATION_KIND_UNSPECIFIED":         0,
@@ -148,6 +151,7 @@ var (
 		"OPERATION_KIND_DELETE_NAMESPACE":    28,
 		"OPERATION_KIND_RECOVER":             27,
 		"OPERATION_KIND_RESET_CLOCK":         29,
+		"OPERATION_KIND_ROTATE_KEYS":         30,
 	}
 )
 
@@ -849,7 +853,9 @@ type OperationParams struct {
 	// The node that is to hold the replica or lead.
 	To string `protobuf:"bytes,7,opt,name=to,proto3" json:"to,omitempty"`
 	// The operation to cancel.
-	Operation     string `protobuf:"bytes,8,opt,name=operation,proto3" json:"operation,omitempty"`
+	Operation string `protobuf:"bytes,8,opt,name=operation,proto3" json:"operation,omitempty"`
+	// A rotation of the keys also replaces the certificate authority. From apply version 10.
+	Authority     bool `protobuf:"varint,9,opt,name=authority,proto3" json:"authority,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -938,6 +944,13 @@ func (x *OperationParams) GetOperation() string {
 		return x.Operation
 	}
 	return ""
+}
+
+func (x *OperationParams) GetAuthority() bool {
+	if x != nil {
+		return x.Authority
+	}
+	return false
 }
 
 // An operation's stage in one group.
@@ -1405,7 +1418,7 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"errorClass\x12!\n" +
 	"\ffailed_after\x18\x04 \x01(\x03R\vfailedAfter\x12#\n" +
 	"\rfailed_before\x18\x05 \x01(\x03R\ffailedBefore\x12\x14\n" +
-	"\x05state\x18\x06 \x01(\rR\x05state\"\xd3\x01\n" +
+	"\x05state\x18\x06 \x01(\rR\x05state\"\xf1\x01\n" +
 	"\x0fOperationParams\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12!\n" +
 	"\fpeer_address\x18\x02 \x01(\tR\vpeerAddress\x12\x12\n" +
@@ -1415,7 +1428,8 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"all_shards\x18\x05 \x01(\bR\tallShards\x12\x12\n" +
 	"\x04from\x18\x06 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\a \x01(\tR\x02to\x12\x1c\n" +
-	"\toperation\x18\b \x01(\tR\toperation\"\x88\x03\n" +
+	"\toperation\x18\b \x01(\tR\toperation\x12\x1c\n" +
+	"\tauthority\x18\t \x01(\bR\tauthority\"\x88\x03\n" +
 	"\x0fOperationTarget\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12:\n" +
 	"\x05state\x18\x02 \x01(\x0e2$.sealane.log.v1.OperationTargetStateR\x05state\x12\x1f\n" +
@@ -1448,7 +1462,7 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12%\n" +
 	"\x0eexpect_version\x18\x02 \x01(\x04R\rexpectVersion\x122\n" +
 	"\x05state\x18\x03 \x01(\x0e2\x1c.sealane.log.v1.OperationEndR\x05state\x12\x16\n" +
-	"\x06detail\x18\x04 \x01(\tR\x06detail*\xbb\a\n" +
+	"\x06detail\x18\x04 \x01(\tR\x06detail*\xdb\a\n" +
 	"\rOperationKind\x12\x1e\n" +
 	"\x1aOPERATION_KIND_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17OPERATION_KIND_ADD_NODE\x10\x01\x12\x1e\n" +
@@ -1479,7 +1493,8 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x14OPERATION_KIND_ERASE\x10\x19\x12#\n" +
 	"\x1fOPERATION_KIND_DELETE_NAMESPACE\x10\x1c\x12\x1a\n" +
 	"\x16OPERATION_KIND_RECOVER\x10\x1b\x12\x1e\n" +
-	"\x1aOPERATION_KIND_RESET_CLOCK\x10\x1d*\xf8\x01\n" +
+	"\x1aOPERATION_KIND_RESET_CLOCK\x10\x1d\x12\x1e\n" +
+	"\x1aOPERATION_KIND_ROTATE_KEYS\x10\x1e*\xf8\x01\n" +
 	"\x14OperationTargetState\x12&\n" +
 	"\"OPERATION_TARGET_STATE_UNSPECIFIED\x10\x00\x12\"\n" +
 	"\x1eOPERATION_TARGET_STATE_PENDING\x10\x01\x12#\n" +

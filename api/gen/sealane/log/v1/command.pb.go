@@ -59,6 +59,7 @@ type Command struct {
 	//	*Command_ReportHealth
 	//	*Command_WakeRelay
 	//	*Command_ResetClock
+	//	*Command_Reencrypt
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -380,6 +381,15 @@ func (x *Command) GetResetClock() *SetClockBack {
 	return nil
 }
 
+func (x *Command) GetReencrypt() *Reencrypt {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_Reencrypt); ok {
+			return x.Reencrypt
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -539,6 +549,11 @@ type Command_ResetClock struct {
 	ResetClock *SetClockBack `protobuf:"bytes,41,opt,name=reset_clock,json=resetClock,proto3,oneof"`
 }
 
+type Command_Reencrypt struct {
+	// Replaces ciphertexts in installed versions.
+	Reencrypt *Reencrypt `protobuf:"bytes,42,opt,name=reencrypt,proto3,oneof"`
+}
+
 func (*Command_Submit) isCommand_Kind() {}
 
 func (*Command_Cancel) isCommand_Kind() {}
@@ -600,6 +615,8 @@ func (*Command_ReportHealth) isCommand_Kind() {}
 func (*Command_WakeRelay) isCommand_Kind() {}
 
 func (*Command_ResetClock) isCommand_Kind() {}
+
+func (*Command_Reencrypt) isCommand_Kind() {}
 
 // Moves the shard clock and nothing else.
 type Tick struct {
@@ -743,7 +760,7 @@ var File_sealane_log_v1_command_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1csealane/log/v1/command.proto\x12\x0esealane.log.v1\x1a\x1csealane/log/v1/attempt.proto\x1a\x1csealane/log/v1/cleanup.proto\x1a\x1csealane/log/v1/control.proto\x1a sealane/log/v1/destination.proto\x1a\x1bsealane/log/v1/health.proto\x1a\x19sealane/log/v1/lane.proto\x1a\x1csealane/log/v1/message.proto\x1a\x1bsealane/log/v1/stream.proto\"\x81\x0f\n" +
+	"\x1csealane/log/v1/command.proto\x12\x0esealane.log.v1\x1a\x1csealane/log/v1/attempt.proto\x1a\x1csealane/log/v1/cleanup.proto\x1a\x1csealane/log/v1/control.proto\x1a sealane/log/v1/destination.proto\x1a\x1bsealane/log/v1/health.proto\x1a\x19sealane/log/v1/keys.proto\x1a\x19sealane/log/v1/lane.proto\x1a\x1csealane/log/v1/message.proto\x1a\x1bsealane/log/v1/stream.proto\"\xbc\x0f\n" +
 	"\aCommand\x120\n" +
 	"\x06submit\x18\x01 \x01(\v2\x16.sealane.log.v1.SubmitH\x00R\x06submit\x120\n" +
 	"\x06cancel\x18\x02 \x01(\v2\x16.sealane.log.v1.CancelH\x00R\x06cancel\x12<\n" +
@@ -782,7 +799,8 @@ const file_sealane_log_v1_command_proto_rawDesc = "" +
 	"\n" +
 	"wake_relay\x18( \x01(\v2\x19.sealane.log.v1.WakeRelayH\x00R\twakeRelay\x12?\n" +
 	"\vreset_clock\x18) \x01(\v2\x1c.sealane.log.v1.SetClockBackH\x00R\n" +
-	"resetClockB\x06\n" +
+	"resetClock\x129\n" +
+	"\treencrypt\x18* \x01(\v2\x19.sealane.log.v1.ReencryptH\x00R\treencryptB\x06\n" +
 	"\x04kind\"\x06\n" +
 	"\x04Tick\"#\n" +
 	"\x11RaiseShardVersion\x12\x0e\n" +
@@ -837,6 +855,7 @@ var file_sealane_log_v1_command_proto_goTypes = []any{
 	(*AdvanceHealth)(nil),      // 29: sealane.log.v1.AdvanceHealth
 	(*ReportHealth)(nil),       // 30: sealane.log.v1.ReportHealth
 	(*WakeRelay)(nil),          // 31: sealane.log.v1.WakeRelay
+	(*Reencrypt)(nil),          // 32: sealane.log.v1.Reencrypt
 }
 var file_sealane_log_v1_command_proto_depIdxs = []int32{
 	4,  // 0: sealane.log.v1.Command.submit:type_name -> sealane.log.v1.Submit
@@ -870,11 +889,12 @@ var file_sealane_log_v1_command_proto_depIdxs = []int32{
 	30, // 28: sealane.log.v1.Command.report_health:type_name -> sealane.log.v1.ReportHealth
 	31, // 29: sealane.log.v1.Command.wake_relay:type_name -> sealane.log.v1.WakeRelay
 	3,  // 30: sealane.log.v1.Command.reset_clock:type_name -> sealane.log.v1.SetClockBack
-	31, // [31:31] is the sub-list for method output_type
-	31, // [31:31] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	32, // 31: sealane.log.v1.Command.reencrypt:type_name -> sealane.log.v1.Reencrypt
+	32, // [32:32] is the sub-list for method output_type
+	32, // [32:32] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_sealane_log_v1_command_proto_init() }
@@ -887,6 +907,7 @@ func file_sealane_log_v1_command_proto_init() {
 	file_sealane_log_v1_control_proto_init()
 	file_sealane_log_v1_destination_proto_init()
 	file_sealane_log_v1_health_proto_init()
+	file_sealane_log_v1_keys_proto_init()
 	file_sealane_log_v1_lane_proto_init()
 	file_sealane_log_v1_message_proto_init()
 	file_sealane_log_v1_stream_proto_init()
@@ -922,6 +943,7 @@ func file_sealane_log_v1_command_proto_init() {
 		(*Command_ReportHealth)(nil),
 		(*Command_WakeRelay)(nil),
 		(*Command_ResetClock)(nil),
+		(*Command_Reencrypt)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -39,7 +39,7 @@ type Vitals struct {
 	Resting bool `protobuf:"varint,6,opt,name=resting,proto3" json:"resting,omitempty"`
 	// Its process is about to stop.
 	Stopping bool `protobuf:"varint,7,opt,name=stopping,proto3" json:"stopping,omitempty"`
-	// Hashes of the IDs of its cluster keys, the one that it encrypts with first.
+	// Hashes of the IDs of its cluster keys, in the order of its file.
 	Keys          []uint32 `protobuf:"fixed32,8,rep,packed,name=keys,proto3" json:"keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

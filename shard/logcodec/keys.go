@@ -1,0 +1,35 @@
+package logcodec
+
+import (
+	"errors"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/shard"
+
+	logv1 "github.com/sealane/sealane/api/gen/sealane/log/v1"
+)
+
+// replacement is the same in the control group and in a shard.
+type replacement interface {
+	catalog.Replacement | shard.Replacement
+}
+
+func reencryptToLog[R replacement](all []R, epoch uint64) *logv1.Reencrypt {
+	m := &logv1.Reencrypt{Epoch: epoch}
+	for _, one := range all {
+		r := shard.Replacement(one)
+		m.Replacements = append(m.Replacements, &logv1.Replacement{
+			Namespace: r.Namespace, Name: r.Name, Version: r.Version, Old: r.Old, New: r.New,
+		})
+	}
+	return m
+}
+
+func replacementsFromLog[R replacement](m *logv1.Reencrypt) (all []R, err error) {
+	err = known(m)
+	for _, r := range m.Replacements {
+		err = errors.Join(err, known(r))
+		all = append(all, R(shard.Replacement{Namespace: r.Namespace, Name: r.Name, Version: r.Version, Old: r.Old, New: r.New}))
+	}
+	return all, err
+}
