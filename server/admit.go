@@ -43,6 +43,7 @@ func (n *Node) assembleAdmission() {
 	n.member.Key = n.gate.PublicKey()
 	if n.keeper != nil {
 		n.keeper.Peers, n.keeper.Reload = n.peers, n.security.Reload
+		n.controller.Custodian = n.keeper
 	}
 	if files != nil {
 		n.member.CheckCertificate = files.Names

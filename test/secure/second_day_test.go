@@ -1,0 +1,143 @@
+package secure
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/encoding/protojson"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testwait"
+	"github.com/sealane/sealane/internal/trust"
+	"github.com/sealane/sealane/server/secret"
+)
+
+// load submits to a signed webhook until the function that it returns is called, which then waits for every message.
+func (c *cluster) load(through ...string) (end func()) {
+	var arrived sync.Map
+	receiver := c.t.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if body, err := io.ReadAll(r.Body); err == nil && r.Header.Get("Webhook-Signature") != "" {
+			arrived.Store(string(body), true)
+		}
+	}))
+	api := c.client(through...)
+	d := &sealanev1.Destination{}
+	c.t.Must(protojson.Unmarshal(fmt.Appendf(nil, `{"name": "hook", "uncertainty": {"on_uncertain": "retry", "accept_duplicates": true},
+		"http": {"url": %q, "signing": {"standard_webhooks": {"secret": {"generate": true}}}}}`, receiver.URL), d))
+	_, err := api.Destinations().ApplyDestination(c.t.Context(), &sealanev1.ApplyDestinationRequest{Destination: d})
+	c.t.Must(err)
+	ctx, stop := context.WithCancel(c.t.Context())
+	var running sync.WaitGroup
+	sent := 0
+	running.Go(func() {
+		for ; ctx.Err() == nil; sent++ {
+			if _, err := api.Submit(c.t.Context(), client.Message{Destination: "hook", Payload: fmt.Append(nil, sent)}); err != nil {
+				c.t.Errorf("submit %d: %v", sent, err)
+			}
+			<-time.After(250 * time.Millisecond)
+		}
+	})
+	c.t.Cleanup(running.Wait)
+	return func() {
+		stop()
+		running.Wait()
+		for n := range sent {
+			testwait.Until(c.t, fmt.Sprint("message ", n, " arrives"), func() bool {
+				_, ok := arrived.Load(fmt.Sprint(n))
+				return ok
+			})
+		}
+	}
+}
+
+func TestSecondDay(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		const life = 40 * time.Second
+		c := initCluster(t, 3, life)
+		end := c.load("n1", "n2", "n3")
+
+		c.Stop("n3") // its certificate expires meanwhile, and the others renew theirs
+		pause(life + time.Second)
+		c.Start("n3")
+		c.awaitFindings("n3")
+
+		first := c.read("n1", trust.ClusterKeysFile)
+		c.rotate("n2", false)
+		lostKeys, lostDir := c.read("n1", trust.ClusterKeysFile), c.dirs["n1"]
+		lost := c.as("n1", "the lost node")
+		c.Machines["n1"].Sever()
+		_ = c.Machines["n1"].Close() // it reaches nobody
+		removal := c.remove("n2", "n1", true)
+		if note := fmt.Sprint(removal.GetTargets()); !strings.Contains(note, "rotate-keys --authority") {
+			t.Errorf("the removal does not name the rotation: %s", note)
+		}
+		c.enroll(c.invite("n3", "n1")).Start()
+		c.awaitFindings("n1")
+
+		c.rotate("n3", true)
+		for _, id := range []string{"n1", "n2", "n3"} {
+			keys := c.read(id, trust.ClusterKeysFile)
+			ring, err := secret.Parse(keys)
+			t.Must(err)
+			if len(ring.IDs()) != 1 || bytes.Equal(keys, lostKeys) || bytes.Equal(keys, first) {
+				t.Errorf("%s has the keys %v, want a new one alone", id, ring.IDs())
+			}
+			c.Stop(id) // new connections must work, also for clients that trust only the first authority
+			c.Start(id)
+			c.awaitFindings(id)
+		}
+		_, err := lostDir.Renew([]string{"127.0.0.1"}, life, time.Now())
+		t.Must(err)
+		forged, err := tls.LoadX509KeyPair(lostDir.Path(trust.CertificateFile), lostDir.Path(trust.TLSKeyFile))
+		t.Must(err)
+		lost.cert = &forged
+		if _, refusal := open(t.Context(), c.connect(lost, "n2"), toJoin[0]); !strings.Contains(fmt.Sprint(refusal), "unknown certificate authority") {
+			t.Errorf("a certificate of the first authority is refused with %v", refusal)
+		}
+		end()
+	})
+}
+
+// A member that was away knows neither the leaders nor the node with which it makes a majority.
+func TestMemberReturnsToNodesThatItDoesNotKnow(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		c := initCluster(t, 3, 0)
+		c.Stop("n3")
+		c.enroll(c.invite("n1", "n4")).Start()
+		c.remove("n1", "n2", false)
+		c.Stop("n2")
+		pause(time.Minute)
+		c.Stop("n1")
+		c.Start("n3")
+		c.load("n3")()
+	})
+}
+
+func TestNewMemberIsNotifiedOnce(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		c := initCluster(t, 3, 0)
+		streams, definition := c.client("n1").Streams(), &sealanev1.ApplyStreamRequest{}
+		t.Must(protojson.Unmarshal([]byte(`{"stream": {"name": "ops", "notifications": "cluster"}}`), definition))
+		_, err := streams.ApplyStream(t.Context(), definition)
+		t.Must(err)
+		c.enroll(c.invite("n2", "n4")).Start()
+		c.Stop("n2")
+		c.Start("n2")
+		pause(10 * time.Second)
+		page, err := streams.ListEntries(t.Context(), &sealanev1.ListEntriesRequest{Name: "ops"})
+		t.Must(err)
+		if e := page.GetEntries(); len(e) != 1 || e[0].GetEventType() != "cluster.member_joined" || !bytes.Contains(e[0].GetPayload(), []byte(`"node":"n4"`)) {
+			t.Errorf("the stream has %v, want one notification of n4", e)
+		}
+	})
+}

@@ -1,0 +1,173 @@
+package secure
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/trust"
+	"github.com/sealane/sealane/server/secret"
+)
+
+func TestAnotherServiceCannotJoin(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		c := newCompany(t, 3)
+		c.StartAll()
+		stranger := c.joiner("stranger")
+		stranger.Config.ClusterKey = ""
+		c.refused(stranger, "give all nodes the same --cluster-key file")
+		if audit := string(c.read("n1", "audit.log")); !strings.Contains(audit, "stranger") || strings.Contains(audit, "member.joined") {
+			t.Errorf("the audit log has %s, want the refusal alone", audit)
+		}
+		c.joiner("n4").Start()
+		c.awaitFindings("n2")
+		for _, id := range []string{"n1", "n2", "n3"} {
+			if n := strings.Count(string(c.read(id, "audit.log")), "member.joined"); n != 1 {
+				t.Errorf("the audit log of %s announces %d members, want 1", id, n)
+			}
+		}
+	})
+}
+
+// Scripts rely on joining without a key. The warning says how to end that, and following it expels nobody.
+func TestClusterWithoutAKeyIsOpenUntilItGetsOne(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		c := newCompany(t, 1)
+		c.Machines["n1"].Config.ClusterKey = ""
+		c.StartAll()
+		for _, id := range []string{"n2", "n3"} {
+			m := c.joiner(id)
+			m.Config.ClusterKey = ""
+			m.Start()
+		}
+		c.awaitFindings("n1", "admission_open n1", "admission_open n2", "admission_open n3")
+		for _, id := range []string{"n1", "n2", "n3"} {
+			c.Stop(id)
+			c.Machines[id].Config.ClusterKey = c.dirs[id].Path(trust.ClusterKeysFile)
+			c.Start(id)
+		}
+		c.awaitFindings("n1")
+		stranger := c.joiner("stranger")
+		stranger.Config.ClusterKey = ""
+		c.refused(stranger, "no cluster key in common")
+	})
+}
+
+// A held cluster may still have members of release 0.9. The upgrade closes it, and keeps members whose keys differ.
+func TestUpgradeKeepsMembersWithOtherKeys(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		c := newCompany(t, 2)
+		for _, m := range c.Machines {
+			m.Config.HoldUpgrade = true
+		}
+		c.write("n2", trust.ClusterKeysFile, []byte(secret.NewKey()))
+		c.StartAll()
+		keyless := c.joiner("n3")
+		keyless.Config.ClusterKey = ""
+		keyless.Start()
+		c.awaitFindings("n1", "admission_open n3")
+		for _, id := range []string{"n1", "n2", "n3", "n1", "n2"} {
+			c.Stop(id)
+			c.Machines[id].Config.HoldUpgrade = false
+			c.Start(id)
+			c.awaitFindings(id, "admission_open n3")
+		}
+		stranger := c.joiner("stranger")
+		stranger.Config.ClusterKey = ""
+		c.refused(stranger, "no cluster key in common")
+	})
+}
+
+// Each mistake is made on n3. Its own log and that of n1 name the cause, and the corrected file needs no restart.
+func TestMistakesAreNamedAndCorrected(t *testing.T) {
+	mistakes := map[string]struct {
+		make        func(c *cluster)
+		own, others string
+	}{
+		"a certificate without its host": {
+			func(c *cluster) { c.issue("n3", c.company, "192.0.2.1") },
+			"certificate is valid for 192.0.2.1, not 127.0.0.1", "its tls-cert lacks the host of its peer address (x509: certificate is valid for 192.0.2.1, not 127.0.0.1",
+		},
+		"another cluster key": {
+			func(c *cluster) { c.write("n3", trust.ClusterKeysFile, []byte(secret.NewKey())) },
+			"give all nodes the same --cluster-key file", "give all nodes the same --cluster-key file",
+		},
+		"another authority": {
+			func(c *cluster) {
+				other := newAuthority(c.t, "other")
+				c.write("n3", trust.TrustedFile, slices.Concat(c.company.PEM, other.PEM))
+				c.issue("n3", other, "127.0.0.1")
+			},
+			"its tls-ca lacks the authority of this node's tls-cert", "this node's tls-ca lacks the authority of its tls-cert",
+		},
+	}
+	for name, mistake := range mistakes {
+		for _, founders := range []int{3, 2} {
+			t.Run(name+map[int]string{3: " on a founder", 2: " on a joiner"}[founders], func(t *testing.T) {
+				testnode.Simulate(t, func(t *testnode.T) {
+					c, starting := newCompany(t, founders), []string{"n1", "n2", "n3"}
+					if founders == 2 {
+						c.StartAll()
+						c.joiner("n3")
+						starting = []string{"n3"}
+					}
+					mistake.make(c)
+					started := c.Begin(starting...)
+					c.awaitLog("n3", mistake.own)
+					if founders == 3 {
+						c.awaitLog("n1", mistake.others)
+					}
+					pause(20 * time.Second)
+					if c.Node("n3") != nil {
+						t.Fatal("n3 has started")
+					}
+					c.write("n3", trust.ClusterKeysFile, []byte(c.clusterKey))
+					c.issue("n3", c.company, "127.0.0.1")
+					started()
+					c.awaitFindings("n3")
+				})
+			})
+		}
+	}
+}
+
+func TestAuthorityIsChangedInOrder(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		c, next, all := newCompany(t, 3), newAuthority(t, "next"), []string{"n1", "n2", "n3"}
+		c.roots.AppendCertsFromPEM(next.PEM)
+		c.StartAll()
+		c.awaitFindings("n1")
+		restartPeer := func() {
+			c.Stop("n2")
+			c.Start("n2")
+			pause(15 * time.Second)
+		}
+		refusedOnN1 := func(why string) {
+			t.Helper()
+			restartPeer()
+			if causes := c.awaitFindings("n2", "file_refused n1"); !strings.Contains(causes, why) {
+				t.Errorf("the finding says %s, want %q", causes, why)
+			}
+		}
+		trustAll := func(pem []byte) {
+			for _, id := range all {
+				c.write(id, trust.TrustedFile, pem)
+			}
+			restartPeer()
+			c.awaitFindings("n2")
+		}
+
+		c.write("n1", trust.TrustedFile, next.PEM)
+		c.issue("n1", next, "127.0.0.1")
+		refusedOnN1("does not trust the authority of tls-cert")
+		trustAll(slices.Concat(c.company.PEM, next.PEM))
+
+		c.write("n1", trust.TrustedFile, next.PEM)
+		refusedOnN1("tls-ca lacks the authority of node n2")
+		c.issue("n2", next, "127.0.0.1")
+		c.issue("n3", next, "127.0.0.1")
+		trustAll(next.PEM)
+	})
+}
