@@ -40,25 +40,29 @@ func LoadTLS(ca, cert, key string) (*tls.Config, error) {
 
 // security returns the dial options for transport security and per-call credentials.
 func (o Options) security() []grpc.DialOption {
-	if o.TLS == nil {
-		return []grpc.DialOption{grpc.WithTransportCredentials(insecure.NewCredentials())}
+	transport := insecure.NewCredentials()
+	if o.TLS != nil {
+		transport = credentials.NewTLS(o.TLS)
 	}
-	out := []grpc.DialOption{grpc.WithTransportCredentials(credentials.NewTLS(o.TLS))}
+	out := []grpc.DialOption{grpc.WithTransportCredentials(transport)}
 	if o.APIKey != "" {
-		out = append(out, grpc.WithPerRPCCredentials(apiKey("Bearer "+o.APIKey)))
+		out = append(out, grpc.WithPerRPCCredentials(apiKey{"Bearer " + o.APIKey, o.AllowPlaintext}))
 	}
 	return out
 }
 
-// apiKey is the value of the Authorization header of every call.
-type apiKey string
-
-func (k apiKey) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
-	return map[string]string{"authorization": string(k)}, nil
+// apiKey is the Authorization header of every call.
+type apiKey struct {
+	header    string
+	plaintext bool
 }
 
-// RequireTransportSecurity keeps the key off unencrypted connections.
-func (apiKey) RequireTransportSecurity() bool { return true }
+func (k apiKey) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
+	return map[string]string{"authorization": k.header}, nil
+}
+
+// RequireTransportSecurity keeps the key off unencrypted connections, unless the program has allowed them.
+func (k apiKey) RequireTransportSecurity() bool { return !k.plaintext }
 
 // validKey reports whether a key is a valid header value.
 func (o Options) validKey() bool {

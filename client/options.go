@@ -59,11 +59,14 @@ type Options struct {
 	// tried once on each known node. Otherwise they are retried for up to RetryFor.
 	FailFast bool
 	// TLS secures the connections; see LoadTLS. The nodes' certificates must name the hosts that are dialled. Nil means
-	// unencrypted connections, which nodes accept only from their own machine.
+	// unencrypted connections, which nodes accept only from their own machine, or with --api-plaintext.
 	TLS *tls.Config
-	// APIKey identifies the caller, and needs TLS. If it is empty, the certificate in TLS does, or the node has no
-	// authentication.
+	// APIKey identifies the caller, and needs TLS or AllowPlaintext. If it is empty, the certificate in TLS does, or the
+	// node has no authentication.
 	APIKey string
+	// AllowPlaintext sends APIKey although TLS is nil. It is for nodes with --api-plaintext, where a service mesh or a
+	// local proxy encrypts the connections. Unless Static is set, the key also goes to the addresses that nodes advertise.
+	AllowPlaintext bool
 	// DialOptions are further gRPC options of every connection, for example a context dialer (it gets the address as Dial or the cluster gave it).
 	DialOptions []grpc.DialOption
 }
@@ -96,8 +99,8 @@ func (o Options) validate() error {
 	check(o.TryFor >= time.Millisecond && o.TryFor <= MaxRetryFor, "TryFor", "1ms to 1h")
 	check(o.SubmitBy >= o.RetryFor && o.SubmitBy <= MaxSubmitBy, "SubmitBy", "RetryFor to 24h")
 	check(o.StreamWindow >= 1 && o.StreamWindow <= MaxStreamWindow, "StreamWindow", fmt.Sprintf("1 to %d", MaxStreamWindow))
-	if o.APIKey != "" && o.TLS == nil {
-		errs = append(errs, fmt.Errorf("%w: APIKey needs TLS: it must not travel in clear", ErrOptions))
+	if o.APIKey != "" && o.TLS == nil && !o.AllowPlaintext {
+		errs = append(errs, fmt.Errorf("%w: APIKey needs TLS: it must not travel in clear, unless AllowPlaintext is set", ErrOptions))
 	}
 	if !o.validKey() {
 		errs = append(errs, fmt.Errorf("%w: APIKey has a character that keys do not have, perhaps a line break", ErrOptions))

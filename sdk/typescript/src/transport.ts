@@ -24,6 +24,8 @@ const changedNothing = new Set([
 export interface ClientOptions {
   /** Identifies the caller, and needs https. Without it, the certificate in tls does. */
   apiKey?: string | undefined;
+  /** Sends apiKey to http: addresses too, where a service mesh or a local proxy encrypts the connections. */
+  allowPlaintext?: boolean;
   tls?: TlsOptions;
   /** Milliseconds for a call with all its retries, up to an hour. Default: 30,000. */
   timeout?: number;
@@ -80,8 +82,8 @@ export class Nodes {
     ) {
       throw new TypeError(`each address must be the URL of a node's REST port, such as ${defaultUrl}`);
     }
-    if ((apiKey || tls) && !this.urls.every((url) => /^https:/i.test(url))) {
-      throw new TypeError("apiKey and tls need https: a credential must not travel in clear");
+    if (((apiKey && !options.allowPlaintext) || tls) && !this.urls.every((url) => /^https:/i.test(url))) {
+      throw new TypeError("apiKey and tls need https; allowPlaintext lets apiKey travel in clear");
     }
     if (apiKey && !/^[!-~]+$/.test(apiKey)) {
       throw new TypeError("apiKey has a character that keys do not have, perhaps a line break");

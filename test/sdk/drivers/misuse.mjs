@@ -12,6 +12,7 @@ await client.applySubscription(name, { stream: name });
 
 assert.throws(() => new Client("127.0.0.1:7450"), /REST port/);
 assert.throws(() => new Client(url, { apiKey: "slk_key" }), /need https/);
+assert.doesNotThrow(() => new Client(url, { apiKey: "slk_key", allowPlaintext: true }));
 assert.throws(() => new Client(url.replace("http", "https"), { apiKey: "slk_key\n" }), /line break/);
 assert.throws(() => client.namespace(undefined), /not the name/);
 await assert.rejects(client.deleteStream(".."), /not a name/);

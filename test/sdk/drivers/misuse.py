@@ -27,6 +27,7 @@ client.apply_subscription(name, {"stream": name, "max_retries": 0})
 
 raises(ValueError, "REST port", sealane.Client, "127.0.0.1:7450")
 raises(ValueError, "needs https", sealane.Client, url, api_key="slk_key")
+sealane.Client(url, api_key="slk_key", allow_plaintext=True).close()
 raises(ValueError, "line break", sealane.Client, url.replace("http", "https"), api_key="slk_key\n")
 raises(TypeError, "unknown option apikey", sealane.Client, url, apikey="slk_key")
 raises(ValueError, "not the name", client.namespace, "")

@@ -21,6 +21,8 @@ DEFAULT_URL = "http://127.0.0.1:7451"
 class ClientOptions(TypedDict, total=False):
     api_key: str | None
     """Identifies the caller, and needs https. Without it, the certificate in tls does."""
+    allow_plaintext: bool
+    """Sends api_key to http: addresses too, where a service mesh or a local proxy encrypts the connections."""
     tls: ssl.SSLContext | None
     """Has the authority of the nodes' certificates, and a client certificate if one is used."""
     timeout: float
@@ -49,8 +51,8 @@ class Base:
         if key := options.get("api_key"):
             if not re.fullmatch(r"[!-~]+", key):
                 raise ValueError("api_key has a character that keys do not have, perhaps a line break")
-            if not all(url.lower().startswith("https:") for url in nodes.urls):
-                raise ValueError("api_key needs https: it must not travel in clear")
+            if not options.get("allow_plaintext") and not all(url.lower().startswith("https:") for url in nodes.urls):
+                raise ValueError("api_key needs https: it must not travel in clear, unless allow_plaintext is set")
             headers["Authorization"] = f"Bearer {key}"
         timeout = options.get("timeout", 30)
         try_timeout = options.get("try_timeout", 3)
