@@ -35,7 +35,8 @@ func parse(b [][]byte) (l *loaded, err error) {
 		l.from, l.to, err = l.span(l.own.Leaf.NotBefore)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: tls-cert must be signed by an authority in tls-ca, for servers and for clients: %w", ErrFiles, err)
+		return nil, fmt.Errorf("%w: tls-cert must be signed by an authority in tls-ca, for servers and for clients "+
+			"(a certificate for server use only goes into api-tls-cert): %w", ErrFiles, err)
 	}
 	return l, nil
 }
