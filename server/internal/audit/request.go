@@ -1,0 +1,117 @@
+package audit
+
+import (
+	"cmp"
+	"encoding/json"
+	"regexp"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// Limits of what a caller can put into a line.
+const (
+	maxTextBytes = 256
+	maxItems     = 16
+)
+
+// shownTexts are the text fields that a line may hold, at any depth. Numbers, flags, enums and times are always shown.
+var shownTexts = []protoreflect.Name{
+	"destination", "entry_id", "error_class", "from_node_id", "id", "message_id", "message_ids", "name", "namespace",
+	"node_id", "operation_id", "paths", "peer_address", "reason", "roles", "scheme", "stream", "streams", "subscription",
+	"to", "to_node_id", "update_mask", "version",
+}
+
+// shownMessages are the fields that are looked into, beside the parameters of operations. Definitions are not among
+// them: even a URL may hold a secret.
+var shownMessages = []protoreflect.Name{"change", "filter", "quota", "update_mask"}
+
+// describe returns the fields of a request that are safe to record, or nil.
+func describe(request proto.Message) json.RawMessage {
+	out, err := protojson.MarshalOptions{UseProtoNames: true}.Marshal(shown(request.ProtoReflect()).Interface())
+	if err != nil || string(out) == "{}" {
+		return nil // JSON has no form for an invalid time or mask
+	}
+	return out
+}
+
+// shown copies the fields that a line may hold.
+func shown(m protoreflect.Message) protoreflect.Message {
+	out := m.New()
+	for f, v := range m.Range {
+		isText := f.Kind() == protoreflect.StringKind && slices.Contains(shownTexts, f.Name())
+		switch {
+		case isText && f.IsList():
+			list := out.Mutable(f).List()
+			for i := range min(v.List().Len(), maxItems) {
+				list.Append(protoreflect.ValueOfString(text(v.List().Get(i).String())))
+			}
+		case isText:
+			out.Set(f, protoreflect.ValueOfString(text(v.String())))
+		case f.IsList(), f.IsMap(), f.Kind() == protoreflect.StringKind, f.Kind() == protoreflect.BytesKind:
+		case f.Message() == nil:
+			out.Set(f, v)
+		case isShownMessage(f):
+			out.Set(f, protoreflect.ValueOfMessage(shown(v.Message())))
+		}
+	}
+	return out
+}
+
+func isShownMessage(f protoreflect.FieldDescriptor) bool {
+	if oneof := f.ContainingOneof(); oneof != nil && oneof.Name() == "parameters" {
+		return true
+	}
+	kind := f.Message().FullName()
+	return kind == "google.protobuf.Timestamp" || kind == "google.protobuf.Duration" || slices.Contains(shownMessages, f.Name())
+}
+
+// objectOf returns kind/name for what a call acts on, or only the kind if it has no name.
+func objectOf(kind string, request, response proto.Message) string {
+	m := request.ProtoReflect()
+	name := cmp.Or(textField(m, "name"), textField(m, "id"), textField(m, "node_id"), textField(m, "operation_id"))
+	if f := m.Descriptor().Fields().ByName(protoreflect.Name(kind)); name == "" && f != nil && f.Message() != nil {
+		name = textField(m.Get(f).Message(), "name") // a definition may carry its own name
+	}
+	if _, ok := request.(*sealanev1.CreateApiKeyRequest); ok { // the names of keys are not unique
+		created, _ := response.(*sealanev1.CreateApiKeyResponse)
+		name = created.GetApiKey().GetId()
+	}
+	if name == "" {
+		return kind
+	}
+	return kind + "/" + text(name)
+}
+
+func textField(m protoreflect.Message, name protoreflect.Name) string {
+	if f := m.Descriptor().Fields().ByName(name); f != nil {
+		return m.Get(f).String()
+	}
+	return ""
+}
+
+// secretForm matches API keys, cluster keys, signing secrets and the tokens of portal links, which users paste into the
+// wrong field: a whole key where its ID is asked for, or a leaked secret into the reason for rotating it.
+// A secret that was cut short ends with an ellipsis.
+var secretForm = regexp.MustCompile(`(slk|slp|sck|whsec|whsk)_([\w+/=.:-]*…|[\w+/=.:-]{24,})`)
+
+// text makes a caller's text fit for a line. The result shares no memory with a request.
+func text(s string) string {
+	if len(s) > maxTextBytes {
+		s = strings.ToValidUTF8(s[:maxTextBytes], "") + "…"
+	}
+	return strings.Clone(secretForm.ReplaceAllString(strings.ToValidUTF8(s, "?"), "${1}_…"))
+}
+
+// lastHops shortens a value of X-Forwarded-For from the left, because the nearest proxy writes its end.
+func lastHops(s string) string {
+	for len(s) > maxTextBytes {
+		_, s, _ = strings.Cut(s, ",")
+	}
+	return text(strings.TrimSpace(s))
+}
