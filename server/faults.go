@@ -2,7 +2,9 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/sealane/sealane/server/certificate"
@@ -13,7 +15,7 @@ import (
 
 // faults collects what the components have found wrong with this node. The list may hold nils.
 func (n *Node) faults() []*peerv1.Fault {
-	own := []*peerv1.Fault{n.certificateFault(), n.scrubber.Fault()}
+	own := append(n.securityFaults(), n.scrubber.Fault())
 	if shed, limit := n.proc.Descriptors.Shedding(); shed {
 		own = append(own, finding.Fault(finding.ClientsShed, "node %s closes idle connections to stay within %d open files", n.cfg.NodeID, limit))
 	}
@@ -26,20 +28,33 @@ func (n *Node) faults() []*peerv1.Fault {
 	return slices.Concat(own, n.member.ClockFaults(), n.backups.Faults())
 }
 
-func (n *Node) certificateFault() *peerv1.Fault {
-	if n.security.Certificates == nil {
-		return nil
+// securityFaults concern the node's certificates, the files that it reloads, and its audit log.
+func (n *Node) securityFaults() (faults []*peerv1.Fault) {
+	add := func(kind finding.Kind, cause string) {
+		if cause != "" { // a path or a file's contents may be no UTF-8, which protobuf refuses
+			faults = append(faults, finding.Fault(kind, "on node %s, %s", n.cfg.NodeID, strings.ToValidUTF8(cause, "?")))
+		}
 	}
+	var invalid, ending []string
 	now := time.Now()
-	from, to := n.security.Certificates.Span()
-	switch {
-	case now.Before(from) || now.After(to):
-		return finding.Fault(finding.CertificateInvalid, "the certificate of node %s is valid only from %s to %s, so new connections fail",
-			n.cfg.NodeID, from.UTC().Format(time.RFC3339), to.UTC().Format(time.RFC3339))
-	case new(certificate.Notices).Due(now, from, to):
-		return finding.Fault(finding.CertificateEnding, "the certificate of node %s ends at %s", n.cfg.NodeID, to.UTC().Format(time.RFC3339))
+	for _, v := range n.security.Validities() {
+		from, to := v.From.UTC().Format(time.RFC3339), v.To.UTC().Format(time.RFC3339)
+		switch {
+		case now.Before(v.From) || now.After(v.To):
+			invalid = append(invalid, fmt.Sprintf("the certificate in %s is valid only from %s to %s, so new connections fail", v.Setting, from, to))
+		case new(certificate.Notices).Due(now, v.From, v.To):
+			ending = append(ending, fmt.Sprintf("the certificate in %s ends at %s", v.Setting, to))
+		}
 	}
-	return nil
+	add(finding.CertificateInvalid, strings.Join(invalid, "; "))
+	add(finding.CertificateEnding, strings.Join(ending, "; "))
+	if refused := n.security.RefusedFiles(); refused != "" {
+		add(finding.FileRefused, "a changed file cannot be used: "+refused)
+	}
+	if err := n.security.Audit.Problem(); err != nil {
+		add(finding.AuditFailing, "the audit log fails: "+err.Error())
+	}
+	return faults
 }
 
 // watchSelf starts the components that look for faults.

@@ -105,12 +105,13 @@ groups:
           summary: "Cluster {{ $labels.cluster_id }}: at this rate the disk of node {{ $labels.node }} is full within a day."
           description: "`sealane cluster disk` shows what uses it. Enlarge the volume or shorten a retention, as docs/operating/disk.md says."
       - alert: SealaneCertificateEnds
+        # The finding begins three weeks before the end, or in the last quarter of a shorter life.
         expr: max by (job, cluster_id, node) (sealane:finding{kind="certificate_ending"})
         for: 1h
         labels: {severity: ticket}
         annotations:
           summary: "Cluster {{ $labels.cluster_id }}: the certificate of node {{ $labels.node }} expires soon."
-          description: "Replace the files of `--tls-cert` and `--tls-key`; no restart is needed. Where that was done, the node's log says why it keeps the old certificate. The certificates of all nodes may expire together."
+          description: "`sealane cluster status` says which certificate it is. Replace its file and its key's; no restart is needed. Where that was done, the finding file_refused says why the node keeps the old one. The certificates of all nodes may expire together."
       - alert: SealaneBackupOverdue
         expr: max by (job, cluster_id) (sealane:finding{kind="backup_overdue"})
         for: 30m

@@ -39,6 +39,8 @@ type Callers struct {
 	set   *files.Set
 	now   atomic.Pointer[table]
 	store KeyStore // nil: only the file counts
+
+	invalid error // of the newest contents of the file
 }
 
 // Load reads the file of principals for the first time.
@@ -61,11 +63,21 @@ func (c *Callers) Refresh() (changed bool, err error) {
 		return false, nil
 	}
 	t, err := parse(b[0])
+	c.invalid = err
 	if err != nil {
 		return false, err
 	}
 	c.now.Store(t)
 	return true, nil
+}
+
+// Refused returns why the last Refresh left the file unused, also if it had reported that before. It is nil if the file
+// is in use. It must not be called during Refresh.
+func (c *Callers) Refused() error {
+	if err := c.set.Err(); err != nil {
+		return fmt.Errorf("%w: %w", ErrFile, err)
+	}
+	return c.invalid
 }
 
 // Caller is who makes a call, with the credential that it showed.

@@ -2,30 +2,76 @@ package certificate
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 
 	"google.golang.org/grpc/credentials"
 )
 
+// clientCiphers are the suites of TLS 1.2 that have forward secrecy and authenticated encryption. Those of TLS 1.3 all
+// do. Proxies and runtimes that stop at TLS 1.2 are still common, so the client ports accept it.
+var clientCiphers = []uint16{
+	tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
+	tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384, tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,
+	tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256, tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
+}
+
+// ClientPorts is the TLS of the two client ports. At least one of Node and API must be set.
+type ClientPorts struct {
+	// API has the certificate that clients see, and may have their authority.
+	API *APIFiles
+	// Node supplies what API lacks.
+	Node *Files
+	// IgnoreNodeAuthority keeps the authorities of Node from identifying clients.
+	IgnoreNodeAuthority bool
+}
+
 // GRPC secures the gRPC listener.
-func (f *Files) GRPC() credentials.TransportCredentials {
-	return &transport{client: func() *tls.Config { return &tls.Config{MinVersion: tls.VersionTLS13} }, server: f.door}
+func (p ClientPorts) GRPC() credentials.TransportCredentials {
+	return credentials.NewTLS(p.listener("h2"))
 }
 
 // HTTP secures the HTTP listener.
-func (f *Files) HTTP() *tls.Config {
-	return &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
-		c := f.door()
-		c.NextProtos = []string{"h2", "http/1.1"}
+func (p ClientPorts) HTTP() *tls.Config { return p.listener("h2", "http/1.1") }
+
+// GRPC secures the gRPC listener with the node's certificate.
+func (f *Files) GRPC() credentials.TransportCredentials { return ClientPorts{Node: f}.GRPC() }
+
+// HTTP secures the HTTP listener with the node's certificate.
+func (f *Files) HTTP() *tls.Config { return ClientPorts{Node: f}.HTTP() }
+
+// listener uses the current files for each handshake. A client certificate is optional, since the caller may have an
+// API key. Session tickets are off, so that removing an authority takes effect at the next connection.
+func (p ClientPorts) listener(protocols ...string) *tls.Config {
+	handshake := func(*tls.ClientHelloInfo) (*tls.Config, error) {
+		own, clients := p.current()
+		c := &tls.Config{
+			MinVersion: tls.VersionTLS12, CipherSuites: clientCiphers, NextProtos: protocols,
+			Certificates: []tls.Certificate{own}, SessionTicketsDisabled: true,
+		}
+		if clients != nil { // to ask without a pool would trust the system's authorities
+			c.ClientCAs = clients
+			c.ClientAuth = tls.VerifyClientCertIfGiven
+		}
 		return c, nil
-	}}
+	}
+	return &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: handshake}
 }
 
-// door configures a client listener. A client certificate is optional, since the caller may have an API key. Session
-// tickets are off, so that removing an authority takes effect at the next connection.
-func (f *Files) door() *tls.Config {
-	l := f.now.Load()
-	return &tls.Config{
-		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{l.own}, ClientCAs: l.clients, ClientAuth: tls.VerifyClientCertIfGiven,
-		SessionTicketsDisabled: true,
+// current returns the certificate to present, and the authorities of clients, or nil if there are none.
+func (p ClientPorts) current() (own tls.Certificate, clients *x509.CertPool) {
+	if p.Node != nil {
+		l := p.Node.now.Load()
+		own = l.own
+		if !p.IgnoreNodeAuthority {
+			clients = l.clients
+		}
 	}
+	if p.API != nil {
+		l := p.API.now.Load()
+		own = l.own
+		if l.clients != nil {
+			clients = l.clients
+		}
+	}
+	return own, clients
 }

@@ -19,7 +19,7 @@ const MaxBytes = 8 << 20
 type Set struct {
 	paths []string
 	last  [][]byte
-	trial string // what the last read failed with
+	err   error // of the last read
 }
 
 // New makes a set of the files at these paths. An empty path stands for a file that is not there, with no contents.
@@ -35,14 +35,14 @@ func (s *Set) Read() (contents [][]byte, changed bool, err error) {
 			continue
 		}
 		if contents[i], err = Read(path); err != nil {
-			if s.trial == err.Error() {
+			if s.err != nil && s.err.Error() == err.Error() {
 				return nil, false, nil
 			}
-			s.trial = err.Error()
+			s.err = err
 			return nil, false, err
 		}
 	}
-	s.trial = ""
+	s.err = nil
 	changed = s.last == nil
 	for i := range s.last {
 		changed = changed || !bytes.Equal(s.last[i], contents[i])
@@ -50,6 +50,9 @@ func (s *Set) Read() (contents [][]byte, changed bool, err error) {
 	s.last = contents
 	return contents, changed, nil
 }
+
+// Err returns why the last Read failed, also if that Read did not repeat the error.
+func (s *Set) Err() error { return s.err }
 
 // Read reads one file of at most MaxBytes. A pipe or a device is refused at once: it could keep its reader for ever, and it can be read only once.
 func Read(path string) ([]byte, error) {

@@ -5,10 +5,8 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"log/slog"
 	"net"
 	"path/filepath"
-	"time"
 
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
@@ -19,44 +17,79 @@ import (
 	"github.com/sealane/sealane/server/certificate"
 	"github.com/sealane/sealane/server/files"
 	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/audit"
 	"github.com/sealane/sealane/server/internal/config"
-	"github.com/sealane/sealane/server/internal/wait"
 	"github.com/sealane/sealane/server/secret"
 )
 
-// Security holds the TLS certificates and the known callers. The two client ports use TLS exactly when authentication
-// is on: keys must not travel in clear, and TLS between nodes alone changes nothing for clients.
+// Security holds the TLS certificates, the known callers and the audit log. The two client ports use TLS when
+// authentication is on, unless api-plaintext says that a proxy ends it. TLS between nodes alone changes nothing for clients.
 type Security struct {
-	Certificates *certificate.Files    // nil: no TLS
-	Callers      *access.Callers       // nil: authentication is off, and the client ports are on loopback
-	Namespaces   access.NamespaceStore // set before the first call is served
-	Links        Links                 // likewise
+	Certificates *certificate.Files       // nil: no TLS between nodes
+	ClientTLS    *certificate.ClientPorts // nil: the client ports are plaintext
+	Callers      *access.Callers          // nil: authentication is off, and the client ports are on loopback
+	Audit        *audit.Log               // nil: none is written; its methods allow that
+	Namespaces   access.NamespaceStore    // set before the first call is served
+	Links        Links                    // likewise
 
-	reload chan struct{} // capacity 1
+	api      *certificate.APIFiles // nil without api-tls-cert
+	followed []*followed
+	reload   chan struct{} // capacity 1
 }
 
-// Open reads the files that a configuration names.
+// Open reads the files that a configuration names. The caller must close Audit.
 func Open(cfg *config.Config) (*Security, error) {
 	s := &Security{reload: make(chan struct{}, 1)}
-	var err error
-	if cfg.TLSCert != "" {
-		p := certificate.Paths{Cert: cfg.TLSCert, Key: cfg.TLSKey, CA: cfg.TLSCA, ClientCA: cfg.ClientCA}
-		p.Host, _, _ = net.SplitHostPort(config.PeerAddress(cfg)) // Validate has parsed it; a node without peers has none
-		if s.Certificates, err = certificate.Load(p); err != nil {
-			return nil, fmt.Errorf("%w: %w", apierr.ErrConfig, err)
-		}
+	err := s.openCertificates(cfg)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", apierr.ErrConfig, err)
 	}
 	if cfg.AuthConfig != "" {
 		if s.Callers, err = access.Load(cfg.AuthConfig); err != nil {
 			return nil, fmt.Errorf("%w: auth-config: %w", apierr.ErrConfig, err)
 		}
+		s.follow("auth-config", repeatingErrors(s.Callers))
 	}
 	if cfg.ClusterKey != "" {
 		if _, err := ClusterKeys(cfg.ClusterKey); err != nil {
 			return nil, fmt.Errorf("%w: cluster-key: %w", apierr.ErrConfig, err)
 		}
+		s.follow("cluster-key", func() (bool, error) { // each use reads the file, so there is nothing to reload
+			_, err := ClusterKeys(cfg.ClusterKey)
+			return false, err
+		})
+	}
+	if s.Audit, err = audit.Open(cfg.AuditLog, cfg.NodeID); err != nil {
+		return nil, fmt.Errorf("%w: audit-log: %w", apierr.ErrConfig, err)
 	}
 	return s, nil
+}
+
+func (s *Security) openCertificates(cfg *config.Config) (err error) {
+	if cfg.TLSCert != "" {
+		p := certificate.Paths{Cert: cfg.TLSCert, Key: cfg.TLSKey, CA: cfg.TLSCA, ClientCA: cfg.ClientCA}
+		p.Host, _, _ = net.SplitHostPort(config.PeerAddress(cfg)) // Validate has parsed it; a node without peers has none
+		if s.Certificates, err = certificate.Load(p); err != nil {
+			return err
+		}
+		s.follow("certificates", repeatingErrors(s.Certificates))
+	}
+	if cfg.APITLSCert != "" {
+		clientCA := cfg.ClientCA
+		if s.Certificates != nil {
+			clientCA = "" // it is reloaded with the node's files
+		}
+		if s.api, err = certificate.LoadAPI(cfg.APITLSCert, cfg.APITLSKey, clientCA); err != nil {
+			return err
+		}
+		s.follow("api-tls-cert", s.api.Refresh)
+	}
+	if cfg.AuthConfig != "" && !cfg.APIPlaintext {
+		// Every node can sign with the authority of credentials-dir, so a certificate from it proves no client.
+		shared := cfg.CredentialsDir != "" && cfg.ClientCA == ""
+		s.ClientTLS = &certificate.ClientPorts{API: s.api, Node: s.Certificates, IgnoreNodeAuthority: shared}
+	}
+	return nil
 }
 
 // Peers returns the credentials of the peer port, or nil without TLS.
@@ -65,57 +98,6 @@ func (s *Security) Peers() credentials.TransportCredentials {
 		return nil
 	}
 	return s.Certificates.Peers()
-}
-
-// refreshEvery is how often the certificate and principal files are checked for changes.
-const refreshEvery = time.Second
-
-// FollowFiles reloads changed files until the context ends. An invalid file is ignored and logged once.
-func (s *Security) FollowFiles(ctx context.Context, log *slog.Logger) {
-	tick := time.NewTicker(refreshEvery)
-	defer tick.Stop()
-	refresh := func(what string, f func() (bool, error)) {
-		changed, err := f()
-		if err != nil {
-			log.Error("a changed file cannot be used; the node goes on with what it had", "file", what, "error", err)
-		} else if changed {
-			log.Info("a changed file was taken over", "file", what)
-		}
-	}
-	var notices certificate.Notices
-	for {
-		if s.Certificates != nil {
-			refresh("certificates", s.Certificates.Refresh)
-			s.announceEnd(log, &notices)
-		}
-		if s.Callers != nil {
-			refresh("auth-config", s.Callers.Refresh)
-		}
-		select {
-		case <-tick.C:
-		case <-s.reload:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// Reload makes FollowFiles look at once.
-func (s *Security) Reload() { wait.Signal(s.reload) }
-
-// announceEnd warns weeks before the current certificate expires, and repeatedly once it has expired. Open connections
-// keep working, so nothing else would show it.
-func (s *Security) announceEnd(log *slog.Logger, notices *certificate.Notices) {
-	now := time.Now()
-	from, to := s.Certificates.Span()
-	if !notices.Due(now, from, to) {
-		return
-	}
-	if now.After(from) && now.Before(to) {
-		log.Warn("the node's certificate, or an authority above it, runs out soon: replace the files of tls-cert and tls-key", "end", to)
-		return
-	}
-	log.Error("the node's certificate is not valid now: new connections of clients and nodes fail; replace the files of tls-cert and tls-key", "from", from, "end", to)
 }
 
 // caller identifies the caller from the Authorization header and the connection.

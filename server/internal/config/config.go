@@ -79,7 +79,8 @@ type Config struct {
 	// ClientCA is the authority that signed clients' certificates, PEM. Empty: the same as the nodes'. Key client-ca.
 	ClientCA string `koanf:"client-ca"`
 	// AuthConfig is the YAML file that lists who may call (docs/operating/security.md). With it the client ports use TLS with the
-	// node's certificate, and may listen beyond loopback. It needs TLSCert, TLSKey and TLSCA. Key auth-config.
+	// node's certificate, and may listen beyond loopback. It needs that certificate, unless there is no peer port and
+	// APITLSCert or APIPlaintext is set. Key auth-config.
 	AuthConfig string `koanf:"auth-config"`
 	// APITLSCert and APITLSKey are PEM files of a certificate for the client ports alone, which may be for server use
 	// only. Empty: the node's own. Keys api-tls-cert, api-tls-key.

@@ -26,14 +26,8 @@ func (c Config) Validate() error {
 		"must be at most 63 letters, digits, '.', '_' and '-', beginning with a letter or digit")
 	v.check(c.DataDir != "" || c.InMemory, "data-dir", "is required")
 	v.check(c.DataDir == "" || !c.InMemory, "data-dir", "must not be set when everything is kept in memory")
-	v.check(c.AuthConfig == "" || c.TLSCert != "", "auth-config", "needs tls-cert, tls-key and tls-ca: keys must not travel in clear, and without TLS anybody on this machine could act as a node")
-	v.check(c.ClientCA == "" || c.AuthConfig != "", "client-ca", "needs auth-config: without it no caller is known by a certificate")
-	v.address("grpc-addr", c.GRPCAddr, c.AuthConfig != "")
-	v.address("http-addr", c.HTTPAddr, c.AuthConfig != "")
-	v.advertised("advertise-grpc-addr", c.AdvertiseGRPCAddr)
-	v.advertised("advertise-http-addr", c.AdvertiseHTTPAddr)
+	c.validateClientPorts(&v)
 	c.validatePeers(&v)
-	v.check(c.GRPCAddr != c.HTTPAddr || strings.HasSuffix(c.GRPCAddr, ":0"), "http-addr", "must not be the same as grpc-addr")
 	v.check(c.Shards <= MaxShards, "shards", fmt.Sprintf("must be from 1 to %d", MaxShards))
 	v.check(c.MaxPayloadBytes >= 1 && c.MaxPayloadBytes <= HardPayloadBytes, "max-payload-bytes", fmt.Sprintf("must be from 1 to %d", HardPayloadBytes))
 	v.check(c.MinFreeBytes == 0 || c.MinFreeBytes >= MinFreeFloor, "min-free-bytes", fmt.Sprintf("must be 0 to look at nothing, or at least %d", MinFreeFloor))
@@ -95,12 +89,6 @@ func (v *configProblems) check(ok bool, key, reason string) {
 	if !ok {
 		*v = append(*v, fmt.Errorf("%w: %s %s", apierr.ErrConfig, key, reason))
 	}
-}
-
-// address accepts host:port on a loopback host. Anything wider needs TLS and authentication.
-func (v *configProblems) address(key, addr string, secure bool) {
-	v.check(v.hostPort(key, addr) || secure, key,
-		fmt.Sprintf("is %q: beyond loopback clients need TLS and authentication: set tls-cert, tls-key, tls-ca and auth-config (`sealane certs dev DIR` makes all four to try it)", addr))
 }
 
 // hostPort checks the form and reports whether the host is loopback.

@@ -86,7 +86,7 @@ type Rule struct {
 const (
 	drain       = "`sealane cluster drain NODE --reason TEXT` keeps it from leading meanwhile"
 	showDisk    = "`sealane cluster disk` shows what uses it; enlarge the volume or shorten a retention"
-	replaceTLS  = "replace the files of --tls-cert and --tls-key; no restart is needed"
+	replaceTLS  = "replace the files of --tls-cert and --tls-key, or of --api-tls-cert and --api-tls-key; no restart is needed"
 	checkNTP    = "check the time service with `timedatectl`"
 	checkBackup = "the log of a node with --backup-to has the reason; `sealane backup create DIR` takes one now"
 )

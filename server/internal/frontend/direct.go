@@ -37,6 +37,7 @@ func newDirect(g *guard, s *Services) *direct {
 // allowed checks that the context's caller may call a method.
 func (c *direct) allowed(ctx context.Context, method string) error {
 	if err := access.From(ctx).May(c.guard.security.RolesOf(method)); err != nil {
+		c.guard.auditRefusal(ctx, access.From(ctx), method, err)
 		return refused(method, err)
 	}
 	return nil

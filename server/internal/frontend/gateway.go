@@ -39,13 +39,14 @@ type gateway struct {
 	services *Services
 	rest     *runtime.ServeMux
 	calls    *direct
+	routes   routes
 	delivery sealanev1.DeliveryServiceClient // through calls
 }
 
 // newGateway assembles the HTTP routes. REST calls reach the services in process.
 func newGateway(cfg *config.Config, s *Services, guard *guard) (http.Handler, error) {
 	calls := newDirect(guard, s)
-	g := &gateway{cfg: cfg, guard: guard, services: s, calls: calls, delivery: sealanev1.NewDeliveryServiceClient(calls)}
+	g := &gateway{cfg: cfg, guard: guard, services: s, calls: calls, routes: newRoutes(), delivery: sealanev1.NewDeliveryServiceClient(calls)}
 	g.rest = runtime.NewServeMux(
 		runtime.WithMarshalerOption(runtime.MIMEWildcard, &jsonCodec{runtime.JSONPb{MarshalOptions: marshalJSON}}),
 		runtime.WithForwardResponseOption(setETag),
@@ -100,7 +101,7 @@ func (g *gateway) admit(mux *http.ServeMux) http.Handler {
 			err = g.guard.security.Enter(caller, access.OfPath(r.Pattern), r.Header.Values(access.NamespaceHeader))
 		}
 		if err != nil {
-			g.unread(w, r, err)
+			g.refuseCaller(w, r, caller, err)
 			return
 		}
 		next.ServeHTTP(w, r.WithContext(access.With(r.Context(), caller)))
@@ -109,7 +110,7 @@ func (g *gateway) admit(mux *http.ServeMux) http.Handler {
 
 // sameHost refuses calls whose Host is neither an IP address nor localhost. A node without authentication binds only
 // loopback, but a web page whose host name resolves to loopback would still count as the same origin (DNS rebinding).
-// With authentication there is TLS, and the node has no certificate for such a name.
+// With authentication such a page has no key, and a proxy may pass on any name.
 func (g *gateway) sameHost(next http.Handler) http.Handler {
 	if g.guard.security.Callers != nil {
 		return next
@@ -131,11 +132,11 @@ func (g *gateway) sameHost(next http.Handler) http.Handler {
 func (g *gateway) around(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body := &limitedBody{ReadCloser: r.Body, left: g.bodyLimit(r), limit: g.bodyLimit(r)}
+		out := &recorder{ResponseWriter: w, code: http.StatusOK, ctx: httpContext{r.Context(), r}}
 		// A copy, because net/http looks at its own request's body to see whether the client is still sending. If it
 		// cannot tell, it closes at once, and the reset may overtake a refusal.
-		r = r.WithContext(r.Context())
+		r = r.WithContext(&out.ctx)
 		r.Body = body
-		out := &recorder{ResponseWriter: w, code: http.StatusOK}
 		defer func() {
 			p := recover()
 			if p == http.ErrAbortHandler { // the documented way to cut a connection
@@ -155,6 +156,7 @@ func (g *gateway) around(next http.Handler) http.Handler {
 type recorder struct {
 	http.ResponseWriter
 	code int
+	ctx  httpContext
 }
 
 func (r *recorder) WriteHeader(code int) {

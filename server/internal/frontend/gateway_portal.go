@@ -33,7 +33,7 @@ func (g *gateway) portalPaths(admitted, rest http.Handler) http.Handler {
 		case below == "" && (r.Method == http.MethodGet || r.Method == http.MethodHead):
 			admitted.ServeHTTP(w, r)
 		case portal.Token(r.Header.Values("Authorization")) == "":
-			g.unread(w, r, fmt.Errorf("%w: this path takes only the token of a portal link", access.ErrNoCredential))
+			g.refuseCaller(w, r, nil, fmt.Errorf("%w: this path takes only the token of a portal link", access.ErrNoCredential))
 		default:
 			if strings.HasPrefix(below, "v1/") {
 				inner := *r.URL

@@ -25,7 +25,8 @@ func (g *gateway) watchOrRest(w http.ResponseWriter, r *http.Request) {
 		g.rest.ServeHTTP(w, r)
 		return
 	}
-	if err := g.calls.allowed(r.Context(), sealanev1.QueryService_WatchMessage_FullMethodName); err != nil {
+	const method = sealanev1.QueryService_WatchMessage_FullMethodName
+	if err := g.calls.allowed(r.Context(), method); err != nil {
 		g.fail(w, r, err)
 		return
 	}
@@ -45,24 +46,26 @@ func (g *gateway) watchOrRest(w http.ResponseWriter, r *http.Request) {
 	out := http.NewResponseController(w)
 	// A watch outlives the time that reading a request may take. A connection without deadlines has none to lift.
 	_ = out.SetReadDeadline(time.Time{})
-	started, caller := false, access.From(r.Context())
+	caller := access.From(r.Context())
+	call := &auditedCall{guard: g.guard, ctx: r.Context(), caller: caller, method: method, request: m}
 	send := func(now *sealanev1.WatchMessageResponse) error {
 		if err := caller.Still(); err != nil {
 			return err
 		}
-		if !started {
+		if !call.responded {
 			w.Header().Set("Content-Type", "application/x-ndjson")
-			started = true
 		}
+		call.responds()
 		if err := writeLine(w, "result", now); err != nil {
 			return err
 		}
 		return out.Flush()
 	}
 	err := caller.WhileValid(r.Context(), func(ctx context.Context) error { return g.services.Query.Watch(ctx, m, send) })
+	call.ended(err)
 	switch {
 	case err == nil || r.Context().Err() != nil:
-	case started:
+	case call.responded:
 		_ = writeLine(w, "error", apierr.StatusOf(err).Proto()) // the last line; the client may be gone
 	default:
 		g.fail(w, r, err)

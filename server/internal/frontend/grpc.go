@@ -94,8 +94,8 @@ func newGRPC(guard *guard, s *Services) (*grpc.Server, *readiness) {
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPingInterval, PermitWithoutStream: true}),
 		grpc.UnaryInterceptor(guard.unary), grpc.StreamInterceptor(guard.stream),
 	}
-	if guard.security.Callers != nil {
-		options = append(options, grpc.Creds(guard.security.Certificates.GRPC()))
+	if ports := guard.security.ClientTLS; ports != nil {
+		options = append(options, grpc.Creds(auditedHandshakes{ports.GRPC(), guard}))
 	}
 	srv := grpc.NewServer(options...)
 	for _, one := range s.all() {
@@ -158,8 +158,8 @@ func (g *guard) unary(_ context.Context, _ any, info *grpc.UnaryServerInfo, _ gr
 	return nil, g.done("grpc", info.FullMethod, nil, apierr.Response(fmt.Errorf("%w: %s has no guard", access.ErrRole, info.FullMethod)))
 }
 
-// request makes the access check that needs the request: each kind of operation requires its own roles.
-func (g *guard) request(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+// authorized makes the access check that needs the request: each kind of operation requires its own roles.
+func (g *guard) authorized(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	if err := access.From(ctx).Still(); err != nil { // the request may arrive long after its headers
 		return nil, refused(info.FullMethod, err)
 	}
@@ -178,6 +178,7 @@ func (g *guard) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServe
 	defer func() { err = g.done("grpc", info.FullMethod, recover(), err) }()
 	caller, err := g.security.AdmitGRPC(stream.Context(), info.FullMethod)
 	if err != nil {
+		g.auditRefusal(stream.Context(), caller, info.FullMethod, err)
 		return refused(info.FullMethod, err)
 	}
 	conn := g.clients.Begin(stream.Context())
@@ -196,7 +197,13 @@ func (g *guard) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServe
 	if !info.IsClientStream && !info.IsServerStream {
 		return serve(stream.Context())
 	}
-	if err = caller.WhileValid(stream.Context(), serve); access.Ended(err) {
+	call := &auditedCall{guard: g, ctx: stream.Context(), caller: caller, method: info.FullMethod}
+	if g.security.Audit.Covers(info.FullMethod) {
+		stream = auditedStream{stream, call}
+	}
+	err = caller.WhileValid(stream.Context(), serve)
+	call.ended(err)
+	if access.Ended(err) {
 		return apierr.Response(err)
 	}
 	return err

@@ -8,16 +8,16 @@ import (
 )
 
 func (g *gateway) healthz(w http.ResponseWriter, r *http.Request) {
-	writeHealth(w, r, g.services.Failures())
+	writeHealth(w, access.From(r.Context()), g.services.Failures())
 }
 
 func (g *gateway) readyz(w http.ResponseWriter, r *http.Request) {
-	writeHealth(w, r, g.services.Unready())
+	writeHealth(w, access.From(r.Context()), g.services.Unready())
 }
 
 // writeHealth responds with 200, or with 503 and the reasons. Probes have no credential. The reasons describe node
 // internals, so only authorized callers get them.
-func writeHealth(w http.ResponseWriter, r *http.Request, reasons []string) {
+func writeHealth(w http.ResponseWriter, caller *access.Caller, reasons []string) {
 	answer := struct {
 		Status  string   `json:"status"`
 		Reasons []string `json:"reasons,omitempty"`
@@ -25,7 +25,7 @@ func writeHealth(w http.ResponseWriter, r *http.Request, reasons []string) {
 	code := http.StatusOK
 	if len(reasons) > 0 {
 		answer.Status, code = "unavailable", http.StatusServiceUnavailable
-		if access.From(r.Context()).May(access.Monitor|access.Cluster) != nil {
+		if caller.May(access.Monitor|access.Cluster) != nil {
 			answer.Reasons = nil
 		}
 	}

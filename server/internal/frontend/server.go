@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/auth"
 	"github.com/sealane/sealane/server/internal/config"
 	"github.com/sealane/sealane/server/internal/metrics"
@@ -23,14 +24,20 @@ type Server struct {
 	GRPC    *grpc.Server
 	health  *readiness
 	http    *http.Server
+	monitor *http.Server // idle without monitor-addr
 	serving sync.WaitGroup
 	proc    *process.Process
 	bound   *Listeners
-	early   *starting
+	guard   *guard
+	// early and earlyMonitor share their channel.
+	early, earlyMonitor *starting
 }
 
 // Listeners are the client ports. They are bound before the node starts, so that a port in use fails at once.
-type Listeners struct{ GRPC, HTTP net.Listener }
+type Listeners struct {
+	GRPC, HTTP net.Listener
+	Monitor    net.Listener // nil without monitor-addr
+}
 
 // Listen binds the client ports.
 func Listen(ctx context.Context, cfg *config.Config, log *slog.Logger) (*Listeners, error) {
@@ -42,6 +49,13 @@ func Listen(ctx context.Context, cfg *config.Config, log *slog.Logger) (*Listene
 	if l.HTTP, err = config.AwaitListen(ctx, cfg, log, "http-addr", cfg.HTTPAddr); err != nil {
 		return nil, errors.Join(err, l.GRPC.Close())
 	}
+	if cfg.MonitorAddr == "" {
+		return l, nil
+	}
+	if l.Monitor, err = config.AwaitListen(ctx, cfg, log, "monitor-addr", cfg.MonitorAddr); err != nil {
+		return nil, errors.Join(err, l.GRPC.Close(), l.HTTP.Close())
+	}
+	log.Info("health checks and metrics are served without TLS or a key", "monitor-addr", l.Monitor.Addr().String())
 	return l, nil
 }
 
@@ -56,39 +70,62 @@ const (
 
 // Start begins to answer health probes. Everything else waits for Serve.
 func Start(proc *process.Process, sec *auth.Security, m *metrics.Metrics, bound *Listeners) *Server {
-	clients := proc.Descriptors.Clients
-	guard := &guard{
-		log: proc.Log, metrics: m, security: sec, clients: clients,
+	d := &Server{proc: proc, bound: bound}
+	d.guard = &guard{
+		log: proc.Log, metrics: m, security: sec, clients: proc.Descriptors.Clients,
 		memory: proc.Memory, maxPayloadBytes: proc.Config.MaxPayloadBytes,
 	}
-	d := &Server{proc: proc, bound: bound, early: &starting{guard: guard, decided: make(chan struct{})}}
-	d.http = &http.Server{
-		Handler: d.early, ReadHeaderTimeout: ReadHeaderTimeout, ReadTimeout: readTimeout, IdleTimeout: IdleTimeout, MaxHeaderBytes: maxHeaderBytes,
-		ConnState: clients.ConnState,
-		HTTP2:     http2Windows(proc.Memory.Plan),
-		ErrorLog:  slog.NewLogLogger(proc.Log.Handler(), slog.LevelDebug), // what it reports is about clients
-	}
-	serve := d.http.Serve
+	decided := make(chan struct{})
+	d.early = &starting{prober: monitorCaller, decided: decided}
 	if sec.Callers != nil {
-		d.http.TLSConfig = sec.Certificates.HTTP()
-		serve = func(l net.Listener) error { return d.http.ServeTLS(l, "", "") }
+		d.early.prober = access.Nobody()
+	}
+	d.http = d.newHTTP(d.early)
+	if sec.ClientTLS != nil {
+		d.http.TLSConfig = sec.ClientTLS.HTTP()
+	}
+	d.serveHTTP("http", d.http, bound.HTTP)
+
+	d.earlyMonitor = &starting{prober: monitorCaller, decided: decided}
+	d.monitor = d.newHTTP(monitorPaths(d.earlyMonitor))
+	d.monitor.WriteTimeout = monitorWriteTimeout
+	if bound.Monitor != nil {
+		d.serveHTTP("monitor", d.monitor, bound.Monitor)
+	}
+	return d
+}
+
+func (d *Server) newHTTP(h http.Handler) *http.Server {
+	return &http.Server{
+		Handler: h, ReadHeaderTimeout: ReadHeaderTimeout, ReadTimeout: readTimeout, IdleTimeout: IdleTimeout, MaxHeaderBytes: maxHeaderBytes,
+		ConnState: d.guard.connState,
+		HTTP2:     http2Windows(d.proc.Memory.Plan),
+		ErrorLog:  slog.NewLogLogger(d.proc.Log.Handler(), slog.LevelDebug), // what it reports is about clients
+	}
+}
+
+// serveHTTP serves a port in the background, with TLS if the server has a configuration for it.
+func (d *Server) serveHTTP(port string, s *http.Server, l net.Listener) {
+	serve := s.Serve
+	if s.TLSConfig != nil {
+		serve = func(l net.Listener) error { return s.ServeTLS(l, "", "") }
 	}
 	d.serving.Go(func() {
-		if err := serve(clients.Limit(bound.HTTP)); err != nil && !errors.Is(err, http.ErrServerClosed) {
-			proc.Fail(fmt.Errorf("http listener: %w", err))
+		if err := serve(d.guard.clients.Limit(l)); err != nil && !errors.Is(err, http.ErrServerClosed) {
+			d.proc.Fail(fmt.Errorf("%s listener: %w", port, err))
 		}
 	})
-	return d
 }
 
 // Serve begins to serve calls.
 func (d *Server) Serve(s *Services) (err error) {
-	d.early.guard.portal = s.Portal
-	d.early.guard.overQuota = s.OverQuota
-	if d.early.handler, err = newGateway(d.proc.Config, s, d.early.guard); err != nil {
+	d.guard.portal = s.Portal
+	d.guard.overQuota = s.OverQuota
+	if d.early.handler, err = newGateway(d.proc.Config, s, d.guard); err != nil {
 		return err
 	}
-	d.GRPC, d.health = newGRPC(d.early.guard, s)
+	d.earlyMonitor.handler = newMonitor(s, d.guard.metrics)
+	d.GRPC, d.health = newGRPC(d.guard, s)
 	close(d.early.decided)
 	d.serving.Go(func() {
 		err := d.GRPC.Serve(d.proc.Descriptors.Clients.Limit(d.bound.GRPC))
@@ -105,7 +142,7 @@ func (d *Server) Close(ctx context.Context) error {
 	if d.GRPC == nil {
 		close(d.early.decided)
 		defer d.serving.Wait()
-		return errors.Join(d.bound.GRPC.Close(), d.http.Close())
+		return errors.Join(d.bound.GRPC.Close(), d.http.Close(), d.monitor.Close())
 	}
 	d.health.Shutdown()
 	stopped := make(chan struct{})
@@ -113,10 +150,7 @@ func (d *Server) Close(ctx context.Context) error {
 		d.GRPC.GracefulStop()
 		close(stopped)
 	}()
-	err := d.http.Shutdown(ctx)
-	if err != nil {
-		err = errors.Join(fmt.Errorf("http listener: %w", err), d.http.Close())
-	}
+	err := shutDown(ctx, "http", d.http)
 	select {
 	case <-stopped:
 	case <-ctx.Done():
@@ -124,8 +158,16 @@ func (d *Server) Close(ctx context.Context) error {
 		<-stopped
 		err = errors.Join(err, fmt.Errorf("grpc listener: calls were cut: %w", ctx.Err()))
 	}
+	err = errors.Join(err, shutDown(ctx, "monitor", d.monitor))
 	d.serving.Wait()
 	return err
+}
+
+func shutDown(ctx context.Context, port string, s *http.Server) error {
+	if err := s.Shutdown(ctx); err != nil {
+		return errors.Join(fmt.Errorf("%s listener: %w", port, err), s.Close())
+	}
+	return nil
 }
 
 // Advertised returns the address of a client port to give to others. It uses the bound port with the configured host

@@ -15,11 +15,11 @@ const startWait = 3 * time.Second
 
 const startingText = "the node is starting, and has not found its cluster yet; its log says what it waits for"
 
-// starting answers probes from the moment that the HTTP port is bound. A node that waits for its peers is alive, and
+// starting answers probes from the moment that an HTTP port is bound. A node that waits for its peers is alive, and
 // must not be restarted for it. Other calls wait for the services.
 type starting struct {
-	guard   *guard
-	decided chan struct{} // closed once handler is set, or never will be
+	prober  *access.Caller // stands for every caller until keys can be checked
+	decided chan struct{}  // closed once handler is set, or never will be
 	handler http.Handler
 }
 
@@ -52,11 +52,7 @@ func (s *starting) probe(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path == "/readyz" {
 		reasons = []string{startingText}
 	}
-	caller := &access.Caller{} // keys cannot be checked yet, and anonymous callers get no reasons
-	if s.guard.security.Callers == nil {
-		caller, _ = s.guard.security.Admit(access.OfPath("GET /readyz"), nil, nil)
-	}
-	writeHealth(w, r.WithContext(access.With(r.Context(), caller)), reasons)
+	writeHealth(w, s.prober, reasons)
 }
 
 func refuseStarting(w http.ResponseWriter) {

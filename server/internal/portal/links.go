@@ -102,6 +102,9 @@ func (s *Service) warnings(maker access.Maker) (warnings []string) {
 	if s.security.Callers == nil {
 		warnings = append(warnings, "authentication is off, so the link confines only those who reach nothing but the path /portal/")
 	}
+	if s.cfg.APIPlaintext && s.cfg.PortalURL == "" {
+		warnings = append(warnings, "the link leads to this node without TLS; set portal-url to the address of the proxy")
+	}
 	if maker.Roles&access.Admin != 0 && maker.Roles&access.Submitter == 0 {
 		warnings = append(warnings, "the link cannot send test events, because the caller lacks the role submitter")
 	}

@@ -59,7 +59,7 @@ func New(
 ) *Service {
 	return &Service{
 		cfg: cfg, security: security, groups: groups, upgrader: upgrader, inner: inner,
-		pageURL: pageURL(cfg.PortalURL, httpAddress, security.Callers != nil),
+		pageURL: pageURL(cfg.PortalURL, httpAddress, security.ClientTLS != nil),
 	}
 }
 

@@ -1,6 +1,7 @@
 package scrape
 
 import (
+	"slices"
 	"strconv"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -57,7 +58,7 @@ type family struct {
 var families = []family{
 	{"build_info", "Always 1; the labels say which build and node this is.", []string{"version", "node"}},
 	{"start_time_seconds", "When the node was started.", nil},
-	{"certificate_end_time_seconds", "When the node's certificate in use, or an authority above it, runs out; absent without TLS.", nil},
+	{"certificate_end_time_seconds", "When the first of the node's certificates in use, or an authority above one, runs out; absent without TLS.", nil},
 	{"lane_messages", "Generations in the lanes of a destination, by state; terminal ones as long as they are kept.", []string{"destination", "state"}},
 	{"lane_pending_bytes", "Payload bytes of pending messages.", []string{"destination"}},
 	{"lane_open_attempts", "Admitted attempts without an outcome.", []string{"destination"}},
@@ -179,9 +180,9 @@ func (s *Collector) Collect(ch chan<- prometheus.Metric) {
 	sh := &sheet{s: s, ch: ch}
 	sh.gauge("build_info", 1, s.proc.Version, s.cfg.NodeID)
 	sh.gauge("start_time_seconds", float64(s.proc.Started.UnixNano())/1e9)
-	if c := s.security.Certificates; c != nil {
-		_, end := c.Span()
-		sh.gauge("certificate_end_time_seconds", float64(end.Unix()))
+	if all := s.security.Validities(); len(all) > 0 {
+		first := slices.MinFunc(all, func(a, b auth.Validity) int { return a.To.Compare(b.To) })
+		sh.gauge("certificate_end_time_seconds", float64(first.To.Unix()))
 	}
 	sh.storage()
 	sh.memory()
