@@ -165,7 +165,7 @@ func (n *Node) open(ctx context.Context) error {
 	}
 	n.started.Store(true)
 	n.proc.Background.Go(func() { n.installer.WatchSecrets(n.proc.Running, auth.ClusterKeyFile(n.cfg)) })
-	n.backups.Start(services.Cluster, n.refusing)
+	n.backups.Start(scheduledBackups{services.Cluster, n.security.Audit}, n.refusing)
 	if err := n.startOutbox(services); err != nil {
 		return err
 	}
@@ -243,3 +243,11 @@ func (n *Node) GRPCAddr() string { return n.bound.GRPC.Addr().String() }
 
 // HTTPAddr is the address of REST, metrics and health.
 func (n *Node) HTTPAddr() string { return n.bound.HTTP.Addr().String() }
+
+// MonitorAddr is the address of the plain port for health and metrics, or empty if there is none.
+func (n *Node) MonitorAddr() string {
+	if n.bound.Monitor == nil {
+		return ""
+	}
+	return n.bound.Monitor.Addr().String()
+}

@@ -23,6 +23,7 @@ func (n *Node) Close(ctx context.Context) error {
 func (n *Node) close(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.DrainTimeout+group.CloseGrace)
 	defer cancel()
+	defer n.closeAudit()
 	n.proc.Draining.Store(true)
 	if n.groups == nil {
 		return n.closeUnassembled(ctx)

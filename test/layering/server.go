@@ -32,7 +32,8 @@ var serverRules = []room{
 
 	// Components, lowest first.
 	component("spanattr"),
-	component("auth", "server/access", "server/certificate", "server/files", "server/secret"),
+	component("audit"),
+	component("auth", "./audit", "server/access", "server/certificate", "server/files", "server/secret"),
 	component("disk", "storage"),
 	component("metrics", "replication", "server/membership", "server/tracing", "shard/host"),
 	component("request"),
@@ -92,7 +93,7 @@ var serverRules = []room{
 		"server/secret", "shard/logcodec"),
 	component("portal", "./auth", "./convert", "./group", "./request", "./upgrade", "internal/input", "server/access", "server/secret"),
 	component("sdkgen", "./frontend", "internal/idempotent"),
-	component("frontend", "./portal", "replication", "internal/input", "./console", "./convert", "./auth", "./metrics", "./request", "server/access"),
+	component("frontend", "./audit", "./portal", "replication", "internal/input", "./console", "./convert", "./auth", "./metrics", "./request", "server/access"),
 	component("scrape", "./auth", "./group", "./metrics", "./peers", "./survey", "replication", "shard/host", "storage"),
 	component("metrics/metricstest"),
 
