@@ -39,7 +39,7 @@ func (n *Node) listenToPeers(ctx context.Context) error {
 // assembleAdmission connects the gate and the certificates with what the other nodes say.
 func (n *Node) assembleAdmission() {
 	files := n.security.Certificates
-	n.gate = admission.New(n.proc, n.store, n.groups, files, n.memberKey, func(string, string, string, error) {})
+	n.gate = admission.New(n.proc, n.store, n.groups, files, n.memberKey, n.security.Audit.Event)
 	n.member.Key = n.gate.PublicKey()
 	if n.keeper != nil {
 		n.keeper.Peers, n.keeper.Reload = n.peers, n.security.Reload
@@ -51,11 +51,14 @@ func (n *Node) assembleAdmission() {
 	}
 }
 
+// authoritiesOfOthers leaves out the members that do not answer: they may have been restarted with the new files.
 func (n *Node) authoritiesOfOthers() map[string]certificate.Authorities {
 	greetings, others := n.peers.Greetings(), map[string]certificate.Authorities{}
 	for _, node := range n.peers.Others() {
-		said := greetings[node].Answer.GetAuthorities()
-		others[node] = certificate.Authorities{Issuers: said.GetIssuers(), Trusted: said.GetTrusted()}
+		if g := greetings[node]; g.Reachable() {
+			said := g.Answer.GetAuthorities()
+			others[node] = certificate.Authorities{Issuers: said.GetIssuers(), Trusted: said.GetTrusted()}
+		}
 	}
 	return others
 }

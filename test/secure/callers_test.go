@@ -128,6 +128,10 @@ const strangerReplica = "stranger@0123456789abcdef"
 
 // as returns a caller with all that a node has or had.
 func (c *cluster) as(id, name string) caller {
+	if c.Machines[id].Config.CredentialsDir != "" && c.Node(id) == nil {
+		_, err := c.dirs[id].Renew([]string{"127.0.0.1"}, time.Hour, time.Now()) // as its first start would
+		c.t.Must(err)
+	}
 	cert, err := tls.X509KeyPair(c.read(id, trust.CertificateFile), c.read(id, trust.TLSKeyFile))
 	c.t.Must(err)
 	ring, err := secret.Parse(c.read(id, trust.ClusterKeysFile))

@@ -126,6 +126,7 @@ func TestMemberReturnsToNodesThatItDoesNotKnow(t *testing.T) {
 func TestNewMemberIsNotifiedOnce(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := initCluster(t, 3, 0)
+		pause(2 * time.Second) // the first members have been announced
 		streams, definition := c.client("n1").Streams(), &sealanev1.ApplyStreamRequest{}
 		t.Must(protojson.Unmarshal([]byte(`{"stream": {"name": "ops", "notifications": "cluster"}}`), definition))
 		_, err := streams.ApplyStream(t.Context(), definition)

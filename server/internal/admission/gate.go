@@ -29,7 +29,8 @@ type Audit func(call, object, source string, err error)
 //
 // That copy can be behind: a new node has none, and one that was away may know none of the present leaders. If it then
 // refused whom it does not know, it could never catch up. So while a node has reason to doubt its copy, it also takes
-// greetings and Raft's messages from whoever proves a cluster key, and calls them. It serves them no read or proposal.
+// greetings, requests for its report and Raft's messages from whoever proves a cluster key, and calls them. It serves
+// them no read or proposal.
 type Gate struct {
 	cfg          *config.Config
 	proc         *process.Process
@@ -158,7 +159,8 @@ func (g *Gate) mayServe(c peer.Call, proof trust.Proof) error {
 			return err
 		}
 	}
-	if proof.SharesKey && (greets || c.IsRaft()) && g.behind() {
+	catchingUp := greets || c.IsRaft() || c.Method == peerv1.PeerService_Report_FullMethodName
+	if proof.SharesKey && catchingUp && g.behind() {
 		return nil
 	}
 	return g.refusal("the caller", proof)

@@ -92,14 +92,6 @@ func (s *Security) openCertificates(cfg *config.Config) (err error) {
 	return nil
 }
 
-// Peers returns the credentials of the peer port, or nil without TLS.
-func (s *Security) Peers() credentials.TransportCredentials {
-	if s.Certificates == nil {
-		return nil
-	}
-	return s.Certificates.Peers()
-}
-
 // caller identifies the caller from the Authorization header and the connection.
 func (s *Security) caller(authorization []string, conn *tls.ConnectionState) (*access.Caller, error) {
 	if len(authorization) > 0 && s.Links != nil {

@@ -31,7 +31,7 @@ func (c Config) validateClientPorts(v *configProblems) {
 		v.check(c.ClientCA == "", "client-ca", "must not be set together with api-plaintext: certificates need TLS")
 	}
 	switch {
-	case c.TLSCert != "" || c.CredentialsDir != "":
+	case c.TLSCert != "":
 	case c.APITLSCert == "" && !c.APIPlaintext:
 		v.check(false, "auth-config", "needs tls-cert, tls-key and tls-ca, or api-tls-cert, or api-plaintext: "+
 			"keys must not travel in clear by accident")
@@ -46,5 +46,5 @@ func (c Config) validateClientPorts(v *configProblems) {
 func (v *configProblems) address(key, addr string, secure bool) {
 	v.check(v.hostPort(key, addr) || secure, key,
 		fmt.Sprintf("is %q: beyond loopback clients need TLS and authentication: set tls-cert, tls-key, tls-ca and auth-config "+
-			"(`sealane certs dev DIR` makes all four to try it)", addr))
+			"(`sealane init` sets up all that)", addr))
 }

@@ -101,7 +101,8 @@ func (a *App) open(target Context) (*client.Client, error) {
 		return nil, err
 	}
 	c, err := client.Dial(target.Addr, client.Options{
-		RetryFor: min(max(a.Timeout, time.Millisecond), client.MaxRetryFor), FailFast: true, TLS: secured, APIKey: target.APIKey,
+		RetryFor: min(max(a.Timeout, time.Millisecond), client.MaxRetryFor), FailFast: true,
+		TLS: secured, APIKey: target.APIKey, AllowPlaintext: target.Plaintext,
 	})
 	if err != nil {
 		return nil, &UsageError{err, "for example --addr " + client.DefaultAddr + ", or several separated by commas"}

@@ -169,6 +169,8 @@ func finish(a *cli.App, op *sealanev1.Operation) error {
 	if op.GetVerifyDigests() != nil {
 		t, _, _ := digestTable(op.GetTargets())
 		t.Print(a.Out)
+	} else if targets := op.GetTargets(); op.GetRemoveNode() != nil && failed == nil && targets[0].GetNote() != "" {
+		fmt.Fprintln(a.Out, cli.Printable(targets[0].GetNote()))
 	} else if op.GetRotateKeys() != nil {
 		if op.GetError() == nil { // which has the same text
 			fmt.Fprintln(a.Out, cli.Printable(op.GetTargets()[0].GetNote()))

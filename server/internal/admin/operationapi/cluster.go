@@ -164,7 +164,7 @@ func (s *Service) registerCluster(ctx context.Context, op *catalog.RegisterOpera
 		s.settle(ctx, op.ID)
 		return s.operation(ctx, id, false)
 	}
-	return OperationOf(r.Operation), nil
+	return s.show(r.Operation), nil
 }
 
 // beginUpgrade raises the control group, which cannot record the operation at its old version. The raise cannot be

@@ -64,7 +64,25 @@ func (s *Service) show(o *catalog.Operation) *sealanev1.Operation {
 			ref.NoteReported(o.Targets[i].LastIndex)
 		}
 	}
-	return OperationOf(o)
+	out := OperationOf(o)
+	if o.Kind == catalog.RemoveNode && o.State == catalog.OperationCompleted && len(out.Targets) > 0 {
+		out.Targets[0].Note = cmp.Or(s.afterRemoval(o.Params.Node), out.Targets[0].Note)
+	}
+	return out
+}
+
+// afterRemoval says which secrets a removed node still knows, and how to replace them.
+func (s *Service) afterRemoval(node string) string {
+	const ifLeaked = ". Unless its disk was wiped, "
+	switch {
+	case s.cfg.CredentialsDir != "":
+		return "Node " + node + " still knows the cluster key and the authority's" + ifLeaked +
+			"replace both with `sealane cluster rotate-keys --authority --reason TEXT`."
+	case s.cfg.ClusterKey != "" && s.cfg.TLSCert != "":
+		return "Node " + node + " still knows the cluster key, which admits new nodes" + ifLeaked +
+			"add a key with `sealane secret new-key`, and run `sealane cluster rotate-keys --reason TEXT`."
+	}
+	return ""
 }
 
 // visible reports whether the caller may see an operation. A cancellation is visible wherever the cancelled operation
