@@ -78,7 +78,7 @@ func TestLogCommandNumbers(t *testing.T) {
 			"change_placement": 7, "prefer_leader": 8, "register_operation": 9, "advance_operation": 10, "finish_operation": 11, "record_targets": 12,
 			"raise_version": 13, "open_features": 14, "revoke_namespace": 15, "create_api_key": 16, "revoke_api_key": 17,
 			"index_definitions": 18, "begin_erasure": 19, "finish_erasure": 20, "remove_versions": 21,
-			"update_namespace": 28, "clear_namespace": 29, "set_clock_back": 32,
+			"update_namespace": 28, "clear_namespace": 29, "set_clock_back": 32, "invite": 35, "redeem": 36,
 		}},
 	} {
 		kinds := c.of.Oneofs().ByName("kind")

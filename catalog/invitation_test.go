@@ -5,12 +5,13 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/rules"
 )
 
 func TestInvitationAdmitsOneNodeOnce(t *testing.T) {
 	key := func(digit string) string { return strings.Repeat(digit, 64) }
 	g := foundedGroup(t, 1, 1)
-	g.upgrade()
+	g.one(&catalog.RaiseVersion{To: uint32(rules.MemberKeys), Confirmed: []string{g.node("n01").Replica}})
 	invitations := func() catalog.Invitations {
 		all, err := catalog.GetInvitations(g.st)
 		if err != nil {

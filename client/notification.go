@@ -15,6 +15,8 @@ const (
 	MessagesFailed       = "messages.failed"
 	// ClusterFindings lists all that is wrong with the cluster; see ParseFindings. Its Destination is "_cluster".
 	ClusterFindings = "cluster.findings"
+	// ClusterMemberJoined means that a node has joined the cluster.
+	ClusterMemberJoined = "cluster.member_joined"
 )
 
 // Notification is an entry of a stream that has notifications turned on. Later releases may add fields and types.
@@ -34,6 +36,7 @@ type Notification struct {
 	// Merged counts the earlier changes that it replaced while the stream was full or away.
 	Merged   uint64          `json:"merged,omitempty"`
 	Messages *FailedMessages `json:"messages,omitempty"` // of MessagesFailed
+	Node     string          `json:"node,omitempty"`     // of ClusterMemberJoined
 }
 
 // FailedMessages counts the messages of one lane that have failed since its last such notification.

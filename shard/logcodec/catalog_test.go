@@ -105,7 +105,9 @@ var catalogUpgradeSamples = map[string]catalog.Command{
 	"\x6a\x06\x08\x08\x12\x02n1": &catalog.RaiseVersion{To: 8, Confirmed: []string{"n1"}},
 	"\x72\x02\x08\x08":           &catalog.OpenFeatures{Version: 8},
 
-	"\x82\x02\x04\x08\x01\x10\x02": &catalog.SetClockBack{Order: 1, To: 2},
+	"\x82\x02\x04\x08\x01\x10\x02":   &catalog.SetClockBack{Order: 1, To: 2},
+	"\x9a\x02\x06\x0a\x01n\x12\x01t": &catalog.Invite{Node: "n", Token: "t"},
+	"\xa2\x02\x06\x0a\x01t\x12\x01m": &catalog.Redeem{Token: "t", Member: "m"},
 
 	"\x7a\x09\x0a\x01n\x12\x01a\x1a\x01r":     &catalog.RevokeNamespace{Name: "n", Actor: "a", Reason: "r"},
 	"\x8a\x01\x09\x0a\x01i\x12\x01a\x1a\x01r": &catalog.RevokeAPIKey{ID: "i", Actor: "a", Reason: "r"},

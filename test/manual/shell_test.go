@@ -34,13 +34,14 @@ type shell struct {
 const (
 	prologue = `exec 3>&1 4<&0 < /dev/null 2> "$1/stderr"
 trap 'kill -9 $(jobs -p) 2> /dev/null || true; wait' EXIT
-export SEALANE_ADDR=127.0.0.1:7450
 `
 	epilogue = "echo done >&3\nread -r _ <&4 || true\n"
 )
 
 var (
 	localAddress = regexp.MustCompile(`(?:localhost|127\.0\.0\.1):(7[45]\d\d|` + postgresPort + `)\b`)
+	// initPorts stands for three ports in a row, which a test cannot reserve.
+	initPorts = regexp.MustCompile(`--port (75\d)0\b`)
 	// explicitDefaults names the default addresses, so that they are replaced like the others.
 	explicitDefaults = strings.NewReplacer(
 		"sealane sink", "sealane sink --listen 127.0.0.1:7460",
@@ -102,6 +103,8 @@ func (s *shell) script(examples []doctest.Example) string {
 
 // localize replaces each port of a text, always by the same free address.
 func (s *shell) localize(text string) string {
+	text = initPorts.ReplaceAllString(text,
+		"--set grpc-addr=127.0.0.1:${1}0 --set http-addr=127.0.0.1:${1}1 --set peer-addr=127.0.0.1:${1}2")
 	return localAddress.ReplaceAllStringFunc(explicitDefaults.Replace(text), func(address string) string {
 		_, port, _ := strings.Cut(address, ":")
 		if s.addresses[port] == "" {
@@ -128,7 +131,10 @@ func (s *shell) execute(script string) bool {
 	s.t.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, "bash", "-euc", script, "bash", s.outputs)
 	cmd.Dir = s.dir
-	cmd.Env = []string{"PATH=" + strings.Join(s.path, ":")}
+	cmd.Env = []string{"PATH=" + strings.Join(s.path, ":"), "XDG_CONFIG_HOME=" + s.outputs}
+	if !strings.Contains(script, "sealane init") { // which saves the address in a context
+		cmd.Env = append(cmd.Env, "SEALANE_ADDR="+s.localize("127.0.0.1:7450"))
+	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	stdin, err := cmd.StdinPipe()

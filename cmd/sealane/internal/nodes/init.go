@@ -105,14 +105,14 @@ func (o *initOptions) run(ctx context.Context, a *cli.App) error {
 		return err
 	}
 	if _, taken := contexts.All[name]; token == nil || !taken && contexts.Current == "" {
-		contexts.All[name] = cli.Context{Addr: o.address(0), CA: result.CA, APIKey: result.APIKey}
+		contexts.All[name] = cli.Context{Addr: o.reachedAt(settings, "grpc-addr"), CA: result.CA, APIKey: result.APIKey}
 		contexts.Current, result.Context = name, name
 		if err := a.SaveContexts(contexts); err != nil {
 			result.Context = ""
 			a.PrintWarnings("context", []string{"not saved: " + err.Error()})
 		}
 	}
-	return result.print(a, p, o)
+	return result.print(a, p, o.reachedAt(settings, "http-addr"))
 }
 
 // check validates the flags and returns the token, if there is one.
@@ -177,6 +177,12 @@ func (o *initOptions) address(offset int) string {
 	return net.JoinHostPort(o.host, strconv.Itoa(int(o.port)+offset))
 }
 
+// reachedAt returns the address of a client port, which --set may have changed.
+func (o *initOptions) reachedAt(settings map[string]string, key string) string {
+	_, port, _ := net.SplitHostPort(settings[key])
+	return cmp.Or(settings["advertise-"+key], net.JoinHostPort(o.host, port))
+}
+
 func dialPeer(ctx context.Context, address string) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, "tcp", address)
 }
@@ -206,7 +212,7 @@ principals:
 	return e, key.Text, nil
 }
 
-func (r initResult) print(a *cli.App, p places, o *initOptions) error {
+func (r initResult) print(a *cli.App, p places, httpAddr string) error {
 	if a.JSON() {
 		return a.PrintRaw(r)
 	}
@@ -216,7 +222,7 @@ func (r initResult) print(a *cli.App, p places, o *initOptions) error {
 		if r.Context != "" {
 			fmt.Fprintf(a.Out, "Your commands on this host use it, through the context %q.\n", r.Context)
 		}
-		fmt.Fprintf(a.Out, "Clients need a copy of %s. The console is at https://%s.\n\n", r.CA, o.address(1))
+		fmt.Fprintf(a.Out, "Clients need a copy of %s. The console is at https://%s.\n\n", r.CA, httpAddr)
 		fmt.Fprintf(a.Out, "Keep that key, and copies of these files, in a safe place off this host. Backups hold none of them:\n  %s\n  %s\n\n",
 			p.credentials().Path(trust.ClusterKeysFile), p.credentials().Path(trust.AuthorityFile))
 		fmt.Fprintf(a.Out, "Start it, and invite each further node:\n  %s\n  sealane cluster invite NODE\n", p.start)

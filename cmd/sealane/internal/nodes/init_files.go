@@ -1,6 +1,7 @@
 package nodes
 
 import (
+	"cmp"
 	"crypto/ed25519"
 	"errors"
 	"fmt"
@@ -92,7 +93,7 @@ func (o *initOptions) settings(a *cli.App, p places, token *trust.Token) (map[st
 	}
 	settings := map[string]string{
 		"data-dir": p.data(), "audit-log": filepath.Join(p.state, "audit.log"),
-		"grpc-addr": listen(0), "http-addr": listen(1), "peer-addr": listen(2), "advertise-peer-addr": o.address(2),
+		"grpc-addr": listen(0), "http-addr": listen(1), "peer-addr": listen(2),
 	}
 	maps.Copy(settings, own)
 	cfg := server.DefaultConfig()
@@ -108,6 +109,9 @@ func (o *initOptions) settings(a *cli.App, p places, token *trust.Token) (map[st
 			return nil, cli.Usagef("set has %s, which init sets itself", key)
 		}
 		settings[key] = value
+	}
+	if _, port, err := net.SplitHostPort(settings["peer-addr"]); err == nil {
+		settings["advertise-peer-addr"] = cmp.Or(settings["advertise-peer-addr"], net.JoinHostPort(o.host, port))
 	}
 	a.WrapFlags(flags)
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
