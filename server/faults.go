@@ -41,7 +41,8 @@ func (n *Node) securityFaults() (faults []*peerv1.Fault) {
 		from, to := v.From.UTC().Format(time.RFC3339), v.To.UTC().Format(time.RFC3339)
 		switch {
 		case now.Before(v.From) || now.After(v.To):
-			invalid = append(invalid, fmt.Sprintf("the certificate in %s is valid only from %s to %s, so new connections fail", v.Setting, from, to))
+			const text = "the certificate in %s is valid only from %s to %s, so new connections fail"
+			invalid = append(invalid, fmt.Sprintf(text, v.Setting, from, to))
 		case new(certificate.Notices).Due(now, v.From, v.To):
 			ending = append(ending, fmt.Sprintf("the certificate in %s ends at %s", v.Setting, to))
 		}

@@ -50,6 +50,8 @@ func TestRequestsAreDescribedWithoutSecrets(t *testing.T) {
 		{"api_key", &sealanev1.RevokeApiKeyRequest{}, `id: "` + key + `"`, "api_key/slk_…", `{"id":"slk_…"}`},
 		{"operation", &sealanev1.CreateOperationRequest{}, `operation_id: "o" purge {filter {destination: "a"} dry_run: true}`,
 			"operation/o", `{"operation_id":"o","purge":{"filter":{"destination":"a"},"dry_run":true}}`},
+		{"node", &sealanev1.CreateInvitationRequest{}, `node_id: "n2" reason: "for slt_0123456789abcdefghijklmnopqrstuvwxyz"`,
+			"node/n2", `{"node_id":"n2","reason":"for slt_…"}`},
 		{"operation", &sealanev1.CreateOperationRequest{}, `upgrade_cluster {}`, "operation", `{"upgrade_cluster":{}}`},
 		{"operation", &sealanev1.CreateOperationRequest{}, `replay {` + strings.Repeat(`message_ids: "m" `, 100) + `}`,
 			"operation", `{"replay":{"message_ids":["m"` + strings.Repeat(`,"m"`, maxItems-1) + `]}}`},
