@@ -18,7 +18,7 @@ import (
 
 // storedTypes has one value for each type in storedValue, and for each definition that a Target holds as JSON.
 var storedTypes = []any{
-	meta{}, Cluster{}, Version{}, Namespace{}, APIKey{}, Node{}, Placement{}, Operation{}, Named{},
+	meta{}, Cluster{}, Version{}, Namespace{}, APIKey{}, Node{}, Placement{}, Operation{}, Named{}, KeyRotation{},
 	stream.Stream{}, stream.Subscription{},
 }
 

@@ -107,6 +107,11 @@ var catalogUpgradeSamples = map[string]catalog.Command{
 
 	"\x82\x02\x04\x08\x01\x10\x02": &catalog.SetClockBack{Order: 1, To: 2},
 
+	"\x8a\x02\x0b\x0a\x01o\x12\x01b\x18\x01\x22\x01a": &catalog.ChooseKey{Operation: "o", Key: "b", Adopt: true, Retired: []string{"a"}},
+	"\x92\x02\x10\x0a\x0e\x0a\x01n\x12\x01d\x18\x02\x22\x01a\x2a\x01b": &catalog.Reencrypt{
+		Replacements: []catalog.Replacement{{Namespace: "n", Name: "d", Version: 2, Old: "a", New: "b"}},
+	},
+
 	"\x7a\x09\x0a\x01n\x12\x01a\x1a\x01r":     &catalog.RevokeNamespace{Name: "n", Actor: "a", Reason: "r"},
 	"\x8a\x01\x09\x0a\x01i\x12\x01a\x1a\x01r": &catalog.RevokeAPIKey{ID: "i", Actor: "a", Reason: "r"},
 	"\x82\x01\x17\x0a\x01i\x12\x01s\x1a\x01k\x22\x01n\x2a\x01o\x30\x07\x3a\x01a\x42\x01r": &catalog.CreateAPIKey{
@@ -133,9 +138,9 @@ func TestCatalogSamplesAreFull(t *testing.T) {
 		v := reflect.ValueOf(c).Elem()
 		for i := range v.NumField() {
 			_, namespace := c.(*catalog.CreateNamespace)
-			ofVersion8 := namespace && i > 0 || v.Type().Field(i).Name == "Edit"                        // TestCatalogRoundTrip has these
-			ofVersion9 := slices.Contains([]string{"Accepted", "Subscription"}, v.Type().Field(i).Name) // cleanup_test.go has these
-			if v.Field(i).IsZero() && !ofVersion8 && !ofVersion9 {
+			ofVersion8 := namespace && i > 0 || v.Type().Field(i).Name == "Edit"                                 // TestCatalogRoundTrip has these
+			later := slices.Contains([]string{"Accepted", "Subscription", "AdoptedKey"}, v.Type().Field(i).Name) // cleanup_test.go has these
+			if v.Field(i).IsZero() && !ofVersion8 && !later {
 				t.Errorf("the sample of %T leaves out %s", c, v.Type().Field(i).Name)
 			}
 		}

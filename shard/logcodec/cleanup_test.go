@@ -64,6 +64,8 @@ func TestVersion9RoundTrips(t *testing.T) {
 			Kind: catalog.OperationKind(controlops.Recover), Work: &controlops.Work{Kind: controlops.Recover, IncludeDelivered: true, Unrelayed: 7, Dropped: 8},
 		},
 		&catalog.ApplyDestination{Accepted: catalog.Exposure{Group: "s:g", Maxlen: 2, MaxAge: 3}},
+		&catalog.ApplyDestination{AdoptedKey: "k"},
+		&catalog.RegisterOperation{Kind: catalog.RotateKeys, Params: catalog.OperationParams{Authority: true}},
 		&catalog.RegisterOperation{Accepted: catalog.Exposure{Group: "s:g", Maxlen: 2}}) {
 		if got, err := logcodec.DecodeCatalog(mustAppendCatalog(t, c)); err != nil || !reflect.DeepEqual(got, c) {
 			t.Errorf("%+v is read as %+v (%v)", c, got, err)

@@ -69,6 +69,7 @@ func samples() []shard.Command {
 		&shard.RaiseVersion{To: 8},
 	}, slices.Concat(streamSamples(), cleanupSamples(), healthSamples(), []shard.Command{
 		&shard.ResetClock{Order: 1, To: 2},
+		&shard.Reencrypt{Epoch: 1, Replacements: []shard.Replacement{{Namespace: "ns", Name: "d", Version: 2, Old: "a", New: "b"}}},
 	})...)
 }
 
@@ -302,6 +303,11 @@ func generators() map[string]func(t *rapid.T) shard.Command {
 		"raise": func(t *rapid.T) shard.Command { return &shard.RaiseVersion{To: rapid.Uint32().Draw(t, "to")} },
 		"reset": func(t *rapid.T) shard.Command {
 			return &shard.ResetClock{Order: rapid.Uint64().Draw(t, "order"), To: policy.Time(rapid.Int64().Draw(t, "to"))}
+		},
+		"reencrypt": func(t *rapid.T) shard.Command {
+			return &shard.Reencrypt{Epoch: rapid.Uint64().Draw(t, "epoch"), Replacements: []shard.Replacement{{
+				Version: rapid.Uint64().Draw(t, "version"), Old: rapid.String().Draw(t, "old"), New: rapid.String().Draw(t, "new"),
+			}}}
 		},
 		"tick": func(*rapid.T) shard.Command { return &shard.Tick{} },
 	}

@@ -2,6 +2,7 @@
 package kinds
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -88,6 +89,9 @@ func Decode(kind string, spec []byte) (adapter.Definition, error) {
 
 // Ciphertexts returns the encrypted secrets in a specification, each once and without a line break at its end.
 func Ciphertexts(kind string, spec []byte) (texts []string, err error) {
+	if !bytes.Contains(spec, []byte("sealed:")) { // most have none, and decoding is most of the work
+		return nil, nil
+	}
 	d, err := Decode(kind, spec)
 	if err != nil {
 		return nil, err
