@@ -20,20 +20,15 @@ import (
 // Validate returns every problem at once, each naming its key, or nil.
 func (c Config) Validate() error {
 	var v configProblems
+	c = WithCredentials(c)
 	v.check(c.NodeID != JoinName, "node-id", fmt.Sprintf("must not be %q, which stands for a node that is not known yet", JoinName))
 	v.check(ValidNodeID(c.NodeID), "node-id", "must be 1 to 63 of a-z, 0-9, '.', '_' and '-', beginning with a letter or digit")
 	v.check(c.Zone == "" || ValidNodeID(c.Zone), "zone",
 		"must be at most 63 letters, digits, '.', '_' and '-', beginning with a letter or digit")
 	v.check(c.DataDir != "" || c.InMemory, "data-dir", "is required")
 	v.check(c.DataDir == "" || !c.InMemory, "data-dir", "must not be set when everything is kept in memory")
-	v.check(c.AuthConfig == "" || c.TLSCert != "", "auth-config", "needs tls-cert, tls-key and tls-ca: keys must not travel in clear, and without TLS anybody on this machine could act as a node")
-	v.check(c.ClientCA == "" || c.AuthConfig != "", "client-ca", "needs auth-config: without it no caller is known by a certificate")
-	v.address("grpc-addr", c.GRPCAddr, c.AuthConfig != "")
-	v.address("http-addr", c.HTTPAddr, c.AuthConfig != "")
-	v.advertised("advertise-grpc-addr", c.AdvertiseGRPCAddr)
-	v.advertised("advertise-http-addr", c.AdvertiseHTTPAddr)
+	c.validateClientPorts(&v)
 	c.validatePeers(&v)
-	v.check(c.GRPCAddr != c.HTTPAddr || strings.HasSuffix(c.GRPCAddr, ":0"), "http-addr", "must not be the same as grpc-addr")
 	v.check(c.Shards <= MaxShards, "shards", fmt.Sprintf("must be from 1 to %d", MaxShards))
 	v.check(c.MaxPayloadBytes >= 1 && c.MaxPayloadBytes <= HardPayloadBytes, "max-payload-bytes", fmt.Sprintf("must be from 1 to %d", HardPayloadBytes))
 	v.check(c.MinFreeBytes == 0 || c.MinFreeBytes >= MinFreeFloor, "min-free-bytes", fmt.Sprintf("must be 0 to look at nothing, or at least %d", MinFreeFloor))
@@ -97,12 +92,6 @@ func (v *configProblems) check(ok bool, key, reason string) {
 	}
 }
 
-// address accepts host:port on a loopback host. Anything wider needs TLS and authentication.
-func (v *configProblems) address(key, addr string, secure bool) {
-	v.check(v.hostPort(key, addr) || secure, key,
-		fmt.Sprintf("is %q: beyond loopback clients need TLS and authentication: set tls-cert, tls-key, tls-ca and auth-config (`sealane certs dev DIR` makes all four to try it)", addr))
-}
-
 // hostPort checks the form and reports whether the host is loopback.
 func (v *configProblems) hostPort(key, addr string) (loopback bool) {
 	host, port, err := net.SplitHostPort(addr)
@@ -140,6 +129,7 @@ func PeerAddressProblem(address string, secure bool) string {
 const maxInitialNodes = 64
 
 func (c Config) validatePeers(v *configProblems) {
+	c.validateCredentials(v)
 	secure := c.TLSCert != "" || c.TLSKey != "" || c.TLSCA != ""
 	if secure {
 		v.check(c.TLSCert != "" && c.TLSKey != "" && c.TLSCA != "", "tls-cert", "goes together with tls-key and tls-ca: all three or none")
