@@ -90,7 +90,7 @@ func checkNoRotation(r Reader) (verdict, err error) {
 	}
 	o, err := k.OpenRotation(r)
 	if o != nil {
-		verdict = fmt.Errorf("%w: operation %q is rotating the keys; wait for it, or cancel it", ErrTooManyOperations, o.ID)
+		verdict = fmt.Errorf("%w: another operation is rotating the keys; wait for it, or cancel it", ErrTooManyOperations)
 	}
 	return verdict, err
 }

@@ -299,6 +299,9 @@ func TestRotateKeysUnderLoad(t *testing.T) {
 		k.give(k.old, "n1")
 		k.use("n1")
 		k.refused("PUT destinations/back", k.hook("/", `{"value": "v"}`), "CLUSTER_KEY_REQUIRED", "retired")
+		k.give(k.old+k.next, k.all...)
+		k.order("back", "")
+		k.await("back", sealanev1.OperationState_APPLYING, "has retired")
 	})
 }
 
@@ -338,8 +341,8 @@ func TestRotateKeysAcrossLeaders(t *testing.T) {
 			epoch, err = catalog.Epoch(k.cluster.Node(first).Groups().Control.Local)
 			k.must(err)
 		}
-		k.cluster.Machines[first].Kill()
 		k.equal("the shards are still to do", k.stored(k.old) > 0, true)
+		k.cluster.Machines[first].Kill()
 		ordering.Wait()
 		k.await("rotate", sealanev1.OperationState_COMPLETED)
 		k.give(k.next, k.all...)

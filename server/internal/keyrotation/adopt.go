@@ -45,6 +45,9 @@ func (r *rotation) adopt(ctx context.Context) error {
 	if at < 0 {
 		return fmt.Errorf("node %s lacks the key %s", r.Config.NodeID, key)
 	}
+	if slices.Contains(record.Retired, key) {
+		return fmt.Errorf("the key file of node %s begins with %s, which an earlier rotation has retired", r.Config.NodeID, key)
+	}
 	r.keys = keys{key: key, older: ids[at+1:], ring: ring.Using(key)}
 	if record.Adopted {
 		return nil

@@ -41,7 +41,9 @@ func (r *Runner) Run(ctx context.Context, wake <-chan struct{}) {
 	for wait.Idle(ctx, wake, time.Minute) {
 		_, o, err := r.open()
 		if err == nil && o != nil {
-			one := &rotation{Runner: r, id: o.ID, sequence: o.Sequence, authority: o.Params.Authority, replaced: o.Targets[0].Applied}
+			one := &rotation{
+				Runner: r, id: o.ID, sequence: o.Sequence, authority: o.Params.Authority, replaced: o.Targets[0].Applied,
+			}
 			err = one.run(ctx)
 		}
 		if err != nil && !errors.Is(err, errEnded) && ctx.Err() == nil {
@@ -105,7 +107,7 @@ func (r *rotation) run(ctx context.Context) error {
 	return r.retry(ctx, func(ctx context.Context) error { return r.record(ctx, catalog.TargetCompleted, r.result(keep)) })
 }
 
-// current is open for this operation. It returns errEnded if that is over.
+// current is like open, but returns errEnded unless the open operation is this one.
 func (r *rotation) current() (catalog.KeyRotation, *catalog.Operation, error) {
 	record, o, err := r.open()
 	if err == nil && (o == nil || o.Sequence != r.sequence) {
