@@ -35,6 +35,11 @@ export class Api {
     return this.transport.call({ method: "GET", path: "/v1/cluster/disk-usage", variables: [], fields, idempotent: true }, options);
   }
 
+  /** Makes a token with which one new node can join a cluster that `sealane init` has made. It replaces any earlier token for that node ID. Role: cluster. */
+  createInvitation(fields: types.CreateInvitationRequest = {}, options?: CallOptions): Promise<types.CreateInvitationResponse> {
+    return this.transport.call({ method: "POST", path: "/v1/cluster/invitations", variables: [], fields }, options);
+  }
+
   /** Dead letters, newest failure first. */
   listDeadLetters(fields: types.ListDeadLettersQuery = {}, options?: CallOptions): AsyncGenerator<types.DeadLetter, void> {
     return this.transport.list({ method: "GET", path: "/v1/deadLetters", variables: [], fields, idempotent: true }, "dead_letters", options);

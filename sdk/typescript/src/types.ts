@@ -444,6 +444,22 @@ export interface CreateApiKeyResponse {
   warnings: string[];
 }
 
+/** Invites a node. */
+export interface CreateInvitationRequest {
+  /** The ID that the new node gets. No member may have it. */
+  node_id?: string;
+  /** Why, for the audit log; up to 256 bytes, and may be empty. */
+  reason?: string;
+}
+
+/** An invitation. */
+export interface CreateInvitationResponse {
+  /** When the token expires. */
+  expires_at?: string;
+  /** The secret for `sealane init --token-file`. It is not stored, and admits one node. */
+  token: string;
+}
+
 /** The namespace to create. */
 export interface CreateNamespaceRequest {
   /** What it is for, up to 1,024 bytes. */
@@ -524,6 +540,8 @@ export interface CreateOperationRequest {
   resume_cluster?: ResumeCluster;
   /** Sends again. */
   resume_lane?: ResumeLane;
+  /** Encrypt all stored secrets again with the newest cluster key. */
+  rotate_keys?: RotateKeys;
   /** Moves the cursor of a subscription. */
   seek?: Seek;
   /** Takes a snapshot of a shard. */
@@ -2716,6 +2734,8 @@ export interface Operation {
   resume_cluster?: ResumeClusterOutput;
   /** Sends again. */
   resume_lane?: ResumeLaneOutput;
+  /** Encrypt all stored secrets again with the newest cluster key. */
+  rotate_keys?: RotateKeysOutput;
   /** Moves the cursor of a subscription. */
   seek?: SeekOutput;
   /** Takes a snapshot of a shard. */
@@ -3648,6 +3668,18 @@ export interface RevokeNamespaceResponse {
   unchanged: boolean;
   /** Access that may remain: nodes that did not confirm, and principals in the file. */
   warnings: string[];
+}
+
+/** Waits until every node has the newest cluster key, and encrypts all stored secrets again with it. The note of the control group's target then says which keys are no longer needed. In a cluster made by `sealane init` it also makes the new key and removes the old ones. Only one runs at a time. */
+export interface RotateKeys {
+  /** Also replace the certificate authority of the nodes. Only in a cluster made by `sealane init`. */
+  authority?: boolean;
+}
+
+/** Waits until every node has the newest cluster key, and encrypts all stored secrets again with it. The note of the control group's target then says which keys are no longer needed. In a cluster made by `sealane init` it also makes the new key and removes the old ones. Only one runs at a time. */
+export interface RotateKeysOutput {
+  /** Also replace the certificate authority of the nodes. Only in a cluster made by `sealane init`. */
+  authority: boolean;
 }
 
 /** The signing secret to replace. */

@@ -34,7 +34,7 @@ func TestRefusingIsNotBeingRefused(t *testing.T) {
 	n := &Peers{proc: &process.Process{Replica: "n1@0000000000000001"}}
 	const other = "n3@0000000000000003"
 	refusal := fmt.Errorf("%w: %s: %w", peer.ErrIdentity, other, cause.Mark(errOlder, cause.Outdated, other))
-	if err := n.Outdated("n3", refusal); err != nil {
+	if err := n.Expelled("n3", refusal); err != nil {
 		t.Error(err)
 	}
 }

@@ -91,7 +91,11 @@ func (a *App) givenKey() (string, error) {
 
 // tls returns the TLS settings, or nil for plaintext. An API key turns TLS on, with the system's authorities.
 func (c Context) tls() (*tls.Config, error) {
-	if c.CA == "" && c.Cert == "" && c.Key == "" && (c.APIKey == "" || c.Plaintext) {
+	hasFiles := c.CA != "" || c.Cert != "" || c.Key != ""
+	if hasFiles && c.Plaintext {
+		return nil, Usagef("plaintext must not be set together with tls-ca, tls-cert or tls-key, also of a context")
+	}
+	if !hasFiles && (c.APIKey == "" || c.Plaintext) {
 		return nil, nil
 	}
 	config, err := client.LoadTLS(c.CA, c.Cert, c.Key)

@@ -28,7 +28,8 @@ a file nor a data directory, it reads ~/.config/sealane/sealane.yaml or /etc/sea
 
 Without TLS and authentication a node listens only on loopback addresses. --tls-cert, --tls-key and
 --tls-ca secure the traffic between nodes. --auth-config lists who may call, and turns on TLS for clients
-with the same certificate. Certificates and principals are reloaded when their files change. ` + "`sealane\ncerts dev DIR`" + ` generates a set for testing.
+with the same certificate or that of --api-tls-cert. Give every node the same --cluster-key, which a node
+needs in order to join. Certificates, keys and principals are reloaded when their files change.
 
 A node bootstraps a cluster with the nodes in --initial-cluster, joins one through --join, or runs alone.
 Once its data directory belongs to a cluster, both flags are ignored and can stay in its settings.

@@ -14,6 +14,7 @@ REVOKE_API_KEY = Route("POST", "/v1/apiKeys/{id}:revoke", idempotent=True)
 GET_CALLER = Route("GET", "/v1/caller", idempotent=True)
 GET_CLUSTER = Route("GET", "/v1/cluster", idempotent=True)
 GET_DISK_USAGE = Route("GET", "/v1/cluster/disk-usage", idempotent=True)
+CREATE_INVITATION = Route("POST", "/v1/cluster/invitations")
 LIST_DEAD_LETTERS = Route("GET", "/v1/deadLetters", idempotent=True)
 GET_DEAD_LETTER = Route("GET", "/v1/deadLetters/{message_id}", idempotent=True)
 LIST_DESTINATION_SUMMARIES = Route("GET", "/v1/destinationSummaries", idempotent=True)
@@ -80,6 +81,10 @@ class Api(BlockingBase):
     def get_disk_usage(self, **fields: Unpack[types.GetDiskUsageQuery]) -> types.GetDiskUsageResponse:
         """Estimates what each namespace, destination, stream and subscription keeps on disk. Role: monitor or cluster."""
         return cast("types.GetDiskUsageResponse", self._call(GET_DISK_USAGE, [], fields))
+
+    def create_invitation(self, **fields: Unpack[types.CreateInvitationRequest]) -> types.CreateInvitationResponse:
+        """Makes a token with which one new node can join a cluster that `sealane init` has made. It replaces any earlier token for that node ID. Role: cluster."""
+        return cast("types.CreateInvitationResponse", self._call(CREATE_INVITATION, [], fields))
 
     def list_dead_letters(self, **fields: Unpack[types.ListDeadLettersQuery]) -> Iterator[types.DeadLetter]:
         """Dead letters, newest failure first."""
@@ -266,6 +271,10 @@ class AsyncApi(AsyncBase):
     async def get_disk_usage(self, **fields: Unpack[types.GetDiskUsageQuery]) -> types.GetDiskUsageResponse:
         """Estimates what each namespace, destination, stream and subscription keeps on disk. Role: monitor or cluster."""
         return cast("types.GetDiskUsageResponse", await self._call(GET_DISK_USAGE, [], fields))
+
+    async def create_invitation(self, **fields: Unpack[types.CreateInvitationRequest]) -> types.CreateInvitationResponse:
+        """Makes a token with which one new node can join a cluster that `sealane init` has made. It replaces any earlier token for that node ID. Role: cluster."""
+        return cast("types.CreateInvitationResponse", await self._call(CREATE_INVITATION, [], fields))
 
     def list_dead_letters(self, **fields: Unpack[types.ListDeadLettersQuery]) -> AsyncIterator[types.DeadLetter]:
         """Dead letters, newest failure first."""

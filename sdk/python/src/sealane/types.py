@@ -444,6 +444,22 @@ class CreateApiKeyResponse(TypedDict):
     """What is legal and probably not intended."""
 
 
+class CreateInvitationRequest(TypedDict):
+    """Invites a node."""
+    node_id: NotRequired[str]
+    """The ID that the new node gets. No member may have it."""
+    reason: NotRequired[str]
+    """Why, for the audit log; up to 256 bytes, and may be empty."""
+
+
+class CreateInvitationResponse(TypedDict):
+    """An invitation."""
+    expires_at: NotRequired[str]
+    """When the token expires."""
+    token: str
+    """The secret for `sealane init --token-file`. It is not stored, and admits one node."""
+
+
 class CreateNamespaceRequest(TypedDict):
     """The namespace to create."""
     description: NotRequired[str]
@@ -524,6 +540,8 @@ class CreateOperationRequest(TypedDict):
     """Lets a restored cluster send."""
     resume_lane: NotRequired['ResumeLane']
     """Sends again."""
+    rotate_keys: NotRequired['RotateKeys']
+    """Encrypt all stored secrets again with the newest cluster key."""
     seek: NotRequired['Seek']
     """Moves the cursor of a subscription."""
     snapshot: NotRequired['Snapshot']
@@ -2714,6 +2732,8 @@ class Operation(TypedDict):
     """Lets a restored cluster send."""
     resume_lane: NotRequired['ResumeLaneOutput']
     """Sends again."""
+    rotate_keys: NotRequired['RotateKeysOutput']
+    """Encrypt all stored secrets again with the newest cluster key."""
     seek: NotRequired['SeekOutput']
     """Moves the cursor of a subscription."""
     snapshot: NotRequired['SnapshotOutput']
@@ -3649,6 +3669,18 @@ class RevokeNamespaceResponse(TypedDict):
     """It was revoked already."""
     warnings: list[str]
     """Access that may remain: nodes that did not confirm, and principals in the file."""
+
+
+class RotateKeys(TypedDict):
+    """Waits until every node has the newest cluster key, and encrypts all stored secrets again with it. The note of the control group's target then says which keys are no longer needed. In a cluster made by `sealane init` it also makes the new key and removes the old ones. Only one runs at a time."""
+    authority: NotRequired[bool]
+    """Also replace the certificate authority of the nodes. Only in a cluster made by `sealane init`."""
+
+
+class RotateKeysOutput(TypedDict):
+    """Waits until every node has the newest cluster key, and encrypts all stored secrets again with it. The note of the control group's target then says which keys are no longer needed. In a cluster made by `sealane init` it also makes the new key and removes the old ones. Only one runs at a time."""
+    authority: bool
+    """Also replace the certificate authority of the nodes. Only in a cluster made by `sealane init`."""
 
 
 class RotateSecretBody(TypedDict):

@@ -174,6 +174,14 @@ export type CreateApiKeyResponse = {
   unchanged: boolean;
   warnings: string[];
 };
+export type CreateInvitationRequest = {
+  node_id: string;
+  reason: string;
+};
+export type CreateInvitationResponse = {
+  token: string;
+  expires_at?: string;
+};
 export type CreateNamespaceRequest = {
   name: string;
   reason: string;
@@ -219,6 +227,7 @@ export type CreateOperationRequest = {
   upgrade_cluster?: UpgradeCluster;
   repair_replicas?: RepairReplicas;
   reset_clock?: ResetClock;
+  rotate_keys?: RotateKeys;
 };
 export type CreateOperationResponse = {
   operation?: Operation;
@@ -968,6 +977,7 @@ export type Operation = {
   upgrade_cluster?: UpgradeCluster;
   repair_replicas?: RepairReplicas;
   reset_clock?: ResetClock;
+  rotate_keys?: RotateKeys;
   canonical_sha256: string;
   registered_at?: string;
   registered_position: string;
@@ -1309,6 +1319,9 @@ export type RevokeNamespaceResponse = {
   namespace?: Namespace;
   unchanged: boolean;
   warnings: string[];
+};
+export type RotateKeys = {
+  authority: boolean;
 };
 export type RotateSecretBody = {
   grace: string;
