@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
@@ -192,6 +194,9 @@ func withDetails(err error, more ...protoadapt.MessageV1) *status.Status {
 	violations := ViolationsOf(err)
 	if len(violations) > 0 {
 		info.Metadata = map[string]string{"field": valid(violations[0].Field)}
+		if slices.ContainsFunc(violations, func(v Violation) bool { return strings.HasSuffix(v.Field, "submit_by") }) {
+			info.Metadata["server_time"] = time.Now().UTC().Format(time.RFC3339Nano) // for a client whose own clock is wrong
+		}
 		if code == codes.InvalidArgument {
 			bad := &errdetails.BadRequest{}
 			for _, v := range violations {

@@ -121,7 +121,8 @@ func (g *gateway) sameHost(next http.Handler) http.Handler {
 			host = h
 		}
 		if host != "" && host != "localhost" && net.ParseIP(strings.Trim(host, "[]")) == nil {
-			g.unread(w, r, apierr.ErrCrossOrigin)
+			g.unread(w, r, fmt.Errorf("%w: the Host header is %q, and a node without authentication takes only localhost or an IP address; "+
+				"in a proxy, set that header to the node's address", apierr.ErrCrossOrigin, request.Clipped(r.Host)))
 			return
 		}
 		next.ServeHTTP(w, r)

@@ -34,7 +34,9 @@ const (
 )
 
 // ownHeaders begin with Sealane- and are known to one of the raw routes.
-var ownHeaders = []string{headerOrderingKey, headerDeliverAt, headerExpireAt, headerSubmitBy, headerEventType, headerOrigin, access.NamespaceHeader}
+var ownHeaders = []string{
+	headerOrderingKey, headerDeliverAt, headerExpireAt, headerSubmitBy, headerEventType, headerOrigin, headerCallID, access.NamespaceHeader,
+}
 
 // submitRaw takes the request's body as the payload, byte for byte, without parsing or decoding it.
 func (g *gateway) submitRaw(w http.ResponseWriter, r *http.Request) {

@@ -24,6 +24,7 @@ type starting struct {
 }
 
 func (s *starting) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	echoCallID(w, r)
 	select {
 	case <-s.decided:
 	default:
