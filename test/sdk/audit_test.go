@@ -2,6 +2,7 @@ package sdk
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -117,28 +118,62 @@ func (r *auditRun) inKeyOrder(where string) func(n int) {
 // checkStream expects each entry once, under the ID that the publisher was told.
 func (r *auditRun) checkStream(answers []event) {
 	equal(r.t, r.name+": answers", len(answers), len(r.items))
-	stored, next := 0, r.inKeyOrder("stored")
-	testwait.Until(r.t, "every partition to be readable", func() bool {
-		resp, err := r.client.Streams().GetStream(r.t.Context(), &sealanev1.GetStreamRequest{Name: r.name})
-		return err == nil && resp.Stream.GetLength() >= uint64(len(r.items))
+	stored, next := r.stored(len(r.items)), r.inKeyOrder("stored")
+	for _, entry := range stored {
+		n := number(string(entry.Payload))
+		equal(r.t, r.name+": the answer for a stored entry", answers[n].Event+" "+answers[n].ID, "accepted "+entry.EntryId)
+		next(n)
+	}
+	equal(r.t, r.name+": stored entries", len(stored), len(r.items))
+}
+
+// stored returns the entries of the stream, partition after partition, once it has at least so many.
+func (s *scenario) stored(atLeast int) (entries []*sealanev1.Entry) {
+	s.t.Helper()
+	var stream *sealanev1.Stream
+	testwait.Until(s.t, fmt.Sprint("the stream to have ", atLeast, " entries"), func() bool {
+		resp, err := s.client.Streams().GetStream(s.t.Context(), &sealanev1.GetStreamRequest{Name: s.name})
+		stream = resp.GetStream()
+		return err == nil && stream.GetLength() >= uint64(atLeast)
 	})
-	for partition := range uint32(4) {
-		for req := (&sealanev1.ListEntriesRequest{Name: r.name, Partition: partition, PageSize: 1000}); ; {
-			page, err := r.client.Streams().ListEntries(r.t.Context(), req)
-			check(r.t, err)
+	for partition := range stream.GetPartitions() {
+		for req := (&sealanev1.ListEntriesRequest{Name: s.name, Partition: partition, PageSize: 1000}); ; {
+			page, err := s.client.Streams().ListEntries(s.t.Context(), req)
+			check(s.t, err)
 			if len(page.Entries) == 0 {
 				break
 			}
-			for _, entry := range page.Entries {
-				n := number(string(entry.Payload))
-				equal(r.t, r.name+": the answer for a stored entry", answers[n].Event+" "+answers[n].ID, "accepted "+entry.EntryId)
-				next(n)
-				stored++
-			}
+			entries = append(entries, page.Entries...)
 			req.After = page.NextAfter
 		}
 	}
-	equal(r.t, r.name+": stored entries", stored, len(r.items))
+	return entries
+}
+
+// auditAnswers compares the stream with the events accepted, refused and maybe, each of which has a payload of its own.
+// An accepted entry is stored once under its ID, a refused one never, one in doubt at most once, and nothing else is.
+// It returns how many were accepted.
+func (s *scenario) auditAnswers(answers []event) (accepted int) {
+	s.t.Helper()
+	for _, e := range answers {
+		if e.Event == "accepted" {
+			accepted++
+		}
+	}
+	ids := map[string][]string{}
+	for _, entry := range s.stored(accepted) {
+		ids[string(entry.Payload)] = append(ids[string(entry.Payload)], entry.EntryId)
+	}
+	for _, e := range answers {
+		got := ids[e.Payload]
+		delete(ids, e.Payload)
+		right := map[string]bool{"accepted": slices.Equal(got, []string{e.ID}), "refused": len(got) == 0, "maybe": len(got) <= 1}
+		if !right[e.Event] {
+			s.t.Errorf("%.40q was answered with %s %s %s, and is stored as %v", e.Payload, e.Event, e.ID, e.Message, got)
+		}
+	}
+	equal(s.t, "stored entries without an answer", len(ids), 0)
+	return accepted
 }
 
 // checkHandlers expects each entry in the order of its key, and a reason in the ledger for every repeat.

@@ -1,7 +1,6 @@
 package sdk
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"encoding/json"
@@ -19,17 +18,33 @@ import (
 
 // command is what a driver is told to do. It reports events meanwhile, and the event "end" last.
 type command struct {
-	// Do is publish, submit, consume, follow, replay (all dead letters of a group), apply (a stream), or the benchmark's
-	// flood or drain.
-	Do      string         `json:"do"`
-	Name    string         `json:"name"` // of the subscription or the stream
-	Items   []item         `json:"items"`
-	Batch   int            `json:"batch"` // items in one call of the client; 1 uses the call for a single one
-	Count   int            `json:"count"`
-	Options map[string]any `json:"options"` // concurrency, prefetch, limit and standby
+	// Do is one of:
+	//   - publish or submit: the items, with the event accepted, refused or maybe for each, in their order
+	//   - share: Count threads, tasks or goroutines publish the items through one client; each event has its payload
+	//   - consume or follow: with the event handled as each handler begins
+	//   - settle: plain reads until it has Count deliveries, each reported as handled. It extends all, nacks those
+	//     whose payload is "nack", and acks the others and the receipt "wrong". A failed result is reported as refused.
+	//   - commit: plain reads of an event store until it has Count entries, each reported as handled, and one commit
+	//   - replay (all dead letters of a group), apply (a stream), or the benchmark's flood or drain
+	Do    string `json:"do"`
+	Name  string `json:"name"` // of the subscription or the stream
+	Items []item `json:"items"`
+	Batch int    `json:"batch"` // items in one call of the client; 1 uses the call for a single one
+	Count int    `json:"count"`
+	// Options are concurrency, prefetch, limit, standby, until_idle, and in seconds handler_timeout and stop_timeout.
+	Options map[string]any `json:"options"`
+	// Hooks gives a worker hooks that report the events error and health, and then throw.
+	Hooks bool `json:"hooks"`
 	// The first word of a payload tells the handler what to do: hold, until the file Gate exists or the lease is lost;
 	// fail, later or busy, at the first attempt; permanent; skip. Nothing fails once Gate exists.
+	// A handler that is cancelled or told to end while it holds reports the event lost. Further words: hang, for ever and
+	// without looking whether it should end; block, its thread or event loop for 0.3 s; wrong, which at the first attempt
+	// gives RetryAfter an argument that makes no sense.
 	Gate string `json:"gate"`
+	// Clock is how many seconds the wall clock that the client sees is ahead during this command. Frozen also stops it,
+	// as the language's usual tools for tests do.
+	Clock  float64 `json:"clock"`
+	Frozen bool    `json:"frozen"`
 
 	URLs       []string `json:"urls"`
 	Addrs      []string `json:"addrs"`
@@ -48,11 +63,14 @@ type item struct {
 	Payload        string `json:"payload"`
 	IdempotencyKey string `json:"idempotency_key,omitempty"`
 	OrderingKey    string `json:"ordering_key,omitempty"`
+	SubmitBy       string `json:"submit_by,omitempty"` // RFC 3339
 }
 
 type event struct {
-	Event        string `json:"event"` // accepted, refused, maybe, handled, lost, replayed or end
-	ID           string `json:"id"`
+	Event        string `json:"event"`   // accepted, refused, maybe, handled, lost, error, health, replayed or end
+	ID           string `json:"id"`      // of the entry or message; in an error, of the hook's delivery if it has one
+	Message      string `json:"message"` // the error as users see it, in refused, maybe, error, health and end
+	Healthy      bool   `json:"healthy"`
 	Key          string `json:"key"`
 	Deduplicated bool   `json:"deduplicated"`
 	Reason       string `json:"reason"`
@@ -107,7 +125,7 @@ type driver struct {
 	*realnode.Process // its output is the driver's standard error
 	t                 testing.TB
 	defaults          command
-	stdin             *bufio.Writer
+	stdin             io.WriteCloser
 	seen              int // events that finish has returned
 }
 
@@ -117,7 +135,7 @@ func startDriver(t testing.TB, l language, defaults command, j *journal, env ...
 	cmd := l.command(t)
 	cmd.Stdout = events
 	cmd.Env = append(cmd.Env, env...)
-	stdin := bufio.NewWriter(must(cmd.StdinPipe()))
+	stdin := must(cmd.StdinPipe())
 	return &driver{journal: j, Process: realnode.Background(t, cmd), t: t, defaults: defaults, stdin: stdin}
 }
 
@@ -134,7 +152,6 @@ func (d *driver) start(c command) {
 	c.Timeout = cmp.Or(c.Timeout, testwait.Limit.Seconds())
 	c.TryTimeout = cmp.Or(c.TryTimeout, 30)
 	check(d.t, json.NewEncoder(d.stdin).Encode(c))
-	check(d.t, d.stdin.Flush())
 }
 
 // await waits for a condition while the driver runs.
@@ -182,6 +199,14 @@ func (d *driver) fail(c command, reason string) (events []event, end event) {
 	events, end = d.finish()
 	equal(d.t, "the reason of the end", end.Reason, reason)
 	return events, end
+}
+
+// exit closes the driver's input. Its process must then end by itself, whatever the client has left running.
+func (d *driver) exit() {
+	d.t.Helper()
+	check(d.t, d.stdin.Close())
+	testwait.Until(d.t, "the driver to exit", func() bool { return !d.Running() })
+	check(d.t, d.Why())
 }
 
 func (d *driver) terminate() { check(d.t, d.Signal(syscall.SIGTERM)) }

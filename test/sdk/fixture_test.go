@@ -52,6 +52,15 @@ func equal[T comparable](t testing.TB, what string, got, want T) {
 	}
 }
 
+func contains(t testing.TB, what, got string, words ...string) {
+	t.Helper()
+	for _, word := range words {
+		if !strings.Contains(got, word) {
+			t.Errorf("%s: %q lacks %q", what, got, word)
+		}
+	}
+}
+
 // cluster is three nodes, and the clients as users install them.
 type cluster struct {
 	nodes     realnode.Cluster
@@ -120,6 +129,8 @@ func (s *scenario) driver(env ...string) *driver {
 
 func (s *scenario) openGate() { check(s.t, os.WriteFile(s.proxied.Gate, nil, 0o600)) }
 
+func (s *scenario) closeGate() { check(s.t, os.RemoveAll(s.proxied.Gate)) }
+
 func parse[M proto.Message](text string, m M) M {
 	if err := protojson.Unmarshal([]byte(text), m); err != nil {
 		panic(err)
@@ -149,6 +160,14 @@ func (s *scenario) publish(payloads ...string) {
 		_, err := s.client.Publish(s.t.Context(), client.Entry{Stream: s.name, Payload: []byte(payload)})
 		check(s.t, err)
 	}
+}
+
+// destination makes a destination that writes to the stream.
+func (s *scenario) destination(window string) {
+	s.t.Helper()
+	definition := parse(`{"stream": {"name": "`+s.name+`"}, "idempotency_window": "`+window+`"}`, &sealanev1.Destination{})
+	_, err := s.client.Destinations().ApplyDestination(s.t.Context(), &sealanev1.ApplyDestinationRequest{Name: s.name, Destination: definition})
+	check(s.t, err)
 }
 
 func (s *scenario) status() *sealanev1.Subscription {

@@ -9,10 +9,12 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
 	"google.golang.org/grpc/status"
@@ -26,6 +28,19 @@ type fault struct {
 	hold    func()         // runs when the node has answered
 	reply   proto.Message  // the node does not get the call, and the client gets this
 	refusal *status.Status // likewise
+	status  int            // likewise, with a page of HTML and this header
+	header  http.Header
+	foreign bool // the response has the ID of another call
+	silent  bool // the node does not get the call, and the client no response
+}
+
+const callID = "Sealane-Call-Id"
+
+// seenCall is a call as it reached a proxy.
+type seenCall struct {
+	name, from string
+	header     http.Header
+	at         time.Time
 }
 
 // faults decides about the calls through all proxies of a scenario. A call is named in the same way for gRPC and REST:
@@ -33,13 +48,14 @@ type fault struct {
 type faults struct {
 	mu    sync.Mutex
 	calls map[string]int
+	log   []seenCall
 	rule  func(call string, n int) fault // n counts the calls of that name from 1
 }
 
 func (f *faults) set(rule func(call string, n int) fault) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.calls, f.rule = map[string]int{}, rule
+	f.calls, f.log, f.rule = map[string]int{}, nil, rule
 }
 
 // script applies the faults to the next calls of one name.
@@ -58,6 +74,13 @@ func (f *faults) count(call string) int {
 	return f.calls[call]
 }
 
+// seen returns the calls of one name since the rule was set.
+func (f *faults) seen(name string) []seenCall {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(f.log), func(c seenCall) bool { return c.name != name })
+}
+
 func (f *faults) next(r *http.Request) fault {
 	name := strings.ToLower(r.URL.Path[strings.LastIndexAny(r.URL.Path, "/:")+1:])
 	switch {
@@ -73,6 +96,7 @@ func (f *faults) next(r *http.Request) fault {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.calls[name]++
+	f.log = append(f.log, seenCall{name, r.RemoteAddr, r.Header, time.Now()})
 	return f.rule(name, f.calls[name])
 }
 
@@ -106,6 +130,14 @@ func startProxy(t testing.TB, target string, grpc bool, f *faults) (address stri
 func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f := p.faults.next(r)
 	switch {
+	case f.silent:
+		_, _ = io.Copy(io.Discard, r.Body) // only then does the server notice that the client has left
+		<-r.Context().Done()
+	case f.status != 0:
+		maps.Copy(w.Header(), f.header)
+		w.Header().Set("Content-Type", "text/html")
+		w.WriteHeader(f.status)
+		_, _ = io.WriteString(w, "<html>Sorry</html>")
 	case f.reply != nil || f.refusal != nil:
 		p.answer(w, f)
 	case !p.forward(w, r, f):
@@ -136,6 +168,9 @@ func (p *proxy) forward(w http.ResponseWriter, r *http.Request, f fault) bool {
 		maps.Copy(w.Header(), resp.Header)
 	}
 	w.Header().Set("Content-Type", resp.Header.Get("Content-Type"))
+	if f.foreign {
+		w.Header().Set(callID, "another")
+	}
 	w.WriteHeader(resp.StatusCode)
 	for ; ; n, err = resp.Body.Read(buffer) {
 		_, _ = w.Write(buffer[:n]) // the client may be gone
@@ -156,6 +191,9 @@ func (p *proxy) forward(w http.ResponseWriter, r *http.Request, f fault) bool {
 
 // answer responds in the node's place.
 func (p *proxy) answer(w http.ResponseWriter, f fault) {
+	if f.foreign {
+		w.Header().Set(callID, "another")
+	}
 	if !p.grpc {
 		if f.refusal != nil {
 			w.WriteHeader(runtime.HTTPStatusFromCode(f.refusal.Code()))

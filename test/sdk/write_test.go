@@ -91,11 +91,7 @@ func cancelPublish(s *scenario, d *driver) {
 
 // shortWindow submits to a destination whose idempotency window ends before the usual submit_by.
 func shortWindow(s *scenario, d *driver) {
-	_, err := s.client.Destinations().ApplyDestination(s.t.Context(), &sealanev1.ApplyDestinationRequest{
-		Name:        s.name,
-		Destination: parse(`{"stream": {"name": "`+s.name+`"}, "idempotency_window": "240s"}`, &sealanev1.Destination{}),
-	})
-	check(s.t, err)
+	s.destination("240s")
 	for _, batch := range []int{1, 2} {
 		for _, e := range d.run(command{Do: "submit", Batch: batch, Timeout: 100, Items: []item{{Destination: s.name}, {Destination: s.name}}}) {
 			if !strings.HasPrefix(e.ID, "msg_") {
