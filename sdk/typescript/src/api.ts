@@ -235,6 +235,31 @@ export class Api {
     return this.transport.call({ method: "PUT", path: "/v1/subscriptions/{name}", variables: [name], definition, fields }, options);
   }
 
+  /** Acknowledges leases, through any node. A late ack counts as evidence for its attempt. */
+  ack(name: string, fields: types.AckBody, options?: CallOptions): Promise<types.AckResponse> {
+    return this.transport.call({ method: "POST", path: "/v1/subscriptions/{name}:ack", variables: [name], fields, idempotent: true }, options);
+  }
+
+  /** Stores the positions of an event_store subscription. */
+  commit(name: string, fields: types.CommitBody = {}, options?: CallOptions): Promise<types.CommitResponse> {
+    return this.transport.call({ method: "POST", path: "/v1/subscriptions/{name}:commit", variables: [name], fields, idempotent: true }, options);
+  }
+
+  /** Moves the deadlines of leases. */
+  extend(name: string, fields: types.ExtendBody, options?: CallOptions): Promise<types.ExtendResponse> {
+    return this.transport.call({ method: "POST", path: "/v1/subscriptions/{name}:extend", variables: [name], fields, idempotent: true }, options);
+  }
+
+  /** Gives leases back for a retry or as dead letters. */
+  nack(name: string, fields: types.NackBody, options?: CallOptions): Promise<types.NackResponse> {
+    return this.transport.call({ method: "POST", path: "/v1/subscriptions/{name}:nack", variables: [name], fields, idempotent: true }, options);
+  }
+
+  /** Leases messages of a group, or reads entries of an event_store subscription. */
+  read(name: string, fields: types.ReadBody = {}, options?: CallOptions): Promise<types.ReadResponse> {
+    return this.transport.call({ method: "POST", path: "/v1/subscriptions/{name}:read", variables: [name], fields }, options);
+  }
+
   /** Attempts whose outcome is unknown, oldest first. */
   listUncertainAttempts(fields: types.ListUncertainAttemptsQuery = {}, options?: CallOptions): AsyncGenerator<types.UncertainAttempt, void> {
     return this.transport.list({ method: "GET", path: "/v1/uncertainAttempts", variables: [], fields, idempotent: true }, "uncertain_attempts", options);

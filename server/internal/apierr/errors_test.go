@@ -142,10 +142,12 @@ func TestErrorsAreDocumented(t *testing.T) {
 		}
 		documented[reason] = text
 	}
-	given := map[string]bool{ReasonMethod: true, reasonInternal: true}
+	given := map[string]bool{}
+	for _, reason := range Reasons() {
+		given[reason] = true
+	}
 	for _, row := range errorTable {
 		reason := RowOf(row.err).Reason
-		given[reason] = true
 		if code := codeNames[row.code]; !strings.Contains(documented[reason], "`"+code+"`") {
 			t.Errorf("docs/reference/errors.md does not say that %s comes with %s", reason, code)
 		}

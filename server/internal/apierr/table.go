@@ -2,6 +2,7 @@ package apierr
 
 import (
 	"context"
+	"slices"
 
 	"google.golang.org/grpc/codes"
 
@@ -271,4 +272,14 @@ var errorTable = []Row{
 	// Errors of the caller's context.
 	{err: context.DeadlineExceeded, code: codes.DeadlineExceeded, Reason: reasonDeadline},
 	{err: context.Canceled, code: codes.Canceled, Reason: reasonCancelled},
+}
+
+// Reasons returns every reason that a node can give, sorted.
+func Reasons() []string {
+	reasons := []string{ReasonMethod, reasonInternal}
+	for _, row := range errorTable {
+		reasons = append(reasons, RowOf(row.err).Reason)
+	}
+	slices.Sort(reasons)
+	return slices.Compact(reasons)
 }

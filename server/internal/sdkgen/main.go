@@ -2,6 +2,7 @@
 // Run it as `make sdk`. It needs no node, and its test fails while the files in sdk/ are out of date.
 //
 // model.go reads the document and decides how each call is made. python.go and typescript.go only print that.
+// tables.go prints the reasons of errors, and the conversion of counts.
 package main
 
 import (
@@ -20,10 +21,12 @@ func generate() (map[string]string, error) {
 		return nil, err
 	}
 	return map[string]string{
-		"sdk/python/src/sealane/types.py": pythonTypes(m),
-		"sdk/python/src/sealane/_api.py":  pythonCalls(m),
-		"sdk/typescript/src/types.ts":     typescriptTypes(m),
-		"sdk/typescript/src/api.ts":       typescriptCalls(m),
+		"sdk/python/src/sealane/types.py":   pythonTypes(m),
+		"sdk/python/src/sealane/_api.py":    pythonCalls(m),
+		"sdk/python/src/sealane/_tables.py": pythonTables(m),
+		"sdk/typescript/src/tables.ts":      typescriptTables(m),
+		"sdk/typescript/src/types.ts":       typescriptTypes(m),
+		"sdk/typescript/src/api.ts":         typescriptCalls(m),
 	}, nil
 }
 

@@ -11,11 +11,11 @@ import (
 	"github.com/sealane/sealane/internal/idempotent"
 )
 
-// byHand are the calls that the clients make only through publish, consume and their like, or not at all.
-var byHand = []string{
-	"Submit", "SubmitBatch", "SubmitRaw", "Publish", "PublishBatch", "PublishRaw",
-	"Read", "Ack", "Nack", "Extend", "Commit", "WatchMessage",
-}
+// byHand are the calls that the clients make only through submit and publish, or not at all.
+var byHand = []string{"Submit", "SubmitBatch", "SubmitRaw", "Publish", "PublishBatch", "PublishRaw", "WatchMessage"}
+
+// notRepeatable are the calls whose request_id does not make them safe to repeat: each try of a read needs a new one.
+var notRepeatable = []string{"Read"}
 
 // keepsID are the calls for which no ID is generated: this one takes it only with force.
 var keepsID = []string{"DeleteDestination"}
@@ -152,7 +152,8 @@ func (m *model) addCall(name, method, path string, op operation) {
 		c.items = m.rowsOf(c)
 	}
 	for _, id := range []string{"operation_id", "request_id"} {
-		if fields := m.schemas[c.fields]; fields != nil && fields.Properties[id] != nil {
+		fields := m.schemas[c.fields]
+		if fields != nil && fields.Properties[id] != nil && !slices.Contains(notRepeatable, name) {
 			c.id, c.generateID = id, !slices.Contains(keepsID, name)
 			fields.Required = slices.DeleteFunc(fields.Required, func(field string) bool { return field == id })
 		}

@@ -54,6 +54,11 @@ LIST_SUBSCRIPTIONS = Route("GET", "/v1/subscriptions", idempotent=True)
 DELETE_SUBSCRIPTION = Route("DELETE", "/v1/subscriptions/{name}", id_field="operation_id", generate_id=True)
 GET_SUBSCRIPTION = Route("GET", "/v1/subscriptions/{name}", idempotent=True)
 APPLY_SUBSCRIPTION = Route("PUT", "/v1/subscriptions/{name}")
+ACK = Route("POST", "/v1/subscriptions/{name}:ack", idempotent=True)
+COMMIT = Route("POST", "/v1/subscriptions/{name}:commit", idempotent=True)
+EXTEND = Route("POST", "/v1/subscriptions/{name}:extend", idempotent=True)
+NACK = Route("POST", "/v1/subscriptions/{name}:nack", idempotent=True)
+READ = Route("POST", "/v1/subscriptions/{name}:read")
 LIST_UNCERTAIN_ATTEMPTS = Route("GET", "/v1/uncertainAttempts", idempotent=True)
 
 
@@ -241,6 +246,26 @@ class Api(BlockingBase):
     def apply_subscription(self, name: str, definition: types.Subscription | types.SubscriptionOutput) -> types.ApplySubscriptionResponse:
         """Creates or changes a subscription, and returns once every partition has it. Role: admin."""
         return cast("types.ApplySubscriptionResponse", self._call(APPLY_SUBSCRIPTION, [name], {}, definition))
+
+    def ack(self, name: str, **fields: Unpack[types.AckBody]) -> types.AckResponse:
+        """Acknowledges leases, through any node. A late ack counts as evidence for its attempt."""
+        return cast("types.AckResponse", self._call(ACK, [name], fields))
+
+    def commit(self, name: str, **fields: Unpack[types.CommitBody]) -> types.CommitResponse:
+        """Stores the positions of an event_store subscription."""
+        return cast("types.CommitResponse", self._call(COMMIT, [name], fields))
+
+    def extend(self, name: str, **fields: Unpack[types.ExtendBody]) -> types.ExtendResponse:
+        """Moves the deadlines of leases."""
+        return cast("types.ExtendResponse", self._call(EXTEND, [name], fields))
+
+    def nack(self, name: str, **fields: Unpack[types.NackBody]) -> types.NackResponse:
+        """Gives leases back for a retry or as dead letters."""
+        return cast("types.NackResponse", self._call(NACK, [name], fields))
+
+    def read(self, name: str, **fields: Unpack[types.ReadBody]) -> types.ReadResponse:
+        """Leases messages of a group, or reads entries of an event_store subscription."""
+        return cast("types.ReadResponse", self._call(READ, [name], fields))
 
     def list_uncertain_attempts(self, **fields: Unpack[types.ListUncertainAttemptsQuery]) -> Iterator[types.UncertainAttempt]:
         """Attempts whose outcome is unknown, oldest first."""
@@ -431,6 +456,26 @@ class AsyncApi(AsyncBase):
     async def apply_subscription(self, name: str, definition: types.Subscription | types.SubscriptionOutput) -> types.ApplySubscriptionResponse:
         """Creates or changes a subscription, and returns once every partition has it. Role: admin."""
         return cast("types.ApplySubscriptionResponse", await self._call(APPLY_SUBSCRIPTION, [name], {}, definition))
+
+    async def ack(self, name: str, **fields: Unpack[types.AckBody]) -> types.AckResponse:
+        """Acknowledges leases, through any node. A late ack counts as evidence for its attempt."""
+        return cast("types.AckResponse", await self._call(ACK, [name], fields))
+
+    async def commit(self, name: str, **fields: Unpack[types.CommitBody]) -> types.CommitResponse:
+        """Stores the positions of an event_store subscription."""
+        return cast("types.CommitResponse", await self._call(COMMIT, [name], fields))
+
+    async def extend(self, name: str, **fields: Unpack[types.ExtendBody]) -> types.ExtendResponse:
+        """Moves the deadlines of leases."""
+        return cast("types.ExtendResponse", await self._call(EXTEND, [name], fields))
+
+    async def nack(self, name: str, **fields: Unpack[types.NackBody]) -> types.NackResponse:
+        """Gives leases back for a retry or as dead letters."""
+        return cast("types.NackResponse", await self._call(NACK, [name], fields))
+
+    async def read(self, name: str, **fields: Unpack[types.ReadBody]) -> types.ReadResponse:
+        """Leases messages of a group, or reads entries of an event_store subscription."""
+        return cast("types.ReadResponse", await self._call(READ, [name], fields))
 
     def list_uncertain_attempts(self, **fields: Unpack[types.ListUncertainAttemptsQuery]) -> AsyncIterator[types.UncertainAttempt]:
         """Attempts whose outcome is unknown, oldest first."""
