@@ -1,13 +1,16 @@
 """Drives the Python client: the blocking one, or with the argument "asyncio" the other. See ../driver_test.go."""
 
 import asyncio
+import contextlib
 import json
 import os
 import signal
 import ssl
 import sys
 import time
+from base64 import b64decode
 from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime, timedelta
 
 import sealane
 
@@ -29,14 +32,14 @@ def batches(c):
     return [items[i : i + c["batch"]] for i in range(0, len(items), c["batch"])]
 
 
-def report(answer):
+def report(answer, **more):
     if isinstance(answer, sealane.MaybeAccepted):
-        emit(event="maybe", key=answer.idempotency_key, reason=answer.reason)
+        emit(event="maybe", key=answer.idempotency_key, reason=answer.reason, message=str(answer), **more)
     elif isinstance(answer, sealane.NotAccepted):
-        emit(event="refused", reason=answer.reason, field=answer.field)
+        emit(event="refused", reason=answer.reason, field=answer.field, message=str(answer), **more)
     else:
         name = answer.entry_id if isinstance(answer, sealane.Published) else answer.message_id
-        emit(event="accepted", id=name, key=answer.idempotency_key, deduplicated=answer.deduplicated)
+        emit(event="accepted", id=name, key=answer.idempotency_key, deduplicated=answer.deduplicated, **more)
 
 
 def act(c, d):
@@ -45,10 +48,19 @@ def act(c, d):
     emit(event="handled", id=d.entry_id, payload=payload, message_id=d.message_id, attempt=d.attempt)
     match payload.split()[0]:
         case "hold":
-            while not os.path.exists(c["gate"]) and not d.lease_ended:
+            try:
+                while not os.path.exists(c["gate"]) and not d.lease_ended:
+                    yield
+            finally:
+                if d.lease_ended:
+                    emit(event="lost", id=d.entry_id)
+        case "hang":
+            while True:
                 yield
-            if d.lease_ended:
-                emit(event="lost", id=d.entry_id)
+        case "block":
+            time.sleep(0.3)
+        case "wrong" if d.attempt == 1:
+            raise sealane.RetryAfter(["soon"])
         case "fail" if d.attempt <= 1 and not os.path.exists(c["gate"]):
             raise RuntimeError("out of " + "é" * 300)
         case "later" if d.attempt == 1:
@@ -59,6 +71,52 @@ def act(c, d):
             raise sealane.Permanent("no such order")
         case "skip":
             raise sealane.Skip("not for us")
+
+
+def options(c):
+    def on_error(error, d):
+        emit(event="error", id=d.entry_id if d else "", message=str(error))
+        raise RuntimeError("from the hook")
+
+    def on_health(health):
+        emit(event="health", healthy=health.healthy, message=str(health.error or ""))
+        raise RuntimeError("from the hook")
+
+    return c["options"] | ({"on_error": on_error, "on_health": on_health} if c["hooks"] else {})
+
+
+def plain_calls(c):
+    """Yields the name and the fields of each call to make, and is sent its response."""
+    deliveries, fields = [], {}
+    while len(deliveries) < c["count"]:
+        answer = yield "read", {"count": c["count"] - len(deliveries), "timeout_ms": 1000, **fields}
+        deliveries += answer["deliveries"]
+        fields = {"owner_token": answer["owner_token"], "after": answer["scanned_through"]}
+    receipts = {"ack": [], "nack": []}
+    for d in deliveries:
+        payload = b64decode(d["payload"]).decode()
+        emit(event="handled", id=d["entry_id"], payload=payload, message_id=d["message_id"])
+        receipts["nack" if payload == "nack" else "ack"].append(d["receipt"])
+    if c["do"] == "commit":
+        yield "commit", {"owner_token": fields["owner_token"], "entry_ids": fields["after"]}
+        return
+    for call, some in (
+        ("extend", receipts["ack"] + receipts["nack"]),
+        ("nack", receipts["nack"]),
+        ("ack", [*receipts["ack"], "wrong"]),
+    ):
+        for result in (yield call, {"receipts": some})["results"]:
+            if not result["ok"]:
+                emit(event="refused", reason=result["error"]["details"][0]["reason"])
+
+
+def clock(c):
+    if not c["clock"] and not c["frozen"]:
+        return contextlib.nullcontext()
+    import freezegun  # slow to import
+
+    now = datetime.now(UTC) + timedelta(seconds=c["clock"])
+    return freezegun.freeze_time(now, tick=not c["frozen"], real_asyncio=True)
 
 
 def flood(c):
@@ -73,8 +131,12 @@ def accepted(answers):
 
 def run_blocking(c):
     def handle(d):
-        for _ in act(c, d):
-            time.sleep(0.02)
+        with contextlib.closing(act(c, d)) as steps:
+            for _ in steps:
+                time.sleep(0.02)
+
+    def share(item):
+        report(client.publish_batch([item])[0], payload=item["payload"])
 
     with connect(sealane.Client, c) as client:
         match c["do"]:
@@ -90,7 +152,16 @@ def run_blocking(c):
                     for answer in answers:
                         report(answer)
             case "consume" | "follow":
-                getattr(client, c["do"])(c["name"], handle, **c["options"])
+                getattr(client, c["do"])(c["name"], handle, **options(c))
+            case "share":
+                with ThreadPoolExecutor(c["count"]) as pool:
+                    list(pool.map(share, c["items"]))
+            case "settle" | "commit":
+                calls, answer = plain_calls(c), None
+                with contextlib.suppress(StopIteration):
+                    while True:
+                        call, fields = calls.send(answer)
+                        answer = getattr(client, call)(c["name"], **fields)
             case "flood":
                 with ThreadPoolExecutor(4) as pool:
                     list(pool.map(lambda _: accepted(client.publish_batch(flood(c))), range(c["count"] // 1000)))
@@ -108,8 +179,13 @@ def run_blocking(c):
 
 async def run_asyncio(c):
     async def handle(d):
-        for _ in act(c, d):
-            await asyncio.sleep(0.02)
+        with contextlib.closing(act(c, d)) as steps:
+            for _ in steps:
+                await asyncio.sleep(0.02)
+
+    async def share(items):
+        for item in items:
+            report((await client.publish_batch([item]))[0], payload=item["payload"])
 
     async def nothing(_):
         pass
@@ -133,7 +209,16 @@ async def run_asyncio(c):
                     for answer in answers:
                         report(answer)
             case "consume" | "follow":
-                await getattr(client, c["do"])(c["name"], handle, **c["options"])
+                await getattr(client, c["do"])(c["name"], handle, **options(c))
+            case "share":
+                items = iter(c["items"])
+                await asyncio.gather(*(share(items) for _ in range(c["count"])))
+            case "settle" | "commit":
+                calls, answer = plain_calls(c), None
+                with contextlib.suppress(StopIteration):
+                    while True:
+                        call, fields = calls.send(answer)
+                        answer = await getattr(client, call)(c["name"], **fields)
             case "flood":
                 rounds = iter(range(c["count"] // 1000))
                 await asyncio.gather(*(publish(rounds) for _ in range(4)))
@@ -152,14 +237,15 @@ async def run_asyncio(c):
 for line in sys.stdin:
     command = json.loads(line)
     try:
-        if sys.argv[1:] == ["asyncio"]:
-            asyncio.run(run_asyncio(command))
-        else:
-            run_blocking(command)
+        with clock(command):
+            if sys.argv[1:] == ["asyncio"]:
+                asyncio.run(run_asyncio(command))
+            else:
+                run_blocking(command)
         emit(event="end")
     except asyncio.CancelledError:
         emit(event="end")
     except sealane.HandlerError as error:
         emit(event="end", reason="HANDLER", id=error.entry_id)
     except sealane.SealaneError as error:
-        emit(event="end", reason=error.reason or "NO_ANSWER", field=error.field)
+        emit(event="end", reason=error.reason or "NO_ANSWER", field=error.field, message=str(error))

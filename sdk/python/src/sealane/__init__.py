@@ -3,7 +3,9 @@
 from . import outbox, types
 from ._client import AsyncClient, Client
 from ._errors import MaybeAccepted, NotAccepted, SealaneError, Violation
-from ._handler import Delivery, HandlerError, NotHandled, Permanent, RetryAfter, Skip
+from ._handler import Delivery, HandlerError, HandlerTimeout, NotHandled, Permanent, RetryAfter, Skip
+from ._hooks import Health
+from ._tables import Reason, with_numbers
 from ._values import new_key
 from ._version import __version__
 from ._write import Accepted, Published
@@ -14,11 +16,14 @@ __all__ = [
     "Client",
     "Delivery",
     "HandlerError",
+    "HandlerTimeout",
+    "Health",
     "MaybeAccepted",
     "NotAccepted",
     "NotHandled",
     "Permanent",
     "Published",
+    "Reason",
     "RetryAfter",
     "SealaneError",
     "Skip",
@@ -27,4 +32,5 @@ __all__ = [
     "new_key",
     "outbox",
     "types",
+    "with_numbers",
 ]

@@ -7,10 +7,9 @@ import ssl
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from typing import Any, Self, TypedDict, Unpack
 
-import httpx
-
-from ._pools import LIMITS, Pools
-from ._runtime import Runtime, Tasks, Threads, run_blocking
+from . import _proxies
+from ._connections import Connections
+from ._runtime import Tasks, Threads, run_blocking
 from ._transport import Nodes, Route, Transport
 from ._values import check_range
 from ._version import __version__
@@ -29,6 +28,8 @@ class ClientOptions(TypedDict, total=False):
     """Seconds for a call with all its retries, up to 3,600. Default: 30."""
     try_timeout: float
     """Seconds for the first try, after which another node is asked. It doubles with each try. Default: 3."""
+    trust_env: bool
+    """Use the proxy that HTTP_PROXY, HTTPS_PROXY or ALL_PROXY names, unless NO_PROXY has the node. Default: True."""
 
 
 def _parse_urls(urls: str | Sequence[str]) -> list[str]:
@@ -40,10 +41,11 @@ def _parse_urls(urls: str | Sequence[str]) -> list[str]:
 
 
 class Base:
-    _transport: Transport
+    _runtime: type[Threads | Tasks]
     _is_view = False
 
-    def _connect(self, runtime: Runtime, urls: str | Sequence[str], options: ClientOptions) -> None:
+    def __init__(self, urls: str | Sequence[str] = DEFAULT_URL, **options: Unpack[ClientOptions]) -> None:
+        """urls are the REST ports of the nodes, or of a load balancer: a list, or one text with commas."""
         if unknown := options.keys() - ClientOptions.__annotations__.keys():
             raise TypeError(f"unknown option {min(unknown)}")
         nodes = Nodes(_parse_urls(urls))
@@ -58,7 +60,9 @@ class Base:
         try_timeout = options.get("try_timeout", 3)
         check_range("timeout", timeout, 0.001, 3600)
         check_range("try_timeout", try_timeout, 0.001, 3600)
-        self._transport = Transport(runtime, nodes, headers, "", timeout, try_timeout)
+        proxies = _proxies.from_environment(nodes.urls) if options.get("trust_env", True) else {}
+        self._connections = Connections(options.get("tls"), proxies)
+        self._transport = Transport(self._runtime(self._connections), nodes, headers, "", timeout, try_timeout)
 
     def _view(self, **changes: Any) -> Self:
         view = copy.copy(self)
@@ -79,15 +83,12 @@ class Base:
 
 
 class BlockingBase(Base):
-    def __init__(self, urls: str | Sequence[str] = DEFAULT_URL, **options: Unpack[ClientOptions]) -> None:
-        """urls are the REST ports of the nodes, or of a load balancer: a list, or one text with commas."""
-        self._http = httpx.Client(verify=options.get("tls") or True, limits=LIMITS)
-        self._connect(Threads(self._http), urls, options)
+    _runtime = Threads
 
     def close(self) -> None:
         """Closes the connections, which all views share. On a view it does nothing."""
         if not self._is_view:
-            self._http.close()
+            self._connections.close()
 
     def __enter__(self) -> Self:
         return self
@@ -106,15 +107,12 @@ class BlockingBase(Base):
 
 
 class AsyncBase(Base):
-    def __init__(self, urls: str | Sequence[str] = DEFAULT_URL, **options: Unpack[ClientOptions]) -> None:
-        """urls are the REST ports of the nodes, or of a load balancer: a list, or one text with commas."""
-        self._pools = Pools(options.get("tls"))
-        self._connect(Tasks(self._pools), urls, options)
+    _runtime = Tasks
 
     async def aclose(self) -> None:
         """Closes the connections, which all views share. On a view it does nothing."""
         if not self._is_view:
-            await self._pools.aclose()
+            await self._connections.aclose()
 
     async def __aenter__(self) -> Self:
         return self

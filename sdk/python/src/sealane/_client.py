@@ -3,7 +3,6 @@
 import asyncio
 import dataclasses
 import threading
-import time
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import nullcontext
 from typing import Any, Unpack, cast
@@ -11,13 +10,14 @@ from typing import Any, Unpack, cast
 from . import _errors as errors
 from . import types
 from ._api import GET_OPERATION, Api, AsyncApi
+from ._clock import monotonic
 from ._consume import ConsumeOptions, Member
 from ._errors import MaybeAccepted, NotAccepted, SealaneError
 from ._follow import Follower, FollowOptions
 from ._handler import Delivery
 from ._runtime import Tasks, run_blocking
-from ._signals import stop_on_signal
-from ._subscriber import Subscriber
+from ._signals import interruptible, stop_on_signal
+from ._subscriber import Options, Subscriber
 from ._transport import Transport
 from ._write import PUBLISH, SUBMIT, Accepted, Published, Writer
 
@@ -25,7 +25,7 @@ Handler = Callable[[Delivery], object]
 
 
 class Client(Api):
-    """A blocking client for one cluster. Threads may share it."""
+    """A blocking client for one cluster. Threads may share it, and the children of a fork may go on using it."""
 
     def submit(self, **message: Unpack[types.SubmitRequest]) -> Accepted:
         """Submits a message to a destination, or raises NotAccepted or MaybeAccepted.
@@ -53,7 +53,7 @@ class Client(Api):
         main thread and without that option, by SIGINT or SIGTERM. With a concurrency above 1, handlers run in threads.
         """
         _check_options(options, ConsumeOptions)
-        _run_until_signal(Member(self._transport, subscription, handler, options))
+        _run_until_signal(Member(self._transport, subscription, handler, options), options)
 
     def follow(self, subscription: str, handler: Handler, **options: Unpack[FollowOptions]) -> None:
         """Runs a handler as the owner of an event_store subscription: one entry at a time, from the stored position.
@@ -61,7 +61,7 @@ class Client(Api):
         An exception of the handler stops it before that entry, with a HandlerError. It stops as consume does.
         """
         _check_options(options, FollowOptions)
-        _run_until_signal(Follower(self._transport, subscription, handler, options))
+        _run_until_signal(Follower(self._transport, subscription, handler, options), options)
 
     def wait_operation(self, operation_id: str, timeout: float | None = None) -> types.Operation:
         """Returns an operation once it has ended, also if it was rejected or cancelled: look at its state."""
@@ -106,13 +106,13 @@ class AsyncClient(AsyncApi):
         return await _wait_operation(self._transport, operation_id, timeout)
 
     async def _run_until_cancelled(self, make: Callable[[Transport], Subscriber]) -> None:
-        runtime = Tasks(self._pools)
+        runtime = Tasks(self._connections)
         subscriber = make(dataclasses.replace(self._transport, runtime=runtime))
-        running = asyncio.create_task(subscriber.run())
+        running = asyncio.create_task(subscriber.run(apart=True))
         try:
             await asyncio.shield(running)
         except asyncio.CancelledError:
-            subscriber.stopped = True
+            subscriber.stop()
             await asyncio.shield(running)
             raise
         finally:
@@ -123,24 +123,34 @@ class AsyncClient(AsyncApi):
 def _check_options(options: Mapping[str, object], known: Any) -> None:
     if unknown := options.keys() - known.__annotations__.keys():
         raise TypeError(f"unknown option {min(unknown)}")
+    for name in ("concurrency", "prefetch", "batch_size"):
+        if not isinstance(options.get(name), int | None):
+            raise TypeError(f"{name} is {options[name]!r}, want an int")
 
 
-def _run_until_signal(subscriber: Subscriber) -> None:
+def _run_until_signal(subscriber: Subscriber, options: Options) -> None:
     def stop() -> None:
-        subscriber.stopped = subscriber.signal_unreported = True
+        subscriber.signal_unreported = True
+        subscriber.stop()
 
-    catches = subscriber.stop_event is None and threading.current_thread() is threading.main_thread()
-    with stop_on_signal(stop) if catches else nullcontext():
-        run_blocking(subscriber.run())
+    if threading.current_thread() is not threading.main_thread():
+        # No signal interrupts a handler here. But it may need this thread's state, so it moves only on request.
+        run_blocking(subscriber.run(apart="stop_timeout" in options))
+        return
+    invoker = subscriber.invoker
+    catches = subscriber.stop_event is None
+    with stop_on_signal(stop) if catches else nullcontext(), interruptible(invoker.raise_if_abandoned) as signal_main:
+        invoker.signal_main = signal_main
+        run_blocking(subscriber.run(apart=False))
 
 
 async def _wait_operation(transport: Transport, operation_id: str, timeout: float | None) -> types.Operation:
-    begun = time.monotonic()
+    begun = monotonic()
     while True:
         operation = cast(types.Operation, await transport.call(GET_OPERATION, [operation_id], {}))
         if operation["state"] not in ("REGISTERED", "APPLYING"):
             return operation
-        waited = time.monotonic() - begun
+        waited = monotonic() - begun
         if timeout is not None and waited >= timeout:
             raise SealaneError(f"operation {operation_id} is still {operation['state']}", errors.DEADLINE_EXCEEDED)
         await transport.runtime.sleep(min(0.05 + waited / 4, 1))

@@ -2,18 +2,21 @@
 
 import math
 import threading
-import time
 from collections import deque
 from collections.abc import Callable, Coroutine
 from traceback import format_exception_only
 from typing import Any, NamedTuple
 
 from . import _errors as errors
+from ._clock import monotonic
 from ._errors import SealaneError
 from ._handler import Delivery, NotHandled, Permanent, RetryAfter
-from ._subscriber import FINAL, MAX_BATCH, TICK, Options, Subscriber, WrongHandler, block_for, log, renewal_timeout
+from ._hooks import log
+from ._invoke import Call, WrongHandler
+from ._responses import for_receipts
+from ._subscriber import FINAL, MAX_BATCH, TICK, Job, Options, Overdue, Subscriber, pause_if_early, renewal_timeout
 from ._transport import LONGEST_PAUSE, Transport
-from ._values import check_range, clipped, seconds
+from ._values import check_range, clipped, seconds, wait_seconds
 
 MAX_READS = 4
 MAX_LEASES = 10_000
@@ -47,8 +50,11 @@ class Nack(NamedTuple):
 RELEASED = Nack(release=True)
 
 
-def _delay(duration: float | None) -> str | None:
-    return None if duration is None else f"{max(0, min(duration, MAX_RETRY_DELAY)):.3f}s"
+def _delay(given: object) -> str | None:
+    duration = wait_seconds(given)
+    if duration is None and given is not None:
+        log.warning("a handler asked for a delay of %r, which is no number of seconds; it is ignored", given)
+    return None if duration is None else f"{min(duration, MAX_RETRY_DELAY):.3f}s"
 
 
 def _describe(error: BaseException, causes: int = 3) -> str:
@@ -61,7 +67,7 @@ def _describe(error: BaseException, causes: int = 3) -> str:
 class Lease:
     """One message that a member holds."""
 
-    __slots__ = ("arrived", "delivery", "due", "ends", "entry_id", "length", "lost", "receipt", "size")
+    __slots__ = ("arrived", "delivery", "due", "ends", "entry_id", "handled", "length", "lost", "receipt", "size")
 
     def __init__(self, fields: Any, now: float) -> None:
         delivery = Delivery(fields)
@@ -71,6 +77,7 @@ class Lease:
         self.receipt: str = fields["receipt"]
         self.arrived = now
         self.lost = False
+        self.handled = False  # its result is an ack or a failure
         self.renewed(now, seconds(fields.get("lease")))
 
     def renewed(self, at: float, length: float) -> None:
@@ -103,16 +110,16 @@ class Member(Subscriber):
         check_range("concurrency", self.concurrency, 1, MAX_LEASES)
         check_range("prefetch", self.prefetch, 0, MAX_LEASES)
         self.lock = threading.Lock()
-        self.ready = self.runtime.semaphore()  # released for each queued message, and for each worker at the stop
+        self.ready = self.host.semaphore()  # released for each queued message, and for each worker at the stop
         self.error: BaseException | None = None
-        self.interrupted = False  # by Ctrl-C, during the stop
-        self.tasks = 1  # in progress, with the worker of run itself
+        self.tasks = 0  # that make requests
         self.flush_by = math.inf
 
         self.leases: set[Lease] = set()
         self.queue: deque[Lease] = deque()
         self.returned: list[Lease] = []  # given back after a stall, and perhaps not confirmed yet
         self.handling = 0
+        self.undecided = 0  # of those handlers, the ones that have not been abandoned
         self.held_bytes = 0
         self.reads = 0
         self.requested = 0  # the sum of the counts of those reads
@@ -123,72 +130,81 @@ class Member(Subscriber):
         self.results: dict[Nack | None, list[Lease]] = {}  # not sent yet; None is an ack
         self.senders = 0
 
-    async def run(self) -> None:
+    async def serve(self) -> None:
         if not await self.load():
             return
-        done = self.runtime.semaphore()
-        self.runtime.spawn(self.supervise(done.release))
+        supervisor = Job(self, self.runtime, self.supervise())
         with self.lock:
-            for _ in range(self.concurrency - 1):
-                self.start(self.work())
             self.fill()
-        await self.guarded(self.work())  # a single handler stays in the caller's thread
-        if self.interrupted:  # handlers in other threads cannot be interrupted, and may never return
-            await self.pause(LAST_RESULTS, lambda: self.tasks == 0)
+        if self.concurrency == 1:
+            await self.guarded(self.work())  # a single handler stays in the caller's thread
         else:
-            await done.acquire()
+            for _ in range(self.concurrency):
+                self.host.spawn(self.guarded(self.work()))
+        await self.guarded(supervisor.result())  # a KeyboardInterrupt during this wait begins the stop
+        await supervisor.result()
+        self.conclude()
+
+    def conclude(self) -> None:
         if self.error is not None:
             raise self.error
+        with self.lock:
+            unconfirmed = sum(lease.handled for lease in self.leases)
+        if unconfirmed:
+            text = f"stop_timeout passed with {unconfirmed} results unconfirmed; their messages may be delivered again"
+            raise SealaneError(text, errors.DEADLINE_EXCEEDED) from self.hooks.last_error
 
     def start(self, work: Coroutine[Any, Any, None]) -> None:
+        async def counted() -> None:
+            await self.guarded(work)
+            with self.lock:
+                self.tasks -= 1
+
         self.tasks += 1
-        self.runtime.spawn(self.guarded(work))
+        self.runtime.spawn(counted())
 
     async def guarded(self, work: Coroutine[Any, Any, None]) -> None:
         try:
             await work
+        except Overdue:
+            pass
         except BaseException as error:
             with self.lock:
                 self.fail(error)
-        finally:
-            with self.lock:
-                self.tasks -= 1
 
     def fail(self, error: BaseException) -> None:
-        if self.stopped and isinstance(error, KeyboardInterrupt):
-            self.interrupted = True
         self.error = self.error or error
-        self.stopped = True
+        self.stop(LAST_RESULTS if self.stopped and isinstance(error, KeyboardInterrupt) else math.inf)
 
-    async def supervise(self, done: Callable[[], None]) -> None:
-        """Renews leases, notices a stall, and leads the stop."""
+    async def supervise(self) -> None:
+        """Renews leases, notices a stall and late handlers, and leads the stop."""
         draining = False
         try:
-            while True:
-                await self.runtime.sleep(min(TICK, self.lease / 8))
+            while not (draining and self.overdue()):
+                await self.runtime.sleep(min(TICK, self.lease / 8, self.stop_timeout / 8))
                 self.report_signal(self.handling)
+                self.abandon_late_handlers()
                 with self.lock:
-                    now = time.monotonic()
+                    now = monotonic()
                     if self.stopping() and not draining:
                         draining = True
                         self.give_back(keep=0)
-                        for _ in range(self.concurrency):
-                            self.ready.release()
-                    if draining and self.handling == 0:
+                        self.ready.release(self.concurrency)
+                    if draining and self.undecided == 0:
                         self.flush_by = min(self.flush_by, now + self.transport.timeout)
-                    if draining and self.tasks == 0:
-                        return
-                    if self.prefetch is None and self.queue and now - self.queue[0].arrived >= STALL_AFTER:
+                        if self.tasks == 0:
+                            return
+                    free = self.concurrency - self.handling  # they wait only for a blocked event loop
+                    if self.prefetch is None and len(self.queue) > free and now - self.queue[0].arrived >= STALL_AFTER:
                         self.samples = 0
                         self.stalls += 1
-                        self.give_back(keep=0)
+                        self.give_back(keep=free)
                     self.renew(now)
         finally:
             self.flush_by = 0
-            done()
 
     def flush_is_over(self) -> bool:
-        return time.monotonic() >= self.flush_by
+        return monotonic() >= self.flush_by
 
     def sizes(self) -> tuple[int, int, int]:
         """Returns the largest read, how many messages may wait for a handler, and the least room worth a read."""
@@ -218,8 +234,9 @@ class Member(Subscriber):
     async def fetch(self, count: int, stalls: int) -> None:
         """Makes one read and queues what it leased."""
         lost: list[str] = []
-        begun = time.monotonic()
-        block = block_for(self.definition.get("blocking_timeout_ms", 0) / 1000)
+        begun = monotonic()
+        held = bool(self.leases)  # a result that is still to come may make the next message of its key available
+        block = self.block_for(self.definition.get("blocking_timeout_ms", 0) / 1000)
         try:
             answer = await self.read({"count": count}, block, lost, self.stopping)
         except SealaneError as error:
@@ -229,8 +246,8 @@ class Member(Subscriber):
         if answer.get("owner_token"):  # the name now belongs to a subscription of another type
             self.check_type("event_store")
         if not answer.get("deliveries"):
-            await self.pause_if_early(begun)
-        now = time.monotonic()
+            await pause_if_early(self.runtime, begun)
+        now = monotonic()
         leases = [Lease(fields, now) for fields in answer.get("deliveries", ())]
         with self.lock:
             self.reads -= 1
@@ -240,7 +257,10 @@ class Member(Subscriber):
             self.queue.extend(leases)
             for lease in leases:
                 self.held_bytes += lease.size
-                self.ready.release()
+            if leases:
+                self.ready.release(len(leases))
+            if not held and not self.leases and self.reads == 0 and self.found_idle(begun):
+                self.stopped = True
             if self.stopping() or self.returning():
                 self.give_back(keep=0)
             elif stalls != self.stalls:  # the read was sized before a stall
@@ -249,9 +269,9 @@ class Member(Subscriber):
 
     async def release_lost(self, lost: list[str]) -> Any:
         """Makes a last read at the stop, so that what failed reads leased need not wait for its lease to end."""
-        end = time.monotonic() + self.transport.try_timeout
+        end = monotonic() + self.transport.try_timeout
         try:
-            return await self.read({"count": 1}, 0, lost, lambda: time.monotonic() >= end) if lost else {}
+            return await self.read({"count": 1}, 0, lost, lambda: monotonic() >= end) if lost else {}
         except SealaneError:
             return {}
 
@@ -272,42 +292,59 @@ class Member(Subscriber):
         """Runs one handler at a time until the stop."""
         while not self.stopping():
             await self.ready.acquire()
+            await self.invoker.share_loop()
             with self.lock:
                 if self.stopping() or not self.queue:
                     continue
                 lease = self.queue.popleft()
-                begun = time.monotonic()
+                begun = monotonic()
                 if lease.lost or begun >= lease.ends or lease.delivery is None:
                     # Another consumer may have moved on to the next entry of this ordering key.
                     self.finish(lease, RELEASED)
                     continue
                 self.handling += 1
+                self.undecided += 1
                 self.remaining -= 1
                 if self.remaining == 0:
                     self.stopped = True
+                call = Call(lease.delivery, begun)
             error: BaseException | None = NotHandled()
             try:
-                error = await self.handle(lease.delivery)
+                error = await self.handle(call, lease)
             finally:
-                nack = None if error is None else self.nack_for(lease, error)
+                nack = None if error is None or call.abandoned else self.nack_for(call, error)
                 with self.lock:
                     self.samples = min(self.samples + 1, MAX_LEASES)
-                    self.mean += (time.monotonic() - begun - self.mean) / min(self.samples, 8)
+                    self.mean += (monotonic() - begun - self.mean) / min(self.samples, 8)
                     self.handling -= 1
                     if error is not None and (isinstance(error, WrongHandler) or not isinstance(error, Exception)):
                         self.fail(error)
-                    self.finish(lease, nack)
+                    if call.abandoned:
+                        self.fill()
+                    else:
+                        self.decide(lease, nack)
 
-    def nack_for(self, lease: Lease, error: BaseException) -> Nack:
+    def abandon(self, call: Call, held: Lease, cause: BaseException) -> None:
+        nack = self.nack_for(call, cause)
+        with self.lock:
+            self.decide(held, nack)
+
+    def nack_for(self, call: Call, error: BaseException) -> Nack:
         if isinstance(error, NotHandled):
             return Nack(release=True, delay=_delay(error.delay))
         if isinstance(error, WrongHandler | KeyboardInterrupt):
             return RELEASED
+        self.hooks.report(error, call.delivery)
         text = clipped(_describe(error), 256)
         if isinstance(error, RetryAfter):
             return Nack(text, delay=_delay(error.seconds))
-        log.warning("%s: the handler failed for entry %s", self.name, lease.entry_id, exc_info=error)
+        log.warning("%s: the handler failed for entry %s", self.name, call.delivery.entry_id, exc_info=error)
         return Nack(text, permanent=isinstance(error, Permanent))
+
+    def decide(self, lease: Lease, nack: Nack | None) -> None:
+        self.undecided -= 1
+        lease.handled = nack is None or not nack.release
+        self.finish(lease, nack)
 
     def finish(self, lease: Lease, nack: Nack | None) -> None:
         """Drops a lease's payload and queues its result."""
@@ -350,11 +387,8 @@ class Member(Subscriber):
     async def settle(self, nack: Nack | None, batch: list[Lease], timeout: float) -> None:
         """Makes one call. If it raises, batch is left with the leases whose result must be sent again."""
         node = self.transport.nodes.current
-        body: dict[str, object] = {"receipts": [lease.receipt for lease in batch]}
-        if nack is not None:
-            body.update((name, value) for name, value in nack._asdict().items() if value)
-        answer = await self.post("ack" if nack is None else "nack", body, timeout)
-        failed = _failures(batch, answer)
+        fields = {} if nack is None else {name: value for name, value in nack._asdict().items() if value}
+        failed = await self.post_receipts("ack" if nack is None else "nack", batch, fields, timeout)
         late = [lease for lease, error in failed.items() if error.reason in LEASE_IS_GONE]
         if late:
             log.warning("%s: %d leases ended before their results arrived: %s", self.name, len(late), late[0].entry_id)
@@ -384,10 +418,9 @@ class Member(Subscriber):
 
     async def extend(self, batch: list[Lease], length: float) -> None:
         """Makes one call. The next renew retries the leases that failed."""
-        sent = time.monotonic()
+        sent = monotonic()
         try:
-            body = {"receipts": [lease.receipt for lease in batch], "lease": f"{length:.3f}s"}
-            failed = _failures(batch, await self.post("extend", body, renewal_timeout(length)))
+            failed = await self.post_receipts("extend", batch, {"lease": f"{length:.3f}s"}, renewal_timeout(length))
         except SealaneError as error:
             if error.code in FINAL:
                 with self.lock:
@@ -402,12 +435,23 @@ class Member(Subscriber):
                 elif failed[lease].reason in LEASE_IS_GONE:
                     lease.lose()
                 else:
-                    lease.due = time.monotonic() + min(length / 10, LONGEST_PAUSE)
+                    lease.due = monotonic() + min(length / 10, LONGEST_PAUSE)
 
-
-def _failures(batch: list[Lease], answer: Any) -> dict[Lease, SealaneError]:
-    """A response of 200 says nothing about a receipt: each has its own result."""
-    results = answer.get("results", ())
-    if len(results) != len(batch):
-        raise SealaneError("the response does not have one result for each receipt")
-    return {lease: errors.from_status(r.get("error")) for lease, r in zip(batch, results, strict=True) if not r["ok"]}
+    async def post_receipts(
+        self, verb: str, batch: list[Lease], fields: dict[str, Any], timeout: float
+    ) -> dict[Lease, SealaneError]:
+        """Returns the failures. A response of 200 says nothing about a receipt: each has its own result."""
+        body = {"receipts": [lease.receipt for lease in batch], **fields}
+        try:
+            answer = await self.post(verb, body, timeout, for_receipts(len(batch)))
+        except SealaneError as error:
+            if error.proxy_status != 413 or len(batch) == 1:
+                raise
+            half = len(batch) // 2
+            failed = await self.post_receipts(verb, batch[:half], fields, timeout)
+            return failed | await self.post_receipts(verb, batch[half:], fields, timeout)
+        results = zip(batch, answer["results"], strict=True)
+        failed = {lease: errors.from_status(result["error"]) for lease, result in results if not result["ok"]}
+        if failed:
+            self.hooks.report(next(iter(failed.values())), None)
+        return failed

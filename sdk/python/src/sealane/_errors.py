@@ -34,14 +34,16 @@ class SealaneError(Exception):
     code: int = UNKNOWN
     """The gRPC code."""
     reason: str = ""
-    """Stable, for example STREAM_NOT_FOUND. Empty if no node answered."""
+    """Stable, for example Reason.STREAM_NOT_FOUND. Empty if no node answered."""
+    proxy_status: int = 0
+    """The HTTP status, if a proxy answered in place of a node."""
     field: str = ""
     """The field that caused the error, if one did."""
     violations: tuple[Violation, ...] = ()
     retry_after: float = 0.0
     """Seconds that the node asks the caller to wait."""
     no_effect: bool = False
-    """The call was never sent, or the node said that it accepted nothing."""
+    """The call was never sent, or a node or a proxy refused it before it had any effect."""
 
     def __init__(self, message: str, code: int = UNKNOWN, reason: str = "") -> None:
         super().__init__(message)
@@ -94,7 +96,7 @@ def from_status(status: Any) -> SealaneError:
 
 
 def better(earlier: SealaneError | None, now: SealaneError) -> SealaneError:
-    """Returns the more informative error: a node's own is preferred to a later timeout or lost connection."""
-    if earlier is not None and not now.reason and (earlier.reason or now.no_effect):
-        return earlier
-    return now
+    """Returns the more informative error: a response is preferred to a later timeout or lost connection."""
+    if earlier is None or now.reason or now.proxy_status:
+        return now
+    return earlier if earlier.reason or earlier.proxy_status or now.no_effect else now

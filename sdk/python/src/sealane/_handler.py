@@ -2,7 +2,7 @@
 
 import json
 from binascii import a2b_base64
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any
 
 from ._errors import SealaneError
@@ -27,7 +27,8 @@ class Delivery:
         self.attempt: int = fields["attempt"]
         self.redelivered: bool = fields["redelivered"]
         self.lease_ended = False
-        """Becomes True once the lease or the ownership is known to be lost: another consumer may have the entry."""
+        """Becomes True once the handler should end, because another consumer may have the entry: the lease or the
+        ownership is lost, or handler_timeout or stop_timeout has passed."""
         self._published_at: str = fields["published_at"]
 
     @property
@@ -51,9 +52,14 @@ class Skip(Exception):
 
 
 class RetryAfter(Exception):
-    """Under consume, the retry waits for so many seconds, at most 30 days. Needs apply version 9."""
+    """Under consume, the retry waits for so many seconds, at most 30 days. Needs apply version 9.
 
-    def __init__(self, seconds: float, message: str = "") -> None:
+    It also takes a timedelta, and the text of a Retry-After header. With anything else the usual delay applies.
+    """
+
+    seconds: float | timedelta | str | None = None
+
+    def __init__(self, seconds: float | timedelta | str | None, message: str = "") -> None:
         super().__init__(message)
         self.seconds = seconds
 
@@ -64,9 +70,15 @@ class NotHandled(Exception):
     Without a delay in seconds it can be read again at once, so stop consuming too.
     """
 
-    def __init__(self, delay: float | None = None) -> None:
+    delay: float | timedelta | str | None = None
+
+    def __init__(self, delay: float | timedelta | str | None = None) -> None:
         super().__init__("the entry was not handled")
         self.delay = delay
+
+
+class HandlerTimeout(TimeoutError):
+    """The error of a handler that has run for longer than handler_timeout."""
 
 
 class HandlerError(SealaneError):

@@ -6,26 +6,33 @@ run_blocking can run the same coroutines to their end without an event loop.
 
 import asyncio
 import contextvars
+import socket
 import threading
 import time
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Callable, Coroutine
+from contextlib import suppress
 from typing import Any, Protocol, TypeVar, cast
 
 import httpx
 
-from ._pools import Pools, Slots
+from ._connections import Connections, Slots
 
 T = TypeVar("T")
 SIGNAL_POLL = 0.25  # seconds
 
 
 class Semaphore(Protocol):
-    def acquire(self) -> Awaitable[object]: ...
-    def release(self) -> None: ...
+    """Any thread may release it. With a timeout, acquire may return without having acquired it."""
+
+    async def acquire(self, timeout: float | None = None) -> None: ...
+    def release(self, count: int = 1) -> None: ...
 
 
 class Runtime(Protocol):
+    connections: Connections
+
     async def send(self, request: httpx.Request) -> httpx.Response: ...
+    async def disconnect(self, stream: Any) -> None: ...
     async def sleep(self, seconds: float) -> None: ...
     def spawn(self, work: Coroutine[Any, Any, None]) -> None: ...
     def semaphore(self) -> Semaphore: ...
@@ -45,24 +52,58 @@ class _ThreadSemaphore:
     def __init__(self) -> None:
         self._semaphore = threading.Semaphore(0)
 
-    async def acquire(self) -> object:
+    async def acquire(self, timeout: float | None = None) -> None:
+        if timeout is not None:
+            self._semaphore.acquire(timeout=timeout)
+            return
         # Python handles signals in the main thread, once it runs. A signal that comes just before a wait, or to
         # another thread, does not end that wait.
         timeout = SIGNAL_POLL if threading.current_thread() is threading.main_thread() else None
         while not self._semaphore.acquire(timeout=timeout):
             pass
-        return True
 
-    def release(self) -> None:
-        self._semaphore.release()
+    def release(self, count: int = 1) -> None:
+        self._semaphore.release(count)
+
+
+class _LoopSemaphore:
+    def __init__(self) -> None:
+        self._loop = asyncio.get_running_loop()
+        self._semaphore = asyncio.Semaphore(0)
+
+    async def acquire(self, timeout: float | None = None) -> None:
+        if timeout is None:
+            await self._semaphore.acquire()
+            return
+        with suppress(TimeoutError):
+            async with asyncio.timeout(timeout):
+                await self._semaphore.acquire()
+
+    def release(self, count: int = 1) -> None:
+        def release() -> None:
+            for _ in range(count):
+                self._semaphore.release()
+
+        call_on_loop(self._loop, release)
+
+
+def call_on_loop(loop: asyncio.AbstractEventLoop, callback: Callable[[], object]) -> None:
+    with suppress(RuntimeError):  # the loop has been closed, so nothing waits for the callback
+        loop.call_soon_threadsafe(callback)
 
 
 class Threads:
-    def __init__(self, http: httpx.Client) -> None:
-        self.http = http
+    def __init__(self, connections: Connections) -> None:
+        self.connections = connections
 
     async def send(self, request: httpx.Request) -> httpx.Response:
-        return self.http.send(request)
+        return self.connections.of_process().blocking.send(request)
+
+    async def disconnect(self, stream: Any) -> None:
+        # Another thread may have taken the connection from the pool already. close would free its descriptor under
+        # that thread, and the shutdown of an SSLSocket would let it write in clear.
+        with suppress(OSError):
+            socket.socket.shutdown(stream.get_extra_info("socket"), socket.SHUT_RDWR)
 
     async def sleep(self, seconds: float) -> None:
         time.sleep(seconds)  # noqa: ASYNC251
@@ -79,13 +120,16 @@ class Threads:
 
 
 class Tasks:
-    def __init__(self, pools: Pools) -> None:
-        self.pools = pools
+    def __init__(self, connections: Connections) -> None:
+        self.connections = connections
         self.tasks: set[asyncio.Task[None]] = set()  # the loop keeps only weak references
 
     async def send(self, request: httpx.Request) -> httpx.Response:
-        pool = await self.pools.current()
+        pool = await self.connections.of_loop()
         return await pool.http.send(request)
+
+    async def disconnect(self, stream: Any) -> None:
+        await stream.aclose()
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
@@ -96,8 +140,8 @@ class Tasks:
         task.add_done_callback(self.tasks.discard)
 
     def semaphore(self) -> Semaphore:
-        return asyncio.Semaphore(0)
+        return _LoopSemaphore()
 
     async def slots(self, waits: bool) -> Slots | None:
-        pool = await self.pools.current()
+        pool = await self.connections.of_loop()
         return pool.waiting_slots if waits else pool.slots

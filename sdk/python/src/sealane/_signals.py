@@ -1,4 +1,4 @@
-"""Turns the first SIGINT or SIGTERM into a clean stop."""
+"""Turns the first SIGINT or SIGTERM into a clean stop, and interrupts a handler in the main thread."""
 
 import os
 import signal
@@ -22,10 +22,13 @@ def stop_on_signal(stop: Callable[[], None]) -> Iterator[None]:
     """Only the main thread may use it."""
     outer = dict(_replaced)  # not empty if a handler itself consumes
     previous: dict[int, Any] = {}
+    pid = os.getpid()
 
-    def first(*_: object) -> None:
+    def first(number: int, _: object) -> None:
         stop()
         leave()  # a second signal has its usual effect
+        if os.getpid() != pid:  # the child of a fork that ran no hooks
+            signal.raise_signal(number)
 
     def leave() -> None:
         for number, handler in previous.items():
@@ -41,6 +44,22 @@ def stop_on_signal(stop: Callable[[], None]) -> Iterator[None]:
         yield
     finally:
         leave()
+
+
+@contextmanager
+def interruptible(check: Callable[[], None]) -> Iterator[Callable[[], None]]:
+    """Yields a function with which any thread has the main thread run check, even out of a blocking system call.
+
+    Only the main thread may use it. It takes SIGURG, which is ignored by default, unless the program handles that.
+    """
+    if not hasattr(signal, "SIGURG") or signal.getsignal(signal.SIGURG) != signal.SIG_DFL:
+        yield lambda: None
+        return
+    signal.signal(signal.SIGURG, lambda *_: check())
+    try:
+        yield lambda: os.kill(os.getpid(), signal.SIGURG)
+    finally:
+        signal.signal(signal.SIGURG, signal.SIG_DFL)
 
 
 def _before_fork() -> None:

@@ -1,24 +1,23 @@
-"""What consume and follow share: their options, and calls that outlast an outage."""
+"""What consume and follow share: their options, their deadlines, and calls that outlast an outage."""
 
-import asyncio
-import inspect
-import logging
+import dataclasses
 import math
 import os
 import secrets
 import socket
-import time
-from collections.abc import Awaitable, Callable, Mapping
-from typing import Any, Protocol, TypedDict, TypeVar
+from collections.abc import Awaitable, Callable, Coroutine, Mapping
+from typing import Any, Generic, Protocol, TypedDict, TypeVar
 
 from . import _errors as errors
+from ._clock import monotonic
 from ._errors import SealaneError
-from ._handler import Delivery, Skip
-from ._runtime import Tasks
+from ._handler import Delivery, HandlerTimeout, NotHandled
+from ._hooks import Health, Hooks, log
+from ._invoke import Call, Invoker
+from ._responses import Shape, has_list
+from ._runtime import Runtime, Threads
 from ._transport import Pace, Transport, fill_path
 from ._values import check_range, clipped, seconds
-
-log = logging.getLogger("sealane")
 
 T = TypeVar("T")
 
@@ -30,8 +29,10 @@ SHORTEST_BLOCK = 0.02
 SHORTEST_LEASE = 0.1
 TICK = 0.1  # how often the stop event is looked at
 WARN_EVERY = 10.0
-YIELD_EVERY = 0.01
-NO_GENERATOR = "a handler cannot be a generator or return one, because its body would never run"
+STOP_TIMEOUT = 25.0  # Kubernetes kills a pod 30 seconds after SIGTERM
+GIVE_BACK_TIME = 2.0  # the end of stop_timeout, which is kept for giving back what handlers have not finished
+LAST_HOOKS = 2.0  # how long the return waits for hooks
+IDLE_AFTER = 0.5  # until_idle ends with a read that has waited so long for nothing
 
 FINAL = errors.HOPELESS | {errors.INVALID_ARGUMENT, errors.NOT_FOUND, errors.FAILED_PRECONDITION, errors.OUT_OF_RANGE}
 
@@ -51,44 +52,156 @@ class Options(TypedDict, total=False):
     """Most entries of one read, 1 to 1,000. Default: the subscription's messages_per_tick."""
     limit: int
     """Stop after so many calls of the handler."""
+    until_idle: bool
+    """Stop once every result is stored and a read finds nothing."""
+    handler_timeout: float | None
+    """Seconds after which a handler is cancelled, and fails with HandlerTimeout. Default: none."""
+    stop_timeout: float
+    """Seconds from a stop to the return, also while a handler hangs or no node answers. Default: 25."""
+    on_error: Callable[[BaseException, Delivery | None], object]
+    """Is called for each handler that fails, and without a delivery for each failed call that the worker survives."""
+    on_health: Callable[[Health], object]
+    """Is called whenever the worker begins or ceases to reach the cluster."""
+
+
+class Overdue(Exception):
+    """The deadline of a stop has passed."""
+
+
+class Job(Generic[T]):
+    """Work in a thread or a task of its own, so that the wait for it can end at the deadline of a stop."""
+
+    def __init__(self, subscriber: "Subscriber", runtime: Runtime, work: Coroutine[Any, Any, T]) -> None:
+        self.subscriber = subscriber
+        self.ended = subscriber.host.semaphore()
+        self.done = False
+        self.error: BaseException | None = None
+        runtime.spawn(self._run(work))
+
+    async def _run(self, work: Coroutine[Any, Any, T]) -> None:
+        try:
+            self.value = await work
+        except BaseException as error:
+            self.error = error
+        self.done = True
+        self.ended.release()
+
+    async def result(self) -> T:
+        while not self.done:
+            if self.subscriber.overdue():
+                raise Overdue
+            await self.ended.acquire(min(TICK, self.subscriber.stop_by - monotonic()))
+        if self.error is not None:
+            raise self.error
+        return self.value
 
 
 class Subscriber:
+    """The base of both workers.
+
+    Handlers run on the host, which is the runtime of the caller. Every request is made in a daemon thread, under
+    asyncio too. So a handler that blocks the event loop delays no renewal, and a silent node delays no stop.
+    """
+
     kind: str
 
     def __init__(
         self, transport: Transport, name: str, handler: Callable[[Delivery], object], options: Options
     ) -> None:
-        if inspect.isgeneratorfunction(handler) or inspect.isasyncgenfunction(handler):
-            raise WrongHandler(NO_GENERATOR)
         check_range("batch_size", options.get("batch_size"), 1, MAX_BATCH)
         check_range("limit", options.get("limit"), 1, math.inf)
-        self.transport = transport
-        self.runtime = transport.runtime
-        self.on_loop = isinstance(self.runtime, Tasks)
+        self.handler_timeout = options.get("handler_timeout")
+        self.stop_timeout = STOP_TIMEOUT if options.get("stop_timeout") is None else options["stop_timeout"]
+        check_range("handler_timeout", self.handler_timeout, 0.001, math.inf)
+        check_range("stop_timeout", self.stop_timeout, 0.001, math.inf)
+        self.host = transport.runtime
+        self.runtime = Threads(self.host.connections)
+        self.transport = dataclasses.replace(transport, runtime=self.runtime)
+        self.invoker = Invoker(name, handler, self.host)
+        self.hooks = Hooks(name, options.get("on_error"), options.get("on_health"), self.invoker.loop)
         self.name = name
         self.path = fill_path("/v1/subscriptions/{name}", [name])
-        self.handler = handler
         host = clipped(socket.gethostname(), 127)
         self.consumer = options.get("consumer") or f"{name}-{host}-{os.getpid()}-{secrets.token_hex(4)}"
         self.batch = options.get("batch_size") or 0
         self.batch_may_grow = False
         self.remaining = options.get("limit") or math.inf
         self.stop_event = options.get("stop")
-        self.stopped = False
+        self.until_idle = options.get("until_idle", False)
+        self.stopped = False  # no further handler begins
+        self.stop_by = math.inf  # stays so if only the limit or until_idle ends the run
+        self.running: dict[Call, Any] = {}  # whoever removes a call, which is atomic, decides its result
         self.signal_unreported = False
         self.definition: Any = {}
         self.lease = SHORTEST_LEASE
         self.warned = -math.inf
-        self.yielded = time.monotonic()
 
-    async def run(self) -> None:
+    async def run(self, apart: bool) -> None:
+        """With apart, even a handler that cannot be interrupted does not delay the return beyond the deadline."""
+        self.stopping()  # a wrong stop option raises here, before anything is leased
+        try:
+            await (Job(self, self.host, self.serve()).result() if apart else self.serve())
+        except Overdue:
+            self.conclude()
+        finally:
+            end = min(self.stop_by, monotonic() + LAST_HOOKS)
+            self.stop(0)
+            while self.hooks.busy() and monotonic() < end:
+                await self.host.sleep(0.01)
+
+    async def serve(self) -> None:
         raise NotImplementedError
 
+    def conclude(self) -> None:
+        """Raises if the run has failed, or has left the results of handlers unconfirmed."""
+        raise NotImplementedError
+
+    def abandon(self, call: Call, held: Any, cause: BaseException) -> None:
+        """Settles the entry of a handler that has not returned in time. held is what was passed to handle."""
+        raise NotImplementedError
+
+    def stop(self, within: float = math.inf) -> None:
+        self.stop_by = min(self.stop_by, monotonic() + min(within, self.stop_timeout))
+        self.stopped = True
+
     def stopping(self) -> bool:
-        if not self.stopped and self.stop_event is not None and self.stop_event.is_set():
-            self.stopped = True
+        if self.stop_event is not None and self.stop_by == math.inf and self.stop_event.is_set():
+            self.stop()
         return self.stopped
+
+    def overdue(self) -> bool:
+        return self.stopping() and monotonic() >= self.stop_by
+
+    async def in_thread(self, work: Coroutine[Any, Any, T]) -> T:
+        """Is how the host calls the methods that make requests or pause."""
+        return await Job(self, self.runtime, work).result()
+
+    async def handle(self, call: Call, held: object) -> BaseException | None:
+        """Runs the handler and returns its exception. That does not count if call.abandoned is set."""
+        self.running[call] = held
+        try:
+            return await self.invoker.invoke(call)
+        finally:
+            call.abandoned = self.running.pop(call, None) is None
+
+    def abandon_late_handlers(self) -> None:
+        now = monotonic()
+        ending = self.stopping() and now >= self.stop_by - min(GIVE_BACK_TIME, self.stop_timeout / 2)
+        for call in self.running.copy():
+            if ending:
+                cause: BaseException = NotHandled()
+            elif self.handler_timeout is not None and now - call.begun >= self.handler_timeout:
+                cause = HandlerTimeout(f"the handler ran for longer than handler_timeout, {self.handler_timeout} s")
+            else:
+                continue
+            call.cause = cause  # first, so that it is there for a handler that returns just now
+            if (held := self.running.pop(call, None)) is None:
+                continue
+            if ending:
+                log.warning("%s: stopping without the handler of entry %s", self.name, call.delivery.entry_id)
+            call.delivery.lease_ended = True
+            self.invoker.interrupt(call)
+            self.abandon(call, held, cause)
 
     def report_signal(self, running: int) -> None:
         """Says once why a signal has not ended the program. Logging is not safe in the signal's handler itself."""
@@ -98,8 +211,12 @@ class Subscriber:
 
     async def load(self) -> bool:
         """Reads the subscription and takes the defaults from it. Returns False if the stop came first."""
+
+        async def get(timeout: float) -> Any:
+            return await self.request("GET", self.path, None, timeout, lambda answer: answer["type"])
+
         try:
-            answer = await self.retry(lambda t: self.transport.once("GET", self.path, None, t), self.stopping)
+            answer = await self.in_thread(self.retry(get, self.stopping))
         except SealaneError as error:
             if error.code in FINAL:
                 raise
@@ -118,8 +235,19 @@ class Subscriber:
                 f"subscription {self.name} has type {kind}; consume reads type stream, and follow type event_store"
             )
 
-    async def post(self, verb: str, body: Mapping[str, object], timeout: float) -> Any:
-        return await self.transport.once("POST", f"{self.path}:{verb}", body, timeout)
+    async def post(self, verb: str, body: Mapping[str, object], timeout: float, fits: Shape | None = None) -> Any:
+        return await self.request("POST", f"{self.path}:{verb}", body, timeout, fits)
+
+    async def request(self, method: str, path: str, body: object, timeout: float, fits: Shape | None) -> Any:
+        begun = monotonic()
+        try:
+            answer = await self.transport.once(method, path, body, timeout, fits)
+        except SealaneError as error:
+            if error.code not in FINAL and not self.overdue():
+                self.hooks.call_failed(error, begun)
+            raise
+        self.hooks.call_succeeded()
+        return answer
 
     async def retry(self, call: Callable[[float], Awaitable[T]], give_up: Callable[[], bool]) -> T:
         """Repeats a call, which takes its timeout, until it succeeds, fails for good or give_up says so."""
@@ -130,17 +258,17 @@ class Subscriber:
             except SealaneError as error:
                 if error.code in FINAL:
                     raise
-                if pace.tries > 0 and time.monotonic() - self.warned >= WARN_EVERY:
-                    self.warned = time.monotonic()
+                if pace.tries > 0 and monotonic() - self.warned >= WARN_EVERY:
+                    self.warned = monotonic()
                     log.warning("%s: call failed; trying again: %s", self.name, error)
                 if not await self.pause(pace.pause(error), give_up):
                     raise
 
     async def pause(self, duration: float, give_up: Callable[[], bool]) -> bool:
         """Returns False if give_up said so before the time had passed."""
-        end = time.monotonic() + duration
+        end = monotonic() + duration
         while not give_up():
-            left = end - time.monotonic()
+            left = end - monotonic()
             if left <= 0:
                 return True
             await self.runtime.sleep(min(left, TICK))
@@ -154,8 +282,9 @@ class Subscriber:
         async def once(timeout: float) -> Any:
             request_id = secrets.token_hex(16)
             body = {**request, "consumer": self.consumer, "timeout_ms": int(block * 1000)}
+            body |= {"request_id": request_id, "lost": lost}
             try:
-                answer = await self.post("read", body | {"request_id": request_id, "lost": lost}, timeout + block)
+                answer = await self.post("read", body, timeout + block, has_list("deliveries"))
             except SealaneError as error:
                 if not error.no_effect:
                     lost.append(request_id)
@@ -167,45 +296,17 @@ class Subscriber:
 
         return await self.retry(once, give_up)
 
-    async def pause_if_early(self, begun: float) -> None:
-        """Prevents a busy loop against a node that answers with nothing at once, as a stopping one does."""
-        await self.pause(begun + SHORTEST_BLOCK - time.monotonic(), self.stopping)
+    def block_for(self, configured: float | None) -> float:
+        return IDLE_AFTER if self.until_idle else min(max(configured or LONGEST_BLOCK, SHORTEST_BLOCK), LONGEST_BLOCK)
 
-    async def handle(self, delivery: Delivery) -> BaseException | None:
-        """Runs the handler and returns its exception. None means that the entry needs nothing more."""
-        if self.on_loop and time.monotonic() - self.yielded > YIELD_EVERY:
-            await asyncio.sleep(0)  # handlers that never await must leave time for renewals
-            self.yielded = time.monotonic()
-        try:
-            result = self.handler(delivery)
-            if result is not None and inspect.isawaitable(result):
-                if not self.on_loop:
-                    if inspect.iscoroutine(result):
-                        result.close()
-                    return WrongHandler("an async handler needs AsyncClient")
-                result = await result
-                while inspect.iscoroutine(result):  # the handler returned a call that it did not await
-                    result = await result
-            if inspect.isgenerator(result) or inspect.isasyncgen(result):
-                return WrongHandler(NO_GENERATOR)
-        except Skip as skip:
-            log.warning("%s: entry %s skipped: %s", self.name, delivery.entry_id, skip)
-        except asyncio.CancelledError as error:
-            task = asyncio.current_task() if self.on_loop else None
-            if task is not None and task.cancelling():
-                raise
-            return RuntimeError(f"something that the handler awaited was cancelled: {error!r}")
-        except BaseException as error:
-            return error
-        return None
+    def found_idle(self, begun: float) -> bool:
+        """Whether an empty read ends until_idle. One that returned early, as at a stopping node, proves nothing."""
+        return self.until_idle and monotonic() - begun >= 0.9 * min(IDLE_AFTER, self.lease / 2)
 
 
-class WrongHandler(TypeError):
-    """The handler cannot be run at all."""
-
-
-def block_for(configured: float | None) -> float:
-    return min(max(configured or LONGEST_BLOCK, SHORTEST_BLOCK), LONGEST_BLOCK)
+async def pause_if_early(runtime: Runtime, begun: float) -> None:
+    """Prevents a busy loop against a node that answers with nothing at once, as a stopping one does."""
+    await runtime.sleep(max(begun + SHORTEST_BLOCK - monotonic(), 0))
 
 
 def renewal_timeout(lease: float) -> float:

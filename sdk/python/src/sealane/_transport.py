@@ -1,10 +1,9 @@
 """Calls: the choice of a node, retries, and the namespace header."""
 
-import json
 import math
+import os
 import random
 import re
-import time
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field
@@ -15,25 +14,24 @@ from urllib.parse import quote, urlencode
 import httpx
 
 from . import _errors as errors
+from . import _proxies
+from ._clock import ServerClock, monotonic
 from ._errors import SealaneError
+from ._responses import CALL_ID, Mismatch, Shape, decode, for_receipts, has_list
 from ._runtime import Runtime
 from ._values import new_key, respelled, timestamp, to_json
 
 FIRST_PAUSE = 0.05
 LONGEST_PAUSE = 2.0
 NAMESPACE_HEADER_VERSION = 9
+LATELY = 1.0  # for so many seconds after its last answer, a node is taken to be running
 
 # These refusals prove that a call had no effect, so that any call may be repeated.
 CHANGED_NOTHING = frozenset({"NO_LEADER", "LEADERSHIP_TRANSFER", "QUEUE_FULL", "NODE_STOPPING", "LEADER_UNREACHABLE"})
 
-# For responses that are not a node's, such as a proxy's.
-CODE_OF_STATUS = {
-    401: errors.UNAUTHENTICATED,
-    403: errors.PERMISSION_DENIED,
-    404: errors.UNIMPLEMENTED,
-    413: errors.INVALID_ARGUMENT,
-    **dict.fromkeys((408, 429, 502, 503, 504), errors.UNAVAILABLE),
-}
+NEVER_SENT = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout, httpx.ProxyError)
+
+_random = random.SystemRandom()  # has no state that the children of a fork would share
 
 
 @dataclass(frozen=True)
@@ -53,6 +51,10 @@ class Nodes:
     current: int = 0
     apply_version: int = 0  # the cluster's, as last reported; every node supports at least this
     windows: dict[tuple[str, str, str], float] = field(default_factory=dict)  # idempotency windows that are short
+    answered: dict[str, float] = field(default_factory=dict)  # by URL: when the node last answered
+    max_batch_bytes: float = math.inf  # half of the smallest batch that a proxy found too large
+    clock: ServerClock = field(default_factory=ServerClock)
+    date: str = ""  # the Date header of the last answer, which is all that older nodes say about their time
 
 
 class Pace:
@@ -60,7 +62,7 @@ class Pace:
 
     def __init__(self, transport: "Transport", timeout: float) -> None:
         self.transport = transport
-        self.deadline = time.monotonic() + timeout
+        self.deadline = monotonic() + timeout
         self.last_try = self.deadline - min(timeout / 4, 0.5)  # a try that is cut off at once would only add doubt
         self.tries = 0
         self.patience = timeout  # how much longer the call may wait for slots
@@ -71,13 +73,13 @@ class Pace:
         Consume and follow bound their own requests, and take no slot: no burst may delay an ack or a renewal.
         """
         slots = await self.transport.runtime.slots(waits)
-        begun = time.monotonic()
+        begun = monotonic()
         if slots and not await slots.take(self.tries > 0, self.patience):
             self.last_try = -math.inf
             error = SealaneError("the time ran out behind other calls of this client", errors.DEADLINE_EXCEEDED)
             error.no_effect = True
             raise error
-        waited = time.monotonic() - begun
+        waited = monotonic() - begun
         self.patience -= waited
         self.deadline += waited
         self.last_try += waited
@@ -87,7 +89,7 @@ class Pace:
         return held
 
     def left(self) -> float:
-        return max(self.deadline - time.monotonic(), 0.001)
+        return max(self.deadline - monotonic(), 0.001)
 
     def try_timeout(self) -> float:
         """Doubles with each try, so that a slow cluster eventually gets enough time to answer."""
@@ -99,12 +101,12 @@ class Pace:
         if self.tries == 1 and len(self.transport.nodes.urls) > 1 and not busy:
             return 0
         longest = min(FIRST_PAUSE * (1 << min(self.tries - 1, 10)), LONGEST_PAUSE)
-        return max(random.uniform(longest / 2, longest), error.retry_after)
+        return max(_random.uniform(longest / 2, longest), error.retry_after)
 
     async def again(self, error: SealaneError) -> bool:
         """Waits before the next try. Returns False if no time is left for one."""
         pause = self.pause(error)
-        if time.monotonic() + pause >= self.last_try:
+        if monotonic() + pause >= self.last_try:
             return False
         await self.transport.runtime.sleep(pause)
         return True
@@ -127,6 +129,12 @@ def query_string(fields: Mapping[str, object]) -> str:
     return f"?{query}" if query else ""
 
 
+def _shape(route: Route, fields: Mapping[str, Any]) -> Shape | None:
+    if route.path.endswith((":ack", ":nack", ":extend")):
+        return for_receipts(len(fields.get("receipts") or ()))
+    return has_list("deliveries") if route.path.endswith(":read") else None
+
+
 @dataclass(frozen=True)
 class Transport:
     runtime: Runtime
@@ -137,47 +145,79 @@ class Transport:
     try_timeout: float
 
     async def call(
-        self, route: Route, variables: Sequence[str], fields: Mapping[str, object], definition: object = None
+        self,
+        route: Route,
+        variables: Sequence[str],
+        fields: Mapping[str, Any],
+        definition: object = None,
+        fits: Shape | None = None,
     ) -> Any:
         """Makes a call, and repeats it on other nodes as far as that is safe."""
         fields = respelled(fields)
         if route.generate_id and not fields.get(route.id_field):
             fields = {**fields, route.id_field: new_key()}
         idempotent = route.idempotent or bool(fields.get(route.id_field))
-        waits = any(fields.get(name) for name in ("wait", "position", "positions"))
+        waits = route.path.endswith(":read") or any(fields.get(name) for name in ("wait", "position", "positions"))
+        fits = fits or _shape(route, fields)
         path = fill_path(route.path, variables)
         if route.method == "POST":
             definition = fields
         else:
             path += query_string(fields)
-        pace = Pace(self, self.timeout)
+        pace = Pace(self, self.timeout + float(fields.get("timeout_ms") or 0) / 1000)
         last = None
+        in_doubt = False
         while True:
             try:
                 with await pace.turn(waits):
-                    timeout = pace.try_timeout() if idempotent and not waits else pace.left()
-                    return await self.once(route.method, path, definition, timeout)
+                    index = self.nodes.current
+                    if idempotent and not waits:
+                        return await self.once(route.method, path, definition, pace.try_timeout(), fits)
+                    await self._probe(index, pace.try_timeout())
+                    return await self.once(route.method, path, definition, pace.left(), fits, index)
             except SealaneError as error:
-                harmless = idempotent or error.no_effect or error.reason in CHANGED_NOTHING
-                if not harmless or error.code not in errors.TRANSIENT:
+                harmless = error.no_effect or error.reason in CHANGED_NOTHING
+                in_doubt = in_doubt or not harmless
+                last = errors.better(last, error) if error.code in errors.TRANSIENT else error
+                last.no_effect = last.no_effect and not in_doubt  # a refusal covers only its own try
+                if error.code not in errors.TRANSIENT or not (idempotent or harmless):
                     raise
-                last = errors.better(last, error)
             if not await pace.again(last):
                 raise last
 
-    async def once(self, method: str, path: str, body: object, timeout: float) -> Any:
-        """Makes one try. After a transient error, the next one goes to another node."""
-        index = self.nodes.current
+    async def _probe(self, index: int, timeout: float) -> None:
+        """Checks that a node answers, before a try that gets all the time of its call.
+
+        The kernel accepts connections for a stopped process, so nothing else shows that another node should be asked.
+        """
+        url = self.nodes.urls[index]
+        if len(self.nodes.urls) == 1 or monotonic() - self.nodes.answered.get(url, -math.inf) < LATELY:
+            return
+        try:
+            await self._exchange("GET", url, "/v1/caller", self.headers, None, timeout, None)
+        except SealaneError as error:
+            if error.code in errors.TRANSIENT:  # any other error is an answer too
+                self.leave(index)
+                error.no_effect = True
+                raise
+
+    async def once(
+        self, method: str, path: str, body: object, timeout: float, fits: Shape | None, index: int | None = None
+    ) -> Any:
+        """Makes one try, by default at the current node. After a transient error, the next one goes to another."""
+        index = self.nodes.current if index is None else index
         url = self.nodes.urls[index]
         try:
             headers = self.headers
             if self.namespace:
                 await self._check_namespace_header(url, timeout)
                 headers = {**headers, "Sealane-Namespace": self.namespace}
-            return await self._exchange(method, url + path, headers, body, timeout)
+            return await self._exchange(method, url, path, headers, body, timeout, fits)
         except SealaneError as error:
             if error.code in errors.TRANSIENT or error.code == errors.UNKNOWN:
                 self.leave(index)
+            if error.reason == "NO_SUCH_PATH" and url.endswith("/v1"):
+                error.message += "; give the client the address without /v1"
             raise
 
     def leave(self, index: int) -> None:
@@ -191,7 +231,7 @@ class Transport:
         if self.nodes.apply_version >= NAMESPACE_HEADER_VERSION:
             return
         try:
-            answer = await self._exchange("GET", url + "/v1/cluster", self.headers, None, timeout)
+            answer = await self._exchange("GET", url, "/v1/cluster", self.headers, None, timeout, None)
             self.nodes.apply_version = answer.get("apply_version", 0)
             if self.nodes.apply_version < NAMESPACE_HEADER_VERSION:
                 text = f"naming a namespace needs apply version {NAMESPACE_HEADER_VERSION}; nothing was sent"
@@ -200,41 +240,52 @@ class Transport:
             error.no_effect = True
             raise
 
-    async def _exchange(self, method: str, url: str, headers: Mapping[str, str], body: object, timeout: float) -> Any:
+    async def _exchange(
+        self,
+        method: str,
+        url: str,
+        path: str,
+        headers: Mapping[str, str],
+        body: object,
+        timeout: float,
+        fits: Shape | None,
+    ) -> Any:
         content = None if body is None else to_json(body).encode()
+        call_id = os.urandom(12).hex()
+        headers = {**headers, CALL_ID: call_id}
         limits = {"timeout": httpx.Timeout(timeout).as_dict()}
-        request = httpx.Request(method, url, headers=headers, content=content, extensions=limits)
+        request = httpx.Request(method, url + path, headers=headers, content=content, extensions=limits)
         try:
             response = await self.runtime.send(request)
         except (httpx.RequestError, OSError) as cause:  # httpx passes some errors of TLS on as they are
             code = errors.DEADLINE_EXCEEDED if isinstance(cause, httpx.TimeoutException) else errors.UNAVAILABLE
-            error = SealaneError(f"{request.url.netloc.decode()}: {str(cause) or type(cause).__name__}", code)
-            error.no_effect = isinstance(cause, (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout))
+            error = SealaneError(f"{self._describe(url)}: {str(cause) or type(cause).__name__}", code)
+            error.no_effect = isinstance(cause, NEVER_SENT)
             raise error from cause
-        if response.status_code == 400 and response.content.startswith(b"Client sent an HTTP request to an HTTPS"):
-            text = f"{request.url.netloc.decode()} uses TLS, so its address must begin with https://"
-            error = SealaneError(text, errors.INVALID_ARGUMENT)
-            error.no_effect = True
-            raise error
         try:
-            answer = json.loads(response.content)
-            if response.status_code == 200 and isinstance(answer, dict):
-                return answer
-            error = errors.from_status(answer)
-        except (ValueError, LookupError, TypeError):
-            text = f"HTTP {response.status_code}, not from a node's REST port: {response.content[:200]!r}"
-            error = SealaneError(text, CODE_OF_STATUS.get(response.status_code, errors.UNKNOWN))
-        if error.reason == "NO_SUCH_PATH":
-            error.no_effect = True
-            if "/v1/v1/" in url:
-                error.message += "; give the client the address without /v1"
-        raise error
+            answer = decode(response, call_id, fits)
+        except Mismatch as mismatch:
+            if stream := response.extensions.get("network_stream"):
+                await self.runtime.disconnect(stream)
+            raise SealaneError(f"{self._describe(url)}: {mismatch}", errors.UNAVAILABLE) from None
+        except SealaneError as error:
+            if error.proxy_status:
+                error.message = f"{self._describe(url)}: {error.message}"
+            raise
+        self.nodes.answered[url] = monotonic()
+        self.nodes.date = response.headers.get("Date", "")
+        return answer
+
+    def _describe(self, url: str) -> str:
+        proxy = self.runtime.connections.proxies.get(_proxies.origin(url))
+        node = url.split("/")[2]
+        return f"{node} through {_proxies.describe(proxy)}" if proxy else node
 
     async def page(
         self, route: Route, variables: Sequence[str], fields: Mapping[str, object], items: str
     ) -> tuple[list[Any], Mapping[str, object] | None]:
         """Returns the rows of one page, and the fields that ask for the next, if there is one."""
-        page = await self.call(route, variables, fields)
+        page = await self.call(route, variables, fields, fits=has_list(items))
         if any(read["status"] == "PENDING" for read in page.get("reads", ())):
             raise SealaneError("the node has not reached the position yet", errors.DEADLINE_EXCEEDED, "PENDING")
         if "next_page_token" not in page and page[items]:  # entries, before apply version 9

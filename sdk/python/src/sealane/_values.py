@@ -1,11 +1,19 @@
 """How Python's values are written in requests."""
 
+import dataclasses
+import datetime as dt
 import json
+import math
 import os
 import time
 from collections.abc import Mapping
+from contextlib import suppress
 from datetime import UTC, datetime
+from decimal import Decimal
+from email.utils import parsedate_to_datetime
+from enum import Enum
 from typing import Any
+from uuid import UUID
 
 # The fields that the client fills in. A node reads both spellings of a name, and would find these twice.
 OWN_FIELDS = {
@@ -44,10 +52,25 @@ def _plain(value: object) -> object:
         return timestamp(value)
     if isinstance(value, Mapping):
         return dict(value)
+    if isinstance(value, UUID | Decimal):
+        return str(value)  # as a number, most readers would round a Decimal
+    if isinstance(value, Enum):
+        return value.value
     raise TypeError(f"a value of type {type(value).__name__} cannot be written as JSON")
 
 
+def _plain_in_payload(value: object) -> object:
+    if isinstance(value, datetime) and value.utcoffset() is not None:
+        return timestamp(value)
+    if isinstance(value, dt.date | dt.time):
+        return value.isoformat()
+    if dataclasses.is_dataclass(value) and not isinstance(value, type):
+        return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
+    return _plain(value)
+
+
 to_json = json.JSONEncoder(separators=(",", ":"), allow_nan=False, default=_plain).encode
+_payload_to_json = json.JSONEncoder(separators=(",", ":"), allow_nan=False, default=_plain_in_payload).encode
 
 
 def encode_payload(payload: object, content_type: str | None) -> tuple[bytes, str]:
@@ -58,12 +81,24 @@ def encode_payload(payload: object, content_type: str | None) -> tuple[bytes, st
         return bytes(payload), content_type or ""
     if isinstance(payload, str):
         return payload.encode(), content_type or ""
-    return to_json(payload).encode(), content_type or "application/json"
+    return _payload_to_json(payload).encode(), content_type or "application/json"
 
 
 def seconds(duration: str | None) -> float:
     """Reads a duration of a response, such as 1.500s."""
     return float(duration.removesuffix("s")) if duration else 0.0
+
+
+def wait_seconds(value: Any) -> float | None:
+    """Reads a number, a timedelta, or the text of a Retry-After header. Returns None for anything else."""
+    if isinstance(value, dt.timedelta):
+        value = value.total_seconds()
+    with suppress(Exception):  # __float__ may be the caller's
+        number = float(value)
+        return None if math.isnan(number) else max(number, 0.0)
+    with suppress(Exception):
+        return max(parsedate_to_datetime(value).timestamp() - time.time(), 0.0)
+    return None
 
 
 def clipped(text: str, size: int) -> str:
@@ -72,5 +107,9 @@ def clipped(text: str, size: int) -> str:
 
 
 def check_range(name: str, value: float | None, low: float, high: float) -> None:
-    if value is not None and not low <= value <= high:
+    if value is None:
+        return
+    if not isinstance(value, int | float):
+        raise TypeError(f"{name} is {value!r}, want a number")
+    if not low <= value <= high:
         raise ValueError(f"{name} is {value}, want {low} to {high}")

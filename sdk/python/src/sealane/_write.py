@@ -1,20 +1,26 @@
 """Submits and publishes: their retries, and the three answers."""
 
+import math
 import re
 from binascii import b2a_base64
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
+from datetime import datetime
+from email.utils import parsedate_to_datetime
 from typing import Any, Generic, TypeVar
 
 from . import _errors as errors
 from ._errors import MaybeAccepted, NotAccepted, SealaneError
+from ._responses import one_result_each
+from ._tracing import trace_fields, traced
 from ._transport import Pace, Transport
-from ._values import encode_payload, new_key, respelled, timestamp
+from ._values import encode_payload, new_key, respelled, timestamp, to_json
 
 SUBMIT_BY = 300.0  # leaves room for clocks that differ between client and node
 MAX_ITEMS = 1000
 MAX_BYTES = 4 << 20
+MAX_MOVES = 3  # of the submit_by of one item, so that nodes whose clocks disagree cause no endless loop
 
 # A shard decides these refusals after it has looked up the key, so they also settle earlier tries with that key. Every
 # other refusal concerns only its own try.
@@ -63,6 +69,7 @@ class Kind(Generic[A]):
     items: str
     target: str
     success: str
+    id_field: str
     answer: Callable[[Any, str], A]
 
 
@@ -70,12 +77,14 @@ SUBMIT: Kind[Accepted] = Kind(
     "messages",
     "destination",
     "submitted",
+    "message_id",
     lambda r, key: Accepted(r["message_id"], r["generation"], r["position"], r["deduplicated"], key),
 )
 PUBLISH: Kind[Published] = Kind(
     "entries",
     "stream",
     "published",
+    "entry_id",
     lambda r, key: Published(r["entry_id"], r.get("event_id", ""), r["position"], r["deduplicated"], key),
 )
 
@@ -83,7 +92,7 @@ PUBLISH: Kind[Published] = Kind(
 class Item:
     """One message, and what its tries have shown so far."""
 
-    __slots__ = ("chosen", "last", "maybe", "request", "response")
+    __slots__ = ("chosen", "last", "maybe", "moves", "request", "response")
 
     def __init__(self, fields: Mapping[str, Any]) -> None:
         self.request = request = respelled(fields)
@@ -94,6 +103,7 @@ class Item:
             if isinstance(request.get(name), datetime):
                 request[name] = timestamp(request[name])
         self.chosen = not request.get("submit_by")  # submit_by is the client's choice
+        self.moves = 0
         self.maybe = False  # a try ended without a verdict, and nothing has settled it since
         self.last: SealaneError | None = None
         self.response: object = None
@@ -135,8 +145,27 @@ def _chunks(items: list[Item]) -> Iterator[list[Item]]:
         yield chunk
 
 
-def _from_now(seconds: float) -> str:
-    return timestamp(datetime.now(UTC) + timedelta(seconds=seconds))
+def _split(items: list[Item], max_bytes: float) -> list[list[Item]]:
+    """Splits a chunk for a proxy with a limit. It encodes every item, which is too slow to do without need."""
+    if max_bytes == math.inf:
+        return [items]
+    parts: list[list[Item]] = []
+    size = math.inf
+    for item in items:
+        more = len(to_json(item.request))
+        size += more
+        if size > max_bytes:
+            parts.append([])
+            size = more
+        parts[-1].append(item)
+    return parts
+
+
+def _window(refusal: SealaneError) -> float:
+    """Reads the idempotency window that a refusal names, such as 1h30m0s. Returns infinity without one."""
+    units = {"h": 3600, "m": 60, "s": 1}
+    parts = re.findall(r"(\d+(?:\.\d+)?)([hms])", refusal.metadata.get("idempotency_window", ""))
+    return sum(float(number) * units[unit] for number, unit in parts) or math.inf
 
 
 class Writer(Generic[A]):
@@ -148,7 +177,9 @@ class Writer(Generic[A]):
 
     def __init__(self, transport: Transport, kind: Kind[A]) -> None:
         self.transport = transport
+        self.nodes = transport.nodes
         self.kind: Kind[A] = kind
+        self.ahead = max(SUBMIT_BY, transport.timeout)  # how far submit_by usually is from now
 
     async def one(self, fields: Mapping[str, Any]) -> A:
         [answer] = await self.many([fields])
@@ -157,73 +188,91 @@ class Writer(Generic[A]):
         return answer
 
     async def many(self, requests: Iterable[Mapping[str, Any]]) -> list[A | NotAccepted | MaybeAccepted]:
-        items = [Item(fields) for fields in requests]  # a value that cannot be encoded raises before anything is sent
+        trace = trace_fields()
+        items = [Item(traced(fields, trace)) for fields in requests]
+        chunks = list(_chunks(items))
+        for chunk in chunks[1:]:  # a value that cannot be encoded must raise before anything is sent
+            to_json([item.request | {"payload": ""} for item in chunk])
+        await self._send_each(chunks)
+        answer = self.kind.answer
+        return [answer(i.response, i.request["idempotency_key"]) if i.response else i.failure() for i in items]
+
+    async def _send_each(self, chunks: list[list[Item]]) -> SealaneError | None:
         outage = None
-        for chunk in _chunks(items):
+        for chunk in chunks:
             if outage is None:
                 outage = await self._send(chunk)
             else:
                 for item in chunk:
                     item.last = outage
-        answer = self.kind.answer
-        return [answer(i.response, i.request["idempotency_key"]) if i.response else i.failure() for i in items]
+        return outage
 
     async def _send(self, chunk: list[Item]) -> SealaneError | None:
         """Returns the last error if the time ran out without one answer, so that further chunks need not wait too."""
-        transport = self.transport
-        usual = _from_now(max(SUBMIT_BY, transport.timeout))
+        usual = self.nodes.clock.after(self.ahead)
         for item in chunk:
-            if item.chosen:
-                window = transport.nodes.windows.get(self._target(item)) if transport.nodes.windows else None
-                item.request["submit_by"] = _from_now(window / 2) if window else usual
-        pace = Pace(transport, transport.timeout)
+            if item.chosen and not item.maybe:
+                item.request["submit_by"] = self._submit_by(item) if self.nodes.windows else usual
+        pace = Pace(self.transport, self.transport.timeout)
         waiting = chunk
-        while True:
-            waiting = await self._try(waiting, pace)
-            if not waiting:
-                return None
-            error = waiting[0].last
-            if error is not None and not await pace.again(error):
+        while waiting:
+            parts = _split(waiting, self.nodes.max_batch_bytes)
+            if len(parts) > 1:
+                return await self._send_each(parts)
+            waiting, error = await self._try(waiting, pace)
+            if waiting and error is not None and not await pace.again(error):
                 return error if len(waiting) == len(chunk) else None
+        return None
 
-    async def _try(self, items: list[Item], pace: Pace) -> list[Item]:
-        """Returns the items to send again."""
+    async def _try(self, items: list[Item], pace: Pace) -> tuple[list[Item], SealaneError | None]:
+        """Returns the items to send again, and the error to pause for. Without one, the request has been corrected."""
         kind = self.kind
+        body = {kind.items: [item.request for item in items]}
+        fits = one_result_each(len(items), lambda r: r.get(kind.success) and r[kind.success][kind.id_field])
         try:
             with await pace.turn():
-                node = self.transport.nodes.current
-                body = {kind.items: [item.request for item in items]}
-                answer = await self.transport.once("POST", f"/v1/{kind.items}:batch", body, pace.try_timeout())
-            if len(answer.get("results", ())) != len(items):
-                raise SealaneError("the response does not have one result for each item")
+                node = self.nodes.current
+                answer = await self.transport.once("POST", f"/v1/{kind.items}:batch", body, pace.try_timeout(), fits)
         except SealaneError as error:
-            return [item for item in items if item.take(error)]
+            if error.proxy_status == 413 and len(items) > 1:
+                self.nodes.max_batch_bytes = min(self.nodes.max_batch_bytes, len(to_json(body)) // 2)
+                return items, None
+            return [item for item in items if item.take(error)], items[0].last
         again = []
+        pause_for = None
         for item, result in zip(items, answer["results"], strict=True):
             item.response = result.get(kind.success)
             if item.response:
                 continue
             refusal = errors.from_status(result.get("error"))
-            if self._shorten(item, refusal):
+            if item.take(refusal):
                 again.append(item)
-            elif item.take(refusal):
-                again.append(item)
+                pause_for = pause_for or item.last
                 self.transport.leave(node)
-        return again
+            elif self._move_submit_by(item, refusal):
+                again.append(item)
+        return again, pause_for
 
     def _target(self, item: Item) -> tuple[str, str, str]:
-        return self.transport.namespace, self.kind.target, item.request.get(self.kind.target, "")
+        return self.transport.namespace, self.kind.target, str(item.request.get(self.kind.target))
 
-    def _shorten(self, item: Item, refusal: SealaneError) -> bool:
-        """Moves a submit_by that is beyond the idempotency window to half of that window from now."""
-        if not item.chosen or item.maybe or not refusal.no_effect or refusal.field != "submit_by":
+    def _submit_by(self, item: Item) -> str:
+        return self.nodes.clock.after(min(self.ahead, self.nodes.windows.get(self._target(item), math.inf) / 2))
+
+    def _move_submit_by(self, item: Item, refusal: SealaneError) -> bool:
+        """Corrects a submit_by that a wrong clock or a short idempotency window has spoilt, if that is safe."""
+        if not item.chosen or (refusal.field != "submit_by" and refusal.reason != "SUBMIT_BY_PASSED"):
             return False
-        units = {"h": 3600, "m": 60, "s": 1}
-        parts = re.findall(r"([\d.]+)([hms])", refusal.metadata.get("idempotency_window", ""))
-        window = sum(float(number) * units[unit] for number, unit in parts)
-        moved = _from_now(window / 2)
-        if window / 2 < self.transport.timeout or moved >= item.request["submit_by"]:
+        with suppress(ValueError):  # without a time, a short window can still be met
+            told = refusal.metadata.get("server_time")
+            self.nodes.clock.set(datetime.fromisoformat(told) if told else parsedate_to_datetime(self.nodes.date))
+        window = _window(refusal)
+        if self.transport.timeout <= window / 2 < self.ahead:
+            self.nodes.windows[self._target(item)] = window
+        elif window <= self.ahead:
+            return False  # the retries could outlast the key
+        if item.maybe or item.moves == MAX_MOVES:
             return False
-        self.transport.nodes.windows[self._target(item)] = window
-        item.request["submit_by"] = moved
+        item.moves += 1
+        item.request["submit_by"] = self._submit_by(item)
         return True

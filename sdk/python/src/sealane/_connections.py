@@ -1,0 +1,124 @@
+"""The connections of a client. They belong to the process, and under asyncio to the event loop, that opened them."""
+
+import asyncio
+import encodings.idna  # noqa: F401 (sockets import it on first use, and a fork in the midst of that leaves it locked)
+import ssl
+from collections import deque
+from collections.abc import AsyncGenerator
+
+import httpx
+
+from ._process import current_process
+
+MAX_REQUESTS = 32  # the time that httpx takes to choose a connection grows with their number
+# A consumer's acks must not wait for a connection that a read holds.
+LIMITS = httpx.Limits(max_connections=None, max_keepalive_connections=MAX_REQUESTS + 20)
+
+
+class Slots:
+    """Bounds the requests under way, so that a burst of calls does not open a connection for each."""
+
+    def __init__(self) -> None:
+        self.free = MAX_REQUESTS
+        # Retries go first: a call that is in doubt must not run out of time behind new ones.
+        self.retries: deque[asyncio.Future[None]] = deque()
+        self.first_tries: deque[asyncio.Future[None]] = deque()
+
+    async def take(self, retry: bool, patience: float) -> bool:
+        """Returns False, without a slot, if the time passes first."""
+        if self.free > 0:
+            self.free -= 1
+            return True
+        turn = asyncio.get_running_loop().create_future()
+        (self.retries if retry else self.first_tries).append(turn)
+        try:
+            await asyncio.wait([turn], timeout=patience)
+        except BaseException:
+            if not turn.cancel():  # the slot came together with the cancellation
+                self.release()
+            raise
+        return not turn.cancel()
+
+    def release(self) -> None:
+        while queue := self.retries or self.first_tries:
+            turn = queue.popleft()
+            if not turn.done():
+                turn.set_result(None)
+                return
+        self.free += 1
+
+
+class LoopPool:
+    def __init__(self, http: httpx.AsyncClient) -> None:
+        self.http = http
+        self.process = current_process()
+        self.slots = Slots()
+        self.waiting_slots = Slots()  # for calls that wait at the node, which would otherwise hold up the rest
+        self.life = self._live()
+
+    async def _live(self) -> AsyncGenerator[None, None]:
+        """asyncio.run closes the generators of its loop before it ends, and offers no other hook for that."""
+        try:
+            yield
+        finally:
+            if self.process == current_process():
+                await self.http.aclose()
+
+
+class ProcessPools:
+    def __init__(self, http: httpx.Client) -> None:
+        self.blocking = http
+        self.by_loop: dict[asyncio.AbstractEventLoop, LoopPool] = {}
+
+
+class Connections:
+    """Gives each process pools of its own.
+
+    The child of a fork inherits its parent's pools, with their sockets and perhaps with a lock held. It must not even
+    close them: that could end the parent's TLS sessions, or take sockets out of an epoll instance that both share. So
+    they stay in by_process untouched, which also keeps the garbage collector from closing them.
+    """
+
+    def __init__(self, tls: ssl.SSLContext | None, proxies: dict[str, str]) -> None:
+        self.tls = tls or httpx.create_ssl_context()
+        self.proxies = proxies
+        self.closed = False
+        self.by_process = {current_process(): self._new_pools()}
+
+    def _new_pools(self) -> ProcessPools:
+        mounts = {o: httpx.HTTPTransport(self.tls, limits=LIMITS, proxy=p) for o, p in self.proxies.items()}
+        return ProcessPools(httpx.Client(verify=self.tls, limits=LIMITS, trust_env=False, mounts=mounts))
+
+    def _new_loop_pool(self) -> LoopPool:
+        mounts = {o: httpx.AsyncHTTPTransport(self.tls, limits=LIMITS, proxy=p) for o, p in self.proxies.items()}
+        return LoopPool(httpx.AsyncClient(verify=self.tls, limits=LIMITS, trust_env=False, mounts=mounts))
+
+    def of_process(self) -> ProcessPools:
+        if self.closed:
+            raise RuntimeError("the client has been closed")
+        process = current_process()
+        # setdefault is atomic. A lock would be one more thing for a child to inherit.
+        return self.by_process.get(process) or self.by_process.setdefault(process, self._new_pools())
+
+    async def of_loop(self) -> LoopPool:
+        by_loop = self.of_process().by_loop
+        loop = asyncio.get_running_loop()
+        if loop not in by_loop:
+            for other in list(by_loop):
+                if other.is_closed():
+                    by_loop.pop(other, None)
+            by_loop[loop] = self._new_loop_pool()
+            await anext(by_loop[loop].life)
+        return by_loop[loop]
+
+    def close(self) -> None:
+        self.closed = True
+        if pools := self.by_process.get(current_process()):
+            pools.blocking.close()
+
+    async def aclose(self) -> None:
+        """The connections of another loop are closed when that loop ends."""
+        self.close()
+        pools = self.by_process.get(current_process())
+        if pools and (pool := pools.by_loop.pop(asyncio.get_running_loop(), None)):
+            await pool.life.aclose()
