@@ -7,42 +7,42 @@ export class Api {
 
   /** Lists the keys that CreateApiKey made in a namespace, by id, with revoked ones. Roles as for CreateApiKey. */
   listApiKeys(fields: types.ListApiKeysQuery = {}, options?: CallOptions): AsyncGenerator<types.ApiKey, void> {
-    return this.transport.list({ method: "GET", path: "/v1/apiKeys", variables: [], fields, idempotent: true }, "api_keys", options);
+    return this.transport.list({ method: "GET", path: "/v1/apiKeys", variables: [], fields, shape: ["api_keys", "next_page_token"], idempotent: true }, "api_keys", options);
   }
 
   /** Creates an API key, which works on every node at once. Role admin in the caller's namespace, platform or cluster in any. */
   createApiKey(fields: types.CreateApiKeyRequest, options?: CallOptions): Promise<types.CreateApiKeyResponse> {
-    return this.transport.call({ method: "POST", path: "/v1/apiKeys", variables: [], fields }, options);
+    return this.transport.call({ method: "POST", path: "/v1/apiKeys", variables: [], fields, shape: ["api_key", "key", "unchanged", "warnings"] }, options);
   }
 
   /** Revokes a key and ends its open streams. Roles as for CreateApiKey. */
   revokeApiKey(id: string, fields: types.RevokeApiKeyBody, options?: CallOptions): Promise<types.RevokeApiKeyResponse> {
-    return this.transport.call({ method: "POST", path: "/v1/apiKeys/{id}:revoke", variables: [id], fields, idempotent: true }, options);
+    return this.transport.call({ method: "POST", path: "/v1/apiKeys/{id}:revoke", variables: [id], fields, shape: ["api_key", "unchanged", "warnings"], idempotent: true }, options);
   }
 
   /** The caller's name, namespace and roles. Every role may ask. */
   getCaller(fields: Record<string, never> = {}, options?: CallOptions): Promise<types.GetCallerResponse> {
-    return this.transport.call({ method: "GET", path: "/v1/caller", variables: [], fields, idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/caller", variables: [], fields, shape: ["name", "namespace", "operations", "roles"], idempotent: true }, options);
   }
 
   /** Nodes and shards as the responding node sees them. */
   getCluster(fields: Record<string, never> = {}, options?: CallOptions): Promise<types.Cluster> {
-    return this.transport.call({ method: "GET", path: "/v1/cluster", variables: [], fields, idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/cluster", variables: [], fields, shape: ["answered_by", "apply_version", "control_group", "findings", "health", "incarnation", "missing_reports", "nodes", "paused", "replication_factor", "restored", "shards", "upgrade_status"], idempotent: true }, options);
   }
 
   /** Estimates what each namespace, destination, stream and subscription keeps on disk. Role: monitor or cluster. */
   getDiskUsage(fields: types.GetDiskUsageQuery = {}, options?: CallOptions): Promise<types.GetDiskUsageResponse> {
-    return this.transport.call({ method: "GET", path: "/v1/cluster/disk-usage", variables: [], fields, idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/cluster/disk-usage", variables: [], fields, shape: ["namespaces", "objects", "omitted_objects"], idempotent: true }, options);
   }
 
   /** Makes a token with which one new node can join a cluster that `sealane init` has made. It replaces any earlier token for that node ID. Role: cluster. */
   createInvitation(fields: types.CreateInvitationRequest = {}, options?: CallOptions): Promise<types.CreateInvitationResponse> {
-    return this.transport.call({ method: "POST", path: "/v1/cluster/invitations", variables: [], fields }, options);
+    return this.transport.call({ method: "POST", path: "/v1/cluster/invitations", variables: [], fields, shape: ["expires_at", "token"] }, options);
   }
 
   /** Dead letters, newest failure first. */
   listDeadLetters(fields: types.ListDeadLettersQuery = {}, options?: CallOptions): AsyncGenerator<types.DeadLetter, void> {
-    return this.transport.list({ method: "GET", path: "/v1/deadLetters", variables: [], fields, idempotent: true }, "dead_letters", options);
+    return this.transport.list({ method: "GET", path: "/v1/deadLetters", variables: [], fields, shape: ["dead_letters", "next_page_token", "reads"], idempotent: true }, "dead_letters", options);
   }
 
   /** One dead letter with all its attempts. */
@@ -52,12 +52,12 @@ export class Api {
 
   /** Destinations with their counts and the state of their lanes. */
   listDestinationSummaries(fields: types.ListDestinationSummariesQuery = {}, options?: CallOptions): AsyncGenerator<types.DestinationSummary, void> {
-    return this.transport.list({ method: "GET", path: "/v1/destinationSummaries", variables: [], fields, idempotent: true }, "destinations", options);
+    return this.transport.list({ method: "GET", path: "/v1/destinationSummaries", variables: [], fields, shape: ["destinations", "next_page_token"], idempotent: true }, "destinations", options);
   }
 
   /** The newest version of each destination, by name. */
   listDestinations(fields: types.ListDestinationsQuery = {}, options?: CallOptions): AsyncGenerator<types.DestinationOutput, void> {
-    return this.transport.list({ method: "GET", path: "/v1/destinations", variables: [], fields, idempotent: true }, "destinations", options);
+    return this.transport.list({ method: "GET", path: "/v1/destinations", variables: [], fields, shape: ["destinations", "next_page_token"], idempotent: true }, "destinations", options);
   }
 
   /** Deletes a destination: it accepts no new messages and is no longer listed. The subscription of an endpoint goes with it. Without force it fails with FAILED_PRECONDITION while any of its messages is pending or held, or an entry is not relayed. Applying the name again continues with the next version number. */
@@ -67,32 +67,32 @@ export class Api {
 
   /** One version of a destination. Over REST the response is the destination itself. */
   getDestination(name: string, fields: types.GetDestinationQuery = {}, options?: CallOptions): Promise<types.DestinationOutput> {
-    return this.transport.call({ method: "GET", path: "/v1/destinations/{name}", variables: [name], fields, idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/destinations/{name}", variables: [name], fields, shape: ["circuit", "created_at", "created_by", "dead_letter", "description", "follow_newest", "grpc", "http", "idempotency_window", "kafka", "labels", "lane", "name", "namespace", "nats", "payload_retention", "profile", "redis", "retention", "retry", "retry_span", "rotation_reason", "set_by_profile", "stream", "subscribe", "target_description", "uncertainty", "version"], idempotent: true }, options);
   }
 
   /** Changes the named fields of a destination and keeps the others, also against a change at the same moment. Over REST the body is a JSON merge patch. */
   updateDestination(name: string, definition: types.Patch<types.Destination>, fields: types.UpdateDestinationQuery = {}, options?: CallOptions): Promise<types.UpdateDestinationResponse> {
-    return this.transport.call({ method: "PATCH", path: "/v1/destinations/{name}", variables: [name], definition, fields }, options);
+    return this.transport.call({ method: "PATCH", path: "/v1/destinations/{name}", variables: [name], definition, fields, shape: ["created_at", "generated_secret", "name", "repin", "retry_span", "unchanged", "version", "warnings"] }, options);
   }
 
   /** Registers a destination, or the next version of one. Over REST the body is the destination, in the shape of a destination file. A definition equal to the newest version makes no new one. */
   applyDestination(name: string, definition: types.Destination, fields: types.ApplyDestinationQuery = {}, options?: CallOptions): Promise<types.ApplyDestinationResponse> {
-    return this.transport.call({ method: "PUT", path: "/v1/destinations/{name}", variables: [name], definition, fields }, options);
+    return this.transport.call({ method: "PUT", path: "/v1/destinations/{name}", variables: [name], definition, fields, shape: ["created_at", "generated_secret", "name", "repin", "retry_span", "unchanged", "version", "warnings"] }, options);
   }
 
   /** Replaces a webhook's signing secret. Requests carry both signatures during the grace time. Role admin. */
   rotateSecret(name: string, fields: types.RotateSecretBody, options?: CallOptions): Promise<types.RotateSecretResponse> {
-    return this.transport.call({ method: "POST", path: "/v1/destinations/{name}:rotateSecret", variables: [name], fields, idField: "request_id", generateId: true }, options);
+    return this.transport.call({ method: "POST", path: "/v1/destinations/{name}:rotateSecret", variables: [name], fields, shape: ["generated_secret", "name", "previous_secret_expires_at", "unchanged", "version", "warnings"], idField: "request_id", generateId: true }, options);
   }
 
   /** Lanes, by destination and slot. A destination has lanes once messages have arrived. */
   listLanes(fields: types.ListLanesQuery = {}, options?: CallOptions): AsyncGenerator<types.Lane, void> {
-    return this.transport.list({ method: "GET", path: "/v1/lanes", variables: [], fields, idempotent: true }, "lanes", options);
+    return this.transport.list({ method: "GET", path: "/v1/lanes", variables: [], fields, shape: ["lanes", "next_page_token", "reads"], idempotent: true }, "lanes", options);
   }
 
   /** Messages by destination, event, key, type, state and time. */
   listMessages(fields: types.ListMessagesQuery = {}, options?: CallOptions): AsyncGenerator<types.MessageSummary, void> {
-    return this.transport.list({ method: "GET", path: "/v1/messages", variables: [], fields, idempotent: true }, "messages", options);
+    return this.transport.list({ method: "GET", path: "/v1/messages", variables: [], fields, shape: ["messages", "next_page_token", "reads"], idempotent: true }, "messages", options);
   }
 
   /** One message with generations, attempts, evidence and history. */
@@ -102,166 +102,166 @@ export class Api {
 
   /** Cancels a generation that has no attempt in flight and none unknown. Otherwise it fails with FAILED_PRECONDITION, TOO_LATE. If the generation has already ended, even by a cancel, it fails with FAILED_PRECONDITION, ALREADY_TERMINAL, and names the state. */
   cancel(id: string, fields: types.CancelBody = {}, options?: CallOptions): Promise<types.CancelResponse> {
-    return this.transport.call({ method: "POST", path: "/v1/messages/{id}:cancel", variables: [id], fields }, options);
+    return this.transport.call({ method: "POST", path: "/v1/messages/{id}:cancel", variables: [id], fields, shape: ["generation", "message_id", "position", "state"] }, options);
   }
 
   /** What would happen if the action were taken on the message now. Changes nothing. Role: reader. */
   preflight(id: string, fields: types.PreflightQuery = {}, options?: CallOptions): Promise<types.PreflightResponse> {
-    return this.transport.call({ method: "GET", path: "/v1/messages/{id}:preflight", variables: [id], fields, idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/messages/{id}:preflight", variables: [id], fields, shape: ["allowed", "answers", "deadline", "generation", "needs_allow_duplicate", "read", "refusal_explanation", "refusal_reason", "state"], idempotent: true }, options);
   }
 
   /** Replaces the current generation with a new one that has other delivery times. It fails in the same cases as Cancel. */
   reschedule(id: string, fields: types.RescheduleBody = {}, options?: CallOptions): Promise<types.RescheduleResponse> {
-    return this.transport.call({ method: "POST", path: "/v1/messages/{id}:reschedule", variables: [id], fields, idField: "request_id", generateId: true }, options);
+    return this.transport.call({ method: "POST", path: "/v1/messages/{id}:reschedule", variables: [id], fields, shape: ["deduplicated", "generation", "message_id", "position"], idField: "request_id", generateId: true }, options);
   }
 
   /** Destinations, streams and subscriptions whose names begin with a prefix. */
   searchNames(fields: types.SearchNamesQuery = {}, options?: CallOptions): Promise<types.SearchNamesResponse> {
-    return this.transport.call({ method: "GET", path: "/v1/names", variables: [], fields, idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/names", variables: [], fields, shape: ["destinations", "streams", "subscriptions"], idempotent: true }, options);
   }
 
   /** Lists namespaces by name, with revoked ones and those of the file of principals. Role platform or cluster. */
   listNamespaces(fields: types.ListNamespacesQuery = {}, options?: CallOptions): AsyncGenerator<types.Namespace, void> {
-    return this.transport.list({ method: "GET", path: "/v1/namespaces", variables: [], fields, idempotent: true }, "namespaces", options);
+    return this.transport.list({ method: "GET", path: "/v1/namespaces", variables: [], fields, shape: ["namespaces", "next_page_token"], idempotent: true }, "namespaces", options);
   }
 
   /** Creates a namespace. One that exists stays as it is. Role platform or cluster. */
   createNamespace(fields: types.CreateNamespaceRequest, options?: CallOptions): Promise<types.CreateNamespaceResponse> {
-    return this.transport.call({ method: "POST", path: "/v1/namespaces", variables: [], fields, idempotent: true }, options);
+    return this.transport.call({ method: "POST", path: "/v1/namespaces", variables: [], fields, shape: ["namespace", "unchanged"], idempotent: true }, options);
   }
 
   /** Deletes a namespace with its keys and all of its data, by a control operation. Role platform or cluster; apply version 9. */
   deleteNamespace(name: string, fields: types.DeleteNamespaceQuery = {}, options?: CallOptions): Promise<types.Operation> {
-    return this.transport.call({ method: "DELETE", path: "/v1/namespaces/{name}", variables: [name], fields, idField: "operation_id", generateId: true }, options);
+    return this.transport.call({ method: "DELETE", path: "/v1/namespaces/{name}", variables: [name], fields, shape: ["abandon_export", "activate_node", "actor", "add_node", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests"], idField: "operation_id", generateId: true }, options);
   }
 
   /** Reads a namespace with its quota and use. Role platform or cluster; readers get the quota and use of their own. */
   getNamespace(name: string, fields: Record<string, never> = {}, options?: CallOptions): Promise<types.Namespace> {
-    return this.transport.call({ method: "GET", path: "/v1/namespaces/{name}", variables: [name], fields, idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/namespaces/{name}", variables: [name], fields, shape: ["active", "created", "creation_id", "deletion_id", "description", "in_file", "labels", "name", "quota", "reopened", "revoked", "updated", "use"], idempotent: true }, options);
   }
 
   /** Changes the description, labels or quota of a namespace. Role platform or cluster; apply version 9. */
   updateNamespace(name: string, definition: types.Patch<types.NamespaceChange>, fields: Record<string, never> = {}, options?: CallOptions): Promise<types.Namespace> {
-    return this.transport.call({ method: "PATCH", path: "/v1/namespaces/{name}", variables: [name], definition, fields, idempotent: true }, options);
+    return this.transport.call({ method: "PATCH", path: "/v1/namespaces/{name}", variables: [name], definition, fields, shape: ["active", "created", "creation_id", "deletion_id", "description", "in_file", "labels", "name", "quota", "reopened", "revoked", "updated", "use"], idempotent: true }, options);
   }
 
   /** Revokes every API key of a namespace and refuses new ones. Its data stays and its deliveries go on. Role platform or cluster. */
   revokeNamespace(name: string, fields: types.RevokeNamespaceBody, options?: CallOptions): Promise<types.RevokeNamespaceResponse> {
-    return this.transport.call({ method: "POST", path: "/v1/namespaces/{name}:revoke", variables: [name], fields, idempotent: true }, options);
+    return this.transport.call({ method: "POST", path: "/v1/namespaces/{name}:revoke", variables: [name], fields, shape: ["namespace", "unchanged", "warnings"], idempotent: true }, options);
   }
 
   /** Operations, newest first. */
   listOperations(fields: types.ListOperationsQuery = {}, options?: CallOptions): AsyncGenerator<types.Operation, void> {
-    return this.transport.list({ method: "GET", path: "/v1/operations", variables: [], fields, idempotent: true }, "operations", options);
+    return this.transport.list({ method: "GET", path: "/v1/operations", variables: [], fields, shape: ["next_page_token", "operations"], idempotent: true }, "operations", options);
   }
 
   /** Registers an operation. Success means that it is registered, not that it is done: get or watch it. Repeating an operation_id with the same content returns the existing operation, on any node. With other content it fails with ALREADY_EXISTS, OPERATION_CONFLICT. */
   createOperation(fields: types.CreateOperationRequest, options?: CallOptions): Promise<types.Operation> {
-    return this.transport.call({ method: "POST", path: "/v1/operations", variables: [], fields, idempotent: true, idField: "operation_id", generateId: true }, options);
+    return this.transport.call({ method: "POST", path: "/v1/operations", variables: [], fields, shape: ["abandon_export", "activate_node", "actor", "add_node", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests"], idempotent: true, idField: "operation_id", generateId: true }, options);
   }
 
   /** One operation with its targets and its progress. Over REST the response is the operation itself. */
   getOperation(id: string, fields: Record<string, never> = {}, options?: CallOptions): Promise<types.Operation> {
-    return this.transport.call({ method: "GET", path: "/v1/operations/{id}", variables: [id], fields, idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/operations/{id}", variables: [id], fields, shape: ["abandon_export", "activate_node", "actor", "add_node", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests"], idempotent: true }, options);
   }
 
   /** Totals, troubled lanes and recent traffic of the namespace, or the troubled lanes of all namespaces. */
   getOverview(fields: types.GetOverviewQuery = {}, options?: CallOptions): Promise<types.GetOverviewResponse> {
-    return this.transport.call({ method: "GET", path: "/v1/overview", variables: [], fields, idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/overview", variables: [], fields, shape: ["activity", "most_dead_letters", "step", "totals", "troubled_lanes", "troubled_lanes_capped", "unreadable_shards"], idempotent: true }, options);
   }
 
   /** What the caller's link gives access to. Only for the token of a link. */
   getPortal(fields: Record<string, never> = {}, options?: CallOptions): Promise<types.GetPortalResponse> {
-    return this.transport.call({ method: "GET", path: "/v1/portal", variables: [], fields, idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/portal", variables: [], fields, shape: ["expires_at", "max_endpoints", "namespace", "rights", "streams"], idempotent: true }, options);
   }
 
   /** Makes a short-lived link to the portal of the caller's namespace. Nothing is stored. Role reader, operator or admin; the link can do no more than the caller. */
   createPortalLink(fields: types.CreatePortalLinkRequest = {}, options?: CallOptions): Promise<types.CreatePortalLinkResponse> {
-    return this.transport.call({ method: "POST", path: "/v1/portalLinks", variables: [], fields, idempotent: true }, options);
+    return this.transport.call({ method: "POST", path: "/v1/portalLinks", variables: [], fields, shape: ["expires_at", "token", "url", "warnings"], idempotent: true }, options);
   }
 
   /** Lists streams with their status. */
   listStreams(fields: types.ListStreamsQuery = {}, options?: CallOptions): AsyncGenerator<types.StreamOutput, void> {
-    return this.transport.list({ method: "GET", path: "/v1/streams", variables: [], fields, idempotent: true }, "streams", options);
+    return this.transport.list({ method: "GET", path: "/v1/streams", variables: [], fields, shape: ["next_page_token", "streams"], idempotent: true }, "streams", options);
   }
 
   /** Deletes a stream and its entries. Unless forced, it is refused with STREAM_IN_USE while the stream has subscriptions. Role: admin. */
   deleteStream(name: string, fields: types.DeleteStreamQuery = {}, options?: CallOptions): Promise<types.Operation> {
-    return this.transport.call({ method: "DELETE", path: "/v1/streams/{name}", variables: [name], fields, idField: "operation_id", generateId: true }, options);
+    return this.transport.call({ method: "DELETE", path: "/v1/streams/{name}", variables: [name], fields, shape: ["abandon_export", "activate_node", "actor", "add_node", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests"], idField: "operation_id", generateId: true }, options);
   }
 
   /** Returns a stream with its status. */
   getStream(name: string, fields: Record<string, never> = {}, options?: CallOptions): Promise<types.StreamOutput> {
-    return this.transport.call({ method: "GET", path: "/v1/streams/{name}", variables: [name], fields, idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/streams/{name}", variables: [name], fields, shape: ["bytes", "created_at", "dropped_unread", "event_types", "idempotency_window", "length", "max_bytes", "name", "namespace", "notifications", "partition_status", "partitions", "retention_max_age", "retention_maxlen", "version", "when_full"], idempotent: true }, options);
   }
 
   /** Creates or changes a stream. Role: admin. */
   applyStream(name: string, definition: types.Stream, fields: types.ApplyStreamQuery = {}, options?: CallOptions): Promise<types.ApplyStreamResponse> {
-    return this.transport.call({ method: "PUT", path: "/v1/streams/{name}", variables: [name], definition, fields }, options);
+    return this.transport.call({ method: "PUT", path: "/v1/streams/{name}", variables: [name], definition, fields, shape: ["name", "unchanged", "version", "warnings"] }, options);
   }
 
   /** Browses entries without a subscription. */
   listEntries(name: string, fields: types.ListEntriesQuery = {}, options?: CallOptions): AsyncGenerator<types.Entry, void> {
-    return this.transport.list({ method: "GET", path: "/v1/streams/{name}/entries", variables: [name], fields, idempotent: true }, "entries", options);
+    return this.transport.list({ method: "GET", path: "/v1/streams/{name}/entries", variables: [name], fields, shape: ["entries", "head", "next_after", "next_page_token"], idempotent: true }, "entries", options);
   }
 
   /** Returns one entry and lists its messages. */
   getEntry(name: string, entry_id: string, fields: Record<string, never> = {}, options?: CallOptions): Promise<types.GetEntryResponse> {
-    return this.transport.call({ method: "GET", path: "/v1/streams/{name}/entries/{entry_id}", variables: [name, entry_id], fields, idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/streams/{name}/entries/{entry_id}", variables: [name, entry_id], fields, shape: ["entry", "messages", "messages_capped"], idempotent: true }, options);
   }
 
   /** Lists the built-in profiles. */
   listProfiles(fields: Record<string, never> = {}, options?: CallOptions): Promise<types.ListProfilesResponse> {
-    return this.transport.call({ method: "GET", path: "/v1/subscriptionProfiles", variables: [], fields, idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/subscriptionProfiles", variables: [], fields, shape: ["profiles"], idempotent: true }, options);
   }
 
   /** Lists subscriptions with their status. */
   listSubscriptions(fields: types.ListSubscriptionsQuery = {}, options?: CallOptions): AsyncGenerator<types.SubscriptionOutput, void> {
-    return this.transport.list({ method: "GET", path: "/v1/subscriptions", variables: [], fields, idempotent: true }, "subscriptions", options);
+    return this.transport.list({ method: "GET", path: "/v1/subscriptions", variables: [], fields, shape: ["next_page_token", "subscriptions"], idempotent: true }, "subscriptions", options);
   }
 
   /** Deletes a subscription. Unless forced, it is refused with SUBSCRIPTION_IN_USE while a group has pending messages or a push subscription has lag. Role: admin. */
   deleteSubscription(name: string, fields: types.DeleteSubscriptionQuery = {}, options?: CallOptions): Promise<types.Operation> {
-    return this.transport.call({ method: "DELETE", path: "/v1/subscriptions/{name}", variables: [name], fields, idField: "operation_id", generateId: true }, options);
+    return this.transport.call({ method: "DELETE", path: "/v1/subscriptions/{name}", variables: [name], fields, shape: ["abandon_export", "activate_node", "actor", "add_node", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests"], idField: "operation_id", generateId: true }, options);
   }
 
   /** Returns a subscription with its status. */
   getSubscription(name: string, fields: Record<string, never> = {}, options?: CallOptions): Promise<types.SubscriptionOutput> {
-    return this.transport.call({ method: "GET", path: "/v1/subscriptions/{name}", variables: [name], fields, idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/subscriptions/{name}", variables: [name], fields, shape: ["attribute_values", "attributes", "blocked", "blocking_timeout_ms", "circuit", "consumer_count", "consumers", "created_at", "dead_letter", "destination", "dlq_depth", "enable_dlq", "event_types", "holds_retention", "lag", "lag_seconds", "lane", "lease", "lifetime", "max_in_flight", "max_pending", "max_retries", "max_retry_delay_seconds", "messages_per_tick", "name", "namespace", "oldest_unsettled_seconds", "on_uncertain", "origin_stream", "owned_by_destination", "owner", "payload_retention", "pending", "position_update_interval", "positions", "profile", "retention", "retention_maxlen", "retry_backoff", "retry_delay_seconds", "sources", "start", "status", "status_reason", "stream", "tick_interval", "totals", "type", "version", "when_exhausted"], idempotent: true }, options);
   }
 
   /** Creates or changes a subscription, and returns once every partition has it. Role: admin. */
   applySubscription(name: string, definition: types.Subscription, fields: Record<string, never> = {}, options?: CallOptions): Promise<types.ApplySubscriptionResponse> {
-    return this.transport.call({ method: "PUT", path: "/v1/subscriptions/{name}", variables: [name], definition, fields }, options);
+    return this.transport.call({ method: "PUT", path: "/v1/subscriptions/{name}", variables: [name], definition, fields, shape: ["name", "unchanged", "version", "warnings"] }, options);
   }
 
   /** Acknowledges leases, through any node. A late ack counts as evidence for its attempt. */
   ack(name: string, fields: types.AckBody, options?: CallOptions): Promise<types.AckResponse> {
-    return this.transport.call({ method: "POST", path: "/v1/subscriptions/{name}:ack", variables: [name], fields, idempotent: true }, options);
+    return this.transport.call({ method: "POST", path: "/v1/subscriptions/{name}:ack", variables: [name], fields, shape: ["results"], idempotent: true }, options);
   }
 
   /** Stores the positions of an event_store subscription. */
   commit(name: string, fields: types.CommitBody = {}, options?: CallOptions): Promise<types.CommitResponse> {
-    return this.transport.call({ method: "POST", path: "/v1/subscriptions/{name}:commit", variables: [name], fields, idempotent: true }, options);
+    return this.transport.call({ method: "POST", path: "/v1/subscriptions/{name}:commit", variables: [name], fields, shape: [], idempotent: true }, options);
   }
 
   /** Moves the deadlines of leases. */
   extend(name: string, fields: types.ExtendBody, options?: CallOptions): Promise<types.ExtendResponse> {
-    return this.transport.call({ method: "POST", path: "/v1/subscriptions/{name}:extend", variables: [name], fields, idempotent: true }, options);
+    return this.transport.call({ method: "POST", path: "/v1/subscriptions/{name}:extend", variables: [name], fields, shape: ["results"], idempotent: true }, options);
   }
 
   /** Gives leases back for a retry or as dead letters. */
   nack(name: string, fields: types.NackBody, options?: CallOptions): Promise<types.NackResponse> {
-    return this.transport.call({ method: "POST", path: "/v1/subscriptions/{name}:nack", variables: [name], fields, idempotent: true }, options);
+    return this.transport.call({ method: "POST", path: "/v1/subscriptions/{name}:nack", variables: [name], fields, shape: ["results"], idempotent: true }, options);
   }
 
   /** Leases messages of a group, or reads entries of an event_store subscription. */
   read(name: string, fields: types.ReadBody = {}, options?: CallOptions): Promise<types.ReadResponse> {
-    return this.transport.call({ method: "POST", path: "/v1/subscriptions/{name}:read", variables: [name], fields }, options);
+    return this.transport.call({ method: "POST", path: "/v1/subscriptions/{name}:read", variables: [name], fields, shape: ["deliveries", "owner_token", "scanned_through"] }, options);
   }
 
   /** Attempts whose outcome is unknown, oldest first. */
   listUncertainAttempts(fields: types.ListUncertainAttemptsQuery = {}, options?: CallOptions): AsyncGenerator<types.UncertainAttempt, void> {
-    return this.transport.list({ method: "GET", path: "/v1/uncertainAttempts", variables: [], fields, idempotent: true }, "uncertain_attempts", options);
+    return this.transport.list({ method: "GET", path: "/v1/uncertainAttempts", variables: [], fields, shape: ["counts", "counts_capped", "next_page_token", "reads", "uncertain_attempts"], idempotent: true }, "uncertain_attempts", options);
   }
 }

@@ -1,6 +1,7 @@
-import { setImmediate } from "node:timers/promises";
+import { clearInterval, performance, setImmediate, setInterval } from "./clock.js";
 import { fromStatus, ofCall, SealaneError } from "./errors.js";
 import {
+  Abandoned,
   Delivery,
   describe,
   endLease,
@@ -11,7 +12,8 @@ import {
   WrongHandler,
 } from "./handler.js";
 import { blockFor, final, maxBatch, renewalTimeout, Subscriber, type SubscriberOptions } from "./subscriber.js";
-import { longestPause, type Transport } from "./transport.js";
+import { Throttle } from "./throttle.js";
+import { hasResults, longestPause, type Transport } from "./transport.js";
 import type * as types from "./types.js";
 import { checkRange, clipped, duration, milliseconds, sleep } from "./values.js";
 
@@ -40,9 +42,13 @@ type Outcome = string;
 const nack = (fields: Omit<types.NackBody, "receipts">): Outcome => JSON.stringify(fields);
 const released = nack({ release: true });
 
-function delayOf(delay: number | undefined): string | undefined {
-  return delay === undefined ? undefined : duration(Math.min(Math.max(delay || 0, 0), maxRetryDelay));
+/** Returns milliseconds, or NaN. JavaScript can pass anything, such as the text of a Retry-After header. */
+function delayOf(delay: unknown): number {
+  if (typeof delay === "string") return delay.trim() ? Number(delay) : Number.NaN;
+  return typeof delay === "number" || typeof delay === "bigint" ? Number(delay) : Number.NaN;
 }
+
+const resultsFor = (batch: Lease[]) => hasResults(batch.length, (result) => "ok" in result);
 
 /** One message that a member holds. */
 class Lease {
@@ -98,8 +104,7 @@ export class Member extends Subscriber {
   private readonly concurrency: number;
   private readonly prefetch: number | undefined;
   private readonly tasks = new Set<Promise<void>>();
-  /** Aborts when the time for the last results is over. */
-  private readonly flush = new AbortController();
+  private readonly throttle: Throttle;
   private failure?: { error: unknown };
 
   private readonly leases = new Set<Lease>();
@@ -118,31 +123,36 @@ export class Member extends Subscriber {
   private mean = 0;
   private samples = 0;
   private stalls = 0;
+  /** All messages so far. */
+  private leased = 0;
   /** Not sent yet. */
   private readonly results = new Map<Outcome, Lease[]>();
   private senders = 0;
 
   constructor(transport: Transport, name: string, handler: Handler, options: ConsumeOptions) {
-    super(transport, name, handler, options);
+    super(transport, name, handler, options, ["concurrency", "prefetch"]);
     checkRange("concurrency", options.concurrency, 1, maxLeases);
     checkRange("prefetch", options.prefetch, 0, maxLeases);
     this.concurrency = options.concurrency ?? 1;
     this.prefetch = options.prefetch;
+    this.throttle = new Throttle(this.concurrency);
   }
 
   protected async subscribe(): Promise<void> {
     if (!(await this.load())) return;
     let flushBy = Infinity;
-    const timer = setInterval(
-      () => {
-        const now = performance.now();
-        if (this.stopping && this.handling === 0) flushBy = Math.min(flushBy, now + this.transport.nodes.timeout);
-        if (now >= flushBy) return this.flush.abort();
-        this.checkStall(now);
-        this.renew(now);
-      },
-      Math.min(100, this.lease / 8),
-    );
+    const period = Math.min(100, this.lease / 8);
+    const timer = setInterval(() => {
+      const now = performance.now();
+      if (this.stopping && this.handling === 0) flushBy = Math.min(flushBy, now + this.transport.nodes.timeout);
+      if (now >= flushBy) this.deadline.abort();
+      if (this.deadline.signal.aborted) return;
+      this.checkStall(now);
+      this.renew(now);
+      this.throttle.tick(now, period, this.lease, this.handling);
+      this.startWorkers();
+      this.fill();
+    }, period);
     this.fill();
     while (await sleep(3_600_000, this.stop.signal));
     this.giveBack(0);
@@ -162,7 +172,7 @@ export class Member extends Subscriber {
 
   private fail(error: unknown): void {
     this.failure ??= { error };
-    this.stop.abort();
+    this.stopInTime();
   }
 
   /** Returns the largest read, how many messages may wait for a handler, and the least room worth a read. */
@@ -171,7 +181,7 @@ export class Member extends Subscriber {
     if (prefetch !== undefined)
       return { batch: this.batch, ahead: prefetch, least: Math.min(this.batch, prefetch + 1) };
     // At most the number of calls observed, so that a few quick calls do not lease a whole backlog.
-    const paced = Math.min(Math.floor((this.concurrency * aheadFor) / (this.mean || 1e-6)), this.samples);
+    const paced = Math.min(Math.floor((this.throttle.limit * aheadFor) / (this.mean || 1e-6)), this.samples);
     const batch = this.batchMayGrow ? Math.max(this.batch, Math.min(paced >> 1, maxGrownBatch)) : this.batch;
     const ahead = Math.min(paced, 2 * batch);
     return { batch, ahead, least: Math.min(batch, (ahead >> 1) + 1) };
@@ -182,7 +192,7 @@ export class Member extends Subscriber {
     while (this.reads === 0 || (this.backlog && this.reads < Math.min(maxReads, this.concurrency))) {
       const { batch, ahead, least } = this.sizes();
       const expected = this.queue.length + this.requested;
-      const room = this.concurrency + ahead - this.handling - expected;
+      const room = this.throttle.limit + ahead - this.handling - expected;
       const count = Math.min(room, batch, this.remaining - expected);
       const full = room < least || this.heldBytes >= maxHeldBytes || this.leases.size >= maxLeases;
       if (full || count < 1 || this.stopping || this.returning()) return;
@@ -194,7 +204,9 @@ export class Member extends Subscriber {
 
   /** Makes one read and queues what it leased. */
   private async fetch(count: number): Promise<void> {
-    const { stalls } = this;
+    const { stalls, leased } = this;
+    // An ack can make the next message of its key available, so only a read after the last result shows idleness.
+    const settled = this.leases.size === 0;
     const begun = performance.now();
     const lost: string[] = [];
     let response: types.ReadResponse | undefined;
@@ -203,7 +215,7 @@ export class Member extends Subscriber {
     } catch (error) {
       if (final.has(ofCall(error).code)) throw error;
       // A last read at the stop, so that what failed reads leased need not wait for its lease to end.
-      const signal = AbortSignal.timeout(this.transport.nodes.tryTimeout);
+      const signal = this.within(this.transport.nodes.tryTimeout);
       if (lost.length) response = await this.read({ count: 1 }, 0, lost, signal).catch(() => undefined);
     }
     if (response?.owner_token) this.checkType("event_store"); // the name now belongs to a subscription of another type
@@ -211,6 +223,8 @@ export class Member extends Subscriber {
     if (!deliveries.length) await this.pauseIfEarly(begun);
     this.reads--;
     this.requested -= count;
+    this.leased += deliveries.length;
+    if (this.untilIdle && settled && this.leased === leased) this.stop.abort();
     this.backlog = deliveries.length === count;
     const now = performance.now();
     for (const fields of deliveries) {
@@ -220,11 +234,15 @@ export class Member extends Subscriber {
       this.heldBytes += lease.size;
     }
     if (this.stopping || this.returning()) this.giveBack(0);
-    else if (stalls !== this.stalls) this.giveBack(this.concurrency + this.sizes().ahead - this.handling); // sized before a stall
-    for (; this.workers < Math.min(this.concurrency, this.handling + this.queue.length); this.workers++) {
+    else if (stalls !== this.stalls) this.giveBack(this.throttle.limit + this.sizes().ahead - this.handling); // sized before a stall
+    this.startWorkers();
+    this.fill();
+  }
+
+  private startWorkers(): void {
+    for (; this.workers < Math.min(this.throttle.limit, this.handling + this.queue.length); this.workers++) {
       this.start(() => this.work());
     }
-    this.fill();
   }
 
   private checkStall(now: number): void {
@@ -249,8 +267,8 @@ export class Member extends Subscriber {
 
   /** Runs one handler at a time until the queue is empty. */
   private async work(): Promise<void> {
-    for (;;) {
-      await this.yieldIfDue();
+    while (this.workers <= this.throttle.limit) {
+      while (this.mustYield) await this.nextTurn();
       const lease = this.stopping ? undefined : this.queue.shift();
       if (!lease?.delivery) break;
       const begun = performance.now();
@@ -259,24 +277,34 @@ export class Member extends Subscriber {
         continue;
       }
       this.handling++;
+      this.throttle.peak = Math.max(this.throttle.peak, this.handling);
       if (--this.remaining === 0) this.stop.abort();
       const thrown = await this.handle(lease.delivery);
       this.samples = Math.min(this.samples + 1, maxLeases);
       this.mean += (performance.now() - begun - this.mean) / Math.min(this.samples, 8);
       this.handling--;
       if (thrown?.error instanceof WrongHandler) this.fail(thrown.error);
-      this.finish(lease, thrown ? this.nackFor(lease, thrown.error) : "");
+      this.finish(lease, thrown ? this.nackFor(lease.delivery, thrown.error) : "");
     }
     this.workers--;
   }
 
-  private nackFor(lease: Lease, thrown: unknown): Outcome {
-    if (thrown instanceof NotHandled) return nack({ release: true, delay: delayOf(thrown.delay) });
+  private nackFor(delivery: Delivery, thrown: unknown): Outcome {
+    if (thrown instanceof NotHandled) return nack({ release: true, delay: this.delayFor(thrown) });
     if (thrown instanceof WrongHandler) return released;
+    this.report.error(thrown, delivery);
     const error = clipped(describe(thrown), 256);
-    if (thrown instanceof RetryAfter) return nack({ error, delay: delayOf(thrown.delay) });
-    this.warn(`the handler failed for entry ${lease.entryId}:`, thrown);
-    return nack({ error, permanent: thrown instanceof Permanent });
+    if (thrown instanceof RetryAfter) return nack({ error, delay: this.delayFor(thrown) });
+    this.report.warn(`the handler failed for entry ${delivery.entry_id}:`, thrown);
+    return thrown instanceof Abandoned ? released : nack({ error, permanent: thrown instanceof Permanent });
+  }
+
+  private delayFor({ name, delay }: RetryAfter | NotHandled): string | undefined {
+    if (delay === undefined) return undefined;
+    const time = delayOf(delay);
+    if (!Number.isNaN(time)) return duration(Math.min(Math.max(time, 0), maxRetryDelay));
+    this.report.warn(`the delay of ${name} is ignored, since it is not a number of milliseconds: ${describe(delay)}`);
+    return undefined;
   }
 
   /** Drops a lease's payload and queues its result. */
@@ -313,7 +341,7 @@ export class Member extends Subscriber {
 
   private async resend(outcome: Outcome, batch: Lease[]): Promise<void> {
     try {
-      await this.retry((timeout) => this.settle(outcome, batch, timeout), this.flush.signal);
+      await this.retry((timeout) => this.settle(outcome, batch, timeout), this.deadline.signal);
     } catch (caught) {
       const error = ofCall(caught);
       throw new SealaneError(
@@ -328,9 +356,10 @@ export class Member extends Subscriber {
     const { nodes } = this.transport;
     const node = nodes.current;
     const body = { ...(JSON.parse(outcome || "{}") as object), receipts: batch.map((lease) => lease.receipt) };
-    const failed = failures(batch, await this.post(outcome ? "nack" : "ack", body, timeout, this.flush.signal));
+    const failed = failures(batch, await this.post(outcome ? "nack" : "ack", body, resultsFor(batch), timeout));
     const late = batch.filter((lease) => leaseIsGone.has(failed.get(lease)?.reason ?? ""));
-    if (late[0]) this.warn(`${late.length} leases ended before their results arrived: ${late[0].entryId}`);
+    for (const error of failed.values()) this.report.error(error);
+    if (late[0]) this.report.warn(`${late.length} leases ended before their results arrived: ${late[0].entryId}`);
     for (const lease of late) failed.delete(lease);
     for (const lease of batch) if (!failed.has(lease)) this.leases.delete(lease);
     this.fill();
@@ -363,7 +392,7 @@ export class Member extends Subscriber {
     let failed: Map<Lease, SealaneError>;
     try {
       const body = { receipts: batch.map((lease) => lease.receipt), lease: duration(length) };
-      failed = failures(batch, await this.post("extend", body, renewalTimeout(length), this.flush.signal));
+      failed = failures(batch, await this.post("extend", body, resultsFor(batch), renewalTimeout(length)));
     } catch (caught) {
       const error = ofCall(caught);
       if (final.has(error.code)) {

@@ -1,3 +1,4 @@
+import type { Reason } from "./tables.js";
 import type { FieldViolation, Status } from "./types.js";
 import { milliseconds } from "./values.js";
 
@@ -26,14 +27,16 @@ export class SealaneError extends Error {
   /** The gRPC code. */
   code = Code.unknown;
   /** Stable, for example STREAM_NOT_FOUND. Empty if no node answered. */
-  reason = "";
+  reason: Reason | (string & {}) = "";
   /** The field that caused the error, if one did. */
   field = "";
   violations: FieldViolation[] = [];
   metadata: Record<string, string> = {};
   /** Milliseconds that the node asks the caller to wait. */
   retryAfter = 0;
-  /** The call was never sent, or the node said that it accepted nothing. */
+  /** Of the response, if one refused the whole request. With an empty reason, a proxy made it. */
+  httpStatus = 0;
+  /** The call was never sent, or a node or a proxy refused each try before it had an effect. */
   noEffect = false;
 
   constructor(message: string, details: Partial<SealaneError> = {}) {
@@ -90,6 +93,7 @@ export function fromStatus(status: Status | undefined): SealaneError {
 
 /** Returns the more informative error: a node's own is preferred to a later timeout or lost connection. */
 export function better(earlier: SealaneError | undefined, now: SealaneError): SealaneError {
+  if (now.httpStatus && !transient.has(now.code)) return now;
   return earlier && !now.reason && now.code !== Code.cancelled && (earlier.reason || now.noEffect) ? earlier : now;
 }
 

@@ -1,7 +1,8 @@
+import { performance } from "./clock.js";
 import { ofCall, SealaneError } from "./errors.js";
-import { Delivery, endLease, type Handler, HandlerError } from "./handler.js";
+import { Abandoned, Delivery, endLease, type Handler, HandlerError } from "./handler.js";
 import { blockFor, final, longestBlock, renewalTimeout, Subscriber, type SubscriberOptions } from "./subscriber.js";
-import { longestPause, type Transport } from "./transport.js";
+import { longestPause, shaped, type Transport } from "./transport.js";
 import type { ReadResponse } from "./types.js";
 import { onAbort, sleep } from "./values.js";
 
@@ -51,7 +52,7 @@ export class Follower extends Subscriber {
   private readonly standby: boolean;
 
   constructor(transport: Transport, name: string, handler: Handler, options: FollowOptions) {
-    super(transport, name, handler, options);
+    super(transport, name, handler, options, ["standby"]);
     this.standby = options.standby ?? false;
   }
 
@@ -59,7 +60,7 @@ export class Follower extends Subscriber {
   protected async subscribe(): Promise<void> {
     if (!warned && inProduction()) {
       warned = true;
-      this.warn(
+      this.report.warn(
         "an event_store subscription is used in production; for workers, a stream subscription fed by the outbox " +
           "gives consumer groups, automatic retries and dead letters",
       );
@@ -100,7 +101,7 @@ export class Follower extends Subscriber {
     // With nothing to store, the release only spares the next owner a wait, so it is not worth one itself.
     const { timeout } = this.transport.nodes;
     try {
-      await this.commit(owner, AbortSignal.timeout(owner.handled ? timeout : Math.min(timeout, longestBlock)), true);
+      await this.commit(owner, this.within(owner.handled ? timeout : Math.min(timeout, longestBlock)), true);
     } catch (caught) {
       const error = ofCall(caught);
       // NOT_OWNER leaves nothing to store: the position is now the next owner's.
@@ -120,13 +121,14 @@ export class Follower extends Subscriber {
     const done = () => signal.aborted || this.remaining === 0;
     for (let response = first, begun = 0; ; ) {
       for (const fields of response.deliveries) {
-        await this.yieldIfDue();
+        while (this.mustYield) await this.nextTurn();
         if (done()) return;
         await this.deliver(owner, new Delivery(fields));
       }
       const moved = owner.advance(...response.scanned_through);
       if (done()) return;
       if (!response.deliveries.length) {
+        if (this.untilIdle && !moved) return;
         // A steady flow of filtered entries is never idle; it costs one commit a second, not one for each read.
         const due = !moved || performance.now() - owner.storedAt >= longestBlock;
         if (due && owner.unstored().length) await this.commit(owner, signal);
@@ -143,6 +145,10 @@ export class Follower extends Subscriber {
     owner.current = delivery;
     const thrown = await this.handle(delivery);
     owner.current = undefined;
+    if (thrown) this.report.error(thrown.error, delivery);
+    if (thrown?.error instanceof Abandoned) {
+      return this.report.warn(`entry ${delivery.entry_id} is left to the next owner:`, thrown.error.message);
+    }
     if (thrown) throw new HandlerError(delivery.entry_id, thrown.error);
     owner.advance(delivery.entry_id);
     if (++owner.handled >= (this.definition.position_update_interval ?? 1))
@@ -151,7 +157,7 @@ export class Follower extends Subscriber {
 
   private async commit(owner: Ownership, signal: AbortSignal, release = false): Promise<void> {
     const body = { owner_token: owner.token, entry_ids: owner.unstored(), release };
-    await this.retry((timeout) => this.post("commit", body, timeout), signal);
+    await this.retry((timeout) => this.post("commit", body, shaped([]), timeout), signal);
     owner.stored = new Map(owner.positions);
     owner.storedAt = performance.now();
     owner.handled = 0;
@@ -161,7 +167,7 @@ export class Follower extends Subscriber {
   private async renew(owner: Ownership, over: AbortSignal): Promise<void> {
     for (let pause = this.lease / 3; await sleep(pause, over); ) {
       try {
-        await this.post("commit", { owner_token: owner.token }, renewalTimeout(this.lease), over);
+        await this.post("commit", { owner_token: owner.token }, shaped([]), renewalTimeout(this.lease), over);
         pause = this.lease / 3;
       } catch (error) {
         pause = Math.min(this.lease / 10, longestPause);

@@ -1,5 +1,5 @@
 // What a handler gets, and what it can throw.
-import { inspect } from "node:util";
+import { inspect, types as kinds } from "node:util";
 import type * as types from "./types.js";
 
 /** Handles one delivery. It may see an entry more than once. */
@@ -13,8 +13,8 @@ function lossOf(delivery: Delivery): AbortController {
   return loss;
 }
 
-export function endLease(delivery: Delivery | undefined): void {
-  if (delivery) lossOf(delivery).abort(new Error("the lease has ended"));
+export function endLease(delivery: Delivery | undefined, reason?: Error): void {
+  if (delivery) lossOf(delivery).abort(reason ?? new Error("the lease has ended"));
 }
 
 /** An entry as a handler gets it. */
@@ -54,7 +54,10 @@ export class Delivery {
     this.redelivered = fields.redelivered;
   }
 
-  /** Aborts once the lease or the ownership is known to be lost: another consumer may have the entry. A stop does not abort it. */
+  /**
+   * Aborts once another consumer may get the entry: the lease or the ownership is lost, or handlerTimeout or stopTimeout
+   * has passed. A stop alone does not abort it.
+   */
   get signal(): AbortSignal {
     return lossOf(this).signal;
   }
@@ -111,6 +114,16 @@ export class HandlerError extends Error {
   }
 }
 
+/** A handler ran for longer than handlerTimeout. */
+export class HandlerTimeout extends Error {
+  override name = "HandlerTimeout";
+}
+
+/** A handler was still running when stopTimeout was nearly over. */
+export class Abandoned extends Error {
+  override name = "Abandoned";
+}
+
 /** The handler cannot be run at all. */
 export class WrongHandler extends TypeError {
   constructor() {
@@ -122,7 +135,8 @@ export class WrongHandler extends TypeError {
 export function describe(error: unknown, causes = 3): string {
   try {
     if (typeof error === "string") return error;
-    if (!(error instanceof Error)) return inspect(error, { breakLength: Infinity, compact: true });
+    if (!(error instanceof Error || kinds.isNativeError(error)))
+      return inspect(error, { breakLength: Infinity, compact: true });
     if (error.cause === undefined || causes === 0) return String(error);
     return `${String(error)}; caused by ${describe(error.cause, causes - 1)}`;
   } catch {

@@ -1,3 +1,4 @@
+import { clearTimeout, setTimeout } from "./clock.js";
 import { onAbort } from "./values.js";
 
 const maxRequests = 64;

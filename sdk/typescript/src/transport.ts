@@ -1,9 +1,12 @@
 // Calls: the choice of a node, retries, and the namespace header.
-import { better, Code, fromStatus, ofCall, SealaneError, transient } from "./errors.js";
-import { type Fetch, fetchWithTls, type TlsOptions } from "./https.js";
+import { randomUUID } from "node:crypto";
+import { blockedAfter, clearTimeout, performance, setImmediate, setTimeout } from "./clock.js";
+import { better, Code, ofCall, SealaneError, transient } from "./errors.js";
+import { directFetch, type Fetch, type Response, type TlsOptions } from "./http.js";
+import { neverSent, problemOf, refusal } from "./refusal.js";
 import { Slots } from "./slots.js";
-import type { Cluster, ReadMetadata, Status } from "./types.js";
-import { checkRange, newKey, onAbort, respelled, sleep, timestamp, toJson } from "./values.js";
+import type { Cluster, ReadMetadata } from "./types.js";
+import { checkOptions, checkRange, newKey, onAbort, respelled, sleep, timestamp, toJson } from "./values.js";
 import { version } from "./version.js";
 
 export const defaultUrl = "http://127.0.0.1:7451";
@@ -11,6 +14,11 @@ export const longestPause = 2000;
 const firstPause = 50;
 const longestTimeout = 3_600_000;
 const namespaceHeaderVersion = 9;
+const callIdHeader = "sealane-call-id";
+/** A node that has not answered for so long is probed before a try that cannot be cut short. */
+const trustFor = 1000;
+/** Outlasts the time for which fetch keeps an idle connection. */
+const closeFor = 10_000;
 
 /** These refusals prove that a call had no effect, so that any call may be repeated. */
 const changedNothing = new Set([
@@ -33,7 +41,12 @@ export interface ClientOptions {
   tryTimeout?: number;
   /** Replaces the global fetch, for example to use a proxy. It must not repeat requests. Excludes tls. */
   fetch?: Fetch;
+  /** false connects directly, whatever proxy the global fetch has from the environment or from a dispatcher. */
+  useProxy?: boolean;
 }
+
+const clientOptions = ["apiKey", "allowPlaintext", "tls", "timeout", "tryTimeout", "fetch", "useProxy"];
+const callOptions = ["signal", "timeout"];
 
 export interface CallOptions {
   signal?: AbortSignal | undefined;
@@ -47,6 +60,8 @@ interface Call {
   variables: string[];
   fields: object;
   definition?: object;
+  /** The fields of the response. */
+  shape?: string[];
   idempotent?: boolean;
   /** With a value in this field, the call is idempotent. */
   idField?: string;
@@ -72,8 +87,16 @@ export class Nodes {
   current = 0;
   /** The cluster's, as last reported. Every node supports at least this. */
   applyVersion = 0;
+  /** The size of a batch's items that a proxy is thought to let through. */
+  maxBody = Infinity;
+  /** Until this time, each request asks for the end of its connection. */
+  closeUntil = 0;
+  /** The nodes' time less the monotonic clock, once a refusal has shown that the local time is wrong. */
+  private clockOffset?: number;
+  private last?: { url: string; at: number; headers: Response["headers"] };
 
   constructor(urls: string | readonly string[], options: ClientOptions) {
+    checkOptions(options, clientOptions);
     const { apiKey, tls, timeout = 30_000, tryTimeout = 3000 } = options;
     this.urls = (typeof urls === "string" ? urls.split(",") : urls).map((url) => url.trim().replace(/\/$/, ""));
     if (
@@ -89,12 +112,14 @@ export class Nodes {
       throw new TypeError("apiKey has a character that keys do not have, perhaps a line break");
     }
     if (tls && options.fetch) throw new TypeError("fetch excludes tls");
+    if (options.useProxy === false && options.fetch) throw new TypeError("fetch excludes useProxy: false");
     checkRange("timeout", timeout, 1, longestTimeout);
     checkRange("tryTimeout", tryTimeout, 1, longestTimeout);
     if (apiKey) this.headers.authorization = `Bearer ${apiKey}`;
     this.timeout = timeout;
     this.tryTimeout = tryTimeout;
-    this.fetch = tls ? fetchWithTls(tls) : (options.fetch ?? ((url, init) => fetch(url, init)));
+    const direct = tls || options.useProxy === false;
+    this.fetch = direct ? directFetch(tls) : (options.fetch ?? ((url, init) => fetch(url, init)));
   }
 
   /** Moves on from a node, unless another call has done so. */
@@ -102,7 +127,28 @@ export class Nodes {
     if (this.current === index) this.current = (index + 1) % this.urls.length;
   }
 
+  answered(url: string, { headers }: Response): void {
+    this.last = { url, at: performance.now(), headers };
+  }
+
+  /** With one address there is no other node to turn to, so it does not matter. */
+  mayBeSilent(url: string): boolean {
+    return this.urls.length > 1 && (this.last?.url !== url || performance.now() - this.last.at > trustFor);
+  }
+
+  /** Returns the time of the nodes, as far as it is known. */
+  now(): number {
+    return this.clockOffset === undefined ? Date.now() : performance.now() + this.clockOffset;
+  }
+
+  /** Takes the time from a refusal. An older node states it only in the Date header. */
+  learnTime(refusal: SealaneError): void {
+    const time = Date.parse(refusal.metadata.server_time ?? this.last?.headers?.get("date") ?? "");
+    if (time) this.clockOffset = time - performance.now();
+  }
+
   timeoutOf(options: CallOptions): number {
+    checkOptions(options, callOptions);
     checkRange("timeout", options.timeout, 1, longestTimeout);
     return options.timeout ?? this.timeout;
   }
@@ -185,45 +231,43 @@ function queryString(fields: object): string {
   return query.size ? `?${query.toString()}` : "";
 }
 
-/** Whether an error of fetch shows that no connection was made. */
-function neverSent(error: unknown): boolean {
-  const { cause, errors, syscall, code, message } = Object(error) as {
-    cause?: unknown;
-    errors?: unknown[];
-  } & NodeJS.ErrnoException;
-  if (errors) return errors.every(neverSent);
-  if (syscall === "connect" || syscall === "getaddrinfo") return true;
-  if (/wrong version number/.test(message)) return true; // https to a port without TLS
-  return (
-    /^UND_ERR_CONNECT_TIMEOUT$|CERT|^UNABLE_TO_VERIFY/.test(String(code)) || (cause !== undefined && neverSent(cause))
-  );
+/** Tells whether the body of a success can be the response to a request. echoed: it has the request's call ID. */
+export type Fits = (answer: Record<string, unknown>, echoed: boolean) => boolean;
+
+/** A node writes zero values too, so a response has some of the fields of its type, whatever the node's release. */
+export function shaped(fields: readonly string[] | undefined): Fits {
+  if (fields?.length) return (answer) => fields.some((name) => name in answer);
+  return (answer, echoed) => !fields || echoed || Object.keys(answer).length === 0;
 }
 
-/** For responses that are not a node's, such as a proxy's. */
-function codeOfStatus(status: number): number {
-  if ([408, 429, 502, 503, 504].includes(status)) return Code.unavailable;
-  const { unauthenticated, permissionDenied, unimplemented, invalidArgument } = Code;
-  return (
-    { 401: unauthenticated, 403: permissionDenied, 404: unimplemented, 413: invalidArgument }[status] ?? Code.unknown
-  );
+export function hasResults(count: number, each: (result: Record<string, unknown>) => unknown): Fits {
+  return ({ results }) =>
+    Array.isArray(results) &&
+    results.length === count &&
+    results.every((result) => each(Object(result) as Record<string, unknown>));
 }
 
-/** Decodes a response that is not a success. */
-function refusal(url: string, status: number, text: string): SealaneError {
-  if (status === 400 && /^Client sent an HTTP request to an HTTPS server/.test(text)) {
-    const problem = `${new URL(url).host} uses TLS, so its address must begin with https://`;
-    return new SealaneError(problem, { code: Code.invalidArgument, noEffect: true });
-  }
-  let error: SealaneError;
+/** One try of a call. */
+export interface Try {
+  method: string;
+  path: string;
+  body?: string | undefined;
+  fits: Fits;
+  timeout: number;
+  signal?: AbortSignal | undefined;
+  /** For a try that has all the call's time: how long a node may take to show that it is not silent. */
+  probeTimeout?: number | undefined;
+}
+
+const health = { method: "GET", path: "/healthz", body: undefined, fits: () => true };
+
+function parseObject(text: string): Record<string, unknown> | undefined {
   try {
-    error = fromStatus(JSON.parse(text) as Status);
+    const value: unknown = JSON.parse(text);
+    return value && typeof value === "object" && !Array.isArray(value) ? (value as Record<string, unknown>) : undefined;
   } catch {
-    const problem = `HTTP ${status}, not from a node's REST port: ${JSON.stringify(text.slice(0, 200))}`;
-    return new SealaneError(problem, { code: codeOfStatus(status) });
+    return undefined;
   }
-  if (error.reason !== "NO_SUCH_PATH") return error;
-  const hint = url.includes("/v1/v1/") ? "; give the client the address without /v1" : "";
-  return new SealaneError(error.message + hint, { ...error, noEffect: true });
 }
 
 export function cancelled(signal: AbortSignal, noEffect: boolean): SealaneError {
@@ -242,23 +286,31 @@ export class Transport {
     const fields: Record<string, unknown> = { ...respelled(call.fields) };
     if (call.generateId) fields[idField] ||= newKey();
     const idempotent = call.idempotent || Boolean(fields[idField]);
-    const waits = fields.wait || fields.position || fields.positions;
+    const waits = fields.wait || fields.position || fields.positions || call.path.endsWith(":read");
     const path = fillPath(call.path, call.variables) + (method === "POST" ? "" : queryString(fields));
     const body = toJson(method === "POST" ? fields : call.definition);
     const slots = waits ? this.nodes.waitingSlots : this.nodes.slots;
-    const pace = new Pace(this.nodes, this.nodes.timeoutOf(options), options.signal);
+    const blocks = Math.min(Number(fields.timeout_ms) || 0, longestTimeout); // a read's wait is no part of the timeout
+    const { signal } = options;
+    const pace = new Pace(this.nodes, this.nodes.timeoutOf(options) + blocks, signal);
+    const attempt = () => {
+      const whole = !idempotent || waits;
+      const timeout = whole ? pace.left() : pace.tryTimeout();
+      const probeTimeout = whole ? pace.tryTimeout() : undefined;
+      return this.once<T>({ method, path, body, fits: shaped(call.shape), timeout, signal, probeTimeout });
+    };
+    let noEffect = true; // of all tries
     for (let last: SealaneError | undefined; ; ) {
       try {
-        return await pace.inTurn(slots, () =>
-          this.once<T>(method, path, body, idempotent && !waits ? pace.tryTimeout() : pace.left(), options.signal),
-        );
+        return await pace.inTurn(slots, attempt);
       } catch (caught) {
         const error = ofCall(caught);
-        const harmless = idempotent || error.noEffect || changedNothing.has(error.reason);
-        if (!harmless || !transient.has(error.code)) throw error;
-        last = better(last, error);
+        const refused = error.noEffect || changedNothing.has(error.reason);
+        noEffect &&= refused;
+        if (!(idempotent || refused) || !transient.has(error.code)) throw Object.assign(error, { noEffect });
+        last = Object.assign(better(last, error), { noEffect });
+        if (!(await pace.again(error))) throw signal?.aborted ? cancelled(signal, noEffect) : last;
       }
-      if (!(await pace.again(last))) throw options.signal?.aborted ? cancelled(options.signal, last.noEffect) : last;
     }
   }
 
@@ -283,21 +335,19 @@ export class Transport {
   }
 
   /** Makes one try. After a transient error, the next one goes to another node. */
-  async once<T>(
-    method: string,
-    path: string,
-    body: string | undefined,
-    timeout: number,
-    signal?: AbortSignal,
-  ): Promise<T> {
+  async once<T>(attempt: Try): Promise<T> {
     const { nodes, namespace } = this;
     const index = nodes.current;
     const url = nodes.urls[index] as string;
     try {
-      if (namespace && nodes.applyVersion < namespaceHeaderVersion)
-        await this.checkNamespaceHeader(url, timeout, signal);
-      const headers = namespace ? { ...nodes.headers, "sealane-namespace": namespace } : nodes.headers;
-      return await this.exchange<T>(url + path, { method, headers, body }, timeout, signal);
+      const { probeTimeout } = attempt;
+      if (probeTimeout && nodes.mayBeSilent(url)) {
+        const begun = performance.now();
+        await this.probe(url, probeTimeout, attempt.signal);
+        attempt = { ...attempt, timeout: attempt.timeout - (performance.now() - begun) };
+      }
+      if (namespace && nodes.applyVersion < namespaceHeaderVersion) await this.checkNamespaceHeader(url, attempt);
+      return await this.exchange<T>(url, attempt, namespace);
     } catch (caught) {
       const { code } = ofCall(caught);
       if (transient.has(code) || code === Code.unknown) nodes.leave(index);
@@ -305,12 +355,23 @@ export class Transport {
     }
   }
 
+  // A stopped node accepts connections and never answers. A write without an ID could not be sent to another one after
+  // that, so a harmless question goes first. Any answer will do, except that of a proxy which cannot reach the node.
+  private async probe(url: string, timeout: number, signal?: AbortSignal): Promise<void> {
+    try {
+      await this.exchange(url, { ...health, timeout, signal });
+    } catch (caught) {
+      const error = ofCall(caught);
+      if ([0, 502, 504].includes(error.httpStatus)) throw Object.assign(error, { noEffect: true });
+    }
+  }
+
   // An older node would ignore the header, and act in the wrong namespace. The cluster's version is what counts,
   // because a load balancer may pass the call to another node than this question.
-  private async checkNamespaceHeader(url: string, timeout: number, signal?: AbortSignal): Promise<void> {
+  private async checkNamespaceHeader(url: string, { timeout, signal }: Try): Promise<void> {
     try {
-      const init = { method: "GET", headers: this.nodes.headers };
-      const cluster = await this.exchange<Cluster>(`${url}/v1/cluster`, init, timeout, signal);
+      const fits = shaped(["apply_version", "nodes"]);
+      const cluster = await this.exchange<Cluster>(url, { method: "GET", path: "/v1/cluster", fits, timeout, signal });
       this.nodes.applyVersion = cluster.apply_version ?? 0;
       if (this.nodes.applyVersion < namespaceHeaderVersion) {
         const text = `UPGRADE_REQUIRED: naming a namespace needs apply version ${namespaceHeaderVersion}; nothing was sent`;
@@ -321,39 +382,62 @@ export class Transport {
     }
   }
 
-  private async exchange<T>(
-    url: string,
-    init: { method: string; headers: Record<string, string>; body?: string },
-    timeout: number,
-    signal?: AbortSignal,
-  ): Promise<T> {
+  /** Sends a request, and believes the response only if it belongs to that request. */
+  private async exchange<T>(url: string, attempt: Try, namespace = ""): Promise<T> {
+    const { nodes } = this;
+    const id = randomUUID();
+    const headers: Record<string, string> = { ...nodes.headers, [callIdHeader]: id };
+    if (namespace) headers["sealane-namespace"] = namespace;
+    if (performance.now() < nodes.closeUntil) headers.connection = "close";
+    const [response, text] = await this.send(url, attempt, headers);
+    const echo = response.headers?.get(callIdHeader);
+    const answer = response.status === 200 ? parseObject(text) : undefined;
+    if ((echo && echo !== id) || (answer && !attempt.fits(answer, echo === id))) {
+      await this.closeConnection(url, attempt);
+      const problem = `${new URL(url).host}: the response, HTTP ${response.status}, is not one to this request`;
+      throw new SealaneError(problem, { code: Code.unavailable });
+    }
+    if (!answer) throw refusal(url + attempt.path, response, text);
+    nodes.answered(url, response);
+    return answer as T;
+  }
+
+  // fetch cannot close a connection, which may now be out of step. It does close one after a request that asks for it,
+  // so a harmless request goes next. In case that takes another connection, all requests ask for it for a while.
+  private async closeConnection(url: string, attempt: Try): Promise<void> {
+    this.nodes.closeUntil = performance.now() + closeFor;
+    await setImmediate(); // the connection is free only then
+    const harmless = { ...attempt, ...health, timeout: Math.min(attempt.timeout, trustFor) };
+    await this.send(url, harmless, { ...this.nodes.headers, connection: "close" }).catch(() => {});
+  }
+
+  private async send(url: string, attempt: Try, headers: Record<string, string>): Promise<[Response, string]> {
+    const { method, path, body, timeout, signal } = attempt;
     if (signal?.aborted) throw cancelled(signal, true);
-    const attempt = new AbortController();
-    const timer = setTimeout(() => attempt.abort(), timeout);
-    const forget = onAbort(signal, () => attempt.abort());
-    let status: number;
-    let text: string;
+    const cut = new AbortController();
+    const due = performance.now() + timeout;
+    let timer = setTimeout(
+      () => {
+        // Timers run before I/O, so after a blocked event loop the response may be there, unread.
+        if (performance.now() - due > blockedAfter) timer = setTimeout(() => cut.abort(), blockedAfter);
+        else cut.abort();
+      },
+      Math.max(timeout, 1),
+    );
+    const forget = onAbort(signal, () => cut.abort());
     try {
-      const response = await this.nodes.fetch(url, { ...init, signal: attempt.signal, redirect: "manual" });
-      status = response.status;
-      text = await response.text();
+      const init = { method, headers, body, signal: cut.signal, redirect: "manual" as const };
+      const response = await this.nodes.fetch(url + path, init);
+      return [response, await response.text()];
     } catch (cause) {
       if (signal?.aborted) throw cancelled(signal, false);
-      const late = attempt.signal.aborted;
-      const inner = Object((cause as Error).cause ?? cause) as NodeJS.ErrnoException;
-      const problem = late ? `no answer within ${Math.round(timeout)} ms` : inner.message || inner.code;
+      const late = cut.signal.aborted;
+      const problem = late ? `no answer within ${Math.round(timeout)} ms` : problemOf(cause);
       const code = late ? Code.deadlineExceeded : Code.unavailable;
       throw new SealaneError(`${new URL(url).host}: ${problem}`, { code, cause, noEffect: neverSent(cause) });
     } finally {
       clearTimeout(timer);
       forget();
     }
-    try {
-      const answer: unknown = status === 200 && JSON.parse(text);
-      if (answer) return answer as T;
-    } catch {
-      // The refusal quotes the text.
-    }
-    throw refusal(url, status, text);
   }
 }

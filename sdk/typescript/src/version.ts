@@ -1,2 +1,2 @@
-/** The version of the source. deploy/dist-sdk gives a tarball that of its commit. */
+/** The version of the source. build.mjs gives a package that of its commit. */
 export const version: string = "0.10.0-dev";

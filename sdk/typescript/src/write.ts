@@ -10,13 +10,15 @@ import {
   SealaneError,
   transient,
 } from "./errors.js";
-import { type CallOptions, Pace, type Transport } from "./transport.js";
+import { currentTrace, traced } from "./trace.js";
+import { type CallOptions, hasResults, type Nodes, Pace, type Transport } from "./transport.js";
 import type { PublishRequest, PublishResponse, Status, SubmitRequest, SubmitResponse } from "./types.js";
 import { encodePayload, newKey, respelled, timestamp, toJson } from "./values.js";
 
 const submitBy = 300_000; // leaves room for clocks that differ between client and node
 const maxItems = 1000;
 const maxBytes = 4 << 20;
+const maxCorrections = 3; // of one submit_by: the clock, the window, and a node whose own clock is off
 
 // A shard decides these refusals after it has looked up the key, so they also settle earlier tries with that key. Every
 // other refusal concerns only its own try.
@@ -38,7 +40,7 @@ export type Published = PublishResponse & { idempotency_key: string };
 export type Answer<T> = T | NotAcceptedError | MaybeAcceptedError;
 
 type Request = Partial<SubmitRequest & PublishRequest>;
-type Results = { results?: { submitted?: object; published?: object; error?: Status }[] };
+type Results = { results: { submitted?: object; published?: object; error?: Status }[] };
 
 /** One message, and what its tries have shown so far. */
 class Item {
@@ -48,6 +50,9 @@ class Item {
   /** A try ended without a verdict, and nothing has settled it since. */
   maybe = false;
   last?: SealaneError;
+  corrections = 0;
+  /** The last try was refused only for a submit_by that has been corrected since. */
+  corrected = false;
   response?: object;
 
   constructor(fields: Request) {
@@ -79,6 +84,10 @@ class Item {
     return transient.has(error.code) || error.code === Code.aborted;
   }
 
+  size(): number {
+    return Buffer.byteLength(JSON.stringify(this.request));
+  }
+
   answer<T>(): Answer<T> {
     const { idempotency_key, submit_by } = this.request;
     if (this.response) return Object.assign(this.response, { idempotency_key }) as T;
@@ -87,24 +96,32 @@ class Item {
   }
 }
 
-function* chunks(items: Item[]): Generator<Item[]> {
+function* chunks(items: Item[], nodes: Nodes): Generator<Item[]> {
   let chunk: Item[] = [];
   let size = 0;
   for (const item of items) {
-    size += item.request.payload.length;
+    const own = nodes.maxBody < Infinity ? item.size() : item.request.payload.length; // the exact size is dear
+    size += own;
     // A node may refuse a submit_by that the client chose and accept the caller's, which would then overtake it.
     const mayPass = chunk.at(-1)?.chosen && !item.chosen;
-    if (chunk.length && (chunk.length === maxItems || size > maxBytes || mayPass)) {
+    if (chunk.length && (chunk.length === maxItems || size > Math.min(maxBytes, nodes.maxBody) || mayPass)) {
       yield chunk;
       chunk = [];
-      size = item.request.payload.length;
+      size = own;
     }
     chunk.push(item);
   }
   if (chunk.length) yield chunk;
 }
 
-const fromNow = (milliseconds: number) => new Date(Date.now() + milliseconds).toISOString();
+/** Reads a duration such as 1h30m0s. */
+function windowOf(refusal: SealaneError): number {
+  let window = 0;
+  for (const [, number, unit] of (refusal.metadata.idempotency_window ?? "").matchAll(/([\d.]+)([hms])/g)) {
+    window += Number(number) * (unit === "h" ? 3_600_000 : unit === "m" ? 60_000 : 1000);
+  }
+  return window;
+}
 
 /**
  * Sends one request at a time, and repeats what is open in it before the next. That keeps the order of each key, because
@@ -112,6 +129,8 @@ const fromNow = (milliseconds: number) => new Date(Date.now() + milliseconds).to
  */
 export class Writer<T> {
   private readonly timeout: number;
+  /** How far ahead submit_by is, unless the idempotency window is shorter. */
+  private readonly usual: number;
 
   constructor(
     private readonly transport: Transport,
@@ -119,6 +138,7 @@ export class Writer<T> {
     private readonly options: CallOptions = {},
   ) {
     this.timeout = transport.nodes.timeoutOf(options);
+    this.usual = Math.max(submitBy, this.timeout);
   }
 
   async one(request: Request): Promise<T> {
@@ -128,74 +148,104 @@ export class Writer<T> {
   }
 
   async many(requests: Iterable<Request>): Promise<Answer<T>[]> {
-    const items = Array.from(requests, (fields) => new Item(respelled(fields))); // a bad value throws before anything is sent
-    let outage: SealaneError | undefined;
-    for (const chunk of chunks(items)) {
-      if (outage) for (const item of chunk) item.last = outage;
-      else outage = await this.send(chunk);
-    }
+    const trace = currentTrace();
+    // A bad value throws before anything is sent.
+    const items = Array.from(requests, (fields) => new Item(traced(respelled(fields), trace)));
+    await this.sendAll(items);
     return items.map((item) => item.answer<T>());
   }
 
   /** Returns the last error if the time ran out without one answer, so that further chunks need not wait too. */
-  private async send(chunk: Item[]): Promise<SealaneError | undefined> {
-    const { nodes } = this.transport;
-    const usual = fromNow(Math.max(submitBy, this.timeout));
-    for (const item of chunk) {
-      const window = nodes.windows.size ? nodes.windows.get(this.target(item)) : undefined;
-      if (item.chosen) item.request.submit_by = window ? fromNow(window / 2) : usual;
+  private async sendAll(items: Item[]): Promise<SealaneError | undefined> {
+    let outage: SealaneError | undefined;
+    for (const chunk of chunks(items, this.transport.nodes)) {
+      if (outage) for (const item of chunk) item.last = outage;
+      else outage = await this.send(chunk);
     }
-    const pace = new Pace(nodes, this.timeout, this.options.signal);
-    for (let waiting = chunk; ; ) {
-      waiting = await this.try(waiting, pace);
-      if (!waiting[0]) return undefined;
-      const error = waiting[0].last;
-      if (error && !(await pace.again(error))) return waiting.length === chunk.length ? error : undefined;
-    }
+    return outage;
   }
 
-  /** Returns the items to send again. */
+  private async send(chunk: Item[]): Promise<SealaneError | undefined> {
+    const { nodes } = this.transport;
+    this.setSubmitBy(chunk.filter((item) => !item.request.submit_by));
+    const pace = new Pace(nodes, this.timeout, this.options.signal);
+    for (let waiting = chunk; waiting.length; ) {
+      try {
+        waiting = await this.try(waiting, pace);
+      } catch (caught) {
+        const error = ofCall(caught);
+        if (error.httpStatus === 413 && error.noEffect && waiting.length > 1) {
+          nodes.maxBody = Math.min(nodes.maxBody, waiting.reduce((sum, item) => sum + item.size(), 0) / 2);
+          return this.sendAll(waiting);
+        }
+        waiting = waiting.filter((item) => this.take(item, error));
+      }
+      const error = waiting.find((item) => !item.corrected)?.last;
+      if (error && !(await pace.again(error))) return waiting.length === chunk.length ? error : undefined;
+      this.setSubmitBy(waiting.filter((item) => item.corrected));
+    }
+    return undefined;
+  }
+
+  /** Returns the items to send again, or throws the error of the whole request. */
   private async try(items: Item[], pace: Pace): Promise<Item[]> {
     const { transport, kind } = this;
+    const success = kind === "entries" ? "published" : "submitted";
     let node = transport.nodes.current;
-    let results: Results["results"];
-    try {
-      ({ results } = await pace.inTurn(transport.nodes.slots, () => {
-        node = transport.nodes.current;
-        const body = JSON.stringify({ [kind]: items.map((item) => item.request) });
-        return transport.once<Results>("POST", `/v1/${kind}:batch`, body, pace.tryTimeout(), this.options.signal);
-      }));
-      if (results?.length !== items.length)
-        throw new SealaneError("the response does not have one result for each item");
-    } catch (error) {
-      return items.filter((item) => item.take(ofCall(error)));
-    }
+    const { results } = await pace.inTurn(transport.nodes.slots, () => {
+      node = transport.nodes.current;
+      return transport.once<Results>({
+        method: "POST",
+        path: `/v1/${kind}:batch`,
+        body: JSON.stringify({ [kind]: items.map((item) => item.request) }),
+        fits: hasResults(items.length, (result) => result[success] ?? Array.isArray((result.error as Status)?.details)),
+        timeout: pace.tryTimeout(),
+        signal: this.options.signal,
+      });
+    });
     return items.filter((item, i) => {
-      item.response = results[i]?.submitted ?? results[i]?.published;
+      item.response = results[i]?.[success];
       if (item.response) return false;
-      const refusal = fromStatus(results[i]?.error);
-      if (this.shorten(item, refusal)) return true;
-      const again = item.take(refusal);
-      if (again) transport.nodes.leave(node);
+      const again = this.take(item, fromStatus(results[i]?.error));
+      if (again && !item.corrected) transport.nodes.leave(node);
       return again;
     });
+  }
+
+  private take(item: Item, error: SealaneError): boolean {
+    const again = item.take(error);
+    item.corrected = this.correct(item, error);
+    return again || item.corrected;
   }
 
   private target({ request }: Item): string {
     return `${this.transport.namespace}/${this.kind}/${request.stream ?? request.destination}`;
   }
 
-  /** Moves a submit_by that is beyond the idempotency window to half of that window from now. */
-  private shorten(item: Item, refusal: SealaneError): boolean {
-    if (!item.chosen || item.maybe || !refusal.noEffect || refusal.field !== "submit_by") return false;
-    let window = 0;
-    for (const [, number, unit] of (refusal.metadata.idempotency_window ?? "").matchAll(/([\d.]+)([hms])/g)) {
-      window += Number(number) * (unit === "h" ? 3_600_000 : unit === "m" ? 60_000 : 1000);
+  private setSubmitBy(items: Item[]): void {
+    if (!items.length) return;
+    const { nodes } = this.transport;
+    const now = nodes.now();
+    const usual = new Date(now + this.usual).toISOString();
+    for (const item of items) {
+      const window = nodes.windows.size ? nodes.windows.get(this.target(item)) : undefined;
+      item.request.submit_by = window ? new Date(now + window / 2).toISOString() : usual;
     }
-    const moved = fromNow(window / 2);
-    if (window / 2 < this.timeout || moved >= item.request.submit_by) return false;
-    this.transport.nodes.windows.set(this.target(item), window);
-    item.request.submit_by = moved;
-    return true;
+  }
+
+  /**
+   * Learns the time and the idempotency window from the refusal of a submit_by that the client chose, and returns whether
+   * the item gets a new one. It does not while a try is in doubt: the old one is what bounds that try.
+   */
+  private correct(item: Item, refusal: SealaneError): boolean {
+    if (!item.chosen || !refusal.noEffect || !refusal.field.endsWith("submit_by")) return false;
+    const { nodes } = this.transport;
+    nodes.learnTime(refusal);
+    const window = windowOf(refusal);
+    if (window && window <= this.usual) {
+      if (window / 2 < this.timeout) return false;
+      nodes.windows.set(this.target(item), window);
+    }
+    return !item.maybe && ++item.corrections <= maxCorrections;
   }
 }

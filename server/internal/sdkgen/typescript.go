@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -118,6 +119,11 @@ func typescriptMethod(m *model, c call) string {
 	}
 	parameters = append(parameters, fields, "options?: CallOptions")
 	request += ", fields"
+	if response := m.schemas[c.response]; len(response.Required) > 0 {
+		request += ", shape: [" + quoted(slices.Sorted(maps.Keys(response.Properties)), ", ") + "]"
+	} else if len(response.Properties) == 0 {
+		request += ", shape: []"
+	}
 	if c.idempotent {
 		request += ", idempotent: true"
 	}

@@ -2,7 +2,7 @@
 import js from "@eslint/js";
 import ts from "typescript-eslint";
 
-const globals = ["AbortController", "AbortSignal", "Buffer", "console", "fetch", "process"];
+const globals = ["AbortController", "AbortSignal", "atob", "Buffer", "console", "fetch", "process", "URL"];
 
 export default [
   js.configs.recommended,
@@ -12,5 +12,6 @@ export default [
     files: ["sdk/typescript/src/**/*.ts"],
     languageOptions: { parserOptions: { project: "tsconfig.json", tsconfigRootDir: import.meta.dirname } },
   },
+  ...ts.configs.recommended.map((config) => ({ ...config, files: ["test/**/*.ts"] })),
   { files: ["**/*.mjs", "**/*.ts"], rules: { eqeqeq: "error" } },
 ];
