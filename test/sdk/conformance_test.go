@@ -56,6 +56,8 @@ func TestConformance(t *testing.T) {
 			})
 		}
 		c.examples(t, secured)
+		c.pythonOnly(t)
 	})
+	t.Run("forks-audit", c.auditForks)
 	t.Run("audit", c.audit) // last, because it kills a node
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -117,6 +118,9 @@ func pythonCalls(m *model) string {
 		}
 		if c.generateID {
 			out.WriteString(", generate_id=True")
+		}
+		if response := m.schemas[c.response]; len(response.Required) > 0 {
+			fmt.Fprintf(out, ", shape=(%s,)", quoted(slices.Sorted(maps.Keys(response.Properties)), ", "))
 		}
 		out.WriteString(")\n")
 	}

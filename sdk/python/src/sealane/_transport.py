@@ -41,6 +41,7 @@ class Route:
     idempotent: bool = False
     id_field: str = ""  # with a value in this field, the call is idempotent
     generate_id: bool = False
+    shape: tuple[str, ...] = ()  # the fields of the response
 
 
 @dataclass
@@ -132,7 +133,10 @@ def query_string(fields: Mapping[str, object]) -> str:
 def _shape(route: Route, fields: Mapping[str, Any]) -> Shape | None:
     if route.path.endswith((":ack", ":nack", ":extend")):
         return for_receipts(len(fields.get("receipts") or ()))
-    return has_list("deliveries") if route.path.endswith(":read") else None
+    if not route.shape:
+        return None
+    # A node writes zero values too, so a response has some of its fields, whatever the node's release.
+    return lambda answer: any(name in answer for name in route.shape)
 
 
 @dataclass(frozen=True)

@@ -1,0 +1,54 @@
+"""The helpers for users' tests, and the package itself."""
+
+import importlib.metadata
+import os
+import select
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from packaging.version import Version
+
+import sealane
+from sealane import testing
+
+
+def test_delivery() -> None:
+    delivery = testing.delivery({"id": 17}, event_type="order.created", attempt=2)
+    assert (delivery.json(), delivery.event_type, delivery.redelivered) == ({"id": 17}, "order.created", True)
+    assert delivery.published_at.tzinfo is not None
+    with pytest.raises(TypeError, match="evnt_type"):
+        testing.delivery(evnt_type="a")
+
+
+def test_fixture(sealane_client: sealane.Client) -> None:
+    with pytest.raises(sealane.NotAccepted) as caught:
+        sealane_client.publish(stream="orders")
+    assert caught.value.reason == sealane.Reason.STREAM_NOT_FOUND
+
+
+def test_server_that_does_not_start(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    with pytest.raises(RuntimeError, match="no-such-flag"):
+        testing.DevServer(flags=["--no-such-flag"])
+    monkeypatch.delenv("SEALANE_TEST_BINARY")
+    monkeypatch.setenv("PATH", str(tmp_path))
+    with pytest.raises(FileNotFoundError, match="SEALANE_TEST_BINARY"):
+        testing.DevServer()
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="needs pidfd_open")
+@pytest.mark.parametrize("end", ["server.close()", "os.kill(os.getpid(), 9)"])
+def test_no_process_is_left(end: str, tmp_path: Path) -> None:
+    start = "import os, sealane.testing; server = sealane.testing.DevServer(); print(server._node.pid, flush=True)"
+    env = os.environ | {"TMPDIR": str(tmp_path), "SEALANE_DATA_DIR": str(tmp_path / "data")}
+    command = [sys.executable, "-c", f"{start}; input(); {end}"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=env) as tests:
+        node = os.pidfd_open(int(tests.stdout.readline()))
+        tests.communicate(b"\n")
+    assert select.select([node], [], [], 60)[0]
+    assert not (tmp_path / "data").exists()
+
+
+def test_version() -> None:
+    assert Version(sealane.__version__) == Version(importlib.metadata.version("sealane"))
