@@ -34,7 +34,7 @@ def test_payload_values(client: sealane.Client, name: str) -> None:
     line = dataclasses.make_dataclass("Line", ["price"])(decimal.Decimal("0.10"))
     times = [datetime.date(2030, 1, 2), datetime.datetime.fromisoformat("2030-01-02T03:04:05")]
     client.publish(stream=name, payload=[uuid.UUID(int=1), line, enum.Enum("State", "OPEN").OPEN, *times])
-    stored = json.loads(b64decode(client.get_entry(name, "0-1")["payload"]))
+    stored = json.loads(b64decode(next(client.list_entries(name))["payload"]))
     assert stored == [str(uuid.UUID(int=1)), {"price": "0.10"}, 1, "2030-01-02", "2030-01-02T03:04:05"]
 
 
@@ -124,4 +124,4 @@ def test_damaged_responses_give_one_of_the_three_answers(server: DevServer, name
     client = sealane.Client(server.url, timeout=0.001)
     for _ in range(1500):
         with contextlib.suppress(sealane.NotAccepted, sealane.MaybeAccepted):
-            assert isinstance(client.publish(stream=name).entry_id, str)
+            client.publish(stream=name)

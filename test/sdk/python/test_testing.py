@@ -1,8 +1,9 @@
 """The helpers for users' tests, and the package itself."""
 
+import contextlib
 import importlib.metadata
 import os
-import select
+import socket
 import subprocess
 import sys
 from pathlib import Path
@@ -37,16 +38,19 @@ def test_server_that_does_not_start(monkeypatch: pytest.MonkeyPatch, tmp_path: P
         testing.DevServer()
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="needs pidfd_open")
 @pytest.mark.parametrize("end", ["server.close()", "os.kill(os.getpid(), 9)"])
 def test_no_process_is_left(end: str, tmp_path: Path) -> None:
-    start = "import os, sealane.testing; server = sealane.testing.DevServer(); print(server._node.pid, flush=True)"
+    start = "import os, sealane.testing; server = sealane.testing.DevServer(); print(server.url, flush=True)"
     env = os.environ | {"TMPDIR": str(tmp_path), "SEALANE_DATA_DIR": str(tmp_path / "data")}
     command = [sys.executable, "-c", f"{start}; input(); {end}"]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=env) as tests:
-        node = os.pidfd_open(int(tests.stdout.readline()))
+        address = "127.0.0.1", int(tests.stdout.readline().rpartition(b":")[2])
+        node = socket.create_connection(address, timeout=60)
         tests.communicate(b"\n")
-    assert select.select([node], [], [], 60)[0]
+    with node, contextlib.suppress(ConnectionResetError):
+        assert node.recv(1) == b""
+    with pytest.raises(ConnectionRefusedError):  # the node closes its listener before its connections
+        socket.create_connection(address)
     assert not (tmp_path / "data").exists()
 
 

@@ -140,7 +140,8 @@ def _run_until_signal(subscriber: Subscriber, options: Options) -> None:
     invoker = subscriber.invoker
     catches = subscriber.stop_event is None
     with stop_on_signal(stop) if catches else nullcontext(), interruptible(invoker.raise_if_abandoned) as signal_main:
-        invoker.signal_main = signal_main
+        if options.get("concurrency", 1) == 1:
+            invoker.signal_main = signal_main
         run_blocking(subscriber.run(apart=False))
 
 

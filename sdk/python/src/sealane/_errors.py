@@ -77,19 +77,19 @@ def from_status(status: Any) -> SealaneError:
     """Decodes a google.rpc.Status."""
     if not status:
         return SealaneError("the node sent an empty result")
-    error = SealaneError(status["message"], status["code"])
+    error = SealaneError(str(status["message"]), int(status["code"]))
     for detail in status.get("details", ()):
         match detail["@type"].rpartition(".")[2]:
             case "ErrorInfo":
-                error.reason = detail["reason"]
-                error.metadata = detail.get("metadata", {})
+                error.reason = str(detail["reason"])
+                error.metadata = {name: str(value) for name, value in detail.get("metadata", {}).items()}
             case "BadRequest":
                 error.violations = tuple(Violation(v["field"], v["description"]) for v in detail["field_violations"])
             case "RetryInfo":
                 error.retry_after = seconds(detail.get("retry_delay"))
             case "SubmitErrorDetail":
                 error.no_effect = detail["acceptance"] == "NOT_ACCEPTED"
-                error.field = detail["field"]
+                error.field = str(detail["field"])
     if not error.field:
         error.field = error.violations[0].field if error.violations else error.metadata.get("field", "")
     return error

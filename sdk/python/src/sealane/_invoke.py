@@ -2,7 +2,6 @@
 
 import asyncio
 import inspect
-import threading
 from collections.abc import Callable
 
 from ._clock import monotonic
@@ -12,6 +11,7 @@ from ._process import current_process, exit_child
 from ._runtime import Runtime, Tasks, call_on_loop
 
 YIELD_EVERY = 0.01
+SIGNAL_EVERY = 0.05
 NO_GENERATOR = "a handler cannot be a generator or return one, because its body would never run"
 
 
@@ -31,7 +31,7 @@ class Call:
     def __init__(self, delivery: Delivery, begun: float) -> None:
         self.delivery = delivery
         self.begun = begun
-        self.abandoned = False  # the worker has settled the entry without waiting for the handler
+        self.abandoned = False  # the handler has returned, but the worker had settled the entry before
         self.cause: BaseException | None = None  # of that
         self.task: asyncio.Task[object] | None = None  # while the handler is being awaited
         self.cancelled = False
@@ -49,12 +49,12 @@ class Invoker:
             raise WrongHandler(NO_GENERATOR)
         self.name = name
         self.handler = handler
+        self.host = host
         self.loop = asyncio.get_running_loop() if isinstance(host, Tasks) else None
         self.process = current_process()
         self.yielded = monotonic()
-        self.thread = threading.get_ident()
-        self.inline: Call | None = None  # runs in that thread
-        self.signal_main: Callable[[], None] = lambda: None  # has the main thread run raise_if_abandoned
+        self.inline: Call | None = None  # runs in the main thread
+        self.signal_main: Callable[[], None] | None = None  # has the main thread run raise_if_abandoned
 
     async def share_loop(self) -> None:
         """Handlers that never await must leave time for the program's other tasks, and for its signals."""
@@ -87,7 +87,7 @@ class Invoker:
 
     def _call_blocking(self, call: Call) -> None:
         try:
-            if threading.get_ident() == self.thread:
+            if self.signal_main is not None:
                 self.inline = call
             result = self.handler(call.delivery)
         finally:
@@ -119,12 +119,19 @@ class Invoker:
         """Any thread may call it. Python cannot interrupt threads other than the main one."""
         if self.loop is not None:
             call_on_loop(self.loop, call.cancel)
-        elif call is self.inline:
+        elif self.signal_main is not None:
             call.cancelled = True
-            self.signal_main()
+            self.host.spawn(self._signal_until_return(call, self.signal_main))
+
+    async def _signal_until_return(self, call: Call, signal_main: Callable[[], None]) -> None:
+        """One signal is not enough: it does not end a wait that begins just after it, or if another thread gets it."""
+        while not call.abandoned and call.cancelled:
+            signal_main()
+            await self.host.sleep(SIGNAL_EVERY)
 
     def raise_if_abandoned(self) -> None:
         if self.inline is not None and self.inline.cancelled:
+            self.inline.cancelled = False  # once, so that the handler can clean up
             self.inline = None
             raise Interrupted
 

@@ -47,13 +47,14 @@ def stop_on_signal(stop: Callable[[], None]) -> Iterator[None]:
 
 
 @contextmanager
-def interruptible(check: Callable[[], None]) -> Iterator[Callable[[], None]]:
+def interruptible(check: Callable[[], None]) -> Iterator[Callable[[], None] | None]:
     """Yields a function with which any thread has the main thread run check, even out of a blocking system call.
 
-    Only the main thread may use it. It takes SIGURG, which is ignored by default, unless the program handles that.
+    Only the main thread may use it. It takes SIGURG, which is ignored by default, unless the program handles that;
+    then it yields None.
     """
     if not hasattr(signal, "SIGURG") or signal.getsignal(signal.SIGURG) != signal.SIG_DFL:
-        yield lambda: None
+        yield None
         return
     signal.signal(signal.SIGURG, lambda *_: check())
     try:

@@ -69,22 +69,28 @@ class Kind(Generic[A]):
     items: str
     target: str
     success: str
-    id_field: str
+    fields: frozenset[str]  # that answer needs
     answer: Callable[[Any, str], A]
+
+    def is_success(self, result: Any) -> bool:
+        success = result.get(self.success)
+        if success and not success.keys() >= self.fields:
+            raise ValueError("a field is missing")
+        return bool(success)
 
 
 SUBMIT: Kind[Accepted] = Kind(
     "messages",
     "destination",
     "submitted",
-    "message_id",
+    frozenset({"message_id", "generation", "position", "deduplicated"}),
     lambda r, key: Accepted(r["message_id"], r["generation"], r["position"], r["deduplicated"], key),
 )
 PUBLISH: Kind[Published] = Kind(
     "entries",
     "stream",
     "published",
-    "entry_id",
+    frozenset({"entry_id", "position", "deduplicated"}),
     lambda r, key: Published(r["entry_id"], r.get("event_id", ""), r["position"], r["deduplicated"], key),
 )
 
@@ -228,7 +234,7 @@ class Writer(Generic[A]):
         """Returns the items to send again, and the error to pause for. Without one, the request has been corrected."""
         kind = self.kind
         body = {kind.items: [item.request for item in items]}
-        fits = one_result_each(len(items), lambda r: r.get(kind.success) and r[kind.success][kind.id_field])
+        fits = one_result_each(len(items), kind.is_success)
         try:
             with await pace.turn():
                 node = self.nodes.current
