@@ -57,5 +57,6 @@ func TestConformance(t *testing.T) {
 		}
 		c.examples(t, secured)
 	})
+	t.Run("audit-node", c.nodePrograms)
 	t.Run("audit", c.audit) // last, because it kills a node
 }

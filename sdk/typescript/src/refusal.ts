@@ -1,4 +1,5 @@
 // What a failed exchange proves: the errors of fetch, and the statuses of nodes and of proxies.
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { Code, fromStatus, SealaneError } from "./errors.js";
 import type { Response } from "./http.js";
 import type { Status } from "./types.js";
@@ -35,6 +36,22 @@ export function problemOf(error: unknown): string {
     }
   }
   return problem;
+}
+
+/**
+ * Node's fetch turns the status 407 into an error without a text, which proves nothing. Its diagnostics show the status,
+ * so this calls back if the request with this ID gets it. Returns the function that stops watching.
+ */
+export function on407(callId: string, listener: () => void): () => void {
+  const watch = (message: unknown) => {
+    const { request, response } = message as {
+      request: { headers: string | string[] };
+      response: { statusCode: number };
+    };
+    if (response.statusCode === 407 && String(request.headers).includes(callId)) listener();
+  };
+  subscribe("undici:request:headers", watch);
+  return () => unsubscribe("undici:request:headers", watch);
 }
 
 /** Reads Retry-After, which is seconds or a date on the sender's clock. */

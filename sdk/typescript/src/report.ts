@@ -40,7 +40,7 @@ export class Reporter {
 
   warn(message: string, ...details: [] | [unknown]): void {
     const line = `sealane: ${this.name}: ${message}`;
-    const logger = (this.options.logger ?? console) as { warn(...parts: unknown[]): unknown };
+    const logger: { warn(...parts: unknown[]): unknown } = this.options.logger ?? console;
     // Many loggers drop an argument for which the message has no placeholder, so the text must be complete.
     const whole = [line, ...details.map((detail) => describe(detail))].join(" ");
     try {

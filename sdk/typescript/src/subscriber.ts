@@ -174,7 +174,7 @@ export abstract class Subscriber {
     body: object,
     fits: Fits,
     timeout: number,
-    signal = this.deadline.signal,
+    signal: AbortSignal = this.deadline.signal,
   ): Promise<T> {
     return this.once<T>({
       method: "POST",

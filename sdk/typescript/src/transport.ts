@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { blockedAfter, clearTimeout, performance, setImmediate, setTimeout } from "./clock.js";
 import { better, Code, ofCall, SealaneError, transient } from "./errors.js";
 import { directFetch, type Fetch, type Response, type TlsOptions } from "./http.js";
-import { neverSent, problemOf, refusal } from "./refusal.js";
+import { neverSent, on407, problemOf, refusal } from "./refusal.js";
 import { Slots } from "./slots.js";
 import type { Cluster, ReadMetadata } from "./types.js";
 import { checkOptions, checkRange, newKey, onAbort, respelled, sleep, timestamp, toJson } from "./values.js";
@@ -425,11 +425,17 @@ export class Transport {
       Math.max(timeout, 1),
     );
     const forget = onAbort(signal, () => cut.abort());
+    let hidden: Response | undefined;
+    const unwatch = on407(
+      headers[callIdHeader] ?? "",
+      () => (hidden = { status: 407, text: () => Promise.resolve("") }),
+    );
     try {
       const init = { method, headers, body, signal: cut.signal, redirect: "manual" as const };
       const response = await this.nodes.fetch(url + path, init);
       return [response, await response.text()];
     } catch (cause) {
+      if (hidden) return [hidden, ""];
       if (signal?.aborted) throw cancelled(signal, false);
       const late = cut.signal.aborted;
       const problem = late ? `no answer within ${Math.round(timeout)} ms` : problemOf(cause);
@@ -438,6 +444,7 @@ export class Transport {
     } finally {
       clearTimeout(timer);
       forget();
+      unwatch();
     }
   }
 }

@@ -26,7 +26,7 @@ func NewSite(t testing.TB) *Site {
 	return s
 }
 
-// Install returns a site with the wheel, the npm tarball and node-postgres.
+// Install returns a site with the wheel, the npm tarball, and the libraries with which the client is tested.
 func Install(t testing.TB) *Site {
 	s := NewSite(t)
 	checkout, err := filepath.Abs(root)
@@ -40,10 +40,13 @@ func Install(t testing.TB) *Site {
 			return err
 		})
 	}
+	if _, err := os.Stat(filepath.Join(root, "sdk/typescript/build.mjs")); err != nil {
+		t.Fatal(err)
+	}
 	s.Shell(t, `"$1/deploy/dist-sdk" .
 		"$PYTHON" -m pip install --quiet --no-index --no-deps --target python sealane-*.whl
 		npm install --offline --no-audit --no-fund ./sealane-*.tgz
-		ln -s "$1/sdk/typescript/node_modules/pg" node_modules/pg`, checkout)
+		ln -s "$1"/sdk/typescript/node_modules/{pg,knex,postgres,pino,@opentelemetry} node_modules`, checkout)
 	return s
 }
 
