@@ -5,14 +5,17 @@ package outbox
 import (
 	"testing"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/sealane/sealane/test/internal/sdks"
 )
 
 // insertThroughNodeDrivers expects one committed row from each driver, and none of its rollback.
 func insertThroughNodeDrivers(t *testing.T, site *sdks.Site) {
 	f := newFixture(t)
-	cmd := site.Command(t, site.Add(t, "testdata/drivers.mjs"))
-	cmd.Env = append(cmd.Env, "SEALANE_OUTBOX_DATABASE="+f.url)
+	db, err := pgx.ParseConfig(f.url)
+	check(t, err)
+	cmd := site.Command(t, site.Add(t, "testdata/drivers.mjs"), db.Host, db.User, db.Password, db.Database)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

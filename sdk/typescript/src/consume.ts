@@ -233,8 +233,9 @@ export class Member extends Subscriber {
       this.queue.push(lease);
       this.heldBytes += lease.size;
     }
+    // A read from before a stall was sized for handlers that were faster.
     if (this.stopping || this.returning()) this.giveBack(0);
-    else if (stalls !== this.stalls) this.giveBack(this.throttle.limit + this.sizes().ahead - this.handling); // sized before a stall
+    else if (stalls !== this.stalls) this.giveBack(this.throttle.limit + this.sizes().ahead - this.handling);
     this.startWorkers();
     this.fill();
   }

@@ -241,8 +241,8 @@ export abstract class Subscriber {
   }
 
   /**
-   * Handlers that never wait for I/O must leave time for renewals, acks and signals. A caller awaits nextTurn for as long
-   * as this is true, and then starts its handler without another await: one of the other callers may block again.
+   * Handlers that never wait for I/O must leave time for renewals, acks and signals. A caller awaits nextTurn while
+   * this is true, and then starts its handler without another await: one of the other callers may block again.
    */
   protected get mustYield(): boolean {
     return performance.now() - this.yielded >= yieldEvery;

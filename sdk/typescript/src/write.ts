@@ -234,7 +234,7 @@ export class Writer<T> {
   }
 
   /**
-   * Learns the time and the idempotency window from the refusal of a submit_by that the client chose, and returns whether
+   * Learns the time and the idempotency window from the refusal of a submit_by that the client chose. Returns whether
    * the item gets a new one. It does not while a try is in doubt: the old one is what bounds that try.
    */
   private correct(item: Item, refusal: SealaneError): boolean {

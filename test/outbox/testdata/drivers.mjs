@@ -4,9 +4,11 @@ import knex from "knex";
 import postgres from "postgres";
 import { outbox } from "sealane";
 
-const url = process.env.SEALANE_OUTBOX_DATABASE;
-const builder = knex({ client: "pg", connection: url });
-const sql = postgres(url);
+// Not every driver finds a Unix socket in a URL, and one that does not would connect to its default address.
+const [host, user, password, database] = process.argv.slice(2);
+assert.ok(host.startsWith("/"));
+const builder = knex({ client: "pg", connection: { host, port: 5432, user, password, database } });
+const sql = postgres({ path: `${host}/.s.PGSQL.5432`, user, password, database });
 
 for (const [name, pool, inTransaction] of [
   ["knex", builder, (work) => builder.transaction(work)],
