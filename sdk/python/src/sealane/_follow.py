@@ -142,7 +142,7 @@ class Ownership:
             follower.abandon_late_handlers()
 
     def done(self) -> bool:
-        return self.follower.stopping() or self.over or self.lost or self.follower.remaining == 0
+        return self.follower.stopping() or self.lost or self.follower.remaining == 0
 
     async def process(self, answer: Any) -> None:
         """Handles a response and reads on, until the stop, the limit, the end of the ownership or a failure."""
@@ -153,6 +153,8 @@ class Ownership:
                 if self.done():
                     return
                 await self.deliver(Delivery(fields))
+                if self.over:  # the handler was abandoned, so the position must stay before its entry
+                    return
             before = dict(self.positions)
             for entry_id in answer["scanned_through"]:
                 self.advance(entry_id)
