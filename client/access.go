@@ -15,12 +15,12 @@ import (
 // Access returns the generated client for namespaces, API keys and signing secrets. Its calls are retried on other
 // nodes, unless that could lose a generated secret. Prefer CreateAPIKey and RotateSecret, which can always be retried.
 func (c *Client) Access() sealanev1.AccessServiceClient {
-	return sealanev1.NewAccessServiceClient(&router{c})
+	return sealanev1.NewAccessServiceClient(&router{c: c})
 }
 
 // Portal returns the generated client for the links to customers' portals. Its calls are retried on other nodes.
 func (c *Client) Portal() sealanev1.PortalServiceClient {
-	return sealanev1.NewPortalServiceClient(&router{c})
+	return sealanev1.NewPortalServiceClient(&router{c: c})
 }
 
 // CreateAPIKey generates a key and sends only its hash, so that a lost response does not lose the key. The response

@@ -12,10 +12,13 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
-	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/version"
 )
+
+// Version is the release of this client. Its User-Agent also has the commit of a build between releases.
+const Version = version.Base
 
 // maxMessageBytes is the largest gRPC message: the largest payload (16 MiB) or batch of payloads, plus overhead.
 const maxMessageBytes = 40 << 20
@@ -42,7 +45,9 @@ type shared struct {
 	view    *view
 	windows sync.Map // by destination: its idempotency window, where that is too short for Options.SubmitBy
 
-	applyVersion atomic.Uint32 // the cluster's, as last reported; every node supports at least this
+	serverTime   atomic.Pointer[serverTime] // nil until a node has refused a submit_by
+	batchBytes   atomic.Int64               // the most that a proxy is thought to let through in one call; 0 while none has objected
+	applyVersion atomic.Uint32              // the cluster's, as last reported; every node supports at least this
 
 	ctx        context.Context // the context of background work; Close cancels it
 	cancel     context.CancelFunc
@@ -81,7 +86,7 @@ func newClient(o Options, seeds []string, open func(addr string) (link, error)) 
 
 func (s *shared) client(in scope) *Client {
 	c := &Client{shared: s, scope: in}
-	r := &router{c}
+	r := &router{c: c}
 	c.delivery, c.query = sealanev1.NewDeliveryServiceClient(r), sealanev1.NewQueryServiceClient(r)
 	c.destinations, c.control = sealanev1.NewDestinationServiceClient(r), sealanev1.NewControlServiceClient(r)
 	c.cluster = sealanev1.NewClusterServiceClient(r)
@@ -123,8 +128,7 @@ func (c *Client) probe(e *endpoint) {
 		if err != nil {
 			err = &unreachableError{code: codes.Unavailable, text: connectText(err), err: err}
 		} else {
-			// Any response will do, even that the service does not exist.
-			err = e.link.Invoke(ctx, healthpb.Health_Check_FullMethodName, &healthpb.HealthCheckRequest{}, &healthpb.HealthCheckResponse{})
+			err = ping(ctx, e.link)
 		}
 		c.nodes.probed(e, err)
 	})
@@ -155,7 +159,8 @@ func (c *Client) Cluster() sealanev1.ClusterServiceClient { return c.cluster }
 func (c *Client) Streams() sealanev1.StreamServiceClient { return c.streams }
 
 // Subscriptions returns the generated client for subscriptions, which retries like that of Streams. A Read whose
-// response was lost is retried, which releases the messages that it had leased. To read, prefer Consume and Follow.
+// response was lost is retried, which releases the messages that it had leased. Read, Ack, Nack, Extend and
+// Commit are for programs that manage leases themselves; others should prefer Consume and Follow.
 func (c *Client) Subscriptions() sealanev1.SubscriptionServiceClient { return c.subscriptions }
 
 // NewKey generates a random version 7 UUID, for use as an idempotency key, request ID or operation ID. It begins with

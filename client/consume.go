@@ -20,8 +20,9 @@ const (
 //
 // Consume reads ahead as far as its handlers keep up, batches acks, extends the leases that it holds, and outlasts node
 // failures of any length. When ctx ends it gives back the messages that no handler has seen, waits for running handlers,
-// sends their results for up to Options.RetryFor, and returns nil if all were confirmed. It stops in the same way and
-// returns the error when waiting cannot help, for example when the subscription is deleted or the client is closed.
+// sends their results for up to Options.RetryFor, and returns nil if all were confirmed. WithStopTimeout bounds all that.
+// It also stops, and returns the error, when waiting cannot help: for example when the subscription is deleted or the
+// client is closed.
 func (c *Client) Consume(ctx context.Context, subscription string, h Handler, options ...ConsumeOption) error {
 	return c.subscribe(ctx, subscription, typeGroup, h, options, func(s *subscriber) error {
 		m := &member{subscriber: s, leases: map[*lease]struct{}{}, results: map[outcome][]*lease{}}
@@ -36,7 +37,6 @@ type member struct {
 	*subscriber
 	running context.Context // ends when the drain begins
 	stop    context.CancelFunc
-	calls   context.Context // of acks, nacks and extends; ends after the drain
 
 	reading, settling, extending sync.WaitGroup
 
@@ -63,12 +63,11 @@ type member struct {
 	results  map[outcome][]*lease // not sent yet
 	outcomes []outcome            // the keys of results, oldest first
 	senders  int
+	settled  int // results that are confirmed
 }
 
 func (m *member) run(ctx context.Context) error {
 	detached := context.WithoutCancel(ctx)
-	var endCalls context.CancelFunc
-	m.calls, endCalls = context.WithCancel(detached)
 	m.running, m.stop = context.WithCancel(ctx)
 	defer m.stop()
 	var handlers sync.WaitGroup
@@ -87,19 +86,41 @@ func (m *member) run(ctx context.Context) error {
 	}
 	m.ready.Broadcast()
 	m.mu.Unlock()
+	m.awaitHandlers(&handlers)
 	m.reading.Wait()
-	handlers.Wait()
-	defer time.AfterFunc(m.client.options.RetryFor, endCalls).Stop()
+	defer time.AfterFunc(m.client.options.RetryFor, m.endCalls).Stop()
 	m.settling.Wait()
 
 	m.mu.Lock()
-	endCalls()
+	m.endCalls()
 	if m.renewal != nil {
 		m.renewal.Stop()
 	}
 	m.mu.Unlock()
 	m.extending.Wait()
 	return m.err
+}
+
+// awaitHandlers waits until the handlers have returned or are overdue, and gives back what they have not finished.
+func (m *member) awaitHandlers(handlers *sync.WaitGroup) {
+	returned := make(chan struct{})
+	go func() {
+		handlers.Wait()
+		close(returned)
+	}()
+	select {
+	case <-returned:
+	case <-m.overdue:
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for l := range m.leases {
+		if l.delivery != nil && l.cancel != nil {
+			l.cancel(ErrStopTimeout)
+			m.failLocked(ErrStopTimeout)
+			m.finishLocked(l, released)
+		}
+	}
 }
 
 func (m *member) failLocked(err error) {
@@ -123,15 +144,15 @@ func (m *member) fillLocked() {
 		}
 		m.reads++
 		m.requested += count
-		stalls := m.stalls
-		m.reading.Go(func() { m.fetch(count, stalls) })
+		stalls, settled := m.stalls, m.settled
+		m.reading.Go(func() { m.fetch(count, stalls, settled) })
 	}
 }
 
-// fetch makes one read and queues what it leased. stalls is member.stalls from when the count was chosen.
-func (m *member) fetch(count, stalls int) {
+// fetch makes one read and queues what it leased. stalls and settled are the member's from when the count was chosen.
+func (m *member) fetch(count, stalls, settled int) {
 	begun := time.Now()
-	timeout := blockFor(time.Duration(m.definition.GetBlockingTimeoutMs()) * time.Millisecond)
+	timeout := m.blockFor(time.Duration(m.definition.GetBlockingTimeoutMs()) * time.Millisecond)
 	resp, err := m.read(m.running, &sealanev1.ReadRequest{Count: uint32(count), TimeoutMs: timeout}, readGrace)
 	if resp.GetOwnerToken() != "" { // the name now belongs to a subscription of another type
 		resp, err = nil, m.wrongType(typeEventStore)
@@ -154,6 +175,8 @@ func (m *member) fetch(count, stalls int) {
 		m.releaseQueueLocked()
 	case err != nil:
 		m.failLocked(err)
+	case m.untilIdle && len(m.leases) == 0 && m.reads == 0 && m.settled == settled:
+		m.stop() // no result came during this read, which could have freed the next entry of its key
 	default:
 		if stalls != m.stalls {
 			m.trimQueueLocked()
@@ -174,25 +197,29 @@ func (m *member) releaseQueueLocked() {
 func (m *member) work(parent context.Context) {
 	for {
 		ctx, cancel := context.WithCancelCause(parent)
-		l := m.next(cancel)
+		l, d := m.next(cancel)
 		if l == nil {
 			cancel(nil)
 			return
 		}
 		begun := time.Now()
-		result := outcomeOf(m.handle(ctx, l.delivery))
+		err := m.handle(ctx, d)
+		result := outcomeOf(err)
 		took := time.Since(begun)
 		cancel(nil)
 		m.mu.Lock()
 		m.pace.observe(took)
 		m.handling--
-		m.finishLocked(l, result)
+		// awaitHandlers gives back the lease of a handler that is overdue.
+		if l.delivery != nil && err != errOverdue {
+			m.finishLocked(l, result)
+		}
 		m.mu.Unlock()
 	}
 }
 
 // next waits for a message to handle; nil means that the drain has begun.
-func (m *member) next(cancel context.CancelCauseFunc) *lease {
+func (m *member) next(cancel context.CancelCauseFunc) (*lease, *Delivery) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for m.running.Err() == nil {
@@ -212,7 +239,7 @@ func (m *member) next(cancel context.CancelCauseFunc) *lease {
 		if m.remaining--; m.remaining == 0 {
 			m.stop()
 		}
-		return l
+		return l, l.delivery
 	}
-	return nil
+	return nil, nil
 }

@@ -84,7 +84,7 @@ func (m *member) extend(batch []*lease, length time.Duration) {
 	ctx, cancel := renewalContext(m.calls, length)
 	defer cancel()
 	sent := time.Now()
-	resp, err := m.client.subscriptions.Extend(ctx, &sealanev1.ExtendRequest{
+	resp, err := m.api.Extend(ctx, &sealanev1.ExtendRequest{
 		Name: m.name, Receipts: receiptsOf(batch), Lease: durationpb.New(length),
 	})
 	m.mu.Lock()

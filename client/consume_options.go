@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"strings"
+	"time"
 	"unicode/utf8"
 )
 
@@ -76,6 +77,60 @@ func WithStandby() ConsumeOption {
 		s.standby = true
 		return nil
 	})
+}
+
+// WithUntilIdle handles what is there, and stops cleanly when a read finds nothing more. It does not wait for retries
+// that are not due yet, or for what other consumers hold.
+func WithUntilIdle() ConsumeOption {
+	return func(s *subscriber) error {
+		s.untilIdle = true
+		return nil
+	}
+}
+
+// WithHandlerTimeout fails an entry with ErrHandlerTimeout once its handler has run for so long. The handler's context is
+// cancelled, and the worker goes on without waiting for it to return. Default, and 0: no timeout.
+func WithHandlerTimeout(d time.Duration) ConsumeOption {
+	return func(s *subscriber) error {
+		if d < 0 {
+			return fmt.Errorf("the handler timeout is %s, want 0 or more", d)
+		}
+		s.handlerTimeout = d
+		return nil
+	}
+}
+
+// DefaultStopTimeout is less than the 30 s that Kubernetes gives a pod by default.
+const DefaultStopTimeout = 25 * time.Second
+
+// WithStopTimeout bounds the time from the end of the context until Consume or Follow returns. Shortly before that, the
+// handlers that still run are cancelled and their entries given back, and the result wraps ErrStopTimeout. Default: 25 s.
+func WithStopTimeout(d time.Duration) ConsumeOption {
+	return func(s *subscriber) error {
+		if d <= 0 {
+			return fmt.Errorf("the stop timeout is %s, want more than 0", d)
+		}
+		s.stopTimeout = d
+		return nil
+	}
+}
+
+// WithErrorHook calls f with each error of a handler and its delivery, and with each failed try of a call that the worker
+// survives and a nil delivery. Calls can be concurrent. f must not block; a panic in it is logged.
+func WithErrorHook(f func(err error, d *Delivery)) ConsumeOption {
+	return func(s *subscriber) error {
+		s.onError = f
+		return nil
+	}
+}
+
+// WithHealthHook calls f when the worker first finds out whether it reaches the cluster, and whenever that changes. f must
+// not block; a panic in it is logged.
+func WithHealthHook(f func(Health)) ConsumeOption {
+	return func(s *subscriber) error {
+		s.onHealth = f
+		return nil
+	}
 }
 
 // WithLogger sets where outages, panics, skipped entries and lost leases are reported. Default: slog.Default().

@@ -113,9 +113,13 @@ func (m *member) settle(o outcome, batch []*lease) (open []*lease, why error) {
 			continue
 		}
 		delete(m.leases, l)
+		m.settled++
 	}
 	m.fillLocked()
 	m.mu.Unlock()
+	if why != nil {
+		m.reportError(why, nil)
+	}
 	if len(late) > 0 {
 		m.log.Warn("leases ended before their results arrived", "count", len(late), "entry_id", late[0].entryID)
 	}
@@ -124,14 +128,14 @@ func (m *member) settle(o outcome, batch []*lease) (open []*lease, why error) {
 
 func (m *member) report(o outcome, receipts []string) ([]*sealanev1.ReceiptResult, error) {
 	if !o.nack {
-		resp, err := m.client.subscriptions.Ack(m.calls, &sealanev1.AckRequest{Name: m.name, Receipts: receipts})
+		resp, err := m.api.Ack(m.calls, &sealanev1.AckRequest{Name: m.name, Receipts: receipts})
 		return resp.GetResults(), err
 	}
 	req := &sealanev1.NackRequest{Name: m.name, Receipts: receipts, Error: o.text, Permanent: o.permanent, Release: o.release}
 	if o.delayed {
 		req.Delay = durationpb.New(o.delay)
 	}
-	resp, err := m.client.subscriptions.Nack(m.calls, req)
+	resp, err := m.api.Nack(m.calls, req)
 	return resp.GetResults(), err
 }
 
@@ -164,5 +168,5 @@ func leaseIsGone(err error) bool {
 		return false
 	}
 	reason := reasonOf(err)
-	return reason == reasonLeaseEnded || reason == reasonInvalidReceipt
+	return reason == ReasonLeaseEnded || reason == ReasonInvalidReceipt
 }

@@ -136,7 +136,7 @@ func (s *fakeSubscription) use(verb string, receipts ...string) (results []*seal
 		var err error
 		if time.Now().After(s.deadlines[receipt]) {
 			s.late++
-			err = refusal(codes.FailedPrecondition, reasonLeaseEnded, no, "")
+			err = refusal(codes.FailedPrecondition, ReasonLeaseEnded, no, "")
 		} else if verb == "ack" && s.refuse != nil {
 			err = s.refuse(receipt)
 		}
@@ -233,7 +233,7 @@ func TestConsumeBoundsWhatItHolds(t *testing.T) {
 			err := s.runFor(t, time.Second, func(ctx context.Context, _ *Delivery) error {
 				time.Sleep(2 * DefaultRetryFor)
 				return ctx.Err()
-			}, c.option)
+			}, c.option, WithStopTimeout(time.Hour))
 			if err != nil || s.taken > c.most || s.settled["ack"] != 1 || s.settled["nack"] != s.taken-1 {
 				t.Errorf("%v; took %d of at most %d, settled %v", err, s.taken, c.most, s.settled)
 			}
@@ -246,7 +246,7 @@ func TestAcksAreBatchedAndRetriedSingly(t *testing.T) {
 		begun := time.Now()
 		s := &fakeSubscription{kind: typeGroup, entries: 5000, refuse: func(receipt string) error {
 			if receipt == "0-1" || receipt == "0-2" && time.Since(begun) < 3*fakeLease {
-				return refusal(codes.Unavailable, reasonNoLeader, no, "")
+				return refusal(codes.Unavailable, ReasonNoLeader, no, "")
 			}
 			return nil
 		}}

@@ -11,6 +11,8 @@
 // Publish, PublishBatch and Publisher append entries, with the same three results. Consume runs a handler as a member
 // of a consumer group, and Follow runs one as the owner of an event_store subscription.
 //
+// Package clienttest helps to test handlers and programs, and package clientotel passes OpenTelemetry's span on.
+//
 // # Retries
 //
 // The client never reports an unknown result as "not accepted". Once a try has ended without a definite result, only
@@ -38,5 +40,5 @@
 //
 // submit.go has the retry loop of a single submit, and stream.go, stream_route.go and stream_call.go have the pipelined
 // version. pool.go chooses a node, view.go caches the routing hints, and router.go uses both for the generated clients.
-// errors.go defines the errors.
+// errors.go defines the errors, and proxy.go what the statuses of a proxy mean.
 package client

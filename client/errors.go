@@ -24,7 +24,7 @@ type Violation struct {
 type Error struct {
 	// Code is the gRPC code.
 	Code codes.Code
-	// Reason is the stable reason, for example DESTINATION_NOT_FOUND. It is empty for transport errors, such as a
+	// Reason is the stable reason, for example ReasonDestinationNotFound. It is empty for transport errors, such as a
 	// failed connection or an expired deadline.
 	Reason string
 	// Message is a human-readable description.
@@ -35,11 +35,13 @@ type Error struct {
 	Violations []Violation
 	// Metadata holds details that depend on the reason, for example the limit.
 	Metadata map[string]string
-	// Acceptance is stated for submits only.
+	// Acceptance is stated for submits, and for any call that a proxy turned away.
 	Acceptance sealanev1.Acceptance_Value
 	// RetryAfter is how long the node asks the caller to wait before the next try, or 0. The client's own retries wait
 	// at least that long.
 	RetryAfter time.Duration
+	// ProxyStatus is the HTTP status of a response that a proxy made in place of a node, or 0.
+	ProxyStatus int
 
 	cause error
 }
@@ -127,7 +129,18 @@ func fromStatus(st *status.Status, cause error) *Error {
 	if e.Field == "" {
 		e.Field = e.Metadata["field"]
 	}
+	if e.Reason == "" {
+		e.recognizeProxy()
+	}
 	return e
+}
+
+// readable replaces gRPC's account of a proxy's response, which quotes a page of HTML.
+func readable(err error) error {
+	if e, ok := AsError(err); ok && e.ProxyStatus != 0 {
+		return e
+	}
+	return err
 }
 
 // decidedAtApply are the refusals that a shard decides from its state, after it has looked up the key. Such an answer
@@ -150,6 +163,9 @@ func (e *Error) worthAnotherTry() bool {
 
 // hopeless matches errors that no retry can change.
 func (e *Error) hopeless() bool {
+	if e.turnedAway() {
+		return e.Code != codes.Unavailable
+	}
 	return e.Code == codes.Unimplemented || e.Code == codes.Unauthenticated || e.Code == codes.PermissionDenied
 }
 
@@ -168,24 +184,11 @@ func NeverSent(err error) bool {
 	return errors.As(err, &nobody)
 }
 
-// Reasons that the client acts on (docs/reference/errors.md).
-const (
-	reasonNoLeader = "NO_LEADER"
-	reasonTransfer = "LEADERSHIP_TRANSFER"
-	reasonFull     = "QUEUE_FULL"
-	reasonStopping = "NODE_STOPPING"
-	reasonMaybe    = "MAYBE_ACCEPTED"
-	reasonSlow     = "WATCHER_TOO_SLOW"
-	reasonLeader   = "LEADER_UNREACHABLE"
-
-	reasonInvalidReceipt = "INVALID_RECEIPT"
-	reasonLeaseEnded     = "LEASE_ENDED"
-	reasonAlreadyOwned   = "ALREADY_OWNED"
-	reasonNotOwner       = "NOT_OWNER"
-)
-
 // changedNothing matches refusals that prove that a call had no effect, so that any call may be retried.
-var changedNothing = map[string]bool{reasonNoLeader: true, reasonTransfer: true, reasonFull: true, reasonStopping: true, reasonLeader: true}
+var changedNothing = map[string]bool{
+	ReasonNoLeader: true, ReasonLeadershipTransfer: true, ReasonQueueFull: true, ReasonNodeStopping: true,
+	ReasonLeaderUnreachable: true,
+}
 
 // passing matches transient errors, after which an idempotent call is worth retrying on another node or after a pause.
 func (e *Error) passing() bool {
@@ -199,11 +202,12 @@ func aboutTheNode(err error) bool {
 	if !ok {
 		return false
 	}
-	return e.Reason == reasonStopping || e.Reason == "" && (e.Code == codes.Unavailable || e.Code == codes.DeadlineExceeded)
+	return e.Reason == ReasonNodeStopping || e.Reason == "" && (e.Code == codes.Unavailable || e.Code == codes.DeadlineExceeded)
 }
 
 // leaderMoved reports whether an error suggests that the cached leaders are out of date.
 func leaderMoved(err error) bool {
 	e, ok := AsError(err)
-	return ok && (e.Reason == reasonNoLeader || e.Reason == reasonLeader || e.Reason == reasonTransfer || e.Reason == reasonMaybe || aboutTheNode(err))
+	return ok && (e.Reason == ReasonNoLeader || e.Reason == ReasonLeaderUnreachable || e.Reason == ReasonLeadershipTransfer ||
+		e.Reason == ReasonMaybeAccepted || aboutTheNode(err))
 }

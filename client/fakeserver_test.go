@@ -133,7 +133,7 @@ func (n *fakeNode) stopping() bool {
 
 func (n *fakeNode) take(r *sealanev1.SubmitRequest) (*sealanev1.SubmitResponse, error) {
 	if n.stopping() {
-		return nil, refusal(codes.Unavailable, reasonStopping, no, "")
+		return nil, refusal(codes.Unavailable, ReasonNodeStopping, no, "")
 	}
 	if int(n.cluster.leader.Load()) == n.number {
 		n.direct.Add(1)
@@ -156,7 +156,7 @@ func (n *fakeNode) SubmitStream(s sealanev1.DeliveryService_SubmitStreamServer) 
 	case err := <-ended:
 		return err
 	case <-*n.draining.Load():
-		return refusal(codes.Unavailable, reasonStopping, no, "")
+		return refusal(codes.Unavailable, ReasonNodeStopping, no, "")
 	}
 }
 
@@ -186,7 +186,7 @@ func (n *fakeNode) carry(s sealanev1.DeliveryService_SubmitStreamServer) error {
 
 func (n *fakeNode) GetMessage(_ context.Context, r *sealanev1.GetMessageRequest) (*sealanev1.GetMessageResponse, error) {
 	if n.stopping() {
-		return nil, refusal(codes.Unavailable, reasonStopping, no, "")
+		return nil, refusal(codes.Unavailable, ReasonNodeStopping, no, "")
 	}
 	read := &sealanev1.ReadMetadata{AppliedPosition: "0:5", Node: fmt.Sprint(n.number)}
 	if r.GetPosition() == "0:9" {
@@ -222,7 +222,7 @@ func (n *fakeNode) WatchMessage(r *sealanev1.WatchMessageRequest, s sealanev1.Qu
 			return err
 		}
 		if at < 5 {
-			return refusal(codes.Unavailable, reasonStopping, no, "")
+			return refusal(codes.Unavailable, ReasonNodeStopping, no, "")
 		}
 	}
 	return nil

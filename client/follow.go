@@ -20,7 +20,7 @@ import (
 //
 // When ctx ends, Follow lets the handler finish, stores the position, gives up ownership and returns nil. An error from
 // the handler, unless marked with Skip, stops it likewise before that entry, with a *HandlerError. If another consumer
-// owns the subscription the error has the reason ALREADY_OWNED; see WithStandby.
+// owns the subscription the error has the reason ALREADY_OWNED; see WithStandby. WithStopTimeout bounds a stop.
 func (c *Client) Follow(ctx context.Context, subscription string, h Handler, options ...ConsumeOption) error {
 	return c.subscribe(ctx, subscription, typeEventStore, h, options, func(s *subscriber) error {
 		if inProduction() {
@@ -60,8 +60,8 @@ func (s *subscriber) follow(ctx context.Context) error {
 			s.log.Info("ownership ended by a seek or a takeover; claiming it again")
 			standby = pace{}
 		case ctx.Err() != nil:
-		case reasonOf(err) == reasonNotOwner: // a seek overtook the claim
-		case reasonOf(err) != reasonAlreadyOwned || !s.standby:
+		case reasonOf(err) == ReasonNotOwner: // a seek overtook the claim
+		case reasonOf(err) != ReasonAlreadyOwned || !s.standby:
 			return err
 		case standby.pause == 0:
 			s.log.Info("waiting for ownership", "error", err)
@@ -86,8 +86,7 @@ type owner struct {
 }
 
 func (o *owner) run(ctx context.Context, first *sealanev1.ReadResponse) (deposed bool, err error) {
-	detached := context.WithoutCancel(ctx)
-	owning, lose := context.WithCancelCause(detached)
+	owning, lose := context.WithCancelCause(context.WithoutCancel(ctx))
 	var renewing sync.WaitGroup
 	renewing.Go(func() { o.renew(owning, lose) })
 	err = o.process(ctx, owning, first)
@@ -96,15 +95,15 @@ func (o *owner) run(ctx context.Context, first *sealanev1.ReadResponse) (deposed
 	renewing.Wait()
 
 	// A handler's error may wrap a refusal of its own calls, which says nothing about this ownership.
-	if fromHandler := errors.As(err, new(*HandlerError)); lost || !fromHandler && reasonOf(err) == reasonNotOwner {
+	if fromHandler := errors.As(err, new(*HandlerError)); lost || !fromHandler && reasonOf(err) == ReasonNotOwner {
 		return true, nil
 	} else if !fromHandler && ctx.Err() != nil {
 		err = nil
 	}
-	last, cancel := context.WithTimeout(detached, o.client.options.RetryFor)
+	last, cancel := context.WithTimeout(o.calls, o.client.options.RetryFor)
 	defer cancel()
 	// NOT_OWNER leaves nothing to store: the position is now the next owner's.
-	if failed := o.commit(last, true); failed != nil && reasonOf(failed) != reasonNotOwner {
+	if failed := o.commit(last, true); failed != nil && reasonOf(failed) != ReasonNotOwner {
 		if err == nil || errors.As(err, new(*HandlerError)) {
 			err = errors.Join(err, fmt.Errorf("the position was not stored, so entries may be repeated: %w", failed))
 		}
@@ -114,7 +113,7 @@ func (o *owner) run(ctx context.Context, first *sealanev1.ReadResponse) (deposed
 
 // process handles resp and reads on, until either context ends, the limit is reached or something fails.
 func (o *owner) process(ctx, owning context.Context, resp *sealanev1.ReadResponse) error {
-	timeout := blockFor(time.Duration(o.definition.GetTickInterval() * float64(time.Second)))
+	timeout := o.blockFor(time.Duration(o.definition.GetTickInterval() * float64(time.Second)))
 	done := func() bool { return ctx.Err() != nil || owning.Err() != nil || o.remaining == 0 }
 	for idle := false; ; {
 		for _, d := range resp.GetDeliveries() {
@@ -144,7 +143,11 @@ func (o *owner) process(ctx, owning context.Context, resp *sealanev1.ReadRespons
 			return err
 		}
 		unmoved := len(resp.GetScannedThrough()) == 0 || slices.Equal(after, resp.GetScannedThrough())
-		if idle = len(resp.GetDeliveries()) == 0 && unmoved; idle {
+		idle = len(resp.GetDeliveries()) == 0 && unmoved
+		if idle && o.untilIdle {
+			return nil
+		}
+		if idle {
 			pauseIfEarly(ctx, begun)
 		}
 	}
@@ -180,7 +183,7 @@ func (o *owner) commit(ctx context.Context, release bool) error {
 		}
 	}
 	err := o.retry(ctx, func() error {
-		_, err := o.client.subscriptions.Commit(ctx, req)
+		_, err := o.api.Commit(ctx, req)
 		return err
 	})
 	if err == nil {
@@ -194,7 +197,7 @@ func (o *owner) renew(owning context.Context, lose context.CancelCauseFunc) {
 	lease := max(o.definition.GetLease().AsDuration(), shortestLease)
 	for pause := lease / renewalsPerLease; wait(owning, pause); {
 		ctx, cancel := renewalContext(owning, lease)
-		_, err := o.client.subscriptions.Commit(ctx, &sealanev1.CommitRequest{Name: o.name, OwnerToken: o.token})
+		_, err := o.api.Commit(ctx, &sealanev1.CommitRequest{Name: o.name, OwnerToken: o.token})
 		cancel()
 		switch {
 		case err == nil:

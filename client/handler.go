@@ -16,11 +16,21 @@ type Delivery = sealanev1.Delivery
 // Handler handles one delivery. It may see an entry more than once. A panic counts as an error.
 //
 // Its context has the values of the one given to Consume or Follow, but outlives it, so that a stop does not interrupt
-// work. It is cancelled, with the cause ErrLeaseEnded, once the lease or the ownership is known to be lost.
+// work. It is cancelled, with the cause ErrLeaseEnded, once the lease or the ownership is known to be lost, and
+// with ErrHandlerTimeout or ErrStopTimeout when its time is over.
 type Handler func(ctx context.Context, d *Delivery) error
 
 // ErrLeaseEnded is why a handler's context is cancelled: another consumer may have the entry now.
 var ErrLeaseEnded = errors.New("client: the lease has ended")
+
+// ErrHandlerTimeout is the error of a handler that ran for longer than WithHandlerTimeout allows.
+var ErrHandlerTimeout = errors.New("client: the handler timed out")
+
+// ErrStopTimeout means that a worker stopped without waiting for a handler; see WithStopTimeout.
+var ErrStopTimeout = errors.New("client: a handler was still running at the stop timeout")
+
+// errOverdue is the worker's own ErrStopTimeout. A handler can return that too, from a worker that it runs.
+var errOverdue = fmt.Errorf("%w", ErrStopTimeout)
 
 // ErrNotHandled is what a handler returns if it cannot work at all, whatever the entry. Consume then gives the message
 // back without using a retry. It can be read again at once, so stop consuming too.
@@ -90,6 +100,41 @@ func (e *HandlerError) Unwrap() error { return e.Err }
 
 // handle runs the handler. nil means that the entry needs nothing more.
 func (s *subscriber) handle(ctx context.Context, d *Delivery) (err error) {
+	if s.handlerTimeout == 0 && s.kind == typeGroup {
+		err = s.invoke(ctx, d) // saves a goroutine; at a stop, Consume leaves this one behind instead
+	} else {
+		err = s.invokeInTime(ctx, d)
+	}
+	if err != nil && s.calls.Err() == nil {
+		s.reportError(err, d)
+	}
+	return err
+}
+
+// invokeInTime returns at the handler's timeout or the stop's, even if the handler ignores its context.
+func (s *subscriber) invokeInTime(ctx context.Context, d *Delivery) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	var timeout <-chan time.Time
+	if s.handlerTimeout > 0 {
+		timeout = time.After(s.handlerTimeout)
+	}
+	result := make(chan error, 1)
+	go func() { result <- s.invoke(ctx, d) }()
+	select {
+	case err := <-result:
+		return err
+	case <-timeout:
+		s.log.Warn("handler timed out", "entry_id", d.GetEntryId(), "timeout", s.handlerTimeout)
+		cancel(ErrHandlerTimeout)
+		return ErrHandlerTimeout
+	case <-s.overdue:
+		cancel(ErrStopTimeout)
+		return errOverdue
+	}
+}
+
+func (s *subscriber) invoke(ctx context.Context, d *Delivery) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("panic: %v", p)

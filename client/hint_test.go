@@ -15,7 +15,7 @@ import (
 
 func TestRetryHintIsHonored(t *testing.T) {
 	const hint = 5 * time.Second
-	full, err := status.Convert(refusal(codes.Unavailable, reasonFull, no, "")).
+	full, err := status.Convert(refusal(codes.Unavailable, ReasonQueueFull, no, "")).
 		WithDetails(&errdetails.RetryInfo{RetryDelay: durationpb.New(hint)})
 	if err != nil {
 		t.Fatal(err)

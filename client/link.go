@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
@@ -30,7 +31,10 @@ type link interface {
 
 // grpcLink implements link with gRPC. gRPC closes the transport of a link that has had no call for idleAfter, and
 // reopens it on demand.
-type grpcLink struct{ *grpc.ClientConn }
+type grpcLink struct {
+	*grpc.ClientConn
+	proxyNote string
+}
 
 // Connection timeouts. Keepalive detects a peer that went silent without closing the connection; its interval stays
 // above the minimum that nodes allow (10 s).
@@ -53,13 +57,17 @@ func dialLink(addr string, o Options) (link, error) {
 			MinConnectTimeout: connectWithin,
 		}),
 	)
-	// passthrough: the address is dialled as it stands, without gRPC's resolver. HTTPS_PROXY and NO_PROXY still apply;
-	// grpc.WithNoProxy in DialOptions turns them off.
+	note := proxyNote(addr)
+	if o.NoProxy {
+		options = append(options, grpc.WithNoProxy())
+		note = ""
+	}
+	// passthrough: the address is dialled as it stands, without gRPC's resolver.
 	conn, err := grpc.NewClient("passthrough:///"+addr, append(options, o.DialOptions...)...)
 	if err != nil {
 		return nil, err
 	}
-	return grpcLink{conn}, nil
+	return grpcLink{conn, note}, nil
 }
 
 func (l grpcLink) ready() bool { return l.GetState() == connectivity.Ready }
@@ -71,6 +79,14 @@ func (l grpcLink) nudge() {
 }
 
 func (l grpcLink) connect(ctx context.Context) error {
+	err := l.awaitReady(ctx)
+	if err != nil && l.proxyNote != "" {
+		return &Error{Code: codes.Unavailable, Message: connectText(err) + l.proxyNote}
+	}
+	return err
+}
+
+func (l grpcLink) awaitReady(ctx context.Context) error {
 	for {
 		switch s := l.GetState(); s {
 		case connectivity.Ready:
@@ -88,10 +104,15 @@ func (l grpcLink) connect(ctx context.Context) error {
 	}
 }
 
-// trouble finds out why there is no connection, which gRPC reveals only in the error of a call. It uses a health check,
-// which is harmless if it is sent after all. Any response from the node counts as success.
+// ping makes a harmless call. Any response of a node shows that it is there, even that the service does not exist.
+func ping(ctx context.Context, l link) error {
+	return l.Invoke(ctx, healthpb.Health_Check_FullMethodName, &healthpb.HealthCheckRequest{}, &healthpb.HealthCheckResponse{})
+}
+
+// trouble finds out why there is no connection, which gRPC reveals only in the error of a call. Any response from the
+// node counts as success.
 func (l grpcLink) trouble(ctx context.Context) error {
-	err := l.Invoke(ctx, healthpb.Health_Check_FullMethodName, &healthpb.HealthCheckRequest{}, &healthpb.HealthCheckResponse{})
+	err := ping(ctx, l)
 	if err == nil || l.ready() {
 		return nil
 	}

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -67,6 +68,11 @@ type Options struct {
 	// AllowPlaintext sends APIKey although TLS is nil. It is for nodes with --api-plaintext, where a service mesh or a
 	// local proxy encrypts the connections. Unless Static is set, the key also goes to the addresses that nodes advertise.
 	AllowPlaintext bool
+	// NoProxy connects to the nodes directly, whatever HTTPS_PROXY says.
+	NoProxy bool
+	// Trace returns the W3C trace context for a submit or publish that has none. It gets the context of the call, or that
+	// of the Stream or Publisher. For OpenTelemetry, use clientotel.Trace.
+	Trace func(context.Context) (traceparent, tracestate string)
 	// DialOptions are further gRPC options of every connection, for example a context dialer (it gets the address as Dial or the cluster gave it).
 	DialOptions []grpc.DialOption
 }

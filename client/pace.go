@@ -49,7 +49,7 @@ func retryHint(err error) time.Duration {
 // busy reports whether the shard is overloaded, so that trying another node would not help.
 func busy(err error) bool {
 	e, ok := AsError(err)
-	return ok && (e.Reason == reasonFull || e.RetryAfter > 0)
+	return ok && (e.Reason == ReasonQueueFull || e.RetryAfter > 0)
 }
 
 // wait pauses, longer each time; false means that the context ended first.

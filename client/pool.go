@@ -26,6 +26,7 @@ type endpoint struct {
 	failures int       // consecutive failures; if there are any, other nodes are preferred
 	suspect  time.Time // when it may be probed
 	probing  bool
+	heard    time.Time // when a call last succeeded
 }
 
 // Backoff before a failed node is probed, doubling from the first value to the second. The node is used again only
@@ -283,6 +284,13 @@ func endedWhileConnecting(ctx context.Context, errs []string) error {
 	return &unreachableError{status.FromContextError(ctx.Err()).Code(), text, ctx.Err()}
 }
 
+// heardLately reports whether a node has just answered.
+func (p *pool) heardLately(e *endpoint) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return time.Since(e.heard) < time.Second
+}
+
 // probed records the result of a probe.
 func (p *pool) probed(e *endpoint, err error) {
 	p.used(e, err)
@@ -296,6 +304,9 @@ func (p *pool) probed(e *endpoint, err error) {
 func (p *pool) used(e *endpoint, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if err == nil {
+		e.heard = time.Now()
+	}
 	if !aboutTheNode(err) {
 		e.failures, e.suspect = 0, time.Time{}
 		if p.current == nil {

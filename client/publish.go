@@ -30,7 +30,7 @@ type Entry struct {
 	SubmitBy time.Time
 	// Attributes are passed on. Subscriptions can filter by them.
 	Attributes map[string]string
-	// Traceparent and Tracestate are the W3C trace context, passed on.
+	// Traceparent and Tracestate are the W3C trace context, passed on. Empty: that of Options.Trace, or none.
 	Traceparent, Tracestate string
 }
 
@@ -51,7 +51,7 @@ type Published struct {
 // Publish appends one entry, and retries as Submit does. The error is nil, a *NotAcceptedError or a
 // *MaybeAcceptedError.
 func (c *Client) Publish(ctx context.Context, e Entry) (Published, error) {
-	req := c.publishRequest(e)
+	req := c.publishRequest(ctx, e)
 	resp, err := c.send(ctx, req, e.SubmitBy.IsZero())
 	return published(resp, req.GetIdempotencyKey()), err
 }
@@ -102,7 +102,7 @@ func (c *Client) Publisher(ctx context.Context) *Publisher {
 // Publish returns once the window has room for the entry. done is then called exactly once with the answer, one call
 // at a time; it must not block or call Publish. After an error the entry was not taken and done is not called.
 func (p *Publisher) Publish(e Entry, done func(Published, error)) error {
-	req := p.stream.client.publishRequest(e)
+	req := p.stream.client.publishRequest(p.stream.ctx, e)
 	return p.stream.add(req, e.SubmitBy.IsZero(), func(resp writeResponse, err error) {
 		done(published(resp, req.GetIdempotencyKey()), err)
 	})
@@ -112,12 +112,15 @@ func (p *Publisher) Publish(e Entry, done func(Published, error)) error {
 func (p *Publisher) Close() { p.stream.Close() }
 
 // publishRequest fixes the key and submit_by for all tries.
-func (c *Client) publishRequest(e Entry) *sealanev1.PublishRequest {
+func (c *Client) publishRequest(ctx context.Context, e Entry) *sealanev1.PublishRequest {
 	if e.IdempotencyKey == "" {
 		e.IdempotencyKey = NewKey()
 	}
 	if e.SubmitBy.IsZero() {
-		e.SubmitBy = time.Now().Add(c.submitBy(streamTarget(e.Stream)))
+		e.SubmitBy = c.now().Add(c.submitBy(streamTarget(e.Stream)))
+	}
+	if e.Traceparent == "" && c.options.Trace != nil {
+		e.Traceparent, e.Tracestate = c.options.Trace(ctx)
 	}
 	return &sealanev1.PublishRequest{
 		Stream: e.Stream, Payload: e.Payload, ContentType: e.ContentType, IdempotencyKey: e.IdempotencyKey,

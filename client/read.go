@@ -147,7 +147,7 @@ func follow[T any](
 				p, since = pace{}, time.Now()
 			}
 			failed, ok := AsError(err)
-			again := ok && (failed.passing() || failed.Reason == reasonSlow) && ctx.Err() == nil
+			again := ok && (failed.passing() || failed.Reason == ReasonWatcherTooSlow) && ctx.Err() == nil
 			if nobody := new(unreachableError); errors.As(err, &nobody) && c.options.FailFast && p.tries == 0 && !progress {
 				again = false
 			}

@@ -15,7 +15,17 @@ import (
 
 // router is the connection that the generated clients use. It sends each call to a reachable node, and retries calls
 // when that is safe.
-type router struct{ c *Client }
+type router struct {
+	c *Client
+	// watch, unless it is nil, gets the result of each try. everywhere says that no other node is left to ask.
+	watch func(err error, everywhere bool)
+}
+
+func (r *router) tried(ctx context.Context, err error, everywhere bool) {
+	if r.watch != nil && ctx.Err() != context.Canceled {
+		r.watch(err, everywhere)
+	}
+}
 
 // repeat says when a call may be made again.
 type repeat uint8
@@ -53,7 +63,7 @@ func (r repeat) allows(err error) bool {
 	case !ok:
 		return false
 	case r == refusedOnly:
-		return changedNothing[e.Reason]
+		return changedNothing[e.Reason] || e.passing() && (e.turnedAway() || NeverSent(err))
 	}
 	return e.passing()
 }
@@ -69,6 +79,7 @@ func (r *router) Invoke(ctx context.Context, method string, args, reply any, opt
 	for {
 		e, err := c.nodes.acquire(notAfter(ctx, within, p.tries), c.wanted(args), p.last)
 		if err != nil {
+			r.tried(ctx, err, true)
 			last = better(last, err)
 			if c.options.FailFast || c.ctx.Err() != nil || !p.wait(within) {
 				return last
@@ -79,6 +90,7 @@ func (r *router) Invoke(ctx context.Context, method string, args, reply any, opt
 			args, tried = nextRead(read, tried), true
 		}
 		err = c.try(ctx, e, may, p.tries, method, args, reply, options)
+		r.tried(ctx, err, p.tries+1 >= c.nodes.size())
 		if err == nil && !c.options.FailFast {
 			c.refreshDue() // discover the other nodes while this one is still reachable
 		}
@@ -111,8 +123,13 @@ func (c *Client) try(ctx context.Context, e *endpoint, may repeat, tries int, me
 		ctx, cancel = context.WithTimeout(ctx, c.tryFor(tries)+waitOf(args))
 		defer cancel()
 	}
+	if may == refusedOnly && others > 0 && !c.nodes.heardLately(e) {
+		if err := c.checkAlive(ctx, e, tries); err != nil {
+			return err
+		}
+	}
 	if err := c.checkUnderstood(ctx, e, args); err != nil {
-		return err
+		return readable(err)
 	}
 	for _, o := range options {
 		if last, ok := o.(*lastTry); ok {
@@ -120,8 +137,22 @@ func (c *Client) try(ctx context.Context, e *endpoint, may repeat, tries int, me
 		}
 	}
 	err := e.link.Invoke(c.scope.outgoing(ctx), method, args, reply, options...)
+	err = fitting(args, reply, err)
 	c.note(e, err)
-	return err
+	return readable(err)
+}
+
+// checkAlive comes before a call that cannot be repeated, and so must not be given to a node that has gone silent.
+func (c *Client) checkAlive(ctx context.Context, e *endpoint, tries int) error {
+	ctx, cancel := context.WithTimeout(ctx, c.tryFor(tries))
+	defer cancel()
+	err := ping(ctx, e.link)
+	failed, _ := AsError(err)
+	if !aboutTheNode(err) || failed.turnedAway() { // a proxy need not have a route for health checks
+		return nil
+	}
+	c.note(e, err)
+	return &unreachableError{failed.Code, e.addr + " does not answer: " + failed.Message, err}
 }
 
 // lastTry is a call option that receives the request as it was last sent.

@@ -51,6 +51,7 @@ type item struct {
 	since    time.Time // when it was first sent; before that, when it was taken
 	call     *streamCall
 	sent     bool      // sent on call and not yet answered
+	packed   bool      // req has been given to a call, which may still be reading it
 	not      *endpoint // the endpoint on which it has just failed
 	order    *order
 	verdicts verdicts
@@ -85,7 +86,7 @@ func (c *Client) newStream(ctx context.Context, w wire) *Stream {
 // that Client.Submit would return. Callbacks run one at a time on a goroutine of the stream, and must not block or call
 // Submit. If Submit returns an error, the message was not queued and done is not called.
 func (s *Stream) Submit(m Message, done func(Accepted, error)) error {
-	req := s.client.request(m)
+	req := s.client.request(s.ctx, m)
 	return s.add(req, m.SubmitBy.IsZero(), func(resp writeResponse, err error) {
 		done(accepted(resp, req.GetIdempotencyKey()), err)
 	})

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -25,12 +27,16 @@ const (
 
 // streamCall is one gRPC call to one node. One goroutine, run, sends; another receives. The fields below wakeup belong to Stream.mu.
 type streamCall struct {
-	s      *Stream
-	e      *endpoint
-	ctx    context.Context
-	cancel context.CancelCauseFunc
-	build  *nodeBuild    // the node's binary, fetched on first need; only run uses it
-	wakeup chan struct{} // capacity 1: queue is not empty, or the stream is closed
+	s          *Stream
+	e          *endpoint
+	ctx        context.Context
+	cancel     context.CancelCauseFunc
+	build      *nodeBuild     // the node's binary, fetched on first need; only run uses it
+	requests   int            // sent on the streaming call; only run uses it
+	otherCalls bool           // its items or its error may belong to a call beside the streaming one; likewise
+	alone      sync.WaitGroup // the batches that have calls of their own
+	slots      chan struct{}  // has an element for each of those
+	wakeup     chan struct{}  // capacity 1: queue is not empty, or the stream is closed
 
 	queue  []*item   // given to this call and not sent
 	owed   int       // sent and not answered
@@ -40,7 +46,7 @@ type streamCall struct {
 }
 
 func newStreamCall(s *Stream, e *endpoint) *streamCall {
-	k := &streamCall{s: s, e: e, wakeup: make(chan struct{}, 1)}
+	k := &streamCall{s: s, e: e, wakeup: make(chan struct{}, 1), slots: make(chan struct{}, batchCalls)}
 	k.ctx, k.cancel = context.WithCancelCause(s.ctx)
 	return k
 }
@@ -59,6 +65,10 @@ func (k *streamCall) run() {
 		err = silent
 	}
 	k.cancel(nil)
+	k.alone.Wait()
+	if cutByProxy(err) {
+		k.s.client.limitBatches(maxPackedBytes / 2)
+	}
 	if k.s.ctx.Err() == nil {
 		k.s.client.note(k.e, err)
 	}
@@ -71,6 +81,15 @@ func (k *streamCall) run() {
 	s.changed.Broadcast()
 	s.mu.Unlock()
 	s.handOut(over)
+}
+
+// hadNoEffect reports whether the error that ended the call proves that no node got any of its items.
+func (k *streamCall) hadNoEffect(err error) bool {
+	e, ok := AsError(err)
+	if !ok || !e.turnedAway() || k.otherCalls {
+		return false
+	}
+	return k.requests <= 1 || !slices.Contains(midRequest, e.ProxyStatus)
 }
 
 // carry runs the gRPC call to its end.
@@ -108,11 +127,12 @@ func (k *streamCall) send(rpc grpc.ClientStream, received <-chan error) (err err
 		if taken := k.take(); len(taken) > 0 {
 			batch, err := k.refuseUnknown(taken)
 			if err != nil {
+				k.otherCalls = k.otherCalls || k.requests > 0
 				k.cancel(nil)
 				<-received
 				return err, true
 			}
-			if len(batch) > 0 && rpc.SendMsg(k.s.wire.pack(batch)) != nil {
+			if len(batch) > 0 && k.sendBatch(rpc, batch) != nil {
 				k.cancel(nil)
 				return <-received, true // the receiver gets the actual error
 			}
@@ -132,6 +152,14 @@ func (k *streamCall) send(rpc grpc.ClientStream, received <-chan error) (err err
 			}
 		}
 	}
+}
+
+func (k *streamCall) sendBatch(rpc grpc.ClientStream, batch []*item) error {
+	if k.s.client.needsOwnCall(batch) {
+		return k.sendAlone(batch)
+	}
+	k.requests++
+	return rpc.SendMsg(k.s.wire.pack(batch))
 }
 
 // unneeded reports whether the call can end, and takes it out of the stream if so: it has nothing to do, and the stream is closed or it has been
@@ -160,24 +188,27 @@ func (k *streamCall) take() []*item {
 	}
 	batch := make([]*item, 0, min(len(k.queue), maxPackedItems))
 	taken, bytes := 0, 0
-	hasRoom := func() bool { return len(batch) < maxPackedItems && bytes < maxPackedBytes }
+	limit, sizeOf := s.client.batchLimit()
+	hasRoom := func(it *item) bool {
+		return len(batch) == 0 || len(batch) < maxPackedItems && bytes+sizeOf(it) <= limit
+	}
 	pack := func(it *item) {
 		if it.verdicts.tries == 0 {
 			it.since = now
 		}
-		it.call, it.sent = k, true
+		it.call, it.sent, it.packed = k, true, true
 		k.owed++
-		bytes += len(it.req.GetPayload())
+		bytes += sizeOf(it)
 		batch = append(batch, it)
 	}
-	for ; taken < len(k.queue) && hasRoom(); taken++ {
+	for ; taken < len(k.queue) && hasRoom(k.queue[taken]); taken++ {
 		it := k.queue[taken]
 		if s.waiting[it.number] != it || it.call != k {
 			continue // answered meanwhile
 		}
 		pack(it)
 		for next := range it.followers() {
-			if !hasRoom() {
+			if !hasRoom(next) {
 				break
 			}
 			pack(next)
@@ -240,7 +271,7 @@ func (k *streamCall) judgeLocked(it *item, r writeResult) (a answered, done bool
 		return answered{it, ok, nil}, true
 	}
 	refusal := r.refusal
-	if it.chosen && it.verdicts.shorten(s.client, &it.req, refusal) {
+	if it.chosen && it.verdicts.correct(s.client, &it.req, refusal) {
 		it.sent, it.call = false, nil
 		k.owed--
 		s.dispatchLocked([]*item{it})

@@ -68,14 +68,30 @@ func (it *item) followers() iter.Seq[*item] {
 		}
 		before := it
 		for _, next := range it.order.items[1:] {
-			// The node may refuse a submit_by that the client chose, and accept the earlier one of the next item.
-			mayPass := before.chosen && next.verdicts.submitBy.Before(before.verdicts.submitBy)
-			if next.call != nil || mayPass || !yield(next) {
+			if next.call != nil || before.chosen && !next.shareSubmitBy(before) || !yield(next) {
 				return
 			}
 			before = next
 		}
 	}
+}
+
+// shareSubmitBy gives an item the submit_by of the one before it, if it may. The node could otherwise accept this item
+// while it refuses the other's submit_by, which the client then corrects and sends again.
+func (it *item) shareSubmitBy(before *item) bool {
+	by := before.verdicts.submitBy
+	switch {
+	case it.verdicts.submitBy.Equal(by):
+		return true
+	case !it.chosen || it.verdicts.maybe:
+		return false
+	case it.packed:
+		it.req = withSubmitBy(it.req, by)
+	default:
+		setSubmitBy(it.req, before.req.GetSubmitBy())
+	}
+	it.verdicts.submitBy = by
+	return true
 }
 
 // advanceOrdersLocked routes the items that the answers have made the first of their keys. It adds the answers of those

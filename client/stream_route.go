@@ -85,11 +85,14 @@ func (s *Stream) endedLocked(k *streamCall, err error) (over []answered) {
 		delete(s.calls, k.e)
 	}
 	var open []*item
+	noEffect := k.hadNoEffect(err)
 	for _, it := range s.waiting {
 		if it.call != k {
 			continue
 		}
-		if it.sent {
+		if it.sent && noEffect {
+			it.verdicts.refused(err)
+		} else if it.sent {
 			it.verdicts.lost(err)
 		}
 		it.sent, it.call, it.not = false, nil, k.e
@@ -107,7 +110,7 @@ func (s *Stream) endedLocked(k *streamCall, err error) (over []answered) {
 		}
 	}
 	slices.SortFunc(open, func(a, b *item) int { return cmp.Compare(a.number, b.number) })
-	if e, ok := AsError(err); ok && e.hopeless() {
+	if e, ok := AsError(err); ok && e.hopeless() && !tooLargeForProxy(err) {
 		for _, it := range open {
 			over = append(over, s.giveUpLocked(it))
 		}

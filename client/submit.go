@@ -32,7 +32,7 @@ type Message struct {
 	SubmitBy time.Time
 	// Attributes are passed on as headers sealane-attr-<name>.
 	Attributes map[string]string
-	// Traceparent is a W3C traceparent, passed on. Empty: none.
+	// Traceparent is a W3C traceparent, passed on. Empty: that of Options.Trace, or none.
 	Traceparent string
 	// Tracestate is the W3C tracestate that goes with Traceparent, up to 512 bytes.
 	Tracestate string
@@ -57,12 +57,15 @@ type Accepted struct {
 }
 
 // request renders a message, with key and submit_by fixed for all tries that may be accepted.
-func (c *Client) request(m Message) *sealanev1.SubmitRequest {
+func (c *Client) request(ctx context.Context, m Message) *sealanev1.SubmitRequest {
 	if m.IdempotencyKey == "" {
 		m.IdempotencyKey = NewKey()
 	}
 	if m.SubmitBy.IsZero() {
-		m.SubmitBy = time.Now().Add(c.submitBy(m.Destination))
+		m.SubmitBy = c.now().Add(c.submitBy(m.Destination))
+	}
+	if m.Traceparent == "" && c.options.Trace != nil {
+		m.Traceparent, m.Tracestate = c.options.Trace(ctx)
 	}
 	r := &sealanev1.SubmitRequest{
 		Destination: m.Destination, Payload: m.Payload, ContentType: m.ContentType, IdempotencyKey: m.IdempotencyKey,
@@ -82,7 +85,7 @@ func (c *Client) request(m Message) *sealanev1.SubmitRequest {
 // another node and then with backoff, until the context ends or Options.RetryFor has passed. The error is nil, a
 // *NotAcceptedError or a *MaybeAcceptedError.
 func (c *Client) Submit(ctx context.Context, m Message) (Accepted, error) {
-	req := c.request(m)
+	req := c.request(ctx, m)
 	resp, err := c.send(ctx, req, m.SubmitBy.IsZero())
 	return accepted(resp, req.GetIdempotencyKey()), err
 }
@@ -109,7 +112,7 @@ func (c *Client) send(ctx context.Context, req writeRequest, chosen bool) (write
 			continue
 		}
 		resp, err := c.submitTo(ctx, e, req, p.tries)
-		if chosen && v.shorten(c, &req, err) {
+		if chosen && v.correct(c, &req, err) {
 			continue
 		}
 		if done, answer := v.take(err); done {
@@ -119,32 +122,6 @@ func (c *Client) send(ctx context.Context, req writeRequest, chosen bool) (write
 			return nil, v.giveUp()
 		}
 	}
-}
-
-// submitBy returns the default time from the first try to submit_by for a destination.
-func (c *Client) submitBy(destination string) time.Duration {
-	if window, known := c.windows.Load(c.scope.target(destination)); known {
-		return min(c.options.SubmitBy, window.(time.Duration)/2)
-	}
-	return c.options.SubmitBy
-}
-
-// shorten handles the refusal of a client-chosen submit_by that is beyond the destination's idempotency window. It
-// moves submit_by to half the window from now, which leaves the other half for clock skew. It returns false for any
-// other error, if an earlier try may have been accepted, or if RetryFor is longer than half the window.
-func (v *verdicts) shorten(c *Client, req *writeRequest, answer error) bool {
-	e, ok := AsError(answer)
-	if !ok || v.maybe || e.Field != "submit_by" || e.Acceptance != sealanev1.Acceptance_NOT_ACCEPTED {
-		return false
-	}
-	window, err := time.ParseDuration(e.Metadata["idempotency_window"])
-	by := time.Now().Add(window / 2)
-	if err != nil || window/2 < c.options.RetryFor || !by.Before(v.submitBy) {
-		return false
-	}
-	c.windows.Store(c.scope.target(targetOf(*req)), window)
-	*req, v.submitBy = withSubmitBy(*req, by), by
-	return true
 }
 
 // submitTo is one try on one node. It is cut off when the node does not answer in time and there is another one to ask.
@@ -188,6 +165,8 @@ type verdicts struct {
 	tries    int
 	maybe    bool // an earlier try ended without a verdict, and nothing has settled it since
 	last     error
+
+	corrections int // of submitBy
 }
 
 // take processes the answer to one try. If done is true, answer is the caller's final result, nil for accepted.
@@ -203,8 +182,7 @@ func (v *verdicts) take(err error) (done bool, answer error) {
 		}
 		return false, nil
 	}
-	v.tries++
-	v.last = e
+	v.refused(e)
 	if decidedAtApply[e.Reason] {
 		return true, &NotAcceptedError{e}
 	}
@@ -213,6 +191,12 @@ func (v *verdicts) take(err error) (done bool, answer error) {
 	}
 	// The refusal is permanent, but covers only this try: an earlier one may still have been accepted.
 	return true, v.giveUp()
+}
+
+// refused records a try that had no effect.
+func (v *verdicts) refused(err error) {
+	v.tries++
+	v.last = readable(err)
 }
 
 // lost records a try that ended without a verdict. A timeout says less than an earlier try's error, so it does not

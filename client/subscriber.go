@@ -29,6 +29,10 @@ const (
 	shortestBlock = 20 * time.Millisecond
 	// readGrace is how long a stop waits for a read, whose response may carry leases that should be given back.
 	readGrace = 500 * time.Millisecond
+	// giveBackFor is the end of the stop timeout, which is kept for giving back what handlers have not finished.
+	giveBackFor = 2 * time.Second
+	// idleAfterBlock is how long a read waits before WithUntilIdle takes it that there is nothing.
+	idleAfterBlock = 200 * time.Millisecond
 	// A lease is renewed when a third of it has passed, which leaves time to find another node.
 	renewalsPerLease = 3
 	shortestLease    = 100 * time.Millisecond
@@ -39,6 +43,7 @@ const (
 // subscriber is what Consume and Follow share: their options, and calls that outlast an outage.
 type subscriber struct {
 	client     *Client
+	api        sealanev1.SubscriptionServiceClient // reports to the hooks
 	name, kind string
 	handler    Handler
 	definition *sealanev1.Subscription
@@ -47,8 +52,14 @@ type subscriber struct {
 	batch, concurrency, prefetch int   // a prefetch below 0 follows the handlers' pace
 	batchMayGrow                 bool  // nobody chose the batch size
 	remaining                    int64 // handler calls until the limit
-	standby                      bool
+	standby, untilIdle           bool
+	handlerTimeout, stopTimeout  time.Duration
 	log                          *slog.Logger
+	hooks
+
+	overdue  <-chan struct{} // closed when a stop no longer waits for handlers
+	calls    context.Context // outlives the caller's context, until the stop timeout
+	endCalls context.CancelFunc
 
 	warned atomic.Int64 // when a failed call was last logged, in Unix nanoseconds
 }
@@ -65,7 +76,7 @@ func (c *Client) subscribe(
 	}
 	s := &subscriber{
 		client: c, name: name, kind: kind, handler: h, consumer: consumerName(name), concurrency: 1, prefetch: -1,
-		remaining: math.MaxInt64, log: slog.Default(),
+		remaining: math.MaxInt64, log: slog.Default(), stopTimeout: DefaultStopTimeout,
 	}
 	for _, option := range options {
 		if err := option(s); err != nil {
@@ -73,6 +84,12 @@ func (c *Client) subscribe(
 		}
 	}
 	s.log = s.log.With("subscription", name, "consumer", s.consumer)
+	s.api = sealanev1.NewSubscriptionServiceClient(&router{c: c, watch: s.tried})
+	s.calls, s.endCalls = context.WithCancel(context.WithoutCancel(ctx))
+	defer s.endCalls()
+	overdue := make(chan struct{})
+	s.overdue = overdue
+	defer context.AfterFunc(ctx, func() { s.timeStop(overdue) })()
 	if err := s.load(ctx); ctx.Err() != nil {
 		return nil
 	} else if err != nil {
@@ -82,6 +99,14 @@ func (c *Client) subscribe(
 	stream := s.definition.GetStream()
 	c.inBackground(func() { c.locate(name, stream) })
 	return run(s)
+}
+
+// timeStop runs from the beginning of a stop until the worker has returned.
+func (s *subscriber) timeStop(overdue chan<- struct{}) {
+	handlersFor := s.stopTimeout - min(s.stopTimeout/2, giveBackFor)
+	defer time.AfterFunc(handlersFor, func() { close(overdue) }).Stop()
+	defer time.AfterFunc(s.stopTimeout, s.endCalls).Stop()
+	<-s.calls.Done()
 }
 
 func subscriptionTarget(name string) string { return "subscription/" + name }
@@ -98,7 +123,7 @@ func (c *Client) locate(subscription, stream string) {
 // load reads the definition and takes the defaults from it.
 func (s *subscriber) load(ctx context.Context) error {
 	get := func() error {
-		resp, err := s.client.subscriptions.GetSubscription(ctx, &sealanev1.GetSubscriptionRequest{Name: s.name})
+		resp, err := s.api.GetSubscription(ctx, &sealanev1.GetSubscriptionRequest{Name: s.name})
 		s.definition = resp.GetSubscription()
 		return err
 	}
@@ -144,7 +169,7 @@ func (s *subscriber) retry(ctx context.Context, call func() error) error {
 // final reports whether retrying cannot fix the error of a call.
 func (s *subscriber) final(err error) bool {
 	e, ok := AsError(err)
-	if !ok || s.client.ctx.Err() != nil || e.Reason == reasonNotOwner || e.Reason == reasonAlreadyOwned {
+	if !ok || s.client.ctx.Err() != nil || e.Reason == ReasonNotOwner || e.Reason == ReasonAlreadyOwned {
 		return true
 	}
 	switch e.Code {
@@ -166,12 +191,12 @@ func (s *subscriber) read(
 	ctx context.Context, req *sealanev1.ReadRequest, grace time.Duration,
 ) (resp *sealanev1.ReadResponse, err error) {
 	req.Name, req.Consumer = s.name, s.consumer
-	call, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	call, cancel := context.WithCancel(s.calls)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(grace, cancel) })()
 	err = s.retry(ctx, func() error {
 		var last lastTry
-		resp, err = s.client.subscriptions.Read(call, req, &last)
+		resp, err = s.api.Read(call, req, &last)
 		if sent, ok := last.request.(*sealanev1.ReadRequest); ok && err != nil {
 			req = nextRead(sent, true) // the router has given up, and its lost reads must still be named
 		}
@@ -199,8 +224,10 @@ func nextRead(before *sealanev1.ReadRequest, failed bool) *sealanev1.ReadRequest
 }
 
 // blockFor is the timeout_ms of a read.
-func blockFor(configured time.Duration) *uint32 {
-	if configured == 0 {
+func (s *subscriber) blockFor(configured time.Duration) *uint32 {
+	if s.untilIdle {
+		configured = idleAfterBlock
+	} else if configured == 0 {
 		configured = defaultBlock
 	}
 	return proto.Uint32(uint32(max(configured, shortestBlock).Milliseconds()))

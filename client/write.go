@@ -47,13 +47,17 @@ func targetOf(req writeRequest) string {
 // withSubmitBy returns a copy, because a call may still be using the original.
 func withSubmitBy(req writeRequest, by time.Time) writeRequest {
 	req = proto.CloneOf(req)
+	setSubmitBy(req, timestamppb.New(by))
+	return req
+}
+
+func setSubmitBy(req writeRequest, by *timestamppb.Timestamp) {
 	switch r := req.(type) {
 	case *sealanev1.PublishRequest:
-		r.SubmitBy = timestamppb.New(by)
+		r.SubmitBy = by
 	case *sealanev1.SubmitRequest:
-		r.SubmitBy = timestamppb.New(by)
+		r.SubmitBy = by
 	}
-	return req
 }
 
 // unsendable refuses a request that gRPC cannot encode. It would otherwise be retried as if its response had been
@@ -94,11 +98,16 @@ func unsendable(req writeRequest) (refusal *Error) {
 	return refusal
 }
 
-func writeOnce(ctx context.Context, l link, req writeRequest) (writeResponse, error) {
+func writeOnce(ctx context.Context, l link, req writeRequest) (resp writeResponse, err error) {
 	if r, ok := req.(*sealanev1.PublishRequest); ok {
-		return sealanev1.NewStreamServiceClient(l).Publish(ctx, r)
+		resp, err = sealanev1.NewStreamServiceClient(l).Publish(ctx, r)
+	} else {
+		resp, err = sealanev1.NewDeliveryServiceClient(l).Submit(ctx, req.(*sealanev1.SubmitRequest))
 	}
-	return sealanev1.NewDeliveryServiceClient(l).Submit(ctx, req.(*sealanev1.SubmitRequest))
+	if err = fitting(req, resp, err); err != nil {
+		return nil, err
+	}
+	return resp, nil
 }
 
 // wire is the streaming call behind a Stream.
@@ -106,6 +115,8 @@ type wire interface {
 	open(context.Context, link) (grpc.ClientStream, error)
 	pack([]*item) any
 	receive(grpc.ClientStream) ([]writeResult, error)
+	// call sends items in a call of their own instead.
+	call(context.Context, link, []*item) ([]writeResult, error)
 }
 
 // writeResult is the result of one item of a streaming call: a response or a refusal.
@@ -115,16 +126,12 @@ type writeResult struct {
 	refusal  error
 }
 
-func resultOf[R interface {
-	comparable
-	writeResponse
-}](sequence uint64, response R, refusal error) writeResult {
-	var none R
-	if response != none {
+func resultOf(sequence uint64, response writeResponse, refusal error) writeResult {
+	if fitting(nil, response, refusal) == nil {
 		return writeResult{sequence: sequence, response: response}
 	}
 	if refusal == nil {
-		refusal = status.Error(codes.Internal, "the node sent an empty result")
+		refusal = errMisfit
 	}
 	return writeResult{sequence: sequence, refusal: refusal}
 }

@@ -1,8 +1,8 @@
 // Package outbox writes messages for Sealane inside an application's own PostgreSQL transaction, so that a message is
 // published if and only if the transaction commits.
 //
-// Create the table with [Schema] or `sealane outbox init`, and add rows with [Insert] or [InsertSQL]. They are
-// published by `sealane outbox relay`, or by a node that has an outbox database. See docs/guides/outbox.md.
+// Create the table with [Schema] or `sealane outbox init`, and add rows with [Insert], [InsertSQL] or [InsertTx].
+// They are published by `sealane outbox relay`, or by a node that has an outbox database. See docs/guides/outbox.md.
 package outbox
 
 import (
@@ -58,6 +58,20 @@ func Insert(ctx context.Context, tx pgx.Tx, m Message) (string, error) {
 
 // InsertSQL is [Insert] for a database/sql transaction.
 func InsertSQL(ctx context.Context, tx *sql.Tx, m Message) (string, error) {
+	return insert(ctx, tx.ExecContext, m)
+}
+
+// Execer is what a library on top of database/sql runs statements with, such as GORM's ConnPool.
+type Execer interface {
+	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
+}
+
+// InsertTx is [Insert] for a transaction of such a library: a *sqlx.Tx, or with GORM tx.Statement.ConnPool. It refuses
+// what has no Commit method, since the row would be published whatever becomes of the caller's work.
+func InsertTx(ctx context.Context, tx Execer, m Message) (string, error) {
+	if _, ok := tx.(interface{ Commit() error }); !ok {
+		return "", fmt.Errorf("outbox: %T is not a transaction", tx)
+	}
 	return insert(ctx, tx.ExecContext, m)
 }
 

@@ -58,6 +58,8 @@ var house = []room{
 	{path: "client", may: []string{
 		"internal/idempotent", "internal/newfields", "internal/rules", "internal/version", "api/gen/sealane/v1",
 	}},
+	{path: "client/clientotel"},
+	{path: "client/clienttest", may: []string{"client"}},
 	{path: "outbox"},
 	{path: "internal/outboxrelay", may: []string{"outbox", "catalog", "client", "api/gen/sealane/v1"}},
 	{path: "api/openapi"},

@@ -11,8 +11,12 @@ import (
 	"os/signal"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
+	_ "unsafe" // for go:linkname
+
+	"google.golang.org/grpc/status"
 
 	"github.com/sealane/sealane/client"
 
@@ -34,7 +38,12 @@ func driveGo() {
 		err := runGo(ctx, c)
 		stop()
 		end := event{Event: "end"}
-		if failed, ok := errors.AsType[*client.HandlerError](err); ok {
+		if err != nil {
+			end.Message = err.Error()
+		}
+		if errors.Is(err, client.ErrStopTimeout) {
+			end.Reason = "STOP_TIMEOUT"
+		} else if failed, ok := errors.AsType[*client.HandlerError](err); ok {
 			end.Reason, end.ID = "HANDLER", failed.EntryID
 		} else if failed, ok := client.AsError(err); ok {
 			end.Reason, end.Field = cmp.Or(failed.Reason, "NO_ANSWER"), failed.Field
@@ -45,8 +54,20 @@ func driveGo() {
 	}
 }
 
+// Go has no way to set the clock of one process, and the client has no option for it.
+//
+//go:linkname wallClock github.com/sealane/sealane/client.wallClock
+var wallClock func() time.Time
+
+func seconds(n float64) time.Duration { return time.Duration(n * float64(time.Second)) }
+
 func runGo(ctx context.Context, c command) error {
-	seconds := func(n float64) time.Duration { return time.Duration(n * float64(time.Second)) }
+	wallClock = time.Now
+	if begun := time.Now(); c.Frozen {
+		wallClock = func() time.Time { return begun.Add(seconds(c.Clock)) }
+	} else if c.Clock != 0 {
+		wallClock = func() time.Time { return time.Now().Add(seconds(c.Clock)) }
+	}
 	o := client.Options{Static: c.Do != "flood" && c.Do != "drain", RetryFor: seconds(c.Timeout), TryFor: seconds(c.TryTimeout), APIKey: c.APIKey}
 	if c.CA != "" {
 		o.TLS = must(client.LoadTLS(c.CA, c.Cert, c.Key))
@@ -63,6 +84,13 @@ func runGo(ctx context.Context, c command) error {
 			writeGo(ctx, api, c, batch)
 		}
 		return nil
+	case "share":
+		shareGo(ctx, api, c)
+		return nil
+	case "settle":
+		return settleGo(ctx, api.Subscriptions(), c)
+	case "commit":
+		return commitGo(ctx, api.Subscriptions(), c)
 	case "consume":
 		return api.Consume(ctx, c.Name, handle, optionsGo(c)...)
 	case "follow":
@@ -78,12 +106,68 @@ func runGo(ctx context.Context, c command) error {
 	return err
 }
 
+func entryGo(i item) client.Entry {
+	e := client.Entry{Stream: i.Stream, Payload: []byte(i.Payload), IdempotencyKey: i.IdempotencyKey, OrderingKey: i.OrderingKey}
+	if i.SubmitBy != "" {
+		e.SubmitBy = must(time.Parse(time.RFC3339, i.SubmitBy))
+	}
+	return e
+}
+
+func shareGo(ctx context.Context, api *client.Client, c command) {
+	var publishers sync.WaitGroup
+	for part := range slices.Chunk(c.Items, len(c.Items)/c.Count) {
+		publishers.Go(func() {
+			for _, i := range part {
+				p, err := api.Publish(ctx, entryGo(i))
+				reportGo(event{ID: p.EntryID, Payload: i.Payload}, err)
+			}
+		})
+	}
+	publishers.Wait()
+}
+
+func settleGo(ctx context.Context, api sealanev1.SubscriptionServiceClient, c command) error {
+	receipts := map[bool][]string{} // by whether to nack them
+	for left := c.Count; left > 0; {
+		for _, d := range must(api.Read(ctx, &sealanev1.ReadRequest{Name: c.Name, Count: uint32(left)})).Deliveries {
+			handledGo(d)
+			nack := string(d.Payload) == "nack"
+			receipts[nack] = append(receipts[nack], d.Receipt)
+			left--
+		}
+	}
+	extended := must(api.Extend(ctx, &sealanev1.ExtendRequest{Name: c.Name, Receipts: slices.Concat(receipts[true], receipts[false])}))
+	nacked := must(api.Nack(ctx, &sealanev1.NackRequest{Name: c.Name, Receipts: receipts[true]}))
+	acked, err := api.Ack(ctx, &sealanev1.AckRequest{Name: c.Name, Receipts: append(receipts[false], "wrong")})
+	for _, r := range slices.Concat(extended.Results, nacked.Results, acked.GetResults()) {
+		if !r.Ok {
+			reportGo(event{}, status.ErrorProto(r.Error))
+		}
+	}
+	return err
+}
+
+func commitGo(ctx context.Context, api sealanev1.SubscriptionServiceClient, c command) error {
+	read := &sealanev1.ReadRequest{Name: c.Name}
+	for left := c.Count; left > 0; {
+		resp := must(api.Read(ctx, read))
+		for _, d := range resp.Deliveries {
+			handledGo(d)
+			left--
+		}
+		read.OwnerToken, read.After = resp.OwnerToken, resp.ScannedThrough
+	}
+	_, err := api.Commit(ctx, &sealanev1.CommitRequest{Name: c.Name, OwnerToken: read.OwnerToken, EntryIds: read.After})
+	return err
+}
+
 func writeGo(ctx context.Context, api *client.Client, c command, batch []item) {
 	var entries []client.Entry
 	var messages []client.Message
 	for _, i := range batch {
 		payload := []byte(i.Payload)
-		entries = append(entries, client.Entry{Stream: i.Stream, Payload: payload, IdempotencyKey: i.IdempotencyKey, OrderingKey: i.OrderingKey})
+		entries = append(entries, entryGo(i))
 		messages = append(messages, client.Message{Destination: i.Destination, Payload: payload, IdempotencyKey: i.IdempotencyKey})
 	}
 	switch {
@@ -105,6 +189,9 @@ func writeGo(ctx context.Context, api *client.Client, c command, batch []item) {
 
 func reportGo(e event, err error) {
 	e.Event = "accepted"
+	if err != nil {
+		e.Message = err.Error()
+	}
 	if failed, ok := client.AsError(err); ok {
 		e.Event, e.Reason, e.Field = "refused", failed.Reason, failed.Field
 	}
@@ -125,11 +212,34 @@ func optionsGo(c command) (options []client.ConsumeOption) {
 	if c.Options["standby"] == true {
 		options = append(options, client.WithStandby())
 	}
+	if c.Options["until_idle"] == true {
+		options = append(options, client.WithUntilIdle())
+	}
+	for name, option := range map[string]func(time.Duration) client.ConsumeOption{
+		"handler_timeout": client.WithHandlerTimeout, "stop_timeout": client.WithStopTimeout,
+	} {
+		if n, ok := c.Options[name].(float64); ok {
+			options = append(options, option(seconds(n)))
+		}
+	}
+	if c.Hooks {
+		options = append(options, client.WithErrorHook(func(err error, d *client.Delivery) {
+			emit(event{Event: "error", ID: d.GetEntryId(), Message: err.Error()})
+			panic("in a hook")
+		}), client.WithHealthHook(func(h client.Health) {
+			emit(event{Event: "health", Healthy: h.Reachable, Message: fmt.Sprint(h.Err)})
+			panic("in a hook")
+		}))
+	}
 	return options
 }
 
-func actGo(ctx context.Context, gate string, d *client.Delivery) error {
+func handledGo(d *client.Delivery) {
 	emit(event{Event: "handled", ID: d.EntryId, Payload: string(d.Payload), MessageID: d.MessageId, Attempt: d.Attempt})
+}
+
+func actGo(ctx context.Context, gate string, d *client.Delivery) error {
+	handledGo(d)
 	open := func() bool {
 		_, err := os.Stat(gate)
 		return err == nil
@@ -148,6 +258,12 @@ func actGo(ctx context.Context, gate string, d *client.Delivery) error {
 		return client.RetryAfter(errors.New("later"), 0)
 	case word == "busy" && d.Attempt == 1:
 		return client.ErrNotHandled
+	case word == "hang":
+		select {}
+	case word == "block":
+		<-time.After(300 * time.Millisecond)
+	case word == "wrong" && d.Attempt == 1:
+		return client.RetryAfter((*os.PathError)(nil), -time.Hour)
 	case word == "permanent":
 		return client.Permanent(errors.New("no such order"))
 	case word == "skip":

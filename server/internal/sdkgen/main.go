@@ -2,7 +2,7 @@
 // Run it as `make sdk`. It needs no node, and its test fails while the files in sdk/ are out of date.
 //
 // model.go reads the document and decides how each call is made. python.go and typescript.go only print that.
-// tables.go prints the reasons of errors, and the conversion of counts.
+// tables.go prints the reasons of errors, and the conversion of counts. golang.go prints the Go client's reasons.
 package main
 
 import (
@@ -21,6 +21,7 @@ func generate() (map[string]string, error) {
 		return nil, err
 	}
 	return map[string]string{
+		"client/reasons.go":                 goReasons(),
 		"sdk/python/src/sealane/types.py":   pythonTypes(m),
 		"sdk/python/src/sealane/_api.py":    pythonCalls(m),
 		"sdk/python/src/sealane/_tables.py": pythonTables(m),

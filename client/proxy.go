@@ -1,0 +1,74 @@
+package client
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// gRPC tells what a proxy did only in the text of an error.
+const (
+	httpStatusText = "unexpected HTTP status code received from server: %d"
+	resetText      = "stream terminated by RST_STREAM"
+)
+
+// The statuses with which a proxy turns a request away instead of passing it on. After any other, a node may have it.
+var (
+	refusedByProxy   = []int{400, 401, 403, 405, 407, 411, 413, 414, 415, 431, 494, 495, 496, 497}
+	postponedByProxy = []int{404, 408, 421, 429}
+	// midRequest are those that can also come when a part of the request has been passed on.
+	midRequest = []int{400, 408, 413}
+)
+
+// recognizeProxy completes the error of an HTTP response that was not gRPC. The codes that gRPC picks for those would
+// mislead: a 404 is UNIMPLEMENTED, as if the node were too old.
+func (e *Error) recognizeProxy() {
+	if _, err := fmt.Sscanf(e.Message, httpStatusText, &e.ProxyStatus); err != nil {
+		return
+	}
+	e.Message = strings.TrimSpace(fmt.Sprint("a proxy, not a node, responded with HTTP status ", e.ProxyStatus, " ",
+		http.StatusText(e.ProxyStatus)))
+	switch {
+	case e.ProxyStatus/100 == 3 || slices.Contains(refusedByProxy, e.ProxyStatus):
+		e.Acceptance = sealanev1.Acceptance_NOT_ACCEPTED
+		if e.Code != codes.Unauthenticated && e.Code != codes.PermissionDenied {
+			e.Code = codes.FailedPrecondition
+		}
+	case slices.Contains(postponedByProxy, e.ProxyStatus):
+		e.Code, e.Acceptance = codes.Unavailable, sealanev1.Acceptance_NOT_ACCEPTED
+	default:
+		e.Code = codes.Unavailable
+	}
+}
+
+// turnedAway reports whether a proxy kept the request from the node.
+func (e *Error) turnedAway() bool {
+	return e.ProxyStatus != 0 && e.Acceptance == sealanev1.Acceptance_NOT_ACCEPTED
+}
+
+func tooLargeForProxy(err error) bool {
+	e, ok := AsError(err)
+	return ok && e.ProxyStatus == http.StatusRequestEntityTooLarge
+}
+
+// cutByProxy reports whether a proxy may have ended a streaming call for its size. Once the response has begun, a proxy
+// can only reset the call.
+func cutByProxy(err error) bool {
+	e, ok := AsError(err)
+	return ok && e.Code == codes.Internal && strings.HasPrefix(e.Message, resetText) || tooLargeForProxy(err)
+}
+
+// proxyNote names the proxy that the environment has for an address, for the error of a failed connection.
+func proxyNote(addr string) string {
+	proxy, err := http.ProxyFromEnvironment(&http.Request{URL: &url.URL{Scheme: "https", Host: addr}})
+	if err != nil || proxy == nil {
+		return "" // gRPC reports a variable that is not a URL
+	}
+	return fmt.Sprintf(" (HTTPS_PROXY names the proxy %s://%s; NO_PROXY or Options.NoProxy avoids it)", proxy.Scheme, proxy.Host)
+}

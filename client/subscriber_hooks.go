@@ -1,0 +1,63 @@
+package client
+
+import (
+	"runtime/debug"
+	"sync"
+)
+
+// Health says whether a worker reaches the cluster.
+type Health struct {
+	// Reachable is false from when a call has failed on every node until one succeeds.
+	Reachable bool
+	// Err is the last error; nil while Reachable.
+	Err error
+}
+
+// hooks are the callbacks of a worker.
+type hooks struct {
+	onError  func(error, *Delivery)
+	onHealth func(Health)
+
+	reporting sync.Mutex // held during onHealth, so that changes arrive in order
+	health    *Health    // the last one reported
+}
+
+// tried takes the result of each try of a worker's calls. everywhere says that no other node is left to ask.
+func (s *subscriber) tried(err error, everywhere bool) {
+	switch {
+	case err == nil:
+		s.reportHealth(Health{Reachable: true})
+	case !s.final(err):
+		s.reportError(readable(err), nil)
+		if everywhere {
+			s.reportHealth(Health{Err: readable(err)})
+		}
+	}
+}
+
+func (s *subscriber) reportError(err error, d *Delivery) {
+	if s.onError != nil {
+		defer s.survivePanic()
+		s.onError(err, d)
+	}
+}
+
+func (s *subscriber) reportHealth(h Health) {
+	if s.onHealth == nil {
+		return
+	}
+	s.reporting.Lock()
+	defer s.reporting.Unlock()
+	if s.health != nil && s.health.Reachable == h.Reachable {
+		return
+	}
+	s.health = &h
+	defer s.survivePanic()
+	s.onHealth(h)
+}
+
+func (s *subscriber) survivePanic() {
+	if p := recover(); p != nil {
+		s.log.Error("hook panicked", "panic", p, "stack", string(debug.Stack()))
+	}
+}
