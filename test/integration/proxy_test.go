@@ -1,15 +1,21 @@
 package integration
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
+	"google.golang.org/grpc"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/server/access"
@@ -49,7 +55,12 @@ func startWithKey(t *testnode.T, plaintext bool, audit string) (n *server.Node, 
 
 func wantResponse(t *testnode.T, method, url string, header http.Header, code int, words string) {
 	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader("{}"))
+	wantResponseTo(t, method, url, "{}", header, code, words)
+}
+
+func wantResponseTo(t *testnode.T, method, url, request string, header http.Header, code int, words string) {
+	t.Helper()
+	req, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(request))
 	t.Must(err)
 	req.Header = header
 	resp, err := t.Transport().RoundTrip(req)
@@ -73,13 +84,41 @@ func TestPortalBehindNginx(t *testing.T) {
 	wantResponse(s, "GET", proxy+"/webhooks/v1/portal", http.Header{}, http.StatusUnauthorized, "token of a portal link")
 }
 
+func clientRecipe(t *testnode.T, n *server.Node) string {
+	local := strings.NewReplacer("127.0.0.1:7450", n.GRPCAddr(), "127.0.0.1:7451", n.HTTPAddr())
+	return local.Replace(nginxRecipe(t, "client-ports.md"))
+}
+
+// With nginx's default limit, the client would have to give up its streaming call.
+func TestGRPCBehindNginx(t *testing.T) {
+	t.Parallel()
+	s := testnode.OnSockets(t)
+	n, key, _ := startWithKey(s, true, "")
+	noBatches := grpc.WithUnaryInterceptor(func(
+		ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, next grpc.UnaryInvoker, o ...grpc.CallOption,
+	) error {
+		if method == sealanev1.StreamService_PublishBatch_FullMethodName {
+			t.Error("the proxy has cut the streaming call")
+		}
+		return next(ctx, method, req, reply, cc, o...)
+	})
+	c, err := client.Dial(startNginx(t, "listen 127.0.0.1:{port} http2;"+clientRecipe(s, n)), client.Options{
+		Static: true, APIKey: key, AllowPlaintext: true, DialOptions: []grpc.DialOption{noBatches},
+	})
+	s.Must(err)
+	defer c.Close()
+	_, err = c.Streams().ApplyStream(t.Context(), &sealanev1.ApplyStreamRequest{Name: "s", Stream: &sealanev1.Stream{}})
+	s.Must(err)
+	_, err = c.PublishBatch(t.Context(), slices.Repeat([]client.Entry{{Stream: "s", Payload: make([]byte, 100_000)}}, 30))
+	s.Must(err)
+}
+
 func TestPlaintextBehindNginx(t *testing.T) {
 	t.Parallel()
 	s := testnode.OnSockets(t)
 	audit := filepath.Join(t.TempDir(), "audit.log")
 	n, key, _ := startWithKey(s, true, audit)
-	recipe := strings.ReplaceAll(nginxRecipe(s, "client-ports.md"), "127.0.0.1:7451", n.HTTPAddr())
-	proxy := "http://" + startNginx(t, "listen 127.0.0.1:{port};"+recipe)
+	proxy := "http://" + startNginx(t, "listen 127.0.0.1:{port};"+clientRecipe(s, n))
 	from := func(origin string) http.Header {
 		return http.Header{"Authorization": {"Bearer " + key}, "Origin": {origin}}
 	}
@@ -87,6 +126,8 @@ func TestPlaintextBehindNginx(t *testing.T) {
 	wantResponse(s, "PUT", proxy+"/v1/streams/s", http.Header{}, http.StatusUnauthorized, "CREDENTIAL_REQUIRED")
 	wantResponse(s, "PUT", proxy+"/v1/streams/s", from(proxy), http.StatusOK, "")
 	wantResponse(s, "PUT", proxy+"/v1/streams/s", from("https://example.com"), http.StatusForbidden, "CROSS_ORIGIN")
+	large := `{"stream": "s", "payload": "` + strings.Repeat("AAAA", 300_000) + `"}`
+	wantResponseTo(s, "POST", proxy+"/v1/entries", large, from(proxy), http.StatusOK, "entry_id")
 
 	s.Must(n.Close(t.Context()))
 	lines, err := os.ReadFile(audit)

@@ -69,8 +69,12 @@ func TestEveryFieldThroughDatabaseSQL(t *testing.T) {
 	entry.Stream, entry.EventType, entry.OriginStream = "orders", "order.created", "shop"
 	hook.ID, hook.Destination, hook.Headers = someID, "hook", map[string]string{"x-tenant": "acme"}
 	expired := outbox.Message{Destination: "hook", ExpireAt: time.Unix(1, 0)}
+	_, err = outbox.InsertTx(t.Context(), db, entry)
+	contains(t, fmt.Sprint(err), "*sql.DB is not a transaction")
+	_, err = outbox.InsertTx(t.Context(), struct{ *sql.Tx }{tx}, hook) // as libraries wrap it
+	check(t, err)
 	var id string
-	for _, m := range []outbox.Message{hook, expired, entry} {
+	for _, m := range []outbox.Message{expired, entry} {
 		id, err = outbox.InsertSQL(t.Context(), tx, m)
 		check(t, err)
 	}
