@@ -45,7 +45,7 @@ func startWithKey(t *testnode.T, plaintext bool, audit string) (n *server.Node, 
 	k, ca := access.NewKey(), write(authority.PEM)
 	n = t.StartNode(func(cfg *server.Config) {
 		cfg.TLSCert, cfg.TLSKey, cfg.TLSCA = write(own.Cert), write(own.Key), ca
-		cfg.AuthConfig = write(fmt.Appendf(nil, "principals: [{name: a, roles: [admin], keys: [{id: %q, sha256: %q}]}]", k.ID, k.SHA256))
+		cfg.AuthConfig = write(fmt.Appendf(nil, "principals: [{name: a, roles: [admin, submitter], keys: [{id: %q, sha256: %q}]}]", k.ID, k.SHA256))
 		cfg.APIPlaintext = plaintext
 		cfg.AuditLog = audit
 		cfg.Shards = 1

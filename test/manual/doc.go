@@ -4,7 +4,7 @@
 // entry here, but it must keep to these rules:
 //
 //   - Its sh blocks run in order, in one bash with -eu, in an empty directory. It starts the processes that it needs.
-//   - A go block is a whole program, and runs at its place among them.
+//   - A go block is a whole program or test file, and runs at its place among them.
 //   - A text block is the standard output of the block before it. "…" stands for any text within a line.
 //   - Addresses on localhost with a port from 7400 to 7599 are replaced by free ones, as are the defaults of
 //     `sealane dev` and `sealane sink`. A guide that names localhost:5432 gets a PostgreSQL with the user app and the

@@ -119,8 +119,12 @@ func (s *shell) localize(text string) string {
 // compile builds a Go example against this module, and returns the command that runs it.
 func (s *shell) compile(source string) string {
 	program := filepath.Join(s.t.TempDir(), "example")
-	check(s.t, os.WriteFile(program+".go", []byte(source), 0o600))
-	outputOf(s.t, "go", "build", "-ldflags=-s -w", "-o", program, program+".go")
+	file, build := program+".go", []string{"build"}
+	if strings.Contains(source, "\nfunc Test") {
+		file, build = program+"_test.go", []string{"test", "-c"}
+	}
+	check(s.t, os.WriteFile(file, []byte(source), 0o600))
+	outputOf(s.t, "go", append(build, "-ldflags=-s -w", "-o", program, file)...)
 	return "'" + program + "'"
 }
 

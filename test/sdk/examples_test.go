@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -29,6 +30,12 @@ func (c *cluster) examples(t *testing.T, secured command) {
 			t.Parallel()
 			runPages(t, c.site, language, readme)
 			runPages(t, c.site, language, "docs/guides/sending.md", "docs/guides/workers.md", "docs/reference/clients.md")
+		})
+	}
+	for language := range extensions {
+		t.Run("testing-guide/"+language, func(t *testing.T) {
+			t.Parallel()
+			runTestingGuide(t, c.site, language)
 		})
 	}
 	for _, program := range []string{"misuse.py", "misuse.mjs"} {
@@ -70,6 +77,18 @@ func runPages(t *testing.T, site *sdks.Site, language string, pages ...string) {
 			}
 		}
 	}
+}
+
+// runTestingGuide runs the guide's two tests in one language. They start their own node.
+func runTestingGuide(t *testing.T, site *sdks.Site, language string) {
+	examples := doctest.ExamplesIn(string(must(os.ReadFile("../../docs/guides/testing.md"))), language)
+	equal(t, "examples", len(examples), 1)
+	cmd, want := site.Command(t, site.AddSource(t, extensions[language], examples[0].Code)), "pass 2"
+	if language == "python" {
+		cmd.Args, want = slices.Insert(cmd.Args, 1, "-m", "pytest", "-p", "no:cacheprovider"), "2 passed"
+	}
+	cmd.Env = append(cmd.Env, "SEALANE_TEST_BINARY="+programs.Sealane(t))
+	contains(t, "the output", realnode.Run(t, cmd), want)
 }
 
 // runExample returns the output of a program. A worker gets SIGTERM once it has printed something, and must end cleanly.
