@@ -91,6 +91,9 @@ func (o *owner) run(ctx context.Context, first *sealanev1.ReadResponse) (deposed
 	renewing.Go(func() { o.renew(owning, lose) })
 	err = o.process(ctx, owning, first)
 	lost := owning.Err() != nil
+	if errors.Is(err, errOverdue) {
+		lose(ErrStopTimeout)
+	}
 	lose(nil)
 	renewing.Wait()
 

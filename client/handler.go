@@ -32,6 +32,8 @@ var ErrStopTimeout = errors.New("client: a handler was still running at the stop
 // errOverdue is the worker's own ErrStopTimeout. A handler can return that too, from a worker that it runs.
 var errOverdue = fmt.Errorf("%w", ErrStopTimeout)
 
+var errGoexit = errors.New("client: the handler called runtime.Goexit, as t.Fatal does")
+
 // ErrNotHandled is what a handler returns if it cannot work at all, whatever the entry. Consume then gives the message
 // back without using a retry. It can be read again at once, so stop consuming too.
 var ErrNotHandled = errors.New("client: the entry was not handled")
@@ -113,14 +115,19 @@ func (s *subscriber) handle(ctx context.Context, d *Delivery) (err error) {
 
 // invokeInTime returns at the handler's timeout or the stop's, even if the handler ignores its context.
 func (s *subscriber) invokeInTime(ctx context.Context, d *Delivery) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
 	var timeout <-chan time.Time
+	cancel := func(error) {} // without a timeout, the context of Follow's handler lasts as long as the ownership
 	if s.handlerTimeout > 0 {
 		timeout = time.After(s.handlerTimeout)
+		ctx, cancel = context.WithCancelCause(ctx)
+		defer cancel(nil)
 	}
 	result := make(chan error, 1)
-	go func() { result <- s.invoke(ctx, d) }()
+	go func() {
+		err := errGoexit
+		defer func() { result <- err }()
+		err = s.invoke(ctx, d)
+	}()
 	select {
 	case err := <-result:
 		return err

@@ -1,11 +1,14 @@
 package client
 
 import (
+	"context"
 	"net"
 	"os"
 	"os/exec"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -52,4 +55,21 @@ func TestProxyVariables(t *testing.T) {
 	if err != nil {
 		t.Errorf("with NoProxy: %v", err)
 	}
+}
+
+// A connection to a proxy is ready although the node behind it is silent.
+func TestWriteWithoutAnIDAvoidsASilentNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := newNodes(2)
+		nodes[0].silent = true
+		c := testClient(Options{}, nodes...)
+		defer settle(t, c)
+		c.nodes.start = 0
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		_, err := c.Streams().ApplyStream(ctx, &sealanev1.ApplyStreamRequest{Name: "s"})
+		if status.Code(err) != codes.Unimplemented { // the answer of the other node
+			t.Error(err)
+		}
+	})
 }
