@@ -59,5 +59,6 @@ func TestConformance(t *testing.T) {
 		c.pythonOnly(t)
 	})
 	t.Run("forks-audit", c.auditForks)
+	t.Run("audit-node", c.nodePrograms)
 	t.Run("audit", c.audit) // last, because it kills a node
 }
