@@ -46,7 +46,7 @@ def act(c, d):
     """Does what the payload says, and yields whenever the handler should wait a little."""
     payload = d.payload.decode()
     emit(event="handled", id=d.entry_id, payload=payload, message_id=d.message_id, attempt=d.attempt)
-    match payload.split()[0]:
+    match payload.partition(" ")[0]:
         case "hold":
             try:
                 while not os.path.exists(c["gate"]) and not d.lease_ended:

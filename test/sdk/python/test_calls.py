@@ -86,7 +86,9 @@ def test_gateway_that_writes_json(client: sealane.Client, name: str, respond: Re
     assert not caught.value.no_effect
 
 
-def test_clock_of_an_older_node(server: DevServer, name: str, respond: Respond, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_clock_of_an_older_node(
+    server: DevServer, name: str, respond: Respond, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def without_server_time(request: httpx.Request) -> httpx.Response:
         response = httpx.HTTPTransport().handle_request(request)
         content = response.read().replace(b"server_time", b"other")

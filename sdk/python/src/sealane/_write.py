@@ -227,6 +227,8 @@ class Writer(Generic[A]):
                 return await self._send_each(parts)
             waiting, error = await self._try(waiting, pace)
             if waiting and error is not None and not await pace.again(error):
+                for item in waiting:
+                    item.last = item.last or error
                 return error if len(waiting) == len(chunk) else None
         return None
 
@@ -280,5 +282,6 @@ class Writer(Generic[A]):
         if item.maybe or item.moves == MAX_MOVES:
             return False
         item.moves += 1
+        item.last = None  # the refusal would hide why later tries fail
         item.request["submit_by"] = self._submit_by(item)
         return True
