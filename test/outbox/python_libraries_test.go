@@ -9,11 +9,12 @@ import (
 	"github.com/sealane/sealane/test/internal/sdks"
 )
 
-// TestInsertThroughPythonLibraries expects only the committed row of each library, with all its fields.
-func TestInsertThroughPythonLibraries(t *testing.T) {
-	t.Parallel()
-	site, f := sdks.Install(t), newFixture(t)
-	realnode.Run(t, f.withDatabase(site.Command(t, site.Add(t, "testdata/libraries.py"))))
+// insertThroughPythonLibraries expects only the committed row of each library, with all its fields.
+func insertThroughPythonLibraries(t *testing.T, site *sdks.Site) {
+	f := newFixture(t)
+	cmd := site.Command(t, site.Add(t, "testdata/libraries.py"))
+	cmd.Env = append(cmd.Env, "SEALANE_OUTBOX_DATABASE="+f.url)
+	realnode.Run(t, cmd)
 	for _, library := range []string{
 		"psycopg", "async psycopg", "asyncpg", "pooled asyncpg", "django", "django cursor",
 		"Connection", "Session", "scoped_session", "AsyncConnection", "AsyncSession",

@@ -15,6 +15,7 @@ func TestInsertFromOtherLanguages(t *testing.T) {
 	t.Parallel()
 	site := sdks.Install(t)
 	t.Run("node-drivers", func(t *testing.T) { insertThroughNodeDrivers(t, site) })
+	t.Run("python-libraries", func(t *testing.T) { insertThroughPythonLibraries(t, site) })
 	guide, err := os.ReadFile("../../docs/guides/outbox.md")
 	check(t, err)
 	for language, extension := range map[string]string{"python": ".py", "ts": ".mjs"} {

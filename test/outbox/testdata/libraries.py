@@ -9,7 +9,7 @@ from typing import Any
 
 import asyncpg
 import django.conf
-import django.db
+import django.db.transaction
 import psycopg
 import sqlalchemy
 from sqlalchemy import orm

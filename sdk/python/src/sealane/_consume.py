@@ -109,8 +109,10 @@ class Member(Subscriber):
         self.prefetch = options.get("prefetch")
         check_range("concurrency", self.concurrency, 1, MAX_LEASES)
         check_range("prefetch", self.prefetch, 0, MAX_LEASES)
+        self.max_reads = min(MAX_READS, self.concurrency)
         self.lock = threading.Lock()
-        self.ready = self.host.semaphore()  # released for each queued message, and for each worker at the stop
+        self.ready = self.host.semaphore()  # wakes idle workers for queued messages, and all at the stop
+        self.idle = 0  # workers that wait for it
         self.error: BaseException | None = None
         self.tasks = 0  # that make requests
         self.flush_by = math.inf
@@ -218,7 +220,7 @@ class Member(Subscriber):
 
     def fill(self) -> None:
         """Starts reads. They overlap only under a backlog, and never for a single handler, which keeps the order."""
-        while self.reads == 0 or (self.backlog and self.reads < min(MAX_READS, self.concurrency)):
+        while self.reads == 0 or (self.backlog and self.reads < self.max_reads):
             batch, ahead, least = self.sizes()
             expected = len(self.queue) + self.requested
             room = self.concurrency + ahead - self.handling - expected
@@ -257,8 +259,9 @@ class Member(Subscriber):
             self.queue.extend(leases)
             for lease in leases:
                 self.held_bytes += lease.size
-            if leases:
-                self.ready.release(len(leases))
+            if waking := min(self.idle, len(leases)):
+                self.idle -= waking
+                self.ready.release(waking)
             if not held and not self.leases and self.reads == 0 and self.found_idle(begun):
                 self.stopped = True
             if self.stopping() or self.returning():
@@ -291,31 +294,21 @@ class Member(Subscriber):
     async def work(self) -> None:
         """Runs one handler at a time until the stop."""
         while not self.stopping():
-            await self.ready.acquire()
-            await self.invoker.share_loop()
             with self.lock:
-                if self.stopping() or not self.queue:
-                    continue
-                lease = self.queue.popleft()
-                begun = monotonic()
-                if lease.lost or begun >= lease.ends or lease.delivery is None:
-                    # Another consumer may have moved on to the next entry of this ordering key.
-                    self.finish(lease, RELEASED)
-                    continue
-                self.handling += 1
-                self.undecided += 1
-                self.remaining -= 1
-                if self.remaining == 0:
-                    self.stopped = True
-                call = Call(lease.delivery, begun)
+                taken = self.take()
+            if taken is None:
+                await self.ready.acquire()
+                continue
+            call, lease = taken
             error: BaseException | None = NotHandled()
             try:
-                error = await self.handle(call, lease)
+                error = await self.invoker.invoke(call, lease)
             finally:
                 nack = None if error is None or call.abandoned else self.nack_for(call, error)
+                now = monotonic()
                 with self.lock:
                     self.samples = min(self.samples + 1, MAX_LEASES)
-                    self.mean += (monotonic() - begun - self.mean) / min(self.samples, 8)
+                    self.mean += (now - call.begun - self.mean) / min(self.samples, 8)
                     self.handling -= 1
                     if error is not None and (isinstance(error, WrongHandler) or not isinstance(error, Exception)):
                         self.fail(error)
@@ -323,6 +316,26 @@ class Member(Subscriber):
                         self.fill()
                     else:
                         self.decide(lease, nack)
+            if now >= self.invoker.yield_at:
+                await self.invoker.share_loop()
+
+    def take(self) -> tuple[Call, Lease] | None:
+        """Takes the next message for a handler. Without one, the worker counts as idle."""
+        while self.queue and not self.stopped:
+            lease = self.queue.popleft()
+            now = monotonic()
+            if lease.lost or now >= lease.ends or lease.delivery is None:
+                # Another consumer may have moved on to the next entry of this ordering key.
+                self.finish(lease, RELEASED)
+                continue
+            self.handling += 1
+            self.undecided += 1
+            self.remaining -= 1
+            if self.remaining == 0:
+                self.stopped = True
+            return Call(lease.delivery, now), lease
+        self.idle += 1
+        return None
 
     def abandon(self, call: Call, held: Lease, cause: BaseException) -> None:
         nack = self.nack_for(call, cause)

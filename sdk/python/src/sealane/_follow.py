@@ -138,7 +138,7 @@ class Ownership:
         follower = self.follower
         while not self.over:
             await follower.runtime.sleep(min(TICK, follower.stop_timeout / 8))
-            follower.report_signal(len(follower.running))
+            follower.report_signal(len(follower.invoker.running))
             follower.abandon_late_handlers()
 
     def done(self) -> bool:
@@ -176,9 +176,10 @@ class Ownership:
         follower = self.follower
         follower.remaining -= 1
         self.current = delivery
-        await follower.invoker.share_loop()
+        if monotonic() >= follower.invoker.yield_at:
+            await follower.invoker.share_loop()
         call = Call(delivery, monotonic())
-        cause = await follower.handle(call, self)
+        cause = await follower.invoker.invoke(call, self)
         self.current = None
         if call.abandoned:
             self.over = True

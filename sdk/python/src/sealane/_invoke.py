@@ -2,7 +2,9 @@
 
 import asyncio
 import inspect
+import math
 from collections.abc import Callable
+from types import CoroutineType
 
 from ._clock import monotonic
 from ._handler import Delivery, Skip
@@ -52,18 +54,19 @@ class Invoker:
         self.host = host
         self.loop = asyncio.get_running_loop() if isinstance(host, Tasks) else None
         self.process = current_process()
-        self.yielded = monotonic()
+        self.yield_at = math.inf if self.loop is None else 0.0  # when share_loop is due
+        self.running: dict[Call, object] = {}  # whoever removes a call, which is atomic, decides its result
         self.inline: Call | None = None  # runs in the main thread
         self.signal_main: Callable[[], None] | None = None  # has the main thread run raise_if_abandoned
 
     async def share_loop(self) -> None:
         """Handlers that never await must leave time for the program's other tasks, and for its signals."""
-        if self.loop is not None and monotonic() - self.yielded > YIELD_EVERY:
-            await asyncio.sleep(0)
-            self.yielded = monotonic()
+        await asyncio.sleep(0)
+        self.yield_at = monotonic() + YIELD_EVERY
 
-    async def invoke(self, call: Call) -> BaseException | None:
-        """Returns the handler's exception. None means that the entry needs nothing more."""
+    async def invoke(self, call: Call, held: object) -> BaseException | None:
+        """Returns the handler's exception, or None if the entry needs nothing more. See also call.abandoned."""
+        self.running[call] = held
         error = None
         try:
             if self.loop is None:
@@ -74,6 +77,10 @@ class Invoker:
             error = raised
         if current_process() != self.process:
             exit_child(error)
+        call.abandoned = self.running.pop(call, None) is None
+        return None if error is None else self._judge(call, error)
+
+    def _judge(self, call: Call, error: BaseException) -> BaseException | None:
         if isinstance(error, Skip):
             log.warning("%s: entry %s skipped: %s", self.name, call.delivery.entry_id, error)
         if isinstance(error, Skip | Interrupted):
@@ -101,12 +108,12 @@ class Invoker:
         _check_result(result)
 
     async def _call_on_loop(self, call: Call) -> None:
-        call.task = task = asyncio.current_task()
+        call.task = task = asyncio.current_task(self.loop)
         try:
             result = self.handler(call.delivery)
-            if result is not None and inspect.isawaitable(result):
+            if type(result) is CoroutineType or inspect.isawaitable(result):
                 result = await result
-                while inspect.iscoroutine(result):  # the handler returned a call that it did not await
+                while type(result) is CoroutineType:  # the handler returned a call that it did not await
                     result = await result
         finally:
             call.task = None

@@ -130,7 +130,6 @@ class Subscriber:
         self.until_idle = options.get("until_idle", False)
         self.stopped = False  # no further handler begins
         self.stop_by = math.inf  # stays so if only the limit or until_idle ends the run
-        self.running: dict[Call, Any] = {}  # whoever removes a call, which is atomic, decides its result
         self.signal_unreported = False
         self.definition: Any = {}
         self.lease = SHORTEST_LEASE
@@ -157,7 +156,7 @@ class Subscriber:
         raise NotImplementedError
 
     def abandon(self, call: Call, held: Any, cause: BaseException) -> None:
-        """Settles the entry of a handler that has not returned in time. held is what was passed to handle."""
+        """Settles the entry of a handler that has not returned in time. held is what was passed to invoke."""
         raise NotImplementedError
 
     def stop(self, within: float = math.inf) -> None:
@@ -176,18 +175,10 @@ class Subscriber:
         """Is how the host calls the methods that make requests or pause."""
         return await Job(self, self.runtime, work).result()
 
-    async def handle(self, call: Call, held: object) -> BaseException | None:
-        """Runs the handler and returns its exception. That does not count if call.abandoned is set."""
-        self.running[call] = held
-        try:
-            return await self.invoker.invoke(call)
-        finally:
-            call.abandoned = self.running.pop(call, None) is None
-
     def abandon_late_handlers(self) -> None:
         now = monotonic()
         ending = self.stopping() and now >= self.stop_by - min(GIVE_BACK_TIME, self.stop_timeout / 2)
-        for call in self.running.copy():
+        for call in self.invoker.running.copy():
             if ending:
                 cause: BaseException = NotHandled()
             elif self.handler_timeout is not None and now - call.begun >= self.handler_timeout:
@@ -195,7 +186,7 @@ class Subscriber:
             else:
                 continue
             call.cause = cause  # first, so that it is there for a handler that returns just now
-            if (held := self.running.pop(call, None)) is None:
+            if (held := self.invoker.running.pop(call, None)) is None:
                 continue
             if ending:
                 log.warning("%s: stopping without the handler of entry %s", self.name, call.delivery.entry_id)
