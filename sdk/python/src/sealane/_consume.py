@@ -25,6 +25,7 @@ MAX_GROWN_BATCH = 250  # lets several fast members share the default max_in_flig
 MAX_RETRY_DELAY = 30 * 24 * 3600
 AHEAD_FOR = 0.1  # how much work a member leases ahead
 LAST_RESULTS = 1.0  # how long an interrupted stop still waits
+FILL_EVERY = 16  # with a long queue, the size of the next read is not worked out after every message
 STALL_AFTER = 1.0  # a wait in the queue which shows that the handlers have become slower
 # Results gather while these calls are under way, so batches grow with the load and no timer delays an ack. Nacks share
 # a call only if their texts are equal, so they may use more.
@@ -370,7 +371,8 @@ class Member(Subscriber):
             if self.senders < (ACK_CALLS if len(self.results) == 1 else NACK_CALLS):
                 self.senders += 1
                 self.start(self.send_results())
-        self.fill()
+        if len(self.queue) < FILL_EVERY or len(self.queue) % FILL_EVERY == 0:
+            self.fill()
 
     async def send_results(self) -> None:
         """Runs until no result waits."""
