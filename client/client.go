@@ -46,7 +46,7 @@ type shared struct {
 	windows sync.Map // by destination: its idempotency window, where that is too short for Options.SubmitBy
 
 	serverTime   atomic.Pointer[serverTime] // nil until a node has refused a submit_by
-	batchBytes   atomic.Int64               // the most that a proxy is thought to let through in one call; 0 while none has objected
+	batchBytes   atomic.Int64               // the most that a proxy lets through in one call; 0: no known limit
 	applyVersion atomic.Uint32              // the cluster's, as last reported; every node supports at least this
 
 	ctx        context.Context // the context of background work; Close cancels it

@@ -70,5 +70,6 @@ func proxyNote(addr string) string {
 	if err != nil || proxy == nil {
 		return "" // gRPC reports a variable that is not a URL
 	}
-	return fmt.Sprintf(" (HTTPS_PROXY names the proxy %s://%s; NO_PROXY or Options.NoProxy avoids it)", proxy.Scheme, proxy.Host)
+	return fmt.Sprintf(" (HTTPS_PROXY names the proxy %s://%s; NO_PROXY or Options.NoProxy avoids it)",
+		proxy.Scheme, proxy.Host)
 }
