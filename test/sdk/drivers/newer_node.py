@@ -16,5 +16,6 @@ with sealane.Client(sys.argv[1]) as client:
             for p in inspect.signature(method).parameters.values()
             if p.kind is p.POSITIONAL_OR_KEYWORD and p.default is p.empty
         ]
-        result = method(*("x" if p.annotation in ("str", str) else {} for p in required))
+        fields = {"receipts": ["x"]} if name in ("ack", "nack", "extend") else {}
+        result = method(*("x" if p.annotation in ("str", str) else {} for p in required), **fields)
         print(name, json.dumps(list(result) if isinstance(result, Iterator) else result))

@@ -466,7 +466,7 @@ class Member(Subscriber):
             failed = await self.post_receipts(verb, batch[:half], fields, timeout)
             return failed | await self.post_receipts(verb, batch[half:], fields, timeout)
         results = zip(batch, answer["results"], strict=True)
-        failed = {lease: errors.from_status(result["error"]) for lease, result in results if not result["ok"]}
+        failed = {lease: errors.from_status(r.get("error")) for lease, r in results if not r["ok"]}
         if failed:
             self.hooks.report(next(iter(failed.values())), None)
         return failed

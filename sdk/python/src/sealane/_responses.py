@@ -68,18 +68,18 @@ def _from_proxy(response: httpx.Response) -> SealaneError:
     return error
 
 
-def one_result_each(count: int, is_success: Shape) -> Shape:
+def one_result_each(count: int, needs_no_error: Shape) -> Shape:
     """The shape of the response to a batch of items or receipts."""
 
     def fits(answer: Any) -> bool:
         results = answer["results"]
-        return len(results) == count and all(is_success(r) or errors.from_status(r["error"]) for r in results)
+        return len(results) == count and all(needs_no_error(r) or errors.from_status(r["error"]) for r in results)
 
     return fits
 
 
 def for_receipts(count: int) -> Shape:
-    return one_result_each(count, lambda result: result["ok"])
+    return one_result_each(count, lambda result: result["ok"] or "error" not in result)
 
 
 def has_list(name: str) -> Shape:
