@@ -2,6 +2,7 @@ package cli
 
 import (
 	"io"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -91,6 +92,34 @@ func TestServeSecondSignal(t *testing.T) {
 	p.wantExit(exitSignal, "second signal")
 }
 
+// The settings come through a pipe, so that the first signal arrives before the node exists.
+func TestSIGHUPNeverEndsANode(t *testing.T) {
+	s, url := startSink(t)
+	settings := filepath.Join(t.TempDir(), "settings")
+	check(t, syscall.Mkfifo(settings, 0o600))
+	p := start(t, serveCommand(t, filepath.Join(t.TempDir(), "node"), "--config", settings))
+	pipe, err := os.OpenFile(settings, os.O_WRONLY, 0)
+	check(t, err)
+	p.signal(syscall.SIGHUP)
+	_, err = pipe.WriteString("drain-timeout: 1s")
+	check(t, err)
+	check(t, pipe.Close())
+	c, err := client.Dial(p.ready(`grpc=(\S+)`)[1], client.Options{})
+	check(t, err)
+	defer c.Close()
+	apply(t, c, "hanging", url+"/hang")
+	submit(t, c, "hanging", "")
+	testwait.Until(t, "a request is in flight", func() bool { return s.Count() > 0 })
+	p.signal(syscall.SIGHUP)
+	p.Await(t, "reloading on SIGHUP")
+	p.signal(syscall.SIGTERM)
+	testwait.Until(t, "the node has stopped", func() bool {
+		p.signal(syscall.SIGHUP)
+		return !p.Running()
+	})
+	p.wantExit(exitDone, "")
+}
+
 func TestDevAndSinkStopOnASignal(t *testing.T) {
 	for line, ready := range map[string]string{
 		"dev --grpc-addr 127.0.0.1:0 --http-addr 127.0.0.1:0": `^sealane dev is ready: gRPC 127\.0\.0\.1:\d+, ` +
@@ -99,6 +128,9 @@ func TestDevAndSinkStopOnASignal(t *testing.T) {
 	} {
 		p := start(t, realnode.Command(t, strings.Fields(line)...))
 		p.ready(ready)
+		if strings.HasPrefix(line, "dev") {
+			p.signal(syscall.SIGHUP)
+		}
 		p.stop()
 	}
 }

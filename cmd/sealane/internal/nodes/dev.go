@@ -27,6 +27,7 @@ func devCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use: "dev", Short: "Start a single node for development", Long: devHelp, Args: cli.Args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			ignoreReloads()
 			if err := fillFlags(cmd.Flags(), "", a.Env); err != nil {
 				return err
 			}

@@ -8,31 +8,56 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"path/filepath"
+	"strings"
 	"syscall"
 	"time"
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/cmd/sealane/internal/systemd"
 	"github.com/sealane/sealane/server"
 )
 
+// runner runs a node in this process, and connects it to signals and to systemd.
+type runner struct {
+	cfg     server.Config
+	log     *slog.Logger
+	service *systemd.Service
+	ready   func(*server.Node)
+	stops   chan os.Signal
+	reloads chan os.Signal // keeps one that arrives during the start
+}
+
+// ignoreReloads keeps SIGHUP from ending the process before and after a node can act on it.
+func ignoreReloads() { signal.Ignore(syscall.SIGHUP) }
+
 // serve runs a node until a signal or a failure ends it.
-func serve(ctx context.Context, a *cli.App, cfg server.Config, ready func(*server.Node)) error {
+func serve(ctx context.Context, a *cli.App, cfg server.Config, ready func(*server.Node)) (err error) {
 	defer limitHeap(server.GoMemoryLimit(cfg))()
-	signals := make(chan os.Signal, 2)
-	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
-	defer signal.Stop(signals)
-	log := cli.NewLogger(a.Err, cfg.LogFormat, cfg.LogLevel)
-	libraryLog(log)
+	r := &runner{cfg: cfg, ready: ready, stops: make(chan os.Signal, 2), reloads: make(chan os.Signal, 1)}
+	signal.Notify(r.stops, syscall.SIGTERM, syscall.SIGINT)
+	defer signal.Stop(r.stops)
+	signal.Notify(r.reloads, syscall.SIGHUP)
+	defer ignoreReloads()
+
+	socket, _ := a.LookupEnv("NOTIFY_SOCKET")
+	r.service = systemd.Start(socket)
+	defer func() { r.service.Exit(err) }()
+	if err := r.checkPaths(); err != nil {
+		return &cli.UsageError{Err: err} // its exit code keeps the unit from restarting
+	}
+	r.log = r.service.Watch(cli.NewLogger(a.Err, cfg.LogFormat, cfg.LogLevel))
+	libraryLog(r.log)
 	var restarted time.Time
 	for {
-		damaged, err := runNode(ctx, cfg, log, signals, ready)
+		damaged, err := r.run(ctx)
 		if damaged == nil || time.Since(restarted) < damageRestartGap {
 			return err
 		}
-		log.Warn("the node starts again to check its data directory")
+		r.log.Warn("the node starts again to check its data directory")
 		restarted = time.Now()
 		if closing := damaged.Close(ctx); closing != nil {
-			log.Debug("the damaged node was not closed cleanly", "error", closing) // its store's failure, at least
+			r.log.Debug("the damaged node was not closed cleanly", "error", closing) // its store's failure, at least
 		}
 	}
 }
@@ -40,11 +65,30 @@ func serve(ctx context.Context, a *cli.App, cfg server.Config, ready func(*serve
 // damageRestartGap keeps a node that meets damage again and again from hiding that from its supervisor.
 const damageRestartGap = time.Minute
 
-// runNode runs one start of a node. If that ends because of a damaged file, it also returns the node, still open.
-func runNode(ctx context.Context, cfg server.Config, log *slog.Logger, signals <-chan os.Signal,
-	ready func(*server.Node)) (damaged *server.Node, err error) {
+// checkPaths finds the settings whose files the unit does not let the node write.
+func (r *runner) checkPaths() error {
+	var problems []error
+	check := func(setting, path, dir string) {
+		if path != "" {
+			problems = append(problems, r.service.CheckWritable(setting, path, dir))
+		}
+	}
+	check("data-dir", r.cfg.DataDir, r.cfg.DataDir)
+	check("credentials-dir", r.cfg.CredentialsDir, r.cfg.CredentialsDir)
+	if to := r.cfg.BackupTo; !strings.HasPrefix(to, "s3://") {
+		check("backup-to", to, to)
+	}
+	if file := r.cfg.AuditLog; file != "stderr" && !strings.HasPrefix(file, "/dev/") {
+		check("audit-log", file, filepath.Dir(file))
+	}
+	return errors.Join(problems...)
+}
+
+// run runs one start of a node. If that ends because of a damaged file, it also returns the node, still open.
+func (r *runner) run(ctx context.Context) (damaged *server.Node, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	r.service.Starting()
 
 	type opened struct {
 		node *server.Node
@@ -52,7 +96,7 @@ func runNode(ctx context.Context, cfg server.Config, log *slog.Logger, signals <
 	}
 	starting := make(chan opened, 1)
 	go func() {
-		n, err := server.Open(ctx, cfg, log)
+		n, err := server.Open(ctx, r.cfg, r.log)
 		starting <- opened{n, err}
 	}()
 	var node *server.Node
@@ -62,26 +106,32 @@ func runNode(ctx context.Context, cfg server.Config, log *slog.Logger, signals <
 			return nil, startError(o.err)
 		}
 		node = o.node
-	case <-signals:
+	case <-r.stops:
 		cancel()
 		o := <-starting
 		if o.node == nil {
 			return nil, nil
 		}
-		return nil, stopNode(o.node, signals)
+		return nil, r.stop(o.node)
 	}
-	ready(node)
-	select {
-	case <-signals:
-		return nil, stopNode(node, signals)
-	case <-ctx.Done():
-		return nil, stopNode(node, signals)
-	case err := <-node.Failed():
-		// Fail-stop: closing would write to the store that has just failed. The next start recovers the state from the log.
-		if node.Damaged() {
-			damaged = node
+	r.ready(node)
+	r.service.Ready()
+	for {
+		select {
+		case <-r.reloads:
+			r.log.Info("reloading on SIGHUP")
+			node.Reload()
+		case <-r.stops:
+			return nil, r.stop(node)
+		case <-ctx.Done():
+			return nil, r.stop(node)
+		case err := <-node.Failed():
+			// Fail-stop: closing would write to the store that has just failed. The next start recovers the state from the log.
+			if node.Damaged() {
+				damaged = node
+			}
+			return damaged, fmt.Errorf("the node had to stop: %w", err)
 		}
-		return damaged, fmt.Errorf("the node had to stop: %w", err)
 	}
 }
 
@@ -92,14 +142,15 @@ func startError(err error) error {
 	return fmt.Errorf("the node did not start: %w", err)
 }
 
-// stopNode drains and closes a node; a second signal does not wait for that.
-func stopNode(n *server.Node, signals <-chan os.Signal) error {
+// stop drains and closes a node; a second signal does not wait for that.
+func (r *runner) stop(n *server.Node) error {
+	r.service.Stopping()
 	closed := make(chan error, 1)
 	go func() { closed <- n.Close(context.Background()) }()
 	select {
 	case err := <-closed:
 		return err
-	case <-signals:
+	case <-r.stops:
 		return errSecondSignal
 	}
 }

@@ -34,6 +34,7 @@ func serveCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use: "serve --data-dir DIRECTORY", Short: "Start a node", Long: serveHelp, Args: cli.Args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			ignoreReloads()
 			if err := fillFlags(cmd.Flags(), config, a.Env); err != nil {
 				return err
 			}
