@@ -8,21 +8,26 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-func TestComposeFile(t *testing.T) {
-	t.Parallel()
-	var file struct {
-		Services map[string]struct {
-			Command, Ports []string
-			Environment    map[string]string
-		}
-	}
+type composeService struct {
+	Command, Ports []string
+	Environment    map[string]string
+}
+
+func composeServices(t *testing.T) map[string]composeService {
+	var file struct{ Services map[string]composeService }
 	if err := yaml.Unmarshal(must(os.ReadFile(root+"/deploy/compose.yaml")), &file); err != nil {
 		t.Fatal(err)
 	}
+	return file.Services
+}
+
+func TestComposeFile(t *testing.T) {
+	t.Parallel()
+	services := composeServices(t)
 	hosts := []string{"n1", "n2", "n3"}
-	s := newSite(t, file.Services["setup"].Command, hosts...)
+	s := newSite(t, services["setup"].Command, hosts...)
 	for _, host := range hosts {
-		service := file.Services[host]
+		service := services[host]
 		for _, published := range service.Ports {
 			parts := strings.Split(published, ":")
 			s.addresses["localhost:"+parts[1]] = s.addresses[host+":"+parts[2]]

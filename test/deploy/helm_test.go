@@ -80,7 +80,18 @@ func TestHelmChart(t *testing.T) {
 	pod := func(i int) string { return fmt.Sprintf("sealane-%d.%s.apps.svc", i, peers) }
 	s := newSite(t, []string{"certs", "dev", "/etc/sealane", "--host", "sealane.apps.svc,*.sealane-peers.apps.svc"},
 		pod(0), pod(1), pod(2), pod(3), "sealane.apps.svc")
-	s.addresses["sealane.apps.svc:7452"] = s.addresses[pod(1)+":7452"]
+	mountJoinFiles := func(values string) {
+		var files struct{ Data map[string]string }
+		if err := yaml.Unmarshal([]byte(manifest(t, "join.yaml", values)), &files); err != nil {
+			t.Fatal(err)
+		}
+		for name, text := range files.Data {
+			s.write("etc-join/"+name, s.localize("", []string{text})[0])
+		}
+	}
+	for from, to := range map[string]string{"node.pem": "tls.crt", "node.key": "tls.key", "ca.pem": "ca.crt"} {
+		s.write("etc-tls/"+to, s.read("etc/"+from))
+	}
 	links := []string{"SEALANE_SERVICE_HOST=127.0.0.1", "SEALANE_METRICS_PORT=tcp://127.0.0.1:80", "SEALANE_METRICS_SERVICE_PORT=80"}
 	start := func(i int, c container) {
 		args := strings.ReplaceAll(strings.Join(c.Args, "\n"), "$(POD_NAME)", fmt.Sprint("sealane-", i))
@@ -97,7 +108,9 @@ func TestHelmChart(t *testing.T) {
 	for i := range 3 {
 		s.awaitOK(pod(i)+":"+ready.Port, "", "GET", ready.Path, "")
 	}
-	joiner, _ := render(t, "statefulset.yaml", "join: true\nreplicas: 4")
+	const grown = "join: true\nreplicas: 4\ntls: {secret: nodes}"
+	joiner, _ := render(t, "statefulset.yaml", grown)
+	mountJoinFiles(grown)
 	start(3, joiner[0])
 	s.awaitOK(pod(3)+":"+ready.Port, "", "GET", ready.Path, "")
 	s.deliver(pod(1), pod(3))
@@ -109,8 +122,10 @@ func TestHelmChart(t *testing.T) {
 		output(t, realnode.Command(t, s.localize(pod(1), c.Args)...))
 	}
 	recovered, _ := render(t, "statefulset.yaml", "dataDir: restored\njoin: true")
-	start(0, recovered[0])
-	start(1, recovered[0])
+	mountJoinFiles("join: true")
+	for _, i := range []int{0, 2, 1} { // pod 0 joins through pod 2, which is no member yet
+		start(i, recovered[0])
+	}
 	s.awaitOK(pod(0)+":7451", "admin", "GET", "/v1/destinations/d", "")
 }
 
@@ -187,7 +202,8 @@ func TestHelmChartRefusesWrongValues(t *testing.T) {
 		"image=x,join=true,replicas=1": "majority", "image=x,settings.http-addr=:9000": "http-addr",
 		"image=x,podAnnotations.port=7451": "string", "image=x,recover.pod=sealane-0": "dataDir",
 		"image=x,backup.to=/backups": "backup.claim", "image=x,backup.to=/tmp": "backup/to", "image=x,backup.keep=0": "backup/keep",
-		"image=x,env[0].name=A,env[0].value=1": "env/0/value",
+		"image=x,env[0].name=A,env[0].value=1": "env/0/value", "image=x,monitor.serviceMonitor=true": "monitor.enabled",
+		"image=x,tls.issuerRef.kind=Issuer": "name", "image=x,networkPolicy.enable=true": "enable",
 	} {
 		out, err := exec.Command(programs.Find(t, "helm"), "template", chart, "--kube-version", "1.33.0", "--set", values).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), want) {

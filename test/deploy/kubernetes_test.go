@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"regexp"
@@ -22,7 +23,7 @@ func TestChartInKubernetes(t *testing.T) {
 	for _, version := range versions {
 		t.Run(version, func(t *testing.T) {
 			k := startControlPlane(t, version)
-			released := strings.TrimSpace(output(t, exec.Command(root+"/test/compat/release", "source", "8")))
+			released := strings.TrimSpace(output(t, exec.Command(root+"/test/compat/release", "source", "0.8")))
 			output(t, k.helm("install", "sealane", released+"/deploy/helm/sealane", "--set", "image=v1"))
 			k.awaitNodes("v1+ v1+ v1+")
 			k.followAdvice()
@@ -37,12 +38,34 @@ func TestChartInKubernetes(t *testing.T) {
 			k.awaitNodes("v1+ v1+ v1+")
 			output(t, k.helm("uninstall", "sealane"))
 			k.awaitNodes("")
+			k.closesThePeerPort()
 			output(t, k.helm("install", "sealane", chart, "--set", "image=v7"))
 			if got := k.nodes(); got != "v7+ v7+ v7+" {
 				t.Errorf("the install returned with %s", got)
 			}
 		})
 	}
+}
+
+// closesThePeerPort upgrades from the last chart whose client Service has that port.
+func (k *controlPlane) closesThePeerPort() {
+	t := k.t
+	released := strings.TrimSpace(output(t, exec.Command(root+"/test/compat/release", "source", "0.9")))
+	output(t, k.helm("install", "sealane", released+"/deploy/helm/sealane", "--set", "image=v1,join=true"))
+	output(t, k.upgrade("image=v2"))
+	var service struct {
+		Spec struct{ Ports []struct{ Port int } }
+	}
+	if err := k.call("GET", "/api/v1/namespaces/default/services/sealane", "", &service); err != nil {
+		t.Fatal(err)
+	}
+	if got := fmt.Sprint(service.Spec.Ports); got != "[{7450} {7451}]" {
+		t.Errorf("the client Service has the ports %s", got)
+	}
+	output(t, k.upgrade("image=v3,networkPolicy.enabled=true,monitor.enabled=true,tls.secret=nodes,tls.apiSecret=clients"))
+	k.awaitNodes("v3+ v3+ v3+")
+	output(t, k.helm("uninstall", "sealane"))
+	k.awaitNodes("")
 }
 
 // nodes gives the image of each pod, and + if it is ready.

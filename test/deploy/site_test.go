@@ -38,24 +38,44 @@ type site struct {
 	nodes     []*realnode.Process
 }
 
-// newSite creates credentials with the given command, and checks that they are valid for the hosts.
+func emptySite(t *testing.T) *site {
+	return &site{t: t, dir: t.TempDir(), addresses: map[string]string{}}
+}
+
+// newSite creates credentials with the given command, which the hosts share.
 func newSite(t *testing.T, setup []string, hosts ...string) *site {
-	s := &site{t: t, dir: t.TempDir(), addresses: map[string]string{}}
+	s := emptySite(t)
 	output(t, realnode.Command(t, s.localize("", setup)...))
-	etc := s.dir + "/etc/"
-	node := must(tls.LoadX509KeyPair(etc+"node.pem", etc+"node.key"))
 	for _, host := range hosts {
-		if err := node.Leaf.VerifyHostname(host); err != nil {
-			t.Fatal(err)
-		}
-		for port := 7450; port <= 7452; port++ {
-			s.addresses[fmt.Sprint(host, ":", port)] = realnode.FreeAddress(t)
-		}
+		s.addHost(host, "etc")
+	}
+	return s
+}
+
+// addHost gives a host its ports, and checks that the certificate in a directory of the site is valid for it.
+func (s *site) addHost(host, dir string) {
+	node := must(tls.X509KeyPair([]byte(s.read(dir+"/node.pem")), []byte(s.read(dir+"/node.key"))))
+	if err := node.Leaf.VerifyHostname(host); err != nil {
+		s.t.Fatal(err)
+	}
+	for port := 7450; port <= 7453; port++ {
+		s.addresses[fmt.Sprint(host, ":", port)] = realnode.FreeAddress(s.t)
 	}
 	trusted := x509.NewCertPool()
-	trusted.AppendCertsFromPEM(must(os.ReadFile(etc + "ca.pem")))
+	trusted.AppendCertsFromPEM([]byte(s.read(dir + "/ca.pem")))
 	s.client = &http.Client{Timeout: testwait.Limit, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: trusted}}}
-	return s
+}
+
+func (s *site) read(file string) string { return string(must(os.ReadFile(filepath.Join(s.dir, file)))) }
+
+func (s *site) write(file, text string) {
+	path := filepath.Join(s.dir, file)
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		s.t.Fatal(err)
+	}
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		s.t.Fatal(err)
+	}
 }
 
 var hostPort = regexp.MustCompile(`[a-z0-9.-]*:7[45]\d\d\b`)
@@ -94,7 +114,7 @@ func (s *site) killAll() {
 func (s *site) call(address, role, method, path, body string) (int, string) {
 	r := must(http.NewRequest(method, "https://"+s.addresses[address]+path, strings.NewReader(body)))
 	if role != "" {
-		r.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(must(os.ReadFile(s.dir+"/etc/keys/"+role)))))
+		r.Header.Set("Authorization", "Bearer "+strings.TrimSpace(s.read("etc/keys/"+role)))
 	}
 	response, err := s.client.Do(r)
 	if err != nil {

@@ -5,6 +5,16 @@ imagePullSecrets: []
 # The Secret with node.pem, node.key, ca.pem, auth.yaml and cluster.keys. Empty: the release's name.
 # It is mounted at /etc/sealane, so further files, such as a client CA, go in it too.
 credentialsSecret: ""
+# Certificates in Secrets of their own, as cert-manager writes them: see docs/reference/own-authority.md.
+tls:
+  # The nodes' tls.crt, tls.key and ca.crt, in place of node.pem, node.key and ca.pem.
+  secret: ""
+  # With an issuer, such as {kind: ClusterIssuer, name: internal}, the chart asks cert-manager for that Secret.
+  issuerRef: {}
+  # Further names for that certificate.
+  dnsNames: []
+  # tls.crt and tls.key for the client ports alone. It needs an image of release 0.10 or newer.
+  apiSecret: ""
 
 replicas: 3
 # The first pods found the cluster together, with this many shards. Neither number can change afterwards.
@@ -28,7 +38,22 @@ resources:
   requests: {cpu: "1", memory: 2Gi}
   limits: {memory: 2Gi}
 
+monitor:
+  # Serve metrics and health on port 7453, without TLS or a key. It needs an image of release 0.10 or newer.
+  enabled: false
+  # Create a ServiceMonitor for that port, with the labels by which your Prometheus selects it.
+  serviceMonitor: false
+  labels: {}
+
+networkPolicy:
+  # Let only this release's pods reach the peer port.
+  enabled: false
+  # Who may reach the client ports and port 7453, each as the `from` of an ingress rule. Empty: everyone.
+  clients: []
+  monitors: []
+
 # No two pods share a value of this node label. Empty lets them, for a trial on one machine.
+# Do not name the zone here: `zones` spreads the pods over zones, and allows several in each.
 spreadBy: kubernetes.io/hostname
 # Spread the pods over topology.kubernetes.io/zone, and tell each its zone: see docs/reference/zones.md.
 zones:

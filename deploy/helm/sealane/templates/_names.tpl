@@ -15,3 +15,7 @@
 {{ if $i }},{{ end }}{{ $.Release.Name }}-{{ $i }}={{ $.Release.Name }}-{{ $i }}.{{ include "sealane.peers" $ }}:7452
 {{- end }}
 {{- end }}
+
+{{- define "sealane.tlsSecret" -}}
+{{- if (.Values.tls).secret }}{{ .Values.tls.secret }}{{ else if (.Values.tls).issuerRef }}{{ .Release.Name }}-tls{{ end }}
+{{- end }}

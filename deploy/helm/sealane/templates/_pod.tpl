@@ -25,6 +25,14 @@ securityContext:
 {{- if ne (toString (.Values.roll).enabled) "false" }}yes{{ end }}
 {{- end }}
 
+{{- define "sealane.joinsByFile" -}}
+{{- if and .Values.join (not .Values.settings.config) }}yes{{ end }}
+{{- end }}
+
+{{- define "sealane.plaintext" -}}
+{{- if eq (toString (get .Values.settings "api-plaintext")) "true" }}yes{{ end }}
+{{- end }}
+
 {{- define "sealane.container" -}}
 image: {{ required "image is required: build deploy/Dockerfile, push it, and name it with its tag" .Values.image | quote }}
 resources: {{ toJson .Values.resources }}

@@ -22,6 +22,8 @@
 {{- end }}
 {{- end }}
 {{- end }}
+{{- $tls := include "sealane.tlsSecret" . }}
+{{- $scheme := ternary "HTTPS" "HTTP" (empty (include "sealane.plaintext" .)) }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -77,15 +79,30 @@ spec:
             - --http-addr=:7451
             - --peer-addr=:7452
             - --advertise-peer-addr=$(POD_NAME).{{ include "sealane.peers" . }}:7452
-            {{- if .Values.join }}
+            {{- if include "sealane.joinsByFile" . }}
+            - --config=/etc/sealane-join/$(POD_NAME).yaml
+            {{- else if .Values.join }}
             - --join={{ include "sealane.service" . }}:7452
             {{- else }}
             - --initial-cluster={{ include "sealane.founders" . }}
             - --shards={{ .Values.shards }}
             {{- end }}
+            {{- if $tls }}
+            - --tls-cert=/etc/sealane-tls/tls.crt
+            - --tls-key=/etc/sealane-tls/tls.key
+            - --tls-ca=/etc/sealane-tls/ca.crt
+            {{- else }}
             - --tls-cert=/etc/sealane/node.pem
             - --tls-key=/etc/sealane/node.key
             - --tls-ca=/etc/sealane/ca.pem
+            {{- end }}
+            {{- if (.Values.tls).apiSecret }}
+            - --api-tls-cert=/etc/sealane-api-tls/tls.crt
+            - --api-tls-key=/etc/sealane-api-tls/tls.key
+            {{- end }}
+            {{- if (.Values.monitor).enabled }}
+            - --monitor-addr=:7453
+            {{- end }}
             - --auth-config=/etc/sealane/auth.yaml
             - --cluster-key=/etc/sealane/cluster.keys
             - --log-format=json
@@ -115,22 +132,34 @@ spec:
             - {name: grpc, containerPort: 7450}
             - {name: https, containerPort: 7451}
             - {name: peer, containerPort: 7452}
+            {{- if (.Values.monitor).enabled }}
+            - {name: monitor, containerPort: 7453}
+            {{- end }}
           startupProbe:
-            httpGet: {path: /healthz, port: 7451, scheme: HTTPS}
+            httpGet: {path: /healthz, port: 7451, scheme: {{ $scheme }}}
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 300
           livenessProbe:
-            httpGet: {path: /healthz, port: 7451, scheme: HTTPS}
+            httpGet: {path: /healthz, port: 7451, scheme: {{ $scheme }}}
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /readyz, port: 7451, scheme: HTTPS}
+            httpGet: {path: /readyz, port: 7451, scheme: {{ $scheme }}}
             periodSeconds: 5
             timeoutSeconds: 5
           volumeMounts:
             - {name: data, mountPath: /var/lib/sealane}
             - {name: credentials, mountPath: /etc/sealane, readOnly: true}
+            {{- if include "sealane.joinsByFile" . }}
+            - {name: join, mountPath: /etc/sealane-join, readOnly: true}
+            {{- end }}
+            {{- if $tls }}
+            - {name: tls, mountPath: /etc/sealane-tls, readOnly: true}
+            {{- end }}
+            {{- if (.Values.tls).apiSecret }}
+            - {name: api-tls, mountPath: /etc/sealane-api-tls, readOnly: true}
+            {{- end }}
             {{- include "sealane.backupCAMount" . | indent 12 }}
             {{- if (.Values.backup).claim }}
             - {name: backups, mountPath: /backups}
@@ -139,6 +168,15 @@ spec:
         {{- include "sealane.backupCAVolume" . | indent 8 }}
         {{- with (.Values.backup).claim }}
         - {name: backups, persistentVolumeClaim: {claimName: {{ quote . }}}}
+        {{- end }}
+        {{- if include "sealane.joinsByFile" . }}
+        - {name: join, configMap: {name: {{ .Release.Name }}-join}}
+        {{- end }}
+        {{- with $tls }}
+        - {name: tls, secret: {secretName: {{ quote . }}, defaultMode: 0440}}
+        {{- end }}
+        {{- with (.Values.tls).apiSecret }}
+        - {name: api-tls, secret: {secretName: {{ quote . }}, defaultMode: 0440}}
         {{- end }}
         - name: credentials
           secret:
