@@ -48,6 +48,16 @@ test-dist: dist ## run the demo from an archive, from a Debian package and after
 	SEALANE_TEST_SCALE=full $(GO) test -count=1 -timeout 20m -run TestPackages -v ./test/deploy
 	SEALANE_TEST_SCALE=full $(GO) test -count=1 -timeout 20m -run TestInstallFromGit -v ./test/sdk
 
+.PHONY: test-image test-unit
+test-image: ## build the Dockerfile with buildah, and run three nodes from the image; needs root
+	@test/internal/programs/install ip buildah debian-tree
+	SEALANE_TEST_SCALE=full $(GO) test -count=1 -timeout 25m -run TestImage -v ./test/deploy
+
+test-unit: export PLATFORMS = linux/$(shell $(GO) env GOARCH)
+test-unit: dist ## install the Debian package on three hosts under systemd; needs root
+	@test/internal/programs/install ip systemd-nspawn debian-tree
+	SEALANE_TEST_SCALE=full $(GO) test -count=1 -timeout 20m -run TestUnit -v ./test/deploy
+
 KUBERNETES := 1.32 1.34
 
 .PHONY: test-kubernetes
@@ -58,7 +68,7 @@ test-kubernetes: ## upgrade and recover the Helm chart in real Kubernetes contro
 $(TOOLS)/nfpm:
 	$(ROOMY) GOBIN=$(TOOLS) $(GO) install github.com/goreleaser/nfpm/v2/cmd/nfpm@$(NFPM_VERSION)
 
-PROGRAMS := chromium curl ip promtool nginx node tinyproxy postgres pgbouncer redis-server kcat helm rclone
+PROGRAMS := chromium curl ip promtool nginx node tinyproxy postgres pgbouncer redis-server kcat helm rclone openssl
 
 # These packages start clusters, servers or a browser, and much of their time is waiting. They are listed first so that
 # they overlap with the others: go test starts packages in the order in which they are named.
@@ -149,7 +159,8 @@ verify-lint: $(TOOLS)/staticcheck ## staticcheck; the project's own rules are in
 verify-shell: ## shellcheck
 	@test/internal/programs/install shellcheck
 	@PATH=$(BIN)/programs:$$PATH; if command -v shellcheck >/dev/null; then set -x; \
-	  shellcheck -S warning deploy/{dist,dist-sdk,version} deploy/debian/{postinst,prerm} test/compat/{record,release} test/internal/programs/install test/nightly; fi
+	  shellcheck -S warning deploy/{dist,dist-sdk,version} deploy/debian/{postinst,prerm} test/compat/{record,release} \
+	  test/deploy/hosts test/internal/programs/install test/nightly; fi
 
 .PHONY: verify-proto
 verify-proto: $(TOOLS)/buf ## lint the protos
