@@ -91,6 +91,7 @@ func TestHelmChart(t *testing.T) {
 	}
 	for from, to := range map[string]string{"node.pem": "tls.crt", "node.key": "tls.key", "ca.pem": "ca.crt"} {
 		s.write("etc-tls/"+to, s.read("etc/"+from))
+		s.write("etc-api-tls/"+to, s.read("etc/"+from))
 	}
 	links := []string{"SEALANE_SERVICE_HOST=127.0.0.1", "SEALANE_METRICS_PORT=tcp://127.0.0.1:80", "SEALANE_METRICS_SERVICE_PORT=80"}
 	start := func(i int, c container) {
@@ -108,12 +109,15 @@ func TestHelmChart(t *testing.T) {
 	for i := range 3 {
 		s.awaitOK(pod(i)+":"+ready.Port, "", "GET", ready.Path, "")
 	}
-	const grown = "join: true\nreplicas: 4\ntls: {secret: nodes}"
+	const grown = "join: true\nreplicas: 4\ntls: {secret: nodes, apiSecret: clients}\nmonitor: {enabled: true}"
 	joiner, _ := render(t, "statefulset.yaml", grown)
 	mountJoinFiles(grown)
 	start(3, joiner[0])
 	s.awaitOK(pod(3)+":"+ready.Port, "", "GET", ready.Path, "")
 	s.deliver(pod(1), pod(3))
+	if text := realnode.HTTP(t, "GET", "http://"+s.addresses[pod(3)+":7453"]+"/metrics", ""); !strings.Contains(text, "sealane_build_info") {
+		t.Errorf("the ServiceMonitor would scrape: %.200s", text)
+	}
 	s.killAll()
 
 	// With four pods, no single one has every shard.

@@ -23,7 +23,7 @@ type buildah struct {
 func (b buildah) command(args ...string) *exec.Cmd {
 	storage := []string{"--root", b.dir + "/images", "--runroot", b.dir + "/run", "--storage-driver", "vfs"}
 	c := exec.Command("buildah", append(storage, args...)...)
-	c.Env = append(os.Environ(), "BUILDAH_ISOLATION=chroot")
+	c.Env = append(os.Environ(), "BUILDAH_ISOLATION=chroot", "TMPDIR="+b.dir)
 	return c
 }
 
@@ -51,6 +51,7 @@ func (b buildah) build() {
 func TestImage(t *testing.T) {
 	needRoot(t, "building the image and running three nodes from it", "ip", "buildah")
 	b := buildah{t, t.TempDir()}
+	output(t, exec.Command("chmod", "o+x", b.dir, filepath.Dir(b.dir))) // the image's user passes through them
 	b.build()
 	var image struct {
 		OCIv1 struct{ Config struct{ Entrypoint []string } }

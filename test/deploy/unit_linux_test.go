@@ -40,6 +40,7 @@ func TestUnit(t *testing.T) {
 		h.reportsFailures()
 		h.advisesDropIns()
 	})
+	t.Run("init", unitInit)
 	t.Run("founders", unitFounders)
 	t.Run("upgrade", unitUpgrade)
 }
@@ -88,6 +89,33 @@ func (h *hosts) advisesDropIns() {
 	}
 }
 
+// unitInit goes from the package to a signed delivery with only the commands of the manual.
+func unitInit(t *testing.T) {
+	h := bootHosts(t)
+	for _, host := range hostNames {
+		h.run(host, install)
+		setUp := "sealane init --advertise " + host + " --set allow-private-destinations=true"
+		token := ""
+		if host != "n1" {
+			setUp += " --token-file -"
+			token = h.run("n1", "sealane cluster invite "+host)
+		}
+		c := h.script("on", host, setUp+"; systemctl enable --now sealane")
+		c.Stdin = strings.NewReader(token)
+		output(t, c)
+		h.run(host, isReady)
+	}
+	h.deliver(func(args string) *exec.Cmd { return h.script("on", "n1", "sealane "+args) })
+	h.expect("n2", "curl -s --cacert /var/lib/sealane/credentials/ca.pem -w %{http_code} https://n3:7451/v1/messages", "401")
+
+	const audit = "/var/lib/sealane/audit.log"
+	before := h.run("n1", mainPID)
+	h.await("n1", "test -s "+audit)
+	h.run("n1", "logrotate --force /etc/logrotate.d/sealane; test -s "+audit+".1")
+	h.await("n1", "sealane cluster invite n4; test -s "+audit)
+	h.expect("n1", mainPID, before)
+}
+
 // unitFounders starts the nodes of the manual's own authority one after another, from one shell.
 func unitFounders(t *testing.T) {
 	dir := t.TempDir()
@@ -98,7 +126,7 @@ func unitFounders(t *testing.T) {
 			"echo SEALANE_ALLOW_PRIVATE_DESTINATIONS=true >/etc/sealane/environment")
 	}
 	const start = "timeout 60 systemctl enable --now sealane; "
-	h.expect("n1", start+status, "active (running)", `Status: "not ready: waiting for`, "n2,n3")
+	h.expect("n1", start+status, "active (running)", `Status: "not ready: waiting for`, "missing=n")
 	first := h.run("n1", "systemctl reload sealane; "+mainPID)
 	h.run("n2", start)
 	h.run("n3", start+isReady)
