@@ -115,8 +115,9 @@ func TestHelmChart(t *testing.T) {
 	start(3, joiner[0])
 	s.awaitOK(pod(3)+":"+ready.Port, "", "GET", ready.Path, "")
 	s.deliver(pod(1), pod(3))
-	if text := realnode.HTTP(t, "GET", "http://"+s.addresses[pod(3)+":7453"]+"/metrics", ""); !strings.Contains(text, "sealane_build_info") {
-		t.Errorf("the ServiceMonitor would scrape: %.200s", text)
+	scrape := realnode.HTTP(t, "GET", "http://"+s.addresses[pod(3)+":7453"]+"/metrics", "")
+	if !strings.Contains(scrape, "sealane_build_info") {
+		t.Errorf("the ServiceMonitor would scrape: %.200s", scrape)
 	}
 	s.killAll()
 

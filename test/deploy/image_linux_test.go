@@ -87,7 +87,8 @@ func TestImage(t *testing.T) {
 		realnode.Background(t, inside(host, containers[host], flags, services[host].Command))
 	}
 	h.deliver(func(args string) *exec.Cmd {
-		const caller = " --addr n2:7450 --tls-ca /etc/sealane/ca.pem --tls-cert /etc/sealane/client.pem --tls-key /etc/sealane/client.key"
+		const caller = " --addr n2:7450 --tls-ca /etc/sealane/ca.pem" +
+			" --tls-cert /etc/sealane/client.pem --tls-key /etc/sealane/client.key"
 		return inside("n1", setup, nil, strings.Fields(args+caller))
 	})
 }
