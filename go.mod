@@ -5,6 +5,9 @@ go 1.26.0
 // One of the packages that ESLint needs has Go files.
 ignore node_modules
 
+// The test hosts keep whole file systems here.
+ignore ./bin
+
 require (
 	github.com/KimMachineGun/automemlimit v1.0.2
 	github.com/anishathalye/porcupine v1.3.1

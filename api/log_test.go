@@ -71,14 +71,15 @@ func TestLogCommandNumbers(t *testing.T) {
 			"raise_version": 15, "publish": 16, "lease": 17, "settle": 18, "own": 19, "relay": 20, "save_relay": 21,
 			"advance_health": 38, "report_health": 39, "wake_relay": 40, "reset_clock": 41,
 			"trim_entries": 22, "hold_entries": 23, "note_consumers": 24, "drop_payloads": 25, "remove_versions": 26,
-			"erase_definitions": 27,
+			"erase_definitions": 27, "reencrypt": 42,
 		}},
 		{(&logv1.CatalogCommand{}).ProtoReflect().Descriptor(), map[protoreflect.Name]protoreflect.FieldNumber{
 			"found_cluster": 1, "apply_destination": 2, "delete_destination": 3, "create_namespace": 4, "register_node": 5, "set_node_state": 6,
 			"change_placement": 7, "prefer_leader": 8, "register_operation": 9, "advance_operation": 10, "finish_operation": 11, "record_targets": 12,
 			"raise_version": 13, "open_features": 14, "revoke_namespace": 15, "create_api_key": 16, "revoke_api_key": 17,
 			"index_definitions": 18, "begin_erasure": 19, "finish_erasure": 20, "remove_versions": 21,
-			"update_namespace": 28, "clear_namespace": 29, "set_clock_back": 32, "invite": 35, "redeem": 36,
+			"update_namespace": 28, "clear_namespace": 29, "set_clock_back": 32, "choose_key": 33, "reencrypt": 34,
+			"invite": 35, "redeem": 36,
 		}},
 	} {
 		kinds := c.of.Oneofs().ByName("kind")

@@ -78,6 +78,7 @@ var restTable = []binding{
 	{"GET /v1/portal", "PortalService.GetPortal", "", ""},
 	{"GET /v1/cluster", "ClusterService.GetCluster", "", "cluster"},
 	{"GET /v1/cluster/disk-usage", "ClusterService.GetDiskUsage", "", ""},
+	{"POST /v1/cluster/invitations", "ClusterService.CreateInvitation", "*", ""},
 }
 
 func call(t *testing.T, r *annotations.HttpRule) string {

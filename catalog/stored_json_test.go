@@ -18,7 +18,7 @@ import (
 
 // storedTypes has one value for each type in storedValue, and for each definition that a Target holds as JSON.
 var storedTypes = []any{
-	meta{}, Cluster{}, Version{}, Namespace{}, APIKey{}, Node{}, Placement{}, Operation{}, Named{}, KeyRotation{},
+	meta{}, Cluster{}, Version{}, Namespace{}, APIKey{}, Node{}, Placement{}, Operation{}, Named{}, KeyRotation{}, Invitations{},
 	stream.Stream{}, stream.Subscription{},
 }
 
@@ -98,6 +98,9 @@ type goldenJSON struct {
 }
 
 func (g *goldenJSON) addType(typ reflect.Type) {
+	if typ.Kind() == reflect.Slice {
+		typ = typ.Elem()
+	}
 	if g.seen[typ] {
 		return
 	}

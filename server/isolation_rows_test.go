@@ -15,9 +15,10 @@ var isolationCalls = map[string][]string{
 	"AccessService/RevokeApiKey":    {`{"id": "$key", "reason": "r"}`},
 	"AccessService/RotateSecret":    {`{"name": "$destination", "reason": "r"}`},
 
-	"ClusterService/GetCluster":   {`{}`},
-	"ClusterService/GetDiskUsage": {`{}`},
-	"ClusterService/Backup":       {`{}`},
+	"ClusterService/GetCluster":       {`{}`},
+	"ClusterService/GetDiskUsage":     {`{}`},
+	"ClusterService/Backup":           {`{}`},
+	"ClusterService/CreateInvitation": {`{"node_id": "n9"}`},
 
 	"ControlService/CreateOperation": nil, // see isolationOperations
 	"ControlService/GetOperation":    {`{"id": "$operation"}`},

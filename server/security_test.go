@@ -541,7 +541,7 @@ func TestDoorsNeedSecurity(t *testing.T) {
 	for _, c := range []struct {
 		auth, certificates bool
 		want               string
-	}{{false, false, "sealane certs dev"}, {false, true, "auth-config"}, {true, false, "auth-config needs tls-cert"}, {true, true, ""}} {
+	}{{false, false, "sealane init"}, {false, true, "auth-config"}, {true, false, "auth-config needs tls-cert"}, {true, true, ""}} {
 		err := set(base(), c.auth, c.certificates).Validate()
 		if c.want == "" && err != nil || c.want != "" && (!errors.Is(err, server.ErrConfig) || !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("auth %v, certificates %v: %v", c.auth, c.certificates, err)
