@@ -58,7 +58,16 @@ func upgradeAndJoin(t *testing.T, r release, tls, key bool) {
 					warned = append(warned, f.GetNodeId())
 				}
 			}
-			healthy := c.GetHealth() == sealanev1.ClusterHealth_HEALTHY && len(c.GetNodes()) == len(nodes)
+			// The release states no health, so there the voters are counted.
+			voters := 0
+			for _, g := range append(c.GetShards(), c.GetControlGroup()) {
+				for _, replica := range g.GetReplicas() {
+					if g.GetAvailable() && replica.GetPlacement() == "VOTER" && replica.GetLag() == 0 {
+						voters++
+					}
+				}
+			}
+			healthy := voters >= 6 && len(c.GetNodes()) == len(nodes) && (version == r.version || c.GetHealth() == sealanev1.ClusterHealth_HEALTHY)
 			if !healthy || c.GetApplyVersion() != uint32(version) || version == rules.Newest && !slices.Equal(warned, open) {
 				return fmt.Errorf("%v, error %v", c, err)
 			}

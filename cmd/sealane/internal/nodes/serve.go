@@ -22,7 +22,8 @@ a file nor a data directory, it reads ~/.config/sealane/sealane.yaml or /etc/sea
 Without TLS and authentication a node listens only on loopback addresses. --tls-cert, --tls-key and
 --tls-ca secure the traffic between nodes. --auth-config lists who may call, and turns on TLS for clients
 with the same certificate or that of --api-tls-cert. Give every node the same --cluster-key, which a node
-needs in order to join. Certificates, keys and principals are reloaded when their files change.
+needs in order to join. Certificates, keys and principals are reloaded when their files change,
+and on SIGHUP, which also reopens the audit log.
 
 A node bootstraps a cluster with the nodes in --initial-cluster, joins one through --join, or runs alone.
 Once its data directory belongs to a cluster, both flags are ignored and can stay in its settings.
