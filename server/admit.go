@@ -10,10 +10,12 @@ import (
 )
 
 // openCredentials reads the node's keys, certificates and principals.
-func (n *Node) openCredentials() (err error) {
-	if n.memberKey, err = admission.MemberKey(n.cfg, n.store); err != nil {
+func (n *Node) openCredentials() error {
+	key, err := admission.MemberKey(n.cfg, n.store)
+	if err != nil {
 		return err
 	}
+	n.memberKey = &key
 	if n.keeper, err = admission.OpenKeeper(n.proc); err != nil {
 		return err
 	}
@@ -39,7 +41,7 @@ func (n *Node) listenToPeers(ctx context.Context) error {
 // assembleAdmission connects the gate and the certificates with what the other nodes say.
 func (n *Node) assembleAdmission() {
 	files := n.security.Certificates
-	n.gate = admission.New(n.proc, n.store, n.groups, files, n.memberKey, n.security.Audit.Event)
+	n.gate = admission.New(n.proc, n.store, n.groups, files, *n.memberKey, n.security.Audit.Event)
 	n.member.Key = n.gate.PublicKey()
 	if n.keeper != nil {
 		n.keeper.Peers, n.keeper.Reload = n.peers, n.security.Reload

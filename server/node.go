@@ -65,8 +65,8 @@ type Node struct {
 	security *auth.Security
 	bound    *frontend.Listeners
 
-	memberKey ed25519.PrivateKey
-	keeper    *admission.Keeper // nil without credentials-dir
+	memberKey *ed25519.PrivateKey // a slice would make Node incomparable
+	keeper    *admission.Keeper   // nil without credentials-dir
 	gate      *admission.Gate
 
 	peers       *peers.Peers

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/trust"
 )
 
 func TestInitRefusesMistakesAndWritesNothing(t *testing.T) {
@@ -74,4 +75,22 @@ func TestInitAndContexts(t *testing.T) {
 	expect("cluster status --context typo", cli.ExitUsage, "the saved ones are: 127.0.0.1, n1")
 	expect("context add laptop --addr n1:7450 --tls-ca ~/nothing", cli.ExitUsage, "no such file")
 	expect("context remove 127.0.0.1", cli.ExitDone, "n1:7450")
+}
+
+// The cluster may have taken the first try, and then accepts only its member key.
+func TestInitIsRepeatedWithTheSameKey(t *testing.T) {
+	home := t.TempDir()
+	token := trust.Token{Node: "n2", Seed: make([]byte, 32), Authority: make([]byte, 32), Members: []string{"127.0.0.1:3"}}.Text()
+	try := func(port, want string) string {
+		_, _, errOut := runWithEnv(t, []string{"HOME=" + home}, token, "init", "--dir", home, "--advertise", "127.0.0.1", "--port", port, "--token-file", "-")
+		if !strings.Contains(errOut, want) {
+			t.Errorf("with port %s: %s", port, errOut)
+		}
+		key, _ := os.ReadFile(filepath.Join(home, "member.pending"))
+		return string(key)
+	}
+	try("1", "a member has that address")
+	if first, second := try("7450", "refused"), try("7450", "refused"); first == "" || first != second {
+		t.Errorf("the keys are %x and %x", first, second)
+	}
 }

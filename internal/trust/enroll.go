@@ -30,6 +30,8 @@ type Enrollment struct {
 	Shared
 	// Principals is the member's file of principals.
 	Principals []byte `json:"principals"`
+	// Settings are those of the member that all nodes should share, each as key=value.
+	Settings []string `json:"settings,omitempty"`
 }
 
 type enrollRequest struct {

@@ -1,12 +1,14 @@
 package secure
 
 import (
+	"crypto/tls"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/internal/trust"
 	"github.com/sealane/sealane/server/secret"
 )
@@ -169,5 +171,40 @@ func TestAuthorityIsChangedInOrder(t *testing.T) {
 		c.issue("n2", next, "127.0.0.1")
 		c.issue("n3", next, "127.0.0.1")
 		trustAll(next.PEM)
+	})
+}
+
+func TestSharedSettingsAreOfferedAndCompared(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		c := initCluster(t, 3, 0)
+		c.Stop("n1")
+		c.Machines["n1"].Config.AllowPrivateDestinations = true
+		c.Start("n1")
+		if causes := c.awaitFindings("n2", "settings_differ n2", "settings_differ n3"); !strings.Contains(causes, "allow-private-destinations=true") {
+			t.Error(causes)
+		}
+		e, _, err := c.invite("n1", "n4").Enroll(t.Context(), t.Dial, trust.NewMemberKey())
+		if err != nil || !slices.Contains(e.Settings, "allow-private-destinations=true") {
+			t.Errorf("a new node is given %q, error %v", e.Settings, err)
+		}
+	})
+}
+
+func TestForeignCertificateIsAudited(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		c := newCompany(t, 1)
+		c.StartAll()
+		pair, err := newAuthority(t, "another").Node("stranger", "127.0.0.1")
+		foreign := keyPair(t, pair, err)
+		raw, err := t.Dial(t.Context(), c.Machines["n1"].Config.PeerAddr)
+		t.Must(err)
+		conn := tls.Client(raw, &tls.Config{
+			InsecureSkipVerify: true, GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return foreign, nil },
+		})
+		defer conn.Close()
+		if _, err := conn.Read(make([]byte, 1)); err == nil {
+			t.Fatal("the peer port talks to it")
+		}
+		testwait.Until(t, "the refusal is recorded", func() bool { return strings.Contains(string(c.read("n1", "audit.log")), `"TLS"`) })
 	})
 }

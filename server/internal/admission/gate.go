@@ -114,6 +114,10 @@ func (g *Gate) mayCall(node string, proof trust.Proof) error {
 	if member || proof.SharesKey && (g.cfg.CredentialsDir == "" || g.behind()) {
 		return nil
 	}
+	if !proof.SharesKey && g.cfg.CredentialsDir != "" && !g.proc.HadState {
+		return cause.Mark(errors.New("this node has none of the cluster's keys; if they were rotated after `sealane init`, "+
+			"remove its files and invite it again"), cause.NoCommonKey)
+	}
 	return g.refusal("the node that answers", proof)
 }
 

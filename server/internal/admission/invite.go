@@ -10,6 +10,8 @@ import (
 	"github.com/sealane/sealane/internal/trust"
 	"github.com/sealane/sealane/server/files"
 	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/config"
+	"github.com/sealane/sealane/server/internal/peers"
 )
 
 // Invite records an invitation, and returns its token and the time at which that expires.
@@ -46,6 +48,8 @@ func (g *Gate) memberAddresses() ([]string, error) {
 	var own, others []string
 	for _, n := range nodes {
 		switch {
+		case n.ID == g.cfg.NodeID && n.PeerAddress == peers.NoPeerAddress: // just restored, and not registered yet
+			own = []string{config.PeerAddress(g.cfg)}
 		case n.ID == g.cfg.NodeID:
 			own = []string{n.PeerAddress}
 		case n.State != catalog.NodeRemoved:
@@ -63,7 +67,7 @@ func (g *Gate) redeem(token, member, source string) (trust.Enrollment, error) {
 		return e, fmt.Errorf("%s; `sealane cluster invite` makes a new one", apierr.Plain(err))
 	}
 	if err != nil {
-		return e, errors.New(apierr.Plain(err))
+		return e, fmt.Errorf("%s; try the same token again once `sealane cluster status` shows a leader", apierr.Plain(err))
 	}
 	return e, nil
 }
@@ -87,6 +91,7 @@ func (g *Gate) useToken(c *catalog.Redeem) (node string, e trust.Enrollment, err
 			return node, e, err
 		}
 	}
+	e.Settings = config.SharedSettings(g.cfg)
 	ctx, cancel := context.WithTimeout(g.proc.Running, trust.EnrollTimeout/2)
 	defer cancel()
 	_, err = g.groups.Control.Do(ctx, c)

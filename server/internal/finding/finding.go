@@ -66,6 +66,7 @@ const (
 	ZonesNotSpread    Kind = "zones_not_spread"
 	RemovalHeld       Kind = "removal_held"
 	SettingIgnored    Kind = "setting_ignored"
+	SettingsDiffer    Kind = "settings_differ"
 	AdmissionOpen     Kind = "admission_open"
 	FileRefused       Kind = "file_refused"
 )
@@ -93,7 +94,7 @@ const (
 
 // Rules has every kind.
 var Rules = map[Kind]Rule{
-	NodeUnreachable:    {Next: "start it; if it is lost for good, give it up with `sealane cluster remove NODE --gone --reason TEXT`"},
+	NodeUnreachable:    {Next: "start it, or check its peer address and firewall; if it is lost for good, give it up with `sealane cluster remove NODE --gone --reason TEXT`"},
 	NoMajority:         {Next: "run `sealane cluster status` against another node; start the nodes that are down"},
 	PeerPortClosed:     {Unfit: true, Next: "open its peer address in `sealane cluster status` to the others, or raise --election-timeout for a slow network"},
 	CannotDialPeers:    {Unfit: true, Next: "check its firewall, routes and DNS against the peer addresses in `sealane cluster status`"},
@@ -120,7 +121,7 @@ var Rules = map[Kind]Rule{
 	LogTimeAhead:      {Shared: true, Needs: rules.ClockReset, Next: "once the clocks are right, run `sealane cluster reset-clock --reason TEXT`"},
 	NoLeader:          {Shared: true, Next: "start a majority of its voters; `sealane backup create --help` says how to recover without one"},
 	VotersMissing:     {Shared: true, Next: "stop no other node while `sealane cluster status` shows this"},
-	TooFewCopies:      {Shared: true, Next: "add a node with `sealane serve --join`, or wait for the replicas that are being filled"},
+	TooFewCopies:      {Shared: true, Next: "add a node with `sealane cluster invite` or `sealane serve --join`, or wait for the replicas that are being filled"},
 	ReplicasDiffer:    {Shared: true, Next: "start any node that is down, or run `sealane cluster repair --shard N --from ID --reason TEXT` with the node to trust"},
 	Paused:            {Shared: true, Next: "run `sealane cluster resume --reason TEXT` once the original cluster is stopped"},
 	ZoneHoldsMajority: {Shared: true, Needs: rules.Zones, Next: "wait until `sealane cluster status` shows no replica on the move; start any node that is down"},
@@ -133,6 +134,7 @@ var Rules = map[Kind]Rule{
 	ZonesNotSpread:    {Warning: true, Shared: true, Next: "add nodes in other zones, so that there are at least three; `sealane cluster status` shows them"},
 	RemovalHeld:       {Warning: true, Next: "if `date` is wrong there, correct it and run `sealane cluster reset-clock --reason TEXT`"},
 	SettingIgnored:    {Warning: true, Next: "do as the cause says; `sealane serve --help` describes the settings"},
+	SettingsDiffer:    {Warning: true, Next: "give all nodes the same value, and restart those that change"},
 	AdmissionOpen:     {Warning: true, Next: "start every node with --cluster-key and the same file; `sealane secret new-key FILE` makes one"},
 	FileRefused:       {Warning: true, Next: "correct the file; no restart is needed"},
 }

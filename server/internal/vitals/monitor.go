@@ -32,12 +32,13 @@ type Sources struct {
 
 // Monitor measures one node.
 type Monitor struct {
-	proc    *process.Process
-	store   *storage.Store
-	peers   *peers.Peers
-	groups  *group.Set
-	sources Sources
-	network atomic.Pointer[Network]
+	proc     *process.Process
+	store    *storage.Store
+	peers    *peers.Peers
+	groups   *group.Set
+	sources  Sources
+	settings []string // see config.SharedSettings
+	network  atomic.Pointer[Network]
 
 	// These belong to the goroutine of Run.
 	syncs      syncTimes
@@ -61,7 +62,7 @@ type Network struct {
 // New returns a monitor that measures nothing before Run.
 func New(proc *process.Process, store *storage.Store, others *peers.Peers, groups *group.Set, sources Sources) *Monitor {
 	m := &Monitor{
-		proc: proc, store: store, peers: others, groups: groups, sources: sources,
+		proc: proc, store: store, peers: others, groups: groups, sources: sources, settings: config.SharedSettings(proc.Config),
 		suspected: lasting[finding.Kind]{}, links: lasting[LinkFault]{},
 	}
 	m.network.Store(&Network{})
@@ -164,7 +165,8 @@ func (m *Monitor) faults(v *peerv1.Vitals, others map[string]word) []*peerv1.Fau
 	for _, lack := range lacks[:min(len(lacks), maxLacks)] {
 		v.Lacks = append(v.Lacks, Hash(lack.ID))
 	}
-	faults = append(faults, secretFault(self, lacks, others))
+	faults = append(faults, secretFault(self, lacks, others), settingsFault(self, m.settings, others))
+	v.Settings = m.settings
 	if stalled <= FrozenAfter {
 		faults = append(faults, diskFault(self, m.syncs.typical(), others))
 	}

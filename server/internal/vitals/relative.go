@@ -2,6 +2,7 @@ package vitals
 
 import (
 	"hash/fnv"
+	"maps"
 	"slices"
 	"time"
 
@@ -93,4 +94,17 @@ func secretFault(self string, lacks []Lack, others map[string]word) (fault *peer
 		}
 	}
 	return fault
+}
+
+// settingsFault names a setting that another node has and this one lacks. It is only a warning, since every change of a
+// setting passes through that state.
+func settingsFault(self string, own []string, others map[string]word) *peerv1.Fault {
+	for _, node := range slices.Sorted(maps.Keys(others)) {
+		for _, setting := range others[node].GetSettings() {
+			if !slices.Contains(own, setting) {
+				return finding.Fault(finding.SettingsDiffer, "node %s lacks the setting %s, which node %s has", self, setting, node)
+			}
+		}
+	}
+	return nil
 }

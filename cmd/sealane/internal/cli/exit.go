@@ -215,6 +215,9 @@ func (a *App) explainCall(e *client.Error) Failure {
 			if strings.Contains(e.Message, "server preface") && a.caller.ca == "" { // what a node with TLS looks like to a client without
 				f.Try = "if the node has TLS, name the authority that signed its certificate: --tls-ca FILE"
 			}
+			if strings.Contains(e.Message, "x509: certificate is valid for") || strings.Contains(e.Message, "any IP SANs") {
+				f.Try = "give --addr the name that the node advertises, since its certificate has that"
+			}
 		}
 		if errors.Is(e, context.Canceled) || e.Code == codes.DeadlineExceeded {
 			f.Try = "ask again, or wait longer with --timeout"

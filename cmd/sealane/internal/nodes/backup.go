@@ -198,7 +198,7 @@ func backupRestore(a *cli.App) *cobra.Command {
 		Use: "restore DIR --data-dir DATA-DIR", Short: "Restore a backup as the first node of a new cluster",
 		Args: cli.Args("DIR"),
 		Long: `Verifies the backup in DIR and restores it into DATA-DIR, which must be empty or missing. Start a node on
-it with ` + "`sealane serve`" + `, then start the other nodes with --join. They copy their data from the first.
+it with ` + "`sealane serve`" + `, then invite the other nodes, or start them with --join. They copy its data.
 
 The new cluster is paused: it accepts messages and serves reads, but sends nothing until ` + "`sealane cluster\nresume`" + `. The old cluster may have kept delivering after the backup, and may still be running. So messages
 that were pending or replayable in the backup are marked as possible duplicates.` + newestHelp + s3Help,
@@ -232,6 +232,7 @@ that were pending or replayable in the backup are marked as possible duplicates.
 			fmt.Fprintf(a.Out, `
 next: sealane serve --data-dir %s --node-id %s …      then on other nodes: sealane serve --join PEER-ADDRESS …
       sealane cluster resume --reason TEXT             nothing is sent before
+after sealane init, start the node as usual, and add the others with sealane cluster invite
 `, dir, node)
 			return nil
 		},

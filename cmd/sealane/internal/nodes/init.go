@@ -10,8 +10,10 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -26,7 +28,8 @@ no flag.
 
 Without a token it makes a new cluster: a certificate authority, a cluster key, and the administrator's API
 key, which it prints once and saves in a context. With a token from ` + "`sealane cluster invite`" + ` it fetches
-the authority, the cluster key and the principals from a member. The node's own keys never leave the host.
+the authority, the cluster key, the principals and the settings that all nodes share from a member. The
+node's own keys never leave the host.
 
 As root it writes to /etc/sealane and /var/lib/sealane, and otherwise to ~/.config/sealane and
 ~/.local/state/sealane. It overwrites no earlier set-up.`
@@ -82,26 +85,25 @@ func (o *initOptions) run(ctx context.Context, a *cli.App) error {
 	if err != nil {
 		return err
 	}
+	if err := p.prepare(o.keys != ""); err != nil { // before the token is used up
+		return err
+	}
 	name := cmp.Or(o.context, o.host)
 	if _, taken := contexts.All[name]; name == cli.NoContext || taken && token == nil {
 		return &cli.UsageError{Err: fmt.Errorf("context %q is taken", name),
 			Try: "name another with --context, or forget it and its key with `sealane context remove`"}
 	}
-	if err := p.prepare(o.keys != ""); err != nil { // before the token is used up
-		return err
-	}
 	result := initResult{Node: o.node, Config: p.settings(), CA: p.credentials().Path(trust.TrustedFile)}
-	member := trust.NewMemberKey()
 	var e trust.Enrollment
 	if token == nil {
 		e, result.APIKey, err = o.found(a)
 	} else {
-		e, settings["join"], err = token.Enroll(ctx, dialPeer, member)
+		e, err = enroll(ctx, a, p, token, settings)
 	}
 	if err != nil {
 		return err
 	}
-	if err := p.write(e, member, settings); err != nil {
+	if err := p.write(e, settings); err != nil {
 		return err
 	}
 	if _, taken := contexts.All[name]; token == nil || !taken && contexts.Current == "" {
@@ -112,7 +114,22 @@ func (o *initOptions) run(ctx context.Context, a *cli.App) error {
 			a.PrintWarnings("context", []string{"not saved: " + err.Error()})
 		}
 	}
-	return result.print(a, p, o.reachedAt(settings, "http-addr"))
+	a.PrintWarnings("init", o.hostWarnings(ctx, p))
+	return o.print(a, result, p, o.reachedAt(settings, "http-addr"))
+}
+
+// lookupWithin bounds the check of the advertised name.
+const lookupWithin = 2 * time.Second
+
+// hostWarnings only warns of an unknown name, since the other hosts may know it, or may soon.
+func (o *initOptions) hostWarnings(ctx context.Context, p places) []string {
+	ctx, cancel := context.WithTimeout(ctx, lookupWithin)
+	defer cancel()
+	if _, err := net.DefaultResolver.LookupHost(ctx, o.host); err == nil {
+		return nil
+	}
+	return []string{fmt.Sprintf("advertise is %q, a name that this host cannot resolve; if it is wrong, "+
+		"correct advertise-peer-addr in %s before the node starts", o.host, p.settings())}
 }
 
 // check validates the flags and returns the token, if there is one.
@@ -141,6 +158,10 @@ func (o *initOptions) check(a *cli.App) (*trust.Token, error) {
 	}
 	if cli.IsLoopback(o.address(0)) && !cli.IsLoopback(token.Members[0]) {
 		return nil, cli.Usagef("advertise is %q, which the member at %s cannot reach", o.host, token.Members[0])
+	}
+	if slices.Contains(token.Members, o.address(2)) {
+		return nil, cli.Usagef("advertise is %q, and a member has that address; if this host replaces it, "+
+			"first run `sealane cluster remove NODE --gone`, and make a new token", o.host)
 	}
 	o.node = token.Node
 	return &token, nil
@@ -183,6 +204,26 @@ func (o *initOptions) reachedAt(settings map[string]string, key string) string {
 	return cmp.Or(settings["advertise-"+key], net.JoinHostPort(o.host, port))
 }
 
+// enroll redeems a token, and adds what the member says to the settings.
+func enroll(ctx context.Context, a *cli.App, p places, token *trust.Token, settings map[string]string) (e trust.Enrollment, err error) {
+	member, err := p.memberKey()
+	if err != nil {
+		return e, err
+	}
+	a.StatusLine("asking " + cli.Printable(strings.Join(token.Members, ", ")))
+	defer a.StatusLine("")
+	if e, settings["join"], err = token.Enroll(ctx, dialPeer, member); err != nil {
+		return e, err
+	}
+	for _, pair := range e.Settings {
+		key, value, _ := strings.Cut(pair, "=")
+		if _, given := settings[key]; !given {
+			settings[key] = value
+		}
+	}
+	return e, nil
+}
+
 func dialPeer(ctx context.Context, address string) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, "tcp", address)
 }
@@ -212,7 +253,7 @@ principals:
 	return e, key.Text, nil
 }
 
-func (r initResult) print(a *cli.App, p places, httpAddr string) error {
+func (o *initOptions) print(a *cli.App, r initResult, p places, httpAddr string) error {
 	if a.JSON() {
 		return a.PrintRaw(r)
 	}
@@ -225,6 +266,13 @@ func (r initResult) print(a *cli.App, p places, httpAddr string) error {
 		fmt.Fprintf(a.Out, "Clients need a copy of %s. The console is at https://%s.\n\n", r.CA, httpAddr)
 		fmt.Fprintf(a.Out, "Keep that key, and copies of these files, in a safe place off this host. Backups hold none of them:\n  %s\n  %s\n\n",
 			p.credentials().Path(trust.ClusterKeysFile), p.credentials().Path(trust.AuthorityFile))
+		if o.keys != "" {
+			fmt.Fprintf(a.Out, "Restore before its first start:\n  sealane backup restore DIR --data-dir %s --node-id %s\n",
+				cli.ShellWord(p.data()), r.Node)
+			if p.owner != nil {
+				fmt.Fprintf(a.Out, "  chown -R %s: %s\n", systemUser, p.state)
+			}
+		}
 		fmt.Fprintf(a.Out, "Start it, and invite each further node:\n  %s\n  sealane cluster invite NODE\n", p.start)
 		return nil
 	}

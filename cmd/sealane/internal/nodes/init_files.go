@@ -56,7 +56,7 @@ func placesFor(a *cli.App, dir string) (places, error) {
 	case home == "":
 		return places{}, cli.Usagef("dir is required, since the variable HOME is not set")
 	}
-	if _, err := os.Stat(filepath.Join(systemConfigDir, settingsFile)); err == nil {
+	if _, err := os.Stat(filepath.Join(systemConfigDir, settingsFile)); !errors.Is(err, fs.ErrNotExist) {
 		return places{}, &cli.UsageError{Err: errors.New("only root can set up the node of the installed package"),
 			Try: "run this with sudo, or name a directory of your own with --dir"}
 	}
@@ -167,8 +167,25 @@ func isPackageDefault(text string) bool {
 	return true
 }
 
+// pendingKey holds the seed of the member key until the node's files are written.
+func (p places) pendingKey() string { return filepath.Join(p.state, "member.pending") }
+
+// memberKey returns that of an earlier try if there was one. The cluster may have tied the token to it, although its
+// answer was lost.
+func (p places) memberKey() (ed25519.PrivateKey, error) {
+	if seed, err := os.ReadFile(p.pendingKey()); err == nil && len(seed) == ed25519.SeedSize {
+		return ed25519.NewKeyFromSeed(seed), nil
+	}
+	key := trust.NewMemberKey()
+	return key, trust.WriteFile(p.pendingKey(), key.Seed(), 0o600)
+}
+
 // write stores the node's files. The settings come last, so a node never starts with a part of them.
-func (p places) write(e trust.Enrollment, member ed25519.PrivateKey, settings map[string]string) error {
+func (p places) write(e trust.Enrollment, settings map[string]string) error {
+	member, err := p.memberKey()
+	if err != nil {
+		return err
+	}
 	if err := p.credentials().Create(e.Shared, member); err != nil {
 		return err
 	}
@@ -183,7 +200,7 @@ func (p places) write(e trust.Enrollment, member ed25519.PrivateKey, settings ma
 	if err := trust.WriteFile(p.settings(), text, 0o640); err != nil {
 		return err
 	}
-	return p.handOver()
+	return errors.Join(os.Remove(p.pendingKey()), p.handOver())
 }
 
 // handOver gives the state to the node's user, and lets its group read the settings.

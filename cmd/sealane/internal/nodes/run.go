@@ -102,6 +102,9 @@ func (r *runner) run(ctx context.Context) (damaged *server.Node, err error) {
 	var node *server.Node
 	select {
 	case o := <-starting:
+		if errors.Is(o.err, server.ErrRemoved) && r.service.Supervised() {
+			return nil, &cli.UsageError{Err: startError(o.err)} // after this exit code the unit does not try again
+		}
 		if o.err != nil {
 			return nil, startError(o.err)
 		}

@@ -43,6 +43,9 @@ func Start(socket string) *Service {
 	return s
 }
 
+// Supervised reports whether systemd runs the node.
+func (s *Service) Supervised() bool { return s.socket != "" }
+
 // Starting reports that the node opens its data directory.
 func (s *Service) Starting() {
 	s.starting.Store(true)

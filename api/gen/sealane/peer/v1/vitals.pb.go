@@ -40,7 +40,9 @@ type Vitals struct {
 	// Its process is about to stop.
 	Stopping bool `protobuf:"varint,7,opt,name=stopping,proto3" json:"stopping,omitempty"`
 	// Hashes of the IDs of its cluster keys, in the order of its file.
-	Keys          []uint32 `protobuf:"fixed32,8,rep,packed,name=keys,proto3" json:"keys,omitempty"`
+	Keys []uint32 `protobuf:"fixed32,8,rep,packed,name=keys,proto3" json:"keys,omitempty"`
+	// Its settings that all nodes should share, as key=value, except those at their defaults.
+	Settings      []string `protobuf:"bytes,9,rep,name=settings,proto3" json:"settings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -127,6 +129,13 @@ func (x *Vitals) GetStopping() bool {
 func (x *Vitals) GetKeys() []uint32 {
 	if x != nil {
 		return x.Keys
+	}
+	return nil
+}
+
+func (x *Vitals) GetSettings() []string {
+	if x != nil {
+		return x.Settings
 	}
 	return nil
 }
@@ -373,7 +382,7 @@ var File_sealane_peer_v1_vitals_proto protoreflect.FileDescriptor
 
 const file_sealane_peer_v1_vitals_proto_rawDesc = "" +
 	"\n" +
-	"\x1csealane/peer/v1/vitals.proto\x12\x0fsealane.peer.v1\"\xfd\x01\n" +
+	"\x1csealane/peer/v1/vitals.proto\x12\x0fsealane.peer.v1\"\x99\x02\n" +
 	"\x06Vitals\x12,\n" +
 	"\x05reach\x18\x01 \x03(\v2\x16.sealane.peer.v1.ReachR\x05reach\x12\x1f\n" +
 	"\vsync_micros\x18\x02 \x01(\x04R\n" +
@@ -383,7 +392,8 @@ const file_sealane_peer_v1_vitals_proto_rawDesc = "" +
 	"\x05unfit\x18\x05 \x01(\tR\x05unfit\x12\x18\n" +
 	"\aresting\x18\x06 \x01(\bR\aresting\x12\x1a\n" +
 	"\bstopping\x18\a \x01(\bR\bstopping\x12\x12\n" +
-	"\x04keys\x18\b \x03(\aR\x04keys\"\x9c\x01\n" +
+	"\x04keys\x18\b \x03(\aR\x04keys\x12\x1a\n" +
+	"\bsettings\x18\t \x03(\tR\bsettings\"\x9c\x01\n" +
 	"\x05Reach\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12%\n" +
 	"\x0efailing_millis\x18\x02 \x01(\x04R\rfailingMillis\x12&\n" +

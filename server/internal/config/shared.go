@@ -1,0 +1,26 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// SharedSettings returns those that should be the same on all nodes, since any node may serve a call or lead a shard.
+// Each is written key=value, and those at their defaults are left out.
+func SharedSettings(c *Config) []string {
+	of := func(c *Config) []string {
+		return []string{
+			fmt.Sprint("allow-loopback-destinations=", c.AllowLoopbackDestinations),
+			fmt.Sprint("allow-private-destinations=", c.AllowPrivateDestinations),
+			"default-subscription-profile=" + c.DefaultSubscriptionProfile,
+			"default-subscription-type=" + c.DefaultSubscriptionType,
+			fmt.Sprint("election-timeout=", c.ElectionTimeout),
+			fmt.Sprint("max-payload-bytes=", c.MaxPayloadBytes),
+			"portal-frame-ancestors=" + strings.ToValidUTF8(c.PortalFrameAncestors, "?"),
+			"portal-url=" + strings.ToValidUTF8(c.PortalURL, "?"), // greetings carry these, and take only UTF-8
+		}
+	}
+	defaults := of(new(DefaultConfig()))
+	return slices.DeleteFunc(of(c), func(setting string) bool { return slices.Contains(defaults, setting) })
+}
