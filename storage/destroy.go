@@ -65,13 +65,8 @@ func (s *Store) DestroyGroup(group uint32) error {
 		return err
 	}
 	defer s.users.leave()
-	s.groupsMu.Lock()
-	defer s.groupsMu.Unlock()
-	if st := s.states[group]; st != nil {
-		st.replaced.Add(1) // a snapshot that is still open must not read an empty state
-		if err := st.cache.Forget(); err != nil {
-			return err
-		}
+	if err := s.forgetState(group); err != nil {
+		return err
 	}
 	// The mark comes first: state and log cannot be removed in one write, and one without the other looks like a loss.
 	b := s.logDB.NewBatch()
@@ -84,6 +79,8 @@ func (s *Store) DestroyGroup(group uint32) error {
 	if err := s.destroy(group); err != nil {
 		return err
 	}
+	s.groupsMu.Lock() // not earlier: the other groups must not wait for these syncs
+	defer s.groupsMu.Unlock()
 	if p, ok := s.pendingOf(group); ok {
 		s.forgetPending(group, p)
 	}
@@ -94,6 +91,18 @@ func (s *Store) DestroyGroup(group uint32) error {
 		return st.cache.DropViews()
 	}
 	return nil
+}
+
+// forgetState drops the writes of a group that are only in its cache.
+func (s *Store) forgetState(group uint32) error {
+	s.groupsMu.Lock()
+	defer s.groupsMu.Unlock()
+	st := s.states[group]
+	if st == nil {
+		return nil
+	}
+	st.replaced.Add(1) // a snapshot that is still open must not read an empty state
+	return st.cache.Forget()
 }
 
 // destroy removes the state durably, then the log together with the mark.
