@@ -179,9 +179,14 @@ func TestLostReplicaIsReplaced(t *testing.T) {
 		defer c.close(t)
 		leader := c.leader(t, -1)
 		lost := (leader + 1) % 3
-		acked := doMany(t, c.replicas[leader].group, 0, 150)
-		c.cutOff(lost)
 		g := c.replicas[leader].group
+		acked := doMany(t, g, 0, 150)
+		testwait.Until(t, "the log is truncated, so that only the state can fill a replica", func() bool {
+			acked = append(acked, doMany(t, g, 1000+len(acked), 1020+len(acked))...)
+			first, err := g.log.FirstIndex()
+			return err == nil && first > 1
+		})
+		c.cutOff(lost)
 		for _, step := range []func() error{
 			func() error { return g.AddLearner(t.Context(), c.replicas[3].id, 0) },
 			func() error { return c.replicas[3].group.WaitApplied(t.Context(), g.Applied()) },
