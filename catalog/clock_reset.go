@@ -44,7 +44,22 @@ func setClockBack(st State, m *meta, c *SetClockBack) (Result, error) {
 	if err := rewindOpenOperations(st, m); err != nil {
 		return Result{}, err
 	}
+	if err := rewindInvitations(st, m); err != nil {
+		return Result{}, err
+	}
 	return Result{Changed: true}, rewindDeletedNames(st, m)
+}
+
+// rewindInvitations keeps a token from being valid until the false time.
+func rewindInvitations(st State, m *meta) error {
+	all, err := GetInvitations(st)
+	if err != nil || len(all) == 0 {
+		return err
+	}
+	for i := range all {
+		all[i].Expires = all[i].Expires.Add(m.Reset.To.Sub(m.Reset.From))
+	}
+	return put(st, []byte{keyInvitations}, all)
 }
 
 // rewindOpenOperations lets the time limits of open cluster operations count from the reset.

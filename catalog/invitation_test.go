@@ -3,6 +3,7 @@ package catalog_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/rules"
@@ -46,5 +47,13 @@ func TestInvitationAdmitsOneNodeOnce(t *testing.T) {
 	g.one(&catalog.RegisterNode{Node: node})
 	if all := invitations(); len(all) != 0 || g.node("n02").Key != key("2") {
 		t.Errorf("after the node has registered: %+v, and its key is %q", all, g.node("n02").Key)
+	}
+
+	truth := g.now
+	g.now = truth.Add(24 * time.Hour)
+	g.one(&catalog.Invite{Node: "n03", Token: key("d")})
+	g.one(&catalog.SetClockBack{Order: 1, To: truth})
+	if all := invitations(); all[0].Expires != truth.Add(catalog.TokenLife) {
+		t.Errorf("after the clock was set back by a day: %+v", all)
 	}
 }

@@ -18,7 +18,7 @@ var storedTimes = map[string][]string{
 		"Generation: DeliverAt NextAt Deadline", "Attempt: Deadline", "OpenAttempt: Deadline", "rowTimes: Deadline",
 		"Export: NextAt", "CircuitState: OpenUntil TrialDeadline", "Health: Until NotifyAt", "Outbox: NotBefore TallyAt",
 		"LaneRecordInternal: HealthDue", "Cursor: OwnedUntil", "CursorInternal: Seeking DueFrom", "groupQueues: From",
-		"Departure: Until", "Notices: KeptUntil",
+		"Departure: Until", "Notices: KeptUntil", "Invitation: Expires",
 	},
 	"a wait is measured from it, so it is lowered": {
 		"Generation: FirstAdmittedAt", "TargetRecord: ChangedAt", "CircuitState: OutageSince ThrottledSince",

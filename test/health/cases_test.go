@@ -258,7 +258,7 @@ func TestNoNodeIsAtFault(t *testing.T) {
 		for _, id := range three {
 			t.Must(os.Remove(c.Machines[id].Config.ClusterKey))
 		}
-		expect("no keys", "cluster_key_missing")
+		expect("no keys", "cluster_key_missing", "file_refused n1", "file_refused n2", "file_refused n3")
 		if changes := c.metric("sealane_leader_changes_total") - before; changes > 0 {
 			t.Errorf("%v changes of leader", changes)
 		}

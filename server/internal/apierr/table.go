@@ -187,6 +187,7 @@ var errorTable = []Row{
 	{err: catalog.ErrNoSuchGroup, code: codes.InvalidArgument, Reason: "UNKNOWN_SHARD"},
 	{err: catalog.ErrIllegalStep, code: codes.FailedPrecondition, Reason: reasonMembership},
 	{err: catalog.ErrLastVoter, code: codes.FailedPrecondition, Reason: reasonMembership},
+	{err: catalog.ErrInvitation, code: codes.InvalidArgument, Reason: ReasonInvalid},
 	{err: catalog.ErrInvalid, code: codes.InvalidArgument, Reason: ReasonInvalid},
 	{err: catalog.ErrUpgradeRequired, code: codes.FailedPrecondition, Reason: ReasonUpgradeRequired},
 	{err: catalog.ErrStale, code: codes.Aborted, Reason: reasonMembership},
