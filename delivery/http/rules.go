@@ -119,7 +119,7 @@ func classifyHead(status int, h http.Header, spec *Spec, whole bool, now time.Ti
 	if status == http.StatusRequestTimeout && !whole {
 		r = ruleUnwritten
 	}
-	verdict, overridden := spec.StatusRules[status]
+	verdict, overridden := spec.verdictOf(status)
 	if overridden {
 		r = verdictRules[verdict]
 	}

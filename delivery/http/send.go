@@ -81,7 +81,7 @@ func (h *hand) answered(resp *http.Response, uncut bool) delivery.Outcome {
 	h.t.tokens.Observe(h.token, status)
 	out := classifyHead(status, resp.Header, &h.t.spec, uncut, h.t.a.opt.Now())
 	out.Evidence.Headers = h.picks(resp)
-	if h.t.spec.StatusRules[status] == VerdictLaneOrMessage { // first, since later details may be cut off
+	if verdict, _ := h.t.spec.verdictOf(status); verdict == VerdictLaneOrMessage { // first, since later details may be cut off
 		out.Evidence.Headers = slices.Insert(out.Evidence.Headers, 0, delivery.Attribute{Name: policy.FaultDetail, Value: policy.FaultLaneOrMessage})
 	}
 	return out

@@ -1,6 +1,10 @@
 package webhook
 
-import "github.com/sealane/sealane/policy"
+import (
+	"net/http"
+
+	"github.com/sealane/sealane/policy"
+)
 
 // Verdict is a destination's own reading of a status.
 type Verdict string
@@ -29,4 +33,17 @@ var verdictRules = map[Verdict]rule{
 	VerdictLane:          {statusRuleID, policy.NotPublished, policy.LaneUnavailable},
 	VerdictLaneOrMessage: {statusRuleID, policy.NotPublished, policy.LaneUnavailable},
 	VerdictUncertain:     {statusRuleID, policy.Unknown, policy.MessageRetriable},
+}
+
+// verdictOf returns the destination's own reading of a status, if it has one. A receiver that may answer 400 to
+// everything may do so with any other status that refuses a message for good, so lane_or_message for 400 covers those.
+func (s *Spec) verdictOf(status int) (Verdict, bool) {
+	if verdict, ok := s.StatusRules[status]; ok {
+		return verdict, true
+	}
+	refuses := statusRule(status, false, s.Strict).disposition == policy.MessagePermanent
+	if refuses && s.StatusRules[http.StatusBadRequest] == VerdictLaneOrMessage {
+		return VerdictLaneOrMessage, true
+	}
+	return "", false
 }
