@@ -145,3 +145,40 @@ func TestDiskUsage(t *testing.T) {
 		})
 	})
 }
+
+// The first and the last of a lane's messages are always among its samples, so one large payload there misleads them.
+func TestStoredBytesAreCounted(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		b := startNode(t, func(cfg *server.Config) { cfg.HoldUpgrade = true })
+		s := newStreamer(t, b.n)
+		b.apply(t, "out", newReceiver(t).URL)
+		send := func(size int) {
+			sent := b.submit(t, &sealanev1.SubmitRequest{Destination: "out", Payload: make([]byte, size)})
+			b.await(t, sent.GetMessageId(), sealanev1.GenerationState_DELIVERED)
+		}
+		onDisk := func() uint64 {
+			return rest(s, &sealanev1.GetDiskUsageResponse{}, "GET cluster/disk-usage", "").GetNamespaces()[0].GetBytes()
+		}
+		forQuota := func() uint64 {
+			bytes, err := b.n.Meter().StoredBytes(t.Context(), "default")
+			if err != nil {
+				t.Fatal(err)
+			}
+			return bytes
+		}
+		const small = 300 // more than one page of the count
+		for range small {
+			send(200)
+		}
+		send(500_000)
+		want := uint64(small*600 + 500_400)
+		if guessed, refusing := onDisk(), forQuota(); guessed < 10*want || refusing > want {
+			t.Errorf("before the count: %d bytes on disk and %d for the quota, of %d", guessed, refusing, want)
+		}
+		s.operate(`"upgrade_cluster":{}`)
+		s.until("the count is complete", func() bool { return onDisk() == want && forQuota() == want })
+		send(7000)
+		s.equal("after another message", forQuota(), want+7400)
+		checkShards(t, b.n)
+	})
+}

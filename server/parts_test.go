@@ -14,6 +14,7 @@ import (
 	"github.com/sealane/sealane/server/internal/read"
 	"github.com/sealane/sealane/server/internal/survey"
 	"github.com/sealane/sealane/server/internal/upgrade"
+	"github.com/sealane/sealane/server/internal/usage"
 	"github.com/sealane/sealane/storage"
 )
 
@@ -24,6 +25,7 @@ func (n *Node) Config() *Config                    { return n.cfg }
 func (n *Node) Controller() *controller.Controller { return n.controller }
 func (n *Node) Definitions() *definitions.Cache    { return n.definitions }
 func (n *Node) Frontend() *frontend.Server         { return n.frontend }
+func (n *Node) Meter() *usage.Meter                { return n.meter }
 func (n *Node) Groups() *group.Set                 { return n.groups }
 func (n *Node) Installer() *destinations.Installer { return n.installer }
 func (n *Node) Member() *cluster.Member            { return n.member }

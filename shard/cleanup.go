@@ -13,6 +13,9 @@ type Trim = command.Trim
 // DropPayloads removes the payloads of a lane's messages that were delivered at or before Before.
 type DropPayloads = command.DropPayloads
 
+// TallyMessages counts a page of the messages that a lane stored before apply version 10.
+type TallyMessages = command.TallyMessages
+
 // RemoveVersions removes old versions of a definition that no kept message needs.
 type RemoveVersions = command.RemoveVersions
 

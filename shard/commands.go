@@ -33,6 +33,7 @@ const (
 	KindRaiseVersion       = record.KindRaiseVersion
 	KindResetClock         = record.KindResetClock
 	KindReencrypt          = record.KindReencrypt
+	KindTallyMessages      = record.KindTallyMessages
 	KindPublish            = record.KindPublish
 	KindLease              = record.KindLease
 	KindSettle             = record.KindSettle
@@ -72,6 +73,7 @@ const (
 	EffectContradiction = command.EffectContradiction
 	EffectStream        = command.EffectStream
 	EffectHealth        = command.EffectHealth
+	EffectRaised        = command.EffectRaised
 )
 
 // Submit asks the shard to take responsibility for a message.

@@ -118,6 +118,10 @@ func (t *tx) applyCleanup(c Command) (Result, error) {
 		if t.Follows(rules.PayloadRetention) {
 			return t.DropPayloads(c)
 		}
+	case *TallyMessages:
+		if t.Follows(rules.LaneTallies) {
+			return t.TallyMessages(c)
+		}
 	case *RemoveVersions:
 		if t.Follows(rules.DefinitionCleanup) {
 			return t.RemoveVersions(c)

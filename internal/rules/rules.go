@@ -146,6 +146,8 @@ const (
 	MemberKeys Rule = 10
 	// KeyRotation adds the operation that encrypts the stored secrets again, in place.
 	KeyRotation Rule = 10
+	// LaneTallies counts the messages that each lane stores, and their bytes.
+	LaneTallies Rule = 10
 )
 
 // Has reports whether a group at this version follows the rule.

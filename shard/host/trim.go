@@ -4,13 +4,15 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 )
 
 // trimmer enforces retention by proposing Trims. It sweeps over all lanes, and trims those with expired history
 // together: messages of the same age are adjacent in the store, whatever their lanes, and are then read once. Only one
-// vector of Trims is in the log at a time, which bounds how long retention delays deliveries.
+// vector of Trims is in the log at a time, which bounds how long retention delays deliveries. The same sweep completes
+// the tallies of lanes from earlier versions.
 //
 // The trimmer is a part of the timers: the loop goroutine owns it, and it is reset when a term ends.
 type trimmer struct {
@@ -60,6 +62,7 @@ type trimWork struct {
 	again  policy.Time // trimKnown.again
 
 	payloads bool // only the payloads are removed, not the messages
+	tally    bool // nothing is removed: the lane's tally is incomplete
 }
 
 // The range of terminal states. A sweep takes them in reverse order, because a superseded generation must be removed
@@ -133,9 +136,16 @@ func (tr *trimmer) lookAtHistory() error {
 	if tr.backup, err = shard.BackupHolds(reader, tr.loop.stamp); err != nil {
 		return err
 	}
+	version, err := shard.ApplyVersion(reader)
+	if err != nil {
+		return err
+	}
 	for i := range page {
 		if err := tr.lookAtLane(reader, &page[i]); err != nil {
 			return err
+		}
+		if !page[i].Internal.Tally.Complete && rules.Version(version).Has(rules.LaneTallies) {
+			tr.group = append(tr.group, trimWork{trimKey: trimKey{lane: page[i].ID}, tally: true})
 		}
 	}
 	if len(page) == lanePage {
@@ -274,9 +284,13 @@ func (tr *trimmer) proposeTrims() {
 	cmds := make([]shard.Command, len(sent))
 	for i, at := range sent {
 		w := &tr.group[at]
-		cmds[i] = &shard.Trim{Lane: w.lane, State: w.state, Before: w.before, Max: share, After: w.from}
-		if w.payloads {
+		switch {
+		case w.payloads:
 			cmds[i] = &shard.DropPayloads{Lane: w.lane, Before: w.before, Max: share}
+		case w.tally:
+			cmds[i] = &shard.TallyMessages{Lane: w.lane, Max: share}
+		default:
+			cmds[i] = &shard.Trim{Lane: w.lane, State: w.state, Before: w.before, Max: share, After: w.from}
 		}
 	}
 	done := func(results []shard.Result, err error) {
@@ -312,7 +326,7 @@ func (tr *trimmer) trimmed(sent []int, results []shard.Result, share uint32) err
 		}
 		if w.payloads {
 			tr.early = true // the next sweep finds when the following payload is due
-		} else if w.lane != 0 && !w.stale {
+		} else if w.lane != 0 && !w.stale && !w.tally {
 			if err := tr.noteTrimmed(w); err != nil {
 				return err
 			}

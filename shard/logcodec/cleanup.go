@@ -18,6 +18,8 @@ func cleanupToLog(c shard.Command) (*logv1.Command, error) {
 		m.Kind = &logv1.Command_DropPayloads{DropPayloads: &logv1.DropPayloads{
 			Lane: uint32(c.Lane), Before: int64(c.Before), Max: c.Max,
 		}}
+	case *shard.TallyMessages:
+		m.Kind = &logv1.Command_TallyMessages{TallyMessages: &logv1.TallyMessages{Lane: uint32(c.Lane), Max: c.Max}}
 	case *shard.RemoveVersions:
 		m.Kind = &logv1.Command_RemoveVersions{RemoveVersions: &logv1.RemoveVersions{
 			Namespace: c.Namespace, Name: c.Name, Versions: c.Versions, Epoch: c.Epoch,
@@ -41,6 +43,9 @@ func cleanupFromLog(m *logv1.Command) (shard.Command, error) {
 	case *logv1.Command_DropPayloads:
 		v := k.DropPayloads
 		return &shard.DropPayloads{Lane: shard.LaneID(v.Lane), Before: stamp(v.Before), Max: v.Max}, known(v)
+	case *logv1.Command_TallyMessages:
+		v := k.TallyMessages
+		return &shard.TallyMessages{Lane: shard.LaneID(v.Lane), Max: v.Max}, known(v)
 	case *logv1.Command_RemoveVersions:
 		v := k.RemoveVersions
 		return &shard.RemoveVersions{Namespace: v.Namespace, Name: v.Name, Versions: v.Versions, Epoch: v.Epoch}, known(v)

@@ -70,6 +70,7 @@ func samples() []shard.Command {
 	}, slices.Concat(streamSamples(), cleanupSamples(), healthSamples(), []shard.Command{
 		&shard.ResetClock{Order: 1, To: 2},
 		&shard.Reencrypt{Epoch: 1, Replacements: []shard.Replacement{{Namespace: "ns", Name: "d", Version: 2, Old: "a", New: "b"}}},
+		&shard.TallyMessages{Lane: 1, Max: 2},
 	})...)
 }
 
@@ -308,6 +309,9 @@ func generators() map[string]func(t *rapid.T) shard.Command {
 			return &shard.Reencrypt{Epoch: rapid.Uint64().Draw(t, "epoch"), Replacements: []shard.Replacement{{
 				Version: rapid.Uint64().Draw(t, "version"), Old: rapid.String().Draw(t, "old"), New: rapid.String().Draw(t, "new"),
 			}}}
+		},
+		"tally": func(t *rapid.T) shard.Command {
+			return &shard.TallyMessages{Lane: shard.LaneID(rapid.Uint32().Draw(t, "lane")), Max: rapid.Uint32().Draw(t, "max")}
 		},
 		"tick": func(*rapid.T) shard.Command { return &shard.Tick{} },
 	}

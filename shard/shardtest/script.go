@@ -200,7 +200,7 @@ func (s *Script) effect(e shard.Effect) string {
 		return "export " + s.effect(e)
 	}
 	switch e.Kind {
-	case shard.EffectDeadline, shard.EffectHealth:
+	case shard.EffectDeadline, shard.EffectHealth, shard.EffectRaised:
 		return ""
 	case shard.EffectWork:
 		return fmt.Sprintf("work %s attempt %d at %s", s.ref(e.Ref), e.Attempt, rel(e.Due))

@@ -11,6 +11,8 @@ import (
 func (t *Traffic) cleanup(r shard.Reader) (shard.Command, error) {
 	d := Destinations()[t.pick(len(Destinations()))]
 	switch n := t.pick(20); {
+	case n < 2:
+		return &shard.TallyMessages{Lane: shard.LaneID(1 + t.pick(6)), Max: uint32(t.pick(4))}, nil
 	case n < 5:
 		before := t.now.Add(time.Duration(t.pick(4)-2) * time.Second)
 		return &shard.DropPayloads{Lane: shard.LaneID(1 + t.pick(6)), Before: before, Max: uint32(t.pick(4))}, nil

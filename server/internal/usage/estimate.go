@@ -15,16 +15,21 @@ const (
 	rowBytes     = 20  // a group's first delivery, with its share of the lease record
 )
 
-// samples is how many of a lane's messages are read for the size of their payloads.
+// samples is how many messages are read for the size of their payloads, in a lane whose tally is incomplete.
 const samples = 8
 
 // Object names a destination, stream or subscription.
 type Object struct{ Namespace, Kind, Name string }
 
 // Size is what an object keeps.
-type Size struct{ Messages, Bytes uint64 }
+type Size struct {
+	Messages, Bytes uint64
+	guessed         uint64 // the part of Bytes that rests on samples, and may be wrong by any factor
+}
 
-func (s Size) plus(o Size) Size { return Size{s.Messages + o.Messages, s.Bytes + o.Bytes} }
+func (s Size) plus(o Size) Size {
+	return Size{s.Messages + o.Messages, s.Bytes + o.Bytes, s.guessed + o.guessed}
+}
 
 func objectOf(namespace, key string) Object {
 	switch {
@@ -58,7 +63,9 @@ func measureOf(
 	err := eachLane(func(l *shard.LaneRecord) {
 		_, exports := shard.ExportShard(l.Slot) // their dead letters count where they failed
 		if !exports && kept(&l.Counts) > 0 {
-			counts[l.ID] = shard.LaneRecord{Namespace: l.Namespace, Destination: l.Destination, Counts: l.Counts}
+			part := shard.LaneRecord{Namespace: l.Namespace, Destination: l.Destination, Counts: l.Counts}
+			part.Internal.Tally = l.Internal.Tally
+			counts[l.ID] = part
 		}
 	})
 	if err != nil {
@@ -73,23 +80,30 @@ func measureOf(
 	}
 	err = scanPartitions(func(p *shard.Partition) (bool, error) {
 		n := p.Len() + p.Retained
-		add(p.Namespace, p.Key, Size{n, p.Bytes + p.RetainedBytes + n*entryBytes})
+		add(p.Namespace, p.Key, Size{Messages: n, Bytes: p.Bytes + p.RetainedBytes + n*entryBytes})
 		return true, nil
 	})
 	return sizes, err
 }
 
 func laneSize(r shard.Reader, id shard.LaneID, l *shard.LaneRecord) (Size, error) {
-	n, pending := kept(&l.Counts), l.Counts.PendingBytes
-	if l.Leased() {
-		pending = 0 // those payloads are mostly the entries'
-	} else if n == l.Counts.Pending() {
-		return Size{n, pending + n*messageBytes}, nil
+	n, tally := kept(&l.Counts), &l.Internal.Tally
+	rows := n - min(n, tally.Messages)
+	known := tally.Bytes + tally.Messages*messageBytes + rows*rowBytes
+	if tally.Complete {
+		return Size{Messages: n, Bytes: known}, nil
+	}
+	if !l.Leased() { // a group's pending payloads are mostly the entries'
+		known = max(tally.Bytes, l.Counts.PendingBytes) + n*messageBytes
+		if n == l.Counts.Pending() {
+			return Size{Messages: n, Bytes: known}, nil
+		}
 	}
 	s, err := shard.SampleLane(r, id, int(min(n, samples)))
 	sampled := max(s.Messages, 1)
 	records := (s.Rows*rowBytes + (sampled-s.Rows)*messageBytes) / sampled
-	return Size{n, max(pending, n*(s.PayloadBytes/sampled)) + n*records}, err
+	estimate := max(known, n*(s.PayloadBytes/sampled+records))
+	return Size{Messages: n, Bytes: estimate, guessed: estimate - known}, err
 }
 
 // kept counts a lane's messages. Its counters are of generations, and those that were replayed or rescheduled share the

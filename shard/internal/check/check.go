@@ -25,6 +25,7 @@ func Check(r record.Reader) ([]string, error) {
 		now:     record.LatestTime(&meta, meta.Clock), // what has expired once may be gone
 		version: record.VersionOf(&meta),
 		lanes:   map[record.LaneID]*record.LaneCounts{},
+		tallies: map[record.LaneID]*record.Tally{},
 		uses:    map[laneTarget]uint64{},
 	}
 	// compareLanes comes last, because the steps before it add up the recount.
@@ -52,6 +53,7 @@ type checker struct {
 	version  rules.Version
 	problems []string
 	lanes    map[record.LaneID]*record.LaneCounts // the recount of each lane
+	tallies  map[record.LaneID]*record.Tally      // the recount of the messages that each lane's tally covers
 	uses     map[laneTarget]uint64                // pending generations and open attempts of each target
 	pinned   txn.DestinationName                  // the last pinned version that was looked up
 }

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sort"
@@ -21,6 +22,11 @@ func (c *checker) compareLanes() error {
 		if l.Counts != *want {
 			c.report("lane %d (%s/%s slot %d): counts %+v, recount %+v", l.ID, l.Namespace, l.Destination, l.Slot,
 				l.Counts, *want)
+		}
+		has, recount := l.Internal.Tally, cmp.Or(c.tallies[l.ID], &record.Tally{})
+		if has.Messages != recount.Messages || has.Bytes != recount.Bytes {
+			c.report("lane %d: tallies %d messages of %d bytes, recount %d of %d", l.ID, has.Messages, has.Bytes,
+				recount.Messages, recount.Bytes)
 		}
 		c.targets(l, want)
 		delete(c.lanes, l.ID)

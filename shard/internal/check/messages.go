@@ -21,6 +21,9 @@ func (c *checker) messages() error {
 		}
 		ref := record.Ref{ID: m.ID, Generation: m.Current}
 		id := m.ID.Local()
+		if err := c.tally(m); err != nil {
+			return err
+		}
 		if err := c.payload(m); err != nil {
 			return err
 		}
@@ -52,6 +55,24 @@ func (c *checker) messages() error {
 		}
 		return nil
 	})
+}
+
+// tally adds a message to the recount of its lane's tally.
+func (c *checker) tally(m *record.Message) error {
+	t := c.tallies[m.Lane]
+	if t == nil {
+		l, _, err := record.GetLane(c.r, m.Lane)
+		if err != nil {
+			return err
+		}
+		t = &record.Tally{Complete: l.Internal.Tally.Complete, Through: l.Internal.Tally.Through}
+		c.tallies[m.Lane] = t
+	}
+	if t.Covers(m.ID.Local()) {
+		t.Messages++
+		t.Bytes += record.ContentBytes(m)
+	}
+	return nil
 }
 
 // payload checks that a message has the payload that was accepted, or that its payload could be removed and is gone.

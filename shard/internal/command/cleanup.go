@@ -32,6 +32,12 @@ type DropPayloads struct {
 	Max    uint32
 }
 
+// TallyMessages adds up to Max messages to a lane's tally, from where the last TallyMessages stopped.
+type TallyMessages struct {
+	Lane record.LaneID
+	Max  uint32
+}
+
 // RemoveVersions removes old versions of a definition that no kept message needs. See PlanVersions.
 type RemoveVersions struct {
 	Namespace, Name string
@@ -57,5 +63,6 @@ type Erasure struct {
 
 func (*Trim) Kind() record.Kind             { return record.KindTrim }
 func (*DropPayloads) Kind() record.Kind     { return record.KindDropPayloads }
+func (*TallyMessages) Kind() record.Kind    { return record.KindTallyMessages }
 func (*RemoveVersions) Kind() record.Kind   { return record.KindRemoveVersions }
 func (*EraseDefinitions) Kind() record.Kind { return record.KindEraseDefinitions }

@@ -74,4 +74,6 @@ const (
 	EffectStream EffectKind = 10
 	// EffectHealth: the lane needs an AdvanceHealth at Due; see DueHealth.
 	EffectHealth EffectKind = 11
+	// EffectRaised: the apply version has risen to 10 or more, which may give the leader work on old records.
+	EffectRaised EffectKind = 12
 )

@@ -80,8 +80,9 @@ func (w *entryEraser) eraseRecords(m *record.Message, gens []*record.Generation)
 	if m.OrderingKey != "" && slices.ContainsFunc(gens, mayHoldKey) {
 		hash = record.OrderHash(m.OrderingKey)
 	}
+	was := record.ContentBytes(m)
 	EraseContent(m, w.Now, hash)
-	return true, w.SaveMessage(m)
+	return true, w.SaveContent(m, was)
 }
 
 // EraseContent removes the content from a message that was made of an entry. keyHash stands for the message's ordering

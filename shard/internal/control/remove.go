@@ -43,7 +43,7 @@ func (t *Tx) removeGeneration(m *record.Message, g *record.Generation) error {
 // removeRecords removes a message's own record, its payload and its index entries, but not its generations.
 func (t *Tx) removeRecords(m *record.Message) error {
 	id := m.ID.Local()
-	if m.PayloadBytes > record.SmallPayload && m.PayloadRemovedAt == 0 && m.Internal.SharedIn == 0 {
+	if m.PayloadBytes > record.SmallPayload && record.OwnsPayload(m) {
 		if err := t.State.Delete(record.PayloadKey(t.KeyBuf(), id)); err != nil {
 			return err
 		}
@@ -58,8 +58,5 @@ func (t *Tx) removeRecords(m *record.Message) error {
 			return err
 		}
 	}
-	if err := t.State.Delete(record.MessageKey(t.KeyBuf(), id)); err != nil {
-		return err
-	}
-	return t.State.Delete(record.LaneMessageKey(t.KeyBuf(), m.Lane, id))
+	return t.DeleteMessage(m)
 }

@@ -82,6 +82,7 @@ func (t *Tx) groupFailure(id record.MessageID, g *record.Generation, l *record.L
 	}
 	c.Totals.Discarded++
 	g.Repeats = 0 // so that it cannot be replayed
+	was := record.ContentBytes(m)
 	m.Small = nil
 	m.Internal.SharedIn = 0
 	m.PayloadBytes = 0
@@ -89,7 +90,7 @@ func (t *Tx) groupFailure(id record.MessageID, g *record.Generation, l *record.L
 	if err := t.State.Delete(record.PayloadKey(t.KeyBuf(), id.Local())); err != nil {
 		return false, err
 	}
-	return true, t.SaveMessage(m)
+	return true, t.SaveContent(m, was)
 }
 
 // Unread reports whether a group's generation counts as an entry that is still to be read: no consumer has seen it, and

@@ -33,7 +33,7 @@ func (t *Tx) DropPayload(ref record.Ref) (dropped bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if m.Current != ref.Generation || m.PayloadRemovedAt != 0 || m.Internal.SharedIn != 0 {
+	if m.Current != ref.Generation || !record.OwnsPayload(m) {
 		return false, nil
 	}
 	if held, err := ExportHeld(t.State, m); err != nil || held {
@@ -44,11 +44,11 @@ func (t *Tx) DropPayload(ref record.Ref) (dropped bool, err error) {
 			return false, err
 		}
 	}
+	was := record.ContentBytes(m)
 	m.Small = nil
 	m.PayloadRemovedAt = t.Now
-	encoded := record.EncodeMessage(t.RecordBuf(), m)
-	t.Rewritten += len(encoded)
-	return true, t.State.Set(record.MessageKey(t.KeyBuf(), m.ID.Local()), encoded)
+	t.Rewritten += len(record.EncodeMessage(t.RecordBuf(), m))
+	return true, t.SaveContent(m, was)
 }
 
 // ExportHeld reports whether an earlier generation of a delivered message waits for its export, which sends the

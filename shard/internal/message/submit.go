@@ -135,11 +135,7 @@ func (t *Tx) NewMessage(
 	if err := t.IndexMessage(l, m); err != nil {
 		return nil, nil, err
 	}
-	if err := t.SaveMessage(m); err != nil {
-		return nil, nil, err
-	}
-	key := record.LaneMessageKey(t.KeyBuf(), l.ID, c.ID.Local())
-	if err := t.State.Set(key, record.IDTail(t.RecordBuf(), c.ID)); err != nil {
+	if err := t.AddMessage(l, m); err != nil {
 		return nil, nil, err
 	}
 	if record.HoldsKey(m) {

@@ -51,7 +51,7 @@ func SampleLane(r record.Reader, l record.LaneID, n int) (s LaneSample, err erro
 		s.Messages++
 		if m == nil {
 			s.Rows++
-		} else if m.PayloadRemovedAt == 0 && m.Internal.SharedIn == 0 {
+		} else if record.OwnsPayload(m) {
 			s.PayloadBytes += m.PayloadBytes
 		}
 	}

@@ -127,6 +127,9 @@ const (
 	tagRequestedAt      fieldTag = 123 // Generation
 	tagGaps             fieldTag = 124 // Partition
 	tagKeptNotices      fieldTag = 125 // LaneRecord
+	tagTally            fieldTag = 126 // LaneRecord
+	tagTallyComplete    fieldTag = 127 // LaneRecord
+	tagTallyThrough     fieldTag = 128 // LaneRecord
 )
 
 // Optional adds a field at the current position, unless its value is empty.

@@ -54,3 +54,6 @@ const KindResetClock Kind = 41
 
 // KindReencrypt replaces ciphertexts in installed versions, from apply version 10.
 const KindReencrypt Kind = 42
+
+// KindTallyMessages counts what a lane stored before apply version 10.
+const KindTallyMessages Kind = 43

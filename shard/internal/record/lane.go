@@ -36,6 +36,8 @@ type LaneRecordInternal struct {
 	PausedToo       bool        // the lane is disabled, and an operator has paused it as well
 	Notices         *Notices    // nil if the lane has no notification to send or to remember
 	HealthDue       policy.Time // the lane's time in the index of health timers; 0 if it is not there
+
+	Tally Tally // from apply version 10
 }
 
 // LaneID is the number that a shard gave to a lane (destination, slot) when the lane's first message arrived. It is
@@ -148,6 +150,7 @@ func EncodeLane(space []byte, l *LaneRecord) []byte {
 	e.optionalUint(tagIDSkew, l.Internal.Listing.Skew)
 	e.Optional(tagPayloadsThrough, []byte(l.Internal.PayloadsThrough))
 	e.health(l)
+	e.tally(&l.Internal.Tally)
 	c := &l.Counts
 	e.Uint(c.Scheduled)
 	e.Uint(c.InFlight)
@@ -190,6 +193,7 @@ func DecodeLane(b []byte) (*LaneRecord, error) {
 	}
 	l.Internal.PayloadsThrough = string(d.Optional(tagPayloadsThrough))
 	d.health(l)
+	d.tally(&l.Internal.Tally)
 	c := &l.Counts
 	c.Scheduled = d.Uint()
 	c.InFlight = d.Uint()

@@ -198,6 +198,7 @@ func (t *Tx) detach(p *record.Partition, id record.MessageID) (done bool, err er
 		return false, nil
 	}
 	t.Streams.Budget -= cost
+	was := record.ContentBytes(m)
 	if needed {
 		payload, err := query.PayloadOf(m, t.State)
 		if err != nil {
@@ -210,7 +211,7 @@ func (t *Tx) detach(p *record.Partition, id record.MessageID) (done bool, err er
 		m.PayloadRemovedAt = t.Now
 	}
 	m.Internal.SharedIn = 0
-	return true, t.SaveMessage(m)
+	return true, t.SaveContent(m, was)
 }
 
 // needsPayload reports whether a message is not delivered, is within its payload retention, or is held by an export.

@@ -149,14 +149,10 @@ func (t *Tx) Expand(id record.MessageID) (bool, error) {
 	if err := t.indexExpandedGeneration(id, m, g); err != nil {
 		return false, err
 	}
-	if err := t.SaveMessage(m); err != nil {
+	if err := t.AddMessage(l, m); err != nil {
 		return false, err
 	}
 	if err := t.SaveGeneration(id, g); err != nil {
-		return false, err
-	}
-	key := record.LaneMessageKey(t.KeyBuf(), l.ID, id.Local())
-	if err := t.State.Set(key, record.IDTail(t.RecordBuf(), id)); err != nil {
 		return false, err
 	}
 	return true, t.State.Set(record.EntryMessageKey(t.KeyBuf(), m), record.IDTail(t.RecordBuf(), id))

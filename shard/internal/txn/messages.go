@@ -3,6 +3,7 @@ package txn
 import (
 	"fmt"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/shard/internal/record"
 )
 
@@ -29,8 +30,62 @@ func (t *Tx) ExistingMessage(id record.MessageID) (*record.Message, error) {
 	return m, err
 }
 
+// AddMessage stores a new message of a lane that the entry holds.
+func (t *Tx) AddMessage(l *record.LaneRecord, m *record.Message) error {
+	id := m.ID.Local()
+	if tally := &l.Internal.Tally; tally.Covers(id) {
+		tally.Messages++
+		tally.Bytes += record.ContentBytes(m)
+	}
+	if err := t.SaveMessage(m); err != nil {
+		return err
+	}
+	return t.State.Set(record.LaneMessageKey(t.KeyBuf(), l.ID, id), record.IDTail(t.RecordBuf(), m.ID))
+}
+
+// SaveMessage writes a message whose content is as it was.
 func (t *Tx) SaveMessage(m *record.Message) error {
 	return t.State.Set(record.MessageKey(t.KeyBuf(), m.ID.Local()), record.EncodeMessage(t.RecordBuf(), m))
+}
+
+// SaveContent writes a message that has gained or lost content. was is its ContentBytes from before that.
+func (t *Tx) SaveContent(m *record.Message, was uint64) error {
+	tally, err := t.tallyOf(m)
+	if err != nil {
+		return err
+	}
+	if tally != nil {
+		tally.Bytes += record.ContentBytes(m) - was
+	}
+	return t.SaveMessage(m)
+}
+
+// DeleteMessage undoes AddMessage.
+func (t *Tx) DeleteMessage(m *record.Message) error {
+	tally, err := t.tallyOf(m)
+	if err != nil {
+		return err
+	}
+	if tally != nil {
+		tally.Messages--
+		tally.Bytes -= record.ContentBytes(m)
+	}
+	if err := t.State.Delete(record.MessageKey(t.KeyBuf(), m.ID.Local())); err != nil {
+		return err
+	}
+	return t.State.Delete(record.LaneMessageKey(t.KeyBuf(), m.Lane, m.ID.Local()))
+}
+
+// tallyOf returns the tally that covers a message, or nil.
+func (t *Tx) tallyOf(m *record.Message) (*record.Tally, error) {
+	if !t.Follows(rules.LaneTallies) {
+		return nil, nil // holding the lane would rewrite it
+	}
+	l, err := t.Lane(m.Lane)
+	if err != nil || !l.Internal.Tally.Covers(m.ID.Local()) {
+		return nil, err
+	}
+	return &l.Internal.Tally, nil
 }
 
 // Generation loads a generation, or returns nil. Keys hold only the part of an ID that is unique within this shard and

@@ -32,6 +32,9 @@ func (t *Tx) RaiseVersion(c *command.RaiseVersion) (command.Result, error) {
 		return command.Result{Deduplicated: true}, nil
 	}
 	t.Meta.Internal.Version = c.To
+	if t.Follows(rules.LaneTallies) && t.Meta.NextLane > 1 {
+		t.Emit(command.Effect{Kind: command.EffectRaised})
+	}
 	return command.Result{}, nil
 }
 

@@ -21,7 +21,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Removes the payloads of one lane's delivered messages. From apply version 9, like all of this file.
+// Removes the payloads of one lane's delivered messages. From apply version 9, like the rest of this file unless it says otherwise.
 type DropPayloads struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Number of the lane in its shard.
@@ -85,6 +85,61 @@ func (x *DropPayloads) GetMax() uint32 {
 	return 0
 }
 
+// Counts a page of the messages that a lane stored in earlier versions. From apply version 10.
+type TallyMessages struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Number of the lane in its shard.
+	Lane uint32 `protobuf:"varint,1,opt,name=lane,proto3" json:"lane,omitempty"`
+	// Counts at most this many.
+	Max           uint32 `protobuf:"varint,2,opt,name=max,proto3" json:"max,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TallyMessages) Reset() {
+	*x = TallyMessages{}
+	mi := &file_sealane_log_v1_cleanup_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TallyMessages) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TallyMessages) ProtoMessage() {}
+
+func (x *TallyMessages) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_log_v1_cleanup_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TallyMessages.ProtoReflect.Descriptor instead.
+func (*TallyMessages) Descriptor() ([]byte, []int) {
+	return file_sealane_log_v1_cleanup_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *TallyMessages) GetLane() uint32 {
+	if x != nil {
+		return x.Lane
+	}
+	return 0
+}
+
+func (x *TallyMessages) GetMax() uint32 {
+	if x != nil {
+		return x.Max
+	}
+	return 0
+}
+
 // Removes old versions of a destination, stream or subscription, from a shard or from the control group.
 type RemoveVersions struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -102,7 +157,7 @@ type RemoveVersions struct {
 
 func (x *RemoveVersions) Reset() {
 	*x = RemoveVersions{}
-	mi := &file_sealane_log_v1_cleanup_proto_msgTypes[1]
+	mi := &file_sealane_log_v1_cleanup_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -114,7 +169,7 @@ func (x *RemoveVersions) String() string {
 func (*RemoveVersions) ProtoMessage() {}
 
 func (x *RemoveVersions) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_log_v1_cleanup_proto_msgTypes[1]
+	mi := &file_sealane_log_v1_cleanup_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -127,7 +182,7 @@ func (x *RemoveVersions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVersions.ProtoReflect.Descriptor instead.
 func (*RemoveVersions) Descriptor() ([]byte, []int) {
-	return file_sealane_log_v1_cleanup_proto_rawDescGZIP(), []int{1}
+	return file_sealane_log_v1_cleanup_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *RemoveVersions) GetNamespace() string {
@@ -171,7 +226,7 @@ type Erasures struct {
 
 func (x *Erasures) Reset() {
 	*x = Erasures{}
-	mi := &file_sealane_log_v1_cleanup_proto_msgTypes[2]
+	mi := &file_sealane_log_v1_cleanup_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -183,7 +238,7 @@ func (x *Erasures) String() string {
 func (*Erasures) ProtoMessage() {}
 
 func (x *Erasures) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_log_v1_cleanup_proto_msgTypes[2]
+	mi := &file_sealane_log_v1_cleanup_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -196,7 +251,7 @@ func (x *Erasures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erasures.ProtoReflect.Descriptor instead.
 func (*Erasures) Descriptor() ([]byte, []int) {
-	return file_sealane_log_v1_cleanup_proto_rawDescGZIP(), []int{2}
+	return file_sealane_log_v1_cleanup_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Erasures) GetEpoch() uint64 {
@@ -232,7 +287,7 @@ type Erasure struct {
 
 func (x *Erasure) Reset() {
 	*x = Erasure{}
-	mi := &file_sealane_log_v1_cleanup_proto_msgTypes[3]
+	mi := &file_sealane_log_v1_cleanup_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -244,7 +299,7 @@ func (x *Erasure) String() string {
 func (*Erasure) ProtoMessage() {}
 
 func (x *Erasure) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_log_v1_cleanup_proto_msgTypes[3]
+	mi := &file_sealane_log_v1_cleanup_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -257,7 +312,7 @@ func (x *Erasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erasure.ProtoReflect.Descriptor instead.
 func (*Erasure) Descriptor() ([]byte, []int) {
-	return file_sealane_log_v1_cleanup_proto_rawDescGZIP(), []int{3}
+	return file_sealane_log_v1_cleanup_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Erasure) GetNamespace() string {
@@ -304,7 +359,7 @@ type IndexDefinitions struct {
 
 func (x *IndexDefinitions) Reset() {
 	*x = IndexDefinitions{}
-	mi := &file_sealane_log_v1_cleanup_proto_msgTypes[4]
+	mi := &file_sealane_log_v1_cleanup_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -316,7 +371,7 @@ func (x *IndexDefinitions) String() string {
 func (*IndexDefinitions) ProtoMessage() {}
 
 func (x *IndexDefinitions) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_log_v1_cleanup_proto_msgTypes[4]
+	mi := &file_sealane_log_v1_cleanup_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -329,7 +384,7 @@ func (x *IndexDefinitions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IndexDefinitions.ProtoReflect.Descriptor instead.
 func (*IndexDefinitions) Descriptor() ([]byte, []int) {
-	return file_sealane_log_v1_cleanup_proto_rawDescGZIP(), []int{4}
+	return file_sealane_log_v1_cleanup_proto_rawDescGZIP(), []int{5}
 }
 
 var File_sealane_log_v1_cleanup_proto protoreflect.FileDescriptor
@@ -340,7 +395,10 @@ const file_sealane_log_v1_cleanup_proto_rawDesc = "" +
 	"\fDropPayloads\x12\x12\n" +
 	"\x04lane\x18\x01 \x01(\rR\x04lane\x12\x16\n" +
 	"\x06before\x18\x02 \x01(\x10R\x06before\x12\x10\n" +
-	"\x03max\x18\x03 \x01(\rR\x03max\"t\n" +
+	"\x03max\x18\x03 \x01(\rR\x03max\"5\n" +
+	"\rTallyMessages\x12\x12\n" +
+	"\x04lane\x18\x01 \x01(\rR\x04lane\x12\x10\n" +
+	"\x03max\x18\x02 \x01(\rR\x03max\"t\n" +
 	"\x0eRemoveVersions\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
@@ -369,16 +427,17 @@ func file_sealane_log_v1_cleanup_proto_rawDescGZIP() []byte {
 	return file_sealane_log_v1_cleanup_proto_rawDescData
 }
 
-var file_sealane_log_v1_cleanup_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_sealane_log_v1_cleanup_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_sealane_log_v1_cleanup_proto_goTypes = []any{
 	(*DropPayloads)(nil),     // 0: sealane.log.v1.DropPayloads
-	(*RemoveVersions)(nil),   // 1: sealane.log.v1.RemoveVersions
-	(*Erasures)(nil),         // 2: sealane.log.v1.Erasures
-	(*Erasure)(nil),          // 3: sealane.log.v1.Erasure
-	(*IndexDefinitions)(nil), // 4: sealane.log.v1.IndexDefinitions
+	(*TallyMessages)(nil),    // 1: sealane.log.v1.TallyMessages
+	(*RemoveVersions)(nil),   // 2: sealane.log.v1.RemoveVersions
+	(*Erasures)(nil),         // 3: sealane.log.v1.Erasures
+	(*Erasure)(nil),          // 4: sealane.log.v1.Erasure
+	(*IndexDefinitions)(nil), // 5: sealane.log.v1.IndexDefinitions
 }
 var file_sealane_log_v1_cleanup_proto_depIdxs = []int32{
-	3, // 0: sealane.log.v1.Erasures.definitions:type_name -> sealane.log.v1.Erasure
+	4, // 0: sealane.log.v1.Erasures.definitions:type_name -> sealane.log.v1.Erasure
 	1, // [1:1] is the sub-list for method output_type
 	1, // [1:1] is the sub-list for method input_type
 	1, // [1:1] is the sub-list for extension type_name
@@ -397,7 +456,7 @@ func file_sealane_log_v1_cleanup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_log_v1_cleanup_proto_rawDesc), len(file_sealane_log_v1_cleanup_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -60,6 +60,7 @@ type Command struct {
 	//	*Command_WakeRelay
 	//	*Command_ResetClock
 	//	*Command_Reencrypt
+	//	*Command_TallyMessages
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -390,6 +391,15 @@ func (x *Command) GetReencrypt() *Reencrypt {
 	return nil
 }
 
+func (x *Command) GetTallyMessages() *TallyMessages {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_TallyMessages); ok {
+			return x.TallyMessages
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -554,6 +564,11 @@ type Command_Reencrypt struct {
 	Reencrypt *Reencrypt `protobuf:"bytes,42,opt,name=reencrypt,proto3,oneof"`
 }
 
+type Command_TallyMessages struct {
+	// Counts what a lane stored in earlier versions.
+	TallyMessages *TallyMessages `protobuf:"bytes,43,opt,name=tally_messages,json=tallyMessages,proto3,oneof"`
+}
+
 func (*Command_Submit) isCommand_Kind() {}
 
 func (*Command_Cancel) isCommand_Kind() {}
@@ -617,6 +632,8 @@ func (*Command_WakeRelay) isCommand_Kind() {}
 func (*Command_ResetClock) isCommand_Kind() {}
 
 func (*Command_Reencrypt) isCommand_Kind() {}
+
+func (*Command_TallyMessages) isCommand_Kind() {}
 
 // Moves the shard clock and nothing else.
 type Tick struct {
@@ -760,7 +777,7 @@ var File_sealane_log_v1_command_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1csealane/log/v1/command.proto\x12\x0esealane.log.v1\x1a\x1csealane/log/v1/attempt.proto\x1a\x1csealane/log/v1/cleanup.proto\x1a\x1csealane/log/v1/control.proto\x1a sealane/log/v1/destination.proto\x1a\x1bsealane/log/v1/health.proto\x1a\x19sealane/log/v1/keys.proto\x1a\x19sealane/log/v1/lane.proto\x1a\x1csealane/log/v1/message.proto\x1a\x1bsealane/log/v1/stream.proto\"\xbc\x0f\n" +
+	"\x1csealane/log/v1/command.proto\x12\x0esealane.log.v1\x1a\x1csealane/log/v1/attempt.proto\x1a\x1csealane/log/v1/cleanup.proto\x1a\x1csealane/log/v1/control.proto\x1a sealane/log/v1/destination.proto\x1a\x1bsealane/log/v1/health.proto\x1a\x19sealane/log/v1/keys.proto\x1a\x19sealane/log/v1/lane.proto\x1a\x1csealane/log/v1/message.proto\x1a\x1bsealane/log/v1/stream.proto\"\x84\x10\n" +
 	"\aCommand\x120\n" +
 	"\x06submit\x18\x01 \x01(\v2\x16.sealane.log.v1.SubmitH\x00R\x06submit\x120\n" +
 	"\x06cancel\x18\x02 \x01(\v2\x16.sealane.log.v1.CancelH\x00R\x06cancel\x12<\n" +
@@ -800,7 +817,8 @@ const file_sealane_log_v1_command_proto_rawDesc = "" +
 	"wake_relay\x18( \x01(\v2\x19.sealane.log.v1.WakeRelayH\x00R\twakeRelay\x12?\n" +
 	"\vreset_clock\x18) \x01(\v2\x1c.sealane.log.v1.SetClockBackH\x00R\n" +
 	"resetClock\x129\n" +
-	"\treencrypt\x18* \x01(\v2\x19.sealane.log.v1.ReencryptH\x00R\treencryptB\x06\n" +
+	"\treencrypt\x18* \x01(\v2\x19.sealane.log.v1.ReencryptH\x00R\treencrypt\x12F\n" +
+	"\x0etally_messages\x18+ \x01(\v2\x1d.sealane.log.v1.TallyMessagesH\x00R\rtallyMessagesB\x06\n" +
 	"\x04kind\"\x06\n" +
 	"\x04Tick\"#\n" +
 	"\x11RaiseShardVersion\x12\x0e\n" +
@@ -856,6 +874,7 @@ var file_sealane_log_v1_command_proto_goTypes = []any{
 	(*ReportHealth)(nil),       // 30: sealane.log.v1.ReportHealth
 	(*WakeRelay)(nil),          // 31: sealane.log.v1.WakeRelay
 	(*Reencrypt)(nil),          // 32: sealane.log.v1.Reencrypt
+	(*TallyMessages)(nil),      // 33: sealane.log.v1.TallyMessages
 }
 var file_sealane_log_v1_command_proto_depIdxs = []int32{
 	4,  // 0: sealane.log.v1.Command.submit:type_name -> sealane.log.v1.Submit
@@ -890,11 +909,12 @@ var file_sealane_log_v1_command_proto_depIdxs = []int32{
 	31, // 29: sealane.log.v1.Command.wake_relay:type_name -> sealane.log.v1.WakeRelay
 	3,  // 30: sealane.log.v1.Command.reset_clock:type_name -> sealane.log.v1.SetClockBack
 	32, // 31: sealane.log.v1.Command.reencrypt:type_name -> sealane.log.v1.Reencrypt
-	32, // [32:32] is the sub-list for method output_type
-	32, // [32:32] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	33, // 32: sealane.log.v1.Command.tally_messages:type_name -> sealane.log.v1.TallyMessages
+	33, // [33:33] is the sub-list for method output_type
+	33, // [33:33] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_sealane_log_v1_command_proto_init() }
@@ -944,6 +964,7 @@ func file_sealane_log_v1_command_proto_init() {
 		(*Command_WakeRelay)(nil),
 		(*Command_ResetClock)(nil),
 		(*Command_Reencrypt)(nil),
+		(*Command_TallyMessages)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
