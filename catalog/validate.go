@@ -67,13 +67,13 @@ func (v *validator) url(field, s string) {
 	v.check(len(s) <= MaxURLBytes, field, fmt.Sprintf("must be at most %d bytes", MaxURLBytes))
 	u, err := url.Parse(s)
 	if err != nil {
-		v.check(false, field, "is not a URL")
+		v.check(false, field, "is not a URL like https://example.com/webhooks")
 		return
 	}
 	v.check(u.Scheme == "http" || u.Scheme == "https", field, "must begin with http:// or https://")
 	v.check(validHost(u.Hostname()), field, "must name a host: an address, or a name of labels of 1 to 63 bytes, at most 253 together")
 	v.check(validPort(u.Port()) && !strings.HasSuffix(u.Host, ":"), field, "must have a port from 1 to 65535, or none")
-	v.check(u.User == nil, field, "must not hold user name or password")
+	v.check(u.User == nil, field, "must not hold user name or password: send them in the secret header Authorization")
 	v.check(u.Fragment == "", field, "must not have a fragment")
 	v.check(!strings.Contains(u.RawQuery, " "), field, "must not have a space in its query: write %20") // it would end the request's first line
 }

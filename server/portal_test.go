@@ -94,6 +94,7 @@ func TestPortal(t *testing.T) {
 	for name, run := range map[string]func(*portalCase){
 		"calls": portalCalls, "job": portalJob, "fields": portalFields, "hidden": portalHidden, "credentials": portalCredentials,
 		"pauses": portalPauses, "limit": portalLimit, "links": portalLinks, "ends": portalEnds, "paths": portalPaths,
+		"flood": portalFlood, "mistakes": portalMistakes,
 	} {
 		t.Run(name, func(t *testing.T) {
 			testnode.Simulate(t, func(t *testnode.T) { run(startTenancy(t).newPortalCase(t)) })
@@ -124,6 +125,7 @@ func portalCalls(c *portalCase) {
 func portalJob(c *portalCase) {
 	u := c.customer
 	first := rest(u, &sealanev1.ApplyDestinationResponse{}, "PUT destinations/hook", c.endpoint("events", "/refuse", "")).GeneratedSecret
+	c.admin.patchDestination("hook", `{"http": {"status_rules": {"422": "dead_letter"}}}`)
 	c.admin.publish("events", "missed", "Sealane-Event-Type", "invoice.paid")
 	id := u.newestMessage("hook", "DEAD_LETTERED")
 	rest(u, &sealanev1.UpdateDestinationResponse{}, "PATCH destinations/hook", `{"http": {"url": "`+c.receiver.URL+`/ok"}}`)

@@ -203,7 +203,9 @@ func CastAttributes[To, From ~struct{ Name, Value string }](list []From) (out []
 // The attributes in which a destination receives the labels of an entry, unless the publisher used these names.
 const (
 	AttributeEventType = record.AttributeEventType
-	AttributeOrigin    = streams.AttributeOrigin
+	// AttributeTest, with the value "true", marks a submitted message that is tried at once while the circuit is open.
+	AttributeTest   = record.AttributeTest
+	AttributeOrigin = streams.AttributeOrigin
 )
 
 // Loss is what a subscription has not read of the entries that are about to be removed from a partition.

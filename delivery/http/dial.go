@@ -3,6 +3,8 @@ package webhook
 import (
 	"context"
 	"net"
+	"net/netip"
+	"strings"
 
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/delivery/http/internal/h2"
@@ -93,4 +95,15 @@ func (c *conn) greet(ctx context.Context) (err error) {
 		return egress.Failure(ClassDial, "the peer takes no request on a new connection", nil)
 	}
 	return nil
+}
+
+// Refuses reports whether a host is an address, or a name for loopback, that the options do not permit. Any other name
+// is checked when it is resolved.
+func (o Options) Refuses(host string) bool {
+	if name := strings.ToLower(strings.TrimSuffix(host, ".")); name == "localhost" || strings.HasSuffix(name, ".localhost") {
+		host = "127.0.0.1"
+	}
+	address, err := netip.ParseAddr(host)
+	rules := egress.Dialer{AllowPrivate: o.AllowPrivate, AllowLoopback: o.AllowLoopback}
+	return err == nil && !rules.Permitted(address)
 }

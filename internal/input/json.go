@@ -144,7 +144,7 @@ func (d *jsonDecoder) count(has int) (err *FieldError) {
 
 func (d *jsonDecoder) list(list protoreflect.List, fd protoreflect.FieldDescriptor, depth int) *FieldError {
 	if !d.take('[') {
-		return d.expected("a list")
+		return d.expected(`a list in brackets, like ["a", "b"], even for one value`)
 	}
 	return d.elements(']', func() *FieldError {
 		if err := d.count(list.Len()); err != nil {

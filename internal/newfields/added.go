@@ -84,6 +84,7 @@ var added = map[string]rules.Version{
 	"ListMessagesRequest.event_type":              9,
 	"ListMessagesRequest.idempotency_key":         8,
 	"ListMessagesRequest.newest_first":            9,
+	"ListMessagesRequest.pending":                 10,
 	"ListMessagesRequest.subscription":            9,
 	"ListNamespacesRequest.label":                 9,
 	"ListNamespacesRequest.name_prefix":           9,

@@ -175,6 +175,8 @@ func (h *Host) effect(e *shard.Effect, at time.Duration) {
 		}
 	case shard.EffectDeadline:
 		h.timers.noteDeadline(e.Due)
+	case shard.EffectRaised:
+		h.timers.trimmer.soon()
 	case shard.EffectLane:
 		h.reloadLane(e.Lane)
 	case shard.EffectInstalled:
@@ -193,6 +195,7 @@ func (h *Host) workArrived(e *shard.Effect) {
 		return
 	}
 	t.trials.arrived = t.trials.arrived || e.Attempt == 1 && e.Due <= h.stamp.Add(MaxClockSkew)
+	t.noteTest(e)
 	recorded := h.windows.arrive(t, e)
 	if recorded {
 		h.poke(t)

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"slices"
 	"time"
 
 	"github.com/sealane/sealane/internal/rules"
@@ -24,6 +25,7 @@ type trials struct {
 	sampleDue bool            // a message has been published since the last of those
 	leftover  bool            // the last trial was refused, and its message was not a new one
 	arrived   bool            // a new message has come since that trial was chosen
+	test      shard.Ref       // a test message that is to be the next trial; zero if there is none
 }
 
 // circuitChanged takes over the circuit from the state.
@@ -32,7 +34,7 @@ func (h *Host) circuitChanged(t *target, next lane.CircuitState) {
 		t.trials.latest, t.trials.page = !t.trials.latest, nil
 	}
 	if next.Phase == lane.CircuitClosed {
-		t.health, t.trials.leftover = health{}, false
+		t.health, t.trials.leftover, t.trials.test = health{}, false, shard.Ref{}
 	}
 	t.circuit = next
 }
@@ -78,6 +80,9 @@ func (h *Host) chooseTrial(t *target) (*item, error) {
 	if t.lane.exports() {
 		return h.leastTried(t, earliest)
 	}
+	if it, err := h.testItem(t); it != nil || err != nil {
+		return it, err
+	}
 	if !untried || t.lane.dedups {
 		if it := h.firstOf(t, earliest, shard.WorkUncertainRetry); it != nil {
 			return it, nil
@@ -97,6 +102,31 @@ func (h *Host) chooseTrial(t *target) (*item, error) {
 		}
 	}
 	return h.firstDue(t), nil
+}
+
+// noteTest has a test message tried at once while the circuit is not closed: whoever sends one has repaired the
+// receiver, and waits for the result. A receiver that has asked for a pause still gets it.
+func (t *target) noteTest(e *shard.Effect) {
+	if e.Submit == nil || t.circuit.Phase == lane.CircuitClosed || t.circuit.Reason == lane.ReasonThrottled {
+		return
+	}
+	if slices.Contains(e.Submit.Attributes, shard.Attribute{Name: shard.AttributeTest, Value: "true"}) {
+		t.trials.test = e.Ref
+		t.pause, t.notBefore = 0, 0
+	}
+}
+
+// testItem returns the test message that waits for a trial, or nil. It is new, so it is among the latest work.
+func (h *Host) testItem(t *target) (*item, error) {
+	if t.trials.test == (shard.Ref{}) {
+		return nil, nil
+	}
+	latest, err := shard.ScanLatestDue(h.opt.Store.Reader(), t.lane.id, t.id, h.stamp, untriedScan)
+	at := slices.IndexFunc(latest, func(d shard.DueItem) bool { return d.Ref == t.trials.test })
+	if err != nil || at < 0 {
+		return nil, err
+	}
+	return h.available(t, &latest[at]), nil
 }
 
 func (h *Host) firstOf(t *target, items []shard.DueItem, work shard.Work) *item {
@@ -148,7 +178,7 @@ func (t *target) noteClaim(c *claim) {
 		t.trial, c.trial = c, true
 		t.health.validUntil, t.health.failed = 0, false
 		c.quiet = !s.arrived
-		s.leftover, s.arrived = false, false
+		s.leftover, s.arrived, s.test = false, false, shard.Ref{}
 	case s.latest && !s.sampling && c.item == t.win.heap[0]:
 		s.sampling, c.sample = true, true
 	}
@@ -167,17 +197,18 @@ func (s *trials) noteOutcome(c *claim, refusal policy.Refusal) {
 	}
 }
 
-// awaitTrial returns when to look again at a circuit within its open time. It ends that time early if a failing health
-// check has passed, or if a new message can show whether only the old ones are bad.
+// awaitTrial returns when to look again at a circuit within its open time. It ends that time early for a test message,
+// if a failing health check has passed, or if a new message can show whether only the old ones are bad.
 func (h *Host) awaitTrial(t *target) time.Duration {
 	until := h.when(t.circuit.OpenUntil)
-	if !t.lane.circuit.Adaptive || t.circuit.Reason == lane.ReasonThrottled || t.event || !h.follows(rules.EarlyTrials) {
+	tested := t.trials.test != shard.Ref{}
+	if !t.lane.circuit.Adaptive && !tested || t.circuit.Reason == lane.ReasonThrottled || t.event || !h.follows(rules.EarlyTrials) {
 		return until
 	}
 	if ok, at := h.healthy(t); !ok {
 		return min(at, until)
 	}
-	if fresh := t.trials.leftover && t.trials.arrived; fresh || t.health.failed {
+	if fresh := t.trials.leftover && t.trials.arrived; fresh || tested || t.health.failed {
 		t.trials.latest = t.trials.latest || fresh
 		t.health.failed, t.trials.leftover = false, false
 		h.laneEvent(t, shard.LaneTryNow, "", "")

@@ -25,6 +25,8 @@ import (
 var mayBeIgnored = map[protoreflect.FullName]bool{
 	// Trace context is passed on where possible, and never a reason to refuse a message.
 	"sealane.v1.SubmitRequest.tracestate": true,
+	// An older node refuses a name that is taken, which changes nothing.
+	"sealane.v1.CreateNamespaceRequest.allow_existing": true,
 	// An older node renews the hold as well, and the caller cancels what follows.
 	"sealane.v1.BackupRequest.hold_only": true,
 	// These are output only. They are in a request when a definition is read and applied again.

@@ -20,7 +20,9 @@ func TestSwitchNamespace(t *testing.T) {
 	n.ok(customer.Control().CreateOperation(t.Context(), parse(&sealanev1.CreateOperationRequest{},
 		`{"operation_id": "pause-1", "reason": "unpaid", "pause_lane": {"destination": "theirs"}}`)))
 
-	u := n.signIn("admin", "namespaces")
+	u := n.signIn("admin", "")
+	u.sees("Needs attention", "cus_N9 / theirs")
+	u.open("namespaces")
 	u.sees("cus_N9 / theirs", "unpaid", "Customer 11")
 	u.checkLayout("namespaces")
 	u.click("cus_N9 / theirs")

@@ -91,25 +91,39 @@ func TestPortal(t *testing.T) {
 
 func addEndpoint(n *node, u *tab) *webhooks.Webhook {
 	u.click("Add endpoint")
-	u.fill("URL", "example.com")
+	u.fill("URL", "10.0.0.1:8080/hooks")
 	u.fill("Description", "Billing")
 	u.click("All events")
 	u.click("Add")
 	u.sees("Choose at least one", "A customer has paid an invoice.")
 	u.click("invoice.paid")
+	u.fill("Other event types", "invoice.payed")
 	u.click("Add header")
 	u.fill("Name of header 1", "Authorization")
 	u.fill("Value of header 1", "Bearer mine")
 	u.click("Add")
-	u.sees("The URL")
+	u.sees("The URL leads to a private address")
 	u.checkPortal("form")
 	u.fill("URL", n.receiver.URL+"/refusing")
 	u.click("Add")
+	u.sees(`"invoice.payed", which matches no declared event type`)
+	u.copiesWithoutClipboard()
 	return u.secret("portal-secret")
+}
+
+// copiesWithoutClipboard does without what a frame of another origin is denied.
+func (u *tab) copiesWithoutClipboard() {
+	evaluate[bool](u, `navigator.clipboard.writeText = () => Promise.reject(); document.execCommand = () => false; true`)
+	u.click("Copy")
+	u.sees("It is selected")
+	u.until(`getSelection().toString().startsWith("whsec_")`)
 }
 
 // recoverEndpoint has events fail, corrects the URL, and gets them by a resend and a recover.
 func recoverEndpoint(n *node, u *tab) {
+	name := strings.Split(evaluate[string](u, "location.hash"), "/")[2]
+	n.ok(n.Destinations().UpdateDestination(u.t.Context(), parse(&sealanev1.UpdateDestinationRequest{},
+		`{"name": %q, "destination": {"http": {"status_rules": {"422": "dead_letter"}}}}`, name)))
 	for _, eventType := range []string{"user.created", "invoice.paid", "invoice.paid", "invoice.paid"} {
 		n.publish(eventType)
 	}
@@ -120,6 +134,7 @@ func recoverEndpoint(n *node, u *tab) {
 	u.click("‹ Endpoint")
 	u.click("Edit")
 	u.fill("URL", n.receiver.URL+"/webhooks")
+	u.fill("Other event types", "")
 	u.click("Save")
 	u.rows(3)
 	u.click("invoice.paid")
@@ -134,7 +149,7 @@ func recoverEndpoint(n *node, u *tab) {
 	u.sees("2 events would be sent")
 	u.checkPortal("recover")
 	u.click("Recover")
-	u.sees("2 events queued")
+	u.sees("2 events queued", "2 that had failed")
 	u.click("Done")
 	u.until(`user.refresh() && document.querySelectorAll("td .good").length === 3`)
 }

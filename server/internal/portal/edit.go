@@ -10,6 +10,7 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/input"
+	"github.com/sealane/sealane/server/internal/adapter/kinds"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/convert"
 	"github.com/sealane/sealane/server/internal/request"
@@ -45,10 +46,20 @@ func (c *call) applyEndpoint(m *sealanev1.ApplyDestinationRequest) (out *sealane
 		kept := proto.CloneOf(want)
 		kept.Description, kept.Subscribe = cmp.Or(want.Description, current.Description), cmp.Or(want.Subscribe, current.Subscribe)
 		done, err := c.change(current, kept, m.IfVersion)
-		out = &sealanev1.ApplyDestinationResponse{Name: name, Version: done.GetVersion(), Unchanged: done.GetUnchanged(), CreatedAt: done.GetCreatedAt()}
+		out = &sealanev1.ApplyDestinationResponse{
+			Name: name, Version: done.GetVersion(), Unchanged: done.GetUnchanged(), CreatedAt: done.GetCreatedAt(), Warnings: done.GetWarnings(),
+		}
 		return err
 	})
+	if err == nil {
+		out.Warnings = ownWarnings(out.Warnings)
+	}
 	return out, err
+}
+
+// ownWarnings keeps the warnings about the customer's choice of event types. The others may concern the platform's fields.
+func ownWarnings(all []string) []string {
+	return slices.DeleteFunc(all, func(w string) bool { return !strings.HasPrefix(w, "subscribe.event_types[") })
 }
 
 var errNameTaken = apierr.Violated(apierr.ErrNotForPortal, "name", "is taken; choose another")
@@ -66,6 +77,9 @@ func (c *call) updateEndpoint(m *sealanev1.UpdateDestinationRequest) (out *seala
 		out, err = c.change(current, want, m.IfVersion)
 		return err
 	})
+	if err == nil {
+		out.Warnings = ownWarnings(out.Warnings)
+	}
 	return out, err
 }
 
@@ -108,6 +122,9 @@ func (c *call) settings(current, want *sealanev1.Destination) (*sealanev1.Destin
 	if hasPlatformCredentials(current) && !sameOrigin(current.GetHttp().GetUrl(), want.GetHttp().GetUrl()) {
 		return nil, apierr.Violated(apierr.ErrNotForPortal, "http.url",
 			"must keep its scheme, host and port, because the provider has given this endpoint credentials")
+	}
+	if to := want.GetHttp().GetUrl(); to != current.GetHttp().GetUrl() && kinds.RefusesURL(c.cfg, to) {
+		return nil, apierr.Invalid("http.url", "leads to a private address; use one that can be reached from the internet")
 	}
 	secrets, labels, err := c.secretHeaders(current, want.GetHttp())
 	return &sealanev1.Destination{

@@ -28,7 +28,7 @@ var accepted = fieldsOf(map[protoreflect.Name]string{
 
 	"ListDestinationSummariesRequest": "name_prefix page_size page_token",
 	"ListLanesRequest":                "destination",
-	"ListMessagesRequest":             "destination state accepted_after accepted_before event_id event_type newest_first page_size page_token",
+	"ListMessagesRequest":             "destination state accepted_after accepted_before event_id event_type pending newest_first page_size page_token",
 	"GetMessageRequest":               "id include_payload",
 	"SubmitRequest":                   "destination idempotency_key",
 
@@ -40,8 +40,8 @@ var accepted = fieldsOf(map[protoreflect.Name]string{
 	"GetOperationRequest":    "id",
 })
 
-// shown has the fields that a response to a token keeps. It has no free text that a node wrote, since that can name an
-// address: a failure is told by its class and status.
+// shown has the fields that a response to a token keeps. Apart from ownWarnings it has no free text that a node wrote,
+// since that can name an address: a failure is told by its class and status.
 var shown = fieldsOf(map[protoreflect.Name]string{
 	"GetPortalResponse": "namespace expires_at streams max_endpoints rights",
 	"GetCallerResponse": "name namespace roles operations",
@@ -50,8 +50,8 @@ var shown = fieldsOf(map[protoreflect.Name]string{
 
 	"ListDestinationsResponse":  "destinations next_page_token",
 	"GetDestinationResponse":    "destination",
-	"ApplyDestinationResponse":  "name version unchanged created_at generated_secret",
-	"UpdateDestinationResponse": "name version unchanged created_at",
+	"ApplyDestinationResponse":  "name version unchanged created_at generated_secret warnings",
+	"UpdateDestinationResponse": "name version unchanged created_at warnings",
 	"DeleteDestinationResponse": "operation",
 	"RotateSecretResponse":      "name version unchanged generated_secret previous_secret_expires_at",
 	"Destination":               endpointFields,

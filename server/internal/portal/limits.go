@@ -12,10 +12,29 @@ import (
 const (
 	// defaultMaxEndpoints applies to a namespace without a quota of destinations.
 	defaultMaxEndpoints = 20
-	// maxTests bounds the test events of a namespace in a minute on one node. Without it, a customer could have the
-	// cluster flood any URL.
-	maxTests = 30
+	// maxRecoverRate is the default rate of a recover, which a link cannot raise.
+	maxRecoverRate = 100
+	// workingRecovers is how many recovers of one namespace the coordinator runs at once.
+	workingRecovers = 16
 )
+
+// allowance bounds how often the links of a namespace do something in a minute on one node. Without it, a customer
+// could have the cluster flood any URL.
+type allowance struct {
+	what string
+	most int
+}
+
+var (
+	tests    = allowance{"test events", 30}
+	resends  = allowance{"resends", 60}
+	recovers = allowance{"recovers", 30}
+)
+
+type allowanceOf struct {
+	allowance
+	namespace string
+}
 
 // limits is what a node remembers about links.
 type limits struct {
@@ -23,7 +42,7 @@ type limits struct {
 
 	mu     sync.Mutex
 	minute time.Time
-	tests  map[string]int // in that minute, by namespace
+	taken  map[allowanceOf]int // in that minute
 }
 
 // lock keeps this node's other calls from adding an endpoint to the namespace between a count and a creation.
@@ -33,17 +52,27 @@ func (l *limits) lock(namespace string) (unlock func()) {
 	return mu.Unlock
 }
 
-func (l *limits) takeTest(namespace string, now time.Time) error {
+func (c *call) take(a allowance) error {
+	l, key := &c.limits, allowanceOf{a, c.link.Namespace}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.tests == nil || now.Sub(l.minute) >= time.Minute {
-		l.minute, l.tests = now, map[string]int{}
+	if time.Since(l.minute) >= time.Minute {
+		l.minute, l.taken = time.Now(), map[allowanceOf]int{}
 	}
-	if l.tests[namespace] >= maxTests {
-		return fmt.Errorf("%w: %d test events a minute", apierr.ErrPortalLimit, maxTests)
+	if l.taken[key] >= a.most {
+		return fmt.Errorf("%w: %d %s a minute", apierr.ErrPortalLimit, a.most, a.what)
 	}
-	l.tests[namespace]++
+	l.taken[key]++
 	return nil
+}
+
+// recoverRate shares the namespace's quota of messages among the recovers that may work at once. 0 is the default rate.
+func (c *call) recoverRate() uint32 {
+	quota := c.tenant.Quota.MessagesPerSecond
+	if !quota.Set {
+		return 0
+	}
+	return uint32(min(max(quota.Max/workingRecovers, 1), maxRecoverRate))
 }
 
 func (c *call) maxEndpoints() uint32 {

@@ -2,11 +2,11 @@ package portal
 
 import (
 	"slices"
-	"time"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/request"
+	"github.com/sealane/sealane/shard"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -22,11 +22,12 @@ func (c *call) sendTest(m *sealanev1.SubmitRequest) (*sealanev1.SubmitResponse, 
 	if _, err := c.endpoint(m.GetDestination()); err != nil {
 		return nil, err
 	}
-	if err := c.limits.takeTest(c.link.Namespace, time.Now()); err != nil {
+	if err := c.take(tests); err != nil {
 		return nil, err
 	}
 	test := &sealanev1.SubmitRequest{
 		Destination: m.GetDestination(), Payload: []byte(testPayload), ContentType: "application/json", EventType: testType,
+		Attributes: map[string]string{shard.AttributeTest: "true"},
 	}
 	if key := m.GetIdempotencyKey(); key != "" {
 		test.IdempotencyKey = actorPrefix + key // it must not take a key that the platform will use

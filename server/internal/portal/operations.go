@@ -62,9 +62,7 @@ func (c *call) createOperation(m *sealanev1.CreateOperationRequest) (*sealanev1.
 	case *sealanev1.CreateOperationRequest_Replay:
 		err = c.prepareResend(p.Replay)
 	case *sealanev1.CreateOperationRequest_Recover:
-		if _, err = c.endpoint(p.Recover.GetDestination()); p.Recover.GetRatePerSecond() != 0 && !p.Recover.GetDryRun() {
-			err = apierr.Violated(apierr.ErrNotForPortal, "recover.rate_per_second", "can be set with a portal link only for a dry run")
-		}
+		err = c.prepareRecover(p.Recover)
 	default:
 		err = denied("this operation")
 	}
@@ -86,8 +84,21 @@ func (c *call) prepareResend(p *sealanev1.Replay) error {
 		return apierr.Violated(apierr.ErrNotForPortal, "replay.version", "can only be latest with a portal link")
 	}
 	p.Version = "latest"
-	_, err := c.getMessage(&sealanev1.GetMessageRequest{Id: p.GetMessageIds()[0]})
-	return err
+	if _, err := c.getMessage(&sealanev1.GetMessageRequest{Id: p.GetMessageIds()[0]}); err != nil {
+		return err
+	}
+	return c.take(resends)
+}
+
+func (c *call) prepareRecover(p *sealanev1.Recover) error {
+	if p.GetRatePerSecond() != 0 && !p.GetDryRun() {
+		return apierr.Violated(apierr.ErrNotForPortal, "recover.rate_per_second", "can be set with a portal link only for a dry run")
+	}
+	if _, err := c.endpoint(p.GetDestination()); err != nil || p.GetDryRun() {
+		return err
+	}
+	p.RatePerSecond = c.recoverRate()
+	return c.take(recovers)
 }
 
 func (c *call) getOperation(m *sealanev1.GetOperationRequest) (*sealanev1.GetOperationResponse, error) {

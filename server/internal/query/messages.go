@@ -168,7 +168,7 @@ func lanesOf(r shard.Reader, namespace, destination string) ([]shard.LaneRecord,
 
 // one scans one lane. It returns false if the page is full.
 func (l *messageLister) one(v *read.View, rec *shard.LaneRecord, cursor []byte) (bool, error) {
-	for holds(rec, l.filter.State) {
+	for holds(rec, &l.filter) {
 		if len(l.rows) >= l.limit || l.scanLeft <= 0 {
 			l.next = &messagesPlace{shard: v.Shard.Number, lane: rec.ID, cursor: cursor}
 			return false, nil
@@ -191,10 +191,12 @@ func (l *messageLister) one(v *read.View, rec *shard.LaneRecord, cursor []byte) 
 	return true, nil
 }
 
-// holds reports whether a lane's counters allow a message in the given state.
-func holds(rec *shard.LaneRecord, s shard.GenerationState) bool {
-	c := &rec.Counts
+// holds reports whether a lane's counters allow a message in the state that a filter asks for.
+func holds(rec *shard.LaneRecord, f *shard.MessageFilter) bool {
+	c, s := &rec.Counts, f.State
 	switch {
+	case f.Pending && c.Pending() == 0:
+		return false
 	case s.Terminal():
 		return c.Terminal[s-shard.StateDelivered] > 0
 	case s == shard.StateScheduled || s == shard.StateRetryWait:

@@ -88,7 +88,7 @@ func (l *messageLister) laneParts(vs []*read.View, cursor []byte) (parts []part,
 			return nil, apierr.Invalid("newest_first", "merges up to %d lanes, and the namespace has more: name a destination", maxPageLanes)
 		}
 	}
-	lanes = slices.DeleteFunc(lanes, func(one viewedLane) bool { return !holds(one.record, l.filter.State) })
+	lanes = slices.DeleteFunc(lanes, func(one viewedLane) bool { return !holds(one.record, &l.filter) })
 	for _, one := range lanes {
 		budget := min(maxPageScan/len(lanes), shard.MaxListScan)
 		page, err := shard.NewestMessages(one.view.State, one.record, l.filter, placeAfter(cursor, one.view), l.limit, budget)

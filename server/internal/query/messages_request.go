@@ -31,7 +31,7 @@ func (l *messageLister) readFilters() error {
 	m := l.req
 	l.filter = shard.MessageFilter{
 		State: shard.GenerationState(m.GetState()), IdempotencyKey: m.GetIdempotencyKey(),
-		EventType: c.TypePattern("event_type", m.GetEventType()),
+		EventType: c.TypePattern("event_type", m.GetEventType()), Pending: m.GetPending(),
 	}
 	if m.GetDestination() != "" {
 		c.Lanes("destination", m.GetDestination())
@@ -41,6 +41,9 @@ func (l *messageLister) readFilters() error {
 	}
 	if m.GetState() < 0 || l.filter.State > shard.StateSuperseded {
 		c.Fail("state", "is %d, which is no state", int32(m.GetState()))
+	}
+	if l.filter.Pending && l.filter.State.Terminal() {
+		c.Fail("pending", "excludes the state %s", m.GetState())
 	}
 	if n := len(m.GetIdempotencyKey()); n > shard.MaxKeyBytes {
 		c.Fail("idempotency_key", "has %d bytes, the limit is %d", n, shard.MaxKeyBytes)

@@ -42,9 +42,9 @@ func (c *Checker) withEventType(attributes map[string]string, eventType string) 
 	return attributes
 }
 
-// TypePattern checks the event type by which a listing is filtered.
+// TypePattern checks the event types by which a listing is filtered, which commas separate.
 func (c *Checker) TypePattern(field, pattern string) string {
-	if !ValidLabel(strings.TrimSuffix(pattern, "*")) {
+	if !ValidLabel(strings.TrimSuffix(strings.ReplaceAll(pattern, "*,", ","), "*")) {
 		c.Fail(field, "is %q, want an event type, or a prefix such as order.*", Clipped(pattern))
 	}
 	return pattern

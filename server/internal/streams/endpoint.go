@@ -71,7 +71,7 @@ func (s Endpoints) Plan(ctx context.Context, cmd *catalog.ApplyDestination, forc
 	}
 	spec, err := subscriptionSpec(&c, o, of.Spec.Lane.Spread, endpointVersion)
 	spec.Name, cmd.Subscription = t.named.NextKey(of.Spec.Name, name), &spec
-	return warnings, err
+	return append(warnings, typeWarnings("subscribe.event_types", to.EventTypes, of.Stream.EventTypes)...), err
 }
 
 // mayOwn refuses a name that another subscription has. One that does the endpoint's job already is taken over, with its position.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
@@ -25,9 +26,10 @@ type MessageFilter struct {
 	IdempotencyKey string
 	After          policy.Time // accepted at or after
 	Before         policy.Time // accepted before
-	EventType      string      // exact, or a prefix followed by *
+	EventType      string      // exact, or a prefix followed by *; or several of those, with commas
 	Destination    string
 	Subscription   string // the key of the subscription that made the message
+	Pending        bool   // the current generation is not terminal
 }
 
 // byEnd reports whether a lane is listed from the index of its terminal generations.
@@ -200,12 +202,22 @@ func (f *MessageFilter) matches(m *record.Message) bool {
 	case f.After != 0 && m.AcceptedAt < f.After,
 		f.Before != 0 && m.AcceptedAt >= f.Before,
 		f.IdempotencyKey != "" && m.IdempotencyKey != f.IdempotencyKey,
-		f.EventType != "" && !stream.TypeMatches(f.EventType, m.EventType()),
+		f.EventType != "" && !f.hasType(m.EventType()),
 		f.Destination != "" && m.Destination != f.Destination,
 		f.Subscription != "" && (m.Source == nil || m.Source.Subscription != f.Subscription):
 		return false
 	}
 	return true
+}
+
+// hasType also tries the filter as a whole, since an event type may have a comma.
+func (f *MessageFilter) hasType(eventType string) bool {
+	for pattern := range strings.SplitSeq(f.EventType, ",") {
+		if pattern != "" && stream.TypeMatches(pattern, eventType) {
+			return true
+		}
+	}
+	return stream.TypeMatches(f.EventType, eventType)
 }
 
 // consider adds a message if it matches, and counts it.
@@ -224,6 +236,9 @@ func (f *finder) addIfMatching(m *record.Message, place []byte) error {
 	}
 	if g == nil {
 		return fmt.Errorf("%w: generation %d of %s is missing", record.ErrCorrupt, m.Current, m.ID)
+	}
+	if f.Pending && g.State.Terminal() {
+		return nil
 	}
 	if f.State == record.StateUnspecified || g.State == f.State {
 		f.Items = append(f.Items, ListItem{

@@ -18,6 +18,9 @@ type Source struct {
 // used that name.
 const AttributeEventType = "event-type"
 
+// AttributeTest, with the value "true", marks a message by which somebody tries a receiver.
+const AttributeTest = "test-event"
+
 // EventID returns the event ID of the entry that s names.
 func EventID(s *Source, namespace string) stream.EventID {
 	return stream.NewEventID(namespace, s.Subscription, s.Entry, s.PublishedAt)

@@ -553,7 +553,10 @@ type CreateNamespaceRequest struct {
 	// Its limits. Absent: none.
 	Quota *Quota `protobuf:"bytes,7,opt,name=quota,proto3" json:"quota,omitempty"`
 	// The Stream.event_types of each stream in streams.
-	EventTypes    []*EventType `protobuf:"bytes,8,rep,name=event_types,json=eventTypes,proto3" json:"event_types,omitempty"`
+	EventTypes []*EventType `protobuf:"bytes,8,rep,name=event_types,json=eventTypes,proto3" json:"event_types,omitempty"`
+	// Returns an active namespace of this name as it is, whoever created it, and adds the streams that it lacks. Set it
+	// only if the name cannot be another customer's.
+	AllowExisting bool `protobuf:"varint,9,opt,name=allow_existing,json=allowExisting,proto3" json:"allow_existing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -642,6 +645,13 @@ func (x *CreateNamespaceRequest) GetEventTypes() []*EventType {
 		return x.EventTypes
 	}
 	return nil
+}
+
+func (x *CreateNamespaceRequest) GetAllowExisting() bool {
+	if x != nil {
+		return x.AllowExisting
+	}
+	return false
 }
 
 // The namespace that was created.
@@ -2003,7 +2013,7 @@ const file_sealane_v1_access_calls_proto_rawDesc = "" +
 	"expires_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\x12\x16\n" +
 	"\x06active\x18\x06 \x01(\bR\x06active\x121\n" +
 	"\acreated\x18\a \x01(\v2\x17.sealane.v1.AuditRecordR\acreated\x121\n" +
-	"\arevoked\x18\b \x01(\v2\x17.sealane.v1.AuditRecordR\arevoked\"\xfc\x02\n" +
+	"\arevoked\x18\b \x01(\v2\x17.sealane.v1.AuditRecordR\arevoked\"\xa3\x03\n" +
 	"\x16CreateNamespaceRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
@@ -2013,7 +2023,8 @@ const file_sealane_v1_access_calls_proto_rawDesc = "" +
 	"\x06labels\x18\x06 \x03(\v2..sealane.v1.CreateNamespaceRequest.LabelsEntryR\x06labels\x12'\n" +
 	"\x05quota\x18\a \x01(\v2\x11.sealane.v1.QuotaR\x05quota\x126\n" +
 	"\vevent_types\x18\b \x03(\v2\x15.sealane.v1.EventTypeR\n" +
-	"eventTypes\x1a9\n" +
+	"eventTypes\x12%\n" +
+	"\x0eallow_existing\x18\t \x01(\bR\rallowExisting\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"l\n" +

@@ -278,13 +278,15 @@ type ListMessagesRequest struct {
 	IdempotencyKey string `protobuf:"bytes,10,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	// Only those of this event; see Message.event_id. They are found for as long as they are kept. Empty: all.
 	EventId string `protobuf:"bytes,11,opt,name=event_id,json=eventId,proto3" json:"event_id,omitempty"`
-	// Only of this event type, or of those that begin with the text before a final `*`. Empty: all.
+	// Only of this event type, or of those that begin with the text before a final `*`. Commas separate several. Empty: all.
 	EventType string `protobuf:"bytes,12,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
 	// Only those that this consumer group or push subscription made. Empty: all.
 	Subscription string `protobuf:"bytes,13,opt,name=subscription,proto3" json:"subscription,omitempty"`
 	// Merge the lanes, so that the whole listing is newest first. Without a destination or subscription, the namespace
 	// may have up to 1,000 lanes.
-	NewestFirst   bool `protobuf:"varint,14,opt,name=newest_first,json=newestFirst,proto3" json:"newest_first,omitempty"`
+	NewestFirst bool `protobuf:"varint,14,opt,name=newest_first,json=newestFirst,proto3" json:"newest_first,omitempty"`
+	// Only those that are not finished: SCHEDULED, RETRY_WAIT, IN_FLIGHT or UNCERTAIN.
+	Pending       bool `protobuf:"varint,15,opt,name=pending,proto3" json:"pending,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -413,6 +415,13 @@ func (x *ListMessagesRequest) GetSubscription() string {
 func (x *ListMessagesRequest) GetNewestFirst() bool {
 	if x != nil {
 		return x.NewestFirst
+	}
+	return false
+}
+
+func (x *ListMessagesRequest) GetPending() bool {
+	if x != nil {
+		return x.Pending
 	}
 	return false
 }
@@ -1609,7 +1618,7 @@ const file_sealane_v1_query_calls_proto_rawDesc = "" +
 	"\x04wait\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"q\n" +
 	"\x12GetMessageResponse\x12-\n" +
 	"\amessage\x18\x01 \x01(\v2\x13.sealane.v1.MessageR\amessage\x12,\n" +
-	"\x04read\x18\x02 \x01(\v2\x18.sealane.v1.ReadMetadataR\x04read\"\xec\x04\n" +
+	"\x04read\x18\x02 \x01(\v2\x18.sealane.v1.ReadMetadataR\x04read\"\x86\x05\n" +
 	"\x13ListMessagesRequest\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x127\n" +
 	"\x05state\x18\x02 \x01(\x0e2!.sealane.v1.GenerationState.ValueR\x05state\x12A\n" +
@@ -1627,7 +1636,8 @@ const file_sealane_v1_query_calls_proto_rawDesc = "" +
 	"\n" +
 	"event_type\x18\f \x01(\tR\teventType\x12\"\n" +
 	"\fsubscription\x18\r \x01(\tR\fsubscription\x12!\n" +
-	"\fnewest_first\x18\x0e \x01(\bR\vnewestFirst\"\xa6\x01\n" +
+	"\fnewest_first\x18\x0e \x01(\bR\vnewestFirst\x12\x18\n" +
+	"\apending\x18\x0f \x01(\bR\apending\"\xa6\x01\n" +
 	"\x14ListMessagesResponse\x126\n" +
 	"\bmessages\x18\x01 \x03(\v2\x1a.sealane.v1.MessageSummaryR\bmessages\x12.\n" +
 	"\x05reads\x18\x02 \x03(\v2\x18.sealane.v1.ReadMetadataR\x05reads\x12&\n" +

@@ -29,7 +29,7 @@ func declaredTypes(flags []string) (types []*sealanev1.EventType) {
 }
 
 func namespaceCreate(a *cli.App) *cobra.Command {
-	var reopen bool
+	var reopen, allowExisting bool
 	var streams, eventTypes []string
 	var settings settingsFlags
 	c := a.AuditedCommand("create", "NAME", "Create a namespace", func(ctx context.Context, c *client.Client, name,
@@ -40,7 +40,7 @@ func namespaceCreate(a *cli.App) *cobra.Command {
 		}
 		resp, err := c.Access().CreateNamespace(ctx, &sealanev1.CreateNamespaceRequest{
 			Name: name, Reason: reason, Reopen: reopen, Streams: streams, EventTypes: declaredTypes(eventTypes),
-			Description: given.GetDescription(), Labels: given.GetLabels(), Quota: given.GetQuota(),
+			Description: given.GetDescription(), Labels: given.GetLabels(), Quota: given.GetQuota(), AllowExisting: allowExisting,
 		})
 		if err != nil {
 			return err
@@ -51,6 +51,7 @@ func namespaceCreate(a *cli.App) *cobra.Command {
 		return a.PrintAudited(resp, "namespace "+name, "created", nil)
 	})
 	c.Flags().BoolVar(&reopen, "reopen", false, "make a revoked namespace active again, with its data")
+	c.Flags().BoolVar(&allowExisting, "allow-existing", false, "succeed if it exists, whoever created it")
 	c.Flags().StringSliceVar(&streams, "stream", nil, "a stream to create in it, with one partition and 30 days of retention; may be repeated")
 	c.Flags().StringArrayVar(&eventTypes, "event-type", nil, "NAME or NAME=DESCRIPTION, an event type that those streams declare; may be repeated")
 	settings.register(c)

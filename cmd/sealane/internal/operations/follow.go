@@ -197,9 +197,9 @@ func failureOf(op *sealanev1.Operation) error {
 	switch {
 	case op.GetState() == sealanev1.OperationState_CANCELLED:
 		return fmt.Errorf("operation %s was cancelled; what took effect stays", op.GetOperationId())
-	case op.GetProgress().GetFailed() > 0 && !onlyCounts(op):
+	case failedIn(op) > 0 && !onlyCounts(op):
 		p := op.GetProgress()
-		return fmt.Errorf("%d of %d %s of operation %s failed", p.GetFailed(), p.GetMatched(),
+		return fmt.Errorf("%d of %d %s of operation %s failed", failedIn(op), p.GetMatched(),
 			thingsOf(op, p.GetMatched()), op.GetOperationId())
 	}
 	return nil

@@ -88,11 +88,18 @@ func progressText(op *sealanev1.Operation) string {
 	}
 	if p := op.GetProgress(); p.GetMatched() > 0 {
 		text += cli.Prefixed(map[bool]string{true: ", ", false: ""}[text != ""], appliedText(op))
-		if p.GetFailed() > 0 {
-			text += fmt.Sprintf(", %d failed", p.GetFailed())
+		if n := failedIn(op); n > 0 {
+			text += fmt.Sprintf(", %d failed", n)
 		}
 	}
 	return text + cli.Prefixed("; ", waits)
+}
+
+// failedIn does not count the messages that a recover leaves out because their content is gone: nobody can send those.
+func failedIn(op *sealanev1.Operation) uint64 {
+	p := op.GetProgress()
+	left := p.GetRecover().GetLeftOut()
+	return p.GetFailed() - min(p.GetFailed(), left.GetErased()+left.GetPayloadRemoved())
 }
 
 // appliedText tells how much was done, and of how much in all, where that is known.

@@ -45,7 +45,7 @@ func (s *Service) CreateNamespace(
 	if err := s.beginUnder(ctx, &c, rule, what); err != nil {
 		return nil, apierr.Response(err)
 	}
-	r, err := s.create(ctx, create)
+	r, err := s.create(ctx, create, m.GetAllowExisting())
 	if err != nil {
 		return nil, apierr.Response(err)
 	}
@@ -58,7 +58,7 @@ func (s *Service) CreateNamespace(
 	return &sealanev1.CreateNamespaceResponse{Namespace: namespaceOf(r.Namespace, s.callers.FileNamespaces()), Unchanged: !r.Changed}, nil
 }
 
-func (s *Service) create(ctx context.Context, c *catalog.CreateNamespace) (r catalog.Result, err error) {
+func (s *Service) create(ctx context.Context, c *catalog.CreateNamespace, allowExisting bool) (r catalog.Result, err error) {
 	_, stored, err := catalog.GetNamespace(s.groups.ControlState(), c.Name)
 	if err != nil {
 		return r, err
@@ -70,9 +70,9 @@ func (s *Service) create(ctx context.Context, c *catalog.CreateNamespace) (r cat
 		return r, err
 	}
 	switch r, err = s.groups.Control.Do(ctx, c); {
-	case err != nil:
+	case err != nil, allowExisting:
 	case !activatedBy(r.Namespace, c):
-		err = fmt.Errorf("%w: %q is taken; choose another name", apierr.ErrNamespaceExists, c.Name)
+		err = fmt.Errorf("%w: %q is taken; choose another name, or set allow_existing if it is the same tenant's", apierr.ErrNamespaceExists, c.Name)
 	case c.Settings != (catalog.NamespaceSettings{}) && c.Settings != r.Namespace.NamespaceSettings:
 		err = fmt.Errorf("%w: %q has another description, labels or quota; an update changes them", apierr.ErrNamespaceExists, c.Name)
 	}

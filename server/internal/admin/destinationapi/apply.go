@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"unicode"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -228,15 +229,18 @@ func (s *Service) startRepin(ctx context.Context, out *sealanev1.ApplyDestinatio
 	}
 }
 
-// trimAddresses drops the white space that a pasted URL or address brings with it.
+// invisible reports white space, and format characters such as the zero-width space.
+func invisible(r rune) bool { return unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) }
+
+// trimAddresses drops the invisible characters that a pasted URL or address brings with it.
 func trimAddresses(m protoreflect.Message) {
 	for fd, v := range m.Range {
 		switch name := string(fd.Name()); {
 		case name == "url" || name == "address" || strings.HasSuffix(name, "_url"):
-			m.Set(fd, protoreflect.ValueOfString(strings.TrimSpace(v.String())))
+			m.Set(fd, protoreflect.ValueOfString(strings.TrimFunc(v.String(), invisible)))
 		case name == "brokers":
 			for i := range v.List().Len() {
-				v.List().Set(i, protoreflect.ValueOfString(strings.TrimSpace(v.List().Get(i).String())))
+				v.List().Set(i, protoreflect.ValueOfString(strings.TrimFunc(v.List().Get(i).String(), invisible)))
 			}
 		case fd.Message() != nil && fd.Cardinality() != protoreflect.Repeated:
 			trimAddresses(v.Message())

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/input"
 	"github.com/sealane/sealane/server/internal/adapter/kinds"
 	"github.com/sealane/sealane/server/internal/convert"
 	"github.com/sealane/sealane/server/internal/sealing"
@@ -24,7 +25,10 @@ const retiredVersions = 100
 // changeWarnings lists what a change does that its author may not have meant.
 func (s *Service) changeWarnings(ctx context.Context, c *change, base *editBase, next *sealing.Sealed, spec *catalog.Destination) (list []string) {
 	if !c.update { // an update drops only what it names
-		list = droppedWarnings(base.current, next.Destination)
+		list = append(droppedWarnings(base.current, next.Destination), droppedSettings(base.current, next.Destination, spec)...)
+	}
+	if kinds.RefusesURL(s.cfg, next.Destination.GetHttp().GetUrl()) {
+		list = append(list, "http.url leads to a private address, so nothing is sent unless the nodes have --allow-private-destinations")
 	}
 	if base.current == nil {
 		return list
@@ -57,6 +61,36 @@ func droppedWarnings(current, next *sealanev1.Destination) (list []string) {
 		list = append(list, "http.signing is empty: requests are not signed")
 	}
 	return list
+}
+
+// droppedSettings names the plain settings of a webhook's requests, such as headers, that current has and that change
+// because next leaves them out. spec is next with its defaults.
+func droppedSettings(current, next *sealanev1.Destination, spec *catalog.Destination) (list []string) {
+	stored, err := convert.DestinationOf(&catalog.Version{Spec: *spec})
+	if err != nil || current.GetHttp() == nil || next.GetHttp() == nil {
+		return nil
+	}
+	for _, p := range pathsOf(input.SetPaths(current.ProtoReflect())) {
+		field := p.String()
+		was, _ := p.Get(current.ProtoReflect())
+		is, kept := p.Get(stored.ProtoReflect())
+		_, given := p.Get(next.ProtoReflect())
+		header, isHeader := strings.CutPrefix(field, "http.headers.")
+		switch {
+		case given || kept && is.Equal(was) || isHeader && hasHeader(next.GetHttp(), header):
+		case isHeader || slices.Contains(reliedOn, field):
+			list = append(list, fmt.Sprintf("%s was dropped: version %d had it", field, current.GetVersion()))
+		}
+	}
+	return list
+}
+
+// reliedOn are the settings, beside headers and secrets, that a receiver may rely on.
+var reliedOn = []string{"http.method", "http.forward_headers", "http.webhook_id", "http.signing.standard_webhooks.header_prefix"}
+
+func hasHeader(h *sealanev1.HttpTarget, name string) bool {
+	names := slices.AppendSeq(slices.Collect(maps.Keys(h.GetHeaders())), maps.Keys(h.GetSecretHeaders()))
+	return slices.ContainsFunc(names, func(have string) bool { return strings.EqualFold(have, name) })
 }
 
 func isPrevious(field string) bool { return strings.HasSuffix(field, ".previous_secret") }

@@ -13,11 +13,11 @@ export const recoverResult = (operation: Operation) =>
 
 export function RecoverSummary({ result, noun, verb }: { result: RecoverResult; noun: string; verb: string }) {
   const sent = {
-    failed: result.dead_lettered,
-    expired: result.expired,
-    waiting: result.waiting,
-    "without an answer": result.uncertain,
-    "delivered before": result.delivered,
+    "that had failed": result.dead_lettered,
+    "that had expired": result.expired,
+    "that were waiting": result.waiting,
+    "that had no answer": result.uncertain,
+    "that were delivered before": result.delivered,
   };
   const total = Object.values(sent).reduce((sum, n) => sum + Number(n), 0);
   const leftOut = listed({
@@ -29,7 +29,7 @@ export function RecoverSummary({ result, noun, verb }: { result: RecoverResult; 
   });
   return (
     <Notice tone="info">
-      <strong>{plural(total, noun)}</strong> {verb}.<small>{listed(sent)}</small>
+      <strong>{plural(total, noun)}</strong> {verb}.{total > 0 && <small>Among them: {listed(sent)}</small>}
       {Number(result.unrelayed) > 0 && <small>Up to {count(result.unrelayed)} more that were held back follow.</small>}
       {leftOut && <small>Left out: {leftOut}</small>}
       {result.paused && <small>It is paused, so nothing is sent until it is resumed.</small>}

@@ -7,11 +7,14 @@ import { CodeField, TextField } from "../ui/controls";
 import { closeDialog, Dialog } from "../ui/Dialog";
 import { Form, type IdFor } from "../ui/Form";
 
+/** The mark has the message tried at once while the circuit is open. */
+const attributes = { "test-event": "true" };
+
 export function TestMessageDialog({ destination }: { destination: string }) {
   const [payload, setPayload] = useState('{"type": "sealane.test"}');
   const [contentType, setContentType] = useState("application/json");
   async function send(idFor: IdFor) {
-    const message = { destination, payload: toBase64(payload), content_type: contentType };
+    const message = { destination, payload: toBase64(payload), content_type: contentType, attributes };
     const accepted = await request<SubmitResponse>("POST", api(["messages"]), {
       ...message,
       idempotency_key: idFor(message),

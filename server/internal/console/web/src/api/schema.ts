@@ -191,6 +191,7 @@ export type CreateNamespaceRequest = {
   labels: Record<string, string>;
   quota?: Quota;
   event_types: EventType[];
+  allow_existing: boolean;
 };
 export type CreateNamespaceResponse = {
   namespace?: Namespace;

@@ -1,9 +1,12 @@
 import type { ComponentChildren } from "preact";
 import { useContext } from "preact/hooks";
-import type { ActivityStep, Cluster, GetOverviewResponse } from "../api/schema";
+import { api } from "../api/client";
+import { useQuery } from "../api/query";
+import type { ActivityStep, Cluster, GetOverviewResponse, Lane } from "../api/schema";
 import { count, plural, sentence, words } from "../lib/format";
 import { laneLink, link } from "../lib/router";
-import { NamespaceOverview, useRights } from "../shell/session";
+import { chosenNamespace, namespaceLink } from "../shell/namespace";
+import { Caller, NamespaceOverview, useRights } from "../shell/session";
 import { LaneState, type Tone } from "../ui/Badge";
 import { Chart } from "../ui/Chart";
 import { Icon, type IconName } from "../ui/Icon";
@@ -91,6 +94,18 @@ function* clusterItems(cluster: Report): Generator<Item> {
   if (more > 0) yield { ...common, tone: "plain", title: plural(more, "more finding"), detail: "" };
 }
 
+function laneItem(lane: Lane): Item {
+  const paused = lane.gate === "PAUSED" && !lane.disabled;
+  return {
+    icon: paused ? "pause" : "warning",
+    tone: paused ? "warn" : "bad",
+    title: lane.destination,
+    detail: `${count(lane.pending)} pending. ${sentence(whyWaiting(lane))}`,
+    href: laneLink(lane.destination),
+    badge: <LaneState lane={lane} />,
+  };
+}
+
 function* attentionItems({ totals, troubled_lanes, unreadable_shards }: GetOverviewResponse): Generator<Item> {
   if (unreadable_shards.length)
     yield {
@@ -108,19 +123,7 @@ function* attentionItems({ totals, troubled_lanes, unreadable_shards }: GetOverv
       detail: "Sent without a definite answer. The receiver may or may not have them.",
       href: link(["uncertain"]),
     };
-  for (const lane of troubled_lanes) {
-    const look =
-      lane.gate === "PAUSED" && !lane.disabled
-        ? ({ icon: "pause", tone: "warn" } as const)
-        : ({ icon: "warning", tone: "bad" } as const);
-    yield {
-      ...look,
-      title: lane.destination,
-      detail: `${count(lane.pending)} pending. ${sentence(whyWaiting(lane))}`,
-      href: laneLink(lane.destination),
-      badge: <LaneState lane={lane} />,
-    };
-  }
+  yield* troubled_lanes.map(laneItem);
   if (Number(totals?.dead_letters))
     yield {
       icon: "failed",
@@ -139,9 +142,33 @@ function* attentionItems({ totals, troubled_lanes, unreadable_shards }: GetOverv
     };
 }
 
+const toAll = link(["namespaces"]);
+const shownCustomers = 10;
+
+/** The lanes of other namespaces, for a caller who runs the platform and has little in its own. */
+function* customerItems(lanes: Lane[]): Generator<Item> {
+  for (const lane of lanes.slice(0, shownCustomers))
+    yield {
+      ...laneItem(lane),
+      title: `${lane.namespace} / ${lane.destination}`,
+      href: namespaceLink(lane.namespace, laneLink(lane.destination)),
+    };
+  if (lanes.length > shownCustomers)
+    yield { icon: "tenants", tone: "plain", title: "More lanes of other namespaces", detail: "", href: toAll };
+}
+
 function Attention({ overview, cluster }: Props & { cluster?: Cluster }) {
   const { hasRole } = useRights();
-  const items = [...clusterItems(cluster ?? {}), ...attentionItems(overview)];
+  const { namespace } = useContext(Caller);
+  const seesAll = hasRole("platform") && !chosenNamespace;
+  const all = useQuery<GetOverviewResponse>(
+    seesAll ? api(["overview"], { all_namespaces: true, max_troubled_lanes: 50 }) : "",
+  );
+  const elsewhere = all.data?.troubled_lanes.filter((lane) => lane.namespace !== namespace) ?? [];
+  const items = [...clusterItems(cluster ?? {}), ...attentionItems(overview), ...customerItems(elsewhere)];
+  if (all.error)
+    items.push({ icon: "tenants", tone: "warn", title: "Other namespaces cannot be read", detail: "", href: toAll });
+  else if (seesAll && !all.data && !items.length) return null;
   if (!items.length && !Object.values(overview.totals ?? {}).some(Number)) {
     return (
       <Card>

@@ -17,7 +17,7 @@ import { Empty, Loaded, Notice } from "../ui/states";
 import { type Column, PagedTable } from "../ui/Table";
 import { Time } from "../ui/values";
 import { DeleteDialog, PauseDialog, RecoverDialog, ResumeDialog, TestDialog } from "./dialogs";
-import { eventTypesText, failedCount } from "./Endpoints";
+import { eventTypesText } from "./Endpoints";
 import { reason, useMay } from "./session";
 import { DeliveryBadge, type Health, HealthBadge, healthOf } from "./words";
 
@@ -49,10 +49,11 @@ export function EndpointPage({ name }: { name: string }) {
             {health && <SendingButtons endpoint={endpoint} health={health} />}
           </PageHeader>
           {health?.why && <Notice tone={health.tone}>{health.why}</Notice>}
-          <div class="stats thirds">
+          <div class="stats small">
             <Stat label="Deliveries" value={summary?.totals?.delivered} />
             <Stat label="Waiting" value={summary?.totals?.pending} />
-            <Stat label="Failed" value={summary && failedCount(summary)} />
+            <Stat label="Failed" value={summary?.totals?.dead_letters} />
+            <Stat label="Expired" value={summary?.totals?.expired} />
           </div>
           <Settings endpoint={endpoint} />
           <Events endpoint={name} />
@@ -142,7 +143,7 @@ const columns: Column<MessageSummary>[] = [
 const states = {
   "": "All",
   DELIVERED: "Delivered",
-  RETRY_WAIT: "Retrying",
+  pending: "Waiting",
   DEAD_LETTERED: "Failed",
   EXPIRED: "Expired",
 };
@@ -152,9 +153,10 @@ function Events({ endpoint }: { endpoint: string }) {
   const filter = /^(evt|msg)_\w{40,}$/.test(find)
     ? { event_id: find }
     : { event_type: find && `${find.replace(/\*$/, "")}*` };
+  const tab = state === "pending" ? { pending: true } : { state };
   const query = usePage(
     "messages",
-    { destination: endpoint, state, newest_first: true, ...filter },
+    { destination: endpoint, ...tab, newest_first: true, ...filter },
     (page: ListMessagesResponse) => page.messages,
   );
   const empty = (

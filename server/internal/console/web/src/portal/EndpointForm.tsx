@@ -10,7 +10,7 @@ import { CheckField, SelectField, TextField } from "../ui/controls";
 import { openDialog } from "../ui/Dialog";
 import { Form } from "../ui/Form";
 import { Card, PageHeader } from "../ui/layout";
-import { Loaded } from "../ui/states";
+import { Loaded, Notice } from "../ui/states";
 import { toEndpoints } from "./Endpoint";
 import { HeaderFields, headerRows, headerSettings } from "./Headers";
 import { Link } from "./session";
@@ -31,10 +31,11 @@ const fieldNames: [RegExp, string][] = [
   [/\bsubscribe\.event_types(\[\d+\])?/g, "an event type"],
 ];
 
-/** Rewords a refusal for someone who sees the form and not the API. */
+/** Rewords a refusal or a warning for someone who sees the form and not the API. */
+const reworded = (message: string) => sentence(fieldNames.reduce((text, name) => text.replace(...name), message));
+
 function explain(error: Error, editing: boolean) {
-  if (!hasStatus(error, 412))
-    return new Error(sentence(fieldNames.reduce((text, name) => text.replace(...name), error.message)));
+  if (!hasStatus(error, 412)) return new Error(reworded(error.message));
   return new Error(
     editing
       ? "Someone else has changed this endpoint since you opened it. Reload the page to edit the new settings."
@@ -42,6 +43,7 @@ function explain(error: Error, editing: boolean) {
   );
 }
 
+const withScheme = (url: string) => (url.includes("://") ? url : `https://${url}`);
 const listOf = (text: string) => text.split(/[\s,]+/).filter(Boolean);
 
 function Editor({ original }: { original?: Destination }) {
@@ -63,7 +65,7 @@ function Editor({ original }: { original?: Destination }) {
     if (!all && !event_types.length) throw new Error("Choose at least one event type, or all events.");
     const endpoint = {
       description,
-      http: { url: url.trim(), ...headerSettings(headers) },
+      http: { url: withScheme(url.trim()), ...headerSettings(headers) },
       subscribe: { stream, event_types },
     };
     const target = api(["destinations", name], { if_version: String(original?.version ?? 0) });
@@ -71,8 +73,16 @@ function Editor({ original }: { original?: Destination }) {
       Promise.reject(explain(error, Boolean(original))),
     );
     navigate(link(["endpoints", name]));
-    if (saved.generated_secret)
-      openDialog(<SecretDialog title="The endpoint was added" secret={saved.generated_secret} />);
+    if (!saved.generated_secret && !saved.warnings.length) return;
+    openDialog(
+      <SecretDialog title={`The endpoint was ${original ? "saved" : "added"}`} secret={saved.generated_secret}>
+        {saved.warnings.map((warning) => (
+          <Notice key={warning} tone="warn">
+            {reworded(warning)}
+          </Notice>
+        ))}
+      </SecretDialog>,
+    );
   }
 
   const parent = original ? { href: link(["endpoints", name]), text: "Endpoint" } : toEndpoints;

@@ -34,7 +34,7 @@ async function load(): Promise<Row[]> {
 }
 
 export const eventTypesText = ({ subscribe }: Destination) => subscribe?.event_types.join(", ") || "All events";
-export const failedCount = (summary?: DestinationSummary) =>
+const failedCount = (summary?: DestinationSummary) =>
   Number(summary?.totals?.dead_letters ?? 0) + Number(summary?.totals?.expired ?? 0);
 
 const columns: Column<Row>[] = [

@@ -88,13 +88,18 @@ function Attempts({ destination, generation }: { destination: string; generation
       {attempts.slice(-shown).map((attempt) => (
         <AttemptStep key={attempt.number} attempt={attempt} target={targets.of(attempt)} />
       ))}
-      {next_attempt_at && (
-        <Step tone="info" title="Next attempt" at={next_attempt_at}>
-          <small>It comes later while the endpoint is paused or failing. The endpoint's page says why.</small>
-        </Step>
-      )}
+      {next_attempt_at && <NextAttempt at={next_attempt_at} />}
       {endings[state] && <Step tone={toneOf(state)} title={endings[state]} at={generation.ended_at} />}
     </>
+  );
+}
+
+function NextAttempt({ at }: { at: string }) {
+  const due = Date.parse(at) <= Date.now();
+  return (
+    <Step tone="info" title={due ? "Waiting for its turn" : "Next attempt"} at={due ? undefined : at}>
+      <small>It waits longer while the endpoint is paused or failing. The endpoint's page says why.</small>
+    </Step>
   );
 }
 

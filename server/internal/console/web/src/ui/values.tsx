@@ -1,4 +1,4 @@
-import { useMemo, useState } from "preact/hooks";
+import { useMemo, useRef, useState } from "preact/hooks";
 import { bytes, type Count, count, exactTime, relativeTime, shortId } from "../lib/format";
 import { asHex, asText, fromBase64, indentJson } from "../lib/payload";
 import { laneLink, link } from "../lib/router";
@@ -28,18 +28,24 @@ export function MessageLink({ id, note }: { id: string; note?: string }) {
 }
 
 export function Copyable({ text }: { text: string }) {
-  const [result, setResult] = useState<"check" | "failed">();
-  function copy() {
-    navigator.clipboard.writeText(text).then(
-      () => setResult("check"),
-      () => setResult("failed"),
-    );
+  const [result, setResult] = useState<"copied" | "selected">();
+  const shown = useRef<HTMLElement>(null);
+  async function copy() {
+    try {
+      await navigator.clipboard.writeText(text);
+    } catch {
+      // A frame of another origin and a page without TLS have no clipboard, but may copy what is selected.
+      if (shown.current) getSelection()?.selectAllChildren(shown.current);
+      if (!document.execCommand("copy")) return setResult("selected");
+    }
+    setResult("copied");
     setTimeout(() => setResult(undefined), 1500);
   }
   return (
     <span class="copyable">
-      <code>{text}</code>
-      {isSecureContext && <IconButton icon={result ?? "copy"} label="Copy" onClick={copy} />}
+      <code ref={shown}>{text}</code>
+      <IconButton icon={result === "copied" ? "check" : "copy"} label="Copy" onClick={copy} />
+      {result === "selected" && <small role="status">It is selected. Press Ctrl+C or ⌘C to copy it.</small>}
     </span>
   );
 }
