@@ -113,7 +113,7 @@ func oldReceiver(t *testnode.T, release <-chan struct{}, seen *atomic.Int64) str
 func backlogFollows(s *streamer, r *receiver) {
 	release, seen := make(chan struct{}), &atomic.Int64{}
 	s.putDestination("follows", `{"profile": "customer", "retry": {"preset": "standard", "schedule": ["1h"], "jitter": "none"},
-		"http": {"timeout": "5m", "url": "`+oldReceiver(s.t, release, seen)+`"}}`)
+		"http": {"timeout": "5m", "status_rules": {"422": "dead_letter"}, "url": "`+oldReceiver(s.t, release, seen)+`"}}`)
 	dead, waits := s.enqueue("follows", "dead"), s.enqueue("follows", "waits", "Sealane-Ordering-Key", "a")
 	flies := s.enqueue("follows", "flies", "Sealane-Ordering-Key", "b")
 	s.enqueue("follows", "behind waits", "Sealane-Ordering-Key", "a")

@@ -49,7 +49,8 @@ func newNeighbour(t *testnode.T, s *tenancy) *neighbour {
 	n.put("subscriptions/zebra-group", `{"stream": "zebra-stream", "lease": "3600s"}`)
 	n.put("subscriptions/zebra-projection", `{"stream": "zebra-stream", "type": "event_store", "lease": "3600s"}`)
 	n.put("destinations/zebra-dropping", `{"description": "okapi", "http": {"url": "`+n.receiver.URL+`/drop"}}`)
-	n.put("destinations/zebra-endpoint", `{"description": "okapi", "http": {"url": "`+n.receiver.URL+`/refuse"}, "subscribe": {"stream": "zebra-stream"}}`)
+	n.put("destinations/zebra-endpoint", `{"description": "okapi", "http": {"url": "`+n.receiver.URL+`/refuse",
+		"status_rules": {"422": "dead_letter"}}, "subscribe": {"stream": "zebra-stream"}}`)
 
 	n.publish("zebra-stream", content)
 	dead := n.newestMessage("zebra-endpoint", "DEAD_LETTERED")

@@ -423,7 +423,8 @@ func TestPortalWithoutAuthentication(t *testing.T) {
 		s.equal("who may embed it", ancestors, "https://app.example.com")
 
 		// A test event goes nowhere that a delivery may not.
-		rest(s, &sealanev1.ApplyDestinationResponse{}, "PUT destinations/hook", `{"http": {"url": "`+r.URL+`"}}`, token...)
+		s.refused("PUT destinations/hook", `{"http": {"url": "`+r.URL+`"}}`, "INVALID_REQUEST", "private address", token...)
+		s.put("destinations/hook", endpointBody(r.URL, `"stream": "events"`))
 		rest(s, &sealanev1.SubmitResponse{}, "POST messages", `{"destination": "hook"}`, token...)
 		var blocked *sealanev1.BlockedReason
 		s.until("the lane is blocked", func() bool {

@@ -131,6 +131,6 @@ func portalMistakes(c *portalCase) {
 	platform.refused("POST namespaces", signUp+"}", "NAMESPACE_EXISTS", "allow_existing")
 	u.equal("unchanged", rest(platform, &sealanev1.CreateNamespaceResponse{}, "POST namespaces", signUp+`, "allow_existing": true}`).Unchanged, true)
 	rest(c.admin, &sealanev1.Stream{}, "GET streams/more", "")
-	c.admin.refused("POST portalLinks", `{"streams": "events"}`, "INVALID_REQUEST", `like ["a", "b"]`)
-	u.refused("POST operations", operationBody(`"recover": {"destination": "hook", "since": "2h"}`), "INVALID_REQUEST", "like 2030-01-02T")
+	c.admin.refused("POST portalLinks", `{"streams": "events"}`, "INVALID_JSON", "a list in brackets")
+	u.refused("POST operations", operationBody(`"recover": {"destination": "hook", "since": "2h"}`), "INVALID_JSON", "like 2030-01-02T")
 }

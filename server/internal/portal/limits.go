@@ -52,15 +52,16 @@ func (l *limits) lock(namespace string) (unlock func()) {
 	return mu.Unlock
 }
 
-func (c *call) take(a allowance) error {
-	l, key := &c.limits, allowanceOf{a, c.link.Namespace}
+func (c *call) take(a allowance) error { return c.limits.take(allowanceOf{a, c.link.Namespace}, time.Now()) }
+
+func (l *limits) take(key allowanceOf, now time.Time) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if time.Since(l.minute) >= time.Minute {
-		l.minute, l.taken = time.Now(), map[allowanceOf]int{}
+	if now.Sub(l.minute) >= time.Minute {
+		l.minute, l.taken = now, map[allowanceOf]int{}
 	}
-	if l.taken[key] >= a.most {
-		return fmt.Errorf("%w: %d %s a minute", apierr.ErrPortalLimit, a.most, a.what)
+	if l.taken[key] >= key.most {
+		return fmt.Errorf("%w: %d %s a minute", apierr.ErrPortalLimit, key.most, key.what)
 	}
 	l.taken[key]++
 	return nil

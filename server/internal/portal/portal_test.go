@@ -139,13 +139,14 @@ func TestSameOrigin(t *testing.T) {
 func TestTestsAreLimited(t *testing.T) {
 	var l limits
 	now := time.Unix(1000, 0)
-	for range maxTests {
-		must(0, l.takeTest("acme", now))
+	acme := allowanceOf{tests, "acme"}
+	for range tests.most {
+		must(0, l.take(acme, now))
 	}
-	if err := l.takeTest("acme", now.Add(59*time.Second)); !errors.Is(err, apierr.ErrPortalLimit) {
+	if err := l.take(acme, now.Add(59*time.Second)); !errors.Is(err, apierr.ErrPortalLimit) {
 		t.Errorf("one more: %v", err)
 	}
-	if err := errors.Join(l.takeTest("other", now), l.takeTest("acme", now.Add(time.Minute))); err != nil {
+	if err := errors.Join(l.take(allowanceOf{tests, "other"}, now), l.take(acme, now.Add(time.Minute))); err != nil {
 		t.Errorf("another namespace, or the next minute: %v", err)
 	}
 }
