@@ -462,6 +462,8 @@ export interface CreateInvitationResponse {
 
 /** The namespace to create. */
 export interface CreateNamespaceRequest {
+  /** Returns an active namespace of this name as it is, whoever created it, and adds the streams that it lacks. Set it only if the name cannot be another customer's. */
+  allow_existing?: boolean;
   /** What it is for, up to 1,024 bytes. */
   description?: string;
   /** The Stream.event_types of each stream in streams. */
@@ -2182,7 +2184,7 @@ export interface ListMessagesQuery {
   destination?: string;
   /** Only those of this event; see Message.event_id. They are found for as long as they are kept. Empty: all. */
   event_id?: string;
-  /** Only of this event type, or of those that begin with the text before a final `*`. Empty: all. */
+  /** Only of this event type, or of those that begin with the text before a final `*`. Commas separate several. Empty: all. */
   event_type?: string;
   /** Only those that were submitted with this key, or that a push subscription made of an entry that was published with it, for as long as they are kept. Several can match: of other destinations or ordering keys, or after the key had expired. Empty: all. */
   idempotency_key?: string;
@@ -2192,6 +2194,8 @@ export interface ListMessagesQuery {
   page_size?: number;
   /** next_page_token of the previous page, unchanged and with the same filters. Empty: the first page. */
   page_token?: string;
+  /** Only those that are not finished: SCHEDULED, RETRY_WAIT, IN_FLIGHT or UNCERTAIN. */
+  pending?: boolean;
   /** `shard:index`, at most one per shard: for each of these shards the response must include this position. */
   positions?: string[];
   /** Only those whose current generation is in this state. Unset: all. - STATE_UNSPECIFIED: Not stated; never stored. - SCHEDULED: Waits for its first attempt. - IN_FLIGHT: An attempt is admitted and has no outcome yet. - RETRY_WAIT: Every attempt ended NOT_PUBLISHED with evidence; another one is due later. - UNCERTAIN: At least one attempt is UNKNOWN. Only evidence or an operator ends this state, never the passing of time. - DELIVERED: Terminal: an attempt was published, and evidence says so. - DEAD_LETTERED: Terminal: failed for good; there is a dead letter. - CANCELLED: Terminal: cancelled while no attempt was in flight or unknown. - EXPIRED: Terminal: expire_at or the lifetime passed. - SUPERSEDED: Terminal: a reschedule made the next generation. */

@@ -462,6 +462,8 @@ class CreateInvitationResponse(TypedDict):
 
 class CreateNamespaceRequest(TypedDict):
     """The namespace to create."""
+    allow_existing: NotRequired[bool]
+    """Returns an active namespace of this name as it is, whoever created it, and adds the streams that it lacks. Set it only if the name cannot be another customer's."""
     description: NotRequired[str]
     """What it is for, up to 1,024 bytes."""
     event_types: NotRequired['list[EventType]']
@@ -2180,7 +2182,7 @@ class ListMessagesQuery(TypedDict):
     event_id: NotRequired[str]
     """Only those of this event; see Message.event_id. They are found for as long as they are kept. Empty: all."""
     event_type: NotRequired[str]
-    """Only of this event type, or of those that begin with the text before a final `*`. Empty: all."""
+    """Only of this event type, or of those that begin with the text before a final `*`. Commas separate several. Empty: all."""
     idempotency_key: NotRequired[str]
     """Only those that were submitted with this key, or that a push subscription made of an entry that was published with it, for as long as they are kept. Several can match: of other destinations or ordering keys, or after the key had expired. Empty: all."""
     newest_first: NotRequired[bool]
@@ -2189,6 +2191,8 @@ class ListMessagesQuery(TypedDict):
     """Most rows of a page, 1 to 1,000. 0 means 100."""
     page_token: NotRequired[str]
     """next_page_token of the previous page, unchanged and with the same filters. Empty: the first page."""
+    pending: NotRequired[bool]
+    """Only those that are not finished: SCHEDULED, RETRY_WAIT, IN_FLIGHT or UNCERTAIN."""
     positions: NotRequired[list[str]]
     """`shard:index`, at most one per shard: for each of these shards the response must include this position."""
     state: NotRequired['Literal["STATE_UNSPECIFIED", "SCHEDULED", "IN_FLIGHT", "RETRY_WAIT", "UNCERTAIN", "DELIVERED", "DEAD_LETTERED", "CANCELLED", "EXPIRED", "SUPERSEDED"]']
