@@ -52,7 +52,9 @@ func (l *limits) lock(namespace string) (unlock func()) {
 	return mu.Unlock
 }
 
-func (c *call) take(a allowance) error { return c.limits.take(allowanceOf{a, c.link.Namespace}, time.Now()) }
+func (c *call) take(a allowance) error {
+	return c.limits.take(allowanceOf{a, c.link.Namespace}, time.Now())
+}
 
 func (l *limits) take(key allowanceOf, now time.Time) error {
 	l.mu.Lock()
