@@ -54,6 +54,10 @@ func (ins *Installer) sharedKeys(ring *secret.Ring, rotation *catalog.KeyRotatio
 
 // record proposes a definition with its secrets under shared keys, and again if a rotation overtook it.
 func (ins *Installer) record(ctx context.Context, c *catalog.ApplyDestination) (catalog.Result, error) {
+	// A client cannot repeat an apply that is in doubt, and one that is sent to a silent leader would be.
+	if err := ins.groups.Control.AwaitLeader(ctx); err != nil {
+		return catalog.Result{}, err
+	}
 	rotation, err := catalog.GetKeyRotation(ins.groups.Control.State)
 	for err == nil {
 		c.AdoptedKey = rotation.Key

@@ -171,6 +171,17 @@ func (c *Control) Refresh(ctx context.Context) error {
 	return c.await(ctx, index)
 }
 
+// AwaitLeader returns once a leader has answered, which may take an election.
+func (c *Control) AwaitLeader(ctx context.Context) error {
+	if c.Ref.Leads() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, RefreshWait)
+	defer cancel()
+	_, err := c.Ref.ReadIndex(ctx)
+	return err
+}
+
 // catchUpWait bounds CatchUp.
 const catchUpWait = time.Second
 
