@@ -57,6 +57,9 @@ func proxyStatuses(s *scenario) {
 		s.t.Error("the second try did not wait for Retry-After")
 	}
 
+	s.script("publish", fault{status: 429, header: http.Header{"Retry-After": {"3000"}}})
+	equal(s.t, "with another address", kinds(d.run(command{Do: "publish", Items: []item{{Stream: s.name}}})), "accepted")
+
 	s.script("apply", fault{status: 404})
 	d.run(command{Do: "apply", Name: s.name})
 	s.script("apply", fault{status: 502})

@@ -62,9 +62,10 @@ function retryAfterOf({ headers }: Response): number {
   return Math.min(Math.max(delay || 0, 0), longestRetryAfter);
 }
 
-function ofProxy(response: Response, text: string): SealaneError {
+function ofProxy(url: string, response: Response, text: string): SealaneError {
   const { status: httpStatus } = response;
-  const problem = `HTTP ${httpStatus} from a proxy, not from a node's REST port: ${JSON.stringify(text.slice(0, 200))}`;
+  const body = JSON.stringify(text.slice(0, 200));
+  const problem = `${new URL(url).host}: HTTP ${httpStatus} from a proxy, not from a node's REST port: ${body}`;
   if (refused.has(httpStatus) || (httpStatus >= 300 && httpStatus < 400)) {
     const code = { 401: Code.unauthenticated, 403: Code.permissionDenied }[httpStatus] ?? Code.invalidArgument;
     return new SealaneError(problem, { code, httpStatus, noEffect: true });
@@ -94,7 +95,7 @@ export function refusal(url: string, response: Response, text: string): SealaneE
     return new SealaneError(problem, { code: Code.invalidArgument, noEffect: true });
   }
   const error = response.status >= 400 ? ofNode(text) : undefined;
-  if (!error) return ofProxy(response, text);
+  if (!error) return ofProxy(url, response, text);
   error.httpStatus = response.status;
   if (error.reason === "NO_SUCH_PATH" || error.reason === "CROSS_ORIGIN") error.noEffect = true;
   if (error.reason === "NO_SUCH_PATH" && url.includes("/v1/v1/")) {

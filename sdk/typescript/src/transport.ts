@@ -206,7 +206,9 @@ export class Pace {
     const busy = error.reason === "QUEUE_FULL" || error.retryAfter > 0;
     const longest = Math.min(firstPause * 2 ** this.tries, longestPause);
     const atOnce = ++this.tries === 1 && this.nodes.urls.length > 1 && !busy;
-    const pause = atOnce ? 0 : Math.max((longest * (1 + Math.random())) / 2, error.retryAfter);
+    // A proxy's delay concerns only its own address.
+    const elsewhere = error.retryAfter > 0 && !error.reason && this.tries < this.nodes.urls.length;
+    const pause = atOnce || elsewhere ? 0 : Math.max((longest * (1 + Math.random())) / 2, error.retryAfter);
     return performance.now() + pause < this.lastTry && (await sleep(pause, this.signal));
   }
 }

@@ -1,6 +1,8 @@
 """What is particular to workers in Python: threads, signals and event loops."""
 
 import asyncio
+import subprocess
+import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -47,6 +49,17 @@ def test_timeout_interrupts_the_main_thread(client: sealane.Client, name: str) -
     with pytest.raises(sealane.HandlerError) as caught:
         client.follow(follower(client, name), lambda _: threading.Event().wait(), **options)
     assert isinstance(caught.value.__cause__, sealane.HandlerTimeout)
+
+
+def test_timeout_under_gevent(server: DevServer, name: str) -> None:
+    server.client.publish(stream=name)
+    program = f"""
+from gevent import monkey; monkey.patch_all()
+import sealane, time
+sealane.Client({server.url!r}).consume({name!r}, lambda _: time.sleep(999), limit=2, handler_timeout=0.05)
+"""
+    subprocess.run([sys.executable, "-c", program], check=True, timeout=100)
+    assert server.client.get_subscription(name)["totals"]["nacked"] == "2"
 
 
 def test_limit_has_no_deadline(client: sealane.Client, name: str) -> None:

@@ -2,6 +2,7 @@
 
 import os
 import signal
+import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -53,6 +54,10 @@ def interruptible(check: Callable[[], None]) -> Iterator[Callable[[], None] | No
     Only the main thread may use it. It takes SIGURG, which is ignored by default, unless the program handles that;
     then it yields None.
     """
+    monkey = sys.modules.get("gevent.monkey")
+    if monkey is not None and monkey.is_module_patched("threading"):
+        yield _interrupter_of_greenlet(check)
+        return
     if not hasattr(signal, "SIGURG") or signal.getsignal(signal.SIGURG) != signal.SIG_DFL:
         yield None
         return
@@ -61,6 +66,20 @@ def interruptible(check: Callable[[], None]) -> Iterator[Callable[[], None] | No
         yield lambda: os.kill(os.getpid(), signal.SIGURG)
     finally:
         signal.signal(signal.SIGURG, signal.SIG_DFL)
+
+
+def _interrupter_of_greenlet(check: Callable[[], None]) -> Callable[[], None]:
+    """Under gevent all threads are greenlets of the main one, so a signal would interrupt its own sender."""
+    gevent = sys.modules["gevent"]
+    caller = gevent.getcurrent()
+
+    def in_hub() -> None:
+        try:
+            check()
+        except BaseException as error:
+            caller.throw(error)
+
+    return lambda: gevent.get_hub().loop.run_callback(in_hub)
 
 
 def _before_fork() -> None:

@@ -98,6 +98,8 @@ class Pace:
 
     def pause(self, error: SealaneError) -> float:
         self.tries += 1
+        if error.proxy_status and error.retry_after and self.tries < len(self.transport.nodes.urls):
+            return 0  # a proxy's delay concerns only its own address
         busy = error.reason == "QUEUE_FULL" or error.retry_after > 0
         if self.tries == 1 and len(self.transport.nodes.urls) > 1 and not busy:
             return 0
