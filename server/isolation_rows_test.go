@@ -114,6 +114,7 @@ var isolationOperations = map[string][]string{
 	"delete_namespace":    {`{"namespace": "$namespace"}`},
 
 	"add_node": {`{}`}, "remove_node": {`{}`}, "move_replica": {`{}`}, "transfer_leadership": {`{}`}, "snapshot": {`{}`},
+	"rotate_keys":    {`{}`},
 	"verify_digests": {`{}`}, "drain_node": {`{}`}, "activate_node": {`{}`}, "resume_cluster": {`{}`}, "upgrade_cluster": {`{}`},
 	"repair_replicas": {`{}`},
 	"reset_clock":     {`{}`},

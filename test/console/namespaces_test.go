@@ -78,7 +78,7 @@ func TestActionsOnADestination(t *testing.T) {
 		t.Errorf("the retry has %v, and the expired message is %s", got.header, state)
 	}
 	u.click("Recover")
-	u.sees("1 message would be sent", "1 expired")
+	u.sees("1 message would be sent", "1 that had expired")
 	u.checkLayout("recover")
 	u.confirm("Recover", "outage")
 	n.await("DELIVERED", expiring.MessageID)

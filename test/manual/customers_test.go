@@ -106,7 +106,7 @@ func checkNotification(t *testing.T, receiver *receiver) {
 	type notification struct{ Type, Namespace, Destination string }
 	var got notification
 	check(t, json.Unmarshal([]byte(receiver.await(t, "on-call", 1)[0].body), &got))
-	if want := (notification{"messages.failed", "cus_7", "billing"}); got != want {
+	if want := (notification{"destination.failing", "cus_7", "billing"}); got != want {
 		t.Errorf("the platform was told %+v, want %+v", got, want)
 	}
 }
