@@ -95,7 +95,7 @@ var serverRules = []room{
 		"./peers", "./request", "./streams", "./upgrade", "replication", "server/access"),
 	component("admin/clusterapi", "./auth", "./group", "./propose", "./read", "./survey", "./usage", "replication", "server/access",
 		"server/secret", "shard/logcodec", "./admission", "./request", "./upgrade"),
-	component("portal", "./auth", "./convert", "./group", "./request", "./upgrade", "internal/input", "server/access", "server/secret"),
+	component("portal", "./adapter/kinds", "./auth", "./convert", "./group", "./request", "./upgrade", "internal/input", "server/access", "server/secret"),
 	component("sdkgen", "./frontend", "internal/idempotent"),
 	component("frontend", "./audit", "./portal", "replication", "internal/input", "./console", "./convert", "./auth", "./metrics", "./request", "server/access"),
 	component("scrape", "./auth", "./group", "./metrics", "./peers", "./survey", "replication", "shard/host", "storage"),

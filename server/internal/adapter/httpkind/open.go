@@ -1,10 +1,14 @@
 package httpkind
 
 import (
+	"net/url"
+	"strings"
+
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/internal/adapter"
+	"github.com/sealane/sealane/server/internal/config"
 
 	webhook "github.com/sealane/sealane/delivery/http"
 )
@@ -83,4 +87,11 @@ func statuses(list []uint32) []int {
 		out[i] = int(s)
 	}
 	return out
+}
+
+// RefusesURL reports whether a node would refuse to connect to a webhook's URL, as far as that shows without DNS.
+func RefusesURL(cfg *config.Config, text string) bool {
+	u, err := url.Parse(strings.TrimSpace(text))
+	options := webhook.Options{AllowPrivate: cfg.AllowPrivateDestinations, AllowLoopback: cfg.AllowLoopbackDestinations}
+	return err == nil && options.Refuses(u.Hostname())
 }

@@ -4,11 +4,9 @@ package kinds
 import (
 	"bytes"
 	"fmt"
-	"net/url"
 	"slices"
 	"strings"
 
-	webhook "github.com/sealane/sealane/delivery/http"
 	"github.com/sealane/sealane/server/internal/config"
 
 	"github.com/sealane/sealane/catalog"
@@ -135,9 +133,5 @@ func Describe(laneKey string) string {
 	return k.Describe(key)
 }
 
-// RefusesURL reports whether a node would refuse to connect to a webhook's URL, as far as that shows without DNS.
-func RefusesURL(cfg *config.Config, text string) bool {
-	u, err := url.Parse(strings.TrimSpace(text))
-	options := webhook.Options{AllowPrivate: cfg.AllowPrivateDestinations, AllowLoopback: cfg.AllowLoopbackDestinations}
-	return err == nil && options.Refuses(u.Hostname())
-}
+// RefusesURL is httpkind.RefusesURL.
+func RefusesURL(cfg *config.Config, text string) bool { return httpkind.RefusesURL(cfg, text) }
