@@ -35,7 +35,8 @@ func (s *Store) MemberKey() (ed25519.PrivateKey, error) {
 		key = ed25519.NewKeyFromSeed(seed)
 	}
 	for _, name := range unsound {
-		if err := replaceFile(privateFiles{fs}, s.opts.Dir, name, key); err != nil {
+		// A vfs.File may change what it is given to write, and under the race detector it does.
+		if err := replaceFile(privateFiles{fs}, s.opts.Dir, name, bytes.Clone(key)); err != nil {
 			return nil, s.annotate(err)
 		}
 	}
