@@ -66,9 +66,12 @@ func droppedWarnings(current, next *sealanev1.Destination) (list []string) {
 // droppedSettings names the plain settings of a webhook's requests, such as headers, that current has and that change
 // because next leaves them out. spec is next with its defaults.
 func droppedSettings(current, next *sealanev1.Destination, spec *catalog.Destination) (list []string) {
-	stored, err := convert.DestinationOf(&catalog.Version{Spec: *spec})
-	if err != nil || current.GetHttp() == nil || next.GetHttp() == nil {
+	if current.GetHttp() == nil || next.GetHttp() == nil {
 		return nil
+	}
+	stored, err := convert.DestinationOf(&catalog.Version{Spec: *spec})
+	if err != nil {
+		return nil // that costs only the warnings
 	}
 	for _, p := range pathsOf(input.SetPaths(current.ProtoReflect())) {
 		field := p.String()
