@@ -68,7 +68,7 @@ var serverRules = []room{
 		"replication", "server/membership", "storage"),
 	component("cluster", "replication/peer", "./controller", "./destinations", "./group", "./peers", "replication", "shard/host",
 		"shard/logcodec", "storage"),
-	component("admission", "internal/trust", "./auth", "./group", "./peers", "replication/peer", "server/certificate", "server/files", "storage"),
+	component("admission", "./audit", "internal/trust", "./auth", "./group", "./peers", "replication/peer", "server/certificate", "server/files", "storage"),
 	component("peerapi", "./admission", "server/certificate", "./outbound", "./propose", "./upgrade", "./cluster", "./disk", "./group", "./peers", "./quota", "./read", "./request", "replication",
 		"replication/peer", "shard/host", "shard/logcodec"),
 	component("ingest", "./quota", "./usage", "./definitions", "./propose", "./spanattr", "server/tracing",

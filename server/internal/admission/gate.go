@@ -13,6 +13,7 @@ import (
 	"github.com/sealane/sealane/replication/peer"
 	"github.com/sealane/sealane/server/certificate"
 	"github.com/sealane/sealane/server/internal/apierr"
+	"github.com/sealane/sealane/server/internal/audit"
 	"github.com/sealane/sealane/server/internal/config"
 	"github.com/sealane/sealane/server/internal/finding"
 	"github.com/sealane/sealane/server/internal/group"
@@ -21,9 +22,6 @@ import (
 
 	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 )
-
-// Audit records an event that no client's call has caused. With an error it is a refusal.
-type Audit func(call, object, source string, err error)
 
 // Gate judges the other end of every call on the peer port by this node's own copy of the control group's state.
 //
@@ -39,7 +37,7 @@ type Gate struct {
 	groups       *group.Set
 	certificates *certificate.Files // nil without TLS
 	key          ed25519.PrivateKey
-	audit        Audit
+	audit        *audit.Log
 
 	announced map[string]bool // the replicas that Announce has seen
 }
@@ -58,11 +56,11 @@ func MemberKey(cfg *config.Config, store *storage.Store) (ed25519.PrivateKey, er
 
 // New returns the gate of a node.
 func New(
-	proc *process.Process, store *storage.Store, groups *group.Set, certificates *certificate.Files, key ed25519.PrivateKey, audit Audit,
+	proc *process.Process, store *storage.Store, groups *group.Set, certificates *certificate.Files, key ed25519.PrivateKey, log *audit.Log,
 ) *Gate {
 	g := &Gate{
 		cfg: proc.Config, proc: proc, store: store, state: store.State(catalog.ControlGroup), groups: groups,
-		certificates: certificates, key: key, audit: audit, announced: map[string]bool{},
+		certificates: certificates, key: key, audit: log, announced: map[string]bool{},
 	}
 	nodes, _ := catalog.Nodes(g.state) // the start of the control group reports an error
 	for _, n := range nodes {
@@ -97,7 +95,7 @@ func (g *Gate) Authorize(c peer.Call) error {
 	}
 	err := g.mayServe(c, other.Proof)
 	if err != nil {
-		g.audit(c.Method, c.Node, c.Source, err)
+		g.audit.Event(c.Method, c.Node, c.Source, err)
 	}
 	return err
 }

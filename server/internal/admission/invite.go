@@ -62,7 +62,7 @@ func (g *Gate) memberAddresses() ([]string, error) {
 // redeem gives the cluster's credentials to the holder of a token, and lets the node with a member key register.
 func (g *Gate) redeem(token, member, source string) (trust.Enrollment, error) {
 	node, e, err := g.useToken(&catalog.Redeem{Token: token, Member: member})
-	g.audit("member.enrolled", node, source, err)
+	g.audit.Event("member.enrolled", node, source, err)
 	if errors.Is(err, catalog.ErrInvitation) {
 		return e, fmt.Errorf("%s; `sealane cluster invite` makes a new one", apierr.Plain(err))
 	}

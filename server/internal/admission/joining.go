@@ -57,7 +57,7 @@ func (g *Gate) Announce(notify Notify) {
 		if g.announced[n.Replica] || n.RegisteredAt <= nodes[self].RegisteredAt {
 			continue
 		}
-		g.audit("member.joined", n.ID, n.PeerAddress, nil)
+		g.audit.Event("member.joined", n.ID, n.PeerAddress, nil)
 		if g.proc.Wall().Sub(n.RegisteredAt) < notifyWithin {
 			g.proc.Background.Go(func() { g.notify(notify, &n) })
 		}

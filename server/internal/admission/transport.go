@@ -66,7 +66,10 @@ func (t transport) ClientHandshake(ctx context.Context, authority string, raw ne
 func (t transport) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	conn := tls.Server(raw, &tls.Config{GetConfigForClient: t.serverConfig})
 	if err := conn.Handshake(); err != nil {
-		t.auditCertificate(raw, err)
+		t.audit.Handshake(raw, err)
+		if errors.Is(err, certificate.ErrNotANode) {
+			t.audit.Event("TLS", "certificate", raw.RemoteAddr().String(), err)
+		}
 		return nil, nil, err
 	}
 	other := proven{Closer: raw}
@@ -88,15 +91,6 @@ func (t transport) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo
 		return t.redeem(other.Key, member, raw.RemoteAddr().String())
 	})
 	return nil, nil, errors.Join(err, io.EOF)
-}
-
-// auditCertificate records a certificate that the handshake has refused, since no call follows it.
-func (t transport) auditCertificate(raw net.Conn, err error) {
-	if bad, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		t.audit("TLS", "certificate/"+bad.UnverifiedCertificates[0].Subject.CommonName, raw.RemoteAddr().String(), bad.Err)
-	} else if errors.Is(err, certificate.ErrNotANode) {
-		t.audit("TLS", "certificate", raw.RemoteAddr().String(), err)
-	}
 }
 
 func (t transport) serverConfig(hello *tls.ClientHelloInfo) (*tls.Config, error) {

@@ -2,6 +2,9 @@ package audit
 
 import (
 	"cmp"
+	"crypto/tls"
+	"errors"
+	"net"
 	"strings"
 
 	"google.golang.org/grpc/codes"
@@ -149,6 +152,14 @@ func (l *Log) Call(by Caller, method string, request, response proto.Message, er
 		r.Result = cmp.Or(apierr.ReasonOf(st), strings.ToUpper(st.Code().String()))
 	}
 	l.add(r, refused)
+}
+
+// Handshake records a certificate that a TLS handshake could not verify, since no call follows it. It ignores any other
+// result.
+func (l *Log) Handshake(conn net.Conn, err error) {
+	if bad, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		l.Event("TLS", "certificate/"+bad.UnverifiedCertificates[0].Subject.CommonName, conn.RemoteAddr().String(), bad.Err)
+	}
 }
 
 // Event records what no call of the API causes. An error makes it a refusal, which is rate-limited like a refused call.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"errors"
 	"net"
 	"net/http"
 	"strings"
@@ -133,19 +132,11 @@ func (g *gateway) refuseCaller(w http.ResponseWriter, r *http.Request, caller *a
 	g.unread(w, r, err)
 }
 
-// auditHandshake records a client certificate that the TLS handshake has refused, since no call follows it.
-func (g *guard) auditHandshake(conn net.Conn, err error) {
-	if bad, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		name := bad.UnverifiedCertificates[0].Subject.CommonName
-		g.security.Audit.Event("TLS", "certificate/"+name, conn.RemoteAddr().String(), bad.Err)
-	}
-}
-
 // connState follows the connections of an HTTP port. net/http reports a failed handshake only as a text in its log.
 func (g *guard) connState(conn net.Conn, state http.ConnState) {
 	g.clients.ConnState(conn, state)
 	if secure, ok := conn.(*tls.Conn); ok && state == http.StateClosed {
-		g.auditHandshake(conn, secure.Handshake()) // it returns the result of the handshake that was made
+		g.security.Audit.Handshake(conn, secure.Handshake()) // it returns the result of the handshake that was made
 	}
 }
 
@@ -157,6 +148,6 @@ type auditedHandshakes struct {
 
 func (a auditedHandshakes) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	conn, info, err := a.TransportCredentials.ServerHandshake(raw)
-	a.guard.auditHandshake(raw, err)
+	a.guard.security.Audit.Handshake(raw, err)
 	return conn, info, err
 }
