@@ -34,6 +34,9 @@ type Destination struct {
 	// Profile is what the API layer filled in the fields of SetByProfile from.
 	Profile      string   `json:"profile,omitempty"`
 	SetByProfile []string `json:"set_by_profile,omitempty"`
+	// Defaults are the platform's endpoint_defaults as the API layer encodes them. An endpoint keeps its own copy, so
+	// that an edit does not bring it newer ones.
+	Defaults []byte `json:"defaults,omitempty"`
 	// FollowNewest moves waiting messages and replays to this version while it is the newest.
 	FollowNewest bool `json:"follow_newest,omitempty"`
 }

@@ -101,6 +101,8 @@ type Result struct {
 	Subscriptions []Version `json:",omitempty"`
 	// Reencrypted are the versions that a Reencrypt changed, once for each secret.
 	Reencrypted []Version `json:",omitempty"`
+	// Platform is the version that a SetPlatform made, without its Spec.
+	Platform *Platform `json:",omitempty"`
 }
 
 type meta struct {
@@ -122,6 +124,12 @@ type meta struct {
 	Reset ClockReset `json:"reset,omitzero"`
 	// Erased says which erasures of entries have ended.
 	Erased Erased `json:"erased,omitzero"`
+	// Platform is the newest version of the platform's definition, or 0 while there is none. LastPlatform outlives a
+	// deletion, so that no number is used twice.
+	Platform     uint64 `json:"platform,omitempty"`
+	LastPlatform uint64 `json:"last_platform,omitempty"`
+	// LastChange numbers the entries of keyChange.
+	LastChange uint64 `json:"last_change,omitempty"`
 	// index is that of the entry being applied; not stored.
 	index uint64
 	// version selects the rules of the command being applied. It is stored as Cluster.ApplyVersion.
@@ -156,6 +164,8 @@ const (
 	keyDeleted          byte = 0x16 // namespace, name -> nothing, or one byte once its erasure has begun
 	keyOldVersions      byte = 0x17 // namespace, name -> nothing: it may have versions before the newest policy.KeptVersions
 	keyInvitations      byte = 0x52 // -> Invitations
+	keyPlatform         byte = 0x53 // version -> Platform
+	keyChange           byte = 0x54 // number -> Change
 )
 
 // Apply runs an entry's commands in order. An error means that the control group must stop at this index.
@@ -239,6 +249,14 @@ func apply(st State, m *meta, c Command) (Result, error) {
 	case *Reencrypt:
 		if m.version.Has(rules.KeyRotation) {
 			return reencrypt(st, m, c)
+		}
+	case *SetPlatform:
+		if m.version.Has(rules.PlatformDefinition) {
+			return setPlatform(st, m, c)
+		}
+	case *ForgetChanges:
+		if m.version.Has(rules.PlatformDefinition) {
+			return forgetChanges(st, c)
 		}
 	}
 	return applyCleanup(st, m, c)
@@ -327,7 +345,7 @@ func equal(a, b Destination) (bool, error) {
 }
 
 func save(st State, m *meta, last *Version, v Version) error {
-	if err := cmp.Or(keepExporter(st, last, &v), keepLinks(st, last, &v)); err != nil {
+	if err := cmp.Or(keepExporter(st, last, &v), keepLinks(st, last, &v), noteChange(st, m, last, &v)); err != nil {
 		return err
 	}
 	if err := indexForCleanup(st, m, &v, v.Deleted); err != nil {
@@ -341,7 +359,8 @@ func save(st State, m *meta, last *Version, v Version) error {
 
 // storedValue lists the types that are stored as JSON. Replicas are compared by digest, so TestStoredJSON pins their bytes.
 type storedValue interface {
-	meta | *meta | Cluster | Version | Namespace | APIKey | Node | Placement | *Operation | Named | Invitations | KeyRotation
+	meta | *meta | Cluster | Version | Namespace | APIKey | Node | Placement | *Operation | Named | Invitations | KeyRotation |
+		Platform | Change
 }
 
 func put[V storedValue](st State, key []byte, v V) error {

@@ -77,6 +77,8 @@ const (
 	ResetClock OperationKind = 29
 	// RotateKeys encrypts the stored secrets again with the newest cluster key. Its one target is the control group.
 	RotateKeys OperationKind = 30
+	// ApplyEndpointDefaults gives existing endpoints the platform's defaults. Its one target is the control group.
+	ApplyEndpointDefaults OperationKind = 31
 )
 
 var kindNames = [...]string{
@@ -96,6 +98,8 @@ func (k OperationKind) String() string {
 		return "reset_clock"
 	case k == RotateKeys:
 		return "rotate_keys"
+	case k == ApplyEndpointDefaults:
+		return "apply_endpoint_defaults"
 	case k.control():
 		return controlops.Kind(k).String()
 	}
@@ -107,7 +111,7 @@ func (k OperationKind) String() string {
 
 func (k OperationKind) known() bool {
 	return k >= AddNode && k <= ResumeCluster || k == CancelOperation || k == ResetClock || k == RotateKeys ||
-		k.maintenance() || k.control()
+		k == ApplyEndpointDefaults || k.maintenance() || k.control()
 }
 
 func (k OperationKind) maintenance() bool { return k == UpgradeCluster || k == RepairReplicas }
@@ -161,6 +165,10 @@ type OperationParams struct {
 	Operation string `json:"operation,omitempty"`
 	// Authority of rotate_keys: the certificate authority is replaced too.
 	Authority bool `json:"authority,omitempty"`
+	// Namespace of apply_endpoint_defaults; empty for all.
+	Namespace string `json:"namespace,omitempty"`
+	// DryRun of apply_endpoint_defaults.
+	DryRun bool `json:"dry_run,omitempty"`
 }
 
 // OperationTarget is an operation's stage in one group. The groups are frozen at registration.

@@ -54,6 +54,10 @@ func OperationHash(kind OperationKind, p OperationParams, reason string) [32]byt
 	if p.Authority { // only if set, so that the hashes of stored operations stay
 		flag(true)
 	}
+	if kind == ApplyEndpointDefaults {
+		text(p.Namespace)
+		flag(p.DryRun)
+	}
 	return sha256.Sum256(b)
 }
 
@@ -190,7 +194,7 @@ func targetsOf(r Reader, kind OperationKind, p *OperationParams) (targets []Oper
 	case RotateKeys:
 		verdict, err = checkNoRotation(r)
 		return []OperationTarget{{Group: ControlGroup, State: TargetPending}}, verdict, err
-	case UpgradeCluster:
+	case UpgradeCluster, ApplyEndpointDefaults:
 		return []OperationTarget{{Group: ControlGroup, State: TargetPending}}, nil, nil
 	case RepairReplicas:
 		return repairTargets(r, p)

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"slices"
 
 	"github.com/sealane/sealane/internal/rules"
@@ -106,6 +107,26 @@ func ScanDestinationNames(r Reader, namespace, prefix string, fn func(name strin
 		}
 		return true, nil
 	})
+}
+
+// Names yields the names of all definitions in pages, deleted ones included. With a namespace it yields only those of
+// that one. No scan is open while a page is worked on.
+func Names(r Reader, namespace string, page int) iter.Seq2[[]Name, error] {
+	return func(yield func([]Name, error) bool) {
+		for from := nameKey(keyNewest, namespace, ""); ; {
+			names, err := scanNames(r, from, page)
+			if namespace != "" {
+				names = slices.DeleteFunc(names, func(n Name) bool { return n.Namespace != namespace })
+			}
+			full := len(names) == page
+			if full {
+				from = nameKey(keyNewest, names[page-1].Namespace, names[page-1].Name+"\x00")
+			}
+			if !yield(names, err) || err != nil || !full {
+				return
+			}
+		}
+	}
 }
 
 // All visits every version of every destination in key order. The shards must have all of them installed.

@@ -3,6 +3,7 @@ package catalog
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/sealane/sealane/internal/stream"
 )
@@ -64,6 +65,29 @@ func (q *Quota) Of(r Resource) *Limit {
 // Exceeded returns the ErrQuota for a resource of the namespace.
 func (n *Namespace) Exceeded(r Resource, use uint64) error {
 	return fmt.Errorf("%w: quota.%s of namespace %q is %d, and it uses %d", ErrQuota, r, n.Name, n.Quota.Of(r).Max, use)
+}
+
+// ExceededIn returns the resource of an ErrQuota. It reads the text, which is all that reaches another node.
+func ExceededIn(err error) (Resource, bool) {
+	if !errors.Is(err, ErrQuota) {
+		return 0, false
+	}
+	_, rest, _ := strings.Cut(err.Error(), " quota.")
+	for r := range NumResources {
+		if strings.HasPrefix(rest, r.String()+" ") {
+			return r, true
+		}
+	}
+	return 0, false
+}
+
+// Fill gives the quota the limits of another that it does not set itself.
+func (q *Quota) Fill(from *Quota) {
+	for r := range NumResources {
+		if !q.Of(r).Set {
+			*q.Of(r) = *from.Of(r)
+		}
+	}
 }
 
 // checkQuota refuses a definition that is about to become live, if the namespace has no room for it. The use is counted

@@ -116,9 +116,11 @@ func Restore(st State, e *Entry, c *RestoreCluster) error {
 	return put(st, []byte{keyMeta}, m)
 }
 
-func clearKind(st State, kind byte) error {
+func clearKind(st State, kind byte) error { return clearRange(st, []byte{kind}, []byte{kind + 1}) }
+
+func clearRange(st State, lower, upper []byte) error {
 	var keys [][]byte
-	err := st.Scan([]byte{kind}, []byte{kind + 1}, false, func(k, _ []byte) (bool, error) {
+	err := st.Scan(lower, upper, false, func(k, _ []byte) (bool, error) {
 		keys = append(keys, slices.Clone(k))
 		return true, nil
 	})

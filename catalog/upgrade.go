@@ -100,6 +100,9 @@ func (k OperationKind) checkAvailable(v rules.Version) error {
 	if k == RotateKeys {
 		rule = rules.KeyRotation
 	}
+	if k == ApplyEndpointDefaults {
+		rule = rules.PlatformDefinition
+	}
 	if !v.Has(rule) {
 		return fmt.Errorf("%w: %s needs apply version %d, the cluster is at %d", ErrUpgradeRequired, k, rule, v)
 	}

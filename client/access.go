@@ -18,6 +18,12 @@ func (c *Client) Access() sealanev1.AccessServiceClient {
 	return sealanev1.NewAccessServiceClient(&router{c: c})
 }
 
+// Platform returns the generated client for the definition that holds for all customers. Its reads are retried on
+// other nodes.
+func (c *Client) Platform() sealanev1.PlatformServiceClient {
+	return sealanev1.NewPlatformServiceClient(&router{c: c})
+}
+
 // Portal returns the generated client for the links to customers' portals. Its calls are retried on other nodes.
 func (c *Client) Portal() sealanev1.PortalServiceClient {
 	return sealanev1.NewPortalServiceClient(&router{c: c})

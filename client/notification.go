@@ -13,6 +13,12 @@ const (
 	DestinationRecovered = "destination.recovered"
 	DestinationDisabled  = "destination.disabled"
 	MessagesFailed       = "messages.failed"
+	// A customer has made these changes in the portal.
+	DestinationCreated = "destination.created"
+	DestinationUpdated = "destination.updated"
+	DestinationDeleted = "destination.deleted"
+	// QuotaExceeded means that a quota has refused something. Its Cause is the limit, and its Destination is "_namespace".
+	QuotaExceeded = "quota.exceeded"
 	// ClusterFindings lists all that is wrong with the cluster; see ParseFindings. Its Destination is "_cluster".
 	ClusterFindings = "cluster.findings"
 	// ClusterMemberJoined means that a node has joined the cluster.
@@ -37,6 +43,7 @@ type Notification struct {
 	Merged   uint64          `json:"merged,omitempty"`
 	Messages *FailedMessages `json:"messages,omitempty"` // of MessagesFailed
 	Node     string          `json:"node,omitempty"`     // of ClusterMemberJoined
+	Version  uint32          `json:"version,omitempty"`  // that a change in the portal has made
 }
 
 // FailedMessages counts the messages of one lane that have failed since its last such notification.

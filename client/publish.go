@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -46,6 +47,8 @@ type Published struct {
 	IdempotencyKey string
 	// EventID names the entry for good: at its receivers, and in a list of messages. A node of an earlier release has none.
 	EventID string
+	// Warning says what is probably unintended, such as an event type that the platform's catalog lacks.
+	Warning string
 }
 
 // Publish appends one entry, and retries as Submit does. The error is nil, a *NotAcceptedError or a
@@ -133,6 +136,6 @@ func published(resp writeResponse, key string) Published {
 	r, _ := resp.(*sealanev1.PublishResponse)
 	return Published{
 		EntryID: r.GetEntryId(), Position: r.GetPosition(), Deduplicated: r.GetDeduplicated(), IdempotencyKey: key,
-		EventID: r.GetEventId(),
+		EventID: r.GetEventId(), Warning: strings.Join(r.GetWarnings(), "; "),
 	}
 }

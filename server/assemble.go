@@ -9,6 +9,7 @@ import (
 	"github.com/sealane/sealane/server/internal/admin/clusterapi"
 	"github.com/sealane/sealane/server/internal/admin/destinationapi"
 	"github.com/sealane/sealane/server/internal/admin/operationapi"
+	"github.com/sealane/sealane/server/internal/admin/platformapi"
 	"github.com/sealane/sealane/server/internal/autobackup"
 	"github.com/sealane/sealane/server/internal/cluster"
 	"github.com/sealane/sealane/server/internal/consume"
@@ -84,6 +85,7 @@ func (n *Node) assemble() {
 	n.surveyor = survey.New(n.proc, n.peers, n.groups, n.monitor)
 	n.ingest = ingest.New(n.cfg, n.metrics, n.tracer, n.groups, n.definitions, n.reader, n.upgrader, n.refusing)
 	n.relay = relay.New(n.log, n.groups, n.definitions)
+	n.installer.Refused = n.relay.QuotaRefused
 	n.scrubber = scrub.New(n.proc, n.store, n.groups)
 	n.backups = autobackup.New(n.proc, n.peers, n.groups)
 	n.metrics.Registry.MustRegister(n.backups, n.proc.Descriptors.Metric())
@@ -92,6 +94,7 @@ func (n *Node) assemble() {
 	n.meter = usage.NewMeter(n.groups, n.reader)
 	n.intake = quota.New(n.proc.Running, quota.Cluster{
 		Namespace: n.security.Namespaces.ReadNamespace, StoredBytes: n.meter.StoredBytes, Share: n.peers.ShareIntake, Go: n.proc.Background.Go,
+		Refused: n.relay.QuotaRefused,
 	})
 	n.ingest.UseQuotas(n.intake)
 	n.metrics.Registry.MustRegister(usage.NewCollector(n.proc, n.space, n.meter))
@@ -105,11 +108,14 @@ func (n *Node) services() *frontend.Services {
 	destination := destinationapi.New(n.cfg, n.groups, n.definitions, n.installer, n.upgrader, subscriptions.Endpoints(), control)
 	destination.Inspector = n.inspector
 	tenants := accessapi.New(n.log, n.security.Callers, n.groups, n.reader, n.upgrader, accessapi.Others{
-		Streams: logs, Control: control, Meter: n.meter, Intake: n.intake,
+		Streams: logs, Control: control, Definitions: n.definitions, Meter: n.meter, Intake: n.intake,
 		ReusePause: min(accessapi.ReusePause, cmp.Or(n.cfg.Seams.CleanupEvery, accessapi.ReusePause)),
 	})
 	consumers := consume.New(n.proc, n.groups, n.definitions, n.reader, n.upgrader, n.refusing)
+	platform := platformapi.New(n.groups, n.definitions, n.reader, n.upgrader, destination)
+	n.proc.Background.Go(func() { platform.RunRollouts(n.proc.Running, n.log, n.controller.Wakes()) })
 	s := &frontend.Services{
+		Platform:     platform,
 		Delivery:     n.ingest,
 		Query:        query.New(n.groups, n.definitions, n.reader, n.upgrader, n.refusing),
 		Destination:  destination,
@@ -122,8 +128,8 @@ func (n *Node) services() *frontend.Services {
 		Failures:     n.failures,
 		Unready:      n.unready,
 	}
-	s.Portal = portal.New(n.cfg, n.security, n.groups, n.upgrader, n.httpAddress(), portal.Inner{
-		Ring:     n.installer.Ring,
+	s.Portal = portal.New(n.cfg, n.security, n.groups, n.definitions, n.upgrader, n.httpAddress(), portal.Inner{
+		Ring: n.installer.Ring, Earlier: subscriptions.Endpoints().Earlier,
 		Delivery: s.Delivery, Query: s.Query, Destination: s.Destination, Access: s.Access, Control: s.Control, Stream: s.Stream,
 	})
 	n.security.Links = s.Portal

@@ -158,6 +158,7 @@ func (n *Node) open(ctx context.Context) error {
 	n.watchSelf()
 	n.proc.Background.Go(func() { n.member.Follow(n.proc.Running) })
 	n.proc.Background.Go(func() { n.relay.Run(n.proc.Running) })
+	n.proc.Background.Go(func() { n.relay.TellPlatform(n.proc.Running, n.controller.Wakes()) })
 	n.proc.Background.Go(n.intake.Run)
 	n.proc.Background.Go(func() { cleanup.Run(n.proc, n.groups, n.reader, n.upgrader) })
 	reserve.Start(n.proc.Running, n.proc, n.space, n.peers, n.groups)

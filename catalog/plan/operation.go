@@ -50,7 +50,7 @@ func (c *cluster) operation(o *catalog.Operation) {
 		}
 	case catalog.UpgradeCluster:
 		c.upgradeCluster(o)
-	case catalog.RotateKeys: // package keyrotation records its target
+	case catalog.RotateKeys, catalog.ApplyEndpointDefaults: // packages keyrotation and platformapi record their targets
 	}
 	c.finish(o)
 }

@@ -98,7 +98,7 @@ func TestReferenceOfDefinitions(t *testing.T) {
 	if err := json.Unmarshal(openapi.Document(), &document); err != nil {
 		t.Fatal(err)
 	}
-	sections := []string{"Destination", "Stream", "Subscription"}
+	sections := []string{"Destination", "Stream", "Subscription", "Platform"}
 	var typeOf func(*fieldSchema) string
 	typeOf = func(s *fieldSchema) string {
 		name, values := path.Base(s.Ref), fieldSchema{}
@@ -120,7 +120,7 @@ func TestReferenceOfDefinitions(t *testing.T) {
 		return "[" + name + "](#" + strings.ToLower(name) + ")"
 	}
 	var p doctest.Page
-	p.Text("# Fields of destinations, streams and subscriptions")
+	p.Text("# Fields of destinations, streams, subscriptions and the platform")
 	p.Text("The same fields are used in YAML files, over REST and over gRPC. Durations and sizes have [units](input.md).")
 	for i := 0; i < len(sections); i++ {
 		s := document.Definitions[sections[i]]

@@ -1,8 +1,10 @@
 package webhook
 
 import (
+	"maps"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -22,6 +24,9 @@ const (
 // pickedHeaders are canonical names, so that looking them up needs no conversion.
 var pickedHeaders = [...]string{"Date", "X-Request-Id", "Request-Id", "X-Correlation-Id", "X-Amzn-Requestid", "Cf-Ray"}
 
+// testAttribute marks a message by which somebody tries a receiver.
+var testAttribute = delivery.Attribute{Name: "test-event", Value: "true"}
+
 // redact removes the secrets of the request.
 func (h *hand) redact(text string, limit int, broken bool) string {
 	if h.token != nil {
@@ -40,10 +45,27 @@ func (h *hand) picks(resp *http.Response) (out []delivery.Attribute) {
 	if to := resp.Header.Get("Location"); to != "" && resp.StatusCode/100 == 3 { // where the URL should point instead
 		out = append(out, delivery.Attribute{Name: "Location", Value: delivery.CleanTo(h.redact(to, maxLocation, false), maxLocation)})
 	}
+	if h.test && !h.t.spec.OmitBody {
+		out = append(out, h.otherHeaders(resp)...)
+	}
+	return out
+}
+
+// otherHeaders returns those of a response that picks may have left out, except credentials. The evidence keeps the
+// first of each name, and as many as it has room for.
+func (h *hand) otherHeaders(resp *http.Response) (out []delivery.Attribute) {
+	for _, name := range slices.Sorted(maps.Keys(resp.Header)) {
+		if name != "Date" && !credentialName(normalName(name)) && !slices.Contains(pickedHeaders[:], name) {
+			out = append(out, delivery.Attribute{Name: name, Value: delivery.CleanTo(h.redact(resp.Header.Get(name), maxPick, false), maxPick)})
+		}
+	}
 	return out
 }
 
 func (h *hand) readsBody(resp *http.Response, o *delivery.Outcome) bool {
+	if h.test && !h.t.spec.OmitBody {
+		return resp.ContentLength != 0
+	}
 	return o.SideEffect != policy.Published && resp.StatusCode >= 300 && resp.ContentLength != 0 &&
 		(!h.t.spec.OmitBody || resp.StatusCode == http.StatusBadRequest)
 }

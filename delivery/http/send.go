@@ -39,7 +39,7 @@ func (h *hand) Send(ctx context.Context, r *delivery.Request, gate delivery.Gate
 		b.fields = append(b.fields, Header{"Authorization", h.token.Header})
 	}
 	s := &sending{gate: gate, now: h.t.a.opt.Now, reused: h.reused}
-	h.spent = true
+	h.spent, h.test = true, slices.Contains(r.Attributes, testAttribute)
 	var out delivery.Outcome
 	if h.h2 != nil {
 		out = h.overHTTP2(ctx, b, r.Payload, s)

@@ -139,6 +139,7 @@ type hand struct {
 	// What the request is sent with, and its response is cleaned of.
 	token   *oauth.Token
 	secrets *secrets
+	test    bool // somebody tries the receiver, and wants to see all that it answers
 }
 
 // TryConn joins a shared connection, or takes the most recently used idle one that is still good. One that its peer has closed is thrown away here, before anything

@@ -100,6 +100,16 @@ func isSwitch(fd protoreflect.FieldDescriptor) bool {
 	return fd.Message() != nil && fd.Message().Name() == "TargetTls"
 }
 
+// IsOutputOnly reports whether requests ignore a field, so that a printed definition can be applied again. Every
+// definition numbers such fields from its version upwards.
+func IsOutputOnly(fd protoreflect.FieldDescriptor) bool {
+	switch m := fd.ContainingMessage(); m.Name() {
+	case "Destination", "Stream", "Subscription", "Platform":
+		return fd.Number() >= m.Fields().ByName("version").Number()
+	}
+	return false
+}
+
 // Scalar reads one value of a field. The error continues a sentence that begins with the field's name.
 func Scalar(fd protoreflect.FieldDescriptor, text string) (protoreflect.Value, error) {
 	if fd.Kind() == protoreflect.BytesKind {

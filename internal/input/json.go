@@ -2,6 +2,7 @@ package input
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -192,6 +193,11 @@ func (d *jsonDecoder) value(
 ) (v protoreflect.Value, bad *FieldError) {
 	if isChoices(fd) {
 		return d.choices()
+	}
+	if c := d.peek(); (c == '{' || c == '[') && isDocument(fd) {
+		var text bytes.Buffer
+		bad := d.document(&text, depth)
+		return protoreflect.ValueOfString(text.String()), bad
 	}
 	if isNested(fd) {
 		v = empty()

@@ -1,6 +1,7 @@
 package input
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -93,6 +94,8 @@ func (f *fileReader) field(n *yaml.Node, path string, m protoreflect.Message, fd
 		}
 	case IsNull(n) && n.Value == "" && fd.FullName() == "sealane.v1.HttpTarget.signing":
 		m.Mutable(fd) // the node warns of an empty one; a written null is how JSON leaves it out
+	case IsNull(n) && n.Value == "" && fd.Name() == "accent_color":
+		f.problem(n, path, "is empty; a # begins a comment, so put the colour in quotes")
 	case IsNull(n):
 	case rival(m, fd) != nil:
 		f.problem(n, path, "excludes %s: only one of them", rival(m, fd).Name())
@@ -151,6 +154,11 @@ func (f *fileReader) value(
 ) (protoreflect.Value, bool) {
 	if isChoices(fd) {
 		return f.choices(n, path), true
+	}
+	if n.Kind != yaml.ScalarNode && isDocument(fd) {
+		var text bytes.Buffer
+		f.document(&text, n, path)
+		return protoreflect.ValueOfString(text.String()), true
 	}
 	if isNested(fd) {
 		v := empty()

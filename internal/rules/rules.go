@@ -148,6 +148,11 @@ const (
 	KeyRotation Rule = 10
 	// LaneTallies counts the messages that each lane stores, and their bytes.
 	LaneTallies Rule = 10
+	// PlatformDefinition adds the platform's definition, the defaults that an endpoint keeps of it, the operation that
+	// renews those, and the record of what customers change in the portal.
+	PlatformDefinition Rule = 10
+	// RecoverOneMessage lets a recover name one message.
+	RecoverOneMessage Rule = 10
 )
 
 // Has reports whether a group at this version follows the rule.

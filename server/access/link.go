@@ -22,6 +22,14 @@ type Link struct {
 	// Expires is in Unix seconds.
 	Expires int64 `json:"e"`
 	Maker   Maker `json:"m"`
+	Page    Page  `json:"p,omitzero"`
+}
+
+// Page is what a link says to the portal's page.
+type Page struct {
+	Theme     string `json:"t,omitempty"`
+	ReturnURL string `json:"b,omitempty"`
+	RenewURL  string `json:"r,omitempty"`
 }
 
 // Maker is the credential that made a link, and the roles that it had then. It has neither a key nor a certificate if

@@ -100,6 +100,11 @@ var calls = map[string]Roles{
 	sealanev1.AccessService_RevokeApiKey_FullMethodName:    Admin | Cluster | Platform,
 	sealanev1.AccessService_RotateSecret_FullMethodName:    Admin,
 
+	sealanev1.PlatformService_ApplyPlatform_FullMethodName:  Platform,
+	sealanev1.PlatformService_GetPlatform_FullMethodName:    Platform,
+	sealanev1.PlatformService_DeletePlatform_FullMethodName: Platform,
+	sealanev1.PlatformService_FindEvent_FullMethodName:      Platform,
+
 	sealanev1.PortalService_CreatePortalLink_FullMethodName: lookers,
 	sealanev1.PortalService_GetPortal_FullMethodName:        Portal, // package portal has its other calls
 
@@ -145,13 +150,14 @@ var calls = map[string]Roles{
 // operations are the roles that each kind of operation is for. What cannot be undone is the admin's.
 var operations = map[string]Roles{
 	"replay": Operator | Admin, "resolve": Operator | Admin, "pause_lane": Operator | Admin, "resume_lane": Operator | Admin,
-	"reset_circuit": Operator | Admin, "repin_messages": Operator | Admin, "cancel_operation": Operator | Admin | Cluster,
+	"reset_circuit": Operator | Admin, "repin_messages": Operator | Admin, "cancel_operation": Operator | Admin | Cluster | Platform,
 	"purge": Admin, "abandon_export": Admin, "close_lane": Admin,
 	"seek": Operator | Admin, "delete_subscription": Admin, "delete_stream": Admin, "erase": Admin,
 	"recover":  Operator | Admin,
 	"add_node": Cluster, "remove_node": Cluster, "move_replica": Cluster, "transfer_leadership": Cluster, "snapshot": Cluster, "resume_cluster": Cluster,
 	"verify_digests": Cluster, "drain_node": Cluster, "activate_node": Cluster, "upgrade_cluster": Cluster,
 	"repair_replicas": Cluster, "reset_clock": Cluster, "rotate_keys": Cluster, "delete_namespace": Cluster | Platform,
+	"apply_endpoint_defaults": Platform,
 }
 
 // paths maps the HTTP endpoints that are not RPCs to their roles.

@@ -31,6 +31,12 @@ func AppendCatalog(dst []byte, c catalog.Command) ([]byte, error) {
 		}}
 	case *catalog.Reencrypt:
 		m.Kind = &logv1.CatalogCommand_Reencrypt{Reencrypt: reencryptToLog(c.Replacements, 0)}
+	case *catalog.SetPlatform:
+		m.Kind = &logv1.CatalogCommand_SetPlatform{SetPlatform: &logv1.SetPlatform{
+			Replaces: c.Replaces, Spec: c.Spec, Actor: c.Actor, Delete: c.Delete,
+		}}
+	case *catalog.ForgetChanges:
+		m.Kind = &logv1.CatalogCommand_ForgetChanges{ForgetChanges: &logv1.ForgetChanges{Through: c.Through}}
 	default:
 		if !clusterToLog(m, c) && !operationToLog(m, c) && !accessToLog(m, c) && !catalogCleanupToLog(m, c) {
 			return dst, fmt.Errorf("%w: %T", ErrUnknown, c)
@@ -85,6 +91,11 @@ func DecodeCatalog(b []byte) (catalog.Command, error) {
 	case *logv1.CatalogCommand_Reencrypt:
 		all, err := replacementsFromLog[catalog.Replacement](k.Reencrypt)
 		return &catalog.Reencrypt{Replacements: all}, errors.Join(err, unexpected(k.Reencrypt.Epoch != 0))
+	case *logv1.CatalogCommand_SetPlatform:
+		v := k.SetPlatform
+		return &catalog.SetPlatform{Replaces: v.Replaces, Spec: v.Spec, Actor: v.Actor, Delete: v.Delete}, known(v)
+	case *logv1.CatalogCommand_ForgetChanges:
+		return &catalog.ForgetChanges{Through: k.ForgetChanges.Through}, known(k.ForgetChanges)
 	case *logv1.CatalogCommand_OpenFeatures:
 		return &catalog.OpenFeatures{Version: k.OpenFeatures.Version}, known(k.OpenFeatures)
 	case *logv1.CatalogCommand_RegisterOperation:

@@ -17,7 +17,7 @@ func operationToLog(m *logv1.CatalogCommand, c catalog.Command) bool {
 			Id: c.ID, Hash: c.Hash[:], Kind: logv1.OperationKind(c.Kind), Actor: c.Actor, Reason: c.Reason,
 			Params: &logv1.OperationParams{
 				Node: p.Node, PeerAddress: p.PeerAddress, Gone: p.Gone, Group: p.Group, AllShards: p.AllShards, From: p.From, To: p.To,
-				Operation: p.Operation, Authority: p.Authority,
+				Operation: p.Operation, Authority: p.Authority, Namespace: p.Namespace, DryRun: p.DryRun,
 			},
 			Work: workToLog(c.Work), Accepted: exposureToLog(c.Accepted),
 		}}
@@ -56,6 +56,7 @@ func registerOperationFromLog(m *logv1.RegisterOperation) (*catalog.RegisterOper
 		Params: catalog.OperationParams{
 			Node: p.GetNode(), PeerAddress: p.GetPeerAddress(), Gone: p.GetGone(), Group: p.GetGroup(), AllShards: p.GetAllShards(),
 			From: p.GetFrom(), To: p.GetTo(), Operation: p.GetOperation(), Authority: p.GetAuthority(),
+			Namespace: p.GetNamespace(), DryRun: p.GetDryRun(),
 		},
 		Work: work, Accepted: exposureFromLog(m.Accepted),
 	}, err

@@ -32,6 +32,7 @@ func subscriptionToLog(s *catalog.Destination) *logv1.DestinationSpec {
 
 func endpointToLog(s *catalog.Destination, m *logv1.DestinationSpec) {
 	m.Description, m.Profile, m.SetByProfile, m.FollowNewest = s.Description, s.Profile, s.SetByProfile, s.FollowNewest
+	m.Defaults = s.Defaults
 	m.Labels = string(s.Labels)
 	if to := s.Subscribe; to != nil {
 		m.Subscribe = &logv1.Subscribe{Stream: to.Stream, EventTypes: to.EventTypes}
@@ -43,6 +44,7 @@ func endpointToLog(s *catalog.Destination, m *logv1.DestinationSpec) {
 
 func endpointFromLog(m *logv1.DestinationSpec, s *catalog.Destination) (err error) {
 	s.Description, s.Profile, s.SetByProfile, s.FollowNewest = m.GetDescription(), m.GetProfile(), m.GetSetByProfile(), m.GetFollowNewest()
+	s.Defaults = m.GetDefaults()
 	s.Labels = catalog.Labels(m.GetLabels())
 	if to := m.GetSubscribe(); to != nil {
 		s.Subscribe, err = &catalog.Subscribe{Stream: to.Stream, EventTypes: to.EventTypes}, known(to)

@@ -29,11 +29,14 @@ var mayBeIgnored = map[protoreflect.FullName]bool{
 	"sealane.v1.CreateNamespaceRequest.allow_existing": true,
 	// An older node renews the hold as well, and the caller cancels what follows.
 	"sealane.v1.BackupRequest.hold_only": true,
+	// An older node answers without the headers, as it does for an attempt whose headers are not known.
+	"sealane.v1.GetMessageRequest.include_request_headers": true,
 	// These are output only. They are in a request when a definition is read and applied again.
 	"sealane.v1.Destination.target_description":        true,
 	"sealane.v1.Destination.retry_span":                true,
 	"sealane.v1.Destination.rotation_reason":           true,
 	"sealane.v1.Destination.set_by_profile":            true,
+	"sealane.v1.Destination.set_by_platform":           true,
 	"sealane.v1.PartitionStatus.published":             true,
 	"sealane.v1.Subscription.owned_by_destination":     true,
 	"sealane.v1.Subscription.consumers":                true,

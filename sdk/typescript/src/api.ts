@@ -22,7 +22,7 @@ export class Api {
 
   /** The caller's name, namespace and roles. Every role may ask. */
   getCaller(fields: Record<string, never> = {}, options?: CallOptions): Promise<types.GetCallerResponse> {
-    return this.transport.call({ method: "GET", path: "/v1/caller", variables: [], fields, shape: ["name", "namespace", "operations", "roles"], idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/caller", variables: [], fields, shape: ["name", "namespace", "operations", "roles", "runs_platform"], idempotent: true }, options);
   }
 
   /** Nodes and shards as the responding node sees them. */
@@ -67,7 +67,7 @@ export class Api {
 
   /** One version of a destination. Over REST the response is the destination itself. */
   getDestination(name: string, fields: types.GetDestinationQuery = {}, options?: CallOptions): Promise<types.DestinationOutput> {
-    return this.transport.call({ method: "GET", path: "/v1/destinations/{name}", variables: [name], fields, shape: ["circuit", "created_at", "created_by", "dead_letter", "description", "follow_newest", "grpc", "http", "idempotency_window", "kafka", "labels", "lane", "name", "namespace", "nats", "payload_retention", "profile", "redis", "retention", "retry", "retry_span", "rotation_reason", "set_by_profile", "stream", "subscribe", "target_description", "uncertainty", "version"], idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/destinations/{name}", variables: [name], fields, shape: ["circuit", "created_at", "created_by", "dead_letter", "description", "follow_newest", "grpc", "http", "idempotency_window", "kafka", "labels", "lane", "name", "namespace", "nats", "payload_retention", "profile", "redis", "retention", "retry", "retry_span", "rotation_reason", "set_by_platform", "set_by_profile", "stream", "subscribe", "target_description", "uncertainty", "version"], idempotent: true }, options);
   }
 
   /** Changes the named fields of a destination and keeps the others, also against a change at the same moment. Over REST the body is a JSON merge patch. */
@@ -83,6 +83,11 @@ export class Api {
   /** Replaces a webhook's signing secret. Requests carry both signatures during the grace time. Role admin. */
   rotateSecret(name: string, fields: types.RotateSecretBody, options?: CallOptions): Promise<types.RotateSecretResponse> {
     return this.transport.call({ method: "POST", path: "/v1/destinations/{name}:rotateSecret", variables: [name], fields, shape: ["generated_secret", "name", "previous_secret_expires_at", "unchanged", "version", "warnings"], idField: "request_id", generateId: true }, options);
+  }
+
+  /** Finds the namespace of an event. */
+  findEvent(id: string, fields: Record<string, never> = {}, options?: CallOptions): Promise<types.FindEventResponse> {
+    return this.transport.call({ method: "GET", path: "/v1/events/{id}", variables: [id], fields, shape: ["namespace", "stream"], idempotent: true }, options);
   }
 
   /** Lanes, by destination and slot. A destination has lanes once messages have arrived. */
@@ -132,7 +137,7 @@ export class Api {
 
   /** Deletes a namespace with its keys and all of its data, by a control operation. Role platform or cluster; apply version 9. */
   deleteNamespace(name: string, fields: types.DeleteNamespaceQuery = {}, options?: CallOptions): Promise<types.Operation> {
-    return this.transport.call({ method: "DELETE", path: "/v1/namespaces/{name}", variables: [name], fields, shape: ["abandon_export", "activate_node", "actor", "add_node", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests"], idField: "operation_id", generateId: true }, options);
+    return this.transport.call({ method: "DELETE", path: "/v1/namespaces/{name}", variables: [name], fields, shape: ["abandon_export", "activate_node", "actor", "add_node", "apply_endpoint_defaults", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests"], idField: "operation_id", generateId: true }, options);
   }
 
   /** Reads a namespace with its quota and use. Role platform or cluster; readers get the quota and use of their own. */
@@ -157,12 +162,12 @@ export class Api {
 
   /** Registers an operation. Success means that it is registered, not that it is done: get or watch it. Repeating an operation_id with the same content returns the existing operation, on any node. With other content it fails with ALREADY_EXISTS, OPERATION_CONFLICT. */
   createOperation(fields: types.CreateOperationRequest, options?: CallOptions): Promise<types.Operation> {
-    return this.transport.call({ method: "POST", path: "/v1/operations", variables: [], fields, shape: ["abandon_export", "activate_node", "actor", "add_node", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests"], idempotent: true, idField: "operation_id", generateId: true }, options);
+    return this.transport.call({ method: "POST", path: "/v1/operations", variables: [], fields, shape: ["abandon_export", "activate_node", "actor", "add_node", "apply_endpoint_defaults", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests"], idempotent: true, idField: "operation_id", generateId: true }, options);
   }
 
   /** One operation with its targets and its progress. Over REST the response is the operation itself. */
   getOperation(id: string, fields: Record<string, never> = {}, options?: CallOptions): Promise<types.Operation> {
-    return this.transport.call({ method: "GET", path: "/v1/operations/{id}", variables: [id], fields, shape: ["abandon_export", "activate_node", "actor", "add_node", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests"], idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/operations/{id}", variables: [id], fields, shape: ["abandon_export", "activate_node", "actor", "add_node", "apply_endpoint_defaults", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests"], idempotent: true }, options);
   }
 
   /** Totals, troubled lanes and recent traffic of the namespace, or the troubled lanes of all namespaces. */
@@ -170,9 +175,24 @@ export class Api {
     return this.transport.call({ method: "GET", path: "/v1/overview", variables: [], fields, shape: ["activity", "most_dead_letters", "step", "totals", "troubled_lanes", "troubled_lanes_capped", "unreadable_shards"], idempotent: true }, options);
   }
 
+  /** Removes the platform's definition with all its versions. Endpoints and namespaces keep what it gave them. */
+  deletePlatform(fields: Record<string, never> = {}, options?: CallOptions): Promise<types.DeletePlatformResponse> {
+    return this.transport.call({ method: "DELETE", path: "/v1/platform", variables: [], fields, shape: ["unchanged"] }, options);
+  }
+
+  /** Reads the platform's definition. */
+  getPlatform(fields: types.GetPlatformQuery = {}, options?: CallOptions): Promise<types.PlatformOutput> {
+    return this.transport.call({ method: "GET", path: "/v1/platform", variables: [], fields, shape: ["created_at", "created_by", "endpoint_defaults", "event_types", "https_only", "namespace_defaults", "portal", "version"], idempotent: true }, options);
+  }
+
+  /** Replaces the platform's definition. Existing endpoints keep their defaults until the operation apply_endpoint_defaults. */
+  applyPlatform(definition: types.Platform, fields: types.ApplyPlatformQuery = {}, options?: CallOptions): Promise<types.ApplyPlatformResponse> {
+    return this.transport.call({ method: "PUT", path: "/v1/platform", variables: [], definition, fields, shape: ["created_at", "unchanged", "version", "warnings"] }, options);
+  }
+
   /** What the caller's link gives access to. Only for the token of a link. */
   getPortal(fields: Record<string, never> = {}, options?: CallOptions): Promise<types.GetPortalResponse> {
-    return this.transport.call({ method: "GET", path: "/v1/portal", variables: [], fields, shape: ["expires_at", "max_endpoints", "namespace", "rights", "streams"], idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/portal", variables: [], fields, shape: ["event_types", "expires_at", "https_only", "max_endpoints", "namespace", "portal", "return_url", "rights", "streams", "theme"], idempotent: true }, options);
   }
 
   /** Makes a short-lived link to the portal of the caller's namespace. Nothing is stored. Role reader, operator or admin; the link can do no more than the caller. */
@@ -187,7 +207,7 @@ export class Api {
 
   /** Deletes a stream and its entries. Unless forced, it is refused with STREAM_IN_USE while the stream has subscriptions. Role: admin. */
   deleteStream(name: string, fields: types.DeleteStreamQuery = {}, options?: CallOptions): Promise<types.Operation> {
-    return this.transport.call({ method: "DELETE", path: "/v1/streams/{name}", variables: [name], fields, shape: ["abandon_export", "activate_node", "actor", "add_node", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests"], idField: "operation_id", generateId: true }, options);
+    return this.transport.call({ method: "DELETE", path: "/v1/streams/{name}", variables: [name], fields, shape: ["abandon_export", "activate_node", "actor", "add_node", "apply_endpoint_defaults", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests"], idField: "operation_id", generateId: true }, options);
   }
 
   /** Returns a stream with its status. */
@@ -222,7 +242,7 @@ export class Api {
 
   /** Deletes a subscription. Unless forced, it is refused with SUBSCRIPTION_IN_USE while a group has pending messages or a push subscription has lag. Role: admin. */
   deleteSubscription(name: string, fields: types.DeleteSubscriptionQuery = {}, options?: CallOptions): Promise<types.Operation> {
-    return this.transport.call({ method: "DELETE", path: "/v1/subscriptions/{name}", variables: [name], fields, shape: ["abandon_export", "activate_node", "actor", "add_node", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests"], idField: "operation_id", generateId: true }, options);
+    return this.transport.call({ method: "DELETE", path: "/v1/subscriptions/{name}", variables: [name], fields, shape: ["abandon_export", "activate_node", "actor", "add_node", "apply_endpoint_defaults", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests"], idField: "operation_id", generateId: true }, options);
   }
 
   /** Returns a subscription with its status. */

@@ -112,6 +112,8 @@ export interface ApplyDestinationQuery {
   force?: boolean;
   /** Only if this is the newest version; 0: only if the destination does not exist. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it. */
   if_version?: number;
+  /** If the call creates the destination, it is paused before anything is sent. resume_lane sends what has waited. */
+  paused?: boolean;
   /** Also moves the waiting messages to the newest version, by a repin_messages operation. */
   repin?: boolean;
 }
@@ -131,6 +133,40 @@ export interface ApplyDestinationResponse {
   /** The definition was equal to the newest version, so no new version was made. */
   unchanged: boolean;
   /** Its newest version, from 1. */
+  version: number;
+  /** Settings that are valid but probably unintended. Each warning begins with its field. */
+  warnings: string[];
+}
+
+/** Gives the destinations with the profile `customer` the platform's present endpoint_defaults. What an endpoint sets itself stays. Role platform; apply version 10. */
+export interface ApplyEndpointDefaults {
+  /** Only count. */
+  dry_run?: boolean;
+  /** Only in this namespace. Empty: in all. */
+  namespace?: string;
+}
+
+/** Gives the destinations with the profile `customer` the platform's present endpoint_defaults. What an endpoint sets itself stays. Role platform; apply version 10. */
+export interface ApplyEndpointDefaultsOutput {
+  /** Only count. */
+  dry_run: boolean;
+  /** Only in this namespace. Empty: in all. */
+  namespace: string;
+}
+
+/** The parameters of ApplyPlatform. */
+export interface ApplyPlatformQuery {
+  /** Only if this is the newest version; 0: only if there is no definition. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it. */
+  if_version?: number;
+}
+
+/** What was stored. */
+export interface ApplyPlatformResponse {
+  /** When that version was made. */
+  created_at?: string;
+  /** The definition was equal to the newest version, so no new version was made. */
+  unchanged: boolean;
+  /** The newest version, from 1. */
   version: number;
   /** Settings that are valid but probably unintended. Each warning begins with its field. */
   warnings: string[];
@@ -194,6 +230,8 @@ export interface Attempt {
   outcome?: Outcome;
   /** The only process that may send it. */
   owner?: OwnerEpoch;
+  /** With include_request_headers: a webhook's headers, each `Name: value`. They are derived from the message and its destination, so secrets, signatures and timestamps have the value `(not shown)`. Empty if the version that the attempt used is not known any more. */
+  request_headers: string[];
   /** SHA-256 of the request as rendered, 64 lower-case hexadecimal digits. */
   request_sha256: string;
   /** Evidence that came after the outcome, oldest first. */
@@ -264,6 +302,34 @@ export interface CancelResponse {
   position: string;
   /** Its state, CANCELLED. */
   state: GenerationState;
+}
+
+/** An event type in the platform's catalog. */
+export interface CatalogEventType {
+  /** The portal no longer offers it. It can still be published, and endpoints that have it keep it. */
+  deprecated?: boolean;
+  /** What it means, up to 512 bytes on one line. */
+  description?: string;
+  /** The payload of its test events: up to 32 KiB of JSON. JSON and YAML may have the object in place of its text. */
+  example?: string | object;
+  /** As in PublishRequest.event_type, for example `invoice.paid`. Required. */
+  name?: string;
+  /** A JSON Schema of its payloads, written like example. It is shown and never enforced. */
+  schema?: string | object;
+}
+
+/** An event type in the platform's catalog. */
+export interface CatalogEventTypeOutput {
+  /** The portal no longer offers it. It can still be published, and endpoints that have it keep it. */
+  deprecated: boolean;
+  /** What it means, up to 512 bytes on one line. */
+  description: string;
+  /** The payload of its test events: up to 32 KiB of JSON. JSON and YAML may have the object in place of its text. */
+  example: string;
+  /** As in PublishRequest.event_type, for example `invoice.paid`. Required. */
+  name: string;
+  /** A JSON Schema of its payloads, written like example. It is shown and never enforced. */
+  schema: string;
 }
 
 /** A target's circuit. Persisted; survives failover. */
@@ -472,13 +538,13 @@ export interface CreateNamespaceRequest {
   labels?: Record<string, string>;
   /** `[A-Za-z0-9][A-Za-z0-9._-]{0,62}`, case-sensitive. Capitals need apply version 9. */
   name: string;
-  /** Its limits. Absent: none. */
+  /** Its limits. Absent: those of the platform's namespace_defaults, or else none. */
   quota?: Quota;
   /** Why, for the audit: 1 to 256 bytes. */
   reason: string;
   /** Makes a revoked namespace active again, with its data. Its old keys stay revoked. */
   reopen?: boolean;
-  /** From apply version 9, like the fields below: up to 16 streams to create in it, each with one partition and a retention_max_age of 30 days. */
+  /** From apply version 9, like the fields below: up to 16 streams to create in it, each with one partition and a retention_max_age of 30 days. The platform's namespace_defaults can set both. */
   streams?: string[];
 }
 
@@ -498,6 +564,8 @@ export interface CreateOperationRequest {
   activate_node?: ActivateNode;
   /** Takes a node into the cluster. */
   add_node?: AddNode;
+  /** Give existing endpoints the platform's defaults. */
+  apply_endpoint_defaults?: ApplyEndpointDefaults;
   /** Stops further pages of an operation. */
   cancel_operation?: CancelOperation;
   /** Closes lanes and dead-letters their unsent messages. */
@@ -564,8 +632,14 @@ export interface CreateOperationResponse {
 
 /** The link to make. */
 export interface CreatePortalLinkRequest {
-  /** The streams whose endpoints it manages: up to 16, which must exist. Empty: `events`. */
+  /** Where the page goes when the link has expired. It must redirect to a new link, which continues where this one ended. */
+  renew_url?: string;
+  /** Where the page's link back leads: an http or https URL of up to 1,024 bytes, like renew_url. */
+  return_url?: string;
+  /** The streams whose endpoints it manages: up to 16, which must exist. Empty: those of the platform's namespace_defaults, or else `events`. */
   streams?: string[];
+  /** `light` or `dark`. Empty: as the browser prefers. */
+  theme?: string;
   /** How long it works, 1 s to 24 h. It never outlives the caller's own credential. Absent: 1 h. */
   ttl?: string;
 }
@@ -789,6 +863,12 @@ export interface DeleteNamespaceResponse {
   operation?: Operation;
 }
 
+/** The definition is gone. */
+export interface DeletePlatformResponse {
+  /** There was none. */
+  unchanged: boolean;
+}
+
 /** The parameters of DeleteStream. */
 export interface DeleteStreamQuery {
   /** Also delete its subscriptions, and dead-letter their unsettled messages. */
@@ -905,6 +985,8 @@ export interface Destination {
   retry_span?: string;
   /** Output only, ignored in a request. The reason of the secret rotation that made this version, if one did. */
   rotation_reason?: string;
+  /** Output only, ignored in a request. Those of set_by_profile whose values are the platform's endpoint_defaults. */
+  set_by_platform?: string[];
   /** Output only, ignored in a request. The fields whose values the profile set, such as `http.webhook_id`. */
   set_by_profile?: string[];
   /** A stream of this cluster. */
@@ -973,6 +1055,8 @@ export interface DestinationOutput {
   retry_span?: string;
   /** Output only, ignored in a request. The reason of the secret rotation that made this version, if one did. */
   rotation_reason: string;
+  /** Output only, ignored in a request. Those of set_by_profile whose values are the platform's endpoint_defaults. */
+  set_by_platform: string[];
   /** Output only, ignored in a request. The fields whose values the profile set, such as `http.webhook_id`. */
   set_by_profile: string[];
   /** A stream of this cluster. */
@@ -1139,7 +1223,7 @@ export interface Evidence {
   observed_at?: string;
   /** The address that was dialled, `ip:port`; empty if none was. */
   remote_address: string;
-  /** The first 2 KiB of a response that was not a success, as text, without the destination's secrets. The receiver wrote it: show it as text only. */
+  /** The first 2 KiB of a response that was not a success, or that answered a test message, as text, without the destination's secrets. The receiver wrote it: show it as text only. */
   response_body: string;
   /** The row of the classification table that decided, for example `HTTP_H4`, `RECOVERY`, `SEND_GATE`, `OPERATOR`. */
   rule: string;
@@ -1194,6 +1278,14 @@ export interface FileErasure {
   done_nodes: string[];
   /** The other members. One that is away is listed here, unless it was heard to be done. */
   pending_nodes: string[];
+}
+
+/** Where an event is. Retention may have removed it since. */
+export interface FindEventResponse {
+  /** Its namespace. */
+  namespace: string;
+  /** Its stream; empty for the ID of a message. */
+  stream: string;
 }
 
 /** Something that is wrong with the cluster. A finding ends by itself with its cause. Its subject is the node, or else the groups that it names, or else the whole cluster. */
@@ -1303,6 +1395,8 @@ export interface GetCallerResponse {
   operations: string[];
   /** Its roles, for example `reader`. */
   roles: string[];
+  /** It has the role platform, and the platform has a definition. */
+  runs_platform: boolean;
 }
 
 /** The cluster. */
@@ -1377,6 +1471,8 @@ export interface GetMessageQuery {
   consistency?: "CONSISTENCY_UNSPECIFIED" | "local" | "position" | "linearizable";
   /** Return the payload as well. */
   include_payload?: boolean;
+  /** Return the headers of each attempt of a webhook as well. */
+  include_request_headers?: boolean;
   /** `shard:index`: the response must include this position. A position of another shard or of another cluster is INVALID_ARGUMENT. */
   position?: string;
   /** How long to wait for the position, up to 60 s; then the status is PENDING. Absent: 5 s. */
@@ -1429,18 +1525,40 @@ export interface GetOverviewResponse {
   unreadable_shards: number[];
 }
 
+/** The parameters of GetPlatform. */
+export interface GetPlatformQuery {
+  /** One of the newest 10. 0: the newest. */
+  version?: number;
+}
+
+/** A version of the definition. */
+export interface GetPlatformResponse {
+  /** Empty, with version 0, if there is none. */
+  platform?: Platform;
+}
+
 /** What a link gives access to. */
 export interface GetPortalResponse {
+  /** The platform's catalog, without which the streams have only their own types. */
+  event_types: CatalogEventTypeOutput[];
   /** When the link stops working. */
   expires_at?: string;
+  /** A new URL must be https. */
+  https_only: boolean;
   /** The most endpoints that the customer may have. */
   max_endpoints: number;
   /** The customer. */
   namespace: string;
+  /** The platform's look, without origins. */
+  portal?: PortalSettingsOutput;
+  /** As in CreatePortalLinkRequest. */
+  return_url: string;
   /** What the link may do beside reading: `edit` (also create, delete and rotate), `operate` (pause, resume, resend and recover) and `test`. */
   rights: string[];
   /** The link's streams that exist, with only their names and event types. */
   streams: StreamOutput[];
+  /** As in CreatePortalLinkRequest. */
+  theme: string;
 }
 
 /** A stream. */
@@ -2556,6 +2674,26 @@ export interface NamespaceChange {
   reason?: string;
 }
 
+/** What a new namespace gets unless its creation says otherwise. */
+export interface NamespaceDefaults {
+  /** Each limit that its creation does not set. */
+  quota?: Quota;
+  /** The retention_max_age of its first streams. Absent: 30 days. */
+  retention_max_age?: string;
+  /** Its first streams, up to 16. They are also those of a portal link that names none. */
+  streams?: string[];
+}
+
+/** What a new namespace gets unless its creation says otherwise. */
+export interface NamespaceDefaultsOutput {
+  /** Each limit that its creation does not set. */
+  quota?: QuotaOutput;
+  /** The retention_max_age of its first streams. Absent: 30 days. */
+  retention_max_age?: string;
+  /** Its first streams, up to 16. They are also those of a portal link that names none. */
+  streams: string[];
+}
+
 /** What a namespace uses, in the terms of its quota. */
 export interface NamespaceUse {
   /** Destinations. */
@@ -2678,6 +2816,8 @@ export interface Operation {
   actor: string;
   /** Takes a node into the cluster. */
   add_node?: AddNodeOutput;
+  /** Give existing endpoints the platform's defaults. */
+  apply_endpoint_defaults?: ApplyEndpointDefaultsOutput;
   /** Stops further pages of an operation. */
   cancel_operation?: CancelOperationOutput;
   /** Canonical hash of kind, scope, parameters and reason, 64 lower-case hexadecimal digits. Equal for equal operations. */
@@ -2915,6 +3055,74 @@ export interface PauseLaneOutput {
   slot?: number;
 }
 
+/** What a company says once for all its customers. A cluster has one, of up to 1 MiB, and an apply replaces all of it. */
+export interface Platform {
+  /** Output only, ignored in a request. When this version was applied. */
+  created_at?: Date | string;
+  /** Output only, ignored in a request. Who applied it. */
+  created_by?: string;
+  /** Values for new destinations with the profile `customer`. They win over the profile, and an endpoint's own win over them. Not name, profile, subscribe, http.url or a secret. */
+  endpoint_defaults?: Destination;
+  /** The catalog: up to 1,000 event types. The types that a stream declares add to it. */
+  event_types?: CatalogEventType[];
+  /** Refuses to give an endpoint a URL that is not https. */
+  https_only?: boolean;
+  /** Values for new namespaces. */
+  namespace_defaults?: NamespaceDefaults;
+  /** How the portal looks, and who may embed it. */
+  portal?: PortalSettings;
+  /** Output only, ignored in a request. From 1; 0 while there is no definition. */
+  version?: number;
+}
+
+/** What a company says once for all its customers. A cluster has one, of up to 1 MiB, and an apply replaces all of it. */
+export interface PlatformOutput {
+  /** Output only, ignored in a request. When this version was applied. */
+  created_at?: string;
+  /** Output only, ignored in a request. Who applied it. */
+  created_by: string;
+  /** Values for new destinations with the profile `customer`. They win over the profile, and an endpoint's own win over them. Not name, profile, subscribe, http.url or a secret. */
+  endpoint_defaults?: DestinationOutput;
+  /** The catalog: up to 1,000 event types. The types that a stream declares add to it. */
+  event_types: CatalogEventTypeOutput[];
+  /** Refuses to give an endpoint a URL that is not https. */
+  https_only: boolean;
+  /** Values for new namespaces. */
+  namespace_defaults?: NamespaceDefaultsOutput;
+  /** How the portal looks, and who may embed it. */
+  portal?: PortalSettingsOutput;
+  /** Output only, ignored in a request. From 1; 0 while there is no definition. */
+  version: number;
+}
+
+/** The company's portal. */
+export interface PortalSettings {
+  /** The colour of buttons and links, such as `#0a7d55`. Text is made lighter or darker until it is readable. */
+  accent_color?: string;
+  /** An http or https link to the company's documentation, up to 1,024 bytes. */
+  docs_url?: string;
+  /** A PNG, JPEG or WebP image of up to 256 KiB, in JSON as base64. A file for the CLI may have its path instead. */
+  logo?: string;
+  /** The company's name, up to 100 bytes. */
+  name?: string;
+  /** Up to 32 origins that may embed the portal and call its API, such as `https://app.example.com`. A host may begin with `*.`. They add to --portal-frame-ancestors. */
+  origins?: string[];
+}
+
+/** The company's portal. */
+export interface PortalSettingsOutput {
+  /** The colour of buttons and links, such as `#0a7d55`. Text is made lighter or darker until it is readable. */
+  accent_color: string;
+  /** An http or https link to the company's documentation, up to 1,024 bytes. */
+  docs_url: string;
+  /** A PNG, JPEG or WebP image of up to 256 KiB, in JSON as base64. A file for the CLI may have its path instead. */
+  logo: string;
+  /** The company's name, up to 100 bytes. */
+  name: string;
+  /** Up to 32 origins that may embed the portal and call its API, such as `https://app.example.com`. A host may begin with `*.`. They add to --portal-frame-ancestors. */
+  origins: string[];
+}
+
 /** The answer to one question. */
 export interface PreflightAnswer {
   /** Why, as human-readable text. */
@@ -3046,7 +3254,7 @@ export interface PublishResponse {
   event_id: string;
   /** Where it is in the log, `shard:index`. */
   position: string;
-  /** What is valid but probably unintended in a publish over REST. Each warning begins with its field. */
+  /** What is valid but probably unintended, such as an event type that the platform's catalog lacks. Each warning begins with its field. */
   warnings: string[];
 }
 
@@ -3192,6 +3400,8 @@ export interface Recover {
   dry_run?: boolean;
   /** Also send the delivered messages again. */
   include_delivered?: boolean;
+  /** Only this message of the destination, so that one which waits for a retry is sent now. Needs apply version 10. */
+  message_id?: string;
   /** Messages that are replayed or made due per second over all shards, up to 100,000. 0 means 100. */
   rate_per_second?: number;
   /** Only messages that were published or submitted at or after this time. A scheduled message counts from its deliver_at. Absent: all that are kept. What still waits to be sent is included whatever its age. */
@@ -3224,6 +3434,8 @@ export interface RecoverOutput {
   dry_run: boolean;
   /** Also send the delivered messages again. */
   include_delivered: boolean;
+  /** Only this message of the destination, so that one which waits for a retry is sent now. Needs apply version 10. */
+  message_id: string;
   /** Messages that are replayed or made due per second over all shards, up to 100,000. 0 means 100. */
   rate_per_second: number;
   /** Only messages that were published or submitted at or after this time. A scheduled message counts from its deliver_at. Absent: all that are kept. What still waits to be sent is included whatever its age. */

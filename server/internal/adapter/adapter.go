@@ -65,6 +65,17 @@ func SendsEventID(d Definition) bool {
 	return ok && e.SendsEventID()
 }
 
+// RequestHeaders returns the headers of a request to a target, each as `Name: value`, if its kind can show them. d may be
+// nil.
+func RequestHeaders(d Definition, r *delivery.Request) []string {
+	if h, ok := d.(interface {
+		RequestHeaders(*delivery.Request) []string
+	}); ok {
+		return h.RequestHeaders(r)
+	}
+	return nil
+}
+
 // Node is what a node gives its adapters.
 type Node struct {
 	Config *config.Config

@@ -55,6 +55,11 @@ var objects = map[string]string{
 	"DestinationService/ListDestinations":  notAudited,
 	"DestinationService/UpdateDestination": "destination",
 
+	"PlatformService/ApplyPlatform":  "platform",
+	"PlatformService/DeletePlatform": "platform",
+	"PlatformService/FindEvent":      notAudited,
+	"PlatformService/GetPlatform":    notAudited,
+
 	"PortalService/CreatePortalLink": "portal_link",
 	"PortalService/GetPortal":        notAudited,
 

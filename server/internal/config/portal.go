@@ -10,13 +10,25 @@ import (
 // frameAncestor matches an origin, whose host may begin with a wildcard, or the portal's own.
 var frameAncestor = regexp.MustCompile(`^(https?://(\*\.)?[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?(:(\d{1,5}|\*))?|'self')$`)
 
-// FrameAncestors returns the origins that may embed the portal, as a content security policy writes them.
+// maxOriginBytes has room for the longest host name.
+const maxOriginBytes = 300
+
+// OriginForm says what Origin accepts.
+const OriginForm = "self or an origin such as https://app.example.com or https://*.example.com"
+
+// Origin returns an origin that may embed the portal as a content security policy writes it, and whether it is valid.
+func Origin(text string) (string, bool) {
+	if text = strings.TrimSuffix(text, "/"); text == "self" {
+		text = "'self'"
+	}
+	return text, len(text) <= maxOriginBytes && frameAncestor.MatchString(text)
+}
+
+// FrameAncestors returns the origins of the setting portal-frame-ancestors.
 func FrameAncestors(c *Config) []string {
 	origins := strings.Fields(strings.ReplaceAll(c.PortalFrameAncestors, ",", " "))
-	for i, origin := range origins {
-		if origins[i] = strings.TrimSuffix(origin, "/"); origin == "self" {
-			origins[i] = "'self'"
-		}
+	for i := range origins {
+		origins[i], _ = Origin(origins[i]) // validatePortal reports an invalid one
 	}
 	return origins
 }
@@ -24,8 +36,8 @@ func FrameAncestors(c *Config) []string {
 // validatePortal does not quote the URL, which may hold a password.
 func (c Config) validatePortal(v *configProblems) {
 	for _, origin := range FrameAncestors(&c) {
-		v.check(frameAncestor.MatchString(origin), "portal-frame-ancestors",
-			fmt.Sprintf("has %q, want self or an origin such as https://app.example.com or https://*.example.com", origin))
+		_, ok := Origin(origin)
+		v.check(ok, "portal-frame-ancestors", fmt.Sprintf("has %q, want %s", origin, OriginForm))
 	}
 	if c.PortalURL == "" {
 		return

@@ -62,9 +62,9 @@ func digest(text string) string {
 // Serve writes the console. It holds no data, so it needs no credential.
 func Serve(w http.ResponseWriter, r *http.Request) { consoleDocument().serve(w, r, nil) }
 
-// Portal returns the handler that writes the portal. Only the given origins may show it in a frame.
-func Portal(frameAncestors []string) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) { portalDocument().serve(w, r, frameAncestors) }
+// ServePortal writes the portal. Only the given origins may show it in a frame.
+func ServePortal(w http.ResponseWriter, r *http.Request, frameAncestors []string) {
+	portalDocument().serve(w, r, frameAncestors)
 }
 
 func (doc document) serve(w http.ResponseWriter, r *http.Request, frameAncestors []string) {

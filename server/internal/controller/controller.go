@@ -36,7 +36,7 @@ type Controller struct {
 	installer *destinations.Installer
 	upgrader  *upgrade.Upgrader
 	reader    *read.Reader
-	rotations chan struct{} // capacity 1: wakes the runner of key rotations
+	rotations <-chan struct{} // wakes the runner of key rotations
 
 	clearing sync.Mutex // one page of a namespace's deletion at a time
 	starting sync.Mutex // one start at a time: a late one must not end the driver of a newer term
@@ -46,6 +46,7 @@ type Controller struct {
 	operator *coordinator.Coordinator
 	cancel   context.CancelFunc
 	ended    chan struct{}
+	wakes    []chan struct{}
 }
 
 // New returns a controller that is idle until Start.
@@ -53,10 +54,21 @@ func New(
 	proc *process.Process, m *metrics.Metrics, others *peers.Peers, groups *group.Set, installer *destinations.Installer,
 	upgrader *upgrade.Upgrader, reader *read.Reader,
 ) *Controller {
-	return &Controller{
+	s := &Controller{
 		cfg: proc.Config, log: proc.Log, proc: proc, metrics: m, peers: others, groups: groups,
-		installer: installer, upgrader: upgrader, reader: reader, rotations: make(chan struct{}, 1),
+		installer: installer, upgrader: upgrader, reader: reader,
 	}
+	s.rotations = s.Wakes()
+	return s
+}
+
+// Wakes returns a new channel for one more worker. Every Poke signals it while this node leads the control group.
+func (s *Controller) Wakes() <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	wake := make(chan struct{}, 1)
+	s.wakes = append(s.wakes, wake)
+	return wake
 }
 
 // Start runs a driver for one leadership term, unless that term is already over. It first waits for the previous driver
@@ -140,6 +152,8 @@ func (s *Controller) Poke() {
 		s.driver.Poke()
 		s.operator.Poke()
 		s.upgrader.Poke()
-		wait.Signal(s.rotations)
+		for _, wake := range s.wakes {
+			wait.Signal(wake)
+		}
 	}
 }

@@ -28,6 +28,10 @@ type Definition struct {
 	Stream       *stream.Stream
 	Subscription *stream.Subscription
 	Options      *sealanev1.Subscription // resolved
+
+	// Only of a stream for which a platform's catalog can hold.
+	platform *Platform
+	audience func() audience
 }
 
 // Part names one of its partitions or cursors.
@@ -68,6 +72,9 @@ func (c *Cache) Forget(v catalog.Version) {
 	c.changes++
 	delete(c.entries, objectName{destinations, v.Namespace, v.Spec.Name})
 	delete(c.entries, objectName{catalog.ObjectOf(v.Spec.Name), v.Namespace, stream.Name(v.Spec.Name)})
+	if stream.IsSubscription(v.Spec.Name) { // the audience of its stream has changed
+		delete(c.entries, objectName{catalog.Streams, v.Namespace, stream.Name(stream.Of(v.Spec.Name))})
+	}
 }
 
 // ForgetNamespace drops the entries of one namespace.

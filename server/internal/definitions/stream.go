@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
 
 	"google.golang.org/protobuf/proto"
 
@@ -67,7 +68,14 @@ func (c *Cache) decodeDefinition(v catalog.Version) (d *Definition, err error) {
 		d.Shards = append(d.Shards, c.groups.ShardOfSlot(v.Namespace, v.Spec.Name, partition))
 	}
 	if stream.IsStream(v.Spec.Name) {
-		d.Stream, err = stream.Decode[stream.Stream](target.Spec)
+		if d.Stream, err = stream.Decode[stream.Stream](target.Spec); err != nil {
+			return nil, err
+		}
+		p, err := c.Platform()
+		if err == nil && p.Version > 0 && d.Stream.Notifications == "" {
+			d.platform = p
+			d.audience = sync.OnceValue(func() audience { return c.audienceOf(v.Namespace, v.Spec.Name) })
+		}
 		return d, err
 	}
 	d.Subscription, err = stream.Decode[stream.Subscription](target.Spec)

@@ -30,6 +30,9 @@ import (
 
 // Installer records versions of destinations and installs them in the shards that need them.
 type Installer struct {
+	// Refused is told of every definition that the control group refuses. It must be set before the first call.
+	Refused func(namespace string, err error)
+
 	cfg         *config.Config
 	log         *slog.Logger
 	groups      *group.Set
@@ -79,6 +82,7 @@ func (ins *Installer) ApplyCommand(ctx context.Context, c *catalog.ApplyDestinat
 	c.Actor = auth.ActorOf(ctx)
 	r, err := ins.record(ctx, c)
 	if err != nil {
+		ins.Refused(c.Namespace, err)
 		return catalog.Version{}, false, err
 	}
 	if err := ins.installExportTarget(ctx, &r.Version); err != nil {

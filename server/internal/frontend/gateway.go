@@ -59,6 +59,7 @@ func newGateway(cfg *config.Config, s *Services, guard *guard) (http.Handler, er
 		sealanev1.RegisterDestinationServiceHandlerClient(ctx, g.rest, sealanev1.NewDestinationServiceClient(calls)),
 		sealanev1.RegisterAccessServiceHandlerClient(ctx, g.rest, sealanev1.NewAccessServiceClient(calls)),
 		sealanev1.RegisterPortalServiceHandlerClient(ctx, g.rest, sealanev1.NewPortalServiceClient(calls)),
+		sealanev1.RegisterPlatformServiceHandlerClient(ctx, g.rest, sealanev1.NewPlatformServiceClient(calls)),
 		sealanev1.RegisterControlServiceHandlerClient(ctx, g.rest, sealanev1.NewControlServiceClient(calls)),
 		sealanev1.RegisterClusterServiceHandlerClient(ctx, g.rest, sealanev1.NewClusterServiceClient(calls)),
 		sealanev1.RegisterStreamServiceHandlerClient(ctx, g.rest, sealanev1.NewStreamServiceClient(headerDefaults{calls})),
@@ -79,7 +80,7 @@ func newGateway(cfg *config.Config, s *Services, guard *guard) (http.Handler, er
 	mux.HandleFunc("GET /healthz", g.healthz)
 	mux.HandleFunc("GET /readyz", g.readyz)
 	mux.HandleFunc("GET /{$}", console.Serve)
-	mux.Handle(portalPage, console.Portal(config.FrameAncestors(cfg)))
+	mux.HandleFunc(portalPage, g.servePortal)
 	mux.HandleFunc(portalRedirect, redirectToPortal)
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		g.fail(w, r, fmt.Errorf("%w: %s", apierr.ErrNoRoute, request.Clipped(r.URL.Path)))
@@ -187,6 +188,8 @@ func (g *gateway) bodyLimit(r *http.Request) int64 {
 		return request.MaxBatchBytes/3*4 + 4<<20
 	case r.URL.Path == "/v1/messages", r.URL.Path == "/v1/entries":
 		return int64(g.cfg.MaxPayloadBytes)/3*4 + around
+	case r.URL.Path == platformPath: // the objects of its examples may be indented
+		return 4 * request.MaxPlatformBytes
 	}
 	return around
 }

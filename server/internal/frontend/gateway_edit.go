@@ -22,12 +22,14 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
+const platformPath = "/v1/platform"
+
 // destinationEdits turns what HTTP says with headers and with null into the fields if_version and update_mask.
 func (g *gateway) destinationEdits(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		query, malformed := url.ParseQuery(r.URL.RawQuery)
 		edits := r.Method == http.MethodPut || r.Method == http.MethodPatch
-		one := matchesTemplate("/v1/destinations/{name}", r.URL.Path)
+		one := matchesTemplate("/v1/destinations/{name}", r.URL.Path) || r.URL.Path == platformPath && r.Method != http.MethodPatch
 		unconditional := one && r.Method == http.MethodDelete || matchesTemplate("/v1/destinations/{name}:rotateSecret", r.URL.Path)
 		if tag := r.Header.Get("If-Match"); unconditional && tag != "" && tag != "*" {
 			g.unread(w, r, apierr.Invalid("If-Match", "cannot be checked by this call; only PUT and PATCH take a condition"))
@@ -91,7 +93,7 @@ func readPatch(body io.Reader, query url.Values) ([]byte, error) {
 	return protojson.Marshal(&d)
 }
 
-// setETag gives the version of a destination as the value for If-Match.
+// setETag gives the version of a definition as the value for If-Match.
 func setETag(_ context.Context, w http.ResponseWriter, m proto.Message) error {
 	var version uint32
 	switch m := m.(type) {
@@ -99,6 +101,10 @@ func setETag(_ context.Context, w http.ResponseWriter, m proto.Message) error {
 		version = m.GetVersion()
 	case *sealanev1.UpdateDestinationResponse:
 		version = m.GetVersion()
+	case *sealanev1.ApplyPlatformResponse:
+		version = m.GetVersion()
+	case interface{ GetPlatform() *sealanev1.Platform }:
+		version = m.GetPlatform().GetVersion()
 	case interface{ GetDestination() *sealanev1.Destination }:
 		version = m.GetDestination().GetVersion()
 	}

@@ -52,6 +52,7 @@ type Services struct {
 	Stream       sealanev1.StreamServiceServer
 	Subscription sealanev1.SubscriptionServiceServer
 	Access       sealanev1.AccessServiceServer
+	Platform     sealanev1.PlatformServiceServer
 	Portal       *portal.Service
 
 	// OverQuota returns the refusal that awaits any submit or publish in a namespace, or nil.
@@ -80,7 +81,7 @@ func (s *Services) all() []served {
 		{&sealanev1.DestinationService_ServiceDesc, s.Destination}, {&sealanev1.ControlService_ServiceDesc, s.Control},
 		{&sealanev1.ClusterService_ServiceDesc, s.Cluster}, {&sealanev1.StreamService_ServiceDesc, s.Stream},
 		{&sealanev1.SubscriptionService_ServiceDesc, s.Subscription}, {&sealanev1.AccessService_ServiceDesc, s.Access},
-		{&sealanev1.PortalService_ServiceDesc, s.Portal},
+		{&sealanev1.PortalService_ServiceDesc, s.Portal}, {&sealanev1.PlatformService_ServiceDesc, s.Platform},
 	}
 }
 

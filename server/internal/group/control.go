@@ -38,6 +38,7 @@ type Control struct {
 	pending      []catalog.Version // new versions that are not yet committed; apply goroutine only
 	cleared      []string          // likewise the namespaces that have lost definitions
 	touched      bool              // an uncommitted command concerns a destination, even if rejected here; apply goroutine only
+	platformSet  bool              // an uncommitted entry has a SetPlatform; apply goroutine only
 	resetApplied bool              // an uncommitted entry has a SetClockBack; apply goroutine only
 	wakeResets   func()
 	seen         atomic.Uint64 // the index that reads on other nodes must include
@@ -55,6 +56,8 @@ func (c *Control) Apply(b *storage.Batch, e replication.Entry) ([]any, error) {
 		switch cmd.(type) {
 		case *catalog.ApplyDestination, *catalog.DeleteDestination, *catalog.Reencrypt:
 			c.touched = true
+		case *catalog.SetPlatform:
+			c.platformSet = true
 		case *catalog.SetClockBack:
 			c.resetApplied = true
 		}
@@ -89,13 +92,15 @@ func (c *Control) Committed(applied uint64) {
 	for _, namespace := range c.cleared {
 		c.deleted(namespace)
 	}
-	if c.touched && !(trusted && c.trusted()) { // checked again, since a quarantine may have begun meanwhile
+	// The trust is checked again, since a quarantine may have begun meanwhile. The platform's definition is a part of every
+	// stream's.
+	if c.platformSet || c.touched && !(trusted && c.trusted()) {
 		if c.Ref.Quarantined() {
 			c.see(applied)
 		}
 		c.replaced()
 	}
-	c.pending, c.cleared, c.touched = c.pending[:0], nil, false
+	c.pending, c.cleared, c.touched, c.platformSet = c.pending[:0], nil, false, false
 	wait.Signal(c.Changed)
 }
 

@@ -84,7 +84,7 @@ func (p Publisher) start(ctx context.Context, lookup *definitions.Lookup, e *env
 		fail(err, true)
 		return
 	}
-	sh := p.route(d, cmd)
+	sh, warnings := p.route(d, cmd), d.PublishWarnings(cmd.Entry.Labels.EventType)
 	e.sequence.Add(sh.Shard, cmd, func(results []shard.Result, err error) {
 		if err == nil {
 			err = results[0].Err()
@@ -97,7 +97,7 @@ func (p Publisher) start(ctx context.Context, lookup *definitions.Lookup, e *env
 		done(&sealanev1.PublishResult{Result: &sealanev1.PublishResult_Published{Published: &sealanev1.PublishResponse{
 			EntryId:  stream.EntryID{Partition: cmd.Partition, Offset: r.Stream.Offset}.String(),
 			Position: convert.PositionText(sh.Number, r.Index), Deduplicated: r.Deduplicated,
-			EventId: eventID(cmd.Part, r),
+			EventId: eventID(cmd.Part, r), Warnings: warnings,
 		}}})
 	})
 }

@@ -38,7 +38,14 @@ func typed[Request, Response proto.Message](f func(*call, Request) (Response, er
 }
 
 func (c *call) getPortal(*sealanev1.GetPortalRequest) (*sealanev1.GetPortalResponse, error) {
+	c.groups.Control.CatchUp(c.ctx)
+	platform, err := c.definitions.Platform()
+	if err != nil {
+		return nil, err
+	}
 	out := &sealanev1.GetPortalResponse{
+		EventTypes: platform.Settings.GetEventTypes(), Portal: platform.Settings.GetPortal(), HttpsOnly: platform.Settings.GetHttpsOnly(),
+		Theme: c.link.Page.Theme, ReturnUrl: c.link.Page.ReturnURL,
 		Namespace: c.link.Namespace, ExpiresAt: &timestamppb.Timestamp{Seconds: c.link.Expires}, MaxEndpoints: c.maxEndpoints(),
 	}
 	for _, name := range c.link.Streams {

@@ -38,7 +38,7 @@ func (c *call) applyEndpoint(m *sealanev1.ApplyDestinationRequest) (out *sealane
 		case err != nil:
 			return err
 		case current == nil:
-			out, err = c.create(name, want, m.GetIfVersion())
+			out, err = c.create(name, want, m)
 			return err
 		case !c.sees(current):
 			return errNameTaken
@@ -149,8 +149,8 @@ func (c *call) change(current, want *sealanev1.Destination, ifVersion *uint32) (
 	})
 }
 
-func (c *call) create(name string, want *sealanev1.Destination, ifVersion uint32) (*sealanev1.ApplyDestinationResponse, error) {
-	if ifVersion != 0 {
+func (c *call) create(name string, want *sealanev1.Destination, m *sealanev1.ApplyDestinationRequest) (*sealanev1.ApplyDestinationResponse, error) {
+	if m.GetIfVersion() != 0 {
 		return nil, fmt.Errorf("%w: it does not exist", apierr.ErrVersionMismatch)
 	}
 	if want.GetSubscribe().GetStream() == "" && len(c.link.Streams) == 1 {
@@ -164,7 +164,9 @@ func (c *call) create(name string, want *sealanev1.Destination, ifVersion uint32
 	if err := cmp.Or(c.mayReuse(name), c.hasRoom()); err != nil {
 		return nil, err
 	}
-	return c.inner.Destination.ApplyDestination(c.ctx, &sealanev1.ApplyDestinationRequest{Name: name, Destination: d, IfVersion: &ifVersion})
+	return c.inner.Destination.ApplyDestination(c.ctx, &sealanev1.ApplyDestinationRequest{
+		Name: name, Destination: d, IfVersion: new(uint32), Paused: m.GetPaused(),
+	})
 }
 
 // mayReuse refuses the name of a deleted destination that the link could not see. Its messages are still kept under
@@ -173,6 +175,9 @@ func (c *call) mayReuse(name string) error {
 	last, _, err := catalog.Newest(c.groups.ControlState(), c.link.Namespace, name)
 	if err != nil || !last.Deleted {
 		return err
+	}
+	if last.Spec.Subscribe == nil && strings.HasPrefix(last.CreatedBy, actorPrefix) {
+		return nil // a link began to create it paused, and that failed
 	}
 	before, err := convert.DestinationOf(&last)
 	if err == nil && !c.sees(before) {

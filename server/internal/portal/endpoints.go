@@ -46,10 +46,12 @@ func noEndpoint(name string) error {
 	return &notFound{fmt.Errorf("%w: %q", apierr.ErrDestinationNotFound, request.Clipped(name))}
 }
 
-// view returns an endpoint as the link is shown it. Of its secret headers it has the names of the customer's own.
+// view returns an endpoint as the link is shown it. It has none of the platform's default headers, and of its secret
+// headers the names of the customer's own.
 func view(d *sealanev1.Destination) *sealanev1.Destination {
 	out := proto.CloneOf(d)
 	maps.DeleteFunc(out.GetHttp().GetSecretHeaders(), func(_ string, ref *sealanev1.SecretReference) bool { return !isOwn(d, ref) })
+	maps.DeleteFunc(out.GetHttp().GetHeaders(), func(name, _ string) bool { return slices.Contains(d.GetSetByPlatform(), "http.headers."+name) })
 	shown.strip(out.ProtoReflect())
 	return out
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // operationKinds are the operations that a token may create.
-var operationKinds = []string{"pause_lane", "resume_lane", "replay", "recover"}
+var operationKinds = []string{"pause_lane", "resume_lane", "replay", "recover", "seek"}
 
 // endpointFields includes the output-only fields, so that what was read can be applied again.
 const endpointFields = "name description http subscribe version created_at"
@@ -17,7 +17,7 @@ const endpointFields = "name description http subscribe version created_at"
 var accepted = fieldsOf(map[protoreflect.Name]string{
 	"ListDestinationsRequest":  "page_size page_token",
 	"GetDestinationRequest":    "name version",
-	"ApplyDestinationRequest":  "name destination if_version",
+	"ApplyDestinationRequest":  "name destination if_version paused",
 	"UpdateDestinationRequest": "name destination if_version update_mask",
 	"DeleteDestinationRequest": "name force operation_id reason",
 	"RotateSecretRequest":      "name grace reason request_id force",
@@ -28,24 +28,28 @@ var accepted = fieldsOf(map[protoreflect.Name]string{
 
 	"ListDestinationSummariesRequest": "name_prefix page_size page_token",
 	"ListLanesRequest":                "destination",
-	"ListMessagesRequest":             "destination state accepted_after accepted_before event_id event_type pending newest_first page_size page_token",
-	"GetMessageRequest":               "id include_payload",
-	"SubmitRequest":                   "destination idempotency_key",
+	"ListMessagesRequest": "destination state accepted_after accepted_before event_id event_type idempotency_key pending newest_first " +
+		"page_size page_token",
+	"GetMessageRequest": "id include_payload include_request_headers",
+	"SubmitRequest":     "destination idempotency_key event_type",
 
 	"CreateOperationRequest": "operation_id reason " + strings.Join(operationKinds, " "),
 	"PauseLane":              "destination",
 	"ResumeLane":             "destination skip_missed",
 	"Replay":                 "message_ids version allow_duplicate",
-	"Recover":                "destination since until allow_duplicate include_delivered dry_run rate_per_second",
+	"Recover":                "destination since until allow_duplicate include_delivered dry_run rate_per_second message_id",
+	"Seek":                   "subscription to",
 	"GetOperationRequest":    "id",
 })
 
 // shown has the fields that a response to a token keeps. Apart from ownWarnings it has no free text that a node wrote,
 // since that can name an address: a failure is told by its class and status.
 var shown = fieldsOf(map[protoreflect.Name]string{
-	"GetPortalResponse": "namespace expires_at streams max_endpoints rights",
+	"GetPortalResponse": "namespace expires_at streams max_endpoints rights event_types portal https_only theme return_url",
 	"GetCallerResponse": "name namespace roles operations",
-	"Stream":            "name event_types",
+	"Stream":            "name event_types notifications",
+	"CatalogEventType":  "name description example schema deprecated",
+	"PortalSettings":    "name logo accent_color docs_url",
 	"EventType":         "name description",
 
 	"ListDestinationsResponse":  "destinations next_page_token",
@@ -77,9 +81,9 @@ var shown = fieldsOf(map[protoreflect.Name]string{
 	"ReceiverKey": "name value",
 	"Generation": "number state reason destination_version origin created_at next_attempt_at ended_at attempts " +
 		"repinned_from_version repinned_at",
-	"Attempt":        "number admitted_at outcome",
+	"Attempt":        "number admitted_at outcome request_headers",
 	"Outcome":        "side_effect evidence",
-	"Evidence":       "status error_class response_body duration",
+	"Evidence":       "status error_class response_body duration details",
 	"SubmitResponse": "message_id generation deduplicated",
 
 	"CreateOperationResponse": "operation",
@@ -91,7 +95,8 @@ var shown = fieldsOf(map[protoreflect.Name]string{
 	"PauseLane":               "destination",
 	"ResumeLane":              "destination skip_missed",
 	"Replay":                  "message_ids allow_duplicate",
-	"Recover":                 "destination since until allow_duplicate include_delivered dry_run",
+	"Recover":                 "destination since until allow_duplicate include_delivered dry_run message_id",
+	"Seek":                    "subscription to",
 })
 
 // fields names some fields of the API's messages. A message that is missing has none. Messages of other packages, such

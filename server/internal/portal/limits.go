@@ -40,9 +40,10 @@ type allowanceOf struct {
 type limits struct {
 	creating [64]sync.Mutex
 
-	mu     sync.Mutex
-	minute time.Time
-	taken  map[allowanceOf]int // in that minute
+	mu        sync.Mutex
+	minute    time.Time
+	taken     map[allowanceOf]int  // in that minute
+	busyUntil map[string]time.Time // by namespace; see charge
 }
 
 // lock keeps this node's other calls from adding an endpoint to the namespace between a count and a creation.

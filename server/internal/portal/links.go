@@ -26,9 +26,9 @@ const (
 	maxTTL        = 24 * time.Hour
 	defaultStream = "events"
 	maxStreams    = 16
-	// actorPrefix begins the name of a link in the audit; its maker's name follows. No other name has a colon. Package
-	// shard tells a customer's pause from an operator's by it.
-	actorPrefix = "portal:"
+	// actorPrefix begins the name of a link in the audit; its maker's name follows. Package shard tells a customer's pause
+	// from an operator's by it.
+	actorPrefix = catalog.PortalActor
 )
 
 // CreatePortalLink makes a link to the caller's namespace.
@@ -39,7 +39,12 @@ func (s *Service) CreatePortalLink(
 }
 
 func (s *Service) createLink(ctx context.Context, m *sealanev1.CreatePortalLinkRequest) (*sealanev1.CreatePortalLinkResponse, error) {
-	ttl, streams, err := readLinkRequest(m)
+	s.groups.Control.CatchUp(ctx)
+	platform, err := s.definitions.Platform()
+	if err != nil {
+		return nil, err
+	}
+	ttl, link, err := readLinkRequest(m, platform.Settings.GetNamespaceDefaults().GetStreams())
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +55,7 @@ func (s *Service) createLink(ctx context.Context, m *sealanev1.CreatePortalLinkR
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range streams {
+	for _, name := range link.Streams {
 		if _, err := s.inner.Stream.GetStream(ctx, &sealanev1.GetStreamRequest{Name: name}); err != nil {
 			return nil, err
 		}
@@ -70,7 +75,7 @@ func (s *Service) createLink(ctx context.Context, m *sealanev1.CreatePortalLinkR
 		expires = end
 		out.Warnings = append(out.Warnings, "ttl is cut short, because the caller's own credential expires sooner")
 	}
-	link := &access.Link{Namespace: caller.Namespace, Creation: creationOf(namespace), Streams: streams, Expires: expires.Unix(), Maker: maker}
+	link.Namespace, link.Creation, link.Expires, link.Maker = caller.Namespace, creationOf(namespace), expires.Unix(), maker
 	if out.Token, err = sealToken(ring, link); err != nil {
 		return nil, err
 	}
@@ -78,7 +83,8 @@ func (s *Service) createLink(ctx context.Context, m *sealanev1.CreatePortalLinkR
 	return out, nil
 }
 
-func readLinkRequest(m *sealanev1.CreatePortalLinkRequest) (ttl time.Duration, streams []string, err error) {
+// readLinkRequest returns the link as far as the request decides it. streams are for one that names none.
+func readLinkRequest(m *sealanev1.CreatePortalLinkRequest, streams []string) (ttl time.Duration, link *access.Link, err error) {
 	var c request.Checker
 	ttl = defaultTTL
 	if m.GetTtl() != nil {
@@ -92,10 +98,18 @@ func readLinkRequest(m *sealanev1.CreatePortalLinkRequest) (ttl time.Duration, s
 	for i, name := range m.GetStreams() {
 		c.Object(fmt.Sprintf("streams[%d]", i), name)
 	}
-	if streams = slices.Compact(slices.Sorted(slices.Values(m.GetStreams()))); len(streams) == 0 {
+	if len(m.GetStreams()) > 0 {
+		streams = m.GetStreams()
+	} else if len(streams) == 0 {
 		streams = []string{defaultStream}
 	}
-	return ttl, streams, c.Err()
+	page := access.Page{
+		Theme: strings.ToLower(m.GetTheme()), ReturnURL: c.Link("return_url", m.GetReturnUrl()), RenewURL: c.Link("renew_url", m.GetRenewUrl()),
+	}
+	if !slices.Contains([]string{"", "light", "dark"}, page.Theme) {
+		c.Fail("theme", "is %q, want light or dark", request.Clipped(m.GetTheme()))
+	}
+	return ttl, &access.Link{Streams: slices.Compact(slices.Sorted(slices.Values(streams))), Page: page}, c.Err()
 }
 
 func (s *Service) warnings(maker access.Maker) (warnings []string) {
@@ -168,6 +182,9 @@ func (s *Service) Caller(authorization []string) (*access.Caller, bool, error) {
 // check returns the roles that a link may use now, and its namespace.
 func (s *Service) check(link *access.Link) (access.Roles, *catalog.Namespace, error) {
 	if time.Now().Unix() >= link.Expires {
+		if link.Page.RenewURL != "" {
+			return 0, nil, apierr.WithMetadata(apierr.ErrLinkExpired, "renew_url", link.Page.RenewURL)
+		}
 		return 0, nil, apierr.ErrLinkExpired
 	}
 	roles, err := s.security.Callers.RolesOf(link)

@@ -63,6 +63,8 @@ func (c *call) createOperation(m *sealanev1.CreateOperationRequest) (*sealanev1.
 		err = c.prepareResend(p.Replay)
 	case *sealanev1.CreateOperationRequest_Recover:
 		err = c.prepareRecover(p.Recover)
+	case *sealanev1.CreateOperationRequest_Seek:
+		err = c.prepareEarlier(p.Seek)
 	default:
 		err = denied("this operation")
 	}
@@ -97,7 +99,9 @@ func (c *call) prepareRecover(p *sealanev1.Recover) error {
 	if _, err := c.endpoint(p.GetDestination()); err != nil || p.GetDryRun() {
 		return err
 	}
-	p.RatePerSecond = c.recoverRate()
+	if p.RatePerSecond = c.recoverRate(); p.GetMessageId() != "" {
+		return c.take(resends)
+	}
 	return c.take(recovers)
 }
 

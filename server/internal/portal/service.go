@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
@@ -19,6 +20,7 @@ import (
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/auth"
 	"github.com/sealane/sealane/server/internal/config"
+	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/upgrade"
 	"github.com/sealane/sealane/server/secret"
@@ -37,6 +39,8 @@ type Inner struct {
 	Access      sealanev1.AccessServiceServer
 	Control     sealanev1.ControlServiceServer
 	Stream      sealanev1.StreamServiceServer
+	// Earlier counts what a seek to a time would send an endpoint.
+	Earlier func(ctx context.Context, namespace, name string, since time.Time) (events, bytes uint64, err error)
 	// Ring returns the cluster keys for encrypting, which a single node makes if it has none.
 	Ring func(ctx context.Context, what string) (*secret.Ring, error)
 }
@@ -44,23 +48,36 @@ type Inner struct {
 // Service makes links and serves the calls of their tokens.
 type Service struct {
 	sealanev1.UnimplementedPortalServiceServer
-	cfg      *config.Config
-	security *auth.Security
-	groups   *group.Set
-	upgrader *upgrade.Upgrader
-	inner    Inner
-	pageURL  string
-	limits   limits
+	cfg         *config.Config
+	security    *auth.Security
+	groups      *group.Set
+	definitions *definitions.Cache
+	upgrader    *upgrade.Upgrader
+	inner       Inner
+	pageURL     string
+	limits      limits
 }
 
 // New returns the service. httpAddress is the node's advertised address, for links without a configured portal-url.
 func New(
-	cfg *config.Config, security *auth.Security, groups *group.Set, upgrader *upgrade.Upgrader, httpAddress string, inner Inner,
+	cfg *config.Config, security *auth.Security, groups *group.Set, defs *definitions.Cache, upgrader *upgrade.Upgrader,
+	httpAddress string, inner Inner,
 ) *Service {
 	return &Service{
-		cfg: cfg, security: security, groups: groups, upgrader: upgrader, inner: inner,
+		cfg: cfg, security: security, groups: groups, definitions: defs, upgrader: upgrader, inner: inner,
 		pageURL: pageURL(cfg.PortalURL, httpAddress, security.ClientTLS != nil),
+		limits:  limits{busyUntil: map[string]time.Time{}},
 	}
+}
+
+// Origins returns those that the platform's definition lets embed the portal and call its API. There are none while
+// this node cannot read the definition.
+func (s *Service) Origins() []string {
+	p, err := s.definitions.Platform()
+	if err != nil {
+		return nil
+	}
+	return p.Settings.GetPortal().GetOrigins()
 }
 
 // Allows is part of auth.Links.

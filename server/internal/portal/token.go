@@ -31,11 +31,13 @@ func Token(authorization []string) string {
 }
 
 func sealToken(ring *secret.Ring, link *access.Link) (string, error) {
-	text, err := json.Marshal(link)
-	if err != nil {
+	var text strings.Builder
+	e := json.NewEncoder(&text)
+	e.SetEscapeHTML(false) // the ampersands of its URLs would make it too long
+	if err := e.Encode(link); err != nil {
 		return "", err
 	}
-	sealed, err := ring.Seal(tokenScope, string(text))
+	sealed, err := ring.Seal(tokenScope, strings.TrimSpace(text.String()))
 	if err != nil {
 		return "", err
 	}

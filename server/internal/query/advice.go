@@ -10,7 +10,6 @@ import (
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/internal/adapter"
-	"github.com/sealane/sealane/server/internal/adapter/kinds"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/convert"
 	"github.com/sealane/sealane/server/internal/read"
@@ -163,12 +162,8 @@ func notPublishedText(g *shard.Generation, clock policy.Time) string {
 // ReceiverKey asks the adapter of a generation's pinned version how the receiver knows it. It is nil where the shard
 // does not have that version.
 func ReceiverKey(v *read.View, m *shard.Message, g *shard.Generation) (*sealanev1.ReceiverKey, error) {
-	d, ok, err := shard.GetDestination(v.State, m.Namespace, m.Destination, g.DestinationVersion)
-	if err != nil || !ok {
-		return nil, err
-	}
-	target, err := kinds.Decode(d.Adapter, d.Target)
-	if err != nil {
+	target, err := targetAt(v, m.Namespace, m.Destination, g.DestinationVersion)
+	if err != nil || target == nil {
 		return nil, err
 	}
 	if adapter.SendsEventID(target) {

@@ -9,7 +9,7 @@ import (
 )
 
 // GetCaller tells callers who they are, so that a user interface can offer only what they may do.
-func (*Service) GetCaller(ctx context.Context, _ *sealanev1.GetCallerRequest) (*sealanev1.GetCallerResponse, error) {
+func (s *Service) GetCaller(ctx context.Context, _ *sealanev1.GetCallerRequest) (*sealanev1.GetCallerResponse, error) {
 	caller := access.From(ctx)
 	out := &sealanev1.GetCallerResponse{Name: caller.Name, Namespace: caller.Namespace, Roles: caller.Roles.Names()}
 	kinds := new(sealanev1.CreateOperationRequest).ProtoReflect().Descriptor().Oneofs().ByName("parameters").Fields()
@@ -17,6 +17,10 @@ func (*Service) GetCaller(ctx context.Context, _ *sealanev1.GetCallerRequest) (*
 		if kind := string(kinds.Get(i).Name()); caller.May(access.OfOperation(kind)) == nil {
 			out.Operations = append(out.Operations, kind)
 		}
+	}
+	if caller.May(access.Platform) == nil {
+		p, err := s.definitions.Platform()
+		out.RunsPlatform = err == nil && p.Version > 0 // the caller is known even if the control group's state is not
 	}
 	return out, nil
 }

@@ -56,7 +56,8 @@ func messagesPlaceOf(b []byte) (messagesPlace, error) {
 type messageLister struct {
 	req         *sealanev1.ListMessagesRequest
 	namespace   string
-	destination string // as requested, or where the requested subscription keeps its messages
+	destination string                        // as requested, or where the requested subscription keeps its messages
+	among       func(destination string) bool // nil: all; see Among
 	event       stream.EventID
 	submitted   shard.MessageID // in place of event, if event_id is that of a direct submit
 	filter      shard.MessageFilter
@@ -139,7 +140,12 @@ func (l *messageLister) fill(v *read.View, place messagesPlace) error {
 // walkLanes is shard.WalkLanes for the lanes that the request selects.
 func (l *messageLister) walkLanes(v *read.View, first shard.LaneID, fn func(*shard.LaneRecord) (bool, error)) error {
 	if l.destination == "" {
-		return shard.WalkLanes(v.State, l.namespace, first, fn)
+		return shard.WalkLanes(v.State, l.namespace, first, func(rec *shard.LaneRecord) (bool, error) {
+			if l.among != nil && !l.among(rec.Destination) {
+				return true, nil
+			}
+			return fn(rec)
+		})
 	}
 	lanes, err := lanesOf(v.State, l.namespace, l.destination)
 	slices.SortFunc(lanes, func(a, b shard.LaneRecord) int { return cmp.Compare(a.ID, b.ID) }) // page tokens rely on it

@@ -13,9 +13,18 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
+type amongKey struct{}
+
+// Among limits a listing of messages by lane to some destinations, so that neither its pages nor their tokens tell of
+// others. A listing by event_id is not limited.
+func Among(ctx context.Context, selects func(destination string) bool) context.Context {
+	return context.WithValue(ctx, amongKey{}, selects)
+}
+
 // messageLister checks a request, and returns what fills its page.
 func (s *Service) messageLister(ctx context.Context, m *sealanev1.ListMessagesRequest) (*messageLister, mergedPage, error) {
 	l := &messageLister{req: m, namespace: auth.NamespaceOf(ctx), destination: m.GetDestination(), lanesLeft: maxPageLanes, scanLeft: maxPageScan}
+	l.among, _ = ctx.Value(amongKey{}).(func(string) bool)
 	if err := l.readFilters(); err != nil {
 		return nil, mergedPage{}, err
 	}

@@ -45,7 +45,10 @@ func (s *Service) GetMessage(ctx context.Context, m *sealanev1.GetMessageRequest
 		return s.reader.Single(r, m.GetConsistency(), m.GetPosition(), m.GetWait())
 	}, func(v *read.View, id shard.MessageID) (err error) {
 		out.Message, err = readMessage(v, auth.NamespaceOf(ctx), id, m.GetIncludePayload())
-		return err
+		if err != nil || !m.GetIncludeRequestHeaders() {
+			return err
+		}
+		return addRequestHeaders(v, out.Message)
 	})
 	if err != nil {
 		return nil, apierr.Response(err)

@@ -32,6 +32,8 @@ type Cluster struct {
 	StoredBytes func(ctx context.Context, namespace string) (uint64, error)
 	// Share passes counts to Intake.Shared on every other node that can be reached. It does not wait for them.
 	Share func(ctx context.Context, accepted map[string]uint64)
+	// Refused is told of every refusal, and must not block. It may be nil.
+	Refused func(namespace string, err error)
 	// Go runs a function that the node waits for when it stops.
 	Go func(func())
 }
@@ -100,7 +102,7 @@ func (in *Intake) Admit(ctx context.Context, namespace string, bytes uint64) err
 	defer in.mu.Unlock()
 	now := time.Now()
 	a := in.account(n, now)
-	if err := a.refusal(n, now); err != nil {
+	if err := in.refusal(a, n, now); err != nil {
 		return err
 	}
 	a.bytes.added += bytes
@@ -127,7 +129,15 @@ func (in *Intake) Refusal(namespace string) error {
 	if n.Quota.StoredBytes.Set {
 		in.measureIfDue(n.Name, &a.bytes, now)
 	}
-	return a.refusal(n, now)
+	return in.refusal(a, n, now)
+}
+
+func (in *Intake) refusal(a *account, n *catalog.Namespace, now time.Time) error {
+	err := a.refusal(n, now)
+	if err != nil && in.cluster.Refused != nil {
+		in.cluster.Refused(n.Name, err)
+	}
+	return err
 }
 
 func (a *account) refusal(n *catalog.Namespace, now time.Time) error {

@@ -31,6 +31,7 @@ type notification struct {
 	Merged          uint64            `json:"merged,omitempty"`
 	Messages        *failedMessages   `json:"messages,omitempty"`
 	Node            string            `json:"node,omitempty"`
+	Version         uint64            `json:"version,omitempty"`
 	Findings        []notifiedFinding `json:"findings,omitempty"`
 }
 
@@ -41,25 +42,30 @@ type failedMessages struct {
 	FirstID      string `json:"first_id"`
 }
 
-// notificationEntry renders what a lane owes, with the labels as they are now. Its ID comes from the lane's name and the
-// time, not from a counter, so that it is the same after a failover and is not used again after a restore.
-func notificationEntry(control catalog.Reader, l *shard.LaneRecord, owed *shard.Notification) (shard.StreamEntry, error) {
+// laneNotification describes what a lane owes. Its ID comes from the lane's name and the time, not from a counter, so
+// that it is the same after a failover and is not used again after a restore.
+func laneNotification(l *shard.LaneRecord, owed *shard.Notification) notification {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %d %d", l.Namespace, l.Destination, l.Slot, owed.At))
 	n := notification{
 		ID: fmt.Sprintf("ntf_%x", sum[:16]), Time: utc(owed.At), Namespace: l.Namespace, Destination: l.Destination,
-		NamespaceLabels: map[string]string{}, Labels: map[string]string{},
 		Since: utc(owed.Since), ErrorClass: owed.ErrorClass, Detail: owed.Detail, Merged: owed.Merged,
 	}
 	n.describe(owed)
+	return n
+}
+
+// entry renders a notification about a namespace, with the labels as they are now.
+func (n notification) entry(control catalog.Reader) (shard.StreamEntry, error) {
+	n.NamespaceLabels, n.Labels = map[string]string{}, map[string]string{}
 	if err := n.addLabels(control); err != nil {
 		return shard.StreamEntry{}, err
 	}
 	payload, err := json.Marshal(n)
 	return shard.StreamEntry{
 		Labels: stream.Labels{EventType: n.Type, Origin: shard.NotificationOrigin, Attributes: []stream.Attribute{
-			{Name: "destination", Value: l.Destination}, {Name: "namespace", Value: l.Namespace},
+			{Name: "destination", Value: n.Destination}, {Name: "namespace", Value: n.Namespace},
 		}},
-		OrderingKey: l.Namespace + "/" + l.Destination, IdempotencyKey: n.ID, ContentType: "application/json",
+		OrderingKey: n.Namespace + "/" + n.Destination, IdempotencyKey: n.ID, ContentType: "application/json",
 		Payload: payload, PayloadHash: sha256.Sum256(payload),
 	}, err
 }

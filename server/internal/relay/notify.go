@@ -117,7 +117,7 @@ func (n notifier) offer(
 	if err != nil || len(streams) == 0 {
 		return err
 	}
-	return n.publish(ctx, l, owed, streams, age)
+	return n.runner.publish(ctx, laneNotification(l, owed), streams, age)
 }
 
 // do does not wait for a shard that has no leader, which would hold up the other lanes of the page.
@@ -150,18 +150,15 @@ func (n notifier) wakeSubscriptions(ctx context.Context, l *shard.LaneRecord) (f
 }
 
 // publish appends a notification to each stream of an audience. Those that have it already drop it by its key.
-func (n notifier) publish(
-	ctx context.Context, l *shard.LaneRecord, owed *shard.Notification, streams []catalog.Name, age time.Duration,
-) error {
-	state := n.runner.groups.ControlState()
-	entry, err := notificationEntry(state, l, owed)
+func (r *Runner) publish(ctx context.Context, n notification, streams []catalog.Name, age time.Duration) error {
+	entry, err := n.entry(r.groups.ControlState())
 	if err != nil {
 		return err
 	}
 	var taken bool
 	var full, failed error
 	for _, s := range streams {
-		switch err := n.runner.appendNotification(ctx, s, entry); {
+		switch err := r.appendNotification(ctx, s, entry); {
 		case err == nil, errors.Is(err, shard.ErrIdempotencyConflict): // the labels have changed since it was published
 			taken = true
 		case errors.Is(err, shard.ErrStreamFull), errors.Is(err, shard.ErrInvalidArgument): // or larger than its max_bytes
@@ -171,8 +168,8 @@ func (n notifier) publish(
 		}
 	}
 	if failed == nil && full != nil && taken && age >= waitForFull {
-		n.runner.log.Warn("a full stream misses a notification, so that the other streams can go on",
-			"namespace", l.Namespace, "destination", l.Destination, "error", full)
+		r.log.Warn("a full stream misses a notification, so that the other streams can go on",
+			"namespace", n.Namespace, "destination", n.Destination, "error", full)
 		return nil
 	}
 	return cmp.Or(failed, full)

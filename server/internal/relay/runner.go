@@ -28,6 +28,7 @@ type Runner struct {
 	wake        chan struct{} // capacity 1
 	pool        pool          // of the partitions
 	notifiers   pool
+	refusals    refusals
 
 	mu  sync.Mutex
 	led map[uint16]*leadership
@@ -50,6 +51,7 @@ func (l *leadership) current() bool { return l.ctx.Err() == nil && l.shard.Ref.T
 func New(log *slog.Logger, groups *group.Set, defs *definitions.Cache) *Runner {
 	return &Runner{
 		log: log, groups: groups, definitions: defs, wake: make(chan struct{}, 1), led: map[uint16]*leadership{},
+		refusals: refusals{waiting: make(chan notification, refusalsWaiting)},
 	}
 }
 

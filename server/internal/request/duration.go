@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/sealane/sealane/internal/stream"
 	"google.golang.org/protobuf/types/known/durationpb"
 )
 
@@ -31,4 +32,13 @@ func (c *Checker) AnyDuration(field string, d *durationpb.Duration) time.Duratio
 		return 1
 	}
 	return v
+}
+
+// MaxAge reads how long a stream keeps its entries.
+func (c *Checker) MaxAge(field string, d *durationpb.Duration) time.Duration {
+	age := c.AnyDuration(field, d)
+	if age != 0 && age < stream.MinMaxAge && c.Err() == nil {
+		c.Fail(field, "is %s, want at least %s, or 0s for no limit", age, stream.MinMaxAge)
+	}
+	return age
 }

@@ -58,25 +58,38 @@ func (c *Checker) DeclaredTypes(field string, types []*sealanev1.EventType) (out
 	}
 	seen, total := map[string]bool{}, 0
 	for i, t := range types {
-		at, name, text := fmt.Sprintf("%s[%d]", field, i), t.GetName(), strings.TrimSpace(t.GetDescription())
-		switch {
-		case name == "":
-			c.Fail(at+".name", "is required")
-		case seen[name]:
-			c.Fail(at+".name", "is %q, which is declared twice", Clipped(name))
-		default:
-			c.label(at+".name", name)
-		}
-		if len(text) > maxTypeDescription || !utf8.ValidString(text) || strings.ContainsFunc(text, unicode.IsControl) {
-			c.Fail(at+".description", "must be one line of at most %d bytes of UTF-8", maxTypeDescription)
-		}
-		seen[name], total = true, total+len(name)+len(text)
-		out = append(out, stream.EventType{Name: name, Description: text})
+		one := c.DeclaredType(fmt.Sprintf("%s[%d]", field, i), t, seen)
+		total += len(one.Name) + len(one.Description)
+		out = append(out, one)
 	}
 	if total > maxDeclaredBytes {
 		c.Fail(field, "has %d bytes of names and descriptions together, the limit is %d", total, maxDeclaredBytes)
 	}
 	return out
+}
+
+// Described is an event type of a stream or of the platform's catalog.
+type Described interface {
+	GetName() string
+	GetDescription() string
+}
+
+// DeclaredType checks one event type of a list, and adds its name to those that were seen.
+func (c *Checker) DeclaredType(field string, t Described, seen map[string]bool) stream.EventType {
+	name, text := t.GetName(), strings.TrimSpace(t.GetDescription())
+	switch {
+	case name == "":
+		c.Fail(field+".name", "is required")
+	case seen[name]:
+		c.Fail(field+".name", "is %q, which is declared twice", Clipped(name))
+	default:
+		c.label(field+".name", name)
+	}
+	if len(text) > maxTypeDescription || !utf8.ValidString(text) || strings.ContainsFunc(text, unicode.IsControl) {
+		c.Fail(field+".description", "must be one line of at most %d bytes of UTF-8", maxTypeDescription)
+	}
+	seen[name] = true
+	return stream.EventType{Name: name, Description: text}
 }
 
 // EventID reads the event ID of an entry.

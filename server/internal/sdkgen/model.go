@@ -20,6 +20,12 @@ var notRepeatable = []string{"Read"}
 // keepsID are the calls for which no ID is generated: this one takes it only with force.
 var keepsID = []string{"DeleteDestination"}
 
+// formats are those of the fields that a request gives in another way than the document's format suggests. Only a
+// payload is encoded by the clients.
+var formats = map[[2]string]string{
+	{"CatalogEventType", "example"}: "json", {"CatalogEventType", "schema"}: "json", {"PortalSettings", "logo"}: "base64",
+}
+
 // schema is the part of OpenAPI's schemas that the document uses.
 type schema struct {
 	Ref                  string `json:"$ref"`
@@ -96,6 +102,9 @@ func readModel(document []byte) (*model, error) {
 		return nil, err
 	}
 	m := &model{schemas: doc.Components.Schemas, requests: map[string]bool{}}
+	for field, format := range formats {
+		m.schemas[field[0]].Properties[field[1]].Format = format
+	}
 	for path, item := range sorted(doc.Paths) {
 		for method, op := range sorted(item) {
 			if op.RequestBody != nil {

@@ -85,6 +85,7 @@ func pythonType(s *schema, request bool, prefix string) string {
 	}
 	accepted := map[string]string{
 		"byte": "Payload", "date-time": "datetime | str", "uint64": "int | str", "int64": "int | str",
+		"json": "str | Mapping[str, object] | Sequence[object]",
 	}
 	if request && s.Type == "string" && accepted[s.Format] != "" {
 		return accepted[s.Format]

@@ -69,7 +69,10 @@ func typescriptType(s *schema, request bool, prefix string) string {
 	case s.AdditionalProperties != nil:
 		return "Record<string, " + typescriptType(s.AdditionalProperties, request, prefix) + ">"
 	}
-	accepted := map[string]string{"byte": "Payload", "date-time": "Date | string", "uint64": "number | string", "int64": "number | string"}
+	accepted := map[string]string{
+		"byte": "Payload", "date-time": "Date | string", "uint64": "number | string", "int64": "number | string",
+		"json": "string | object",
+	}
 	if request && s.Type == "string" && accepted[s.Format] != "" {
 		return accepted[s.Format]
 	}

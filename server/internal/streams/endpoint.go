@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/rules"
@@ -16,6 +17,7 @@ import (
 	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/read"
 	"github.com/sealane/sealane/server/internal/request"
+	"github.com/sealane/sealane/server/internal/usage"
 	"github.com/sealane/sealane/shard"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -71,7 +73,7 @@ func (s Endpoints) Plan(ctx context.Context, cmd *catalog.ApplyDestination, forc
 	}
 	spec, err := subscriptionSpec(&c, o, of.Spec.Lane.Spread, endpointVersion)
 	spec.Name, cmd.Subscription = t.named.NextKey(of.Spec.Name, name), &spec
-	return append(warnings, typeWarnings("subscribe.event_types", to.EventTypes, of.Stream.EventTypes)...), err
+	return append(warnings, of.FilterWarnings("subscribe.event_types", to.EventTypes, true)...), err
 }
 
 // mayOwn refuses a name that another subscription has. One that does the endpoint's job already is taken over, with its position.
@@ -106,6 +108,29 @@ func (s Endpoints) Leave(ctx context.Context, namespace, destination string, for
 		err = fmt.Errorf("%w: %s was deleted meanwhile", catalog.ErrStale, catalog.Describe(v.Spec.Name))
 	}
 	return e, err
+}
+
+// Earlier counts the entries that a seek to a time would send an endpoint if it had no filter, and estimates their bytes.
+// It refuses a time to which the subscription has not come, since the seek would then skip entries.
+func (s Endpoints) Earlier(ctx context.Context, namespace, name string, since time.Time) (entries, bytes uint64, err error) {
+	d, err := s.definitions.Definition(ctx, catalog.Subscriptions, namespace, name)
+	for i := 0; err == nil && i < len(d.Shards); i++ {
+		var here, size uint64
+		err = s.reader.Confirmed(ctx, d.Shards[i], true, func(v *read.View) error {
+			c, p, err := shard.OpenSubscription(v.State, d.Part(uint32(i)))
+			if err != nil {
+				return err
+			}
+			before, err := p.OlderThan(v.State, time.Unix(0, int64(v.Now)).Sub(since)+1, v.Now)
+			if err == nil && before > c.Position(p) {
+				return apierr.Invalid("seek.to", "is later than events that still wait to be sent; recover the endpoint first")
+			}
+			here, size = p.Count(before, p.Head), p.Bytes/max(p.Len(), 1)
+			return err
+		})
+		entries, bytes = entries+here, bytes+here*usage.Added(int(size))
+	}
+	return entries, bytes, err
 }
 
 // droppedFilters names the conditions that a subscription had and no longer has, since it then selects more.

@@ -98,7 +98,7 @@ func (s *Subscriptions) spec(ctx context.Context, t target, given *sealanev1.Sub
 		warnings = append(warnings, s.historyWarning(ctx, of, o)...)
 	}
 	warnings = append(warnings, failureWarnings(o)...)
-	warnings = append(warnings, typeWarnings("event_types", o.EventTypes, of.Stream.EventTypes)...)
+	warnings = append(warnings, of.FilterWarnings("event_types", o.EventTypes, false)...)
 	if o.EnableDlq != nil && !*o.EnableDlq {
 		warnings = append(warnings, "enable_dlq is false: a message that fails for good is discarded with its payload")
 	}

@@ -47,6 +47,9 @@ const firstEndedSource = 5
 // selectPage queues the next messages, and reports whether it has seen them all.
 func (r *recovery) selectPage() (done bool, err error) {
 	p := r.p
+	if len(p.Selection.Messages) > 0 {
+		return true, r.selectNamed(p.Selection.Messages[0])
+	}
 	lanes, err := r.LanesOf(p.Namespace, p.Selection.Destination)
 	if err != nil {
 		return false, err
@@ -77,6 +80,19 @@ func (r *recovery) selectPage() (done bool, err error) {
 		p.op.Cursor = []byte{source + 1}
 	}
 	return true, nil
+}
+
+// selectNamed is the whole selection of a recover that names its one message.
+func (r *recovery) selectNamed(id record.MessageID) error {
+	m, err := r.Message(id)
+	if err != nil || m == nil || m.Namespace != r.p.Namespace || m.Destination != r.p.Selection.Destination {
+		return err
+	}
+	g, err := r.Current(m)
+	if err != nil {
+		return err
+	}
+	return r.consider(record.Ref{ID: id, Generation: g.Number}, g.State.Terminal())
 }
 
 // consider queues a generation that the recover selects, unless it is already queued. A terminal generation may still

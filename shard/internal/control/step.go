@@ -27,7 +27,7 @@ func (t *Tx) ControlStep(c *command.ControlStep) (command.Result, error) {
 	if !t.knowsStep(c) {
 		return command.Result{}, fmt.Errorf("%w: control action %d", txn.ErrUnknownCommand, c.Action)
 	}
-	if rej := validateStep(c); rej != nil {
+	if rej := t.validateStep(c); rej != nil {
 		return command.Result{Rejected: rej}, nil
 	}
 	op, rej, err := t.operationOf(c)
@@ -83,7 +83,7 @@ func (t *Tx) knowsStep(c *command.ControlStep) bool {
 }
 
 // validateStep makes the checks that need no state.
-func validateStep(c *command.ControlStep) *record.Rejection {
+func (t *Tx) validateStep(c *command.ControlStep) *record.Rejection {
 	s := &c.Selection
 	switch {
 	case len(c.OperationID) == 0:
@@ -108,6 +108,8 @@ func validateStep(c *command.ControlStep) *record.Rejection {
 		return record.ErrInvalidArgument.With("reason", "%d is none", s.Reason)
 	case len(s.Messages) != 1 && (s.Generation != 0 || s.Attempt != 0):
 		return record.ErrInvalidArgument.With("generation", "goes with exactly one message")
+	case c.Action == record.ActionRecover && len(s.Messages) == 1 && s.Destination != "" && t.Follows(rules.RecoverOneMessage):
+		return nil
 	}
 	if check := actions[c.Action].check; check != nil {
 		return check(c)

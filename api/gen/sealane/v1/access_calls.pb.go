@@ -544,13 +544,13 @@ type CreateNamespaceRequest struct {
 	// Makes a revoked namespace active again, with its data. Its old keys stay revoked.
 	Reopen bool `protobuf:"varint,3,opt,name=reopen,proto3" json:"reopen,omitempty"`
 	// From apply version 9, like the fields below: up to 16 streams to create in it, each with one partition and a
-	// retention_max_age of 30 days.
+	// retention_max_age of 30 days. The platform's namespace_defaults can set both.
 	Streams []string `protobuf:"bytes,4,rep,name=streams,proto3" json:"streams,omitempty"`
 	// What it is for, up to 1,024 bytes.
 	Description string `protobuf:"bytes,5,opt,name=description,proto3" json:"description,omitempty"`
 	// Up to 32 labels. A key matches `[A-Za-z0-9][A-Za-z0-9._/-]{0,62}`, and a value has up to 255 bytes.
 	Labels map[string]string `protobuf:"bytes,6,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Its limits. Absent: none.
+	// Its limits. Absent: those of the platform's namespace_defaults, or else none.
 	Quota *Quota `protobuf:"bytes,7,opt,name=quota,proto3" json:"quota,omitempty"`
 	// The Stream.event_types of each stream in streams.
 	EventTypes []*EventType `protobuf:"bytes,8,rep,name=event_types,json=eventTypes,proto3" json:"event_types,omitempty"`

@@ -64,6 +64,7 @@ type CreateOperationRequest struct {
 	//	*CreateOperationRequest_RepairReplicas
 	//	*CreateOperationRequest_ResetClock
 	//	*CreateOperationRequest_RotateKeys
+	//	*CreateOperationRequest_ApplyEndpointDefaults
 	Parameters    isCreateOperationRequest_Parameters `protobuf_oneof:"parameters"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -381,6 +382,15 @@ func (x *CreateOperationRequest) GetRotateKeys() *RotateKeys {
 	return nil
 }
 
+func (x *CreateOperationRequest) GetApplyEndpointDefaults() *ApplyEndpointDefaults {
+	if x != nil {
+		if x, ok := x.Parameters.(*CreateOperationRequest_ApplyEndpointDefaults); ok {
+			return x.ApplyEndpointDefaults
+		}
+	}
+	return nil
+}
+
 type isCreateOperationRequest_Parameters interface {
 	isCreateOperationRequest_Parameters()
 }
@@ -530,6 +540,11 @@ type CreateOperationRequest_RotateKeys struct {
 	RotateKeys *RotateKeys `protobuf:"bytes,43,opt,name=rotate_keys,json=rotateKeys,proto3,oneof"`
 }
 
+type CreateOperationRequest_ApplyEndpointDefaults struct {
+	// Give existing endpoints the platform's defaults.
+	ApplyEndpointDefaults *ApplyEndpointDefaults `protobuf:"bytes,44,opt,name=apply_endpoint_defaults,json=applyEndpointDefaults,proto3,oneof"`
+}
+
 func (*CreateOperationRequest_Replay) isCreateOperationRequest_Parameters() {}
 
 func (*CreateOperationRequest_Resolve) isCreateOperationRequest_Parameters() {}
@@ -587,6 +602,8 @@ func (*CreateOperationRequest_RepairReplicas) isCreateOperationRequest_Parameter
 func (*CreateOperationRequest_ResetClock) isCreateOperationRequest_Parameters() {}
 
 func (*CreateOperationRequest_RotateKeys) isCreateOperationRequest_Parameters() {}
+
+func (*CreateOperationRequest_ApplyEndpointDefaults) isCreateOperationRequest_Parameters() {}
 
 // The receipt.
 type CreateOperationResponse struct {
@@ -1260,7 +1277,7 @@ var File_sealane_v1_control_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_control_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1esealane/v1/control_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1asealane/v1/operation.proto\x1a\x1csealane/v1/query_calls.proto\x1a\x17sealane/v1/states.proto\x1a\x16sealane/v1/words.proto\"\xd0\x0e\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1asealane/v1/operation.proto\x1a\x1csealane/v1/query_calls.proto\x1a\x17sealane/v1/states.proto\x1a\x16sealane/v1/words.proto\"\xad\x0f\n" +
 	"\x16CreateOperationRequest\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12,\n" +
@@ -1300,7 +1317,8 @@ const file_sealane_v1_control_calls_proto_rawDesc = "" +
 	"\vreset_clock\x18* \x01(\v2\x16.sealane.v1.ResetClockH\x00R\n" +
 	"resetClock\x129\n" +
 	"\vrotate_keys\x18+ \x01(\v2\x16.sealane.v1.RotateKeysH\x00R\n" +
-	"rotateKeysB\f\n" +
+	"rotateKeys\x12[\n" +
+	"\x17apply_endpoint_defaults\x18, \x01(\v2!.sealane.v1.ApplyEndpointDefaultsH\x00R\x15applyEndpointDefaultsB\f\n" +
 	"\n" +
 	"parametersJ\x04\b#\x10$R\x06backup\"N\n" +
 	"\x17CreateOperationResponse\x123\n" +
@@ -1408,16 +1426,17 @@ var file_sealane_v1_control_calls_proto_goTypes = []any{
 	(*RepairReplicas)(nil),          // 37: sealane.v1.RepairReplicas
 	(*ResetClock)(nil),              // 38: sealane.v1.ResetClock
 	(*RotateKeys)(nil),              // 39: sealane.v1.RotateKeys
-	(*Operation)(nil),               // 40: sealane.v1.Operation
-	(OperationState_Value)(0),       // 41: sealane.v1.OperationState.Value
-	(IntendedAction_Value)(0),       // 42: sealane.v1.IntendedAction.Value
-	(Consistency_Value)(0),          // 43: sealane.v1.Consistency.Value
-	(*durationpb.Duration)(nil),     // 44: google.protobuf.Duration
-	(GenerationState_Value)(0),      // 45: sealane.v1.GenerationState.Value
-	(*timestamppb.Timestamp)(nil),   // 46: google.protobuf.Timestamp
-	(*ReadMetadata)(nil),            // 47: sealane.v1.ReadMetadata
-	(PreflightQuestion_Value)(0),    // 48: sealane.v1.PreflightQuestion.Value
-	(PreflightVerdict_Value)(0),     // 49: sealane.v1.PreflightVerdict.Value
+	(*ApplyEndpointDefaults)(nil),   // 40: sealane.v1.ApplyEndpointDefaults
+	(*Operation)(nil),               // 41: sealane.v1.Operation
+	(OperationState_Value)(0),       // 42: sealane.v1.OperationState.Value
+	(IntendedAction_Value)(0),       // 43: sealane.v1.IntendedAction.Value
+	(Consistency_Value)(0),          // 44: sealane.v1.Consistency.Value
+	(*durationpb.Duration)(nil),     // 45: google.protobuf.Duration
+	(GenerationState_Value)(0),      // 46: sealane.v1.GenerationState.Value
+	(*timestamppb.Timestamp)(nil),   // 47: google.protobuf.Timestamp
+	(*ReadMetadata)(nil),            // 48: sealane.v1.ReadMetadata
+	(PreflightQuestion_Value)(0),    // 49: sealane.v1.PreflightQuestion.Value
+	(PreflightVerdict_Value)(0),     // 50: sealane.v1.PreflightVerdict.Value
 }
 var file_sealane_v1_control_calls_proto_depIdxs = []int32{
 	11, // 0: sealane.v1.CreateOperationRequest.replay:type_name -> sealane.v1.Replay
@@ -1449,25 +1468,26 @@ var file_sealane_v1_control_calls_proto_depIdxs = []int32{
 	37, // 26: sealane.v1.CreateOperationRequest.repair_replicas:type_name -> sealane.v1.RepairReplicas
 	38, // 27: sealane.v1.CreateOperationRequest.reset_clock:type_name -> sealane.v1.ResetClock
 	39, // 28: sealane.v1.CreateOperationRequest.rotate_keys:type_name -> sealane.v1.RotateKeys
-	40, // 29: sealane.v1.CreateOperationResponse.operation:type_name -> sealane.v1.Operation
-	40, // 30: sealane.v1.GetOperationResponse.operation:type_name -> sealane.v1.Operation
-	41, // 31: sealane.v1.ListOperationsRequest.state:type_name -> sealane.v1.OperationState.Value
-	40, // 32: sealane.v1.ListOperationsResponse.operations:type_name -> sealane.v1.Operation
-	40, // 33: sealane.v1.WatchOperationResponse.operation:type_name -> sealane.v1.Operation
-	42, // 34: sealane.v1.PreflightRequest.action:type_name -> sealane.v1.IntendedAction.Value
-	43, // 35: sealane.v1.PreflightRequest.consistency:type_name -> sealane.v1.Consistency.Value
-	44, // 36: sealane.v1.PreflightRequest.wait:type_name -> google.protobuf.Duration
-	10, // 37: sealane.v1.PreflightResponse.answers:type_name -> sealane.v1.PreflightAnswer
-	45, // 38: sealane.v1.PreflightResponse.state:type_name -> sealane.v1.GenerationState.Value
-	46, // 39: sealane.v1.PreflightResponse.deadline:type_name -> google.protobuf.Timestamp
-	47, // 40: sealane.v1.PreflightResponse.read:type_name -> sealane.v1.ReadMetadata
-	48, // 41: sealane.v1.PreflightAnswer.question:type_name -> sealane.v1.PreflightQuestion.Value
-	49, // 42: sealane.v1.PreflightAnswer.verdict:type_name -> sealane.v1.PreflightVerdict.Value
-	43, // [43:43] is the sub-list for method output_type
-	43, // [43:43] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	40, // 29: sealane.v1.CreateOperationRequest.apply_endpoint_defaults:type_name -> sealane.v1.ApplyEndpointDefaults
+	41, // 30: sealane.v1.CreateOperationResponse.operation:type_name -> sealane.v1.Operation
+	41, // 31: sealane.v1.GetOperationResponse.operation:type_name -> sealane.v1.Operation
+	42, // 32: sealane.v1.ListOperationsRequest.state:type_name -> sealane.v1.OperationState.Value
+	41, // 33: sealane.v1.ListOperationsResponse.operations:type_name -> sealane.v1.Operation
+	41, // 34: sealane.v1.WatchOperationResponse.operation:type_name -> sealane.v1.Operation
+	43, // 35: sealane.v1.PreflightRequest.action:type_name -> sealane.v1.IntendedAction.Value
+	44, // 36: sealane.v1.PreflightRequest.consistency:type_name -> sealane.v1.Consistency.Value
+	45, // 37: sealane.v1.PreflightRequest.wait:type_name -> google.protobuf.Duration
+	10, // 38: sealane.v1.PreflightResponse.answers:type_name -> sealane.v1.PreflightAnswer
+	46, // 39: sealane.v1.PreflightResponse.state:type_name -> sealane.v1.GenerationState.Value
+	47, // 40: sealane.v1.PreflightResponse.deadline:type_name -> google.protobuf.Timestamp
+	48, // 41: sealane.v1.PreflightResponse.read:type_name -> sealane.v1.ReadMetadata
+	49, // 42: sealane.v1.PreflightAnswer.question:type_name -> sealane.v1.PreflightQuestion.Value
+	50, // 43: sealane.v1.PreflightAnswer.verdict:type_name -> sealane.v1.PreflightVerdict.Value
+	44, // [44:44] is the sub-list for method output_type
+	44, // [44:44] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_control_calls_proto_init() }
@@ -1509,6 +1529,7 @@ func file_sealane_v1_control_calls_proto_init() {
 		(*CreateOperationRequest_RepairReplicas)(nil),
 		(*CreateOperationRequest_ResetClock)(nil),
 		(*CreateOperationRequest_RotateKeys)(nil),
+		(*CreateOperationRequest_ApplyEndpointDefaults)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

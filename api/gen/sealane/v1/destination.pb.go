@@ -89,7 +89,9 @@ type Destination struct {
 	// Output only, ignored in a request. The reason of the secret rotation that made this version, if one did.
 	RotationReason string `protobuf:"bytes,36,opt,name=rotation_reason,json=rotationReason,proto3" json:"rotation_reason,omitempty"`
 	// Output only, ignored in a request. The fields whose values the profile set, such as `http.webhook_id`.
-	SetByProfile  []string `protobuf:"bytes,37,rep,name=set_by_profile,json=setByProfile,proto3" json:"set_by_profile,omitempty"`
+	SetByProfile []string `protobuf:"bytes,37,rep,name=set_by_profile,json=setByProfile,proto3" json:"set_by_profile,omitempty"`
+	// Output only, ignored in a request. Those of set_by_profile whose values are the platform's endpoint_defaults.
+	SetByPlatform []string `protobuf:"bytes,38,rep,name=set_by_platform,json=setByPlatform,proto3" json:"set_by_platform,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -335,6 +337,13 @@ func (x *Destination) GetRotationReason() string {
 func (x *Destination) GetSetByProfile() []string {
 	if x != nil {
 		return x.SetByProfile
+	}
+	return nil
+}
+
+func (x *Destination) GetSetByPlatform() []string {
+	if x != nil {
+		return x.SetByPlatform
 	}
 	return nil
 }
@@ -2686,7 +2695,7 @@ var File_sealane_v1_destination_proto protoreflect.FileDescriptor
 const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\n" +
 	"\x1csealane/v1/destination.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16sealane/v1/words.proto\"\xab\v\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16sealane/v1/words.proto\"\xd3\v\n" +
 	"\vDestination\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12,\n" +
 	"\x04http\x18\x02 \x01(\v2\x16.sealane.v1.HttpTargetH\x00R\x04http\x12/\n" +
@@ -2720,7 +2729,8 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\n" +
 	"retry_span\x18# \x01(\v2\x19.google.protobuf.DurationR\tretrySpan\x12'\n" +
 	"\x0frotation_reason\x18$ \x01(\tR\x0erotationReason\x12$\n" +
-	"\x0eset_by_profile\x18% \x03(\tR\fsetByProfile\x1a9\n" +
+	"\x0eset_by_profile\x18% \x03(\tR\fsetByProfile\x12&\n" +
+	"\x0fset_by_platform\x18& \x03(\tR\rsetByPlatform\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\t\n" +

@@ -36,7 +36,9 @@ type ApplyDestinationRequest struct {
 	// Also moves the waiting messages to the newest version, by a repin_messages operation.
 	Repin bool `protobuf:"varint,4,opt,name=repin,proto3" json:"repin,omitempty"`
 	// Leave the stream of `subscribe` although entries are not relayed yet.
-	Force         bool `protobuf:"varint,5,opt,name=force,proto3" json:"force,omitempty"`
+	Force bool `protobuf:"varint,5,opt,name=force,proto3" json:"force,omitempty"`
+	// If the call creates the destination, it is paused before anything is sent. resume_lane sends what has waited.
+	Paused        bool `protobuf:"varint,6,opt,name=paused,proto3" json:"paused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -102,6 +104,13 @@ func (x *ApplyDestinationRequest) GetRepin() bool {
 func (x *ApplyDestinationRequest) GetForce() bool {
 	if x != nil {
 		return x.Force
+	}
+	return false
+}
+
+func (x *ApplyDestinationRequest) GetPaused() bool {
+	if x != nil {
+		return x.Paused
 	}
 	return false
 }
@@ -762,14 +771,15 @@ var File_sealane_v1_destination_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_destination_calls_proto_rawDesc = "" +
 	"\n" +
 	"\"sealane/v1/destination_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1csealane/v1/destination.proto\x1a\x1asealane/v1/operation.proto\"\xc7\x01\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1csealane/v1/destination.proto\x1a\x1asealane/v1/operation.proto\"\xdf\x01\n" +
 	"\x17ApplyDestinationRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x129\n" +
 	"\vdestination\x18\x02 \x01(\v2\x17.sealane.v1.DestinationR\vdestination\x12\"\n" +
 	"\n" +
 	"if_version\x18\x03 \x01(\rH\x00R\tifVersion\x88\x01\x01\x12\x14\n" +
 	"\x05repin\x18\x04 \x01(\bR\x05repin\x12\x14\n" +
-	"\x05force\x18\x05 \x01(\bR\x05forceB\r\n" +
+	"\x05force\x18\x05 \x01(\bR\x05force\x12\x16\n" +
+	"\x06paused\x18\x06 \x01(\bR\x06pausedB\r\n" +
 	"\v_if_version\"\xcf\x02\n" +
 	"\x18ApplyDestinationResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +

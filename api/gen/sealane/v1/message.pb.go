@@ -958,9 +958,13 @@ type Attempt struct {
 	// It was refused while other messages were delivered, so it counted towards the retry budget despite its disposition.
 	FailedAlone bool `protobuf:"varint,16,opt,name=failed_alone,json=failedAlone,proto3" json:"failed_alone,omitempty"`
 	// Who holds or held the lease, if the attempt is one.
-	Consumer      string `protobuf:"bytes,17,opt,name=consumer,proto3" json:"consumer,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Consumer string `protobuf:"bytes,17,opt,name=consumer,proto3" json:"consumer,omitempty"`
+	// With include_request_headers: a webhook's headers, each `Name: value`. They are derived from the message and its
+	// destination, so secrets, signatures and timestamps have the value `(not shown)`. Empty if the version that the
+	// attempt used is not known any more.
+	RequestHeaders []string `protobuf:"bytes,18,rep,name=request_headers,json=requestHeaders,proto3" json:"request_headers,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Attempt) Reset() {
@@ -1110,6 +1114,13 @@ func (x *Attempt) GetConsumer() string {
 		return x.Consumer
 	}
 	return ""
+}
+
+func (x *Attempt) GetRequestHeaders() []string {
+	if x != nil {
+		return x.RequestHeaders
+	}
+	return nil
 }
 
 // A process and the leadership under which it acted.
@@ -1288,8 +1299,8 @@ type Evidence struct {
 	ObservedAt *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=observed_at,json=observedAt,proto3" json:"observed_at,omitempty"`
 	// What else the adapter noted, such as the receiver's request IDs: up to 16 pairs, 1 KiB together.
 	Details map[string]string `protobuf:"bytes,9,rep,name=details,proto3" json:"details,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// The first 2 KiB of a response that was not a success, as text, without the destination's secrets. The receiver
-	// wrote it: show it as text only.
+	// The first 2 KiB of a response that was not a success, or that answered a test message, as text, without the
+	// destination's secrets. The receiver wrote it: show it as text only.
 	ResponseBody string `protobuf:"bytes,10,opt,name=response_body,json=responseBody,proto3" json:"response_body,omitempty"`
 	// From the first byte written to the outcome. Absent if nothing was sent.
 	Duration      *durationpb.Duration `protobuf:"bytes,11,opt,name=duration,proto3" json:"duration,omitempty"`
@@ -1882,7 +1893,7 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\battempts\x18\x1e \x03(\v2\x13.sealane.v1.AttemptR\battempts\x122\n" +
 	"\x15repinned_from_version\x18( \x01(\rR\x13repinnedFromVersion\x12;\n" +
 	"\vrepinned_at\x18) \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"repinnedAt\"\x8b\x06\n" +
+	"repinnedAt\"\xb4\x06\n" +
 	"\aAttempt\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12;\n" +
 	"\vadmitted_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
@@ -1903,7 +1914,8 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\vresolutions\x18\x0e \x03(\v2\x16.sealane.v1.ResolutionR\vresolutions\x12/\n" +
 	"\x13credentials_version\x18\x0f \x01(\rR\x12credentialsVersion\x12!\n" +
 	"\ffailed_alone\x18\x10 \x01(\bR\vfailedAlone\x12\x1a\n" +
-	"\bconsumer\x18\x11 \x01(\tR\bconsumer\"M\n" +
+	"\bconsumer\x18\x11 \x01(\tR\bconsumer\x12'\n" +
+	"\x0frequest_headers\x18\x12 \x03(\tR\x0erequestHeaders\"M\n" +
 	"\n" +
 	"OwnerEpoch\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x17\n" +

@@ -69,6 +69,7 @@ type Operation struct {
 	//	*Operation_RepairReplicas
 	//	*Operation_ResetClock
 	//	*Operation_RotateKeys
+	//	*Operation_ApplyEndpointDefaults
 	Parameters isOperation_Parameters `protobuf_oneof:"parameters"`
 	// Canonical hash of kind, scope, parameters and reason, 64 lower-case hexadecimal digits. Equal for equal operations.
 	CanonicalSha256 string `protobuf:"bytes,50,opt,name=canonical_sha256,json=canonicalSha256,proto3" json:"canonical_sha256,omitempty"`
@@ -426,6 +427,15 @@ func (x *Operation) GetRotateKeys() *RotateKeys {
 	return nil
 }
 
+func (x *Operation) GetApplyEndpointDefaults() *ApplyEndpointDefaults {
+	if x != nil {
+		if x, ok := x.Parameters.(*Operation_ApplyEndpointDefaults); ok {
+			return x.ApplyEndpointDefaults
+		}
+	}
+	return nil
+}
+
 func (x *Operation) GetCanonicalSha256() string {
 	if x != nil {
 		return x.CanonicalSha256
@@ -638,6 +648,11 @@ type Operation_RotateKeys struct {
 	RotateKeys *RotateKeys `protobuf:"bytes,43,opt,name=rotate_keys,json=rotateKeys,proto3,oneof"`
 }
 
+type Operation_ApplyEndpointDefaults struct {
+	// Give existing endpoints the platform's defaults.
+	ApplyEndpointDefaults *ApplyEndpointDefaults `protobuf:"bytes,44,opt,name=apply_endpoint_defaults,json=applyEndpointDefaults,proto3,oneof"`
+}
+
 func (*Operation_Replay) isOperation_Parameters() {}
 
 func (*Operation_Resolve) isOperation_Parameters() {}
@@ -695,6 +710,8 @@ func (*Operation_RepairReplicas) isOperation_Parameters() {}
 func (*Operation_ResetClock) isOperation_Parameters() {}
 
 func (*Operation_RotateKeys) isOperation_Parameters() {}
+
+func (*Operation_ApplyEndpointDefaults) isOperation_Parameters() {}
 
 // How far the nodes are in removing erased bytes from their files. It follows the end of the operation.
 type FileErasure struct {
@@ -3031,7 +3048,9 @@ type Recover struct {
 	// Messages that are replayed or made due per second over all shards, up to 100,000. 0 means 100.
 	RatePerSecond uint32 `protobuf:"varint,6,opt,name=rate_per_second,json=ratePerSecond,proto3" json:"rate_per_second,omitempty"`
 	// Only count.
-	DryRun        bool `protobuf:"varint,7,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,7,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Only this message of the destination, so that one which waits for a retry is sent now. Needs apply version 10.
+	MessageId     string `protobuf:"bytes,8,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3113,6 +3132,13 @@ func (x *Recover) GetDryRun() bool {
 		return x.DryRun
 	}
 	return false
+}
+
+func (x *Recover) GetMessageId() string {
+	if x != nil {
+		return x.MessageId
+	}
+	return ""
 }
 
 // What a recover has handed back for sending, by the state in which it found each message. With dry_run: would have.
@@ -3364,12 +3390,68 @@ func (x *DeleteNamespace) GetNamespace() string {
 	return ""
 }
 
+// Gives the destinations with the profile `customer` the platform's present endpoint_defaults. What an endpoint sets
+// itself stays. Role platform; apply version 10.
+type ApplyEndpointDefaults struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only in this namespace. Empty: in all.
+	Namespace string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	// Only count.
+	DryRun        bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ApplyEndpointDefaults) Reset() {
+	*x = ApplyEndpointDefaults{}
+	mi := &file_sealane_v1_operation_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ApplyEndpointDefaults) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ApplyEndpointDefaults) ProtoMessage() {}
+
+func (x *ApplyEndpointDefaults) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_operation_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ApplyEndpointDefaults.ProtoReflect.Descriptor instead.
+func (*ApplyEndpointDefaults) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *ApplyEndpointDefaults) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *ApplyEndpointDefaults) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
 var File_sealane_v1_operation_proto protoreflect.FileDescriptor
 
 const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\n" +
 	"\x1asealane/v1/operation.proto\x12\n" +
-	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17sealane/v1/states.proto\"\x9e\x13\n" +
+	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17sealane/v1/states.proto\"\xfb\x13\n" +
 	"\tOperation\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x14\n" +
@@ -3412,7 +3494,8 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\vreset_clock\x18* \x01(\v2\x16.sealane.v1.ResetClockH\x00R\n" +
 	"resetClock\x129\n" +
 	"\vrotate_keys\x18+ \x01(\v2\x16.sealane.v1.RotateKeysH\x00R\n" +
-	"rotateKeys\x12)\n" +
+	"rotateKeys\x12[\n" +
+	"\x17apply_endpoint_defaults\x18, \x01(\v2!.sealane.v1.ApplyEndpointDefaultsH\x00R\x15applyEndpointDefaults\x12)\n" +
 	"\x10canonical_sha256\x182 \x01(\tR\x0fcanonicalSha256\x12?\n" +
 	"\rregistered_at\x183 \x01(\v2\x1a.google.protobuf.TimestampR\fregisteredAt\x12/\n" +
 	"\x13registered_position\x184 \x01(\tR\x12registeredPosition\x129\n" +
@@ -3600,7 +3683,7 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\x06stream\x18\x01 \x01(\tR\x06stream\x12\x19\n" +
 	"\bentry_id\x18\x02 \x01(\tR\aentryId\x12\x17\n" +
 	"\adry_run\x18\x03 \x01(\bR\x06dryRun\x12\x16\n" +
-	"\x06urgent\x18\x04 \x01(\bR\x06urgent\"\xa6\x02\n" +
+	"\x06urgent\x18\x04 \x01(\bR\x06urgent\"\xc5\x02\n" +
 	"\aRecover\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x120\n" +
@@ -3608,7 +3691,9 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\x0fallow_duplicate\x18\x04 \x01(\bR\x0eallowDuplicate\x12+\n" +
 	"\x11include_delivered\x18\x05 \x01(\bR\x10includeDelivered\x12&\n" +
 	"\x0frate_per_second\x18\x06 \x01(\rR\rratePerSecond\x12\x17\n" +
-	"\adry_run\x18\a \x01(\bR\x06dryRun\"\xab\x02\n" +
+	"\adry_run\x18\a \x01(\bR\x06dryRun\x12\x1d\n" +
+	"\n" +
+	"message_id\x18\b \x01(\tR\tmessageId\"\xab\x02\n" +
 	"\rRecoverResult\x12#\n" +
 	"\rdead_lettered\x18\x01 \x01(\x04R\fdeadLettered\x12\x18\n" +
 	"\aexpired\x18\x02 \x01(\x04R\aexpired\x12\x18\n" +
@@ -3626,7 +3711,10 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\adropped\x18\x04 \x01(\x04R\adropped\x12\x14\n" +
 	"\x05other\x18\x05 \x01(\x04R\x05other\"/\n" +
 	"\x0fDeleteNamespace\x12\x1c\n" +
-	"\tnamespace\x18\x01 \x01(\tR\tnamespaceB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"N\n" +
+	"\x15ApplyEndpointDefaults\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x17\n" +
+	"\adry_run\x18\x02 \x01(\bR\x06dryRunB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_operation_proto_rawDescOnce sync.Once
@@ -3640,7 +3728,7 @@ func file_sealane_v1_operation_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_operation_proto_rawDescData
 }
 
-var file_sealane_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_sealane_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_sealane_v1_operation_proto_goTypes = []any{
 	(*Operation)(nil),             // 0: sealane.v1.Operation
 	(*FileErasure)(nil),           // 1: sealane.v1.FileErasure
@@ -3682,16 +3770,17 @@ var file_sealane_v1_operation_proto_goTypes = []any{
 	(*RecoverResult)(nil),         // 37: sealane.v1.RecoverResult
 	(*RecoverLeftOut)(nil),        // 38: sealane.v1.RecoverLeftOut
 	(*DeleteNamespace)(nil),       // 39: sealane.v1.DeleteNamespace
-	(OperationState_Value)(0),     // 40: sealane.v1.OperationState.Value
-	(*timestamppb.Timestamp)(nil), // 41: google.protobuf.Timestamp
-	(*status.Status)(nil),         // 42: google.rpc.Status
-	(TargetState_Value)(0),        // 43: sealane.v1.TargetState.Value
-	(GenerationState_Value)(0),    // 44: sealane.v1.GenerationState.Value
-	(TerminalReason_Value)(0),     // 45: sealane.v1.TerminalReason.Value
-	(ResolveVerdict_Value)(0),     // 46: sealane.v1.ResolveVerdict.Value
+	(*ApplyEndpointDefaults)(nil), // 40: sealane.v1.ApplyEndpointDefaults
+	(OperationState_Value)(0),     // 41: sealane.v1.OperationState.Value
+	(*timestamppb.Timestamp)(nil), // 42: google.protobuf.Timestamp
+	(*status.Status)(nil),         // 43: google.rpc.Status
+	(TargetState_Value)(0),        // 44: sealane.v1.TargetState.Value
+	(GenerationState_Value)(0),    // 45: sealane.v1.GenerationState.Value
+	(TerminalReason_Value)(0),     // 46: sealane.v1.TerminalReason.Value
+	(ResolveVerdict_Value)(0),     // 47: sealane.v1.ResolveVerdict.Value
 }
 var file_sealane_v1_operation_proto_depIdxs = []int32{
-	40, // 0: sealane.v1.Operation.state:type_name -> sealane.v1.OperationState.Value
+	41, // 0: sealane.v1.Operation.state:type_name -> sealane.v1.OperationState.Value
 	8,  // 1: sealane.v1.Operation.replay:type_name -> sealane.v1.Replay
 	10, // 2: sealane.v1.Operation.resolve:type_name -> sealane.v1.Resolve
 	11, // 3: sealane.v1.Operation.purge:type_name -> sealane.v1.Purge
@@ -3721,42 +3810,43 @@ var file_sealane_v1_operation_proto_depIdxs = []int32{
 	31, // 27: sealane.v1.Operation.repair_replicas:type_name -> sealane.v1.RepairReplicas
 	29, // 28: sealane.v1.Operation.reset_clock:type_name -> sealane.v1.ResetClock
 	30, // 29: sealane.v1.Operation.rotate_keys:type_name -> sealane.v1.RotateKeys
-	41, // 30: sealane.v1.Operation.registered_at:type_name -> google.protobuf.Timestamp
-	41, // 31: sealane.v1.Operation.updated_at:type_name -> google.protobuf.Timestamp
-	41, // 32: sealane.v1.Operation.completed_at:type_name -> google.protobuf.Timestamp
-	2,  // 33: sealane.v1.Operation.targets:type_name -> sealane.v1.OperationTarget
-	6,  // 34: sealane.v1.Operation.progress:type_name -> sealane.v1.OperationProgress
-	42, // 35: sealane.v1.Operation.error:type_name -> google.rpc.Status
-	1,  // 36: sealane.v1.Operation.file_erasure:type_name -> sealane.v1.FileErasure
-	41, // 37: sealane.v1.FileErasure.deadline:type_name -> google.protobuf.Timestamp
-	43, // 38: sealane.v1.OperationTarget.state:type_name -> sealane.v1.TargetState.Value
-	6,  // 39: sealane.v1.OperationTarget.progress:type_name -> sealane.v1.OperationProgress
-	42, // 40: sealane.v1.OperationTarget.error:type_name -> google.rpc.Status
-	5,  // 41: sealane.v1.OperationTarget.digests:type_name -> sealane.v1.ReplicaDigest
-	3,  // 42: sealane.v1.OperationTarget.matched_reasons:type_name -> sealane.v1.OperationCount
-	3,  // 43: sealane.v1.OperationTarget.refusals:type_name -> sealane.v1.OperationCount
-	4,  // 44: sealane.v1.OperationTarget.sample:type_name -> sealane.v1.OperationSample
-	44, // 45: sealane.v1.OperationSample.state:type_name -> sealane.v1.GenerationState.Value
-	37, // 46: sealane.v1.OperationProgress.recover:type_name -> sealane.v1.RecoverResult
-	45, // 47: sealane.v1.DeadLetterFilter.reason:type_name -> sealane.v1.TerminalReason.Value
-	41, // 48: sealane.v1.DeadLetterFilter.failed_after:type_name -> google.protobuf.Timestamp
-	41, // 49: sealane.v1.DeadLetterFilter.failed_before:type_name -> google.protobuf.Timestamp
-	44, // 50: sealane.v1.DeadLetterFilter.state:type_name -> sealane.v1.GenerationState.Value
-	7,  // 51: sealane.v1.Replay.filter:type_name -> sealane.v1.DeadLetterFilter
-	41, // 52: sealane.v1.UncertainFilter.since_after:type_name -> google.protobuf.Timestamp
-	41, // 53: sealane.v1.UncertainFilter.since_before:type_name -> google.protobuf.Timestamp
-	46, // 54: sealane.v1.Resolve.verdict:type_name -> sealane.v1.ResolveVerdict.Value
-	9,  // 55: sealane.v1.Resolve.filter:type_name -> sealane.v1.UncertainFilter
-	7,  // 56: sealane.v1.Purge.filter:type_name -> sealane.v1.DeadLetterFilter
-	7,  // 57: sealane.v1.AbandonExport.filter:type_name -> sealane.v1.DeadLetterFilter
-	41, // 58: sealane.v1.Recover.since:type_name -> google.protobuf.Timestamp
-	41, // 59: sealane.v1.Recover.until:type_name -> google.protobuf.Timestamp
-	38, // 60: sealane.v1.RecoverResult.left_out:type_name -> sealane.v1.RecoverLeftOut
-	61, // [61:61] is the sub-list for method output_type
-	61, // [61:61] is the sub-list for method input_type
-	61, // [61:61] is the sub-list for extension type_name
-	61, // [61:61] is the sub-list for extension extendee
-	0,  // [0:61] is the sub-list for field type_name
+	40, // 30: sealane.v1.Operation.apply_endpoint_defaults:type_name -> sealane.v1.ApplyEndpointDefaults
+	42, // 31: sealane.v1.Operation.registered_at:type_name -> google.protobuf.Timestamp
+	42, // 32: sealane.v1.Operation.updated_at:type_name -> google.protobuf.Timestamp
+	42, // 33: sealane.v1.Operation.completed_at:type_name -> google.protobuf.Timestamp
+	2,  // 34: sealane.v1.Operation.targets:type_name -> sealane.v1.OperationTarget
+	6,  // 35: sealane.v1.Operation.progress:type_name -> sealane.v1.OperationProgress
+	43, // 36: sealane.v1.Operation.error:type_name -> google.rpc.Status
+	1,  // 37: sealane.v1.Operation.file_erasure:type_name -> sealane.v1.FileErasure
+	42, // 38: sealane.v1.FileErasure.deadline:type_name -> google.protobuf.Timestamp
+	44, // 39: sealane.v1.OperationTarget.state:type_name -> sealane.v1.TargetState.Value
+	6,  // 40: sealane.v1.OperationTarget.progress:type_name -> sealane.v1.OperationProgress
+	43, // 41: sealane.v1.OperationTarget.error:type_name -> google.rpc.Status
+	5,  // 42: sealane.v1.OperationTarget.digests:type_name -> sealane.v1.ReplicaDigest
+	3,  // 43: sealane.v1.OperationTarget.matched_reasons:type_name -> sealane.v1.OperationCount
+	3,  // 44: sealane.v1.OperationTarget.refusals:type_name -> sealane.v1.OperationCount
+	4,  // 45: sealane.v1.OperationTarget.sample:type_name -> sealane.v1.OperationSample
+	45, // 46: sealane.v1.OperationSample.state:type_name -> sealane.v1.GenerationState.Value
+	37, // 47: sealane.v1.OperationProgress.recover:type_name -> sealane.v1.RecoverResult
+	46, // 48: sealane.v1.DeadLetterFilter.reason:type_name -> sealane.v1.TerminalReason.Value
+	42, // 49: sealane.v1.DeadLetterFilter.failed_after:type_name -> google.protobuf.Timestamp
+	42, // 50: sealane.v1.DeadLetterFilter.failed_before:type_name -> google.protobuf.Timestamp
+	45, // 51: sealane.v1.DeadLetterFilter.state:type_name -> sealane.v1.GenerationState.Value
+	7,  // 52: sealane.v1.Replay.filter:type_name -> sealane.v1.DeadLetterFilter
+	42, // 53: sealane.v1.UncertainFilter.since_after:type_name -> google.protobuf.Timestamp
+	42, // 54: sealane.v1.UncertainFilter.since_before:type_name -> google.protobuf.Timestamp
+	47, // 55: sealane.v1.Resolve.verdict:type_name -> sealane.v1.ResolveVerdict.Value
+	9,  // 56: sealane.v1.Resolve.filter:type_name -> sealane.v1.UncertainFilter
+	7,  // 57: sealane.v1.Purge.filter:type_name -> sealane.v1.DeadLetterFilter
+	7,  // 58: sealane.v1.AbandonExport.filter:type_name -> sealane.v1.DeadLetterFilter
+	42, // 59: sealane.v1.Recover.since:type_name -> google.protobuf.Timestamp
+	42, // 60: sealane.v1.Recover.until:type_name -> google.protobuf.Timestamp
+	38, // 61: sealane.v1.RecoverResult.left_out:type_name -> sealane.v1.RecoverLeftOut
+	62, // [62:62] is the sub-list for method output_type
+	62, // [62:62] is the sub-list for method input_type
+	62, // [62:62] is the sub-list for extension type_name
+	62, // [62:62] is the sub-list for extension extendee
+	0,  // [0:62] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_operation_proto_init() }
@@ -3795,6 +3885,7 @@ func file_sealane_v1_operation_proto_init() {
 		(*Operation_RepairReplicas)(nil),
 		(*Operation_ResetClock)(nil),
 		(*Operation_RotateKeys)(nil),
+		(*Operation_ApplyEndpointDefaults)(nil),
 	}
 	file_sealane_v1_operation_proto_msgTypes[13].OneofWrappers = []any{}
 	file_sealane_v1_operation_proto_msgTypes[14].OneofWrappers = []any{}
@@ -3809,7 +3900,7 @@ func file_sealane_v1_operation_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_operation_proto_rawDesc), len(file_sealane_v1_operation_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   40,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

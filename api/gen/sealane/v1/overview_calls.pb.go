@@ -70,7 +70,9 @@ type GetCallerResponse struct {
 	// Its roles, for example `reader`.
 	Roles []string `protobuf:"bytes,3,rep,name=roles,proto3" json:"roles,omitempty"`
 	// The kinds of operation that it may create, for example `replay`.
-	Operations    []string `protobuf:"bytes,4,rep,name=operations,proto3" json:"operations,omitempty"`
+	Operations []string `protobuf:"bytes,4,rep,name=operations,proto3" json:"operations,omitempty"`
+	// It has the role platform, and the platform has a definition.
+	RunsPlatform  bool `protobuf:"varint,5,opt,name=runs_platform,json=runsPlatform,proto3" json:"runs_platform,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -131,6 +133,13 @@ func (x *GetCallerResponse) GetOperations() []string {
 		return x.Operations
 	}
 	return nil
+}
+
+func (x *GetCallerResponse) GetRunsPlatform() bool {
+	if x != nil {
+		return x.RunsPlatform
+	}
+	return false
 }
 
 // Asks for the state of the caller's namespace.
@@ -844,14 +853,15 @@ const file_sealane_v1_overview_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1fsealane/v1/overview_calls.proto\x12\n" +
 	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15sealane/v1/lane.proto\"\x12\n" +
-	"\x10GetCallerRequest\"{\n" +
+	"\x10GetCallerRequest\"\xa0\x01\n" +
 	"\x11GetCallerResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05roles\x18\x03 \x03(\tR\x05roles\x12\x1e\n" +
 	"\n" +
 	"operations\x18\x04 \x03(\tR\n" +
-	"operations\"i\n" +
+	"operations\x12#\n" +
+	"\rruns_platform\x18\x05 \x01(\bR\frunsPlatform\"i\n" +
 	"\x12GetOverviewRequest\x12,\n" +
 	"\x12max_troubled_lanes\x18\x01 \x01(\x05R\x10maxTroubledLanes\x12%\n" +
 	"\x0eall_namespaces\x18\x02 \x01(\bR\rallNamespaces\"\x91\x03\n" +

@@ -28,8 +28,15 @@ type CreatePortalLinkRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// How long it works, 1 s to 24 h. It never outlives the caller's own credential. Absent: 1 h.
 	Ttl *durationpb.Duration `protobuf:"bytes,1,opt,name=ttl,proto3" json:"ttl,omitempty"`
-	// The streams whose endpoints it manages: up to 16, which must exist. Empty: `events`.
-	Streams       []string `protobuf:"bytes,2,rep,name=streams,proto3" json:"streams,omitempty"`
+	// The streams whose endpoints it manages: up to 16, which must exist. Empty: those of the platform's
+	// namespace_defaults, or else `events`.
+	Streams []string `protobuf:"bytes,2,rep,name=streams,proto3" json:"streams,omitempty"`
+	// `light` or `dark`. Empty: as the browser prefers.
+	Theme string `protobuf:"bytes,3,opt,name=theme,proto3" json:"theme,omitempty"`
+	// Where the page's link back leads: an http or https URL of up to 1,024 bytes, like renew_url.
+	ReturnUrl string `protobuf:"bytes,4,opt,name=return_url,json=returnUrl,proto3" json:"return_url,omitempty"`
+	// Where the page goes when the link has expired. It must redirect to a new link, which continues where this one ended.
+	RenewUrl      string `protobuf:"bytes,5,opt,name=renew_url,json=renewUrl,proto3" json:"renew_url,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -76,6 +83,27 @@ func (x *CreatePortalLinkRequest) GetStreams() []string {
 		return x.Streams
 	}
 	return nil
+}
+
+func (x *CreatePortalLinkRequest) GetTheme() string {
+	if x != nil {
+		return x.Theme
+	}
+	return ""
+}
+
+func (x *CreatePortalLinkRequest) GetReturnUrl() string {
+	if x != nil {
+		return x.ReturnUrl
+	}
+	return ""
+}
+
+func (x *CreatePortalLinkRequest) GetRenewUrl() string {
+	if x != nil {
+		return x.RenewUrl
+	}
+	return ""
 }
 
 // A link to the portal.
@@ -201,7 +229,17 @@ type GetPortalResponse struct {
 	MaxEndpoints uint32 `protobuf:"varint,4,opt,name=max_endpoints,json=maxEndpoints,proto3" json:"max_endpoints,omitempty"`
 	// What the link may do beside reading: `edit` (also create, delete and rotate), `operate` (pause, resume, resend and
 	// recover) and `test`.
-	Rights        []string `protobuf:"bytes,5,rep,name=rights,proto3" json:"rights,omitempty"`
+	Rights []string `protobuf:"bytes,5,rep,name=rights,proto3" json:"rights,omitempty"`
+	// The platform's catalog, without which the streams have only their own types.
+	EventTypes []*CatalogEventType `protobuf:"bytes,6,rep,name=event_types,json=eventTypes,proto3" json:"event_types,omitempty"`
+	// The platform's look, without origins.
+	Portal *PortalSettings `protobuf:"bytes,7,opt,name=portal,proto3" json:"portal,omitempty"`
+	// A new URL must be https.
+	HttpsOnly bool `protobuf:"varint,8,opt,name=https_only,json=httpsOnly,proto3" json:"https_only,omitempty"`
+	// As in CreatePortalLinkRequest.
+	Theme string `protobuf:"bytes,9,opt,name=theme,proto3" json:"theme,omitempty"`
+	// As in CreatePortalLinkRequest.
+	ReturnUrl     string `protobuf:"bytes,10,opt,name=return_url,json=returnUrl,proto3" json:"return_url,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -271,29 +309,77 @@ func (x *GetPortalResponse) GetRights() []string {
 	return nil
 }
 
+func (x *GetPortalResponse) GetEventTypes() []*CatalogEventType {
+	if x != nil {
+		return x.EventTypes
+	}
+	return nil
+}
+
+func (x *GetPortalResponse) GetPortal() *PortalSettings {
+	if x != nil {
+		return x.Portal
+	}
+	return nil
+}
+
+func (x *GetPortalResponse) GetHttpsOnly() bool {
+	if x != nil {
+		return x.HttpsOnly
+	}
+	return false
+}
+
+func (x *GetPortalResponse) GetTheme() string {
+	if x != nil {
+		return x.Theme
+	}
+	return ""
+}
+
+func (x *GetPortalResponse) GetReturnUrl() string {
+	if x != nil {
+		return x.ReturnUrl
+	}
+	return ""
+}
+
 var File_sealane_v1_portal_calls_proto protoreflect.FileDescriptor
 
 const file_sealane_v1_portal_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1dsealane/v1/portal_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17sealane/v1/stream.proto\"`\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19sealane/v1/platform.proto\x1a\x17sealane/v1/stream.proto\"\xb2\x01\n" +
 	"\x17CreatePortalLinkRequest\x12+\n" +
 	"\x03ttl\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x03ttl\x12\x18\n" +
-	"\astreams\x18\x02 \x03(\tR\astreams\"\x99\x01\n" +
+	"\astreams\x18\x02 \x03(\tR\astreams\x12\x14\n" +
+	"\x05theme\x18\x03 \x01(\tR\x05theme\x12\x1d\n" +
+	"\n" +
+	"return_url\x18\x04 \x01(\tR\treturnUrl\x12\x1b\n" +
+	"\trenew_url\x18\x05 \x01(\tR\brenewUrl\"\x99\x01\n" +
 	"\x18CreatePortalLinkResponse\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x129\n" +
 	"\n" +
 	"expires_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\x12\x1a\n" +
 	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"\x12\n" +
-	"\x10GetPortalRequest\"\xd7\x01\n" +
+	"\x10GetPortalRequest\"\x9e\x03\n" +
 	"\x11GetPortalResponse\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x129\n" +
 	"\n" +
 	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\x12,\n" +
 	"\astreams\x18\x03 \x03(\v2\x12.sealane.v1.StreamR\astreams\x12#\n" +
 	"\rmax_endpoints\x18\x04 \x01(\rR\fmaxEndpoints\x12\x16\n" +
-	"\x06rights\x18\x05 \x03(\tR\x06rightsB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\x06rights\x18\x05 \x03(\tR\x06rights\x12=\n" +
+	"\vevent_types\x18\x06 \x03(\v2\x1c.sealane.v1.CatalogEventTypeR\n" +
+	"eventTypes\x122\n" +
+	"\x06portal\x18\a \x01(\v2\x1a.sealane.v1.PortalSettingsR\x06portal\x12\x1d\n" +
+	"\n" +
+	"https_only\x18\b \x01(\bR\thttpsOnly\x12\x14\n" +
+	"\x05theme\x18\t \x01(\tR\x05theme\x12\x1d\n" +
+	"\n" +
+	"return_url\x18\n" +
+	" \x01(\tR\treturnUrlB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_portal_calls_proto_rawDescOnce sync.Once
@@ -316,17 +402,21 @@ var file_sealane_v1_portal_calls_proto_goTypes = []any{
 	(*durationpb.Duration)(nil),      // 4: google.protobuf.Duration
 	(*timestamppb.Timestamp)(nil),    // 5: google.protobuf.Timestamp
 	(*Stream)(nil),                   // 6: sealane.v1.Stream
+	(*CatalogEventType)(nil),         // 7: sealane.v1.CatalogEventType
+	(*PortalSettings)(nil),           // 8: sealane.v1.PortalSettings
 }
 var file_sealane_v1_portal_calls_proto_depIdxs = []int32{
 	4, // 0: sealane.v1.CreatePortalLinkRequest.ttl:type_name -> google.protobuf.Duration
 	5, // 1: sealane.v1.CreatePortalLinkResponse.expires_at:type_name -> google.protobuf.Timestamp
 	5, // 2: sealane.v1.GetPortalResponse.expires_at:type_name -> google.protobuf.Timestamp
 	6, // 3: sealane.v1.GetPortalResponse.streams:type_name -> sealane.v1.Stream
-	4, // [4:4] is the sub-list for method output_type
-	4, // [4:4] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	7, // 4: sealane.v1.GetPortalResponse.event_types:type_name -> sealane.v1.CatalogEventType
+	8, // 5: sealane.v1.GetPortalResponse.portal:type_name -> sealane.v1.PortalSettings
+	6, // [6:6] is the sub-list for method output_type
+	6, // [6:6] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_portal_calls_proto_init() }
@@ -334,6 +424,7 @@ func file_sealane_v1_portal_calls_proto_init() {
 	if File_sealane_v1_portal_calls_proto != nil {
 		return
 	}
+	file_sealane_v1_platform_proto_init()
 	file_sealane_v1_stream_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

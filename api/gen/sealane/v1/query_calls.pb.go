@@ -126,9 +126,11 @@ type GetMessageRequest struct {
 	// `shard:index`: the response must include this position. A position of another shard or of another cluster is INVALID_ARGUMENT.
 	Position string `protobuf:"bytes,4,opt,name=position,proto3" json:"position,omitempty"`
 	// How long to wait for the position, up to 60 s; then the status is PENDING. Absent: 5 s.
-	Wait          *durationpb.Duration `protobuf:"bytes,5,opt,name=wait,proto3" json:"wait,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Wait *durationpb.Duration `protobuf:"bytes,5,opt,name=wait,proto3" json:"wait,omitempty"`
+	// Return the headers of each attempt of a webhook as well.
+	IncludeRequestHeaders bool `protobuf:"varint,6,opt,name=include_request_headers,json=includeRequestHeaders,proto3" json:"include_request_headers,omitempty"`
+	unknownFields         protoimpl.UnknownFields
+	sizeCache             protoimpl.SizeCache
 }
 
 func (x *GetMessageRequest) Reset() {
@@ -194,6 +196,13 @@ func (x *GetMessageRequest) GetWait() *durationpb.Duration {
 		return x.Wait
 	}
 	return nil
+}
+
+func (x *GetMessageRequest) GetIncludeRequestHeaders() bool {
+	if x != nil {
+		return x.IncludeRequestHeaders
+	}
+	return false
 }
 
 // A message.
@@ -1609,13 +1618,14 @@ const file_sealane_v1_query_calls_proto_rawDesc = "" +
 	"shardClock\x12\x12\n" +
 	"\x04node\x18\x04 \x01(\tR\x04node\x12\x16\n" +
 	"\x06leader\x18\x05 \x01(\bR\x06leader\x12@\n" +
-	"\x0eleader_contact\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\rleaderContact\"\xd8\x01\n" +
+	"\x0eleader_contact\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\rleaderContact\"\x90\x02\n" +
 	"\x11GetMessageRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12'\n" +
 	"\x0finclude_payload\x18\x02 \x01(\bR\x0eincludePayload\x12?\n" +
 	"\vconsistency\x18\x03 \x01(\x0e2\x1d.sealane.v1.Consistency.ValueR\vconsistency\x12\x1a\n" +
 	"\bposition\x18\x04 \x01(\tR\bposition\x12-\n" +
-	"\x04wait\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"q\n" +
+	"\x04wait\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x04wait\x126\n" +
+	"\x17include_request_headers\x18\x06 \x01(\bR\x15includeRequestHeaders\"q\n" +
 	"\x12GetMessageResponse\x12-\n" +
 	"\amessage\x18\x01 \x01(\v2\x13.sealane.v1.MessageR\amessage\x12,\n" +
 	"\x04read\x18\x02 \x01(\v2\x18.sealane.v1.ReadMetadataR\x04read\"\x86\x05\n" +

@@ -630,7 +630,8 @@ type PublishResponse struct {
 	// The entry's Entry.event_id. It can be empty for a deduplicated publish whose key was first used before apply
 	// version 9.
 	EventId string `protobuf:"bytes,4,opt,name=event_id,json=eventId,proto3" json:"event_id,omitempty"`
-	// What is valid but probably unintended in a publish over REST. Each warning begins with its field.
+	// What is valid but probably unintended, such as an event type that the platform's catalog lacks. Each
+	// warning begins with its field.
 	Warnings      []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -28,16 +28,6 @@ func nounOf(d definition) string {
 	return strings.ToLower(string(d.ProtoReflect().Descriptor().Name()))
 }
 
-// isOutputOnly reports whether requests ignore a field, so that a printed definition can be applied again. Every
-// definition numbers such fields from its version upwards.
-func isOutputOnly(fd protoreflect.FieldDescriptor) bool {
-	switch m := fd.ContainingMessage(); m.Name() {
-	case "Destination", "Stream", "Subscription":
-		return fd.Number() >= m.Fields().ByName("version").Number()
-	}
-	return false
-}
-
 // Applied is the response to an apply.
 type Applied interface {
 	definition
@@ -165,15 +155,18 @@ func applyEach[D definition](a *cli.App, cmd *cobra.Command, all []D, apply func
 	})
 }
 
+func appliedOr(unchanged bool) string {
+	if unchanged {
+		return "unchanged"
+	}
+	return "applied"
+}
+
 func printApplied(a *cli.App, noun string, resp Applied, notes ...string) error {
 	if a.JSON() {
 		return a.PrintJSON(resp)
 	}
-	what := "applied"
-	if resp.GetUnchanged() {
-		what = "unchanged"
-	}
-	_, err := fmt.Fprintf(a.Out, "%s %s: version %d %s\n", noun, resp.GetName(), resp.GetVersion(), what)
+	_, err := fmt.Fprintf(a.Out, "%s %s: version %d %s\n", noun, resp.GetName(), resp.GetVersion(), appliedOr(resp.GetUnchanged()))
 	if err == nil {
 		err = printGeneratedSecret(a, resp.GetName(), resp)
 	}
@@ -187,10 +180,10 @@ func printApplied(a *cli.App, noun string, resp Applied, notes ...string) error 
 }
 
 // WriteDefinition prints a file that can be applied again, with a comment beside each field that has one.
-func WriteDefinition(w io.Writer, d definition, comments map[string]string) error {
+func WriteDefinition(w io.Writer, d proto.Message, comments map[string]string) error {
 	m := proto.Clone(d).ProtoReflect()
 	for fd := range m.Range {
-		if isOutputOnly(fd) {
+		if input.IsOutputOnly(fd) {
 			m.Clear(fd)
 		}
 	}

@@ -104,7 +104,7 @@ func readDefinitions[D definition](name string, r io.Reader, empty D) ([]D, erro
 				return nil, cli.Usagef("%s: holds more than %d %ss", name, maxDefinitions, nounOf(empty))
 			}
 			d := empty.ProtoReflect().New().Interface().(D)
-			if err = input.Message(item, d, isOutputOnly); err == nil && d.GetName() == "" {
+			if err = input.Message(item, d, input.IsOutputOnly); err == nil && d.GetName() == "" {
 				err = fmt.Errorf("line %d: name is required", item.Line)
 			}
 			if err != nil {

@@ -13,6 +13,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/input"
 )
 
 func TestEachDefinitionHasItsOwnTimeout(t *testing.T) {
@@ -47,7 +48,7 @@ func TestOutputOnlyFieldsMatchTheAPI(t *testing.T) {
 			fd := m.Fields().Get(i)
 			comment := document.Definitions[string(m.Name())].Properties[string(fd.Name())]
 			want := strings.HasPrefix(comment.Title+comment.Description, "Output only")
-			if got := isOutputOnly(fd); got != want {
+			if got := input.IsOutputOnly(fd); got != want {
 				t.Errorf("%s: output only is %t by its number, but %t by its comment", fd.FullName(), got, want)
 			}
 		}

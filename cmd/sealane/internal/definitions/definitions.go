@@ -1,5 +1,5 @@
-// Package definitions holds the destination, namespace, api-key, secret and portal commands. It also reads and prints
-// the definition files of destinations, streams and subscriptions. Both follow the proto descriptors, so a new field needs no
+// Package definitions holds the destination, namespace, api-key, secret, platform and portal commands. It also reads and
+// prints the definition files of destinations, streams and subscriptions. Both follow the proto descriptors, so a new field needs no
 // code here.
 package definitions
 
@@ -11,5 +11,5 @@ import (
 
 // Commands returns the top-level commands of this package.
 func Commands(a *cli.App) []*cobra.Command {
-	return []*cobra.Command{destinationCommand(a), namespaceCommand(a), apiKeyCommand(a), secretCommand(a), portalCommand(a)}
+	return []*cobra.Command{destinationCommand(a), namespaceCommand(a), apiKeyCommand(a), secretCommand(a), platformCommand(a), portalCommand(a)}
 }

@@ -45,6 +45,7 @@ values. Retry fields without the preset start from 8 attempts within about two m
 func destinationApply(a *cli.App) *cobra.Command {
 	var paths []string
 	var flags changeFlags
+	var paused bool
 	c := &cobra.Command{
 		Use: "apply -f FILE", Short: "Register destinations, or new versions of them", Long: applyHelp,
 		Args: cobra.MatchAll(noFileArguments, cli.Args()),
@@ -63,6 +64,7 @@ func destinationApply(a *cli.App) *cobra.Command {
 			return applyEach(a, cmd, all, func(ctx context.Context, c *client.Client, d *sealanev1.Destination) error {
 				resp, err := c.Destinations().ApplyDestination(ctx, &sealanev1.ApplyDestinationRequest{
 					Name: d.GetName(), Destination: d, IfVersion: flags.condition(cmd), Repin: flags.repin, Force: flags.force,
+					Paused: paused,
 				})
 				if err != nil {
 					return err
@@ -72,6 +74,7 @@ func destinationApply(a *cli.App) *cobra.Command {
 		},
 	}
 	c.Flags().StringArrayVarP(&paths, "file", "f", nil, definitionFileUsage)
+	c.Flags().BoolVar(&paused, "paused", false, "create new destinations paused; lane resume then sends what has waited")
 	flags.register(c)
 	return c
 }

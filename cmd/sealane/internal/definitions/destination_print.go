@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
+	"go.yaml.in/yaml/v3"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -45,11 +48,27 @@ func commentOutProfile(w io.Writer, d *sealanev1.Destination) *sealanev1.Destina
 			continue // a field of a later release, which is not printed either
 		}
 		if v, set := p.Get(d.ProtoReflect()); set {
-			fmt.Fprintf(w, "#   %s: %s\n", p, cmp.Or(YAMLField(v, p.Field()).Value, "(the stored one is kept)"))
+			fmt.Fprintf(w, "#   %s: %s\n", p, profileValue(d, p, v))
 			p.Prune(rest.ProtoReflect())
 		}
 	}
 	return rest
+}
+
+func profileValue(d *sealanev1.Destination, p input.Path, v protoreflect.Value) string {
+	n := YAMLField(v, p.Field())
+	text := cmp.Or(n.Value, "(the stored one is kept)")
+	if n.Kind == yaml.SequenceNode {
+		var items []string
+		for _, item := range n.Content {
+			items = append(items, item.Value)
+		}
+		text = "[" + strings.Join(items, ", ") + "]"
+	}
+	if slices.Contains(d.GetSetByPlatform(), p.String()) {
+		text += " (the platform's default)"
+	}
+	return cli.Printable(text)
 }
 
 // shortRetries is the span below which retries are unlikely to outlast an ordinary outage. Apply warns at the same one.

@@ -128,7 +128,7 @@ func assign(m protoreflect.Message, p input.Path, value string) (err error) {
 		n = &yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{yamlText(name), n}}
 	}
 	one := m.New()
-	if err := input.Message(n, one.Interface(), isOutputOnly); err != nil {
+	if err := input.Message(n, one.Interface(), input.IsOutputOnly); err != nil {
 		return errors.New(linePrefix.ReplaceAllString(err.Error(), ""))
 	}
 	p.Copy(m, one)

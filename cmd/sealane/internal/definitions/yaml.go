@@ -1,6 +1,7 @@
 package definitions
 
 import (
+	"encoding/base64"
 	"fmt"
 	"slices"
 	"strings"
@@ -47,6 +48,9 @@ func YAMLField(v protoreflect.Value, fd protoreflect.FieldDescriptor) *yaml.Node
 		return n
 	case fd.IsList():
 		n := &yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle}
+		if fd.FullName() == "sealane.v1.Platform.event_types" { // too long for a line
+			n.Style = 0
+		}
 		for i := range v.List().Len() {
 			n.Content = append(n.Content, yamlValue(v.List().Get(i), fd))
 		}
@@ -79,6 +83,8 @@ func yamlValue(v protoreflect.Value, fd protoreflect.FieldDescriptor) *yaml.Node
 		// The value of a later release is printed as its number, which apply refuses.
 	case protoreflect.StringKind:
 		return yamlText(v.String())
+	case protoreflect.BytesKind:
+		return yamlText(base64.StdEncoding.EncodeToString(v.Bytes()))
 	}
 	if input.TakesUnlimited(fd) && v.Uint() == client.UnlimitedRetries {
 		return yamlText(input.Unlimited)

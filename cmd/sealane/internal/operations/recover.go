@@ -27,7 +27,9 @@ func recoverCommand(a *cli.App) *cobra.Command {
 	c := NewCommand(a, "recover DESTINATION --since TIME", "Send what a destination has missed", recoverHelp, []string{"DESTINATION"},
 		func(cmd *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) (err error) {
 			switch {
-			case all == (since != ""):
+			case p.MessageId != "" && (all || since+until != ""):
+				return cli.Usagef("message excludes --since, --until and --all")
+			case p.MessageId == "" && all == (since != ""):
 				return cli.Usagef("give either --since, for example --since 2h, or --all")
 			case cmd.Flags().Changed("operation-id") && (cli.FromNow(since) || cli.FromNow(until)):
 				return cli.Usagef("a time counted from now is another one in each repetition; with operation-id give it as 2006-01-02T15:04:05Z")
@@ -43,6 +45,7 @@ func recoverCommand(a *cli.App) *cobra.Command {
 	f.StringVar(&since, "since", "", "how long ago, for example 2h, or a time")
 	f.StringVar(&until, "until", "", "only messages from before then, written like --since")
 	f.BoolVar(&all, "all", false, "everything that is still kept, in place of --since")
+	f.StringVar(&p.MessageId, "message", "", "only the message with this ID, in place of --since; one that waits for a retry is sent now")
 	f.BoolVar(&p.AllowDuplicate, "allow-duplicate", false, "also send messages that the receiver may already have")
 	f.BoolVar(&p.IncludeDelivered, "include-delivered", false, "also send the delivered messages again")
 	f.Uint32Var(&p.RatePerSecond, "rate", 0, "messages per second across all shards, up to 100000; 0 means 100")

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -29,6 +30,8 @@ var works = map[string]work{
 	"erase":            {"record", "erased"},
 	"delete_namespace": {"record", "removed"},
 	"recover":          {"message", "queued for delivery"},
+
+	"apply_endpoint_defaults": {"endpoint", "given the defaults"},
 }
 
 // workOf returns an operation's wording, and whether its result is printed as counts and not as a list of targets.
@@ -94,6 +97,12 @@ func printWork(a *cli.App, op *sealanev1.Operation) {
 		return
 	}
 	fmt.Fprintf(w, "  %d of %d %s %s\n", p.GetApplied(), p.GetMatched(), thingsOf(op, p.GetMatched()), verb)
+	if op.GetApplyEndpointDefaults() != nil {
+		for i, part := range strings.Split(op.GetTargets()[0].GetNote(), "; ") {
+			fmt.Fprintf(w, "  %-8s %s\n", cli.FirstLabel(i, "with"), cli.Printable(part))
+		}
+		return
+	}
 	reasons := func(title string, of func(*sealanev1.OperationTarget) []*sealanev1.OperationCount) {
 		for i, c := range counts(op, of) {
 			fmt.Fprintf(w, "  %-8s %d %s\n", cli.FirstLabel(i, title), c.GetCount(), c.GetReason())

@@ -54,6 +54,9 @@ func streamPublish(a *cli.App) *cobra.Command {
 }
 
 func printPublished(a *cli.App, p client.Published) error {
+	if p.Warning != "" {
+		a.Warnf("%s", cli.Printable(p.Warning))
+	}
 	if a.JSON() {
 		return a.PrintRaw(map[string]any{
 			"entry_id": p.EntryID, "position": p.Position, "deduplicated": p.Deduplicated,

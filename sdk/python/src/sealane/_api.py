@@ -11,7 +11,7 @@ from ._transport import Route
 LIST_API_KEYS = Route("GET", "/v1/apiKeys", idempotent=True, shape=("api_keys", "next_page_token",))
 CREATE_API_KEY = Route("POST", "/v1/apiKeys", shape=("api_key", "key", "unchanged", "warnings",))
 REVOKE_API_KEY = Route("POST", "/v1/apiKeys/{id}:revoke", idempotent=True, shape=("api_key", "unchanged", "warnings",))
-GET_CALLER = Route("GET", "/v1/caller", idempotent=True, shape=("name", "namespace", "operations", "roles",))
+GET_CALLER = Route("GET", "/v1/caller", idempotent=True, shape=("name", "namespace", "operations", "roles", "runs_platform",))
 GET_CLUSTER = Route("GET", "/v1/cluster", idempotent=True, shape=("answered_by", "apply_version", "control_group", "findings", "health", "incarnation", "missing_reports", "nodes", "paused", "replication_factor", "restored", "shards", "upgrade_status",))
 GET_DISK_USAGE = Route("GET", "/v1/cluster/disk-usage", idempotent=True, shape=("namespaces", "objects", "omitted_objects",))
 CREATE_INVITATION = Route("POST", "/v1/cluster/invitations", shape=("expires_at", "token",))
@@ -20,10 +20,11 @@ GET_DEAD_LETTER = Route("GET", "/v1/deadLetters/{message_id}", idempotent=True)
 LIST_DESTINATION_SUMMARIES = Route("GET", "/v1/destinationSummaries", idempotent=True, shape=("destinations", "next_page_token",))
 LIST_DESTINATIONS = Route("GET", "/v1/destinations", idempotent=True, shape=("destinations", "next_page_token",))
 DELETE_DESTINATION = Route("DELETE", "/v1/destinations/{name}", id_field="operation_id")
-GET_DESTINATION = Route("GET", "/v1/destinations/{name}", idempotent=True, shape=("circuit", "created_at", "created_by", "dead_letter", "description", "follow_newest", "grpc", "http", "idempotency_window", "kafka", "labels", "lane", "name", "namespace", "nats", "payload_retention", "profile", "redis", "retention", "retry", "retry_span", "rotation_reason", "set_by_profile", "stream", "subscribe", "target_description", "uncertainty", "version",))
+GET_DESTINATION = Route("GET", "/v1/destinations/{name}", idempotent=True, shape=("circuit", "created_at", "created_by", "dead_letter", "description", "follow_newest", "grpc", "http", "idempotency_window", "kafka", "labels", "lane", "name", "namespace", "nats", "payload_retention", "profile", "redis", "retention", "retry", "retry_span", "rotation_reason", "set_by_platform", "set_by_profile", "stream", "subscribe", "target_description", "uncertainty", "version",))
 UPDATE_DESTINATION = Route("PATCH", "/v1/destinations/{name}", shape=("created_at", "generated_secret", "name", "repin", "retry_span", "unchanged", "version", "warnings",))
 APPLY_DESTINATION = Route("PUT", "/v1/destinations/{name}", shape=("created_at", "generated_secret", "name", "repin", "retry_span", "unchanged", "version", "warnings",))
 ROTATE_SECRET = Route("POST", "/v1/destinations/{name}:rotateSecret", id_field="request_id", generate_id=True, shape=("generated_secret", "name", "previous_secret_expires_at", "unchanged", "version", "warnings",))
+FIND_EVENT = Route("GET", "/v1/events/{id}", idempotent=True, shape=("namespace", "stream",))
 LIST_LANES = Route("GET", "/v1/lanes", idempotent=True, shape=("lanes", "next_page_token", "reads",))
 LIST_MESSAGES = Route("GET", "/v1/messages", idempotent=True, shape=("messages", "next_page_token", "reads",))
 GET_MESSAGE = Route("GET", "/v1/messages/{id}", idempotent=True)
@@ -33,25 +34,28 @@ RESCHEDULE = Route("POST", "/v1/messages/{id}:reschedule", id_field="request_id"
 SEARCH_NAMES = Route("GET", "/v1/names", idempotent=True, shape=("destinations", "streams", "subscriptions",))
 LIST_NAMESPACES = Route("GET", "/v1/namespaces", idempotent=True, shape=("namespaces", "next_page_token",))
 CREATE_NAMESPACE = Route("POST", "/v1/namespaces", idempotent=True, shape=("namespace", "unchanged",))
-DELETE_NAMESPACE = Route("DELETE", "/v1/namespaces/{name}", id_field="operation_id", generate_id=True, shape=("abandon_export", "activate_node", "actor", "add_node", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests",))
+DELETE_NAMESPACE = Route("DELETE", "/v1/namespaces/{name}", id_field="operation_id", generate_id=True, shape=("abandon_export", "activate_node", "actor", "add_node", "apply_endpoint_defaults", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests",))
 GET_NAMESPACE = Route("GET", "/v1/namespaces/{name}", idempotent=True, shape=("active", "created", "creation_id", "deletion_id", "description", "in_file", "labels", "name", "quota", "reopened", "revoked", "updated", "use",))
 UPDATE_NAMESPACE = Route("PATCH", "/v1/namespaces/{name}", idempotent=True, shape=("active", "created", "creation_id", "deletion_id", "description", "in_file", "labels", "name", "quota", "reopened", "revoked", "updated", "use",))
 REVOKE_NAMESPACE = Route("POST", "/v1/namespaces/{name}:revoke", idempotent=True, shape=("namespace", "unchanged", "warnings",))
 LIST_OPERATIONS = Route("GET", "/v1/operations", idempotent=True, shape=("next_page_token", "operations",))
-CREATE_OPERATION = Route("POST", "/v1/operations", idempotent=True, id_field="operation_id", generate_id=True, shape=("abandon_export", "activate_node", "actor", "add_node", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests",))
-GET_OPERATION = Route("GET", "/v1/operations/{id}", idempotent=True, shape=("abandon_export", "activate_node", "actor", "add_node", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests",))
+CREATE_OPERATION = Route("POST", "/v1/operations", idempotent=True, id_field="operation_id", generate_id=True, shape=("abandon_export", "activate_node", "actor", "add_node", "apply_endpoint_defaults", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests",))
+GET_OPERATION = Route("GET", "/v1/operations/{id}", idempotent=True, shape=("abandon_export", "activate_node", "actor", "add_node", "apply_endpoint_defaults", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests",))
 GET_OVERVIEW = Route("GET", "/v1/overview", idempotent=True, shape=("activity", "most_dead_letters", "step", "totals", "troubled_lanes", "troubled_lanes_capped", "unreadable_shards",))
-GET_PORTAL = Route("GET", "/v1/portal", idempotent=True, shape=("expires_at", "max_endpoints", "namespace", "rights", "streams",))
+DELETE_PLATFORM = Route("DELETE", "/v1/platform", shape=("unchanged",))
+GET_PLATFORM = Route("GET", "/v1/platform", idempotent=True, shape=("created_at", "created_by", "endpoint_defaults", "event_types", "https_only", "namespace_defaults", "portal", "version",))
+APPLY_PLATFORM = Route("PUT", "/v1/platform", shape=("created_at", "unchanged", "version", "warnings",))
+GET_PORTAL = Route("GET", "/v1/portal", idempotent=True, shape=("event_types", "expires_at", "https_only", "max_endpoints", "namespace", "portal", "return_url", "rights", "streams", "theme",))
 CREATE_PORTAL_LINK = Route("POST", "/v1/portalLinks", idempotent=True, shape=("expires_at", "token", "url", "warnings",))
 LIST_STREAMS = Route("GET", "/v1/streams", idempotent=True, shape=("next_page_token", "streams",))
-DELETE_STREAM = Route("DELETE", "/v1/streams/{name}", id_field="operation_id", generate_id=True, shape=("abandon_export", "activate_node", "actor", "add_node", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests",))
+DELETE_STREAM = Route("DELETE", "/v1/streams/{name}", id_field="operation_id", generate_id=True, shape=("abandon_export", "activate_node", "actor", "add_node", "apply_endpoint_defaults", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests",))
 GET_STREAM = Route("GET", "/v1/streams/{name}", idempotent=True, shape=("bytes", "created_at", "dropped_unread", "event_types", "idempotency_window", "length", "max_bytes", "name", "namespace", "notifications", "partition_status", "partitions", "retention_max_age", "retention_maxlen", "version", "when_full",))
 APPLY_STREAM = Route("PUT", "/v1/streams/{name}", shape=("name", "unchanged", "version", "warnings",))
 LIST_ENTRIES = Route("GET", "/v1/streams/{name}/entries", idempotent=True, shape=("entries", "head", "next_after", "next_page_token",))
 GET_ENTRY = Route("GET", "/v1/streams/{name}/entries/{entry_id}", idempotent=True, shape=("entry", "messages", "messages_capped",))
 LIST_PROFILES = Route("GET", "/v1/subscriptionProfiles", idempotent=True, shape=("profiles",))
 LIST_SUBSCRIPTIONS = Route("GET", "/v1/subscriptions", idempotent=True, shape=("next_page_token", "subscriptions",))
-DELETE_SUBSCRIPTION = Route("DELETE", "/v1/subscriptions/{name}", id_field="operation_id", generate_id=True, shape=("abandon_export", "activate_node", "actor", "add_node", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests",))
+DELETE_SUBSCRIPTION = Route("DELETE", "/v1/subscriptions/{name}", id_field="operation_id", generate_id=True, shape=("abandon_export", "activate_node", "actor", "add_node", "apply_endpoint_defaults", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests",))
 GET_SUBSCRIPTION = Route("GET", "/v1/subscriptions/{name}", idempotent=True, shape=("attribute_values", "attributes", "blocked", "blocking_timeout_ms", "circuit", "consumer_count", "consumers", "created_at", "dead_letter", "destination", "dlq_depth", "enable_dlq", "event_types", "holds_retention", "lag", "lag_seconds", "lane", "lease", "lifetime", "max_in_flight", "max_pending", "max_retries", "max_retry_delay_seconds", "messages_per_tick", "name", "namespace", "oldest_unsettled_seconds", "on_uncertain", "origin_stream", "owned_by_destination", "owner", "payload_retention", "pending", "position_update_interval", "positions", "profile", "retention", "retention_maxlen", "retry_backoff", "retry_delay_seconds", "sources", "start", "status", "status_reason", "stream", "tick_interval", "totals", "type", "version", "when_exhausted",))
 APPLY_SUBSCRIPTION = Route("PUT", "/v1/subscriptions/{name}", shape=("name", "unchanged", "version", "warnings",))
 ACK = Route("POST", "/v1/subscriptions/{name}:ack", idempotent=True, shape=("results",))
@@ -127,6 +131,10 @@ class Api(BlockingBase):
         """Replaces a webhook's signing secret. Requests carry both signatures during the grace time. Role admin."""
         return cast("types.RotateSecretResponse", self._call(ROTATE_SECRET, [name], fields))
 
+    def find_event(self, id: str) -> types.FindEventResponse:
+        """Finds the namespace of an event."""
+        return cast("types.FindEventResponse", self._call(FIND_EVENT, [id], {}))
+
     def list_lanes(self, **fields: Unpack[types.ListLanesQuery]) -> Iterator[types.Lane]:
         """Lanes, by destination and slot. A destination has lanes once messages have arrived."""
         return cast("Iterator[types.Lane]", self._list(LIST_LANES, [], fields, "lanes"))
@@ -194,6 +202,18 @@ class Api(BlockingBase):
     def get_overview(self, **fields: Unpack[types.GetOverviewQuery]) -> types.GetOverviewResponse:
         """Totals, troubled lanes and recent traffic of the namespace, or the troubled lanes of all namespaces."""
         return cast("types.GetOverviewResponse", self._call(GET_OVERVIEW, [], fields))
+
+    def delete_platform(self) -> types.DeletePlatformResponse:
+        """Removes the platform's definition with all its versions. Endpoints and namespaces keep what it gave them."""
+        return cast("types.DeletePlatformResponse", self._call(DELETE_PLATFORM, [], {}))
+
+    def get_platform(self, **fields: Unpack[types.GetPlatformQuery]) -> types.PlatformOutput:
+        """Reads the platform's definition."""
+        return cast("types.PlatformOutput", self._call(GET_PLATFORM, [], fields))
+
+    def apply_platform(self, definition: types.Platform | types.PlatformOutput, **fields: Unpack[types.ApplyPlatformQuery]) -> types.ApplyPlatformResponse:
+        """Replaces the platform's definition. Existing endpoints keep their defaults until the operation apply_endpoint_defaults."""
+        return cast("types.ApplyPlatformResponse", self._call(APPLY_PLATFORM, [], fields, definition))
 
     def get_portal(self) -> types.GetPortalResponse:
         """What the caller's link gives access to. Only for the token of a link."""
@@ -337,6 +357,10 @@ class AsyncApi(AsyncBase):
         """Replaces a webhook's signing secret. Requests carry both signatures during the grace time. Role admin."""
         return cast("types.RotateSecretResponse", await self._call(ROTATE_SECRET, [name], fields))
 
+    async def find_event(self, id: str) -> types.FindEventResponse:
+        """Finds the namespace of an event."""
+        return cast("types.FindEventResponse", await self._call(FIND_EVENT, [id], {}))
+
     def list_lanes(self, **fields: Unpack[types.ListLanesQuery]) -> AsyncIterator[types.Lane]:
         """Lanes, by destination and slot. A destination has lanes once messages have arrived."""
         return cast("AsyncIterator[types.Lane]", self._list(LIST_LANES, [], fields, "lanes"))
@@ -404,6 +428,18 @@ class AsyncApi(AsyncBase):
     async def get_overview(self, **fields: Unpack[types.GetOverviewQuery]) -> types.GetOverviewResponse:
         """Totals, troubled lanes and recent traffic of the namespace, or the troubled lanes of all namespaces."""
         return cast("types.GetOverviewResponse", await self._call(GET_OVERVIEW, [], fields))
+
+    async def delete_platform(self) -> types.DeletePlatformResponse:
+        """Removes the platform's definition with all its versions. Endpoints and namespaces keep what it gave them."""
+        return cast("types.DeletePlatformResponse", await self._call(DELETE_PLATFORM, [], {}))
+
+    async def get_platform(self, **fields: Unpack[types.GetPlatformQuery]) -> types.PlatformOutput:
+        """Reads the platform's definition."""
+        return cast("types.PlatformOutput", await self._call(GET_PLATFORM, [], fields))
+
+    async def apply_platform(self, definition: types.Platform | types.PlatformOutput, **fields: Unpack[types.ApplyPlatformQuery]) -> types.ApplyPlatformResponse:
+        """Replaces the platform's definition. Existing endpoints keep their defaults until the operation apply_endpoint_defaults."""
+        return cast("types.ApplyPlatformResponse", await self._call(APPLY_PLATFORM, [], fields, definition))
 
     async def get_portal(self) -> types.GetPortalResponse:
         """What the caller's link gives access to. Only for the token of a link."""

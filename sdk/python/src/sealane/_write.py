@@ -57,6 +57,8 @@ class Published:
     position: str
     deduplicated: bool
     idempotency_key: str
+    warnings: tuple[str, ...] = ()
+    """What is probably unintended, such as an event type that the platform's catalog lacks."""
 
 
 A = TypeVar("A", Accepted, Published)
@@ -91,7 +93,9 @@ PUBLISH: Kind[Published] = Kind(
     "stream",
     "published",
     frozenset({"entry_id", "position", "deduplicated"}),
-    lambda r, key: Published(r["entry_id"], r.get("event_id", ""), r["position"], r["deduplicated"], key),
+    lambda r, key: Published(
+        r["entry_id"], r.get("event_id", ""), r["position"], r["deduplicated"], key, tuple(r.get("warnings", ()))
+    ),
 )
 
 

@@ -116,6 +116,8 @@ class ApplyDestinationQuery(TypedDict):
     """Leave the stream of `subscribe` although entries are not relayed yet."""
     if_version: NotRequired[int]
     """Only if this is the newest version; 0: only if the destination does not exist. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it."""
+    paused: NotRequired[bool]
+    """If the call creates the destination, it is paused before anything is sent. resume_lane sends what has waited."""
     repin: NotRequired[bool]
     """Also moves the waiting messages to the newest version, by a repin_messages operation."""
 
@@ -136,6 +138,40 @@ class ApplyDestinationResponse(TypedDict):
     """The definition was equal to the newest version, so no new version was made."""
     version: int
     """Its newest version, from 1."""
+    warnings: list[str]
+    """Settings that are valid but probably unintended. Each warning begins with its field."""
+
+
+class ApplyEndpointDefaults(TypedDict):
+    """Gives the destinations with the profile `customer` the platform's present endpoint_defaults. What an endpoint sets itself stays. Role platform; apply version 10."""
+    dry_run: NotRequired[bool]
+    """Only count."""
+    namespace: NotRequired[str]
+    """Only in this namespace. Empty: in all."""
+
+
+class ApplyEndpointDefaultsOutput(TypedDict):
+    """Gives the destinations with the profile `customer` the platform's present endpoint_defaults. What an endpoint sets itself stays. Role platform; apply version 10."""
+    dry_run: bool
+    """Only count."""
+    namespace: str
+    """Only in this namespace. Empty: in all."""
+
+
+class ApplyPlatformQuery(TypedDict):
+    """The parameters of ApplyPlatform."""
+    if_version: NotRequired[int]
+    """Only if this is the newest version; 0: only if there is no definition. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it."""
+
+
+class ApplyPlatformResponse(TypedDict):
+    """What was stored."""
+    created_at: NotRequired[str]
+    """When that version was made."""
+    unchanged: bool
+    """The definition was equal to the newest version, so no new version was made."""
+    version: int
+    """The newest version, from 1."""
     warnings: list[str]
     """Settings that are valid but probably unintended. Each warning begins with its field."""
 
@@ -198,6 +234,8 @@ class Attempt(TypedDict):
     """The initial outcome, exactly one; absent while the attempt is in flight."""
     owner: NotRequired['OwnerEpoch']
     """The only process that may send it."""
+    request_headers: list[str]
+    """With include_request_headers: a webhook's headers, each `Name: value`. They are derived from the message and its destination, so secrets, signatures and timestamps have the value `(not shown)`. Empty if the version that the attempt used is not known any more."""
     request_sha256: str
     """SHA-256 of the request as rendered, 64 lower-case hexadecimal digits."""
     resolutions: 'list[Resolution]'
@@ -263,6 +301,34 @@ class CancelResponse(TypedDict):
     """Where it was cancelled."""
     state: 'GenerationState'
     """Its state, CANCELLED."""
+
+
+class CatalogEventType(TypedDict):
+    """An event type in the platform's catalog."""
+    deprecated: NotRequired[bool]
+    """The portal no longer offers it. It can still be published, and endpoints that have it keep it."""
+    description: NotRequired[str]
+    """What it means, up to 512 bytes on one line."""
+    example: NotRequired['str | Mapping[str, object] | Sequence[object]']
+    """The payload of its test events: up to 32 KiB of JSON. JSON and YAML may have the object in place of its text."""
+    name: NotRequired[str]
+    """As in PublishRequest.event_type, for example `invoice.paid`. Required."""
+    schema: NotRequired['str | Mapping[str, object] | Sequence[object]']
+    """A JSON Schema of its payloads, written like example. It is shown and never enforced."""
+
+
+class CatalogEventTypeOutput(TypedDict):
+    """An event type in the platform's catalog."""
+    deprecated: bool
+    """The portal no longer offers it. It can still be published, and endpoints that have it keep it."""
+    description: str
+    """What it means, up to 512 bytes on one line."""
+    example: str
+    """The payload of its test events: up to 32 KiB of JSON. JSON and YAML may have the object in place of its text."""
+    name: str
+    """As in PublishRequest.event_type, for example `invoice.paid`. Required."""
+    schema: str
+    """A JSON Schema of its payloads, written like example. It is shown and never enforced."""
 
 
 class Circuit(TypedDict):
@@ -473,13 +539,13 @@ class CreateNamespaceRequest(TypedDict):
     name: str
     """`[A-Za-z0-9][A-Za-z0-9._-]{0,62}`, case-sensitive. Capitals need apply version 9."""
     quota: NotRequired['Quota']
-    """Its limits. Absent: none."""
+    """Its limits. Absent: those of the platform's namespace_defaults, or else none."""
     reason: str
     """Why, for the audit: 1 to 256 bytes."""
     reopen: NotRequired[bool]
     """Makes a revoked namespace active again, with its data. Its old keys stay revoked."""
     streams: NotRequired[list[str]]
-    """From apply version 9, like the fields below: up to 16 streams to create in it, each with one partition and a retention_max_age of 30 days."""
+    """From apply version 9, like the fields below: up to 16 streams to create in it, each with one partition and a retention_max_age of 30 days. The platform's namespace_defaults can set both."""
 
 
 class CreateNamespaceResponse(TypedDict):
@@ -498,6 +564,8 @@ class CreateOperationRequest(TypedDict):
     """Undoes drain_node."""
     add_node: NotRequired['AddNode']
     """Takes a node into the cluster."""
+    apply_endpoint_defaults: NotRequired['ApplyEndpointDefaults']
+    """Give existing endpoints the platform's defaults."""
     cancel_operation: NotRequired['CancelOperation']
     """Stops further pages of an operation."""
     close_lane: NotRequired['CloseLane']
@@ -564,8 +632,14 @@ class CreateOperationResponse(TypedDict):
 
 class CreatePortalLinkRequest(TypedDict):
     """The link to make."""
+    renew_url: NotRequired[str]
+    """Where the page goes when the link has expired. It must redirect to a new link, which continues where this one ended."""
+    return_url: NotRequired[str]
+    """Where the page's link back leads: an http or https URL of up to 1,024 bytes, like renew_url."""
     streams: NotRequired[list[str]]
-    """The streams whose endpoints it manages: up to 16, which must exist. Empty: `events`."""
+    """The streams whose endpoints it manages: up to 16, which must exist. Empty: those of the platform's namespace_defaults, or else `events`."""
+    theme: NotRequired[str]
+    """`light` or `dark`. Empty: as the browser prefers."""
     ttl: NotRequired[str]
     """How long it works, 1 s to 24 h. It never outlives the caller's own credential. Absent: 1 h."""
 
@@ -789,6 +863,12 @@ class DeleteNamespaceResponse(TypedDict):
     """The control operation that carries it out."""
 
 
+class DeletePlatformResponse(TypedDict):
+    """The definition is gone."""
+    unchanged: bool
+    """There was none."""
+
+
 class DeleteStreamQuery(TypedDict):
     """The parameters of DeleteStream."""
     force: NotRequired[bool]
@@ -905,6 +985,8 @@ class Destination(TypedDict):
     """Output only, ignored in a request. How long a message that keeps failing is retried."""
     rotation_reason: NotRequired[str]
     """Output only, ignored in a request. The reason of the secret rotation that made this version, if one did."""
+    set_by_platform: NotRequired[list[str]]
+    """Output only, ignored in a request. Those of set_by_profile whose values are the platform's endpoint_defaults."""
     set_by_profile: NotRequired[list[str]]
     """Output only, ignored in a request. The fields whose values the profile set, such as `http.webhook_id`."""
     stream: NotRequired['StreamTarget']
@@ -973,6 +1055,8 @@ class DestinationOutput(TypedDict):
     """Output only, ignored in a request. How long a message that keeps failing is retried."""
     rotation_reason: str
     """Output only, ignored in a request. The reason of the secret rotation that made this version, if one did."""
+    set_by_platform: list[str]
+    """Output only, ignored in a request. Those of set_by_profile whose values are the platform's endpoint_defaults."""
     set_by_profile: list[str]
     """Output only, ignored in a request. The fields whose values the profile set, such as `http.webhook_id`."""
     stream: NotRequired['StreamTargetOutput']
@@ -1137,7 +1221,7 @@ class Evidence(TypedDict):
     remote_address: str
     """The address that was dialled, `ip:port`; empty if none was."""
     response_body: str
-    """The first 2 KiB of a response that was not a success, as text, without the destination's secrets. The receiver wrote it: show it as text only."""
+    """The first 2 KiB of a response that was not a success, or that answered a test message, as text, without the destination's secrets. The receiver wrote it: show it as text only."""
     rule: str
     """The row of the classification table that decided, for example `HTTP_H4`, `RECOVERY`, `SEND_GATE`, `OPERATOR`."""
     statement: str
@@ -1191,6 +1275,14 @@ class FileErasure(TypedDict):
     """The nodes whose files no longer hold the bytes."""
     pending_nodes: list[str]
     """The other members. One that is away is listed here, unless it was heard to be done."""
+
+
+class FindEventResponse(TypedDict):
+    """Where an event is. Retention may have removed it since."""
+    namespace: str
+    """Its namespace."""
+    stream: str
+    """Its stream; empty for the ID of a message."""
 
 
 class Finding(TypedDict):
@@ -1300,6 +1392,8 @@ class GetCallerResponse(TypedDict):
     """The kinds of operation that it may create, for example `replay`."""
     roles: list[str]
     """Its roles, for example `reader`."""
+    runs_platform: bool
+    """It has the role platform, and the platform has a definition."""
 
 
 class GetClusterResponse(TypedDict):
@@ -1374,6 +1468,8 @@ class GetMessageQuery(TypedDict):
     """How fresh the response must be. Unset: position where one is given, else local. - CONSISTENCY_UNSPECIFIED: `position` where the request names one. Otherwise like `local`, but including all that the responding node has acknowledged or reported as done, as long as a replica that has it can be reached. - local: What the responding replica has applied. May be old; the answer says how far it is. - position: At least as new as the position in the request. Any replica can answer. - linearizable: At least as new as the moment the request arrived; confirmed by the leader with a quorum."""
     include_payload: NotRequired[bool]
     """Return the payload as well."""
+    include_request_headers: NotRequired[bool]
+    """Return the headers of each attempt of a webhook as well."""
     position: NotRequired[str]
     """`shard:index`: the response must include this position. A position of another shard or of another cluster is INVALID_ARGUMENT."""
     wait: NotRequired[str]
@@ -1426,18 +1522,40 @@ class GetOverviewResponse(TypedDict):
     """Shards that could not be read. The numbers leave them out."""
 
 
+class GetPlatformQuery(TypedDict):
+    """The parameters of GetPlatform."""
+    version: NotRequired[int]
+    """One of the newest 10. 0: the newest."""
+
+
+class GetPlatformResponse(TypedDict):
+    """A version of the definition."""
+    platform: NotRequired['Platform']
+    """Empty, with version 0, if there is none."""
+
+
 class GetPortalResponse(TypedDict):
     """What a link gives access to."""
+    event_types: 'list[CatalogEventTypeOutput]'
+    """The platform's catalog, without which the streams have only their own types."""
     expires_at: NotRequired[str]
     """When the link stops working."""
+    https_only: bool
+    """A new URL must be https."""
     max_endpoints: int
     """The most endpoints that the customer may have."""
     namespace: str
     """The customer."""
+    portal: NotRequired['PortalSettingsOutput']
+    """The platform's look, without origins."""
+    return_url: str
+    """As in CreatePortalLinkRequest."""
     rights: list[str]
     """What the link may do beside reading: `edit` (also create, delete and rotate), `operate` (pause, resume, resend and recover) and `test`."""
     streams: 'list[StreamOutput]'
     """The link's streams that exist, with only their names and event types."""
+    theme: str
+    """As in CreatePortalLinkRequest."""
 
 
 class GetStreamResponse(TypedDict):
@@ -2553,6 +2671,26 @@ class NamespaceChange(TypedDict):
     """Why, for the audit, up to 256 bytes."""
 
 
+class NamespaceDefaults(TypedDict):
+    """What a new namespace gets unless its creation says otherwise."""
+    quota: NotRequired['Quota']
+    """Each limit that its creation does not set."""
+    retention_max_age: NotRequired[str]
+    """The retention_max_age of its first streams. Absent: 30 days."""
+    streams: NotRequired[list[str]]
+    """Its first streams, up to 16. They are also those of a portal link that names none."""
+
+
+class NamespaceDefaultsOutput(TypedDict):
+    """What a new namespace gets unless its creation says otherwise."""
+    quota: NotRequired['QuotaOutput']
+    """Each limit that its creation does not set."""
+    retention_max_age: NotRequired[str]
+    """The retention_max_age of its first streams. Absent: 30 days."""
+    streams: list[str]
+    """Its first streams, up to 16. They are also those of a portal link that names none."""
+
+
 class NamespaceUse(TypedDict):
     """What a namespace uses, in the terms of its quota."""
     destinations: int
@@ -2676,6 +2814,8 @@ class Operation(TypedDict):
     """Who asked, from the credential."""
     add_node: NotRequired['AddNodeOutput']
     """Takes a node into the cluster."""
+    apply_endpoint_defaults: NotRequired['ApplyEndpointDefaultsOutput']
+    """Give existing endpoints the platform's defaults."""
     cancel_operation: NotRequired['CancelOperationOutput']
     """Stops further pages of an operation."""
     canonical_sha256: str
@@ -2913,6 +3053,74 @@ class PauseLaneOutput(TypedDict):
     """The slot. Absent: all of the destination."""
 
 
+class Platform(TypedDict):
+    """What a company says once for all its customers. A cluster has one, of up to 1 MiB, and an apply replaces all of it."""
+    created_at: NotRequired[datetime | str]
+    """Output only, ignored in a request. When this version was applied."""
+    created_by: NotRequired[str]
+    """Output only, ignored in a request. Who applied it."""
+    endpoint_defaults: NotRequired['Destination']
+    """Values for new destinations with the profile `customer`. They win over the profile, and an endpoint's own win over them. Not name, profile, subscribe, http.url or a secret."""
+    event_types: NotRequired['list[CatalogEventType]']
+    """The catalog: up to 1,000 event types. The types that a stream declares add to it."""
+    https_only: NotRequired[bool]
+    """Refuses to give an endpoint a URL that is not https."""
+    namespace_defaults: NotRequired['NamespaceDefaults']
+    """Values for new namespaces."""
+    portal: NotRequired['PortalSettings']
+    """How the portal looks, and who may embed it."""
+    version: NotRequired[int]
+    """Output only, ignored in a request. From 1; 0 while there is no definition."""
+
+
+class PlatformOutput(TypedDict):
+    """What a company says once for all its customers. A cluster has one, of up to 1 MiB, and an apply replaces all of it."""
+    created_at: NotRequired[str]
+    """Output only, ignored in a request. When this version was applied."""
+    created_by: str
+    """Output only, ignored in a request. Who applied it."""
+    endpoint_defaults: NotRequired['DestinationOutput']
+    """Values for new destinations with the profile `customer`. They win over the profile, and an endpoint's own win over them. Not name, profile, subscribe, http.url or a secret."""
+    event_types: 'list[CatalogEventTypeOutput]'
+    """The catalog: up to 1,000 event types. The types that a stream declares add to it."""
+    https_only: bool
+    """Refuses to give an endpoint a URL that is not https."""
+    namespace_defaults: NotRequired['NamespaceDefaultsOutput']
+    """Values for new namespaces."""
+    portal: NotRequired['PortalSettingsOutput']
+    """How the portal looks, and who may embed it."""
+    version: int
+    """Output only, ignored in a request. From 1; 0 while there is no definition."""
+
+
+class PortalSettings(TypedDict):
+    """The company's portal."""
+    accent_color: NotRequired[str]
+    """The colour of buttons and links, such as `#0a7d55`. Text is made lighter or darker until it is readable."""
+    docs_url: NotRequired[str]
+    """An http or https link to the company's documentation, up to 1,024 bytes."""
+    logo: NotRequired[str]
+    """A PNG, JPEG or WebP image of up to 256 KiB, in JSON as base64. A file for the CLI may have its path instead."""
+    name: NotRequired[str]
+    """The company's name, up to 100 bytes."""
+    origins: NotRequired[list[str]]
+    """Up to 32 origins that may embed the portal and call its API, such as `https://app.example.com`. A host may begin with `*.`. They add to --portal-frame-ancestors."""
+
+
+class PortalSettingsOutput(TypedDict):
+    """The company's portal."""
+    accent_color: str
+    """The colour of buttons and links, such as `#0a7d55`. Text is made lighter or darker until it is readable."""
+    docs_url: str
+    """An http or https link to the company's documentation, up to 1,024 bytes."""
+    logo: str
+    """A PNG, JPEG or WebP image of up to 256 KiB, in JSON as base64. A file for the CLI may have its path instead."""
+    name: str
+    """The company's name, up to 100 bytes."""
+    origins: list[str]
+    """Up to 32 origins that may embed the portal and call its API, such as `https://app.example.com`. A host may begin with `*.`. They add to --portal-frame-ancestors."""
+
+
 class PreflightAnswer(TypedDict):
     """The answer to one question."""
     explanation: str
@@ -3045,7 +3253,7 @@ class PublishResponse(TypedDict):
     position: str
     """Where it is in the log, `shard:index`."""
     warnings: list[str]
-    """What is valid but probably unintended in a publish over REST. Each warning begins with its field."""
+    """What is valid but probably unintended, such as an event type that the platform's catalog lacks. Each warning begins with its field."""
 
 
 class PublishResult(TypedDict):
@@ -3190,6 +3398,8 @@ class Recover(TypedDict):
     """Only count."""
     include_delivered: NotRequired[bool]
     """Also send the delivered messages again."""
+    message_id: NotRequired[str]
+    """Only this message of the destination, so that one which waits for a retry is sent now. Needs apply version 10."""
     rate_per_second: NotRequired[int]
     """Messages that are replayed or made due per second over all shards, up to 100,000. 0 means 100."""
     since: NotRequired[datetime | str]
@@ -3222,6 +3432,8 @@ class RecoverOutput(TypedDict):
     """Only count."""
     include_delivered: bool
     """Also send the delivered messages again."""
+    message_id: str
+    """Only this message of the destination, so that one which waits for a retry is sent now. Needs apply version 10."""
     rate_per_second: int
     """Messages that are replayed or made due per second over all shards, up to 100,000. 0 means 100."""
     since: NotRequired[str]

@@ -72,6 +72,14 @@ func (d *definition) ReceiverKey(messageID string, generation uint32) *sealanev1
 
 func (d *definition) SendsEventID() bool { return d.IDPerEvent }
 
+func (d *definition) RequestHeaders(r *delivery.Request) (lines []string) {
+	spec := d.spec("")
+	for _, h := range spec.RequestHeaders(r) {
+		lines = append(lines, h.Name+": "+h.Value)
+	}
+	return lines
+}
+
 func (d *definition) Forwards(header string) bool {
 	if len(d.ForwardHeaders) == 0 {
 		return false

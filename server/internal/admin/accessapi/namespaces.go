@@ -23,13 +23,26 @@ import (
 func (s *Service) CreateNamespace(
 	ctx context.Context, m *sealanev1.CreateNamespaceRequest,
 ) (*sealanev1.CreateNamespaceResponse, error) {
+	s.groups.Control.CatchUp(ctx)
+	platform, err := s.others.Definitions.Platform()
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	defaults := platform.Settings.GetNamespaceDefaults()
 	var c request.Checker
 	c.Object("name", m.GetName())
 	c.Reason(m.GetReason())
 	create := &catalog.CreateNamespace{
 		Name: m.GetName(), Actor: auth.ActorOf(ctx), Reason: m.GetReason(), Reopen: m.GetReopen(), Settings: settingsIn(&c, m),
 	}
-	streams := firstStreamsIn(&c, m.GetStreams(), &create.Settings.Quota)
+	given, streams := create.Settings, m.GetStreams()
+	if !create.Reopen {
+		create.Settings.Quota.Fill(new(quotaIn(defaults.GetQuota())))
+		if len(streams) == 0 {
+			streams = defaults.GetStreams()
+		}
+	}
+	streams = firstStreamsIn(&c, "streams", streams, &create.Settings.Quota)
 	if c.DeclaredTypes("event_types", m.GetEventTypes()) != nil && len(streams) == 0 {
 		c.Fail("event_types", "are those of the namespace's first streams, and streams is empty")
 	}
@@ -45,20 +58,23 @@ func (s *Service) CreateNamespace(
 	if err := s.beginUnder(ctx, &c, rule, what); err != nil {
 		return nil, apierr.Response(err)
 	}
-	r, err := s.create(ctx, create, m.GetAllowExisting())
+	r, err := s.create(ctx, create, given, m.GetAllowExisting())
 	if err != nil {
 		return nil, apierr.Response(err)
 	}
 	if r.Changed {
 		s.logChange(ctx, "a namespace was created", m.GetReason(), "namespace", m.GetName(), "reopened", !r.Namespace.Reopened.IsZero())
 	}
-	if err := s.createStreams(ctx, create.Name, streams, m.GetEventTypes()); err != nil {
+	if err := s.createStreams(ctx, create.Name, streams, m.GetEventTypes(), defaults); err != nil {
 		return nil, apierr.Response(err)
 	}
 	return &sealanev1.CreateNamespaceResponse{Namespace: namespaceOf(r.Namespace, s.callers.FileNamespaces()), Unchanged: !r.Changed}, nil
 }
 
-func (s *Service) create(ctx context.Context, c *catalog.CreateNamespace, allowExisting bool) (r catalog.Result, err error) {
+// create proposes c. given are its settings without the platform's defaults.
+func (s *Service) create(
+	ctx context.Context, c *catalog.CreateNamespace, given catalog.NamespaceSettings, allowExisting bool,
+) (r catalog.Result, err error) {
 	_, stored, err := catalog.GetNamespace(s.groups.ControlState(), c.Name)
 	if err != nil {
 		return r, err
@@ -73,10 +89,19 @@ func (s *Service) create(ctx context.Context, c *catalog.CreateNamespace, allowE
 	case err != nil, allowExisting:
 	case !activatedBy(r.Namespace, c):
 		err = fmt.Errorf("%w: %q is taken; choose another name, or set allow_existing if it is the same tenant's", apierr.ErrNamespaceExists, c.Name)
-	case c.Settings != (catalog.NamespaceSettings{}) && c.Settings != r.Namespace.NamespaceSettings:
+	case given != (catalog.NamespaceSettings{}) && !agrees(given, c.Settings, r.Namespace.NamespaceSettings):
 		err = fmt.Errorf("%w: %q has another description, labels or quota; an update changes them", apierr.ErrNamespaceExists, c.Name)
 	}
 	return r, err
+}
+
+// agrees reports whether a namespace has the settings of a repeated creation. The defaults may have changed since the
+// first try, so a limit that came from them may have any value.
+func agrees(given, filled, stored catalog.NamespaceSettings) bool {
+	if given != filled {
+		given.Quota.Fill(&stored.Quota)
+	}
+	return given == stored
 }
 
 // activatedBy reports whether this command, or an earlier try of it, made the namespace active.

@@ -11,6 +11,7 @@ import (
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/auth"
 	"github.com/sealane/sealane/server/internal/convert"
+	"github.com/sealane/sealane/server/internal/definitions"
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/quota"
 	"github.com/sealane/sealane/server/internal/read"
@@ -34,10 +35,11 @@ type Service struct {
 
 // Others are the services that do a part of the work on namespaces.
 type Others struct {
-	Streams sealanev1.StreamServiceServer
-	Control sealanev1.ControlServiceServer
-	Meter   *usage.Meter
-	Intake  *quota.Intake
+	Streams     sealanev1.StreamServiceServer
+	Control     sealanev1.ControlServiceServer
+	Definitions *definitions.Cache
+	Meter       *usage.Meter
+	Intake      *quota.Intake
 	// ReusePause is that constant, or less in a test.
 	ReusePause time.Duration
 }

@@ -67,15 +67,18 @@ func settingsIn(c *request.Checker, m settings) catalog.NamespaceSettings {
 	for _, p := range catalog.CheckLabels("", m.GetLabels(), m.GetDescription()) {
 		c.Fail(p.Field, "%s", p.Reason)
 	}
-	s := catalog.NamespaceSettings{Description: m.GetDescription(), Labels: catalog.LabelsOf(m.GetLabels())}
-	if q := m.GetQuota(); q != nil {
-		s.Quota = catalog.Quota{
-			Destinations: catalog.LimitOf(q.Destinations), Streams: catalog.LimitOf(q.Streams), Partitions: catalog.LimitOf(q.Partitions),
-			Subscriptions: catalog.LimitOf(q.Subscriptions), StoredBytes: catalog.LimitOf(q.StoredBytes),
-			MessagesPerSecond: catalog.LimitOf(q.MessagesPerSecond),
-		}
+	return catalog.NamespaceSettings{Description: m.GetDescription(), Labels: catalog.LabelsOf(m.GetLabels()), Quota: quotaIn(m.GetQuota())}
+}
+
+func quotaIn(q *sealanev1.Quota) catalog.Quota {
+	if q == nil {
+		return catalog.Quota{}
 	}
-	return s
+	return catalog.Quota{
+		Destinations: catalog.LimitOf(q.Destinations), Streams: catalog.LimitOf(q.Streams), Partitions: catalog.LimitOf(q.Partitions),
+		Subscriptions: catalog.LimitOf(q.Subscriptions), StoredBytes: catalog.LimitOf(q.StoredBytes),
+		MessagesPerSecond: catalog.LimitOf(q.MessagesPerSecond),
+	}
 }
 
 func quotaOf(q *catalog.Quota) *sealanev1.Quota {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -30,6 +32,7 @@ type change struct {
 	ifVersion    *uint32
 	force, repin bool
 	update       bool
+	paused       bool // if it creates the destination
 	// next makes the whole definition, which it must not share, from the newest version. That is nil if there is none.
 	next func(current *sealanev1.Destination) *sealanev1.Destination
 }
@@ -45,7 +48,8 @@ func (s *Service) ApplyDestination(ctx context.Context, m *sealanev1.ApplyDestin
 	}
 	return apierr.Respond(s.carryOut(ctx, change{
 		name: cmp.Or(m.GetName(), given.GetName()), ifVersion: m.IfVersion, force: m.GetForce(), repin: m.GetRepin(),
-		next: func(current *sealanev1.Destination) *sealanev1.Destination { return withKept(given, current) },
+		paused: m.GetPaused(),
+		next:   func(current *sealanev1.Destination) *sealanev1.Destination { return withKept(given, current) },
 	}))
 }
 
@@ -67,7 +71,7 @@ func withKept(given, current *sealanev1.Destination) *sealanev1.Destination {
 	}
 	d.Description, d.Subscribe = cmp.Or(d.Description, current.Description), cmp.Or(d.Subscribe, current.Subscribe)
 	if d.Profile = cmp.Or(d.Profile, current.Profile); len(d.Labels) == 0 {
-		d.Labels = current.Labels
+		d.Labels = maps.Clone(current.Labels)
 	}
 	return d
 }
@@ -147,12 +151,44 @@ func (c *change) check(current *sealanev1.Destination) error {
 	return apierr.Violated(apierr.ErrVersionMismatch, "if_version", fmt.Sprintf("is %d, and %q is at version %d", *c.ifVersion, c.name, current.GetVersion()))
 }
 
-func (s *Service) applyOnce(ctx context.Context, c *change, base *editBase) (*sealanev1.ApplyDestinationResponse, error) {
-	d := c.next(base.current)
-	trimAddresses(d.ProtoReflect())
-	byProfile, err := applyProfile(d, base.current)
+func (s *Service) applyOnce(ctx context.Context, c *change, base *editBase) (out *sealanev1.ApplyDestinationResponse, err error) {
+	p, err := s.plan(ctx, c, base, c.next(base.current))
 	if err != nil {
 		return nil, err
+	}
+	if c.paused && base.current == nil {
+		out, err = s.createPaused(ctx, p.cmd, base.last.Version+1)
+	} else {
+		out, err = s.propose(ctx, p.cmd)
+	}
+	if err != nil {
+		return nil, err
+	}
+	out.GeneratedSecret, out.Warnings = p.generated, append(out.Warnings, p.warnings...)
+	return out, nil
+}
+
+// planned is a change that has been checked, and is ready to be proposed.
+type planned struct {
+	cmd       *catalog.ApplyDestination
+	generated string // the signing secret, if there is a new one
+	warnings  []string
+}
+
+// plan completes and checks the definition d, which is to follow base.
+func (s *Service) plan(ctx context.Context, c *change, base *editBase, d *sealanev1.Destination) (*planned, error) {
+	trimAddresses(d.ProtoReflect())
+	defaults, err := decodeDefaults(base.defaults)
+	if err != nil {
+		return nil, err
+	}
+	byProfile, err := applyProfile(d, base.current, defaults)
+	if err != nil {
+		return nil, err
+	}
+	endpoint := d.Subscribe != nil || d.Profile == catalog.ProfileCustomer
+	if base.httpsOnly && endpoint && isPlainHTTP(d) && d.GetHttp().GetUrl() != base.current.GetHttp().GetUrl() {
+		return nil, apierr.Invalid("http.url", "must begin with https://, since the platform sends events only over TLS")
 	}
 	sealed, seals := sealing.Sealed{Destination: d}, sealing.Needed(d)
 	if seals {
@@ -164,7 +200,9 @@ func (s *Service) applyOnce(ctx context.Context, c *change, base *editBase) (*se
 	if cmd.Spec, err = s.checked(ctx, &sealanev1.ApplyDestinationRequest{Name: c.name, Destination: sealed.Destination}); err != nil {
 		return nil, err
 	}
-	cmd.Spec.SetByProfile = byProfile
+	if cmd.Spec.SetByProfile = byProfile; d.Profile == catalog.ProfileCustomer && len(base.defaults) > 0 {
+		cmd.Spec.Defaults = base.defaults
+	}
 	if seals || c.update || c.ifVersion != nil || cmd.Spec.HasKeptFields() || base.last.Spec.HasKeptFields() {
 		cmd.Edit.Version = base.last.Version + 1
 	}
@@ -172,12 +210,11 @@ func (s *Service) applyOnce(ctx context.Context, c *change, base *editBase) (*se
 	if err != nil {
 		return nil, err
 	}
-	warnings = append(sealed.Warnings, append(warnings, s.changeWarnings(ctx, c, base, &sealed, &cmd.Spec)...)...)
-	out, err := s.propose(ctx, cmd)
-	if err == nil {
-		out.GeneratedSecret, out.Warnings = sealed.Generated, append(out.Warnings, warnings...)
-	}
-	return out, err
+	return &planned{cmd, sealed.Generated, slices.Concat(sealed.Warnings, warnings, s.changeWarnings(ctx, c, base, &sealed, &cmd.Spec))}, nil
+}
+
+func isPlainHTTP(d *sealanev1.Destination) bool {
+	return strings.HasPrefix(strings.ToLower(d.GetHttp().GetUrl()), "http://")
 }
 
 // checked converts a definition without plain secrets, and refuses one that is invalid or cannot be applied now.

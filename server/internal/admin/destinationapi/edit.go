@@ -29,6 +29,8 @@ type editBase struct {
 	sealing.Sealer                        // without a Ring until one is needed
 	last           catalog.Version        // zero for a new name
 	current        *sealanev1.Destination // last as the API shows it; nil if there is none or it is deleted
+	defaults       []byte                 // of the platform, for an endpoint with the profile customer
+	httpsOnly      bool
 }
 
 // edit calls fn with the newest version, and again if the log finds that it was overtaken. Without the check, one of two
@@ -62,7 +64,18 @@ func (s *Service) readBase(base *editBase, name string) (err error) {
 	if err == nil && base.last.Version > 0 && !base.last.Deleted {
 		base.current, err = s.show(&base.last)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	platform, err := s.definitions.Platform()
+	if err != nil {
+		return err
+	}
+	base.defaults, base.httpsOnly = platform.Defaults, platform.Settings.GetHttpsOnly()
+	if base.current.GetProfile() == catalog.ProfileCustomer {
+		base.defaults = base.last.Spec.Defaults
+	}
+	return nil
 }
 
 // editSecrets is edit for a change that encrypts.

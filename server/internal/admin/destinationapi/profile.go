@@ -39,7 +39,7 @@ func customerValues(d *sealanev1.Destination) *sealanev1.Destination {
 // atLeastOnce leaves out the values that the definition's own would contradict.
 func atLeastOnce(d *sealanev1.Destination) *sealanev1.UncertaintyPolicy {
 	u := d.GetUncertainty()
-	if u.GetOnUncertain() == sealanev1.OnUncertain_hold || d.GetRetry().GetMaxAttempts() == 1 {
+	if holdsUncertain(d) {
 		return &sealanev1.UncertaintyPolicy{OnUncertain: sealanev1.OnUncertain_hold}
 	}
 	return &sealanev1.UncertaintyPolicy{
@@ -48,14 +48,20 @@ func atLeastOnce(d *sealanev1.Destination) *sealanev1.UncertaintyPolicy {
 	}
 }
 
-// applyProfile settles the profile of a definition, fills in its values, and returns their paths. A value that only
-// repeats what the profile set in current stays the profile's, so that applying what was read freezes nothing.
-func applyProfile(d, current *sealanev1.Destination) (set []string, err error) {
+func holdsUncertain(d *sealanev1.Destination) bool {
+	return d.GetUncertainty().GetOnUncertain() == sealanev1.OnUncertain_hold || d.GetRetry().GetMaxAttempts() == 1
+}
+
+// applyProfile settles the profile of a definition, fills in the platform's defaults and then the profile's values, and
+// returns their paths. A value that only repeats what the profile set in current stays the profile's, so that applying
+// what was read freezes nothing.
+func applyProfile(d, current, defaults *sealanev1.Destination) (set []string, err error) {
 	if d.Profile = strings.ToLower(d.Profile); d.Profile == "" && d.Subscribe != nil && d.GetHttp() != nil {
 		d.Profile = catalog.ProfileCustomer
 	}
 	switch {
 	case d.Profile == "" || d.Profile == catalog.ProfileNone || d.Adapter == nil:
+		signHMAC(d, current, nil)
 		return nil, nil
 	case d.Profile != catalog.ProfileCustomer:
 		return nil, apierr.Invalid("profile", "is %q, want customer or none", request.Clipped(d.Profile))
@@ -69,13 +75,17 @@ func applyProfile(d, current *sealanev1.Destination) (set []string, err error) {
 			p.Clear(m)
 		}
 	}
+	set = applyDefaults(d, defaults)
 	values := customerValues(d)
-	sign(values, current)
+	values.GetHttp().Signing = signedWith(keptSecret(sealing.Signing(current).GetSecret()))
 	for _, p := range pathsOf(append(input.SetPaths(values.ProtoReflect()), signingSecret)) {
 		if _, given := p.Get(m); !given && !strings.HasPrefix(p.String(), signingSecret+".") {
 			p.Copy(m, values.ProtoReflect())
 			set = append(set, p.String())
 		}
+	}
+	if signHMAC(d, current, defaults) {
+		set = append(set, hmacSecret)
 	}
 	if u := d.Uncertainty; u.GetAcceptDuplicates() && u.GetMaxRetries() == 0 {
 		set = append(set, uncertainRetries)
@@ -84,13 +94,16 @@ func applyProfile(d, current *sealanev1.Destination) (set []string, err error) {
 	return set, nil
 }
 
-// sign puts into values the secret that the receiver has already, or else asks for a new one.
-func sign(values, current *sealanev1.Destination) {
-	secret := sealing.Signing(current).GetSecret()
-	if secret == nil || secret.GetEncrypted() != "" { // generate keeps an encrypted one, with its rotation
-		secret = &sealanev1.SecretReference{Source: &sealanev1.SecretReference_Generate{Generate: true}}
+// keptSecret refers to the secret that the receiver has already, or else asks for a new one.
+func keptSecret(stored *sealanev1.SecretReference) *sealanev1.SecretReference {
+	if stored == nil || stored.GetEncrypted() != "" { // generate keeps an encrypted one, with its rotation
+		return &sealanev1.SecretReference{Source: &sealanev1.SecretReference_Generate{Generate: true}}
 	}
-	values.GetHttp().Signing = &sealanev1.HttpSigning{
+	return stored
+}
+
+func signedWith(secret *sealanev1.SecretReference) *sealanev1.HttpSigning {
+	return &sealanev1.HttpSigning{
 		Scheme: &sealanev1.HttpSigning_StandardWebhooks{StandardWebhooks: &sealanev1.StandardWebhooks{Secret: secret}},
 	}
 }
@@ -107,8 +120,8 @@ func withoutProfileValues(current *sealanev1.Destination) *sealanev1.Destination
 	return d
 }
 
-// showOverrides spells out the values that are usually left out, where that would mean the profile's value.
-func showOverrides(d *sealanev1.Destination) {
+// showOverrides spells out the values that are usually left out, where that would mean the profile's value or a default.
+func showOverrides(d, defaults *sealanev1.Destination) {
 	if d.Profile != catalog.ProfileCustomer {
 		return
 	}
@@ -116,6 +129,18 @@ func showOverrides(d *sealanev1.Destination) {
 		Adapter:      &sealanev1.Destination_Http{Http: &sealanev1.HttpTarget{WebhookId: sealanev1.WebhookId_generation}},
 		FollowNewest: proto.Bool(false),
 		Circuit:      &sealanev1.CircuitPolicy{DisableAfter: durationpb.New(0), DisableAfterGone: durationpb.New(0)},
+	}
+	usual := &sealanev1.Destination{
+		Adapter: &sealanev1.Destination_Http{Http: &sealanev1.HttpTarget{
+			Method:  "POST",
+			Signing: &sealanev1.HttpSigning{Hmac: &sealanev1.HmacSigning{Algorithm: "sha256", Encoding: "hex", Signed: "body"}},
+		}},
+		Circuit: &sealanev1.CircuitPolicy{OnServerErrors: proto.Bool(false)},
+	}
+	for _, p := range pathsOf(input.SetPaths(defaults.ProtoReflect())) {
+		if v, ok := p.Get(usual.ProtoReflect()); ok {
+			p.Set(plain.ProtoReflect(), v)
+		}
 	}
 	for _, p := range pathsOf(input.SetPaths(plain.ProtoReflect())) {
 		if _, shown := p.Get(d.ProtoReflect()); !shown {

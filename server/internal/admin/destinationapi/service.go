@@ -179,7 +179,12 @@ func (s *Service) show(v *catalog.Version) (*sealanev1.Destination, error) {
 	if err != nil {
 		return nil, err
 	}
-	if showOverrides(d); d.Subscribe == nil {
+	defaults, err := decodeDefaults(v.Spec.Defaults)
+	if err != nil {
+		return nil, err
+	}
+	d.SetByPlatform = setByPlatform(d, defaults)
+	if showOverrides(d, defaults); d.Subscribe == nil {
 		return d, nil
 	}
 	_, owns, errOwned := catalog.OwnedSubscription(s.groups.ControlState(), v.Namespace, v.Spec.Name)

@@ -87,6 +87,8 @@ func (s *Service) clusterOperation(m *sealanev1.CreateOperationRequest) (*catalo
 		op.Kind = catalog.ResetClock
 	case *sealanev1.CreateOperationRequest_RotateKeys:
 		op.Kind, op.Params = catalog.RotateKeys, s.rotateParams(&c, p.RotateKeys)
+	case *sealanev1.CreateOperationRequest_ApplyEndpointDefaults:
+		op.Kind, op.Params = catalog.ApplyEndpointDefaults, defaultsParams(&c, p.ApplyEndpointDefaults)
 	default:
 		return nil, false, nil
 	}
@@ -117,11 +119,20 @@ func (s *Service) rotateParams(c *request.Checker, m *sealanev1.RotateKeys) cata
 	return catalog.OperationParams{Authority: m.GetAuthority()}
 }
 
+func defaultsParams(c *request.Checker, m *sealanev1.ApplyEndpointDefaults) catalog.OperationParams {
+	if m.GetNamespace() != "" {
+		c.Object("apply_endpoint_defaults.namespace", m.GetNamespace())
+	}
+	return catalog.OperationParams{Namespace: m.GetNamespace(), DryRun: m.GetDryRun()}
+}
+
 // neededRules has the cluster operations that not every apply version knows.
 var neededRules = map[catalog.OperationKind]rules.Rule{
 	catalog.RepairReplicas: rules.MaintenanceOperations,
 	catalog.ResetClock:     rules.ClockReset,
 	catalog.RotateKeys:     rules.KeyRotation,
+
+	catalog.ApplyEndpointDefaults: rules.PlatformDefinition,
 }
 
 // registerCluster registers a cluster operation and answers with its receipt.
@@ -148,6 +159,11 @@ func (s *Service) registerCluster(ctx context.Context, op *catalog.RegisterOpera
 			return nil, err
 		}
 	}
+	if name := op.Params.Namespace; name != "" {
+		if err := s.namespaceExists(ctx, name); err != nil {
+			return nil, err
+		}
+	}
 	r, err := s.groups.Control.Do(ctx, op)
 	if err != nil {
 		return nil, err
@@ -161,6 +177,8 @@ func (s *Service) registerCluster(ctx context.Context, op *catalog.RegisterOpera
 		if _, err := s.upgrader.Settle(ctx); err != nil {
 			return nil, err
 		}
+	}
+	if op.Kind == catalog.UpgradeCluster || op.Kind == catalog.ApplyEndpointDefaults {
 		s.settle(ctx, op.ID)
 		return s.operation(ctx, id, false)
 	}
@@ -196,6 +214,8 @@ func (s *Service) mayCancel(ctx context.Context, id string) (stored string, err 
 	needs := access.Cluster
 	if o.Work != nil {
 		needs = access.Operator | access.Admin
+	} else if o.Kind == catalog.ApplyEndpointDefaults {
+		needs |= access.Platform
 	}
 	return o.ID, access.From(ctx).May(needs)
 }
@@ -310,6 +330,10 @@ func setClusterParameters(out *sealanev1.Operation, o *catalog.Operation) {
 		out.Parameters = &sealanev1.Operation_ResetClock{ResetClock: &sealanev1.ResetClock{}}
 	case catalog.RotateKeys:
 		out.Parameters = &sealanev1.Operation_RotateKeys{RotateKeys: &sealanev1.RotateKeys{Authority: p.Authority}}
+	case catalog.ApplyEndpointDefaults:
+		out.Parameters = &sealanev1.Operation_ApplyEndpointDefaults{ApplyEndpointDefaults: &sealanev1.ApplyEndpointDefaults{
+			Namespace: p.Namespace, DryRun: p.DryRun,
+		}}
 	case catalog.ResumeCluster:
 		out.Parameters = &sealanev1.Operation_ResumeCluster{ResumeCluster: &sealanev1.ResumeCluster{}}
 	}

@@ -90,3 +90,13 @@ func (s *Service) mayDeleteNamespace(ctx context.Context, name string) error {
 	}
 	return cmp.Or(caller.Still(), caller.MayRevokeAll(s.groups.ControlState(), name))
 }
+
+// namespaceExists keeps a mistyped name from passing for a namespace without endpoints.
+func (s *Service) namespaceExists(ctx context.Context, name string) error {
+	s.groups.Control.CatchUp(ctx)
+	_, ok, err := catalog.GetNamespace(s.groups.ControlState(), name)
+	if err == nil && !ok && name != catalog.DefaultNamespace && !access.From(ctx).InFile(name) {
+		return fmt.Errorf("%w: %q", catalog.ErrNamespaceNotFound, name)
+	}
+	return err
+}

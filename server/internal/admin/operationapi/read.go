@@ -89,7 +89,7 @@ func (s *Service) afterRemoval(node string) string {
 // is.
 func visible(ctx context.Context, o *catalog.Operation) bool {
 	switch {
-	case o.DeletesNamespace():
+	case o.DeletesNamespace(), o.Kind == catalog.ApplyEndpointDefaults:
 		return access.From(ctx).May(access.Platform|access.Monitor|access.Cluster) == nil
 	case o.Work != nil:
 		return seesOperation(ctx, o.Work.Namespace)

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"math"
+	"strings"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/server/internal/convert"
 	"github.com/sealane/sealane/server/internal/read"
 	"github.com/sealane/sealane/shard"
@@ -23,20 +25,44 @@ func (s *Service) recoverWork(ctx context.Context, m *sealanev1.CreateOperationR
 	r.Destination(r.field("destination"), w.Destination)
 	w.Filter.FailedAfter = r.Time(r.field("since"), p.GetSince(), false)
 	w.Filter.FailedBefore = r.Time(r.field("until"), p.GetUntil(), true)
+	rule, what := rules.Recovery, w.Kind.String()
+	if p.GetMessageId() != "" {
+		r.message("message_id", p.GetMessageId())
+		rule, what = rules.RecoverOneMessage, r.field("message_id")
+	}
 	if v := w.Check(); v != nil && r.Err() == nil {
 		r.Fail(r.field(v.Field), "%s", v.Text)
 	}
 	if err := r.Err(); err != nil {
 		return err
 	}
-	if err := s.upgrader.Require(ctx, rules.Recovery, w.Kind.String()); err != nil {
+	if err := s.upgrader.Require(ctx, rule, what); err != nil {
 		return err
 	}
 	s.groups.Control.CatchUp(ctx)
 	if _, repeated, err := catalog.GetOperation(s.groups.ControlState(), registeredID(w.Namespace, m.GetOperationId())); repeated || err != nil {
 		return err
 	}
+	if len(w.Messages) > 0 {
+		return s.checkMessageOf(ctx, w, r.field("message_id"))
+	}
 	return s.countUnrelayed(ctx, w)
+}
+
+// checkMessageOf refuses the one message of a recover unless it is the destination's.
+func (s *Service) checkMessageOf(ctx context.Context, w *controlops.Work, field string) error {
+	id := w.Messages[0]
+	sh, err := s.groups.ShardFor(id)
+	if err != nil {
+		return err
+	}
+	return s.reader.Confirmed(ctx, sh, false, func(v *read.View) error {
+		found, err := shard.GetMessage(v.State, id, false)
+		if err == nil && (found == nil || found.Message.Namespace != w.Namespace || found.Message.Destination != w.Destination) {
+			return apierr.FieldError(field, apierr.MessageNotFound(id))
+		}
+		return err
+	})
 }
 
 // countUnrelayed sets Work.Unrelayed and Work.Dropped. The entries are in the shards of their streams, which the
@@ -96,10 +122,11 @@ func (s *Service) relayedThrough(ctx context.Context, w *controlops.Work, slots 
 	return lowest, err
 }
 
-func recoverOf(w *controlops.Work) *sealanev1.Recover {
+func recoverOf(w *controlops.Work, ids []string) *sealanev1.Recover {
 	return &sealanev1.Recover{
 		Destination: w.Destination, Since: convert.Timestamp(w.Filter.FailedAfter), Until: convert.Timestamp(w.Filter.FailedBefore),
 		AllowDuplicate: w.AllowDuplicate, IncludeDelivered: w.IncludeDelivered, RatePerSecond: w.Rate, DryRun: w.DryRun,
+		MessageId: strings.Join(ids, ""), // one at most
 	}
 }
 

@@ -246,7 +246,7 @@ func setWorkParameters(out *sealanev1.Operation, w *controlops.Work) {
 	case controlops.Erase:
 		out.Parameters = &sealanev1.Operation_Erase{Erase: eraseOf(w)}
 	case controlops.Recover:
-		out.Parameters = &sealanev1.Operation_Recover{Recover: recoverOf(w)}
+		out.Parameters = &sealanev1.Operation_Recover{Recover: recoverOf(w, ids)}
 	case controlops.RepinMessages:
 		out.Parameters = &sealanev1.Operation_RepinMessages{RepinMessages: &sealanev1.RepinMessages{
 			Destination: w.Destination, FromVersion: uint32(w.FromVersion), Version: versionText(w.Version), RatePerSecond: w.Rate, DryRun: w.DryRun,

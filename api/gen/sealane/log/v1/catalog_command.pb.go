@@ -56,6 +56,8 @@ type CatalogCommand struct {
 	//	*CatalogCommand_SetClockBack
 	//	*CatalogCommand_ChooseKey
 	//	*CatalogCommand_Reencrypt
+	//	*CatalogCommand_SetPlatform
+	//	*CatalogCommand_ForgetChanges
 	Kind          isCatalogCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -350,6 +352,24 @@ func (x *CatalogCommand) GetReencrypt() *Reencrypt {
 	return nil
 }
 
+func (x *CatalogCommand) GetSetPlatform() *SetPlatform {
+	if x != nil {
+		if x, ok := x.Kind.(*CatalogCommand_SetPlatform); ok {
+			return x.SetPlatform
+		}
+	}
+	return nil
+}
+
+func (x *CatalogCommand) GetForgetChanges() *ForgetChanges {
+	if x != nil {
+		if x, ok := x.Kind.(*CatalogCommand_ForgetChanges); ok {
+			return x.ForgetChanges
+		}
+	}
+	return nil
+}
+
 type isCatalogCommand_Kind interface {
 	isCatalogCommand_Kind()
 }
@@ -494,6 +514,16 @@ type CatalogCommand_Reencrypt struct {
 	Reencrypt *Reencrypt `protobuf:"bytes,34,opt,name=reencrypt,proto3,oneof"`
 }
 
+type CatalogCommand_SetPlatform struct {
+	// Stores or removes the platform's definition.
+	SetPlatform *SetPlatform `protobuf:"bytes,37,opt,name=set_platform,json=setPlatform,proto3,oneof"`
+}
+
+type CatalogCommand_ForgetChanges struct {
+	// Removes the changes of endpoints that were announced.
+	ForgetChanges *ForgetChanges `protobuf:"bytes,38,opt,name=forget_changes,json=forgetChanges,proto3,oneof"`
+}
+
 func (*CatalogCommand_FoundCluster) isCatalogCommand_Kind() {}
 
 func (*CatalogCommand_ApplyDestination) isCatalogCommand_Kind() {}
@@ -549,6 +579,10 @@ func (*CatalogCommand_SetClockBack) isCatalogCommand_Kind() {}
 func (*CatalogCommand_ChooseKey) isCatalogCommand_Kind() {}
 
 func (*CatalogCommand_Reencrypt) isCatalogCommand_Kind() {}
+
+func (*CatalogCommand_SetPlatform) isCatalogCommand_Kind() {}
+
+func (*CatalogCommand_ForgetChanges) isCatalogCommand_Kind() {}
 
 // Sets the cluster's identity and shape. It is the first command of the log.
 type FoundCluster struct {
@@ -900,7 +934,7 @@ var File_sealane_log_v1_catalog_command_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_catalog_command_proto_rawDesc = "" +
 	"\n" +
-	"$sealane/log/v1/catalog_command.proto\x12\x0esealane.log.v1\x1a#sealane/log/v1/catalog_access.proto\x1a$sealane/log/v1/catalog_cluster.proto\x1a&sealane/log/v1/catalog_operation.proto\x1a\x1csealane/log/v1/cleanup.proto\x1a\x1csealane/log/v1/command.proto\x1a sealane/log/v1/destination.proto\x1a\x19sealane/log/v1/keys.proto\"\xe7\x0f\n" +
+	"$sealane/log/v1/catalog_command.proto\x12\x0esealane.log.v1\x1a#sealane/log/v1/catalog_access.proto\x1a$sealane/log/v1/catalog_cluster.proto\x1a&sealane/log/v1/catalog_operation.proto\x1a\x1csealane/log/v1/cleanup.proto\x1a\x1csealane/log/v1/command.proto\x1a sealane/log/v1/destination.proto\x1a\x19sealane/log/v1/keys.proto\x1a\x1dsealane/log/v1/platform.proto\"\xf1\x10\n" +
 	"\x0eCatalogCommand\x12C\n" +
 	"\rfound_cluster\x18\x01 \x01(\v2\x1c.sealane.log.v1.FoundClusterH\x00R\ffoundCluster\x12O\n" +
 	"\x11apply_destination\x18\x02 \x01(\v2 .sealane.log.v1.ApplyDestinationH\x00R\x10applyDestination\x12R\n" +
@@ -931,7 +965,9 @@ const file_sealane_log_v1_catalog_command_proto_rawDesc = "" +
 	"\x0eset_clock_back\x18  \x01(\v2\x1c.sealane.log.v1.SetClockBackH\x00R\fsetClockBack\x12:\n" +
 	"\n" +
 	"choose_key\x18! \x01(\v2\x19.sealane.log.v1.ChooseKeyH\x00R\tchooseKey\x129\n" +
-	"\treencrypt\x18\" \x01(\v2\x19.sealane.log.v1.ReencryptH\x00R\treencryptB\x06\n" +
+	"\treencrypt\x18\" \x01(\v2\x19.sealane.log.v1.ReencryptH\x00R\treencrypt\x12@\n" +
+	"\fset_platform\x18% \x01(\v2\x1b.sealane.log.v1.SetPlatformH\x00R\vsetPlatform\x12F\n" +
+	"\x0eforget_changes\x18& \x01(\v2\x1d.sealane.log.v1.ForgetChangesH\x00R\rforgetChangesB\x06\n" +
 	"\x04kind\"\xb0\x01\n" +
 	"\fFoundCluster\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x06R\vincarnation\x12\x16\n" +
@@ -1002,10 +1038,12 @@ var file_sealane_log_v1_catalog_command_proto_goTypes = []any{
 	(*SetClockBack)(nil),        // 24: sealane.log.v1.SetClockBack
 	(*ChooseKey)(nil),           // 25: sealane.log.v1.ChooseKey
 	(*Reencrypt)(nil),           // 26: sealane.log.v1.Reencrypt
-	(*ClusterNode)(nil),         // 27: sealane.log.v1.ClusterNode
-	(*NamespaceSettings)(nil),   // 28: sealane.log.v1.NamespaceSettings
-	(*DestinationSpec)(nil),     // 29: sealane.log.v1.DestinationSpec
-	(*Exposure)(nil),            // 30: sealane.log.v1.Exposure
+	(*SetPlatform)(nil),         // 27: sealane.log.v1.SetPlatform
+	(*ForgetChanges)(nil),       // 28: sealane.log.v1.ForgetChanges
+	(*ClusterNode)(nil),         // 29: sealane.log.v1.ClusterNode
+	(*NamespaceSettings)(nil),   // 30: sealane.log.v1.NamespaceSettings
+	(*DestinationSpec)(nil),     // 31: sealane.log.v1.DestinationSpec
+	(*Exposure)(nil),            // 32: sealane.log.v1.Exposure
 }
 var file_sealane_log_v1_catalog_command_proto_depIdxs = []int32{
 	1,  // 0: sealane.log.v1.CatalogCommand.found_cluster:type_name -> sealane.log.v1.FoundCluster
@@ -1036,17 +1074,19 @@ var file_sealane_log_v1_catalog_command_proto_depIdxs = []int32{
 	24, // 25: sealane.log.v1.CatalogCommand.set_clock_back:type_name -> sealane.log.v1.SetClockBack
 	25, // 26: sealane.log.v1.CatalogCommand.choose_key:type_name -> sealane.log.v1.ChooseKey
 	26, // 27: sealane.log.v1.CatalogCommand.reencrypt:type_name -> sealane.log.v1.Reencrypt
-	27, // 28: sealane.log.v1.FoundCluster.founders:type_name -> sealane.log.v1.ClusterNode
-	28, // 29: sealane.log.v1.CreateNamespace.settings:type_name -> sealane.log.v1.NamespaceSettings
-	29, // 30: sealane.log.v1.ApplyDestination.spec:type_name -> sealane.log.v1.DestinationSpec
-	30, // 31: sealane.log.v1.ApplyDestination.accepted:type_name -> sealane.log.v1.Exposure
-	29, // 32: sealane.log.v1.ApplyDestination.subscription:type_name -> sealane.log.v1.DestinationSpec
-	30, // 33: sealane.log.v1.DeleteDestination.accepted:type_name -> sealane.log.v1.Exposure
-	34, // [34:34] is the sub-list for method output_type
-	34, // [34:34] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	27, // 28: sealane.log.v1.CatalogCommand.set_platform:type_name -> sealane.log.v1.SetPlatform
+	28, // 29: sealane.log.v1.CatalogCommand.forget_changes:type_name -> sealane.log.v1.ForgetChanges
+	29, // 30: sealane.log.v1.FoundCluster.founders:type_name -> sealane.log.v1.ClusterNode
+	30, // 31: sealane.log.v1.CreateNamespace.settings:type_name -> sealane.log.v1.NamespaceSettings
+	31, // 32: sealane.log.v1.ApplyDestination.spec:type_name -> sealane.log.v1.DestinationSpec
+	32, // 33: sealane.log.v1.ApplyDestination.accepted:type_name -> sealane.log.v1.Exposure
+	31, // 34: sealane.log.v1.ApplyDestination.subscription:type_name -> sealane.log.v1.DestinationSpec
+	32, // 35: sealane.log.v1.DeleteDestination.accepted:type_name -> sealane.log.v1.Exposure
+	36, // [36:36] is the sub-list for method output_type
+	36, // [36:36] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_sealane_log_v1_catalog_command_proto_init() }
@@ -1061,6 +1101,7 @@ func file_sealane_log_v1_catalog_command_proto_init() {
 	file_sealane_log_v1_command_proto_init()
 	file_sealane_log_v1_destination_proto_init()
 	file_sealane_log_v1_keys_proto_init()
+	file_sealane_log_v1_platform_proto_init()
 	file_sealane_log_v1_catalog_command_proto_msgTypes[0].OneofWrappers = []any{
 		(*CatalogCommand_FoundCluster)(nil),
 		(*CatalogCommand_ApplyDestination)(nil),
@@ -1090,6 +1131,8 @@ func file_sealane_log_v1_catalog_command_proto_init() {
 		(*CatalogCommand_SetClockBack)(nil),
 		(*CatalogCommand_ChooseKey)(nil),
 		(*CatalogCommand_Reencrypt)(nil),
+		(*CatalogCommand_SetPlatform)(nil),
+		(*CatalogCommand_ForgetChanges)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

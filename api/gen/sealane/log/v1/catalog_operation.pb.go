@@ -855,7 +855,11 @@ type OperationParams struct {
 	// The operation to cancel.
 	Operation string `protobuf:"bytes,8,opt,name=operation,proto3" json:"operation,omitempty"`
 	// A rotation of the keys also replaces the certificate authority. From apply version 10.
-	Authority     bool `protobuf:"varint,9,opt,name=authority,proto3" json:"authority,omitempty"`
+	Authority bool `protobuf:"varint,9,opt,name=authority,proto3" json:"authority,omitempty"`
+	// The one namespace whose endpoints get the platform's defaults. From apply version 10, like the field below.
+	Namespace string `protobuf:"bytes,10,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	// The endpoints are only counted.
+	DryRun        bool `protobuf:"varint,11,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -949,6 +953,20 @@ func (x *OperationParams) GetOperation() string {
 func (x *OperationParams) GetAuthority() bool {
 	if x != nil {
 		return x.Authority
+	}
+	return false
+}
+
+func (x *OperationParams) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *OperationParams) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
 	}
 	return false
 }
@@ -1418,7 +1436,7 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"errorClass\x12!\n" +
 	"\ffailed_after\x18\x04 \x01(\x03R\vfailedAfter\x12#\n" +
 	"\rfailed_before\x18\x05 \x01(\x03R\ffailedBefore\x12\x14\n" +
-	"\x05state\x18\x06 \x01(\rR\x05state\"\xf1\x01\n" +
+	"\x05state\x18\x06 \x01(\rR\x05state\"\xa8\x02\n" +
 	"\x0fOperationParams\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12!\n" +
 	"\fpeer_address\x18\x02 \x01(\tR\vpeerAddress\x12\x12\n" +
@@ -1429,7 +1447,10 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x04from\x18\x06 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\a \x01(\tR\x02to\x12\x1c\n" +
 	"\toperation\x18\b \x01(\tR\toperation\x12\x1c\n" +
-	"\tauthority\x18\t \x01(\bR\tauthority\"\x88\x03\n" +
+	"\tauthority\x18\t \x01(\bR\tauthority\x12\x1c\n" +
+	"\tnamespace\x18\n" +
+	" \x01(\tR\tnamespace\x12\x17\n" +
+	"\adry_run\x18\v \x01(\bR\x06dryRun\"\x88\x03\n" +
 	"\x0fOperationTarget\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12:\n" +
 	"\x05state\x18\x02 \x01(\x0e2$.sealane.log.v1.OperationTargetStateR\x05state\x12\x1f\n" +

@@ -1,0 +1,112 @@
+package definitions
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/sealane/sealane/internal/stream"
+)
+
+// FilterWarnings names the patterns of a filter on this stream that are legal and probably match nothing. A stream
+// without any known event type may have all. endpoint says that the filter is an endpoint's.
+func (d *Definition) FilterWarnings(field string, patterns []string, endpoint bool) (warnings []string) {
+	declared := namesOf(d.Stream.EventTypes)
+	if len(patterns) > 0 && d.platform != nil && (endpoint || d.forCustomers()) {
+		declared = append(declared, d.platform.names...)
+	}
+	for i, pattern := range patterns {
+		if advice := typeAdvice(pattern, declared); advice != "" {
+			warnings = append(warnings, fmt.Sprintf("%s[%d] is %q, %s", field, i, pattern, advice))
+		}
+	}
+	return warnings
+}
+
+// PublishWarnings says if an entry of this type is probably not what the stream's endpoints expect.
+func (d *Definition) PublishWarnings(eventType string) []string {
+	switch {
+	case !d.forCustomers():
+	case eventType == "":
+		if d.audience().allFilter {
+			return []string{"event_type is not set, and every subscription of the stream filters by type, so none receives this entry"}
+		}
+	case len(d.platform.names) > 0 && d.EventType(eventType) == nil:
+		candidates := append(namesOf(d.Stream.EventTypes), d.platform.nearest.to(eventType, d.platform.names))
+		return []string{fmt.Sprintf("event_type is %q, which is not in the catalog; the nearest is %q", eventType, nearestType(eventType, candidates))}
+	}
+	return nil
+}
+
+func typeAdvice(pattern string, declared []string) string {
+	matches := func(pattern string) bool {
+		return slices.ContainsFunc(declared, func(name string) bool { return stream.TypeMatches(pattern, name) })
+	}
+	prefix := strings.TrimRight(pattern, "#>%+") // the wildcards of AMQP, NATS, SQL and MQTT
+	switch {
+	case matches(pattern):
+		return ""
+	case prefix != pattern && (prefix == "" || strings.HasSuffix(prefix, ".")):
+		return fmt.Sprintf("which has no wildcard; did you mean %q?", prefix+"*")
+	case strings.Contains(pattern, ","):
+		return "which is one type with a comma; list each type by itself"
+	case len(declared) == 0:
+		return ""
+	case matches(pattern + ".*"):
+		return fmt.Sprintf("which matches no declared event type; did you mean %q?", pattern+".*")
+	}
+	return fmt.Sprintf("which matches no declared event type; the nearest is %q", nearestType(pattern, declared))
+}
+
+// maxNearest bounds what nearestTypes remembers. When it is full it starts empty again.
+const maxNearest = 1024
+
+// nearestTypes remembers the results of nearestType for one catalog, since a publisher repeats its mistake in every entry.
+type nearestTypes struct {
+	mu    sync.Mutex
+	known map[string]string
+}
+
+func (n *nearestTypes) to(name string, catalog []string) string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.known[name] == "" {
+		if n.known == nil || len(n.known) == maxNearest {
+			n.known = map[string]string{}
+		}
+		n.known[strings.Clone(name)] = nearestType(name, catalog)
+	}
+	return n.known[name]
+}
+
+func nearestType(pattern string, declared []string) (nearest string) {
+	least := -1
+	for _, name := range declared {
+		if d := editDistance(strings.ToLower(pattern), strings.ToLower(name)); least < 0 || d < least {
+			nearest, least = name, d
+		}
+	}
+	return nearest
+}
+
+// editDistance counts the bytes that must be inserted, removed or replaced to turn one text into the other.
+func editDistance(a, b string) int {
+	row := make([]int, len(b)+1)
+	for j := range row {
+		row[j] = j
+	}
+	for i := range len(a) {
+		diagonal := row[0]
+		row[0]++
+		for j := range len(b) {
+			replace := diagonal
+			if a[i] != b[j] {
+				replace++
+			}
+			diagonal = row[j+1]
+			row[j+1] = min(replace, row[j]+1, row[j+1]+1)
+		}
+	}
+	return row[len(b)]
+}
