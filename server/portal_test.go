@@ -187,7 +187,7 @@ func portalFields(c *portalCase) {
 		u.refused("PATCH destinations/hook", body, "NOT_FOR_PORTAL", field)
 	}
 	u.refused("POST messages", `{"destination": "hook", "payload": "e30="}`, "NOT_FOR_PORTAL", "payload")
-	u.refused("POST messages", `{"destination": "hook"}`, "NOT_FOR_PORTAL", "event_type", "Sealane-Event-Type", "invoice.paid")
+	u.refused("POST messages", `{"destination": "hook"}`, "NOT_FOR_PORTAL", "ordering_key", "Sealane-Ordering-Key", "k")
 	u.refused("POST destinations/hook:rotateSecret", `{"reason": "r", "value": "whsec_x"}`, "NOT_FOR_PORTAL", "value")
 	u.refused("POST operations", operationBody(`"replay": {"filter": {}}`), "NOT_FOR_PORTAL", "filter")
 }
@@ -223,7 +223,7 @@ func portalHidden(c *portalCase) {
 	second := rest(u, &sealanev1.ListDestinationsResponse{}, "GET destinations?page_size=1&page_token="+first.NextPageToken, "")
 	u.equal("the pages", []string{first.Destinations[0].Name, second.Destinations[0].Name, second.NextPageToken}, "[a z ]")
 	u.equal("summaries", len(rest(u, &sealanev1.ListDestinationSummariesResponse{}, "GET destinationSummaries", "").Destinations), 2)
-	u.refused("GET messages", "", "INVALID_REQUEST", "destination is required")
+	u.refused("GET lanes", "", "INVALID_REQUEST", "destination is required")
 
 	const pause = `{"operation_id": "one", "reason": "test", "pause_lane": {"destination": "%s"}}`
 	c.admin.complete("POST operations", fmt.Sprintf(pause, "hidden"))

@@ -37,7 +37,7 @@ func BenchmarkFirstRows(b *testing.B) {
 	signedIn := n.signIn("admin", "")
 	for _, v := range pages {
 		b.Run(v.name, func(b *testing.B) {
-			u := &tab{b, signedIn.ctx}
+			u := &tab{t: b, ctx: signedIn.ctx}
 			u.open(v.path)
 			u.sees(v.full)
 			u.step("timeUntil", v.full)

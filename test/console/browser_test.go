@@ -13,7 +13,9 @@ import (
 	"testing"
 
 	"github.com/chromedp/cdproto"
+	"github.com/chromedp/cdproto/cdp"
 	"github.com/chromedp/cdproto/page"
+	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 
 	"github.com/sealane/sealane/internal/testwait"
@@ -59,8 +61,9 @@ func browser(t testing.TB) context.Context {
 
 // tab is a user's tab. Its steps are the functions of testdata/user.js, each repeated until it succeeds.
 type tab struct {
-	t   testing.TB
-	ctx context.Context
+	t      testing.TB
+	ctx    context.Context
+	framed bool // its steps act in the page's one frame
 }
 
 // visit opens the console at a path, without signing in.
@@ -69,20 +72,52 @@ func (n *node) visit(path string) *tab {
 	return n.browse("https://" + n.server.HTTPAddr() + "/#/" + path)
 }
 
+func (n *node) browse(url string) *tab { return browse(n.t, url) }
+
 // browse opens a URL in a new tab. The test fails if a script throws or violates the policy.
-func (n *node) browse(url string) *tab {
-	n.t.Helper()
-	ctx, cancel := chromedp.NewContext(browser(n.t))
-	n.t.Cleanup(cancel)
-	u := &tab{n.t, ctx}
-	n.ok(chromedp.Call(ctx, page.AddScriptToEvaluateOnNewDocument, page.AddScriptToEvaluateOnNewDocumentParams{Source: userScript}))
+func browse(t testing.TB, url string) *tab {
+	t.Helper()
+	ctx, cancel := chromedp.NewContext(browser(t))
+	t.Cleanup(cancel)
+	u := &tab{t: t, ctx: ctx}
+	for _, world := range []string{"", userWorld} {
+		script := page.AddScriptToEvaluateOnNewDocumentParams{Source: userScript, WorldName: world}
+		must(chromedp.Call(ctx, page.AddScriptToEvaluateOnNewDocument, script))
+	}
 	u.run(chromedp.EmulateViewport(1440, 900), chromedp.Navigate(url))
-	n.t.Cleanup(func() {
+	t.Cleanup(func() {
 		if problems := evaluate[string](u, `sessionStorage.problems ?? ""`); problems != "" {
-			n.t.Errorf("the page had problems: %s", problems)
+			t.Errorf("the page had problems: %s", problems)
 		}
 	})
 	return u
+}
+
+// userWorld is where the steps run in a frame. It shares the frame's document, and unlike the frame's own scripts it can
+// be found again by its name after each navigation.
+const userWorld = "user"
+
+// inFrame makes the tab's further steps act in its frame.
+func (u *tab) inFrame() *tab {
+	u.framed = true
+	return u
+}
+
+// where returns the options that evaluate an expression in the place where the user acts.
+func (u *tab) where() ([]chromedp.EvaluateOption, error) {
+	if !u.framed {
+		return nil, nil
+	}
+	tree, err := chromedp.Call(u.ctx, page.GetFrameTree, cdp.Empty{})
+	if err != nil {
+		return nil, err
+	}
+	frame := page.CreateIsolatedWorldParams{FrameID: tree.FrameTree.ChildFrames[0].Frame.ID, WorldName: userWorld}
+	world, err := chromedp.Call(u.ctx, page.CreateIsolatedWorld, frame)
+	if err != nil {
+		return nil, err
+	}
+	return []chromedp.EvaluateOption{func(p *runtime.EvaluateParams) { p.ContextID, p.UserGesture = world.ExecutionContextID, new(true) }}, nil
 }
 
 func (n *node) signIn(principal, path string) *tab {
@@ -114,7 +149,7 @@ func (u *tab) run(actions ...chromedp.Action[chromedp.Void]) {
 
 func evaluate[T any](u *tab, expression string) T {
 	u.t.Helper()
-	return result(u, chromedp.Evaluate[T](expression))
+	return result(u, chromedp.Evaluate[T](expression, must(u.where())...))
 }
 
 // until waits for a condition, also while the tab loads another page.
@@ -124,7 +159,11 @@ func (u *tab) until(condition string) {
 	testwait.NoError(u.t, condition, func() error {
 		ctx, cancel := context.WithTimeout(u.ctx, deadline)
 		defer cancel()
-		unmet, err := chromedp.Run(ctx, chromedp.Evaluate[string](expression))
+		options, err := u.where()
+		if err != nil {
+			return err
+		}
+		unmet, err := chromedp.Run(ctx, chromedp.Evaluate[string](expression, options...))
 		var refused *cdproto.Error // the browser refuses to evaluate in a page that it is leaving
 		switch {
 		case errors.As(err, &refused):

@@ -51,7 +51,7 @@ func (u *tab) secret(name string) *webhooks.Webhook {
 func (u *tab) checkPortal(name string) {
 	u.t.Helper()
 	u.checkLayout("portal-" + name)
-	if word := evaluate[string](u, `/lane|shard|generation|destination|dead letter|circuit|\bnode/i.exec(document.body.innerText)?.[0] ?? ""`); word != "" {
+	if word := evaluate[string](u, `/\blane|shard|generation|destination|dead letter|circuit|\bnode/i.exec(document.body.innerText)?.[0] ?? ""`); word != "" {
 		u.t.Errorf("%s says %q", name, word)
 	}
 }
@@ -72,7 +72,7 @@ func TestPortal(t *testing.T) {
 	short := n.link("1s")
 
 	u := n.browse(n.link("3600s").Url)
-	u.sees("No endpoints yet", "This link expires in")
+	u.sees("No endpoints yet", "This link expires")
 	u.until(`!location.href.includes("slp_")`)
 	u.checkPortal("empty")
 	verifier := addEndpoint(n, u)

@@ -208,7 +208,10 @@ func withDetails(err error, more ...protoadapt.MessageV1) *status.Status {
 		}
 	}
 	var also *told
-	if errors.As(err, &also) && info.Metadata != nil {
+	if errors.As(err, &also) {
+		if info.Metadata == nil {
+			info.Metadata = map[string]string{}
+		}
 		info.Metadata[also.name] = valid(also.value)
 	}
 	st, failed := status.New(code, text).WithDetails(append(details, more...)...)

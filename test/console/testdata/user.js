@@ -89,6 +89,10 @@ window.user = {
   },
 };
 
+// A test that lets fake time pass moves the page's clock with it.
+const realNow = Date.now;
+Date.now = () => realNow() + Number(sessionStorage.ahead ?? 0);
+
 function problem(text) {
   sessionStorage.problems = `${sessionStorage.problems ?? ""}\n${text}`;
 }

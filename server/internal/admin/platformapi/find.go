@@ -2,7 +2,6 @@ package platformapi
 
 import (
 	"context"
-	"fmt"
 	"strings"
 
 	"github.com/sealane/sealane/catalog"
@@ -46,7 +45,7 @@ func (s *Service) findEntry(ctx context.Context, text string) (*sealanev1.FindEv
 			}
 		}
 	}
-	return nil, fmt.Errorf("%w: no stream has the event %s", shard.ErrStreamNotFound, text)
+	return nil, &shard.Rejection{Reason: shard.ErrStreamNotFound.Reason, Field: "id", Detail: "is of no stream that the cluster has"}
 }
 
 func (s *Service) findMessage(ctx context.Context, text string) (*sealanev1.FindEventResponse, error) {

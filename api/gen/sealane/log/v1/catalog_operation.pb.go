@@ -85,6 +85,8 @@ const (
 	OperationKind_OPERATION_KIND_RESET_CLOCK OperationKind = 29
 	// Encrypts the stored secrets again with the newest cluster key. From apply version 10.
 	OperationKind_OPERATION_KIND_ROTATE_KEYS OperationKind = 30
+	// Gives existing endpoints the platform's defaults. From apply version 10.
+	OperationKind_OPERATION_KIND_APPLY_ENDPOINT_DEFAULTS OperationKind = 31
 )
 
 // Enum value maps for OperationKind.
@@ -120,38 +122,40 @@ var (
 		27: "OPERATION_KIND_RECOVER",
 		29: "OPERATION_KIND_RESET_CLOCK",
 		30: "OPERATION_KIND_ROTATE_KEYS",
+		31: "OPERATION_KIND_APPLY_ENDPOINT_DEFAULTS",
 	}
 	OperationKind_value = map[string]int32{
-		"OPERATION_KIND_UNSPECIFIED":         0,
-		"OPERATION_KIND_ADD_NODE":            1,
-		"OPERATION_KIND_REMOVE_NODE":         2,
-		"OPERATION_KIND_MOVE_REPLICA":        3,
-		"OPERATION_KIND_TRANSFER_LEADERSHIP": 4,
-		"OPERATION_KIND_SNAPSHOT":            5,
-		"OPERATION_KIND_VERIFY_DIGESTS":      6,
-		"OPERATION_KIND_DRAIN_NODE":          7,
-		"OPERATION_KIND_ACTIVATE_NODE":       8,
-		"OPERATION_KIND_REPLAY":              10,
-		"OPERATION_KIND_RESOLVE":             11,
-		"OPERATION_KIND_PURGE":               12,
-		"OPERATION_KIND_ABANDON_EXPORT":      13,
-		"OPERATION_KIND_PAUSE_LANE":          14,
-		"OPERATION_KIND_RESUME_LANE":         15,
-		"OPERATION_KIND_CLOSE_LANE":          16,
-		"OPERATION_KIND_RESET_CIRCUIT":       17,
-		"OPERATION_KIND_REPIN_MESSAGES":      18,
-		"OPERATION_KIND_CANCEL_OPERATION":    19,
-		"OPERATION_KIND_RESUME_CLUSTER":      9,
-		"OPERATION_KIND_UPGRADE_CLUSTER":     20,
-		"OPERATION_KIND_REPAIR_REPLICAS":     21,
-		"OPERATION_KIND_SEEK":                22,
-		"OPERATION_KIND_DELETE_SUBSCRIPTION": 23,
-		"OPERATION_KIND_DELETE_STREAM":       24,
-		"OPERATION_KIND_ERASE":               25,
-		"OPERATION_KIND_DELETE_NAMESPACE":    28,
-		"OPERATION_KIND_RECOVER":             27,
-		"OPERATION_KIND_RESET_CLOCK":         29,
-		"OPERATION_KIND_ROTATE_KEYS":         30,
+		"OPERATION_KIND_UNSPECIFIED":             0,
+		"OPERATION_KIND_ADD_NODE":                1,
+		"OPERATION_KIND_REMOVE_NODE":             2,
+		"OPERATION_KIND_MOVE_REPLICA":            3,
+		"OPERATION_KIND_TRANSFER_LEADERSHIP":     4,
+		"OPERATION_KIND_SNAPSHOT":                5,
+		"OPERATION_KIND_VERIFY_DIGESTS":          6,
+		"OPERATION_KIND_DRAIN_NODE":              7,
+		"OPERATION_KIND_ACTIVATE_NODE":           8,
+		"OPERATION_KIND_REPLAY":                  10,
+		"OPERATION_KIND_RESOLVE":                 11,
+		"OPERATION_KIND_PURGE":                   12,
+		"OPERATION_KIND_ABANDON_EXPORT":          13,
+		"OPERATION_KIND_PAUSE_LANE":              14,
+		"OPERATION_KIND_RESUME_LANE":             15,
+		"OPERATION_KIND_CLOSE_LANE":              16,
+		"OPERATION_KIND_RESET_CIRCUIT":           17,
+		"OPERATION_KIND_REPIN_MESSAGES":          18,
+		"OPERATION_KIND_CANCEL_OPERATION":        19,
+		"OPERATION_KIND_RESUME_CLUSTER":          9,
+		"OPERATION_KIND_UPGRADE_CLUSTER":         20,
+		"OPERATION_KIND_REPAIR_REPLICAS":         21,
+		"OPERATION_KIND_SEEK":                    22,
+		"OPERATION_KIND_DELETE_SUBSCRIPTION":     23,
+		"OPERATION_KIND_DELETE_STREAM":           24,
+		"OPERATION_KIND_ERASE":                   25,
+		"OPERATION_KIND_DELETE_NAMESPACE":        28,
+		"OPERATION_KIND_RECOVER":                 27,
+		"OPERATION_KIND_RESET_CLOCK":             29,
+		"OPERATION_KIND_ROTATE_KEYS":             30,
+		"OPERATION_KIND_APPLY_ENDPOINT_DEFAULTS": 31,
 	}
 )
 
@@ -1483,7 +1487,7 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12%\n" +
 	"\x0eexpect_version\x18\x02 \x01(\x04R\rexpectVersion\x122\n" +
 	"\x05state\x18\x03 \x01(\x0e2\x1c.sealane.log.v1.OperationEndR\x05state\x12\x16\n" +
-	"\x06detail\x18\x04 \x01(\tR\x06detail*\xdb\a\n" +
+	"\x06detail\x18\x04 \x01(\tR\x06detail*\x87\b\n" +
 	"\rOperationKind\x12\x1e\n" +
 	"\x1aOPERATION_KIND_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17OPERATION_KIND_ADD_NODE\x10\x01\x12\x1e\n" +
@@ -1515,7 +1519,8 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x1fOPERATION_KIND_DELETE_NAMESPACE\x10\x1c\x12\x1a\n" +
 	"\x16OPERATION_KIND_RECOVER\x10\x1b\x12\x1e\n" +
 	"\x1aOPERATION_KIND_RESET_CLOCK\x10\x1d\x12\x1e\n" +
-	"\x1aOPERATION_KIND_ROTATE_KEYS\x10\x1e*\xf8\x01\n" +
+	"\x1aOPERATION_KIND_ROTATE_KEYS\x10\x1e\x12*\n" +
+	"&OPERATION_KIND_APPLY_ENDPOINT_DEFAULTS\x10\x1f*\xf8\x01\n" +
 	"\x14OperationTargetState\x12&\n" +
 	"\"OPERATION_TARGET_STATE_UNSPECIFIED\x10\x00\x12\"\n" +
 	"\x1eOPERATION_TARGET_STATE_PENDING\x10\x01\x12#\n" +

@@ -13,15 +13,36 @@ const periods = {
   custom: "Since a time…",
 };
 
+/** The choice of a period up to now. `since` is null for a time that is not valid, and undefined for everything. */
+export function usePeriod(initial: "24" | "all") {
+  const [opened] = useState(Date.now());
+  const [period, setPeriod] = useState<string>(initial);
+  const [custom, setCustom] = useState(localTime(new Date(opened - 24 * hourMs)));
+  const start = period === "custom" ? new Date(custom) : new Date(opened - Number(period) * hourMs);
+  const { all, ...bounded } = periods;
+  const fields = (
+    <div class="fields">
+      <SelectField label="Period" options={initial === "all" ? periods : bounded} value={period} onValue={setPeriod} />
+      {period === "custom" && (
+        <TextField
+          label="Since"
+          hint={`Time zone: ${zoneName()}`}
+          type="datetime-local"
+          required
+          value={custom}
+          onValue={setCustom}
+        />
+      )}
+    </div>
+  );
+  return { since: period === "all" ? undefined : start.toJSON(), fields };
+}
+
 /** The choices of a recover, with their fields and a count of what they would send. */
 export function useRecover(destination: string, noun: string) {
-  const [opened] = useState(Date.now());
-  const [period, setPeriod] = useState("all");
-  const [custom, setCustom] = useState(localTime(new Date(opened - 24 * hourMs)));
+  const { since, fields: period } = usePeriod("all");
   const [delivered, setDelivered] = useState(false);
   const [duplicates, setDuplicates] = useState(false);
-  const start = period === "custom" ? new Date(custom) : new Date(opened - Number(period) * hourMs);
-  const since = period === "all" ? undefined : start.toJSON();
   const recover = { destination, since, include_delivered: delivered, allow_duplicate: duplicates };
   const valid = since !== null;
   const dryRun = useDryRun(valid ? { recover: { ...recover, ...counting } } : undefined);
@@ -34,19 +55,7 @@ export function useRecover(destination: string, noun: string) {
         ) : (
           <DryRun result={dryRun} noun={noun} verb="sent" />
         ))}
-      <div class="fields">
-        <SelectField label="Period" options={periods} value={period} onValue={setPeriod} />
-        {period === "custom" && (
-          <TextField
-            label="Since"
-            hint={`Time zone: ${zoneName()}`}
-            type="datetime-local"
-            required
-            value={custom}
-            onValue={setCustom}
-          />
-        )}
-      </div>
+      {period}
       <CheckField label={`Include ${noun}s that were delivered`} value={delivered} onValue={setDelivered} />
       {(duplicates || Number(result?.left_out?.uncertain) > 0) && (
         <CheckField label={`Include ${noun}s that may have arrived`} value={duplicates} onValue={setDuplicates} />

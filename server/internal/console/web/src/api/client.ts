@@ -1,6 +1,6 @@
 import { Store } from "../lib/store";
 import { buildUrl, type Params } from "../lib/url";
-import { errorText, reasonOf } from "./errors";
+import { errorText, metadataOf, reasonOf } from "./errors";
 
 const timeoutMs = 30_000;
 
@@ -28,6 +28,7 @@ export class ApiError extends Error {
     readonly status: number,
     message: string,
     readonly reason = "",
+    readonly metadata: Record<string, string> = {},
   ) {
     super(message);
   }
@@ -54,7 +55,7 @@ export async function request<T>(method: string, url: string, body?: unknown, ke
   if (response.ok) return response.json();
   const status = await response.json().catch(() => undefined);
   const error = status?.message
-    ? new ApiError(response.status, errorText(status), reasonOf(status))
+    ? new ApiError(response.status, errorText(status), reasonOf(status), metadataOf(status))
     : new ApiError(response.status, `The server answered with status ${response.status}.`);
   if (response.status === 401 && key && key === apiKey.value) {
     keyRefused.set(error);

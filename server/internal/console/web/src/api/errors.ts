@@ -10,6 +10,9 @@ export const refusalText = (reason: string) => refusals[reason] ?? words(reason)
 
 export const reasonOf = ({ details = [] }: Status) => String(details.find((detail) => detail.reason)?.reason);
 
+export const metadataOf = ({ details = [] }: Status): Record<string, string> =>
+  Object(details.find((detail) => detail.reason)?.metadata);
+
 /** The message of an API error, for someone who filled in a form and wrote no JSON. */
 export function errorText(status: Status) {
   const reason = reasonOf(status);

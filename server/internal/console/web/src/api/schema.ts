@@ -48,6 +48,16 @@ export type ApplyDestinationResponse = {
   generated_secret: string;
   repin?: Operation;
 };
+export type ApplyEndpointDefaults = {
+  namespace: string;
+  dry_run: boolean;
+};
+export type ApplyPlatformResponse = {
+  version: number;
+  unchanged: boolean;
+  created_at?: string;
+  warnings: string[];
+};
 export type ApplyStreamResponse = {
   name: string;
   version: number;
@@ -78,6 +88,7 @@ export type Attempt = {
   credentials_version: number;
   failed_alone: boolean;
   consumer: string;
+  request_headers: string[];
 };
 export type AuditRecord = {
   actor: string;
@@ -103,6 +114,13 @@ export type CancelResponse = {
   generation: number;
   state: GenerationState;
   position: string;
+};
+export type CatalogEventType = {
+  name: string;
+  description: string;
+  example: string;
+  schema: string;
+  deprecated: boolean;
 };
 export type Circuit = {
   phase: CircuitPhase;
@@ -229,6 +247,7 @@ export type CreateOperationRequest = {
   repair_replicas?: RepairReplicas;
   reset_clock?: ResetClock;
   rotate_keys?: RotateKeys;
+  apply_endpoint_defaults?: ApplyEndpointDefaults;
 };
 export type CreateOperationResponse = {
   operation?: Operation;
@@ -236,6 +255,9 @@ export type CreateOperationResponse = {
 export type CreatePortalLinkRequest = {
   ttl: string;
   streams: string[];
+  theme: string;
+  return_url: string;
+  renew_url: string;
 };
 export type CreatePortalLinkResponse = {
   url: string;
@@ -318,6 +340,9 @@ export type DeleteDestinationResponse = {
 export type DeleteNamespaceResponse = {
   operation?: Operation;
 };
+export type DeletePlatformResponse = {
+  unchanged: boolean;
+};
 export type DeleteStreamResponse = {
   operation?: Operation;
 };
@@ -372,6 +397,7 @@ export type Destination = {
   retry_span: string;
   rotation_reason: string;
   set_by_profile: string[];
+  set_by_platform: string[];
 };
 export type DestinationCount = {
   destination: string;
@@ -456,6 +482,10 @@ export type FileErasure = {
   done_nodes: string[];
   pending_nodes: string[];
 };
+export type FindEventResponse = {
+  namespace: string;
+  stream: string;
+};
 export type Finding = {
   kind: string;
   severity: Severity;
@@ -508,6 +538,7 @@ export type GetCallerResponse = {
   namespace: string;
   roles: string[];
   operations: string[];
+  runs_platform: boolean;
 };
 export type GetClusterResponse = {
   cluster?: Cluster;
@@ -548,12 +579,20 @@ export type GetOverviewResponse = {
   step: string;
   unreadable_shards: number[];
 };
+export type GetPlatformResponse = {
+  platform?: Platform;
+};
 export type GetPortalResponse = {
   namespace: string;
   expires_at?: string;
   streams: Stream[];
   max_endpoints: number;
   rights: string[];
+  event_types: CatalogEventType[];
+  portal?: PortalSettings;
+  https_only: boolean;
+  theme: string;
+  return_url: string;
 };
 export type GetStreamResponse = {
   stream?: Stream;
@@ -901,6 +940,11 @@ export type NamespaceChange = {
   quota?: Quota;
   reason: string;
 };
+export type NamespaceDefaults = {
+  streams: string[];
+  retention_max_age: string;
+  quota?: Quota;
+};
 export type NamespaceUse = {
   destinations: number;
   streams: number;
@@ -979,6 +1023,7 @@ export type Operation = {
   repair_replicas?: RepairReplicas;
   reset_clock?: ResetClock;
   rotate_keys?: RotateKeys;
+  apply_endpoint_defaults?: ApplyEndpointDefaults;
   canonical_sha256: string;
   registered_at?: string;
   registered_position: string;
@@ -1052,6 +1097,23 @@ export type PartitionStatus = {
 export type PauseLane = {
   destination: string;
   slot: number;
+};
+export type Platform = {
+  event_types: CatalogEventType[];
+  endpoint_defaults?: Destination;
+  namespace_defaults?: NamespaceDefaults;
+  https_only: boolean;
+  portal?: PortalSettings;
+  version: number;
+  created_at?: string;
+  created_by: string;
+};
+export type PortalSettings = {
+  name: string;
+  logo: string;
+  accent_color: string;
+  docs_url: string;
+  origins: string[];
 };
 export type PreflightAnswer = {
   question: PreflightQuestion;
@@ -1169,6 +1231,7 @@ export type Recover = {
   include_delivered: boolean;
   rate_per_second: number;
   dry_run: boolean;
+  message_id: string;
 };
 export type RecoverLeftOut = {
   uncertain: string;

@@ -48,7 +48,7 @@ const columns: Column<DestinationSummary>[] = [
   { title: "Delivered", numeric: true, minor: true, cell: (row) => <Amount of={row.totals?.delivered} /> },
 ];
 
-function AllDestinations() {
+export function AllDestinations() {
   const { prefix } = useParams();
   const query = usePage(
     "destinationSummaries",

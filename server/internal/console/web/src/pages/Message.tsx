@@ -15,7 +15,7 @@ import { Timeline } from "./Timeline";
 
 export function MessagePage({ id }: { id: string }) {
   return (
-    <Loaded query={useQuery<GetMessageResponse>(api(["messages", id]))}>
+    <Loaded query={useQuery<GetMessageResponse>(api(["messages", id], { include_request_headers: true }))}>
       {({ message }) => message && <MessageView message={message} />}
     </Loaded>
   );

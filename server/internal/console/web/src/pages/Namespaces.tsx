@@ -3,7 +3,7 @@ import { api } from "../api/client";
 import { usePage, useQuery } from "../api/query";
 import type { GetOverviewResponse, Lane, ListNamespacesResponse, Namespace } from "../api/schema";
 import { plural } from "../lib/format";
-import { laneLink, useParams } from "../lib/router";
+import { laneLink, link, useParams } from "../lib/router";
 import { namespaceLink } from "../shell/namespace";
 import { readers, useRights } from "../shell/session";
 import { Badge, LaneState } from "../ui/Badge";
@@ -14,34 +14,36 @@ import { Empty, Loaded, Notice } from "../ui/states";
 import { type Column, PagedTable, Table } from "../ui/Table";
 import { Amount, Time } from "../ui/values";
 import { whyWaiting } from "./Lanes";
+import { ClusterAttention } from "./Overview";
 
 const searchLabel = "Name begins with, or label=value";
 const filterOf = (text = "") => (text.includes("=") ? { label: text.trim() } : { name_prefix: text.trim() });
 
-const nameColumn: Column<Namespace> = {
+export function NamespaceState({ namespace: { active, deletion_id } }: { namespace: Namespace }) {
+  if (active && !deletion_id) return null;
+  return <Badge tone="warn">{deletion_id ? "Being deleted" : "Revoked"}</Badge>;
+}
+
+export const labelsText = ({ labels }: Namespace) =>
+  Object.entries(labels)
+    .map((label) => label.join("="))
+    .join(", ");
+
+/** The default namespace is no customer's, so its link always leads to the overview. */
+const nameColumn = (view?: string): Column<Namespace> => ({
   title: "Namespace",
-  cell: ({ name, description, active, deletion_id }) => (
+  cell: (row) => (
     <>
-      <a href={namespaceLink(name)}>{name}</a>{" "}
-      {(deletion_id || !active) && <Badge tone="warn">{deletion_id ? "Being deleted" : "Revoked"}</Badge>}
-      <small class="clipped">{description}</small>
+      <a href={namespaceLink(row.name, row.name === "default" ? undefined : view)}>{row.name}</a>{" "}
+      <NamespaceState namespace={row} />
+      <small class="clipped">{row.description}</small>
     </>
   ),
-};
+});
 
 const columns: Column<Namespace>[] = [
-  nameColumn,
-  {
-    title: "Labels",
-    minor: true,
-    cell: ({ labels }) => (
-      <small class="clipped">
-        {Object.entries(labels)
-          .map((label) => label.join("="))
-          .join(", ")}
-      </small>
-    ),
-  },
+  nameColumn(link(["customer"])),
+  { title: "Labels", minor: true, cell: (row) => <small class="clipped">{labelsText(row)}</small> },
   { title: "Created", numeric: true, cell: (row) => <Time at={row.created?.at} /> },
 ];
 
@@ -56,6 +58,7 @@ export function NamespacesPage() {
   return (
     <>
       <PageHeader title="All namespaces" about="Who is in trouble, across the cluster." />
+      <ClusterAttention />
       {useRights().hasRole(...readers) && <Troubled />}
       <div class="filters wide">
         <TextFilter param="find" label={searchLabel} />
@@ -123,7 +126,7 @@ function NamespaceSwitch() {
       <Loaded query={query}>
         {({ namespaces, next_page_token }) => (
           <>
-            <Table rows={namespaces} id={(row) => row.name} columns={[nameColumn]} empty={noMatch} />
+            <Table rows={namespaces} id={(row) => row.name} columns={[nameColumn()]} empty={noMatch} />
             {next_page_token && <small>There are more. Type to narrow the list.</small>}
           </>
         )}

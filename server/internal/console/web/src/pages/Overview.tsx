@@ -194,16 +194,24 @@ function Attention({ overview, cluster }: Props & { cluster?: Cluster }) {
       title="Needs attention"
       aside={overview.troubled_lanes_capped && <a href={link(["destinations"], { show: "troubled" })}>More lanes</a>}
     >
-      {items.map(({ icon, tone, title, detail, href, badge }, i) => (
-        <a key={`${href} ${i}`} class={`attention ${tone}`} href={href}>
-          <Icon name={icon} />
-          <strong>{title}</strong>
-          <span class="muted">{detail}</span>
-          {badge}
-        </a>
-      ))}
+      {items.map(itemLink)}
     </Card>
   );
+}
+
+const itemLink = ({ icon, tone, title, detail, href, badge }: Item, i: number) => (
+  <a key={`${href} ${i}`} class={`attention ${tone}`} href={href}>
+    <Icon name={icon} />
+    <strong>{title}</strong>
+    <span class="muted">{detail}</span>
+    {badge}
+  </a>
+);
+
+/** What is wrong with the cluster itself, for a page that may be opened in place of the overview. */
+export function ClusterAttention() {
+  const items = [...clusterItems(useCluster().data ?? {})];
+  return items.length ? <Card title="Needs attention">{items.map(itemLink)}</Card> : null;
 }
 
 function Totals({ overview: { totals } }: Props) {

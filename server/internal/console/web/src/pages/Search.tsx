@@ -1,6 +1,8 @@
+import { useContext } from "preact/hooks";
 import { api, find } from "../api/client";
 import { useQuery } from "../api/query";
 import type {
+  FindEventResponse,
   GetMessageResponse,
   ListMessagesResponse,
   MessageSummary,
@@ -9,6 +11,8 @@ import type {
 } from "../api/schema";
 import { shortId, words } from "../lib/format";
 import { link, useParams } from "../lib/router";
+import { namespaceLink } from "../shell/namespace";
+import { Caller, useRights } from "../shell/session";
 import { Badge } from "../ui/Badge";
 import { Card, PageHeader } from "../ui/layout";
 import { Empty, Loaded } from "../ui/states";
@@ -36,6 +40,24 @@ async function searchKeys(key: string) {
   const href = link(["messages"], isEvent ? { event: key } : { key });
   const more = { kind: "message", title: "Look for more messages with this key", href };
   return [...(page?.messages.map(messageResult) ?? []), ...(page?.next_page_token ? [more] : [])];
+}
+
+/** For a platform: the namespace that has an event or a message, unless it is the one that is open. */
+async function searchElsewhere(id: string, here: string): Promise<Result[]> {
+  const found = await find<FindEventResponse>(api(["events", id]));
+  if (!found || found.namespace === here) return [];
+  const { namespace, stream } = found;
+  const result = (kind: string, note: string, view: string) => ({
+    kind,
+    title: shortId(id),
+    note,
+    href: namespaceLink(namespace, view),
+  });
+  if (!stream) return [result("message", `In namespace ${namespace}`, link(["messages", id]))];
+  return [
+    result("message", `Its deliveries in namespace ${namespace}`, link(["messages"], { event: id })),
+    result("entry", `In stream ${stream} of namespace ${namespace}`, link(["streams", stream, id])),
+  ];
 }
 
 async function search(text: string) {
@@ -72,10 +94,14 @@ export function SearchPage() {
   const text = useParams().q?.trim() ?? "";
   const direct = useQuery<Result[]>(text, { load: search, live: false });
   const byKey = useQuery<Result[]>(text, { load: searchKeys, live: false });
-  const found = [...(direct.data ?? []), ...(byKey.data ?? [])];
+  const { namespace } = useContext(Caller);
+  const anywhere = useRights().hasRole("platform") && /^(evt|msg)_[\w-]+$/.test(text);
+  const load = async (id: string) => (anywhere ? searchElsewhere(id, namespace) : []);
+  const parts = [direct, byKey, useQuery<Result[]>(text, { load, live: false })];
+  const found = parts.flatMap(({ data = [] }) => data);
   const query = {
-    data: found.length || (direct.data && byKey.data) ? found : undefined,
-    error: direct.error ?? byKey.error,
+    data: found.length || parts.every(({ data }) => data) ? found : undefined,
+    error: parts.find(({ error }) => error)?.error,
   };
   const empty = (
     <Empty icon="search" title={text ? "Nothing found" : "Type to search"}>

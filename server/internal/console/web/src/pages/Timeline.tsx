@@ -110,6 +110,12 @@ function AttemptStep({ attempt, target }: { attempt: Attempt; target?: string })
           />
           <Facts of={evidence?.details ?? {}} />
         </details>
+        {attempt.request_headers.length > 0 && (
+          <details>
+            <summary>Request headers</summary>
+            <Code>{attempt.request_headers.join("\n")}</Code>
+          </details>
+        )}
       </Step>
       {attempt.resolutions.map((resolution) => (
         <ResolutionStep key={resolution.position} resolution={resolution} />

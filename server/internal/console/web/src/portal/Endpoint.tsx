@@ -1,25 +1,18 @@
 import { RotateDialog } from "../actions/Secret";
 import { api } from "../api/client";
-import { usePage, useQuery } from "../api/query";
-import type {
-  Destination,
-  ListDestinationSummariesResponse,
-  ListMessagesResponse,
-  MessageSummary,
-} from "../api/schema";
-import { shortId } from "../lib/format";
-import { link, useParams } from "../lib/router";
+import { useQuery } from "../api/query";
+import type { Destination, ListDestinationSummariesResponse, ListMessagesResponse } from "../api/schema";
+import { link } from "../lib/router";
 import { Button } from "../ui/controls";
 import { openDialog } from "../ui/Dialog";
-import { Tabs, TextFilter } from "../ui/filters";
 import { Card, Facts, PageHeader, Stat } from "../ui/layout";
-import { Empty, Loaded, Notice } from "../ui/states";
-import { type Column, PagedTable } from "../ui/Table";
+import { Loaded, Notice } from "../ui/states";
 import { Time } from "../ui/values";
-import { DeleteDialog, PauseDialog, RecoverDialog, ResumeDialog, TestDialog } from "./dialogs";
+import { DeleteDialog, EarlierDialog, PauseDialog, RecoverDialog, ResumeDialog, TestDialog } from "./dialogs";
 import { eventTypesText } from "./Endpoints";
+import { EndpointEvents } from "./Events";
 import { reason, useMay } from "./session";
-import { DeliveryBadge, type Health, HealthBadge, healthOf } from "./words";
+import { type Health, HealthBadge, healthOf } from "./words";
 
 export const toEndpoints = { href: link([]), text: "Endpoints" };
 
@@ -56,7 +49,7 @@ export function EndpointPage({ name }: { name: string }) {
             <Stat label="Expired" value={summary?.totals?.expired} />
           </div>
           <Settings endpoint={endpoint} />
-          <Events endpoint={name} />
+          <EndpointEvents name={name} />
         </>
       )}
     </Loaded>
@@ -88,8 +81,11 @@ function SendingButtons({ endpoint, health: { state } }: Props & { health: Healt
           Recover
         </Button>
       )}
+      {operates && state !== "Disabled" && (
+        <Button onClick={() => openDialog(<EarlierDialog name={name} />)}>Send earlier events</Button>
+      )}
       {useMay("test") && sends && (
-        <Button look="primary" onClick={() => openDialog(<TestDialog name={name} />)}>
+        <Button look="primary" onClick={() => openDialog(<TestDialog endpoint={endpoint} />)}>
           Send a test event
         </Button>
       )}
@@ -122,57 +118,5 @@ function Settings({ endpoint }: Props) {
         }}
       />
     </Card>
-  );
-}
-
-const columns: Column<MessageSummary>[] = [
-  {
-    title: "Event",
-    cell: (row) => (
-      <>
-        <a href={link(["events", row.id])}>{row.event_type || "Event"}</a>
-        <small class="id">{shortId(row.event_id || row.id)}</small>
-      </>
-    ),
-  },
-  { title: "State", cell: (row) => <DeliveryBadge state={row.state} /> },
-  { title: "Attempts", numeric: true, minor: true, cell: (row) => row.attempts },
-  { title: "Created", numeric: true, cell: (row) => <Time at={row.accepted_at} /> },
-];
-
-const states = {
-  "": "All",
-  DELIVERED: "Delivered",
-  pending: "Waiting",
-  DEAD_LETTERED: "Failed",
-  EXPIRED: "Expired",
-};
-
-function Events({ endpoint }: { endpoint: string }) {
-  const { state, find = "" } = useParams();
-  const filter = /^(evt|msg)_\w{40,}$/.test(find)
-    ? { event_id: find }
-    : { event_type: find && `${find.replace(/\*$/, "")}*` };
-  const tab = state === "pending" ? { pending: true } : { state };
-  const query = usePage(
-    "messages",
-    { destination: endpoint, ...tab, newest_first: true, ...filter },
-    (page: ListMessagesResponse) => page.messages,
-  );
-  const empty = (
-    <Empty icon="mail" title="No events">
-      {state || find ? "None match these filters." : "Events appear here as soon as they are sent."}
-    </Empty>
-  );
-  return (
-    <>
-      <div class="filters">
-        <Tabs param="state" options={states} />
-        <TextFilter param="find" label="Event type or ID" />
-      </div>
-      <Card title="Events">
-        <PagedTable query={query} id={(row) => row.id} columns={columns} empty={empty} />
-      </Card>
-    </>
   );
 }

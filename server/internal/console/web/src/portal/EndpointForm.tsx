@@ -1,9 +1,9 @@
-import { useContext, useState } from "preact/hooks";
+import { useContext } from "preact/hooks";
 import { SecretDialog } from "../actions/Secret";
 import { api, hasStatus, request } from "../api/client";
 import { randomHex } from "../api/operations";
 import { useQuery } from "../api/query";
-import type { ApplyDestinationResponse, Destination, EventType } from "../api/schema";
+import type { ApplyDestinationResponse, Destination } from "../api/schema";
 import { sentence } from "../lib/format";
 import { link, navigate } from "../lib/router";
 import { CheckField, SelectField, TextField } from "../ui/controls";
@@ -11,9 +11,11 @@ import { openDialog } from "../ui/Dialog";
 import { Form } from "../ui/Form";
 import { Card, PageHeader } from "../ui/layout";
 import { Loaded, Notice } from "../ui/states";
+import { TypeChoice } from "./Catalog";
 import { toEndpoints } from "./Endpoint";
 import { HeaderFields, headerRows, headerSettings } from "./Headers";
-import { Link } from "./session";
+import { useForm } from "./renewal";
+import { Link, useCatalog } from "./session";
 
 export const NewEndpointPage = () => <Editor />;
 
@@ -46,29 +48,42 @@ function explain(error: Error, editing: boolean) {
 const withScheme = (url: string) => (url.includes("://") ? url : `https://${url}`);
 const listOf = (text: string) => text.split(/[\s,]+/).filter(Boolean);
 
+function initialValues(stream: string, catalog: string[], original?: Destination) {
+  const types = original?.subscribe?.event_types ?? [];
+  return {
+    name: original?.name ?? `ep-${randomHex()}`,
+    version: original?.version ?? 0,
+    url: original?.http?.url ?? "",
+    description: original?.description ?? "",
+    stream,
+    all: !types.length,
+    ticked: types.filter((type) => catalog.includes(type)),
+    others: types.filter((type) => !catalog.includes(type)).join(", "),
+    headers: headerRows(original?.http),
+    paused: false,
+  };
+}
+
 function Editor({ original }: { original?: Destination }) {
-  const { streams } = useContext(Link);
-  const [name] = useState(original?.name ?? `ep-${randomHex()}`);
-  const [url, setUrl] = useState(original?.http?.url ?? "");
-  const [description, setDescription] = useState(original?.description ?? "");
-  const [stream, setStream] = useState(original?.subscribe?.stream ?? streams[0]?.name ?? "");
-  const declared = streams.find((one) => one.name === stream)?.event_types ?? [];
-  const isDeclared = (type: string) => declared.some((one) => one.name === type);
-  const before = original?.subscribe?.event_types ?? [];
-  const [all, setAll] = useState(!before.length);
-  const [ticked, setTicked] = useState(before.filter(isDeclared));
-  const [others, setOthers] = useState(before.filter((type) => !isDeclared(type)).join(", "));
-  const [headers, setHeaders] = useState(headerRows(original?.http));
+  const { streams, https_only } = useContext(Link);
+  const first = original?.subscribe?.stream ?? streams[0]?.name ?? "";
+  const known = useCatalog(first).map((type) => type.name);
+  const [values, set] = useForm(() => initialValues(first, known, original));
+  const { name, version, url, description, stream, all, ticked, others, headers, paused } = values;
+  const offered = useCatalog(stream).filter(
+    (type) => !type.deprecated || ticked.includes(type.name) || original?.subscribe?.event_types.includes(type.name),
+  );
 
   async function save() {
-    const event_types = all ? [] : [...new Set([...ticked.filter(isDeclared), ...listOf(others)])];
+    const chosen = ticked.filter((type) => offered.some((one) => one.name === type));
+    const event_types = all ? [] : [...new Set([...chosen, ...listOf(others)])];
     if (!all && !event_types.length) throw new Error("Choose at least one event type, or all events.");
     const endpoint = {
       description,
       http: { url: withScheme(url.trim()), ...headerSettings(headers) },
       subscribe: { stream, event_types },
     };
-    const target = api(["destinations", name], { if_version: String(original?.version ?? 0) });
+    const target = api(["destinations", name], { if_version: String(version), paused });
     const saved = await request<ApplyDestinationResponse>("PUT", target, endpoint).catch((error) =>
       Promise.reject(explain(error, Boolean(original))),
     );
@@ -91,12 +106,32 @@ function Editor({ original }: { original?: Destination }) {
       <PageHeader
         title={original ? "Edit endpoint" : "Add endpoint"}
         parent={parent}
-        about={!original && "It receives the events from now on."}
+        about={!original && "It receives the events from now on. You can send it earlier ones afterwards."}
       />
       <Form label={original ? "Save" : "Add"} submit={save} cancel={() => navigate(parent.href)}>
         <Card padded>
-          <TextField label="URL" placeholder="https://example.com/webhooks" required value={url} onValue={setUrl} />
-          <TextField label="Description" placeholder="Optional" value={description} onValue={setDescription} />
+          <TextField
+            label="URL"
+            placeholder="https://example.com/webhooks"
+            hint={https_only ? "It must begin with https://." : undefined}
+            required
+            value={url}
+            onValue={(url) => set({ url })}
+          />
+          <TextField
+            label="Description"
+            placeholder="Optional"
+            value={description}
+            onValue={(description) => set({ description })}
+          />
+          {!original && (
+            <CheckField
+              label="Start paused"
+              hint="Events wait until you resume it."
+              value={paused}
+              onValue={(paused) => set({ paused })}
+            />
+          )}
         </Card>
         <Card title="Events" padded>
           {!original && streams.length > 1 && (
@@ -104,41 +139,27 @@ function Editor({ original }: { original?: Destination }) {
               label="Source"
               options={Object.fromEntries(streams.map((one) => [one.name, one.name]))}
               value={stream}
-              onValue={setStream}
+              onValue={(stream) => set({ stream })}
             />
           )}
-          <CheckField label="All events" hint="Including types that are added later." value={all} onValue={setAll} />
-          {!all && <EventTypes declared={declared} ticked={ticked} onTicked={setTicked} />}
+          <CheckField
+            label="All events"
+            hint="Including types that are added later."
+            value={all}
+            onValue={(all) => set({ all })}
+          />
+          {!all && <TypeChoice types={offered} ticked={ticked} onTicked={(ticked) => set({ ticked })} />}
           {!all && (
             <TextField
-              label={declared.length ? "Other event types" : "Event types"}
+              label={offered.length ? "Other event types" : "Event types"}
               hint="Separate them with commas. invoice.* matches every type that begins with “invoice.”."
               value={others}
-              onValue={setOthers}
+              onValue={(others) => set({ others })}
             />
           )}
         </Card>
-        <HeaderFields rows={headers} onRows={setHeaders} />
+        <HeaderFields rows={headers} onRows={(headers) => set({ headers })} />
       </Form>
     </div>
-  );
-}
-
-type TypesProps = { declared: EventType[]; ticked: string[]; onTicked: (types: string[]) => void };
-
-function EventTypes({ declared, ticked, onTicked }: TypesProps) {
-  if (!declared.length) return null;
-  return (
-    <fieldset class="event-types" aria-label="Event types">
-      {declared.map(({ name, description }) => (
-        <CheckField
-          key={name}
-          label={name}
-          hint={description}
-          value={ticked.includes(name)}
-          onValue={(on) => onTicked(on ? [...ticked, name] : ticked.filter((type) => type !== name))}
-        />
-      ))}
-    </fieldset>
   );
 }

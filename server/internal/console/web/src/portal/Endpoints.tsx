@@ -13,7 +13,7 @@ import { HealthBadge, healthOf } from "./words";
 
 type Row = { endpoint: Destination; summary?: DestinationSummary };
 
-async function all<T>(listing: string) {
+export async function loadAll<T>(listing: string) {
   const rows: T[] = [];
   for (let page_token = ""; ; ) {
     const page = await get<{ destinations: T[]; next_page_token: string }>(api([listing], { page_token }));
@@ -25,8 +25,8 @@ async function all<T>(listing: string) {
 
 async function load(): Promise<Row[]> {
   const [endpoints, summaries] = await Promise.all([
-    all<Destination>("destinations"),
-    all<DestinationSummary>("destinationSummaries"),
+    loadAll<Destination>("destinations"),
+    loadAll<DestinationSummary>("destinationSummaries"),
   ]);
   return endpoints
     .map((endpoint) => ({ endpoint, summary: summaries.find(({ name }) => name === endpoint.name) }))

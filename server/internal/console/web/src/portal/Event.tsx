@@ -14,13 +14,13 @@ import { PayloadCard } from "../ui/PayloadCard";
 import { Step } from "../ui/Step";
 import { Loaded } from "../ui/states";
 import { Code, Copyable, Time } from "../ui/values";
-import { ResendDialog } from "./dialogs";
+import { ResendDialog, SendNowDialog } from "./dialogs";
 import { useMay } from "./session";
 import { DeliveryBadge, failureText } from "./words";
 
 export function EventPage({ id }: { id: string }) {
   return (
-    <Loaded query={useQuery<GetMessageResponse>(api(["messages", id]))}>
+    <Loaded query={useQuery<GetMessageResponse>(api(["messages", id], { include_request_headers: true }))}>
       {({ message }) => message && <EventView message={message} />}
     </Loaded>
   );
@@ -39,6 +39,11 @@ function EventView({ message }: { message: Message }) {
         {useMay("operate") && resendable && (
           <Button look="primary" onClick={() => openDialog(<ResendDialog id={id} />)}>
             Resend
+          </Button>
+        )}
+        {useMay("operate") && ["SCHEDULED", "RETRY_WAIT", "UNCERTAIN"].includes(state) && (
+          <Button look="primary" onClick={() => openDialog(<SendNowDialog name={destination} id={id} />)}>
+            Send now
           </Button>
         )}
       </PageHeader>
@@ -86,7 +91,12 @@ function Attempts({ destination, generation }: { destination: string; generation
         </li>
       )}
       {attempts.slice(-shown).map((attempt) => (
-        <AttemptStep key={attempt.number} attempt={attempt} target={targets.of(attempt)} />
+        <AttemptStep
+          key={attempt.number}
+          attempt={attempt}
+          target={targets.of(attempt)}
+          open={attempt === attempts.at(-1)}
+        />
       ))}
       {next_attempt_at && <NextAttempt at={next_attempt_at} />}
       {endings[state] && <Step tone={toneOf(state)} title={endings[state]} at={generation.ended_at} />}
@@ -110,9 +120,13 @@ const results: Record<string, string> = {
   IN_FLIGHT: "sending",
 };
 
-function AttemptStep({ attempt: { number, outcome, admitted_at }, target }: { attempt: Attempt; target?: string }) {
+type AttemptProps = { attempt: Attempt; target?: string; open: boolean };
+
+function AttemptStep({ attempt: { number, outcome, admitted_at, request_headers }, target, open }: AttemptProps) {
   const result = outcome?.side_effect ?? "IN_FLIGHT";
   const evidence = outcome?.evidence;
+  const answered = Object.entries(evidence?.details ?? {}).map((header) => header.join(": "));
+  const redirect = evidence?.details.Location;
   const what = failureText(evidence?.status ? `HTTP_${evidence.status}` : (evidence?.error_class ?? ""));
   return (
     <Step
@@ -122,7 +136,23 @@ function AttemptStep({ attempt: { number, outcome, admitted_at }, target }: { at
     >
       {target && <code class="muted">{target}</code>}
       <p>{[what, duration(evidence?.duration)].filter(Boolean).join(" · ")}</p>
-      {evidence?.response_body && <Code>{indentJson(evidence.response_body)}</Code>}
+      {redirect && result !== "PUBLISHED" && (
+        <p>
+          It redirects to <code>{redirect}</code>. Redirects are not followed, so use that as the URL.
+        </p>
+      )}
+      {request_headers.length > 0 && (
+        <details open={open}>
+          <summary>Request headers</summary>
+          <Code>{request_headers.join("\n")}</Code>
+        </details>
+      )}
+      {(answered.length > 0 || evidence?.response_body) && (
+        <details open={open}>
+          <summary>Response</summary>
+          <Code>{[answered.join("\n"), indentJson(evidence?.response_body ?? "")].filter(Boolean).join("\n\n")}</Code>
+        </details>
+      )}
     </Step>
   );
 }

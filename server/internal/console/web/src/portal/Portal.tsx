@@ -1,7 +1,8 @@
-import { api, apiKey, keyRefused } from "../api/client";
+import { useContext } from "preact/hooks";
+import { api, apiKey, get, keyRefused } from "../api/client";
 import { useQuery } from "../api/query";
 import type { GetPortalResponse } from "../api/schema";
-import { route } from "../lib/router";
+import { link, route } from "../lib/router";
 import { useStore } from "../lib/store";
 import { DialogHost } from "../ui/Dialog";
 import { Icon } from "../ui/Icon";
@@ -9,11 +10,15 @@ import { Card } from "../ui/layout";
 import { Empty, Loaded } from "../ui/states";
 import { View } from "../ui/View";
 import { Time } from "../ui/values";
+import { CatalogPage } from "./Catalog";
 import { EndpointPage } from "./Endpoint";
 import { EditEndpointPage, NewEndpointPage } from "./EndpointForm";
 import { EndpointsPage } from "./Endpoints";
 import { EventPage } from "./Event";
-import { Link } from "./session";
+import { EventsPage } from "./Events";
+import { applyLook, logoUrl } from "./look";
+import { resume } from "./renewal";
+import { Link, useCatalog } from "./session";
 
 export function Portal() {
   // Nothing that was loaded with one link outlives it.
@@ -21,45 +26,87 @@ export function Portal() {
   return <Session key={token} token={token} />;
 }
 
+/** The look and the place are set before the first page is drawn. */
+async function open(url: string) {
+  const portal = await get<GetPortalResponse>(url);
+  applyLook(portal);
+  resume(portal.namespace);
+  return portal;
+}
+
 function Session({ token }: { token: string }) {
   const { path } = useStore(route);
-  const query = useQuery<GetPortalResponse>(token && api(["portal"]));
-  const page = () =>
-    token ? (
-      <Loaded query={{ ...query, error: query.data ? undefined : query.error }}>
-        {(link) => <Link.Provider value={link}>{pageFor(path)}</Link.Provider>}
-      </Loaded>
-    ) : (
-      <NoLink />
-    );
-  return (
+  // The catalog and the logo may be large, so they are loaded once.
+  const query = useQuery(token && api(["portal"]), { load: open, live: false });
+  const page = () => (token ? <Loaded query={query}>{() => pageFor(path)}</Loaded> : <NoLink />);
+  const content = (
     <div class="portal">
-      <header>
-        <div class="spread">
-          <a class="brand" href="#/">
-            <Icon name="send" />
-            Webhooks
-          </a>
-          {query.data && (
-            <small>
-              This link expires <Time at={query.data.expires_at} />
-            </small>
-          )}
-        </div>
-      </header>
+      <header>{query.data ? <Heading section={path[0]} /> : <div class="spread">{!token && <Brand />}</div>}</header>
       <View key={path.join("/")} title="Webhooks" page={page} />
       <DialogHost />
     </div>
+  );
+  return query.data ? <Link.Provider value={query.data}>{content}</Link.Provider> : content;
+}
+
+function Brand() {
+  const { name = "", logo } = useContext(Link).portal ?? {};
+  return (
+    <a class="brand" href="#/">
+      {logo ? <img src={logoUrl(logo)} alt="" /> : <Icon name="send" />}
+      {name ? `${name} webhooks` : "Webhooks"}
+    </a>
+  );
+}
+
+function Heading({ section = "" }: { section?: string }) {
+  const { portal, return_url, expires_at } = useContext(Link);
+  const sections = { "": "Endpoints", events: "Events", ...(useCatalog().length > 0 && { types: "Event types" }) };
+  const current = section in sections ? section : "";
+  return (
+    <>
+      <div class="spread">
+        <Brand />
+        <div class="inline">
+          <small>
+            This link expires <Time at={expires_at} exact />
+          </small>
+          {portal?.docs_url && (
+            <a href={portal.docs_url} target="_blank" rel="noreferrer">
+              Documentation
+            </a>
+          )}
+          {return_url && (
+            <a href={return_url} target="_top" rel="noreferrer">
+              Back{portal?.name && ` to ${portal.name}`}
+            </a>
+          )}
+        </div>
+      </div>
+      <nav aria-label="Sections">
+        {Object.entries(sections).map(([path, title]) => (
+          <a key={path} href={link([path])} aria-current={path === current && "page"}>
+            {title}
+          </a>
+        ))}
+      </nav>
+    </>
   );
 }
 
 function NoLink() {
   const refusal = useStore(keyRefused);
+  const renewal = refusal?.metadata.renew_url;
   const invalid = refusal?.reason === "LINK_EXPIRED" ? "This link has expired" : "This link is not valid";
   return (
     <Card>
       <Empty icon="clock" title={refusal ? invalid : "This page needs a link"}>
-        Go back to where you opened it to get a new one. Your endpoints keep receiving events.
+        <p>{!renewal && "Go back to where you opened it to get a new one. "}Your endpoints keep receiving events.</p>
+        {renewal && (
+          <a class="button primary" href={renewal} rel="noreferrer">
+            Get a new link
+          </a>
+        )}
       </Empty>
     </Card>
   );
@@ -67,7 +114,8 @@ function NoLink() {
 
 function pageFor([section = "", name, detail]: string[]) {
   if (section === "new") return <NewEndpointPage />;
-  if (section === "events" && name) return <EventPage id={name} />;
+  if (section === "types") return <CatalogPage />;
+  if (section === "events") return name ? <EventPage id={name} /> : <EventsPage />;
   if (section === "endpoints" && name)
     return detail === "edit" ? <EditEndpointPage name={name} /> : <EndpointPage name={name} />;
   return <EndpointsPage />;

@@ -1,16 +1,18 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
-import { useRecover } from "../actions/Recover";
+import { usePeriod, useRecover } from "../actions/Recover";
 import { RecoverSummary, recoverResult } from "../actions/RecoverSummary";
 import { api, request } from "../api/client";
 import { createOperation, follow, type Order } from "../api/operations";
-import type { Operation, SubmitResponse } from "../api/schema";
+import type { Destination, Operation, SubmitResponse } from "../api/schema";
+import { indentJson } from "../lib/payload";
 import { link, navigate } from "../lib/router";
-import { Button, CheckField } from "../ui/controls";
+import { Button, CheckField, SelectField } from "../ui/controls";
 import { closeDialog, Dialog, openDialog } from "../ui/Dialog";
 import { Form, type IdFor } from "../ui/Form";
 import { Notice } from "../ui/states";
-import { reason } from "./session";
+import { Code } from "../ui/values";
+import { reason, useCatalog } from "./session";
 
 /** A longer operation goes on in the background. */
 const followMs = 5000;
@@ -94,20 +96,60 @@ export const ResendDialog = ({ id }: { id: string }) => (
   </Confirm>
 );
 
-export function TestDialog({ name }: Props) {
+export const SendNowDialog = ({ name, id }: Props & { id: string }) => (
+  <Confirm
+    title="Send this event now"
+    label="Send now"
+    order={{ recover: { destination: name, message_id: id, allow_duplicate: true } }}
+  >
+    <p>
+      It no longer waits for its next attempt. A disabled endpoint is enabled for it, and a paused one stays paused.
+    </p>
+  </Confirm>
+);
+
+export function EarlierDialog({ name }: Props) {
+  const { since, fields } = usePeriod("24");
+  return (
+    <Confirm
+      title="Send earlier events"
+      label="Send"
+      disabled={!since}
+      order={{ seek: { subscription: name, to: since } }}
+    >
+      <p>
+        Sends the events of its types from this period, also those from before it was added. Any that it has received
+        already come again, with the same IDs.
+      </p>
+      {fields}
+    </Confirm>
+  );
+}
+
+const testType = "webhook.test";
+
+export function TestDialog({ endpoint: { name, subscribe } }: { endpoint: Destination }) {
+  const catalog = useCatalog(subscribe?.stream).filter(({ deprecated }) => !deprecated);
+  const [type, setType] = useState(testType);
+  const example = catalog.find((one) => one.name === type)?.example;
   async function send(idFor: IdFor) {
-    const sent = await request<SubmitResponse>("POST", api(["messages"]), {
-      destination: name,
-      idempotency_key: idFor(name),
-    });
+    const test = { destination: name, event_type: type };
+    const sent = await request<SubmitResponse>("POST", api(["messages"]), { ...test, idempotency_key: idFor(test) });
     navigate(link(["events", sent.message_id]));
   }
   return (
     <Dialog title="Send a test event">
       <Form label="Send" submit={send} cancel={closeDialog}>
         <p>
-          It has the type <code>webhook.test</code>, and is signed and retried like any other event.
+          It is signed and retried like any other event, and has the header <code>Sealane-Attr-Test-Event: true</code>.
         </p>
+        <SelectField
+          label="Event type"
+          options={Object.fromEntries([testType, ...catalog.map((one) => one.name)].map((one) => [one, one]))}
+          value={type}
+          onValue={setType}
+        />
+        <Code>{indentJson(example || JSON.stringify({ type, data: {} }))}</Code>
       </Form>
     </Dialog>
   );

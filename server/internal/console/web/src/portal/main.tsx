@@ -2,6 +2,7 @@ import { render } from "preact";
 import { apiKey, keyRefused, rememberKey } from "../api/client";
 import { link, navigate } from "../lib/router";
 import { Portal } from "./Portal";
+import { renewIfExpired } from "./renewal";
 
 /** Moves the token of a link out of the address, so that it is not bookmarked or copied with it. */
 function takeToken() {
@@ -14,6 +15,7 @@ function takeToken() {
 
 rememberKey("sealane.portal");
 takeToken();
+keyRefused.subscribe(renewIfExpired);
 addEventListener("hashchange", takeToken);
 const root = document.getElementById("app");
 if (root) render(<Portal />, root);

@@ -1,11 +1,31 @@
 import { createContext } from "preact";
 import { useContext } from "preact/hooks";
-import type { GetPortalResponse } from "../api/schema";
+import type { CatalogEventType, GetPortalResponse } from "../api/schema";
 
-export const Link = createContext<GetPortalResponse>({ namespace: "", streams: [], max_endpoints: 0, rights: [] });
+export const Link = createContext<GetPortalResponse>({
+  namespace: "",
+  streams: [],
+  max_endpoints: 0,
+  rights: [],
+  event_types: [],
+  https_only: false,
+  theme: "",
+  return_url: "",
+});
 
 /** Tells which controls to offer. The server decides what is allowed. */
 export const useMay = (right: "edit" | "operate" | "test") => useContext(Link).rights.includes(right);
+
+/** The event types of one of the link's streams, or of all: the platform's, and then the streams' own. */
+export function useCatalog(stream?: string): CatalogEventType[] {
+  const link = useContext(Link);
+  const streams = link.streams.filter(({ name }) => stream === undefined || name === stream);
+  const shared = streams.some(({ notifications }) => notifications.endsWith("UNSPECIFIED")) ? link.event_types : [];
+  const types = new Map(shared.map((type) => [type.name, type]));
+  for (const type of streams.flatMap(({ event_types }) => event_types))
+    if (!types.has(type.name)) types.set(type.name, { ...type, example: "", schema: "", deprecated: false });
+  return [...types.values()];
+}
 
 /** What the audit records for everything that a customer does here. */
 export const reason = "Requested in the portal";

@@ -1,8 +1,8 @@
-import { api, apiKey, hasStatus } from "../api/client";
+import { api, apiKey, get, hasStatus } from "../api/client";
 import { useQuery } from "../api/query";
 import type { GetCallerResponse, GetOverviewResponse } from "../api/schema";
 import { sentence } from "../lib/format";
-import { route } from "../lib/router";
+import { link, navigate, route } from "../lib/router";
 import { useStore } from "../lib/store";
 import { DialogHost } from "../ui/Dialog";
 import { Loaded } from "../ui/states";
@@ -20,8 +20,15 @@ export function App() {
   return <Session key={useStore(apiKey)} />;
 }
 
+/** A platform has little in its own namespace, so its console opens on all of them. */
+async function open(url: string) {
+  const caller = await get<GetCallerResponse>(url);
+  if (caller.runs_platform && !chosenNamespace && !location.hash) navigate(link(["namespaces"]), { replace: true });
+  return caller;
+}
+
 function Session() {
-  const query = useQuery<GetCallerResponse>(api(["caller"]), { live: false });
+  const query = useQuery(api(["caller"]), { load: open, live: false });
   if (hasStatus(query.error, 401)) return <SignIn />;
   if (query.error && chosenNamespace && hasStatus(query.error, 400, 403, 404)) return <Refused error={query.error} />;
   return (

@@ -36,6 +36,12 @@ export function Sidebar() {
         </button>
       )}
       <nav aria-label="Sections">
+        {hasRole("platform") && caller.namespace !== "default" && (
+          <a href={link(["customer"])} aria-current={current === "customer" && "page"}>
+            <Icon name="tenants" />
+            Customer
+          </a>
+        )}
         {sections
           .filter(({ roles }) => !roles || hasRole(...roles))
           .map(({ path, title, icon, total }) => (

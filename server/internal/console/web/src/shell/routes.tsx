@@ -1,4 +1,5 @@
 import { ClusterPage } from "../pages/Cluster";
+import { CustomerPage } from "../pages/Customer";
 import { DeadLettersPage } from "../pages/DeadLetters";
 import { DestinationPage } from "../pages/Destination";
 import { EditDestinationPage, NewDestinationPage } from "../pages/DestinationForm";
@@ -39,6 +40,8 @@ export function pageFor([section = "", name, detail]: string[]) {
       return name ? <OperationPage id={name} /> : <OperationsPage />;
     case "namespaces":
       return <NamespacesPage />;
+    case "customer":
+      return <CustomerPage />;
     case "cluster":
       return <ClusterPage />;
     case "search":

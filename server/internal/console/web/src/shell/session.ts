@@ -4,7 +4,13 @@ import type { Order } from "../api/operations";
 import type { Query } from "../api/query";
 import type { GetCallerResponse, GetOverviewResponse } from "../api/schema";
 
-export const Caller = createContext<GetCallerResponse>({ name: "", namespace: "", roles: [], operations: [] });
+export const Caller = createContext<GetCallerResponse>({
+  name: "",
+  namespace: "",
+  roles: [],
+  operations: [],
+  runs_platform: false,
+});
 export const NamespaceOverview = createContext<Query<GetOverviewResponse>>({});
 
 export const readers = ["reader", "operator", "admin"];

@@ -50,20 +50,28 @@ export function LiveInput({ label, value = "", onSettled, focused, ...props }: L
   );
 }
 
-/** `excludes` names a filter that the API does not take together with this one. */
-export function TextFilter({ param, label, excludes = param }: { param: string; label: string; excludes?: string }) {
+type TextFilterProps = {
+  param: string;
+  label: string;
+  /** A filter that the API does not take together with this one. */
+  excludes?: string;
+  suggestions?: string[];
+};
+
+export function TextFilter({ param, label, excludes = param, suggestions }: TextFilterProps) {
   const apply = (value: string) =>
     navigate(withParams({ [excludes]: undefined, [param]: value.trim() }), { replace: true });
   const value = useParams()[param];
   // These filters need a whole name, so the names that begin with the input are suggested.
   const kind = param === "destination" || param === "subscription" ? (`${param}s` as const) : undefined;
   const names = useQuery<SearchNamesResponse>(kind && value ? api(["names"], { prefix: value }) : "", { live: false });
+  const list = kind ?? (suggestions && `${param}s`);
   return (
     <>
-      <LiveInput label={label} list={kind} value={value} onSettled={apply} />
-      {kind && (
-        <datalist id={kind}>
-          {names.data?.[kind].map((name) => (
+      <LiveInput label={label} list={list} value={value} onSettled={apply} />
+      {list && (
+        <datalist id={list}>
+          {(kind ? names.data?.[kind] : suggestions)?.map((name) => (
             <option key={name} value={name} />
           ))}
         </datalist>

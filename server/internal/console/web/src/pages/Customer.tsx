@@ -1,0 +1,98 @@
+import { useContext, useState } from "preact/hooks";
+import { api, asError, request } from "../api/client";
+import { useQuery } from "../api/query";
+import type { CreatePortalLinkResponse, Namespace, Quota } from "../api/schema";
+import { bytes, count } from "../lib/format";
+import { link } from "../lib/router";
+import { Caller } from "../shell/session";
+import { Badge } from "../ui/Badge";
+import { Button } from "../ui/controls";
+import { Card, Facts, PageHeader } from "../ui/layout";
+import { Loaded, Notice } from "../ui/states";
+import { type Column, Table } from "../ui/Table";
+import { Time } from "../ui/values";
+import { AllDestinations } from "./Destinations";
+import { labelsText, NamespaceState } from "./Namespaces";
+
+export function CustomerPage() {
+  const query = useQuery<Namespace>(api(["namespaces", useContext(Caller).namespace]));
+  const [error, setError] = useState<Error>();
+  const openPortal = () =>
+    request<CreatePortalLinkResponse>("POST", api(["portalLinks"]), { return_url: location.href }).then(
+      ({ url }) => location.assign(url),
+      (failure) => setError(asError(failure)),
+    );
+  return (
+    <Loaded query={query}>
+      {(customer) => (
+        <>
+          <PageHeader
+            title={customer.name}
+            parent={{ href: `./${link(["namespaces"])}`, text: "All namespaces" }}
+            badge={<NamespaceState namespace={customer} />}
+            about={customer.description}
+          >
+            <Button look="primary" onClick={openPortal}>
+              Open its portal
+            </Button>
+          </PageHeader>
+          {error && <Notice tone="bad">{error.message}</Notice>}
+          <Card title="Endpoints">
+            <AllDestinations />
+          </Card>
+          <div class="halves">
+            <Card title="Quota and use">
+              <Table rows={rowsOf(customer)} id={(row) => row.title} columns={columns} />
+            </Card>
+            <Card title="Details" padded>
+              <Facts
+                of={{
+                  Labels: labelsText(customer),
+                  Created: <Time at={customer.created?.at} exact />,
+                  By: customer.created?.actor,
+                  Reason: customer.created?.reason,
+                }}
+              />
+            </Card>
+          </div>
+        </>
+      )}
+    </Loaded>
+  );
+}
+
+const limits: [keyof Quota, string][] = [
+  ["destinations", "Destinations"],
+  ["streams", "Streams"],
+  ["partitions", "Partitions"],
+  ["subscriptions", "Subscriptions"],
+  ["stored_bytes", "Stored"],
+  ["messages_per_second", "Messages per second"],
+];
+
+type Row = { title: string; use: string; limit: string; reached: boolean };
+
+const rowsOf = ({ quota, use }: Namespace): Row[] =>
+  limits.map(([field, title]) => {
+    const format = field === "stored_bytes" ? bytes : count;
+    const limit = quota?.[field];
+    return {
+      title,
+      use: format(use?.[field]),
+      limit: limit === undefined ? "None" : format(limit),
+      reached: Number(use?.[field]) >= Number(limit),
+    };
+  });
+
+const columns: Column<Row>[] = [
+  {
+    title: "Resource",
+    cell: ({ title, reached }) => (
+      <>
+        {title} {reached && <Badge tone="warn">At the limit</Badge>}
+      </>
+    ),
+  },
+  { title: "Use", numeric: true, cell: (row) => row.use },
+  { title: "Limit", numeric: true, cell: (row) => row.limit },
+];
