@@ -50,7 +50,7 @@ func TestCustomersOnThreeNodes(t *testing.T) {
 	receiver := newReceiver(t)
 	page := read(t, "docs/guides/customers.md")
 	examples := doctest.Examples(page)
-	examples[0].Code = "RECEIVER=" + receiver.url + "\n" + threeSecuredNodes
+	examples[1].Code = "RECEIVER=" + receiver.url + "\n" + threeSecuredNodes
 
 	// Two more rounds send each step with a customer's own key through the leader once, and through each follower.
 	_, ownKey, found := strings.Cut(page, "## A customer with a key of its own")
