@@ -68,7 +68,7 @@ test-kubernetes: ## upgrade and recover the Helm chart in real Kubernetes contro
 $(TOOLS)/nfpm:
 	$(ROOMY) GOBIN=$(TOOLS) $(GO) install github.com/goreleaser/nfpm/v2/cmd/nfpm@$(NFPM_VERSION)
 
-PROGRAMS := chromium curl ip promtool nginx node tinyproxy postgres pgbouncer redis-server kcat helm rclone openssl
+PROGRAMS := chromium curl ip jq promtool nginx node tinyproxy postgres pgbouncer redis-server kcat helm rclone openssl
 
 # These packages start clusters, servers or a browser, and much of their time is waiting. They are listed first so that
 # they overlap with the others: go test starts packages in the order in which they are named.

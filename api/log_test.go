@@ -79,7 +79,7 @@ func TestLogCommandNumbers(t *testing.T) {
 			"raise_version": 13, "open_features": 14, "revoke_namespace": 15, "create_api_key": 16, "revoke_api_key": 17,
 			"index_definitions": 18, "begin_erasure": 19, "finish_erasure": 20, "remove_versions": 21,
 			"update_namespace": 28, "clear_namespace": 29, "set_clock_back": 32, "choose_key": 33, "reencrypt": 34,
-			"invite": 35, "redeem": 36,
+			"invite": 35, "redeem": 36, "set_platform": 37, "forget_changes": 38,
 		}},
 	} {
 		kinds := c.of.Oneofs().ByName("kind")

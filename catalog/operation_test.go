@@ -75,6 +75,7 @@ func TestOperationHash(t *testing.T) {
 	}
 	add("nothing", catalog.AddNode, catalog.OperationParams{}, "")
 	add("kind", catalog.RemoveNode, catalog.OperationParams{}, "")
+	add("the kind with the most parameters", catalog.ApplyEndpointDefaults, catalog.OperationParams{}, "")
 	add("reason", catalog.AddNode, catalog.OperationParams{}, "x")
 	v := reflect.TypeFor[catalog.OperationParams]()
 	for i := range v.NumField() {
@@ -87,7 +88,7 @@ func TestOperationHash(t *testing.T) {
 		default:
 			f.SetUint(1)
 		}
-		add(v.Field(i).Name, catalog.AddNode, p, "")
+		add(v.Field(i).Name, catalog.ApplyEndpointDefaults, p, "")
 	}
 }
 

@@ -42,6 +42,11 @@ var isolationCalls = map[string][]string{
 	"DestinationService/ListDestinations":  {`{}`},
 	"DestinationService/DeleteDestination": {`{"name": "$destination"}`, `{"name": "$destination", "force": true}`},
 
+	"PlatformService/ApplyPlatform":  {`{"platform": {"https_only": true}}`},
+	"PlatformService/GetPlatform":    {`{}`},
+	"PlatformService/DeletePlatform": {`{}`},
+	"PlatformService/FindEvent":      {`{"id": "$event"}`, `{"id": "$dead"}`},
+
 	"PortalService/CreatePortalLink": {`{"streams": ["$stream"]}`},
 	"PortalService/GetPortal":        {`{}`},
 
@@ -105,7 +110,7 @@ var isolationOperations = map[string][]string{
 	"close_lane":          {`{"destination": "$destination"}`},
 	"reset_circuit":       {`{"destination": "$destination"}`},
 	"repin_messages":      {`{"destination": "$destination"}`},
-	"recover":             {`{"destination": "$destination"}`, `{"destination": "hook", "include_delivered": true}`},
+	"recover":             {`{"destination": "$destination"}`, `{"destination": "hook", "include_delivered": true}`, `{"destination": "hook", "message_id": "$dead"}`},
 	"cancel_operation":    {`{"operation_id": "$operation"}`},
 	"seek":                {`{"subscription": "$group", "to": "end"}`, `{"subscription": "workers", "to": "end"}`},
 	"delete_subscription": {`{"subscription": "$group", "force": true}`},
@@ -118,6 +123,8 @@ var isolationOperations = map[string][]string{
 	"verify_digests": {`{}`}, "drain_node": {`{}`}, "activate_node": {`{}`}, "resume_cluster": {`{}`}, "upgrade_cluster": {`{}`},
 	"repair_replicas": {`{}`},
 	"reset_clock":     {`{}`},
+
+	"apply_endpoint_defaults": {`{}`, `{"namespace": "$namespace"}`},
 }
 
 // Requests for the patterns of the HTTP port. Those for the methods above go through the pattern /v1/.

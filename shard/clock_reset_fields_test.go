@@ -46,7 +46,7 @@ var storedTimes = map[string][]string{
 		"Resolution: At", "Evidence: At", "Export: BeganAt", "LateExport: At", "Tombstone: At", "LaneRecord: CreatedAt",
 		"Notification: Since", "ageListing: Since", "StreamEntryInternal: ErasedAt", "Version: CreatedAt",
 		"Namespace: CreatedAt", "Cluster: FoundedAt", "Restored: Began RestoredAt", "Operation: UpdatedAt",
-		"Node: RegisteredAt RemovedAt", "Audit: At",
+		"Node: RegisteredAt RemovedAt", "Audit: At", "Platform: CreatedAt", "Change: At",
 	},
 	"it is not stored": {
 		"ReportHealth: At Since", "EntryFilter: After Before", "Setback: Next", "Entry: Stamp", "RestoreCluster: Began",

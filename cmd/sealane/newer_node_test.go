@@ -38,6 +38,7 @@ var sampleArguments = map[string]string{
 	"message preflight":         "x --action replay",
 	"message submit":            "x --payload x",
 	"namespace update":          "x --description x",
+	"platform apply":            "-f -",
 	"stream apply":              "x",
 	"stream publish":            "x --payload x",
 	"subscription apply":        "x --stream x",
@@ -71,7 +72,11 @@ func TestUnknownEnumValues(t *testing.T) {
 	shown := 0
 	for _, args := range clientCommands(rootCommand(&cli.App{})) {
 		for _, form := range []string{cli.OutputTable, cli.OutputJSON} {
-			ask := func() (string, int) { return askNewer(n, strings.NewReader("name: x"), append(args, "-o", form)...) }
+			file := "name: x"
+			if args[0] == "platform" {
+				file = "https_only: true"
+			}
+			ask := func() (string, int) { return askNewer(n, strings.NewReader(file), append(args, "-o", form)...) }
 			n.Only("")
 			usual, usualCode := ask()
 			calls := n.TakeCalls()

@@ -109,6 +109,9 @@ var catalogUpgradeSamples = map[string]catalog.Command{
 	"\x9a\x02\x06\x0a\x01n\x12\x01t": &catalog.Invite{Node: "n", Token: "t"},
 	"\xa2\x02\x06\x0a\x01t\x12\x01m": &catalog.Redeem{Token: "t", Member: "m"},
 
+	"\xaa\x02\x0a\x08\x01\x12\x01s\x1a\x01a\x20\x01": &catalog.SetPlatform{Replaces: 1, Spec: []byte("s"), Actor: "a", Delete: true},
+	"\xb2\x02\x02\x08\x03":                           &catalog.ForgetChanges{Through: 3},
+
 	"\x8a\x02\x0b\x0a\x01o\x12\x01b\x18\x01\x22\x01a": &catalog.ChooseKey{Operation: "o", Key: "b", Adopt: true, Retired: []string{"a"}},
 	"\x92\x02\x10\x0a\x0e\x0a\x01n\x12\x01d\x18\x02\x22\x01a\x2a\x01b": &catalog.Reencrypt{
 		Replacements: []catalog.Replacement{{Namespace: "n", Name: "d", Version: 2, Old: "a", New: "b"}},
@@ -263,6 +266,9 @@ func normalNodes(nodes []*catalog.Node) {
 func normal(d *catalog.Destination) {
 	if t := d.Target; t != nil && len(t.Spec) == 0 {
 		t.Spec = nil
+	}
+	if len(d.Defaults) == 0 {
+		d.Defaults = nil
 	}
 	d.Retry.Jitter %= 3
 	d.Retry.Preset %= 2

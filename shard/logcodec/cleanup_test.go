@@ -43,6 +43,7 @@ func catalogCleanupSamples() []catalog.Command {
 func endpointSample() catalog.Destination {
 	return catalog.Destination{
 		PayloadRetention: 6, Description: "d", Labels: "a=b\n", Profile: "customer", SetByProfile: []string{"f"}, FollowNewest: true,
+		Defaults:  []byte("e"),
 		Subscribe: &catalog.Subscribe{Stream: "s", EventTypes: []string{"t"}, Attributes: []catalog.AttributeChoice{{Name: "n", Values: []string{"v"}}}},
 	}
 }

@@ -78,6 +78,8 @@ class Kind(Generic[A]):
         success = result.get(self.success)
         if success and not success.keys() >= self.fields:
             raise ValueError("a field is missing")
+        if success and not isinstance(success.get("warnings", []), list):
+            raise ValueError("the warnings are not a list")
         return bool(success)
 
 

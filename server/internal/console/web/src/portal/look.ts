@@ -46,8 +46,9 @@ export function applyLook({ theme, portal }: GetPortalResponse) {
   const { style } = document.documentElement;
   style.cssText = "";
   style.colorScheme = theme;
-  if (!portal?.accent_color) return;
-  for (const [name, value] of Object.entries(accentProperties(portal.accent_color))) style.setProperty(name, value);
+  const accent = portal?.accent_color ?? "";
+  if (!/^#[0-9a-f]{6}$/i.test(accent)) return;
+  for (const [name, value] of Object.entries(accentProperties(accent))) style.setProperty(name, value);
 }
 
 /** The server takes no other formats. Each is known by its first bytes. */
