@@ -121,3 +121,23 @@ func TestLargeRecover(t *testing.T) {
 		}
 	}
 }
+
+func TestRecoverOfOneMessage(t *testing.T) {
+	s, do := recoverScript(t)
+	recoverOne := func(operation, destination string) shard.Result {
+		results, _, err := s.Apply(&shard.ControlStep{
+			OperationID: operation, Actor: "ada", Reason: "test", Namespace: "default", Step: 1, Action: shard.ActionRecover,
+			Selection: shard.Selection{Destination: destination, Messages: []shard.MessageID{s.ID("m2")}},
+		})
+		noError(t, err)
+		recount(t, s.State, &shard.Entry{Index: s.Index})
+		return results[0]
+	}
+	do("install other")
+	if op := recoverOne("foreign", "other").Operation; !op.Done || op.Matched != 0 {
+		t.Errorf("as another destination's: %+v", op)
+	}
+	if op := recoverOne("own", "d").Operation; op.Matched != 1 {
+		t.Errorf("m2 alone must match: %+v", op)
+	}
+}

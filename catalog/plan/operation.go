@@ -111,7 +111,8 @@ func (c *cluster) finish(o *catalog.Operation) {
 		if t.State == catalog.TargetRejected {
 			rejected++
 		}
-		if t.State != catalog.TargetCompleted || t.Failed > 0 || t.Skipped > 0 {
+		left := t.Skipped > 0 && o.Kind != catalog.ApplyEndpointDefaults // it skips the endpoints that need no change
+		if t.State != catalog.TargetCompleted || t.Failed > 0 || left {
 			state = catalog.OperationOutstanding
 			if detail == "" {
 				detail = catalog.GroupName(t.Group) + ": " + t.Detail

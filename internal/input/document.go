@@ -73,7 +73,7 @@ func (f *fileReader) document(out *bytes.Buffer, n *yaml.Node, path string) {
 		out.WriteByte(']')
 	case IsNull(n):
 		out.WriteString("null")
-	case n.Tag == "!!bool":
+	case n.Tag == "!!bool" && json.Valid([]byte(strings.ToLower(n.Value))):
 		out.WriteString(strings.ToLower(n.Value))
 	case (n.Tag == "!!int" || n.Tag == "!!float") && json.Valid([]byte(n.Value)):
 		out.WriteString(n.Value)

@@ -35,9 +35,14 @@ type platform struct {
 }
 
 func (p *platform) call(method, path, customer, body string, header ...string) error {
+	_, err := p.ask(method, path, customer, body, header...)
+	return err
+}
+
+func (p *platform) ask(method, path, customer, body string, header ...string) (string, error) {
 	req, err := http.NewRequestWithContext(p.ctx, method, "http://"+p.entry.HTTP+path, strings.NewReader(body))
 	if err != nil {
-		return err
+		return "", err
 	}
 	req.Header.Set("Content-Type", "application/json")
 	if customer != "" {
@@ -48,14 +53,14 @@ func (p *platform) call(method, path, customer, body string, header ...string) e
 	}
 	resp, err := p.http.Do(req)
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
 	if resp.StatusCode/100 != 2 {
-		return fmt.Errorf("%s %s for %s: %s: %s", method, path, customer, resp.Status, text)
+		return "", fmt.Errorf("%s %s for %s: %s: %s", method, path, customer, resp.Status, text)
 	}
-	return err
+	return string(text), err
 }
 
 func customerName(i int) string { return fmt.Sprint("cus_", i) }
@@ -150,7 +155,21 @@ func BenchmarkCustomers(b *testing.B) {
 	b.Logf("events a second: %.0f with few customers, %.0f with many; µs of processor time each: %.0f and %.0f", rate[0], rate[1], cost[0], cost[1])
 	b.ReportMetric(rate[1]/rate[0], "rate-ratio")
 	b.ReportMetric(float64(many.peak(many.entry))/mib, "restarted-peak-MiB")
+	many.addEventType(b)
 	b.ReportMetric(0, "ns/op")
+}
+
+// addEventType makes one call, and then checks that every customer's stream knows the new type.
+func (p *platform) addEventType(b *testing.B) {
+	took := p.timed(func() { must(b, p.call("PUT", "/v1/platform", "", `{"event_types": [{"name": "refund.created"}]}`)) })
+	b.ReportMetric(float64(took.Microseconds())/1000, "new-type-ms")
+	p.forEach(p.customers, func(i int) error {
+		text, err := p.ask("POST", "/v1/streams/events/entries", customerName(i), "{}", "Sealane-Event-Type", "refund.creatde")
+		if err == nil && !strings.Contains(text, "refund.created") {
+			err = fmt.Errorf("%s does not know the new type: %s", customerName(i), text)
+		}
+		return err
+	})
 }
 
 func (p *platform) reportIdle(b *testing.B, prefix string) {

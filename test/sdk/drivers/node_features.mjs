@@ -27,6 +27,17 @@ async function bothForms() {
   assert.equal(forBundlers.version, createRequire(import.meta.url)("sealane/package.json").version);
 }
 
+async function platform() {
+  await client.applyPlatform({ event_types: [{ name: "invoice.paid", example: "{}" }] });
+  assert.ok((await client.applyPlatform(await client.getPlatform(), { if_version: 1 })).unchanged);
+  await client.createNamespace({ name: "acme", reason: "test", streams: ["events"] });
+  const acme = client.namespace("acme");
+  const published = await acme.publish({ stream: "events", event_type: "invoice.payed" });
+  assert.match(published.warnings[0], /the nearest is "invoice.paid"/);
+  assert.equal((await client.findEvent(published.event_id)).namespace, "acme");
+  assert.equal((await client.deletePlatform()).unchanged, false);
+}
+
 async function loggers() {
   await group("logs", ["a", "b"], { max_retries: 0 });
   const lines = [];
@@ -176,7 +187,7 @@ async function helpers() {
 await Promise.all(
   [bothForms, loggers, warnings, delays, numbers, foreignSuccess, fullConcurrency, helpers].map((f) => f()),
 );
-for (const alone of [traces, olderNode, waitThenBlock]) await alone();
+for (const alone of [traces, olderNode, waitThenBlock, platform]) await alone();
 await proxies(process.argv[2]);
 await dev.stop();
 assert.equal(await isUp(url), false);

@@ -127,3 +127,15 @@ def test_damaged_responses_give_one_of_the_three_answers(server: DevServer, name
     for _ in range(1500):
         with contextlib.suppress(sealane.NotAccepted, sealane.MaybeAccepted):
             client.publish(stream=name)
+
+
+def test_platform() -> None:
+    with DevServer() as server:
+        client = server.client
+        assert client.apply_platform({"event_types": [{"name": "invoice.paid", "example": "{}"}]})["version"] == 1
+        assert client.apply_platform(client.get_platform(), if_version=1)["unchanged"]
+        client.create_namespace(name="acme", reason="test", streams=["events"])
+        published = client.namespace("acme").publish(stream="events", event_type="invoice.payed")
+        assert 'the nearest is "invoice.paid"' in published.warnings[0]
+        assert client.find_event(published.event_id)["namespace"] == "acme"
+        assert not client.delete_platform()["unchanged"]

@@ -98,6 +98,9 @@ func printWork(a *cli.App, op *sealanev1.Operation) {
 	}
 	fmt.Fprintf(w, "  %d of %d %s %s\n", p.GetApplied(), p.GetMatched(), thingsOf(op, p.GetMatched()), verb)
 	if op.GetApplyEndpointDefaults() != nil {
+		if p.GetSkipped() > 0 {
+			fmt.Fprintf(w, "  %-8s %d with these defaults already\n", "left", p.GetSkipped())
+		}
 		for i, part := range strings.Split(op.GetTargets()[0].GetNote(), "; ") {
 			fmt.Fprintf(w, "  %-8s %s\n", cli.FirstLabel(i, "with"), cli.Printable(part))
 		}
