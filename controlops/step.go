@@ -72,7 +72,7 @@ func Stage(r *shard.OperationRecord) (state TargetState, detail string, refused 
 	case r.Applied == 0 && len(r.Refusals) > 0 && r.Action != shard.ActionRecover: // a recover also opens the lanes
 		first := r.Refusals[0]
 		return TargetRejected, first.Detail, first.Reason
-	case r.Failed > 0 && !r.DryRun:
+	case r.Failed > r.Recovered.Erased && !r.DryRun: // nothing remains to be done for an erased message
 		return TargetCompleted, remainder{refused: r.Failed, example: worst(r)}.String(), ""
 	case r.Outstanding > 0:
 		return TargetCompleted, remainder{open: r.Outstanding}.String(), ""

@@ -55,7 +55,7 @@ func TestPlatformDefinition(t *testing.T) {
 		"versions": platformVersions, "mistakes": platformMistakes, "defaults": platformDefaults, "overrides": platformOverrides,
 		"rollout": platformRollout, "hmac": platformHMAC, "namespaces": platformNamespaces, "types": platformTypes,
 		"notifications": platformNotifications, "origins": platformOrigins, "tests": platformTestEvents, "events": platformEvents,
-		"send now": platformSendNow, "paused": platformPaused, "earlier": platformEarlier, "links": platformLinks,
+		"later changes": platformLaterChanges, "send now": platformSendNow, "paused": platformPaused, "earlier": platformEarlier, "links": platformLinks,
 	} {
 		t.Run(name, func(t *testing.T) {
 			testnode.Simulate(t, func(t *testnode.T) {
@@ -134,7 +134,7 @@ func platformMistakes(c *platformCase) {
 	}
 	c.customer.patchDestination("old", `{"description": "its URL stays"}`)
 	c.admin.put("destinations/plain", `{"http": {"url": "http://example.com"}}`)
-	c.admin.contains("the result", c.rollOut(`"dry_run": true`).Note, "URLs that are not https stay: 1")
+	c.admin.contains("the result", c.rollOut(`"all_namespaces": true, "dry_run": true`).Note, "URLs that are not https stay: 1")
 }
 
 func platformDefaults(c *platformCase) {
@@ -196,13 +196,19 @@ func platformRollout(c *platformCase) {
 	counts := func(t *sealanev1.OperationTarget) []uint64 {
 		return []uint64{t.Progress.Applied, t.Progress.Skipped, t.Progress.Failed}
 	}
-	dry := c.rollOut(`"dry_run": true`)
+	dry := c.rollOut(`"all_namespaces": true, "dry_run": true`)
 	a.equal("the dry run", []any{counts(dry), a.getDestination("old").Version}, "[[42 0 0] 1]")
 	a.contains("the dry run", dry.Note, "http.timeout differs in 42")
 	a.equal("another namespace", counts(c.rollOut(`"namespace": "default"`)), "[0 0 0]")
 	c.platform.refused("POST operations", operationBody(`"apply_endpoint_defaults": {"namespace": "nobody"}`), "NAMESPACE_NOT_FOUND", "nobody")
+	a.equal("the call's namespace", counts(c.rollOut("")), "[0 0 0]")
+	c.platform.refused("POST operations", operationBody(`"apply_endpoint_defaults": {"all_namespaces": true}`), "INVALID_REQUEST",
+		"one namespace", "Sealane-Namespace", c.namespace)
+	visiting := rest(c.platform, &sealanev1.Operation{}, "POST operations", operationBody(`"apply_endpoint_defaults": {"dry_run": true}`),
+		"Sealane-Namespace", c.namespace)
+	a.equal("the header's namespace", visiting.GetApplyEndpointDefaults().GetNamespace(), c.namespace)
 	a.refused("POST operations", operationBody(`"apply_endpoint_defaults": {}`), "ROLE_REQUIRED", "platform")
-	a.equal("the run", counts(c.rollOut("")), "[42 0 0]")
+	a.equal("the run", counts(c.rollOut(`"all_namespaces": true`)), "[42 0 0]")
 	a.equal("again", counts(c.rollOut(`"namespace": "`+c.namespace+`"`)), "[0 42 0]")
 
 	a.put("destinations/new", endpointBody(c.receiver.URL+"/ok", `"stream": "internal"`, `, "lane": {"spread": 1}`))
@@ -217,13 +223,13 @@ func platformRollout(c *platformCase) {
 	a.equal("the prefix", c.receiver.wantSigned(c.t, "after", secret).header.Get("Acme-Id") != "", true)
 
 	rest(c.platform, &sealanev1.DeletePlatformResponse{}, "DELETE platform", "")
-	a.equal("without a definition", counts(c.rollOut("")), "[43 0 0]")
+	a.equal("without a definition", counts(c.rollOut(`"all_namespaces": true`)), "[43 0 0]")
 	a.put("destinations/newer", endpointBody(c.receiver.URL+"/ok", `"stream": "internal"`))
 	a.equal("back to the profile", settings("old"), settings("newer"))
 
 	c.define(`"endpoint_defaults": {"payload_retention": "8d", "retention": "30d"}`)
 	a.patchDestination("own", `{"retention": "1d"}`)
-	failed := c.rollOut("")
+	failed := c.rollOut(`"all_namespaces": true`)
 	a.equal("with one that cannot have them", counts(failed), "[43 0 1]")
 	a.contains("the failure", failed.Note, c.namespace+"/own: payload_retention")
 }
@@ -233,7 +239,7 @@ func platformHMAC(c *platformCase) {
 	secrets := map[string]string{"old": c.admin.putDestination("old", c.endpoint("events", "/old", "")).GeneratedSecret}
 	c.define(`"endpoint_defaults": {"http": {"signing": {"hmac": {"header": "X-Signature", "secret": {"generate": true}}}}}`)
 	secrets["new"] = c.customer.putDestination("new", c.endpoint("events", "/new", "")).GeneratedSecret
-	c.rollOut("")
+	c.rollOut(`"all_namespaces": true`)
 	wantHMAC := func(payload string, signed bool) {
 		before := len(c.receiver.requests())
 		c.admin.publish("events", payload)
@@ -253,7 +259,7 @@ func platformHMAC(c *platformCase) {
 	wantHMAC("second", true)
 	rest(c.customer, &sealanev1.RotateSecretResponse{}, "POST destinations/new:rotateSecret", `{"reason": "routine"}`)
 	c.define("")
-	c.admin.equal("failed", c.rollOut("").Progress.Failed, 0)
+	c.admin.equal("failed", c.rollOut(`"all_namespaces": true`).Progress.Failed, 0)
 	wantHMAC("third", false)
 }
 
@@ -312,6 +318,24 @@ func platformTypes(c *platformCase) {
 	p.put("streams/alerts", `{"notifications": "cluster"}`)
 	p.warns(publish(p, "jobs", "resize.image"))
 	p.warns(subscribe(p, "pager", "alerts", `"destination.failing"`))
+	p.warns(subscribe(p, "mailer", "alerts", `"endpoint.disabled"`), `the nearest is "destination.disabled"`)
+}
+
+func platformLaterChanges(c *platformCase) {
+	const defaults = `"endpoint_defaults": {"http": {"headers": {"X-Version": "1"}}}, `
+	c.define(defaults + `"namespace_defaults": {"streams": ["events"]}`)
+	c.platform.warns(c.define(defaults+`"namespace_defaults": {"streams": ["events", "audit"]}`).Warnings, `has gained "audit"`)
+	rest(c.admin, &sealanev1.CreatePortalLinkResponse{}, "POST portalLinks", "{}")
+
+	apply := func() []string {
+		return rest(c.admin, &sealanev1.ApplyDestinationResponse{}, "PUT destinations/hook", c.endpoint("events", "/ok", "")).Warnings
+	}
+	apply()
+	c.admin.warns(apply())
+	for _, name := range []string{"X-Version", "x-version"} {
+		c.customer.patchDestination("hook", `{"http": {"headers": {"`+name+`": "0"}}}`)
+		c.admin.warns(apply(), "ersion was dropped")
+	}
 }
 
 func platformNotifications(c *platformCase) {

@@ -106,6 +106,8 @@ func recoverLeavesOut(s *streamer) {
 	s.laneBecomes("refuse", "dead", func(l *sealanev1.Lane) bool { return l.Kept.DeadLettered == 1 })
 	s.operate(`"erase":{"stream":"brief","entry_id":"` + erased.EntryId + `"}`)
 	s.equal("the dead letter says so", s.deadLetters("destination=refuse")[0].ErasedAt != nil, true)
+	only, _ := s.recover("", &sealanev1.Recover{Destination: "refuse"})
+	s.equal("with only that left out", only.State, "COMPLETED")
 	s.operate(`"pause_lane":{"destination":"refuse"}`)
 	s.submitTo("refuse", "fills the lane")
 	s.fill("brief", 3)

@@ -38,6 +38,7 @@ var sampleArguments = map[string]string{
 	"message preflight":         "x --action replay",
 	"message submit":            "x --payload x",
 	"namespace update":          "x --description x",
+	"platform apply-defaults":   "--all --reason x",
 	"platform apply":            "-f -",
 	"stream apply":              "x",
 	"stream publish":            "x --payload x",

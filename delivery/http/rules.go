@@ -218,7 +218,9 @@ func classifyLost(ctx context.Context, err error, informational bool) delivery.O
 	case errors.Is(cause, context.Canceled), errors.Is(err, context.Canceled):
 		o.Evidence.ErrorClass = ClassCancelled
 	case cause != nil, egress.IsTimeout(err):
-		o.Evidence.ErrorClass = classTimeout
+		if o.Evidence.ErrorClass = classTimeout; errors.Is(err, net.ErrClosed) { // closed here, to end the wait
+			o.Evidence.Detail = "no response within the timeout"
+		}
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE),
 		errors.Is(err, errCutShort), errors.Is(err, net.ErrClosed): // closed here, because its reader found it broken
 		o.Evidence.ErrorClass = classReset

@@ -20,9 +20,13 @@ until curl -sf "$SEALANE_URL/readyz"; do sleep 1; done
 KEY=$(curl -sS --cert tls/client.pem --key tls/client.key "$SEALANE_URL/v1/apiKeys" -d '{"name": "backend",
   "roles": ["platform", "admin", "operator", "reader", "submitter"], "reason": "our backend"}' | jq -r .key)
 `
-	afterTheMove = `for type in user.created invoice.paid; do
-  api "$KEY" -H "Sealane-Namespace: $APP" -H "Sealane-Event-Type: $type" "$SEALANE_URL/v1/streams/events/entries" -d "$type"
+	afterTheMove = `ours() { api "$KEY" -H "Sealane-Namespace: $APP" "$SEALANE_URL/v1/$1" "${@:2}"; }
+for event in user.created/eu invoice.paid/us invoice.paid/eu; do
+  ours streams/events/entries -H "Sealane-Event-Type: ${event%/*}" -H "Sealane-Attr-Channel: ${event#*/}" -d "$event"
 done
+ours "destinations/$ENDPOINT" | jq -e '.lane.rate_per_second == 7 and .labels.plan == "gold"'
+ours lanes | jq -e '.lanes[0].gate == "PAUSED"'
+ours operations -d '{"operation_id": "on", "reason": "wanted again", "resume_lane": {"destination": "'"$ENDPOINT"'"}}'
 until api "$TOKEN" "$SEALANE_URL/v1/messages?state=DELIVERED" | grep -q invoice.paid; do sleep 1; done
 api "$TOKEN" -X PATCH "$SEALANE_URL/v1/destinations/$ENDPOINT" -d '{"http": {"url": "https://example.com/moved"}}'
 `
@@ -35,7 +39,8 @@ func TestMovingAnEndpointFromSvix(t *testing.T) {
 	sh, receiver := newShell(t), newReceiver(t)
 	svix := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		answer, ok := map[string]string{
-			"":         `{"id": "ep_2Nf4y", "url": "` + receiver.url + `/ok?moved", "description": "Billing", "filterTypes": ["invoice.paid"]}`,
+			"": `{"id": "ep_2Nf4y", "url": "` + receiver.url + `/ok?moved", "description": "Billing", "filterTypes": ["invoice.paid"],
+				"disabled": true, "channels": ["eu"], "rateLimit": 7, "metadata": {"plan": "gold"}}`,
 			"/secret":  `{"key": "` + secret + `"}`,
 			"/headers": `{"headers": {"X-Api-Key": "theirs", "X-Tenant": "7"}, "sensitive": ["authorization"]}`,
 		}[strings.TrimPrefix(r.URL.Path, "/api/v1/app/app_2Nf3x/endpoint/ep_2Nf4y")]
@@ -50,7 +55,7 @@ func TestMovingAnEndpointFromSvix(t *testing.T) {
 	sh.run(append(examples, doctest.Example{Code: afterTheMove}))
 
 	got := receiver.await(t, "moved", 1)
-	if len(got) != 1 || got[0].body != "invoice.paid" {
+	if len(got) != 1 || got[0].body != "invoice.paid/eu" {
 		t.Fatalf("the receiver got %v", got)
 	}
 	got[0].checkSignedBy(t, secret)

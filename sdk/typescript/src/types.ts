@@ -140,17 +140,21 @@ export interface ApplyDestinationResponse {
 
 /** Gives the destinations with the profile `customer` the platform's present endpoint_defaults. What an endpoint sets itself stays. Role platform; apply version 10. */
 export interface ApplyEndpointDefaults {
+  /** Change the endpoints of every namespace. */
+  all_namespaces?: boolean;
   /** Only count. */
   dry_run?: boolean;
-  /** Only in this namespace. Empty: in all. */
+  /** The one namespace whose endpoints it changes. Default: that of the call. */
   namespace?: string;
 }
 
 /** Gives the destinations with the profile `customer` the platform's present endpoint_defaults. What an endpoint sets itself stays. Role platform; apply version 10. */
 export interface ApplyEndpointDefaultsOutput {
+  /** Change the endpoints of every namespace. */
+  all_namespaces: boolean;
   /** Only count. */
   dry_run: boolean;
-  /** Only in this namespace. Empty: in all. */
+  /** The one namespace whose endpoints it changes. Default: that of the call. */
   namespace: string;
 }
 

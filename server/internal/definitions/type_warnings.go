@@ -13,6 +13,9 @@ import (
 // without any known event type may have all. endpoint says that the filter is an endpoint's.
 func (d *Definition) FilterWarnings(field string, patterns []string, endpoint bool) (warnings []string) {
 	declared := namesOf(d.Stream.EventTypes)
+	if d.Stream.Notifications != "" {
+		declared = append(declared, stream.NotificationTypes...)
+	}
 	if len(patterns) > 0 && d.platform != nil && (endpoint || d.forCustomers()) {
 		declared = append(declared, d.platform.names...)
 	}

@@ -39,12 +39,11 @@ func (s *Service) CreatePortalLink(
 }
 
 func (s *Service) createLink(ctx context.Context, m *sealanev1.CreatePortalLinkRequest) (*sealanev1.CreatePortalLinkResponse, error) {
-	s.groups.Control.CatchUp(ctx)
-	platform, err := s.definitions.Platform()
+	usual, err := s.usualStreams(ctx)
 	if err != nil {
 		return nil, err
 	}
-	ttl, link, err := readLinkRequest(m, platform.Settings.GetNamespaceDefaults().GetStreams())
+	ttl, link, err := readLinkRequest(m, usual)
 	if err != nil {
 		return nil, err
 	}
@@ -81,6 +80,25 @@ func (s *Service) createLink(ctx context.Context, m *sealanev1.CreatePortalLinkR
 	}
 	out.Url, out.ExpiresAt = s.pageURL+"#token="+out.Token, &timestamppb.Timestamp{Seconds: link.Expires}
 	return out, nil
+}
+
+// usualStreams returns those of the platform's default streams that the caller's namespace has. It may be older than some.
+func (s *Service) usualStreams(ctx context.Context) (names []string, err error) {
+	s.groups.Control.CatchUp(ctx)
+	platform, err := s.definitions.Platform()
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range platform.Settings.GetNamespaceDefaults().GetStreams() {
+		n, err := catalog.Streams.Lookup(s.groups.ControlState(), access.From(ctx).Namespace, name)
+		if err != nil {
+			return nil, err
+		}
+		if n.Live {
+			names = append(names, name)
+		}
+	}
+	return names, nil
 }
 
 // readLinkRequest returns the link as far as the request decides it. streams are for one that names none.

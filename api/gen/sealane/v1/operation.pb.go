@@ -3394,10 +3394,12 @@ func (x *DeleteNamespace) GetNamespace() string {
 // itself stays. Role platform; apply version 10.
 type ApplyEndpointDefaults struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only in this namespace. Empty: in all.
+	// The one namespace whose endpoints it changes. Default: that of the call.
 	Namespace string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	// Only count.
-	DryRun        bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Change the endpoints of every namespace.
+	AllNamespaces bool `protobuf:"varint,3,opt,name=all_namespaces,json=allNamespaces,proto3" json:"all_namespaces,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3442,6 +3444,13 @@ func (x *ApplyEndpointDefaults) GetNamespace() string {
 func (x *ApplyEndpointDefaults) GetDryRun() bool {
 	if x != nil {
 		return x.DryRun
+	}
+	return false
+}
+
+func (x *ApplyEndpointDefaults) GetAllNamespaces() bool {
+	if x != nil {
+		return x.AllNamespaces
 	}
 	return false
 }
@@ -3711,10 +3720,11 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\adropped\x18\x04 \x01(\x04R\adropped\x12\x14\n" +
 	"\x05other\x18\x05 \x01(\x04R\x05other\"/\n" +
 	"\x0fDeleteNamespace\x12\x1c\n" +
-	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"N\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"u\n" +
 	"\x15ApplyEndpointDefaults\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x17\n" +
-	"\adry_run\x18\x02 \x01(\bR\x06dryRunB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12%\n" +
+	"\x0eall_namespaces\x18\x03 \x01(\bR\rallNamespacesB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_operation_proto_rawDescOnce sync.Once

@@ -96,11 +96,18 @@ func platformGet(a *cli.App) *cobra.Command {
 func platformApplyDefaults(a *cli.App) *cobra.Command {
 	var p sealanev1.ApplyEndpointDefaults
 	c := operations.NewCommand(a, "apply-defaults", "Give existing endpoints the present defaults", applyDefaultsHelp, nil,
-		func(_ *cobra.Command, _ []string, req *sealanev1.CreateOperationRequest) error {
+		func(cmd *cobra.Command, _ []string, req *sealanev1.CreateOperationRequest) error {
+			if !cmd.Flags().Changed("namespace") {
+				p.Namespace, _ = a.LookupEnv(cli.EnvNamespace)
+			}
+			if p.AllNamespaces == (p.Namespace != "") {
+				return cli.Usagef("give either --all, or one customer with --namespace or %s", cli.EnvNamespace)
+			}
 			req.Parameters = &sealanev1.CreateOperationRequest_ApplyEndpointDefaults{ApplyEndpointDefaults: &p}
 			return nil
 		})
-	c.Flags().StringVar(&p.Namespace, "namespace", "", "only this customer's endpoints; default: those of all")
+	c.Flags().StringVar(&p.Namespace, "namespace", "", "the customer whose endpoints it changes ("+cli.EnvNamespace+")")
+	c.Flags().BoolVar(&p.AllNamespaces, "all", false, "change the endpoints of all customers")
 	c.Flags().BoolVar(&p.DryRun, "dry-run", false, "count, and change nothing")
 	return c
 }
@@ -119,8 +126,13 @@ func platformDelete(a *cli.App) *cobra.Command {
 		}
 		return err
 	}
-	return &cobra.Command{
-		Use: "delete", Short: "Remove the platform's definition with all its versions", Args: cli.Args(),
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.Call(cmd, run) },
+	c := &cobra.Command{Use: "delete", Short: "Remove the platform's definition with all its versions", Args: cli.Args()}
+	yes := c.Flags().BoolP("yes", "y", false, "skip the confirmation prompt")
+	c.RunE = func(cmd *cobra.Command, _ []string) error {
+		if err := a.Confirm(*yes || !a.CanAsk(), "Delete the platform's definition with all its versions, for good?"); err != nil {
+			return err
+		}
+		return a.Call(cmd, run)
 	}
+	return c
 }

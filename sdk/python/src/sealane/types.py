@@ -144,18 +144,22 @@ class ApplyDestinationResponse(TypedDict):
 
 class ApplyEndpointDefaults(TypedDict):
     """Gives the destinations with the profile `customer` the platform's present endpoint_defaults. What an endpoint sets itself stays. Role platform; apply version 10."""
+    all_namespaces: NotRequired[bool]
+    """Change the endpoints of every namespace."""
     dry_run: NotRequired[bool]
     """Only count."""
     namespace: NotRequired[str]
-    """Only in this namespace. Empty: in all."""
+    """The one namespace whose endpoints it changes. Default: that of the call."""
 
 
 class ApplyEndpointDefaultsOutput(TypedDict):
     """Gives the destinations with the profile `customer` the platform's present endpoint_defaults. What an endpoint sets itself stays. Role platform; apply version 10."""
+    all_namespaces: bool
+    """Change the endpoints of every namespace."""
     dry_run: bool
     """Only count."""
     namespace: str
-    """Only in this namespace. Empty: in all."""
+    """The one namespace whose endpoints it changes. Default: that of the call."""
 
 
 class ApplyPlatformQuery(TypedDict):

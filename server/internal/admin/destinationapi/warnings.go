@@ -79,8 +79,10 @@ func droppedSettings(current, next *sealanev1.Destination, spec *catalog.Destina
 		is, kept := p.Get(stored.ProtoReflect())
 		_, given := p.Get(next.ProtoReflect())
 		header, isHeader := strings.CutPrefix(field, "http.headers.")
+		byDefault := slices.ContainsFunc(spec.SetByProfile, func(f string) bool { return strings.EqualFold(f, field) })
 		switch {
-		case given || kept && is.Equal(was) || isHeader && hasHeader(next.GetHttp(), header):
+		case kept && is.Equal(was):
+		case !byDefault && (given || isHeader && hasHeader(next.GetHttp(), header)):
 		case isHeader || slices.Contains(reliedOn, field):
 			list = append(list, fmt.Sprintf("%s was dropped: version %d had it", field, current.GetVersion()))
 		}

@@ -1,6 +1,7 @@
 package operationapi
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -26,7 +27,7 @@ import (
 // their creation is the receipt.
 
 // clusterOperation turns the parameters of a cluster operation into those of the control group; false for every other kind.
-func (s *Service) clusterOperation(m *sealanev1.CreateOperationRequest) (*catalog.RegisterOperation, bool, error) {
+func (s *Service) clusterOperation(ctx context.Context, m *sealanev1.CreateOperationRequest) (*catalog.RegisterOperation, bool, error) {
 	op := &catalog.RegisterOperation{ID: m.GetOperationId(), Actor: "", Reason: m.GetReason()}
 	var c request.Checker
 	node := func(field, id string) string { return nodeID(&c, field, id) }
@@ -88,7 +89,7 @@ func (s *Service) clusterOperation(m *sealanev1.CreateOperationRequest) (*catalo
 	case *sealanev1.CreateOperationRequest_RotateKeys:
 		op.Kind, op.Params = catalog.RotateKeys, s.rotateParams(&c, p.RotateKeys)
 	case *sealanev1.CreateOperationRequest_ApplyEndpointDefaults:
-		op.Kind, op.Params = catalog.ApplyEndpointDefaults, defaultsParams(&c, p.ApplyEndpointDefaults)
+		op.Kind, op.Params = catalog.ApplyEndpointDefaults, defaultsParams(&c, access.From(ctx), p.ApplyEndpointDefaults)
 	default:
 		return nil, false, nil
 	}
@@ -119,11 +120,22 @@ func (s *Service) rotateParams(c *request.Checker, m *sealanev1.RotateKeys) cata
 	return catalog.OperationParams{Authority: m.GetAuthority()}
 }
 
-func defaultsParams(c *request.Checker, m *sealanev1.ApplyEndpointDefaults) catalog.OperationParams {
-	if m.GetNamespace() != "" {
-		c.Object("apply_endpoint_defaults.namespace", m.GetNamespace())
+// defaultsParams takes all namespaces only if the request says so, since a rollout changes what receivers get.
+func defaultsParams(c *request.Checker, caller *access.Caller, m *sealanev1.ApplyEndpointDefaults) catalog.OperationParams {
+	const prefix = "apply_endpoint_defaults."
+	p := catalog.OperationParams{Namespace: cmp.Or(m.GetNamespace(), caller.Namespace), DryRun: m.GetDryRun()}
+	visits := caller.Namespace != caller.Home()
+	switch {
+	case m.GetAllNamespaces() && (visits || m.GetNamespace() != ""):
+		c.Fail(prefix+"all_namespaces", "is set, and the call names the one namespace %q", request.Clipped(p.Namespace))
+	case m.GetAllNamespaces():
+		p.Namespace = ""
+	case visits && p.Namespace != caller.Namespace:
+		c.Fail(prefix+"namespace", "is %q, and the call acts in %q", request.Clipped(p.Namespace), caller.Namespace)
+	default:
+		c.Object(prefix+"namespace", p.Namespace)
 	}
-	return catalog.OperationParams{Namespace: m.GetNamespace(), DryRun: m.GetDryRun()}
+	return p
 }
 
 // neededRules has the cluster operations that not every apply version knows.
@@ -332,7 +344,7 @@ func setClusterParameters(out *sealanev1.Operation, o *catalog.Operation) {
 		out.Parameters = &sealanev1.Operation_RotateKeys{RotateKeys: &sealanev1.RotateKeys{Authority: p.Authority}}
 	case catalog.ApplyEndpointDefaults:
 		out.Parameters = &sealanev1.Operation_ApplyEndpointDefaults{ApplyEndpointDefaults: &sealanev1.ApplyEndpointDefaults{
-			Namespace: p.Namespace, DryRun: p.DryRun,
+			Namespace: p.Namespace, AllNamespaces: p.Namespace == "", DryRun: p.DryRun,
 		}}
 	case catalog.ResumeCluster:
 		out.Parameters = &sealanev1.Operation_ResumeCluster{ResumeCluster: &sealanev1.ResumeCluster{}}

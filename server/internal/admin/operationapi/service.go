@@ -70,7 +70,7 @@ func (s *Service) create(ctx context.Context, m *sealanev1.CreateOperationReques
 	if m.GetDeleteNamespace() != nil {
 		return s.deleteNamespace(ctx, m)
 	}
-	reg, ok, err := s.clusterOperation(m)
+	reg, ok, err := s.clusterOperation(ctx, m)
 	if err != nil {
 		return nil, err
 	}

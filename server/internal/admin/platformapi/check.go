@@ -140,8 +140,15 @@ func changeWarnings(last *definitions.Platform, next *sealanev1.Platform) (list 
 		}
 		list = append(list, fmt.Sprintf("event_types no longer has %s, which endpoints may have chosen; deprecated keeps a type listed", names))
 	}
+	if had := was.GetNamespaceDefaults().GetStreams(); len(had) > 0 {
+		for _, name := range next.GetNamespaceDefaults().GetStreams() {
+			if !slices.Contains(had, name) {
+				list = append(list, fmt.Sprintf("namespace_defaults.streams has gained %q, which existing namespaces do not get", name))
+			}
+		}
+	}
 	if last.Version > 0 && !proto.Equal(cmp.Or(was.EndpointDefaults, noDefaults), cmp.Or(next.EndpointDefaults, noDefaults)) {
-		list = append(list, "endpoint_defaults have changed for new endpoints; `sealane platform apply-defaults --dry-run` "+
+		list = append(list, "endpoint_defaults have changed for new endpoints; `sealane platform apply-defaults --all --dry-run` "+
 			"shows what they would change in existing ones")
 	}
 	return list

@@ -125,7 +125,7 @@ func (s *Service) change(
 func (s *Service) read(version uint32) (*definitions.Platform, error) {
 	stored, ok, err := catalog.GetPlatform(s.groups.ControlState(), uint64(version))
 	if err == nil && !ok && version != 0 {
-		err = apierr.Invalid("version", "is %d, which is not among the newest %d", version, catalog.KeptPlatforms)
+		err = apierr.Invalid("version", "is %d, which is not kept: only the newest %d are, and none after a deletion", version, catalog.KeptPlatforms)
 	}
 	if err != nil {
 		return nil, err

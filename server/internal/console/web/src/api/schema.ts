@@ -51,6 +51,7 @@ export type ApplyDestinationResponse = {
 export type ApplyEndpointDefaults = {
   namespace: string;
   dry_run: boolean;
+  all_namespaces: boolean;
 };
 export type ApplyPlatformResponse = {
   version: number;

@@ -17,6 +17,9 @@ import { HeaderFields, headerRows, headerSettings } from "./Headers";
 import { useForm } from "./renewal";
 import { Link, useCatalog } from "./session";
 
+/** The API's limit for one filter. */
+const maxTypes = 64;
+
 export const NewEndpointPage = () => <Editor />;
 
 export function EditEndpointPage({ name }: { name: string }) {
@@ -78,6 +81,8 @@ function Editor({ original }: { original?: Destination }) {
     const chosen = ticked.filter((type) => offered.some((one) => one.name === type));
     const event_types = all ? [] : [...new Set([...chosen, ...listOf(others)])];
     if (!all && !event_types.length) throw new Error("Choose at least one event type, or all events.");
+    if (event_types.length > maxTypes)
+      throw new Error(`Choose at most ${maxTypes} event types, or all events. ${event_types.length} are chosen.`);
     const endpoint = {
       description,
       http: { url: withScheme(url.trim()), ...headerSettings(headers) },

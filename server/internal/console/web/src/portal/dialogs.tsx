@@ -119,7 +119,7 @@ export function EarlierDialog({ name }: Props) {
     >
       <p>
         Sends the events of its types from this period, also those from before it was added. Any that it has received
-        already come again, with the same IDs.
+        already, or that still wait, come again, with the same IDs.
       </p>
       {fields}
     </Confirm>

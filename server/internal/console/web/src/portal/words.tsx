@@ -69,7 +69,7 @@ const deliveries: Partial<Record<GenerationState, [string, Tone]>> = {
   SCHEDULED: ["Waiting", "plain"],
   IN_FLIGHT: ["Sending", "info"],
   RETRY_WAIT: ["Retrying", "info"],
-  UNCERTAIN: ["No answer", "warn"],
+  UNCERTAIN: ["Unconfirmed", "warn"],
   DELIVERED: ["Delivered", "good"],
   DEAD_LETTERED: ["Failed", "bad"],
   EXPIRED: ["Expired", "bad"],
