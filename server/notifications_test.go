@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/stream"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testnode"
@@ -60,6 +61,7 @@ func (s *streamer) told(name, destination string) (all []client.Notification) {
 		d.DisallowUnknownFields()
 		s.must(d.Decode(&n))
 		s.equal("event type and attribute", []string{e.EventType, e.Attributes["destination"]}, []string{n.Type, n.Destination})
+		s.equal("filters know the type "+n.Type, slices.Contains(stream.NotificationTypes, n.Type), true)
 		if n.Destination == destination {
 			all = append(all, n)
 		}

@@ -98,12 +98,7 @@ func printWork(a *cli.App, op *sealanev1.Operation) {
 	}
 	fmt.Fprintf(w, "  %d of %d %s %s\n", p.GetApplied(), p.GetMatched(), thingsOf(op, p.GetMatched()), verb)
 	if op.GetApplyEndpointDefaults() != nil {
-		if p.GetSkipped() > 0 {
-			fmt.Fprintf(w, "  %-8s %d with these defaults already\n", "left", p.GetSkipped())
-		}
-		for i, part := range strings.Split(op.GetTargets()[0].GetNote(), "; ") {
-			fmt.Fprintf(w, "  %-8s %s\n", cli.FirstLabel(i, "with"), cli.Printable(part))
-		}
+		printRollout(w, op)
 		return
 	}
 	reasons := func(title string, of func(*sealanev1.OperationTarget) []*sealanev1.OperationCount) {
@@ -177,4 +172,14 @@ func counts(op *sealanev1.Operation, of func(*sealanev1.OperationTarget) []*seal
 		return cmp.Or(cmp.Compare(b.GetCount(), a.GetCount()), cmp.Compare(a.GetReason(), b.GetReason()))
 	})
 	return all
+}
+
+func printRollout(w io.Writer, op *sealanev1.Operation) {
+	p := op.GetProgress()
+	if p.GetSkipped() > 0 {
+		fmt.Fprintf(w, "  %-8s %d with these defaults already\n", "left", p.GetSkipped())
+	}
+	for i, part := range strings.Split(op.GetTargets()[0].GetNote(), "; ") {
+		fmt.Fprintf(w, "  %-8s %s\n", cli.FirstLabel(i, "with"), cli.Printable(part))
+	}
 }
