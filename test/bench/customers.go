@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	mathrand "math/rand/v2"
@@ -43,24 +45,38 @@ func (e *sealane) prepareCustomers(s site) (flags, env []string, err error) {
 	return []string{"--cluster-key", key}, []string{"SSL_CERT_FILE=" + roots}, os.WriteFile(roots, []byte(s.receiver.CA), 0o600)
 }
 
-// signUp creates the customers and returns their names.
-func (e *sealane) signUp(ctx context.Context, to target) ([]string, error) {
-	names := make([]string, lifelikeDestinations)
-	e.lanes += len(names)
-	return names, parallel(len(names), 64, func(i int) error {
-		names[i] = fmt.Sprint("cus-", i)
-		customer := fmt.Appendf(nil, `{"name": %q, "reason": "benchmark", "streams": ["events"]}`, names[i])
-		if err := e.call(ctx, http.MethodPost, e.http[0], "/v1/namespaces", customer); err != nil {
-			return err
-		}
-		endpoint := fmt.Appendf(nil, `{"http": {"url": %q, "signing": {"standard_webhooks": {"secret": {"value": %q}}}},
-			"subscribe": {"stream": "events"}, "retry": {"schedule": [%q]}}`, to.urlOf(i), to.Secret, retryAfter)
-		return e.call(ctx, http.MethodPut, e.http[0], "/v1/destinations/hook", endpoint, "Sealane-Namespace", names[i])
+// signUpAll creates n customers and directs the load to them.
+func (e *sealane) signUpAll(ctx context.Context, to target, n, endpoints int) error {
+	e.names = make([]string, n)
+	return parallel(n, 64, func(i int) error {
+		e.names[i] = fmt.Sprint("cus-", i)
+		return e.signUp(ctx, e.names[i], to.urlOf(i), cmp.Or(to.Secret, newSecret()), endpoints)
 	})
 }
 
-func (e *sealane) publishEvent(ctx context.Context, node, customer string, event []byte) error {
-	return e.call(ctx, http.MethodPost, node, "/v1/streams/events/entries", event,
+// signUp creates a customer with a stream, and with endpoints that get all of its events.
+func (e *sealane) signUp(ctx context.Context, name, url, secret string, endpoints int) error {
+	customer := fmt.Appendf(nil, `{"name": %q, "reason": "benchmark", "streams": ["events"]}`, name)
+	if err := e.call(ctx, http.MethodPost, e.http[0], "/v1/namespaces", customer); err != nil {
+		return err
+	}
+	endpoint := fmt.Appendf(nil, `{"http": {"url": %q, "signing": {"standard_webhooks": {"secret": {"value": %q}}}},
+		"subscribe": {"stream": "events"}, "retry": {"schedule": [%q]}}`, url, secret, retryAfter)
+	return parallel(endpoints, endpoints, func(i int) error {
+		return e.call(ctx, http.MethodPut, e.http[0], fmt.Sprint("/v1/destinations/hook", i), endpoint, "Sealane-Namespace", name)
+	})
+}
+
+func newSecret() string { return "whsec_" + base64.StdEncoding.EncodeToString([]byte(rand.Text())) }
+
+// An event is posted to a customer's stream, or directly to the customer's first endpoint.
+const (
+	publishPath = "/v1/streams/events/entries"
+	submitPath  = "/v1/destinations/hook0/messages"
+)
+
+func (e *sealane) postEvent(ctx context.Context, node, path, customer string, event []byte) ([]byte, error) {
+	return e.fetch(ctx, http.MethodPost, node, path, event,
 		"Sealane-Namespace", customer, "Sealane-Event-Type", "invoice.paid", "Idempotency-Key", rand.Text())
 }
 

@@ -11,6 +11,7 @@ type percentiles struct {
 	Count int     `json:"count"`
 	P50   float64 `json:"p50_ms"`
 	P90   float64 `json:"p90_ms"`
+	P95   float64 `json:"p95_ms"`
 	P99   float64 `json:"p99_ms"`
 	P999  float64 `json:"p999_ms"`
 	Max   float64 `json:"max_ms"`
@@ -24,7 +25,7 @@ func percentilesOf(d []time.Duration) *percentiles {
 	at := func(q float64) float64 { // the smallest value that is not below this share of them
 		return float64(d[max(int(math.Ceil(q*float64(len(d))))-1, 0)]) / float64(time.Millisecond)
 	}
-	return &percentiles{Count: len(d), P50: at(.5), P90: at(.9), P99: at(.99), P999: at(.999), Max: at(1)}
+	return &percentiles{Count: len(d), P50: at(.5), P90: at(.9), P95: at(.95), P99: at(.99), P999: at(.999), Max: at(1)}
 }
 
 // estimate is the median of some rounds, with an interval around it.

@@ -11,7 +11,7 @@ func TestPercentiles(t *testing.T) {
 	for i := 1000; i > 0; i-- { // unsorted on purpose
 		d = append(d, time.Duration(i)*time.Millisecond)
 	}
-	if p := percentilesOf(d); *p != (percentiles{Count: 1000, P50: 500, P90: 900, P99: 990, P999: 999, Max: 1000}) {
+	if p := percentilesOf(d); *p != (percentiles{Count: 1000, P50: 500, P90: 900, P95: 950, P99: 990, P999: 999, Max: 1000}) {
 		t.Errorf("%+v", *p)
 	}
 	if p := percentilesOf([]time.Duration{time.Millisecond}); p.P50 != 1 || p.P999 != 1 {

@@ -7,7 +7,6 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/base64"
 	"encoding/pem"
 	"fmt"
 	"io"
@@ -115,7 +114,7 @@ func (a *arrivals) serveLifelike(ctx context.Context) (target, error) {
 	t := target{
 		URL:    "https://" + l.Addr().String(),
 		CA:     string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})),
-		Secret: "whsec_" + base64.StdEncoding.EncodeToString([]byte(rand.Text())),
+		Secret: newSecret(),
 	}
 	s := &http.Server{TLSConfig: &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}}}
 	s.ConnState = func(_ net.Conn, state http.ConnState) {

@@ -56,7 +56,8 @@ func (o *options) register(f *flag.FlagSet) {
 	f.StringVar(&o.out, "out", "bin/bench-results", "where the results are written")
 	f.BoolVar(&o.peers, "peers", false, "measure the other systems too")
 	f.StringVar(&o.only, "only", "", "comma-separated systems; default all. -only list names them")
-	f.StringVar(&o.parts, "parts", "deliver,lifelike,customers,accept,latency,idle,scale,streams",
+	f.StringVar(&o.parts, "parts",
+		"deliver,lifelike,customers,events,copies,burst,ordered,accept,latency,idle,scale,streams",
 		"comma-separated parts, run in this order, each as NAME or NAME:ROUNDS; the others are soak and adapters")
 	f.IntVar(&o.rounds, "rounds", 10, "alternating rounds of a part that names none; latencies have half as many, idle has one")
 	f.StringVar(&o.from, "from", "", "measure nothing: make one page and its charts from the results in these comma-separated directories")

@@ -21,7 +21,7 @@ type target struct {
 	URL    string
 	CA     string // PEM; for the lifelike load only
 	Secret string // signs requests; for the lifelike load only
-	Events bool   // the lifelike messages are the events of customers
+	Events bool   // the messages are the events of customers
 }
 
 func (t target) lifelike() bool { return t.Secret != "" }

@@ -146,6 +146,22 @@ func (c *child) stop() error {
 	return c.kill()
 }
 
+// shutDown stops the process cleanly and waits for its end.
+func (c *child) shutDown(ctx context.Context) error {
+	if err := c.cmd.Process.Signal(syscall.SIGTERM); err != nil {
+		return err
+	}
+	select {
+	case <-c.ended:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if !c.cmd.ProcessState.Success() {
+		return fmt.Errorf("%s: %s\n%s", c.cmd.Path, c.cmd.ProcessState, c.out)
+	}
+	return nil
+}
+
 // kill ends the process group at once.
 func (c *child) kill() error {
 	if err := syscall.Kill(-c.cmd.Process.Pid, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -41,10 +42,10 @@ func receive(ctx context.Context, args []string, ready func(string)) error {
 		if to, err = a.serveLifelike(ctx); err != nil {
 			return err
 		}
-		to.Events = args[0] == partCustomers
 	}
+	to.Events = slices.Contains([]string{partCustomers, partEvents, partCopies, partBurst}, args[0])
 	var mu sync.Mutex
-	var lags []int64
+	lags := map[string][]int64{} // by the path of the request
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /", func(_ http.ResponseWriter, r *http.Request) {
 		now := time.Now().UnixNano()
@@ -55,15 +56,16 @@ func receive(ctx context.Context, args []string, ready func(string)) error {
 		a.requests.Add(1)
 		if due, ok := markOf(body, markTime); ok {
 			mu.Lock()
-			lags = append(lags, now-int64(due))
+			lags[r.URL.Path] = append(lags[r.URL.Path], now-int64(due))
 			mu.Unlock()
 		}
 	})
 	mux.HandleFunc("GET /counts", func(w http.ResponseWriter, r *http.Request) {
 		c := counts{Requests: a.requests.Load(), Failed: a.failed.Load(), Invalid: a.invalid.Load(), Handshakes: a.handshakes.Load()}
-		if r.URL.Query().Has("lags") {
+		if path := r.URL.Query().Get("lags"); path != "" {
 			mu.Lock()
-			c.Lags, lags = lags, nil
+			c.Lags = lags[path]
+			delete(lags, path)
 			mu.Unlock()
 		}
 		_ = json.NewEncoder(w).Encode(c) // the caller notices a truncated response
@@ -100,9 +102,9 @@ func startReceiver(ctx context.Context, part string) (*receiver, error) {
 // counts returns the number of requests so far.
 func (r *receiver) counts(ctx context.Context) (counts, error) { return r.ask(ctx, "/counts") }
 
-// takeLags is like counts, but also returns the lags since the last call.
-func (r *receiver) takeLags(ctx context.Context) ([]time.Duration, error) {
-	c, err := r.ask(ctx, "/counts?lags")
+// takeLags returns the lags of the requests to a path since the last call.
+func (r *receiver) takeLags(ctx context.Context, path string) ([]time.Duration, error) {
+	c, err := r.ask(ctx, "/counts?lags="+path)
 	out := make([]time.Duration, len(c.Lags))
 	for i, l := range c.Lags {
 		out[i] = time.Duration(l)

@@ -176,7 +176,7 @@ func (b *bench) open(ctx context.Context, c *contender, stamp func(time.Time) []
 	if _, err := s.openLoop(ctx, b.o.rate, b.o.warmup, stamp); err != nil {
 		return out, fmt.Errorf("warming up: %w", err)
 	}
-	if _, err := s.receiver.takeLags(ctx); err != nil { // discard the warm-up's lags
+	if _, err := s.receiver.takeLags(ctx, "/"); err != nil { // discard the warm-up's lags
 		return out, err
 	}
 	e, ours := s.engine.(*sealane)
@@ -204,7 +204,7 @@ func (b *bench) open(ctx context.Context, c *contender, stamp func(time.Time) []
 		}
 		out.Steps = stepsBetween(before, after)
 	}
-	requested, err := s.receiver.takeLags(ctx)
+	requested, err := s.receiver.takeLags(ctx, "/")
 	out.Accepted, out.Requested = percentilesOf(accepted), percentilesOf(requested)
 	return out, err
 }

@@ -31,6 +31,8 @@ const (
 	unaryREST = "REST"
 	// unaryEvents publishes to the stream of a customer.
 	unaryEvents = "REST events"
+	// unaryRaw submits the same event directly to the customer's first endpoint.
+	unaryRaw = "raw REST"
 )
 
 // The variables in which nodes find the lifelike receiver's certificate and signing secret.
@@ -96,6 +98,7 @@ type sealane struct {
 	stream   *client.Stream
 	names    []string
 	due      func(payload []byte) time.Time
+	key      string // the ordering key of streamed submits
 	next     int
 	parked   uint64        // messages that shall stay pending
 	lanes    int           // made so far
@@ -119,10 +122,10 @@ func openSealane(ctx context.Context, s site, a arrangement) (engine, error) {
 		lanes = lifelikeDestinations
 	}
 	err := e.open(ctx, s)
-	if err == nil && s.receiver.Events {
-		e.names, err = e.signUp(ctx, s.receiver)
-	} else if err == nil {
+	if err == nil && !s.receiver.Events {
 		e.names, err = e.destinations(ctx, s.receiver, "d", lanes, nil)
+	} else if err == nil && s.receiver.lifelike() { // the other parts with events create their own customers
+		err = e.signUpAll(ctx, s.receiver, lanes, 1)
 	}
 	if err != nil {
 		for _, n := range e.nodes {
@@ -258,7 +261,7 @@ func makeLifelike(d *sealanev1.Destination) {
 }
 
 func (e *sealane) submit(ctx context.Context, payload []byte, done func(error)) error {
-	m := client.Message{Destination: e.names[e.next%len(e.names)], Payload: payload, DeliverAt: e.due(payload)}
+	m := client.Message{Destination: e.names[e.next%len(e.names)], Payload: payload, DeliverAt: e.due(payload), OrderingKey: e.key}
 	e.next++
 	if e.unary == "" {
 		return e.stream.Submit(m, func(_ client.Accepted, err error) { done(err) })
@@ -273,7 +276,9 @@ func (e *sealane) submit(ctx context.Context, payload []byte, done func(error)) 
 		var err error
 		switch e.unary {
 		case unaryEvents:
-			err = e.publishEvent(ctx, node, m.Destination, payload)
+			_, err = e.postEvent(ctx, node, publishPath, m.Destination, payload)
+		case unaryRaw:
+			_, err = e.postEvent(ctx, node, submitPath, m.Destination, payload)
 		case unaryREST:
 			err = e.submitREST(ctx, m)
 		default:
@@ -287,7 +292,8 @@ func (e *sealane) submit(ctx context.Context, payload []byte, done func(error)) 
 
 // settled reports whether the ledger shows every message as delivered.
 func (e *sealane) settled(ctx context.Context, n uint64) (bool, error) {
-	if e.trims || e.lanes > 1000 { // reading so many lanes would take a good part of the time that is measured
+	// Reading many lanes, or those of every customer, would take a good part of the time that is measured.
+	if e.trims || e.lanes > 1000 || e.unary == unaryEvents || e.unary == unaryRaw {
 		r, err := e.client.Cluster().GetCluster(ctx, &sealanev1.GetClusterRequest{})
 		pending := uint64(0)
 		for _, s := range r.GetCluster().GetShards() {

@@ -29,9 +29,15 @@ func (e *sealane) submitREST(ctx context.Context, m client.Message) error {
 
 // call makes a REST call. header has names and values in turn.
 func (e *sealane) call(ctx context.Context, method, node, path string, body []byte, header ...string) error {
+	_, err := e.fetch(ctx, method, node, path, body, header...)
+	return err
+}
+
+// fetch is like call, and returns the body of the response.
+func (e *sealane) fetch(ctx context.Context, method, node, path string, body []byte, header ...string) ([]byte, error) {
 	q, err := http.NewRequestWithContext(ctx, method, "http://"+node+path, bytes.NewReader(body))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	q.Header.Set("Content-Type", "application/json")
 	for i := 0; i < len(header); i += 2 {
@@ -39,12 +45,12 @@ func (e *sealane) call(ctx context.Context, method, node, path string, body []by
 	}
 	r, err := e.rest.Do(q)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer r.Body.Close()
 	answer, err := io.ReadAll(r.Body)
 	if r.StatusCode/100 != 2 {
-		return fmt.Errorf("the node answered %s: %s", r.Status, answer)
+		return nil, fmt.Errorf("the node answered %s: %s", r.Status, answer)
 	}
-	return err
+	return answer, err
 }
