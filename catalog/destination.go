@@ -128,6 +128,9 @@ type Version struct {
 	Request string `json:"request,omitempty"`
 	// Operation is the ID of the operation that made a Deleted version, if one did at apply version 9 or later.
 	Operation string `json:"operation,omitempty"`
+	// Home is the key of the stream in whose shard an endpoint lives, or empty; see Version.ShardOf. All versions have the
+	// same, because messages cannot move.
+	Home string `json:"home,omitempty"`
 }
 
 // Defaults for the fields that a definition leaves out.

@@ -112,7 +112,7 @@ func Holders(r Reader, v *Version, shards uint32) ([]uint16, error) {
 		return numbers, nil
 	}
 	for slot := range v.Spec.Lane.Spread {
-		numbers = append(numbers, ShardOf(v.Namespace, v.Spec.Name, slot, shards))
+		numbers = append(numbers, v.ShardOf(slot, shards))
 	}
 	slices.Sort(numbers)
 	return slices.Compact(numbers), nil

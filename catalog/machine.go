@@ -303,6 +303,7 @@ func applyDestination(st State, m *meta, c *ApplyDestination) (Result, error) {
 	}
 	next := Version{Namespace: c.Namespace, Version: last.Version + 1, CreatedAt: m.Clock, CreatedBy: c.Actor, Spec: c.Spec}
 	next.Reason, next.Request = c.Edit.Reason, c.Edit.Request
+	next.Home = c.home(m.version, &last)
 	return Result{Version: next, Changed: true}, save(st, m, &last, next)
 }
 
@@ -329,6 +330,7 @@ func deleteDestination(st State, m *meta, c *DeleteDestination, force bool, oper
 		return Result{Err: verdict}, err
 	}
 	next := Version{Namespace: c.Namespace, Version: last.Version + 1, CreatedAt: m.Clock, CreatedBy: c.Actor, Spec: last.Spec, Deleted: true}
+	next.Home = last.Home
 	if m.version.Has(rules.DefinitionCleanup) {
 		next.Operation = operation
 	}

@@ -65,7 +65,7 @@ func workTargets(r Reader, w *controlops.Work, removes bool) (targets []Operatio
 			w.Latest = last.Version
 		}
 		for i := range last.Spec.Lane.Spread {
-			slots = append(slots, ShardOf(w.Namespace, name, i, cluster.Shards))
+			slots = append(slots, last.ShardOf(i, cluster.Shards))
 		}
 		exports, err := onExports(r, w)
 		if err != nil {
@@ -206,7 +206,7 @@ func SlotsIn(r Reader, w *controlops.Work, shard uint16) ([]uint32, error) {
 	}
 	var slots []uint32
 	for slot := range last.Spec.Lane.Spread {
-		if (w.AllSlots || w.Slot == slot) && ShardOf(w.Namespace, name, slot, cluster.Shards) == shard {
+		if (w.AllSlots || w.Slot == slot) && last.ShardOf(slot, cluster.Shards) == shard {
 			slots = append(slots, slot)
 		}
 	}

@@ -6,12 +6,13 @@ import (
 	"hash/fnv"
 	"sort"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 )
 
 // ShardOf returns the shard that holds slot i of a destination. It ranks the shards by rendezvous hashing of
 // (namespace, destination), and slot i takes the i-th rank. It depends only on its arguments, so every node and client
-// agrees.
+// agrees. An endpoint may be placed by the name of its stream instead; Version.ShardOf knows which.
 func ShardOf(namespace, destination string, slot, shards uint32) uint16 {
 	type rank struct {
 		weight uint64
@@ -39,6 +40,23 @@ func ShardOf(namespace, destination string, slot, shards uint32) uint16 {
 		return ranks[a].shard < ranks[b].shard
 	})
 	return uint16(ranks[slot%shards].shard)
+}
+
+// ShardOf returns the shard that holds a slot of the definition.
+func (v *Version) ShardOf(slot, shards uint32) uint16 {
+	return ShardOf(v.Namespace, cmp.Or(v.Home, v.Spec.Name), slot, shards)
+}
+
+// home returns the Home of the version that follows last. Only a new endpoint gets one, and only if it has one lane and
+// its stream one partition.
+func (c *ApplyDestination) home(version rules.Version, last *Version) string {
+	if last.Version > 0 || c.Subscription == nil || !version.Has(rules.LocalEndpoints) {
+		return last.Home
+	}
+	if c.Spec.Lane.Spread > 1 || c.Subscription.Lane.Spread > 1 {
+		return ""
+	}
+	return stream.Of(c.Subscription.Name)
 }
 
 // SlotOf chooses the slot of a message: by its ordering key, else its idempotency key, else its own random bytes.

@@ -108,7 +108,7 @@ func TestPayloadRetention(t *testing.T) {
 		b.await(t, id, sealanev1.GenerationState_DELIVERED)
 
 		// The host's tests cover when it proposes this.
-		sh := b.n.Groups().ShardOfSlot("default", "d", 0)
+		sh := shardOf(t, b.n.Groups(), "d")
 		d, _, err := shard.NewestDestination(sh.Here().Reader(), "default", "d")
 		s.must(err)
 		s.equal("the setting in the shard", d.PayloadRetention, time.Minute)

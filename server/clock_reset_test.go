@@ -156,7 +156,7 @@ func TestResetClockOfThreeNodes(t *testing.T) {
 		c.Machines["n3"].Clock.Step(-time.Hour, 0)
 		time.Sleep(2 * host.WallStable)
 		s.connectTo(c.Node(c.follower()))
-		number := c.Node("n1").Groups().ShardOfSlot("default", "hook", 0).Number
+		number := shardOf(t, c.Node("n1").Groups(), "hook").Number
 		s.operate(fmt.Sprintf(`"transfer_leadership":{"shard":%d,"to_node_id":"n1"}`, number))
 		for _, to := range []string{"n2", "n3"} {
 			t.Network.Slow("n1", to, 10*time.Millisecond, 0) // so that a page takes time

@@ -262,7 +262,7 @@ func TestTransferHandsOutcomesOver(t *testing.T) {
 		leader := ""
 		for _, n := range c.Nodes() {
 			for r := range n.Groups().Replicas() {
-				if r.Leading() && r.Shard == n.Groups().ShardOfSlot("default", "slow", 0).Number {
+				if r.Leading() && r.Shard == shardOf(t, n.Groups(), "slow").Number {
 					leader = n.Config().NodeID
 					if err := r.Group.TransferLeadership(ctx); err != nil {
 						t.Fatal(err)
@@ -305,7 +305,7 @@ func TestNodesWithoutReplicas(t *testing.T) {
 		without := 0
 		for id := range c.Nodes() {
 			n := c.Node(id)
-			r := n.Groups().ShardOfSlot("default", "hook", 0)
+			r := shardOf(t, n.Groups(), "hook")
 			if r.Replica.Load() == nil {
 				without++
 			}

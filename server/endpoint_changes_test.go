@@ -169,7 +169,7 @@ func followingSurvivesFailover(t *testnode.T, c *trio) {
 	s.operate(`"pause_lane": {"destination": "failover"}`)
 	s.patchDestination("failover", `{"http": {"url": "`+r.URL+`/new"}}`)
 	for id, n := range c.Nodes() {
-		if n.Groups().ShardOfSlot("default", "failover", 0).Ref.Leads() {
+		if shardOf(t, n.Groups(), "failover").Ref.Leads() {
 			c.Stop(id)
 			break
 		}

@@ -66,12 +66,12 @@ func TestReadsIncludeWhatTheNodeReported(t *testing.T) {
 		c.apply(ctx, "n1", "out", newReceiver(t).URL)
 		var id string
 		for node, n := range c.Nodes() {
-			if !n.Groups().ShardOfSlot("default", "out", 0).Ref.Leads() {
+			if !shardOf(t, n.Groups(), "out").Ref.Leads() {
 				id = node
 			}
 		}
 		// Cut off from its leader, the replica stays where it is.
-		sh := c.Node(id).Groups().ShardOfSlot("default", "out", 0)
+		sh := shardOf(t, c.Node(id).Groups(), "out")
 		if err := sh.Here().Unplug(); err != nil {
 			t.Fatal(err)
 		}

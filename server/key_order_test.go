@@ -52,7 +52,7 @@ func TestHeldSubmitIsNotPassed(t *testing.T) {
 		}
 		n := c.Node("n1")
 		for range passRounds {
-			passHeld(t, n, n.Groups().ShardOfSlot("default", "out", 0).Number, send, send)
+			passHeld(t, n, shardOf(t, n.Groups(), "out").Number, send, send)
 			testwait.Until(t, "both are delivered", func() bool { return len(receiver.requests()) == len(want) })
 		}
 		var got []string

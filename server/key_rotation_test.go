@@ -311,7 +311,7 @@ func TestLateInstallAfterARotation(t *testing.T) {
 		k := startKeyed(t, 3)
 		k.put("destinations/hook", k.hook("/", `{"value": "v"}`))
 		groups := k.cluster.Node(k.leader()).Groups()
-		home := groups.ShardOfSlot("default", "hook", 0)
+		home := shardOf(t, groups, "hook")
 		k.give(k.next+k.old, k.all...)
 		late, _, err := shard.NewestDestination(home.Replica.Load().Reader(), "default", "hook")
 		k.must(err)

@@ -51,6 +51,7 @@ func TestStreamModel(t *testing.T) {
 		"replayed", "purged", "resolved", "repinned", "ended by a deletion", "stale batch", "relayed again", "dropped unread",
 		"dropped by a seek", "renewed", "retention: new cap", "retention: departed", "retention: age", "overtaken push",
 		"overtaken event_store", "dropped, not selected", "trimmed settled", "too little settled",
+		"relayed by a publish", "publish to a full lane", "trimmed, shared true", "trimmed, shared false",
 		"trial", "mixed", "ended together", "drained", "barred by a solitary lease", "solitary lease ended",
 		"payload removed", "retention: no cap", "retention: event store", "retention: backup", "retention: slowest", "retention: newest",
 	} {

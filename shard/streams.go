@@ -270,6 +270,9 @@ func RelayedThrough(r Reader, c *Cursor, destination string, slot uint32) (uint6
 // MaxRelay bounds the entries of one Relay and the cursors of one SaveRelay.
 const MaxRelay = streams.MaxRelay
 
+// MaxLocal bounds SaveRelay.Local.
+const MaxLocal = streams.MaxLocal
+
 // HeldSince returns about when a consumer's oldest open lease in a group's lane was granted, or 0 if it has none.
 func HeldSince(r Reader, l LaneID, consumer string) (since policy.Time, err error) {
 	return streams.HeldSince(r, l, consumer)

@@ -153,6 +153,11 @@ const (
 	PlatformDefinition Rule = 10
 	// RecoverOneMessage lets a recover name one message.
 	RecoverOneMessage Rule = 10
+	// LocalEndpoints places a new endpoint in the shard of its stream. There its messages share the entries' payloads, and
+	// a publish may make them at once.
+	LocalEndpoints Rule = 10
+	// LabelTallies counts the bytes that new entries store beside their payloads.
+	LabelTallies Rule = 10
 )
 
 // Has reports whether a group at this version follows the rule.

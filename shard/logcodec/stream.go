@@ -28,14 +28,14 @@ func streamToLog(c shard.Command) (*logv1.Command, error) {
 	case *shard.Relay:
 		v := &logv1.Relay{
 			Part: partToLog(c.Part), Destination: c.Destination, Slot: c.Slot, Seeks: c.Seeks, SeekId: c.SeekID, After: c.After,
-			Repeats: c.Repeats, Restored: c.Restored,
+			Repeats: c.Repeats, Restored: c.Restored, Offsets: c.Offsets,
 		}
 		for i := range c.Entries {
 			v.Entries = append(v.Entries, entryToLog(&logv1.StreamEntry{}, &c.Entries[i]))
 		}
 		m.Kind = &logv1.Command_Relay{Relay: v}
 	case *shard.SaveRelay:
-		v := &logv1.SaveRelay{Part: partToLog(c.Part), Term: c.Term, Through: c.Through}
+		v := &logv1.SaveRelay{Part: partToLog(c.Part), Term: c.Term, Through: c.Through, Local: c.Local}
 		for _, u := range c.Cursors {
 			v.Cursors = append(v.Cursors, &logv1.RelayProgress{Key: u.Key, Seeks: u.Seeks, Offset: u.Offset, Following: u.Following, Blocked: u.Blocked, Stopped: u.Stopped})
 		}
@@ -97,7 +97,7 @@ func (r *streamReader) command(m *logv1.Command) shard.Command {
 		v := k.Relay
 		c := &shard.Relay{
 			Part: r.part(v, v.Part), Destination: v.Destination, Slot: v.Slot, Seeks: v.Seeks, SeekID: v.SeekId, After: v.After,
-			Repeats: v.Repeats, Restored: v.Restored,
+			Repeats: v.Repeats, Restored: v.Restored, Offsets: v.Offsets,
 		}
 		for _, e := range v.Entries {
 			c.Entries = append(c.Entries, r.entry(e))
@@ -105,7 +105,7 @@ func (r *streamReader) command(m *logv1.Command) shard.Command {
 		return c
 	case *logv1.Command_SaveRelay:
 		v := k.SaveRelay
-		c := &shard.SaveRelay{Part: r.part(v, v.Part), Term: v.Term, Through: v.Through}
+		c := &shard.SaveRelay{Part: r.part(v, v.Part), Term: v.Term, Through: v.Through, Local: v.Local}
 		for _, u := range v.Cursors {
 			r.check(known(u))
 			c.Cursors = append(c.Cursors, shard.RelayProgress{Key: u.Key, Seeks: u.Seeks, Offset: u.Offset, Following: u.Following, Blocked: u.Blocked, Stopped: u.Stopped})

@@ -44,8 +44,9 @@ type refPartition struct {
 	revision                  uint64
 	deleted                   bool
 	cursors                   []*refCursor
-	span                      *refSpan  // of the last deletion
-	fullAt                    [2]uint64 // index and revision of the last refusal
+	span                      *refSpan     // of the last deletion
+	fullAt                    [2]uint64    // index and revision of the last refusal
+	endpoints                 []*refCursor // that a publish serves
 }
 
 type refKey struct {
@@ -181,6 +182,7 @@ func (m *StreamModel) install(d *shard.Destination) {
 		name := Part(d.Name, uint32(n))
 		p := cmp.Or(m.partitions[name.Stream()], &refPartition{keys: map[[2]string]refKey{}})
 		m.partitions[name.Stream()] = p
+		p.endpoints = nil
 		if p.revision++; stream.IsStream(d.Name) {
 			p.Stream, p.deleted = *s, d.Deleted
 			continue
@@ -243,6 +245,7 @@ func (m *StreamModel) publish(c *shard.Publish, res *shard.Result) *shard.Reject
 		e.Offset, e.At = p.head()+1, m.now
 		p.entries = append(p.entries, e)
 		p.keys[key] = refKey{e.Offset, m.now.Add(max(m.newest[c.Key].IdempotencyWindow, c.KeepKey))}
+		m.fanOut(p, e)
 	}
 	agree(m, "offset", res.Stream.Offset, p.keys[key].offset)
 	agree(m, "deduplicated", res.Deduplicated, repeat)

@@ -63,6 +63,10 @@ func (m *StreamModel) compareMessage(r shard.Reader, want *refMessage) {
 	payload := want.entry.Payload
 	if want.group.Type == stream.Push {
 		agree(m, "possible duplicate", v.Generations[0].Generation.PossibleDuplicate, want.repeated)
+		agree(m, "payload of a pending message removed", v.Message.PayloadRemovedAt, 0)
+		if p := want.group.of; want.shares && !p.deleted && want.entry.Offset <= p.trimmed {
+			m.Seen[fmt.Sprint("trimmed, shared ", v.Message.Internal.SharedIn != 0)]++
+		}
 	} else if agree(m, "generations", len(v.Generations), len(want.generations)); want.current().discarded {
 		payload = nil
 	}

@@ -48,6 +48,7 @@ func (m *StreamModel) control(c *shard.ControlStep, res *shard.Result, r shard.R
 		case shard.ActionPauseLane, shard.ActionResumeLane:
 			cursor.paused = c.Action == shard.ActionPauseLane
 		case shard.ActionSeek:
+			cursor.of.endpoints = nil
 			if cursor.of.revision++; !c.DryRun {
 				m.seek(cursor, c.SeekTo)
 			}

@@ -14,6 +14,7 @@ import (
 )
 
 type refMessage struct {
+	shares      bool // it was pushed without a copy of the payload
 	id          shard.MessageID
 	group       *refCursor
 	entry       shard.StreamEntry

@@ -1,6 +1,9 @@
 package shardtest
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/shard"
 )
@@ -41,18 +44,79 @@ func (m *StreamModel) relay(cmd *shard.Relay, res *shard.Result) (rej *shard.Rej
 		m.Seen["stale batch"]++
 		return shard.ErrStale
 	}
-	for _, e := range cmd.Entries {
+	entries := slices.Clone(cmd.Entries)
+	repeats := max(cmd.Repeats, c.highestMark)
+	for _, offset := range cmd.Offsets {
+		switch {
+		case c.of.deleted:
+			return shard.ErrStreamNotFound
+		case offset <= c.of.trimmed:
+			c.moveMark(offset)
+		default:
+			entries = append(entries, c.of.entries[offset-1])
+		}
+	}
+	for _, e := range entries {
 		if e.Offset <= c.mark {
 			m.Seen["relayed again"]++
-		} else if m.pushed == m.newest[cmd.Destination].Limits.MaxPending {
+		} else if !m.push(c, e, repeats, len(cmd.Offsets) > 0) {
 			rej = shard.ErrBacklogFull
-		} else {
-			m.newMessage(c, e, max(cmd.Repeats, c.highestMark))
-			c.mark, c.highestMark, m.pushed = e.Offset, max(c.highestMark, e.Offset), m.pushed+1
 		}
 	}
 	agree(m, "mark", res.Stream.Mark, c.mark)
 	return rej
+}
+
+func (c *refCursor) moveMark(offset uint64) {
+	c.mark = max(c.mark, offset)
+	c.highestMark = max(c.highestMark, offset)
+}
+
+// push makes a message of an entry, unless the lane is full.
+func (m *StreamModel) push(c *refCursor, e shard.StreamEntry, repeats uint64, shares bool) bool {
+	if m.pushed == m.newest[c.Destination].Limits.MaxPending {
+		return false
+	}
+	m.newMessage(c, e, repeats).shares = shares
+	m.pushed++
+	c.moveMark(e.Offset)
+	return true
+}
+
+// fanOut is what a publish does for local endpoints.
+func (m *StreamModel) fanOut(p *refPartition, e shard.StreamEntry) {
+	if len(p.endpoints) == 0 || p.relayed != e.Offset-1 {
+		return
+	}
+	for _, c := range p.endpoints {
+		if !c.following {
+			return
+		}
+		if !c.Filter.Matches(e.Labels) {
+			continue
+		}
+		if !m.push(c, e, max(c.repeats, c.highestMark), true) {
+			m.Seen["publish to a full lane"]++
+			return
+		}
+		c.markSeeks = c.seeks
+		m.Seen["relayed by a publish"]++
+	}
+	p.relayed = e.Offset
+	for _, c := range p.endpoints {
+		c.offset = e.Offset
+	}
+}
+
+// listEndpoints follows SaveRelay.Local.
+func (p *refPartition) listEndpoints(local []string) {
+	p.endpoints = slices.DeleteFunc(slices.Clone(p.cursors), func(c *refCursor) bool {
+		return c.deleted || c.Type != stream.Push
+	})
+	slices.SortFunc(p.endpoints, func(a, b *refCursor) int { return cmp.Compare(a.Key, b.Key) })
+	if slices.ContainsFunc(p.endpoints, func(c *refCursor) bool { return !slices.Contains(local, c.Key) }) {
+		p.endpoints = nil
+	}
 }
 
 func (m *StreamModel) saveRelay(cmd *shard.SaveRelay) *shard.Rejection {
@@ -67,6 +131,9 @@ func (m *StreamModel) saveRelay(cmd *shard.SaveRelay) *shard.Rejection {
 			c.offset = max(c.offset, min(u.Offset, p.head()))
 			c.following = u.Following && c.offset >= p.relayed
 		}
+	}
+	if len(cmd.Local) > 0 {
+		p.listEndpoints(cmd.Local)
 	}
 	p.relayed = max(p.relayed, min(cmd.Through, p.head()))
 	for _, c := range p.cursors {

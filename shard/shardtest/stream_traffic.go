@@ -245,6 +245,15 @@ func (t *StreamTraffic) relay(name shard.Part) []shard.Command {
 	save := &shard.SaveRelay{Part: p.Part, Term: t.term, Through: anyOf(t, 0, at, at+1), Cursors: []shard.RelayProgress{
 		{Key: name.Key, Seeks: cursor.Seeks, Offset: at, Following: t.base.one(2)},
 	}}
+	version, err := shard.ApplyVersion(t.r)
+	t.check(err)
+	if rules.Version(version).Has(rules.LocalEndpoints) && !t.base.one(3) {
+		for _, e := range c.Entries {
+			c.Offsets = append(c.Offsets, e.Offset)
+		}
+		c.Entries = nil
+		save.Local = slices.Clone(t.live[t.base.pick(2):])
+	}
 	return []shard.Command{t.remember(c), t.remember(save)}[:anyOf(t, 1, 2)]
 }
 

@@ -15,6 +15,7 @@ import (
 func (t *StreamTraffic) setUp() []shard.Command {
 	push := Destination("push")
 	push.Limits.MaxPending = 12
+	push.Retention = 2 * time.Second
 	return []shard.Command{ // some histories are upgraded later, while leases are open
 		&shard.RaiseVersion{To: anyOf(t, uint32(rules.Streams), uint32(rules.Newest))}, t.install(push), t.install(Destination("archive")), t.newStream(),
 		t.subscribe("a", stream.Group),
@@ -62,6 +63,9 @@ func (t *StreamTraffic) subscribe(name string, kind stream.Type) shard.Command {
 	s := stream.Subscription{
 		Type: t.types[key], Start: stream.Start{At: anyOf(t, 0, t.soon(), policy.MaxTime)}, Maxlen: anyOf[uint64](t, 0, 2, 4),
 		Discard: t.base.one(4), PayloadRetention: anyOf(t, nil, new(time.Duration(0)), new(2*time.Second)),
+	}
+	if s.Type == stream.Push {
+		s.Destination = "push"
 	}
 	if t.base.one(3) {
 		s.Filter = anyOf(t, stream.Filter{EventTypes: []string{"order.*"}}, stream.Filter{Origin: "shop"},

@@ -37,7 +37,7 @@ func (ins *Installer) pauseExports(ctx context.Context, sh *group.Shard, exporte
 	}
 	var paused shard.LaneRecord
 	for slot := range to.Spec.Lane.Spread {
-		paused, ok, err = ins.reader.LaneIn(ctx, ins.groups.ShardOfSlot(to.Namespace, name, slot), to.Namespace, name, slot, fresh)
+		paused, ok, err = ins.reader.LaneIn(ctx, ins.groups.ShardOfSlot(&to, slot), to.Namespace, name, slot, fresh)
 		if err != nil || !ok || !paused.PausedByOperator() {
 			return err
 		}

@@ -103,7 +103,7 @@ func (ins *Installer) NotClosed(ctx context.Context, namespace, name string) err
 		return err
 	}
 	for slot := range last.Spec.Lane.Spread {
-		l, ok, err := ins.reader.LaneIn(ctx, ins.groups.ShardOfSlot(namespace, name, slot), namespace, name, slot,
+		l, ok, err := ins.reader.LaneIn(ctx, ins.groups.ShardOfSlot(&last, slot), namespace, name, slot,
 			read.Freshness{Consistency: sealanev1.Consistency_linearizable, Wait: read.DefaultWait})
 		if err != nil {
 			return err
@@ -125,7 +125,7 @@ func (ins *Installer) prepareReopen(ctx context.Context, deleted catalog.Version
 	if n := l.Counts.Pending(); n > 0 {
 		return fmt.Errorf("%w: the deleted %q has %d", apierr.ErrDestinationInUse, l.Destination, n)
 	}
-	return ins.installTo(ctx, ins.groups.ShardOfSlot(l.Namespace, l.Destination, l.Slot), deleted)
+	return ins.installTo(ctx, ins.groups.ShardOfSlot(&deleted, l.Slot), deleted)
 }
 
 // Delete closes a destination to new messages, unless something of it is pending. accepted is the exposure of deleting
@@ -172,7 +172,7 @@ func (ins *Installer) Delete(ctx context.Context, namespace, name string, accept
 func (ins *Installer) nothingPending(ctx context.Context, v catalog.Version) error {
 	fresh := read.Freshness{Consistency: sealanev1.Consistency_linearizable, Wait: read.DefaultWait}
 	for slot := range v.Spec.Lane.Spread {
-		l, ok, err := ins.reader.LaneIn(ctx, ins.groups.ShardOfSlot(v.Namespace, v.Spec.Name, slot), v.Namespace, v.Spec.Name, slot, fresh)
+		l, ok, err := ins.reader.LaneIn(ctx, ins.groups.ShardOfSlot(&v, slot), v.Namespace, v.Spec.Name, slot, fresh)
 		if err != nil {
 			return err
 		}

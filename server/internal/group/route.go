@@ -1,6 +1,7 @@
 package group
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -49,11 +50,32 @@ func (gs *Set) ShardAt(number uint16) (*Shard, error) {
 }
 
 // ShardOfSlot is the shard that holds a slot of a destination.
-func (gs *Set) ShardOfSlot(namespace, destination string, slot uint32) *Shard {
+func (gs *Set) ShardOfSlot(v *catalog.Version, slot uint32) *Shard {
 	if number, ok := shard.ExportShard(slot); ok && int(number) < len(gs.Shards()) {
 		return gs.Shards()[number]
 	}
-	return gs.Shards()[catalog.ShardOf(namespace, destination, slot, gs.Cluster.Shards)]
+	return gs.Shards()[v.ShardOf(slot, gs.Cluster.Shards)]
+}
+
+// ShardOfPart is the shard that holds a partition, or a subscription's cursor in it.
+func (gs *Set) ShardOfPart(p shard.Part) *Shard {
+	return gs.Shards()[catalog.ShardOf(p.Namespace, p.Key, p.Partition, gs.Cluster.Shards)]
+}
+
+// FindSlot is ShardOfSlot for a caller that has only the name. A name that does not exist gets the shard that a new
+// destination would.
+func (gs *Set) FindSlot(ctx context.Context, namespace, destination string, slot uint32) (*Shard, error) {
+	v, known, err := catalog.Newest(gs.Control.State, namespace, destination)
+	if err == nil && (!known || v.Deleted) { // it may just have been applied through another node
+		gs.Control.CatchUp(ctx)
+		v, _, err = catalog.Newest(gs.Control.State, namespace, destination)
+	}
+	if err != nil {
+		return nil, err
+	}
+	v.Namespace = namespace
+	v.Spec.Name = destination
+	return gs.ShardOfSlot(&v, slot), nil
 }
 
 // ShardsOf are the shards that can hold something of a destination, in the order of their numbers; all where none is named.
@@ -67,7 +89,7 @@ func (gs *Set) ShardsOf(namespace, destination string) ([]*Shard, error) {
 	}
 	holds := make(map[*Shard]bool)
 	for slot := range v.Spec.Lane.Spread {
-		holds[gs.ShardOfSlot(namespace, destination, slot)] = true
+		holds[gs.ShardOfSlot(&v, slot)] = true
 	}
 	var out []*Shard
 	for _, sh := range gs.Shards() {

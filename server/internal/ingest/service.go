@@ -87,7 +87,7 @@ func (s *Service) prepare(ctx context.Context, lookup *definitions.Lookup, e *en
 	var random [10]byte
 	s.random.read(random[:])
 	cmd.Slot = catalog.SlotOf(cmd.OrderingKey, cmd.IdempotencyKey, random[:], d.Spec.Lane.Spread)
-	r := s.groups.ShardOfSlot(e.namespace, cmd.Destination, cmd.Slot)
+	r := s.groups.ShardOfSlot(&d, cmd.Slot)
 	cmd.ID = shard.NewMessageID(s.groups.Cluster.Incarnation, r.Number, now.UnixMilli(), random)
 	cmd.PayloadHash = sha256.Sum256(cmd.Payload)
 	return cmd, r, nil

@@ -126,7 +126,10 @@ func (s *Service) GetLane(ctx context.Context, m *sealanev1.GetLaneRequest) (*se
 		return nil, apierr.Response(err)
 	}
 	namespace := auth.NamespaceOf(ctx)
-	r := s.groups.ShardOfSlot(namespace, m.GetDestination(), m.GetSlot())
+	r, err := s.groups.FindSlot(ctx, namespace, m.GetDestination(), m.GetSlot())
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
 	f, err := s.reader.Single(r, m.GetConsistency(), m.GetPosition(), m.GetWait())
 	if err != nil {
 		return nil, apierr.Response(err)

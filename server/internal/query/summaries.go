@@ -70,7 +70,7 @@ func (s *Service) summarize(ctx context.Context, page []catalog.Version) (out []
 		}
 		out, byName[d.Name] = append(out, summary), summary
 		for slot := range page[i].Spec.Lane.Spread {
-			sh := s.groups.ShardOfSlot(namespace, d.Name, slot)
+			sh := s.groups.ShardOfSlot(&page[i], slot)
 			if views[sh] == nil {
 				if views[sh], _, err = s.reader.View(ctx, sh, defaultFreshness); err != nil {
 					return nil, err

@@ -31,6 +31,8 @@ type subscriber struct {
 	cursor      *shard.Cursor       // when it was loaded
 	destination string
 	shards      []*group.Shard // by slot, once the destination was looked up
+	owned       bool           // by an endpoint, so its destination never changes
+	local       bool           // the lookup found an endpoint that was placed in this shard
 
 	scanned uint64 // while it is behind: every match through this offset is queued or taken
 	queue   []*shard.StreamEntry
@@ -126,6 +128,7 @@ func (f *fanOut) load(state shard.Reader, keys []string) (err error) {
 	if len(f.subscribers) == 0 {
 		f.front = f.p.Head
 	}
+	f.front = max(f.front, f.p.Relayed) // publishes may have relayed for themselves
 	if before == nil {
 		return f.p.ScanCursors(state, func(c *shard.Cursor) (bool, error) { return true, f.add(state, c) })
 	}
@@ -171,6 +174,7 @@ func (f *fanOut) add(state shard.Reader, c *shard.Cursor) error {
 	}
 	if err == nil {
 		s.destination, f.subscribers[c.Key] = definition.Destination, s
+		s.owned = definition.Owned
 		f.index.Set(s, &definition.Filter)
 		f.fallBehind(s, c.Position(f.p))
 	}
@@ -308,6 +312,7 @@ func (f *fanOut) save(ctx context.Context) error {
 		cmd := &shard.SaveRelay{Part: f.part, Term: f.term, Cursors: updates[:n]}
 		if updates = updates[n:]; len(updates) == 0 {
 			cmd.Through, last = through, true // only once all that fell behind have stopped following
+			cmd.Local = f.unlistedEndpoints(ctx)
 		}
 		if _, err := propose.Accepted(f.shard.Do(ctx, replication.Engine, cmd)); err != nil {
 			return err

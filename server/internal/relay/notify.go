@@ -105,7 +105,11 @@ func (n notifier) offer(
 	defer cancel()
 	switch to {
 	case shard.AudienceFirstLane:
-		return do(ctx, n.runner.groups.ShardOfSlot(l.Namespace, l.Destination, 0), replication.Engine, l.Report(owed))
+		first, err := n.runner.groups.FindSlot(ctx, l.Namespace, l.Destination, 0)
+		if err != nil {
+			return err
+		}
+		return do(ctx, first, replication.Engine, l.Report(owed))
 	case shard.AudienceSubscriptions:
 		return cmp.Or(n.wakeSubscriptions(ctx, l), stale)
 	}
@@ -140,7 +144,7 @@ func (n notifier) wakeSubscriptions(ctx context.Context, l *shard.LaneRecord) (f
 		failed = cmp.Or(failed, err)
 		for partition := range v.Spec.Lane.Spread {
 			wake := &shard.WakeRelay{Part: shard.Part{Namespace: l.Namespace, Key: key, Partition: partition}}
-			err := do(ctx, n.runner.groups.ShardOfSlot(l.Namespace, key, partition), replication.Engine, wake)
+			err := do(ctx, n.runner.groups.ShardOfPart(wake.Part), replication.Engine, wake)
 			if !errors.Is(err, shard.ErrSubscriptionNotFound) {
 				failed = cmp.Or(failed, err)
 			}
@@ -183,5 +187,5 @@ func (r *Runner) appendNotification(ctx context.Context, to catalog.Name, entry 
 	}
 	partition := catalog.SlotOf(entry.OrderingKey, "", nil, max(v.Spec.Lane.Spread, 1))
 	c := &shard.Publish{Part: shard.Part{Namespace: to.Namespace, Key: to.Name, Partition: partition}, Entry: entry, KeepKey: keepNotificationKey}
-	return do(ctx, r.groups.ShardOfSlot(to.Namespace, to.Name, partition), replication.Client, c)
+	return do(ctx, r.groups.ShardOfPart(c.Part), replication.Client, c)
 }

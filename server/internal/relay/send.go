@@ -47,6 +47,7 @@ type round struct {
 
 type batch struct {
 	shard.Relay
+	first  uint64 // the offset of its first entry
 	result shard.Result
 	err    error
 }
@@ -93,15 +94,9 @@ func (f *fanOut) send(ctx context.Context, state shard.Reader) error {
 			s.busy = false
 			continue
 		}
-		if s.shards == nil {
-			d, err := lookup.Destination(ctx, f.part.Namespace, s.destination)
-			if err != nil {
-				f.refused(s, s.queue[0].Offset, err)
-				continue
-			}
-			for slot := range d.Spec.Lane.Spread {
-				s.shards = append(s.shards, f.runner.groups.ShardOfSlot(d.Namespace, s.destination, slot))
-			}
+		if err := f.locate(ctx, &lookup, s); err != nil {
+			f.refused(s, s.queue[0].Offset, err)
+			continue
 		}
 		r, err := f.newRound(state, s)
 		if err != nil {
@@ -128,6 +123,12 @@ func (f *fanOut) newRound(state shard.Reader, s *subscriber) (*round, error) {
 		most = 1 // a refused batch is written to the log all the same
 	}
 	for _, queued := range s.queue[:min(most, len(s.queue))] {
+		if s.local {
+			b := f.batchFor(r, 0, queued.Offset)
+			b.Offsets = append(b.Offsets, queued.Offset)
+			r.entries++
+			continue
+		}
 		if r.entries > 0 && r.bytes+queued.Size() > roundBytes {
 			break
 		}
@@ -137,17 +138,24 @@ func (f *fanOut) newRound(state shard.Reader, s *subscriber) (*round, error) {
 		}
 		r.entries, r.bytes = r.entries+1, r.bytes+e.Size()
 		id := stream.EntryID{Partition: f.part.Partition, Offset: e.Offset}
-		slot := catalog.SlotOf(e.OrderingKey, id.String(), nil, uint32(len(s.shards)))
-		i := slices.IndexFunc(r.batches, func(b *batch) bool { return b.Slot == slot })
-		if c := s.cursor; i < 0 {
-			i, r.batches = len(r.batches), append(r.batches, &batch{Relay: shard.Relay{
-				Part: c.Part, Destination: s.destination, Slot: slot, Seeks: c.Seeks, SeekID: c.SeekID, After: s.marks[slot],
-				Repeats: c.Repeats, Restored: f.p.Restored,
-			}})
-		}
-		r.batches[i].Entries = append(r.batches[i].Entries, e)
+		b := f.batchFor(r, catalog.SlotOf(e.OrderingKey, id.String(), nil, uint32(len(s.shards))), e.Offset)
+		b.Entries = append(b.Entries, e)
 	}
 	return r, nil
+}
+
+// batchFor returns the round's batch for a slot. A new one begins at offset.
+func (f *fanOut) batchFor(r *round, slot uint32, offset uint64) *batch {
+	if i := slices.IndexFunc(r.batches, func(b *batch) bool { return b.Slot == slot }); i >= 0 {
+		return r.batches[i]
+	}
+	c := r.s.cursor
+	b := &batch{first: offset, Relay: shard.Relay{
+		Part: c.Part, Destination: r.s.destination, Slot: slot, Seeks: c.Seeks, SeekID: c.SeekID, After: r.s.marks[slot],
+		Repeats: c.Repeats, Restored: f.p.Restored,
+	}}
+	r.batches = append(r.batches, b)
+	return b
 }
 
 // answered is called by the log.
@@ -186,7 +194,7 @@ func (f *fanOut) finish(r *round) {
 			s.marks[b.Slot] = b.result.Stream.Mark
 		}
 		if b.err != nil {
-			refusal, first = b.err, min(first, max(b.Entries[0].Offset, s.marks[b.Slot]+1))
+			refusal, first = b.err, min(first, max(b.first, s.marks[b.Slot]+1))
 		}
 	}
 	if refusal != nil {
@@ -194,7 +202,11 @@ func (f *fanOut) finish(r *round) {
 		return
 	}
 	s.busy, s.blocked, s.pause = false, "", 0
-	if f.drop(s, r.entries); f.behind[s] {
+	taken := r.entries
+	for s.local && taken > 0 && s.queue[taken-1].Offset > s.marks[0] {
+		taken-- // the log entry had no room for it
+	}
+	if f.drop(s, taken); f.behind[s] {
 		f.skipTaken(s)
 	}
 	f.offerTurn(s)
@@ -218,6 +230,9 @@ func (f *fanOut) refused(s *subscriber, offset uint64, why error) {
 	s.retryAt = time.Now().Add(s.pause)
 	if _, rejected := errors.AsType[*shard.Rejection](why); rejected || s.pause == maxPause { // not for an election
 		s.blocked = delivery.Clean(apierr.StatusOf(why).Message())
+	}
+	if errors.Is(why, shard.ErrDestinationUnknown) {
+		s.shards = nil // this node may have known only an earlier destination of that name, which lived elsewhere
 	}
 	f.drop(s, len(s.queue))
 	if f.fallBehind(s, offset-1); errors.Is(why, shard.ErrLaneDisabled) {

@@ -76,7 +76,7 @@ func (w *worker) notify(e *shard.Effect) {
 		w.relaying.wake()
 		w.trimming.wake()
 	case stream.IsStream(e.Destination):
-		if w.pushes.Load() {
+		if w.pushes.Load() && !e.Relayed {
 			w.relaying.wake()
 		}
 		if w.trims.Load() {

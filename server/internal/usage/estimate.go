@@ -80,7 +80,7 @@ func measureOf(
 	}
 	err = scanPartitions(func(p *shard.Partition) (bool, error) {
 		n := p.Len() + p.Retained
-		add(p.Namespace, p.Key, Size{Messages: n, Bytes: p.Bytes + p.RetainedBytes + n*entryBytes})
+		add(p.Namespace, p.Key, Size{Messages: n, Bytes: p.Bytes + p.RetainedBytes + p.Internal.LabelBytes + n*entryBytes})
 		return true, nil
 	})
 	return sizes, err

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"errors"
+	"slices"
 
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
@@ -63,12 +64,13 @@ func (c *checker) streams() error {
 // partition checks that a partition's entries are consecutive and match its counters, and checks its other records.
 func (c *checker) partition(p *record.Partition, totals *streamTotals) error {
 	last := p.Trimmed
-	var size uint64
+	var size, labels uint64
 	err := p.ScanEntries(c.r, 0, func(e *record.StreamEntry) (bool, error) {
 		if e.Offset != p.Forward(last, 1) {
 			c.report("%v: entry %d is followed by %d", p.Part, last, e.Offset)
 		}
 		last = e.Offset
+		labels += record.LabelBytes(p, e)
 		size += e.PayloadBytes
 		totals.entries++
 		if e.PayloadBytes > record.SmallPayload {
@@ -83,7 +85,7 @@ func (c *checker) partition(p *record.Partition, totals *streamTotals) error {
 		c.report("%v: head %d, relayed %d, %d bytes; recount head %d, %d bytes",
 			p.Part, p.Head, p.Relayed, p.Bytes, last, size)
 	}
-	if err := c.retained(p, totals); err != nil {
+	if err := c.retained(p, totals, labels); err != nil {
 		return err
 	}
 	if err := c.entryKeys(p, totals); err != nil {
@@ -91,17 +93,22 @@ func (c *checker) partition(p *record.Partition, totals *streamTotals) error {
 	}
 	return p.ScanCursors(c.r, func(cursor *record.Cursor) (bool, error) {
 		totals.cursors++
+		if keys := p.Internal.Endpoints; len(keys) > 0 && cursor.Type == stream.Push && !slices.Contains(keys, cursor.Key) {
+			c.report("%v: publishes relay for themselves, and would leave out %s", p.Part, cursor.Key)
+		}
 		return true, c.cursor(p, cursor)
 	})
 }
 
-// retained recounts the trimmed entries whose records a partition keeps, and adds them to the totals.
-func (c *checker) retained(p *record.Partition, totals *streamTotals) error {
+// retained recounts the trimmed entries whose records a partition keeps, and adds them to the totals. labels is the
+// sum of LabelBytes over the other entries.
+func (c *checker) retained(p *record.Partition, totals *streamTotals, labels uint64) error {
 	var n, size, newest, listed uint64
 	err := streams.ScanRetained(p, c.r, p.Trimmed, func(e *record.StreamEntry) (bool, error) {
 		n++
 		size += e.PayloadBytes
 		newest = e.Offset
+		labels += record.LabelBytes(p, e)
 		totals.entries++
 		if e.PayloadBytes > record.SmallPayload {
 			totals.payloads++
@@ -119,6 +126,9 @@ func (c *checker) retained(p *record.Partition, totals *streamTotals) error {
 	})
 	if err != nil {
 		return err
+	}
+	if labels != p.Internal.LabelBytes {
+		c.report("%v: counts %d bytes of labels; recount %d", p.Part, p.Internal.LabelBytes, labels)
 	}
 	if n != p.Retained || size != p.RetainedBytes || newest > listed || n == 0 && listed > 0 {
 		c.report("%v: retains %d entries of %d bytes, listed through %d; recount %d, %d, through %d", p.Part,

@@ -27,6 +27,7 @@ type Effect struct {
 	SideEffect  policy.SideEffect
 	Disposition policy.Disposition
 	First       bool
+	Relayed     bool // of EffectStream: the push subscriptions already have the partition's new entries
 	Submit      *Submit
 	Namespace   string
 	Destination string

@@ -79,6 +79,9 @@ type Relay struct {
 	Repeats     uint64   // Cursor.Repeats
 	Restored    []uint64 // Partition.Restored
 	Entries     []record.StreamEntry
+	// Offsets names the entries instead, if this shard has the partition. Their messages share the payloads. The command
+	// may stop early without a rejection; the result's mark says where. From apply version 10.
+	Offsets []uint64
 }
 
 // SaveRelay stores how far the push subscriptions of a partition have relayed its entries.
@@ -87,6 +90,9 @@ type SaveRelay struct {
 	Term    uint64 // of the leader that relayed; under another term the command is stale
 	Through uint64 // the position of every cursor that is Following after the updates
 	Cursors []RelayProgress
+	// Local has the keys of the subscriptions whose endpoints live in this shard. If the partition has no other push
+	// subscription, publishes may relay for themselves. From apply version 10.
+	Local []string
 }
 
 // RelayProgress updates the cursor of one push subscription.

@@ -15,7 +15,7 @@ import (
 // may be under way with a copy. A single walk that erased the copies could miss one made behind it. So every shard runs
 // the same operation, whose first page stops the spreading: the partition hides the entry from readers, and each shard
 // stores a mark that makes a late Relay skip it. From then on one walk finds every message. The entry keeps its payload
-// until the end of that walk, because the messages of groups that are not yet erased share it. Records are emptied and
+// until the end of that walk, because the messages that are not yet erased may share it. Records are emptied and
 // not removed, so offsets stay consecutive and each message keeps its history.
 
 const (
@@ -141,6 +141,7 @@ func (w *entryEraser) hideEntry() error {
 			return err
 		}
 	}
+	p.Internal.LabelBytes -= record.LabelBytes(p, e)
 	*e = record.StreamEntry{
 		Offset:       e.Offset,
 		At:           e.At,

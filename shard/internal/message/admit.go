@@ -12,10 +12,10 @@ import (
 // still holds at this log position. Otherwise the claim is stale: nothing changes and no attempt is used.
 func (t *Tx) Admit(c *command.Admit) (command.Result, error) {
 	if c.CredentialsVersion != 0 && !t.Follows(rules.LiveCredentials) {
-		return command.Result{}, t.errTooNew("live credentials")
+		return command.Result{}, t.ErrTooNew("live credentials")
 	}
 	if c.Checkpoint != "" && !t.Follows(rules.AttemptCheckpoints) {
-		return command.Result{}, t.errTooNew("a checkpoint")
+		return command.Result{}, t.ErrTooNew("a checkpoint")
 	}
 	ref := record.Ref{ID: c.ID, Generation: c.Generation}
 	g, err := t.Generation(ref)

@@ -50,6 +50,9 @@ func (t *Tx) SetDue(id record.MessageID, g *record.Generation, sub *command.Subm
 }
 
 func (t *Tx) emitWork(id record.MessageID, g *record.Generation, sub *command.Submit) {
+	if sub != nil && uint64(len(sub.Payload)) != g.PayloadBytes {
+		sub = nil // the payload is shared and was not read
+	}
 	t.Emit(command.Effect{
 		Kind: command.EffectWork, Ref: record.Ref{ID: id, Generation: g.Number}, Lane: g.Lane, Target: g.Target,
 		Due: g.NextAt, Attempt: g.Attempts + 1, Submit: sub,

@@ -2,6 +2,7 @@ package message
 
 import (
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/shard/internal/record"
 )
 
@@ -27,25 +28,27 @@ func DeliveredPlace(id record.MessageID, g *record.Generation) string {
 }
 
 // DropPayload removes the payload of a delivered generation. It keeps a payload that a later generation or an export
-// needs, or that belongs to a stream entry.
+// needs, or that a group shares with its entry. An endpoint's message only stops sharing.
 func (t *Tx) DropPayload(ref record.Ref) (dropped bool, err error) {
 	m, err := t.ExistingMessage(ref.ID)
 	if err != nil {
 		return false, err
 	}
-	if m.Current != ref.Generation || !record.OwnsPayload(m) {
+	sharedByGroup := m.Internal.SharedIn != 0 && stream.IsSubscription(m.Destination)
+	if m.Current != ref.Generation || m.PayloadRemovedAt != 0 || sharedByGroup {
 		return false, nil
 	}
 	if held, err := ExportHeld(t.State, m); err != nil || held {
 		return false, err
 	}
-	if m.PayloadBytes > record.SmallPayload {
+	if m.PayloadBytes > record.SmallPayload && record.OwnsPayload(m) {
 		if err := t.State.Delete(record.PayloadKey(t.KeyBuf(), m.ID.Local())); err != nil {
 			return false, err
 		}
 	}
 	was := record.ContentBytes(m)
 	m.Small = nil
+	m.Internal.SharedIn = 0
 	m.PayloadRemovedAt = t.Now
 	t.Rewritten += len(record.EncodeMessage(t.RecordBuf(), m))
 	return true, t.SaveContent(m, was)

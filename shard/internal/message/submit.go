@@ -16,7 +16,7 @@ import (
 // retry of an accepted message is never refused for a limit that was reached since.
 func (t *Tx) Submit(c *command.Submit) (command.Result, error) {
 	if (len(c.Headers) > 0 || c.TraceState != "") && !t.Follows(rules.MessageHeaders) {
-		return command.Result{}, t.errTooNew("message headers")
+		return command.Result{}, t.ErrTooNew("message headers")
 	}
 	if rej := command.ValidateSubmit(c); rej != nil {
 		return command.Result{Rejected: rej}, nil

@@ -40,8 +40,8 @@ func (t *Tx) Pinned(g *record.Generation) (*record.Destination, error) {
 	return t.Destination(l.Namespace, l.Destination, g.DestinationVersion)
 }
 
-// errTooNew stops the shard at a command with a field that its apply version does not have, as an older build would.
-func (t *Tx) errTooNew(field string) error {
+// ErrTooNew stops the shard at a command with a field that its apply version does not have, as an older build would.
+func (t *Tx) ErrTooNew(field string) error {
 	return fmt.Errorf("%w: %s at apply version %d", txn.ErrUnknownCommand, field, record.VersionOf(&t.Meta))
 }
 

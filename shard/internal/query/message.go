@@ -216,7 +216,7 @@ func PayloadOf(m *record.Message, r record.Reader) ([]byte, error) {
 		return nil, nil
 	}
 	if m.Internal.SharedIn != 0 {
-		return entryPayload(m, r)
+		return sharedPayload(m, r)
 	}
 	if m.PayloadBytes <= record.SmallPayload {
 		return append([]byte{}, m.Small...), nil
@@ -229,6 +229,20 @@ func PayloadOf(m *record.Message, r record.Reader) ([]byte, error) {
 		return nil, fmt.Errorf("%w: payload of %s is missing", record.ErrCorrupt, m.ID)
 	}
 	return append([]byte{}, p...), nil
+}
+
+// sharedPayload is entryPayload for a reader that need not be a snapshot. If the entry was freed after the message was
+// read, the message has a copy by now.
+func sharedPayload(m *record.Message, r record.Reader) ([]byte, error) {
+	payload, err := entryPayload(m, r)
+	if err == nil {
+		return payload, nil
+	}
+	current, reloadErr := record.StoredMessage(r, nil, m.ID)
+	if reloadErr != nil || current == nil || !record.OwnsPayload(current) {
+		return nil, err
+	}
+	return PayloadOf(current, r)
 }
 
 // entryPayload reads the payload of a message that has none of its own.

@@ -130,6 +130,9 @@ const (
 	tagTally            fieldTag = 126 // LaneRecord
 	tagTallyComplete    fieldTag = 127 // LaneRecord
 	tagTallyThrough     fieldTag = 128 // LaneRecord
+	tagPushed           fieldTag = 129 // Partition
+	tagEndpoints        fieldTag = 130 // Partition
+	tagLabelBytes       fieldTag = 131 // Partition
 )
 
 // Optional adds a field at the current position, unless its value is empty.

@@ -29,10 +29,13 @@ type StreamEntryInternal struct {
 	ErasedAt policy.Time
 }
 
+// entryOverhead is the Size of an empty entry.
+const entryOverhead = 128
+
 // Size estimates the bytes that the entry takes in a record or a response.
 func (e *StreamEntry) Size() int {
-	n := 128 + int(e.PayloadBytes) + len(e.EventType) + len(e.Origin) + len(e.OrderingKey) + len(e.IdempotencyKey) +
-		len(e.ContentType) + len(e.TraceParent) + len(e.TraceState)
+	n := entryOverhead + int(e.PayloadBytes) + len(e.EventType) + len(e.Origin) + len(e.OrderingKey) +
+		len(e.IdempotencyKey) + len(e.ContentType) + len(e.TraceParent) + len(e.TraceState)
 	for _, a := range e.Attributes {
 		n += 8 + len(a.Name) + len(a.Value)
 	}

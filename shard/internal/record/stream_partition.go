@@ -22,9 +22,12 @@ func (p Part) Stream() Part { return Part{p.Namespace, stream.Of(p.Key), p.Parti
 // for each group would multiply the bytes written. The message names the partition in MessageInternal.SharedIn and the
 // offset in its Source. A message may outlive its entry's place in the stream, so trimming cannot simply delete the
 // entry. A trimmed entry that a group may share is retained: its records stay under their keys, where readers no longer
-// look. Retained entries lie in (Internal.Freed, Trimmed], and no entry after Internal.Shared is retained. There is no
+// look. Retained entries lie in (Internal.Freed, Trimmed], and no group needs one after Internal.Shared. There is no
 // reference count, which every lease and ack would have to write. Instead, KeyRetainedRun lists the retained entries by
 // the time of their trim, and a later Release frees them.
+//
+// From apply version 10 the messages of endpoints in the same shard share payloads too. Those are always ordinary
+// messages, so a trim looks them up, and retains an entry through Internal.Pushed if it finds one.
 type Partition struct {
 	Part
 	Head          uint64   // offset of the newest entry
@@ -54,6 +57,14 @@ type PartitionInternal struct {
 	ID     uint32 // stands for the partition in the keys of its entries
 	Shared uint64 // no group has made a message that shares the payload of a later entry
 	Freed  uint64 // no entry through this offset is retained
+	Pushed uint64 // like Shared, for endpoints
+
+	// Endpoints has the keys of all push subscriptions if a publish may relay to them, and is empty otherwise.
+	Endpoints []string
+
+	// LabelBytes is the sum of LabelBytes over the stored entries from offset LabelsFrom on. That is the first entry of
+	// apply version 10, or 0 while there is none.
+	LabelBytes, LabelsFrom uint64
 
 	Departed []Departure  // oldest first
 	Resets   []entryReset // oldest first; see EntryTime
@@ -94,6 +105,11 @@ func EncodePartition(space []byte, p *Partition) []byte {
 	e.optionalUints(tagErasedEntries, p.Erasures, uint64(p.Internal.HiddenUntil))
 	e.entryResets(p.Internal.Resets)
 	e.gaps(p.Internal.Gaps)
+	e.optionalUint(tagPushed, p.Internal.Pushed)
+	var endpoints Encoder
+	endpoints.Texts(p.Internal.Endpoints...)
+	e.Optional(tagEndpoints, endpoints.B)
+	e.optionalUints(tagLabelBytes, p.Internal.LabelBytes, p.Internal.LabelsFrom)
 	return e.B
 }
 
@@ -120,7 +136,21 @@ func DecodePartition(b []byte) (*Partition, error) {
 	p.Internal.HiddenUntil = policy.Time(hiddenUntil)
 	p.Internal.Resets = d.entryResets()
 	p.Internal.Gaps = d.gaps()
+	p.Internal.Pushed = d.optionalUint(tagPushed, maxUint64)
+	p.Internal.Endpoints = d.endpoints()
+	d.optionalUints(tagLabelBytes, &p.Internal.LabelBytes, &p.Internal.LabelsFrom)
 	return p, d.Finish()
+}
+
+func (d *Decoder) endpoints() (keys []string) {
+	field := Decoder{B: d.Optional(tagEndpoints)}
+	for len(field.B) > 0 && field.err == nil {
+		keys = append(keys, field.Text())
+	}
+	if field.err != nil {
+		d.fail("malformed endpoints")
+	}
+	return keys
 }
 
 func (e *Encoder) part(p Part) {

@@ -32,6 +32,15 @@ func ContentBytes(m *Message) uint64 {
 	return uint64(n)
 }
 
+// LabelBytes is what an entry stores of its publisher's data beside the payload, or 0 if its partition does not count
+// that entry.
+func LabelBytes(p *Partition, e *StreamEntry) uint64 {
+	if from := p.Internal.LabelsFrom; from == 0 || e.Offset < from {
+		return 0
+	}
+	return uint64(e.Size()-entryOverhead) - e.PayloadBytes
+}
+
 func (e *Encoder) tally(t *Tally) {
 	e.optionalUints(tagTally, t.Messages, t.Bytes)
 	e.optionalBool(tagTallyComplete, t.Complete)

@@ -36,11 +36,12 @@
 //	expire.go           deadlines of leases, and of every other generation
 //	consumers.go        the consumers that were seen lately
 //	relay.go            push subscriptions and relay marks
+//	relay_local.go      endpoints in the shard of their stream; a publish that relays for itself
 //	recover.go          keeping a relay behind a recover operation
 //	owner.go            event_store subscriptions
 //	trim.go, unread.go  planning and applying retention; counting unread entries that it removes
 //	full.go             making room in a partition that has reached max_bytes
-//	shared.go           payloads that groups share with entries, and freeing them
+//	shared.go           payloads that messages share with entries, and freeing them
 //	shared_plan.go      the leader's plan for that
 //	erase.go            what an erasure leaves for later relays and publishes
 package streams

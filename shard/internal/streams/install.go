@@ -116,7 +116,7 @@ func (t *Tx) newCursor(
 
 // EachPart calls fn for each partition in this shard of a stream, or of a subscription's stream. h holds the partition
 // or the cursor that key names, and is marked as redefined. The partition's revision rises, which outdates any plan to
-// trim.
+// trim, and its list of endpoints is dropped.
 func (t *Tx) EachPart(namespace, key string, fn func(h *txn.HeldPart, p *record.Partition) error) error {
 	_, s, err := t.StreamDefinition(record.Part{Namespace: namespace, Key: stream.Of(key)})
 	if err != nil {
@@ -143,6 +143,7 @@ func (t *Tx) EachPart(namespace, key string, fn func(h *txn.HeldPart, p *record.
 			}
 		}
 		of.Partition.Revision++
+		of.Partition.Internal.Endpoints = nil
 		of.Dirty = true
 		of.Full = nil
 		h.Dirty = true

@@ -146,10 +146,10 @@ func (w *leasing) takeEntry(e *record.StreamEntry) (head bool, err error) {
 		c := submitOfEntry(e)
 		c.ID = id
 		shared := &message.SharedPayload{Partition: w.Partition.Internal.ID, Bytes: e.PayloadBytes}
-		if m, g, err = w.sharingMessageOf(w.Cursor, e, c, w.Limits, w.Lane, shared); err != nil {
+		if m, g, err = w.namedMessageOf(w.Cursor, e, c, w.Limits, w.Lane, shared); err != nil {
 			return false, err
 		}
-	} else if m, g, err = w.messageOf(w.Cursor, e, submitOfEntry(e), w.Limits, w.Lane); err != nil {
+	} else if m, g, err = w.messageOf(w.Cursor, e, submitOfEntry(e), w.Limits, w.Lane, nil); err != nil {
 		return false, err
 	}
 	if head, err = w.EnterLane(m, g); err != nil {

@@ -25,20 +25,20 @@ func submitOfEntry(e *record.StreamEntry) *command.Submit {
 }
 
 // messageOf stores the message that a subscription makes of an entry, and returns its first generation, not yet begun.
-// The message has its own copy of the payload, so trimming the stream cannot affect it.
+// If shared is set, the message refers to the entry's payload instead of copying it.
 func (t *Tx) messageOf(
 	from *record.Cursor, e *record.StreamEntry, c *command.Submit, d *record.Destination, l *record.LaneRecord,
+	shared *message.SharedPayload,
 ) (*record.Message, *record.Generation, error) {
 	// The counter is unique, and it orders the messages of one command, which share their position in the log.
 	serial := [10]byte{0xff, 0xff}
 	binary.BigEndian.PutUint64(serial[2:], t.Meta.Submitted)
 	c.ID = record.NewMessageID(t.Workspace.Incarnation, t.Workspace.Shard, query.Millis(t.Now), serial)
-	return t.sharingMessageOf(from, e, c, d, l, nil)
+	return t.namedMessageOf(from, e, c, d, l, shared)
 }
 
-// sharingMessageOf is messageOf for a Submit that already has its ID. If shared is set, the message refers to the
-// entry's payload instead of copying it.
-func (t *Tx) sharingMessageOf(
+// namedMessageOf is messageOf for a Submit that already has its ID.
+func (t *Tx) namedMessageOf(
 	from *record.Cursor, e *record.StreamEntry, c *command.Submit, d *record.Destination, l *record.LaneRecord,
 	shared *message.SharedPayload,
 ) (*record.Message, *record.Generation, error) {

@@ -56,7 +56,13 @@ func (t *Tx) Publish(c *command.Publish) (command.Result, error) {
 			return command.Result{Rejected: rej}, err
 		}
 	}
-	err = t.appendEntry(h, &e, key, max(d.IdempotencyWindow, c.KeepKey))
+	caughtUp := p.Relayed == p.Head
+	if err := t.appendEntry(h, &e, key, max(d.IdempotencyWindow, c.KeepKey)); err != nil {
+		return command.Result{}, err
+	}
+	if caughtUp {
+		h.Relayed, err = t.fanOut(h, &e)
+	}
 	return command.Result{Stream: command.NewStreamResult(record.KindPublish, e.Offset, nil)}, err
 }
 
@@ -84,6 +90,10 @@ func (t *Tx) appendEntry(h *txn.HeldPart, e *record.StreamEntry, key []byte, kee
 	h.Announce = true
 	e.Offset = p.Head
 	e.At = t.Now
+	if p.Internal.LabelsFrom == 0 && t.Follows(rules.LabelTallies) {
+		p.Internal.LabelsFrom = e.Offset
+	}
+	p.Internal.LabelBytes += record.LabelBytes(p, e)
 	if key != nil {
 		// A scan of kept keys ends before MaxTime, so the key must expire earlier.
 		e.Internal.KeyUntil = min(t.Now.Add(keep), policy.MaxTime-1)

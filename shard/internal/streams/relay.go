@@ -31,75 +31,125 @@ const AttributeOrigin = "origin-stream"
 // Relay makes messages of the entries after the lane's mark, as far as the lane accepts them. The result has the new
 // mark, even if it also has the rejection of the first entry that was not taken.
 func (t *Tx) Relay(c *command.Relay) (command.Result, error) {
+	if len(c.Offsets) > 0 && !t.Follows(rules.LocalEndpoints) {
+		return command.Result{}, t.ErrTooNew("a relay of offsets")
+	}
 	if !validRelay(c) {
 		return command.Result{Rejected: record.ErrInvalidArgument.With("relay", "is malformed")}, nil
 	}
-	d, err := t.Newest(c.Namespace, c.Destination)
+	w, rej, err := t.openRelay(c)
+	if err != nil || rej != nil {
+		return command.Result{Rejected: rej}, err
+	}
+	if len(c.Offsets) > 0 {
+		rej, err = w.takeStored(c)
+	} else {
+		rej, err = w.takeCopies(c)
+	}
 	if err != nil {
 		return command.Result{}, err
 	}
-	if rej := t.CheckSubmit(&command.Submit{Destination: c.Destination}, d); rej != nil {
-		return command.Result{Rejected: rej}, nil
-	}
-	l, err := t.EnsureLane(txn.LaneName{Namespace: c.Namespace, Destination: c.Destination, Slot: c.Slot})
+	r := command.Result{Rejected: rej, Stream: command.NewStreamResult(record.KindRelay, w.mark.Offset, nil)}
+	return r, w.saveMark()
+}
+
+// relaying is a lane that is taking the entries of one push subscription.
+type relaying struct {
+	*Tx
+	from        record.Cursor
+	destination *record.Destination
+	lane        *record.LaneRecord
+	mark        *record.RelayMark
+	recovering  recoverGate
+}
+
+// openRelay finds the lane of a batch and its mark, or the reason to refuse the whole batch.
+func (t *Tx) openRelay(c *command.Relay) (w relaying, rej *record.Rejection, err error) {
+	w.Tx = t
+	w.destination, err = t.Newest(c.Namespace, c.Destination)
 	if err != nil {
-		return command.Result{}, err
+		return w, nil, err
 	}
-	key := record.RelayMarkKey(l.ID, c.Part)
-	mark, err := record.GetRecord(t.State, key, record.DecodeRelayMark)
+	if rej := t.CheckSubmit(&command.Submit{Destination: c.Destination}, w.destination); rej != nil {
+		return w, rej, nil
+	}
+	w.lane, err = t.EnsureLane(txn.LaneName{Namespace: c.Namespace, Destination: c.Destination, Slot: c.Slot})
 	if err != nil {
-		return command.Result{}, err
+		return w, nil, err
 	}
-	mark = cmp.Or(mark, &record.RelayMark{})
-	adjustMark(mark, c, len(t.Workspace.Past))
-	if c.Seeks != mark.Seeks || c.After > mark.Offset {
-		rej := record.ErrStale.With("mark", "the batch does not continue offset %d", mark.Offset)
-		return command.Result{Rejected: rej}, nil
-	}
-	from := record.Cursor{Part: c.Part, SeekID: c.SeekID, Repeats: max(c.Repeats, mark.Highest)}
-	erased, err := t.erasedIn(c)
+	w.mark, err = record.GetRecord(t.State, record.RelayMarkKey(w.lane.ID, c.Part), record.DecodeRelayMark)
 	if err != nil {
-		return command.Result{}, err
+		return w, nil, err
 	}
-	recovering, err := t.recoverGate(l)
+	if w.mark == nil {
+		w.mark = &record.RelayMark{}
+	}
+	adjustMark(w.mark, c, len(t.Workspace.Past))
+	if c.Seeks != w.mark.Seeks || c.After > w.mark.Offset {
+		return w, record.ErrStale.With("mark", "the batch does not continue offset %d", w.mark.Offset), nil
+	}
+	w.from = record.Cursor{Part: c.Part, SeekID: c.SeekID, Repeats: max(c.Repeats, w.mark.Highest)}
+	w.recovering, err = t.recoverGate(w.lane)
+	return w, nil, err
+}
+
+func (w *relaying) saveMark() error {
+	w.mark.Highest = max(w.mark.Highest, w.mark.Offset)
+	return w.State.Set(record.RelayMarkKey(w.lane.ID, w.from.Part), record.EncodeRelayMark(w.RecordBuf(), w.mark))
+}
+
+// takeCopies takes the entries that a batch carries.
+func (w *relaying) takeCopies(c *command.Relay) (*record.Rejection, error) {
+	erased, err := w.erasedIn(c)
 	if err != nil {
-		return command.Result{}, err
+		return nil, err
 	}
-	var rej *record.Rejection
 	for i := range c.Entries {
 		e := &c.Entries[i]
-		if e.Offset <= mark.Offset {
+		if e.Offset <= w.mark.Offset {
 			continue
 		}
 		if asOf, marked := erased[e.Offset]; marked && e.At <= asOf {
-			mark.Offset = e.Offset
+			w.mark.Offset = e.Offset
 			continue
 		}
-		rej = cmp.Or(validateEntry(e), message.CheckEnabled(l), query.CheckBacklog(l, d, uint64(len(e.Payload))))
-		if rej != nil {
-			break
+		if rej := validateEntry(e); rej != nil {
+			return rej, nil
 		}
-		if rej, err = recovering.check(t.State, e); err != nil {
-			return command.Result{}, err
+		if rej, err := w.take(e, nil); err != nil || rej != nil {
+			return rej, err
 		}
-		if rej != nil {
-			break
-		}
-		if err := t.relayEntry(&from, e, d, l); err != nil {
-			return command.Result{}, err
-		}
-		mark.Offset = e.Offset
 	}
-	mark.Highest = max(mark.Highest, mark.Offset)
-	r := command.Result{Rejected: rej, Stream: command.NewStreamResult(record.KindRelay, mark.Offset, nil)}
-	return r, t.State.Set(key, record.EncodeRelayMark(t.RecordBuf(), mark))
+	return nil, nil
+}
+
+// take makes a message of one entry and moves the mark to it, unless the lane refuses. See messageOf for shared.
+func (w *relaying) take(e *record.StreamEntry, shared *message.SharedPayload) (*record.Rejection, error) {
+	size := uint64(len(e.Payload))
+	if shared != nil {
+		size = shared.Bytes
+	}
+	if rej := cmp.Or(message.CheckEnabled(w.lane), query.CheckBacklog(w.lane, w.destination, size)); rej != nil {
+		return rej, nil
+	}
+	if rej, err := w.recovering.check(w.State, e); err != nil || rej != nil {
+		return rej, err
+	}
+	c := w.submitOfRelayed(e)
+	m, g, err := w.messageOf(&w.from, e, c, w.destination, w.lane, shared)
+	if err != nil {
+		return nil, err
+	}
+	c.Internal.Source = m.Source
+	w.mark.Offset = e.Offset
+	return nil, w.BeginGeneration(m, g, c)
 }
 
 func validRelay(c *command.Relay) bool {
 	_, exportLane := message.ExportShard(c.Slot)
 	validLane := !exportLane && len(c.Destination) <= record.MaxDestinationName && !stream.IsKey(c.Destination)
 	validCursor := txn.ValidPart(c.Part) && len(c.SeekID) <= record.MaxOperationIDBytes
-	return validLane && validCursor && len(c.Entries) <= MaxRelay
+	return validLane && validCursor && len(c.Entries)+len(c.Offsets) <= MaxRelay
 }
 
 // adjustMark brings a mark up to date with the restores and seeks since it was written.
@@ -124,8 +174,8 @@ func adjustMark(m *record.RelayMark, c *command.Relay, restores int) {
 	}
 }
 
-// relayEntry makes a message of one entry, with the entry's labels as attributes.
-func (t *Tx) relayEntry(from *record.Cursor, e *record.StreamEntry, d *record.Destination, l *record.LaneRecord) error {
+// submitOfRelayed is submitOfEntry with the entry's labels as attributes.
+func (t *Tx) submitOfRelayed(e *record.StreamEntry) *command.Submit {
 	c := submitOfEntry(e)
 	if t.Follows(rules.EventLookups) {
 		c.IdempotencyKey = e.IdempotencyKey
@@ -142,17 +192,15 @@ func (t *Tx) relayEntry(from *record.Cursor, e *record.StreamEntry, d *record.De
 			c.Attributes = slices.Insert(c.Attributes, i, label)
 		}
 	}
-	m, g, err := t.messageOf(from, e, c, d, l)
-	if err != nil {
-		return err
-	}
-	c.Internal.Source = m.Source
-	return t.BeginGeneration(m, g, c)
+	return c
 }
 
 // SaveRelay stores the progress of a partition's push subscriptions. It ignores the progress of a cursor that was moved
 // by a seek since.
 func (t *Tx) SaveRelay(c *command.SaveRelay) (command.Result, error) {
+	if len(c.Local) > 0 && !t.Follows(rules.LocalEndpoints) {
+		return command.Result{}, t.ErrTooNew("local endpoints")
+	}
 	h, err := t.LivePartition(c.Part)
 	if err != nil || h == nil {
 		return command.Result{Rejected: c.NotFound()}, err
@@ -178,7 +226,7 @@ func (t *Tx) SaveRelay(c *command.SaveRelay) (command.Result, error) {
 	}
 	p.Relayed = max(p.Relayed, min(c.Through, p.Head))
 	h.Dirty = true
-	return command.Result{}, nil
+	return command.Result{}, t.listEndpoints(h, c.Local)
 }
 
 // noteDropped counts the entries that retention removed before a push subscription relayed them. It must run before the

@@ -7,6 +7,7 @@ import (
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard/internal/command"
 	"github.com/sealane/sealane/shard/internal/message"
 	"github.com/sealane/sealane/shard/internal/query"
 	"github.com/sealane/sealane/shard/internal/record"
@@ -19,6 +20,9 @@ import (
 // therefore leaves in two steps. Trimming takes it out of the stream, and retains its records if a group may have made
 // a message of it. After the longest payload retention of the groups the records are freed, and only a message that
 // still needs the payload gets a copy then.
+//
+// From apply version 10 the messages of local endpoints share payloads in the same way. Such a message behaves as if it
+// had a copy: only its own destination's retention ends its payload.
 
 const (
 	// maxRowWait is how long an open row may keep a retained entry from being freed, counted from the row's lease.
@@ -38,19 +42,26 @@ func (w *leasing) shareEntry(e *record.StreamEntry) {
 	}
 }
 
-// retainEntry counts an entry that is being trimmed as retained, if a group may share its payload, and reports whether
-// it did.
-func retainEntry(p *record.Partition, e *record.StreamEntry) bool {
-	if e.Offset > p.Internal.Shared || releaseIsUnused(&p.Internal.Release, e.Offset) {
-		return false
+// mayBeShared reports whether a message may share the payload of an entry that is being trimmed. The plan cannot answer
+// that for endpoints, because a late Relay may come between the plan and its command.
+func (t *Tx) mayBeShared(p *record.Partition, e *record.StreamEntry) (bool, error) {
+	if e.Offset <= p.Internal.Shared && !releaseIsUnused(&p.Internal.Release, e.Offset) {
+		return true, nil
 	}
+	if e.Offset > p.Internal.Pushed {
+		return false, nil
+	}
+	return command.AnyKey(t.State, record.EntryMessagePrefix(nil, p.Part, e.Offset))
+}
+
+// retainEntry counts an entry that is being trimmed as retained.
+func retainEntry(p *record.Partition, e *record.StreamEntry) {
 	if p.Retained == 0 {
 		p.Internal.Freed = e.Offset - 1
 	}
 	p.Retained++
 	p.RetainedBytes += e.PayloadBytes
 	p.Internal.Unlisted++
-	return true
 }
 
 // releaseIsUnused reports whether the plan found that no group has a message of the entry at an offset.
@@ -175,7 +186,7 @@ func (t *Tx) detachSharers(p *record.Partition, through uint64) (uint64, error) 
 		}
 		return done, err
 	}
-	err := scanSharers(t.State, p.Part, p.Internal.Freed+1, through, visit)
+	err := scanSharers(t.State, p, p.Internal.Freed+1, through, visit)
 	return through, err
 }
 
@@ -216,6 +227,9 @@ func (t *Tx) detach(p *record.Partition, id record.MessageID) (done bool, err er
 
 // needsPayload reports whether a message is not delivered, is within its payload retention, or is held by an export.
 func (t *Tx) needsPayload(p *record.Partition, m *record.Message) (bool, error) {
+	if !stream.IsSubscription(m.Destination) {
+		return true, nil // DropPayload ends the sharing of an endpoint's message that does not
+	}
 	g, err := t.Current(m)
 	if err != nil || g.State != record.StateDelivered {
 		return true, err
@@ -239,15 +253,15 @@ func (t *Tx) needsPayload(p *record.Partition, m *record.Message) (bool, error) 
 // scanSharers walks over the ordinary messages of the entries first to last. The ID is zero for a message that cannot
 // share a payload.
 func scanSharers(
-	r record.Reader, p record.Part, first, last uint64, fn func(offset uint64, id record.MessageID) (bool, error),
+	r record.Reader, p *record.Partition, first, last uint64, fn func(offset uint64, id record.MessageID) (bool, error),
 ) error {
-	lower := record.EntryMessagePrefix(nil, p, first)
-	return r.Scan(lower, record.EntryMessagePrefix(nil, p, last+1), false, func(k, v []byte) (bool, error) {
+	lower := record.EntryMessagePrefix(nil, p.Part, first)
+	return r.Scan(lower, record.EntryMessagePrefix(nil, p.Part, last+1), false, func(k, v []byte) (bool, error) {
 		if len(k) != len(lower)+len(record.LocalID{}) {
 			return false, fmt.Errorf("%w: key of an entry's message has %d bytes", record.ErrCorrupt, len(k))
 		}
 		offset, local := record.Uint64At(k[len(lower)-8:]), k[len(lower):]
-		if !record.MayBeRow(record.LocalID(local)) {
+		if offset > p.Internal.Pushed && !record.MayBeRow(record.LocalID(local)) {
 			return fn(offset, record.MessageID{})
 		}
 		id, err := record.IDFromTail(local, v)

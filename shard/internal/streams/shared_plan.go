@@ -77,7 +77,7 @@ func findUnused(plan *query.TrimPlan, r record.Reader, p *record.Partition, lane
 		bits[i/8] &^= 1 << (i % 8)
 		return true, nil
 	}
-	err = scanSharers(r, p.Part, p.Trimmed+1, last, func(offset uint64, id record.MessageID) (bool, error) {
+	err = scanSharers(r, p, p.Trimmed+1, last, func(offset uint64, id record.MessageID) (bool, error) {
 		if id.IsZero() {
 			return true, nil
 		}
@@ -131,14 +131,66 @@ func planFree(
 			}
 		}
 	}
+	until, err := keepForEndpoints(plan, r, p, now)
+	if err != nil {
+		return err
+	}
 	if plan.Free > p.Internal.Freed || !plan.Expand.IsZero() {
 		plan.Due = true
 	} else {
 		plan.Free = 0
-		if wake <= now { // a run is due, and an open row keeps it
-			wake = now.Add(rowPoll)
+		if wake <= now { // a run is due, and an endpoint's message or an open row keeps it
+			wake = max(until, now.Add(rowPoll))
 		}
 	}
 	plan.Wake = min(plan.Wake, wake)
 	return nil
+}
+
+const (
+	// deliveryGrace is the most that is allowed for a message's delivery, from which its retention counts.
+	deliveryGrace = time.Minute
+	// retentionPoll is how soon the leader notices that a destination's retention was shortened, or its messages removed.
+	retentionPoll = 10 * time.Minute
+)
+
+// keepForEndpoints lowers plan.Free so that it spares the entries that endpoints' messages usually still need, and
+// returns when to plan again, or 0. This only saves space: freeing an entry earlier gives each message a copy.
+func keepForEndpoints(plan *query.TrimPlan, r record.Reader, p *record.Partition, now policy.Time) (policy.Time, error) {
+	last := min(plan.Free, p.Internal.Pushed)
+	if last <= p.Internal.Freed {
+		return 0, nil
+	}
+	var again policy.Time
+	scanned := 0
+	err := scanSharers(r, p, p.Internal.Freed+1, last, func(offset uint64, id record.MessageID) (bool, error) {
+		until, err := sharedUntil(r, id)
+		if err != nil {
+			return false, err
+		}
+		scanned++
+		switch {
+		case until > now:
+			plan.Free = offset - 1
+			again = min(until, now.Add(retentionPoll))
+		case scanned == record.MaxTrim:
+			plan.Free = offset
+		default:
+			return true, nil
+		}
+		return false, nil
+	})
+	return again, err
+}
+
+// sharedUntil returns when retention will have ended the payload of an endpoint's message, if that was delivered
+// promptly. It returns 0 for any other message.
+func sharedUntil(r record.Reader, id record.MessageID) (policy.Time, error) {
+	m, err := record.StoredMessage(r, nil, id)
+	if err != nil || m == nil || m.Internal.SharedIn == 0 || stream.IsSubscription(m.Destination) {
+		return 0, err
+	}
+	d, _, err := record.NewestDestination(r, m.Namespace, m.Destination)
+	life := cmp.Or(d.PayloadRetention, d.Retention)
+	return m.AcceptedAt.Add(life).Add(min(life, deliveryGrace)), err
 }

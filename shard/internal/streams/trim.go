@@ -151,13 +151,19 @@ func (t *Tx) removeEntry(p *record.Partition, e *record.StreamEntry) (err error)
 	if err != nil {
 		return err
 	}
-	if retained := retainEntry(p, e); retained {
+	shared, err := t.mayBeShared(p, e)
+	if err != nil {
+		return err
+	}
+	if shared {
+		retainEntry(p, e)
 		return nil
 	}
 	return t.deleteEntry(p, e)
 }
 
 func (t *Tx) deleteEntry(p *record.Partition, e *record.StreamEntry) error {
+	p.Internal.LabelBytes -= record.LabelBytes(p, e)
 	if e.PayloadBytes > record.SmallPayload {
 		key := record.KeyInPartition(p, t.KeyBuf(), record.KeyEntryPayload).U64(e.Offset)
 		if err := t.State.Delete(key); err != nil {

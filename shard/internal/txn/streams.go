@@ -15,10 +15,11 @@ const EntryBudget = 4 << 20
 
 // streamState holds the partitions and cursors that one log entry has used.
 type streamState struct {
-	Held      map[record.Part]*HeldPart
-	order     []*HeldPart // the values of Held in the order of first use
-	Budget    int         // what is left of EntryBudget
-	RoomSpent int         // how much of roomBudget in package streams is used
+	Held       map[record.Part]*HeldPart
+	order      []*HeldPart // the values of Held in the order of first use
+	Budget     int         // what is left of EntryBudget
+	RoomSpent  int         // how much of roomBudget in package streams is used
+	ShareSpent int         // the same of shareBudget
 }
 
 // HeldPart is a partition or a cursor that the entry holds. Both pointers are nil if the part does not exist.
@@ -30,6 +31,8 @@ type HeldPart struct {
 	Announce  bool              // readers may have something new
 	Redefined bool              // by an install, a seek or an erasure
 	Full      *record.Rejection // the answer to further publishes in this entry, once one found no room
+	FannedOut int               // messages that the partition's publishes have made in this entry
+	Relayed   bool              // the partition's last publish in this entry has served every push subscription
 }
 
 // StreamState returns t.Streams, and creates it on first use.
@@ -189,7 +192,7 @@ func (t *Tx) FinishStreams() error {
 		if n := h.Name; h.Announce || h.Redefined {
 			t.Emit(command.Effect{
 				Kind: command.EffectStream, Namespace: n.Namespace, Destination: n.Key, Partition: n.Partition,
-				Redefined: h.Redefined,
+				Redefined: h.Redefined, Relayed: h.Relayed,
 				// Older programs read these fields instead; see EffectStream.
 				Ref: record.Ref{ID: command.Topic(n.Namespace, n.Key)}, Attempt: n.Partition, First: h.Redefined,
 			})

@@ -77,7 +77,7 @@ func (s *Service) eraseWork(ctx context.Context, m *sealanev1.CreateOperationReq
 // because the copy of another shard may have messages that were made of it.
 func (s *Service) findEntry(ctx context.Context, w *controlops.Work) error {
 	name := shard.Part{Namespace: w.Namespace, Key: w.Destination, Partition: w.Slot}
-	return s.reader.Confirmed(ctx, s.groups.ShardOfSlot(w.Namespace, w.Destination, w.Slot), true, func(v *read.View) error {
+	return s.reader.Confirmed(ctx, s.groups.ShardOfPart(name), true, func(v *read.View) error {
 		p, err := shard.GetPartition(v.State, name)
 		if err != nil {
 			return err

@@ -45,7 +45,7 @@ func (s *Service) isDisabled(ctx context.Context, namespace, destination string)
 	}
 	fresh := read.Freshness{Consistency: sealanev1.Consistency_linearizable, Wait: read.DefaultWait}
 	for slot := range v.Spec.Lane.Spread {
-		l, _, err := s.reader.LaneIn(ctx, s.groups.ShardOfSlot(namespace, destination, slot), namespace, destination, slot, fresh)
+		l, _, err := s.reader.LaneIn(ctx, s.groups.ShardOfSlot(&v, slot), namespace, destination, slot, fresh)
 		if err != nil || l.Disabled() {
 			return err == nil, err
 		}

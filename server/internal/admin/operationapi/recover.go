@@ -80,7 +80,7 @@ func (s *Service) countUnrelayed(ctx context.Context, w *controlops.Work) error 
 	for _, key := range keys {
 		subscription, _, err := catalog.Newest(control, w.Namespace, key)
 		for i := uint32(0); i < subscription.Spec.Lane.Spread && err == nil; i++ {
-			err = s.countPartition(ctx, w, d.Spec.Lane.Spread, shard.Part{Namespace: w.Namespace, Key: key, Partition: i})
+			err = s.countPartition(ctx, w, &d, shard.Part{Namespace: w.Namespace, Key: key, Partition: i})
 		}
 		if _, gone := errors.AsType[*shard.Rejection](err); err != nil && !gone {
 			return err
@@ -89,9 +89,9 @@ func (s *Service) countUnrelayed(ctx context.Context, w *controlops.Work) error 
 	return nil
 }
 
-func (s *Service) countPartition(ctx context.Context, w *controlops.Work, slots uint32, name shard.Part) error {
+func (s *Service) countPartition(ctx context.Context, w *controlops.Work, d *catalog.Version, name shard.Part) error {
 	var unrelayed, dropped uint64
-	err := s.reader.Confirmed(ctx, s.groups.ShardOfSlot(name.Namespace, name.Key, name.Partition), true, func(v *read.View) error {
+	err := s.reader.Confirmed(ctx, s.groups.ShardOfPart(name), true, func(v *read.View) error {
 		c, p, err := shard.OpenSubscription(v.State, name)
 		if err != nil {
 			return err
@@ -99,7 +99,7 @@ func (s *Service) countPartition(ctx context.Context, w *controlops.Work, slots 
 		if dropped, err = c.Dropped(v.State, p, w.Filter.FailedAfter); err != nil || c.Position(p) >= p.Head {
 			return err
 		}
-		taken, err := s.relayedThrough(ctx, w, slots, c)
+		taken, err := s.relayedThrough(ctx, d, c)
 		if err == nil {
 			unrelayed, err = c.Unrelayed(v.State, p, taken)
 		}
@@ -110,11 +110,11 @@ func (s *Service) countPartition(ctx context.Context, w *controlops.Work, slots 
 }
 
 // relayedThrough returns an offset through which every lane has taken a subscription's entries.
-func (s *Service) relayedThrough(ctx context.Context, w *controlops.Work, slots uint32, c *shard.Cursor) (lowest uint64, err error) {
+func (s *Service) relayedThrough(ctx context.Context, d *catalog.Version, c *shard.Cursor) (lowest uint64, err error) {
 	lowest = math.MaxUint64
-	for slot := uint32(0); slot < slots && lowest > c.Offset && err == nil; slot++ {
-		err = s.reader.Confirmed(ctx, s.groups.ShardOfSlot(w.Namespace, w.Destination, slot), true, func(v *read.View) error {
-			taken, err := shard.RelayedThrough(v.State, c, w.Destination, slot)
+	for slot := uint32(0); slot < d.Spec.Lane.Spread && lowest > c.Offset && err == nil; slot++ {
+		err = s.reader.Confirmed(ctx, s.groups.ShardOfSlot(d, slot), true, func(v *read.View) error {
+			taken, err := shard.RelayedThrough(v.State, c, d.Spec.Name, slot)
 			lowest = min(lowest, taken)
 			return err
 		})

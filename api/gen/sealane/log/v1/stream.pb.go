@@ -634,7 +634,9 @@ type Relay struct {
 	// The partition's head at each restore.
 	Restored []uint64 `protobuf:"varint,8,rep,packed,name=restored,proto3" json:"restored,omitempty"`
 	// In the order of their offsets.
-	Entries       []*StreamEntry `protobuf:"bytes,9,rep,name=entries,proto3" json:"entries,omitempty"`
+	Entries []*StreamEntry `protobuf:"bytes,9,rep,name=entries,proto3" json:"entries,omitempty"`
+	// In place of entries, if this shard has the partition: their offsets. From apply version 10.
+	Offsets       []uint64 `protobuf:"varint,10,rep,packed,name=offsets,proto3" json:"offsets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -732,6 +734,13 @@ func (x *Relay) GetEntries() []*StreamEntry {
 	return nil
 }
 
+func (x *Relay) GetOffsets() []uint64 {
+	if x != nil {
+		return x.Offsets
+	}
+	return nil
+}
+
 // Stores the positions of a partition's push subscriptions.
 type SaveRelay struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -742,7 +751,9 @@ type SaveRelay struct {
 	// The position of every cursor that is following.
 	Through uint64 `protobuf:"varint,3,opt,name=through,proto3" json:"through,omitempty"`
 	// Updates to individual cursors.
-	Cursors       []*RelayProgress `protobuf:"bytes,4,rep,name=cursors,proto3" json:"cursors,omitempty"`
+	Cursors []*RelayProgress `protobuf:"bytes,4,rep,name=cursors,proto3" json:"cursors,omitempty"`
+	// The keys of the subscriptions whose endpoints live in this shard. From apply version 10.
+	Local         []string `protobuf:"bytes,5,rep,name=local,proto3" json:"local,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -801,6 +812,13 @@ func (x *SaveRelay) GetThrough() uint64 {
 func (x *SaveRelay) GetCursors() []*RelayProgress {
 	if x != nil {
 		return x.Cursors
+	}
+	return nil
+}
+
+func (x *SaveRelay) GetLocal() []string {
+	if x != nil {
+		return x.Local
 	}
 	return nil
 }
@@ -1236,7 +1254,7 @@ const file_sealane_log_v1_stream_proto_rawDesc = "" +
 	"\bconsumer\x18\x04 \x01(\tR\bconsumer\x12\x14\n" +
 	"\x05fence\x18\x05 \x01(\x04R\x05fence\x12\x16\n" +
 	"\x06offset\x18\x06 \x01(\x04R\x06offset\x12\x18\n" +
-	"\arelease\x18\a \x01(\bR\arelease\"\x99\x02\n" +
+	"\arelease\x18\a \x01(\bR\arelease\"\xb3\x02\n" +
 	"\x05Relay\x12(\n" +
 	"\x04part\x18\x01 \x01(\v2\x14.sealane.log.v1.PartR\x04part\x12 \n" +
 	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x12\n" +
@@ -1246,12 +1264,15 @@ const file_sealane_log_v1_stream_proto_rawDesc = "" +
 	"\x05after\x18\x06 \x01(\x04R\x05after\x12\x18\n" +
 	"\arepeats\x18\a \x01(\x04R\arepeats\x12\x1a\n" +
 	"\brestored\x18\b \x03(\x04R\brestored\x125\n" +
-	"\aentries\x18\t \x03(\v2\x1b.sealane.log.v1.StreamEntryR\aentries\"\x9c\x01\n" +
+	"\aentries\x18\t \x03(\v2\x1b.sealane.log.v1.StreamEntryR\aentries\x12\x18\n" +
+	"\aoffsets\x18\n" +
+	" \x03(\x04R\aoffsets\"\xb2\x01\n" +
 	"\tSaveRelay\x12(\n" +
 	"\x04part\x18\x01 \x01(\v2\x14.sealane.log.v1.PartR\x04part\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x18\n" +
 	"\athrough\x18\x03 \x01(\x04R\athrough\x127\n" +
-	"\acursors\x18\x04 \x03(\v2\x1d.sealane.log.v1.RelayProgressR\acursors\"\xa1\x01\n" +
+	"\acursors\x18\x04 \x03(\v2\x1d.sealane.log.v1.RelayProgressR\acursors\x12\x14\n" +
+	"\x05local\x18\x05 \x03(\tR\x05local\"\xa1\x01\n" +
 	"\rRelayProgress\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05seeks\x18\x02 \x01(\rR\x05seeks\x12\x16\n" +
