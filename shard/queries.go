@@ -239,3 +239,6 @@ func NewestDestination(r Reader, namespace, name string) (Destination, bool, err
 func NewestOfTarget(r Reader, d *Destination) (*Destination, error) {
 	return message.NewestOfTarget(r, d)
 }
+
+// Successor returns the generation that waits directly behind the head of an ordering key, or nil.
+func Successor(r Reader, head Ref) (Ref, *Generation, error) { return query.Successor(r, head) }

@@ -177,6 +177,12 @@ func (h *Host) claim(t *target) (*claim, Why, time.Duration) {
 	if it == nil || it.version == 0 && !h.identify(it) {
 		return nil, WhySending, never
 	}
+	return h.claimItem(it)
+}
+
+// claimItem is claim for a chosen item whose version is known.
+func (h *Host) claimItem(it *item) (*claim, Why, time.Duration) {
+	t := it.target
 	carried, conn := h.hold(t, it.sentUnder())
 	if conn == nil {
 		why, at := t.connecting(h.mono)

@@ -92,6 +92,7 @@ func (h *Host) turn(spare []message) []message {
 	h.inbox.handled()
 	h.missed(missed, deadline)
 	h.proposeSubmits()
+	h.proposeSuccessors()
 	h.settler.flush()
 	if h.leading != 0 {
 		h.reloadLanes()

@@ -66,6 +66,20 @@ func (h *Host) obstacle(t *target) (why Why, at time.Duration) {
 	return h.permitObstacle(l)
 }
 
+// mayClaimAhead reports whether a message may be claimed before the log has made it due. Such a claim passes by the fair
+// schedule, so the target must be healthy and have nothing else due, and the host must have permits to spare.
+func (h *Host) mayClaimAhead(t *target) bool {
+	l := t.lane
+	if !h.admitting() || h.sending >= h.opt.MaxInFlight/2 || l.gate != lane.GateOpen || l.reloading {
+		return false
+	}
+	if t.active || t.win.next() <= h.stamp || t.blocked(h.mono) || t.circuit.Phase != lane.CircuitClosed {
+		return false
+	}
+	why, _ := h.permitObstacle(l)
+	return why == WhySending && t.closedObstacle() == WhySending
+}
+
 // closedObstacle reports whether a closed circuit holds back one more request.
 func (t *target) closedObstacle() Why {
 	if t.throttle > 0 || t.failing > 0 && t.circuit.ConsecutiveFailures+uint32(t.failing) >= max(t.lane.circuit.FailureThreshold, 1) {

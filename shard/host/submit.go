@@ -3,7 +3,6 @@ package host
 import (
 	"fmt"
 
-	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/shard"
 )
 
@@ -40,14 +39,15 @@ func (h *Host) Submit(s *Submitted) bool {
 	return true
 }
 
-// proposeSubmits proposes the new messages of this turn, in their order.
+// proposeSubmits proposes the new messages of this turn, in their order. A vector has those of one namespace, since
+// the log lets namespaces take turns.
 func (h *Host) proposeSubmits() {
 	all := h.submits
 	h.submits = nil
 	h.behind.Add(-int64(len(all)))
 	for len(all) > 0 {
-		n, size := 0, 0
-		for n < len(all) && n < submitVector && (n == 0 || size+len(all[n].Encoded) <= submitBytes) {
+		n, size := 1, len(all[0].Encoded)
+		for n < min(len(all), submitVector) && size+len(all[n].Encoded) <= submitBytes && all[n].Namespace == all[0].Namespace {
 			size += len(all[n].Encoded)
 			n++
 		}
@@ -106,11 +106,11 @@ func answerSubmits(batch []*Submitted, claims []*claim, results []shard.Result, 
 
 // claimNew claims a message that the log does not have yet; nil if anything is in the way, or if something else should go first.
 func (h *Host) claimNew(s *shard.Submit) *claim {
-	if !h.admitting() || h.sending >= h.opt.MaxInFlight/2 || s.OrderingKey != "" || s.DeliverAt > h.stamp {
+	if s.OrderingKey != "" || s.DeliverAt > h.stamp {
 		return nil
 	}
 	l := h.laneOf(s)
-	if l == nil || l.gate != lane.GateOpen || l.reloading {
+	if l == nil {
 		return nil
 	}
 	if h.windows.get(job{ref: shard.Ref{ID: s.ID, Generation: 1}}) != nil {
@@ -121,11 +121,8 @@ func (h *Host) claimNew(s *shard.Submit) *claim {
 		return nil
 	}
 	t := l.targets[i]
-	if t.active || t.win.next() <= h.stamp || t.blocked(h.mono) || t.circuit.Phase != lane.CircuitClosed || t.closedObstacle() != WhySending {
-		return nil
-	}
 	size := uint64(len(s.Payload))
-	if why, _ := h.permitObstacle(l); why != WhySending || l.tooLarge(size) || !h.opt.Payloads.allows(l, size) {
+	if !h.mayClaimAhead(t) || l.tooLarge(size) || !h.opt.Payloads.allows(l, size) {
 		return nil
 	}
 	carried := h.carriers[versionName{l.id, l.newest, 0, l.opening}]

@@ -6,6 +6,7 @@ import (
 
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard/internal/query"
 	"github.com/sealane/sealane/shard/internal/record"
 )
 
@@ -179,21 +180,8 @@ func (t *Tx) Promote(m *record.Message, h *record.OrderHead, left *record.Genera
 
 // firstInQueue returns the first generation in the queue of m's ordering key, or a zero Ref if the queue is empty.
 func (t *Tx) firstInQueue(m *record.Message, h *record.OrderHead, left *record.Generation) (record.Ref, error) {
-	const leadLen, idLen, numberLen = 8 + 8 + 4, 16, 4 // the parts of a record.OrderPlace
-	prefix := record.OrderPrefix(m)
-	start := prefix
 	if h.First {
-		start = record.OrderKey(m, left)
+		return query.FirstInQueue(t.State, m, record.OrderKey(m, left))
 	}
-	var first record.Ref
-	err := t.State.Scan(start, record.PrefixEnd(prefix), false, func(k, v []byte) (bool, error) {
-		k = k[min(len(prefix)+leadLen, len(k)):]
-		if len(k) != idLen+numberLen {
-			return false, fmt.Errorf("%w: order key of %d bytes", record.ErrCorrupt, len(k))
-		}
-		id, err := record.IDFromTail(k[:idLen], v)
-		first = record.Ref{ID: id, Generation: record.Uint32At(k[idLen:])}
-		return false, err
-	})
-	return first, err
+	return query.FirstInQueue(t.State, m, record.OrderPrefix(m))
 }

@@ -9,6 +9,41 @@ import (
 	"github.com/sealane/sealane/shard/internal/record"
 )
 
+// FirstInQueue returns the first generation from an index key on in the queue of m's ordering key, or a zero Ref.
+func FirstInQueue(r record.Reader, m *record.Message, start []byte) (record.Ref, error) {
+	const leadLen, idLen, numberLen = 8 + 8 + 4, 16, 4 // the parts of a record.OrderPlace
+	prefix := record.OrderPrefix(m)
+	var first record.Ref
+	err := r.Scan(start, record.PrefixEnd(prefix), false, func(k, v []byte) (bool, error) {
+		k = k[min(len(prefix)+leadLen, len(k)):]
+		if len(k) != idLen+numberLen {
+			return false, fmt.Errorf("%w: order key of %d bytes", record.ErrCorrupt, len(k))
+		}
+		id, err := record.IDFromTail(k[:idLen], v)
+		first = record.Ref{ID: id, Generation: record.Uint32At(k[idLen:])}
+		return false, err
+	})
+	return first, err
+}
+
+// Successor returns the generation that waits directly behind the head of an ordering key, or nil.
+func Successor(r record.Reader, head record.Ref) (record.Ref, *record.Generation, error) {
+	m, err := record.StoredMessage(r, nil, head.ID)
+	if err != nil || m == nil {
+		return record.Ref{}, nil, err
+	}
+	g, err := GetGeneration(r, head)
+	if err != nil || g == nil || !g.OrderHead {
+		return record.Ref{}, nil, err
+	}
+	next, err := FirstInQueue(r, m, append(record.OrderKey(m, g), 0))
+	if err != nil || next.ID.IsZero() {
+		return record.Ref{}, nil, err
+	}
+	g, err = GetGeneration(r, next)
+	return next, g, err
+}
+
 // heldScan bounds the ordered messages that BehindUncertain examines.
 const heldScan = 50_000
 

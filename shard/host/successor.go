@@ -1,0 +1,82 @@
+package host
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard"
+)
+
+// The messages of one ordering key go one at a time, so each log entry between two of them limits the key's rate. When a
+// message is delivered, the host therefore claims its successor at once, and proposes that admission behind the outcome.
+// Apply checks the admission like any other: it is stale unless the outcome has made the successor the head. The request
+// leaves only when the entry with both is applied.
+
+// proposeSuccessors takes from the settler the outcomes whose successors can be claimed, and proposes them together.
+func (h *Host) proposeSuccessors() {
+	var outcomes []*settlement
+	var claims []*claim
+	for _, s := range h.settler.outbox {
+		if len(claims) == submitVector || !h.admitting() {
+			break
+		}
+		if c := h.claimSuccessor(s); c != nil {
+			outcomes = append(outcomes, s)
+			claims = append(claims, c)
+		}
+	}
+	if len(claims) == 0 || h.failed != nil {
+		return
+	}
+	h.settler.outbox = slices.DeleteFunc(h.settler.outbox, func(s *settlement) bool { return slices.Contains(outcomes, s) })
+	n := len(claims)
+	cmds := make([]shard.Command, 2*n)
+	for i := range n {
+		cmds[i] = outcomes[i].command()
+		cmds[n+i] = claims[i].admission()
+	}
+	term := h.leading
+	done := func(results []shard.Result, err error) {
+		if err == nil && len(results) != len(cmds) {
+			err = fmt.Errorf("host: %d results for %d commands", len(results), len(cmds))
+		}
+		half := len(results) / 2
+		h.settler.answered(outcomes, term, results[:half], err)
+		h.admissionsDone(claims, results[half:], err)
+	}
+	h.opt.Observer.Claimed(n)
+	// An admission must not be forwarded to another leader. If the vector is refused, the outcomes go again alone.
+	if err := h.log.propose(cmds, ClassAdmission, done); err != nil {
+		done(nil, err)
+	}
+}
+
+// claimSuccessor claims the message that a delivery will make the head of its ordering key, or returns nil.
+func (h *Host) claimSuccessor(s *settlement) *claim {
+	if s.claim == nil || !s.claim.ordered || s.export || s.cmd.Outcome.SideEffect != policy.Published {
+		return nil
+	}
+	t := s.claim.target
+	if !h.isCurrent(t) || !h.mayClaimAhead(t) || t.trials.latest {
+		return nil
+	}
+	ref, g, err := shard.Successor(h.opt.Store.Reader(), s.claim.key().ref)
+	if err != nil {
+		h.fail(err)
+		return nil
+	}
+	if g == nil || g.Work != shard.WorkInitial || g.Target != t.id || g.NextAt > h.stamp {
+		return nil
+	}
+	it := &item{job: job{ref: ref}, target: t, due: g.NextAt, version: g.DestinationVersion, era: t.lane.era, pos: -1}
+	if h.windows.get(it.job) != nil {
+		return nil
+	}
+	h.windows.track(it)
+	c, _, _ := h.claimItem(it)
+	if c == nil {
+		h.windows.forget(it) // an effect brings it back when it is the head
+	}
+	return c
+}
