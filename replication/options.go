@@ -227,6 +227,10 @@ type Options struct {
 	// MayCompress reports whether every replica can read a compressed entry, which released versions cannot. It is asked
 	// for entries with large commands, from one goroutine at a time, and must not go back to false. Default: never.
 	MayCompress func() bool
+	// Tenant says whom a command is for. Proposals of one tenant and class keep their order, and tenants take turns. work
+	// is the number of records that the command may process, if that is not just one. A vector is judged by its first
+	// command. Default: all commands have the same tenant.
+	Tenant func(command []byte) (name []byte, work int)
 	// ElectionTimeout is from MinElectionTimeout to MaxElectionTimeout, and should be the same on every replica.
 	// Default: DefaultElectionTimeout.
 	ElectionTimeout time.Duration

@@ -15,6 +15,7 @@ func (g *Group) Propose(ctx context.Context, class Class, command []byte, done f
 		return g.refused(class, err)
 	}
 	it := item{one: command, done: done, bytes: len(command) + commandOverhead, at: g.now()}
+	it.tenant, it.work = g.tenantOf(command)
 	if err := g.queue.push(class, it); err != nil {
 		return g.refused(class, err)
 	}
@@ -34,6 +35,11 @@ func (g *Group) ProposeVector(ctx context.Context, class Class, commands [][]byt
 		return g.refused(class, err)
 	}
 	items := split(commands, g.now())
+	tenant, work := g.tenantOf(commands[0])
+	for i := range items {
+		items[i].tenant = tenant
+		items[i].work = work
+	}
 	if len(items) == 1 {
 		items[0].doneMany = done
 	} else {

@@ -12,8 +12,10 @@ type item struct {
 	many     [][]byte
 	done     func(result any, index uint64, err error)
 	doneMany func(results []any, index uint64, err error)
-	bytes    int   // encoded size, overhead included
-	at       int64 // when the wait for it began, in nanoseconds of the group's monotonic clock
+	bytes    int    // encoded size, overhead included
+	at       int64  // when the wait for it began, in nanoseconds of the group's monotonic clock
+	tenant   uint64 // see Options.Tenant
+	work     int    // likewise
 }
 
 func (it *item) commands() int {
@@ -44,7 +46,7 @@ func (b *barrier) settle(index uint64, err error) {
 	close(b.done)
 }
 
-// queue holds what waits to be packed: one bounded FIFO per class, the open read barrier, and requests for a digest
+// queue holds what waits to be packed: the bounded turns of each class, the open read barrier, and requests for a digest
 // mark or an empty entry. It also refuses proposals while the group accepts none.
 //
 // Patient commands alone do not make an entry until they have waited for companyFor, because each entry costs a sync on
@@ -53,7 +55,7 @@ func (b *barrier) settle(index uint64, err error) {
 // entries.
 type queue struct {
 	mu      sync.Mutex
-	class   [classes]fifo
+	class   [classes]turns
 	barrier *barrier
 	marking *barrier // a digest mark that is wanted
 	start   bool     // pack an entry even if it holds no command and the group does not accept proposals
@@ -75,7 +77,7 @@ func newQueue() *queue {
 	return q
 }
 
-// push queues all items or none. Their callbacks are owned by the queue only if it returns nil.
+// push queues all items, which are of one tenant, or none. The queue owns their callbacks only if it returns nil.
 func (q *queue) push(class Class, items ...item) error {
 	commands, bytes := 0, 0
 	for i := range items {
@@ -88,7 +90,7 @@ func (q *queue) push(class Class, items ...item) error {
 		return q.refusal
 	}
 	f := &q.class[class.room()]
-	if !f.fits(commands, bytes) {
+	if !f.fits(items[0].tenant, commands, bytes) {
 		return fmt.Errorf("%w: class %s holds %d of %d commands and %d of %d bytes", ErrQueueFull, class,
 			f.commands, f.maxCommands, f.bytes, f.maxBytes)
 	}
@@ -290,6 +292,8 @@ func (q *queue) take(f *flight) bool {
 	}
 	clientsBefore := q.class[Client].commands
 	full := room{commands: MaxEntryCommands, bytes: MaxEntryBytes}
+	q.class[first].beginEntry()
+	q.class[second].beginEntry()
 	q.class[first].moveTo(f, share)
 	q.class[second].moveTo(f, full)
 	q.class[first].moveTo(f, full)
@@ -303,76 +307,4 @@ func (q *queue) depth() (client, engine int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.class[Client].commands, q.class[Engine].commands
-}
-
-// room bounds what an entry may hold after a move.
-type room struct{ commands, bytes int }
-
-// fifo is a bounded first-in-first-out of items; bounds count commands and bytes.
-type fifo struct {
-	items                 []item
-	head                  int
-	commands, bytes       int
-	maxCommands, maxBytes int
-}
-
-// fits reports whether so much more may be queued. An empty queue takes anything that passed the checks of a single proposal, since
-// refusing it would refuse it for ever.
-func (f *fifo) fits(commands, bytes int) bool {
-	if f.commands == 0 {
-		return true
-	}
-	return f.commands+commands <= f.maxCommands && f.bytes+bytes <= f.maxBytes
-}
-
-func (f *fifo) push(it item) {
-	f.items = append(f.items, it)
-	f.commands += it.commands()
-	f.bytes += it.bytes
-}
-
-// moveTo moves items from the front into the entry while it stays within r. An item larger than r goes alone.
-func (f *fifo) moveTo(to *flight, r room) {
-	moved := f.head
-	for moved < len(f.items) {
-		it := &f.items[moved]
-		n := it.commands()
-		if to.commands > 0 && (to.commands+n > r.commands || to.bytes+it.bytes > r.bytes) {
-			break
-		}
-		to.items = append(to.items, *it)
-		to.commands += n
-		to.bytes += it.bytes
-		if to.oldest == 0 || it.at < to.oldest {
-			to.oldest = it.at
-		}
-		f.commands -= n
-		f.bytes -= it.bytes
-		moved++
-	}
-	f.release(moved)
-}
-
-// release forgets the items before head and keeps the backing array small and free of stale references.
-func (f *fifo) release(head int) {
-	clear(f.items[f.head:head])
-	f.head = head
-	switch {
-	case f.head == len(f.items):
-		f.items, f.head = f.items[:0], 0
-		if cap(f.items) > 1<<13 {
-			f.items = nil
-		}
-	case f.head >= 1<<10 && f.head*2 >= len(f.items):
-		n := copy(f.items, f.items[f.head:])
-		clear(f.items[n:])
-		f.items, f.head = f.items[:n], 0
-	}
-}
-
-// drain appends everything that waits to dst and empties the queue.
-func (f *fifo) drain(dst []item) []item {
-	dst = append(dst, f.items[f.head:]...)
-	f.items, f.head, f.commands, f.bytes = nil, 0, 0, 0
-	return dst
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/sealane/sealane/server/internal/propose"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/host"
+	"github.com/sealane/sealane/shard/logcodec"
 	"github.com/sealane/sealane/storage"
 )
 
@@ -109,6 +110,7 @@ func (gs *Set) openGroup(number uint32, machine replication.StateMachine, stampe
 	if number != catalog.ControlGroup {
 		o.BatchBytes = max(int(gs.perShard(gs.proc.Memory.Plan.Batches)), replication.MaxEntryBytes)
 		o.LogBytes = uint64(gs.perShard(gs.space.Volume.LogBytes()))
+		o.Tenant = logcodec.Tenant
 		// An applied raise precedes any new entry in the log, whoever leads.
 		o.MayCompress = func() bool {
 			version, err := shard.ApplyVersion(gs.store.State(number))

@@ -1,0 +1,78 @@
+package logcodec
+
+import (
+	"iter"
+
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/sealane/sealane/shard"
+)
+
+// The numbers of the fields that Tenant reads.
+const (
+	fieldSubmitNamespace = 2
+	fieldStepNamespace   = 6
+	fieldPart            = 1 // of Publish and Relay
+	fieldPartNamespace   = 1
+	fieldRelayEntries    = 9
+	fieldRelayOffsets    = 10
+)
+
+// Tenant returns the namespace of an encoded command that brings new work, and nil for any other. work is the number of
+// messages that a relay or a page of an operation may process. The leader gets forwarded commands only as bytes, and
+// decoding them twice would cost too much.
+func Tenant(command []byte) (namespace []byte, work int) {
+	kind := KindOf(command)
+	body := firstField(command, protowire.Number(kind))
+	switch kind {
+	case shard.KindSubmit:
+		return firstField(body, fieldSubmitNamespace), 0
+	case shard.KindControlStep:
+		return firstField(body, fieldStepNamespace), shard.MaxControlPage
+	case shard.KindPublish:
+		return firstField(firstField(body, fieldPart), fieldPartNamespace), 0
+	case shard.KindRelay:
+		return firstField(firstField(body, fieldPart), fieldPartNamespace), relayed(body)
+	}
+	return nil, 0
+}
+
+// relayed counts the entries of an encoded Relay.
+func relayed(body []byte) (n int) {
+	for range fields(body, fieldRelayEntries) {
+		n++
+	}
+	for _, b := range firstField(body, fieldRelayOffsets) {
+		if b < 0x80 { // the last byte of a varint
+			n++
+		}
+	}
+	return n
+}
+
+func firstField(message []byte, number protowire.Number) []byte {
+	for value := range fields(message, number) {
+		return value
+	}
+	return nil
+}
+
+// fields yields the values of a length-delimited field, as far as the message is well formed.
+func fields(message []byte, want protowire.Number) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		for rest := message; len(rest) > 0; {
+			number, wire, size := protowire.ConsumeField(rest)
+			if size < 0 {
+				return
+			}
+			if number == want && wire == protowire.BytesType {
+				_, _, tag := protowire.ConsumeTag(rest)
+				value, _ := protowire.ConsumeBytes(rest[tag:])
+				if !yield(value) {
+					return
+				}
+			}
+			rest = rest[size:]
+		}
+	}
+}
