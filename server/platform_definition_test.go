@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/server/backup"
@@ -56,6 +57,7 @@ func TestPlatformDefinition(t *testing.T) {
 		"rollout": platformRollout, "hmac": platformHMAC, "namespaces": platformNamespaces, "types": platformTypes,
 		"notifications": platformNotifications, "origins": platformOrigins, "tests": platformTestEvents, "events": platformEvents,
 		"later changes": platformLaterChanges, "send now": platformSendNow, "paused": platformPaused, "earlier": platformEarlier, "links": platformLinks,
+		"round trips": platformRoundTrips,
 	} {
 		t.Run(name, func(t *testing.T) {
 			testnode.Simulate(t, func(t *testnode.T) {
@@ -134,6 +136,9 @@ func platformMistakes(c *platformCase) {
 	}
 	c.customer.patchDestination("old", `{"description": "its URL stays"}`)
 	c.admin.put("destinations/plain", `{"http": {"url": "http://example.com"}}`)
+	for _, endpoint := range []string{`{"subscribe": {"stream": "events"}}`, `{"profile": "customer"}`} {
+		c.admin.refused("PATCH destinations/plain", endpoint, "INVALID_REQUEST", "must begin with https://")
+	}
 	c.admin.contains("the result", c.rollOut(`"all_namespaces": true, "dry_run": true`).Note, "URLs that are not https stay: 1")
 }
 
@@ -179,6 +184,45 @@ func platformOverrides(c *platformCase) {
 	c.admin.equal("by the platform", made.SetByPlatform, "[http.signing.hmac.header]")
 	c.admin.equal("an update", c.admin.patchDestination("hook", `{"http": {"url": "https://example.com"}}`).Unchanged, true)
 	c.admin.equal("what was read", c.admin.putDestination("hook", protojson.Format(made)).Unchanged, true)
+}
+
+// platformRoundTrips checks that a default outlasts edits, and that a rollout adds and removes it without a trace.
+func platformRoundTrips(c *platformCase) {
+	a := c.admin
+	settings := func(name string) string {
+		d := a.getDestination(name)
+		return fmt.Sprint(d.Retry, d.Circuit, d.Uncertainty, d.DeadLetter, d.GetHttp().HealthCheck, d.SetByProfile)
+	}
+	body := endpointBody(c.receiver.URL, `"stream": "events"`,
+		`, "dead_letter": {"retention": "9d"}, "uncertainty": {"when_exhausted": "hold"}`)
+	a.put("destinations/old", body)
+	without := settings("old")
+	for i, defaults := range []string{
+		`"retry": {"schedule": ["5s", "5h"]}`,
+		`"retry": {"schedule": ["5h"], "preset": "standard"}`,
+		`"retry": {"initial_backoff": "0s"}`,
+		`"retry": {"multiplier": 3}`,
+		`"http": {"health_check": {"url": "https://example.com"}}`,
+		`"uncertainty": {"probe": {"url": "https://example.com/{webhook_id}", "found": [200]}}`,
+		`"dead_letter": {"export": {"stream": "internal"}}`,
+	} {
+		c.define(`"endpoint_defaults": {` + defaults + `}`)
+		name := fmt.Sprint("new-", i)
+		a.put("destinations/"+name, body)
+		with := settings(name)
+		c.customer.patchDestination(name, `{"description": "edited"}`)
+		a.equal(defaults+" after an edit", settings(name), with)
+		a.put("destinations/"+name, protojson.Format(a.getDestination(name)))
+		a.equal(defaults+" after applying what was read", settings(name), with)
+		c.rollOut(`"all_namespaces": true`)
+		a.equal(defaults+" in an old endpoint", settings("old"), with)
+		c.define("")
+		c.rollOut(`"all_namespaces": true`)
+		a.equal(defaults+" removed", settings("old"), without)
+	}
+	export := `"endpoint_defaults": {"dead_letter": {"export": {"stream": "failed"}}}`
+	a.warns(c.define(export).Warnings, "apply-defaults", "cannot add endpoints")
+	a.warns(c.define(export + `, "namespace_defaults": {"streams": ["failed"]}`).Warnings)
 }
 
 func platformRollout(c *platformCase) {
@@ -283,6 +327,11 @@ func platformNamespaces(c *platformCase) {
 	c.define(`"namespace_defaults": {"streams": ["hooks"], "quota": {"streams": 3}}`)
 	p.equal("a retry", rest(p, &sealanev1.CreateNamespaceResponse{}, "POST namespaces", signUp).Unchanged, true)
 	p.refused("POST namespaces", strings.Replace(signUp, "50", "51", 1), "NAMESPACE_EXISTS", "quota")
+
+	time.Sleep(time.Second)
+	c.define(`"namespace_defaults": {"streams": ["audit", "billing", "hooks"]}`)
+	rest(p, &sealanev1.CreateNamespaceResponse{}, "POST namespaces", `{"name": "acme", "reason": "r", "allow_existing": true}`)
+	p.refused("GET streams/audit", "", "STREAM_NOT_FOUND", "audit", in...)
 }
 
 func platformTypes(c *platformCase) {
@@ -424,5 +473,69 @@ func TestPlatformSurvivesARestore(t *testing.T) {
 		s, _ = restoreAlone(t, dir)
 		s.equal("both versions", []bool{proto.Equal(first, get("?version=1")), proto.Equal(second, get(""))}, "[true true]")
 		s.equal("the next version", rest(s, &sealanev1.ApplyPlatformResponse{}, "PUT platform", "{}").Version, 3)
+	})
+}
+
+func TestPlatformNeedsVersion10(t *testing.T) {
+	t.Parallel()
+	testnode.Simulate(t, func(t *testnode.T) {
+		s := newStreamer(t, t.StartNode(func(c *server.Config) { c.HoldUpgrade = true }))
+		for call, body := range map[string]string{
+			"PUT platform":                   "{}",
+			"DELETE platform":                "",
+			"POST operations":                operationBody(`"apply_endpoint_defaults": {}`),
+			"PUT destinations/a?paused=true": `{"http": {"url": "https://example.com"}}`,
+		} {
+			s.refused(call, body, "UPGRADE_REQUIRED", "apply version 10")
+		}
+	})
+}
+
+// The leader keeps a rollout's place only in memory, so the next leader must find the remaining endpoints itself.
+func TestPlatformRolloutIsInterrupted(t *testing.T) {
+	t.Parallel()
+	testnode.Simulate(t, func(t *testnode.T) {
+		const endpoints = 200
+		s := tenancyFiles(t)
+		nodes := s.startThree(t, func(cfg *server.Config) { cfg.Shards = 2 })
+		p := s.with(t, "all")
+		for i := range endpoints {
+			p.put(fmt.Sprint("destinations/hook-", i), `{"profile": "customer", "http": {"url": "https://example.com"}}`)
+		}
+		for from := range nodes.Nodes() {
+			for to := range nodes.Nodes() {
+				t.Network.Slow(from, to, 20*time.Millisecond, 0) // so that a page takes time
+			}
+		}
+		begin := func(id, timeout string) {
+			p.put("platform", `{"endpoint_defaults": {"http": {"timeout": "`+timeout+`"}}}`)
+			op := &catalog.RegisterOperation{ID: id, Kind: catalog.ApplyEndpointDefaults, Actor: "ada", Reason: "test"}
+			op.Hash = catalog.OperationHash(op.Kind, op.Params, op.Reason)
+			nodes.command(t.Context(), "n1", op) // the API would wait for the end
+		}
+		begin("rollout", "7s")
+		p.until("the rollout has begun", func() bool { return p.getDestination("hook-0").Version == 2 })
+		for _, m := range nodes.Machines {
+			m.Sever()
+		}
+		nodes.StopAll()
+		stopped := time.Now()
+		nodes.StartAll()
+		s.nodes = []*server.Node{nodes.Node("n1"), nodes.Node("n2"), nodes.Node("n3")}
+		p = s.with(t, "all")
+		p.until("the rollout has ended", func() bool {
+			return rest(p, &sealanev1.Operation{}, "GET operations/rollout", "").State == sealanev1.OperationState_COMPLETED
+		})
+		for i := range endpoints {
+			d := p.getDestination(fmt.Sprint("hook-", i))
+			p.equal(d.Name, []any{d.Version, d.GetHttp().Timeout.AsDuration()}, "[2 7s]")
+		}
+		const last = "hook-99" // by name
+		p.equal("changed after the restart", p.getDestination(last).CreatedAt.AsTime().After(stopped), true)
+
+		begin("mistake", "1s")
+		p.operate(`"cancel_operation": {"operation_id": "mistake"}`)
+		time.Sleep(10 * time.Second)
+		p.equal("after a cancelled rollout", p.getDestination(last).Version, 2)
 	})
 }

@@ -65,6 +65,16 @@ func (s *Service) CreateNamespace(
 	if r.Changed {
 		s.logChange(ctx, "a namespace was created", m.GetReason(), "namespace", m.GetName(), "reopened", !r.Namespace.Reopened.IsZero())
 	}
+	if len(m.GetStreams()) == 0 && r.Namespace.CreatedAt < platform.CreatedAt {
+		// Newer defaults are not for this namespace, unless its creation was cut short before its first stream.
+		n, err := catalog.Count(s.groups.ControlState(), create.Name, catalog.ResourceStreams)
+		if err != nil {
+			return nil, apierr.Response(err)
+		}
+		if n > 0 {
+			streams = nil
+		}
+	}
 	if err := s.createStreams(ctx, create.Name, streams, m.GetEventTypes(), defaults); err != nil {
 		return nil, apierr.Response(err)
 	}

@@ -68,7 +68,7 @@ func ownSettings(base *editBase, next []byte) (*sealanev1.Destination, error) {
 	whole := resolved(own, base.current, defaults)
 	drop := func(p input.Path) bool {
 		less := proto.CloneOf(own)
-		p.Clear(less.ProtoReflect())
+		p.Prune(less.ProtoReflect())
 		same := whole != nil && reflect.DeepEqual(whole, resolved(less, base.current, defaults))
 		if same {
 			own = less

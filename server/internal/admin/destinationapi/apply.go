@@ -186,8 +186,8 @@ func (s *Service) plan(ctx context.Context, c *change, base *editBase, d *sealan
 	if err != nil {
 		return nil, err
 	}
-	endpoint := d.Subscribe != nil || d.Profile == catalog.ProfileCustomer
-	if base.httpsOnly && endpoint && isPlainHTTP(d) && d.GetHttp().GetUrl() != base.current.GetHttp().GetUrl() {
+	keepsURL := isEndpoint(base.current) && d.GetHttp().GetUrl() == base.current.GetHttp().GetUrl()
+	if base.httpsOnly && isEndpoint(d) && isPlainHTTP(d) && !keepsURL {
 		return nil, apierr.Invalid("http.url", "must begin with https://, since the platform sends events only over TLS")
 	}
 	sealed, seals := sealing.Sealed{Destination: d}, sealing.Needed(d)
@@ -200,7 +200,8 @@ func (s *Service) plan(ctx context.Context, c *change, base *editBase, d *sealan
 	if cmd.Spec, err = s.checked(ctx, &sealanev1.ApplyDestinationRequest{Name: c.name, Destination: sealed.Destination}); err != nil {
 		return nil, err
 	}
-	if cmd.Spec.SetByProfile = byProfile; d.Profile == catalog.ProfileCustomer && len(base.defaults) > 0 {
+	cmd.Spec.SetByProfile = byProfile
+	if d.Profile == catalog.ProfileCustomer && len(base.defaults) > 0 {
 		cmd.Spec.Defaults = base.defaults
 	}
 	if seals || c.update || c.ifVersion != nil || cmd.Spec.HasKeptFields() || base.last.Spec.HasKeptFields() {
@@ -211,6 +212,10 @@ func (s *Service) plan(ctx context.Context, c *change, base *editBase, d *sealan
 		return nil, err
 	}
 	return &planned{cmd, sealed.Generated, slices.Concat(sealed.Warnings, warnings, s.changeWarnings(ctx, c, base, &sealed, &cmd.Spec))}, nil
+}
+
+func isEndpoint(d *sealanev1.Destination) bool {
+	return d.GetSubscribe() != nil || d.GetProfile() == catalog.ProfileCustomer
 }
 
 func isPlainHTTP(d *sealanev1.Destination) bool {

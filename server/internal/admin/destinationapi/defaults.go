@@ -38,6 +38,20 @@ var rivals = [][2]string{
 	{"dead_letter.export.destination", "dead_letter.export.stream"},
 }
 
+// inherited returns the fields of a stored definition that it was not given. They include the rivals of its defaults:
+// a schedule is stored with a multiplier, which would replace that schedule if an edit took it for the endpoint's own.
+func inherited(current *sealanev1.Destination) []input.Path {
+	fields := slices.Clone(current.GetSetByProfile())
+	for _, pair := range rivals {
+		for i, field := range pair {
+			if slices.Contains(current.GetSetByPlatform(), field) {
+				fields = append(fields, pair[1-i])
+			}
+		}
+	}
+	return pathsOf(fields)
+}
+
 func decodeDefaults(stored []byte) (*sealanev1.Destination, error) {
 	d := &sealanev1.Destination{}
 	if err := proto.Unmarshal(stored, d); err != nil {

@@ -69,7 +69,7 @@ func applyProfile(d, current, defaults *sealanev1.Destination) (set []string, er
 		return nil, apierr.Invalid("profile", "is customer, which is only for http")
 	}
 	m := d.ProtoReflect()
-	for _, p := range pathsOf(current.GetSetByProfile()) {
+	for _, p := range inherited(current) {
 		was, _ := p.Get(current.ProtoReflect())
 		if is, given := p.Get(m); given && is.Equal(was) {
 			p.Clear(m)
@@ -112,8 +112,10 @@ func signedWith(secret *sealanev1.SecretReference) *sealanev1.HttpSigning {
 // depends on it whatever becomes of the profile.
 func withoutProfileValues(current *sealanev1.Destination) *sealanev1.Destination {
 	d := proto.CloneOf(current)
-	for _, p := range pathsOf(current.GetSetByProfile()) {
-		if p.String() != signingSecret {
+	for _, p := range inherited(current) {
+		if slices.Contains(current.GetSetByPlatform(), p.String()) {
+			p.Prune(d.ProtoReflect()) // an empty health_check, for example, would be refused
+		} else if p.String() != signingSecret {
 			p.Clear(d.ProtoReflect())
 		}
 	}

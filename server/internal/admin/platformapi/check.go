@@ -56,6 +56,12 @@ func (s *Service) checked(ctx context.Context, given *sealanev1.Platform) (*seal
 	}
 	warnings, err := s.endpoints.CheckDefaults(ctx, p.EndpointDefaults)
 	c.Violations = append(c.Violations, apierr.ViolationsOf(err)...)
+	export := p.EndpointDefaults.GetDeadLetter().GetExport()
+	target := cmp.Or(export.GetStream(), export.GetDestination())
+	if target != "" && !slices.Contains(p.NamespaceDefaults.GetStreams(), export.GetStream()) {
+		const text = "endpoint_defaults.dead_letter.export names %q; a namespace without it cannot add endpoints"
+		warnings = append(warnings, fmt.Sprintf(text, target))
+	}
 	return p, warnings, cmp.Or(c.Err(), err)
 }
 
