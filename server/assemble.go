@@ -129,7 +129,7 @@ func (n *Node) services() *frontend.Services {
 		Unready:      n.unready,
 	}
 	s.Portal = portal.New(n.cfg, n.security, n.groups, n.definitions, n.upgrader, n.httpAddress(), portal.Inner{
-		Ring: n.installer.Ring, Earlier: subscriptions.Endpoints().Earlier,
+		Ring: n.installer.Ring, Earlier: subscriptions.Endpoints().Earlier, Refused: n.relay.QuotaRefused,
 		Delivery: s.Delivery, Query: s.Query, Destination: s.Destination, Access: s.Access, Control: s.Control, Stream: s.Stream,
 	})
 	n.security.Links = s.Portal

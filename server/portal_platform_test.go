@@ -58,6 +58,13 @@ func platformTestEvents(c *platformCase) {
 	time.Sleep(time.Second)
 	event := c.admin.message(u.newestMessage("hook", "DELIVERED")).Generations[0].Attempts[0]
 	u.equal("kept of a real event", []any{event.Outcome.Evidence.ResponseBody, event.Outcome.Evidence.Details}, "[ map[]]")
+
+	c.admin.operate(`"pause_lane": {"destination": "hook"}`)
+	held := rest(u, &sealanev1.SubmitResponse{}, "POST messages", `{"destination": "hook"}`)
+	sendNow := operationBody(`"recover": {"destination": "hook", "message_id": "` + held.MessageId + `"}`)
+	rest(u, &sealanev1.Operation{}, "POST operations", sendNow)
+	time.Sleep(time.Minute)
+	u.equal("attempts under an operator's pause", len(c.admin.message(held.MessageId).Generations[0].Attempts), 0)
 }
 
 func platformEvents(c *platformCase) {
@@ -162,13 +169,18 @@ func platformEarlier(c *platformCase) {
 	setQuota := func(quota string) {
 		rest(c.platform, &sealanev1.Namespace{}, "PATCH namespaces/"+c.namespace, `{"quota": {`+quota+`}}`)
 	}
+	c.define("")
+	c.platform.put("streams/alerts", `{"notifications": "cluster", "retention_maxlen": 100}`)
 	setQuota(`"messages_per_second": 1, "stored_bytes": 1000`)
 	u.refused("POST operations", operationBody(since(time.Minute)), "QUOTA_EXCEEDED", "stored_bytes")
+	c.platform.awaitTold("alerts", "_namespace", "quota.exceeded")
 	setQuota(`"stored_bytes": 10000000`)
 	u.refused("POST operations", operationBody(since(time.Hour)), "PORTAL_LIMIT", "600 earlier events at once, and there are 720")
 	u.refused("POST operations", operationBody(`"seek": {"subscription": "hook", "to": "end"}`), "INVALID_REQUEST", "past time")
 	u.refused("POST operations", operationBody(strings.Replace(since(0), "hook", "hidden", 1)), "DESTINATION_NOT_FOUND", "hidden")
-	u.operate(since(time.Minute))
+	request := operationBody(since(time.Minute))
+	u.complete("POST operations", request)
+	u.complete("POST operations", request) // as after a lost response
 	u.arrives(c.receiver, "/ok", "3", "13")
 	u.refused("POST operations", operationBody(since(time.Minute)), "PORTAL_LIMIT", "try again in")
 	time.Sleep(20 * time.Second)

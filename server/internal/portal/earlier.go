@@ -17,7 +17,7 @@ import (
 
 const earlierFor = 10 * time.Minute
 
-func (c *call) prepareEarlier(p *sealanev1.Seek) error {
+func (c *call) prepareEarlier(id string, p *sealanev1.Seek) error {
 	if _, err := c.endpoint(p.GetSubscription()); err != nil {
 		return err
 	}
@@ -25,11 +25,16 @@ func (c *call) prepareEarlier(p *sealanev1.Seek) error {
 	if err != nil || since.After(time.Now()) {
 		return apierr.Invalid("seek.to", "must be a past time with a portal link, such as 2026-03-02T09:00:00Z")
 	}
+	// A request that is repeated after a lost response sends nothing more, so it is not charged again.
+	if _, err := c.getOperation(&sealanev1.GetOperationRequest{Id: id}); !isNotFound(err) {
+		return err
+	}
 	events, bytes, err := c.inner.Earlier(c.ctx, c.link.Namespace, p.GetSubscription(), since)
 	if err != nil {
 		return err
 	}
 	if err := c.hasSpace(bytes); err != nil {
+		c.inner.Refused(c.link.Namespace, err)
 		return err
 	}
 	rate := uint64(maxRecoverRate)

@@ -41,6 +41,8 @@ type Inner struct {
 	Stream      sealanev1.StreamServiceServer
 	// Earlier counts what a seek to a time would send an endpoint.
 	Earlier func(ctx context.Context, namespace, name string, since time.Time) (events, bytes uint64, err error)
+	// Refused notifies the platform of an error, if that is a quota's refusal.
+	Refused func(namespace string, err error)
 	// Ring returns the cluster keys for encrypting, which a single node makes if it has none.
 	Ring func(ctx context.Context, what string) (*secret.Ring, error)
 }
