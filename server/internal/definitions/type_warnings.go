@@ -71,16 +71,22 @@ type nearestTypes struct {
 	known map[string]string
 }
 
+// to searches without the lock, which the publishes of all namespaces share.
 func (n *nearestTypes) to(name string, catalog []string) string {
 	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.known[name] == "" {
-		if n.known == nil || len(n.known) == maxNearest {
-			n.known = map[string]string{}
-		}
-		n.known[strings.Clone(name)] = nearestType(name, catalog)
+	nearest := n.known[name]
+	n.mu.Unlock()
+	if nearest != "" {
+		return nearest
 	}
-	return n.known[name]
+	nearest = nearestType(name, catalog)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.known == nil || len(n.known) == maxNearest {
+		n.known = map[string]string{}
+	}
+	n.known[strings.Clone(name)] = nearest
+	return nearest
 }
 
 func nearestType(pattern string, declared []string) (nearest string) {
@@ -93,9 +99,22 @@ func nearestType(pattern string, declared []string) (nearest string) {
 	return nearest
 }
 
-// editDistance counts the bytes that must be inserted, removed or replaced to turn one text into the other.
+// maxCompared bounds the quadratic work of editDistance, which one publish may do for a thousand names.
+const maxCompared = 24
+
+// editDistance counts the bytes that must be inserted, removed or replaced to turn one text into the other. If the
+// differences span more than maxCompared bytes, all bytes of that span beyond the limit count as different.
 func editDistance(a, b string) int {
-	row := make([]int, len(b)+1)
+	for a != "" && b != "" && a[0] == b[0] {
+		a, b = a[1:], b[1:]
+	}
+	for a != "" && b != "" && a[len(a)-1] == b[len(b)-1] {
+		a, b = a[:len(a)-1], b[:len(b)-1]
+	}
+	beyond := max(len(a), len(b), maxCompared) - maxCompared
+	a = a[:min(len(a), maxCompared)]
+	b = b[:min(len(b), maxCompared)]
+	var row [maxCompared + 1]int
 	for j := range row {
 		row[j] = j
 	}
@@ -111,5 +130,5 @@ func editDistance(a, b string) int {
 			row[j+1] = min(replace, row[j]+1, row[j+1]+1)
 		}
 	}
-	return row[len(b)]
+	return row[len(b)] + beyond
 }
