@@ -33,7 +33,7 @@ import (
 //	stdin                keeps its input as the next command's standard input
 //	file name=X          writes its input to X
 //	await id=N state=S   waits until the N-th message is in a state
-//	await event=N        waits until a message of the N-th event is delivered
+//	await event=N        waits until a message of the N-th event is delivered, or with state=S is in that state
 //	await exports=NAME   waits until a dead letter is on its way to that destination
 //	receiver path=P as=Q lets the receiver answer P as it would Q
 //	answer code=… …      from now on a node answers every call with that error; without arguments the real node is back
@@ -206,18 +206,19 @@ func (s *scene) stable(text string) string {
 func (s *scene) await(t *testing.T, d *datadriven.TestData) {
 	t.Helper()
 	var n int
-	var state, exports string
+	var exports string
+	state := "DELIVERED"
+	d.MaybeScanArgs(t, "state", &state)
 	event := d.MaybeScanArgs(t, "event", &n)
 	if !event && !d.MaybeScanArgs(t, "exports", &exports) {
 		d.ScanArgs(t, "id", &n)
-		d.ScanArgs(t, "state", &state)
 	}
 	ctx, query := t.Context(), s.client.Query()
 	testwait.Until(t, d.Pos, func() bool {
 		switch {
 		case event:
 			resp, err := query.ListMessages(ctx, &sealanev1.ListMessagesRequest{
-				EventId: s.events[n-1], State: sealanev1.GenerationState_DELIVERED,
+				EventId: s.events[n-1], State: sealanev1.GenerationState_Value(sealanev1.GenerationState_Value_value[state]),
 			})
 			if err != nil {
 				d.Fatalf(t, "event %d: %v", n, err)
