@@ -119,9 +119,7 @@ type Destination struct {
 	// From apply version 9: retention of the payloads of delivered messages, in nanoseconds; live. 0: as long as the message.
 	PayloadRetention int64 `protobuf:"varint,19,opt,name=payload_retention,json=payloadRetention,proto3" json:"payload_retention,omitempty"`
 	// From apply version 9: while this is the newest version, waiting messages and replays move to it.
-	FollowNewest bool `protobuf:"varint,20,opt,name=follow_newest,json=followNewest,proto3" json:"follow_newest,omitempty"`
-	// From apply version 10: the platform's defaults that the endpoint has, as an encoded sealane.v1.Destination.
-	Defaults      []byte `protobuf:"bytes,21,opt,name=defaults,proto3" json:"defaults,omitempty"`
+	FollowNewest  bool `protobuf:"varint,20,opt,name=follow_newest,json=followNewest,proto3" json:"follow_newest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -294,13 +292,6 @@ func (x *Destination) GetFollowNewest() bool {
 		return x.FollowNewest
 	}
 	return false
-}
-
-func (x *Destination) GetDefaults() []byte {
-	if x != nil {
-		return x.Defaults
-	}
-	return nil
 }
 
 // Limits of one lane.
@@ -1266,7 +1257,7 @@ const file_sealane_log_v1_destination_proto_rawDesc = "" +
 	" sealane/log/v1/destination.proto\x12\x0esealane.log.v1\x1a\x1bsealane/log/v1/policy.proto\"i\n" +
 	"\x12InstallDestination\x12=\n" +
 	"\vdestination\x18\x01 \x01(\v2\x1b.sealane.log.v1.DestinationR\vdestination\x12\x14\n" +
-	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"\xfe\x05\n" +
+	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"\xe2\x05\n" +
 	"\vDestination\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -1289,8 +1280,7 @@ const file_sealane_log_v1_destination_proto_rawDesc = "" +
 	"\adeleted\x18\x11 \x01(\bR\adeleted\x12'\n" +
 	"\x0fexport_attempts\x18\x12 \x01(\rR\x0eexportAttempts\x12+\n" +
 	"\x11payload_retention\x18\x13 \x01(\x03R\x10payloadRetention\x12#\n" +
-	"\rfollow_newest\x18\x14 \x01(\bR\ffollowNewest\x12\x1a\n" +
-	"\bdefaults\x18\x15 \x01(\fR\bdefaults\"\xfc\x01\n" +
+	"\rfollow_newest\x18\x14 \x01(\bR\ffollowNewest\"\xfc\x01\n" +
 	"\n" +
 	"LaneLimits\x12\"\n" +
 	"\rmax_in_flight\x18\x01 \x01(\rR\vmaxInFlight\x12&\n" +
