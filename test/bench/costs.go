@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
 )
 
 // These parts measure only Sealane, with a receiver that answers at once.
@@ -159,7 +159,7 @@ func (b *bench) copies(ctx context.Context, t trial) ([]fact, error) {
 }
 
 // ordered watches the backlog of one key drain, for -run at most. Counting begins after the last submit, so that only
-// the entries of deliveries count. The goal allows a twentieth for the shards' periodic entries.
+// the entries of deliveries count. The goal allows a twentieth for the shard's other entries.
 func (b *bench) ordered(ctx context.Context, t trial) ([]fact, error) {
 	const backlog = 20_000
 	t.e.names = t.e.names[:1]
@@ -173,10 +173,15 @@ func (b *bench) ordered(ctx context.Context, t trial) ([]fact, error) {
 	}
 	var to progress
 	err = b.profiledAs(ctx, t.name, t.e, func() error {
-		return poll(ctx, 100*time.Millisecond, func() (done bool, err error) {
-			to, err = t.progress(ctx)
-			return to.requests >= backlog || to.at.Sub(from.at) >= b.o.run, err
+		err := poll(ctx, watchEvery, func() (bool, error) {
+			c, err := t.receiver.counts(ctx)
+			return c.Requests >= backlog || time.Since(from.at) >= b.o.run, err
 		})
+		if err != nil {
+			return err
+		}
+		to, err = t.progress(ctx)
+		return err
 	})
 	if err != nil {
 		return nil, err
@@ -191,23 +196,21 @@ func (b *bench) ordered(ctx context.Context, t trial) ([]fact, error) {
 	}, nil
 }
 
-// progress is how many log entries all shards have applied, and how many requests the receiver has had.
+// progress is how many log entries the key's shard has, and how many requests the receiver has had.
 type progress struct {
 	at                time.Time
 	entries, requests uint64
 }
 
+// progress learns the log's position by a submit, because GetCluster's positions may be half a second old.
 func (t trial) progress(ctx context.Context) (p progress, err error) {
-	r, err := t.e.client.Cluster().GetCluster(ctx, &sealanev1.GetClusterRequest{})
+	accepted, err := t.e.client.Submit(ctx, client.Message{Destination: t.e.names[0], OrderingKey: t.e.key})
 	if err != nil {
 		return p, err
 	}
-	for _, s := range r.GetCluster().GetShards() {
-		_, index, err := parsePosition(s.GetAppliedPosition())
-		if err != nil {
-			return p, err
-		}
-		p.entries += index
+	_, p.entries, err = parsePosition(accepted.Position)
+	if err != nil {
+		return p, err
 	}
 	c, err := t.receiver.counts(ctx)
 	p.requests = c.Requests

@@ -293,7 +293,7 @@ func (e *sealane) submit(ctx context.Context, payload []byte, done func(error)) 
 // settled reports whether the ledger shows every message as delivered.
 func (e *sealane) settled(ctx context.Context, n uint64) (bool, error) {
 	// Reading many lanes, or those of every customer, would take a good part of the time that is measured.
-	if e.trims || e.lanes > 1000 || e.unary == unaryEvents || e.unary == unaryRaw {
+	if e.trims || e.lanes > 1000 || e.unary == unaryEvents {
 		r, err := e.client.Cluster().GetCluster(ctx, &sealanev1.GetClusterRequest{})
 		pending := uint64(0)
 		for _, s := range r.GetCluster().GetShards() {

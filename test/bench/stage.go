@@ -203,6 +203,9 @@ func (s *stage) finish(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%d of %d messages arrived: %w", seen, s.total, err)
 	}
+	if to := s.receiver.target; to.Events && !to.lifelike() {
+		return nil // the count of all customers' pending messages is up to half a second old, which would distort short runs
+	}
 	return poll(drain, watchEvery/2, func() (bool, error) { return s.engine.settled(drain, s.total) })
 }
 
