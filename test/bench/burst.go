@@ -50,10 +50,10 @@ func (b *bench) burst(ctx context.Context, t trial) ([]fact, error) {
 		return nil, err
 	}
 	return []fact{
-		measured(before.all.P95, "ms", "p95 of four quiet customers before a burst"),
-		measured(during.all.P95, "ms", "p95 of four quiet customers during a burst").atMost(50),
-		measured(during.neighbour.P95, "ms", "p95 of one of them on the busy customer's shard").atMost(50),
-		measured(took.Seconds(), "s", "delivery of the burst"),
+		factOf(before.all.P95, "ms", "p95 of four quiet customers before a burst"),
+		factOf(during.all.P95, "ms", "p95 of four quiet customers during a burst").atMost(50),
+		factOf(during.neighbour.P95, "ms", "p95 of one of them on the busy customer's shard").atMost(50),
+		factOf(took.Seconds(), "s", "delivery of the burst"),
 	}, nil
 }
 

@@ -29,7 +29,7 @@ type trial struct {
 // measurement returns the figures of one round. Every round has the same facts in the same order.
 type measurement func(*bench, context.Context, trial) ([]fact, error)
 
-func measured(value float64, unit, what string) fact {
+func factOf(value float64, unit, what string) fact {
 	return fact{estimate: estimateOf([]float64{value}), Unit: unit, What: what}
 }
 
@@ -114,10 +114,10 @@ func (b *bench) eventsToSubmits(ctx context.Context, t trial) ([]fact, error) {
 		}
 	}
 	return []fact{
-		measured(stream.Rate/direct.Rate, "of direct", "events through a stream").atLeast(0.9),
-		measured(direct.Rate, "/s", "direct submits to the same endpoints"),
-		measured(stream.EngineCPU, "s", "CPU for 1 000 events"),
-		measured(direct.EngineCPU, "s", "CPU for 1 000 direct submits"),
+		factOf(stream.Rate/direct.Rate, "of direct", "events through a stream").atLeast(0.9),
+		factOf(direct.Rate, "/s", "direct submits to the same endpoints"),
+		factOf(stream.EngineCPU, "s", "CPU for 1 000 events"),
+		factOf(direct.EngineCPU, "s", "CPU for 1 000 direct submits"),
 	}, nil
 }
 
@@ -155,7 +155,7 @@ func (b *bench) copies(ctx context.Context, t trial) ([]fact, error) {
 	if copies < 1 {
 		return nil, fmt.Errorf("the state on disk holds only %.2f of the payloads", copies)
 	}
-	return []fact{measured(copies, "copies", "stored payload of an event for five endpoints").atMost(1.1)}, nil
+	return []fact{factOf(copies, "copies", "stored payload of an event for five endpoints").atMost(1.1)}, nil
 }
 
 // ordered watches the backlog of one key drain, for -run at most. Counting begins after the last submit, so that only
@@ -191,8 +191,8 @@ func (b *bench) ordered(ctx context.Context, t trial) ([]fact, error) {
 		return nil, errors.New("no message arrived during the run")
 	}
 	return []fact{
-		measured(float64(to.entries-from.entries)/messages, "log entries", "each message of one ordering key").atMost(1.05),
-		measured(messages/to.at.Sub(from.at).Seconds(), "/s", "messages of one ordering key"),
+		factOf(float64(to.entries-from.entries)/messages, "log entries", "each message of one ordering key").atMost(1.05),
+		factOf(messages/to.at.Sub(from.at).Seconds(), "/s", "messages of one ordering key"),
 	}, nil
 }
 
