@@ -35,6 +35,8 @@ type feed struct {
 	next    atomic.Uint32 // the partition that the next read begins with
 	solitude
 
+	observed []atomic.Pointer[observation] // by partition
+
 	// Guarded by Service.mu.
 	consumers map[string]*presence
 	reads     int
@@ -82,6 +84,7 @@ func (s *Service) newFeed(d *definitions.Definition) *feed {
 	f := &feed{
 		s: s, first: d.Shards[0], isGroup: d.Subscription.Type == stream.Group, turn: make(chan struct{}, 1),
 		changed: make(chan struct{}, 1), stop: stop, consumers: map[string]*presence{}, leasing: make([]leasing, len(d.Shards)),
+		observed: make([]atomic.Pointer[observation], len(d.Shards)),
 	}
 	for i, sh := range d.Shards {
 		for _, key := range []string{d.Spec.Name, stream.Of(d.Spec.Name)} {
@@ -120,9 +123,8 @@ func (f *feed) await(ctx context.Context, deadline time.Time, look func() (pause
 	if pause == 0 || err != nil || !time.Now().Before(deadline) {
 		return err
 	}
-	timeout, retry := time.NewTimer(time.Until(deadline)), time.NewTimer(forever)
-	defer timeout.Stop()
-	defer retry.Stop()
+	timer := time.NewTimer(time.Until(deadline))
+	defer timer.Stop()
 	turn, changed := f.turn, chan struct{}(nil)
 	defer func() {
 		if turn == nil {
@@ -134,8 +136,7 @@ func (f *feed) await(ctx context.Context, deadline time.Time, look func() (pause
 		case turn <- struct{}{}:
 			turn, changed = nil, f.changed
 		case <-changed:
-		case <-retry.C:
-		case <-timeout.C:
+		case <-timer.C:
 		case <-f.s.draining:
 			return nil
 		case <-ctx.Done():
@@ -148,6 +149,6 @@ func (f *feed) await(ctx context.Context, deadline time.Time, look func() (pause
 		if pause, err = look(); pause == 0 || err != nil || over {
 			return err
 		}
-		retry.Reset(pause)
+		timer.Reset(min(pause, time.Until(deadline)))
 	}
 }

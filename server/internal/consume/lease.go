@@ -131,27 +131,22 @@ func (r *reading) choose(ctx context.Context, fresh bool) (claims []claim, pause
 	left, size, first, partitions := uint64(r.count), uint64(0), r.next.Load(), uint32(len(r.leasing))
 	for i := uint32(0); i < partitions && left > 0 && size < convert.ResponseBytes; i++ {
 		partition := (first + i) % partitions
-		err := r.s.peek(ctx, r.d.Shards[partition], fresh, func(v *read.View) error {
-			g, err := r.view(v, partition, limits)
-			if err != nil {
-				return err
-			}
-			if r.standing.missed(g, v.Now) {
-				r.needsSurvey.Store(true)
-				pause = time.Nanosecond
-			}
-			ready, wake := g.ReadyShared(v.Now)
-			if n := r.reserve(partition, v.Applied, ready, left); n > 0 {
-				bytes := n * averageBytes(g)
-				claims = append(claims, claim{partition: partition, reserved: n, count: n, bytes: bytes})
-				left, size = left-n, size+bytes
-			} else if wake > v.Now {
-				pause = min(pause, wake.Sub(v.Now))
-			}
-			return nil
-		})
+		seen, now, err := r.observe(ctx, partition, limits, fresh)
 		if err != nil {
 			unreadable, pause = err, min(pause, retryPause)
+			continue
+		}
+		if r.standing.missed(seen.view, now) {
+			r.needsSurvey.Store(true)
+			pause = time.Nanosecond
+		}
+		ready, wake := seen.view.ReadyShared(now)
+		if n := r.reserve(partition, seen.applied, ready, left); n > 0 {
+			bytes := n * averageBytes(seen.view)
+			claims = append(claims, claim{partition: partition, reserved: n, count: n, bytes: bytes})
+			left, size = left-n, size+bytes
+		} else if wake > now {
+			pause = min(pause, wake.Sub(now))
 		}
 	}
 	if len(claims) == 0 {
@@ -203,7 +198,9 @@ func (s *Service) peek(ctx context.Context, sh *group.Shard, fresh bool, look fu
 	if r := sh.Here(); r != nil && (!fresh || r.Leading()) {
 		v := &read.View{State: r.Reader(), Applied: r.Applied()}
 		meta, err := shard.ReadMeta(v.State)
-		if v.Now = max(meta.Clock, r.Stamper.Stamp()); err == nil && look(v) == nil {
+		v.Clock = meta.Clock
+		v.Now = max(meta.Clock, r.Stamper.Stamp())
+		if err == nil && look(v) == nil {
 			return nil
 		}
 		fresh = true
