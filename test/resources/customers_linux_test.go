@@ -174,7 +174,7 @@ func (p *platform) addEventType(b *testing.B) {
 
 func (p *platform) reportIdle(b *testing.B, prefix string) {
 	p.idle(time.Minute) // for compactions, and for what a new leader reads once
-	b.ReportMetric(p.idleShare(), prefix+"idle-%")
+	b.ReportMetric(p.idleShare(30*time.Second), prefix+"idle-%")
 	b.ReportMetric(float64(p.peak(p.entry))/mib, prefix+"peak-MiB")
 	var metrics map[string]float64
 	b.ReportMetric(p.timed(func() { metrics = p.entry.Metrics() }).Seconds(), prefix+"scrape-s")

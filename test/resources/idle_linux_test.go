@@ -32,7 +32,7 @@ func TestIdlePartitions(t *testing.T) {
 		})
 		return err
 	})
-	c.checkIdle("empty streams", before)
+	c.checkIdle("empty streams", before, 30*time.Second)
 
 	c.forEach(streams, func(i int) error {
 		of := fmt.Sprint("s", i)
@@ -56,7 +56,7 @@ func TestIdlePartitions(t *testing.T) {
 	if got, want := c.entry.Metrics()["sealane_stream_length"], 4*partitions*streams; got != float64(want) {
 		t.Fatalf("the streams have %v entries, want %d", got, want)
 	}
-	c.checkIdle("with entries and subscriptions", before)
+	c.checkIdle("with entries and subscriptions", before, collectEvery)
 
 	c.entry.Stop()
 	c.entry.Start()
@@ -68,7 +68,7 @@ func TestIdlePartitions(t *testing.T) {
 		}
 		return nil
 	})
-	c.checkIdle("after a restart", before)
+	c.checkIdle("after a restart", before, collectEvery)
 }
 
 // Nothing but a timer can remove the idempotency key of a trimmed entry.
@@ -104,7 +104,7 @@ func (c *cluster) forEach(n int, do func(int) error) {
 	must(c.t, all.Wait())
 }
 
-func (c *cluster) checkIdle(what string, goroutines float64) {
+func (c *cluster) checkIdle(what string, goroutines float64, watch time.Duration) {
 	c.t.Helper()
 	const slack = 30 // connections and compactions
 	// A scrape confirms the leader of each shard with a log entry.
@@ -123,7 +123,7 @@ func (c *cluster) checkIdle(what string, goroutines float64) {
 		return nil
 	})
 	if testscale.Full() {
-		c.measureIdle(what)
+		c.measureIdle(what, watch)
 		if moved(first, c.entry.Metrics(), measuredScrapes+2) {
 			c.t.Errorf("%s: partitions were woken, or wrote to the log", what)
 		}
@@ -132,6 +132,10 @@ func (c *cluster) checkIdle(what string, goroutines float64) {
 
 const measuredScrapes = 5
 
+// collectEvery is how often Go collects the garbage of an idle process. With a large heap, a shorter measurement would
+// miss that cost or overstate it.
+const collectEvery = 2 * time.Minute
+
 func (c *cluster) idle(d time.Duration) {
 	select {
 	case <-time.After(d):
@@ -139,16 +143,17 @@ func (c *cluster) idle(d time.Duration) {
 	}
 }
 
-// idleShare is the percentage of a core that the entry node uses in half a minute without requests.
-func (c *cluster) idleShare() float64 {
+// idleShare is the percentage of a core that the entry node uses in a period without requests.
+func (c *cluster) idleShare(watch time.Duration) float64 {
 	began, used := time.Now(), c.processorTime()
-	c.idle(30 * time.Second)
+	c.idle(watch)
 	return 100 * (c.processorTime() - used).Seconds() / time.Since(began).Seconds()
 }
 
-// measureIdle takes the processor time of half a minute without requests, and the median time of some scrapes.
-func (c *cluster) measureIdle(what string) {
-	share := c.idleShare()
+// measureIdle takes the processor time of a period without requests, and the median time of some scrapes.
+func (c *cluster) measureIdle(what string, watch time.Duration) {
+	c.idle(watch / 2) // the flush, the compactions and the retention sweep that follow a load are not idle costs
+	share := c.idleShare(watch)
 	var times []time.Duration
 	var metrics map[string]float64
 	used := c.processorTime()
