@@ -73,6 +73,8 @@ type ApplyDestination struct {
 	Subscription *Destination
 	// AdoptedKey is KeyRotation.Key as the proposer knew it. If that has changed, the verdict is ErrStale.
 	AdoptedKey string
+	// Home is set by WithoutSubscription. From apply version 10.
+	Home string
 }
 
 // DeleteDestination makes a version that takes no new messages and hides the destination from listings.
@@ -303,7 +305,10 @@ func applyDestination(st State, m *meta, c *ApplyDestination) (Result, error) {
 	}
 	next := Version{Namespace: c.Namespace, Version: last.Version + 1, CreatedAt: m.Clock, CreatedBy: c.Actor, Spec: c.Spec}
 	next.Reason, next.Request = c.Edit.Reason, c.Edit.Request
-	next.Home = c.home(m.version, &last)
+	next.Home = last.Home
+	if !ok && m.version.Has(rules.LocalEndpoints) {
+		next.Home = c.home()
+	}
 	return Result{Version: next, Changed: true}, save(st, m, &last, next)
 }
 

@@ -6,7 +6,6 @@ import (
 	"hash/fnv"
 	"sort"
 
-	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 )
 
@@ -47,11 +46,18 @@ func (v *Version) ShardOf(slot, shards uint32) uint16 {
 	return ShardOf(v.Namespace, cmp.Or(v.Home, v.Spec.Name), slot, shards)
 }
 
-// home returns the Home of the version that follows last. Only a new endpoint gets one, and only if it has one lane and
-// its stream one partition.
-func (c *ApplyDestination) home(version rules.Version, last *Version) string {
-	if last.Version > 0 || c.Subscription == nil || !version.Has(rules.LocalEndpoints) {
-		return last.Home
+// WithoutSubscription returns the command that makes only the destination of an endpoint, in the endpoint's shard.
+func (c ApplyDestination) WithoutSubscription() *ApplyDestination {
+	c.Home = c.home()
+	c.Spec.Subscribe = nil
+	c.Subscription = nil
+	return &c
+}
+
+// home returns the Home of a new destination. An endpoint gets one if it has one lane, and its stream one partition.
+func (c *ApplyDestination) home() string {
+	if c.Subscription == nil {
+		return c.Home
 	}
 	if c.Spec.Lane.Spread > 1 || c.Subscription.Lane.Spread > 1 {
 		return ""

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"testing/synctest"
 	"time"
 
 	"github.com/sealane/sealane/catalog"
@@ -40,6 +41,7 @@ func (s *streamer) nameAway(prefix, stream string) string {
 // storedMessage returns the record of the message that an endpoint got for an event.
 func (s *streamer) storedMessage(endpoint string, event *sealanev1.PublishResponse) *shard.Message {
 	time.Sleep(time.Second) // every replica has it then, and the cursor is saved
+	synctest.Wait()
 	rows := s.listed("destination=" + endpoint + "&event_id=" + event.EventId)
 	s.equal("messages of the event", len(rows), 1)
 	id, err := shard.ParseID(rows[0].Id)
@@ -58,8 +60,10 @@ func endpointPlacement(s *streamer, r *receiver) {
 	s.putDestination(fresh, endpointBody(r.URL+"/fresh", `"stream": "home"`))
 	s.putDestination(spread, endpointBody(r.URL, `"stream": "home"`, `, "lane": {"spread": 2}`))
 	s.putDestination(wide, endpointBody(r.URL, `"stream": "wide"`))
+	paused := s.nameAway("paused", "home")
+	s.putDestination(paused+"?paused=true", endpointBody(r.URL, `"stream": "home"`))
 	event := s.publish("home", "first")
-	for name, want := range map[string]bool{fresh: true, old: false, spread: false} {
+	for name, want := range map[string]bool{fresh: true, paused: true, old: false, spread: false} {
 		s.equal(name+" shares the payload", s.storedMessage(name, event).Internal.SharedIn != 0, want)
 	}
 	s.equal("an endpoint of two partitions shares", s.storedMessage(wide, s.publish("wide", "x")).Internal.SharedIn, 0)

@@ -19,7 +19,7 @@ func AppendCatalog(dst []byte, c catalog.Command) ([]byte, error) {
 		m.Kind = &logv1.CatalogCommand_ApplyDestination{ApplyDestination: &logv1.ApplyDestination{
 			Namespace: c.Namespace, Spec: specToLog(&c.Spec), Actor: c.Actor,
 			Version: c.Edit.Version, Reason: c.Edit.Reason, Request: c.Edit.Request, Accepted: exposureToLog(c.Accepted),
-			Subscription: subscriptionToLog(c.Subscription), AdoptedKey: c.AdoptedKey,
+			Subscription: subscriptionToLog(c.Subscription), AdoptedKey: c.AdoptedKey, Home: c.Home,
 		}}
 	case *catalog.DeleteDestination:
 		m.Kind = &logv1.CatalogCommand_DeleteDestination{DeleteDestination: &logv1.DeleteDestination{

@@ -52,6 +52,7 @@ func TestVersion9RoundTrips(t *testing.T) {
 	install := &shard.InstallDestination{Destination: sampleDestination(), Epoch: 3}
 	install.Destination.PayloadRetention, install.Destination.FollowNewest = 4, true
 	for _, c := range append(cleanupSamples(), install, &shard.ControlStep{Epoch: 5},
+		&shard.Relay{Offsets: []uint64{6, 7}}, &shard.SaveRelay{Local: []string{"s:d"}},
 		&shard.ControlStep{Action: shard.ActionRecover, IncludeDelivered: true},
 		&shard.ControlStep{Action: shard.ActionErase, Erase: shard.EntryToErase{Partition: 1, Offset: 2, AsOf: 3}}) {
 		if got, err := logcodec.Decode(mustAppend(t, c)); err != nil || !reflect.DeepEqual(got, c) {
@@ -65,7 +66,7 @@ func TestVersion9RoundTrips(t *testing.T) {
 			Kind: catalog.OperationKind(controlops.Recover), Work: &controlops.Work{Kind: controlops.Recover, IncludeDelivered: true, Unrelayed: 7, Dropped: 8},
 		},
 		&catalog.ApplyDestination{Accepted: catalog.Exposure{Group: "s:g", Maxlen: 2, MaxAge: 3}},
-		&catalog.ApplyDestination{AdoptedKey: "k"},
+		&catalog.ApplyDestination{AdoptedKey: "k", Home: "s:"},
 		&catalog.RegisterOperation{Kind: catalog.RotateKeys, Params: catalog.OperationParams{Authority: true}},
 		&catalog.RegisterOperation{Accepted: catalog.Exposure{Group: "s:g", Maxlen: 2}}) {
 		if got, err := logcodec.DecodeCatalog(mustAppendCatalog(t, c)); err != nil || !reflect.DeepEqual(got, c) {

@@ -14,7 +14,7 @@ func applyFromLog(m *logv1.ApplyDestination) (catalog.Command, error) {
 	spec, err := specFromLog(m.Spec)
 	c := &catalog.ApplyDestination{
 		Namespace: m.Namespace, Spec: spec, Actor: m.Actor, Accepted: exposureFromLog(m.Accepted),
-		Edit: catalog.Edit{Version: m.Version, Reason: m.Reason, Request: m.Request}, AdoptedKey: m.AdoptedKey,
+		Edit: catalog.Edit{Version: m.Version, Reason: m.Reason, Request: m.Request}, AdoptedKey: m.AdoptedKey, Home: m.Home,
 	}
 	if m.Subscription != nil && err == nil {
 		c.Subscription = &catalog.Destination{}

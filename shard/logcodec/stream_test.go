@@ -32,9 +32,9 @@ func streamSamples() []shard.Command {
 		&shard.Own{Part: part, Token: token, Claim: true, Consumer: "ada", Fence: 4, Offset: 5, Release: true},
 		&shard.Relay{
 			Part: part, Destination: "billing", Slot: 4, Seeks: 5, SeekID: "op", After: 6, Repeats: 7, Restored: []uint64{8, 9},
-			Entries: []shard.StreamEntry{entry}, Offsets: []uint64{10, 11},
+			Entries: []shard.StreamEntry{entry},
 		},
-		&shard.SaveRelay{Part: part.Stream(), Term: 4, Through: 5, Local: []string{part.Key}, Cursors: []shard.RelayProgress{
+		&shard.SaveRelay{Part: part.Stream(), Term: 4, Through: 5, Cursors: []shard.RelayProgress{
 			{Key: part.Key, Seeks: 6, Offset: 7, Following: true, Blocked: "why"},
 		}},
 		&shard.TrimEntries{Part: part.Stream(), Revision: 4, Through: 5, Overtake: part.Key},

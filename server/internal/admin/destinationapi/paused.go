@@ -21,9 +21,9 @@ const pauseWithin = 20 * time.Second
 func (s *Service) createPaused(
 	ctx context.Context, cmd *catalog.ApplyDestination, version uint64,
 ) (*sealanev1.ApplyDestinationResponse, error) {
-	first := *cmd
-	first.Spec.Subscribe, first.Subscription, first.Edit.Version = nil, nil, version
-	out, err := s.propose(ctx, &first)
+	first := cmd.WithoutSubscription()
+	first.Edit.Version = version
+	out, err := s.propose(ctx, first)
 	if err != nil {
 		return nil, err
 	}

@@ -759,7 +759,9 @@ type ApplyDestination struct {
 	// From apply version 9: the push subscription of an endpoint, which is applied with it, all or nothing.
 	Subscription *DestinationSpec `protobuf:"bytes,8,opt,name=subscription,proto3" json:"subscription,omitempty"`
 	// From apply version 10: the ID of the last cluster key that a rotation adopted, as the proposer knew it.
-	AdoptedKey    string `protobuf:"bytes,9,opt,name=adopted_key,json=adoptedKey,proto3" json:"adopted_key,omitempty"`
+	AdoptedKey string `protobuf:"bytes,9,opt,name=adopted_key,json=adoptedKey,proto3" json:"adopted_key,omitempty"`
+	// From apply version 10: the key of the stream that a new endpoint lives with, if its subscription follows later.
+	Home          string `protobuf:"bytes,10,opt,name=home,proto3" json:"home,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -853,6 +855,13 @@ func (x *ApplyDestination) GetSubscription() *DestinationSpec {
 func (x *ApplyDestination) GetAdoptedKey() string {
 	if x != nil {
 		return x.AdoptedKey
+	}
+	return ""
+}
+
+func (x *ApplyDestination) GetHome() string {
+	if x != nil {
+		return x.Home
 	}
 	return ""
 }
@@ -979,7 +988,7 @@ const file_sealane_log_v1_catalog_command_proto_rawDesc = "" +
 	"\x05actor\x18\x02 \x01(\tR\x05actor\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x16\n" +
 	"\x06reopen\x18\x04 \x01(\bR\x06reopen\x12=\n" +
-	"\bsettings\x18\x05 \x01(\v2!.sealane.log.v1.NamespaceSettingsR\bsettings\"\xe3\x02\n" +
+	"\bsettings\x18\x05 \x01(\v2!.sealane.log.v1.NamespaceSettingsR\bsettings\"\xf7\x02\n" +
 	"\x10ApplyDestination\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x123\n" +
 	"\x04spec\x18\x02 \x01(\v2\x1f.sealane.log.v1.DestinationSpecR\x04spec\x12\x14\n" +
@@ -990,7 +999,9 @@ const file_sealane_log_v1_catalog_command_proto_rawDesc = "" +
 	"\baccepted\x18\a \x01(\v2\x18.sealane.log.v1.ExposureR\baccepted\x12C\n" +
 	"\fsubscription\x18\b \x01(\v2\x1f.sealane.log.v1.DestinationSpecR\fsubscription\x12\x1f\n" +
 	"\vadopted_key\x18\t \x01(\tR\n" +
-	"adoptedKey\"\x91\x01\n" +
+	"adoptedKey\x12\x12\n" +
+	"\x04home\x18\n" +
+	" \x01(\tR\x04home\"\x91\x01\n" +
 	"\x11DeleteDestination\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
