@@ -14,6 +14,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/process"
 	"github.com/sealane/sealane/server/secret"
@@ -218,6 +219,10 @@ func portalHidden(c *portalCase) {
 		c.admin.deleteDestination(name)
 		u.refused("PUT destinations/"+name, c.endpoint("events", "/", ""), "NOT_FOR_PORTAL", "taken")
 	}
+	c.admin.put("destinations/secret", c.endpoint("internal", "/", ""))
+	c.admin.deleteDestination("secret")
+	c.failPausedCreation("secret")
+	u.refused("PUT destinations/secret", c.endpoint("events", "/", ""), "NOT_FOR_PORTAL", "taken")
 	c.admin.put("destinations/hidden", `{"http": {"url": "`+c.receiver.URL+`"}}`)
 	first := rest(u, &sealanev1.ListDestinationsResponse{}, "GET destinations?page_size=1", "")
 	second := rest(u, &sealanev1.ListDestinationsResponse{}, "GET destinations?page_size=1&page_token="+first.NextPageToken, "")
@@ -230,6 +235,19 @@ func portalHidden(c *portalCase) {
 	u.refused("GET operations/one", "", "OPERATION_NOT_FOUND", "")
 	u.complete("POST operations", fmt.Sprintf(pause, "a"))
 	c.linkOf(c.admin, `{"streams": ["internal"]}`).refused("GET operations/one", "", "OPERATION_NOT_FOUND", "")
+}
+
+// failPausedCreation leaves the two versions that a link's paused creation makes of a deleted name if it fails.
+func (c *portalCase) failPausedCreation(name string) {
+	control, ctx := c.admin.node().n.Groups().Control, c.t.Context()
+	c.t.Must(control.Refresh(ctx))
+	last, _, err := catalog.Newest(control.State, c.namespace, name)
+	c.t.Must(err)
+	apply := catalog.ApplyDestination{Namespace: c.namespace, Spec: last.Spec}
+	_, err = control.Do(ctx, apply.WithoutSubscription())
+	c.t.Must(err)
+	_, err = control.Do(ctx, &catalog.DeleteDestination{Namespace: c.namespace, Name: name, Actor: catalog.PortalActor})
+	c.t.Must(err)
 }
 
 func portalCredentials(c *portalCase) {

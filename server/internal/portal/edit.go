@@ -176,8 +176,16 @@ func (c *call) mayReuse(name string) error {
 	if err != nil || !last.Deleted {
 		return err
 	}
-	if last.Spec.Subscribe == nil && strings.HasPrefix(last.CreatedBy, actorPrefix) {
-		return nil // a link began to create it paused, and that failed
+	// A link's paused creation that failed leaves two versions without subscribe, and no message.
+	for last.Spec.Subscribe == nil && strings.HasPrefix(last.CreatedBy, actorPrefix) {
+		if last.Version <= 2 {
+			return nil
+		}
+		var kept bool
+		last, kept, err = catalog.GetVersion(c.groups.ControlState(), c.link.Namespace, name, last.Version-2)
+		if err != nil || !kept {
+			return cmp.Or(err, errNameTaken)
+		}
 	}
 	before, err := convert.DestinationOf(&last)
 	if err == nil && !c.sees(before) {
