@@ -46,8 +46,8 @@ type Fair struct {
 // Credit is above zero only for the namespace whose turn it is and, in each namespace, for the lane whose turn it is.
 type fairNamespace struct {
 	name       string
-	prev, next *fairNamespace
-	turn       *fairLane // whose turn it is, in a ring; never nil while active
+	prev, next *fairNamespace // nil while it is suspended
+	turn       *fairLane      // whose turn it is, in a ring; never nil while active
 	credit     int64
 }
 
@@ -106,15 +106,42 @@ func (f *Fair) addNamespace(name string) *fairNamespace {
 	}
 	ns.name = name
 	f.namespaces[name] = ns
+	f.Resume(name)
+	return ns
+}
+
+// Suspend takes a namespace out of the round until Resume, or until it has no active lane. Its lanes keep their places.
+func (f *Fair) Suspend(namespace string) {
+	ns := f.namespaces[namespace]
+	if ns == nil || ns.next == nil {
+		return
+	}
+	if ns.next == ns {
+		f.turn = nil
+	} else {
+		if f.turn == ns {
+			f.advanceNamespace()
+		}
+		ns.prev.next, ns.next.prev = ns.next, ns.prev
+	}
+	ns.prev, ns.next = nil, nil
+	ns.credit = min(ns.credit, 0)
+}
+
+// Resume puts a suspended namespace at the end of the round. It does nothing to any other.
+func (f *Fair) Resume(namespace string) {
+	ns := f.namespaces[namespace]
+	if ns == nil || ns.next != nil {
+		return
+	}
 	if f.turn == nil {
 		ns.prev, ns.next = ns, ns
 		f.turn = ns
-		ns.credit = f.quantum
-		return ns
+		ns.credit += f.quantum
+		return
 	}
 	ns.prev, ns.next = f.turn.prev, f.turn
 	ns.prev.next, ns.next.prev = ns, ns
-	return ns
 }
 
 func (f *Fair) newLane() *fairLane {
@@ -150,15 +177,8 @@ func (f *Fair) Deactivate(id ID) {
 }
 
 func (f *Fair) removeNamespace(ns *fairNamespace) {
+	f.Suspend(ns.name)
 	delete(f.namespaces, ns.name)
-	if ns.next == ns {
-		f.turn = nil
-	} else {
-		if f.turn == ns {
-			f.advanceNamespace()
-		}
-		ns.prev.next, ns.next.prev = ns.next, ns.prev
-	}
 	*ns = fairNamespace{next: f.freeNamespaces}
 	f.freeNamespaces = ns
 }

@@ -429,3 +429,31 @@ func BenchmarkFairVisit(b *testing.B) {
 		})
 	}
 }
+
+func TestFairSuspendedNamespaceKeepsItsLanes(t *testing.T) {
+	f := NewFair(1)
+	visit := func(want ...ID) {
+		t.Helper()
+		for _, next := range want {
+			id, budget, _ := f.Next()
+			if id != next {
+				t.Fatalf("lane %d has the turn, want %d", id, next)
+			}
+			f.Served(id, budget, true)
+		}
+	}
+	f.Activate("a", 1, 1)
+	f.Activate("a", 2, 1)
+	f.Activate("b", 3, 1)
+	visit(1)
+	f.Suspend("a")
+	f.Activate("a", 4, 1)
+	visit(3, 3)
+	f.Suspend("b")
+	visit(0)
+	f.Deactivate(3)
+	f.Resume("b")
+	f.Resume("a")
+	visit(2, 4, 1)
+	checkFair(t, f)
+}

@@ -4,7 +4,7 @@ import "hash/maphash"
 
 const (
 	// tenantWork is the work after which a tenant has had its share of an entry; see Options.Tenant.
-	tenantWork = 128
+	tenantWork = MaxEntryCommands
 	// spareQueues and spareItems bound the memory that is kept for later queues.
 	spareQueues = 16
 	spareItems  = 1 << 10

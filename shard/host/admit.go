@@ -38,6 +38,7 @@ func (h *Host) admissionsDone(batch []*claim, results []shard.Result, err error)
 	}
 	for i, c := range batch {
 		t := c.target
+		h.shares.giveBack(t.lane.name.Namespace, c.share)
 		if t.trial == c {
 			t.trial = nil
 			h.reloadLane(t.lane.id)

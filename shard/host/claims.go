@@ -24,7 +24,8 @@ type claim struct {
 	item    *item // while not admitted
 	target  *target
 	carried *carried
-	conn    Conn // nil once released
+	share   *allowance // that counts its admission, or nil
+	conn    Conn       // nil once released
 	state   claimState
 	export  bool // of a dead letter
 	ordered bool // the next message of its ordering key waits for it
@@ -80,6 +81,10 @@ func (h *Host) claimPass() {
 			break
 		}
 		t := h.fairIDs[id]
+		if namespace := t.lane.name.Namespace; !h.shares.allows(namespace) {
+			h.fair.Suspend(namespace)
+			continue
+		}
 		var cost int64
 		batch, cost = h.serve(t, budget, batch)
 		h.fair.Served(id, cost, t.active)
@@ -146,6 +151,9 @@ func (h *Host) serve(t *target, budget int64, batch []*claim) ([]*claim, int64) 
 			if c, why, at = h.claim(t); c != nil {
 				batch = append(batch, c)
 				cost += int64(c.size) + costPerMessage
+				if !h.shares.allows(t.lane.name.Namespace) {
+					break
+				}
 				continue
 			}
 			if why == WhySending {
@@ -233,6 +241,9 @@ func (h *Host) occupy(c *claim) {
 	t.lane.pace.take(h.mono)
 	t.lane.usedAt = h.mono
 	h.sending++
+	if namespace := t.lane.name.Namespace; h.opt.Contention.note(namespace, h.mono) {
+		c.share = h.shares.take(namespace, h.mono)
+	}
 }
 
 // identify reads what the window does not know of an item; false when its work is gone, and then the item is forgotten.

@@ -64,6 +64,7 @@ type Host struct {
 	carriers map[versionName]*carried
 	openings uint64 // see laneState.opening
 	fair     *lane.Fair
+	shares   shares
 	fairIDs  map[lane.ID]*target
 	nextFair lane.ID
 	wakes    wakeHeap

@@ -99,6 +99,7 @@ func (h *Host) turn(spare []message) []message {
 		h.recover()
 		h.timers.expire()
 		h.wakeTargets()
+		h.shares.renew(h.mono)
 		h.claimPass()
 		h.inquire()
 		h.proposeEvents()
@@ -270,6 +271,7 @@ func (h *Host) forget() {
 	h.lanes = map[shard.LaneID]*laneState{}
 	h.byName = map[destinationName][]*laneState{}
 	h.fair = lane.NewFair(fairQuantum)
+	h.shares = newShares(h.fair)
 	h.fairIDs = map[lane.ID]*target{}
 	h.windows.reset()
 	h.wakes = nil
@@ -286,7 +288,7 @@ func (h *Host) forget() {
 func (h *Host) sleep() time.Duration {
 	at := h.settler.next()
 	if h.leading != 0 {
-		at = min(at, h.wakes.next(), h.recovery.next(h), h.timers.next(), h.inquiries.wake(h), h.mono+clockSample)
+		at = min(at, h.wakes.next(), h.shares.next(), h.recovery.next(h), h.timers.next(), h.inquiries.wake(h), h.mono+clockSample)
 		if h.admitAfter > h.mono {
 			at = min(at, h.admitAfter)
 		}

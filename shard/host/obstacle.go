@@ -77,7 +77,7 @@ func (h *Host) mayClaimAhead(t *target) bool {
 		return false
 	}
 	why, _ := h.permitObstacle(l)
-	return why == WhySending && t.closedObstacle() == WhySending
+	return why == WhySending && t.closedObstacle() == WhySending && h.shares.allows(l.name.Namespace)
 }
 
 // closedObstacle reports whether a closed circuit holds back one more request.

@@ -161,6 +161,8 @@ type Options struct {
 	MaxHeldBytes int
 	// Payloads bounds the payload bytes in flight, together with other hosts. Default: no bound.
 	Payloads *PayloadBudget
+	// Contention is shared with the other hosts of the node, which use the same processors. Default: its own.
+	Contention *Contention
 	// MaxQueued bounds work effects waiting for the loop; beyond it the work is found by index. Default 65536, at least 16.
 	MaxQueued int
 }
@@ -184,6 +186,9 @@ func (o Options) withDefaults() Options {
 	set(&o.MaxWindowed, 131072)
 	set(&o.MaxHeldBytes, 32<<20)
 	set(&o.MaxQueued, 65536)
+	if o.Contention == nil {
+		o.Contention = &Contention{}
+	}
 	if o.Observer == nil {
 		o.Observer = nobody{}
 	}

@@ -91,7 +91,7 @@ func (gs *Set) openReplica(sh *Shard, voters []string) error {
 	r.Host, err = host.New(host.Options{
 		Log: r, Store: r, Carrier: gs.carrier, Stamper: r.Stamper, Observer: gs.metrics.Host(), Node: gs.cfg.NodeID, Boot: gs.proc.Boot,
 		StillLeads: r.stillLeads, ProcessGone: gs.processGone, Failed: gs.proc.Fail, Shards: gs.Cluster.Shards, Probed: gs.metrics.Probed,
-		MaxInFlight: config.ShardRequests, Blocked: gs.notices.Blocked,
+		MaxInFlight: config.ShardRequests, Blocked: gs.notices.Blocked, Contention: &gs.Contention,
 		Payloads: gs.proc.Memory.Deliveries, MaxHeldBytes: int(min(gs.perShard(gs.proc.Memory.Plan.HeldPayloads), 32<<20)),
 	})
 	if err != nil {

@@ -41,6 +41,8 @@ type Set struct {
 	events  Events
 	remote  Remote
 
+	Contention host.Contention // of all shards that this node leads
+
 	Control   *Control
 	Cluster   catalog.Cluster // set before shardRefs
 	shardRefs atomic.Pointer[[]*Shard]

@@ -11,6 +11,7 @@ import (
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/propose"
 	"github.com/sealane/sealane/shard"
+	"github.com/sealane/sealane/shard/host"
 )
 
 const (
@@ -108,6 +109,9 @@ func (f *fanOut) stepOn(ctx context.Context, state shard.Reader, keys []string) 
 	}
 	if idle = forever; f.unsaved {
 		idle = saveEvery - time.Since(f.savedAt)
+	}
+	if f.maySend() {
+		idle = min(idle, host.ShareWait-time.Since(f.sentAt))
 	}
 	switch {
 	case f.queued >= maxQueued:

@@ -15,6 +15,7 @@ import (
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/shard"
+	"github.com/sealane/sealane/shard/host"
 )
 
 const (
@@ -33,6 +34,8 @@ const (
 type sending struct {
 	waiting       []*subscriber // in turn
 	rounds, bytes int
+	entries       int       // in those rounds
+	sentAt        time.Time // of the newest round
 	finishing     sync.Mutex
 	finished      []*round
 }
@@ -82,10 +85,27 @@ func (f *fanOut) dropTrimmed(s *subscriber) {
 	f.unsaved = f.unsaved || n > 0
 }
 
+// maySend reports whether a subscription waits, and the partition's bounds allow another round.
+func (f *fanOut) maySend() bool {
+	return len(f.waiting) > 0 && f.rounds < maxRounds && f.bytes < maxBytes
+}
+
+// room returns how many entries may be sent now. While namespaces contend, a burst becomes messages in the portions in
+// which a host admits them, so that the log entries stay short for the others.
+func (f *fanOut) room() int {
+	switch {
+	case !f.runner.groups.Contention.Active():
+		return math.MaxInt
+	case time.Since(f.sentAt) >= host.ShareWait:
+		return host.NamespaceShare
+	}
+	return host.NamespaceShare - f.entries
+}
+
 // send starts a round for as many waiting subscriptions as there is room for.
 func (f *fanOut) send(ctx context.Context, state shard.Reader) error {
 	lookup := f.runner.definitions.NewLookup()
-	for len(f.waiting) > 0 && f.rounds < maxRounds && f.bytes < maxBytes {
+	for room := f.room(); room > 0 && f.maySend(); {
 		s := f.waiting[0]
 		if f.waiting = f.waiting[1:]; len(s.queue) == 0 {
 			continue // it was deleted or loaded again
@@ -98,11 +118,14 @@ func (f *fanOut) send(ctx context.Context, state shard.Reader) error {
 			f.refused(s, s.queue[0].Offset, err)
 			continue
 		}
-		r, err := f.newRound(state, s)
+		r, err := f.newRound(state, s, min(room, shard.MaxRelay))
 		if err != nil {
 			return err
 		}
 		f.rounds, f.bytes = f.rounds+1, f.bytes+r.bytes
+		f.entries += r.entries
+		room -= r.entries
+		f.sentAt = time.Now()
 		r.open.Store(int32(len(r.batches)))
 		for _, b := range r.batches {
 			done := func(results []shard.Result, err error) { f.answered(r, b, results, err) }
@@ -117,8 +140,8 @@ func (f *fanOut) send(ctx context.Context, state shard.Reader) error {
 	return nil
 }
 
-func (f *fanOut) newRound(state shard.Reader, s *subscriber) (*round, error) {
-	r, most := &round{s: s}, shard.MaxRelay
+func (f *fanOut) newRound(state shard.Reader, s *subscriber, most int) (*round, error) {
+	r := &round{s: s}
 	if s.pause > 0 {
 		most = 1 // a refused batch is written to the log all the same
 	}
@@ -178,6 +201,7 @@ func (f *fanOut) finishRounds() {
 	f.finishing.Unlock()
 	for _, r := range finished {
 		f.rounds, f.bytes, f.unsaved = f.rounds-1, f.bytes-r.bytes, true
+		f.entries -= r.entries
 		if f.subscribers[r.s.stored.Key] == r.s {
 			f.finish(r)
 		}

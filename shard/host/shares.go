@@ -1,0 +1,126 @@
+package host
+
+import (
+	"sync"
+	"time"
+
+	"github.com/sealane/sealane/lane"
+)
+
+const (
+	// NamespaceShare is how many messages one namespace may have in a step of a shard's log while namespaces contend.
+	NamespaceShare = 32
+	// ShareWait is how long a namespace waits for the log before it gets another share. A distant or slow log therefore
+	// does not hold it to one share for each round trip.
+	ShareWait = 50 * time.Millisecond
+	// contendedFor is how long namespaces count as contending after two of them have sent.
+	contendedFor = time.Minute
+)
+
+// Contention notices whether the hosts of a node send for several namespaces. The zero value is ready.
+type Contention struct {
+	mu     sync.Mutex
+	last   string        // the namespace of the newest claim
+	until  time.Duration // mono time
+	active bool
+}
+
+// Active reports whether namespaces contended at the time of the newest claim.
+func (c *Contention) Active() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.active
+}
+
+// note records a claim, and returns Active.
+func (c *Contention) note(namespace string, mono time.Duration) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.last != "" && c.last != namespace {
+		c.until = mono + contendedFor
+	}
+	c.last = namespace
+	c.active = mono < c.until
+	return c.active
+}
+
+// shares bounds the admissions that each namespace has in the log.
+//
+// The fair schedule decides only who is claimed first. A namespace with many lanes would still have hundreds of
+// messages between claim and outcome, and another's message would wait behind them in the log, in apply and for a
+// processor. So a burst is admitted in small portions. Requests at their receivers cost nothing and do not count. A
+// namespace that has the node to itself is not bounded, because large log entries are cheaper.
+//
+// The loop goroutine owns the shares. They are dropped when a term ends.
+type shares struct {
+	fair  *lane.Fair
+	open  map[string]*allowance // of the namespaces with admissions in the log
+	spent map[string]*allowance // those of them that must wait
+}
+
+// allowance is the state of one namespace.
+type allowance struct {
+	proposed int           // admissions that the log has not answered
+	left     int           // claims that may follow
+	renewAt  time.Duration // mono time, once none is left
+}
+
+func newShares(fair *lane.Fair) shares {
+	return shares{fair: fair, open: map[string]*allowance{}, spent: map[string]*allowance{}}
+}
+
+func (ss *shares) allows(namespace string) bool { return ss.spent[namespace] == nil }
+
+// take counts a claim. The caller passes the result to giveBack when the log has answered.
+func (ss *shares) take(namespace string, mono time.Duration) *allowance {
+	s := ss.open[namespace]
+	if s == nil {
+		s = &allowance{left: NamespaceShare}
+		ss.open[namespace] = s
+	}
+	s.proposed++
+	s.left--
+	if s.left == 0 {
+		s.renewAt = mono + ShareWait
+		ss.spent[namespace] = s
+	}
+	return s
+}
+
+func (ss *shares) giveBack(namespace string, s *allowance) {
+	if s == nil || ss.open[namespace] != s {
+		return // it was not counted, or in an earlier term
+	}
+	s.proposed--
+	ss.grant(namespace, s, NamespaceShare-s.proposed)
+	if s.proposed == 0 {
+		delete(ss.open, namespace)
+	}
+}
+
+// grant raises what is left of a share to n.
+func (ss *shares) grant(namespace string, s *allowance, n int) {
+	if s.left == 0 && n > 0 {
+		delete(ss.spent, namespace)
+		ss.fair.Resume(namespace)
+	}
+	s.left = max(s.left, n)
+}
+
+// renew gives another share to the namespaces that have waited for ShareWait.
+func (ss *shares) renew(mono time.Duration) {
+	for namespace, s := range ss.spent {
+		if s.renewAt <= mono {
+			ss.grant(namespace, s, NamespaceShare)
+		}
+	}
+}
+
+// next returns the mono time of the next renewal.
+func (ss *shares) next() time.Duration {
+	at := never
+	for _, s := range ss.spent {
+		at = min(at, s.renewAt)
+	}
+	return at
+}

@@ -1,0 +1,52 @@
+package host
+
+import (
+	"testing"
+	"time"
+
+	"github.com/sealane/sealane/shard"
+)
+
+// burst delivers 300 messages to a lane with permits for all, and returns the most admissions that one entry had.
+func (r *rig) burst(logDelay time.Duration) (most int) {
+	r.log.mu.Lock()
+	r.log.delay = func() time.Duration { return logDelay }
+	r.log.applied = func(e *shard.Entry, _ []shard.Result) {
+		admissions := 0
+		for _, c := range e.Commands {
+			if c.Kind() == shard.KindAdmit {
+				admissions++
+			}
+		}
+		most = max(most, admissions)
+	}
+	r.log.mu.Unlock()
+	ids := r.submit("busy", 300, nil)
+	r.until("the burst is delivered", time.Minute, func() bool { return r.delivered(ids) })
+	r.log.mu.Lock()
+	defer r.log.mu.Unlock()
+	r.log.applied = nil
+	return most
+}
+
+func TestBurstIsAdmittedInSharesWhileOthersSend(t *testing.T) {
+	inBubble(t, nil, func(r *rig) {
+		r.destination("busy", func(d *shard.Destination) { d.Limits.MaxInFlight = 300 })
+		r.destination("quiet", func(d *shard.Destination) { d.Namespace = "other" })
+		if most := r.burst(time.Millisecond); most <= NamespaceShare {
+			t.Errorf("alone, an entry had only %d admissions", most)
+		}
+		ids := r.submit("quiet", 1, func(_ int, s *shard.Submit) { s.Namespace = "other" })
+		r.until("the other namespace has sent", time.Second, func() bool { return r.delivered(ids) })
+		if most := r.burst(time.Millisecond); most != NamespaceShare {
+			t.Errorf("beside another namespace, an entry had %d admissions, want %d", most, NamespaceShare)
+		}
+		if most := r.burst(4 * ShareWait); most < 3*NamespaceShare {
+			t.Errorf("with a slow log, an entry had only %d admissions", most)
+		}
+		elapse(contendedFor)
+		if most := r.burst(time.Millisecond); most <= NamespaceShare {
+			t.Errorf("alone again, an entry had only %d admissions", most)
+		}
+	})
+}
