@@ -12,7 +12,7 @@ import (
 // it once, on the leader, shrinks all of those.
 const (
 	// Smaller entries save too little to repay the fixed cost, and larger ones would hold up the next for too long.
-	compressFrom, compressUpTo = 8 << 10, 2 << 20
+	compressFrom, compressUpTo = 32 << 10, 2 << 20
 	// An entry is compressed only if a command has this size. Without payloads it is mostly IDs and hashes.
 	compressCommand = 1 << 10
 	// codecs bounds the entries that all groups together compress, or decompress, at a time.

@@ -24,7 +24,7 @@ func compressedField(plain []byte) []byte {
 }
 
 func TestCompressedEntries(t *testing.T) {
-	text := bytes.Repeat([]byte(`{"invoice":17}`), 1000)
+	text := bytes.Repeat([]byte(`{"invoice":17}`), 3000)
 	noise := make([]byte, len(text))
 	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
 	for name, c := range map[string]struct {

@@ -19,6 +19,10 @@ import (
 const (
 	// cacheFor bounds the cache's size, and its age where the state changes without a new index, as in a repair.
 	cacheFor = time.Second
+	// namespacesFor is cacheFor for namespaces, most of which call less often than once a second. maxNamespaces bounds
+	// that cache instead.
+	namespacesFor = time.Minute
+	maxNamespaces = 4096
 	// maxRemoteReads bounds the lookups that a quarantined replica has under way on other nodes.
 	maxRemoteReads = 32
 )
@@ -35,16 +39,17 @@ type Store struct {
 	refresh *sharedRefresh
 	// caughtUp is false until the first refresh: after a restart the state may be older than a revocation.
 	caughtUp    atomic.Bool
-	cache       atomic.Pointer[cache]
+	keys        atomic.Pointer[cache] // id to *catalog.APIKey
+	namespaces  atomic.Pointer[cache] // name to *catalog.Namespace
 	remoteReads atomic.Int32
 }
 
 // cache has records that were read at or after one applied index.
 type cache struct {
-	applied    uint64
-	made       time.Time
-	keys       sync.Map // id to *catalog.APIKey
-	namespaces sync.Map // name to *catalog.Namespace
+	applied uint64
+	made    time.Time
+	records sync.Map
+	misses  atomic.Int64
 }
 
 // New returns the store of a node that runs until ctx ends.
@@ -67,20 +72,20 @@ func (s *Store) Find(id string) (*catalog.APIKey, error) {
 	return s.Read(id)
 }
 
-// current returns the cache for the state as it is now.
-func (s *Store) current() *cache {
-	c, applied := s.cache.Load(), s.control.Group.Applied()
-	if c == nil || c.applied != applied || time.Since(c.made) > cacheFor {
+// current returns a cache for the state as it is now.
+func (s *Store) current(of *atomic.Pointer[cache], maxAge time.Duration) *cache {
+	c, applied := of.Load(), s.control.Group.Applied()
+	if c == nil || c.applied != applied || time.Since(c.made) > maxAge {
 		c = &cache{applied: applied, made: time.Now()}
-		s.cache.Store(c)
+		of.Store(c)
 	}
 	return c
 }
 
 // Read is part of access.KeyStore.
 func (s *Store) Read(id string) (*catalog.APIKey, error) {
-	c := s.current()
-	if k, ok := c.keys.Load(id); ok {
+	c := s.current(&s.keys, cacheFor)
+	if k, ok := c.records.Load(id); ok {
 		return k.(*catalog.APIKey), nil
 	}
 	if s.control.Ref.Quarantined() {
@@ -96,6 +101,6 @@ func (s *Store) Read(id string) (*catalog.APIKey, error) {
 	if !ok {
 		return nil, nil
 	}
-	c.keys.Store(id, &k)
+	c.records.Store(id, &k)
 	return &k, nil
 }

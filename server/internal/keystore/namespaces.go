@@ -38,14 +38,21 @@ func (n *Namespaces) FindNamespace(name string) (*catalog.Namespace, error) {
 
 // ReadNamespace is part of access.NamespaceStore. The result is shared and must not be changed.
 func (n *Namespaces) ReadNamespace(name string) (*catalog.Namespace, error) {
-	c := n.store.current()
-	if found, ok := c.namespaces.Load(name); ok {
+	maxAge := namespacesFor
+	if n.store.control.Ref.Quarantined() {
+		maxAge = cacheFor // the local index says nothing about the node that is read
+	}
+	c := n.store.current(&n.store.namespaces, maxAge)
+	if found, ok := c.records.Load(name); ok {
 		return found.(*catalog.Namespace), nil
 	}
 	found, ok, err := catalog.GetNamespace(n.store.control.State, name)
 	if err != nil || !ok {
 		return nil, err
 	}
-	c.namespaces.Store(name, &found)
+	c.records.Store(name, &found)
+	if c.misses.Add(1) >= maxNamespaces {
+		n.store.namespaces.CompareAndSwap(c, nil)
+	}
 	return &found, nil
 }

@@ -169,8 +169,13 @@ func EncodeLane(space []byte, l *LaneRecord) []byte {
 }
 
 func DecodeLane(b []byte) (*LaneRecord, error) {
-	d := OpenRecord("lane", b)
 	l := &LaneRecord{}
+	return l, DecodeLaneInto(l, b)
+}
+
+// DecodeLaneInto is DecodeLane into a zero record of the caller's.
+func DecodeLaneInto(l *LaneRecord, b []byte) error {
+	d := OpenRecord("lane", b)
 	l.ID = LaneID(d.U32())
 	l.Namespace = d.Text()
 	l.Destination = d.Text()
@@ -208,5 +213,5 @@ func DecodeLane(b []byte) (*LaneRecord, error) {
 		c.Failed[i] = d.Uint()
 		c.Replayed[i] = d.Uint()
 	}
-	return l, d.Finish()
+	return d.Finish()
 }

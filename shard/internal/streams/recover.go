@@ -29,11 +29,26 @@ func (t *Tx) recoverGate(l *record.LaneRecord) (recoverGate, error) {
 	return recoverGate{op}, nil
 }
 
+// checkRecover asks the lane's gate about an entry. Most entries have no ordering key, and save that read.
+func (w *relaying) checkRecover(e *record.StreamEntry) (*record.Rejection, error) {
+	if e.OrderingKey == "" {
+		return nil, nil
+	}
+	if w.recovering == nil {
+		gate, err := w.recoverGate(w.lane)
+		if err != nil {
+			return nil, err
+		}
+		w.recovering = &gate
+	}
+	return w.recovering.check(w.State, e)
+}
+
 // check refuses an entry that was published before the recover began, while the recover may still send a message with
 // the same ordering key.
 func (gate recoverGate) check(r record.Reader, e *record.StreamEntry) (*record.Rejection, error) {
 	op := gate.op
-	if op == nil || e.OrderingKey == "" || e.At > op.FirstAt {
+	if op == nil || e.At > op.FirstAt {
 		return nil, nil
 	}
 	if op.Internal.Selected { // until then, any key may still get a message

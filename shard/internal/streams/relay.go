@@ -60,7 +60,7 @@ type relaying struct {
 	destination *record.Destination
 	lane        *record.LaneRecord
 	mark        *record.RelayMark
-	recovering  recoverGate
+	recovering  *recoverGate // nil until an entry has an ordering key
 }
 
 // openRelay finds the lane of a batch and its mark, or the reason to refuse the whole batch.
@@ -89,8 +89,7 @@ func (t *Tx) openRelay(c *command.Relay) (w relaying, rej *record.Rejection, err
 		return w, record.ErrStale.With("mark", "the batch does not continue offset %d", w.mark.Offset), nil
 	}
 	w.from = record.Cursor{Part: c.Part, SeekID: c.SeekID, Repeats: max(c.Repeats, w.mark.Highest)}
-	w.recovering, err = t.recoverGate(w.lane)
-	return w, nil, err
+	return w, nil, nil
 }
 
 func (w *relaying) saveMark() error {
@@ -132,7 +131,7 @@ func (w *relaying) take(e *record.StreamEntry, shared *message.SharedPayload) (*
 	if rej := cmp.Or(message.CheckEnabled(w.lane), query.CheckBacklog(w.lane, w.destination, size)); rej != nil {
 		return rej, nil
 	}
-	if rej, err := w.recovering.check(w.State, e); err != nil || rej != nil {
+	if rej, err := w.checkRecover(e); err != nil || rej != nil {
 		return rej, err
 	}
 	c := w.submitOfRelayed(e)

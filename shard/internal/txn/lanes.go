@@ -21,8 +21,8 @@ func (t *Tx) Lane(id record.LaneID) (*record.LaneRecord, error) {
 	if !ok {
 		return nil, fmt.Errorf("%w: lane %d is named but has no record", record.ErrCorrupt, id)
 	}
-	l, err := record.DecodeLane(b)
-	if err != nil {
+	l := t.Workspace.Scratch.Lanes.Next()
+	if err := record.DecodeLaneInto(l, b); err != nil {
 		return nil, err
 	}
 	if l.ID != id {

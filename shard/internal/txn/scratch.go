@@ -10,6 +10,8 @@ type scratch struct {
 	Messages    slab[record.Message]
 	Generations slab[record.Generation]
 	Attempts    slab[record.Attempt]
+	Lanes       slab[record.LaneRecord]
+	Parts       slab[HeldPart]
 }
 
 // Reset zeroes the records that the entry has used, and makes them available again.
@@ -17,6 +19,8 @@ func (s *scratch) Reset() {
 	s.Messages.reset()
 	s.Generations.reset()
 	s.Attempts.reset()
+	s.Lanes.reset()
+	s.Parts.reset()
 }
 
 // maxSlab bounds the records of one type that a machine keeps. A larger entry allocates the rest.

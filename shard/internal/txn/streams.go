@@ -49,7 +49,8 @@ func (t *Tx) Part(name record.Part) (h *HeldPart, err error) {
 	if h != nil {
 		return h, nil
 	}
-	h = &HeldPart{Name: name}
+	h = t.Workspace.Scratch.Parts.Next()
+	h.Name = name
 	switch {
 	case !ValidPart(name): // it cannot exist
 	case stream.IsStream(name.Key):

@@ -3,7 +3,7 @@
 package arena
 
 const (
-	firstChunk = 4 << 10
+	firstChunk = 512 // most scans copy only a few records
 	maxChunk   = 64 << 10
 	keepBytes  = 1 << 20 // memory that Reset keeps for reuse
 )
