@@ -3,7 +3,6 @@ package catalog
 import (
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/sealane/sealane/internal/stream"
 )
@@ -62,23 +61,21 @@ func (q *Quota) Of(r Resource) *Limit {
 	return [...]*Limit{&q.Destinations, &q.Streams, &q.Partitions, &q.Subscriptions, &q.StoredBytes, &q.MessagesPerSecond}[r]
 }
 
-// Exceeded returns the ErrQuota for a resource of the namespace.
-func (n *Namespace) Exceeded(r Resource, use uint64) error {
-	return fmt.Errorf("%w: quota.%s of namespace %q is %d, and it uses %d", ErrQuota, r, n.Name, n.Quota.Of(r).Max, use)
+// QuotaError is an ErrQuota with the resource whose limit was reached.
+type QuotaError struct {
+	Resource Resource
+	Text     string
 }
 
-// ExceededIn returns the resource of an ErrQuota. It reads the text, which is all that reaches another node.
-func ExceededIn(err error) (Resource, bool) {
-	if !errors.Is(err, ErrQuota) {
-		return 0, false
-	}
-	_, rest, _ := strings.Cut(err.Error(), " quota.")
-	for r := range NumResources {
-		if strings.HasPrefix(rest, r.String()+" ") {
-			return r, true
-		}
-	}
-	return 0, false
+func (e *QuotaError) Error() string { return e.Text }
+
+// Unwrap returns ErrQuota.
+func (e *QuotaError) Unwrap() error { return ErrQuota }
+
+// Exceeded returns the ErrQuota for a resource of the namespace.
+func (n *Namespace) Exceeded(r Resource, use uint64) error {
+	const text = "%v: quota.%s of namespace %q is %d, and it uses %d"
+	return &QuotaError{r, fmt.Sprintf(text, ErrQuota, r, n.Name, n.Quota.Of(r).Max, use)}
 }
 
 // Fill gives the quota the limits of another that it does not set itself.

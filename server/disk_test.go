@@ -179,6 +179,13 @@ func TestStoredBytesAreCounted(t *testing.T) {
 		s.until("the count is complete", func() bool { return onDisk() == want && forQuota() == want })
 		send(7000)
 		s.equal("after another message", forQuota(), want+7400)
+		s.put("streams/labelled", `{}`)
+		s.fill("labelled", 10, func(_ int, m *sealanev1.PublishRequest) {
+			m.Attributes = map[string]string{"large": strings.Repeat("x", 8000)}
+		})
+		if entries := forQuota() - want - 7400; entries < 80_000 || entries > 88_000 {
+			t.Errorf("entries with 80,000 bytes of attributes count as %d", entries)
+		}
 		checkShards(t, b.n)
 	})
 }

@@ -129,3 +129,18 @@ func TestLongTextsInStreamCommands(t *testing.T) {
 		t.Errorf("%d bytes were stored", s.written)
 	}
 }
+
+func TestPublishesCountTheLabelsOfOlderEntries(t *testing.T) {
+	s := newStreamShard(t)
+	s.publishMany(100, 1, func(_ int, e *shard.StreamEntry) {
+		e.Attributes = []stream.Attribute{{Name: "id", Value: strings.Repeat("x", 990)}}
+	})
+	s.must(&shard.RaiseVersion{To: 10})
+	for _, want := range []uint64{64_000, 100_000, 100_000} {
+		s.must(shardtest.Publish(orders, "x"))
+		s.recount()
+		if p, err := shard.GetPartition(s.State, orders); err != nil || p.Internal.LabelBytes != want {
+			t.Fatalf("%+v, %v; want %d bytes of labels", p, err, want)
+		}
+	}
+}

@@ -156,7 +156,7 @@ const (
 	// LocalEndpoints places a new endpoint in the shard of its stream. There its messages share the entries' payloads, and
 	// a publish may make them at once.
 	LocalEndpoints Rule = 10
-	// LabelTallies counts the bytes that new entries store beside their payloads.
+	// LabelTallies counts the bytes that entries store beside their payloads.
 	LabelTallies Rule = 10
 )
 

@@ -80,7 +80,7 @@ func (p Publisher) start(ctx context.Context, lookup *definitions.Lookup, e *env
 		fail(err, true)
 		return
 	}
-	if err := p.s.admit(ctx, e, cmd.Entry.Payload); err != nil {
+	if err := p.s.admit(ctx, e, cmd.Entry.Payload, m.GetAttributes()); err != nil {
 		fail(err, true)
 		return
 	}

@@ -79,7 +79,7 @@ func (s *Service) prepare(ctx context.Context, lookup *definitions.Lookup, e *en
 			return nil, nil, err
 		}
 	}
-	if err := s.admit(ctx, e, cmd.Payload); err != nil {
+	if err := s.admit(ctx, e, cmd.Payload, m.GetAttributes()); err != nil {
 		return nil, nil, err
 	}
 	cmd.Namespace = e.namespace

@@ -106,14 +106,16 @@ func CommandResults(results []any) ([]*peerv1.CommandResult, error) {
 // text.
 type travelling struct {
 	Result catalog.Result
-	Kind   string `json:",omitempty"` // text of the sentinel
-	Text   string `json:",omitempty"`
+	Kind   string              `json:",omitempty"` // text of the sentinel
+	Text   string              `json:",omitempty"`
+	Quota  *catalog.QuotaError `json:",omitempty"`
 }
 
 func encodeCatalogResult(r *catalog.Result) ([]byte, error) {
 	t := travelling{Result: *r}
 	if r.Err != nil {
 		t.Text, t.Result.Err = r.Err.Error(), nil
+		t.Quota, _ = errors.AsType[*catalog.QuotaError](r.Err)
 		for _, sentinel := range catalog.Errors() {
 			if errors.Is(r.Err, sentinel) {
 				t.Kind = sentinel.Error()
@@ -139,6 +141,10 @@ func catalogResult(m *peerv1.CommandResult) (any, error) {
 		return nil, fmt.Errorf("verdict of the control group: %w", err)
 	}
 	if t.Text == "" {
+		return &t.Result, nil
+	}
+	if t.Quota != nil && t.Quota.Resource < catalog.NumResources {
+		t.Result.Err = &remoteVerdict{t.Quota, t.Text}
 		return &t.Result, nil
 	}
 	for _, sentinel := range catalog.Errors() {

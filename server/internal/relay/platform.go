@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -37,10 +38,11 @@ type refusals struct {
 
 // QuotaRefused has the platform told of an error, if that is catalog.ErrQuota. It does not block.
 func (r *Runner) QuotaRefused(namespace string, err error) {
-	resource, ok := catalog.ExceededIn(err)
+	exceeded, ok := errors.AsType[*catalog.QuotaError](err)
 	if !ok {
 		return
 	}
+	resource := exceeded.Resource
 	now := time.Now().UTC()
 	one, all := refusal{namespace, resource, now.Truncate(time.Minute)}, &r.refusals
 	all.mu.Lock()

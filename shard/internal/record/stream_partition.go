@@ -62,8 +62,8 @@ type PartitionInternal struct {
 	// Endpoints has the keys of all push subscriptions if a publish may relay to them, and is empty otherwise.
 	Endpoints []string
 
-	// LabelBytes is the sum of LabelBytes over the stored entries from offset LabelsFrom on. That is the first entry of
-	// apply version 10, or 0 while there is none.
+	// LabelBytes is the sum of LabelBytes over the stored entries from offset LabelsFrom on. That is 0 until the first
+	// publish of apply version 10, and 1 once publishes have counted all older entries.
 	LabelBytes, LabelsFrom uint64
 
 	Departed []Departure  // oldest first

@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"cmp"
 	"hash/crc32"
 	"time"
 
@@ -81,6 +82,9 @@ func (t *Tx) appendEntry(h *txn.HeldPart, e *record.StreamEntry, key []byte, kee
 	if reset := &t.Meta.Internal.Reset; reset.UnderWay() {
 		record.NoteReset(p, reset) // its pages may not have come here yet
 	}
+	if err := t.countOlderLabels(p); err != nil {
+		return err
+	}
 	if last := t.nextOffset(p) - 1; last > p.Head {
 		record.SkipTo(p, last)
 	}
@@ -90,9 +94,6 @@ func (t *Tx) appendEntry(h *txn.HeldPart, e *record.StreamEntry, key []byte, kee
 	h.Announce = true
 	e.Offset = p.Head
 	e.At = t.Now
-	if p.Internal.LabelsFrom == 0 && t.Follows(rules.LabelTallies) {
-		p.Internal.LabelsFrom = e.Offset
-	}
 	p.Internal.LabelBytes += record.LabelBytes(p, e)
 	if key != nil {
 		// A scan of kept keys ends before MaxTime, so the key must expire earlier.
@@ -108,6 +109,36 @@ func (t *Tx) appendEntry(h *txn.HeldPart, e *record.StreamEntry, key []byte, kee
 		}
 	}
 	return t.SaveEntry(p, e)
+}
+
+// labelPage is how many entries from before apply version 10 one publish counts.
+const labelPage = 64
+
+// countOlderLabels extends a partition's LabelBytes by one page towards its oldest entry. Only publishes do that,
+// because the count serves a quota on them.
+func (t *Tx) countOlderLabels(p *record.Partition) error {
+	tally := &p.Internal
+	if tally.LabelsFrom == 1 || !t.Follows(rules.LabelTallies) {
+		return nil
+	}
+	upper := record.KeyInPartition(p, nil, record.KeyEntry).U64(cmp.Or(tally.LabelsFrom, p.Head+1))
+	tally.LabelsFrom = 1
+	if p.Head == 0 {
+		return nil
+	}
+	counted := 0
+	return t.State.Scan(record.KeyInPartition(p, nil, record.KeyEntry), upper, true, func(_, v []byte) (bool, error) {
+		e, err := record.DecodeEntry(v)
+		if err != nil {
+			return false, err
+		}
+		tally.LabelBytes += record.LabelBytes(p, e)
+		counted++
+		if counted == labelPage {
+			tally.LabelsFrom = e.Offset
+		}
+		return counted < labelPage, nil
+	})
 }
 
 func validateEntry(e *record.StreamEntry) *record.Rejection {
