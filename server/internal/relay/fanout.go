@@ -11,7 +11,6 @@ import (
 	"github.com/sealane/sealane/server/internal/group"
 	"github.com/sealane/sealane/server/internal/propose"
 	"github.com/sealane/sealane/shard"
-	"github.com/sealane/sealane/shard/host"
 )
 
 const (
@@ -111,7 +110,7 @@ func (f *fanOut) stepOn(ctx context.Context, state shard.Reader, keys []string) 
 		idle = saveEvery - time.Since(f.savedAt)
 	}
 	if f.maySend() {
-		idle = min(idle, host.ShareWait-time.Since(f.sentAt))
+		idle = min(idle, time.Until(f.share.renewAt))
 	}
 	switch {
 	case f.queued >= maxQueued:

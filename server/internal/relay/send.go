@@ -15,7 +15,6 @@ import (
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/apierr"
 	"github.com/sealane/sealane/shard"
-	"github.com/sealane/sealane/shard/host"
 )
 
 const (
@@ -34,8 +33,7 @@ const (
 type sending struct {
 	waiting       []*subscriber // in turn
 	rounds, bytes int
-	entries       int       // in those rounds
-	sentAt        time.Time // of the newest round
+	share         share
 	finishing     sync.Mutex
 	finished      []*round
 }
@@ -44,6 +42,7 @@ type sending struct {
 type round struct {
 	s              *subscriber
 	entries, bytes int
+	period         uint64 // of the share that counts the entries
 	batches        []*batch
 	open           atomic.Int32
 }
@@ -90,16 +89,12 @@ func (f *fanOut) maySend() bool {
 	return len(f.waiting) > 0 && f.rounds < maxRounds && f.bytes < maxBytes
 }
 
-// room returns how many entries may be sent now. While namespaces contend, a burst becomes messages in the portions in
-// which a host admits them, so that the log entries stay short for the others.
+// room returns how many entries may be sent now.
 func (f *fanOut) room() int {
-	switch {
-	case !f.runner.groups.Contention.Active():
+	if !f.runner.groups.Contention.Active() {
 		return math.MaxInt
-	case time.Since(f.sentAt) >= host.ShareWait:
-		return host.NamespaceShare
 	}
-	return host.NamespaceShare - f.entries
+	return f.share.room(time.Now())
 }
 
 // send starts a round for as many waiting subscriptions as there is room for.
@@ -123,9 +118,8 @@ func (f *fanOut) send(ctx context.Context, state shard.Reader) error {
 			return err
 		}
 		f.rounds, f.bytes = f.rounds+1, f.bytes+r.bytes
-		f.entries += r.entries
+		r.period = f.share.take(r.entries, time.Now())
 		room -= r.entries
-		f.sentAt = time.Now()
 		r.open.Store(int32(len(r.batches)))
 		for _, b := range r.batches {
 			done := func(results []shard.Result, err error) { f.answered(r, b, results, err) }
@@ -201,7 +195,7 @@ func (f *fanOut) finishRounds() {
 	f.finishing.Unlock()
 	for _, r := range finished {
 		f.rounds, f.bytes, f.unsaved = f.rounds-1, f.bytes-r.bytes, true
-		f.entries -= r.entries
+		f.share.giveBack(r.entries, r.period)
 		if f.subscribers[r.s.stored.Key] == r.s {
 			f.finish(r)
 		}
