@@ -122,7 +122,10 @@ func TestDiskUsage(t *testing.T) {
 		s.put("streams/empty", `{}`)
 		s.put("subscriptions/workers", `{"stream":"orders"}`)
 		b.apply(t, "out", newReceiver(t).URL)
-		s.fill("orders", 20, func(_ int, e *sealanev1.PublishRequest) { e.Payload = make([]byte, 10_000) })
+		s.fill("orders", 20, func(i int, e *sealanev1.PublishRequest) {
+			e.Payload = make([]byte, 10_000)
+			e.IdempotencyKey = fmt.Sprintf("%010d", i)
+		})
 		s.settle("workers:ack", "", s.take("workers", 5)...)
 		sent := b.submit(t, &sealanev1.SubmitRequest{Destination: "out", Payload: make([]byte, 1000)})
 		b.await(t, sent.GetMessageId(), sealanev1.GenerationState_DELIVERED)
@@ -132,8 +135,8 @@ func TestDiskUsage(t *testing.T) {
 		for _, o := range usage.GetObjects() {
 			listed = append(listed, fmt.Sprint(o.Kind, " ", o.Name, " ", o.Messages, " ", o.Bytes))
 		}
-		s.equal("objects", listed, "[stream orders 20 203000 destination out 1 1400 subscription workers 5 100]")
-		s.equal("namespace", usage.GetNamespaces()[0].GetBytes(), 204500)
+		s.equal("objects", listed, "[stream orders 20 203200 destination out 1 1400 subscription workers 5 100]")
+		s.equal("namespace", usage.GetNamespaces()[0].GetBytes(), 204700)
 		first := rest(s, &sealanev1.GetDiskUsageResponse{}, "GET cluster/disk-usage?limit=1", "")
 		s.equal("limited", []any{len(first.Objects), first.OmittedObjects}, "[1 2]")
 		other := rest(s, &sealanev1.GetDiskUsageResponse{}, "GET cluster/disk-usage?in_namespace=other", "")
@@ -141,7 +144,7 @@ func TestDiskUsage(t *testing.T) {
 		s.refused("GET cluster/disk-usage?limit=1001", "", "INVALID_REQUEST", "at most 1000")
 		s.until("the metric", func() bool {
 			_, page := b.raw(t, "GET", "/metrics", nil)
-			return strings.Contains(string(page), `sealane_object_stored_bytes{kind="stream",name="orders",namespace="default"} 203000`)
+			return strings.Contains(string(page), `sealane_object_stored_bytes{kind="stream",name="orders",namespace="default"} 203200`)
 		})
 	})
 }
