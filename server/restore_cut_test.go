@@ -113,6 +113,8 @@ func (l *cutLoad) define() {
 		l.put("streams/"+name, `{"partitions":4}`)
 	}
 	l.put("streams/events", `{"partitions":4,"retention_maxlen":3}`)
+	l.put("streams/local", `{"retention_maxlen":3}`)
+	l.put("destinations/endpoint", `{"stream":{"name":"ledger"},"subscribe":{"stream":"local"}}`)
 	l.put("streams/told", `{"notifications":"namespace"}`)
 	l.put("destinations/to-ledger", `{"stream":{"name":"ledger"},"lane":{"spread":4},"payload_retention":"1s"}`)
 	l.put("destinations/to-copy", `{"stream":{"name":"copy"},"lane":{"spread":2}}`)
@@ -163,6 +165,7 @@ func (l *cutLoad) start(random *rand.Rand) {
 	loop("doomed", func(n int, payload string) { l.submitTo("doomed", payload, later(n, payload)...) })
 	loop("to-late", func(n int, payload string) { l.submitTo("to-late", payload, keys(n, payload)...) })
 	loop("ledger", func(n int, payload string) { l.publish("ledger", payload, keys(n, payload)...) })
+	loop("local", func(n int, payload string) { l.publish("local", payload, keys(n, payload)...) })
 	loop("events", func(n int, payload string) {
 		l.publish("events", payload, keys(n, payload)...)
 		if leased := l.read("workers", `{"consumer":"a","timeout_ms":0}`).Deliveries; len(leased) > 0 {
@@ -180,7 +183,7 @@ func auditCut(s *streamer, before map[string][]string, old map[string]string) {
 		// A lease that was open at the backup waits for a consumer, and none reads here.
 		return !slices.ContainsFunc(lanes, func(l *sealanev1.Lane) bool { return l.Pending > 0 && l.Destination != "events:workers" })
 	})
-	s.caughtUp("crm", "copier")
+	s.caughtUp("crm", "copier", "endpoint")
 	for _, name := range cutStreams[:4] {
 		s.fill(name, 8)
 	}
@@ -207,7 +210,7 @@ func auditCut(s *streamer, before map[string][]string, old map[string]string) {
 			}
 		}
 	}
-	for from, to := range map[string]string{"to-ledger": "ledger", "ledger": "ledger", "doomed": "dead", "to-late": "late", "events": "copy"} {
+	for from, to := range map[string]string{"to-ledger": "ledger", "ledger": "ledger", "doomed": "dead", "to-late": "late", "events": "copy", "local": "ledger"} {
 		for _, payload := range before[from] {
 			// A relay that is repeated makes a new message, and so a second entry.
 			if n := have[to+" "+payload]; n == 0 || n > 1 && from != "events" {

@@ -228,7 +228,7 @@ func (t *Tx) detach(p *record.Partition, id record.MessageID) (done bool, err er
 // needsPayload reports whether a message is not delivered, is within its payload retention, or is held by an export.
 func (t *Tx) needsPayload(p *record.Partition, m *record.Message) (bool, error) {
 	if !stream.IsSubscription(m.Destination) {
-		return true, nil // DropPayload ends the sharing of an endpoint's message that does not
+		return true, nil // an endpoint's message needs its payload until DropPayload ends the sharing
 	}
 	g, err := t.Current(m)
 	if err != nil || g.State != record.StateDelivered {

@@ -46,6 +46,8 @@ type Options struct {
 	// Pushes maps existing destinations to the event type that they get, or to "" for all. Each gets a subscription of
 	// the same name.
 	Pushes map[string]string
+	// Endpoint, unless nil, defines one of Pushes that does not exist yet. It is applied in place of its subscription.
+	Endpoint *sealanev1.Destination
 	// Mirror also pushes every entry to a second stream.
 	Mirror bool
 }
@@ -147,7 +149,12 @@ func (l *Load) define(ctx context.Context) error {
 	}
 	for _, s := range l.subscriptions {
 		s.Stream = Stream
-		_, err := l.admin.Subscriptions().ApplySubscription(ctx, &sealanev1.ApplySubscriptionRequest{Subscription: s})
+		var err error
+		if s.Name == l.o.Endpoint.GetName() {
+			_, err = l.admin.Destinations().ApplyDestination(ctx, &sealanev1.ApplyDestinationRequest{Destination: l.o.Endpoint})
+		} else {
+			_, err = l.admin.Subscriptions().ApplySubscription(ctx, &sealanev1.ApplySubscriptionRequest{Subscription: s})
+		}
 		if err != nil {
 			return fmt.Errorf("subscription %s: %w", s.Name, err)
 		}

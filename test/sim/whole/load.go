@@ -66,6 +66,9 @@ func (l *load) apply() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	for _, name := range append([]string{spare, archive, pushTarget}, destinations...) {
+		if name == pushTarget && l.run.hasEndpoint() {
+			continue // it needs its stream first
+		}
 		d := destination(name, l.run.plan.shards)
 		for {
 			_, err := l.client.Destinations().ApplyDestination(ctx, &sealanev1.ApplyDestinationRequest{Destination: d})
