@@ -57,7 +57,7 @@ func TestPlatformDefinition(t *testing.T) {
 		"rollout": platformRollout, "hmac": platformHMAC, "namespaces": platformNamespaces, "types": platformTypes,
 		"notifications": platformNotifications, "origins": platformOrigins, "tests": platformTestEvents, "events": platformEvents,
 		"later changes": platformLaterChanges, "send now": platformSendNow, "paused": platformPaused, "earlier": platformEarlier, "links": platformLinks,
-		"round trips": platformRoundTrips,
+		"round trips": platformRoundTrips, "preset": platformOwnPreset,
 	} {
 		t.Run(name, func(t *testing.T) {
 			testnode.Simulate(t, func(t *testnode.T) {
@@ -184,6 +184,20 @@ func platformOverrides(c *platformCase) {
 	c.admin.equal("by the platform", made.SetByPlatform, "[http.signing.hmac.header]")
 	c.admin.equal("an update", c.admin.patchDestination("hook", `{"http": {"url": "https://example.com"}}`).Unchanged, true)
 	c.admin.equal("what was read", c.admin.putDestination("hook", protojson.Format(made)).Unchanged, true)
+}
+
+// An endpoint that asks for the standard retries gets them whole, also after an edit and a rollout.
+func platformOwnPreset(c *platformCase) {
+	a := c.admin
+	body := endpointBody(c.receiver.URL, `"stream": "events"`, `, "retry": {"preset": "standard"}`)
+	a.put("destinations/before", body)
+	standard := fmt.Sprint(a.getDestination("before").Retry)
+	c.define(`"endpoint_defaults": {"retry": {"schedule": ["1s"], "max_attempts": 3}}`)
+	a.put("destinations/own", body)
+	a.patchDestination("own", `{"description": "edited"}`)
+	c.define(`"endpoint_defaults": {"retry": {"initial_backoff": "2s"}}`)
+	c.rollOut(`"all_namespaces": true`)
+	a.equal("the retries", a.getDestination("own").Retry, standard)
 }
 
 // platformRoundTrips checks that a default outlasts edits, and that a rollout adds and removes it without a trace.

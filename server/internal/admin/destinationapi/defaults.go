@@ -38,6 +38,9 @@ var rivals = [][2]string{
 	{"dead_letter.export.destination", "dead_letter.export.stream"},
 }
 
+// presetFields would change the attempts and waits of an endpoint that asks for the standard preset.
+var presetFields = []string{"retry.schedule", "retry.initial_backoff", "retry.multiplier", "retry.max_attempts"}
+
 // inherited returns the fields of a stored definition that it was not given. They include the rivals of its defaults:
 // a schedule is stored with a multiplier, which would replace that schedule if an edit took it for the endpoint's own.
 func inherited(current *sealanev1.Destination) []input.Path {
@@ -69,6 +72,9 @@ func applyDefaults(d, defaults *sealanev1.Destination) (set []string) {
 			return hasHeader(d.GetHttp(), header)
 		}
 		if holds && strings.HasPrefix(field, "uncertainty.") && !strings.HasPrefix(field, "uncertainty.probe.") {
+			return true
+		}
+		if d.GetRetry().GetPreset() == sealanev1.RetryPreset_standard && slices.Contains(presetFields, field) {
 			return true
 		}
 		return slices.ContainsFunc(rivals, func(pair [2]string) bool {
