@@ -120,3 +120,25 @@ func publishRelaysForItself(s *streamer, r *receiver) {
 		s.equal("each arrived once and in order", slices.Equal(r.bodies(path), want), true)
 	}
 }
+
+// A customer at its quota gets its space back as soon as the endpoint no longer keeps the payloads.
+func sharedPayloadsReturnTheirSpace(s *streamer, r *receiver) {
+	for name, shorter := range map[string]string{"dropped": `{"payload_retention": "1s"}`, "removed": `{"retention": "60s"}`} {
+		s.put("streams/"+name, `{"retention_max_age": "5s"}`)
+		s.putDestination(name, endpointBody(r.URL, `"stream": "`+name+`"`))
+		s.publish(name, strings.Repeat("x", 70_000))
+		stored := func() bool {
+			time.Sleep(90 * time.Second)
+			objects := rest(s, &sealanev1.GetDiskUsageResponse{}, "GET cluster/disk-usage", "").Objects
+			for _, o := range objects {
+				if o.Name == name && o.Bytes >= 70_000 {
+					return true
+				}
+			}
+			return false
+		}
+		s.equal("the trimmed entry is kept", stored(), true)
+		s.patchDestination(name, shorter)
+		s.equal("it is kept with "+shorter, stored(), false)
+	}
+}

@@ -31,7 +31,7 @@ func TestEndpoints(t *testing.T) {
 		"profile": endpointProfile, "leaving": endpointLeavesItsStream, "conditions": conditionalApplies,
 		"updates": updatesAtOnce, "bad input": badEndpointInput, "leaked": leakedSecret, "repin": correctedURL,
 		"warnings": warningsOfApply, "follows": backlogFollows, "400": badRequestIsAmbiguous,
-		"placement": endpointPlacement, "own entry": publishRelaysForItself,
+		"placement": endpointPlacement, "own entry": publishRelaysForItself, "space": sharedPayloadsReturnTheirSpace,
 	} {
 		scenarios[name] = func(s *streamer) { scenario(s, newReceiver(s.t)) }
 	}

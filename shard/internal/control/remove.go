@@ -58,5 +58,8 @@ func (t *Tx) removeRecords(m *record.Message) error {
 			return err
 		}
 	}
+	if err := t.NoteUnshared(m); err != nil {
+		return err
+	}
 	return t.DeleteMessage(m)
 }

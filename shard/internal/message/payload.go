@@ -46,12 +46,29 @@ func (t *Tx) DropPayload(ref record.Ref) (dropped bool, err error) {
 			return false, err
 		}
 	}
+	if err := t.NoteUnshared(m); err != nil {
+		return false, err
+	}
 	was := record.ContentBytes(m)
 	m.Small = nil
 	m.Internal.SharedIn = 0
 	m.PayloadRemovedAt = t.Now
 	t.Rewritten += len(record.EncodeMessage(t.RecordBuf(), m))
 	return true, t.SaveContent(m, was)
+}
+
+// NoteUnshared is called before a message loses its payload or is removed. If it is an endpoint's and kept a trimmed
+// entry, the partition's leader is told, which can then free that entry without polling.
+func (t *Tx) NoteUnshared(m *record.Message) error {
+	if m.Internal.SharedIn == 0 || stream.IsSubscription(m.Destination) {
+		return nil
+	}
+	entry := m.Source.Entry
+	h, err := t.Part(record.Part{Namespace: m.Namespace, Key: stream.Of(m.Source.Subscription), Partition: entry.Partition})
+	if err == nil && h.Partition != nil && entry.Offset <= h.Partition.Trimmed {
+		h.Announce = true
+	}
+	return err
 }
 
 // ExportHeld reports whether an earlier generation of a delivered message waits for its export, which sends the

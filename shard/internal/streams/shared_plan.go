@@ -147,12 +147,8 @@ func planFree(
 	return nil
 }
 
-const (
-	// deliveryGrace is the most that is allowed for a message's delivery, from which its retention counts.
-	deliveryGrace = time.Minute
-	// retentionPoll is how soon the leader notices that a destination's retention was shortened, or its messages removed.
-	retentionPoll = 10 * time.Minute
-)
+// deliveryGrace is the most that is allowed for a message's delivery, from which its retention counts.
+const deliveryGrace = time.Minute
 
 // keepForEndpoints lowers plan.Free so that it spares the entries that endpoints' messages usually still need, and
 // returns when to plan again, or 0. This only saves space: freeing an entry earlier gives each message a copy.
@@ -172,7 +168,7 @@ func keepForEndpoints(plan *query.TrimPlan, r record.Reader, p *record.Partition
 		switch {
 		case until > now:
 			plan.Free = offset - 1
-			again = min(until, now.Add(retentionPoll))
+			again = until
 		case scanned == record.MaxTrim:
 			plan.Free = offset
 		default:
