@@ -129,7 +129,7 @@ func (c *cluster) define(spread uint32) {
 func (c *cluster) timed(do func()) time.Duration {
 	began := time.Now()
 	do()
-	return time.Since(began).Round(100 * time.Millisecond)
+	return time.Since(began).Round(time.Millisecond)
 }
 
 func (c *cluster) awaitDelivered(want int) {
