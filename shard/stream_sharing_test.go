@@ -131,6 +131,24 @@ func TestEndpointsShareOnePayload(t *testing.T) {
 	}
 }
 
+func TestOneMessageDoesNotKeepLaterEntries(t *testing.T) {
+	s := newEndpointShard(t, 1, true)
+	brief := shardtest.Destination("brief")
+	brief.PayloadRetention = time.Second
+	s.keys = append(s.keys, orders.Key+brief.Name)
+	s.install(brief, shardtest.Subscription(s.keys[1], stream.Subscription{Type: stream.Push, Destination: brief.Name}, 0))
+	s.must(s.relays()...)
+	s.must(paidEvent("for both"), shardtest.Publish(orders, "for one"), shardtest.Publish(orders, "newest"))
+	all := s.messages()
+	for _, v := range all {
+		s.attempt(v.Message, policy.Published, policy.OK)
+	}
+	s.Advance(2 * shard.RetentionGrace)
+	s.must(&shard.DropPayloads{Lane: all[len(all)-1].Message.Lane, Before: s.Now, Max: 10})
+	s.wantCopies("kept by the other endpoint", "for both", 1)
+	s.wantCopies("behind that entry", "for one", 0)
+}
+
 // Small commands can name many large entries. Each log entry must still fit a storage batch, which run checks.
 func TestSharingIsBoundedInALogEntry(t *testing.T) {
 	s := newEndpointShard(t, 20, true)

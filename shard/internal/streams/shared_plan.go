@@ -157,10 +157,14 @@ func keepForEndpoints(plan *query.TrimPlan, r record.Reader, p *record.Partition
 	if last <= p.Internal.Freed {
 		return 0, nil
 	}
+	shortest, err := shortestPayloadLife(r, p)
+	if err != nil {
+		return 0, err
+	}
 	var again policy.Time
 	scanned := 0
-	err := scanSharers(r, p, p.Internal.Freed+1, last, func(offset uint64, id record.MessageID) (bool, error) {
-		until, err := sharedUntil(r, id)
+	err = scanSharers(r, p, p.Internal.Freed+1, last, func(offset uint64, id record.MessageID) (bool, error) {
+		until, err := sharedUntil(r, id, shortest)
 		if err != nil {
 			return false, err
 		}
@@ -179,14 +183,31 @@ func keepForEndpoints(plan *query.TrimPlan, r record.Reader, p *record.Partition
 	return again, err
 }
 
+// shortestPayloadLife returns the shortest time for which an endpoint of the partition keeps payloads. Entries are freed
+// in order, so a longer wait for one endpoint's message would keep all later entries of the others too.
+func shortestPayloadLife(r record.Reader, p *record.Partition) (time.Duration, error) {
+	shortest := time.Duration(policy.MaxTime)
+	err := p.ScanCursors(r, func(c *record.Cursor) (bool, error) {
+		if c.Type != stream.Push {
+			return true, nil
+		}
+		d, here, err := record.NewestDestination(r, p.Namespace, stream.Name(c.Key))
+		if here {
+			shortest = min(shortest, cmp.Or(d.PayloadRetention, d.Retention))
+		}
+		return true, err
+	})
+	return shortest, err
+}
+
 // sharedUntil returns when retention will have ended the payload of an endpoint's message, if that was delivered
-// promptly. It returns 0 for any other message.
-func sharedUntil(r record.Reader, id record.MessageID) (policy.Time, error) {
+// promptly and kept no longer than most. It returns 0 for any other message.
+func sharedUntil(r record.Reader, id record.MessageID, most time.Duration) (policy.Time, error) {
 	m, err := record.StoredMessage(r, nil, id)
 	if err != nil || m == nil || m.Internal.SharedIn == 0 || stream.IsSubscription(m.Destination) {
 		return 0, err
 	}
 	d, _, err := record.NewestDestination(r, m.Namespace, m.Destination)
-	life := cmp.Or(d.PayloadRetention, d.Retention)
+	life := min(cmp.Or(d.PayloadRetention, d.Retention), most)
 	return m.AcceptedAt.Add(life).Add(min(life, deliveryGrace)), err
 }
