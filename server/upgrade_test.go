@@ -199,7 +199,7 @@ func TestRefusedInstallIsRetriedAtAPace(t *testing.T) {
 		log := n.Groups().Shards()[0].Replica.Load().Group
 		before := log.Status().LastIndex
 		<-time.After(10 * time.Second)
-		if tries := log.Status().LastIndex - before; tries < 2 || tries > 20 {
+		if tries := log.Status().LastIndex - before; tries < 2 || tries > 12 {
 			t.Errorf("%d tries in ten seconds, want about one a second", tries)
 		}
 	})

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"sync"
+	"time"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/server/internal/group"
@@ -118,12 +119,15 @@ func (ins *Installer) walkChanged(changed []catalog.Version, visit visitor) erro
 	return nil
 }
 
+// retryPause keeps a failed install from being repeated at once when something else wakes the installer.
+const retryPause = group.FollowEvery / 2
+
 // retryAfter has a shard compared again if an install failed. It does not wake the installer: a refused install is a log
 // entry too, and retries without a pause would fill the log for as long as the cause lasts.
 func (ins *Installer) retryAfter(ctx context.Context, sh *group.Shard, err error) {
 	if err != nil && ctx.Err() == nil && sh.Ref.Leads() {
 		ins.log.Warn("destinations could not be installed; trying again", "shard", sh.Number, "error", err)
-		ins.installs.all(sh.Number)
+		time.AfterFunc(retryPause, func() { ins.installs.all(sh.Number) })
 	}
 }
 
