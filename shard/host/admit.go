@@ -1,8 +1,6 @@
 package host
 
 import (
-	"fmt"
-
 	"github.com/sealane/sealane/shard"
 )
 
@@ -27,9 +25,6 @@ func (h *Host) proposeAdmissions(batch []*claim) {
 // admissions were applied after all, either they find no claim and are reported as not sent, or a newer claim on the
 // same attempt sends them.
 func (h *Host) admissionsDone(batch []*claim, results []shard.Result, err error) {
-	if err == nil && len(results) != len(batch) {
-		err = fmt.Errorf("host: %d results for %d admissions", len(results), len(batch))
-	}
 	if err == nil {
 		h.admitPause = 0
 	} else if h.mono >= h.admitAfter { // concurrent vectors count as one refusal

@@ -1,6 +1,10 @@
 package host
 
-import "github.com/sealane/sealane/shard"
+import (
+	"fmt"
+
+	"github.com/sealane/sealane/shard"
+)
 
 // proposer hands commands to the log and returns the log's answers to the loop. The Log may answer on any goroutine, so
 // each answer goes through the inbox, and callbacks can use the loop's state without a lock.
@@ -17,8 +21,17 @@ type proposal struct {
 // propose hands a vector of commands to the log. If it returns an error, done is never called.
 func (p proposer) propose(cmds []shard.Command, class Class, done func([]shard.Result, error)) error {
 	inbox := p.inbox
+	want := len(cmds)
 	verdict := &proposal{done: done}
 	return p.log.Propose(cmds, class, func(results []shard.Result, err error) {
-		inbox.put(message{verdict: verdict, results: results, err: err})
+		inbox.put(message{verdict: verdict, results: results, err: checkAnswer(want, results, err)})
 	})
+}
+
+// checkAnswer returns the log's error, or an error if the log did not give one result for each command.
+func checkAnswer(commands int, results []shard.Result, err error) error {
+	if err == nil && len(results) != commands {
+		return fmt.Errorf("host: %d results for %d commands", len(results), commands)
+	}
+	return err
 }

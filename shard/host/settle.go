@@ -1,7 +1,6 @@
 package host
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/sealane/sealane/internal/rules"
@@ -108,9 +107,6 @@ func (st *settler) propose(batch []*settlement) {
 // answered handles the log's answer to a vector. Any verdict ends a settlement, even a rejection, which means that the
 // attempt was trimmed or never admitted. Without verdicts, the vector is proposed again after the backoff.
 func (st *settler) answered(batch []*settlement, term uint64, results []shard.Result, err error) {
-	if err == nil && len(results) != len(batch) {
-		err = fmt.Errorf("host: %d results for %d outcomes", len(results), len(batch))
-	}
 	if err != nil {
 		if st.loop.mono >= st.retryAt { // the backoff grows once per round, however many vectors were refused
 			st.pause = min(max(2*st.pause, proposeFirst), proposeMost)

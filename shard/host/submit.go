@@ -1,8 +1,6 @@
 package host
 
 import (
-	"fmt"
-
 	"github.com/sealane/sealane/shard"
 )
 
@@ -73,9 +71,7 @@ func (h *Host) proposeWithAdmissions(batch []*Submitted) {
 	want := len(cmds)
 	verdict := &proposal{done: func(results []shard.Result, err error) { h.admissionsDone(claimed, results, err) }}
 	answer := func(results []shard.Result, err error) {
-		if err == nil && len(results) != want {
-			err = fmt.Errorf("host: %d results for %d commands", len(results), want)
-		}
+		err = checkAnswer(want, results, err)
 		admissions := answerSubmits(batch, claims, results, err)
 		if len(claimed) > 0 {
 			h.inbox.put(message{verdict: verdict, results: admissions, err: err})

@@ -1,7 +1,6 @@
 package host
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/sealane/sealane/policy"
@@ -38,9 +37,6 @@ func (h *Host) proposeSuccessors() {
 	}
 	term := h.leading
 	done := func(results []shard.Result, err error) {
-		if err == nil && len(results) != len(cmds) {
-			err = fmt.Errorf("host: %d results for %d commands", len(results), len(cmds))
-		}
 		half := len(results) / 2
 		h.settler.answered(outcomes, term, results[:half], err)
 		h.admissionsDone(claims, results[half:], err)
