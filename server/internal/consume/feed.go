@@ -116,6 +116,20 @@ func (f *feed) watch(ctx context.Context, sh *group.Shard, topic shard.MessageID
 	}
 }
 
+// maxSlack is the most by which deadlineAfter lengthens a wait.
+const maxSlack = 50 * time.Millisecond
+
+// deadlineAfter returns when a read that finds nothing ends. It adds up to a hundredth of the timeout, so that many
+// reads end at the same instant. Waking an idle process for each would cost more than answering it.
+func deadlineAfter(began time.Time, timeout time.Duration) time.Time {
+	exact := began.Add(timeout)
+	slack := min(timeout/100, maxSlack)
+	if past := exact.Sub(exact.Truncate(slack)); past > 0 {
+		return exact.Add(slack - past) // unlike Truncate, Add keeps the monotonic clock
+	}
+	return exact
+}
+
 // await calls look until that returns a pause of 0 or an error, the deadline passes, or the node begins to stop. A pause
 // is how long nothing can change unless something is applied.
 func (f *feed) await(ctx context.Context, deadline time.Time, look func() (pause time.Duration, err error)) error {

@@ -48,7 +48,7 @@ func (r *reading) follow(ctx context.Context, m *sealanev1.ReadRequest) (*sealan
 		err = f.claim(ctx)
 	}
 	if err == nil {
-		deadline := time.Now().Add(min(r.timeout, r.d.Spec.Target.Timeout/2))
+		deadline := deadlineAfter(time.Now(), min(r.timeout, r.d.Spec.Target.Timeout/2))
 		err = r.await(ctx, deadline, func() (time.Duration, error) { return f.look(ctx) })
 		if err != nil && claim { // the caller never learns the token, so nobody should wait for its lease
 			r.d.Shards[0].Propose(replication.Engine, []shard.Command{&shard.Own{Part: r.d.Part(0), Token: f.token, Release: true}}, func([]shard.Result, error) {})

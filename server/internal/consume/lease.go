@@ -60,11 +60,12 @@ type claim struct {
 // lease waits until a partition has something for the group, and leases it.
 func (r *reading) lease(ctx context.Context) ([]*sealanev1.Delivery, error) {
 	began := time.Now()
+	deadline := deadlineAfter(began, r.timeout)
 	for empty := 0; ; {
 		var claims []claim
 		var unreadable error
 		var pause time.Duration
-		err := r.await(ctx, began.Add(r.timeout), func() (time.Duration, error) {
+		err := r.await(ctx, deadline, func() (time.Duration, error) {
 			claims, pause, unreadable = r.choose(ctx, false)
 			if pause > 0 && unreadable == nil && r.timeout == 0 { // it will not wait for a replica that is behind
 				claims, pause, unreadable = r.choose(ctx, true)
@@ -77,7 +78,7 @@ func (r *reading) lease(ctx context.Context) ([]*sealanev1.Delivery, error) {
 			}
 			return pause, nil
 		})
-		if len(claims) == 0 && err == nil && r.standing.aside() && r.waitAside(ctx, pause, began.Add(r.timeout)) {
+		if len(claims) == 0 && err == nil && r.standing.aside() && r.waitAside(ctx, pause, deadline) {
 			continue
 		}
 		if len(claims) == 0 {
