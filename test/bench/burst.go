@@ -15,11 +15,13 @@ const (
 	burstBatches   = 3
 	burstBatchSize = 1000
 	burstEndpoints = 20
+	burstMessages  = burstBatches * burstBatchSize * burstEndpoints
 	quietCustomers = 4
 	quietEvery     = 10 * time.Millisecond // between two events, which go to the quiet customers in turn
 )
 
-// burst measures the latency of quiet customers for -run, and again while a busy customer's burst is delivered.
+// burst measures the latency of quiet customers for -run, while a busy customer's burst is delivered, and while recovers
+// send that burst again.
 func (b *bench) burst(ctx context.Context, t trial) ([]fact, error) {
 	if err := t.signUpForBurst(ctx); err != nil {
 		return nil, err
@@ -36,14 +38,16 @@ func (b *bench) burst(ctx context.Context, t trial) ([]fact, error) {
 		}
 	}
 	batches := burstBodies()
-	var took time.Duration
 	err = b.profiledAs(ctx, t.name, t.e, func() (err error) {
-		during, err = t.quietWhile(ctx, func() error {
-			began := time.Now()
-			err := t.deliverBurst(ctx, batches)
-			took = time.Since(began)
-			return err
-		})
+		during, err = t.quietWhile(ctx, func() error { return t.deliverBurst(ctx, batches) })
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	var recovering quietLags
+	err = b.profiledAs(ctx, t.name+"-recover", t.e, func() (err error) {
+		recovering, err = t.quietWhile(ctx, func() error { return t.recoverBurst(ctx) })
 		return err
 	})
 	if err != nil {
@@ -53,7 +57,10 @@ func (b *bench) burst(ctx context.Context, t trial) ([]fact, error) {
 		factOf(before.all.P95, "ms", "p95 of four quiet customers before a burst"),
 		factOf(during.all.P95, "ms", "p95 of four quiet customers during a burst").atMost(50),
 		factOf(during.neighbour.P95, "ms", "p95 of one of them on the busy customer's shard").atMost(50),
-		factOf(took.Seconds(), "s", "delivery of the burst"),
+		factOf(during.took.Seconds(), "s", "delivery of the burst"),
+		factOf(recovering.all.P95, "ms", "p95 of four quiet customers during recovers").atMost(50),
+		factOf(recovering.neighbour.P95, "ms", "p95 of one of them on the recovering customer's shard").atMost(50),
+		factOf(recovering.took.Seconds(), "s", "delivery of what was recovered"),
 	}, nil
 }
 
@@ -136,7 +143,21 @@ func (t trial) deliverBurst(ctx context.Context, batches [][]byte) error {
 	if err != nil {
 		return err
 	}
-	_, err = t.awaitLags(ctx, busyCustomer, burstBatches*burstBatchSize*burstEndpoints)
+	_, err = t.awaitLags(ctx, busyCustomer, burstMessages)
+	return err
+}
+
+// recoverBurst has every endpoint's delivered messages replayed at the highest rate, and waits until they have arrived.
+func (t trial) recoverBurst(ctx context.Context) error {
+	for i := range burstEndpoints {
+		operation := fmt.Appendf(nil, `{"operation_id": %q, "reason": "benchmark",
+			"recover": {"destination": "hook%d", "include_delivered": true, "rate_per_second": 100000}}`, rand.Text(), i)
+		err := t.e.call(ctx, http.MethodPost, t.e.http[0], "/v1/operations", operation, "Sealane-Namespace", busyCustomer)
+		if err != nil {
+			return err
+		}
+	}
+	_, err := t.awaitLags(ctx, busyCustomer, burstMessages)
 	return err
 }
 
@@ -156,7 +177,10 @@ func (t trial) awaitLags(ctx context.Context, customer string, n int) (lags []ti
 }
 
 // quietLags are the times from publish to receiver of all quiet customers, and of the one on the busy customer's shard.
-type quietLags struct{ all, neighbour *percentiles }
+type quietLags struct {
+	all, neighbour *percentiles
+	took           time.Duration // by the other work
+}
 
 // quietWhile publishes for the quiet customers at a fixed rate until other returns. A late publish counts from the time
 // when it was due.
@@ -164,7 +188,8 @@ func (t trial) quietWhile(ctx context.Context, other func() error) (out quietLag
 	ended := make(chan error, 1)
 	go func() { ended <- other() }()
 	sent := &tally{permits: make(chan struct{}, unanswered)}
-	due := time.Now()
+	began := time.Now()
+	due := began
 	each := 0
 	for ; each == 0 || len(ended) == 0; each++ {
 		for range quietCustomers {
@@ -175,6 +200,7 @@ func (t trial) quietWhile(ctx context.Context, other func() error) (out quietLag
 			}
 		}
 	}
+	out.took = time.Since(began)
 	if err := errors.Join(<-ended, sent.wait(ctx, each*quietCustomers)); err != nil {
 		return out, err
 	}
