@@ -173,6 +173,30 @@ func TestRateAndCadence(t *testing.T) {
 	})
 }
 
+func TestFastReplaysHaveSmallPagesUnlessTheLogIsSlow(t *testing.T) {
+	for _, c := range []struct {
+		kind      controlops.Kind
+		roundTrip time.Duration
+		want      uint32
+	}{
+		{controlops.Replay, 5 * time.Millisecond, 32},
+		{controlops.Replay, 120 * time.Millisecond, 96},
+		{controlops.Replay, time.Second, shard.MaxControlPage},
+		{controlops.Purge, 5 * time.Millisecond, shard.MaxControlPage},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFake(t, 1000)
+			f.roundTrip = c.roundTrip
+			f.order(controlops.Work{Kind: c.kind, Rate: 100_000})
+			f.finish(t.Context())
+			f.changedOnce()
+			if got := f.shards[0].largest; got != c.want {
+				t.Errorf("%v with round trips of %s has pages of %d, want %d", c.kind, c.roundTrip, got, c.want)
+			}
+		})
+	}
+}
+
 // TestRefused: an operation that every shard refuses is REJECTED with the reason. If only some refuse, work remains
 // outstanding.
 func TestRefused(t *testing.T) {

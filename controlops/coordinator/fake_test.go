@@ -29,12 +29,14 @@ type fake struct {
 	// before is called before each call, and after once the call has taken effect. Their errors become the call's.
 	before, after func(call int) error
 	recordings    int
+	roundTrip     time.Duration // of each step
 }
 
 type fakeShard struct {
 	changed  []int // number of changes, by item
 	record   *shard.OperationRecord
-	steps    int // proposed
+	steps    int    // proposed
+	largest  uint32 // of their sizes
 	begun    time.Time
 	headless bool             // no leader
 	refuse   *shard.Rejection // the rejection of every item, if set
@@ -125,6 +127,7 @@ func (f *fake) Propose(ctx context.Context, c catalog.Command) (r catalog.Result
 }
 
 func (f *fake) Step(ctx context.Context, number uint16, c *shard.ControlStep) (r shard.Result, err error) {
+	<-time.After(f.roundTrip)
 	for f.waits(number) { // held back, as a proposal without a leader is, and taken when there is one
 		select {
 		case <-ctx.Done():
@@ -148,6 +151,7 @@ func (f *fake) waits(number uint16) bool {
 // step implements the contract of shard.ControlStep.
 func (s *fakeShard) step(c *shard.ControlStep) shard.Result {
 	s.steps++
+	s.largest = max(s.largest, c.Max)
 	if s.record == nil {
 		s.record = &shard.OperationRecord{ID: c.OperationID, Hash: c.Hash, FirstIndex: 5, DryRun: c.DryRun}
 		s.begun = time.Now()

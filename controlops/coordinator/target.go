@@ -24,6 +24,7 @@ type target struct {
 	recorded catalog.OperationTarget // as the control group has it; owned by the run
 	begun    chan struct{}           // closed when its shard has answered a step
 	turns    []turnstile             // that its steps pass
+	lastStep time.Duration           // without the wait for its turn
 
 	mu  sync.Mutex
 	now catalog.OperationTarget
@@ -54,7 +55,7 @@ func (t *target) work(ctx context.Context) {
 	begin := sync.OnceFunc(func() { close(t.begun) })
 	t.awaitFirst(ctx)
 	for ctx.Err() == nil {
-		most, end := t.run.turn(ctx)
+		most, end := t.run.turn(ctx, t.lastStep)
 		if ctx.Err() != nil {
 			return
 		}
@@ -114,7 +115,9 @@ func (t *target) step(ctx context.Context, executed, most uint32, end bool) (res
 	err = through(ctx, t.turns, func() (err error) {
 		ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 		defer cancel()
+		began := time.Now()
 		res, err = t.run.c.opts.Shards.Step(ctx, t.number, t.run.order.Step(t.number, t.slots, executed, most, end))
+		t.lastStep = time.Since(began)
 		return err
 	})
 	return res, err
@@ -141,11 +144,11 @@ func show(o *catalog.OperationTarget, r *shard.OperationRecord) {
 }
 
 // turn waits until a page may be proposed and returns its size. A cancelled operation does not wait.
-func (x *run) turn(ctx context.Context) (most uint32, end bool) {
+func (x *run) turn(ctx context.Context, lastStep time.Duration) (most uint32, end bool) {
 	if x.stopping.Err() != nil {
 		return 0, true
 	}
-	most, wait := x.pace.take(time.Now())
+	most, wait := x.pace.take(time.Now(), lastStep)
 	if wait <= 0 {
 		return most, false
 	}
