@@ -297,7 +297,7 @@ $(REDIS_SERVERS:%=test-%): test-%:
 	SEALANE_TEST_REDIS=$* $(GO) test -count=1 -vet=off -timeout 20m -run '$(REDIS_TESTS)' -v ./test/brokers
 
 .PHONY: nightly
-nightly: ## the long runs that have not passed on this source yet; PARTS='chaos soak' runs those, PARTS=--list names all
+nightly: sdk-tools ## the long runs that have not passed on this source yet; PARTS='chaos soak' runs those, PARTS=--list names all
 	@test/internal/programs/install $(PROGRAMS)
 	@test/nightly $(PARTS)
 
