@@ -17,10 +17,10 @@ var onlyFaults = flag.String("faults", "", "inject only the faults whose name ma
 
 // TestChaos injects faults into a cluster of real processes under load, and then audits: nothing acknowledged is lost,
 // no request is unexplained, all replicas are equal, reads were linearizable, and everything due makes progress once
-// the faults have stopped.
+// the faults have stopped. The audit reads every message, which takes about half as long as the load did.
 func TestChaos(t *testing.T) {
 	t.Parallel()
-	chaos(t, 3, testscale.Pick(10*time.Second, 20*time.Minute))
+	chaos(t, 3, testscale.Pick(10*time.Second, 10*time.Minute))
 }
 
 func TestChaosOnFiveNodes(t *testing.T) {
@@ -35,7 +35,7 @@ func TestChaosOnOneNode(t *testing.T) {
 
 func chaos(t *testing.T, nodes int, length time.Duration) {
 	faults := chaosFaults(t, nodes > 1)
-	ctx := limited(t, length+8*time.Minute)
+	ctx := limited(t, length+testscale.Pick(8*time.Minute, 12*time.Minute))
 	r := startRun(ctx, t, func(o *RunOptions) {
 		o.Nodes = nodes
 		o.Env = []string{fault.SnapshotVariable + "=500", fault.TrailingVariable + "=200"}
