@@ -315,12 +315,12 @@ bench: bench-build ## measure Sealane beside a bare Go POST loop; results in bin
 bench-peers: bench-build ## the same beside NATS JetStream, RabbitMQ, River and Asynq too
 	$(BIN)/bench -peers $(BENCH)
 
-STEADY := $(BIN)/bench -run 60s -warmup 3s -rounds 2 -shards 16
+STEADY := $(BIN)/bench -run 60s -warmup 3s -rounds 3 -shards 16
 
 .PHONY: bench-steady
 bench-steady: bench-build ## the headline figures, beside JetStream and RabbitMQ in runs of 60 s; half an hour
 	$(STEADY) -out $(BIN)/bench-steady/small -parts deliver -only sealane-rest,sealane,rabbitmq-8,sealane-3,nats-r3-1 $(BENCH)
-	$(STEADY) -out $(BIN)/bench-steady/lifelike -parts lifelike,customers -only sealane,rabbitmq-8,sealane-3,nats-r3-1 $(BENCH)
+	$(STEADY) -out $(BIN)/bench-steady/lifelike -parts lifelike -only sealane,rabbitmq-8,sealane-3,nats-r3-1 $(BENCH)
 	$(BIN)/bench -from $(BIN)/bench-steady/small,$(BIN)/bench-steady/lifelike
 
 STREAM_SYSTEMS := group-sealane,group-redis,group-sealane-3,group-nats-r3-1,group-nats-r3-1-dedup
