@@ -59,6 +59,7 @@ type traits struct {
 	rule   rules.Rule // the one that adds the kind; 0 if every apply version has it
 
 	paced         bool // its pages are limited by Work.PerSecond
+	creates       bool // see Kind.CreatesMessages
 	exports       bool // see Work.CoversExports
 	afterDeletion bool // it may name a destination that was deleted
 	queued        bool // see Work.Queued
@@ -66,7 +67,7 @@ type traits struct {
 
 // kinds has one row for each Kind. The gaps are the numbers of operations on the cluster.
 var kinds = [...]traits{
-	Replay:        {name: "replay", action: shard.ActionReplay, scope: onSelection, paced: true},
+	Replay:        {name: "replay", action: shard.ActionReplay, scope: onSelection, paced: true, creates: true},
 	Resolve:       {name: "resolve", action: shard.ActionResolve, scope: onSelection, paced: true},
 	Purge:         {name: "purge", action: shard.ActionPurge, scope: onSelection, paced: true, afterDeletion: true},
 	AbandonExport: {name: "abandon_export", action: shard.ActionAbandonExport, scope: onSelection, afterDeletion: true},
@@ -82,7 +83,7 @@ var kinds = [...]traits{
 
 	Erase: {name: "erase", action: shard.ActionErase, scope: onEntry, rule: rules.EntryErasure, afterDeletion: true},
 
-	Recover: {name: "recover", action: shard.ActionRecover, scope: onPending, rule: rules.Recovery, paced: true, queued: true},
+	Recover: {name: "recover", action: shard.ActionRecover, scope: onPending, rule: rules.Recovery, paced: true, creates: true, queued: true},
 
 	DeleteNamespace: {name: "delete_namespace", action: shard.ActionDeleteNamespace, scope: onNamespace, rule: rules.Platform},
 }
@@ -120,6 +121,9 @@ func (k Kind) selects() bool { return k.traits().scope == onSelection }
 
 // Paced reports whether the kind's pages are limited by Work.PerSecond.
 func (k Kind) Paced() bool { return k.traits().paced }
+
+// CreatesMessages reports whether each item becomes a message or a new generation of one, which is slow to apply.
+func (k Kind) CreatesMessages() bool { return k.traits().creates }
 
 // AllowsDeleted reports whether the kind may name a destination that was deleted.
 func (k Kind) AllowsDeleted() bool { return k.traits().afterDeletion }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/controlops"
+	"github.com/sealane/sealane/internal/fair"
 	"github.com/sealane/sealane/shard"
 )
 
@@ -12,20 +13,12 @@ import (
 // large enough to be worth a log entry.
 const pagesPerSecond = 5
 
-// All commands of a log entry wait until its last is applied, and a full page of a replay or a recover takes long. So
-// such a page has sharedPage items, which lets other namespaces go between. It gets as many more for each slowStep that
-// the previous one took, so that a distant or slow log does not hold it to a low rate.
-const (
-	sharedPage = 32
-	slowStep   = 50 * time.Millisecond
-)
-
 // pacer spreads an operation's rate over its shards. A page is charged before it is proposed and refunded what it did
 // not use, so an operation never runs ahead of its rate by more than one page per shard.
 type pacer struct {
 	every  time.Duration // per item; 0: no limit
 	page   uint32
-	shared bool // see sharedPage
+	shared bool // a page is one fair.Share, and one more for each fair.Wait that the previous page took
 
 	mu   sync.Mutex
 	next time.Time // when the next page may go
@@ -37,15 +30,14 @@ func newPacer(w *controlops.Work, shards int) *pacer {
 	}
 	rate := w.PerSecond()
 	page := min(max(rate/uint32(pagesPerSecond*max(shards, 1)), 1), shard.MaxControlPage)
-	shared := w.Kind == controlops.Replay || w.Kind == controlops.Recover
-	return &pacer{every: time.Second / time.Duration(rate), page: page, shared: shared}
+	return &pacer{every: time.Second / time.Duration(rate), page: page, shared: w.Kind.CreatesMessages()}
 }
 
 // take pays for a page and says how long it has to wait. lastStep is how long the shard took for the previous one.
 func (p *pacer) take(now time.Time, lastStep time.Duration) (most uint32, wait time.Duration) {
 	most = p.page
 	if p.shared {
-		most = min(most, sharedPage*uint32(1+lastStep/slowStep))
+		most = min(most, fair.Share*uint32(1+lastStep/fair.Wait))
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

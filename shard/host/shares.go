@@ -4,18 +4,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sealane/sealane/internal/fair"
 	"github.com/sealane/sealane/lane"
 )
 
-const (
-	// NamespaceShare is how many messages one namespace may have in a step of a shard's log while namespaces contend.
-	NamespaceShare = 32
-	// ShareWait is how long a namespace waits for the log before it gets another share. A distant or slow log therefore
-	// does not hold it to one share for each round trip.
-	ShareWait = 50 * time.Millisecond
-	// contendedFor is how long namespaces count as contending after two of them have sent.
-	contendedFor = time.Minute
-)
+// contendedFor is how long namespaces count as contending after two of them have sent.
+const contendedFor = time.Minute
 
 // Contention notices whether the hosts of a node send for several namespaces. The zero value is ready.
 type Contention struct {
@@ -75,13 +69,13 @@ func (ss *shares) allows(namespace string) bool { return ss.spent[namespace] == 
 func (ss *shares) take(namespace string, mono time.Duration) *allowance {
 	s := ss.open[namespace]
 	if s == nil {
-		s = &allowance{left: NamespaceShare}
+		s = &allowance{left: fair.Share}
 		ss.open[namespace] = s
 	}
 	s.proposed++
 	s.left--
 	if s.left == 0 {
-		s.renewAt = mono + ShareWait
+		s.renewAt = mono + fair.Wait
 		ss.spent[namespace] = s
 	}
 	return s
@@ -92,7 +86,7 @@ func (ss *shares) giveBack(namespace string, s *allowance) {
 		return // it was not counted, or in an earlier term
 	}
 	s.proposed--
-	ss.grant(namespace, s, NamespaceShare-s.proposed)
+	ss.grant(namespace, s, fair.Share-s.proposed)
 	if s.proposed == 0 {
 		delete(ss.open, namespace)
 	}
@@ -107,11 +101,11 @@ func (ss *shares) grant(namespace string, s *allowance, n int) {
 	s.left = max(s.left, n)
 }
 
-// renew gives another share to the namespaces that have waited for ShareWait.
+// renew gives another share to the namespaces that have waited for fair.Wait.
 func (ss *shares) renew(mono time.Duration) {
 	for namespace, s := range ss.spent {
 		if s.renewAt <= mono {
-			ss.grant(namespace, s, NamespaceShare)
+			ss.grant(namespace, s, fair.Share)
 		}
 	}
 }

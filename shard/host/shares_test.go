@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sealane/sealane/internal/fair"
 	"github.com/sealane/sealane/shard"
 )
 
@@ -33,19 +34,19 @@ func TestBurstIsAdmittedInSharesWhileOthersSend(t *testing.T) {
 	inBubble(t, nil, func(r *rig) {
 		r.destination("busy", func(d *shard.Destination) { d.Limits.MaxInFlight = 300 })
 		r.destination("quiet", func(d *shard.Destination) { d.Namespace = "other" })
-		if most := r.burst(time.Millisecond); most <= NamespaceShare {
+		if most := r.burst(time.Millisecond); most <= fair.Share {
 			t.Errorf("alone, an entry had only %d admissions", most)
 		}
 		ids := r.submit("quiet", 1, func(_ int, s *shard.Submit) { s.Namespace = "other" })
 		r.until("the other namespace has sent", time.Second, func() bool { return r.delivered(ids) })
-		if most := r.burst(time.Millisecond); most != NamespaceShare {
-			t.Errorf("beside another namespace, an entry had %d admissions, want %d", most, NamespaceShare)
+		if most := r.burst(time.Millisecond); most != fair.Share {
+			t.Errorf("beside another namespace, an entry had %d admissions, want %d", most, fair.Share)
 		}
-		if most := r.burst(4 * ShareWait); most < 3*NamespaceShare {
+		if most := r.burst(4 * fair.Wait); most < 3*fair.Share {
 			t.Errorf("with a slow log, an entry had only %d admissions", most)
 		}
 		elapse(contendedFor)
-		if most := r.burst(time.Millisecond); most <= NamespaceShare {
+		if most := r.burst(time.Millisecond); most <= fair.Share {
 			t.Errorf("alone again, an entry had only %d admissions", most)
 		}
 	})

@@ -14,12 +14,13 @@ type room struct {
 // A package that no rule covers fails the test.
 var house = []room{
 	{path: "internal/rules", pure: true},
+	{path: "internal/fair", pure: true},
 	{path: "internal/bootid", pure: true},
 	{path: "policy", pure: true},
 	{path: "internal/stream", may: []string{"policy"}, pure: true},
 	{path: "lane", may: []string{"policy"}, pure: true},
 	{path: "shard/shardtest", may: []string{"internal/rules", "internal/stream", "shard", "policy", "lane"}},
-	{path: "shard/host/...", may: []string{"internal/rules", "shard", "lane", "policy"}},
+	{path: "shard/host/...", may: []string{"internal/fair", "internal/rules", "shard", "lane", "policy"}},
 	{path: "shard/logcodec", may: []string{"internal/rules", "internal/stream", "shard", "lane", "policy", "catalog", "controlops", "api/gen/sealane/log/v1"}},
 	{path: "shard/internal/record", may: shardParts(), pure: true},
 	{path: "shard/internal/command", may: shardParts("record"), pure: true},
@@ -30,7 +31,7 @@ var house = []room{
 	{path: "shard/internal/control", may: shardParts("record", "command", "query", "txn", "message", "streams"), pure: true},
 	{path: "shard/internal/check", may: shardParts("record", "command", "query", "txn", "message", "streams", "control"), pure: true},
 	{path: "shard", may: shardParts("..."), pure: true},
-	{path: "controlops/coordinator", may: []string{"internal/rules", "catalog", "controlops", "shard", "policy"}},
+	{path: "controlops/coordinator", may: []string{"internal/fair", "internal/rules", "catalog", "controlops", "shard", "policy"}},
 	{path: "controlops", may: []string{"internal/rules", "shard", "policy"}, pure: true},
 	{path: "catalog/plan", may: []string{"internal/rules", "catalog", "policy"}, pure: true},
 	{path: "catalog", may: []string{"internal/bootid", "internal/rules", "internal/stream", "controlops", "policy"}, pure: true},

@@ -76,7 +76,7 @@ var serverRules = []room{
 	component("query", "delivery", "./upgrade", "./definitions", "./watch", "./activity", "server/access",
 		"./adapter", "./adapter/kinds", "./auth", "./convert", "./group", "./read", "./request", "shard/host"),
 	component("preflight", "./auth", "./convert", "./group", "./query", "./read", "./request"),
-	component("relay", "./definitions", "./propose", "./group", "delivery", "replication", "shard/host"),
+	component("relay", "internal/fair", "./definitions", "./propose", "./group", "delivery", "replication"),
 	component("streams", "./definitions", "./auth", "./convert", "./destinations", "./group", "./read", "./request", "./upgrade",
 		"./usage", "internal/newfields", "server/access"),
 	component("consume", "./definitions", "./propose", "./watch",

@@ -4,13 +4,13 @@ import (
 	"math/bits"
 	"time"
 
-	"github.com/sealane/sealane/shard/host"
+	"github.com/sealane/sealane/internal/fair"
 )
 
 // share bounds the entries that a partition has on their way to the lanes while namespaces contend. A burst then becomes
 // messages in the portions in which hosts admit them, so that the log entries stay short for the other namespaces.
 //
-// If nothing could be sent for host.ShareWait, a new period begins, in which the earlier rounds no longer count. A shard
+// If nothing could be sent for fair.Wait, a new period begins, in which the earlier rounds no longer count. A shard
 // that hangs therefore does not hold up the subscriptions whose lanes are elsewhere.
 type share struct {
 	shards  uint64 // a bit for each shard that the partition sends to
@@ -28,13 +28,13 @@ func (s *share) room(now time.Time) int {
 		s.period++
 		s.entries = 0
 	}
-	return host.NamespaceShare*max(bits.OnesCount64(s.shards), 1) - s.entries
+	return fair.Share*max(bits.OnesCount64(s.shards), 1) - s.entries
 }
 
 // take counts the entries of a round, and returns the period to pass to giveBack.
 func (s *share) take(entries int, now time.Time) (period uint64) {
 	s.entries += entries
-	s.renewAt = now.Add(host.ShareWait)
+	s.renewAt = now.Add(fair.Wait)
 	return s.period
 }
 

@@ -4,11 +4,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sealane/sealane/shard/host"
+	"github.com/sealane/sealane/internal/fair"
 )
 
 func TestShareOutlastsAShardThatHangs(t *testing.T) {
-	const whole = 2 * host.NamespaceShare
+	const whole = 2 * fair.Share
 	var s share
 	now := time.Unix(1, 0)
 	want := func(when string, room int) {
@@ -22,7 +22,7 @@ func TestShareOutlastsAShardThatHangs(t *testing.T) {
 	want("at first", whole)
 	hanging := s.take(whole, now)
 	want("with all sent", 0)
-	now = now.Add(host.ShareWait)
+	now = now.Add(fair.Wait)
 	want("after the wait", whole)
 	prompt := s.take(10, now)
 	s.giveBack(whole, hanging)
