@@ -133,7 +133,7 @@ func (tm *timers) tick() {
 	tm.tickAt = loop.mono + time.Second
 	term := loop.leading
 	done := func(results []shard.Result, err error) {
-		if err == nil && loop.leading == term && len(results) == 1 {
+		if err == nil && loop.leading == term {
 			loop.sawClock(results[0].At)
 		}
 	}
