@@ -64,8 +64,22 @@ last    echo -n "last " >> bin/ran; test $SEALANE_TEST_SCALE = full
 
 func TestNightlyPartWithoutTestsFails(t *testing.T) {
 	// true and echo stand in for the go command.
-	_, run := nightlyWith(t, "renamed   GO=true suite -run TestGone\nfound     GO=echo suite $'\\n--- PASS: TestThere'\n")
-	if out, err := run(); err == nil || !regexp.MustCompile(`renamed +FAILED .*\nfound +passed`).MatchString(out) {
+	_, run := nightlyWith(t, `renamed   GO=true suite -run TestGone
+no-seed   GO=echo suite $'\n--- PASS: TestThere\nok  sim 0.1s [no tests to run]'
+found     GO=echo suite $'\n--- PASS: TestThere\nok  sim 0.1s'
+`)
+	want := regexp.MustCompile(`renamed +FAILED .*\nno-seed +FAILED .*\nfound +passed`)
+	if out, err := run(); err == nil || !want.MatchString(out) {
+		t.Errorf("ended with %v, and printed:\n%s", err, out)
+	}
+}
+
+func TestNightlyEndsWhatAPartLeaves(t *testing.T) {
+	// The lock is held for as long as the process lives that inherited it.
+	_, run := nightlyWith(t, `leaves    exec 9>bin/lock; flock 9; sleep 60 &
+next      flock --wait 30 bin/lock true
+`)
+	if out, err := run(); err != nil {
 		t.Errorf("ended with %v, and printed:\n%s", err, out)
 	}
 }
