@@ -182,12 +182,18 @@ func TestFastReplaysHaveSmallPagesUnlessTheLogIsSlow(t *testing.T) {
 		{controlops.Replay, 5 * time.Millisecond, 32},
 		{controlops.Replay, 120 * time.Millisecond, 96},
 		{controlops.Replay, time.Second, shard.MaxControlPage},
+		{controlops.Recover, 5 * time.Millisecond, 32},
 		{controlops.Purge, 5 * time.Millisecond, shard.MaxControlPage},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFake(t, 1000)
 			f.roundTrip = c.roundTrip
-			f.order(controlops.Work{Kind: c.kind, Rate: 100_000})
+			f.must(&catalog.RaiseVersion{To: 9, Confirmed: []string{"n1@0000000000000001"}})
+			w := controlops.Work{Kind: c.kind, Rate: 100_000}
+			if c.kind == controlops.Recover {
+				w.Destination, w.AllSlots = "d", true
+			}
+			f.order(w)
 			f.finish(t.Context())
 			f.changedOnce()
 			if got := f.shards[0].largest; got != c.want {
