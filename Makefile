@@ -92,21 +92,28 @@ test: sdk-tools ## every test, the crash audit included
 test-compat: release-binaries
 	$(GO_TEST) -vet=off -timeout 25m -parallel 4 $(if $(RELEASE),-run '/^$(RELEASE)$$') ./test/compat/...
 
-.PHONY: race race-server race-rest
-race: race-server race-rest ## the tests of the concurrent packages under the race detector
+# Go 1.26 gives all timers of a synctest bubble one context of the race detector, which crashes when two threads fire
+# timers at once. One thread still finds races, because the detector looks for accesses that nothing orders.
+RACE := $(GO) test -race -cpu 1 -vet=off -timeout 28m
+
+.PHONY: race race-server race-server-2 race-rest
+race: race-server race-server-2 race-rest ## the tests of the concurrent packages under the race detector
 
 race-server:
-	$(GO) test -race -vet=off -timeout 28m ./server/...
-	$(GO) test -race -vet=off -tags faults ./server/fault
+	$(RACE) -parallel 1 -run '^Test[A-M]' ./server/...
+
+race-server-2:
+	$(RACE) -parallel 1 -skip '^Test[A-M]' ./server/...
+	$(RACE) -tags faults ./server/fault
 
 race-rest: sdk-tools
 	@test/internal/programs/install $(PROGRAMS)
-	$(GO) test -race -vet=off -timeout 28m ./replication/... ./storage/... ./shard/host ./controlops/coordinator \
+	$(RACE) ./replication/... ./storage/... ./shard/host ./controlops/coordinator \
 	  ./delivery/... ./sink ./client ./test/client ./test/brokers ./test/outbox ./cmd/...
 
 .PHONY: race-short
 race-short: ## a minute of make race: the store and Raft
-	$(GO) test -race -short -vet=off -timeout 10m ./storage/... ./replication
+	$(RACE) -short ./storage/... ./replication
 
 # Compiling is a third of a first make check. Without debug information, and with one thread for each package, it takes a
 # quarter less. -trimpath lets all checkouts, those of the releases too, share what is compiled.
