@@ -1,10 +1,12 @@
 package brokers
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
@@ -92,12 +94,24 @@ func (k *killAudit) through(happen func()) {
 	k.drained("d")
 }
 
+// settleLimit allows for the pace of probes. At full scale, a gRPC lane needs up to two minutes to ask about all unknown
+// attempts. A probe whose connection breaks is then repeated only after as long again.
+var settleLimit = testscale.Pick(testwait.Limit, 6*time.Minute)
+
 func (k *killAudit) finish() {
 	b := k.broker
-	k.awaitLane("d", "all that can be settled is", func(l *sealanev1.Lane) bool {
-		return l.GetPending() == 0 ||
-			b.kind == "kafka" && l.GetPending() == l.GetUncertain() && l.GetKept().GetDelivered() >= uint64(len(b.records()))
+	ctx, cancel := context.WithTimeout(k.t.Context(), settleLimit)
+	defer cancel()
+	err := testwait.Poll(ctx, func() error {
+		_, err := k.checkLane("d", func(l *sealanev1.Lane) bool {
+			return l.GetPending() == 0 ||
+				b.kind == "kafka" && l.GetPending() == l.GetUncertain() && l.GetKept().GetDelivered() >= uint64(len(b.records()))
+		})
+		return err
 	})
+	if err != nil {
+		k.t.Fatalf("messages are unsettled after %s: %v", settleLimit, err)
+	}
 	audit(k.t, k.node, k.ids, b.records(), int(k.proxy.seen.Load()))
 }
 

@@ -99,14 +99,18 @@ func (n *node) generation(id string) *sealanev1.Generation {
 	return must(m, err).GetGenerations()[0]
 }
 
+func (n *node) checkLane(destination string, holds func(*sealanev1.Lane) bool) (*sealanev1.Lane, error) {
+	resp, err := n.Query().GetLane(n.t.Context(), &sealanev1.GetLaneRequest{Destination: destination})
+	if err == nil && !holds(resp.GetLane()) {
+		err = fmt.Errorf("the lane is %v", resp.GetLane())
+	}
+	return resp.GetLane(), err
+}
+
 func (n *node) awaitLane(destination, what string, holds func(*sealanev1.Lane) bool) (l *sealanev1.Lane) {
 	n.t.Helper()
-	testwait.NoError(n.t, what, func() error {
-		resp, err := n.Query().GetLane(n.t.Context(), &sealanev1.GetLaneRequest{Destination: destination})
-		l = resp.GetLane()
-		if err == nil && !holds(l) {
-			return fmt.Errorf("the lane is %v", l)
-		}
+	testwait.NoError(n.t, what, func() (err error) {
+		l, err = n.checkLane(destination, holds)
 		return err
 	})
 	return l
