@@ -112,7 +112,9 @@ func checkSignature(t *testing.T, r *http.Request, region string) {
 
 func TestPatience(t *testing.T) {
 	startMock(t, envKeys, "")
-	const soon, long = 5 * time.Second, time.Minute
+	// The last pause may begin just before briefPatience ends, and lasts up to 3.2 s. minio-go reports each failure up to
+	// 200 ms late, so the last try may be that much before the end of the minute.
+	const soon, long, outage = 6 * time.Second, time.Minute, time.Minute - 200*time.Millisecond
 	refused := fail(&net.OpError{Op: "dial", Err: syscall.ECONNREFUSED})
 	cutShort := func(*http.Request) (*http.Response, error) {
 		response, err := respond(http.StatusOK, "data")
@@ -165,7 +167,7 @@ func TestPatience(t *testing.T) {
 				read(t.Context(), time.Hour, false, c.waits)
 				return
 			}
-			read(t.Context(), long, true, long+lastPause+time.Second)
+			read(t.Context(), outage, true, long+lastPause+time.Second)
 			if reports < 5 || reports > 25 {
 				t.Errorf("%s: %d waits in a minute", name, reports)
 			}
@@ -177,7 +179,7 @@ func TestPatience(t *testing.T) {
 				read(t.Context(), time.Hour, false, soon)
 			}
 			read(t.Context(), 0, true, 0)
-			read(t.Context(), long, true, 2*long)
+			read(t.Context(), outage, true, 2*long)
 		})
 	}
 }
