@@ -190,6 +190,7 @@ func (n *Node) openStore() error {
 		CacheBytes: plan.BlockCache, GroupCacheBytes: int(plan.GroupCaches), OpenTables: n.proc.Descriptors.Tables,
 		MemTableBytes: uint64(min(plan.MemTable, volume.MemTableBytes())), SpoolReserve: volume.Floor(n.cfg),
 		Dir: n.cfg.DataDir, OnFatal: n.proc.Fail, Logger: n.log, CreatedBy: "sealane " + Version, FS: fault.FS(n.cfg.Seams.FS),
+		AfterLogSync: n.cfg.Seams.AfterLogSync,
 	}
 	o.Refillable = peers.Refillable(n.cfg)
 	if n.cfg.InMemory {

@@ -54,6 +54,9 @@ type Options struct {
 	// NoSync leaves out every fsync of the log. A crash of the machine then loses acknowledged writes. Only for tests, and for a
 	// development node without a data directory.
 	NoSync bool
+	// AfterLogSync, if set, is part of each synced write of the log, so that a test on fake time can make the disk slow.
+	// A pause in FS would stop that time for good, because Pebble holds a mutex while it closes a write-ahead log.
+	AfterLogSync func()
 	// LogWriteDeadline bounds one write of the log. A later one is fatal: a leader whose disk hangs would stay leader otherwise.
 	// Default 20 s.
 	LogWriteDeadline time.Duration

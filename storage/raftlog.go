@@ -309,6 +309,9 @@ func (s *Store) commitLog(group uint32, b *pebble.Batch, sync bool) error {
 	if err := s.applyLog(b, sync && !s.opts.NoSync); err != nil {
 		return s.fail(fmt.Errorf("write log of group %d: %w", group, err))
 	}
+	if sync && s.opts.AfterLogSync != nil {
+		s.opts.AfterLogSync()
+	}
 	// Pebble reports some failures only to its logger, and the deadline only to the store.
 	return s.Failed()
 }

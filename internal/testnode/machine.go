@@ -22,8 +22,7 @@ const DataDir = "memory"
 // while no process is starting, and the next start uses them.
 type Machine struct {
 	Config server.Config
-	Disk   *vfs.MemFS          // Kill needs one of vfs.NewCrashableMem, which copies a file at each sync
-	Wrap   func(vfs.FS) vfs.FS // if set, the node sees Disk through it
+	Disk   *vfs.MemFS // Kill needs one of vfs.NewCrashableMem, which copies a file at each sync
 	Clock  *Clock
 	Log    *slog.Logger
 
@@ -82,9 +81,6 @@ func (m *Machine) Boot() *Process {
 	seams := &p.config.Seams
 	if m.Config.InMemory || m.Config.DataDir == DataDir {
 		seams.FS = m.Disk
-		if m.Wrap != nil {
-			seams.FS = m.Wrap(m.Disk)
-		}
 	}
 	if m.t.Network == nil {
 		return p

@@ -15,7 +15,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
@@ -49,7 +48,7 @@ func newCluster(t *testnode.T, size int, proxied bool, change ...func(*server.Co
 		m.Config.ClusterKey = filepath.Join(t.TempDir(), "keys")
 		c.setKey(id, c.key)
 		c.syncs[id] = &atomic.Int64{}
-		m.Wrap = func(fs vfs.FS) vfs.FS { return slowFS{fs, c.syncs[id]} }
+		m.Config.Seams.AfterLogSync = slowSyncs(c.syncs[id])
 		if proxied {
 			c.proxies[id] = &proxy{t: t, address: t.FreeAddress()}
 			c.proxies[id].start()
@@ -196,42 +195,24 @@ func (c *cluster) metric(name string) (sum float64) {
 	return sum
 }
 
-// slowFS delays the syncs of write-ahead logs. A change of the delay also applies to a sync that is waiting.
-type slowFS struct {
-	vfs.FS
-	delay *atomic.Int64
-}
-
-func (s slowFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
-	f, err := s.FS.Create(name, category)
-	return s.wrap(name, f), err
-}
-
-func (s slowFS) ReuseForWrite(from, to string, category vfs.DiskWriteCategory) (vfs.File, error) {
-	f, err := s.FS.ReuseForWrite(from, to, category)
-	return s.wrap(to, f), err
-}
-
-func (s slowFS) wrap(name string, f vfs.File) vfs.File {
-	if f == nil || !strings.HasSuffix(name, ".log") {
-		return f
-	}
-	return slowFile{f, s.delay}
-}
-
-type slowFile struct {
-	vfs.File
-	delay *atomic.Int64
-}
-
-func (f slowFile) wait() {
-	for began := time.Now(); time.Since(began) < time.Duration(f.delay.Load()); {
-		time.Sleep(50 * time.Millisecond)
+// slowSyncs returns the wait of a write for its disk. As in Pebble, one sync runs at a time, and covers the writes that
+// came before it began. A change of the delay also applies to the sync that is running.
+func slowSyncs(delay *atomic.Int64) func() {
+	var begun atomic.Int64
+	turn := make(chan struct{}, 1) // a wait for a mutex would stop fake time
+	return func() {
+		needed := begun.Load() + 1
+		turn <- struct{}{}
+		defer func() { <-turn }()
+		if begun.Load() >= needed {
+			return
+		}
+		begun.Add(1)
+		for began := time.Now(); time.Since(began) < time.Duration(delay.Load()); {
+			time.Sleep(50 * time.Millisecond)
+		}
 	}
 }
-
-func (f slowFile) Sync() error     { f.wait(); return f.File.Sync() }
-func (f slowFile) SyncData() error { f.wait(); return f.File.SyncData() }
 
 // proxy is an egress proxy that can be stopped and started at one address.
 type proxy struct {

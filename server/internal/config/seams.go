@@ -24,6 +24,8 @@ type Seams struct {
 	SnapshotEntries, TrailingEntries uint64
 	// CleanupEvery is the pause between two rounds of clean-up; 0 for the default.
 	CleanupEvery time.Duration
+	// AfterLogSync runs in each synced write of the log, and may pause to simulate a slow disk.
+	AfterLogSync func()
 }
 
 // Clock is the clock that a node runs on.
