@@ -107,6 +107,8 @@ func appliedText(op *sealanev1.Operation) string {
 	p := op.GetProgress()
 	_, counted := workOf(op)
 	switch {
+	case op.GetState() == sealanev1.OperationState_CANCELLED && p.GetTotal() <= p.GetMatched() && counted:
+		return fmt.Sprintf("%d %s applied before it was cancelled", p.GetApplied(), thingsOf(op, p.GetApplied()))
 	case ended(op.GetState()) && p.GetTotal() <= p.GetMatched() || !counted:
 		return fmt.Sprintf("%d of %d %s applied", p.GetApplied(), p.GetMatched(), thingsOf(op, p.GetMatched()))
 	case p.GetTotal() == 0:

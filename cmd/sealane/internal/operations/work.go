@@ -79,6 +79,10 @@ func printWork(a *cli.App, op *sealanev1.Operation) {
 		verb = "would be " + verb + " (nothing was changed)"
 	}
 	fmt.Fprintf(w, "%s: %s (operation %s)\n", whatOf(op), op.GetState(), op.GetOperationId())
+	cancelled := op.GetState() == sealanev1.OperationState_CANCELLED
+	if cancelled {
+		fmt.Fprintln(w, "  more may remain: these counts cover only what it reached")
+	}
 	if p.GetRecover() != nil {
 		printRecovered(a, w, op)
 		return
@@ -92,7 +96,7 @@ func printWork(a *cli.App, op *sealanev1.Operation) {
 		if op.GetState() == sealanev1.OperationState_COMPLETED {
 			fmt.Fprintf(w, "  namespace %s is deleted\n", deleted.GetNamespace())
 		}
-	} else if p.GetMatched() == 0 {
+	} else if p.GetMatched() == 0 && !cancelled {
 		fmt.Fprintf(w, "  there was nothing to do: no %s matched\n", kind.thing)
 		return
 	}

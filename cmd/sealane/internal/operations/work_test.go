@@ -23,3 +23,21 @@ func TestDryRunOfAKindWithoutWording(t *testing.T) {
 		t.Errorf("got %q, %v; want %q", &out, err, want)
 	}
 }
+
+func TestCancelledWorkDoesNotLookComplete(t *testing.T) {
+	for _, reached := range []uint64{0, 38} {
+		op := &sealanev1.Operation{
+			State:      sealanev1.OperationState_CANCELLED,
+			Parameters: &sealanev1.Operation_Replay{Replay: &sealanev1.Replay{}},
+			Progress:   &sealanev1.OperationProgress{Matched: reached, Applied: reached},
+		}
+		var out strings.Builder
+		printWork(&cli.App{Out: &out}, op)
+		if text := out.String(); !strings.Contains(text, "more may remain") || strings.Contains(text, "nothing to do") {
+			t.Errorf("after %d messages, the result is %q", reached, text)
+		}
+		if text := appliedText(op); strings.Contains(text, " of ") {
+			t.Errorf("the progress claims a total: %q", text)
+		}
+	}
+}
