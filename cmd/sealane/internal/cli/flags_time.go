@@ -45,6 +45,17 @@ func FromNow(text string) bool {
 	return err == nil
 }
 
+// RepeatableTimes refuses a duration in these flags beside --operation-id, because a repeat would be another request.
+func RepeatableTimes(cmd *cobra.Command, names ...string) error {
+	for _, name := range names {
+		if text := cmd.Flag(name).Value.String(); cmd.Flags().Changed("operation-id") && FromNow(text) {
+			return Usagef("%s is %q, which a repeat would count from a later moment; "+
+				"with --operation-id, give a time like 2030-01-02T15:04:05Z", name, text)
+		}
+	}
+	return nil
+}
+
 // Period is the flags that select by the time of a past event, such as "failed".
 type Period struct{ after, before, since string }
 
@@ -54,8 +65,6 @@ func (p *Period) Register(c *cobra.Command, event string) {
 	f.StringVar(&p.before, event+"-before", "", "only "+event+" before this time")
 	f.StringVar(&p.since, "since", "", "only "+event+" within this long before now, for example 1h, or since this time")
 }
-
-func (p Period) FromNow() bool { return FromNow(p.after) || FromNow(p.before) || FromNow(p.since) }
 
 func (a *App) PeriodBounds(p Period, event string) (after, before *timestamppb.Timestamp, err error) {
 	if p.since != "" && p.after != "" {

@@ -48,9 +48,10 @@ func (d *deadLetterChoice) flags(c *cobra.Command) {
 // deadLetterFilter builds a filter from the flags. It returns nil if message IDs are given.
 func deadLetterFilter(a *cli.App, cmd *cobra.Command, d *deadLetterChoice, ids []string) (*sealanev1.DeadLetterFilter, error) {
 	chosen := *d != deadLetterChoice{all: d.all}
+	if err := cli.RepeatableTimes(cmd, "since", "failed-after", "failed-before"); err != nil {
+		return nil, err
+	}
 	switch {
-	case cmd.Flags().Changed("operation-id") && d.failed.FromNow():
-		return nil, cli.Usagef("a time counted from now is another one in each repetition; with operation-id give it as 2006-01-02T15:04:05Z")
 	case len(ids) > 0 && (chosen || d.all):
 		return nil, cli.Usagef("name messages, or select dead letters with flags, not both")
 	case len(ids) > 0:

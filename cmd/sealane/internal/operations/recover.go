@@ -31,8 +31,9 @@ func recoverCommand(a *cli.App) *cobra.Command {
 				return cli.Usagef("message excludes --since, --until and --all")
 			case p.MessageId == "" && all == (since != ""):
 				return cli.Usagef("give either --since, for example --since 2h, or --all")
-			case cmd.Flags().Changed("operation-id") && (cli.FromNow(since) || cli.FromNow(until)):
-				return cli.Usagef("a time counted from now is another one in each repetition; with operation-id give it as 2006-01-02T15:04:05Z")
+			}
+			if err := cli.RepeatableTimes(cmd, "since", "until"); err != nil {
+				return err
 			}
 			if p.Since, err = a.AgoFlag("since", since); err != nil {
 				return err
