@@ -87,7 +87,12 @@ func Plain(err error) string {
 		if !ok {
 			s = string(rej.Reason)
 		}
-		if detail := strings.TrimSpace(rej.Field + " " + rej.Detail); detail != "" {
+		// A detail that begins with a message ID has its subject already, unless it is about that message's export.
+		detail := rej.Detail
+		if !strings.HasPrefix(detail, "msg_") || rej.Field == "export" {
+			detail = strings.TrimSpace(rej.Field + " " + detail)
+		}
+		if detail != "" {
 			s += ": " + detail
 		}
 		return s
