@@ -105,6 +105,15 @@ func printWork(a *cli.App, op *sealanev1.Operation) {
 		printRollout(w, op)
 		return
 	}
+	printDetails(a, op)
+	if onlyCounts(op) {
+		printSample(w, op)
+	}
+}
+
+// printDetails prints the labelled lines below an operation's counts.
+func printDetails(a *cli.App, op *sealanev1.Operation) {
+	w, p := a.Out, op.GetProgress()
 	reasons := func(title string, of func(*sealanev1.OperationTarget) []*sealanev1.OperationCount) {
 		for i, c := range counts(op, of) {
 			fmt.Fprintf(w, "  %-8s %d %s\n", cli.FirstLabel(i, title), c.GetCount(), c.GetReason())
@@ -138,9 +147,6 @@ func printWork(a *cli.App, op *sealanev1.Operation) {
 			fmt.Fprintf(w, "  %-8s %s: %s\n", cli.FirstLabel(missing, "missing"), targetName(t), cli.Printable(t.GetNote()))
 			missing++
 		}
-	}
-	if onlyCounts(op) {
-		printSample(w, op)
 	}
 }
 
