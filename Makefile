@@ -113,7 +113,7 @@ race-rest: sdk-tools
 
 .PHONY: race-short
 race-short: ## a minute of make race: the store and Raft
-	$(RACE) -short ./storage/... ./replication
+	$(RACE) -timeout 10m -short ./storage/... ./replication
 
 # Compiling is a third of a first make check. Without debug information, and with one thread for each package, it takes a
 # quarter less. -trimpath lets all checkouts, those of the releases too, share what is compiled.
