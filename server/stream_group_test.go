@@ -215,6 +215,28 @@ func TestLagIsUnknownWithoutALeader(t *testing.T) {
 	})
 }
 
+func TestStopEndsABlockedReadEmpty(t *testing.T) {
+	t.Parallel()
+	testnode.Simulate(t, func(t *testnode.T) {
+		b := startNode(t)
+		s := newStreamer(t, b.n)
+		s.put("streams/orders", `{}`)
+		s.put("subscriptions/workers", `{"stream":"orders"}`)
+		ended := make(chan []any, 1)
+		go func() {
+			out, err := sealanev1.NewSubscriptionServiceClient(b.conn).Read(t.Context(), &sealanev1.ReadRequest{
+				Name: "workers", Consumer: "c", TimeoutMs: proto.Uint32(60_000),
+			})
+			ended <- []any{len(out.GetDeliveries()), err}
+		}()
+		s.until("the read is blocked", func() bool { return s.subscription("workers").GetConsumerCount() == 1 })
+		began := time.Now()
+		s.equal("the stop's error", b.n.Close(t.Context()), nil)
+		s.equal("deliveries and error", <-ended, "[0 <nil>]")
+		s.equal("it ended before its timeout", time.Since(began) < 30*time.Second, true)
+	})
+}
+
 func TestOnlyHeldLeasesAgeAsUncertain(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		b := startNode(t, func(c *server.Config) { c.Shards = 1 })
