@@ -39,18 +39,17 @@ func (a *App) AgoFlag(name, text string) (*timestamppb.Timestamp, error) {
 	return a.pastFlag(name, text, "24h")
 }
 
-// FromNow reports whether a time is given as a duration.
-func FromNow(text string) bool {
-	_, err := input.Relative(text)
-	return err == nil
-}
-
-// RepeatableTimes refuses a duration in these flags beside --operation-id, because a repeat would be another request.
-func RepeatableTimes(cmd *cobra.Command, names ...string) error {
+// RepeatableTimes refuses a duration in the named flags if the flag "with" is set. That flag makes the command safe to
+// repeat, and a time counted from now would make the repeat another request.
+func RepeatableTimes(cmd *cobra.Command, with string, names ...string) error {
+	if !cmd.Flags().Changed(with) {
+		return nil
+	}
 	for _, name := range names {
-		if text := cmd.Flag(name).Value.String(); cmd.Flags().Changed("operation-id") && FromNow(text) {
+		text := cmd.Flag(name).Value.String()
+		if _, err := input.Relative(text); err == nil {
 			return Usagef("%s is %q, which a repeat would count from a later moment; "+
-				"with --operation-id, give a time like 2030-01-02T15:04:05Z", name, text)
+				"with --%s, give a time like 2026-01-02T15:04:05Z", name, text, with)
 		}
 	}
 	return nil

@@ -48,7 +48,7 @@ func (d *deadLetterChoice) flags(c *cobra.Command) {
 // deadLetterFilter builds a filter from the flags. It returns nil if message IDs are given.
 func deadLetterFilter(a *cli.App, cmd *cobra.Command, d *deadLetterChoice, ids []string) (*sealanev1.DeadLetterFilter, error) {
 	chosen := *d != deadLetterChoice{all: d.all}
-	if err := cli.RepeatableTimes(cmd, "since", "failed-after", "failed-before"); err != nil {
+	if err := cli.RepeatableTimes(cmd, "operation-id", "since", "failed-after", "failed-before"); err != nil {
 		return nil, err
 	}
 	switch {
@@ -104,7 +104,7 @@ func deadLetterReplay(a *cli.App) *cobra.Command {
 		})
 	f := c.Flags()
 	f.StringVar(&p.Version, "version", operations.Pinned,
-		"destination version of the new generations: pinned (the one that failed), latest, or a number")
+		"destination version of the new generations: pinned (the one that failed; with follow_newest, the newest), latest, or a number")
 	f.Uint32Var(&p.RatePerSecond, "rate", 0, "messages per second across all shards, up to 100000; 0 means 100")
 	f.BoolVar(&p.AllowDuplicate, "allow-duplicate", false, "also replay messages that the receiver may already have")
 	return c

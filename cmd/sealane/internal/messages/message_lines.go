@@ -144,8 +144,8 @@ func submitLines(a *cli.App, cmd *cobra.Command, m client.Message, s submission)
 	if cmd.Flags().Changed("payload") || cmd.Flags().Changed("file") {
 		return cli.Usagef("lines excludes payload and file")
 	}
-	if cli.FromNow(s.deliver) || cli.FromNow(s.expire) {
-		return cli.Usagef("a time counted from now would differ in a rerun; with lines give it as YYYY-MM-DDThh:mm:ssZ")
+	if err := cli.RepeatableTimes(cmd, "lines", "deliver-at", "expire-at"); err != nil {
+		return err
 	}
 	identity, err := fileIdentity(s.lines)
 	if err != nil {

@@ -32,7 +32,7 @@ func recoverCommand(a *cli.App) *cobra.Command {
 			case p.MessageId == "" && all == (since != ""):
 				return cli.Usagef("give either --since, for example --since 2h, or --all")
 			}
-			if err := cli.RepeatableTimes(cmd, "since", "until"); err != nil {
+			if err := cli.RepeatableTimes(cmd, "operation-id", "since", "until"); err != nil {
 				return err
 			}
 			if p.Since, err = a.AgoFlag("since", since); err != nil {

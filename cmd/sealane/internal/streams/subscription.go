@@ -191,8 +191,8 @@ func subscriptionSeek(a *cli.App) *cobra.Command {
 			}
 			// "0" is a duration too, but is likelier to mean the beginning than now: the node refuses it.
 			if d, err := input.Relative(p.To); err == nil && d != 0 {
-				if cmd.Flags().Changed("operation-id") {
-					return cli.Usagef("to is counted from now, so a repetition would differ; with operation-id give a time")
+				if err := cli.RepeatableTimes(cmd, "operation-id", "to"); err != nil {
+					return err
 				}
 				p.To = a.Now().Add(d).UTC().Format(time.RFC3339Nano)
 			}
