@@ -225,6 +225,26 @@ func TestResetClockKeepsRetentionByAge(t *testing.T) {
 	}
 }
 
+// A message that moves to another version keeps the lifetime that it began with.
+func TestResetClockKeepsTheLifetimeOfARepinnedMessage(t *testing.T) {
+	for _, lifetime := range []time.Duration{time.Minute, policy.MaxLifetime} {
+		s := newAheadShard(t)
+		id := s.submit("d", "", 0)
+		d := shardtest.Destination("d")
+		d.Version = 2
+		d.Retry.Lifetime = lifetime
+		repin := s.operation(shard.ActionRepin, "d")
+		repin.Version = d.Version
+		s.must(&shard.InstallDestination{Destination: d}, repin)
+		s.want("its version", s.generation(id, 1).DestinationVersion, d.Version)
+		for range 2 {
+			s.reset()
+			s.want("its lifetime", s.generation(id, 1).Deadline.Sub(s.Now), policy.DefaultRetry().Lifetime)
+			s.Advance(fortyDays)
+		}
+	}
+}
+
 func TestResetClockRewindsCircuitsAndNotifications(t *testing.T) {
 	s := newAheadShard(t)
 	s.attempt(s.submit("d", "", 0), 1, policy.NotPublished, policy.MessagePermanent)

@@ -2,6 +2,7 @@ package message
 
 import (
 	"bytes"
+	"time"
 
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/internal/command"
@@ -21,6 +22,8 @@ func (t *Tx) RewindGeneration(m *record.Message, g *record.Generation) error {
 			return err
 		}
 	}
+	// The pinned version does not tell the lifetime, because a generation keeps its deadline when it moves to another.
+	lifetime := g.Deadline.Sub(g.DeliverAt)
 	if at := max(requestedAt(m, g), t.Meta.Internal.Reset.To); at < g.DeliverAt {
 		if g.Ordered && !g.State.Terminal() {
 			g.Internal.Place = string(record.OrderPlacePrefix(g))
@@ -31,7 +34,7 @@ func (t *Tx) RewindGeneration(m *record.Message, g *record.Generation) error {
 		if err := t.rewindWork(m.ID, g); err != nil {
 			return err
 		}
-		if err := t.rewindWindows(m.ID, g); err != nil {
+		if err := t.rewindWindows(m.ID, g, lifetime); err != nil {
 			return err
 		}
 	}
@@ -65,7 +68,7 @@ func (t *Tx) rewindWork(id record.MessageID, g *record.Generation) error {
 
 // rewindWindows handles the receiver's deduplication window and the generation's lifetime. Each errs on its safe side:
 // the window never opens again, and a lifetime that is cut has its whole length left.
-func (t *Tx) rewindWindows(id record.MessageID, g *record.Generation) error {
+func (t *Tx) rewindWindows(id record.MessageID, g *record.Generation, lifetime time.Duration) error {
 	r := &t.Meta.Internal.Reset
 	d, err := t.Pinned(g)
 	if err != nil {
@@ -77,9 +80,12 @@ func (t *Tx) rewindWindows(id record.MessageID, g *record.Generation) error {
 	}
 	g.FirstAdmittedAt = min(g.FirstAdmittedAt, t.Now)
 
+	if g.Ordered && g.LifetimeFromHead { // the time since deliver_at includes its wait behind the key
+		lifetime = min(lifetime, d.Retry.Lifetime)
+	}
 	deadline := g.Deadline
 	if g.DeadlineByLifetime && g.HasDeadline() {
-		deadline = r.Rewind(deadline, max(t.Now, g.DeliverAt).Add(d.Retry.Lifetime))
+		deadline = r.Rewind(deadline, max(t.Now, g.DeliverAt).Add(lifetime))
 	}
 	// A deadline that has passed only on the false clock is armed again.
 	arm := g.DeadlineArmed || g.OpenInFlight == 0 && g.HasDeadline() && deadline > t.Now
