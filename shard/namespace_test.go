@@ -130,6 +130,13 @@ func TestDeletingANamespaceSparesTheOthers(t *testing.T) {
 	s.refused(gone, shard.ErrDestinationUnknown)
 }
 
+func TestDeletingANamespaceEndsAReplayWithAQueue(t *testing.T) {
+	s := shardtest.NewScript()
+	play(t, s, "raise;"+expiredBackwards+"control d expired do=replay max=1")
+	deleteNamespace(t, s.Shard, "default", 1)
+	wantOnlyOwnRecords(t, s.Shard)
+}
+
 func TestDeletingANamespaceWaitsForABackup(t *testing.T) {
 	s := newCleanupShard(t, shardtest.Destination("e"))
 	s.must(&shard.HoldEntries{For: time.Minute})

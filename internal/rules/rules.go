@@ -158,6 +158,8 @@ const (
 	LocalEndpoints Rule = 10
 	// LabelTallies counts the bytes that entries store beside their payloads.
 	LabelTallies Rule = 10
+	// DeletionEndsOperations lets the deletion of a namespace cancel an unfinished operation before it removes its queue.
+	DeletionEndsOperations Rule = 10
 )
 
 // Has reports whether a group at this version follows the rule.

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/internal/command"
 	"github.com/sealane/sealane/shard/internal/query"
@@ -192,6 +193,14 @@ func (w *namespaceDeleter) removeOperation(key, value []byte) (bool, error) {
 	op, err := record.DecodeOperation(value)
 	if err != nil {
 		return false, err
+	}
+	// The queue may take several pages to remove. Only a cancelled operation may have lost a part of its queue.
+	if !op.Done && op.Internal.Queued > 0 && w.Follows(rules.DeletionEndsOperations) {
+		op.Done = true
+		op.Cancelled = true
+		if err := w.saveOperation(op); err != nil {
+			return false, err
+		}
 	}
 	queued, err := w.trimReplayQueue(key, w.room())
 	w.p.queued += queued
