@@ -275,10 +275,12 @@ bench-console: ## time to each console page's first rows, with 10,000 destinatio
 	@test/internal/programs/install chromium
 	$(GO) test ./test/console -timeout 2h -run '^$$' -bench FirstRows -benchtime 15x $(CONSOLE_BENCH)
 
+# git grep finds the targets, because go test -list would build the tests of every package, and miss the benchmark's module.
 .PHONY: fuzz
-fuzz: ## thirty seconds of each fuzz target; FUZZ=./shard/... chooses packages
-	@for pkg in $$($(GO) list $(or $(FUZZ),./...) | grep -v /api/gen/); do \
-	  for f in $$($(GO) test -list '^Fuzz' $$pkg | grep '^Fuzz' || true); do echo "$$pkg $$f"; $(GO) test -run '^$$' -fuzz "^$$f$$" -fuzztime 30s $$pkg; done; done
+fuzz: ## thirty seconds of each fuzz target; FUZZ='shard :!shard/logcodec' chooses folders
+	@targets=$$(git grep --untracked -oE '^func Fuzz[[:alnum:]_]*' -- $(FUZZ:%/...=%)) || { echo "no fuzz target in $(FUZZ)"; exit 1; }; \
+	  status=0; for target in $${targets//func /}; do echo "$$target"; \
+	    $(GO) test -C "$${target%/*}" -vet=off -run '^$$' -fuzz "^$${target#*:}$$" -fuzztime 30s || status=1; done; exit $$status
 
 NATS_SERVERS := nats-server-2.10.27 nats-server-2.11.17 nats-server-2.15.3
 REDIS_SERVERS := redis-server-6.2.6 redis-server redis-server-7.4.7 redis-server-8.8.0 valkey-server-9.1.0
