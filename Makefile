@@ -167,7 +167,7 @@ verify-shell: ## shellcheck
 	@test/internal/programs/install shellcheck
 	@PATH=$(BIN)/programs:$$PATH; if command -v shellcheck >/dev/null; then set -x; \
 	  shellcheck -S warning deploy/{dist,dist-sdk,version} deploy/debian/{postinst,prerm} test/compat/{record,release} \
-	  test/deploy/hosts test/internal/programs/install test/nightly; fi
+	  test/deploy/hosts test/internal/programs/install test/{fuzz,nightly}; fi
 
 .PHONY: verify-proto
 verify-proto: $(TOOLS)/buf ## lint the protos
@@ -275,12 +275,9 @@ bench-console: ## time to each console page's first rows, with 10,000 destinatio
 	@test/internal/programs/install chromium
 	$(GO) test ./test/console -timeout 2h -run '^$$' -bench FirstRows -benchtime 15x $(CONSOLE_BENCH)
 
-# git grep finds the targets, because go test -list would build the tests of every package, and miss the benchmark's module.
 .PHONY: fuzz
-fuzz: ## thirty seconds of each fuzz target; FUZZ='shard :!shard/logcodec' chooses folders
-	@targets=$$(git grep --untracked -oE '^func Fuzz[[:alnum:]_]*' -- $(FUZZ:%/...=%)) || { echo "no fuzz target in $(FUZZ)"; exit 1; }; \
-	  status=0; for target in $${targets//func /}; do echo "$$target"; \
-	    $(GO) test -C "$${target%/*}" -vet=off -run '^$$' -fuzz "^$${target#*:}$$" -fuzztime 30s || status=1; done; exit $$status
+fuzz: ## thirty seconds of each fuzz target; FUZZ='shard storage' chooses folders
+	@test/fuzz $(FUZZ)
 
 NATS_SERVERS := nats-server-2.10.27 nats-server-2.11.17 nats-server-2.15.3
 REDIS_SERVERS := redis-server-6.2.6 redis-server redis-server-7.4.7 redis-server-8.8.0 valkey-server-9.1.0
