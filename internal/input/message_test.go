@@ -253,16 +253,25 @@ func FuzzJSONString(f *testing.F) {
 	})
 }
 
-// Where the gateway's own parser accepts the spelling of a query, both agree.
+// Where the gateway's own parser accepts the spelling of a query, both agree, except that an empty idempotency key is refused.
 func FuzzQuery(f *testing.F) {
 	f.Add(byte(1), "2")
 	f.Add(byte(2), "2031-05-06T00:00:00Z")
 	f.Add(byte(7), "010")
+	names := fieldNames((&sealanev1.ListMessagesRequest{}).ProtoReflect().Descriptor(), nil)
+	for field := range names {
+		f.Add(byte(field), "")
+	}
 	f.Fuzz(func(t *testing.T, field byte, text string) {
 		var got, want sealanev1.ListMessagesRequest
-		names := fieldNames(got.ProtoReflect().Descriptor(), nil)
 		values := url.Values{names[int(field)%len(names)]: {text[:min(len(text), maxValueBytes)]}}
 		err := fromQuery(values.Encode(), &got)
+		if text == "" && values.Has("idempotency_key") {
+			if err == nil {
+				t.Fatal("an empty key was accepted")
+			}
+			return
+		}
 		if gateway.PopulateQueryParameters(&want, values, &utilities.DoubleArray{}) == nil && (err != nil || !proto.Equal(&got, &want)) {
 			t.Fatalf("%v, %v; want %v", &got, err, &want)
 		}
