@@ -49,7 +49,7 @@ func RepeatableTimes(cmd *cobra.Command, with string, names ...string) error {
 		text := cmd.Flag(name).Value.String()
 		if _, err := input.Relative(text); err == nil {
 			return Usagef("%s is %q, which a repeat would count from a later moment; "+
-				"with --%s, give a time like 2026-01-02T15:04:05Z", name, text, with)
+				"with --%s, give the time itself, as YYYY-MM-DDThh:mm:ssZ", name, text, with)
 		}
 	}
 	return nil
