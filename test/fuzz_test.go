@@ -12,6 +12,14 @@ func TestFuzzRepeatsOnlyAFalseFailure(t *testing.T) {
 	const deadline = "    context deadline exceeded"
 	// This stands in for the go command. It fails once, with the given output.
 	const failsOnce = "#!/bin/sh\necho ran\nif mkdir \"$0.ran\"; then echo \"$OUTPUT\"; exit 1; fi\n"
+	root := t.TempDir()
+	setUp := exec.Command("bash", "-euc", `git init -q "$1"
+		mkdir "$1/test"
+		cp fuzz "$1/test"
+		printf 'func Fuzz%s\n' First Second > "$1/test/targets_test.go"`, "bash", root)
+	if out, err := setUp.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
 	for _, c := range []struct {
 		output string
 		runs   int
@@ -25,7 +33,7 @@ func TestFuzzRepeatsOnlyAFalseFailure(t *testing.T) {
 		if err := os.WriteFile(fake, []byte(failsOnce), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		cmd := exec.Command("./fuzz", "catalog/quota_test.go", "policy/outcome_test.go") // each has one target
+		cmd := exec.Command(filepath.Join(root, "test/fuzz"))
 		cmd.Env = append(os.Environ(), "GO="+fake, "OUTPUT="+c.output)
 		out, err := cmd.Output()
 		if strings.Count(string(out), "ran\n") != c.runs || (err != nil) != c.fails {
