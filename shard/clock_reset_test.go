@@ -225,22 +225,29 @@ func TestResetClockKeepsRetentionByAge(t *testing.T) {
 	}
 }
 
-// A message that moves to another version keeps the lifetime that it began with.
+// A message that moves to other versions keeps the lifetime that it began with. Behind an ordering key, it begins late.
 func TestResetClockKeepsTheLifetimeOfARepinnedMessage(t *testing.T) {
-	for _, lifetime := range []time.Duration{time.Minute, policy.MaxLifetime} {
-		s := newAheadShard(t)
-		id := s.submit("d", "", 0)
-		d := shardtest.Destination("d")
-		d.Version = 2
-		d.Retry.Lifetime = lifetime
-		repin := s.operation(shard.ActionRepin, "d")
-		repin.Version = d.Version
-		s.must(&shard.InstallDestination{Destination: d}, repin)
-		s.want("its version", s.generation(id, 1).DestinationVersion, d.Version)
-		for range 2 {
-			s.reset()
-			s.want("its lifetime", s.generation(id, 1).Deadline.Sub(s.Now), policy.DefaultRetry().Lifetime)
-			s.Advance(fortyDays)
+	for _, key := range []string{"", "k"} {
+		for _, lifetime := range []time.Duration{time.Minute, policy.MaxLifetime} {
+			d := shardtest.Destination("d")
+			d.Retry.Preset = policy.PresetStandard
+			s := newAheadShard(t, d)
+			first := s.submit("d", key, 0)
+			id := s.submit("d", key, 0)
+			if key != "" {
+				s.Advance(time.Hour)
+			}
+			s.attempt(first, 1, policy.Published, 0)
+			d.Retry.Lifetime = lifetime
+			for d.Version = 2; d.Version <= 3; d.Version++ {
+				repin := s.operation(shard.ActionRepin, "d")
+				repin.Version = d.Version
+				s.must(&shard.InstallDestination{Destination: d}, repin)
+				s.want("its version", s.generation(id, 1).DestinationVersion, d.Version)
+				s.reset()
+				s.want("its lifetime", s.generation(id, 1).Deadline.Sub(s.Now), policy.DefaultRetry().Lifetime)
+				s.Advance(fortyDays)
+			}
 		}
 	}
 }

@@ -132,7 +132,8 @@ const (
 const (
 	// Zones records the zone of a node.
 	Zones Rule = 10
-	// ClockReset adds the operation that sets a group's clock back, and keeps a reschedule's deliver_at for it.
+	// ClockReset adds the operation that sets a group's clock back, and keeps what it needs: a reschedule's deliver_at,
+	// and the lifetime of an ordered generation that changes its version.
 	ClockReset Rule = 10
 	// OvertakenRegistrations ignores the registration of a process when a later one of its directory is recorded.
 	OvertakenRegistrations Rule = 10

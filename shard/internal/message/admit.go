@@ -113,7 +113,9 @@ func (t *Tx) AdmitNow(
 		return command.Result{}, err
 	}
 	if lease != nil && t.Unread(g) {
-		g.DestinationVersion = d.Version
+		if err := t.changeVersion(g, d); err != nil {
+			return command.Result{}, err
+		}
 	}
 	a := t.Workspace.Scratch.Attempts.Next()
 	*a = record.Attempt{

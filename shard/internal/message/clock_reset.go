@@ -2,6 +2,7 @@ package message
 
 import (
 	"bytes"
+	"cmp"
 	"time"
 
 	"github.com/sealane/sealane/policy"
@@ -81,7 +82,7 @@ func (t *Tx) rewindWindows(id record.MessageID, g *record.Generation, lifetime t
 	g.FirstAdmittedAt = min(g.FirstAdmittedAt, t.Now)
 
 	if g.Ordered && g.LifetimeFromHead { // the time since deliver_at includes its wait behind the key
-		lifetime = min(lifetime, d.Retry.Lifetime)
+		lifetime = min(lifetime, cmp.Or(g.Internal.Lifetime, d.Retry.Lifetime))
 	}
 	deadline := g.Deadline
 	if g.DeadlineByLifetime && g.HasDeadline() {

@@ -3,6 +3,7 @@ package message
 import (
 	"cmp"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/internal/command"
 	"github.com/sealane/sealane/shard/internal/record"
@@ -83,6 +84,7 @@ func (t *Tx) resetLifetime(id record.MessageID, g *record.Generation) error {
 	if err := t.DisarmDeadline(id, g); err != nil {
 		return err
 	}
+	g.Internal.Lifetime = 0
 	if g.OrderHead {
 		g.Deadline, g.DeadlineByLifetime = policy.GenerationDeadline(t.Now, g.DeliverAt, g.ExpireAt, d.Retry.Lifetime)
 	} else {
@@ -92,4 +94,19 @@ func (t *Tx) resetLifetime(id record.MessageID, g *record.Generation) error {
 		Kind: command.EffectDeadline, Ref: record.Ref{ID: id, Generation: g.Number}, Lane: g.Lane, Due: g.Deadline,
 	})
 	return t.armDeadline(id, g)
+}
+
+// changeVersion pins a generation to d, and leaves its deadline as it is. A reset of the clock needs the length of the
+// lifetime, which the deadline does not tell if the generation has waited behind its ordering key.
+func (t *Tx) changeVersion(g *record.Generation, d *record.Destination) error {
+	running := g.Ordered && g.LifetimeFromHead && g.DeadlineByLifetime && g.HasDeadline()
+	if running && g.Internal.Lifetime == 0 && g.DestinationVersion != d.Version && t.Follows(rules.ClockReset) {
+		pinned, err := t.Pinned(g)
+		if err != nil {
+			return err
+		}
+		g.Internal.Lifetime = max(pinned.Retry.Lifetime, 0)
+	}
+	g.DestinationVersion = d.Version
+	return nil
 }

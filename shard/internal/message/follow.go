@@ -142,7 +142,9 @@ func (t *Tx) Pin(l *record.LaneRecord, g *record.Generation, d *record.Destinati
 	if err := t.UseTarget(l, g.Target, -1); err != nil {
 		return err
 	}
-	g.DestinationVersion = d.Version
+	if err := t.changeVersion(g, d); err != nil {
+		return err
+	}
 	g.Target = t.Target(l, d.TargetKey)
 	return t.UseTarget(l, g.Target, 1)
 }

@@ -109,6 +109,5 @@ func (t *Tx) renewPolicy(namespace, name string, g *record.Generation) error {
 	if err != nil || d == nil {
 		return err
 	}
-	g.DestinationVersion = d.Version
-	return nil
+	return t.changeVersion(g, d)
 }

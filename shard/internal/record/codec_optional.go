@@ -133,6 +133,7 @@ const (
 	tagPushed           fieldTag = 129 // Partition
 	tagEndpoints        fieldTag = 130 // Partition
 	tagLabelBytes       fieldTag = 131 // Partition
+	tagLifetime         fieldTag = 132 // Generation
 )
 
 // Optional adds a field at the current position, unless its value is empty.

@@ -149,6 +149,7 @@ func version10Codecs() (codecs []recordCodec) {
 		case *Destination: // it has no new field yet
 		case *Generation:
 			v.Internal.RequestedAt = 400
+			v.Internal.Lifetime = 406
 		case *ShardMeta:
 			v.Internal.Version = 10
 			v.Internal.Reset = ClockReset{Order: 401, Index: 402, From: 404, To: 403, Highest: 405, Fenced: true, Cursor: "at"}

@@ -1,6 +1,8 @@
 package record
 
 import (
+	"time"
+
 	"github.com/sealane/sealane/policy"
 )
 
@@ -93,6 +95,9 @@ type GenerationInternal struct {
 
 	// RequestedAt is the deliver_at of a reschedule, if that had passed on the shard clock. From apply version 10.
 	RequestedAt policy.Time
+	// Lifetime is the length of an ordered generation's running lifetime, if the pinned version may have another. From
+	// apply version 10.
+	Lifetime time.Duration
 }
 
 // The values of Generation.Origin, and the Generation.NextReason of a first attempt.
@@ -171,6 +176,7 @@ func EncodeGeneration(space []byte, g *Generation) []byte {
 	e.repin(g)
 	e.Optional(tagOrderPlace, []byte(g.Internal.Place))
 	e.optionalUint(tagRequestedAt, uint64(g.Internal.RequestedAt))
+	e.optionalUint(tagLifetime, uint64(g.Internal.Lifetime))
 	e.Bool(g.Newest != nil)
 	if g.Newest != nil {
 		e.attempt(g.Newest)
@@ -235,6 +241,7 @@ func DecodeGenerationInto(g *Generation, b []byte, newAttempt func() *Attempt) e
 	d.repin(g)
 	g.Internal.Place = string(d.Optional(tagOrderPlace))
 	g.Internal.RequestedAt = policy.Time(d.optionalUint(tagRequestedAt, uint64(policy.MaxTime)))
+	g.Internal.Lifetime = time.Duration(d.optionalUint(tagLifetime, uint64(policy.MaxTime)))
 	if d.Bool() {
 		g.Newest = d.attempt(newAttempt())
 	}
