@@ -26,11 +26,13 @@ type cluster struct {
 	order   []string
 	doors   map[string]door
 	short   bool      // fewer than a majority serve
-	enough  time.Time // when that last ended
+	lost    time.Time // when that last began
+	enough  time.Time // when it last ended
 	alone   []stopped // processes that were stopped while there was no majority
 }
 
-// stopped is a process that was stopped gracefully.
+// stopped is the time in which a process that was stopped gracefully could not record outcomes. It begins with the
+// stop, or earlier if the majority was already gone.
 type stopped struct {
 	node     string
 	from, to time.Time
@@ -209,6 +211,11 @@ func (c *cluster) stop(id string) {
 	c.run.t.Note("cluster", "stop %s", id)
 	began := time.Now()
 	c.count(p, true)
+	c.mu.Lock()
+	if c.short {
+		began = c.lost
+	}
+	c.mu.Unlock()
 	p.cancel()
 	<-p.closed
 	c.mu.Lock()
@@ -240,13 +247,16 @@ func (c *cluster) count(p *process, leaving bool) {
 		}
 	}
 	was := c.short
-	if c.short = serving <= members/2; was && !c.short {
+	switch c.short = serving <= members/2; {
+	case was && !c.short:
 		c.enough = time.Now()
+	case !was && c.short:
+		c.lost = time.Now()
 	}
 }
 
-// stoppedAlone reports whether an attempt was in flight when its process was stopped without a majority, so that nobody
-// could record its outcome.
+// stoppedAlone reports whether an attempt was in flight in a time without a majority that lasted until its process was
+// stopped, so that nobody could record its outcome.
 func (c *cluster) stoppedAlone(at *sealanev1.Attempt) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
