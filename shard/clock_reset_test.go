@@ -229,18 +229,18 @@ func TestResetClockKeepsRetentionByAge(t *testing.T) {
 func TestResetClockKeepsTheLifetimeOfARepinnedMessage(t *testing.T) {
 	for _, key := range []string{"", "k"} {
 		for _, lifetime := range []time.Duration{time.Minute, policy.MaxLifetime} {
-			d := shardtest.Destination("d")
+			d := shardtest.Destination("standard")
 			d.Retry.Preset = policy.PresetStandard
 			s := newAheadShard(t, d)
-			first := s.submit("d", key, 0)
-			id := s.submit("d", key, 0)
+			first := s.submit("standard", key, 0)
+			id := s.submit("standard", key, 0)
 			if key != "" {
 				s.Advance(time.Hour)
 			}
-			s.attempt(first, 1, policy.Published, 0)
+			s.attempt(first, 1, policy.Published, policy.OK)
 			d.Retry.Lifetime = lifetime
 			for d.Version = 2; d.Version <= 3; d.Version++ {
-				repin := s.operation(shard.ActionRepin, "d")
+				repin := s.operation(shard.ActionRepin, "standard")
 				repin.Version = d.Version
 				s.must(&shard.InstallDestination{Destination: d}, repin)
 				s.want("its version", s.generation(id, 1).DestinationVersion, d.Version)
