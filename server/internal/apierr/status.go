@@ -87,9 +87,8 @@ func Plain(err error) string {
 		if !ok {
 			s = string(rej.Reason)
 		}
-		// A detail that begins with a message ID has its subject already, unless it is about that message's export.
 		detail := rej.Detail
-		if !strings.HasPrefix(detail, "msg_") || rej.Field == "export" {
+		if !hasSubject(rej) {
 			detail = strings.TrimSpace(rej.Field + " " + detail)
 		}
 		if detail != "" {
@@ -106,6 +105,16 @@ func Plain(err error) string {
 		s = strings.TrimPrefix(strings.ReplaceAll(strings.ReplaceAll(s, ": "+room, ": "), "\n"+room, "\n"), room)
 	}
 	return s
+}
+
+// hasSubject reports whether a rejection's detail is a sentence without the name of its field in front.
+func hasSubject(rej *shard.Rejection) bool {
+	switch first, _, _ := strings.Cut(rej.Detail, " "); first {
+	case "the", "an", "another":
+		return true
+	default:
+		return strings.HasPrefix(first, "msg_") && rej.Field != "export" // an export is named by its message
+	}
 }
 
 // rejectionTexts say in a few words what the shard refused; field and detail follow.
