@@ -32,6 +32,9 @@ type App struct {
 	caller    credentials
 	context   string
 	namespace string
+
+	// countedTimes has, for each flag that was counted from now, the time that came out. A repeat must give that time.
+	countedTimes map[string]time.Time
 }
 
 // ConfigureRoot gives the root command the App's streams, the --output flag and the wording of flag errors.

@@ -172,7 +172,8 @@ func (a *App) Explain(err error) Failure {
 			IdempotencyKey: maybe.IdempotencyKey,
 			ExitCode:       ExitMaybe,
 		}
-		f.Try = "submit the same content again with --idempotency-key " + maybe.IdempotencyKey + "; that cannot make a second message"
+		f.Try = "submit the same content again with --idempotency-key " + maybe.IdempotencyKey + a.SameTimes() +
+			"; that cannot make a second message"
 		return f
 	case errors.As(err, &refused):
 		f := a.explainCall(refused.Refusal)
@@ -204,6 +205,9 @@ func (a *App) explainCall(e *client.Error) Failure {
 			f.Fields[v.Field] = v.Description
 		}
 	}
+	if _, counted := a.countedTimes[strings.ReplaceAll(e.Field, "_", "-")]; counted && e.Reason == client.ReasonIdempotencyConflict {
+		f.Try = "a time from now differs in each run; if this is a repeat, the first was accepted, and a new key would make a duplicate"
+	}
 	switch e.Code {
 	case codes.NotFound:
 		f.ExitCode = ExitNotFound
@@ -213,7 +217,7 @@ func (a *App) explainCall(e *client.Error) Failure {
 			f.Message = fmt.Sprintf("no answer from %s: %s", a.Addr, e.Message)
 			f.Try = "is a node running there? `sealane dev` starts one; --addr names other addresses"
 			if strings.Contains(e.Message, "server preface") && a.caller.ca == "" { // what a node with TLS looks like to a client without
-				f.Try = "if the node has TLS, name the authority that signed its certificate: --tls-ca FILE"
+				f.Try = "if the node has TLS, name the authority that signed its certificate: --tls-ca FILE, or --context NAME"
 			}
 			if strings.Contains(e.Message, "x509: certificate is valid for") || strings.Contains(e.Message, "any IP SANs") {
 				f.Try = "give --addr the name that the node advertises, since its certificate has that"

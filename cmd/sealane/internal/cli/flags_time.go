@@ -2,6 +2,9 @@ package cli
 
 import (
 	"errors"
+	"maps"
+	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -18,7 +21,21 @@ func (a *App) TimeFlag(name, text string) (*timestamppb.Timestamp, error) {
 	if err != nil {
 		return nil, Usagef("%s is %q, %w", name, text, err)
 	}
+	if _, err := input.Relative(text); err == nil {
+		if a.countedTimes == nil {
+			a.countedTimes = map[string]time.Time{}
+		}
+		a.countedTimes[name] = t
+	}
 	return timestamppb.New(t), nil
+}
+
+// SameTimes returns the flags, each after a space, that give a repeat the times which this run counted from now.
+func (a *App) SameTimes() (flags string) {
+	for _, name := range slices.Sorted(maps.Keys(a.countedTimes)) {
+		flags += " --" + name + " " + a.countedTimes[name].UTC().Format(time.RFC3339Nano)
+	}
+	return flags
 }
 
 // pastFlag is TimeFlag for past events. dayAgo is how the flag spells one day ago.

@@ -104,7 +104,8 @@ func deadLetterReplay(a *cli.App) *cobra.Command {
 		})
 	f := c.Flags()
 	f.StringVar(&p.Version, "version", operations.Pinned,
-		"destination version of the new generations: pinned (the one that failed; with follow_newest, the newest), latest, or a number")
+		"destination version of the new generations: pinned (the one that failed; with follow_newest, the latest), latest, "+
+			"or, with --destination or message IDs, a number")
 	f.Uint32Var(&p.RatePerSecond, "rate", 0, "messages per second across all shards, up to 100000; 0 means 100")
 	f.BoolVar(&p.AllowDuplicate, "allow-duplicate", false, "also replay messages that the receiver may already have")
 	return c

@@ -81,11 +81,11 @@ func Start(a *cli.App, cmd *cobra.Command, o Flags, req *sealanev1.CreateOperati
 	return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
 		resp, err := c.Control().CreateOperation(ctx, req)
 		if err != nil {
-			return unregistered(a, req.GetOperationId(), err)
+			return unregistered(a, req, err)
 		}
 		op = resp.GetOperation()
 		if p := req.GetReplay(); p != nil && p.GetVersion() == Pinned {
-			hintNewest(ctx, a, c, p)
+			hintNewest(ctx, a, c, op.GetOperationId(), p)
 		}
 		if ended(op.GetState()) {
 			return finish(a, op)
@@ -100,12 +100,17 @@ func Start(a *cli.App, cmd *cobra.Command, o Flags, req *sealanev1.CreateOperati
 	})
 }
 
-// unregistered returns err. If the operation may have been registered anyway, it first prints the ID that makes a
+// unregistered returns err. If the operation may have been registered anyway, it first prints the flags that make a
 // repetition safe.
-func unregistered(a *cli.App, id string, err error) error {
+func unregistered(a *cli.App, req *sealanev1.CreateOperationRequest, err error) error {
 	e, ok := client.AsError(err)
 	if ok && !client.NeverSent(err) && (e.Reason == "" && e.Code != codes.InvalidArgument || e.Reason == "MAYBE_ACCEPTED") {
-		fmt.Fprintf(a.Err, "operation %s had no answer; repeating it with --operation-id %s is safe\n", id, id)
+		id := req.GetOperationId()
+		next := "repeating it with --operation-id " + id + a.SameTimes() + " is safe"
+		if req.GetResolve().GetFilter().GetSinceBefore() != nil { // --min-age takes no time, so no repeat is the same
+			next = a.Advice("`sealane operation get " + id + "` shows whether it was registered")
+		}
+		fmt.Fprintf(a.Err, "operation %s had no answer; %s\n", id, next)
 	}
 	return err
 }

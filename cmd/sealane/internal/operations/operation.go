@@ -104,7 +104,7 @@ func printOperation(w io.Writer, o *sealanev1.Operation) {
 	line("  by         %s, registered %s at %s", cmp.Or(cli.Printable(o.GetActor()), "-"),
 		cli.Time(o.GetRegisteredAt()), cmp.Or(o.GetRegisteredPosition(), "-"))
 	if text := progressText(o); text != "" {
-		line("  progress   %s, last change %s", text, cli.Time(o.GetUpdatedAt()))
+		line("  progress   %s, in this state since %s", text, cli.Time(o.GetUpdatedAt()))
 	}
 	if o.GetCompletedAt() != nil {
 		line("  ended      %s", cli.Time(o.GetCompletedAt()))

@@ -3,6 +3,7 @@ package operations
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
@@ -18,7 +19,7 @@ const maxHinted = 20
 
 // hintNewest warns if a replay uses the destination version that failed although a newer one exists. The operation is
 // already registered, so a failed read gives no hint and no error.
-func hintNewest(ctx context.Context, a *cli.App, c *client.Client, p *sealanev1.Replay) {
+func hintNewest(ctx context.Context, a *cli.App, c *client.Client, operation string, p *sealanev1.Replay) {
 	newest := map[string]uint32{}
 	for _, m := range replayedMessages(ctx, c, p) {
 		name := m.GetDestination()
@@ -34,12 +35,23 @@ func hintNewest(ctx context.Context, a *cli.App, c *client.Client, p *sealanev1.
 				newest[name] = 0 // its replays use the newest version anyway
 			}
 		}
-		if v := m.GetDestinationVersion(); v < newest[name] {
+		if v := m.GetDestinationVersion(); v < newest[name] && !replayedByAnother(ctx, c, m, operation) {
 			fmt.Fprintf(a.Err, "%s keeps version %d of %s, and its URL; the newest is %d: replay with --version latest to use that\n",
 				m.GetMessageId(), v, cli.Printable(name), newest[name])
 			return
 		}
 	}
+}
+
+// replayedByAnother reports whether a listed dead letter is out of the operation's reach, because another has replayed it.
+func replayedByAnother(ctx context.Context, c *client.Client, m *sealanev1.DeadLetter, operation string) bool {
+	if m.GetReplayedAs() == 0 {
+		return false
+	}
+	resp, err := c.Query().GetMessage(ctx, &sealanev1.GetMessageRequest{Id: m.GetMessageId()})
+	return err != nil || !slices.ContainsFunc(resp.GetMessage().GetGenerations(), func(g *sealanev1.Generation) bool {
+		return g.GetNumber() == m.GetReplayedAs() && g.GetOriginId() == operation
+	})
 }
 
 // replayedMessages are the first messages that a replay is about, as far as they can be read.

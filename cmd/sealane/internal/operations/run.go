@@ -27,7 +27,7 @@ func Run(ctx context.Context, a *cli.App, c *client.Client, id, why string, req 
 	req.OperationId, req.Reason = id, why
 	resp, err := c.Control().CreateOperation(ctx, req)
 	if err != nil {
-		return unregistered(a, id, err)
+		return unregistered(a, req, err)
 	}
 	op := resp.GetOperation()
 	for pause := 20 * time.Millisecond; !ended(op.GetState()); pause = min(2*pause, time.Second) {

@@ -100,7 +100,11 @@ func printWork(a *cli.App, op *sealanev1.Operation) {
 		fmt.Fprintf(w, "  there was nothing to do: no %s matched\n", kind.thing)
 		return
 	}
-	fmt.Fprintf(w, "  %d of %d %s %s\n", p.GetApplied(), p.GetMatched(), thingsOf(op, p.GetMatched()), verb)
+	total := p.GetMatched()
+	if cancelled && !p.GetTotalEstimated() {
+		total = max(total, p.GetTotal())
+	}
+	fmt.Fprintf(w, "  %d of %d %s %s\n", p.GetApplied(), total, thingsOf(op, total), verb)
 	if op.GetApplyEndpointDefaults() != nil {
 		printRollout(w, op)
 		return

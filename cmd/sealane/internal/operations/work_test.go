@@ -39,5 +39,10 @@ func TestCancelledWorkDoesNotLookComplete(t *testing.T) {
 		if text := appliedText(op); strings.Contains(text, " of ") {
 			t.Errorf("the progress claims a total: %q", text)
 		}
+		op.Progress.Total = 100
+		printWork(&cli.App{Out: &out}, op)
+		if !strings.Contains(out.String(), " of 100 messages") {
+			t.Errorf("the result lacks the known total: %q", out.String())
+		}
 	}
 }

@@ -194,7 +194,11 @@ func subscriptionSeek(a *cli.App) *cobra.Command {
 				if err := cli.RepeatableTimes(cmd, "operation-id", "to"); err != nil {
 					return err
 				}
-				p.To = a.Now().Add(d).UTC().Format(time.RFC3339Nano)
+				to, err := a.TimeFlag("to", p.To)
+				if err != nil {
+					return err
+				}
+				p.To = to.AsTime().Format(time.RFC3339Nano)
 			}
 			p.Subscription, p.To = args[0], input.Place(p.To)
 			req.Parameters = &sealanev1.CreateOperationRequest_Seek{Seek: &p}
