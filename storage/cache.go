@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -49,6 +50,34 @@ func (s *Store) dropViews() error {
 		errs = append(errs, st.cache.DropViews())
 	}
 	return errors.Join(errs...)
+}
+
+// replacedFiles is called by Pebble, with its lock held, after a compaction or the rewrite of a blob file.
+func (s *Store) replacedFiles(instance string) {
+	if instance != stateName {
+		return
+	}
+	select {
+	case s.reclaim.replaced <- struct{}{}:
+	default:
+	}
+}
+
+// runViewDrops lets replaced files go until ctx ends. Between two flushes, Pebble may rewrite most of the state. The
+// other loops cannot do this, because they wait for flushes, which may need that very space.
+func (s *Store) runViewDrops(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.health.failedCh:
+			return
+		case <-s.reclaim.replaced:
+			if err := s.dropViews(); err != nil {
+				s.opts.Logger.Error("replaced files could not be released", "error", err)
+			}
+		}
+	}
 }
 
 // cacheStore implements writecache.Store for one group. It keeps these methods out of the exported API.

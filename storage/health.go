@@ -101,10 +101,12 @@ func (s *Store) listener(name string) pebble.EventListener {
 		},
 		CompactionEnd: func(info pebble.CompactionInfo) {
 			succeeded(info.Err)
+			s.replacedFiles(name)
 			if compactions.note(info.Err, s.opts.BackgroundErrorLimit) && s.Failed() == nil {
 				s.fail(fmt.Errorf("%s instance: %d compactions failed in a row: %w", name, compactions.count, info.Err))
 			}
 		},
+		BlobFileRewriteEnd: func(pebble.BlobFileRewriteInfo) { s.replacedFiles(name) },
 		FlushEnd: func(info pebble.FlushInfo) {
 			succeeded(info.Err)
 			if name == stateName {

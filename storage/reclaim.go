@@ -39,6 +39,7 @@ const (
 type reclaimer struct {
 	urgent     atomic.Bool
 	wake       chan struct{} // capacity 1: urgent has changed
+	replaced   chan struct{} // capacity 1: Pebble has replaced files of the state
 	log, state garbage
 }
 
@@ -209,7 +210,7 @@ func (s *Store) pushTombstones(ctx context.Context, db *pebble.DB) error {
 		if err := db.Compact(ctx, from, to, false); err != nil {
 			return s.annotate(err)
 		}
-		if err := s.dropViews(); err != nil { // they pin the files that were just replaced
+		if err := s.dropViews(); err != nil { // the next step measures the free space
 			return err
 		}
 		pause := restFactor * time.Since(began)

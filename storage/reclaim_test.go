@@ -129,6 +129,31 @@ func TestLittleGarbageWaitsUnlessTheDiskIsLow(t *testing.T) {
 	})
 }
 
+// A low disk has every blob file rewritten that holds a little garbage. If a read kept the old files meanwhile, the
+// state would nearly double when there is the least room for it.
+func TestRewrittenFilesGoAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFilledStore(t)
+		f.each(func(b *storage.Batch, n int) {
+			if n%6 == 0 { // enough for a pass, and too little for a rewrite while there is room
+				must(t, b.Delete(numbered('p', n)))
+			}
+		})
+		before := f.after(20 * time.Second).State.DiskBytes
+
+		must(t, f.store.State(0).ExpectAbsent('k'))
+		b := f.store.State(0).NewBatch()
+		_, _, err := b.Get(numbered('k', 0))
+		must(t, err)
+		b.Close()
+
+		f.store.ReclaimUrgently(true)
+		if got := f.after(time.Second).State.DiskBytes; got > before*9/10 {
+			t.Errorf("the state went from %d to %d bytes, of which a sixth was deleted", before, got)
+		}
+	})
+}
+
 func TestTruncatedLogIsReclaimed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFilledStore(t)

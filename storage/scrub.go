@@ -165,7 +165,7 @@ func (c *scrubbing) compactEach(ctx context.Context, next tombstones.Chooser) er
 		if err := c.db.Compact(ctx, step.From, step.To, false); err != nil {
 			return err
 		}
-		if err := c.store.dropViews(); err != nil { // they pin the files that were just replaced
+		if err := c.store.dropViews(); err != nil { // the next step measures the free space
 			return err
 		}
 		rest := restFactor * time.Since(began)

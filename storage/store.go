@@ -78,6 +78,7 @@ func Open(opts Options) (*Store, error) {
 	s.health.failedCh = make(chan struct{})
 	s.flush.wake = make(chan struct{}, 1)
 	s.reclaim.wake = make(chan struct{}, 1)
+	s.reclaim.replaced = make(chan struct{}, 1)
 	s.spool.init()
 	s.users.init()
 	if err := s.open(); err != nil {
@@ -87,6 +88,7 @@ func Open(opts Options) (*Store, error) {
 	ctx, s.stopLoops = context.WithCancel(context.Background())
 	s.loops.Go(func() { s.runFlushes(ctx) })
 	s.loops.Go(func() { s.runReclaims(ctx) })
+	s.loops.Go(func() { s.runViewDrops(ctx) })
 	return s, nil
 }
 
