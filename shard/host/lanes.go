@@ -29,8 +29,6 @@ type laneState struct {
 	circuit  policy.Circuit
 	dedups   bool // the receiver promises a dedup window
 
-	payloadRetention time.Duration // see shard.Destination
-
 	successors map[uint64]uint64 // by pinned version; see Host.successor
 
 	// opening is part of the key of the lane's opened targets. It rises when their ciphertexts may have been replaced, so
@@ -148,7 +146,6 @@ func (h *Host) update(l *laneState, rec *shard.LaneRecord) {
 	// Exact, where a rate does not divide evenly.
 	l.rate.set(max(limitRate(d.Limits.RatePerSecond, lanes), spacing(d.Limits.RatePerMinute, time.Minute, lanes)))
 	l.circuit, l.dedups = d.Circuit, d.Uncertainty.ReceiverDedupWindow > 0
-	l.payloadRetention = d.PayloadRetention
 }
 
 // find returns the position that a target has in l.targets, or would have.

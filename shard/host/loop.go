@@ -145,6 +145,9 @@ func (h *Host) handle(m *message) {
 }
 
 func (h *Host) effect(e *shard.Effect, at time.Duration) {
+	if e.Kind == shard.EffectTerminal && !e.Export && h.leading != 0 {
+		h.timers.trimmer.ended(e.Lane)
+	}
 	if e.Leased && e.Kind != shard.EffectDeadline {
 		return // consumers fetch these messages themselves
 	}
@@ -169,11 +172,6 @@ func (h *Host) effect(e *shard.Effect, at time.Duration) {
 	case shard.EffectTerminal:
 		if !e.Export {
 			h.endInquiry(e.Ref)
-		}
-		if e.State == shard.StateDelivered {
-			if l := h.lanes[e.Lane]; l != nil {
-				h.timers.trimmer.delivered(l.payloadRetention)
-			}
 		}
 	case shard.EffectDeadline:
 		h.timers.noteDeadline(e.Due)

@@ -19,18 +19,20 @@ type trimmer struct {
 	timerDeps
 	shards uint32 // see Options.Shards
 
-	at        time.Duration // mono time at which the next step is due
-	busy      bool          // Trims are in the log
-	after     shard.LaneID  // the last lane that this sweep has examined
-	whole     bool          // this sweep has examined all lanes
-	lanes     int           // how many lanes this sweep has examined
-	least     time.Duration // the shortest pause after the last sweep
-	group     []trimWork    // what is to be removed from the last page of lanes
-	earliest  policy.Time   // the earliest end of retention among the history that this sweep keeps
-	backup    bool          // a backup holds the shard
-	late      bool          // retention is more than trimLate behind
-	early     bool          // the next sweep follows after the shortest pause, whatever this sweep finds
-	payloadAt time.Duration // mono time at which a payload is due that was delivered since this sweep began; 0: none
+	at       time.Duration // mono time at which the next step is due
+	busy     bool          // Trims are in the log
+	after    shard.LaneID  // the last lane that this sweep has examined
+	whole    bool          // this sweep has examined all lanes
+	lanes    int           // how many lanes this sweep has examined
+	least    time.Duration // the shortest pause after the last sweep
+	group    []trimWork    // what is to be removed from the last page of lanes
+	earliest policy.Time   // the earliest end of retention among the history that this sweep keeps
+	backup   bool          // a backup holds the shard
+	late     bool          // retention is more than trimLate behind
+	early    bool          // the next sweep follows after the shortest pause, whatever this sweep finds
+
+	endedIn  map[shard.LaneID]bool // the lanes in which a generation has ended since this sweep began
+	endedDue time.Duration         // mono time at which the first of those generations may be due
 
 	known   map[trimKey]trimKnown
 	recheck time.Duration // mono time at which known is cleared, because the reason for a hold may have passed
@@ -122,7 +124,8 @@ func (tr *trimmer) lookAtHistory() error {
 		tr.earliest = policy.MaxTime
 		tr.early = false
 		tr.late = false
-		tr.payloadAt = 0
+		tr.endedIn = map[shard.LaneID]bool{}
+		tr.endedDue = never
 		if tr.known == nil || tr.loop.mono >= tr.recheck {
 			tr.known = map[trimKey]trimKnown{}
 			tr.recheck = tr.loop.mono + trimRecheck
@@ -172,6 +175,7 @@ func (tr *trimmer) lookAtLane(reader shard.Reader, l *shard.LaneRecord) error {
 		return err
 	}
 	if held, err := tr.heldForBackup(reader, &d); err != nil || held {
+		tr.early = true // nothing announces the end of the hold
 		return err
 	}
 	name := destinationName{l.Namespace, l.Destination}
@@ -212,18 +216,37 @@ func (tr *trimmer) lookAtPayloads(reader shard.Reader, l *shard.LaneRecord, d *s
 	return nil
 }
 
-// delivered makes sure that a sweep begins when the payload of a message that was just delivered is due for removal.
-func (tr *trimmer) delivered(payloadRetention time.Duration) {
-	if payloadRetention == 0 {
+// ended makes sure that a sweep begins when a generation that has just ended may be due for removal, or its payload.
+// Sweeps time only the history that they find. A lane's first such generation stands for all until the next sweep.
+func (tr *trimmer) ended(id shard.LaneID) {
+	if tr.endedIn == nil || tr.endedIn[id] { // nil before the first sweep of a term, which is near
 		return
 	}
-	at := tr.loop.mono + max(payloadRetention, trimPause)
-	if tr.payloadAt == 0 || at < tr.payloadAt {
-		tr.payloadAt = at
+	tr.endedIn[id] = true
+	keep, err := shortestRetention(tr.store.Reader(), id)
+	if err != nil {
+		tr.fail(err)
+		return
 	}
+	at := tr.loop.mono + max(min(keep, trimIdle), tr.least)
+	tr.endedDue = min(tr.endedDue, at)
 	if tr.after == 0 && !tr.whole {
 		tr.at = min(tr.at, at)
 	}
+}
+
+// shortestRetention returns the least time for which a lane keeps any part of a generation that has ended.
+func shortestRetention(reader shard.Reader, id shard.LaneID) (time.Duration, error) {
+	l, found, err := shard.GetLane(reader, id)
+	if err != nil || !found {
+		return never, err
+	}
+	d, _, err := shard.NewestDestination(reader, l.Namespace, l.Destination)
+	keep := min(retentionOf(&d, shard.StateDelivered), retentionOf(&d, shard.StateDeadLettered))
+	if life, limited := d.PayloadLife(); limited {
+		keep = min(keep, life)
+	}
+	return keep, err
 }
 
 // lookAtAge adds the generations of one key to the group, if the oldest has reached the key's age.
@@ -364,9 +387,7 @@ func (tr *trimmer) sweptLanes() {
 	perLane := trimLook * time.Duration(max(tr.shards, 1))
 	least := min(trimPause+time.Duration(tr.lanes)*perLane, trimIdle)
 	wait := min(max(tr.earliest.Sub(tr.loop.stamp), least), trimIdle)
-	if tr.payloadAt != 0 {
-		wait = min(wait, max(tr.payloadAt-tr.loop.mono, least))
-	}
+	wait = min(wait, max(tr.endedDue-tr.loop.mono, least))
 	if tr.early {
 		wait = least
 	}

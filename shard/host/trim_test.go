@@ -6,8 +6,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
+	"github.com/sealane/sealane/shard/shardtest"
 )
 
 // trimCount counts the Trims in the log and what they removed.
@@ -235,4 +238,65 @@ func TestLongerRetentionStopsRemoval(t *testing.T) {
 			t.Errorf("%d were left when the retention was raised, and %d two hours later", left, now)
 		}
 	})
+}
+
+// TestShortRetentionOnAnIdleShard: a sweep that found no history does not delay the removal of what ends after it.
+func TestShortRetentionOnAnIdleShard(t *testing.T) {
+	for _, state := range []shard.GenerationState{shard.StateDelivered, shard.StateDeadLettered} {
+		inBubble(t, nil, func(r *rig) {
+			refuses := state == shard.StateDeadLettered
+			r.destination("a", func(d *shard.Destination) {
+				if refuses {
+					d.DeadLetterRetention = time.Minute
+				} else {
+					d.Retention = time.Minute
+				}
+			}).answer = answerUnless(&refuses)
+			for range 2 {
+				elapse(5 * time.Minute)
+				r.submit("a", 1, nil)
+				r.wantKeptForAMinute("a", state)
+			}
+		})
+	}
+}
+
+func TestShortRetentionOfAnIdleGroup(t *testing.T) {
+	inBubble(t, nil, func(r *rig) {
+		group := shardtest.Subscription("s:g", stream.Subscription{Type: stream.Group}, 0)
+		group.Retention = time.Minute
+		r.log.do(&shard.RaiseVersion{To: uint32(rules.Newest)})
+		r.log.do(&shard.InstallDestination{Destination: shardtest.Stream("s:", stream.Stream{Shards: []uint16{1}})})
+		r.log.do(&shard.InstallDestination{Destination: group})
+		elapse(5 * time.Minute)
+		r.log.do(shardtest.Publish(shardtest.Part("s:", 0), "x"))
+		read := r.log.do(&shard.Lease{Part: shardtest.Part(group.Name, 0), Count: 1, MaxBytes: 1 << 20})
+		leased, err := shard.DecodeLeases(read[0].Stream.Leases, shard.Token{})
+		if err != nil {
+			r.Fatal(err)
+		}
+		r.log.do(&shard.Settle{Namespace: "default", Subscription: group.Name, Receipt: leased[0].Receipt, Verdict: shard.VerdictAck})
+		r.wantKeptForAMinute(group.Name, shard.StateDelivered)
+	})
+}
+
+func TestShortRetentionResumesAfterABackup(t *testing.T) {
+	inBubble(t, nil, func(r *rig) {
+		r.log.do(&shard.RaiseVersion{To: uint32(rules.Newest)})
+		r.destination("to-stream", func(d *shard.Destination) { d.Adapter = stream.KindStream })
+		r.destination("a", func(d *shard.Destination) { d.Retention, d.ExportTo = time.Second, "to-stream" })
+		r.log.do(&shard.HoldEntries{For: time.Minute})
+		r.submit("a", 1, nil)
+		r.wantKeptForAMinute("a", shard.StateDelivered)
+	})
+}
+
+func (r *rig) wantKeptForAMinute(name string, s shard.GenerationState) {
+	r.Helper()
+	for _, want := range []uint64{1, 0} {
+		elapse(45 * time.Second)
+		if got := r.lane(name).Counts.Terminal[s-shard.StateDelivered]; got != want {
+			r.Fatalf("%d messages are kept as %s, want %d", got, s, want)
+		}
+	}
 }
