@@ -49,6 +49,11 @@ func (r *Run) Finish(ctx context.Context, random *rand.Rand) (*Ending, error) {
 	if e.Whole, err = r.Recover(ctx, random); err != nil {
 		return e, fmt.Errorf("%w\n%s", err, r.Describe(ctx))
 	}
+	if members := r.Members(); len(members) == 1 {
+		if err := members[0].awaitTrustedClock(ctx); err != nil {
+			return e, err
+		}
+	}
 	if err := r.drain(ctx, e, true); err != nil {
 		return e, err
 	}
@@ -77,6 +82,19 @@ func (r *Run) Finish(ctx context.Context, random *rand.Rand) (*Ending, error) {
 	}
 	e.Audit, err = Audit(ctx, r.Admin.Query(), r.Submitted(), r.Receiver.Requests())
 	return e, err
+}
+
+// awaitTrustedClock waits out the minute after a step of the clock, which a single node has no peers to shorten.
+func (m *Member) awaitTrustedClock(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute+moveWithin)
+	defer cancel()
+	return testwait.Poll(ctx, func() error {
+		values, err := m.metrics(ctx)
+		if err == nil && values["sealane_clock_gate_closed"] != 0 {
+			return fmt.Errorf("%s does not trust its clock a minute after the last fault", m.ID)
+		}
+		return err
+	})
 }
 
 // motion tracks how long lanes with due work have stalled: nothing about them changed, not even their next due time. A
