@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/rules"
-	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/shardtest"
@@ -263,10 +262,12 @@ func TestShortRetentionOnAnIdleShard(t *testing.T) {
 
 func TestShortRetentionOfAnIdleGroup(t *testing.T) {
 	inBubble(t, nil, func(r *rig) {
-		group := shardtest.Subscription("s:g", stream.Subscription{Type: stream.Group}, 0)
+		stream, group := shardtest.Destination("s:"), shardtest.Destination("s:g")
+		stream.Adapter, stream.Target = "stream", []byte(`{"name":"s","shards":[1]}`)
+		group.Adapter, group.Target = "subscription", []byte(`{"type":"stream"}`)
 		group.Retention = time.Minute
 		r.log.do(&shard.RaiseVersion{To: uint32(rules.Newest)})
-		r.log.do(&shard.InstallDestination{Destination: shardtest.Stream("s:", stream.Stream{Shards: []uint16{1}})})
+		r.log.do(&shard.InstallDestination{Destination: stream})
 		r.log.do(&shard.InstallDestination{Destination: group})
 		elapse(5 * time.Minute)
 		r.log.do(shardtest.Publish(shardtest.Part("s:", 0), "x"))
@@ -283,7 +284,7 @@ func TestShortRetentionOfAnIdleGroup(t *testing.T) {
 func TestShortRetentionResumesAfterABackup(t *testing.T) {
 	inBubble(t, nil, func(r *rig) {
 		r.log.do(&shard.RaiseVersion{To: uint32(rules.Newest)})
-		r.destination("to-stream", func(d *shard.Destination) { d.Adapter = stream.KindStream })
+		r.destination("to-stream", func(d *shard.Destination) { d.Adapter = "stream" })
 		r.destination("a", func(d *shard.Destination) { d.Retention, d.ExportTo = time.Second, "to-stream" })
 		r.log.do(&shard.HoldEntries{For: time.Minute})
 		r.submit("a", 1, nil)
