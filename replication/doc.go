@@ -35,6 +35,7 @@
 //   - fsm.go and apply.go take an entry to the state.
 //   - supervisor.go and leader.go follow leadership. transfer.go moves it, and members.go changes the replicas.
 //   - snapshot.go truncates the log and sends the state to replicas that are too far behind.
+//     resend.go spaces out the states for a replica that refuses them.
 //   - digest.go, quarantine.go and refill.go find and repair a replica whose state differs.
 //   - lost.go restricts a replica after damage until it is filled again. hang.go notices a state machine that hangs.
 //   - offline.go and found.go work on a store that no node is running.

@@ -60,7 +60,7 @@ type snapshots struct {
 	taken sync.Mutex      // one takeSnapshot at a time
 	stale atomic.Bool     // Raft remembers an end of the log that an install has replaced; the supervisor restarts it
 
-	sendAfter atomic.Pointer[time.Time] // no state is exported before; see resendFactor
+	resends resendPauses
 
 	receiving   sync.Mutex // held by a refill, or to record a state from Raft: the store keeps one pending install
 	quarantined func() bool
@@ -194,10 +194,6 @@ func (s *snapshots) send(m storage.SnapshotMarker) (*sending, error) {
 	if s.quarantined() {
 		return nil, errQuarantined
 	}
-	began := time.Now()
-	if after := s.sendAfter.Load(); after != nil && began.Before(*after) {
-		return nil, fmt.Errorf("%w: the last one was not taken", errSendLater)
-	}
 	waited, ok := s.index.log.Hold(m.Index, maxHeldBytes)
 	if !ok {
 		return nil, s.outdated(markerID(m))
@@ -215,20 +211,8 @@ func (s *snapshots) send(m storage.SnapshotMarker) (*sending, error) {
 	if !ok {
 		return nil, errors.Join(s.outdated(markerID(m)), e.Close())
 	}
-	took := time.Since(began)
-	failed := func() {
-		after := time.Now().Add(min(resendFactor*took, maxResendPause))
-		s.sendAfter.Store(&after)
-	}
-	return &sending{Export: e, ctx: s.ctx, release: release, failed: failed}, nil
+	return &sending{Export: e, ctx: s.ctx, release: release}, nil
 }
-
-// After a state was exported in vain, the next export waits resendFactor times as long as that one took, up to
-// maxResendPause. A replica without room refuses every state, and Raft would keep the disk busy with copies for it.
-const (
-	resendFactor   = 10
-	maxResendPause = 2 * time.Minute
-)
 
 // errSendLater is the reason for a state that was not even exported. It is no fault of this replica.
 var errSendLater = errors.New("replication: the state is sent later")
@@ -244,7 +228,6 @@ type sending struct {
 	*storage.Export
 	ctx     context.Context
 	release func()
-	failed  func()
 	read    atomic.Int64
 }
 
@@ -254,7 +237,6 @@ func (s *sending) Close() error {
 		time.AfterFunc(followTime, s.release)
 	} else {
 		s.release()
-		s.failed()
 	}
 	return s.Export.Close()
 }

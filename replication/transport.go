@@ -134,18 +134,28 @@ func (s shield) RequestPreVote(id raft.ServerID, to raft.ServerAddress, in *raft
 }
 
 func (s shield) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, in *raft.InstallSnapshotRequest, out *raft.InstallSnapshotResponse, data io.Reader) error {
-	if o, ok := data.(*offer); ok {
-		heartbeat := &raft.AppendEntriesRequest{RPCHeader: in.RPCHeader, Term: in.Term}
-		err := s.AppendEntries(id, to, heartbeat, &raft.AppendEntriesResponse{})
-		if err != nil {
-			return fmt.Errorf("%w: %w", errSendLater, err)
-		}
-		if o.sending, err = o.owner.send(o.marker); err != nil {
-			return err
-		}
-		in.Size = o.Size()
+	o, ok := data.(*offer)
+	if !ok {
+		return s.inner.InstallSnapshot(id, to, in, out, data)
 	}
-	return s.inner.InstallSnapshot(id, to, in, out, data)
+	if left := o.owner.resends.remaining(id); left > 0 {
+		return fmt.Errorf("%w, in %s: the last ones were not installed", errSendLater, left)
+	}
+	heartbeat := &raft.AppendEntriesRequest{RPCHeader: in.RPCHeader, Term: in.Term}
+	err := s.AppendEntries(id, to, heartbeat, &raft.AppendEntriesResponse{})
+	if err != nil {
+		return fmt.Errorf("%w: %w", errSendLater, err)
+	}
+	began := time.Now()
+	if o.sending, err = o.owner.send(o.marker); err != nil {
+		return err
+	}
+	export := time.Since(began)
+	in.Size = o.Size()
+	err = s.inner.InstallSnapshot(id, to, in, out, data)
+	// Only the answer shows a refusal, because Raft reads a refused state to its end too.
+	o.owner.resends.record(id, export, err == nil && out.Success)
+	return err
 }
 
 func (s shield) TimeoutNow(id raft.ServerID, to raft.ServerAddress, in *raft.TimeoutNowRequest, out *raft.TimeoutNowResponse) error {
