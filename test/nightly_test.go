@@ -83,3 +83,14 @@ next      flock --wait 30 bin/lock true
 		t.Errorf("ended with %v, and printed:\n%s", err, out)
 	}
 }
+
+func TestNightlyKeepsTheFilesOfAFailure(t *testing.T) {
+	root, run := nightlyWith(t, `passes   touch "$ARTIFACTS/n1.log"
+fails    touch "$ARTIFACTS/n1.log"; false
+`)
+	out, _ := run() // the second part fails
+	kept, err := filepath.Glob(filepath.Join(root, "bin/nightly/*.files/n1.log"))
+	if err != nil || len(kept) != 1 || !strings.Contains(kept[0], "fails.files") {
+		t.Errorf("kept %v (%v), and printed:\n%s", kept, err, out)
+	}
+}
