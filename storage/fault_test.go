@@ -149,6 +149,39 @@ func TestLogWriteDeadline(t *testing.T) {
 	wantErr(t, <-stored, storage.ErrLogWriteDeadline)
 }
 
+// The background loops read Pebble's metrics, which wait for a write of the manifest.
+func TestFailedStoreClosesWhileItsDiskHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		release := make(chan struct{})
+		defer close(release)
+		s, armed, fatal, _ := faultyStore(t, func(op errorfs.Op) error {
+			if strings.Contains(op.Path, "/state/MANIFEST") {
+				<-release
+			}
+			if onLogFile(op, errorfs.OpFileWrite) {
+				return errInjected
+			}
+			return nil
+		}, nil)
+		l, err := s.RaftLog(1)
+		must(t, err)
+		fill(t, s, 1, 10, "a", 1)
+		armed.Store(true)
+		<-time.After(time.Minute) // the state is flushed meanwhile
+		wantErr(t, l.StoreLogs(storagetest.Entries(1, 1, 1, 1)), storage.ErrFailed)
+		received(t, fatal)
+
+		closed := make(chan error, 1)
+		go func() { closed <- s.Close() }()
+		select {
+		case err := <-closed:
+			wantErr(t, err, storage.ErrFailed)
+		case <-time.After(time.Minute):
+			t.Error("Close waits for the disk")
+		}
+	})
+}
+
 // TestDiskFull: a full disk under the log is fatal and named; after room was made a restart has everything that was acknowledged.
 func TestDiskFull(t *testing.T) {
 	s, armed, fatal, opts := faultyStore(t, func(op errorfs.Op) error {

@@ -91,6 +91,7 @@ func (s *Store) runFlushes(ctx context.Context) {
 			err = s.refreshDurable()
 		}
 		err = errors.Join(err, s.dropViews())
+		s.cache.fitMemTables(s.logDB, s.state)
 		if err != nil && ctx.Err() == nil && !errors.Is(err, ErrFailed) {
 			s.opts.Logger.Error("flush of the state failed", "error", err)
 		}

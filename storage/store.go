@@ -42,7 +42,7 @@ const (
 type Store struct {
 	opts    Options
 	lock    io.Closer
-	cache   *pebble.Cache
+	cache   *blockCache
 	files   *pebble.FileCache
 	logDB   *pebble.DB
 	state   *pebble.DB
@@ -112,9 +112,7 @@ func (s *Store) open() error {
 	if err := s.clearSuspicion(); err != nil {
 		return err
 	}
-	// Pebble takes the size of every memtable out of its cache: without room for them, two memtables of the default size would leave no cache at
-	// all. One for each instance and one being flushed are the usual case.
-	s.cache = pebble.NewCache(s.opts.CacheBytes + int64(2*s.opts.MemTableBytes+min(s.opts.MemTableBytes, maxLogMemTable)))
+	s.cache = newBlockCache(s.opts)
 	s.files = pebble.NewFileCache(fileCacheShards, s.opts.OpenTables)
 	var err error
 	if s.logDB, err = openInstance(fs.PathJoin(dir, logName), s.logOptions()); err != nil {
@@ -339,7 +337,15 @@ func (s *Store) Close() error {
 		return ErrClosed
 	}
 	s.stopLoops()
-	s.loops.Wait()
+	stopped := make(chan struct{})
+	go func() {
+		s.loops.Wait()
+		close(stopped)
+	}()
+	select {
+	case <-stopped:
+	case <-s.health.failedCh: // a loop may hang in Pebble with the disk
+	}
 	var err error
 	if s.Failed() == nil {
 		ctx, cancel := context.WithTimeout(context.Background(), closeFlushLimit)
@@ -358,7 +364,10 @@ func (s *Store) Close() error {
 // abandon closes a failed store as far as it goes: Pebble may hang on the locks of a write that failed.
 func (s *Store) abandon() error {
 	done := make(chan error, 1)
-	go func() { done <- s.release() }()
+	go func() {
+		s.loops.Wait()
+		done <- s.release()
+	}()
 	limit := time.NewTimer(abandonLimit)
 	defer limit.Stop()
 	select {

@@ -41,7 +41,7 @@ func (s *Store) commonOptions(name string) *pebble.Options {
 	o := &pebble.Options{
 		FS:                          s.opts.FS,
 		FormatMajorVersion:          formatMajor,
-		Cache:                       s.cache,
+		Cache:                       s.cache.Cache,
 		FileCache:                   s.files,
 		MemTableSize:                s.opts.MemTableBytes,
 		MemTableStopWritesThreshold: 4,
