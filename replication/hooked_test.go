@@ -21,7 +21,8 @@ type hookedTransport struct {
 }
 
 func newHookedTransport(id string) *hookedTransport {
-	_, inner := raft.NewInmemTransport(raft.ServerAddress(id))
+	// A state may take ten of these timeouts, which must outlast receiveWait.
+	_, inner := raft.NewInmemTransportWithTimeout(raft.ServerAddress(id), receiveWait/10+time.Millisecond)
 	return &hookedTransport{InmemTransport: inner, release: make(chan struct{})}
 }
 

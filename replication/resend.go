@@ -11,6 +11,9 @@ import (
 const (
 	maxResendFactor = 10
 	maxResendPause  = 2 * time.Minute
+	// exportTimePerMiB is about what one core needs. A measured time would include waits for other exports and for a
+	// core, so that pauses would be longest while many replicas need a state.
+	exportTimePerMiB = 50 * time.Millisecond
 )
 
 // resendPauses spaces out the states that are sent to a replica which does not install them.
@@ -37,8 +40,8 @@ func (p *resendPauses) remaining(to raft.ServerID) time.Duration {
 	return max(time.Until(p.byReplica[to].until), 0)
 }
 
-// record notes the outcome of a transfer, and how long its export took.
-func (p *resendPauses) record(to raft.ServerID, export time.Duration, installed bool) {
+// record notes the outcome of a transfer of so many bytes.
+func (p *resendPauses) record(to raft.ServerID, bytes int64, installed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if installed {
@@ -49,6 +52,7 @@ func (p *resendPauses) record(to raft.ServerID, export time.Duration, installed 
 		p.byReplica = map[raft.ServerID]resendPause{}
 	}
 	earlier := p.byReplica[to].failures
+	export := time.Duration(bytes>>20) * exportTimePerMiB
 	pause := min(time.Duration(min(earlier, maxResendFactor))*export, maxResendPause)
 	p.byReplica[to] = resendPause{failures: earlier + 1, until: time.Now().Add(pause)}
 }

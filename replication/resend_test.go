@@ -7,93 +7,134 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/sealane/sealane/storage"
 )
 
-// delayExports occupies all of a store's exports for a minute, each as soon as it is free.
-func delayExports(t *testing.T, store *storage.Store) {
-	for range storage.MaxExports {
-		go func() {
-			e, err := store.Export(t.Context(), 1, nil)
-			if err == nil {
-				<-time.After(time.Minute)
-				err = e.Close()
-			}
-			if err != nil {
-				t.Error(err)
-			}
-		}()
+// failures returns how many transfers to a replica have failed in a row.
+func (p *resendPauses) failures(to raft.ServerID) int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.byReplica[to].failures
+}
+
+// occupyReceives takes all of a store's places for incoming states, until free is called.
+func occupyReceives(t *testing.T, store *storage.Store) (free func()) {
+	var receivers []*storage.Receiver
+	for range storage.MaxReceives {
+		r, err := store.Receive(t.Context(), 2)
+		if err != nil {
+			t.Fatal(err)
+		}
+		receivers = append(receivers, r)
+	}
+	return func() {
+		for _, r := range receivers {
+			r.Abort()
+		}
 	}
 }
 
-func TestResendPausesOnlyAfterRepeatedFailures(t *testing.T) {
-	for _, tc := range []struct {
-		name     string
-		failures int64
-		refused  bool // the receiver reads the state to its end, and does not install it
-		pauses   bool
-	}{
-		{"broken off once", 1, false, false},
-		{"broken off twice", 2, false, true},
-		{"refused once", 1, true, false},
-		{"refused twice", 2, true, true},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
+func TestResendCountsFailures(t *testing.T) {
+	for how, want := range map[string]int{"broken off": 2, "refused": 2, "busy": 0} {
+		t.Run(how, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c, sends := installCluster(t, 3)
 				defer c.close(t)
 				leader, away, acked := leaveBehind(t, c, 10, 200)
+				free := occupyReceives(t, c.replicas[away].store)
+				if how != "busy" {
+					free()
+				}
 				var tries atomic.Int64
-				sent := make(chan time.Time, 10)
+				counted := make(chan int, 10)
 				change := func(size int64, data io.Reader) io.Reader {
-					try := tries.Add(1)
-					if try < tc.failures {
-						delayExports(t, c.replicas[leader].store)
-					} else {
-						sent <- time.Now()
+					if tries.Add(1) > 2 {
+						counted <- c.replicas[leader].group.snaps.resends.failures(raft.ServerID(c.replicas[away].id))
+					} else if how != "busy" {
+						return &broken{Reader: data, left: size / 2, flip: how == "refused"}
 					}
-					if try > tc.failures {
-						return data
-					}
-					return &broken{Reader: data, left: size / 2, flip: tc.refused}
+					return data
 				}
 				sends[leader].change.Store(&change)
-				delayExports(t, c.replicas[leader].store)
-				synctest.Wait()
 				c.connect(away)
 
-				failed := <-sent
-				if pause := (<-sent).Sub(failed); (pause > 30*time.Second) != tc.pauses {
-					t.Errorf("the state was sent again after %s; want a pause: %v", pause, tc.pauses)
+				if got := <-counted; got != want {
+					t.Errorf("two transfers count as %d failures, want %d", got, want)
 				}
+				free()
 				c.same(t, leader, acked)
 			})
 		})
 	}
 }
 
+func TestResendWaitsForItsPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, sends := installCluster(t, 3)
+		defer c.close(t)
+		leader, away, acked := leaveBehind(t, c, 10, 200)
+		for range 2 {
+			c.replicas[leader].group.snaps.resends.record(raft.ServerID(c.replicas[away].id), 1<<40, false)
+		}
+		c.connect(away)
+		<-time.After(maxResendPause - time.Second)
+		if n := sends[leader].sent.Load(); n != 0 {
+			t.Errorf("%d states were sent during the pause", n)
+		}
+		c.same(t, leader, acked)
+	})
+}
+
+func TestRefusedStateHoldsNoLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, sends := installCluster(t, 3)
+		defer c.close(t)
+		leader, away, _ := leaveBehind(t, c, 10, 200)
+		g := c.replicas[leader].group
+		change := func(size int64, data io.Reader) io.Reader { return &broken{Reader: data, left: size / 2, flip: true} }
+		sends[leader].change.Store(&change)
+		c.connect(away)
+		for g.snaps.resends.failures(raft.ServerID(c.replicas[away].id)) == 0 {
+			<-time.After(time.Second)
+		}
+		c.cutOff(away)
+
+		refused := g.snaps.index.Load()
+		doMany(t, g, 200, 400)
+		if err := g.Snapshot(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if first, err := g.log.FirstIndex(); err != nil || first <= refused {
+			t.Errorf("the log begins at %d (%v), want after the refused state at %d", first, err, refused)
+		}
+	})
+}
+
 func TestResendPausesGrowAndEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p resendPauses
-		fail := func(export, want time.Duration) {
+		const aSecond = 20 << 20 // bytes that are exported in a second
+		fail := func(bytes int64, want time.Duration) {
 			t.Helper()
-			p.record("full", export, false)
+			p.record("full", bytes, false)
 			if got, other := p.remaining("full"), p.remaining("other"); got != want || other != 0 {
 				t.Fatalf("the replica waits %s and another %s, want %s and 0s", got, other, want)
 			}
 		}
 		for _, seconds := range []time.Duration{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 10} {
-			fail(time.Second, seconds*time.Second)
+			fail(aSecond, seconds*time.Second)
 		}
-		fail(time.Hour, 2*time.Minute)
+		fail(3600*aSecond, 2*time.Minute)
 
-		p.record("full", time.Second, true)
-		fail(time.Second, 0)
+		p.record("full", aSecond, true)
+		fail(aSecond, 0)
 
 		<-time.After(time.Hour)
 		if left := p.remaining("full"); left != 0 {
 			t.Fatalf("the replica waits %s after an hour", left)
 		}
-		fail(time.Second, 0)
+		fail(aSecond, 0)
 	})
 }

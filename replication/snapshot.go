@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/sealane/sealane/internal/cause"
 	"github.com/sealane/sealane/storage"
 )
 
@@ -222,18 +223,18 @@ var errSendLater = errors.New("replication: the state is sent later")
 // bounds the hold too.
 const followTime = time.Minute
 
-// sending ends a stream when the group stops, and releases the hold on the log: at once if the stream was not read to
-// its end, else after followTime.
+// sending ends a stream when the group stops, and releases the hold on the log: after followTime if the receiver has
+// installed the state, else at once. Raft sends another state after any failure, even if only the answer was lost.
 type sending struct {
 	*storage.Export
-	ctx     context.Context
-	release func()
-	read    atomic.Int64
+	ctx       context.Context
+	release   func()
+	installed bool
 }
 
 // Close is part of io.Closer.
 func (s *sending) Close() error {
-	if s.read.Load() == s.Size() {
+	if s.installed {
 		time.AfterFunc(followTime, s.release)
 	} else {
 		s.release()
@@ -246,9 +247,7 @@ func (s *sending) Read(p []byte) (int, error) {
 	if err := s.ctx.Err(); err != nil {
 		return 0, err
 	}
-	n, err := s.Export.Read(p)
-	s.read.Add(int64(n))
-	return n, err
+	return s.Export.Read(p)
 }
 
 // receiveWait is how long a state from a peer waits while others are being received. The sender waits with it.
@@ -269,7 +268,11 @@ func (k *markerSink) Write(p []byte) (int, error) {
 		ctx, cancel := context.WithTimeout(k.owner.ctx, receiveWait)
 		defer cancel()
 		var err error
-		if k.receiver, err = k.owner.store.Receive(ctx, k.owner.group); err != nil {
+		k.receiver, err = k.owner.store.Receive(ctx, k.owner.group)
+		if errors.Is(err, storage.ErrBusy) {
+			return 0, cause.Mark(err, cause.Busy)
+		}
+		if err != nil {
 			return 0, err
 		}
 	}

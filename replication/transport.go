@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/sealane/sealane/internal/cause"
 	"github.com/sealane/sealane/storage"
 )
 
@@ -146,15 +147,16 @@ func (s shield) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, in *raf
 	if err != nil {
 		return fmt.Errorf("%w: %w", errSendLater, err)
 	}
-	began := time.Now()
 	if o.sending, err = o.owner.send(o.marker); err != nil {
 		return err
 	}
-	export := time.Since(began)
 	in.Size = o.Size()
 	err = s.inner.InstallSnapshot(id, to, in, out, data)
 	// Only the answer shows a refusal, because Raft reads a refused state to its end too.
-	o.owner.resends.record(id, export, err == nil && out.Success)
+	o.installed = err == nil && out.Success
+	if cause.Of(err).Code != cause.Busy { // a node that joins is offered more states than it takes at a time
+		o.owner.resends.record(id, in.Size, o.installed)
+	}
 	return err
 }
 

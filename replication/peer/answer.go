@@ -24,6 +24,9 @@ func appendFailure(b []byte, c code, text string) []byte {
 // appendAnswer encodes what Raft answered.
 func appendAnswer(b []byte, r raft.RPCResponse) []byte {
 	if r.Error != nil {
+		if cause.Of(r.Error).Code == cause.Busy {
+			return appendFailure(b, codeBusy, r.Error.Error())
+		}
 		return appendFailure(b, codeRemote, r.Error.Error())
 	}
 	switch p := r.Response.(type) {

@@ -64,9 +64,9 @@ const (
 )
 
 var codeErrors = map[code]error{
-	codeRemote: ErrRemote, codeBusy: ErrBusy, codeUnknownGroup: ErrUnknownGroup, codeOtherReplica: ErrOtherReplica,
+	codeRemote: ErrRemote, codeUnknownGroup: ErrUnknownGroup, codeOtherReplica: ErrOtherReplica,
 	codeMalformed: ErrMalformed, codeClosed: ErrClosed,
-	codeNoRoom: cause.Mark(ErrRemote, cause.NoRoom),
+	codeBusy: cause.Mark(ErrBusy, cause.Busy), codeNoRoom: cause.Mark(ErrRemote, cause.NoRoom),
 }
 
 // grantingWords in an error make Raft count a pre-vote as granted, for peers from before pre-votes. There are none here.

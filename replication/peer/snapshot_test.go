@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/sealane/sealane/internal/cause"
 	"github.com/sealane/sealane/internal/testwait"
 )
 
@@ -189,6 +190,14 @@ func TestRefusedSnapshots(t *testing.T) {
 		wantErr(t, err, ErrRemote, "raft's no")
 		if grants(err) {
 			t.Fatalf("got %v", err)
+		}
+
+		go func() {
+			rpc := <-t2.Consumer()
+			rpc.Respond(nil, cause.Mark(errors.New("two states are being received"), cause.Busy))
+		}()
+		if _, err = sendSnapshot(t1, size, bytes.NewReader(pattern(size))); cause.Of(err).Code != cause.Busy {
+			t.Fatalf("a busy receiver: %v has the cause %v", err, cause.Of(err))
 		}
 
 		began := time.Now()
