@@ -262,9 +262,7 @@ func TestShortRetentionOnAnIdleShard(t *testing.T) {
 
 func TestShortRetentionOfAnIdleGroup(t *testing.T) {
 	inBubble(t, nil, func(r *rig) {
-		stream, group := shardtest.Destination("s:"), shardtest.Destination("s:g")
-		stream.Adapter, stream.Target = "stream", []byte(`{"name":"s","shards":[1]}`)
-		group.Adapter, group.Target = "subscription", []byte(`{"type":"stream"}`)
+		stream, group := shardtest.StreamWithGroup("s:", "s:g", 1)
 		group.Retention = time.Minute
 		r.log.do(&shard.RaiseVersion{To: uint32(rules.Newest)})
 		r.log.do(&shard.InstallDestination{Destination: stream})

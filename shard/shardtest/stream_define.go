@@ -39,6 +39,11 @@ func Subscription(key string, s stream.Subscription, retries uint32) shard.Desti
 	return d
 }
 
+// StreamWithGroup defines a stream with one partition on a shard, and a consumer group of it without retries.
+func StreamWithGroup(streamKey, groupKey string, on uint16) (s, group shard.Destination) {
+	return Stream(streamKey, stream.Stream{Shards: []uint16{on}}), Subscription(groupKey, stream.Subscription{Type: stream.Group}, 0)
+}
+
 // Part names a partition or cursor of the namespace "default".
 func Part(key string, partition uint32) shard.Part {
 	return shard.Part{Namespace: "default", Key: key, Partition: partition}
