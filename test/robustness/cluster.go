@@ -59,7 +59,8 @@ type Member struct {
 	// Gone is set when the node has left the cluster.
 	Gone atomic.Bool
 
-	static *client.Client // talks to this node only
+	static  *client.Client // talks to this node only
+	watcher sync.WaitGroup // judges the exit of the latest process
 }
 
 // NewCluster prepares the founders; Start runs them.
@@ -199,20 +200,24 @@ func (c *Cluster) Use(binary string, flags ...string) { c.o.Binary, c.flags = bi
 
 // Launch starts one node without faults, and watches for its exit.
 func (c *Cluster) Launch(m *Member) error {
+	if m.Running() {
+		return fmt.Errorf("%s is still running", m.ID)
+	}
+	m.watcher.Wait() // it reads MayEnd and the output of the previous process
 	m.Faults.Forget()
 	m.MayEnd.Store(false)
 	if err := m.launch(c.o.Binary, c.flags); err != nil {
 		return err
 	}
 	ended := m.Ended()
-	go func() {
+	m.watcher.Go(func() {
 		<-ended
 		if why := m.Why(); why != nil && !m.MayEnd.Load() {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			c.dead = append(c.dead, fmt.Sprintf("%s ended by itself (%v), its last words:\n%s", m.ID, why, m.lastWords()))
 		}
-	}()
+	})
 	return nil
 }
 
