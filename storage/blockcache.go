@@ -5,6 +5,10 @@ import "github.com/cockroachdb/pebble/v2"
 // plannedMemTables is how many memtables a node's memory limit has room for beside the block cache.
 const plannedMemTables = 10
 
+// cacheStep is the least that is added to the cache. Pebble divides a reservation among its shards, and panics at the
+// release of one whose share is -1.
+const cacheStep = 64 << 10
+
 // blockCache is Pebble's cache, with Options.CacheBytes kept for blocks.
 //
 // Pebble takes the size of every memtable out of its cache. That includes flushed memtables which an iterator still
@@ -32,7 +36,12 @@ func (c *blockCache) fitMemTables(instances ...*pebble.DB) {
 		m := db.Metrics().MemTable
 		held += m.Size + m.ZombieSize
 	}
-	added := min(max(held, c.usual), c.most) - c.usual
+	c.fit(held)
+}
+
+func (c *blockCache) fit(memTableBytes uint64) {
+	added := min(max(memTableBytes, c.usual), c.most) - c.usual
+	added -= added % cacheStep
 	if added == c.added {
 		return
 	}
