@@ -56,6 +56,9 @@ var (
 	// ErrSnapshotStreaming: a snapshot from a peer came without its state, or the state to send does not reach its snapshot. Nothing was
 	// changed; Raft tries again.
 	ErrSnapshotStreaming = errors.New("replication: snapshot and streamed state do not belong together")
+	// ErrReplicaBusy: a replica has too much other work to take a request now. A transport that passes this error on to
+	// the sender lets it offer a state again without a pause.
+	ErrReplicaBusy = errors.New("replication: replica is busy")
 	// ErrNoPeers: the loopback transport was asked to reach another node.
 	ErrNoPeers = errors.New("replication: loopback transport has no peers")
 	// ErrNoTransferTarget: there is no other voter that could lead.

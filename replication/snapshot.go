@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	"github.com/sealane/sealane/internal/cause"
 	"github.com/sealane/sealane/storage"
 )
 
@@ -270,7 +269,7 @@ func (k *markerSink) Write(p []byte) (int, error) {
 		var err error
 		k.receiver, err = k.owner.store.Receive(ctx, k.owner.group)
 		if errors.Is(err, storage.ErrBusy) {
-			return 0, cause.Mark(err, cause.Busy)
+			return 0, fmt.Errorf("%w: %w", ErrReplicaBusy, err)
 		}
 		if err != nil {
 			return 0, err

@@ -9,7 +9,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/sealane/sealane/internal/cause"
 	"github.com/sealane/sealane/storage"
 )
 
@@ -154,7 +153,7 @@ func (s shield) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, in *raf
 	err = s.inner.InstallSnapshot(id, to, in, out, data)
 	// Only the answer shows a refusal, because Raft reads a refused state to its end too.
 	o.installed = err == nil && out.Success
-	if cause.Of(err).Code != cause.Busy { // a node that joins is offered more states than it takes at a time
+	if !errors.Is(err, ErrReplicaBusy) { // a node that joins is offered more states than it takes at a time
 		o.owner.resends.record(id, in.Size, o.installed)
 	}
 	return err

@@ -22,7 +22,6 @@ const (
 	OtherCluster Code = "OTHER_CLUSTER" // the IDs are those of both clusters, in hexadecimal
 	Outdated     Code = "OUTDATED"      // the ID is that of a replica that runs with an older copy of its directory
 	NoRoom       Code = "NO_ROOM"       // a replica refuses entries for now
-	Busy         Code = "BUSY"          // a replica has too much other work to take a request now
 	Damaged      Code = "DAMAGED"       // a replica has met a damaged file
 	Refilling    Code = "REFILLING"     // a replica has set damaged files aside, and the others are refilling it
 	NotMember    Code = "NOT_MEMBER"    // the other end has a cluster key, and has not proved a membership

@@ -2,11 +2,13 @@ package peer
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/sealane/sealane/internal/cause"
+	"github.com/sealane/sealane/replication"
 )
 
 // The body of an answer: a code; then, for codeOK, flags and what the kind of request asks for, else a text for people.
@@ -24,7 +26,7 @@ func appendFailure(b []byte, c code, text string) []byte {
 // appendAnswer encodes what Raft answered.
 func appendAnswer(b []byte, r raft.RPCResponse) []byte {
 	if r.Error != nil {
-		if cause.Of(r.Error).Code == cause.Busy {
+		if errors.Is(r.Error, replication.ErrReplicaBusy) {
 			return appendFailure(b, codeBusy, r.Error.Error())
 		}
 		return appendFailure(b, codeRemote, r.Error.Error())

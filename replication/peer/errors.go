@@ -2,9 +2,11 @@ package peer
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/sealane/sealane/internal/cause"
+	"github.com/sealane/sealane/replication"
 )
 
 // Errors of calls to another replica. Raft treats each as "no answer"; none says anything about what the other side did, unless its comment does.
@@ -66,7 +68,7 @@ const (
 var codeErrors = map[code]error{
 	codeRemote: ErrRemote, codeUnknownGroup: ErrUnknownGroup, codeOtherReplica: ErrOtherReplica,
 	codeMalformed: ErrMalformed, codeClosed: ErrClosed,
-	codeBusy: cause.Mark(ErrBusy, cause.Busy), codeNoRoom: cause.Mark(ErrRemote, cause.NoRoom),
+	codeBusy: fmt.Errorf("%w: %w", ErrBusy, replication.ErrReplicaBusy), codeNoRoom: cause.Mark(ErrRemote, cause.NoRoom),
 }
 
 // grantingWords in an error make Raft count a pre-vote as granted, for peers from before pre-votes. There are none here.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/sealane/sealane/internal/cause"
 	"github.com/sealane/sealane/internal/testwait"
+	"github.com/sealane/sealane/replication"
 )
 
 func snapshotRequest(size int) *raft.InstallSnapshotRequest {
@@ -194,10 +194,10 @@ func TestRefusedSnapshots(t *testing.T) {
 
 		go func() {
 			rpc := <-t2.Consumer()
-			rpc.Respond(nil, cause.Mark(errors.New("two states are being received"), cause.Busy))
+			rpc.Respond(nil, replication.ErrReplicaBusy)
 		}()
-		if _, err = sendSnapshot(t1, size, bytes.NewReader(pattern(size))); cause.Of(err).Code != cause.Busy {
-			t.Fatalf("a busy receiver: %v has the cause %v", err, cause.Of(err))
+		if _, err = sendSnapshot(t1, size, bytes.NewReader(pattern(size))); !errors.Is(err, replication.ErrReplicaBusy) {
+			t.Fatalf("a busy receiver: got %v", err)
 		}
 
 		began := time.Now()

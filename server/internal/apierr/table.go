@@ -212,6 +212,7 @@ var errorTable = []Row{
 	{err: replication.ErrSnapshotNewer, code: codes.Internal, Reason: reasonStart, inside: true},
 	{err: replication.ErrStateAhead, code: codes.Internal, Reason: reasonStart, inside: true},
 	{err: replication.ErrSnapshotStreaming, code: codes.Internal, Reason: reasonMembership, inside: true},
+	{err: replication.ErrReplicaBusy, code: codes.Unavailable, Reason: reasonUnavailable, inside: true},
 	{err: replication.ErrNoPeers, code: codes.Internal, Reason: reasonMembership, inside: true},
 	{err: replication.ErrChangeInProgress, code: codes.Aborted, Reason: reasonMembership},
 	{err: replication.ErrConfigurationChanged, code: codes.Aborted, Reason: reasonMembership},
