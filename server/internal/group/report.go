@@ -154,12 +154,20 @@ const reportWait = time.Second
 
 // Reports asks every node for its groups, this one included.
 func (gs *Set) Reports(ctx context.Context) map[string]*peerv1.ReportResponse {
+	return gs.ReportsOf(ctx, gs.peers.Others())
+}
+
+// ReportsOf asks some nodes for their groups. This node's own report is always included.
+func (gs *Set) ReportsOf(ctx context.Context, nodes []string) map[string]*peerv1.ReportResponse {
 	ctx, cancel := context.WithTimeout(ctx, config.Patience(gs.cfg, reportWait))
 	defer cancel()
 	out := map[string]*peerv1.ReportResponse{gs.cfg.NodeID: gs.Report()}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for _, node := range gs.peers.Others() {
+	for _, node := range nodes {
+		if node == gs.cfg.NodeID {
+			continue
+		}
 		wg.Go(func() {
 			l, err := gs.peers.Link(node)
 			if err != nil {

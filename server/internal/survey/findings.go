@@ -81,6 +81,7 @@ func (c *survey) conclude(out *sealanev1.Cluster) {
 		}
 	}
 	if !minority {
+		c.judgeLateVoters()
 		c.judgeZones()
 	}
 	if out.GetPaused() {

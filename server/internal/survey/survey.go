@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -91,6 +92,7 @@ type survey struct {
 	nodes      []catalog.Node
 	placements []catalog.Placement
 	reports    map[string]*peerv1.ReportResponse // of the nodes that answered
+	committed  map[uint32]uint64                 // by group, from the first report of a leader
 	greetings  map[string]peers.Greeting
 	led        map[string]uint32 // shards by the node that leads them
 	heard      map[string]peers.Heard
@@ -107,7 +109,9 @@ func (sv *Surveyor) survey(ctx context.Context) (*survey, error) {
 	if c.placements, err = catalog.Placements(sv.groups.ControlState()); err != nil {
 		return nil, err
 	}
+	began := time.Now()
 	c.reports = sv.groups.Reports(ctx)
+	c.settle(ctx, config.Patience(sv.cfg, settleWithin)-time.Since(began), sv.groups.ReportsOf)
 	c.heard, c.network = sv.peers.Heard(), sv.monitor.Network()
 	for i := range c.placements {
 		if p := &c.placements[i]; p.Group != catalog.ControlGroup {
@@ -161,8 +165,12 @@ func diskOf(r *peerv1.ReportResponse) *sealanev1.Disk {
 
 // leader finds the node that leads a group in the newest term that anyone reports.
 func (c *survey) leader(p *catalog.Placement) (node string, at *peerv1.GroupReport) {
-	for _, id := range slices.Sorted(maps.Keys(c.reports)) {
-		if r := reportOf(c.reports[id], p.Group); r != nil && r.GetLeads() && (at == nil || r.GetTerm() > at.GetTerm()) {
+	return leaderIn(c.reports, p.Group)
+}
+
+func leaderIn(reports map[string]*peerv1.ReportResponse, grp uint32) (node string, at *peerv1.GroupReport) {
+	for _, id := range slices.Sorted(maps.Keys(reports)) {
+		if r := reportOf(reports[id], grp); r != nil && r.GetLeads() && (at == nil || r.GetTerm() > at.GetTerm()) {
 			node, at = id, r
 		}
 	}

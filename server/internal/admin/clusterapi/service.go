@@ -57,17 +57,19 @@ const surveyFor = 500 * time.Millisecond
 
 // GetCluster reads nodes and shards.
 func (s *Service) GetCluster(ctx context.Context, _ *sealanev1.GetClusterRequest) (*sealanev1.GetClusterResponse, error) {
+	// A caller that has just seen an operation end must not get the cluster as it was before. Later changes do not count,
+	// or each caller in the queue would need a survey of its own.
+	seen := s.groups.Control.Group.Applied()
 	select { // not a mutex: the holder waits for other nodes, and a caller must be able to give up
 	case s.lock <- struct{}{}:
 		defer func() { <-s.lock }()
 	case <-ctx.Done():
 		return nil, apierr.Response(ctx.Err())
 	}
-	// A caller that has just seen an operation end must not get the cluster as it was before.
-	applied := s.groups.Control.Group.Applied()
-	if s.last != nil && s.applied == applied && time.Since(s.at) < surveyFor {
+	if s.last != nil && s.applied >= seen && time.Since(s.at) < surveyFor {
 		return &sealanev1.GetClusterResponse{Cluster: shownTo(ctx, s.last)}, nil
 	}
+	applied := s.groups.Control.Group.Applied()
 	out, err := s.surveyor.Describe(ctx)
 	if err != nil {
 		return nil, apierr.Response(err)
