@@ -277,6 +277,21 @@ func TestShortageIsShownAsSuch(t *testing.T) {
 	}
 }
 
+func TestLaneBetweenRetriesNamesItsFailure(t *testing.T) {
+	for _, tc := range []struct {
+		lane *sealanev1.Lane
+		want string
+	}{
+		{&sealanev1.Lane{Hold: sealanev1.SendHold_NOTHING_DUE, FailingSince: Timestamp(1)}, "; the last failure was HTTP_503"},
+		{&sealanev1.Lane{Hold: sealanev1.SendHold_CIRCUIT_OPEN, FailingSince: Timestamp(1)}, ""},
+		{&sealanev1.Lane{Hold: sealanev1.SendHold_NOTHING_DUE}, ""},
+	} {
+		if got := FailureText(tc.lane, "HTTP_503"); got != tc.want {
+			t.Errorf("%v: %q, want %q", tc.lane, got, tc.want)
+		}
+	}
+}
+
 func refusedFields(err error) (names []string) {
 	for _, v := range apierr.ViolationsOf(err) {
 		names = append(names, v.Field)

@@ -84,6 +84,14 @@ func HoldText(l *sealanev1.Lane, clock policy.Time) string {
 	return holdTexts[l.Hold]
 }
 
+// FailureText is what HoldText leaves out for a lane that fails while its circuit is closed.
+func FailureText(l *sealanev1.Lane, lastClass string) string {
+	if l.FailingSince == nil || l.Hold != sealanev1.SendHold_SENDING && l.Hold != sealanev1.SendHold_NOTHING_DUE {
+		return ""
+	}
+	return "; the last failure was " + lastClass
+}
+
 func rateText(l *sealanev1.LaneShare) string {
 	switch {
 	case l.GetRatePerMinute() > 0:

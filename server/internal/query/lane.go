@@ -73,7 +73,7 @@ func LaneOf(ctx context.Context, v *read.View, l *shard.LaneRecord) (*sealanev1.
 		out.BehindUncertain, out.UncertainHead = behind, head.ID.String()
 	}
 	convert.ShowHealth(out, l)
-	out.HoldExplanation = convert.HoldText(out, v.Now)
+	out.HoldExplanation = convert.HoldText(out, v.Now) + convert.FailureText(out, l.Health.ErrorClass)
 	if l.Leased() {
 		showGroup(out)
 	}
