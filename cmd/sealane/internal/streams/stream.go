@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -92,18 +93,26 @@ func printStream(a *cli.App, s *sealanev1.Stream) error {
 	t := &cli.Table{}
 	t.Add("PARTITION", "SHARD", "FIRST", "HEAD", "BYTES", "KEEPS", "HELD BY")
 	for _, p := range s.GetPartitionStatus() {
-		keeps := "all"
-		if p.GetRetentionMaxlen() > 0 {
-			keeps = cli.Number(p.GetRetentionMaxlen())
-		}
 		t.Add(cli.Number(p.GetPartition()), cli.Number(p.GetShard()), cli.Number(p.GetFirst()), cli.Number(p.GetHead()),
-			cli.Number(p.GetBytes()), keeps, cmp.Or(p.GetHeldBy(), "-"))
+			cli.Number(p.GetBytes()), keeps(p.GetRetentionMaxlen(), s.GetRetentionMaxAge().AsDuration()), cmp.Or(p.GetHeldBy(), "-"))
 	}
 	printComment(a.Out, t)
 	if missing := int(s.GetPartitions()) - len(s.GetPartitionStatus()); missing > 0 {
 		fmt.Fprintf(a.Out, "# %d %s cannot be read\n", missing, cli.Plural(missing, "partition"))
 	}
 	return definitions.WriteDefinition(a.Out, s, nil)
+}
+
+// keeps describes the retention limits of a partition in one word. A zero is no limit.
+func keeps(entries uint64, age time.Duration) string {
+	var limits []string
+	if entries > 0 {
+		limits = append(limits, cli.Number(entries))
+	}
+	if age > 0 {
+		limits = append(limits, age.String())
+	}
+	return cmp.Or(strings.Join(limits, ","), "all")
 }
 
 const streamDeleteHelp = `Deletes a stream and all its entries, in an audited operation. Without --force it is refused while the stream has
