@@ -27,7 +27,7 @@ func appendFailure(b []byte, c code, text string) []byte {
 func appendAnswer(b []byte, r raft.RPCResponse) []byte {
 	if r.Error != nil {
 		if errors.Is(r.Error, replication.ErrReplicaBusy) {
-			return appendFailure(b, codeBusy, r.Error.Error())
+			return appendFailure(b, codeBusy, "")
 		}
 		return appendFailure(b, codeRemote, r.Error.Error())
 	}
