@@ -34,7 +34,8 @@ func (g *Gate) Invite(ctx context.Context, node string) (token string, expires t
 	}
 	_, err = g.groups.Control.Do(ctx, &catalog.Invite{Node: node, Token: trust.PublicKey(t.Key())})
 	if errors.Is(err, catalog.ErrNodeConflict) {
-		err = apierr.Invalid("node_id", "is that of a member; choose another, or first run `sealane cluster remove %s`", node)
+		err = apierr.Invalid("node_id", "is that of a member; choose another, or first run `sealane cluster remove %s --reason TEXT`, "+
+			"with --gone if that node is lost", node)
 	}
 	if err != nil {
 		return "", expires, err

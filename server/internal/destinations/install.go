@@ -177,7 +177,7 @@ func (ins *Installer) nothingPending(ctx context.Context, v catalog.Version) err
 			return err
 		}
 		if ok && l.Counts.Pending() > 0 {
-			return fmt.Errorf("%w: %q has %d", apierr.ErrDestinationInUse, v.Spec.Name, l.Counts.Pending())
+			return fmt.Errorf("%w: %q has %d, which a deletion with force turns into dead letters", apierr.ErrDestinationInUse, v.Spec.Name, l.Counts.Pending())
 		}
 		if ok && l.Counts.Held > 0 {
 			return heldByExports("%d dead letters of %q are held for it", l.Counts.Held, v.Spec.Name)

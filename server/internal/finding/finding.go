@@ -121,7 +121,7 @@ var Rules = map[Kind]Rule{
 	LogTimeAhead:      {Shared: true, Needs: rules.ClockReset, Next: "once the clocks are right, run `sealane cluster reset-clock --reason TEXT`"},
 	NoLeader:          {Shared: true, Next: "start a majority of its voters; `sealane backup create --help` says how to recover without one"},
 	VotersMissing:     {Shared: true, Next: "stop no other node while `sealane cluster status` shows this"},
-	TooFewCopies:      {Shared: true, Next: "add a node with `sealane cluster invite NAME --reason TEXT` or `sealane serve --join`, or wait for the replicas that are being filled"},
+	TooFewCopies:      {Shared: true, Next: "wait while replicas are being filled; otherwise add a node with `sealane cluster invite NAME --reason TEXT` or `sealane serve --join`"},
 	ReplicasDiffer:    {Shared: true, Next: "start any node that is down, or run `sealane cluster repair --shard N --from ID --reason TEXT` with the node to trust"},
 	Paused:            {Shared: true, Next: "run `sealane cluster resume --reason TEXT` once the original cluster is stopped"},
 	ZoneHoldsMajority: {Shared: true, Needs: rules.Zones, Next: "wait until `sealane cluster status` shows no replica on the move; start any node that is down"},

@@ -109,7 +109,7 @@ func (p *Peers) Expelled(node string, err error) error {
 // LostAdvice says what to do about a data directory that the cluster does not know.
 func LostAdvice(node string) string {
 	return fmt.Sprintf("start it with the directory it had, or, if that is lost, run `sealane cluster remove %s --gone --reason TEXT` and start it "+
-		"with an empty directory and --join", node)
+		"with an empty directory, and a new invitation or --join", node)
 }
 
 // applyVersions is what this node announces to its peers, and demands of them.
