@@ -105,7 +105,7 @@ func (c *cluster) removeNode(o *catalog.Operation) {
 func (c *cluster) endNode(o *catalog.Operation, n *node) bool {
 	switch {
 	case o.Params.Gone && n.reachable():
-		c.reject(o, "the node answers, so it is not gone; remove it without that word")
+		c.reject(o, "the node answers, so it is not gone; remove it without --gone")
 	case n.State == catalog.NodeActive && !c.othersActive(n):
 		c.reject(o, "no other node is ACTIVE")
 	case o.Params.Gone && c.hearer(n) != nil && c.v.Now.Sub(o.RegisteredAt) >= goneAfter:

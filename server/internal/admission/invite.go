@@ -34,7 +34,7 @@ func (g *Gate) Invite(ctx context.Context, node string) (token string, expires t
 	}
 	_, err = g.groups.Control.Do(ctx, &catalog.Invite{Node: node, Token: trust.PublicKey(t.Key())})
 	if errors.Is(err, catalog.ErrNodeConflict) {
-		err = apierr.Invalid("node_id", "is that of a member; choose another, or first run `sealane cluster remove %s --reason TEXT`, "+
+		err = apierr.Invalid("node_id", "is that of a member; choose another, or first run `sealane cluster remove %s --reason TEXT --wait`, "+
 			"with --gone if that node is lost", node)
 	}
 	if err != nil {

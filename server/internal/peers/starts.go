@@ -108,7 +108,7 @@ func (p *Peers) Expelled(node string, err error) error {
 
 // LostAdvice says what to do about a data directory that the cluster does not know.
 func LostAdvice(node string) string {
-	return fmt.Sprintf("start it with the directory it had, or, if that is lost, run `sealane cluster remove %s --gone --reason TEXT` and start it "+
+	return fmt.Sprintf("start it with the directory it had, or, if that is lost, run `sealane cluster remove %s --gone --reason TEXT --wait` and start it "+
 		"with an empty directory, and a new invitation or --join", node)
 }
 

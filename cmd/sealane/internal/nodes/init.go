@@ -161,7 +161,7 @@ func (o *initOptions) check(a *cli.App) (*trust.Token, error) {
 	}
 	if slices.Contains(token.Members, o.address(2)) {
 		return nil, cli.Usagef("advertise is %q, and a member has that address; if this host replaces it, "+
-			"first run `sealane cluster remove NODE --gone`, and make a new token", o.host)
+			"first run `sealane cluster remove NODE --gone --reason TEXT --wait`, and make a new token", o.host)
 	}
 	o.node = token.Node
 	return &token, nil
