@@ -2,6 +2,7 @@ package replication
 
 import (
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -42,7 +43,17 @@ func (h *hookedTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress,
 	if in.PrevLogEntry == 0 && in.LeaderCommitIndex == 0 && len(in.Entries) == 0 {
 		kind = "heartbeat"
 	}
-	return h.through(kind, id, func() error { return h.InmemTransport.AppendEntries(id, to, in, out) })
+	return h.through(kind, id, func() error { return copyingTransport{h.InmemTransport}.AppendEntries(id, to, in, out) })
+}
+
+// copyingTransport gives the receiver its own append request, as a network does. After a timeout the sender reuses its
+// request, which may still be in the receiver's queue.
+type copyingTransport struct{ *raft.InmemTransport }
+
+func (c copyingTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, in *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) error {
+	sent := *in
+	sent.Entries = slices.Clone(in.Entries)
+	return c.InmemTransport.AppendEntries(id, to, &sent, out)
 }
 
 func (h *hookedTransport) RequestVote(id raft.ServerID, to raft.ServerAddress, in *raft.RequestVoteRequest, out *raft.RequestVoteResponse) error {

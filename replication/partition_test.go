@@ -117,7 +117,7 @@ func (w *partitionWorld) boot(i int, fs *vfs.MemFS, boot uint64) *partitionNode 
 	}
 	o := options(n.store, &chainMachine{node: n})
 	o.NodeID, o.ReplicaID, o.BootID = fmt.Sprintf("n%d", i+1), partitionID(i), boot
-	o.Bootstrap, o.Transport = founders, n.transport
+	o.Bootstrap, o.Transport = founders, copyingTransport{n.transport}
 	o.SnapshotEntries, o.TrailingEntries = 12, 4*MaxEntriesInFlight
 	g, err := NewGroup(o)
 	if err != nil {
