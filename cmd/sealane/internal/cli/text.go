@@ -45,6 +45,18 @@ func Duration(d time.Duration) string {
 	return d.Round(time.Millisecond).String()
 }
 
+// FileDuration writes a duration as files have it: 1h30m, not 1h30m0s.
+func FileDuration(d time.Duration) string {
+	s := d.String()
+	if d != 0 && d%time.Minute == 0 {
+		s = strings.TrimSuffix(s, "0s")
+	}
+	if d != 0 && d%time.Hour == 0 {
+		s = strings.TrimSuffix(s, "0m")
+	}
+	return s
+}
+
 func Number[N ~int | ~int32 | ~uint32 | ~uint64](n N) string { return fmt.Sprint(n) }
 
 // Optional shows a dash for a number that is not known, which is not the same as zero.

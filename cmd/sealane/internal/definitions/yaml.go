@@ -4,7 +4,6 @@ import (
 	"encoding/base64"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"go.yaml.in/yaml/v3"
@@ -14,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/input"
 )
 
@@ -63,7 +63,7 @@ func yamlValue(v protoreflect.Value, fd protoreflect.FieldDescriptor) *yaml.Node
 	switch fd.Kind() {
 	case protoreflect.MessageKind:
 		if d, ok := v.Message().Interface().(*durationpb.Duration); ok {
-			return &yaml.Node{Kind: yaml.ScalarNode, Value: fileDuration(d.AsDuration())}
+			return &yaml.Node{Kind: yaml.ScalarNode, Value: cli.FileDuration(d.AsDuration())}
 		}
 		if t, ok := v.Message().Interface().(*timestamppb.Timestamp); ok {
 			return yamlText(t.AsTime().Format(time.RFC3339Nano))
@@ -94,15 +94,3 @@ func yamlValue(v protoreflect.Value, fd protoreflect.FieldDescriptor) *yaml.Node
 
 // yamlText is a text; the encoder quotes it where YAML would read something else.
 func yamlText(s string) *yaml.Node { return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: s} }
-
-// fileDuration writes a duration as files have it: 1h30m, not 1h30m0s.
-func fileDuration(d time.Duration) string {
-	s := d.String()
-	if d != 0 && d%time.Minute == 0 {
-		s = strings.TrimSuffix(s, "0s")
-	}
-	if d != 0 && d%time.Hour == 0 {
-		s = strings.TrimSuffix(s, "0m")
-	}
-	return s
-}

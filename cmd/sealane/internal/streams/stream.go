@@ -110,7 +110,7 @@ func keeps(entries uint64, age time.Duration) string {
 		limits = append(limits, cli.Number(entries))
 	}
 	if age > 0 {
-		limits = append(limits, age.String())
+		limits = append(limits, cli.FileDuration(age))
 	}
 	return cmp.Or(strings.Join(limits, ","), "all")
 }
