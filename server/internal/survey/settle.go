@@ -21,6 +21,8 @@ const (
 	settleWithin = time.Second
 	// firstPause is the time before the nodes are asked again. It doubles with each round.
 	firstPause = 20 * time.Millisecond
+	// lastRound is how long the nodes may take to answer after the limit.
+	lastRound = 250 * time.Millisecond
 )
 
 // askNodes returns the reports of those of some nodes that answer.
@@ -41,6 +43,8 @@ func (c *survey) settle(ctx context.Context, limit time.Duration, ask askNodes) 
 		limit = min(limit, time.Until(deadline)/2)
 	}
 	end := time.Now().Add(limit)
+	ctx, cancel := context.WithTimeout(ctx, max(limit, firstPause)+lastRound)
+	defer cancel()
 	for pause := firstPause; pause > 0 && slices.ContainsFunc(c.placements, c.unsettled); pause = min(2*pause, time.Until(end)) {
 		if !wait.Idle(ctx, nil, pause) {
 			return
@@ -85,10 +89,14 @@ func (c *survey) unsettled(p catalog.Placement) bool {
 }
 
 // lateVoters returns the nodes whose running voters lack an entry that was committed when the survey began.
+// It leaves out a node that is out of disk space, which stays behind on purpose and has a finding of its own.
 func (c *survey) lateVoters(p *catalog.Placement) (nodes []string) {
 	_, leader := c.leader(p)
 	for _, m := range leader.GetMembers() {
 		node := catalog.NodeOf(m.GetReplica())
+		if diskOf(c.reports[node]).GetLevel() >= sealanev1.DiskLevel_FLOOR {
+			continue
+		}
 		own := reportOf(c.reports[node], p.Group)
 		if m.GetVoter() && own != nil && own.GetFailure() == "" && max(own.GetLastIndex(), own.GetAppliedIndex()) < c.committed[p.Group] {
 			nodes = append(nodes, node)

@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/server/internal/wait"
 
 	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
 func TestSettleWaitsOnlyForWhatMayPass(t *testing.T) {
@@ -45,6 +47,30 @@ func TestSettleWaitsOnlyForWhatMayPass(t *testing.T) {
 					t.Errorf("%d reports after %s, want %d after %s", len(c.reports), took, len(tc.running), tc.want)
 				}
 			})
+		})
+	}
+}
+
+func TestSettleWithALateVoterThatFreezes(t *testing.T) {
+	for level, want := range map[sealanev1.DiskLevel_Value]time.Duration{
+		sealanev1.DiskLevel_OK:        1250 * time.Millisecond,
+		sealanev1.DiskLevel_FLOOR:     0,
+		sealanev1.DiskLevel_EXHAUSTED: 0,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			members := []*peerv1.GroupMember{{Replica: "n2@0000000000000001", Voter: true}}
+			c := survey{placements: []catalog.Placement{{Group: 1}}, reports: map[string]*peerv1.ReportResponse{
+				"n1": {Groups: []*peerv1.GroupReport{{Group: 1, Leads: true, CommitIndex: 9, Members: members}}},
+				"n2": {Groups: []*peerv1.GroupReport{{Group: 1}}, Disk: &peerv1.DiskReport{Level: uint32(level - sealanev1.DiskLevel_OK)}},
+			}}
+			began := time.Now()
+			c.settle(t.Context(), time.Second, func(ctx context.Context, _ []string) map[string]*peerv1.ReportResponse {
+				wait.Idle(ctx, nil, time.Hour)
+				return nil
+			})
+			if took := time.Since(began); took != want {
+				t.Errorf("disk level %s: waited %s, want %s", level, took, want)
+			}
 		})
 	}
 }
