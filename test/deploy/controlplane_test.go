@@ -115,6 +115,7 @@ type livePod struct {
 		Name, UID, DeletionTimestamp string
 	}
 	Spec struct {
+		NodeName           string
 		ServiceAccountName string
 		SecurityContext    struct{ RunAsUser, FSGroup int }
 		Containers         []struct {
@@ -148,16 +149,47 @@ func (k *controlPlane) setStatus(p *livePod, status string) {
 	_ = k.call("PATCH", podsPath+"/"+p.Metadata.Name+"/status", fmt.Sprintf(`{"metadata": {"uid": %q}, "status": %s}`, p.Metadata.UID, status), nil)
 }
 
+// bind puts a pod on a host. The API server then leaves the end of its deletion to the kubelet.
+func (k *controlPlane) bind(p *livePod) error {
+	return k.call("POST", podsPath+"/"+p.Metadata.Name+"/binding",
+		fmt.Sprintf(`{"metadata": {"name": %q, "uid": %q}, "target": {"name": "host"}}`, p.Metadata.Name, p.Metadata.UID), nil)
+}
+
+// removeStopped ends the deletion of each pod that the disruption budget has seen stopping. The budget knows an evicted
+// pod by its name alone. If a successor came first, the budget would refuse all evictions for two minutes.
+func (k *controlPlane) removeStopped() {
+	type budget struct {
+		Status struct{ DisruptedPods map[string]string }
+	}
+	var pods struct{ Items []livePod }
+	var budgets struct{ Items []budget }
+	if k.call("GET", podsPath, "", &pods) != nil || k.call("GET", "/apis/policy/v1/poddisruptionbudgets", "", &budgets) != nil {
+		return
+	}
+	for _, p := range pods.Items {
+		m := p.Metadata
+		awaited := slices.ContainsFunc(budgets.Items, func(b budget) bool { return b.Status.DisruptedPods[m.Name] != "" })
+		if m.DeletionTimestamp != "" && !awaited {
+			options := fmt.Sprintf(`{"gracePeriodSeconds": 0, "preconditions": {"uid": %q}}`, m.UID)
+			_ = k.call("DELETE", podsPath+"/"+m.Name, options, nil) // the next round tries again
+		}
+	}
+}
+
 // kubelet makes nodes ready unless they are broken, and runs the jobs that roll them.
 func (k *controlPlane) kubelet(running *sync.WaitGroup) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	k.removeStopped()
 	nodes, err := k.pods("sealane")
 	if err != nil {
 		return
 	}
 	down := 3
 	for _, p := range nodes {
+		if p.Spec.NodeName == "" && k.bind(&p) != nil {
+			continue
+		}
 		if p.ready() {
 			down--
 		}
@@ -205,8 +237,8 @@ func (k *controlPlane) runJob(ctx context.Context, p *livePod) {
 	c := exec.CommandContext(ctx, programs.Sealane(k.t), append(p.Spec.Containers[0].Args, "--service-account", account)...)
 	c.Env = []string{"KUBERNETES_SERVICE_HOST=" + host, "KUBERNETES_SERVICE_PORT=" + port}
 	out, err := c.CombinedOutput()
+	k.t.Logf("the job: %s", bytes.ReplaceAll(out, []byte("\n"), []byte("; ")))
 	if ctx.Err() == nil {
-		k.t.Logf("the job: %s", bytes.ReplaceAll(out, []byte("\n"), []byte("; ")))
 		k.setStatus(p, fmt.Sprintf(`{"phase": %q}`, map[bool]string{true: "Succeeded", false: "Failed"}[err == nil]))
 	}
 }
