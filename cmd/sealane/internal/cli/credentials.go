@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"crypto/tls"
+	"fmt"
 	"os"
 	"strconv"
 	"strings"
@@ -100,7 +101,8 @@ func (c Context) tls() (*tls.Config, error) {
 	}
 	config, err := client.LoadTLS(c.CA, c.Cert, c.Key)
 	if err != nil {
-		return nil, Usagef("tls-ca, tls-cert, tls-key: %w", err)
+		return nil, &UsageError{fmt.Errorf("tls-ca, tls-cert, tls-key: %w", err),
+			"if the path is from a context, `sealane context add NAME` with one of these flags changes it"}
 	}
 	return config, nil
 }
