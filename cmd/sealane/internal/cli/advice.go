@@ -65,7 +65,7 @@ var adviceByReason = map[string]string{
 
 	"STREAM_NOT_FOUND":       "`sealane stream list` shows what there is; `sealane stream apply NAME` creates one",
 	"SUBSCRIPTION_NOT_FOUND": "`sealane subscription list` shows what there is; `sealane subscription apply` creates one",
-	"STREAM_FULL":            "`sealane stream get NAME` shows what holds its oldest entry; or raise max_bytes, or set retention_maxlen",
+	"STREAM_FULL":            "`sealane stream get NAME` shows what holds its oldest entry; or change max_bytes, when_full, retention_maxlen or retention_max_age",
 	"STREAM_IN_USE":          "first change or delete what publishes to it; subscriptions are deleted with it if --force is given",
 	"SUBSCRIPTION_IN_USE":    "wait until `sealane subscription status` shows no work left, or delete it with --force",
 	"ALREADY_OWNED":          "stop the other consumer, or wait for it with --standby",
