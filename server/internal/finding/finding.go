@@ -119,7 +119,7 @@ var Rules = map[Kind]Rule{
 	ClusterKeyMissing: {Shared: true, Next: "give every node the --cluster-key file that the secrets were stored with"},
 	ClocksDiffer:      {Shared: true, Next: checkNTP + " on each node"},
 	LogTimeAhead:      {Shared: true, Needs: rules.ClockReset, Next: "once the clocks are right, run `sealane cluster reset-clock --reason TEXT`"},
-	NoLeader:          {Shared: true, Next: "start a majority of its voters; `sealane backup create --help` says how to recover without one"},
+	NoLeader:          {Shared: true, Next: "wait a few seconds for an election; if this lasts, start a majority of its voters; `sealane backup create --help` says how to recover without one"},
 	VotersMissing:     {Shared: true, Next: "stop no other node while `sealane cluster status` shows this"},
 	TooFewCopies:      {Shared: true, Next: "wait while replicas are being filled; otherwise add a node with `sealane cluster invite NAME --reason TEXT` or `sealane serve --join`"},
 	ReplicasDiffer:    {Shared: true, Next: "start any node that is down, or run `sealane cluster repair --shard N --from ID --reason TEXT` with the node to trust"},
