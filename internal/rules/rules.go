@@ -12,7 +12,7 @@ const (
 	// Oldest is the version of the first release, and of every group that was never raised.
 	Oldest Version = 7
 	// Newest is the highest version that this build can apply.
-	Newest Version = 10
+	Newest Version = 11
 )
 
 // Rule is one difference in what apply computes. Its value is the first version that has it.
@@ -128,7 +128,7 @@ const (
 	CompressedEntries Rule = 9
 )
 
-// Rules of version 10. A new rule belongs to Newest.
+// Rules of version 10, which is release 0.10.
 const (
 	// Zones records the zone of a node.
 	Zones Rule = 10

@@ -10,7 +10,8 @@ package logcodec
 //	4  reads apply version 8
 //	5  reads apply version 9
 //	6  reads apply version 10
-const Version = 6
+//	7  reads apply version 11
+const Version = 7
 
 // VersionSecrets is the first that reads destinations with encrypted secrets, secret headers and their actor.
 //
