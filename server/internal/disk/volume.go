@@ -24,7 +24,7 @@ func CheckStartSpace(cfg *config.Config) error {
 	if cfg.InMemory || cfg.MinFreeBytes == 0 {
 		return nil
 	}
-	usage, err := usageOf(cfg.DataDir)
+	usage, err := usageOf(cfg)
 	if err != nil {
 		return err
 	}
@@ -42,7 +42,7 @@ type Volume int64
 // VolumeOf measures the volume. One that cannot be measured counts as large.
 func VolumeOf(cfg *config.Config) Volume {
 	if !cfg.InMemory {
-		if usage, err := usageOf(cfg.DataDir); err == nil && int64(usage.TotalBytes) > 0 {
+		if usage, err := usageOf(cfg); err == nil && int64(usage.TotalBytes) > 0 {
 			return Volume(usage.TotalBytes)
 		}
 	}
@@ -67,8 +67,13 @@ func (v Volume) minFree(cfg *config.Config) int64 {
 	return cfg.MinFreeBytes
 }
 
-func usageOf(dataDir string) (vfs.DiskUsage, error) {
-	dir, err := filepath.Abs(dataDir)
+func usageOf(cfg *config.Config) (vfs.DiskUsage, error) {
+	if simulated := cfg.Seams.FS; simulated != nil {
+		if usage, err := simulated.GetDiskUsage(cfg.DataDir); err == nil {
+			return usage, nil
+		}
+	}
+	dir, err := filepath.Abs(cfg.DataDir)
 	if err != nil {
 		return vfs.DiskUsage{}, err
 	}
@@ -78,7 +83,7 @@ func usageOf(dataDir string) (vfs.DiskUsage, error) {
 		usage, err = vfs.Default.GetDiskUsage(dir)
 	}
 	if err != nil {
-		return usage, fmt.Errorf("free space of %s: %w", dataDir, err)
+		return usage, fmt.Errorf("free space of %s: %w", cfg.DataDir, err)
 	}
 	return usage, nil
 }
