@@ -28,6 +28,9 @@ type Machine struct {
 
 	t       *T
 	running atomic.Pointer[Process] // what Open has started and nothing has ended
+
+	volumeBytes int64                  // 0 for a Disk without an end; see UseVolume
+	volume      atomic.Pointer[volume] // of the newest process
 }
 
 // Process is one run of a node. Most tests never see one. It is for tests that end a node while it is still starting.
@@ -81,6 +84,14 @@ func (m *Machine) Boot() *Process {
 	seams := &p.config.Seams
 	if m.Config.InMemory || m.Config.DataDir == DataDir {
 		seams.FS = m.Disk
+	}
+	if m.volumeBytes > 0 {
+		v, err := mountVolume(m.Disk, m.volumeBytes)
+		if err != nil {
+			m.t.Errorf("mount the volume of %s: %v", m.Config.NodeID, err)
+		}
+		m.volume.Store(v)
+		seams.FS = v
 	}
 	if m.t.Network == nil {
 		return p
@@ -175,5 +186,10 @@ func (m *Machine) Kill() {
 
 // LoseUnsynced replaces the disk by what a power loss would leave of it: all that was synced, and keepPercent of the rest.
 func (m *Machine) LoseUnsynced(keepPercent int, random *rand.Rand) {
+	if v := m.volume.Load(); v != nil {
+		// MemFS takes a lock twice to link or reuse a file, and hangs if a clone comes in between.
+		v.mu.Lock()
+		defer v.mu.Unlock()
+	}
 	m.Disk = m.Disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: keepPercent, RNG: random})
 }
