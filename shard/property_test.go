@@ -78,6 +78,7 @@ func step(t fataler, traffic *shardtest.Traffic, s *shardtest.Shard) (*shard.Ent
 	if err != nil {
 		t.Fatalf("traffic: %v", err)
 	}
+	checkRemovals(t, s.State, e)
 	results, effects := apply(t, s.Machine, s.State, e)
 	recount(t, s.State, e)
 	return e, results, effects

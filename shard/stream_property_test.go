@@ -35,6 +35,9 @@ func TestStreamModel(t *testing.T) {
 		t, s := seeded{t, seed}, shardtest.NewShard()
 		traffic, model := shardtest.NewStreamTraffic(rand.New(rand.NewPCG(seed, 1))), shardtest.NewStreamModel()
 		model.Seen = seen
+		if seed%4 == 0 {
+			traffic.Highest = 10 // a cluster may be held there, where messages get copies
+		}
 		for range streamSteps {
 			e, results := streamStep(t, traffic, s, shardtest.Incarnation)
 			if err := model.Step(e, results, s.State); err != nil {
@@ -51,7 +54,7 @@ func TestStreamModel(t *testing.T) {
 		"replayed", "purged", "resolved", "repinned", "ended by a deletion", "stale batch", "relayed again", "dropped unread",
 		"dropped by a seek", "renewed", "retention: new cap", "retention: departed", "retention: age", "overtaken push",
 		"overtaken event_store", "dropped, not selected", "trimmed settled", "too little settled",
-		"relayed by a publish", "publish to a full lane", "trimmed, shared true", "trimmed, shared false",
+		"relayed by a publish", "publish to a full lane", "trimmed, shared true", "trimmed, shared false", "moved payload",
 		"trial", "mixed", "ended together", "drained", "barred by a solitary lease", "solitary lease ended",
 		"payload removed", "retention: no cap", "retention: event store", "retention: backup", "retention: slowest", "retention: newest",
 	} {
@@ -59,6 +62,28 @@ func TestStreamModel(t *testing.T) {
 			t.Errorf("no history reaches %q", want)
 		}
 	}
+}
+
+// Apply version 10 gives each message a copy of a freed payload. If the traffic did not show that, the check of
+// removals would prove nothing at later versions.
+func TestStreamTrafficReachesCopies(t *testing.T) {
+	for seed := range uint64(80) {
+		t, s := seeded{t, seed}, shardtest.NewShard()
+		traffic := shardtest.NewStreamTraffic(rand.New(rand.NewPCG(seed, 1)))
+		traffic.Highest = 10
+		for range streamSteps {
+			e, err := traffic.Next(s)
+			noError(t, err)
+			err = removalsShrink(s.State, e)
+			if errors.Is(err, errRemovalGrows) {
+				return
+			}
+			noError(t, err)
+			results, _ := apply(t, s.Machine, s.State, e)
+			traffic.Learn(e, results)
+		}
+	}
+	t.Error("no trim at apply version 10 stores more than it frees")
 }
 
 // TestWildStreamTraffic also restores the shard twice in each history.
@@ -85,6 +110,7 @@ func TestWildStreamTraffic(t *testing.T) {
 func streamStep(t fataler, traffic *shardtest.StreamTraffic, s *shardtest.Shard, incarnation uint64) (*shard.Entry, []shard.Result) {
 	e, err := traffic.Next(s)
 	noError(t, err)
+	checkRemovals(t, s.State, e)
 	cold, replica := shard.NewMachine(shardtest.ShardNumber, incarnation), s.State.Clone()
 	before, follower := groupViews(t, s.State), s.State.Clone()
 	results, effects := apply(t, s.Machine, s.State, e)

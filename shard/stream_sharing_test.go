@@ -26,8 +26,13 @@ type endpointShard struct {
 }
 
 func newEndpointShard(t fataler, endpoints int, shares bool) *endpointShard {
+	return newEndpointShardAt(t, rules.Newest, endpoints, shares)
+}
+
+func newEndpointShardAt(t fataler, version rules.Version, endpoints int, shares bool) *endpointShard {
 	s := &endpointShard{streamShard: newStreamShard(t), shares: shares}
-	s.must(&shard.RaiseVersion{To: uint32(rules.Newest)})
+	s.checksRemovals = true
+	s.must(&shard.RaiseVersion{To: uint32(version)})
 	capped := shardtest.Stream(orders.Key, stream.Stream{Maxlen: new(uint64(1))})
 	capped.Version = 2
 	s.install(capped)
@@ -126,7 +131,7 @@ func TestEndpointsShareOnePayload(t *testing.T) {
 		for _, v := range all {
 			s.must(&shard.Trim{Lane: v.Message.Lane, State: shard.StateDelivered, Before: s.Now, Max: 10})
 		}
-		s.wantCopies("two messages outlive their entry", relayed, 2)
+		s.wantCopies("two messages outlive their entry", relayed, 1)
 		s.wantCopies("no message is left", direct, 0)
 	}
 }
@@ -179,15 +184,18 @@ func (r *staleMessage) Get(key []byte) ([]byte, bool, error) {
 }
 
 func TestEntryIsFreedWhileItsMessageIsRead(t *testing.T) {
-	s := newEndpointShard(t, 1, true)
-	s.must(paidEvent("waiting"), shardtest.Publish(orders, "newest"))
-	s.must(s.relays()...)
-	before := s.State.Clone()
-	s.Advance(2 * endpointRetention)
-	s.wantCopies("freed", "waiting", 1)
-	d, ok, err := shard.LoadDelivery(&staleMessage{before, s.State}, shard.Ref{ID: s.messages()[0].Message.ID, Generation: 1})
-	if err != nil || !ok || string(d.Payload) != "waiting" {
-		t.Fatalf("payload %q, found %v, %v", d.Payload, ok, err)
+	for _, version := range []rules.Version{10, rules.Newest} {
+		s := newEndpointShardAt(t, version, 1, true)
+		s.must(paidEvent("waiting"), shardtest.Publish(orders, "newest"))
+		s.must(s.relays()...)
+		before := s.State.Clone()
+		s.Advance(2 * endpointRetention)
+		s.wantCopies("freed", "waiting", 1)
+		ref := shard.Ref{ID: s.messages()[0].Message.ID, Generation: 1}
+		d, ok, err := shard.LoadDelivery(&staleMessage{before, s.State}, ref)
+		if err != nil || !ok || string(d.Payload) != "waiting" {
+			t.Fatalf("version %d: payload %q, found %v, %v", version, d.Payload, ok, err)
+		}
 	}
 }
 
@@ -207,8 +215,12 @@ func TestStreamSharingIsInvisible(t *testing.T) {
 // sharingHistory returns what a reader sees of the messages after each step.
 func sharingHistory(t fataler, seed uint64, shares bool) (seen []string) {
 	const restoreAt, deleteAt, steps = 30, 60, 80
-	s, random := newEndpointShard(t, 2, shares), rand.New(rand.NewPCG(seed, 4))
+	s, random := newEndpointShardAt(t, 10, 2, shares), rand.New(rand.NewPCG(seed, 4))
+	raiseAt := random.IntN(2) * random.IntN(steps)
 	for step := range steps {
+		if step == raiseAt {
+			s.must(&shard.RaiseVersion{To: uint32(rules.Newest)})
+		}
 		all := s.messages()
 		switch n := random.IntN(10); {
 		case step == restoreAt:

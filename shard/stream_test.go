@@ -27,6 +27,8 @@ type streamShard struct {
 	*shardtest.Shard
 	t       fataler
 	written int // by the last entry
+
+	checksRemovals bool // run does, which takes a copy of the state
 }
 
 func newStreamShard(t fataler, definitions ...shard.Destination) *streamShard {
@@ -50,7 +52,11 @@ func (s *streamShard) run(cmds ...shard.Command) []shard.Result {
 	s.t.Helper()
 	s.Index++
 	st := &meter{Mem: s.State, written: map[string]int{}}
-	results, _ := apply(s.t, s.Machine, st, &shard.Entry{Index: s.Index, Stamp: s.Now, Owner: s.Owner, Commands: cmds})
+	e := &shard.Entry{Index: s.Index, Stamp: s.Now, Owner: s.Owner, Commands: cmds}
+	if s.checksRemovals {
+		checkRemovals(s.t, s.State, e)
+	}
+	results, _ := apply(s.t, s.Machine, st, e)
 	if s.written = st.bytes(); s.written > storage.MaxBatchBytes || st.longestKey > storage.MaxKeyBytes {
 		s.t.Fatalf("an entry with a %T writes %d bytes and uses a key of %d", cmds[0], s.written, st.longestKey)
 	}

@@ -163,6 +163,13 @@ const (
 	DeletionEndsOperations Rule = 10
 )
 
+// Rules of version 11, which is under development.
+const (
+	// MovedPayloads keeps the payload of a freed entry once, with a count of the messages that need it, where earlier
+	// versions give each of those messages a copy.
+	MovedPayloads Rule = 11
+)
+
 // Has reports whether a group at this version follows the rule.
 func (v Version) Has(r Rule) bool { return v >= Version(r) }
 

@@ -34,6 +34,9 @@ func (m *StreamModel) comparePartition(r shard.Reader, name shard.Part, want *re
 	}
 	agree(m, "head, trimmed, bytes, dropped", [...]uint64{p.Head, p.Trimmed, p.Bytes, p.DroppedUnread},
 		[...]uint64{want.head(), want.trimmed, want.bytes(), want.dropped})
+	if p.Internal.Moved > 0 {
+		m.Seen["moved payload"]++
+	}
 	for _, c := range want.cursors {
 		have, err := shard.GetCursor(r, c.Part)
 		if agree(m, "cursor deleted", have == nil, c.deleted); m.ok(err) && have != nil {

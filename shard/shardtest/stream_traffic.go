@@ -16,6 +16,8 @@ import (
 type StreamTraffic struct {
 	// Wild adds what StreamModel does not follow: operations by filter, erasures, and commands that no node proposes for a group.
 	Wild bool
+	// Highest is the apply version that a history reaches.
+	Highest rules.Version
 
 	base     *Traffic // has the source and the clock, and counts operations
 	term     uint64
@@ -42,7 +44,7 @@ type StreamTraffic struct {
 func NewStreamTraffic(src Source) *StreamTraffic {
 	return &StreamTraffic{
 		base: NewTraffic(src), term: 1, uses: map[string]uint32{}, newest: map[string]shard.Destination{},
-		types: map[string]stream.Type{},
+		types: map[string]stream.Type{}, Highest: rules.Newest,
 	}
 }
 
@@ -72,7 +74,7 @@ func (t *StreamTraffic) Next(s *Shard) (*shard.Entry, error) {
 		return e, nil
 	}
 	if t.base.one(20) {
-		e.Commands = just(&shard.RaiseVersion{To: uint32(rules.Newest)})
+		e.Commands = just(&shard.RaiseVersion{To: uint32(t.Highest)})
 	}
 	for range 1 + t.base.pick(8) {
 		e.Commands = append(e.Commands, t.command()...)

@@ -16,8 +16,10 @@ func (t *StreamTraffic) setUp() []shard.Command {
 	push := Destination("push")
 	push.Limits.MaxPending = 12
 	push.Retention = 2 * time.Second
-	return []shard.Command{ // some histories are upgraded later, while leases are open
-		&shard.RaiseVersion{To: anyOf(t, uint32(rules.Streams), uint32(rules.Newest))}, t.install(push), t.install(Destination("archive")), t.newStream(),
+	// Some histories are upgraded later, while leases are open, entries are retained and messages have copies.
+	first := anyOf(t, rules.Version(rules.Streams), rules.Version(rules.LocalEndpoints), t.Highest, t.Highest)
+	return []shard.Command{
+		&shard.RaiseVersion{To: uint32(first)}, t.install(push), t.install(Destination("archive")), t.newStream(),
 		t.subscribe("a", stream.Group),
 	}
 }
@@ -208,6 +210,11 @@ func (t *StreamTraffic) erase() []shard.Command {
 func (t *StreamTraffic) wild() []shard.Command {
 	if t.base.one(2) {
 		return t.erase()
+	}
+	version, err := shard.ApplyVersion(t.r)
+	t.check(err)
+	if rules.Version(version).Has(rules.PayloadRetention) && t.base.one(4) {
+		return just(&shard.DropPayloads{Lane: t.lane().ID, Before: t.soon(), Max: 10})
 	}
 	id, attempt := t.message(), uint32(1+t.base.pick(2))
 	key := anyOf(t, append([]string{t.stream, t.stream + "none", "push", ":", ""}, t.live...)...)

@@ -118,7 +118,8 @@ func (r *Replica) Committed(uint64) {
 		r.notices.Held(r.state, effects)
 		r.notices.Disabled(r.state, effects)
 		for i := range effects {
-			if kind := effects[i].Kind; kind == shard.EffectStream || kind == shard.EffectHealth {
+			switch effects[i].Kind {
+			case shard.EffectStream, shard.EffectHealth, shard.EffectRaised:
 				r.streamChanged(r.Shard, &effects[i])
 			}
 		}

@@ -58,7 +58,7 @@ func New(log *slog.Logger, groups *group.Set, defs *definitions.Cache) *Runner {
 // Wake tells the runner that a leadership has begun.
 func (r *Runner) Wake() { wait.Signal(r.wake) }
 
-// Changed takes an EffectStream or EffectHealth of a shard that this node leads. It does not block.
+// Changed takes an EffectStream, EffectHealth or EffectRaised of a shard that this node leads. It does not block.
 func (r *Runner) Changed(number uint16, e *shard.Effect) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -68,6 +68,14 @@ func (r *Runner) Changed(number uint16, e *shard.Effect) {
 	}
 	if e.Kind == shard.EffectHealth {
 		l.notifying.wake()
+		return
+	}
+	if e.Kind == shard.EffectRaised {
+		for _, w := range l.workers {
+			if w.retains.Load() { // the new version may free entries that the old one had to keep for days
+				w.trimming.wake()
+			}
+		}
 		return
 	}
 	part := shard.Part{Namespace: e.Namespace, Key: stream.Of(e.Destination), Partition: e.Partition}

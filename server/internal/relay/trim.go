@@ -36,6 +36,7 @@ func (w *worker) trim(ctx context.Context) (time.Duration, error) {
 	}
 	w.trims.Store(true)
 	w.held.Store(true)
+	w.retains.Store(true)
 	began, now := time.Now(), w.replica.Stamper.Stamp()
 	p, plan, losses, err := w.plan(now)
 	if err != nil {
@@ -46,6 +47,7 @@ func (w *worker) trim(ctx context.Context) (time.Duration, error) {
 		w.runner.remove(w)
 		return forever, nil
 	}
+	w.retains.Store(p.Retained > 0)
 	keptForEndpoints := p.Retained > 0 && p.Internal.Pushed > p.Internal.Freed
 	// An entry that is kept for its age has set a timer, which no later one makes earlier.
 	w.trims.Store(plan.Rule != stream.KeepAll || plan.TrimSettled || plan.MaxAge > 0 && p.Head == p.Trimmed || keptForEndpoints)

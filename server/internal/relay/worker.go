@@ -24,9 +24,10 @@ type worker struct {
 	trimmer            trimmer // of the trimming task
 
 	// Which events are worth a step. A task sets its flags before it reads the state, so that no event falls between.
-	pushes atomic.Bool // a publish may have to be relayed
-	trims  atomic.Bool // a publish may make the partition too long, or an endpoint's message may let go of an entry
-	held   atomic.Bool // it is too long, so the progress of a subscription may allow a trim
+	pushes  atomic.Bool // a publish may have to be relayed
+	trims   atomic.Bool // a publish may make the partition too long, or an endpoint's message may let go of an entry
+	held    atomic.Bool // it is too long, so the progress of a subscription may allow a trim
+	retains atomic.Bool // it retains trimmed entries
 
 	mu        sync.Mutex
 	redefined []string // keys

@@ -79,8 +79,9 @@ func measureOf(
 		add(l.Namespace, l.Destination, size)
 	}
 	err = scanPartitions(func(p *shard.Partition) (bool, error) {
-		n := p.Len() + p.Retained
-		add(p.Namespace, p.Key, Size{Messages: n, Bytes: p.Bytes + p.RetainedBytes + p.Internal.LabelBytes + n*entryBytes})
+		n := p.Len() + p.Retained + p.Internal.Moved
+		payloads := p.Bytes + p.RetainedBytes + p.Internal.MovedBytes
+		add(p.Namespace, p.Key, Size{Messages: n, Bytes: payloads + p.Internal.LabelBytes + n*entryBytes})
 		return true, nil
 	})
 	return sizes, err

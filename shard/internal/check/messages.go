@@ -27,6 +27,9 @@ func (c *checker) messages() error {
 		if err := c.payload(m); err != nil {
 			return err
 		}
+		if err := c.sharing(m); err != nil {
+			return err
+		}
 		if err := c.has("lane message", ref, record.LaneMessageKey(nil, m.Lane, id), true); err != nil {
 			return err
 		}

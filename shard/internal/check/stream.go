@@ -19,6 +19,7 @@ type streamTotals struct {
 	keys                       uint64 // idempotency keys of entries
 	keptKeys                   uint64 // idempotency keys that are listed for later removal
 	runs                       uint64 // lists of retained entries
+	moved                      uint64 // moved payloads
 }
 
 // streams recounts each partition, and checks its cursors and the index of messages by entry.
@@ -86,6 +87,9 @@ func (c *checker) partition(p *record.Partition, totals *streamTotals) error {
 			p.Part, p.Head, p.Relayed, p.Bytes, last, size)
 	}
 	if err := c.retained(p, totals, labels); err != nil {
+		return err
+	}
+	if err := c.movedPayloads(p, totals); err != nil {
 		return err
 	}
 	if err := c.entryKeys(p, totals); err != nil {
@@ -229,6 +233,7 @@ func (c *checker) compareTotals(totals *streamTotals) error {
 		{"idempotency keys of entries", record.KeyEntryDedup, totals.keys},
 		{"keys of trimmed entries", record.KeyKeptEntryKey, totals.keptKeys},
 		{"lists of retained entries", record.KeyRetainedRun, totals.runs},
+		{"moved payloads", record.KeyMovedPayload, totals.moved},
 		{"entries", record.KeyEntry, totals.entries},
 		{"payloads of entries", record.KeyEntryPayload, totals.payloads},
 		{"cursors", record.KeyCursor, totals.cursors},

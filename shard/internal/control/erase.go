@@ -16,7 +16,8 @@ import (
 // the same operation, whose first page stops the spreading: the partition hides the entry from readers, and each shard
 // stores a mark that makes a late Relay skip it. From then on one walk finds every message. The entry keeps its payload
 // until the end of that walk, because the messages that are not yet erased may share it. Records are emptied and
-// not removed, so offsets stay consecutive and each message keeps its history.
+// not removed, so offsets stay consecutive and each message keeps its history. A payload that was moved when its entry
+// was freed needs no step of its own: it ends when the walk has erased the last message that shares it.
 
 const (
 	// erasePageBytes is how many bytes a page may write for each item that it has room for.

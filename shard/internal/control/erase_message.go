@@ -66,6 +66,12 @@ func (w *entryEraser) eraseRecords(m *record.Message, gens []*record.Generation)
 			return false, err
 		}
 	}
+	if err := w.reloadAfterExports(m); err != nil {
+		return false, err
+	}
+	if err := w.EndSharing(m); err != nil {
+		return false, err
+	}
 	if m.PayloadBytes > record.SmallPayload && m.Internal.SharedIn == 0 {
 		if err := w.State.Delete(record.PayloadKey(w.KeyBuf(), m.ID.Local())); err != nil {
 			return false, err

@@ -98,6 +98,9 @@ func (w *namespaceDeleter) removeWhole(id record.MessageID) error {
 			return err
 		}
 	}
+	if err := w.reloadAfterExports(m); err != nil {
+		return err
+	}
 	for _, g := range gens {
 		if err := w.removeGeneration(m, g); err != nil {
 			return err

@@ -121,17 +121,24 @@ func (t *Tx) keepKey(m *record.Message, tombstone *record.Tombstone) error {
 	return nil
 }
 
-// leftInStream reports whether removing a message may leave its payload in an entry. Only the partition's own shard can
-// tell that the entry is gone.
+// leftInStream reports whether removing a message may leave its payload in an entry, or moved for other messages. Only
+// the partition's own shard can tell that both are gone.
 func (t *Tx) leftInStream(m *record.Message) (bool, error) {
 	if m.Source == nil || m.ErasedAt != 0 {
 		return false, nil
 	}
-	subscription := record.Part{Namespace: m.Namespace, Key: m.Source.Subscription, Partition: m.Source.Entry.Partition}
-	h, err := t.Part(subscription.Stream())
+	h, err := t.SourcePartition(m)
 	if err != nil || h.Partition == nil {
 		return true, err
 	}
-	e, err := query.StoredEntry(h.Partition, t.State, m.Source.Entry.Offset)
-	return e != nil, err
+	offset := m.Source.Entry.Offset
+	e, err := query.StoredEntry(h.Partition, t.State, offset)
+	if err != nil || e != nil {
+		return true, err
+	}
+	moved, err := record.GetMovedPayload(t.State, h.Partition, offset)
+	if err != nil || moved == nil {
+		return false, err
+	}
+	return moved.Sharers > 1 || m.Internal.SharedIn == 0, nil
 }

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/shard/internal/message"
 	"github.com/sealane/sealane/shard/internal/record"
 )
@@ -62,4 +63,17 @@ func (t *Tx) removeRecords(m *record.Message) error {
 		return err
 	}
 	return t.DeleteMessage(m)
+}
+
+// reloadAfterExports reads a message again after its exports were abandoned. That removes the payload of a replay that
+// was delivered meanwhile, and the payload must not leave its count or the lane's tally a second time.
+func (t *Tx) reloadAfterExports(m *record.Message) error {
+	if m.Kept == 1 || !t.Follows(rules.MovedPayloads) {
+		return nil
+	}
+	current, err := t.ExistingMessage(m.ID)
+	if err == nil {
+		*m = *current
+	}
+	return err
 }

@@ -36,7 +36,7 @@
 //	cancel.go, reschedule.go, erase.go    ending or replacing a generation early
 //	due.go, deadline.go, lookup.go        the indexes of work, of deadlines and for listings
 //	dedup.go, tombstone.go                idempotency keys; what remains of a removed message
-//	payload.go                            storing and dropping payloads
+//	payload.go, sharing.go                storing and dropping payloads; the end of a payload that messages share
 //	order.go, order_mark.go               ordering keys; the mark order_after_unknown
 //	uncertain.go, evidence.go             UNKNOWN attempts, and evidence that arrives later
 //	circuit.go, lane_event.go             circuit breakers; what the leader learns without an attempt

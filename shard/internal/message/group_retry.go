@@ -82,6 +82,9 @@ func (t *Tx) groupFailure(id record.MessageID, g *record.Generation, l *record.L
 	}
 	c.Totals.Discarded++
 	g.Repeats = 0 // so that it cannot be replayed
+	if err := t.EndSharing(m); err != nil {
+		return false, err
+	}
 	was := record.ContentBytes(m)
 	m.Small = nil
 	m.Internal.SharedIn = 0

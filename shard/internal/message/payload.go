@@ -28,15 +28,19 @@ func DeliveredPlace(id record.MessageID, g *record.Generation) string {
 }
 
 // DropPayload removes the payload of a delivered generation. It keeps a payload that a later generation or an export
-// needs, or that a group shares with its entry. An endpoint's message only stops sharing.
+// needs, or that a group shares with a stored entry. Any other message that shares its payload only stops sharing.
 func (t *Tx) DropPayload(ref record.Ref) (dropped bool, err error) {
 	m, err := t.ExistingMessage(ref.ID)
 	if err != nil {
 		return false, err
 	}
-	sharedByGroup := m.Internal.SharedIn != 0 && stream.IsSubscription(m.Destination)
-	if m.Current != ref.Generation || m.PayloadRemovedAt != 0 || sharedByGroup {
+	if m.Current != ref.Generation || m.PayloadRemovedAt != 0 {
 		return false, nil
+	}
+	if m.Internal.SharedIn != 0 && stream.IsSubscription(m.Destination) {
+		if _, moved, err := t.movedPayload(m); err != nil || moved == nil {
+			return false, err
+		}
 	}
 	if held, err := ExportHeld(t.State, m); err != nil || held {
 		return false, err
@@ -55,20 +59,6 @@ func (t *Tx) DropPayload(ref record.Ref) (dropped bool, err error) {
 	m.PayloadRemovedAt = t.Now
 	t.Rewritten += len(record.EncodeMessage(t.RecordBuf(), m))
 	return true, t.SaveContent(m, was)
-}
-
-// NoteUnshared is called before a message loses its payload or is removed. If it is an endpoint's and kept a trimmed
-// entry, the partition's leader is told, which can then free that entry without polling.
-func (t *Tx) NoteUnshared(m *record.Message) error {
-	if m.Internal.SharedIn == 0 || stream.IsSubscription(m.Destination) {
-		return nil
-	}
-	entry := m.Source.Entry
-	h, err := t.Part(record.Part{Namespace: m.Namespace, Key: stream.Of(m.Source.Subscription), Partition: entry.Partition})
-	if err == nil && h.Partition != nil && entry.Offset <= h.Partition.Trimmed {
-		h.Announce = true
-	}
-	return err
 }
 
 // ExportHeld reports whether an earlier generation of a delivered message waits for its export, which sends the

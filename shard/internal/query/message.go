@@ -232,7 +232,7 @@ func PayloadOf(m *record.Message, r record.Reader) ([]byte, error) {
 }
 
 // sharedPayload is entryPayload for a reader that need not be a snapshot. If the entry was freed after the message was
-// read, the message has a copy by now.
+// read, the message may have got a copy, as it does before apply version 11.
 func sharedPayload(m *record.Message, r record.Reader) ([]byte, error) {
 	payload, err := entryPayload(m, r)
 	if err == nil {
@@ -246,16 +246,30 @@ func sharedPayload(m *record.Message, r record.Reader) ([]byte, error) {
 }
 
 // entryPayload reads the payload of a message that has none of its own.
-func entryPayload(m *record.Message, r record.Reader) (payload []byte, err error) {
-	p := record.Partition{Internal: record.PartitionInternal{ID: m.Internal.SharedIn}}
-	e := &record.StreamEntry{Offset: m.Source.Entry.Offset, PayloadBytes: m.PayloadBytes}
-	if m.PayloadBytes <= record.SmallPayload { // the payload is inside the entry's record
-		if e, err = p.Entry(r, e.Offset); err != nil {
+func entryPayload(m *record.Message, r record.Reader) ([]byte, error) {
+	p := &record.Partition{Internal: record.PartitionInternal{ID: m.Internal.SharedIn}}
+	offset := m.Source.Entry.Offset
+	if m.PayloadBytes > record.SmallPayload {
+		e := &record.StreamEntry{Offset: offset, PayloadBytes: m.PayloadBytes}
+		if err := p.LoadPayload(r, e); err != nil {
 			return nil, err
 		}
+		return append([]byte{}, e.Payload...), nil
 	}
-	if err := p.LoadPayload(r, e); err != nil {
+	// A small payload is inside the entry's record until it is moved. Reading in that order cannot miss a move.
+	e, err := StoredEntry(p, r, offset)
+	if err != nil {
 		return nil, err
 	}
-	return append([]byte{}, e.Payload...), nil
+	if e != nil {
+		return append([]byte{}, e.Payload...), nil
+	}
+	moved, err := record.GetMovedPayload(r, p, offset)
+	if err != nil {
+		return nil, err
+	}
+	if moved == nil {
+		return nil, fmt.Errorf("%w: the payload that %s shares with entry %d is missing", record.ErrCorrupt, m.ID, offset)
+	}
+	return append([]byte{}, moved.Small...), nil
 }

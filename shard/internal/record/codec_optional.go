@@ -134,6 +134,7 @@ const (
 	tagEndpoints        fieldTag = 130 // Partition
 	tagLabelBytes       fieldTag = 131 // Partition
 	tagLifetime         fieldTag = 132 // Generation
+	tagMoved            fieldTag = 133 // Partition
 )
 
 // Optional adds a field at the current position, unless its value is empty.

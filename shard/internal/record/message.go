@@ -52,7 +52,7 @@ type MessageInternal struct {
 	Place string
 
 	KeyIndexed bool     // the message is in the index by idempotency key
-	SharedIn   uint32   // the ID of the partition whose entry holds the payload; 0 if it is not shared
+	SharedIn   uint32   // the ID of the partition whose entry or MovedPayload has the payload, or 0
 	KeyHash    [16]byte // the OrderHash of the ordering key, kept when an erasure removes the key itself
 }
 

@@ -64,6 +64,7 @@ const (
 	KeyRetainedRun      byte = 0x2b // partition id, last offset -> when those entries were trimmed, and how many
 	KeyErasedEntry      byte = 0x2c // namespace, stream, partition, offset -> erasureMark
 	KeyOffsetFloor      byte = 0x2d // -> the offset above which the partitions of a restored shard go on
+	KeyMovedPayload     byte = 0x2e // partition id, offset -> MovedPayload
 	KeyByAge            byte = 0x38 // lane, list, since, local id, generation -> nothing
 	KeyHealthDue        byte = 0x4a // time, lane -> nothing
 	KeyRecover          byte = 0x4e // namespace, destination -> RecoverMark

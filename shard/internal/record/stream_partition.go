@@ -28,6 +28,8 @@ func (p Part) Stream() Part { return Part{p.Namespace, stream.Of(p.Key), p.Parti
 //
 // From apply version 10 the messages of endpoints in the same shard share payloads too. Those are always ordinary
 // messages, so a trim looks them up, and retains an entry through Internal.Pushed if it finds one.
+//
+// From apply version 11 a freed entry leaves a MovedPayload for the messages that still need its payload.
 type Partition struct {
 	Part
 	Head          uint64   // offset of the newest entry
@@ -58,6 +60,9 @@ type PartitionInternal struct {
 	Shared uint64 // no group has made a message that shares the payload of a later entry
 	Freed  uint64 // no entry through this offset is retained
 	Pushed uint64 // like Shared, for endpoints
+
+	// Moved counts the partition's records of MovedPayload, and MovedBytes the bytes of those payloads.
+	Moved, MovedBytes uint64
 
 	// Endpoints has the keys of all push subscriptions if a publish may relay to them, and is empty otherwise.
 	Endpoints []string
@@ -110,6 +115,7 @@ func EncodePartition(space []byte, p *Partition) []byte {
 	endpoints.Texts(p.Internal.Endpoints...)
 	e.Optional(tagEndpoints, endpoints.B)
 	e.optionalUints(tagLabelBytes, p.Internal.LabelBytes, p.Internal.LabelsFrom)
+	e.optionalUints(tagMoved, p.Internal.Moved, p.Internal.MovedBytes)
 	return e.B
 }
 
@@ -139,6 +145,7 @@ func DecodePartition(b []byte) (*Partition, error) {
 	p.Internal.Pushed = d.optionalUint(tagPushed, maxUint64)
 	p.Internal.Endpoints = d.endpoints()
 	d.optionalUints(tagLabelBytes, &p.Internal.LabelBytes, &p.Internal.LabelsFrom)
+	d.optionalUints(tagMoved, &p.Internal.Moved, &p.Internal.MovedBytes)
 	return p, d.Finish()
 }
 

@@ -94,5 +94,12 @@ func streamCodecs() []recordCodec {
 		codecOf("lease record", rec, func(v *LeaseRecord) { *v = *rec }, own(EncodeLeaseRecord),
 			func(b []byte) (*LeaseRecord, error) { return DecodeLeaseRecord(rec.ID().Key(nil), b) }),
 		codecOf("relay mark", mark, func(v *RelayMark) { *v = *mark }, own(EncodeRelayMark), DecodeRelayMark),
+		codecOf("version 11 partition", &Partition{
+			Part: goldenPart.Stream(), Head: 300, Trimmed: 1, Bytes: 2, DroppedUnread: 4, Revision: 5, Relayed: 6,
+			Restored: []uint64{7, 8}, Deleted: true, Retained: 10, RetainedBytes: 11, Erasures: 23,
+			Internal: PartitionInternal{ID: 9, Moved: 25, MovedBytes: 26},
+		}, fixPartition, own(EncodePartition), DecodePartition),
+		codecOf("moved payload", &MovedPayload{Sharers: 300, Bytes: 5, Small: []byte("small")},
+			func(v *MovedPayload) { nilIfEmpty(&v.Small) }, own(EncodeMovedPayload), DecodeMovedPayload),
 	}
 }

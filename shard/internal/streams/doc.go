@@ -19,6 +19,7 @@
 //   - An ordering key has at most one open lease in a group, and a receipt acts only on its own attempt.
 //   - A lane takes each relayed entry once per seek. A restore may repeat entries, and loses none.
 //   - Trimming removes no more than retention allows, and counts the entries that were unread.
+//   - From apply version 11, trimming stores no more payload bytes than it frees.
 //   - The writes of a log entry fit one storage batch. A small command can copy many payloads, so commands charge
 //     their work to txn.EntryBudget and stop early when it is used up.
 //
@@ -43,5 +44,6 @@
 //	full.go             making room in a partition that has reached max_bytes
 //	shared.go           payloads that messages share with entries, and freeing them
 //	shared_plan.go      the leader's plan for that
+//	shared_move.go      keeping the payload of a freed entry for the messages that need it
 //	erase.go            what an erasure leaves for later relays and publishes
 package streams

@@ -18,15 +18,15 @@ import (
 // its groups. So from apply version 9 the message of a group refers to the payload of its entry. But a message can
 // outlive the entry's place in the stream: it may be open, be a dead letter, or be replayed after its ack. An entry
 // therefore leaves in two steps. Trimming takes it out of the stream, and retains its records if a group may have made
-// a message of it. After the longest payload retention of the groups the records are freed, and only a message that
-// still needs the payload gets a copy then.
+// a message of it. After the longest payload retention of the groups the records are freed. If messages still need the
+// payload then, it is moved (shared_move.go). Before apply version 11 each of those messages gets a copy instead.
 //
 // From apply version 10 the messages of local endpoints share payloads in the same way. Such a message behaves as if it
 // had a copy: only its own destination's retention ends its payload.
 
 const (
 	// maxRowWait is how long an open row may keep a retained entry from being freed, counted from the row's lease.
-	// Then the row is expanded, so that its message can get a copy of the payload.
+	// Then the row is expanded, so that its message can keep the payload without the entry.
 	maxRowWait = time.Minute
 	// rowPoll is how soon the leader plans again while such a row is open.
 	rowPoll = time.Second
@@ -120,12 +120,19 @@ func (t *Tx) release(p *record.Partition, c *record.Release) error {
 	if err := t.ListRetained(p); err != nil {
 		return err
 	}
-	through, err := t.detachSharers(p, min(c.Free, p.Trimmed))
+	through := min(c.Free, p.Trimmed)
+	var sharers map[uint64]uint64
+	var err error
+	if t.Follows(rules.MovedPayloads) {
+		sharers, through, err = t.countSharers(p, through)
+	} else {
+		through, err = t.detachSharers(p, through)
+	}
 	if err != nil {
 		return err
 	}
 	if through > p.Internal.Freed {
-		if err := t.free(p, through); err != nil {
+		if err := t.free(p, through, sharers); err != nil {
 			return err
 		}
 	}
@@ -136,17 +143,22 @@ func (t *Tx) release(p *record.Partition, c *record.Release) error {
 	return err
 }
 
-// free deletes the retained entries through an offset, up to a bound, and the runs that list them.
-func (t *Tx) free(p *record.Partition, through uint64) error {
+// free deletes the retained entries through an offset, up to a bound, and the runs that list them. sharers says, by
+// offset, how many messages still share each payload.
+func (t *Tx) free(p *record.Partition, through uint64, sharers map[uint64]uint64) error {
 	removed := 0
 	err := ScanRetained(p, t.State, through, func(e *record.StreamEntry) (bool, error) {
 		removed++
-		if removed > 2*record.MaxTrim {
+		n := sharers[e.Offset]
+		if removed > 2*record.MaxTrim || n > 0 && t.Streams.Budget <= 0 {
 			through = e.Offset - 1
 			return false, nil
 		}
 		p.Retained--
 		p.RetainedBytes -= e.PayloadBytes
+		if n > 0 {
+			return true, t.movePayload(p, e, n)
+		}
 		return true, t.deleteEntry(p, e)
 	})
 	if err != nil {
@@ -166,7 +178,7 @@ func (t *Tx) free(p *record.Partition, through uint64) error {
 }
 
 // detachSharers ends the sharing of retained entries by ordinary messages, and returns the offset through which it has
-// finished.
+// finished. It serves apply versions 9 and 10.
 func (t *Tx) detachSharers(p *record.Partition, through uint64) (uint64, error) {
 	if through <= p.Internal.Freed {
 		return p.Internal.Freed, nil
@@ -201,6 +213,11 @@ func (t *Tx) detach(p *record.Partition, id record.MessageID) (done bool, err er
 	if err != nil {
 		return false, err
 	}
+	return t.stopSharing(m, needed)
+}
+
+// stopSharing is detach for a message that is loaded and shares the payload of a retained entry.
+func (t *Tx) stopSharing(m *record.Message, needed bool) (done bool, err error) {
 	cost := leaseCost + len(record.EncodeMessage(t.RecordBuf(), m))
 	if needed {
 		cost += int(m.PayloadBytes)
@@ -243,7 +260,7 @@ func (t *Tx) needsPayload(p *record.Partition, m *record.Message) (bool, error) 
 		return false, err
 	}
 	replayable := !p.Deleted && g.TerminalAt.Add(sharedLife(d, s)) > t.Now
-	// DropPayloads removes the copy later, unless it has passed the message already.
+	// DropPayloads removes the payload later, unless it has passed the message already.
 	if replayable && message.DeliveredPlace(m.ID, g) > l.Internal.PayloadsThrough {
 		return true, nil
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/internal/query"
@@ -151,11 +152,16 @@ func planFree(
 const deliveryGrace = time.Minute
 
 // keepForEndpoints lowers plan.Free so that it spares the entries that endpoints' messages usually still need, and
-// returns when to plan again, or 0. This only saves space: freeing an entry earlier gives each message a copy.
+// returns when to plan again, or 0. This only saves space: freeing an entry earlier gives each message a copy. From
+// apply version 11 it makes no copies, so nothing is spared.
 func keepForEndpoints(plan *query.TrimPlan, r record.Reader, p *record.Partition, now policy.Time) (policy.Time, error) {
 	last := min(plan.Free, p.Internal.Pushed)
 	if last <= p.Internal.Freed {
 		return 0, nil
+	}
+	meta, err := record.ReadMeta(r)
+	if err != nil || record.VersionOf(&meta).Has(rules.MovedPayloads) {
+		return 0, err
 	}
 	shortest, err := shortestPayloadLife(r, p)
 	if err != nil {

@@ -163,13 +163,18 @@ func (t *Tx) removeEntry(p *record.Partition, e *record.StreamEntry) (err error)
 }
 
 func (t *Tx) deleteEntry(p *record.Partition, e *record.StreamEntry) error {
-	p.Internal.LabelBytes -= record.LabelBytes(p, e)
 	if e.PayloadBytes > record.SmallPayload {
 		key := record.KeyInPartition(p, t.KeyBuf(), record.KeyEntryPayload).U64(e.Offset)
 		if err := t.State.Delete(key); err != nil {
 			return err
 		}
 	}
+	return t.deleteLabels(p, e)
+}
+
+// deleteLabels deletes an entry's own record, but not the record of a large payload.
+func (t *Tx) deleteLabels(p *record.Partition, e *record.StreamEntry) error {
+	p.Internal.LabelBytes -= record.LabelBytes(p, e)
 	return t.State.Delete(record.KeyInPartition(p, t.KeyBuf(), record.KeyEntry).U64(e.Offset))
 }
 

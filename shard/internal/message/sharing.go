@@ -1,0 +1,72 @@
+package message
+
+import (
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/shard/internal/record"
+	"github.com/sealane/sealane/shard/internal/txn"
+)
+
+// EndSharing must be called once, before a message loses its payload or is removed. If the message shares a moved
+// payload, EndSharing lowers the count of that payload, and deletes the payload with its last message.
+func (t *Tx) EndSharing(m *record.Message) error {
+	h, moved, err := t.movedPayload(m)
+	if err != nil || moved == nil {
+		return err
+	}
+	p, offset := h.Partition, m.Source.Entry.Offset
+	key := record.KeyInPartition(p, t.KeyBuf(), record.KeyMovedPayload).U64(offset)
+	moved.Sharers--
+	if moved.Sharers > 0 {
+		encoded := record.EncodeMovedPayload(t.RecordBuf(), moved)
+		t.Rewritten += len(encoded)
+		return t.State.Set(key, encoded)
+	}
+	p.Internal.Moved--
+	p.Internal.MovedBytes -= moved.Bytes
+	h.Dirty = true
+	if err := t.State.Delete(key); err != nil || moved.Bytes <= record.SmallPayload {
+		return err
+	}
+	return t.State.Delete(record.KeyInPartition(p, t.KeyBuf(), record.KeyEntryPayload).U64(offset))
+}
+
+// movedPayload returns the moved payload that a message shares, with its partition. The payload is nil if the message
+// shares none, or shares that of a stored entry.
+func (t *Tx) movedPayload(m *record.Message) (*txn.HeldPart, *record.MovedPayload, error) {
+	if m.Internal.SharedIn == 0 || !t.Follows(rules.MovedPayloads) {
+		return nil, nil, nil
+	}
+	h, err := t.SourcePartition(m)
+	if err != nil {
+		return nil, nil, err
+	}
+	p, offset := h.Partition, m.Source.Entry.Offset
+	if p == nil || p.Internal.Moved == 0 || offset > p.Internal.Freed {
+		return nil, nil, nil
+	}
+	moved, err := record.GetMovedPayload(t.State, p, offset)
+	return h, moved, err
+}
+
+// SourcePartition holds the partition of the entry that a message was made of. Its Partition is nil in other shards.
+func (t *Tx) SourcePartition(m *record.Message) (*txn.HeldPart, error) {
+	key := stream.Of(m.Source.Subscription)
+	return t.Part(record.Part{Namespace: m.Namespace, Key: key, Partition: m.Source.Entry.Partition})
+}
+
+// NoteUnshared is EndSharing for retention and purges. Before apply version 11 an endpoint's message may keep a trimmed
+// entry, so the partition's leader is told, which can then free that entry without polling.
+func (t *Tx) NoteUnshared(m *record.Message) error {
+	if t.Follows(rules.MovedPayloads) {
+		return t.EndSharing(m)
+	}
+	if m.Internal.SharedIn == 0 || stream.IsSubscription(m.Destination) {
+		return nil
+	}
+	h, err := t.SourcePartition(m)
+	if err == nil && h.Partition != nil && m.Source.Entry.Offset <= h.Partition.Trimmed {
+		h.Announce = true
+	}
+	return err
+}

@@ -1,0 +1,68 @@
+package streams
+
+import (
+	"github.com/sealane/sealane/shard/internal/record"
+)
+
+// Moving the payloads of freed entries; see record.MovedPayload. Package message lowers the counts.
+
+const (
+	// countScan is the number of index items after which one command begins no further entry. The messages of an entry
+	// are counted all at once, so that no message can end or begin its sharing between two parts of a count.
+	countScan = 4 * record.MaxTrim
+	// moveCost estimates the bytes that a move writes beside a small payload.
+	moveCost = 64
+)
+
+// countSharers counts, by offset, the messages that need the payloads of retained entries. The other messages lose
+// their payloads. It returns the offset through which the counts are complete.
+func (t *Tx) countSharers(p *record.Partition, through uint64) (map[uint64]uint64, uint64, error) {
+	if through <= p.Internal.Freed {
+		return nil, p.Internal.Freed, nil
+	}
+	sharers := map[uint64]uint64{}
+	var scanned, current uint64
+	visit := func(offset uint64, id record.MessageID) (bool, error) {
+		if offset != current && scanned >= countScan {
+			through = offset - 1
+			return false, nil
+		}
+		current = offset
+		scanned++
+		if id.IsZero() {
+			return true, nil
+		}
+		m, err := t.ExistingMessage(id)
+		if err != nil || m.Internal.SharedIn == 0 {
+			return true, err
+		}
+		needed, err := t.needsPayload(p, m)
+		if err != nil {
+			return false, err
+		}
+		if needed {
+			sharers[offset]++
+			return true, nil
+		}
+		done, err := t.stopSharing(m, false)
+		if !done {
+			through = offset - 1
+		}
+		return done, err
+	}
+	err := scanSharers(t.State, p, p.Internal.Freed+1, through, visit)
+	return sharers, through, err
+}
+
+// movePayload deletes a retained entry, and keeps its payload for a number of messages.
+func (t *Tx) movePayload(p *record.Partition, e *record.StreamEntry, sharers uint64) error {
+	t.Streams.Budget -= moveCost + len(e.Payload)
+	p.Internal.Moved++
+	p.Internal.MovedBytes += e.PayloadBytes
+	moved := record.MovedPayload{Sharers: sharers, Bytes: e.PayloadBytes, Small: e.Payload}
+	key := record.KeyInPartition(p, t.KeyBuf(), record.KeyMovedPayload).U64(e.Offset)
+	if err := t.State.Set(key, record.EncodeMovedPayload(t.RecordBuf(), &moved)); err != nil {
+		return err
+	}
+	return t.deleteLabels(p, e)
+}
