@@ -48,6 +48,8 @@ type garbage struct {
 	bytes atomic.Uint64 // an estimate of what was deleted from flushed files since the last pass
 	roomy atomic.Bool   // at the last look, the disk had room for a second copy of the instance
 	none  atomic.Bool   // a scrub wants blob files without any
+	// copying says that a scrub wants compactions to copy the values of their tables to new blob files.
+	copying atomic.Bool
 
 	// Only the loop uses these.
 	flushed uint64    // bytes that the instance had flushed at the last look
@@ -241,6 +243,9 @@ func (s *Store) blobPolicy(g *garbage, age time.Duration, unused float64) func()
 		}
 		if g.none.Load() {
 			p.TargetGarbageRatio = 0
+		}
+		if g.copying.Load() {
+			p.MaxBlobReferenceDepth = 0
 		}
 		return p
 	}

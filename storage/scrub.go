@@ -21,8 +21,12 @@ import (
 // Each stage ends when the instance's own description of its files says so, not when some work has been asked for. It
 // rewrites one file at a time, and so needs little free space.
 
-// scrubPoll is the time between two looks at work that Pebble does by itself.
-const scrubPoll = 250 * time.Millisecond
+const (
+	// scrubPoll is the time between two looks at work that Pebble does by itself.
+	scrubPoll = 250 * time.Millisecond
+	// blobPatience is how long Pebble may take to rewrite the next blob file, once that is old enough.
+	blobPatience = 30 * time.Second
+)
 
 // scrubbing is the scrub of one instance.
 type scrubbing struct {
@@ -30,6 +34,7 @@ type scrubbing struct {
 	name    string
 	db      *pebble.DB
 	garbage *garbage
+	blobAge time.Duration // below which Pebble rewrites no blob file
 	hurry   func() bool
 }
 
@@ -45,8 +50,8 @@ func (s *Store) Scrub(ctx context.Context, hurry func() bool) error {
 	}
 	defer s.users.leave()
 	for _, c := range []*scrubbing{
-		{store: s, name: logName, db: s.logDB, garbage: &s.reclaim.log, hurry: hurry},
-		{store: s, name: stateName, db: s.state, garbage: &s.reclaim.state, hurry: hurry},
+		{store: s, name: logName, db: s.logDB, garbage: &s.reclaim.log, blobAge: logBlobAge, hurry: hurry},
+		{store: s, name: stateName, db: s.state, garbage: &s.reclaim.state, blobAge: stateBlobAge, hurry: hurry},
 	} {
 		for _, stage := range []func(context.Context) error{c.tables, c.blobs, c.writeAheadLogs, c.leftovers} {
 			if err := stage(ctx); err != nil {
@@ -136,10 +141,17 @@ func (c *scrubbing) tables(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if levels, err = c.db.SSTables(pebble.WithProperties()); err != nil {
-		return err
+	// A compaction that began under an old snapshot may replace a table of the first round with one that still has the
+	// old keys. It has ended when that round has, so the second round finds its result.
+	for range 2 {
+		if levels, err = c.db.SSTables(pebble.WithProperties()); err != nil {
+			return err
+		}
+		if err := c.compactEach(ctx, tombstones.Unmerged(levels)); err != nil {
+			return err
+		}
 	}
-	return c.compactEach(ctx, tombstones.Unmerged(levels))
+	return nil
 }
 
 // compactEach runs the compactions that next chooses, until there is none.
@@ -153,70 +165,110 @@ func (c *scrubbing) compactEach(ctx context.Context, next tombstones.Chooser) er
 		if !ok {
 			return nil
 		}
-		if err := c.store.checkRoomAbove(c.store.opts.MemTableBytes/4, step.Bytes); err != nil {
-			return err
-		}
 		began := time.Now()
-		if step.Touch {
-			if err := c.touch(step.From, step.To); err != nil {
-				return err
-			}
-		}
-		if err := c.db.Compact(ctx, step.From, step.To, false); err != nil {
+		if err := c.compact(ctx, step); err != nil {
 			return err
 		}
-		if err := c.store.dropViews(); err != nil { // the next step measures the free space
-			return err
-		}
-		rest := restFactor * time.Since(began)
-		if c.hurry() {
-			rest = 0
-		}
-		if err := c.pause(ctx, rest); err != nil {
+		if err := c.rest(ctx, began); err != nil {
 			return err
 		}
 	}
 }
 
-// blobs has Pebble rewrite every blob file that has unused values by now. A rewrite that began earlier may keep a value
-// that was still in use then, so only a file with a later number counts.
+// checkRoom refuses work that would leave no room for a flush, which would fail the store.
+func (c *scrubbing) checkRoom(bytes uint64) error {
+	return c.store.checkRoomAbove(c.store.opts.MemTableBytes/4, bytes)
+}
+
+func (c *scrubbing) compact(ctx context.Context, step tombstones.Step) error {
+	if err := c.checkRoom(step.Bytes); err != nil {
+		return err
+	}
+	if step.Touch {
+		if err := c.touch(step.From, step.To); err != nil {
+			return err
+		}
+	}
+	if err := c.db.Compact(ctx, step.From, step.To, false); err != nil {
+		return err
+	}
+	return c.store.dropViews() // the next step measures the free space
+}
+
+// rest leaves the disk to others after a step, unless the scrub hurries.
+func (c *scrubbing) rest(ctx context.Context, stepBegan time.Time) error {
+	if c.hurry() {
+		return c.pause(ctx, 0)
+	}
+	return c.pause(ctx, restFactor*time.Since(stepBegan))
+}
+
+// blobs removes the values that no table refers to by now from the blob files.
 func (c *scrubbing) blobs(ctx context.Context) error {
-	files, err := c.files(".sst", ".blob")
+	version, err := tombstones.Current(c.db)
 	if err != nil {
 		return err
 	}
-	var newest uint64
-	for _, number := range files {
-		newest = max(newest, number)
+	dirty := tombstones.FindDirtyBlobs(version)
+	if err := c.awaitRewrites(ctx, dirty); err != nil {
+		return err
 	}
-	c.garbage.none.Store(true)
+	return c.copyValues(ctx, dirty)
+}
+
+// awaitRewrites has Pebble rewrite the dirty files, which is the cheapest way, for as long as it makes progress. It may
+// make none. It judges a file's age by the wall clock, so one that was written while the clock was ahead stays too
+// young. It also prefers every other compaction, and files with more garbage.
+func (c *scrubbing) awaitRewrites(ctx context.Context, dirty tombstones.DirtyBlobs) error {
 	defer c.garbage.none.Store(false)
-	dirty := c.blobsWithGarbage(newest)
+	progressed := time.Now()
 	return c.until(ctx, func() (bool, error) {
-		left := c.blobsWithGarbage(newest)
-		maps.DeleteFunc(dirty, func(id uint64, _ bool) bool { return !left[id] })
-		return len(dirty) == 0, c.db.NewSnapshot().Close() // which makes Pebble look for work; see reclaimFrom
+		version, err := tombstones.Current(c.db)
+		if err != nil {
+			return false, err
+		}
+		before := len(dirty)
+		dirty.Update(version)
+		if len(dirty) < before {
+			progressed = time.Now()
+		}
+		if len(dirty) == 0 || time.Since(progressed) > c.blobAge+blobPatience {
+			return true, nil
+		}
+		if err := c.checkRoom(dirty.Largest(version)); err != nil {
+			return false, err
+		}
+		c.garbage.none.Store(true)
+		return false, c.db.NewSnapshot().Close() // which makes Pebble look for work; see reclaimFrom
 	})
 }
 
-// blobsWithGarbage returns the IDs of the blob files up to a file number that hold values which no table refers to. A
-// rewrite keeps the ID and changes the number.
-func (c *scrubbing) blobsWithGarbage(newest uint64) map[uint64]bool {
-	version := c.db.DebugCurrentVersion() // nothing else describes single blob files
-	used, ids := map[uint64]uint64{}, map[uint64]bool{}
-	for _, level := range version.Levels {
-		for table := range level.All() {
-			for _, ref := range table.BlobReferences {
-				used[uint64(ref.FileID)] += ref.ValueSize
-			}
+// copyValues compacts the tables that refer to dirty files, and has their values copied to new files. A dirty file is
+// deleted with the last reference to it, whatever its age.
+func (c *scrubbing) copyValues(ctx context.Context, dirty tombstones.DirtyBlobs) error {
+	for {
+		version, err := tombstones.Current(c.db)
+		if err != nil {
+			return err
+		}
+		dirty.Update(version)
+		step, ok := dirty.Next(version)
+		if !ok {
+			return nil
+		}
+		// The touch passes through the level below the top, whose values are copied too.
+		step.Bytes += c.store.volumeShare(baseLevelBytes, baseLevelVolumeShare)
+		began := time.Now()
+		c.garbage.copying.Store(true)
+		err = c.compact(ctx, step)
+		c.garbage.copying.Store(false)
+		if err != nil {
+			return err
+		}
+		if err := c.rest(ctx, began); err != nil {
+			return err
 		}
 	}
-	for f := range version.BlobFiles.All() {
-		if id := uint64(f.FileID); uint64(f.Physical.FileNum) <= newest && used[id] < f.Physical.ValueSize {
-			ids[id] = true
-		}
-	}
-	return ids
 }
 
 // writeAheadLogs replaces each of the log instance's write-ahead logs with a new file. Pebble keeps a few for reuse,
@@ -254,29 +306,24 @@ func (c *scrubbing) leftovers(ctx context.Context) error {
 		return err
 	}
 	exports := c.store.spool.pinningExports()
-	return c.until(ctx, func() (bool, error) {
+	err = c.until(ctx, func() (bool, error) {
 		if c.name == stateName && c.hurry() {
 			c.store.interruptForErasure(exports)
 		}
-		live := c.liveFiles()
-		maps.DeleteFunc(old, func(_ string, number uint64) bool { return live[number] })
+		version, err := tombstones.Current(c.db)
+		if err != nil {
+			return false, err
+		}
+		maps.DeleteFunc(old, func(_ string, number uint64) bool { return version.Files[number] })
 		left, err := c.keep(old, ".sst", ".blob")
 		return !left, errors.Join(err, c.store.dropViews())
 	})
-}
-
-// liveFiles returns the numbers of the tables and blob files that the instance consists of.
-func (c *scrubbing) liveFiles() map[uint64]bool {
-	version, live := c.db.DebugCurrentVersion(), map[uint64]bool{}
-	for _, level := range version.Levels {
-		for table := range level.All() {
-			live[uint64(table.TableBacking.DiskFileNum)] = true
-		}
+	if err != nil {
+		return err
 	}
-	for f := range version.BlobFiles.All() {
-		live[uint64(f.Physical.FileNum)] = true
-	}
-	return live
+	// Pebble does not sync its deletions, so a loss of power could bring the files back.
+	fs := c.store.opts.fs()
+	return syncDir(fs, fs.PathJoin(c.store.opts.Dir, c.name))
 }
 
 // arrivalsNote counts the states that were received.

@@ -29,7 +29,8 @@ type File struct {
 // IsTable tells tables from blob files.
 func (f File) IsTable() bool { return strings.HasSuffix(f.Name, ".sst") }
 
-// LiveFiles lists the files of an instance that is open read-only, by name.
+// LiveFiles lists the files of an instance that is open read-only, by name. Such an instance never replaces its
+// version, so that needs no reference; see tombstones.Current for any other.
 func LiveFiles(db *pebble.DB) (files []File) {
 	version := db.DebugCurrentVersion()
 	for level := range version.Levels {

@@ -1,5 +1,5 @@
 // Package tombstones chooses the compactions that bring a Pebble instance's tombstones down to the data that they
-// delete. It only reads descriptions of tables; package storage runs the compactions.
+// delete. It only reads descriptions of files; package storage runs the compactions.
 package tombstones
 
 import (

@@ -1,0 +1,71 @@
+package tombstones
+
+import (
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// Version is a copy of what an instance consists of at one moment, which Pebble calls a version.
+type Version struct {
+	// Files has the numbers of all tables and blob files.
+	Files map[uint64]bool
+	// Blobs has the blob files by their IDs. A rewrite keeps the ID and changes the file's number.
+	Blobs map[uint64]Blob
+
+	tables []referrer
+}
+
+// Blob describes a blob file.
+type Blob struct {
+	Number uint64
+	Bytes  uint64 // of the file
+	Values uint64 // bytes of all its values, before compression
+	Used   uint64 // the part of Values that tables refer to
+}
+
+// referrer is a table, as far as blob files are concerned.
+type referrer struct {
+	info  pebble.SSTableInfo
+	blobs []uint64 // the IDs of the blob files that it refers to
+	bytes uint64   // with the values in those files
+}
+
+// Current describes the present version of an instance that may be flushing and compacting.
+//
+// Only DebugCurrentVersion describes single blob files. It takes no reference, and Pebble empties a version once its
+// last reference is gone, also under a reader. An iterator holds a reference to the version at its start. So a version
+// that was current both before and after an iterator began is safe to read until that iterator is closed.
+func Current(db *pebble.DB) (Version, error) {
+	for {
+		current := db.DebugCurrentVersion()
+		pin, err := db.NewIter(nil)
+		if err != nil {
+			return Version{}, err
+		}
+		if db.DebugCurrentVersion() != current {
+			if err := pin.Close(); err != nil {
+				return Version{}, err
+			}
+			continue
+		}
+		v := Version{Files: map[uint64]bool{}, Blobs: map[uint64]Blob{}}
+		used := map[uint64]uint64{}
+		for _, level := range current.Levels {
+			for meta := range level.All() {
+				t := referrer{info: pebble.SSTableInfo{TableInfo: meta.TableInfo()}, bytes: meta.Size}
+				for _, ref := range meta.BlobReferences {
+					t.blobs = append(t.blobs, uint64(ref.FileID))
+					t.bytes += ref.EstimatedPhysicalSize
+					used[uint64(ref.FileID)] += ref.ValueSize
+				}
+				v.tables = append(v.tables, t)
+				v.Files[uint64(meta.TableBacking.DiskFileNum)] = true
+			}
+		}
+		for f := range current.BlobFiles.All() {
+			id, number := uint64(f.FileID), uint64(f.Physical.FileNum)
+			v.Blobs[id] = Blob{Number: number, Bytes: f.Physical.Size, Values: f.Physical.ValueSize, Used: used[id]}
+			v.Files[number] = true
+		}
+		return v, pin.Close()
+	}
+}
