@@ -7,7 +7,8 @@
 //
 // The package never looks inside a command and never retries a proposal for a caller. The only time that reaches the
 // state machine is that of Options.Stamp, read when an entry is packed. All that it keeps on disk is in the store: the
-// log, the vote, the snapshot marker, the applied index and the result of the last digest check (Check).
+// log, the vote, the snapshot marker, the commit index, the applied index and the result of the last digest check
+// (Check).
 //
 // Invariants:
 //   - State and applied index move in one batch. Entries at or below the stored applied index change nothing.
@@ -24,6 +25,7 @@
 //   - A digest is of the state exactly at its mark, or is skipped.
 //   - A quarantined replica stores entries and votes, but announces no leadership and sends its state to nobody.
 //   - A replica whose data was set aside never leads, and casts no vote that its old data would not have cast.
+//   - A replica whose leader lacks an entry that it knows to be committed stops with storage.ErrContradicted.
 //
 // Besides Raft's goroutines, a Group runs five until Close: the proposer packs entries, the answerer waits for Raft's
 // futures in order and runs callbacks, the supervisor follows leadership and handles restarts and failure, one takes
@@ -38,6 +40,7 @@
 //     resend.go spaces out the states for a replica that refuses them.
 //   - digest.go, quarantine.go and refill.go find and repair a replica whose state differs.
 //   - lost.go restricts a replica after damage until it is filled again. hang.go notices a state machine that hangs.
+//   - history.go lets a replica compare what it has committed with its leader.
 //   - offline.go and found.go work on a store that no node is running.
 //   - hazards_test.go lists the known hazards of hashicorp/raft, each with its remedy and its test.
 package replication

@@ -47,11 +47,12 @@ type fsm struct {
 	digests  digests
 	progress applyWatch
 	installs atomic.Uint64
-	term     atomic.Uint64 // term of the newest command entry applied; 0 before the first of this process
-	onTerm   func()        // called after term has changed
-	onFail   func(error)   // called once, when stopped is set
-	onCommit func()        // called when Raft hands over committed entries; may be nil
-	onGrow   func()        // called when the log has grown enough for a snapshot
+	term     atomic.Uint64                    // term of the newest command entry applied; 0 before the first of this process
+	onTerm   func()                           // called after term has changed
+	onFail   func(error)                      // called once, when stopped is set
+	onCommit func()                           // called when Raft hands over committed entries; may be nil
+	onEntry  func(index, term, leader uint64) // RaftLog.NoteCommitted; may be nil
+	onGrow   func()                           // called when the log has grown enough for a snapshot
 
 	mu       sync.Mutex // guards the fields below; only a refill contends for it
 	paused   *backlog   // set during a refill
@@ -82,12 +83,21 @@ func (m *fsm) ApplyBatch(logs []*raft.Log) []any {
 	if m.onCommit != nil {
 		m.onCommit()
 	}
+	for _, l := range logs {
+		m.noteCommitted(l, 0)
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.paused != nil {
 		return m.paused.add(logs)
 	}
 	return m.applyLogs(logs)
+}
+
+func (m *fsm) noteCommitted(l *raft.Log, leader uint64) {
+	if m.onEntry != nil {
+		m.onEntry(l.Index, l.Term, leader)
+	}
 }
 
 func (m *fsm) applyLogs(logs []*raft.Log) []any {
@@ -171,6 +181,7 @@ func (m *fsm) applyOne(r *run, position int, l *raft.Log) ([]any, error) {
 		if m.entry.Digest != 0 {
 			r.mark = m.digests.announce(l.Index)
 		}
+		m.noteCommitted(l, m.entry.BootID) // only a decoded entry names its leader
 		r.term = l.Term
 		r.commands += len(results)
 	}

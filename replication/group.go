@@ -123,6 +123,7 @@ func (g *Group) open() error {
 		onTerm: g.wakeSupervisor, onFail: g.fail, onGrow: g.wakeSnapshotter, onCommit: g.announceCommit,
 		applied: applied, maxBytes: o.SnapshotBytes, maxCount: o.SnapshotEntries, log: lazyLog{g.log}, maxBatch: o.BatchBytes,
 	}
+	g.fsm.onEntry = g.log.NoteCommitted
 	g.fsm.digests.open()
 	if err := g.knownConfiguration(); err != nil {
 		return err
@@ -145,6 +146,7 @@ func (g *Group) knownConfiguration() error {
 
 // start begins Raft and the group's own goroutines.
 func (g *Group) start() error {
+	g.guardCommitted()
 	if err := g.startInstance(); err != nil {
 		g.stopFlush()
 		return err

@@ -100,6 +100,7 @@ func (g *Group) startInstance() error {
 	if lost {
 		inner = restricted
 	}
+	inner = g.sendHistoryFirst(inner)
 	transport := loadingTransport{shield{inner, g.stalled}, log, g.opts.BatchBytes}
 	notifier := newCommitNotifier(transport, g.committedIn)
 	stable := stableStore{g.log, g}

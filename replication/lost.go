@@ -17,8 +17,8 @@ import (
 // errLost is the response of a lost replica to a message that it may not act on.
 var errLost = errors.New("replication: the replica is being refilled after damage")
 
-// lostReplica restricts a replica whose log and state were set aside because of damage (see storage.Refill). It is
-// quarantined, and its leader fills it like a new one. But the others still count on what it confirmed earlier, so:
+// lostReplica restricts a replica whose log and state were set aside because of damage (see storage.Refill), or
+// given up (see history.go). It is quarantined, and its leader fills it like a new one. But the others still count on what it confirmed earlier, so:
 //
 //   - It never stands for election.
 //   - If its term and vote are lost too, it votes for nobody. Nor does it answer any leader before Rejoin: it may have
@@ -61,7 +61,7 @@ func (l *lostReplica) mayVoteFor(term, index uint64) bool {
 	return l.VoteKept && (term > l.Term || term == l.Term && index >= l.Index)
 }
 
-// Lost reports whether this replica's data was set aside because of damage, and Rejoin has not succeeded since.
+// Lost reports whether this replica's data was set aside or given up, and Rejoin has not succeeded since.
 func (g *Group) Lost() bool { return g.lost.active.Load() }
 
 // Rejoin lets a lost replica be filled, and durably ends its restrictions once it has index. That must come from a

@@ -54,12 +54,8 @@ func (s *Store) dropViews() error {
 
 // replacedFiles is called by Pebble, with its lock held, after a compaction or the rewrite of a blob file.
 func (s *Store) replacedFiles(instance string) {
-	if instance != stateName {
-		return
-	}
-	select {
-	case s.reclaim.replaced <- struct{}{}:
-	default:
+	if instance == stateName {
+		signal(s.reclaim.replaced)
 	}
 }
 

@@ -65,14 +65,22 @@ func (s *Store) DestroyGroup(group uint32) error {
 		return err
 	}
 	defer s.users.leave()
-	if err := s.forgetState(group); err != nil {
+	if err := s.forgetGroup(group); err != nil {
 		return err
 	}
-	// The mark comes first: state and log cannot be removed in one write, and one without the other looks like a loss.
 	b := s.logDB.NewBatch()
 	if err := b.Set(groupKey(kindDestroyed, group), nil, nil); err != nil {
 		return err
 	}
+	return s.removeGroup(group, b)
+}
+
+// keepsStable, as the value of the mark kindDestroyed, says that the group's stable values stay.
+const keepsStable = "stable"
+
+// removeGroup commits a batch that has the mark kindDestroyed, and carries that out. The mark comes first, because
+// state and log cannot be removed in one write, and one without the other looks like a loss.
+func (s *Store) removeGroup(group uint32, b *pebble.Batch) error {
 	if err := s.commitLog(group, b, true); err != nil {
 		return err
 	}
@@ -93,10 +101,13 @@ func (s *Store) DestroyGroup(group uint32) error {
 	return nil
 }
 
-// forgetState drops the writes of a group that are only in its cache.
-func (s *Store) forgetState(group uint32) error {
+// forgetGroup drops the writes of a group that are only in memory.
+func (s *Store) forgetGroup(group uint32) error {
 	s.groupsMu.Lock()
 	defer s.groupsMu.Unlock()
+	if l := s.logs[group]; l != nil {
+		l.forgetCommits()
+	}
 	st := s.states[group]
 	if st == nil {
 		return nil
@@ -115,8 +126,16 @@ func (s *Store) destroy(group uint32) error {
 	if err := s.flushInstance(context.Background(), s.state); err != nil {
 		return err
 	}
+	mark, _, err := getCopy(s.logDB, groupKey(kindDestroyed, group))
+	if err != nil {
+		return err
+	}
+	ranges := []byte{kindEntry}
+	if string(mark) != keepsStable {
+		ranges = append(ranges, kindStable)
+	}
 	b := s.logDB.NewBatch()
-	for _, kind := range []byte{kindEntry, kindStable} {
+	for _, kind := range ranges {
 		if err := b.DeleteRange(groupKey(kind, group), groupEnd(kind, group), nil); err != nil {
 			return err
 		}

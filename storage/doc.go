@@ -22,6 +22,8 @@
 //   - A snapshot marker never moves backwards, and a received state never replaces a newer one.
 //   - A state from another store is checked in full before anything changes. A crash during its install leaves the
 //     group's state, log and marker either all as before or all as sent.
+//   - No entry that is known to be committed is replaced, by another or by a received state, before a copy of the
+//     store is kept. The commit index is durable within a second.
 //   - A damaged log entry gives an error that names its group and index.
 //   - Both instances are checked read-only before either is opened for writing. A refused Open changes nothing.
 //   - After the first failed or overdue write the store fails permanently, and calls Options.OnFatal once.
@@ -30,6 +32,8 @@
 //   - store.go opens and closes the directory. flush.go makes state durable, and health.go handles failures.
 //   - reclaim.go returns the space of deleted data, and scrub.go removes its last bytes.
 //   - raftlog.go is the log, stable.go holds votes, and truncate.go keeps the log consistent with snapshots.
+//   - commit.go records what is committed, and contradiction.go finds a leader that lacks some of it. giveup.go then
+//     lets the group begin again, and kept.go keeps what it had.
 //   - state.go reads a group's state, and batch.go writes it.
 //   - export.go, receive.go and install.go move a state between stores, and pinned.go bounds what an export holds.
 //     archive.go reads an exported state in place.

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -97,6 +98,14 @@ func (s *Store) StateListener() pebble.EventListener { return s.listener(stateNa
 func (s *Store) CompactState(t testing.TB) {
 	t.Helper()
 	if err := s.state.Compact(t.Context(), []byte{0}, []byte{0xff}, false); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// AgeKept makes the kept copies older.
+func (s *Store) AgeKept(t testing.TB, by time.Duration) {
+	t.Helper()
+	if err := s.ageKept(by); err != nil {
 		t.Fatal(err)
 	}
 }

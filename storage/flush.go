@@ -23,12 +23,7 @@ type flusher struct {
 }
 
 // flushed is called by Pebble, with its lock held.
-func (s *Store) flushed() {
-	select {
-	case s.flush.wake <- struct{}{}:
-	default: // the loop has not taken the last one yet; it will see this flush too
-	}
-}
+func (s *Store) flushed() { signal(s.flush.wake) }
 
 // Flush makes all state that was committed before the call durable, and then DurableApplied of every group says so. It returns early
 // with the context's error, or with ErrFailed; the flush itself goes on.
@@ -37,6 +32,10 @@ func (s *Store) Flush(ctx context.Context) error {
 		return err
 	}
 	defer s.users.leave()
+	// A durable state must not have applied entries that the log does not know to be committed.
+	if err := s.recordCommits(func(*RaftLog) bool { return true }); err != nil {
+		return err
+	}
 	s.flush.dirty.Store(false)
 	s.groupsMu.Lock()
 	states := slices.Collect(maps.Values(s.states))

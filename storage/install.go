@@ -200,6 +200,10 @@ func (l *RaftLog) follow(m SnapshotMarker) error {
 	if err := b.Set(groupKey(kindMarker, l.group), encodeMarker(l.group, m), nil); err != nil {
 		return err
 	}
+	l.inheritHistory(to)
+	if err := l.putCommits(b); err != nil {
+		return err
+	}
 	if err := l.adopt(b, to); err != nil {
 		return err
 	}

@@ -14,7 +14,7 @@ import (
 //	'N' name                     a number that the node keeps for itself (note.go)
 //	'P' group                    a received state is to be installed (pending.go)
 //	'S' group name               stable value
-//	'X' group                    the group is being destroyed (destroy.go)
+//	'X' group                    the group is being destroyed, or all but its stable values are (destroy.go)
 //	'Z' group                    sentinel: index:u64be term:u64be of the last entry removed from the front
 //
 // Keys of the state instance:

@@ -45,6 +45,8 @@ type RaftLog struct {
 	described [describedEntries]EntryInfo // by index; under mu
 	rewrites  uint64                      // removals after which an index may get another entry; under mu
 
+	commits commits
+
 	stableMu sync.Mutex
 	stable   map[string][]byte
 	heldVote []byte // LastVoteTerm, waiting for its LastVoteCand
@@ -104,8 +106,10 @@ func (l *RaftLog) load() error {
 	if found {
 		l.marker = edge{marker.Index, marker.Term}
 	}
-	l.stable, err = readStable(l.store.logDB, l.group)
-	return err
+	if l.stable, err = readStable(l.store.logDB, l.group); err != nil {
+		return err
+	}
+	return l.loadCommits()
 }
 
 // logBounds walks the keys of a group's entries.
@@ -291,6 +295,11 @@ func (l *RaftLog) writeEntries(logs []*raft.Log, size int, sync bool) error {
 			return errors.Join(err, b.Close())
 		}
 	}
+	if sync {
+		if err := l.putCommits(b); err != nil {
+			return errors.Join(err, b.Close())
+		}
+	}
 	return l.store.commitLog(l.group, b, sync)
 }
 
@@ -324,6 +333,8 @@ func (s *Store) applyLog(b *pebble.Batch, sync bool) (err error) {
 			err = fmt.Errorf("pebble: %v", p)
 		}
 	}()
+	s.logWrites.RLock()
+	defer s.logWrites.RUnlock()
 	if !sync {
 		return errors.Join(s.logDB.Apply(b, pebble.NoSync), b.Close())
 	}

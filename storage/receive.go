@@ -199,7 +199,7 @@ func (r *Receiver) whole() error {
 
 // Complete makes a state that came whole durable, together with the intent to install it: m is the snapshot that it belongs to. Install
 // carries the intent out, or else the next Open. The group has not changed yet. An older intent is dropped. Errors: ErrStream,
-// ErrSnapshotOlder, ErrTooLarge, ErrDiskFull, ErrFailed; then what was received is dropped.
+// ErrSnapshotOlder, ErrContradicted, ErrTooLarge, ErrDiskFull, ErrFailed; then what was received is dropped.
 func (r *Receiver) Complete(m SnapshotMarker) error {
 	return r.commit(m, func() error { return r.fitsMarker(m) })
 }
@@ -244,6 +244,9 @@ func (r *Receiver) fitsMarker(m SnapshotMarker) error {
 	}
 	l, err := r.store.RaftLog(r.group)
 	if err != nil {
+		return err
+	}
+	if err := l.checkReceived(m); err != nil {
 		return err
 	}
 	return l.refuseOlder(m)

@@ -59,12 +59,8 @@ type garbage struct {
 // ReclaimUrgently says whether the disk is low. While it is, the space of deleted data is returned at once and without
 // pauses. Otherwise that work is paced, and waits until enough has been deleted.
 func (s *Store) ReclaimUrgently(urgent bool) {
-	if s.reclaim.urgent.Swap(urgent) == urgent {
-		return
-	}
-	select {
-	case s.reclaim.wake <- struct{}{}:
-	default:
+	if s.reclaim.urgent.Swap(urgent) != urgent {
+		signal(s.reclaim.wake)
 	}
 }
 

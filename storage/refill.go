@@ -208,6 +208,9 @@ func copyVote(b *pebble.Batch, old pebble.Reader, group uint32, refilling bool) 
 	if err != nil {
 		return err
 	}
+	if stable[givenUpName] != nil && stable[refilledName] != nil {
+		before = edge{} // the end of a log that was given up, which no candidate need reach any more
+	}
 	if before.term > end.term || before.term == end.term && before.index > end.index {
 		end = before
 	}
@@ -264,7 +267,7 @@ func copyNotes(b *pebble.Batch, old pebble.Reader) error {
 	return errors.Join(err, it.Error(), it.Close())
 }
 
-// Loss is what is known of a replica whose log and state were set aside.
+// Loss is what is known of a replica whose log and state were set aside, or given up.
 type Loss struct {
 	// VoteKept says that its term and vote are as they were, and that its log ended at Index and Term.
 	VoteKept    bool
@@ -273,11 +276,12 @@ type Loss struct {
 
 // Loss describes what the group has lost; lost is false unless it still has to be refilled.
 func (l *RaftLog) Loss() (loss Loss, lost bool) {
-	if _, refilling := l.store.Refill(); !refilling {
-		return loss, false
-	}
+	_, refilling := l.store.Refill()
 	l.stableMu.Lock()
 	defer l.stableMu.Unlock()
+	if !refilling && l.stable[givenUpName] == nil {
+		return loss, false
+	}
 	end, kept := decodeLostEnd(l.stable)
 	return Loss{VoteKept: kept, Index: end.index, Term: end.term}, l.stable[refilledName] == nil
 }

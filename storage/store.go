@@ -58,6 +58,10 @@ type Store struct {
 	states   map[uint32]*State
 	groups   atomic.Int64 // len(states) when the last one was added
 
+	logWrites  sync.RWMutex  // each write of the log holds it for reading, so that a checkpoint can hold them all off
+	commitsDue chan struct{} // capacity 1: a commit index is not recorded yet
+
+	kept      kept
 	flush     flusher
 	reclaim   reclaimer
 	spool     spool
@@ -79,6 +83,8 @@ func Open(opts Options) (*Store, error) {
 	s.flush.wake = make(chan struct{}, 1)
 	s.reclaim.wake = make(chan struct{}, 1)
 	s.reclaim.replaced = make(chan struct{}, 1)
+	s.commitsDue = make(chan struct{}, 1)
+	s.kept.added = make(chan struct{}, 1)
 	s.spool.init()
 	s.users.init()
 	if err := s.open(); err != nil {
@@ -89,6 +95,8 @@ func Open(opts Options) (*Store, error) {
 	s.loops.Go(func() { s.runFlushes(ctx) })
 	s.loops.Go(func() { s.runReclaims(ctx) })
 	s.loops.Go(func() { s.runViewDrops(ctx) })
+	s.loops.Go(func() { s.runCommitRecords(ctx) })
+	s.loops.Go(func() { s.runKept(ctx) })
 	return s, nil
 }
 
@@ -134,6 +142,9 @@ func (s *Store) open() error {
 		return err
 	}
 	if err := s.openSpool(); err != nil {
+		return err
+	}
+	if _, _, err := s.readKept(); err != nil {
 		return err
 	}
 	return s.finishInstalls()

@@ -17,7 +17,8 @@ import (
 //   - Truncation, from the front, behind a snapshot. Never beyond the group's durable applied index, nor beyond the newest snapshot
 //     marker if there is one, nor into what is held (Hold): the range is cut there, and the next truncation takes the rest. The last removed
 //     entry becomes the sentinel.
-//   - Conflict, to the end: entries that another leader's replace. Not cut; these were never committed.
+//   - Conflict, to the end: entries that another leader's replace. Not cut. If one of them is known to be
+//     committed, nothing is removed, and the error is ErrContradicted.
 //
 // A range over the whole log is a truncation if the newest snapshot marker covers it, else a conflict. A range that would leave a hole is
 // ErrLogOrder. The removal is not synced: until the next synced write a crash may bring the entries back, which is harmless.
@@ -83,6 +84,9 @@ func (l *RaftLog) truncate(first, to uint64, marker edge) error {
 // removeConflict removes everything from index from on. The sentinel stays: it stands before first.
 func (l *RaftLog) removeConflict(from, first uint64) error {
 	from = max(from, first)
+	if from <= l.CommitIndex() {
+		return l.contradicted(fmt.Sprintf("the leader has another entry at index %d", from))
+	}
 	b := l.store.logDB.NewBatch()
 	if err := deleteEntries(b, l.group, from, ^uint64(0)); err != nil {
 		return err

@@ -27,6 +27,7 @@ const (
 	kindPing
 	kindSnapshot          // first message of a snapshot stream
 	kindSnapshotBeat      // the receiver's count of bytes consumed
+	kindHistory           // a leader's history; only for a peer that knows it (history.go)
 	kindAnswer       kind = 0x80
 )
 

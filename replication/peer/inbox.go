@@ -87,6 +87,10 @@ func (t *Transport) deliver() {
 // hand gives one request to Raft and passes its answer on. Raft answers everything it takes, soon unless its disk is slow. If it does not, the
 // group goes on without: the channel has room for the late answer, which is lost.
 func (t *Transport) hand(r request) {
+	if q, ok := r.command.(*historyRequest); ok {
+		t.answerHistory(r, q)
+		return
+	}
 	if t.hasNoRoomFor(r.command) {
 		r.in.refuseForRoom(r.frame)
 		return

@@ -270,6 +270,8 @@ func FuzzFrames(f *testing.F) {
 	for _, b := range sampleFrames() {
 		f.Add(b)
 	}
+	history := &historyRequest{RPCHeader: headerOf("n1"), history: []byte{2, 9, 0, 7}}
+	f.Add(seal(appendHistory(newFrame(0), history), frame{kind: kindHistory}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		_ = walkFrames(b, func(fr frame) {
 			if command, _, err := decodeRequest(fr.kind, fr.body); err == nil {
@@ -298,6 +300,8 @@ func again(t *testing.T, k kind, command any) {
 		b = appendPreVote(nil, q)
 	case *raft.TimeoutNowRequest:
 		b = appendTimeoutNow(nil, q)
+	case *historyRequest:
+		b = appendHistory(nil, q)
 	}
 	got, _, err := decodeRequest(k, b)
 	if err != nil || !reflect.DeepEqual(normal(got), normal(command)) {

@@ -34,6 +34,8 @@ type Transport struct {
 	admit          atomic.Pointer[func(last, bytes uint64) bool]
 	full           sync.Map // the addresses of replicas that refused the last entries for lack of room
 
+	checkHistory atomic.Pointer[func(history []byte) error]
+
 	wrote   atomic.Int64 // when Hurry was last called, as Network.now
 	waiting atomic.Int64 // appends that may wait for a beat
 }
@@ -158,10 +160,15 @@ func (t *Transport) TimeoutNow(_ raft.ServerID, to raft.ServerAddress, args *raf
 	return t.call(ClassTransfer, to, appendTimeoutNow(newFrame(128), args), frame{kind: kindTimeoutNow, urgent: true}, answer)
 }
 
+// header names this replica in a message that Raft has not made.
+func (t *Transport) header() raft.RPCHeader {
+	self := []byte(t.n.opts.Replica)
+	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: self, Addr: self}
+}
+
 // StandNow asks this node's own replica to stand for election at once; see replication.Group.ReplaceLeader.
 func (t *Transport) StandNow(ctx context.Context) {
-	self := []byte(t.n.opts.Replica)
-	request := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: self, Addr: self}}
+	request := &raft.TimeoutNowRequest{RPCHeader: t.header()}
 	select {
 	case t.consumer <- raft.RPC{Command: request, RespChan: make(chan raft.RPCResponse, 1)}:
 	case <-t.closing:
@@ -205,6 +212,9 @@ func (t *Transport) call(class Class, to raft.ServerAddress, b []byte, f frame, 
 	s, err := t.reach(l, class)
 	if err != nil {
 		return err
+	}
+	if f.kind == kindHistory && s.peer.Apply.Supported < historyFrom {
+		return nil // its binary compares no histories
 	}
 	c, err := s.begin(b, f, class, string(to), into)
 	if err != nil {

@@ -81,6 +81,8 @@ func (fs *FS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, err
 	switch {
 	case err != nil:
 		return nil, err
+	case fs.mark != nil && fs.PathDir(name) != fs.mark.dir:
+		return f, nil // a file of a checkpoint, whose syncs say nothing of the instance's own file of that name
 	case wal:
 		return fs.newWAL(f, name, 0), nil
 	case strings.HasPrefix(fs.PathBase(name), "MANIFEST"):

@@ -1,0 +1,130 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/sealane/sealane/storage/internal/history"
+)
+
+// A leader lacks a committed entry only if a voter has forgotten what it confirmed. A log notices that in three places:
+//
+//   - in the history that a leader sends before its first entries and before a state (CheckHistory);
+//   - when Raft removes entries that conflict with the leader's (removeConflict);
+//   - in the marker of a received state (Receiver.Complete).
+//
+// The first sees the most. The others remain for a leader of a release that sends no history. In each case the log
+// changes nothing, and marks itself as contradicted. The replica must then stop, and can go on only after Store.GiveUp.
+
+// ErrContradicted means that the group's leader lacks entries which this replica knows to be committed. Nothing was
+// removed. Close the replica, and call Store.GiveUp.
+var ErrContradicted = errors.New("storage: the leader lacks committed entries")
+
+// contradictedName is the stable value of a log that waits for Store.GiveUp. It says how the log found out.
+const contradictedName = "Contradicted"
+
+// OnContradiction sets a function that is told each ErrContradicted of the log. It must not block.
+func (l *RaftLog) OnContradiction(tell func(error)) {
+	l.commits.mu.Lock()
+	defer l.commits.mu.Unlock()
+	l.commits.contradicted = tell
+}
+
+// contradicted marks the log durably, and returns the error for the caller.
+func (l *RaftLog) contradicted(how string) error {
+	if err := l.Set([]byte(contradictedName), []byte(how)); err != nil {
+		return err
+	}
+	newest := l.newestCommitted()
+	err := fmt.Errorf("%w: group %d has committed up to index %d in term %d, but %s",
+		ErrContradicted, l.group, newest.Last, newest.Term, how)
+	l.commits.mu.Lock()
+	tell := l.commits.contradicted
+	l.commits.mu.Unlock()
+	if tell != nil {
+		tell(err)
+	}
+	return err
+}
+
+// Contradicted reports whether a group's log waits for GiveUp. It is false if that cannot be read.
+func (s *Store) Contradicted(group uint32) bool {
+	if !s.users.enter() {
+		return false
+	}
+	defer s.users.leave()
+	_, marked, _ := getCopy(s.logDB, stableKey(group, []byte(contradictedName)))
+	return marked
+}
+
+// History returns what the leader of a term sends to the CheckHistory of the other replicas: a span for the last entry
+// of its log, and then its history. leader is its boot ID. The error is ErrLogOrder if that entry is of another term.
+func (l *RaftLog) History(term, leader uint64) ([]byte, error) {
+	last, _ := l.LastIndex()
+	info, err := l.Describe(last)
+	if err != nil {
+		return nil, err
+	}
+	if info.Term != term {
+		return nil, fmt.Errorf("%w: group %d: the log ends in term %d, not %d", ErrLogOrder, l.group, info.Term, term)
+	}
+	l.commits.mu.Lock()
+	defer l.commits.mu.Unlock()
+	encoded := history.Append(nil, history.Span{Term: term, First: last, Last: last, Leader: leader})
+	return history.Append(encoded, l.commits.history...), nil
+}
+
+// CheckHistory compares a leader's History with what this log knows to be committed. following says that the replica
+// has a leader at present. Errors: ErrContradicted, ErrStream, ErrFailed.
+func (l *RaftLog) CheckHistory(encoded []byte, following bool) error {
+	spans, err := history.Decode(encoded)
+	if err != nil || len(spans) == 0 {
+		return fmt.Errorf("%w: group %d: the leader's history cannot be read", ErrStream, l.group)
+	}
+	leading, committed := spans[0], spans[1:]
+	byLeading, byCommitted := l.contradicts(leading), l.contradicts(committed...)
+	// The term is read after the history, so that it is at least the term in which that history was committed.
+	if term, _ := l.GetUint64([]byte(currentTermName)); leading.Term < term {
+		// The sender may be deposed, and then rightly lacks what was committed after it. Two committed histories that
+		// differ are a loss all the same. The side without a leader gives way, or its higher term would let a replica
+		// that returns overwrite all that the others have done since.
+		byLeading = false
+		byCommitted = byCommitted && !following
+	}
+	if byLeading || byCommitted {
+		return l.contradicted(fmt.Sprintf("the leader of term %d has another history", leading.Term))
+	}
+	l.commits.mu.Lock()
+	defer l.commits.mu.Unlock()
+	l.commits.offered = committed
+	return nil
+}
+
+func (l *RaftLog) contradicts(spans ...history.Span) bool {
+	l.commits.mu.Lock()
+	defer l.commits.mu.Unlock()
+	return l.commits.history.Contradicts(spans...)
+}
+
+// checkReceived refuses a state whose snapshot cannot be of this log.
+func (l *RaftLog) checkReceived(m SnapshotMarker) error {
+	if !l.contradicts(history.Span{Term: m.Term, First: m.Index, Last: m.Index}) {
+		return nil
+	}
+	return l.contradicted(fmt.Sprintf("the leader's snapshot has index %d in term %d", m.Index, m.Term))
+}
+
+// inheritHistory takes over the history up to an installed snapshot, whose entries this log never had. Without it the
+// replica could not tell others, once it leads, where those terms began.
+func (l *RaftLog) inheritHistory(snapshot edge) {
+	l.commits.mu.Lock()
+	offered := l.commits.offered
+	l.commits.mu.Unlock()
+	for _, s := range offered {
+		if s.First <= snapshot.index {
+			s.Last = min(s.Last, snapshot.index)
+			l.addCommitted(s)
+		}
+	}
+	l.addCommitted(history.Span{Term: snapshot.term, First: snapshot.index, Last: snapshot.index})
+}

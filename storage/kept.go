@@ -1,0 +1,248 @@
+package storage
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// Before a group gives up committed entries, the whole store is copied to given-up/<n>. That is the data directory of
+// a stopped node, so a backup can be made from it. The copy is of all groups because messages mean nothing without the
+// control group. Its tables and blob files are hard links, which take space only as the store replaces its own.
+
+const (
+	keptName = "given-up"
+	// keptRecordName is written last. A directory without it is what a crash or a full disk has left.
+	keptRecordName = "KEPT"
+	maxKeptRecord  = 1 << 20
+
+	// KeepGivenUpFor is how long the store keeps a KeptCopy. Only the time for which the store is open counts, so that
+	// neither a wrong clock nor a long stop removes a copy before anybody has heard of it.
+	KeepGivenUpFor = 14 * 24 * time.Hour
+	// keptLookEvery is the time between two looks whether an operator has removed a copy, and keptAgeEvery that between
+	// two writes of its age.
+	keptLookEvery = 5 * time.Second
+	keptAgeEvery  = 10 * time.Minute
+)
+
+// KeptCopy is a copy of the store with committed entries that the store has given up.
+type KeptCopy struct {
+	// Dir is a data directory. An operator may move or remove it at any time.
+	Dir string
+	// Groups have given up entries that it holds.
+	Groups []uint32
+	// Left is the time until the store removes it.
+	Left time.Duration
+}
+
+// keptRecord is the content of the file keptRecordName, as JSON.
+type keptRecord struct {
+	Groups     []uint32             `json:"groups"`
+	LogEnds    map[uint32][2]uint64 `json:"log_ends"` // index and term, of every group in the copy
+	AgeSeconds uint32               `json:"age_seconds"`
+
+	dir string
+}
+
+func (r *keptRecord) left() time.Duration {
+	return KeepGivenUpFor - time.Duration(r.AgeSeconds)*time.Second
+}
+
+// kept is the store's view of its copies.
+type kept struct {
+	mu     sync.Mutex // held while the directories are read or changed
+	copies atomic.Pointer[[]KeptCopy]
+	added  chan struct{} // capacity 1
+}
+
+// KeptCopies lists the copies as they were a few seconds ago at most. It reads no file.
+func (s *Store) KeptCopies() []KeptCopy { return *s.kept.copies.Load() }
+
+// readKept returns the records of the whole copies, and the paths of the others. It updates KeptCopies.
+func (s *Store) readKept() (records []*keptRecord, unfinished []string, err error) {
+	fs := s.opts.fs()
+	parent := fs.PathJoin(s.opts.Dir, keptName)
+	names, err := fs.List(parent)
+	if err != nil && !isNotExist(err) {
+		return nil, nil, err
+	}
+	slices.Sort(names)
+	var copies []KeptCopy
+	for _, name := range names {
+		if _, err := strconv.ParseUint(name, 10, 32); err != nil {
+			continue // an operator has put it there
+		}
+		r := &keptRecord{dir: fs.PathJoin(parent, name)}
+		content, err := readFile(fs, fs.PathJoin(r.dir, keptRecordName), maxKeptRecord)
+		if isNotExist(err) {
+			unfinished = append(unfinished, r.dir)
+			continue
+		}
+		if err != nil || json.Unmarshal(content, r) != nil {
+			r = &keptRecord{dir: r.dir} // the entries may still be sound, so the copy's time begins again
+		}
+		records = append(records, r)
+		copies = append(copies, KeptCopy{Dir: r.dir, Groups: slices.Clone(r.Groups), Left: r.left()})
+	}
+	s.kept.copies.Store(&copies)
+	return records, unfinished, nil
+}
+
+func (s *Store) writeKept(r *keptRecord) error {
+	content, err := json.Marshal(r)
+	if err != nil {
+		return err
+	}
+	return replaceFile(s.opts.fs(), r.dir, keptRecordName, content)
+}
+
+// keepCopy makes sure that a copy has a group's log up to its end, and returns that copy's directory. Groups are
+// usually contradicted together, and then share the copy of the first.
+func (s *Store) keepCopy(group uint32, end edge) (string, error) {
+	s.kept.mu.Lock()
+	defer s.kept.mu.Unlock()
+	records, unfinished, err := s.readKept()
+	if err != nil {
+		return "", err
+	}
+	for _, dir := range unfinished {
+		if err := s.opts.fs().RemoveAll(dir); err != nil {
+			return "", err
+		}
+	}
+	var r *keptRecord
+	for _, candidate := range records {
+		if candidate.LogEnds[group] == [2]uint64{end.index, end.term} {
+			r = candidate
+		}
+	}
+	if r == nil {
+		r = &keptRecord{dir: s.nextKeptDir()}
+		if err := s.copyTo(r); err != nil {
+			return "", errors.Join(err, s.opts.fs().RemoveAll(r.dir))
+		}
+	}
+	if i, listed := slices.BinarySearch(r.Groups, group); !listed {
+		r.Groups = slices.Insert(r.Groups, i, group)
+	}
+	r.AgeSeconds = 0
+	if err := s.writeKept(r); err != nil {
+		return "", err
+	}
+	_, _, err = s.readKept()
+	signal(s.kept.added)
+	return r.dir, err
+}
+
+func (s *Store) nextKeptDir() string {
+	fs := s.opts.fs()
+	for n := 1; ; n++ {
+		dir := fs.PathJoin(s.opts.Dir, keptName, strconv.Itoa(n))
+		if _, err := fs.Stat(dir); err != nil {
+			return dir
+		}
+	}
+}
+
+// copyTo copies the store to the record's directory, and fills in where the logs end.
+func (s *Store) copyTo(r *keptRecord) error {
+	groups, err := listGroups(s.logDB, s.state)
+	if err != nil {
+		return err
+	}
+	r.LogEnds = map[uint32][2]uint64{}
+	for _, group := range groups {
+		end, err := logEnd(s.logDB, group)
+		if err != nil {
+			continue // a running group has changed meanwhile, and would need a copy of its own anyway
+		}
+		r.LogEnds[group] = [2]uint64{end.index, end.term}
+	}
+	if err := makeDir(s.opts.fs(), r.dir); err != nil {
+		return err
+	}
+	if err := s.checkpoint(r.dir); err != nil {
+		return err
+	}
+	s.identityMu.Lock()
+	identity := s.identity
+	s.identityMu.Unlock()
+	identity.refill = refillRecord{} // the damaged files are not in the copy
+	return writeIdentity(s.opts.fs(), r.dir, identity)
+}
+
+// checkpoint copies both instances as a crash would leave them. The log is not written meanwhile: a state could get
+// ahead of the copied log, or a log be truncated past the copied state.
+func (s *Store) checkpoint(dir string) error {
+	fs := s.opts.fs()
+	s.logWrites.Lock()
+	defer s.logWrites.Unlock()
+	if err := s.state.Checkpoint(fs.PathJoin(dir, stateName)); err != nil {
+		return err
+	}
+	return s.logDB.Checkpoint(fs.PathJoin(dir, logName), pebble.WithFlushedWAL())
+}
+
+// runKept follows the copies until ctx ends. It has no timer while there is none.
+func (s *Store) runKept(ctx context.Context) {
+	var unwritten time.Duration
+	for {
+		var look <-chan time.Time
+		if len(s.KeptCopies()) > 0 {
+			look = time.After(keptLookEvery)
+		}
+		select {
+		case <-look:
+			unwritten += keptLookEvery
+		case <-s.kept.added:
+		case <-ctx.Done():
+			return
+		}
+		passed := unwritten.Truncate(keptAgeEvery)
+		unwritten -= passed
+		if err := s.ageKept(passed); err != nil && passed > 0 {
+			s.opts.Logger.Warn("cannot update the copies of entries that were given up", "error", err)
+		}
+	}
+}
+
+// ageKept reads the copies again, adds to their age, and removes those whose time is over.
+func (s *Store) ageKept(passed time.Duration) error {
+	s.kept.mu.Lock()
+	defer s.kept.mu.Unlock()
+	records, _, err := s.readKept()
+	if passed == 0 {
+		return err
+	}
+	for _, r := range records {
+		r.AgeSeconds += uint32(passed / time.Second)
+		if r.left() > 0 {
+			err = errors.Join(err, s.writeKept(r))
+		} else {
+			err = errors.Join(err, s.removeKept(r))
+		}
+	}
+	return err
+}
+
+// removeKept removes the record last, so that a crash leaves no data that nothing would remove.
+func (s *Store) removeKept(r *keptRecord) error {
+	s.opts.Logger.Warn("removing the copy of entries that were given up, because its time is over", "dir", r.dir)
+	fs := s.opts.fs()
+	for _, name := range []string{logName, stateName} {
+		if err := fs.RemoveAll(fs.PathJoin(r.dir, name)); err != nil {
+			return err
+		}
+	}
+	if err := syncDir(fs, r.dir); err != nil {
+		return err
+	}
+	return fs.RemoveAll(r.dir)
+}
