@@ -174,3 +174,22 @@ func TestErasuresAreGatheredForHalfADay(t *testing.T) {
 		s.equal("files with the entry", c.filesWith(name), "[]")
 	})
 }
+
+// By its own clock, the node would take the erasure for an old one, which need not hurry any more.
+func TestUrgentErasureOnANodeWhoseClockIsAhead(t *testing.T) {
+	t.Parallel()
+	testnode.Simulate(t, func(t *testnode.T) {
+		const name = "grace-hopper-1906"
+		c, s := personalData(t)
+		c.Stop("n3")
+		c.Machines["n3"].Clock.Step(40*24*time.Hour, 0)
+		c.Start("n3")
+		s.person("ada-lovelace-1815", 0)
+		s.person(name, 0)
+		s.eraseEntry("e1", `"entry_id":"0-1"`)
+		s.awaitFiles("e1", catalog.EraseFilesUrgentlyWithin)
+		s.eraseEntry("e2", `"entry_id":"0-2","urgent":true`)
+		s.awaitFiles("e2", catalog.EraseFilesUrgentlyWithin)
+		s.equal("files with the entry", c.filesWith(name), "[]")
+	})
+}
