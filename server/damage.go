@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/server/internal/scrub"
 	"github.com/sealane/sealane/storage"
 )
 
@@ -22,6 +24,28 @@ func adviseOnDamage(err error) error {
 		"`sealane backup create BACKUP-DIR --from-data-dir %s --accept-loss`", err, damage.Dir, damage.Dir)
 }
 
-// Damaged reports whether the node has failed because it met a damaged file. Close it and open it again: it is then
-// refilled from the other nodes, or Open says what is lost.
-func (n *Node) Damaged() bool { return errors.Is(n.store.Failed(), storage.ErrCorrupt) }
+// Damaged reports whether the node has failed because it met a damaged file, or because the control group's leader
+// lacks entries that are committed here. Close it and open it again: it is then refilled from the other nodes, or Open
+// says what is lost.
+func (n *Node) Damaged() bool {
+	return errors.Is(n.store.Failed(), storage.ErrCorrupt) || n.store.Contradicted(catalog.ControlGroup)
+}
+
+// giveUpContradicted lets the groups begin again that the last run found to be contradicted by their leaders.
+func giveUpContradicted(store *storage.Store) error {
+	if store.Contradicted(catalog.ControlGroup) {
+		if err := scrub.Forget(store); err != nil {
+			return err
+		}
+	}
+	groups, err := store.Groups()
+	if err != nil {
+		return err
+	}
+	for _, number := range groups {
+		if err := store.GiveUp(number); err != nil {
+			return err
+		}
+	}
+	return nil
+}

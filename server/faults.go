@@ -15,7 +15,7 @@ import (
 
 // faults collects what the components have found wrong with this node. The list may hold nils.
 func (n *Node) faults() []*peerv1.Fault {
-	own := append(n.securityFaults(), n.gate.Fault(), n.keeper.Fault(), n.scrubber.Fault())
+	own := append(n.securityFaults(), n.gate.Fault(), n.keeper.Fault(), n.scrubber.Fault(), n.groups.GivenUpFault())
 	if shed, limit := n.proc.Descriptors.Shedding(); shed {
 		own = append(own, finding.Fault(finding.ClientsShed, "node %s closes idle connections to stay within %d open files", n.cfg.NodeID, limit))
 	}

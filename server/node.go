@@ -212,6 +212,9 @@ func (n *Node) openStore() error {
 	if bound && node != n.cfg.NodeID {
 		return fmt.Errorf("%w: it is bound to node-id %q, the configuration says %q", storage.ErrIdentity, node, n.cfg.NodeID)
 	}
+	if err := giveUpContradicted(store); err != nil {
+		return err
+	}
 	n.proc.Incarnation.Store(incarnation)
 	n.proc.Boot, err = peers.CountStart(store)
 	return err
@@ -220,7 +223,7 @@ func (n *Node) openStore() error {
 // hasControlState reports whether a directory holds a control group: entries of its log, or a snapshot of it. A term or a vote alone is no state: a
 // process that stopped in the middle of founding or joining begins that again.
 func hasControlState(store *storage.Store) (bool, error) {
-	if _, refilling := store.Refill(); refilling {
+	if store.Refilling(catalog.ControlGroup) {
 		return true, nil
 	}
 	groups, err := store.Groups()

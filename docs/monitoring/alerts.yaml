@@ -130,7 +130,7 @@ groups:
         expr: |
           max by (job, cluster_id, kind, node) (sealane:finding{
             severity="problem",
-            kind=~"disk_frozen|replica_stopped|certificate_invalid|cluster_key_missing|log_time_ahead"
+            kind=~"disk_frozen|replica_stopped|certificate_invalid|cluster_key_missing|log_time_ahead|entries_given_up"
           })
         for: 2m
         labels: {severity: page}
@@ -143,7 +143,7 @@ groups:
           max by (job, cluster_id, kind, node) (sealane:finding{
             severity="problem",
             kind!~"no_leader|no_majority|node_unreachable|peer_port_closed|cannot_dial_peers|large_packets_lost",
-            kind!~"too_few_copies|voters_missing|replica_quarantined|replicas_differ|replica_behind|storage_damaged",
+            kind!~"too_few_copies|voters_missing|replica_quarantined|replicas_differ|replica_behind|storage_damaged|entries_given_up",
             kind!~"clock_wrong|disk_low|disk_frozen|replica_stopped|certificate_invalid|cluster_key_missing|log_time_ahead"
           })
         for: 5m

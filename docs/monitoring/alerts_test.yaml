@@ -374,6 +374,7 @@ tests:
       - {series: 'sealane_finding{instance="a1",kind="disk_low",node="n2",severity="problem"}', values: '1x65 stale'}
       - {series: 'sealane_finding{instance="a1",kind="disk_frozen",node="n2",severity="problem"}', values: '1x65 stale'}
       - {series: 'sealane_finding{instance="a1",kind="replica_stopped",node="n2",severity="problem"}', values: '1x65 stale'}
+      - {series: 'sealane_finding{instance="a1",kind="entries_given_up",node="n2",severity="problem"}', values: '1x65 stale'}
       - {series: 'sealane_finding{instance="a1",kind="certificate_invalid",node="n2",severity="problem"}', values: '1x65 stale'}
       - {series: 'sealane_finding{instance="a1",kind="cluster_key_missing",severity="problem"}', values: '1x65 stale'}
       - {series: 'sealane_finding{instance="a1",kind="log_time_ahead",severity="problem"}', values: '1x65 stale'}
@@ -400,6 +401,7 @@ tests:
           - {labels: '{alertname="SealaneDiskLow",cluster_id="a",node="n2"}', value: 1}
           - {labels: '{alertname="SealaneUrgentProblem",cluster_id="a",kind="disk_frozen",node="n2"}', value: 1}
           - {labels: '{alertname="SealaneUrgentProblem",cluster_id="a",kind="replica_stopped",node="n2"}', value: 1}
+          - {labels: '{alertname="SealaneUrgentProblem",cluster_id="a",kind="entries_given_up",node="n2"}', value: 1}
           - {labels: '{alertname="SealaneUrgentProblem",cluster_id="a",kind="certificate_invalid",node="n2"}', value: 1}
           - {labels: '{alertname="SealaneUrgentProblem",cluster_id="a",kind="cluster_key_missing"}', value: 1}
           - {labels: '{alertname="SealaneUrgentProblem",cluster_id="a",kind="log_time_ahead"}', value: 1}

@@ -38,6 +38,7 @@ const (
 	ReplicaBehind      Kind = "replica_behind"
 	ReplicaQuarantined Kind = "replica_quarantined"
 	StorageDamaged     Kind = "storage_damaged"
+	EntriesGivenUp     Kind = "entries_given_up"
 	AuditFailing       Kind = "audit_failing"
 )
 
@@ -89,6 +90,8 @@ const (
 	showDisk    = "`sealane cluster disk` shows what uses it; enlarge the volume or shorten a retention"
 	replaceTLS  = "replace the files of --tls-cert and --tls-key, or of --api-tls-cert and --api-tls-key; no restart is needed"
 	checkNTP    = "check the time service with `timedatectl`"
+	salvageKept = "make a backup of that copy with `sealane backup create DIR --from-data-dir COPY`, salvage its " +
+		"messages as docs/operating/damage.md says, and remove the copy"
 	checkBackup = "the log of a node with --backup-to has the reason; `sealane backup create DIR` takes one now"
 )
 
@@ -112,6 +115,7 @@ var Rules = map[Kind]Rule{
 	ReplicaBehind:      {Next: "if `sealane cluster status` does not show it catching up, check its disk and processor"},
 	ReplicaQuarantined: {Next: "run `sealane cluster repair --reason TEXT`"},
 	StorageDamaged:     {Next: "keep the other nodes running while they refill it, and check its disk with `dmesg`"},
+	EntriesGivenUp:     {Next: salvageKept},
 	AuditFailing:       {Next: "free or replace the volume of --audit-log; the node writes on by itself, and records how many lines it lost"},
 
 	LinkBroken:        {Shared: true, Unfit: true, Next: "check the firewall between them against the peer addresses in `sealane cluster status`"},

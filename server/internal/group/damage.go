@@ -39,10 +39,13 @@ func CauseOf(r *peerv1.GroupReport) cause.Cause {
 
 // damage returns the failure to report for a lost replica, or nil.
 func (gs *Set) damage(g *replication.Group) error {
-	if refill, ok := gs.store.Refill(); ok && g.Lost() {
+	if !g.Lost() {
+		return nil
+	}
+	if refill, ok := gs.store.Refill(); ok {
 		return cause.Mark(errors.New("damaged, and being refilled: "+refill.Detail), cause.Refilling)
 	}
-	return nil
+	return cause.Mark(errors.New("being refilled, because it has given up committed entries"), cause.Refilling)
 }
 
 func (gs *Set) rejoinIfLost(number uint32, g *replication.Group) {

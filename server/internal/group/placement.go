@@ -50,7 +50,7 @@ func (gs *Set) careFor(sh *Shard) (err error) {
 	switch mine := p.State(gs.proc.Replica); {
 	case mine == catalog.ReplicaTombstone:
 		if !sh.leaving.Swap(true) {
-			gs.proc.Background.Go(func() { gs.dropReplica(sh) })
+			gs.proc.Background.Go(func() { gs.dropReplica(sh, gs.destroy) })
 		}
 	case mine.Open() && sh.Replica.Load() == nil && !sh.leaving.Load():
 		if err := gs.openReplica(sh, gs.bootstrapOf(&p)); err != nil {
@@ -137,9 +137,9 @@ func (gs *Set) awaitFilled(r *Replica) {
 	}
 }
 
-// dropReplica lets the host of a removed replica finish, then closes and destroys the replica. The node reports the
-// replica until then, so that the removal is not considered complete too early.
-func (gs *Set) dropReplica(sh *Shard) {
+// dropReplica lets the host of a replica finish, closes the replica, and has discard remove its data. The caller has
+// set sh.leaving. The node reports the replica until the end, so that a removal is not considered complete too early.
+func (gs *Set) dropReplica(sh *Shard, discard func(*Shard) error) {
 	defer sh.leaving.Store(false)
 	if r := sh.Replica.Load(); r != nil {
 		r.Watch.Leave()
@@ -147,28 +147,31 @@ func (gs *Set) dropReplica(sh *Shard) {
 		left, err := r.Host.Drain(ctx)
 		cancel()
 		if gs.proc.Running.Err() != nil {
-			return // the node stops, and closes the replica itself; the next start destroys it
+			return // the node stops, and closes the replica itself; the next start discards it
 		}
 		if err != nil {
-			gs.log.Warn("a removed replica had requests in flight", "shard", sh.Number, "left", left, "error", err)
+			gs.log.Warn("a replica that is closed had requests in flight", "shard", sh.Number, "left", left, "error", err)
 		}
 		sh.Replica.Store(nil)
 		sh.Ref.Local.Store(nil)
 		ctx, cancel = context.WithTimeout(context.WithoutCancel(gs.proc.Running), CloseGrace)
 		defer cancel()
 		if err := r.close(ctx); err != nil {
-			gs.proc.Fail(fmt.Errorf("shard %d: close a removed replica: %w", sh.Number, err))
+			gs.proc.Fail(fmt.Errorf("shard %d: close the replica: %w", sh.Number, err))
 			return
 		}
 	}
-	if err := gs.destroy(sh); err != nil {
-		gs.proc.Fail(fmt.Errorf("shard %d: destroy a removed replica: %w", sh.Number, err))
+	if err := discard(sh); err != nil {
+		gs.proc.Fail(fmt.Errorf("shard %d: discard the replica: %w", sh.Number, err))
 	}
 }
 
 func (gs *Set) destroy(sh *Shard) error {
 	groups, err := gs.store.Groups()
 	if err != nil || !slices.Contains(groups, sh.Ref.Number) {
+		return err
+	}
+	if err := gs.giveUp(sh); err != nil { // it may have been contradicted at the last moment
 		return err
 	}
 	gs.log.Info("destroying a removed replica", "shard", sh.Number)

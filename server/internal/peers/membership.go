@@ -61,7 +61,7 @@ func (p *Peers) Remember(replicated bool) error {
 
 // recall makes the stored addresses known during a refill, when the control group's state does not have them.
 func (p *Peers) recall() {
-	if _, refilling := p.store.Refill(); !refilling {
+	if !p.store.Refilling(catalog.ControlGroup) {
 		return
 	}
 	m, _ := decodeMembership(p.store.Membership())
