@@ -191,7 +191,7 @@ func (s *Scrubber) finish() error {
 func (s *Scrubber) follow() (goal, error) {
 	control := s.groups.ControlState()
 	erased, err := catalog.GetErased(control)
-	if err != nil {
+	if err != nil || erased.Index == 0 {
 		return goal{}, err
 	}
 	now, err := catalog.Clock(control) // this node's own clock may be days ahead
@@ -203,10 +203,10 @@ func (s *Scrubber) follow() (goal, error) {
 		return goal{}, err
 	}
 	recent := now.Sub(erased.At) < suspectFor
-	if erased.Index != 0 && !recent {
+	if !recent {
 		s.done.arrivals = arrivals
 	}
-	if erased.Index != 0 && arrivals != s.done.arrivals && s.done.index != 0 {
+	if arrivals != s.done.arrivals && s.done.index != 0 {
 		s.done.index = 0
 		s.next = time.Time{}
 		err = Forget(s.store)
