@@ -47,12 +47,13 @@ type fsm struct {
 	digests  digests
 	progress applyWatch
 	installs atomic.Uint64
-	term     atomic.Uint64                    // term of the newest command entry applied; 0 before the first of this process
-	onTerm   func()                           // called after term has changed
-	onFail   func(error)                      // called once, when stopped is set
-	onCommit func()                           // called when Raft hands over committed entries; may be nil
-	onEntry  func(index, term, leader uint64) // RaftLog.NoteCommitted; may be nil
-	onGrow   func()                           // called when the log has grown enough for a snapshot
+	term     atomic.Uint64 // term of the newest command entry applied; 0 before the first of this process
+	onTerm   func()        // called after term has changed
+	onFail   func(error)   // called once, when stopped is set
+	onCommit func()        // called when Raft hands over committed entries; may be nil
+	onGrow   func()        // called when the log has grown enough for a snapshot
+
+	onEntry func(index, term, leader uint64) // RaftLog.NoteCommitted; may be nil
 
 	mu       sync.Mutex // guards the fields below; only a refill contends for it
 	paused   *backlog   // set during a refill

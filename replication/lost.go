@@ -18,7 +18,8 @@ import (
 var errLost = errors.New("replication: the replica is being refilled after damage")
 
 // lostReplica restricts a replica whose log and state were set aside because of damage (see storage.Refill), or
-// given up (see history.go). It is quarantined, and its leader fills it like a new one. But the others still count on what it confirmed earlier, so:
+// given up (see history.go). It is quarantined, and its leader fills it like a new one. But the others still count on
+// what it confirmed earlier, so:
 //
 //   - It never stands for election.
 //   - If its term and vote are lost too, it votes for nobody. Nor does it answer any leader before Rejoin: it may have

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -19,14 +20,16 @@ import (
 func TestNodeFromASnapshotLosesNothingSilently(t *testing.T) {
 	t.Parallel()
 	const lost = 20
-	ctx := limited(t, 3*time.Minute)
 	c := realnode.StartCluster(t, 3)
+	ctx := limited(t, 3*time.Minute)
 	n1, n2, n3 := c[0], c[1], c[2]
 	n3.Kill()
-	n2.Kill()
+	// The others would refuse n2 if it had been restarted after the copy.
+	must(t, n2.Signal(syscall.SIGSTOP))
+	time.Sleep(200 * time.Millisecond) // for a write that was under way
 	snapshot := filepath.Join(t.TempDir(), "n2")
 	must(t, os.CopyFS(snapshot, os.DirFS(n2.Dir)))
-	n2.Start()
+	must(t, n2.Signal(syscall.SIGCONT))
 	admin := n1.Dial(client.Options{Static: true})
 	applyAll(ctx, t, admin, patient("orders", "http://"+realnode.FreeAddress(t)))
 	n1.CLI("lane", "pause", "orders", "--reason", "test")

@@ -150,7 +150,7 @@ func (gs *Set) dropReplica(sh *Shard, discard func(*Shard) error) {
 			return // the node stops, and closes the replica itself; the next start discards it
 		}
 		if err != nil {
-			gs.log.Warn("a replica that is closed had requests in flight", "shard", sh.Number, "left", left, "error", err)
+			gs.log.Warn("a closed replica had requests in flight", "shard", sh.Number, "left", left, "error", err)
 		}
 		sh.Replica.Store(nil)
 		sh.Ref.Local.Store(nil)

@@ -106,8 +106,8 @@ func (gs *Set) perShard(bytes int64) int64 { return bytes / int64(gs.Cluster.Sha
 func (gs *Set) openGroup(number uint32, machine replication.StateMachine, stamper *host.Stamper, voters []string) (group *replication.Group, unplug func() error, err error) {
 	o := replication.Options{
 		Store: gs.store, Group: number, NodeID: gs.cfg.NodeID, ReplicaID: gs.proc.Replica, BootID: gs.proc.Boot, Machine: machine, Logger: gs.log,
-		Stamp: func() int64 { return int64(stamper.Stamp()) }, Bootstrap: voters, Observer: gs.metrics.Replication(number),
-		OnFailure:       func(err error) { gs.replicaFailed(number, err) },
+		Stamp: func() int64 { return int64(stamper.Stamp()) }, Bootstrap: voters,
+		Observer: gs.metrics.Replication(number), OnFailure: func(err error) { gs.replicaFailed(number, err) },
 		SnapshotEntries: fault.SnapshotEntries(), TrailingEntries: fault.TrailingEntries(), ElectionTimeout: gs.cfg.ElectionTimeout,
 	}
 	if number != catalog.ControlGroup {
