@@ -57,15 +57,43 @@ func (s *Stopped) ApplyLog(ctx context.Context, apply func(*storage.Batch, Entry
 		return err
 	}
 	for index := applied + 1; index <= s.Index; index++ {
-		if err := s.applyIndex(ctx, index, apply); err != nil {
+		if err := s.commitIndex(ctx, index, apply); err != nil {
 			return fmt.Errorf("apply entry %d: %w", index, err)
 		}
 	}
 	return nil
 }
 
-// applyIndex applies one entry in a batch of its own.
-func (s *Stopped) applyIndex(ctx context.Context, index uint64, apply applyFunc) error {
+// Preview lets read see the state as it would be if the whole log were committed. The replica is not changed.
+func (s *Stopped) Preview(
+	ctx context.Context, apply func(*storage.Batch, Entry) ([]any, error), read func(*storage.Batch) error,
+) error {
+	applied, err := s.state.Applied()
+	if err != nil {
+		return err
+	}
+	b := s.state.NewBatch()
+	defer b.Close()
+	for index := applied + 1; index <= s.Index; index++ {
+		if err := s.applyIndex(ctx, b, index, apply); err != nil {
+			return fmt.Errorf("apply entry %d: %w", index, err)
+		}
+	}
+	return read(b)
+}
+
+// commitIndex applies one entry in a batch of its own.
+func (s *Stopped) commitIndex(ctx context.Context, index uint64, apply applyFunc) error {
+	b := s.state.NewBatch()
+	defer b.Close()
+	if err := s.applyIndex(ctx, b, index, apply); err != nil {
+		return err
+	}
+	return b.Commit()
+}
+
+// applyIndex adds the effects of one entry to a batch.
+func (s *Stopped) applyIndex(ctx context.Context, b *storage.Batch, index uint64, apply applyFunc) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -82,10 +110,6 @@ func (s *Stopped) applyIndex(ctx context.Context, index uint64, apply applyFunc)
 			return err
 		}
 	}
-	b := s.state.NewBatch()
-	defer b.Close()
-	if _, err := applyEntry(b, &l, &e, apply); err != nil {
-		return err
-	}
-	return b.Commit()
+	_, err := applyEntry(b, &l, &e, apply)
+	return err
 }

@@ -79,6 +79,12 @@ func (mb *Member) OpenControl(ctx context.Context) error {
 	if err := mb.recallTime(); err != nil {
 		return err
 	}
+	if mb.proc.HadState {
+		if err := mb.learnLoggedAddresses(ctx); err != nil {
+			// The recorded addresses usually suffice, and a leader may yet replace the entry that cannot be applied.
+			mb.log.Warn("the addresses in the end of the control group's log cannot be read", "error", err)
+		}
+	}
 	if err := mb.groups.StartControl(voters); err != nil {
 		return err
 	}

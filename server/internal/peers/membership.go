@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/sealane/sealane/catalog"
@@ -41,6 +42,10 @@ func (p *Peers) Remember(replicated bool) error {
 	nodes, err := catalog.Nodes(p.state)
 	if err != nil {
 		return err
+	}
+	registered := func(n catalog.Node) bool { return n.ID == p.cfg.NodeID && n.Boot == p.proc.Boot }
+	if !slices.ContainsFunc(nodes, registered) {
+		return nil // the state is still catching up, and may know fewer nodes than the stored membership
 	}
 	m := membership{Replicated: replicated, Start: bootid.Start(p.proc.Boot), Addresses: map[string]string{}}
 	for i := range nodes {
