@@ -53,11 +53,34 @@ func (gs *Set) careFor(sh *Shard) (err error) {
 			gs.proc.Background.Go(func() { gs.dropReplica(sh, gs.destroy) })
 		}
 	case mine.Open() && sh.Replica.Load() == nil && !sh.leaving.Load():
+		if err := gs.prepareReplica(sh); err != nil {
+			return fmt.Errorf("shard %d: %w", sh.Number, err)
+		}
 		if err := gs.openReplica(sh, gs.bootstrapOf(&p)); err != nil {
 			return fmt.Errorf("shard %d: %w", sh.Number, err)
 		}
 	}
 	return nil
+}
+
+// prepareReplica makes the placement of a new replica durable.
+func (gs *Set) prepareReplica(sh *Shard) error {
+	groups, err := gs.store.Groups()
+	if err != nil || slices.Contains(groups, sh.Ref.Number) {
+		return err
+	}
+	return gs.flushPlacements()
+}
+
+// flushPlacements makes the control group's state durable. It must precede the creation and the destruction of a
+// replica, because a restarted node acts on the placements that were flushed. An old tombstone would make it destroy a
+// replica that votes, and an old founding placement would make it found the shard a second time.
+func (gs *Set) flushPlacements() error {
+	applied, err := gs.Control.Local.Applied()
+	if err != nil || gs.Control.Local.DurableApplied() >= applied {
+		return err
+	}
+	return gs.store.Flush(context.Background())
 }
 
 // bootstrapOf returns the voters with which this node's replica of a shard is bootstrapped: the founding replicas, if
@@ -172,6 +195,9 @@ func (gs *Set) destroy(sh *Shard) error {
 		return err
 	}
 	if err := gs.giveUp(sh); err != nil { // it may have been contradicted at the last moment
+		return err
+	}
+	if err := gs.flushPlacements(); err != nil {
 		return err
 	}
 	gs.log.Info("destroying a removed replica", "shard", sh.Number)
