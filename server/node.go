@@ -152,6 +152,7 @@ func (n *Node) open(ctx context.Context) error {
 	if err := n.member.OpenControl(ctx); err != nil {
 		return err
 	}
+	n.noteStarted()
 	n.proc.Background.Go(func() {
 		n.peers.Greet(n.proc.Running, peers.Observer{Leads: n.groups.NoteLeader, RoundDone: n.afterGreetings})
 	})
@@ -193,6 +194,7 @@ func (n *Node) openStore() error {
 		AfterLogSync: n.cfg.Seams.AfterLogSync,
 	}
 	o.Refillable = peers.Refillable(n.cfg)
+	o.MustExist = n.hasStartedBefore()
 	if n.cfg.InMemory {
 		o.Dir = "memory"
 		if n.cfg.Seams.FS == nil {
@@ -200,6 +202,9 @@ func (n *Node) openStore() error {
 		}
 	}
 	store, err := storage.Open(o)
+	if errors.Is(err, storage.ErrNoStore) {
+		return n.missingData()
+	}
 	if err != nil {
 		return adviseOnDamage(err)
 	}

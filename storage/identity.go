@@ -29,6 +29,8 @@ var (
 	// ErrIdentity means that the directory belongs to another node, or log and state to different stores. Check which directory is
 	// mounted where; never edit the identity file to get past it.
 	ErrIdentity = errors.New("storage: directory belongs to another node")
+	// ErrNoStore means that the directory is missing or empty although Options.MustExist is set. Check what is mounted there.
+	ErrNoStore = errors.New("storage: directory holds no store")
 	// ErrNotEmpty means that a store was to begin in a directory that is not empty. Check the path; give a store a directory of its own.
 	ErrNotEmpty = errors.New("storage: directory is not empty")
 )
@@ -174,6 +176,16 @@ func readIdentity(fs vfs.FS, dir string) (f identityFile, found bool, err error)
 		return f, false, fmt.Errorf("%s: %w", dir, err)
 	}
 	return f, true, nil
+}
+
+// holdsStore reports whether a directory may have any part of a store. Open reports a part that it cannot read.
+func holdsStore(fs vfs.FS, dir string) bool {
+	for _, name := range []string{identityName, identityCopyName, logName, stateName, restoringName} {
+		if _, err := fs.Stat(fs.PathJoin(dir, name)); !isNotExist(err) {
+			return true
+		}
+	}
+	return false
 }
 
 // writeIdentity replaces the file atomically and durably. The copy goes first, so that it is never the older one.

@@ -84,6 +84,8 @@ type Options struct {
 	// Restoring says that the store is to be filled from a backup: the directory must be empty, or hold a restore that was not finished and is then
 	// cleared. Until FinishRestore nobody else can open it.
 	Restoring bool
+	// MustExist makes Open fail with ErrNoStore, and create nothing, where it would begin a new store.
+	MustExist bool
 	// Refillable, if set, makes Open also check every log entry, that each log meets its state, and the blocks of a small
 	// or suspect state. If Open finds damage in a directory that is bound to a node, it calls Refillable with what
 	// Store.Membership would return. True means that every group can be refilled from other nodes: Open then sets the

@@ -25,6 +25,7 @@ const (
 	CertificateFile = "node.pem"
 	TLSKeyFile      = "node.key"
 	MemberKeyFile   = "member.key"
+	StartedFile     = "member.started"
 )
 
 // Dir is a directory with the credentials of one node. Each file is replaced atomically, and in an order that leaves a
@@ -43,7 +44,7 @@ func NewMemberKey() ed25519.PrivateKey {
 
 // Create fills the directory for a new node. Renew then adds the certificate.
 func (d Dir) Create(s Shared, member ed25519.PrivateKey) error {
-	if err := os.MkdirAll(string(d), 0o700); err != nil {
+	if err := MakeDir(string(d), 0o700); err != nil {
 		return err
 	}
 	tlsKey, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -60,6 +61,21 @@ func (d Dir) Create(s Shared, member ed25519.PrivateKey) error {
 		}
 	}
 	return d.Install(s, true)
+}
+
+// Started reports whether the node has belonged to a cluster. The data directory cannot say so once it is gone.
+func (d Dir) Started() bool {
+	_, err := os.Stat(d.Path(StartedFile))
+	return err == nil
+}
+
+// NoteStarted records that the node belongs to a cluster.
+func (d Dir) NoteStarted() error {
+	if d.Started() {
+		return nil
+	}
+	const text = "This node belongs to a cluster. While this file exists, it does not start with an empty data directory.\n"
+	return WriteFile(d.Path(StartedFile), []byte(text), 0o644)
 }
 
 // MemberKey reads the node's member key.
@@ -147,25 +163,4 @@ func (d Dir) certificate() *x509.Certificate {
 		return nil
 	}
 	return certs[0]
-}
-
-// WriteFile replaces a file atomically and durably.
-func WriteFile(path string, contents []byte, mode os.FileMode) error {
-	next, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(next.Name()) // after a failure
-	_, err = next.Write(contents)
-	if err = errors.Join(err, next.Chmod(mode), next.Sync(), next.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(next.Name(), path); err != nil {
-		return err
-	}
-	parent, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	return errors.Join(parent.Sync(), parent.Close())
 }

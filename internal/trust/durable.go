@@ -1,0 +1,67 @@
+package trust
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+)
+
+// BeforeChange runs before WriteFile or RemoveFile changes a file, and its error stops the change. Only tests replace
+// it, to cut the power between two files.
+var BeforeChange = func(path string) error { return nil }
+
+// WriteFile replaces a file atomically and durably.
+func WriteFile(path string, contents []byte, mode os.FileMode) error {
+	if err := BeforeChange(path); err != nil {
+		return err
+	}
+	next, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(next.Name()) // after a failure
+	_, err = next.Write(contents)
+	if err = errors.Join(err, next.Chmod(mode), next.Sync(), next.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(next.Name(), path); err != nil {
+		return err
+	}
+	return syncParent(path)
+}
+
+// RemoveFile removes a file durably.
+func RemoveFile(path string) error {
+	if err := BeforeChange(path); err != nil {
+		return err
+	}
+	if err := os.Remove(path); err != nil {
+		return err
+	}
+	return syncParent(path)
+}
+
+// MakeDir creates a directory and its missing parents durably. Without a sync of each parent, a power cut could remove
+// the directory together with the synced files in it.
+func MakeDir(path string, mode os.FileMode) error {
+	_, err := os.Stat(path)
+	if !errors.Is(err, fs.ErrNotExist) {
+		return os.MkdirAll(path, mode) // accepts a directory, and explains anything else
+	}
+	if err := MakeDir(filepath.Dir(path), mode); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(path, mode); err != nil {
+		return err
+	}
+	return syncParent(path)
+}
+
+func syncParent(path string) error {
+	parent, err := os.Open(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	return errors.Join(parent.Sync(), parent.Close())
+}
