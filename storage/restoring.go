@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -38,6 +39,9 @@ func (s *Store) enterRestore() error {
 		return fmt.Errorf("%w: %s", ErrRestoring, dir)
 	case !s.opts.Restoring:
 		return nil
+	case !unfinished && slices.Contains(others, identityName):
+		return fmt.Errorf("%w: %s is the data directory of a node, and a restore wants an empty one; "+
+			"if an interrupted restore has made it, it is complete: start the node", ErrNotEmpty, dir)
 	case !unfinished && len(others) > 0:
 		return fmt.Errorf("%w: %s holds %q; a restore wants an empty directory", ErrNotEmpty, dir, others[0])
 	}

@@ -10,6 +10,8 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/replication"
@@ -33,6 +35,8 @@ type RestoreOptions struct {
 	Logger *slog.Logger
 	// Now is the time of the restore, for a node that runs on a clock of its own. Zero: the machine's time.
 	Now time.Time
+	// FS holds DataDir. Nil: the machine's file system.
+	FS vfs.FS
 }
 
 // Restored says what a restore made.
@@ -67,7 +71,8 @@ func Restore(ctx context.Context, dir string, o RestoreOptions) (_ *Restored, er
 		return nil, err
 	}
 	store, err := storage.Open(storage.Options{
-		Dir: o.DataDir, Restoring: true, CreatedBy: o.CreatedBy, Logger: o.Logger, OnFatal: func(error) {}, // the next call gives it
+		Dir: o.DataDir, FS: o.FS, Restoring: true, CreatedBy: o.CreatedBy, Logger: o.Logger,
+		OnFatal: func(error) {}, // the next call gives it
 	})
 	if err != nil {
 		return nil, err

@@ -4,15 +4,18 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"os"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
@@ -24,6 +27,10 @@ type App struct {
 	Err io.Writer
 	Env []string
 	Now func() time.Time
+
+	// A simulation replaces the network, and the file system of data directories. Nil means the real ones.
+	Dialer func(ctx context.Context, address string) (net.Conn, error)
+	DataFS vfs.FS
 
 	// The flags that every client command has.
 	Addr      string

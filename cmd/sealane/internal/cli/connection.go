@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/server/access"
@@ -100,10 +101,14 @@ func (a *App) open(target Context) (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := client.Dial(target.Addr, client.Options{
+	options := client.Options{
 		RetryFor: min(max(a.Timeout, time.Millisecond), client.MaxRetryFor), FailFast: true,
 		TLS: secured, APIKey: target.APIKey, AllowPlaintext: target.Plaintext,
-	})
+	}
+	if a.Dialer != nil {
+		options.DialOptions = []grpc.DialOption{grpc.WithContextDialer(a.Dialer)}
+	}
+	c, err := client.Dial(target.Addr, options)
 	if err != nil {
 		return nil, &UsageError{err, "for example --addr " + client.DefaultAddr + ", or several separated by commas"}
 	}

@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"maps"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -80,10 +79,18 @@ func (a *App) SaveContexts(c Contexts) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(a.ConfigDir(), 0o700); err != nil {
+	if err := trust.MakeDir(a.ConfigDir(), 0o700); err != nil {
 		return err
 	}
 	return trust.WriteFile(a.contextsFile(), append(b, '\n'), 0o600)
+}
+
+// Forget removes a context, also as the current one.
+func (c *Contexts) Forget(name string) {
+	delete(c.All, name)
+	if c.Current == name {
+		c.Current = ""
+	}
 }
 
 // find returns a context by its name.

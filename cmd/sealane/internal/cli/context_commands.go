@@ -92,10 +92,7 @@ func (a *App) contextUse() *cobra.Command {
 func (a *App) contextRemove() *cobra.Command {
 	return a.changeContexts("remove NAME", "Forget a context and its key", func(_ *cobra.Command, contexts *Contexts, name string) error {
 		_, err := contexts.find(name)
-		delete(contexts.All, name)
-		if contexts.Current == name {
-			contexts.Current = ""
-		}
+		contexts.Forget(name)
 		return err
 	})
 }

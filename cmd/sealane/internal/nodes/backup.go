@@ -219,7 +219,7 @@ that were pending or replayable in the backup are marked as possible duplicates.
 			}
 			r, err := backup.Restore(ctx, location, backup.RestoreOptions{
 				DataDir: dir, NodeID: node, CreatedBy: "sealane " + server.Version, Progress: backupProgress(a),
-				Logger: slog.New(slog.DiscardHandler),
+				Logger: slog.New(slog.DiscardHandler), FS: a.DataFS,
 			})
 			a.StatusLine("")
 			if err != nil {

@@ -32,7 +32,7 @@ the authority, the cluster key, the principals and the settings that all nodes s
 node's own keys never leave the host.
 
 As root it writes to /etc/sealane and /var/lib/sealane, and otherwise to ~/.config/sealane and
-~/.local/state/sealane. It overwrites no earlier set-up.`
+~/.local/state/sealane. It overwrites no earlier set-up. If it is interrupted, run it again.`
 
 // initOptions are the flags of init.
 type initOptions struct {
@@ -89,11 +89,15 @@ func (o *initOptions) run(ctx context.Context, a *cli.App) error {
 		return err
 	}
 	name := cmp.Or(o.context, o.host)
+	ca := p.credentials().Path(trust.TrustedFile)
+	if p.unfinished() && contexts.All[name].CA == ca {
+		contexts.Forget(name) // the interrupted run has saved it, with a key that this run replaces
+	}
 	if _, taken := contexts.All[name]; name == cli.NoContext || taken && token == nil {
 		return &cli.UsageError{Err: fmt.Errorf("context %q is taken", name),
 			Try: "name another with --context, or forget it and its key with `sealane context remove`"}
 	}
-	result := initResult{Node: o.node, Config: p.settings(), CA: p.credentials().Path(trust.TrustedFile)}
+	result := initResult{Node: o.node, Config: p.settings(), CA: ca}
 	var e trust.Enrollment
 	if token == nil {
 		e, result.APIKey, err = o.found(a)
@@ -115,7 +119,10 @@ func (o *initOptions) run(ctx context.Context, a *cli.App) error {
 		}
 	}
 	a.PrintWarnings("init", o.hostWarnings(ctx, p))
-	return o.print(a, result, p, o.reachedAt(settings, "http-addr"))
+	if err := o.print(a, result, p, o.reachedAt(settings, "http-addr")); err != nil {
+		return err
+	}
+	return trust.RemoveFile(p.pendingKey()) // only now does the user have the administrator's key
 }
 
 // lookupWithin bounds the check of the advertised name.
@@ -212,7 +219,11 @@ func enroll(ctx context.Context, a *cli.App, p places, token *trust.Token, setti
 	}
 	a.StatusLine("asking " + cli.Printable(strings.Join(token.Members, ", ")))
 	defer a.StatusLine("")
-	if e, settings["join"], err = token.Enroll(ctx, dialPeer, member); err != nil {
+	dial := a.Dialer
+	if dial == nil {
+		dial = dialPeer
+	}
+	if e, settings["join"], err = token.Enroll(ctx, dial, member); err != nil {
 		return e, err
 	}
 	for _, pair := range e.Settings {

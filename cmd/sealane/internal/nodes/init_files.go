@@ -127,12 +127,16 @@ func (o *initOptions) settings(a *cli.App, p places, token *trust.Token) (map[st
 
 // prepare makes the directories, and refuses those that hold another node. restoring permits data.
 func (p places) prepare(restoring bool) error {
-	occupied := []string{p.principals(), string(p.credentials()), filepath.Join(p.state, "IDENTITY")}
+	var occupied []string
+	if !p.unfinished() {
+		if text, err := os.ReadFile(p.settings()); err == nil && !isPackageDefault(string(text)) {
+			occupied = append(occupied, p.settings())
+		}
+		occupied = append(occupied, p.principals(), string(p.credentials()))
+	}
+	occupied = append(occupied, filepath.Join(p.state, "IDENTITY"))
 	if !restoring && holdsData(p.data()) {
 		occupied = append(occupied, p.data())
-	}
-	if text, err := os.ReadFile(p.settings()); err == nil && !isPackageDefault(string(text)) {
-		occupied = append([]string{p.settings()}, occupied...)
 	}
 	occupied = slices.DeleteFunc(occupied, func(path string) bool {
 		_, err := os.Lstat(path)
@@ -143,7 +147,7 @@ func (p places) prepare(restoring bool) error {
 			Try: "name another directory with --dir; if that node is of no more use, stop it and move these away"}
 	}
 	for dir, mode := range map[string]fs.FileMode{p.config: 0o755, p.state: 0o750} {
-		if err := os.MkdirAll(dir, mode); err != nil {
+		if err := trust.MakeDir(dir, mode); err != nil {
 			return cli.Usagef("dir: %w", err)
 		}
 		probe, err := os.CreateTemp(dir, ".init")
@@ -167,8 +171,16 @@ func isPackageDefault(text string) bool {
 	return true
 }
 
-// pendingKey holds the seed of the member key until the node's files are written.
+// pendingKey holds the seed of the member key. It is the first file that init writes, and is removed last.
 func (p places) pendingKey() string { return filepath.Join(p.state, "member.pending") }
+
+// unfinished reports whether the node's files are those of an interrupted init, which a new one may replace. A node
+// that has been started with them has signed its certificate.
+func (p places) unfinished() bool {
+	_, errPending := os.Stat(p.pendingKey())
+	_, errCertificate := os.Stat(p.credentials().Path(trust.CertificateFile))
+	return errPending == nil && errors.Is(errCertificate, fs.ErrNotExist)
+}
 
 // memberKey returns that of an earlier try if there was one. The cluster may have tied the token to it, although its
 // answer was lost.
@@ -200,7 +212,7 @@ func (p places) write(e trust.Enrollment, settings map[string]string) error {
 	if err := trust.WriteFile(p.settings(), text, 0o640); err != nil {
 		return err
 	}
-	return errors.Join(os.Remove(p.pendingKey()), p.handOver())
+	return p.handOver()
 }
 
 // handOver gives the state to the node's user, and lets its group read the settings.

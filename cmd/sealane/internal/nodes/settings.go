@@ -13,6 +13,7 @@ import (
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/input"
+	"github.com/sealane/sealane/server"
 )
 
 const envPrefix = "SEALANE_"
@@ -81,6 +82,15 @@ func fillFlags(flags *pflag.FlagSet, path string, environ []string) error {
 		return &cli.UsageError{Err: err}
 	}
 	return nil
+}
+
+// ReadSettings returns the configuration with which `sealane serve --config path` runs, given no flag or variable.
+func ReadSettings(path string) (server.Config, error) {
+	cfg := server.DefaultConfig()
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	serveFlags(flags, &cfg)
+	err := fillFlags(flags, path, nil)
+	return cfg, err
 }
 
 func (s *settings) readFile(path string) error {
