@@ -37,6 +37,7 @@ func TestUnit(t *testing.T) {
 		h.run("n1", "systemctl enable --now sealane; "+isReady+"; sealane cluster status")
 		h.isHardened()
 		h.reloads()
+		h.restartsAfterCrash()
 		h.reportsFailures()
 		h.advisesDropIns()
 	})
@@ -59,6 +60,13 @@ func (h *hosts) reloads() {
 	h.run("n1", "systemctl reload sealane")
 	h.await("n1", "journalctl -u sealane | grep 'reloading on SIGHUP'")
 	h.expect("n1", mainPID, before)
+}
+
+// restartsAfterCrash uses SIGQUIT, which ends a Go program as a panic does.
+func (h *hosts) restartsAfterCrash() {
+	h.run("n1", "systemctl kill --signal=QUIT sealane")
+	h.await("n1", "systemctl show --property=NRestarts sealane | grep -x NRestarts=1 && "+isReady)
+	h.expect("n1", "journalctl -u sealane", "SIGQUIT: quit", "code=killed, status=6/ABRT") // not code=dumped
 }
 
 func (h *hosts) reportsFailures() {

@@ -48,6 +48,10 @@ func serve(ctx context.Context, a *cli.App, cfg server.Config, ready func(*serve
 	}
 	r.log = r.service.Watch(cli.NewLogger(a.Err, cfg.LogFormat, cfg.LogLevel))
 	libraryLog(r.log)
+	traceback, _ := a.LookupEnv("GOTRACEBACK")
+	if err := r.service.AbortOnCrash(traceback == "crash"); err != nil {
+		r.log.Warn("core files cannot be turned off, so a crash ends with exit code 2 and may not be restarted", "error", err)
+	}
 	var restarted time.Time
 	for {
 		damaged, err := r.run(ctx)

@@ -1,7 +1,7 @@
 // Package systemd fits a node to the unit of the Debian package. It does nothing unless systemd asks for notifications.
 //
 // notify.go reports the node's state as sd_notify(3) describes. sandbox.go explains a path that the unit keeps the node
-// from writing. The package knows nothing of the server.
+// from writing. crash.go has a crashed node restarted. The package knows nothing of the server.
 package systemd
 
 import (
