@@ -66,6 +66,7 @@ var house = []room{
 	{path: "api/openapi"},
 	{path: "api/gen/...", may: []string{"api/gen/..."}},
 	{path: "api/...", may: []string{"api/..."}},
+	{path: "cmd/sealane/internal/powercut", may: []string{"..."}},
 	{path: "cmd/sealane/...", may: []string{"internal/input", "internal/trust", "outbox", "internal/outboxrelay", "internal/stream", "server/...", "client", "sink", "api/...", "cmd/sealane/..."}},
 	{path: "examples/...", may: []string{"outbox", "client", "api/gen/sealane/v1"}},
 	{path: "test/...", may: []string{"..."}},

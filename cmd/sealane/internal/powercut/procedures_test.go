@@ -1,0 +1,296 @@
+package powercut
+
+import (
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testscale"
+	"github.com/sealane/sealane/internal/trust"
+	"github.com/sealane/sealane/server"
+	"github.com/sealane/sealane/server/secret"
+)
+
+// procedure is one task of the manual.
+type procedure struct {
+	name string
+	// prepare runs without cuts, and returns the procedure's steps.
+	prepare func(s *site) (steps func())
+	// writes is about how many syncs, and how many changes of files, the steps make on all hosts together.
+	writes writes
+}
+
+var procedures = []procedure{
+	{"founding", founding, writes{900, 120}},
+	{"joining", joining, writes{300, 20}},
+	{"removing", removing, writes{800, 20}},
+	{"replacing", replacing, writes{1200, 35}},
+	{"renaming", renaming, writes{650, 37}},
+	{"rotating-keys", rotating(""), writes{300, 18}},
+	{"rotating-the-authority", rotating(" --authority"), writes{300, 21}},
+	{"upgrading", upgrading, writes{650, 37}},
+	{"restoring", restoring, writes{1500, 280}},
+	{"refilling", refilling, writes{400, 45}},
+	{"resetting-the-clock", resettingTheClock, writes{300, 0}},
+}
+
+func TestMain(m *testing.M) {
+	trust.BeforeChange = beforeRealWrite
+	// Commands that wait listen for signals. The first listener starts a goroutine, which must not belong to a simulation.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGUSR1)
+	os.Exit(m.Run())
+}
+
+// TestPowerCuts gives the procedures the seeds in turn.
+func TestPowerCuts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("each procedure runs a cluster of the default size")
+	}
+	for _, seed := range testscale.Seeds(t, len(procedures), 200) {
+		p := procedures[(seed-1)%uint64(len(procedures))]
+		t.Run(fmt.Sprintf("%s-seed=%d", p.name, seed), func(t *testing.T) {
+			t.Parallel()
+			testnode.SimulateSeeded(t, seed, func(t *testnode.T) { p.run(t, seed) })
+			if t.Failed() {
+				t.Log(testscale.Repeat(t, seed))
+			}
+		})
+	}
+}
+
+func (p procedure) run(t *testnode.T, seed uint64) {
+	s := newSite(t, seed)
+	defer s.close()
+	steps := p.prepare(s)
+
+	s.begin()
+	s.arm(p.writes)
+	steps()
+	s.cutWithinAMinute()
+	s.outages.Wait()
+	s.awaitHealthy()
+	s.audit()
+}
+
+// found sets up a cluster of three nodes as the README does, and submits to it from the start.
+func (s *site) found() { s.grow(s.initFirst("")) }
+
+func (s *site) grow(first *host) {
+	s.enable(first)
+	s.awaitHealthy()
+	s.applyDestination()
+	s.startTraffic()
+	s.join("n2")
+	s.join("n3")
+	s.awaitHealthy()
+	s.startTraffic()
+}
+
+func founding(s *site) func() { return s.found }
+
+func joining(s *site) func() {
+	s.found()
+	return func() {
+		s.join("n4")
+		s.awaitHealthy()
+	}
+}
+
+func removing(s *site) func() {
+	s.found()
+	s.join("n4")
+	s.awaitHealthy()
+	return func() {
+		h := s.anyMember()
+		s.mu.Lock()
+		h.removed = true
+		s.mu.Unlock()
+		s.operate("cluster remove " + h.node)
+		s.await("the removed node stops", func() error {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			if h.enabled {
+				return fmt.Errorf("%s runs", h.node)
+			}
+			s.forget(h)
+			return nil
+		})
+		s.awaitHealthy()
+	}
+}
+
+func replacing(s *site) func() {
+	s.found()
+	return func() {
+		h := s.anyMember()
+		s.destroy(h)
+		time.Sleep(10 * time.Second) // the removal is refused while the node may still answer
+		s.operate("cluster remove --gone " + h.node)
+		s.join(h.node)
+		s.awaitHealthy()
+	}
+}
+
+// renaming gives every host another address, so that all recorded addresses change within seconds.
+func renaming(s *site) func() {
+	s.found()
+	return func() {
+		s.restartEach(func(h *host) {
+			ip := s.nextIP()
+			s.edit(h, "advertise-peer-addr: "+h.ip+":", "advertise-peer-addr: "+ip+":")
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			h.ip = ip
+		})
+	}
+}
+
+// restartEach changes one stopped node after another.
+func (s *site) restartEach(change func(*host)) {
+	for _, h := range s.members() {
+		s.disable(h)
+		change(h)
+		s.enable(h)
+		s.awaitHealthy()
+		s.startTraffic()
+	}
+}
+
+func rotating(flags string) func(*site) func() {
+	return func(s *site) func() {
+		s.found()
+		before := s.sharedFiles(s.members()[0])
+		return func() {
+			s.operate("cluster rotate-keys" + flags)
+			after := s.sharedFiles(s.members()[0])
+			ring, err := secret.Parse(after.ClusterKeys)
+			s.t.Must(err)
+			if len(ring.IDs()) != 1 || string(after.ClusterKeys) == string(before.ClusterKeys) {
+				s.t.Errorf("the cluster keys are %v, want one new key", ring.IDs())
+			}
+			if keeps := strings.Contains(string(after.Trusted), string(before.Trusted)); keeps != (flags == "") {
+				s.t.Errorf("the old authority is trusted: %t", keeps)
+			}
+			for _, h := range s.members() {
+				has := s.sharedFiles(h)
+				if string(has.ClusterKeys) != string(after.ClusterKeys) || string(has.Trusted) != string(after.Trusted) {
+					s.t.Errorf("%s has other keys or authorities than the first node", h.node)
+				}
+			}
+		}
+	}
+}
+
+func (h *host) credentials() trust.Dir { return trust.Dir(filepath.Join(h.dir, "credentials")) }
+
+func (s *site) sharedFiles(h *host) trust.Shared {
+	shared, err := h.credentials().Shared()
+	s.t.Must(err)
+	return shared
+}
+
+// upgrading starts from a cluster at the last release's apply version: a held node goes as far as its directory is
+// marked. Each restart without the hold stands for a new binary. test/compat kills the real binaries of both releases.
+func upgrading(s *site) func() {
+	s.settings += " --set hold-upgrade=true"
+	first := s.initFirst("")
+	store := s.openStore(first)
+	s.t.Must(store.MarkFormat(uint32(rules.Newest - 1)))
+	s.t.Must(store.Close())
+	s.grow(first)
+	s.awaitVersion(rules.Newest - 1)
+	return func() {
+		s.restartEach(func(h *host) { s.edit(h, `hold-upgrade: "true"`, "") })
+		s.awaitVersion(rules.Newest)
+	}
+}
+
+func (s *site) awaitVersion(want rules.Version) {
+	s.await("the apply version", func() error {
+		status, err := s.try(command{line: "cluster status"})
+		if err == nil && !strings.Contains(status, fmt.Sprint("\napply version ", want)) {
+			err = fmt.Errorf("want %d:\n%s", want, status)
+		}
+		return err
+	})
+}
+
+// restoring loses all hosts. The backup has waiting messages, and no request was sent after it, so that the ledger of
+// the new cluster must explain every request.
+func restoring(s *site) func() {
+	s.found()
+	s.run(command{line: "lane pause orders --reason test"})
+	time.Sleep(2 * time.Second)
+	s.stopTraffic()
+	s.awaitNoMessage("in flight", func(state sealanev1.GenerationState_Value) bool {
+		return state == sealanev1.GenerationState_IN_FLIGHT
+	})
+	backup, keys := s.t.TempDir(), s.t.TempDir()
+	s.run(command{line: "backup create " + backup})
+	for _, name := range []string{trust.ClusterKeysFile, trust.AuthorityFile} {
+		s.copyFile(s.members()[0].credentials().Path(name), keys)
+	}
+	for _, h := range s.members() {
+		s.destroy(h)
+	}
+	return func() {
+		first := s.initFirst(" --keys " + keys)
+		s.run(command{
+			line:        "backup restore " + backup + " --node-id n1 --data-dir " + first.dataDir(),
+			on:          first,
+			alreadyDone: "it is complete",
+		})
+		s.enable(first)
+		s.awaitPaused()
+		s.startTraffic()
+		s.join("n2")
+		s.join("n3")
+		s.awaitPaused()
+		s.operate("cluster resume")
+		s.run(command{line: "lane resume orders --reason test --operation-id resume"})
+		s.awaitHealthy()
+	}
+}
+
+// refilling takes the log or the state from a stopped node.
+func refilling(s *site) func() {
+	s.found()
+	h := s.anyMember()
+	s.disable(h)
+	lost := []string{"log", "state"}[s.choices.IntN(2)]
+	s.t.Must(h.machine.Disk.RemoveAll(filepath.Join(h.dataDir(), lost)))
+	dir, err := h.machine.Disk.OpenDir(h.dataDir())
+	s.t.Must(err)
+	s.t.Must(dir.Sync())
+	s.t.Must(dir.Close())
+	return func() {
+		s.enable(h)
+		s.awaitHealthy()
+	}
+}
+
+// resettingTheClock corrects clocks that were ahead from the start.
+func resettingTheClock(s *site) func() {
+	s.clockError = 5 * time.Minute
+	s.found()
+	s.stopTraffic()
+	for _, h := range s.members() {
+		h.machine.Clock.Correct()
+	}
+	time.Sleep(time.Minute) // the nodes trust a clock that has stepped only once it is steady
+	s.startTraffic()
+	return func() {
+		if result := s.operate("cluster reset-clock"); strings.Count(result, "set back by") != 1+server.DefaultShards {
+			s.t.Errorf("not every group was set back:\n%s", result)
+		}
+		s.awaitHealthy()
+	}
+}
