@@ -15,6 +15,9 @@ ROOMY := GOGC=400 GOMEMLIMIT=3GiB
 # make check compiles the tests with them too. No result is cached, because the cache does not see the sources of the
 # binaries that tests start.
 GO_TEST = $(if $(IN_CHECK),$(ROOMY) $(GO) test -exec 'env -u GOGC -u GOMEMLIMIT',$(GO) test -count=1)
+# Without debug information, and with one thread for each package, compiling takes a quarter less. -trimpath lets all
+# checkouts, those of the releases too, share what is compiled. So do make demo and make check.
+QUICK_FLAGS := -trimpath '-gcflags=all=-dwarf=false -c=1'
 
 BUF_VERSION := v1.75.0
 STATICCHECK_VERSION := v0.8.2
@@ -32,8 +35,8 @@ help: ## what can be done here
 	@awk 'BEGIN {FS = ":.*## "} /^[a-z-]+:.*## / {printf "  make %-20s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: build
-build: ## build bin/sealane
-	$(GO) build -ldflags '$(LDFLAGS)' -o $(BIN)/sealane ./cmd/sealane
+build: ## build bin/sealane, without the information for a debugger
+	$(ROOMY) $(GO) build $(QUICK_FLAGS) -ldflags '-w $(LDFLAGS)' -o $(BIN)/sealane ./cmd/sealane
 
 .PHONY: demo
 demo: build ## see one node deliver, retry, hold, recover and account for everything
@@ -72,9 +75,9 @@ PROGRAMS := chromium curl ip jq promtool nginx node tinyproxy postgres pgbouncer
 
 # These packages start clusters, servers or a browser, and much of their time is waiting. They are listed first so that
 # they overlap with the others: go test starts packages in the order in which they are named.
-# server, test/health and test/sim/whole come last because fake time keeps every core busy, which would starve the real nodes.
+# Those from server on come last because fake time keeps every core busy, which would starve the real nodes.
 SLOW := test/robustness test/resources test/brokers test/console test/integration test/outbox test/offsite test/client test/sdk \
-  test/manual test/cli server test/health test/sim/whole
+  test/manual test/cli server test/health test/sim/whole cmd/sealane/internal/powercut
 OTHERS = $$($(GO) list ./... | grep -vE "/sealane/($$(tr ' ' '|' <<< '$(SLOW) $(1)'))$$")
 
 .PHONY: test-fast
@@ -115,12 +118,8 @@ race-rest: sdk-tools
 race-short: ## a minute of make race: the store and Raft
 	$(RACE) -timeout 10m -short ./storage/... ./replication
 
-# Compiling is a third of a first make check. Without debug information, and with one thread for each package, it takes a
-# quarter less. -trimpath lets all checkouts, those of the releases too, share what is compiled.
-CHECK_FLAGS := -trimpath '-gcflags=all=-dwarf=false -c=1'
-
 .PHONY: check
-check: export GOFLAGS += $(CHECK_FLAGS)
+check: export GOFLAGS += $(QUICK_FLAGS)
 check: ## all that CI runs
 	@$(MAKE) --no-print-directory -j2 dependencies before-tests
 	$(ROOMY) $(GO) build ./...
