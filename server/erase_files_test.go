@@ -175,7 +175,7 @@ func TestErasuresAreGatheredForHalfADay(t *testing.T) {
 	})
 }
 
-// By its own clock, the node would take the erasure for an old one, which need not hurry any more.
+// The node must not judge by its own clock, by which the erasure is too old to be urgent.
 func TestUrgentErasureOnANodeWhoseClockIsAhead(t *testing.T) {
 	t.Parallel()
 	testnode.Simulate(t, func(t *testnode.T) {

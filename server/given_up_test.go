@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -57,6 +58,7 @@ func (c *forgetful) submit(id, prefix string, count int) {
 // forget has n1 and n2 acknowledge messages without n3, and then n2 and n3 go on without those. n1 stays down.
 func (c *forgetful) forget(beforeTheKill func()) {
 	c.Machines["n3"].Kill()
+	synctest.Wait()
 	snapshot := c.Machines["n2"].Disk.CrashClone(vfs.CrashCloneCfg{})
 	c.submit("n1", "lost-", lostMessages)
 	beforeTheKill()

@@ -26,7 +26,10 @@ func TestNodeFromASnapshotLosesNothingSilently(t *testing.T) {
 	n3.Kill()
 	// The others would refuse n2 if it had been restarted after the copy.
 	must(t, n2.Signal(syscall.SIGSTOP))
-	time.Sleep(200 * time.Millisecond) // for a write that was under way
+	testwait.Until(t, "n2 is paused", func() bool {
+		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n2.PID()))
+		return err == nil && strings.Contains(string(status), "(stopped)")
+	})
 	snapshot := filepath.Join(t.TempDir(), "n2")
 	must(t, os.CopyFS(snapshot, os.DirFS(n2.Dir)))
 	must(t, n2.Signal(syscall.SIGCONT))
@@ -41,8 +44,7 @@ func TestNodeFromASnapshotLosesNothingSilently(t *testing.T) {
 		must(t, err)
 		ids = append(ids, out.GetMessageId())
 	}
-	time.Sleep(2 * time.Second) // the promised second, and another for a busy machine
-	n1.Kill()
+	n1.Kill() // each append has recorded the commit index of the one before
 	n2.Kill()
 	must(t, os.RemoveAll(n2.Dir))
 	must(t, os.Rename(snapshot, n2.Dir))
