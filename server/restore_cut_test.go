@@ -193,7 +193,10 @@ func auditCut(s *streamer, before map[string][]string, old map[string]string) {
 		newest := map[string]int{}
 		for _, e := range s.browsed(name, "all_partitions=true&page_size=1000") {
 			payload := string(e.Payload)
-			if was, used := old[name+" "+e.EntryId]; used && was != payload && e.ErasedAt == nil {
+			if e.ErasedAt != nil {
+				s.t.Errorf("%s %s reads as erased", name, e.EntryId)
+			}
+			if was, used := old[name+" "+e.EntryId]; used && was != payload {
 				s.t.Errorf("%s %s was %.60q, and is %.60q", name, e.EntryId, was, payload)
 			}
 			entries[name+" "+e.EntryId] = payload
@@ -216,6 +219,12 @@ func auditCut(s *streamer, before map[string][]string, old map[string]string) {
 			if n := have[to+" "+payload]; n == 0 || n > 1 && from != "events" {
 				s.t.Errorf("%s has %s %d times", to, payload, n)
 			}
+		}
+	}
+	for id := range old {
+		name, entry, _ := strings.Cut(id, " ")
+		if _, restored := entries[id]; !restored && name == "ledger" { // its offset is in a gap, or has a placeholder
+			s.refused("GET streams/ledger/entries/"+entry, "", "OFFSET_OUT_OF_RANGE", "")
 		}
 	}
 	auditCutLedger(s, before, entries)
@@ -252,7 +261,7 @@ func auditCutLedger(s *streamer, before map[string][]string, entries map[string]
 
 func exportedPayload(body []byte) string {
 	var letter struct{ Payload []byte }
-	_ = json.Unmarshal(body, &letter) // a placeholder has none
+	_ = json.Unmarshal(body, &letter) // the entries that the audit adds have none
 	return string(letter.Payload)
 }
 

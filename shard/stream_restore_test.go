@@ -155,3 +155,18 @@ func TestRestoreOfGroupsAndOwners(t *testing.T) {
 	}
 	s.must(&shard.Own{Part: view, Claim: true, Token: shard.Token{1}})
 }
+
+// A stopped shard clock gives an erasure the time of its entry, as a restore gives its placeholders.
+func TestErasedEntryIsNoPlaceholder(t *testing.T) {
+	s := newEndpointShard(t, 0, true)
+	s.restore(s.Shard, 0)
+	offset := s.must(shardtest.Publish(orders, "erased")).Stream.Offset
+	s.finish(s.erasure(offset))
+	p, err := shard.OpenPartition(s.State, orders)
+	noError(t, err)
+	e, err := p.Entry(s.State, offset)
+	noError(t, err)
+	if !e.Erased() || p.IsPlaceholder(e) {
+		t.Errorf("erased %v, placeholder %v", e.Erased(), p.IsPlaceholder(e))
+	}
+}

@@ -168,6 +168,8 @@ const (
 	// MovedPayloads keeps the payload of a freed entry once, with a count of the messages that need it, where earlier
 	// versions give each of those messages a copy.
 	MovedPayloads Rule = 11
+	// DistinctPlaceholders never records an erasure at the very time of its entry, which marks a restore's placeholder.
+	DistinctPlaceholders Rule = 11
 )
 
 // Has reports whether a group at this version follows the rule.

@@ -59,19 +59,24 @@ func (s *Streams) GetEntry(ctx context.Context, m *sealanev1.GetEntryRequest) (*
 	}
 	err = s.browse(ctx, d, "entry_id", id, func(r shard.Reader, p *shard.Partition) error {
 		gone := noSuchEntry("was trimmed; the oldest offset that is kept is %d", p.Forward(p.Trimmed, 1))
+		skipped := noSuchEntry("was not published before the backup that this cluster was restored from")
 		if p.Skipped(id.Offset) {
-			gone = noSuchEntry("was not published before the backup that this cluster was restored from")
+			gone = skipped
 		} else if id.Offset > p.Trimmed {
 			e, err := p.Entry(r, id.Offset)
 			if err != nil {
 				return err
 			}
-			if want.Is(e.At) {
+			switch {
+			case p.IsPlaceholder(e):
+				gone = skipped
+			case want.Is(e.At):
 				err = p.LoadPayload(r, e)
 				out.Entry = convert.EntryOf(p.Part, e)
 				return err
+			default:
+				gone = noSuchEntry("is of an entry that a restore or a deletion has removed; %s is now another one", id)
 			}
-			gone = noSuchEntry("is of an entry that a restore or a deletion has removed; %s is now another one", id)
 		}
 		if len(out.Messages) > 0 {
 			return nil

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/internal/query"
 	"github.com/sealane/sealane/shard/internal/record"
@@ -143,13 +144,17 @@ func (w *entryEraser) hideEntry() error {
 		}
 	}
 	p.Internal.LabelBytes -= record.LabelBytes(p, e)
+	erasedAt := w.Now
+	if erasedAt == e.At && w.Follows(rules.DistinctPlaceholders) {
+		erasedAt++ // the shard clock has not moved since the publish; see Partition.IsPlaceholder
+	}
 	*e = record.StreamEntry{
 		Offset:       e.Offset,
 		At:           e.At,
 		PayloadHash:  e.PayloadHash,
 		PayloadBytes: e.PayloadBytes,
 		Payload:      bytes.Clone(e.Payload),
-		Internal:     record.StreamEntryInternal{ErasedAt: w.Now},
+		Internal:     record.StreamEntryInternal{ErasedAt: erasedAt},
 	}
 	return w.SaveEntry(p, e)
 }

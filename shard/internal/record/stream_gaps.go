@@ -45,6 +45,15 @@ func (p *Partition) Back(offset, n uint64) uint64 {
 // Skipped reports whether an offset lies in a gap.
 func (p *Partition) Skipped(offset uint64) bool { return p.Back(offset, 0) != offset }
 
+// IsPlaceholder reports whether a restore stored an entry only to fill an offset whose real entry is not in the backup.
+// A gap cannot serve there: a restore may leave thousands of such holes, and every publish rewrites the list of gaps.
+//
+// A placeholder is stored as erased, so that subscriptions of every release skip it. Unlike a real entry it was erased
+// at the very time at which it was stored.
+func (p *Partition) IsPlaceholder(e *StreamEntry) bool {
+	return len(p.Restored) > 0 && e.Internal.ErasedAt == max(e.At, 1)
+}
+
 // nth returns the offset of the nth entry that was ever published.
 func (p *Partition) nth(n uint64) uint64 {
 	for _, g := range p.Internal.Gaps {

@@ -109,7 +109,7 @@ func (f *EntryFilter) matches(e *StreamEntry) bool {
 
 // FindEntries calls fn for the entries within the filter's times until fn returns false. It goes forward from the entry
 // after offset or, with newestFirst, backward from the entry before offset. matches says whether the entry passes the
-// rest of the filter. left counts the entries in that range that fn was not called for.
+// rest of the filter, which no placeholder does. left counts the entries in that range that fn was not called for.
 func (p *Partition) FindEntries(
 	r Reader, f EntryFilter, offset uint64, newestFirst bool, fn func(e *StreamEntry, matches bool) (bool, error),
 ) (left uint64, err error) {
@@ -141,7 +141,7 @@ func (p *Partition) FindEntries(
 			return false, err
 		}
 		left--
-		return fn(e, f.matches(e))
+		return fn(e, f.matches(e) && !p.IsPlaceholder(e))
 	})
 	return left, err
 }

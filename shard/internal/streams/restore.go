@@ -15,8 +15,8 @@ const MaxPadding = 1 << 24
 // reports whether more steps must follow. c.Entry.Offset is the offset that the old cluster gave the entry.
 //
 // The entry gets that offset again, so that the ledger's evidence, the marks of lanes and lists of erasures still name
-// it. The offsets before it were those of entries that came after the backup began, and get erased placeholders, one in
-// each step. max_bytes does not apply: the old cluster had made room.
+// it. The offsets before it were those of entries that came after the backup began, and get placeholders, one in each
+// step (see Partition.IsPlaceholder). max_bytes does not apply: the old cluster had made room.
 func (t *Tx) Reappend(c *command.Publish) (more bool, rejected *record.Rejection, err error) {
 	h, err := t.LivePartition(c.Part)
 	if err != nil || h == nil {
