@@ -88,3 +88,31 @@ func entryErasure(s *streamer) {
 	s.complete("POST operations", erase("e4", `"entry_id":"0-2"`))
 	s.equal("the dead letter is erased", s.message(last.MessageId).ErasedAt != nil, true)
 }
+
+// A deleted stream's payloads are kept for its endpoint's messages. The first message must not keep those of the others.
+func erasureUnderAReusedName(s *streamer, r *receiver) {
+	s.put("streams/people", `{}`)
+	s.putDestination("crm", endpointBody(r.URL, `"stream": "people"`))
+	kept, purged, erased := "alan-turing-1912", "ada-lovelace-1815", "grace-hopper-1906"
+	events := map[string]string{}
+	for _, person := range []string{kept, purged, erased} {
+		events[person] = s.publish("people", strings.Repeat(person, 100)).EventId
+	}
+	s.until("deliveries", func() bool { return len(s.listed("destination=crm&state=DELIVERED")) == 3 })
+	messageOf := func(person string) string { return s.listed("destination=crm&event_id=" + events[person])[0].Id }
+	s.operate(`"delete_stream":{"stream":"people","force":true}`)
+	s.put("streams/people", `{}`)
+	for range 3 {
+		s.publish("people", "a newcomer")
+	}
+
+	s.operate(fmt.Sprintf(`"purge":{"message_ids":[%q]}`, messageOf(purged)))
+	s.until("the purged payload is gone", func() bool { return !s.stores(purged) })
+	erasure := s.eraseEntry("e1", fmt.Sprintf(`"entry_id":%q`, events[erased]))
+	s.equal("erased messages", erasure.Progress.Applied, 1)
+	s.until("the erased payload is gone", func() bool { return !s.stores(erased) })
+	s.equal("the first payload", string(s.message(messageOf(kept)).Payload), strings.Repeat(kept, 100))
+	for _, e := range s.browsed("people", "") {
+		s.equal("an entry of the new stream", string(e.Payload), "a newcomer")
+	}
+}

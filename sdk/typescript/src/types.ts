@@ -1166,7 +1166,7 @@ export interface Erase {
   dry_run?: boolean;
   /** `<partition>-<offset>`, or the entry's event ID. The entry may have been trimmed. */
   entry_id?: string;
-  /** The name of the stream. If that was deleted, the last stream that had the name. */
+  /** The name of the stream. An entry ID means the last stream that had the name, and an event ID its own. */
   stream?: string;
   /** Remove the bytes from the nodes' files within minutes instead of a day. Each node then rewrites much of its data at full speed, and transfers for backups and new replicas start again. It needs apply version 10. */
   urgent?: boolean;
@@ -1178,7 +1178,7 @@ export interface EraseOutput {
   dry_run: boolean;
   /** `<partition>-<offset>`, or the entry's event ID. The entry may have been trimmed. */
   entry_id: string;
-  /** The name of the stream. If that was deleted, the last stream that had the name. */
+  /** The name of the stream. An entry ID means the last stream that had the name, and an event ID its own. */
   stream: string;
   /** Remove the bytes from the nodes' files within minutes instead of a day. Each node then rewrites much of its data at full speed, and transfers for backups and new replicas start again. It needs apply version 10. */
   urgent: boolean;

@@ -2957,7 +2957,7 @@ func (x *DeleteStream) GetForce() bool {
 // It cannot be undone. It needs apply version 9.
 type Erase struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The name of the stream. If that was deleted, the last stream that had the name.
+	// The name of the stream. An entry ID means the last stream that had the name, and an event ID its own.
 	Stream string `protobuf:"bytes,1,opt,name=stream,proto3" json:"stream,omitempty"`
 	// `<partition>-<offset>`, or the entry's event ID. The entry may have been trimmed.
 	EntryId string `protobuf:"bytes,2,opt,name=entry_id,json=entryId,proto3" json:"entry_id,omitempty"`

@@ -1167,7 +1167,7 @@ class Erase(TypedDict):
     entry_id: NotRequired[str]
     """`<partition>-<offset>`, or the entry's event ID. The entry may have been trimmed."""
     stream: NotRequired[str]
-    """The name of the stream. If that was deleted, the last stream that had the name."""
+    """The name of the stream. An entry ID means the last stream that had the name, and an event ID its own."""
     urgent: NotRequired[bool]
     """Remove the bytes from the nodes' files within minutes instead of a day. Each node then rewrites much of its data at full speed, and transfers for backups and new replicas start again. It needs apply version 10."""
 
@@ -1179,7 +1179,7 @@ class EraseOutput(TypedDict):
     entry_id: str
     """`<partition>-<offset>`, or the entry's event ID. The entry may have been trimmed."""
     stream: str
-    """The name of the stream. If that was deleted, the last stream that had the name."""
+    """The name of the stream. An entry ID means the last stream that had the name, and an event ID its own."""
     urgent: bool
     """Remove the bytes from the nodes' files within minutes instead of a day. Each node then rewrites much of its data at full speed, and transfers for backups and new replicas start again. It needs apply version 10."""
 

@@ -48,6 +48,11 @@ func (s *Service) eraseWork(ctx context.Context, m *sealanev1.CreateOperationReq
 	if w.Destination, err = s.definitions.LastKey(ctx, catalog.Streams, w.Namespace, p.GetStream()); err != nil {
 		return err
 	}
+	if event, ok := stream.ParseEventID(p.GetEntryId()); ok {
+		if w.Destination, err = s.streamOfEvent(w.Namespace, w.Destination, event); err != nil {
+			return err
+		}
+	}
 	last, ok, err := catalog.Newest(s.groups.ControlState(), w.Namespace, w.Destination)
 	if err != nil {
 		return err
@@ -71,6 +76,19 @@ func (s *Service) eraseWork(ctx context.Context, m *sealanev1.CreateOperationReq
 		return nil
 	}
 	return s.findEntry(ctx, w)
+}
+
+// streamOfEvent returns the key of the stream that an event was published to, among all that have had the name of the
+// stream with the key newest. It returns newest if the event is of none of them.
+func (s *Service) streamOfEvent(namespace, newest string, event stream.EventID) (string, error) {
+	name := stream.Name(newest)
+	named, err := catalog.Streams.Lookup(s.groups.ControlState(), namespace, name)
+	for use := named.Uses; use > 0; use-- {
+		if key := stream.Key(name, use); event.BelongsTo(namespace, key) {
+			return key, nil
+		}
+	}
+	return newest, err
 }
 
 // findEntry refuses an entry that was not published yet, and sets Work.AsOf. It accepts one that a restore has lost,
