@@ -84,7 +84,7 @@ func (n *Node) assemble() {
 	n.monitor = vitals.New(n.proc, n.store, n.peers, n.groups, vitals.Sources{Faults: n.faults, Secrets: n.installer.Secrets})
 	n.surveyor = survey.New(n.proc, n.peers, n.groups, n.monitor)
 	n.ingest = ingest.New(n.cfg, n.metrics, n.tracer, n.groups, n.definitions, n.reader, n.upgrader, n.refusing)
-	n.relay = relay.New(n.log, n.groups, n.definitions)
+	n.relay = relay.New(n.log, n.cfg.NodeID, n.groups, n.definitions)
 	n.installer.Refused = n.relay.QuotaRefused
 	n.scrubber = scrub.New(n.proc, n.store, n.groups)
 	n.backups = autobackup.New(n.proc, n.peers, n.groups)

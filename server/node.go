@@ -129,6 +129,9 @@ func (n *Node) open(ctx context.Context) error {
 	if err := n.openStore(); err != nil {
 		return err
 	}
+	if err := n.checkTailSpace(ctx); err != nil {
+		return err
+	}
 	n.space = disk.NewMonitor(n.proc, n.store)
 	n.space.Watch(n.proc.Running)
 	if err := n.openCredentials(); err != nil {
@@ -223,6 +226,20 @@ func (n *Node) openStore() error {
 	n.proc.Incarnation.Store(incarnation)
 	n.proc.Boot, err = peers.CountStart(store)
 	return err
+}
+
+// checkTailSpace runs before any group applies an entry. Measuring holds the writes in memory, so it ends at a quarter
+// of the memory limit. That is four times what the memtables of a stopped node can have lost.
+func (n *Node) checkTailSpace(ctx context.Context) error {
+	const memTables = 16
+	most := uint64(memTables * n.proc.Memory.Plan.MemTable)
+	return disk.CheckTailSpace(n.cfg, most, func() uint64 {
+		bytes, err := group.TailBytes(ctx, n.store, most)
+		if err != nil { // the replica meets the same fault when it opens, and knows what to do about it
+			n.log.Warn("the space that the logs need cannot be measured", "error", err)
+		}
+		return bytes
+	})
 }
 
 // hasControlState reports whether a directory holds a control group: entries of its log, or a snapshot of it. A term or a vote alone is no state: a

@@ -6,6 +6,8 @@ import (
 
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/internal/control"
+	"github.com/sealane/sealane/shard/internal/record"
+	"github.com/sealane/sealane/shard/internal/streams"
 )
 
 // Rehearse applies an entry to a throwaway overlay of the state, with the real apply code, so its results are what the
@@ -15,6 +17,28 @@ func Rehearse(r Reader, number uint16, incarnation uint64, e *Entry) (results []
 	c := &rehearsal{under: r}
 	results, _, err = NewMachine(number, incarnation).ApplyEntry(c, e)
 	return results, c, err
+}
+
+// FreeCost describes the part of a TrimPlan that copies payloads.
+type FreeCost = streams.FreeCost
+
+// FreeStep is what freeing the retained entries through an offset does to the stored payload bytes.
+type FreeStep = streams.FreeStep
+
+// CostOfFree returns what a plan for a partition would copy, or nil if it copies nothing, as from apply version 11.
+func CostOfFree(r Reader, p *Partition, plan *TrimPlan, now policy.Time) (*FreeCost, error) {
+	if plan.Free == 0 {
+		return nil, nil
+	}
+	self, _, err := record.ReadIdentity(r)
+	if err != nil {
+		return nil, err
+	}
+	t, err := NewMachine(self.Shard, self.Incarnation).begin(&rehearsal{under: r}, &Entry{Stamp: now})
+	if err != nil {
+		return nil, err
+	}
+	return t.CostOfFree(p, plan)
 }
 
 // rehearsal is a State that buffers its writes over a Reader.

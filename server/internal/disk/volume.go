@@ -35,6 +35,25 @@ func CheckStartSpace(cfg *config.Config) error {
 	return nil
 }
 
+// CheckTailSpace refuses to start if the disk has no room for what applying the rest of the logs will write. The node
+// would fill the disk and stop again. measure returns those bytes, and is called only if fewer than most are free.
+func CheckTailSpace(cfg *config.Config, most uint64, measure func() uint64) error {
+	if cfg.InMemory || cfg.MinFreeBytes == 0 {
+		return nil
+	}
+	usage, err := usageOf(cfg)
+	if err != nil || usage.AvailBytes >= most+startFreeBytes {
+		return err
+	}
+	tail := measure()
+	if needed := tail + startFreeBytes; tail > 0 && usage.AvailBytes < needed {
+		return fmt.Errorf("%w: data-dir %s has %d MiB free, and a start needs %d MiB to apply the trims in its log "+
+			"again; enlarge the volume or make room",
+			apierr.ErrNoSpace, cfg.DataDir, usage.AvailBytes>>20, needed>>20+1)
+	}
+	return nil
+}
+
 // Volume is the size in bytes of the file system that holds the data directory. A node's fixed disk overhead scales
 // down with it, so that the default settings work on a small volume.
 type Volume int64

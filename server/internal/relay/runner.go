@@ -23,12 +23,14 @@ const maxStarting = 16
 // Runner keeps a worker for each partition that this node leads.
 type Runner struct {
 	log         *slog.Logger
+	node        string // this node's ID
 	groups      *group.Set
 	definitions *definitions.Cache
 	wake        chan struct{} // capacity 1
 	pool        pool          // of the partitions
 	notifiers   pool
 	refusals    refusals
+	copies      copyPacer
 
 	mu  sync.Mutex
 	led map[uint16]*leadership
@@ -48,9 +50,10 @@ type leadership struct {
 func (l *leadership) current() bool { return l.ctx.Err() == nil && l.shard.Ref.Term.Load() == l.term }
 
 // New returns a runner. It does nothing until Run.
-func New(log *slog.Logger, groups *group.Set, defs *definitions.Cache) *Runner {
+func New(log *slog.Logger, node string, groups *group.Set, defs *definitions.Cache) *Runner {
 	return &Runner{
-		log: log, groups: groups, definitions: defs, wake: make(chan struct{}, 1), led: map[uint16]*leadership{},
+		log: log, node: node, groups: groups, definitions: defs,
+		wake: make(chan struct{}, 1), led: map[uint16]*leadership{},
 		refusals: refusals{waiting: make(chan notification, refusalsWaiting)},
 	}
 }

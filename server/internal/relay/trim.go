@@ -23,8 +23,18 @@ const (
 
 // trimmer is what the trimming task remembers between its steps.
 type trimmer struct {
-	notBefore time.Time // of the next plan
-	drops     drops
+	notBefore  time.Time // of the next plan
+	drops      drops
+	toldOfRoom bool // the log has said that entries are kept for lack of room
+}
+
+// trimPlan is a plan with what the leader has read beside it.
+type trimPlan struct {
+	shard.TrimPlan
+	at        policy.Time
+	partition *shard.Partition // nil if it does not exist
+	losses    []shard.Loss     // of the subscriptions that the plan overtakes
+	cost      *shard.FreeCost  // nil unless the plan copies payloads
 }
 
 // trim is the step of the trimming task. It proposes one page of what retention allows.
@@ -38,10 +48,11 @@ func (w *worker) trim(ctx context.Context) (time.Duration, error) {
 	w.held.Store(true)
 	w.retains.Store(true)
 	began, now := time.Now(), w.replica.Stamper.Stamp()
-	p, plan, losses, err := w.plan(now)
+	plan, err := w.plan(now)
 	if err != nil {
 		return 0, err
 	}
+	p := plan.partition
 	if p == nil || p.Deleted && !plan.Due && p.Retained == 0 {
 		w.logDrops()
 		w.runner.remove(w)
@@ -53,12 +64,15 @@ func (w *worker) trim(ctx context.Context) (time.Duration, error) {
 	w.trims.Store(plan.Rule != stream.KeepAll || plan.TrimSettled || plan.MaxAge > 0 && p.Head == p.Trimmed || keptForEndpoints)
 	w.held.Store((plan.Rule == stream.KeepUnsettled || plan.Delayed) && p.Len() > plan.Maxlen)
 	rest := max(trimEvery, 20*time.Since(began)) // a plan walks over all subscriptions
+	if plan.cost != nil {
+		w.paceCopies(ctx, plan)
+	}
 	idle := forever
 	switch {
 	case plan.Aged && !w.replica.Stamper.MayRemove():
 		idle = clockPoll
 	case plan.Due:
-		if err := w.proposeTrim(ctx, p, &plan, losses); err != nil {
+		if err := w.proposeTrim(ctx, plan); err != nil {
 			return 0, err
 		}
 		if p.Count(p.Trimmed, plan.Through) >= shard.MaxTrim || p.Deleted || plan.Wake <= now.Add(-trimLate) {
@@ -72,27 +86,34 @@ func (w *worker) trim(ctx context.Context) (time.Duration, error) {
 	return min(idle, w.logDropsIfDue()), nil
 }
 
-// plan returns no partition if it does not exist. losses are those of the subscriptions that the plan overtakes.
-func (w *worker) plan(now policy.Time) (p *shard.Partition, plan shard.TrimPlan, losses []shard.Loss, err error) {
+func (w *worker) plan(now policy.Time) (*trimPlan, error) {
 	state, done := w.replica.Snapshot()
 	defer done()
-	if p, err = shard.GetPartition(state, w.part); p == nil || err != nil {
-		return nil, plan, nil, err
+	p, err := shard.GetPartition(state, w.part)
+	plan := &trimPlan{at: now, partition: p}
+	if p == nil || err != nil {
+		return plan, err
 	}
-	plan, err = shard.PlanTrim(state, p, now, shard.MaxTrim)
-	if err == nil && plan.Through > p.Trimmed && (plan.OvertakeAll || plan.Overtake != "") {
-		losses, err = p.Losses(state, func(string) uint64 { return plan.Through })
+	if plan.TrimPlan, err = shard.PlanTrim(state, p, now, shard.MaxTrim); err != nil {
+		return nil, err
 	}
-	return p, plan, losses, err
+	if plan.cost, err = shard.CostOfFree(state, p, &plan.TrimPlan, now); err != nil {
+		return nil, err
+	}
+	if plan.Through > p.Trimmed && (plan.OvertakeAll || plan.Overtake != "") {
+		plan.losses, err = p.Losses(state, func(string) uint64 { return plan.Through })
+	}
+	return plan, err
 }
 
-func (w *worker) proposeTrim(ctx context.Context, p *shard.Partition, plan *shard.TrimPlan, losses []shard.Loss) error {
+func (w *worker) proposeTrim(ctx context.Context, plan *trimPlan) error {
 	r, err := propose.Accepted(w.shard.Do(ctx, replication.Engine, &plan.TrimEntries))
 	if errors.Is(err, shard.ErrStale) {
 		return nil
 	}
 	if err == nil && r.Stream.Dropped > 0 {
-		w.trimmer.drops.add(plan, losses, r.Stream.Dropped, p.DroppedUnread+r.Stream.Dropped)
+		total := plan.partition.DroppedUnread + r.Stream.Dropped
+		w.trimmer.drops.add(&plan.TrimPlan, plan.losses, r.Stream.Dropped, total)
 	}
 	return err
 }

@@ -269,7 +269,7 @@ func entryPayload(m *record.Message, r record.Reader) ([]byte, error) {
 		return nil, err
 	}
 	if moved == nil {
-		return nil, fmt.Errorf("%w: the payload that %s shares with entry %d is missing", record.ErrCorrupt, m.ID, offset)
+		return nil, fmt.Errorf("%w: the shared payload of %s is missing", record.ErrCorrupt, m.ID)
 	}
 	return append([]byte{}, moved.Small...), nil
 }

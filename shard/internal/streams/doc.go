@@ -44,6 +44,7 @@
 //	full.go             making room in a partition that has reached max_bytes
 //	shared.go           payloads that messages share with entries, and freeing them
 //	shared_plan.go      the leader's plan for that
+//	shared_cost.go      what that plan would copy before apply version 11
 //	shared_move.go      keeping the payload of a freed entry for the messages that need it
 //	erase.go            what an erasure leaves for later relays and publishes
 package streams

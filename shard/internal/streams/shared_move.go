@@ -14,9 +14,11 @@ const (
 	moveCost = 64
 )
 
-// countSharers counts, by offset, the messages that need the payloads of retained entries. The other messages lose
-// their payloads. It returns the offset through which the counts are complete.
-func (t *Tx) countSharers(p *record.Partition, through uint64) (map[uint64]uint64, uint64, error) {
+// countSharers counts, by offset, the messages that need the payloads of retained entries. It calls release for each
+// other message that shares one, until that is not done. It returns the offset through which the counts are complete.
+func (t *Tx) countSharers(
+	p *record.Partition, through uint64, release func(*record.Message) (done bool, err error),
+) (map[uint64]uint64, uint64, error) {
 	if through <= p.Internal.Freed {
 		return nil, p.Internal.Freed, nil
 	}
@@ -44,7 +46,7 @@ func (t *Tx) countSharers(p *record.Partition, through uint64) (map[uint64]uint6
 			sharers[offset]++
 			return true, nil
 		}
-		done, err := t.stopSharing(m, false)
+		done, err := release(m)
 		if !done {
 			through = offset - 1
 		}

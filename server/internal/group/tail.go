@@ -1,0 +1,71 @@
+package group
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/shard"
+	"github.com/sealane/sealane/shard/logcodec"
+	"github.com/sealane/sealane/storage"
+)
+
+// TailBytes returns what a store's shards will write when they apply the rest of their logs, if that includes a trim
+// which may copy payloads. Otherwise it returns 0. Such a trim is a small command that writes megabytes, and a node
+// that has run out of space while applying it must apply it again. A shard's count stops once it exceeds limit.
+func TailBytes(ctx context.Context, store *storage.Store, limit uint64) (uint64, error) {
+	numbers, err := store.Groups()
+	if err != nil {
+		return 0, err
+	}
+	var total uint64
+	anyTrims := false
+	for _, number := range numbers {
+		if _, _, installing := store.PendingInstall(number); installing || number == catalog.ControlGroup {
+			continue
+		}
+		bytes, trims, err := rehearseTail(ctx, store, number, limit)
+		if err != nil {
+			return 0, fmt.Errorf("shard %d: %w", number-1, err)
+		}
+		total += bytes
+		anyTrims = anyTrims || trims
+	}
+	if !anyTrims {
+		return 0, nil
+	}
+	return total, nil
+}
+
+// rehearseTail returns what the rest of one shard's log writes, and whether it trims entries. It leaves out a shard
+// whose apply version moves payloads.
+func rehearseTail(
+	ctx context.Context, store *storage.Store, number uint32, limit uint64,
+) (bytes uint64, trims bool, err error) {
+	version, err := shard.ApplyVersion(store.State(number))
+	if err != nil || rules.Stored(version).Has(rules.MovedPayloads) {
+		return 0, false, err
+	}
+	replica, err := replication.OpenStopped(store, number)
+	if err != nil {
+		return 0, false, err
+	}
+	_, incarnation, _ := store.Node()
+	apply := OfflineApply(number, incarnation)
+	isTrim := func(command []byte) bool { return logcodec.KindOf(command) == shard.KindTrimEntries }
+	applyWithinLimit := func(b *storage.Batch, e replication.Entry) ([]any, error) {
+		trims = trims || slices.ContainsFunc(e.Commands, isTrim)
+		if uint64(b.Bytes()) > limit { // the batch is in memory
+			return nil, nil
+		}
+		return apply(b, e)
+	}
+	err = replica.Preview(ctx, applyWithinLimit, func(b *storage.Batch) error {
+		bytes = uint64(b.Bytes())
+		return nil
+	})
+	return bytes, trims, err
+}
