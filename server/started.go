@@ -29,8 +29,8 @@ func (n *Node) noteStarted() {
 
 // missingData is the error of a node that has started before, and whose data directory is empty.
 func (n *Node) missingData() error {
-	return fmt.Errorf("%w: data-dir %s is empty or missing, although node %s has run before; mount its volume. "+
-		"If the data is lost, run `sealane cluster remove %[3]s --gone --reason TEXT --wait` and invite the node again, "+
-		"or restore a backup if it was the only one. To begin an empty cluster instead, remove %s",
+	return fmt.Errorf("%w: data-dir %s is empty or missing, although node %s has run before: mount its volume. "+
+		"If the data is lost, run `sealane cluster remove %[3]s --gone --reason TEXT --wait` and invite it again, "+
+		"or restore a backup if it was the only node. To begin an empty cluster instead, remove %s",
 		ErrDirectoryLost, n.cfg.DataDir, n.cfg.NodeID, n.credentialsDir().Path(trust.StartedFile))
 }

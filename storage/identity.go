@@ -29,7 +29,8 @@ var (
 	// ErrIdentity means that the directory belongs to another node, or log and state to different stores. Check which directory is
 	// mounted where; never edit the identity file to get past it.
 	ErrIdentity = errors.New("storage: directory belongs to another node")
-	// ErrNoStore means that the directory is missing or empty although Options.MustExist is set. Check what is mounted there.
+	// ErrNoStore means that the directory is missing or empty although Options.MustExist is set. Check what is
+	// mounted there.
 	ErrNoStore = errors.New("storage: directory holds no store")
 	// ErrNotEmpty means that a store was to begin in a directory that is not empty. Check the path; give a store a directory of its own.
 	ErrNotEmpty = errors.New("storage: directory is not empty")

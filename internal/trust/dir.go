@@ -74,7 +74,7 @@ func (d Dir) NoteStarted() error {
 	if d.Started() {
 		return nil
 	}
-	const text = "This node belongs to a cluster. While this file exists, it does not start with an empty data directory.\n"
+	const text = "While this file exists, the node does not start with an empty data directory.\n"
 	return WriteFile(d.Path(StartedFile), []byte(text), 0o644)
 }
 

@@ -50,7 +50,7 @@ func serve(ctx context.Context, a *cli.App, cfg server.Config, ready func(*serve
 	libraryLog(r.log)
 	traceback, _ := a.LookupEnv("GOTRACEBACK")
 	if err := r.service.AbortOnCrash(traceback == "crash"); err != nil {
-		r.log.Warn("core files cannot be turned off, so a crash ends with exit code 2 and may not be restarted", "error", err)
+		r.log.Warn("core files cannot be turned off, so the node may not be restarted after a crash", "error", err)
 	}
 	var restarted time.Time
 	for {
