@@ -25,6 +25,7 @@ const (
 	Damaged      Code = "DAMAGED"       // a replica has met a damaged file
 	Refilling    Code = "REFILLING"     // a replica has set damaged files aside, and the others are refilling it
 	NotMember    Code = "NOT_MEMBER"    // the other end has a cluster key, and has not proved a membership
+	Undecided    Code = "UNDECIDED"     // a member knows no invitation for the caller, but its own state may be behind
 	NoCommonKey  Code = "NO_COMMON_KEY" // the other end has proved neither a membership nor a cluster key
 	WrongKey     Code = "WRONG_KEY"     // the caller has another member key than it has registered
 	Removed      Code = "REMOVED"       // the ID is that of a replica that was removed from the cluster

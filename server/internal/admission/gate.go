@@ -156,7 +156,8 @@ func (g *Gate) mayServe(c peer.Call, proof trust.Proof) error {
 		return cause.Mark(errors.New("the caller was removed from the cluster"), cause.Removed, c.Replica)
 	}
 	greets := c.Method == peerv1.PeerService_Hello_FullMethodName
-	if greets || c.Method == peerv1.PeerService_Register_FullMethodName {
+	registers := c.Method == peerv1.PeerService_Register_FullMethodName
+	if greets || registers {
 		if admitted, err := g.admits(c.Node, proof); admitted || err != nil {
 			return err
 		}
@@ -165,8 +166,14 @@ func (g *Gate) mayServe(c peer.Call, proof trust.Proof) error {
 	if proof.SharesKey && catchingUp && g.behind() {
 		return nil
 	}
+	if proof.SharesKey && registers && g.behind() {
+		// After a crash the invitation may be in entries that are not applied again yet.
+		return cause.Mark(errUndecided, cause.Undecided)
+	}
 	return g.refusal("the caller", proof)
 }
+
+var errUndecided = errors.New("the member cannot check the invitation until it has caught up with a leader")
 
 // admits reports whether a node may become a member.
 func (g *Gate) admits(node string, proof trust.Proof) (bool, error) {

@@ -64,6 +64,9 @@ func (g *Gate) memberAddresses() ([]string, error) {
 func (g *Gate) redeem(token, member, source string) (trust.Enrollment, error) {
 	node, e, err := g.useToken(&catalog.Redeem{Token: token, Member: member})
 	g.audit.Event("member.enrolled", node, source, err)
+	if errors.Is(err, catalog.ErrInvitation) && g.behind() {
+		err = errUndecided
+	}
 	if errors.Is(err, catalog.ErrInvitation) {
 		return e, fmt.Errorf("%s; `sealane cluster invite` makes a new one", apierr.Plain(err))
 	}

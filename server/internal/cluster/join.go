@@ -65,6 +65,8 @@ func (mb *Member) judge(ctx context.Context, err error) (why string, hopeless bo
 		return explain(err), mb.cfg.ClusterKey == "" || mb.cfg.CredentialsDir != ""
 	case cause.NotMember, cause.WrongKey:
 		return explain(err), true
+	case cause.Undecided:
+		return explain(err), false
 	}
 	switch status.Code(err) {
 	case codes.Unimplemented, codes.Unauthenticated, codes.PermissionDenied:

@@ -38,6 +38,15 @@ func (s *site) cutAll() {
 	s.outages.Wait()
 }
 
+func (s *site) cutAllAndLeaveOff() {
+	s.mu.Lock()
+	for _, h := range s.hosts {
+		h.enabled = false
+	}
+	s.mu.Unlock()
+	s.cutAll()
+}
+
 // No node has flushed the state that has the addresses of the others.
 func TestCutRightAfterFounding(t *testing.T) {
 	atSite(t, func(s *site) {
@@ -46,6 +55,31 @@ func TestCutRightAfterFounding(t *testing.T) {
 		s.cutAll()
 		s.awaitHealthy()
 		s.audit()
+	})
+}
+
+// The first node has lost the invitations from its state, and gets them back only once the others are up.
+func TestCutRightAfterInviting(t *testing.T) {
+	atSite(t, func(s *site) {
+		s.found()
+		founders := s.members()
+		token := s.run(command{line: "cluster invite n5"})
+		joiner := s.initHost("n4", " --token-file -", s.run(command{line: "cluster invite n4"}))
+		s.cutAllAndLeaveOff()
+		s.enable(founders[0])
+		s.enable(joiner)
+		time.Sleep(15 * time.Second)
+
+		late := s.newHost("n5")
+		init := command{line: "init --token-file - --dir " + late.dir + " --advertise " + late.ip, input: token, on: late}
+		if _, err := s.try(init); err == nil || !strings.Contains(err.Error(), "try the same token again") {
+			s.t.Errorf("init at a member without a leader: %v", err)
+		}
+		s.begin()
+		s.enable(founders[1])
+		s.enable(founders[2])
+		s.awaitHealthy()
+		s.run(init)
 	})
 }
 
@@ -154,14 +188,9 @@ func (s *site) shardWithout(node string) uint32 {
 	return 0
 }
 
-// cutAndListReplicas cuts the power of all hosts, leaves their nodes off, and returns the groups on the disk of one.
+// cutAndListReplicas stops all nodes by a cut, and returns the groups on the disk of one.
 func (s *site) cutAndListReplicas(of *host) []uint32 {
-	s.mu.Lock()
-	for _, h := range s.hosts {
-		h.enabled = false
-	}
-	s.mu.Unlock()
-	s.cutAll()
+	s.cutAllAndLeaveOff()
 	store := s.openStore(of)
 	groups, err := store.Groups()
 	s.t.Must(errors.Join(err, store.Close()))

@@ -101,7 +101,10 @@ func (s *site) await(what string, done func() error) {
 		s.mu.Lock()
 		late := time.Since(s.deadline)
 		s.mu.Unlock()
-		if late > 0 || s.t.Failed() {
+		if s.t.Failed() {
+			s.t.FailNow()
+		}
+		if late > 0 {
 			s.t.Fatalf("%s: %s after the deadline: %v", what, late, err)
 		}
 		if err == nil {
