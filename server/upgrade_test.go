@@ -153,11 +153,12 @@ func TestRestoreResumesAnUpgrade(t *testing.T) {
 		{"not begun", func(context.Context, *server.Node) error { return nil }, 3, 7},
 		{"one shard at version 8", raiseShard(8), 4, 8},
 		{"one shard at version 9", raiseShard(9), 5, 9},
-		{"one shard", raiseShard(newestVersion), 6, newestVersion},
+		{"one shard at version 10", raiseShard(10), 6, 10},
+		{"one shard", raiseShard(newestVersion), 7, newestVersion},
 		{"control group", func(ctx context.Context, n *server.Node) error {
 			n.Controller().Stop()
 			return n.Upgrader().Begin(ctx, "test", "test")
-		}, 6, newestVersion},
+		}, 7, newestVersion},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			testnode.Simulate(t, func(t *testnode.T) {

@@ -30,12 +30,13 @@ func TestAssess(t *testing.T) {
 	held := func(format rules.Version) *peerv1.ReportResponse { return report("n2@a", newest, format, true) }
 	firstRelease := &peerv1.ReportResponse{}
 	const (
-		toNewest   = "version 10 is in progress"
+		toNewest   = "version 11 is in progress"
 		to8        = "version 8 is in progress"
 		to9        = "version 9 is in progress"
-		forBinary  = "version 10 waits for a newer binary on n2"
-		forAnswer  = "version 10 waits for a response from n2"
-		forCommand = "version 10 waits for `sealane cluster upgrade` (--hold-upgrade is set on n2)"
+		to10       = "version 10 is in progress"
+		forBinary  = "version 11 waits for a newer binary on n2"
+		forAnswer  = "version 11 waits for a response from n2"
+		forCommand = "version 11 waits for `sealane cluster upgrade` (--hold-upgrade is set on n2)"
 	)
 	for name, c := range map[string]struct {
 		control, features uint32
@@ -69,6 +70,12 @@ func TestAssess(t *testing.T) {
 		"at 9, with release 9":   {9, 9, n1(9), report("n2@a", 9, 9, false), forBinary},
 		"at 9, held":             {9, 9, n1(9), held(9), forCommand},
 		"at 9, all ready":        {9, 9, n1(9), n2(9), toNewest},
+
+		"founded with release 10": {0, 0, n1(7), report("n2@a", 10, 7, false), to10},
+		"held after a mark of 10": {9, 9, n1(10), held(9), to10},
+		"at 10, with release 10":  {10, 10, n1(10), report("n2@a", 10, 10, false), forBinary},
+		"at 10, held":             {10, 10, n1(10), held(10), forCommand},
+		"at 10, all ready":        {10, 10, n1(10), n2(10), toNewest},
 	} {
 		cluster := &catalog.Cluster{ApplyVersion: c.control, FeatureVersion: c.features}
 		s := Assess(cluster, nodes, map[string]*peerv1.ReportResponse{"n1": c.n1, "n2": c.n2})
