@@ -86,12 +86,7 @@ func (m *Machine) Boot() *Process {
 		seams.FS = m.Disk
 	}
 	if m.volumeBytes > 0 {
-		v, err := mountVolume(m.Disk, m.volumeBytes)
-		if err != nil {
-			m.t.Errorf("mount the volume of %s: %v", m.Config.NodeID, err)
-		}
-		m.volume.Store(v)
-		seams.FS = v
+		seams.FS = m.mount()
 	}
 	if m.t.Network == nil {
 		return p

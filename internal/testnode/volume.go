@@ -24,9 +24,10 @@ func (m *Machine) UseVolume(bytes int64) {
 	m.volumeBytes = bytes
 }
 
-// VolumeUsage describes the volume since the last start of a node on it.
+// VolumeUsage describes a volume. Peak and Refused cover all processes of the machine.
 type VolumeUsage struct {
 	Used    int64 // bytes
+	Tables  int64 // the part of Used that Pebble's tables and blob files take
 	Peak    int64 // the most that Used has been
 	Refused int   // writes that failed with ENOSPC
 }
@@ -36,7 +37,28 @@ func (m *Machine) VolumeUsage() VolumeUsage {
 	v := m.volume.Load()
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.usage
+	usage := v.usage
+	for name, n := range v.files {
+		if ext := path.Ext(name); ext == ".sst" || ext == ".blob" {
+			usage.Tables += n.bytes
+		}
+	}
+	return usage
+}
+
+// mount returns the file system of a new process.
+func (m *Machine) mount() vfs.FS {
+	v, err := mountVolume(m.Disk, m.volumeBytes)
+	if err != nil {
+		m.t.Errorf("mount the volume of %s: %v", m.Config.NodeID, err)
+	}
+	if m.volume.Load() != nil {
+		before := m.VolumeUsage()
+		v.usage.Peak = max(v.usage.Peak, before.Peak)
+		v.usage.Refused = before.Refused
+	}
+	m.volume.Store(v)
+	return v
 }
 
 // volume is the view that one process has of a file system of a finite size. As on Linux, a file takes whole blocks, and

@@ -72,7 +72,10 @@ func (c *cluster) add(id string) *member {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	m := &member{id: id, Machine: c.run.t.NewMachine(id)}
-	m.Disk = vfs.NewCrashableMem()
+	if c.run.plan.crashes() {
+		m.Disk = vfs.NewCrashableMem()
+	}
+	m.UseVolume(c.run.plan.volumeBytes)
 	m.Config.DrainTimeout = 5 * time.Second
 	m.Config.CacheBytes = 4 << 20
 	m.Config.Seams.SnapshotEntries = c.run.plan.snapshotEntries
@@ -120,6 +123,7 @@ func (c *cluster) start(id string) *process {
 // live runs one process from its start to its end.
 func (c *cluster) live(ctx context.Context, p *process) {
 	defer close(p.closed)
+	defer c.checkVolume(p.m.id)
 	err := p.Open(ctx)
 	close(p.opened)
 	if err != nil {
@@ -155,6 +159,20 @@ func (c *cluster) live(ctx context.Context, p *process) {
 	}
 }
 
+// usageOf returns the use of a machine's volume.
+func (c *cluster) usageOf(id string) testnode.VolumeUsage {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.members[id].VolumeUsage()
+}
+
+// checkVolume finds a full volume also where the node has survived it, or was killed before it could stop.
+func (c *cluster) checkVolume(id string) {
+	if usage := c.usageOf(id); usage.Refused > 0 {
+		c.run.problem("%s has filled its volume: %+v", id, usage)
+	}
+}
+
 func (c *cluster) wasKilled(p *process) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -167,7 +185,9 @@ func (c *cluster) ended(p *process, err error) {
 	if p.m.process == p {
 		p.m.process = nil
 		// The node is still closing. Its successor gets a copy of the disk, on which the directory is not locked.
-		p.m.LoseUnsynced(100, rand.New(rand.NewPCG(c.run.seed, 0)))
+		if c.run.plan.crashes() {
+			p.m.LoseUnsynced(100, rand.New(rand.NewPCG(c.run.seed, 0)))
+		}
 	}
 	p.killed = true
 	c.mu.Unlock()

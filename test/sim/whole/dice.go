@@ -36,3 +36,5 @@ func (d *dice) shuffled(from []string) []string {
 
 // some chooses n of several.
 func (d *dice) some(from []string, n int) []string { return d.shuffled(from)[:min(n, len(from))] }
+
+func oneOf[T any](d *dice, values ...T) T { return values[d.int(len(values))] }

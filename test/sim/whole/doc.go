@@ -6,4 +6,5 @@
 // says.
 //
 // whole_test.go lists the kinds of runs, run.go is one run, nemesis.go has the faults, and audit.go the final checks.
+// Every node has a finite volume; space.go is the run that tries to fill it.
 package whole

@@ -31,7 +31,12 @@ var (
 	restarts = []fault{{"rolling restart", (*nemesis).rolling}, {"restart of all", (*nemesis).restartAll}, {"restart", (*nemesis).restartOne}}
 	members  = []fault{{"move", (*nemesis).move}, {"drain", (*nemesis).drain}, {"join", (*nemesis).join}}
 	leavers  = []fault{{"remove", (*nemesis).remove}}
-	losers   = []fault{{"wiped disk", (*nemesis).wiped}, {"removed while cut off", (*nemesis).removedCutOff}}
+	// mild faults leave a majority most of the time, and rest in between, because each restart costs processor time.
+	mild = []fault{
+		{"crash", (*nemesis).crashOne}, {"long absence", (*nemesis).absence}, {"transfer", (*nemesis).transfer},
+		{"peace", (*nemesis).peace}, {"peace", (*nemesis).peace},
+	}
+	losers = []fault{{"wiped disk", (*nemesis).wiped}, {"removed while cut off", (*nemesis).removedCutOff}}
 )
 
 // together joins groups of faults.
@@ -73,13 +78,13 @@ func (n *nemesis) torment() {
 		}
 		f := n.plan.faults[n.dice.int(len(n.plan.faults))]
 		n.t.Note("nemesis", "%s", f.name)
-		n.mu.Lock()
-		n.did[f.name]++
-		n.mu.Unlock()
+		n.count(f.name)
 		f.do(n)
 		n.t.Note("nemesis", "%s is over", f.name)
 	}
 }
+
+func (n *nemesis) peace() { n.dice.rest(5000, 15_000) }
 
 // keep picks at random how much unsynced data survives a crash.
 func (n *nemesis) keep() int { return []int{0, 0, 40, 100}[n.dice.int(4)] }

@@ -2,6 +2,7 @@ package whole
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -63,16 +64,13 @@ func (r *Run) performOutages() {
 
 // await repeats a call until it reports true.
 func (o *outages) await(what string, try func(context.Context) (bool, error)) {
-	for end := time.Now().Add(changeWithin); !o.bad(); time.Sleep(20 * time.Millisecond) {
-		ctx, cancel := context.WithTimeout(context.Background(), callWait)
+	o.awaitWithin(what, changeWithin, 20*time.Millisecond, func(ctx context.Context) error {
 		done, err := try(ctx)
-		if cancel(); done && err == nil {
-			return
+		if err == nil && !done {
+			return errors.New("not yet")
 		}
-		if time.Now().After(end) {
-			o.problem("not within %s: %s: %v", changeWithin, what, err)
-		}
-	}
+		return err
+	})
 }
 
 func (o *outages) define() {
@@ -108,12 +106,6 @@ func (o *outages) define() {
 	})
 }
 
-func (o *outages) setBroken(broken bool) {
-	o.receivers.mu.Lock()
-	defer o.receivers.mu.Unlock()
-	o.receivers.broken = broken
-}
-
 func (o *outages) publish() {
 	o.published++
 	o.await("publish", func(ctx context.Context) (bool, error) {
@@ -123,7 +115,7 @@ func (o *outages) publish() {
 }
 
 func (o *outages) breakReceivers(round int) {
-	o.setBroken(true)
+	o.receivers.setBroken(true)
 	o.publish()
 	for i, name := range slices.Concat(flaky[:len(flaky)-1], slices.Repeat([]string{flakyWide}, 4)) {
 		o.await("submit to "+name, func(ctx context.Context) (bool, error) {
@@ -134,7 +126,7 @@ func (o *outages) breakReceivers(round int) {
 }
 
 func (o *outages) repairReceivers(round int) {
-	o.setBroken(false)
+	o.receivers.setBroken(false)
 	if _, err := o.load.operation(resumeOf(flakyDisabled, round), changeWithin); err != nil {
 		o.problem("resume: %v", err)
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"hash/crc32"
 	"math/rand/v2"
 	"strings"
 	"sync"
@@ -89,6 +90,12 @@ func (r *receivers) settle() {
 	r.calm, r.stalls = true, 0
 }
 
+func (r *receivers) setBroken(broken bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.broken = broken
+}
+
 func (r *receivers) requests() []request {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -157,7 +164,7 @@ func (t *target) RequestHash(d *host.Delivery) [32]byte { return requestHash(t.d
 func requestHash(dest string, d *host.Delivery) [32]byte {
 	b := append([]byte(dest+"\x00"+d.MessageID), 0)
 	b = binary.BigEndian.AppendUint32(b, d.Generation)
-	return sha256.Sum256(append(b, d.Payload...))
+	return sha256.Sum256(binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(d.Payload))) // payloads may be large
 }
 
 // Connect takes a moment, and fails where the receiver is down.

@@ -1,6 +1,7 @@
 package whole
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -16,6 +17,7 @@ import (
 type plan struct {
 	nodes           int
 	shards          uint32
+	volumeBytes     int64 // of each node
 	workers         int
 	registers       int
 	lasts           time.Duration // of the faults
@@ -29,7 +31,12 @@ type plan struct {
 	clocks bool
 	// outages, if set, replaces the load and the faults by that many outages of receivers; see notifications.go.
 	outages int
+	// quotas, if set, replaces the load by one customer for each of these numbers of bytes; see space.go.
+	quotas []int
 }
+
+// crashes reports whether the run needs disks that can lose what was not synced. Those copy a file at each sync.
+func (p plan) crashes() bool { return len(p.faults) > 0 || p.outages > 0 }
 
 // Run is one simulation: everything in it follows from the plan and the seed, except how the runtime schedules goroutines.
 type Run struct {
@@ -46,6 +53,7 @@ type Run struct {
 	reads      atomic.Int64
 	operations atomic.Int64 // of the nemesis
 	report     report
+	space      spaceReport
 
 	subscribers *streamload.Load
 
@@ -53,7 +61,7 @@ type Run struct {
 	problems     []string
 	expected     map[string][]error   // why a node may stop by itself
 	unknownSince map[string]time.Time // when operators first saw each UNKNOWN attempt
-	did          map[string]int       // how often each fault was made
+	did          map[string]int       // how often each fault, removal and refusal happened
 }
 
 func newRun(t *testnode.T, seed uint64, p plan) *Run {
@@ -86,6 +94,28 @@ func (r *Run) bad() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return len(r.problems) > 0
+}
+
+// count notes that something has happened once more.
+func (r *Run) count(what string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.did[what]++
+}
+
+// awaitWithin repeats a call, with pauses, until it succeeds or the run has a problem.
+func (r *Run) awaitWithin(what string, limit, pause time.Duration, try func(context.Context) error) {
+	for end := time.Now().Add(limit); !r.bad(); time.Sleep(pause) {
+		ctx, cancel := context.WithTimeout(context.Background(), callWait)
+		err := try(ctx)
+		cancel()
+		if err == nil {
+			return
+		}
+		if time.Now().After(end) {
+			r.problem("not within %s: %s: %v", limit, what, err)
+		}
+	}
 }
 
 // expect declares the errors with which a node may stop by itself from now on.
@@ -125,9 +155,12 @@ func (r *Run) execute() {
 	}
 	if r.cluster.awaitOpen(openWithin) {
 		r.load = newLoad(r)
-		if r.plan.outages > 0 {
+		switch {
+		case r.plan.outages > 0:
 			r.performOutages()
-		} else if r.load.apply(); !r.bad() {
+		case len(r.plan.quotas) > 0:
+			r.performCustomers()
+		default:
 			r.perform()
 		}
 		if err := r.load.client.Close(); err != nil {
@@ -140,6 +173,10 @@ func (r *Run) execute() {
 
 // perform runs the load and the faults, waits for the cluster to settle, and audits.
 func (r *Run) perform() {
+	r.load.apply()
+	if r.bad() {
+		return
+	}
 	if err := r.subscribe(); err != nil {
 		r.problem("start the subscribers: %v", err)
 		return

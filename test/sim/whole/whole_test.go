@@ -36,6 +36,7 @@ var kinds = map[string]func(seed uint64) plan{
 	"notifications": func(uint64) plan {
 		return plan{nodes: 3, outages: testscale.Pick(2, 8)}
 	},
+	"space": spacePlan,
 	"all": func(s uint64) plan {
 		return plan{nodes: 3 + int(s%3), lasts: 60 * time.Second, clocks: true,
 			faults: together(crashes, networks, clocks, stalls, handing, cut, restarts, members, leavers, losers)}
@@ -62,6 +63,9 @@ func TestAll(t *testing.T)       { simulate(t, "all") }
 
 func TestNotifications(t *testing.T) { simulate(t, "notifications") }
 
+// TestSpace runs more seeds than the other kinds, because its customers differ more than their loads do.
+func TestSpace(t *testing.T) { runSeeds(t, "space", testscale.Seeds(t, 2, 200)) }
+
 // byDefault are the kinds that run at the normal scale: the audits of planned changes and of notifications, and every fault together.
 var byDefault = map[string]bool{"calm": true, "restarts": true, "all": true, "notifications": true}
 
@@ -70,22 +74,31 @@ func simulate(t *testing.T, kind string) {
 	if _, chosen := testscale.Chosen(t); !chosen && !byDefault[kind] {
 		testscale.OnlyFull(t, "TestAll has its faults too")
 	}
-	for _, seed := range testscale.Seeds(t, 1, 50) {
+	runSeeds(t, kind, testscale.Seeds(t, 1, 50))
+}
+
+func runSeeds(t *testing.T, kind string, seeds []uint64) {
+	for _, seed := range seeds {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { once(t, kind, seed) })
 	}
 }
 
 func once(t *testing.T, kind string, seed uint64) {
 	p := kinds[kind](seed)
-	p.shards, p.workers, p.registers = 4, 6, 2
-	if p.snapshotEntries == 0 {
+	if len(p.quotas) == 0 { // with customers, the space depends on the node's own rule for shortening its logs
+		p.shards, p.workers, p.registers = 4, 6, 2
+		p.volumeBytes = 192 << 20 // the smallest that the manual describes
 		p.snapshotEntries, p.trailingEntries = 60, 40
 	}
 	testnode.SimulateSeeded(t, seed, func(t *testnode.T) {
 		r := newRun(t, seed, p)
 		r.execute()
-		t.Logf("%s: %s, reads %d, faults %v", kind, r.report.String(), r.reads.Load(), r.did)
-		t.Logf("stream: %s", r.report.subscribers)
+		if len(p.quotas) > 0 {
+			t.Logf("%s: %s, %v", kind, r.space, r.did)
+		} else {
+			t.Logf("%s: %s, reads %d, faults %v", kind, r.report.String(), r.reads.Load(), r.did)
+			t.Logf("stream: %s", r.report.subscribers)
+		}
 		for _, problem := range r.problems {
 			t.Error(problem)
 		}

@@ -1,0 +1,119 @@
+package whole
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// In a run with customers the volumes are so small that a copy of each payload for each endpoint would not fit. The
+// customers publish, some of their receivers are down while the entries age out, and their operators shorten retentions,
+// purge, erase and delete. No removal may cost space, the payloads that are promised must stay, and in the end the space
+// must return. customer.go has what a customer does, and customer_audit.go what it checks.
+
+const (
+	// emptyVolume is the most that a node without payloads may use. Nearly all of it is write-ahead logs, which are reused
+	// and never shrink. emptyTables is the most for its tables and blob files: garbage below 1 MiB is not compacted away,
+	// in the log or in the state.
+	emptyVolume = 12 << 20
+	emptyTables = 5 << 19
+	// returnWithin is how long space may take to return, to a namespace and then to the volumes.
+	returnWithin = 3 * time.Minute
+)
+
+// spacePlan returns the plan of a run with customers. A node keeps 96 MiB of its volume in reserve, so the smallest of
+// these volumes become low under the load. Large payloads cost processor time, so only some runs have a customer whose
+// copies would use up that reserve too.
+func spacePlan(seed uint64) plan {
+	d := newDice(seed, 0x5bace)
+	p := plan{nodes: 3, shards: 1, lasts: 45 * time.Second, volumeBytes: oneOf[int64](d, 112, 120, 128) << 20}
+	for range 3 {
+		p.quotas = append(p.quotas, oneOf(d, 1, 2, 3)<<20)
+	}
+	if seed%4 == 1 {
+		p.volumeBytes = 136 << 20
+		p.quotas[0] = 12 << 20
+	}
+	if seed%2 == 0 {
+		p.faults = mild
+	}
+	return p
+}
+
+// spaceReport says what a run with customers has reached.
+type spaceReport struct {
+	publishedBytes int
+	payloadsRead   int
+	peakUse        int64 // of the fullest volume
+	finalUse       int64
+	returned       time.Duration // from the first of the last removals until then
+}
+
+func (s spaceReport) String() string {
+	return fmt.Sprintf("published %d KiB, read %d payloads, the fullest volume used %d KiB and %d KiB after %s",
+		s.publishedBytes>>10, s.payloadsRead, s.peakUse>>10, s.finalUse>>10, s.returned.Round(time.Second))
+}
+
+func (r *Run) performCustomers() {
+	customers := make([]*customer, len(r.plan.quotas))
+	for i := range customers {
+		customers[i] = newCustomer(r, i)
+	}
+	sideBySide := func(work func(*customer)) {
+		var all sync.WaitGroup
+		for _, c := range customers {
+			all.Go(func() { work(c) })
+		}
+		all.Wait()
+	}
+	sideBySide((*customer).signUp)
+	r.receivers.setBroken(true)
+	var faults sync.WaitGroup
+	faults.Go(r.torment)
+	sideBySide((*customer).work)
+	faults.Wait()
+	r.heal()
+	if r.bad() || !r.cluster.awaitOpen(openWithin) {
+		return
+	}
+	sideBySide((*customer).checkPayloads)
+	r.receivers.setBroken(false)
+	sideBySide((*customer).awaitDeliveries)
+	began := time.Now()
+	sideBySide((*customer).leave)
+	r.awaitSpace()
+	r.space.returned = time.Since(began)
+	r.compareDigests()
+	for _, c := range customers {
+		r.space.publishedBytes += c.publishedBytes
+		r.space.payloadsRead += c.payloadsRead
+	}
+	if !r.bad() && r.space.payloadsRead == 0 {
+		r.problem("no payload was left to check")
+	}
+}
+
+// awaitSpace waits until the volumes are as good as empty, and the nodes know it.
+func (r *Run) awaitSpace() {
+	r.awaitWithin("the space returns to the volumes", returnWithin, time.Second, func(ctx context.Context) error {
+		r.space.finalUse = 0
+		for _, id := range r.cluster.all() {
+			usage := r.cluster.usageOf(id)
+			r.space.peakUse = max(r.space.peakUse, usage.Peak)
+			r.space.finalUse = max(r.space.finalUse, usage.Used)
+			if usage.Used > emptyVolume || usage.Tables > emptyTables {
+				return fmt.Errorf("%s uses %+v, want at most %d bytes and %d in tables", id, usage, emptyVolume, emptyTables)
+			}
+		}
+		status, err := r.load.client.Cluster().GetCluster(ctx, &sealanev1.GetClusterRequest{})
+		for _, n := range status.GetCluster().GetNodes() {
+			if n.GetDisk().GetLevel() != sealanev1.DiskLevel_OK {
+				return fmt.Errorf("the disk of %s is %v", n.GetId(), n.GetDisk())
+			}
+		}
+		return err
+	})
+}
