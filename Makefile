@@ -195,7 +195,7 @@ compat-logs: ## record the logs of test/compat again, with the released source; 
 	for release in $(or $(RELEASE),$$(test/compat/release names)); do test/compat/record $$release; done
 
 compat-data: ## record the directories and backups of test/compat again, with the released binaries; RELEASE=0.8 as above
-	$(GO) test -count=1 -timeout 25m -run 'TestFreshData/^$(or $(RELEASE),.*)$$' ./test/compat -record
+	$(GO) test -count=1 -timeout 25m -run 'TestFresh(Data|Cluster)/^$(or $(RELEASE),.*)$$' ./test/compat -record
 
 .PHONY: proto
 proto: $(TOOLS)/buf proto-plugins ## generate api/gen from api/proto

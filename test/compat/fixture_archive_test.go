@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"flag"
 	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -43,7 +44,7 @@ func writeFixture(t *testing.T, r release, form string) *fixture {
 		s.kafka.Close() // which saves its state
 	}
 	if *record {
-		f.save(t, r.testdata(form+".zip"))
+		pack(t, r.testdata(form+".zip"), f.dir, f)
 	}
 	return f
 }
@@ -91,26 +92,35 @@ func (s session) readCopy() map[string]any {
 	return contents
 }
 
-func (f *fixture) save(t *testing.T, file string) {
-	description, err := json.MarshalIndent(f, "", "  ")
+// loadFixture unpacks what writeFixture has saved.
+func loadFixture(t *testing.T, r release, form string) *fixture {
+	f := &fixture{version: r.version, backup: form == backedUp, dir: t.TempDir()}
+	unpack(t, r.testdata(form+".zip"), f.dir, f)
+	return f
+}
+
+// descriptionFile is the file of an archive that says what a test must know about the others.
+const descriptionFile = "fixture.json"
+
+// pack writes a directory and its description into an archive.
+func pack(t *testing.T, file, dir string, description any) {
+	text, err := json.MarshalIndent(description, "", "  ")
 	must(t, err)
-	must(t, os.WriteFile(f.path("fixture.json"), description, 0o600))
+	must(t, os.WriteFile(filepath.Join(dir, descriptionFile), text, 0o600))
 	var archive bytes.Buffer
 	w := zip.NewWriter(&archive)
-	must(t, w.AddFS(os.DirFS(f.dir)))
+	must(t, w.AddFS(os.DirFS(dir)))
 	must(t, w.Close())
 	must(t, os.WriteFile(file, archive.Bytes(), 0o644))
 }
 
-// loadFixture unpacks what writeFixture has saved.
-func loadFixture(t *testing.T, r release, form string) *fixture {
-	f := &fixture{version: r.version, backup: form == backedUp, dir: t.TempDir()}
-	archive, err := zip.OpenReader(r.testdata(form + ".zip"))
+// unpack is the reverse of pack.
+func unpack(t *testing.T, file, dir string, description any) {
+	archive, err := zip.OpenReader(file)
 	must(t, err)
 	defer archive.Close()
-	must(t, os.CopyFS(f.dir, archive))
-	description, err := os.ReadFile(f.path("fixture.json"))
+	must(t, os.CopyFS(dir, archive))
+	text, err := os.ReadFile(filepath.Join(dir, descriptionFile))
 	must(t, err)
-	must(t, json.Unmarshal(description, f))
-	return f
+	must(t, json.Unmarshal(text, description))
 }

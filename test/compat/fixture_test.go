@@ -91,6 +91,9 @@ func (s session) write() {
 	if s.version.Has(rules.Endpoints) {
 		s.defineVersion9()
 	}
+	if s.version.Has(rules.LocalEndpoints) {
+		s.defineVersion10()
+	}
 	s.operate("cluster", "snapshot", "--wait") // what follows is only in the log when the node is killed
 
 	if s.version.Has(rules.Streams) {
@@ -98,6 +101,9 @@ func (s session) write() {
 	}
 	if s.version.Has(rules.Endpoints) {
 		s.useVersion9()
+	}
+	if s.version.Has(rules.LocalEndpoints) {
+		s.useVersion10()
 	}
 	s.submit("paused", "expired", "EXPIRED", "--expire-at", "3s")
 	s.cli("message", "cancel", s.submit("paused", "cancelled", "SCHEDULED"))

@@ -17,12 +17,13 @@ import (
 )
 
 // TestUpgradeKeepsMembersAndScripts upgrades clusters that grew by --join, and then runs the same script again. The third
-// member never has the cluster key, since the release admitted it without.
+// member never has the cluster key, since release 0.9 admitted it without.
 func TestUpgradeKeepsMembersAndScripts(t *testing.T) {
 	type setup struct{ tls, key bool }
-	setups := testscale.Pick([]setup{{true, true}}, []setup{{true, true}, {true, false}, {false, true}, {false, false}})
-	forEach(t, lastRelease, func(t *testing.T, r release) {
-		for _, s := range setups {
+	testscale.OnlyFull(t, "it builds release 0.9")
+	lastOpen := slices.DeleteFunc(slices.Clone(releases), func(r release) bool { return r.name != "0.9" })
+	forEach(t, lastOpen, func(t *testing.T, r release) {
+		for _, s := range []setup{{true, true}, {true, false}, {false, true}, {false, false}} {
 			t.Run(fmt.Sprintf("%+v", s), func(t *testing.T) { upgradeAndJoin(t, r, s.tls, s.key) })
 		}
 	})

@@ -136,6 +136,9 @@ func (s session) contents() map[string]any {
 	if s.version.Has(rules.Endpoints) {
 		s.addContentsOfVersion9(all)
 	}
+	if s.version.Has(rules.LocalEndpoints) {
+		s.addContentsOfVersion10(all)
+	}
 	return all
 }
 
@@ -189,6 +192,9 @@ func (s session) finishWork() {
 	}
 	if s.version.Has(rules.Endpoints) {
 		want = append(want, s.finishVersion9()...)
+	}
+	if s.version.Has(rules.LocalEndpoints) {
+		want = append(want, s.finishVersion10()...)
 	}
 	for payload := range s.IDs {
 		forReceiver := !strings.HasPrefix(payload, "broker ") && !strings.HasPrefix(payload, "group ")
