@@ -27,7 +27,6 @@ func (m *Machine) UseVolume(bytes int64) {
 // VolumeUsage describes a volume. Peak and Refused cover all processes of the machine.
 type VolumeUsage struct {
 	Used    int64 // bytes
-	Tables  int64 // the part of Used that Pebble's tables and blob files take
 	Peak    int64 // the most that Used has been
 	Refused int   // writes that failed with ENOSPC
 }
@@ -37,13 +36,7 @@ func (m *Machine) VolumeUsage() VolumeUsage {
 	v := m.volume.Load()
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	usage := v.usage
-	for name, n := range v.files {
-		if ext := path.Ext(name); ext == ".sst" || ext == ".blob" {
-			usage.Tables += n.bytes
-		}
-	}
-	return usage
+	return v.usage
 }
 
 // mount returns the file system of a new process.
@@ -61,8 +54,8 @@ func (m *Machine) mount() vfs.FS {
 	return v
 }
 
-// volume is the view that one process has of a file system of a finite size. As on Linux, a file takes whole blocks, and
-// takes them until its last name is removed and its last handle is closed. Directories take no space.
+// volume is the view that one process has of a file system of a finite size. As on Linux, a file takes whole blocks,
+// and takes them until its last name is removed and its last handle is closed. Directories take no space.
 type volume struct {
 	vfs.FS
 	size int64
@@ -180,7 +173,9 @@ func (v *volume) Open(name string, options ...vfs.OpenOption) (vfs.File, error) 
 	return v.opened(name, f, err)
 }
 
-func (v *volume) OpenReadWrite(name string, category vfs.DiskWriteCategory, options ...vfs.OpenOption) (vfs.File, error) {
+func (v *volume) OpenReadWrite(
+	name string, category vfs.DiskWriteCategory, options ...vfs.OpenOption,
+) (vfs.File, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	f, err := v.FS.OpenReadWrite(name, category, options...)

@@ -15,11 +15,9 @@ import (
 // must return. customer.go has what a customer does, and customer_audit.go what it checks.
 
 const (
-	// emptyVolume is the most that a node without payloads may use. Nearly all of it is write-ahead logs, which are reused
-	// and never shrink. emptyTables is the most for its tables and blob files: garbage below 1 MiB is not compacted away,
-	// in the log or in the state.
+	// emptyVolume is the most that a node without payloads may use. Its write-ahead logs are reused and never shrink.
+	// While the disk is not low, the log and the state may also each keep 4 MiB of garbage, which is not worth a pass.
 	emptyVolume = 12 << 20
-	emptyTables = 5 << 19
 	// returnWithin is how long space may take to return, to a namespace and then to the volumes.
 	returnWithin = 3 * time.Minute
 )
@@ -104,9 +102,9 @@ func (r *Run) awaitSpace() {
 			usage := r.cluster.usageOf(id)
 			r.space.peakUse = max(r.space.peakUse, usage.Peak)
 			r.space.finalUse = max(r.space.finalUse, usage.Used)
-			if usage.Used > emptyVolume || usage.Tables > emptyTables {
-				return fmt.Errorf("%s uses %+v, want at most %d bytes and %d in tables", id, usage, emptyVolume, emptyTables)
-			}
+		}
+		if r.space.finalUse > emptyVolume {
+			return fmt.Errorf("a node uses %d KiB, want at most %d", r.space.finalUse>>10, emptyVolume>>10)
 		}
 		status, err := r.load.client.Cluster().GetCluster(ctx, &sealanev1.GetClusterRequest{})
 		for _, n := range status.GetCluster().GetNodes() {
