@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/sealane/sealane/server/files"
@@ -116,6 +117,9 @@ func (d Dir) Install(s Shared, exact bool) error {
 	if err != nil {
 		return err
 	}
+	if err := d.removeLeftovers(ClusterKeysFile, TrustedFile, AuthorityFile); err != nil {
+		return err
+	}
 	if err := WriteFile(d.Path(ClusterKeysFile), s.ClusterKeys, 0o600); err != nil {
 		return err
 	}
@@ -123,6 +127,24 @@ func (d Dir) Install(s Shared, exact bool) error {
 		return err
 	}
 	return WriteFile(d.Path(AuthorityFile), s.Authority, 0o600)
+}
+
+// removeLeftovers removes what a power cut in WriteFile has left of some files, because that may hold retired keys.
+func (d Dir) removeLeftovers(names ...string) error {
+	entries, err := os.ReadDir(string(d))
+	if err != nil {
+		return err
+	}
+	for _, entry := range entries {
+		isLeftOf := func(name string) bool { return strings.HasPrefix(entry.Name(), temporaryPrefix(name)) }
+		if !slices.ContainsFunc(names, isLeftOf) {
+			continue
+		}
+		if err := os.Remove(d.Path(entry.Name())); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Renew signs a new certificate unless the present one names the hosts, is from the present authority, and has half of

@@ -16,7 +16,7 @@ func WriteFile(path string, contents []byte, mode os.FileMode) error {
 	if err := BeforeChange(path); err != nil {
 		return err
 	}
-	next, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
+	next, err := os.CreateTemp(filepath.Dir(path), temporaryPrefix(filepath.Base(path))+"*")
 	if err != nil {
 		return err
 	}
@@ -30,6 +30,9 @@ func WriteFile(path string, contents []byte, mode os.FileMode) error {
 	}
 	return syncParent(path)
 }
+
+// temporaryPrefix begins the name of a file while WriteFile writes it.
+func temporaryPrefix(name string) string { return "." + name + "." }
 
 // RemoveFile removes a file durably.
 func RemoveFile(path string) error {
