@@ -100,4 +100,9 @@ func TestInitIsRepeatedWithTheSameKey(t *testing.T) {
 	if first, second := try("7450", "refused"), try("7450", "refused"); first == "" || first != second {
 		t.Errorf("the keys are %x and %x", first, second)
 	}
+	// A failed try does not let a later one overwrite what the user has written since.
+	if err := os.WriteFile(filepath.Join(home, "sealane.yaml"), []byte("node-id: own\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	try("7450", "a node is set up here already")
 }

@@ -138,10 +138,7 @@ func (p places) prepare(restoring bool) error {
 	if !restoring && holdsData(p.data()) {
 		occupied = append(occupied, p.data())
 	}
-	occupied = slices.DeleteFunc(occupied, func(path string) bool {
-		_, err := os.Lstat(path)
-		return err != nil
-	})
+	occupied = slices.DeleteFunc(occupied, func(path string) bool { return !exists(path) })
 	if len(occupied) > 0 {
 		return &cli.UsageError{Err: fmt.Errorf("a node is set up here already: %s", strings.Join(occupied, ", ")),
 			Try: "name another directory with --dir; if that node is of no more use, stop it and move these away"}
@@ -174,12 +171,16 @@ func isPackageDefault(text string) bool {
 // pendingKey holds the seed of the member key. It is the first file that init writes, and is removed last.
 func (p places) pendingKey() string { return filepath.Join(p.state, "member.pending") }
 
-// unfinished reports whether the node's files are those of an interrupted init, which a new one may replace. A node
-// that has been started with them has signed its certificate.
+// unfinished reports whether the node's files are those of an interrupted init, which a new one may replace. Without
+// the credentials, which init writes first, any settings are the user's own. With a certificate, the node has run.
 func (p places) unfinished() bool {
-	_, errPending := os.Stat(p.pendingKey())
-	_, errCertificate := os.Stat(p.credentials().Path(trust.CertificateFile))
-	return errPending == nil && errors.Is(errCertificate, fs.ErrNotExist)
+	credentials := p.credentials()
+	return exists(p.pendingKey()) && exists(string(credentials)) && !exists(credentials.Path(trust.CertificateFile))
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
 }
 
 // memberKey returns that of an earlier try if there was one. The cluster may have tied the token to it, although its
