@@ -119,13 +119,13 @@ func (b *spaceBench) publishRandom(events, size int) {
 		payload := make([]byte, size)
 		_, _ = random.Read(payload)
 		b.payloads[b.publish("events", string(payload)).EventId] = string(payload)
-		time.Sleep(time.Second)
+		b.t.Pause(time.Second)
 	}
 }
 
 func (b *spaceBench) awaitDeliveries() {
 	b.until("all deliveries", func() bool {
-		time.Sleep(time.Second)
+		b.t.Pause(time.Second)
 		return len(b.listed("state=DELIVERED")) == spaceEndpoints*len(b.payloads)
 	})
 }
@@ -136,7 +136,7 @@ func (b *spaceBench) storedBytes() uint64 { return b.namespace("default").Use.Ge
 func (b *spaceBench) ageOut() (most uint64) {
 	b.put("streams/events?force=true", `{"retention_max_age": "1s"}`)
 	for range 40 {
-		time.Sleep(3 * time.Second)
+		b.t.Pause(3 * time.Second)
 		most = max(most, b.storedBytes())
 	}
 	b.equal("entries", b.stream("events").GetLength(), 0)
@@ -170,7 +170,7 @@ func (b *spaceBench) wantSpaceBack() {
 		b.patchDestination(fmt.Sprint("e", i), `{"payload_retention": "1s"}`)
 	}
 	b.until("the payloads are gone", func() bool {
-		time.Sleep(5 * time.Second)
+		b.t.Pause(5 * time.Second)
 		return b.storedBytes() < largeEventBytes/2
 	})
 }
@@ -232,7 +232,7 @@ func TestShorterRetentionStaysWithinTheQuota(t *testing.T) {
 		s.putIn("acme", "streams/events?force=true", `{"retention_max_age": "1s"}`)
 		s.patchDestination("e0", `{"payload_retention": "1s"}`, in...)
 		for range 40 {
-			time.Sleep(3 * time.Second)
+			t.Pause(3 * time.Second)
 			if use := s.namespace("acme").Use.GetStoredBytes(); use < 2_000_000 || use > quota {
 				t.Fatalf("2 MB of events use %d bytes", use)
 			}
@@ -343,7 +343,7 @@ func TestStartSaysHowMuchRoomItsLogNeeds(t *testing.T) {
 		m.UseVolume(m.VolumeUsage().Used + needed<<20)
 		m.Start()
 		b.connect(t)
-		time.Sleep(2 * time.Minute)
+		b.t.Pause(2 * time.Minute)
 		b.wantPayloads()
 		b.equal("refused writes", m.VolumeUsage().Refused, 0)
 	})

@@ -86,6 +86,14 @@ func (t *T) Case(name string, test func()) {
 	test()
 }
 
+// Pause lets fake time pass, and may be called from any goroutine. A test on sockets must poll with a deadline instead.
+func (t *T) Pause(d time.Duration) {
+	if t.Network == nil {
+		panic("testnode: Pause outside a simulation")
+	}
+	time.Sleep(d)
+}
+
 // Must ends the test on an error.
 func (t *T) Must(err error) {
 	t.Helper()

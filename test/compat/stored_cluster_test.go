@@ -91,7 +91,7 @@ func writeCluster(t *testing.T, r release, form string) (clusterFixture, string)
 func checkClusterReturns(t *testnode.T, f clusterFixture, original string, version rules.Version) {
 	dir := t.TempDir()
 	copyPrivately(t, dir, original)
-	time.Sleep(time.Until(f.Written))
+	t.Pause(time.Until(f.Written))
 	nodes := t.NewCluster(0)
 	for _, id := range f.Nodes {
 		settings, err := os.ReadFile(filepath.Join(dir, id, settingsFile))

@@ -76,7 +76,7 @@ var serverRules = []room{
 	component("query", "delivery", "./upgrade", "./definitions", "./watch", "./activity", "server/access",
 		"./adapter", "./adapter/kinds", "./auth", "./convert", "./group", "./read", "./request", "shard/host"),
 	component("preflight", "./auth", "./convert", "./group", "./query", "./read", "./request"),
-	component("relay", "internal/fair", "./definitions", "./propose", "./group", "delivery", "replication"),
+	component("relay", "internal/fair", "./definitions", "./disk", "./propose", "./group", "delivery", "replication"),
 	component("streams", "./definitions", "./auth", "./convert", "./destinations", "./group", "./read", "./request", "./upgrade",
 		"./usage", "internal/newfields", "server/access"),
 	component("consume", "./definitions", "./propose", "./watch",
@@ -105,7 +105,7 @@ var serverRules = []room{
 	component("metrics/metricstest"),
 
 	// The root assembles them.
-	library("server", "delivery", "internal/version", "internal/outboxrelay", "server/...", "replication", "storage"),
+	library("server", "delivery", "internal/trust", "internal/version", "internal/outboxrelay", "server/...", "replication", "storage"),
 }
 
 // library is a package that may import the pure core, the generated API, the causes of errors and the given paths.

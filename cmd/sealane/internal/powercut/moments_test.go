@@ -51,7 +51,7 @@ func (s *site) cutAllAndLeaveOff() {
 func TestCutRightAfterFounding(t *testing.T) {
 	atSite(t, func(s *site) {
 		s.found()
-		time.Sleep(time.Second)
+		s.t.Pause(time.Second)
 		s.cutAll()
 		s.awaitHealthy()
 		s.audit()
@@ -68,7 +68,7 @@ func TestCutRightAfterInviting(t *testing.T) {
 		s.cutAllAndLeaveOff()
 		s.enable(founders[0])
 		s.enable(joiner)
-		time.Sleep(15 * time.Second)
+		s.t.Pause(15 * time.Second)
 
 		late := s.newHost("n5")
 		init := command{line: "init --token-file - --dir " + late.dir + " --advertise " + late.ip, input: token, on: late}
@@ -159,7 +159,7 @@ func TestCutAfterAMove(t *testing.T) {
 				s.found()
 				s.stopTraffic()
 				s.join("n4")
-				time.Sleep(35 * time.Second) // every node flushes
+				s.t.Pause(35 * time.Second) // every node flushes
 				shard := s.shardWithout("n4")
 				for _, move := range moves {
 					s.operate(fmt.Sprintf("cluster move %d %s", shard, move))
@@ -167,7 +167,7 @@ func TestCutAfterAMove(t *testing.T) {
 				first := s.members()[0]
 				before := s.cutAndListReplicas(first)
 				s.enable(first)
-				time.Sleep(5 * time.Second)
+				s.t.Pause(5 * time.Second)
 				if after := s.cutAndListReplicas(first); !slices.Equal(after, before) {
 					s.t.Errorf("n1 had the groups %v, and has %v after a start", before, after)
 				}

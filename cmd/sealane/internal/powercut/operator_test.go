@@ -110,7 +110,7 @@ func (s *site) await(what string, done func() error) {
 		if err == nil {
 			return
 		}
-		time.Sleep(500 * time.Millisecond)
+		s.t.Pause(500 * time.Millisecond)
 	}
 }
 

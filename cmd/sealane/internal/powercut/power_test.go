@@ -120,7 +120,7 @@ func (s *site) cutWithinAMinute() {
 		victims = []*host{victims[s.random.IntN(len(victims))]}
 	}
 	s.mu.Unlock()
-	time.Sleep(wait)
+	s.t.Pause(wait)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.cut(victims...)
@@ -144,7 +144,7 @@ func (s *site) cut(victims ...*host) {
 		cuts := h.cuts
 		s.deadline = later(s.deadline, time.Now().Add(outage+recoverWithin))
 		s.outages.Go(func() {
-			time.Sleep(outage)
+			s.t.Pause(outage)
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			if h.cuts == cuts { // otherwise a later outage has begun
@@ -171,6 +171,6 @@ func (s *site) awaitPower(h *host) {
 		if !dark {
 			return
 		}
-		time.Sleep(100 * time.Millisecond)
+		s.t.Pause(100 * time.Millisecond)
 	}
 }

@@ -132,7 +132,7 @@ func replacing(s *site) func() {
 	return func() {
 		h := s.anyMember()
 		s.destroy(h)
-		time.Sleep(10 * time.Second) // the removal is refused while the node may still answer
+		s.t.Pause(10 * time.Second) // the removal is refused while the node may still answer
 		s.operate("cluster remove --gone " + h.node)
 		s.join(h.node)
 		s.awaitHealthy()
@@ -228,7 +228,7 @@ func (s *site) awaitVersion(want rules.Version) {
 func restoring(s *site) func() {
 	s.found()
 	s.run(command{line: "lane pause orders --reason test"})
-	time.Sleep(2 * time.Second)
+	s.t.Pause(2 * time.Second)
 	s.stopTraffic()
 	s.awaitNoMessage("in flight", func(state sealanev1.GenerationState_Value) bool {
 		return state == sealanev1.GenerationState_IN_FLIGHT
@@ -285,7 +285,7 @@ func resettingTheClock(s *site) func() {
 	for _, h := range s.members() {
 		h.machine.Clock.Correct()
 	}
-	time.Sleep(time.Minute) // the nodes trust a clock that has stepped only once it is steady
+	s.t.Pause(time.Minute) // the nodes trust a clock that has stepped only once it is steady
 	s.startTraffic()
 	return func() {
 		if result := s.operate("cluster reset-clock"); strings.Count(result, "set back by") != 1+server.DefaultShards {

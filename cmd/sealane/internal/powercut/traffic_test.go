@@ -86,7 +86,7 @@ func (s *site) awaitNoMessage(what string, in func(sealanev1.GenerationState_Val
 func (s *site) audit() {
 	s.begin()
 	s.startTraffic()
-	time.Sleep(2 * time.Second)
+	s.t.Pause(2 * time.Second)
 	s.stopTraffic()
 	if _, ok := s.traffic[len(s.traffic)-1].load.Recent(s.choices); !ok {
 		s.t.Errorf("no submit is accepted: %q", s.traffic[len(s.traffic)-1].load.Failures())
