@@ -16,7 +16,7 @@ import (
 var allowed = regexp.MustCompile(`^(` + strings.Join([]string{
 	// Constants that state which version this build writes. They are listed because others, such as
 	// shard.NewestVersion, only have a similar name.
-	`(storage: (Newest)?FormatVersion|shard/logcodec: Version|replication: StateVersion): value changed .*`,
+	`(storage: (Newest)?FormatVersion|(client|shard/logcodec): Version|replication: StateVersion): value changed .*`,
 	// A new RPC. Servers embed the generated Unimplemented type, so they still compile.
 	`api/gen/\S+: \w+Service(Client|Server)\.\w+: added`,
 }, "|") + `)$`)
