@@ -15,6 +15,7 @@ type contender struct {
 	peer     bool     // neither Sealane nor the bare loop
 	absent   string   // why it cannot run here; empty where it can
 	holds    bool     // it stores messages: it takes part in `accept` and `latency`
+	unary    bool     // it is Sealane with one call for each message
 	group    bool     // it is a consumer group: it takes part in `streams` only
 	open     func(context.Context, site) (engine, error)
 }

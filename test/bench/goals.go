@@ -10,6 +10,7 @@ import (
 // Products. Each runs in one or more configurations.
 const (
 	productSealane   = "Sealane"
+	productRelease   = "Sealane's earlier release"
 	productBare      = "bare loop"
 	productJetStream = "JetStream"
 	productRabbitMQ  = "RabbitMQ"
@@ -35,10 +36,12 @@ var (
 	consumeRate   = measure{title: "entries/s through a consumer group", part: groupRate, number: rate}
 	deliverCPU    = measure{title: "CPU s for 1 000 messages, all processes", part: partDeliver, number: allCPU, cost: true}
 	peakMemory    = measure{title: "peak memory, MiB", part: partDeliver, number: memory, cost: true, rankBy: &deliverRate}
+	acceptedMid   = measure{title: "p50 ms until accepted", part: partLatency, number: acceptedP50, cost: true}
 	acceptedTail  = measure{title: "p99 ms until accepted", part: partLatency, number: acceptedP99, cost: true}
 	requestedTail = measure{title: "p99 ms until requested", part: partLatency, number: requestedP99, cost: true}
 )
 
+func acceptedP50(x run) *float64  { return &x.Accepted.P50 }
 func acceptedP99(x run) *float64  { return &x.Accepted.P99 }
 func requestedP99(x run) *float64 { return &x.Requested.P99 }
 
@@ -98,6 +101,7 @@ var mainGoals = []ratioGoal{
 	{consumeRate, 1, ofProduct(productRedis), 0.5},
 	{acceptedTail, 1, ofProduct(productRabbitMQ), 1},
 	{requestedTail, 1, ofProduct(productRabbitMQ), 1},
+	{acceptedMid, 3, ofProduct(productJetStream), 1},
 	{acceptedTail, 3, ofProduct(productJetStream), 1},
 	{requestedTail, 3, ofProduct(productJetStream), 1},
 }
@@ -151,6 +155,24 @@ func (r *results) judge(goals []ratioGoal) (out []goal) {
 		}
 	}
 	return out
+}
+
+// besideRelease compares each configuration with the same one of the binary in -release.
+func (r *results) besideRelease(b *strings.Builder) {
+	t := table{
+		title: "BESIDE THE EARLIER RELEASE: this binary's figure divided by the release's.",
+		head:  []string{"ratio", "[low, high]", "rounds"},
+	}
+	for _, m := range []measure{lightCPU, lightEventsCPU, acceptedMid, deliverRate, peakMemory} {
+		for _, s := range r.Systems {
+			suffix, ours := strings.CutPrefix(s.Name, "sealane")
+			e := r.ratio(m.part, s.Name, "release"+suffix, m.number)
+			if ours && e.Rounds > 0 {
+				t.add(s.Title+": "+m.title, e.median(), e.interval(), fmt.Sprint(e.Rounds))
+			}
+		}
+	}
+	t.write(b)
 }
 
 func (r *results) goalTables(b *strings.Builder) {

@@ -28,6 +28,7 @@ import (
 // options are the flags.
 type options struct {
 	binary  string
+	release string
 	dir     string
 	out     string
 	from    string
@@ -52,12 +53,13 @@ type options struct {
 func (o *options) register(f *flag.FlagSet) {
 	o.streams.register(f)
 	f.StringVar(&o.binary, "binary", "bin/sealane", "the node's binary")
+	f.StringVar(&o.release, "release", "", "the binary of an earlier release, which runs beside -binary as the systems release...")
 	f.StringVar(&o.dir, "dir", "", "where the systems keep their data while they run; default a temporary directory")
 	f.StringVar(&o.out, "out", "bin/bench-results", "where the results are written")
 	f.BoolVar(&o.peers, "peers", false, "measure the other systems too")
 	f.StringVar(&o.only, "only", "", "comma-separated systems; default all. -only list names them")
 	f.StringVar(&o.parts, "parts",
-		"deliver,lifelike,customers,events,copies,burst,ordered,accept,latency,idle,scale,streams",
+		"deliver,lifelike,customers,events,copies,burst,ordered,accept,latency,light,light-events,idle,scale,streams",
 		"comma-separated parts, run in this order, each as NAME or NAME:ROUNDS; the others are soak and adapters")
 	f.IntVar(&o.rounds, "rounds", 10, "alternating rounds of a part that names none; latencies have half as many, idle has one")
 	f.StringVar(&o.from, "from", "", "measure nothing: make one page and its charts from the results in these comma-separated directories")

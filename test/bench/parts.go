@@ -27,6 +27,8 @@ var allParts = []part{
 	{name: partOrdered, run: onSealane((*bench).ordered)},
 	{name: partAccept, run: (*bench).accept},
 	{name: partLatency, run: (*bench).latency},
+	{name: partLight, run: (*bench).light},
+	{name: partLightEvents, run: (*bench).lightEvents},
 	{name: partIdle, run: (*bench).idle},
 	{name: partScale, run: (*bench).scale},
 	{name: partStreams, run: (*bench).streams},

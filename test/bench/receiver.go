@@ -43,7 +43,7 @@ func receive(ctx context.Context, args []string, ready func(string)) error {
 			return err
 		}
 	}
-	to.Events = slices.Contains([]string{partCustomers, partEvents, partCopies, partBurst}, args[0])
+	to.Events = slices.Contains([]string{partCustomers, partEvents, partCopies, partBurst, partLightEvents}, args[0])
 	var mu sync.Mutex
 	lags := map[string][]int64{} // by the path of the request
 	mux := http.NewServeMux()

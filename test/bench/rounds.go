@@ -90,10 +90,13 @@ func (b *bench) each(ctx context.Context, part string, rounds int, systems []*co
 
 // line formats a run for the progress output.
 func (r run) line() string {
-	if r.Accepted != nil {
+	if r.Requested != nil {
 		return fmt.Sprintf("accepted p50 %.2f p99 %.2f ms, requested p50 %.2f p99 %.2f ms", r.Accepted.P50, r.Accepted.P99, r.Requested.P50, r.Requested.P99)
 	}
-	return fmt.Sprintf("%.0f/s", r.Rate)
+	if r.Accepted != nil {
+		return fmt.Sprintf("%.2f ms of CPU a message, accepted p50 %.2f ms", r.EngineCPU, r.Accepted.P50)
+	}
+	return fmt.Sprintf("%.0f/s, %.0f MiB", r.Rate, r.PeakMemory)
 }
 
 // closed is a closed-loop run: start, warm up, measure, stop.
@@ -186,14 +189,7 @@ func (b *bench) open(ctx context.Context, c *contender, stamp func(time.Time) []
 			return out, err
 		}
 	}
-	var accepted []time.Duration
-	out, err = b.profiled(ctx, b.part.name+"-"+c.name, s.engine, func() (run, error) {
-		return s.meter(ctx, func() (span, error) {
-			began := time.Now()
-			accepted, err = s.openLoop(ctx, b.o.rate, b.o.run, stamp)
-			return span{messages: len(accepted), accepted: time.Since(began), finished: time.Since(began)}, err
-		})
-	})
+	out, err = b.measureOpen(ctx, c, s, b.o.rate, stamp)
 	if err != nil {
 		return out, err
 	}
@@ -205,6 +201,24 @@ func (b *bench) open(ctx context.Context, c *contender, stamp func(time.Time) []
 		out.Steps = stepsBetween(before, after)
 	}
 	requested, err := s.receiver.takeLags(ctx, "/")
-	out.Accepted, out.Requested = percentilesOf(accepted), percentilesOf(requested)
+	out.Requested = percentilesOf(requested)
 	return out, err
+}
+
+// measureOpen measures a warm system at a fixed rate.
+func (b *bench) measureOpen(
+	ctx context.Context, c *contender, s *stage, rate int, payload func(time.Time) []byte,
+) (run, error) {
+	var accepted []time.Duration
+	load := func() (_ span, err error) {
+		began := time.Now()
+		accepted, err = s.openLoop(ctx, rate, b.o.run, payload)
+		return span{messages: len(accepted), accepted: time.Since(began), finished: time.Since(began)}, err
+	}
+	out, err := b.profiled(ctx, b.part.name+"-"+c.name, s.engine, func() (run, error) { return s.meter(ctx, load) })
+	if err != nil {
+		return out, err
+	}
+	out.Accepted = percentilesOf(accepted)
+	return out, nil
 }

@@ -46,11 +46,25 @@ func sealanes(o options) []*contender {
 	with := func(name string, nodes, shards int, unary string) *contender {
 		return arrangement{binary: o.binary, nodes: nodes, shards: shards, unary: unary, profiled: o.profiles}.contender(name)
 	}
-	return []*contender{
+	all := []*contender{
 		with("sealane", 1, o.shards, ""), with("sealane-16", 1, defaultShards, ""),
 		with("sealane-unary", 1, o.shards, unaryGRPC), with("sealane-rest", 1, o.shards, unaryREST),
 		with("sealane-3", 3, o.shards, ""), with("sealane-3-16", 3, defaultShards, ""),
+		with("sealane-3-rest", 3, o.shards, unaryREST),
 	}
+	if o.release == "" {
+		return all
+	}
+	released := func(name string, nodes int, unary string) *contender {
+		c := arrangement{binary: o.release, nodes: nodes, shards: o.shards, unary: unary}.contender(name)
+		c.product = productRelease
+		c.title += ", earlier release"
+		c.settings = append(c.settings, "the binary "+filepath.Base(o.release))
+		return c
+	}
+	return append(all,
+		released("release", 1, ""), released("release-rest", 1, unaryREST),
+		released("release-3", 3, ""), released("release-3-rest", 3, unaryREST))
 }
 
 func (a arrangement) contender(name string) *contender {
@@ -65,6 +79,7 @@ func (a arrangement) contender(name string) *contender {
 	}
 	submits := "the Go client with one Stream"
 	if a.unary != "" {
+		c.unary = true
 		c.title += ", " + a.unary
 		submits = fmt.Sprintf("%d callers, one %s call with an idempotency key for each message", unaryCallers, a.unary)
 	}
@@ -280,7 +295,7 @@ func (e *sealane) submit(ctx context.Context, payload []byte, done func(error)) 
 		case unaryRaw:
 			_, err = e.postEvent(ctx, node, submitPath, m.Destination, payload)
 		case unaryREST:
-			err = e.submitREST(ctx, m)
+			err = e.submitREST(ctx, node, m)
 		default:
 			_, err = e.client.Submit(ctx, m)
 		}

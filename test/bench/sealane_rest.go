@@ -14,7 +14,7 @@ import (
 )
 
 // submitREST sends one message as JSON. It sets an idempotency key because the Go client does.
-func (e *sealane) submitREST(ctx context.Context, m client.Message) error {
+func (e *sealane) submitREST(ctx context.Context, node string, m client.Message) error {
 	body, err := json.Marshal(struct {
 		Destination string    `json:"destination"`
 		Payload     []byte    `json:"payload"`
@@ -24,7 +24,7 @@ func (e *sealane) submitREST(ctx context.Context, m client.Message) error {
 	if err != nil {
 		return err
 	}
-	return e.call(ctx, http.MethodPost, e.http[0], "/v1/messages", body)
+	return e.call(ctx, http.MethodPost, node, "/v1/messages", body)
 }
 
 // call makes a REST call. header has names and values in turn.
