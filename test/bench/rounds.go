@@ -116,9 +116,14 @@ func (b *bench) measureClosed(ctx context.Context, c *contender, s *stage) (run,
 	if _, err := s.closedLoop(ctx, b.o.warmup); err != nil {
 		return run{}, fmt.Errorf("warming up: %w", err)
 	}
-	return b.profiled(ctx, b.part.name+"-"+c.name, s.engine, func() (run, error) {
+	out, err := b.profiled(ctx, b.part.name+"-"+c.name, s.engine, func() (run, error) {
 		return s.meter(ctx, func() (span, error) { return s.closedLoop(ctx, b.o.run) })
 	})
+	if err != nil {
+		return out, err
+	}
+	out.StateBytes = s.stateAtRest(ctx) / float64(max(s.total, 1))
+	return out, nil
 }
 
 func (b *bench) deliver(ctx context.Context, systems []*contender) error {

@@ -282,7 +282,6 @@ func (s *stage) meter(ctx context.Context, fn func() (span, error)) (run, error)
 	out.Repeated = max(c.Requests, s.total) - s.total
 	out.Retried = float64(c.Failed-before.Failed) * perThousand
 	out.Handshakes = float64(c.Handshakes-before.Handshakes) * perThousand
-	out.StateBytes = s.stateAtRest(ctx) / float64(max(s.total, 1))
 	return out, errors.Join(err, err2)
 }
 
