@@ -15,6 +15,7 @@ import (
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/cmd/sealane/internal/systemd"
+	"github.com/sealane/sealane/cmd/sealane/internal/timerslack"
 	"github.com/sealane/sealane/server"
 )
 
@@ -33,6 +34,7 @@ func ignoreReloads() { signal.Ignore(syscall.SIGHUP) }
 
 // serve runs a node until a signal or a failure ends it.
 func serve(ctx context.Context, a *cli.App, cfg server.Config, ready func(*server.Node)) (err error) {
+	timerslack.Raise()
 	defer limitHeap(server.GoMemoryLimit(cfg))()
 	r := &runner{cfg: cfg, ready: ready, stops: make(chan os.Signal, 2), reloads: make(chan os.Signal, 1)}
 	signal.Notify(r.stops, syscall.SIGTERM, syscall.SIGINT)
