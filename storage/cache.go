@@ -13,8 +13,9 @@ import (
 // space that the node keeps in reserve.
 const lowDiskRecentBytes = 64 << 10
 
-// allRecentBytes bounds the recent writes that all groups together keep in memory.
-const allRecentBytes = 24 << 20
+// allRecentBytes bounds the recent writes that all groups together keep in memory. Their tables, indexes and Pebble
+// batches take several times that, and a higher bound makes a saturated node no faster.
+const allRecentBytes = 8 << 20
 
 // KeepRecent turns on the group's write cache: several commits then share one write to Pebble, and recently written
 // keys stay in memory. Keys whose first byte is among kinds stay longer, and are also cached when a batch reads them.
