@@ -124,8 +124,19 @@ func TestScheduleOutlivesTheDriver(t *testing.T) {
 	})
 }
 
+func TestANewClusterIsComparedOnlyAfterItsFirstMinutes(t *testing.T) {
+	runChecked(t, 24*time.Hour, func(t *testing.T, c *checked) {
+		c.raise()
+		c.mustApply(&catalog.OpenFeatures{Version: 8})
+		c.wantMarks(9*time.Minute, 0)
+		c.wantMarks(2*time.Minute, 2)
+		c.wantMarks(time.Hour, 2)
+	})
+}
+
 func TestComparisonsWithoutASchedule(t *testing.T) {
 	runChecked(t, 0, func(t *testing.T, c *checked) {
+		c.wantMarks(time.Hour, 0)
 		c.raise()
 		c.order("upgrade", catalog.UpgradeCluster, catalog.OperationParams{})
 		c.wantMarks(time.Minute, 0)

@@ -17,6 +17,9 @@ const (
 	// times as long as it took, so that a group that can never be compared is not read all the time.
 	recheckAfter = 5 * time.Second
 	recheckCost  = 10
+	// firstCheckAfter is the age at which a new cluster first compares its digests. Founding raises the apply version
+	// like an upgrade, but there is no older state whose migration needs a check at once.
+	firstCheckAfter = 10 * time.Minute
 )
 
 // schedule is the state of the background digest comparisons, which no operation has ordered. They run one at a time
@@ -71,8 +74,10 @@ func (d *Driver) due(v *plan.View, s *plan.Step) bool {
 	last, before := s.LastCheck, d.schedule.last[s.Group]
 	mayRetry := v.Now >= before.retry
 	age := v.Now.Sub(last.At)
+	isNew := false
 	if founded := v.Now.Sub(v.Cluster.FoundedAt); founded > -policy.ResetAbove {
 		age = min(age, founded)
+		isNew = last.Index == 0 && founded < firstCheckAfter
 	}
 	if age < -policy.ResetAbove { // the clock was set back since the last check
 		age = d.opts.VerifyInterval
@@ -84,7 +89,9 @@ func (d *Driver) due(v *plan.View, s *plan.Step) bool {
 	switch {
 	case before.check.Index == 0 && !mayRetry:
 		return false
-	case last.FeatureVersion < s.FeatureVersion, s.Group == catalog.ControlGroup && last.At < d.schedule.ordered:
+	case last.FeatureVersion < s.FeatureVersion && !isNew:
+		return true
+	case s.Group == catalog.ControlGroup && last.At < d.schedule.ordered:
 		return true
 	case d.opts.VerifyInterval > 0 && age >= d.opts.VerifyInterval:
 		return true
