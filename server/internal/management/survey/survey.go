@@ -347,7 +347,13 @@ func describeState(out *sealanev1.Shard, r *group.Replica) error {
 		return err
 	}
 	out.ShardClock = convert.Timestamp(meta.Clock)
-	if err := group.EachLane(r.Reader(), func(l *shard.LaneRecord) { out.Pending += l.Counts.Pending() }); err != nil {
+	// A scan of the lanes would make the replica write out its newest commits, and every client asks for the status.
+	err = r.Census(func(c *group.Census) {
+		for _, l := range c.Active {
+			out.Pending += l.Counts.Pending()
+		}
+	})
+	if err != nil {
 		return err
 	}
 	out.UncertainAttempts, err = group.CountUncertain(r)
