@@ -1,7 +1,13 @@
 package nodetest
 
 import (
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
 	"fmt"
+	"io"
+	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -54,4 +60,59 @@ func envelopeOnRawRoutes(s *streamer) {
 	s.equal("stored", string(s.browsed("raw", "")[0].Payload), envelope)
 	s.equal("of a submit", len(s.submitTo("raw", `{"destination":"raw","payload":"eA=="}`).Warnings), 1)
 	s.equal("of the sender's own JSON", len(s.publish("raw", `{"payload":{},"user":"ada"}`).Warnings), 0)
+}
+
+// viaGateway is a header that has no effect on these calls, except that grpc-gateway handles them.
+var viaGateway = []string{"Grpc-Timeout", "1H"}
+
+// The JSON routes for one item have a handler of their own, which a client must not be able to tell from grpc-gateway.
+func singleItemsMatchTheGateway(s *streamer) {
+	s.put("destinations/one", fmt.Sprintf(`{"http":{"url":%q}}`, newReceiver(s.t).URL))
+	s.put("streams/one", `{}`)
+	respond := func(path, body string, header ...string) string {
+		req, err := http.NewRequestWithContext(s.t.Context(), http.MethodPost, s.nodes[0].url+path, strings.NewReader(body))
+		s.must(err)
+		for pair := range slices.Chunk(header, 2) {
+			req.Header.Add(pair[0], pair[1])
+		}
+		resp, err := s.nodes[0].http.Do(req)
+		s.must(err)
+		defer resp.Body.Close()
+		raw, err := io.ReadAll(resp.Body)
+		s.must(err)
+		var compact bytes.Buffer // protojson varies its spaces on purpose
+		s.must(json.Compact(&compact, raw))
+		resp.Header.Del("Content-Length")
+		return fmt.Sprint(resp.StatusCode, resp.Header, &compact)
+	}
+	large := base64.StdEncoding.EncodeToString(make([]byte, 2<<20))
+	for path, field := range map[string]string{"/v1/messages": "destination", "/v1/entries": "stream"} {
+		for i, c := range []struct {
+			body   string
+			header []string
+		}{
+			{body: `{"%s":"one","payload":"eA=="}`},
+			{body: `{"%s":"one","idempotency_key":"both"}`},
+			{body: `{"%s":"one"} trailing`},
+			{body: `{"%s":"none"}`},
+			{body: `{"%s":"one","payload":"*"}`},
+			{body: `{"%s":"one","payload":"` + large + `"}`},
+			{body: `{"%s":"one","payload":"` + strings.Repeat(large, 8) + `"}`},
+			{body: `{"%s":"one","unknown":1}`},
+			{body: `{"%s":1}`},
+			{body: `{"%s"`},
+			{body: `["%s"]`},
+			{body: `%.0s`},
+			{`{"%s":"one"}`, []string{"Content-Type", "text/plain"}},
+			{`{"%s":"one"}`, []string{"Content-Type", "application/x-www-form-urlencoded"}},
+			{`{"%s":"one"}`, []string{"Accept", "text/html", "Traceparent", goodTrace}},
+			{`{"%s":"one"}`, []string{"Sealane-Namespace", "none"}},
+			{`{"%s":"one"}`, []string{"Sealane-Submit-By", "2020-01-01T00:00:00Z"}},
+			{`{"%s":"one"}`, []string{"Sealane-Unknown", "x"}},
+		} {
+			body, header := fmt.Sprintf(c.body, field), append(c.header, "Idempotency-Key", fmt.Sprint("case ", i))
+			respond(path, body, header...) // so that both of the next calls are repeats
+			s.equal(fmt.Sprintf("%s, case %d", path, i), respond(path, body, header...), respond(path, body, append(header, viaGateway...)...))
+		}
+	}
 }

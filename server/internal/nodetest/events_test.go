@@ -18,6 +18,7 @@ func TestEvents(t *testing.T) {
 		"one ID": oneEventID, "probe": probeByEventID, "ticket": supportTicket, "reused name": eventsOfAReusedName,
 		"direct": directEvents, "messages": newestMessages, "entries": newestEntries, "declared": declaredTypes,
 		"bad input": badEventInput, "headers": headersOnJSONRoutes, "envelope": envelopeOnRawRoutes, "retry": holdDuringARetry,
+		"both handlers":  singleItemsMatchTheGateway,
 		"all namespaces": overviewOfAllNamespaces, "expired": expiredAreCounted,
 	})
 }

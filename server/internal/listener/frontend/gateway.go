@@ -40,7 +40,6 @@ type gateway struct {
 	rest     *runtime.ServeMux
 	calls    *inProcessConn
 	routes   routes
-	delivery sealanev1.DeliveryServiceClient // calls the service in process
 }
 
 // newGateway assembles the HTTP routes. REST calls reach the services in process.
@@ -52,7 +51,6 @@ func newGateway(cfg *config.Config, s *Services, guard *guard) (http.Handler, er
 		services: s,
 		calls:    calls,
 		routes:   newRoutes(),
-		delivery: sealanev1.NewDeliveryServiceClient(calls),
 	}
 	g.rest = runtime.NewServeMux(
 		runtime.WithMarshalerOption(runtime.MIMEWildcard, &jsonCodec{runtime.JSONPb{MarshalOptions: marshalJSON}}),
@@ -106,7 +104,7 @@ func newGateway(cfg *config.Config, s *Services, guard *guard) (http.Handler, er
 
 // admit authenticates the caller and checks its access to the path, before any of the body is read.
 func (g *gateway) admit(mux *http.ServeMux) http.Handler {
-	next := g.budgeted(mux)
+	next := g.budgeted(g.singleItems(mux))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, r.Pattern = mux.Handler(r)
 		caller, err := g.guard.security.Admit(access.OfPath(r.Pattern), r.Header.Values("Authorization"), r.TLS)

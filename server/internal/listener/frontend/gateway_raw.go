@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -43,7 +42,7 @@ var knownHeaders = []string{
 func (g *gateway) submitRaw(w http.ResponseWriter, r *http.Request) {
 	g.serveRaw(w, r, &submitRoute, publishOnlyHeaders,
 		func(ctx context.Context, m *sealanev1.SubmitRequest) (proto.Message, error) {
-			return g.delivery.Submit(ctx, m)
+			return g.calls.call(ctx, sealanev1.DeliveryService_Submit_FullMethodName, m)
 		})
 }
 
@@ -51,7 +50,7 @@ func (g *gateway) submitRaw(w http.ResponseWriter, r *http.Request) {
 func (g *gateway) publishRaw(w http.ResponseWriter, r *http.Request) {
 	g.serveRaw(w, r, &publishRoute, submitOnlyHeaders,
 		func(ctx context.Context, m *sealanev1.SubmitRequest) (proto.Message, error) {
-			return sealanev1.NewStreamServiceClient(g.calls).Publish(ctx, &sealanev1.PublishRequest{
+			return g.calls.call(ctx, sealanev1.StreamService_Publish_FullMethodName, &sealanev1.PublishRequest{
 				Stream:         m.Destination,
 				Payload:        m.Payload,
 				ContentType:    m.ContentType,
@@ -79,26 +78,14 @@ func (g *gateway) serveRaw(
 		g.reject(w, r, err)
 		return
 	}
-	ctx := request.WithRawHeaders(r.Context(), r.Header)
-	if v := r.Header.Values("Traceparent"); len(v) == 1 {
-		ctx = metadata.NewOutgoingContext(ctx, metadata.MD{
-			"traceparent": v,
-			"tracestate":  r.Header.Values("Tracestate"),
-		})
-	}
+	ctx := withTrace(request.WithRawHeaders(r.Context(), r.Header), r.Header)
 	out, err := call(ctx, m)
 	if err != nil {
 		g.fail(w, r, err)
 		return
 	}
 	addWarnings(out, 0, route.warnings(m.Payload, m.EventType != ""))
-	body, err := marshalJSON.Marshal(out)
-	if err != nil {
-		g.fail(w, r, err)
-		return
-	}
-	w.Header().Set("Content-Type", "application/json")
-	_, _ = w.Write(append(body, '\n')) // a client that is gone retries with its idempotency key
+	g.writeAccepted(w, r, out, "\n")
 }
 
 // rawRequest reads headers and body of a raw submit.
@@ -154,9 +141,9 @@ func (g *gateway) rawPayload(r *http.Request) ([]byte, error) {
 	return b, nil
 }
 
-// singleHeader reads a header that may appear once.
+// singleHeader reads a header that may appear once. name must be in canonical form.
 func singleHeader(c *request.Checker, h http.Header, name string) string {
-	v := h.Values(name)
+	v := h[name]
 	switch len(v) {
 	case 0:
 		return ""

@@ -44,30 +44,39 @@ func (c *inProcessConn) allowed(ctx context.Context, method string) error {
 	return nil
 }
 
-// Invoke calls a unary method in process. The request is not copied, and the response is copied only shallowly.
-func (c *inProcessConn) Invoke(ctx context.Context, method string, args, reply any, _ ...grpc.CallOption) error {
+// call calls a unary method in process, and returns the service's own response.
+func (c *inProcessConn) call(ctx context.Context, method string, args any) (proto.Message, error) {
 	if err := c.allowed(ctx, method); err != nil {
-		return err
+		return nil, err
 	}
 	m, ok := c.methods[method]
 	if !ok {
-		return apierr.Response(apierr.ErrUnimplemented)
+		return nil, apierr.Response(apierr.ErrUnimplemented)
 	}
 	if err := c.guard.decoded(ctx, args); err != nil {
-		return apierr.Response(err)
-	}
-	if md, ok := metadata.FromOutgoingContext(ctx); ok {
-		ctx = metadata.NewIncomingContext(ctx, md)
+		return nil, apierr.Response(err)
 	}
 	out, err := m.desc.Handler(m.server, ctx, func(any) error { return nil },
 		func(ctx context.Context, _ any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 			return c.guard.request(ctx, args, info, next)
 		})
 	if err != nil {
+		return nil, err
+	}
+	return out.(proto.Message), nil
+}
+
+// Invoke is call for a generated client. The request is not copied, and the response is copied only shallowly.
+func (c *inProcessConn) Invoke(ctx context.Context, method string, args, reply any, _ ...grpc.CallOption) error {
+	if md, ok := metadata.FromOutgoingContext(ctx); ok {
+		ctx = metadata.NewIncomingContext(ctx, md)
+	}
+	out, err := c.call(ctx, method, args)
+	if err != nil {
 		return err
 	}
 	to := reply.(proto.Message).ProtoReflect()
-	out.(proto.Message).ProtoReflect().Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
+	out.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		to.Set(f, v)
 		return true
 	})
