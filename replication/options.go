@@ -95,6 +95,8 @@ const (
 	// lowPriorityDelay is how long LowPriority commands wait to share an entry with other commands. A crash loses the
 	// delivery outcomes that are still waiting like this, in addition to the entries in flight.
 	lowPriorityDelay = 5 * time.Millisecond
+	// deferredDelay is how long Deferred commands wait in the same way.
+	deferredDelay = 50 * time.Millisecond
 	// answerGrace is how long a stopping group waits for Raft's results of the entries in flight. Callers that have no
 	// result by the end of the shutdown get ErrMaybeAccepted.
 	answerGrace = 250 * time.Millisecond
@@ -114,6 +116,8 @@ const (
 	// LowPriority is the class of Engine commands whose result nobody waits for. They share the Engine queue and its
 	// order. They join the next entry that is proposed anyway, or get an entry of their own after 5 ms.
 	LowPriority
+	// Deferred is LowPriority with a wait of 50 ms, for commands whose loss in a crash is mended without a person.
+	Deferred
 )
 
 // Patient is another name for the class LowPriority.
@@ -123,17 +127,28 @@ const Patient = LowPriority
 
 // queueClass returns the class whose queue holds the commands of class c.
 func (c Class) queueClass() Class {
-	if c == LowPriority {
+	if c.delay() > 0 {
 		return Engine
 	}
 	return c
+}
+
+// delay returns how long a command of class c waits for other commands before it gets an entry of its own.
+func (c Class) delay() time.Duration {
+	switch c {
+	case LowPriority:
+		return lowPriorityDelay
+	case Deferred:
+		return deferredDelay
+	}
+	return 0
 }
 
 func (c Class) String() string {
 	switch c {
 	case Client:
 		return "client"
-	case Engine, LowPriority:
+	case Engine, LowPriority, Deferred:
 		return "engine"
 	}
 	return fmt.Sprintf("class(%d)", uint8(c))
@@ -177,7 +192,7 @@ type StateMachine interface {
 // embedding NopObserver.
 type Observer interface {
 	// EntryProposed reports that an entry was handed to Raft. waited is how long its oldest command was queued, not
-	// counting the intended delay of LowPriority commands.
+	// counting the intended delay of LowPriority and Deferred commands.
 	EntryProposed(commands, bytes int, waited time.Duration)
 	// EntryAnswered reports that the proposers of an entry were answered with err. took is measured from the same
 	// moment as the wait in EntryProposed.

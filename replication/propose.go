@@ -111,7 +111,7 @@ func (g *Group) refused(class Class, err error) error {
 // checkProposal rejects a proposal with an unknown class, an empty or oversized command, or a context that has ended.
 func checkProposal(ctx context.Context, class Class, commands ...[]byte) error {
 	if class.queueClass() >= classes {
-		return fmt.Errorf("%w: class is %d, want Client, Engine or LowPriority", ErrInvalid, class)
+		return fmt.Errorf("%w: class is %d, want Client, Engine, LowPriority or Deferred", ErrInvalid, class)
 	}
 	for i, c := range commands {
 		if len(c) == 0 || len(c) > MaxCommandBytes {

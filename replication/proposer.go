@@ -167,7 +167,7 @@ func (p *proposer) age(f *entrySlot) time.Duration {
 	if f.oldest == 0 {
 		return 0
 	}
-	// The difference is negative for a LowPriority command that was packed before its intended delay was over.
+	// The difference is negative for a command that was packed before the delay of its class was over.
 	return time.Duration(max(p.now()-f.oldest, 0))
 }
 

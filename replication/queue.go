@@ -14,7 +14,7 @@ type item struct {
 	done     func(result any, index uint64, err error)
 	doneMany func(results []any, index uint64, err error)
 	bytes    int    // encoded size, overhead included
-	at       int64  // when it was queued, by Group.now; plus lowPriorityDelay for LowPriority
+	at       int64  // when it was queued, by Group.now; plus the delay of its class
 	tenant   uint64 // hash of the tenant's name; see Options.Tenant
 	work     int    // records that the command may process; see Options.Tenant
 }
@@ -53,24 +53,24 @@ func (b *barrier) settle(index uint64, err error) {
 // barrier, and requests for a digest mark or an empty entry. It also refuses proposals while the group accepts none.
 //
 // Each entry costs a sync on every replica, however little it holds, so the queue avoids small entries in two ways.
-// LowPriority commands cause no entry until they have waited for lowPriorityDelay. And commands that do not fill an
-// entry wait while an earlier entry is in flight. That costs little latency: Raft syncs and sends one append at a time,
-// so the commands would wait about as long inside Raft, in many small entries.
+// LowPriority and Deferred commands cause no entry until the delay of their class has passed. And commands that do not
+// fill an entry wait while an earlier entry is in flight. That costs little latency: Raft syncs and sends one append at
+// a time, so the commands would wait about as long inside Raft, in many small entries.
 type queue struct {
-	mu           sync.Mutex
-	class        [classes]fairQueue
-	barrier      *barrier
-	marking      *barrier // the pending request for a digest mark
-	start        bool     // makes the proposer pack one entry, even if it is empty or proposals are refused
-	refusal      error    // why proposals are refused; nil when they are accepted
-	final        bool     // the group has stopped, so refusal is never lifted
-	skipped      bool     // the last entry had no room for waiting Client commands, so they go first in the next
-	urgent       bool     // a caller waits for a queued command, or lowPriorityDelay has passed
-	inFlight     int      // entries that the proposer has packed and not answered yet
-	flushTimer   *time.Timer
-	timerRunning bool // flushTimer is running
-	idle         bool // the proposer sleeps and must be woken
-	wake         chan struct{}
+	mu         sync.Mutex
+	class      [classes]fairQueue
+	barrier    *barrier
+	marking    *barrier // the pending request for a digest mark
+	start      bool     // makes the proposer pack one entry, even if it is empty or proposals are refused
+	refusal    error    // why proposals are refused; nil when they are accepted
+	final      bool     // the group has stopped, so refusal is never lifted
+	skipped    bool     // the last entry had no room for waiting Client commands, so they go first in the next
+	urgent     bool     // a caller waits for a queued command, or the delay of a command has passed
+	inFlight   int      // entries that the proposer has packed and not answered yet
+	flushTimer *time.Timer
+	flushAt    int64 // when flushTimer fires, by Group.now; 0 while it is not running
+	idle       bool  // the proposer sleeps and must be woken
+	wake       chan struct{}
 }
 
 func newQueue() *queue {
@@ -100,14 +100,13 @@ func (q *queue) push(class Class, items ...item) error {
 		return fmt.Errorf("%w: class %s holds %d of %d commands and %d of %d bytes", ErrQueueFull, class,
 			f.commands, f.maxCommands, f.bytes, f.maxBytes)
 	}
+	delay := class.delay()
 	for i := range items {
-		if class == LowPriority {
-			items[i].at += int64(lowPriorityDelay) // the measured wait starts only after the intended delay
-		}
+		items[i].at += int64(delay) // the measured wait starts only after the intended delay
 		f.push(items[i])
 	}
-	if class == LowPriority && !q.urgent {
-		q.startFlushTimerLocked()
+	if delay > 0 && !q.urgent {
+		q.startFlushTimerLocked(items[0].at, delay)
 		return nil
 	}
 	q.urgent = true
@@ -115,29 +114,29 @@ func (q *queue) push(class Class, items ...item) error {
 	return nil
 }
 
-// startFlushTimerLocked starts the timer that flushes LowPriority commands. It leaves a running timer alone, so that
-// the delay counts from the oldest such command.
-func (q *queue) startFlushTimerLocked() {
-	if q.timerRunning {
+// startFlushTimerLocked has the queued commands packed after delay, which ends at the given time. It leaves a timer
+// alone that fires earlier, so that no command waits longer than its class allows.
+func (q *queue) startFlushTimerLocked(at int64, delay time.Duration) {
+	if q.flushAt != 0 && q.flushAt <= at {
 		return
 	}
-	q.timerRunning = true
+	q.flushAt = at
 	if q.flushTimer == nil {
-		q.flushTimer = time.AfterFunc(lowPriorityDelay, q.flushLowPriority)
+		q.flushTimer = time.AfterFunc(delay, q.flushDelayed)
 		return
 	}
-	q.flushTimer.Reset(lowPriorityDelay)
+	q.flushTimer.Reset(delay)
 }
 
-// flushLowPriority has the proposer pack LowPriority commands that no other entry has carried within lowPriorityDelay.
-func (q *queue) flushLowPriority() {
+// flushDelayed has the proposer pack the commands that no other entry has carried within their delay.
+func (q *queue) flushDelayed() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.timerRunning && q.commandsLocked() > 0 {
+	if q.flushAt != 0 && q.commandsLocked() > 0 {
 		q.urgent = true
 		q.wakeLocked()
 	}
-	q.timerRunning = false
+	q.flushAt = 0
 }
 
 // join returns the read barrier that the next entry will carry, and creates it for the first reader.
@@ -269,12 +268,12 @@ func (q *queue) fillsEntryLocked() bool {
 
 func (q *queue) commandsLocked() int { return q.class[Client].commands + q.class[Engine].commands }
 
-// packedLocked updates the queue after commands were taken out. Commands that did not fit become urgent, even if they
-// are LowPriority, so the flush timer is no longer needed.
+// packedLocked updates the queue after commands were taken out. Commands that did not fit become urgent, even if their
+// class has a delay, so the flush timer is no longer needed.
 func (q *queue) packedLocked() {
 	q.urgent = q.commandsLocked() > 0
-	if q.timerRunning {
-		q.timerRunning = false
+	if q.flushAt != 0 {
+		q.flushAt = 0
 		q.flushTimer.Stop()
 	}
 }

@@ -283,6 +283,37 @@ func TestPatientCommands(t *testing.T) {
 	})
 }
 
+func TestNoCommandWaitsLongerThanItsClassAllows(t *testing.T) {
+	const gap = lowPriorityDelay / 2
+	cases := []struct {
+		first, second Class
+		want          time.Duration
+	}{
+		{Deferred, Deferred, deferredDelay},
+		{Deferred, LowPriority, gap + lowPriorityDelay},
+		{LowPriority, Deferred, lowPriorityDelay},
+		{Deferred, Engine, gap},
+	}
+	for _, c := range cases {
+		synctest.Test(t, func(t *testing.T) {
+			q, began := openQueue(), time.Now()
+			for i, class := range []Class{c.first, c.second} {
+				time.Sleep(time.Duration(i) * gap)
+				it := oneItem("e", 1)
+				it.at += int64(time.Since(began))
+				if err := q.push(class, it); err != nil {
+					t.Fatal(err)
+				}
+			}
+			f := &entrySlot{}
+			if !q.wait(nil) || !q.take(f) || len(f.items) != 2 || time.Since(began) != c.want {
+				t.Errorf("classes %d and %d: %d commands after %v, want 2 after %v",
+					c.first, c.second, len(f.items), time.Since(began), c.want)
+			}
+		})
+	}
+}
+
 // A vector that fits one entry is never spread over two; a longer one is cut only where it must be.
 func TestSplit(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {

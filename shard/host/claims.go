@@ -22,16 +22,17 @@ const (
 // admission a claim can be released at no cost to the message. After its admission the Host reports an outcome for it,
 // even if this process stops leading.
 type claim struct {
-	host    *Host
-	item    *item // the claimed work; nil once the attempt is admitted
-	target  *target
-	opened  *openedTarget
-	share   *allowance // the namespace's allowance that counts the admission; nil if none does
-	conn    Conn       // nil once released
-	state   claimState
-	export  bool // the attempt exports a dead letter
-	ordered bool // the next message with the same ordering key waits for this one
-	trial   bool // the attempt is the trial of a half-open circuit
+	host     *Host
+	item     *item // the claimed work; nil once the attempt is admitted
+	target   *target
+	opened   *openedTarget
+	share    *allowance // the namespace's allowance that counts the admission; nil if none does
+	conn     Conn       // nil once released
+	state    claimState
+	export   bool // the attempt exports a dead letter
+	ordered  bool // the next message with the same ordering key waits for this one
+	expiring bool // the message has an expire_at
+	trial    bool // the attempt is the trial of a half-open circuit
 	// sample says that the attempt tests whether the earliest messages succeed again after an outage; see trialState.
 	sample        bool
 	quietLane     bool   // the attempt is a trial, and no new message had become due since the previous trial
@@ -57,6 +58,25 @@ type claim struct {
 func (c *claim) key() attemptKey {
 	ref := shard.Ref{ID: c.admit.ID, Generation: c.admit.Generation}
 	return attemptKey{job: job{ref: ref, export: c.export}, attempt: c.admit.Attempt}
+}
+
+// outcomeClass returns the class in which an outcome of the claim is proposed.
+func (c *claim) outcomeClass(o *shard.Outcome) Class {
+	switch {
+	case c.awaited(o):
+		return ClassEngine
+	case c.host.opt.DeferOutcomes && c.retriedIfLost():
+		return ClassDeferred
+	}
+	return ClassLowPriority
+}
+
+// retriedIfLost reports whether the message would be sent again, and not held for an operator, if a crash lost this
+// attempt's outcome. A later attempt may have used up the retries, and a short deadline may pass during the crash.
+func (c *claim) retriedIfLost() bool {
+	u := &c.opened.dest.Uncertainty
+	harmless := u.AcceptDuplicates || u.ReceiverDedupWindow >= longDedupWindow
+	return u.OnUncertain == policy.UncertainRetry && harmless && c.admit.Attempt == 1 && !c.expiring && !c.export
 }
 
 // awaited reports whether other work waits until the log has this outcome. That may be the retry after a failure, the
@@ -338,6 +358,7 @@ func (c *claim) render(s *shard.Submit) {
 		OrderingKey: s.OrderingKey,
 		EventID:     s.EventID(),
 	}
+	c.expiring = s.ExpireAt != 0
 	c.prepareAdmission(c.item)
 }
 
@@ -361,6 +382,7 @@ func (h *Host) loadDelivery(c *claim) bool {
 	it.attempt = d.Generation.Attempts + 1
 	c.refusedBefore = d.Generation.Refused
 	m := d.Message
+	c.expiring = m.ExpireAt != 0
 	c.delivery = Delivery{
 		MessageID:   m.ID.String(),
 		Generation:  it.ref.Generation,

@@ -35,6 +35,10 @@ const (
 	// UNKNOWN.
 	sendGrace = 2 * time.Second
 
+	// longDedupWindow is the shortest deduplication window of a receiver that is taken to outlast a crash, so that an
+	// attempt that the crash leaves UNKNOWN is retried.
+	longDedupWindow = time.Hour
+
 	// shardFullRetry is how long a lane that has used its share of the shard's requests in flight waits before it is
 	// checked again, unless one of its own requests returns first.
 	shardFullRetry = time.Second
@@ -143,6 +147,12 @@ type Options struct {
 	// Failed is called once, from the loop, when the state could not be read. The Host then stops claiming, and the
 	// shard should be stopped. Failed may be nil; Close returns the error in any case.
 	Failed func(error)
+
+	// DeferOutcomes says that Log takes proposals of ClassDeferred.
+	DeferOutcomes bool
+	// NewMessageID returns a new random ID of this shard. The Host needs it to admit a message in the log entry of the
+	// publish that makes the message. If it is nil, Publish takes nothing.
+	NewMessageID func(now policy.Time) shard.MessageID
 
 	// Shards is the number of shards in the cluster. Each shard has its own lane to a destination that dead letters are
 	// exported to, and that destination's limits are split evenly over those lanes. Default 1.

@@ -11,7 +11,7 @@ import (
 // Class says which part of the log's queue a proposal may use.
 type Class uint8
 
-// Classes of proposals.
+// Classes of proposals. From ClassEngine on, a higher number allows a longer delay.
 const (
 	// ClassAdmission proposals may be refused when the log is busy, because nothing has been promised yet.
 	ClassAdmission Class = 1
@@ -25,6 +25,9 @@ const (
 	//
 	// Deprecated: Use ClassLowPriority.
 	ClassPatient = ClassLowPriority
+	// ClassDeferred is ClassLowPriority for outcomes whose loss in a crash needs no operator, because their messages
+	// are then sent again. The log may delay them by tens of milliseconds. It is used only with Options.DeferOutcomes.
+	ClassDeferred Class = 4
 )
 
 // Log is the shard's replicated log. The Host proposes commands to it in batches, called vectors.

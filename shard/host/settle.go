@@ -28,10 +28,10 @@ type settler struct {
 
 // settlement is one outcome on its way to the log.
 type settlement struct {
-	cmd     shard.RecordOutcome
-	export  bool   // the attempt exported a dead letter
-	claim   *claim // nil for an attempt of another process
-	awaited bool   // other work is blocked until the outcome is in the log
+	cmd    shard.RecordOutcome
+	export bool   // the attempt exported a dead letter
+	claim  *claim // nil for an attempt of another process
+	class  Class  // says how long the log may delay the outcome
 }
 
 func (s *settlement) command() shard.Command {
@@ -55,7 +55,7 @@ func (st *settler) add(c *claim, o shard.Outcome) {
 	}
 	s.claim = c
 	s.export = c.export
-	s.awaited = c.awaited(&o)
+	s.class = c.outcomeClass(&o)
 	s.cmd = shard.RecordOutcome{ID: c.admit.ID, Generation: c.admit.Generation, Attempt: c.admit.Attempt, Outcome: o}
 	st.outbox = append(st.outbox, s)
 }
@@ -63,7 +63,7 @@ func (st *settler) add(c *claim, o shard.Outcome) {
 // addLost queues the outcome that recovery has decided for an attempt whose sender will not report.
 func (st *settler) addLost(key attemptKey, o shard.Outcome) {
 	cmd := shard.RecordOutcome{ID: key.ref.ID, Generation: key.ref.Generation, Attempt: key.attempt, Outcome: o}
-	st.outbox = append(st.outbox, &settlement{cmd: cmd, export: key.export})
+	st.outbox = append(st.outbox, &settlement{cmd: cmd, export: key.export, class: ClassEngine})
 }
 
 // next returns the mono time at which refused outcomes are proposed again.
@@ -89,15 +89,13 @@ func (st *settler) flush() {
 	st.outbox = nil
 }
 
-// propose proposes one vector of outcomes. The vector has low priority unless other work waits for one of the outcomes.
+// propose proposes one vector of outcomes. The vector has the class of its most urgent outcome.
 func (st *settler) propose(batch []*settlement) {
 	cmds := make([]shard.Command, len(batch))
-	class := ClassLowPriority
+	class := ClassDeferred
 	for i, s := range batch {
 		cmds[i] = s.command()
-		if s.awaited || s.claim == nil {
-			class = ClassEngine
-		}
+		class = min(class, s.class)
 	}
 	term := st.loop.leading
 	done := func(results []shard.Result, err error) { st.answered(batch, term, results, err) }

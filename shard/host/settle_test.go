@@ -12,20 +12,37 @@ import (
 // An outcome is proposed at low priority unless something is blocked until it is in the log.
 func TestAwaitedOutcomes(t *testing.T) {
 	fails := func(int, *Delivery) shard.Outcome { return refused(policy.MessagePermanent) }
+	retries := func(d *shard.Destination) {
+		d.Uncertainty = policy.Uncertainty{OnUncertain: policy.UncertainRetry, MaxRetries: 3, AcceptDuplicates: true}
+	}
+	deduplicates := func(window time.Duration) func(*shard.Destination) {
+		return func(d *shard.Destination) {
+			d.Uncertainty = policy.Uncertainty{OnUncertain: policy.UncertainRetry, MaxRetries: 3, ReceiverDedupWindow: window}
+		}
+	}
+	expires := func(_ int, s *shard.Submit) { s.ExpireAt = policy.Time(time.Now().Add(time.Minute).UnixNano()) }
 	for _, c := range []struct {
 		name   string
 		dest   func(*shard.Destination)
 		submit func(int, *shard.Submit)
 		answer func(int, *Delivery) shard.Outcome
+		defers bool // the log has ClassDeferred
 		want   Class
 	}{
+		{name: "retried if lost", dest: retries, defers: true, want: ClassDeferred},
+		{name: "deduplicated for long", dest: deduplicates(longDedupWindow), defers: true, want: ClassDeferred},
+		{name: "deduplicated briefly", dest: deduplicates(time.Minute), defers: true, want: ClassLowPriority},
+		{name: "held if lost", defers: true, want: ClassLowPriority},
+		{name: "expiring", dest: retries, submit: expires, defers: true, want: ClassLowPriority},
+		{name: "failed, and retried if lost", dest: retries, answer: fails, defers: true, want: ClassEngine},
+		{name: "a log without the class", dest: retries, want: ClassLowPriority},
 		{name: "delivered", want: ClassLowPriority},
 		{name: "failed", answer: fails, want: ClassEngine},
 		{name: "ordered", submit: func(_ int, s *shard.Submit) { s.OrderingKey = "k" }, want: ClassEngine},
 		{name: "lane at its limit", dest: func(d *shard.Destination) { d.Limits.MaxInFlight = 1 }, want: ClassEngine},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			inBubble(t, nil, func(r *rig) {
+			inBubble(t, func(o *Options) { o.DeferOutcomes = c.defers }, func(r *rig) {
 				rc := r.destination("a", c.dest)
 				rc.answer = c.answer
 				var seen []Class

@@ -200,6 +200,7 @@ var logClasses = map[host.Class]replication.Class{
 	host.ClassAdmission:   replication.Client,
 	host.ClassEngine:      replication.Engine,
 	host.ClassLowPriority: replication.LowPriority,
+	host.ClassDeferred:    replication.Deferred,
 }
 
 // Propose appends the commands of the shard's Host to the Raft log. A leader proposes locally. A Host that has lost the
