@@ -55,8 +55,8 @@ func (a *appliedIndex) end(err error) {
 	}
 }
 
-// wait blocks until index is applied, ctx ends or the group stops.
-func (a *appliedIndex) wait(ctx context.Context, index uint64) error {
+// wait blocks until index is applied, ctx ends or the group stops. If it must block, it first calls blocking.
+func (a *appliedIndex) wait(ctx context.Context, index uint64, blocking func()) error {
 	if a.index.Load() >= index {
 		return nil
 	}
@@ -76,6 +76,7 @@ func (a *appliedIndex) wait(ctx context.Context, index uint64) error {
 	w := &waiter{index: index, done: make(chan struct{})}
 	heap.Push(&a.waiters, w)
 	a.mu.Unlock()
+	blocking()
 	select {
 	case <-w.done:
 		return w.err

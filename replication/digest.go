@@ -85,7 +85,7 @@ func (g *Group) BackgroundDigestAt(ctx context.Context, index uint64) (sum [32]b
 	if g.fsm.digests.jumpedOver(index) {
 		return sum, DigestSkipped, nil
 	}
-	if err := g.index.wait(ctx, index); err != nil {
+	if err := g.WaitApplied(ctx, index); err != nil {
 		return sum, DigestPending, err
 	}
 	// The wait may have ended because an installed state took this replica past the mark.

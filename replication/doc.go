@@ -45,7 +45,8 @@
 //   - group.go opens and closes a group. options.go has its limits and timings.
 //   - propose.go, queue.go and proposer.go take a command to Raft. fairqueue.go shares entries among tenants, and
 //     compress.go shrinks large entries.
-//   - fsm.go and apply.go take an entry to the state.
+//   - fsm.go and apply.go take an entry to the state. notice.go and lag.go decide when followers learn of a commit,
+//     and spare.go when a follower that is not needed for the majority gets its entries.
 //   - supervisor.go and leader.go follow leadership. transfer.go moves the leadership, failover.go speeds up elections,
 //     and members.go changes the set of replicas.
 //   - snapshot.go truncates the log and sends the state to replicas that are too far behind. resend.go backs off from a

@@ -46,6 +46,7 @@ type Group struct {
 		at   int64
 	}
 
+	asked    noticeRequest
 	check    atomic.Pointer[Check]
 	stepDown stepDown
 	lost     lostReplica
@@ -273,7 +274,9 @@ func (g *Group) Applied() uint64 { return g.index.index.Load() }
 
 // WaitApplied returns once index is applied and visible in the state on this replica. Errors: the context's,
 // ErrStopped, ErrFailed.
-func (g *Group) WaitApplied(ctx context.Context, index uint64) error { return g.index.wait(ctx, index) }
+func (g *Group) WaitApplied(ctx context.Context, index uint64) error {
+	return g.index.wait(ctx, index, g.StopLagging)
+}
 
 // ReadBarrier makes a following read linearizable: it returns once the local state holds everything that was
 // acknowledged anywhere before the call. It waits until an entry that was packed after the call is committed and

@@ -488,6 +488,12 @@ func TestLimits(t *testing.T) {
 	if lowPriorityDelay > MinElectionTimeout/100 {
 		t.Error("patient commands wait for longer than anybody would take for the log's own time")
 	}
+	if spareEntries >= leastTrailingEntries || spareEntries > maxAppendEntries {
+		t.Error("the entries that are held for a spare follower do not stay in the log, or do not fit one append")
+	}
+	if emptyHoldTicks*spareTick > MinElectionTimeout/2 {
+		t.Error("a held append could be taken for a follower that does not respond")
+	}
 	if stuckTimeouts <= 2 {
 		t.Error("a sound transfer could be taken for a stuck one")
 	}

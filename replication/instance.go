@@ -118,10 +118,11 @@ func (g *Group) startInstance() error {
 	guarded := guardedTransport{inner: inner, stalled: g.stalled}
 	transport := loadingTransport{Transport: guarded, log: log, maxBytes: g.opts.BatchBytes}
 	notifier := newCommitNotifier(transport, g.committedIn)
+	g.allowLag(notifier)
 	stable := stableStore{RaftLog: g.log, group: g}
 	retrier := preVoteRetrier{Transport: notifier, group: g}
 	watched := electionWatcher{Transport: retrier, unplanned: &g.events.unplanned}
-	r, err := raft.NewRaft(g.raftConfig(), g.fsm, log, stable, g.snaps, watched)
+	r, err := raft.NewRaft(g.raftConfig(), g.fsm, announcingLog{log, g, notifier}, stable, g.snaps, watched)
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}

@@ -140,7 +140,11 @@ func (g *Group) tick() time.Duration {
 
 // untilBeat returns the time until the next beat. Beats are the multiples of Beat on the wall clock, so all groups of a
 // node, and usually all nodes, share them without coordination. A step of the clock shifts only a single beat.
-func untilBeat() time.Duration { return Beat - time.Duration(time.Now().UnixNano()%int64(Beat)) }
+func untilBeat() time.Duration { return untilMultipleOf(Beat) }
+
+func untilMultipleOf(d time.Duration) time.Duration {
+	return d - time.Duration(time.Now().UnixNano()%int64(d))
+}
 
 // atBeat shortens a wait so that it ends at the last moment within it at which the node's leaders send their heartbeats
 // (see Beat). A wait that contains no such moment is unchanged.
@@ -158,16 +162,21 @@ func (g *Group) rank(leader string) (int, bool) {
 	return rankOf(voters, g.opts.ReplicaID, g.opts.Group)
 }
 
-// rankOf returns the position of self among the sorted ids, rotated by the group's number. The rotation spreads the
-// leaderships of a failed node over several nodes. In a new cluster it gives the first shard to the first node, the
-// second shard to the second node and so on, which is the intended placement.
+// rankOf returns the position of self among the successors.
 func rankOf(ids []string, self string, group uint32) (int, bool) {
-	slices.Sort(ids)
-	at := slices.Index(ids, self)
-	if at < 0 {
-		return 0, false
-	}
+	at := slices.Index(successors(ids, group), self)
+	return max(at, 0), at >= 0
+}
+
+// successors returns the sorted ids, rotated by the group's number. The rotation spreads the leaderships of a failed
+// node over several nodes. In a new cluster it gives the first shard to the first node, the second shard to the second
+// node and so on, which is the intended placement.
+func successors(ids []string, group uint32) []string {
 	n := len(ids)
+	if n == 0 {
+		return nil
+	}
+	slices.Sort(ids)
 	first := (int(group) + n - 1) % n
-	return (at + n - first) % n, true
+	return slices.Concat(ids[first:], ids[:first])
 }

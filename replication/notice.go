@@ -10,7 +10,7 @@ import (
 // A commit notice tells a follower the new commit index. It waits for a pause in the appends to that follower, because
 // the next append would carry the index anyway. The pause is normally notifyAfterIdle. A token bucket allows that short
 // pause for a burst of notifyBurst notices, and for one more per notifyRefill. A busier group waits notifyAfterBusy, so
-// that not every gap between its writes costs a message.
+// that not every gap between its writes costs a message. A follower that may lag waits longer still; see lag.go.
 const (
 	notifyAfterIdle = time.Millisecond
 	notifyAfterBusy = 8 * time.Millisecond
@@ -29,9 +29,13 @@ type commitNotifier struct {
 	Transport
 	// committed returns the commit index, or 0 unless this replica still leads in term.
 	committed func(term uint64) uint64
+	// canAsk reports whether a follower can ask for prompt notices. Only such a follower may lag. It is nil if none
+	// can.
+	canAsk func(follower raft.ServerAddress) bool
 
 	mu        sync.Mutex
 	followers map[raft.ServerID]*followerProgress
+	spare     spareState
 	stopped   bool
 	sending   sync.WaitGroup
 }
@@ -48,6 +52,9 @@ type followerProgress struct {
 	// budgetFullAt is when the follower's token bucket is full again. A commit notice that gets a token is sent after
 	// notifyAfterIdle, and any other only after the longer notifyAfterBusy.
 	budgetFullAt time.Time
+	lag          followerLag
+	hold         *hold         // the append that waits because the follower is spare; nil if none does
+	usual        time.Duration // the moving average of the time that an append of entries takes
 }
 
 func newCommitNotifier(t Transport, committed func(term uint64) uint64) *commitNotifier {
@@ -82,7 +89,9 @@ func (n *commitNotifier) AppendEntries(id raft.ServerID, to raft.ServerAddress, 
 		// A heartbeat names no log entry, so its response confirms nothing.
 		return n.Transport.AppendEntries(id, to, in, out)
 	}
-	f := n.begin(id, to)
+	held := n.holdIfSpare(id, in)
+	began := time.Now()
+	f := n.begin(id, to, in, held)
 	err := n.Transport.AppendEntries(id, to, in, out)
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -97,6 +106,7 @@ func (n *commitNotifier) AppendEntries(id raft.ServerID, to raft.ServerAddress, 
 	// Copy the request only after the call, because the transport may have cut entries off it.
 	f.known = *in
 	if count := len(in.Entries); count > 0 {
+		f.noteResponse(f.answered.Sub(began))
 		last := in.Entries[count-1]
 		f.known.Entries = nil
 		f.known.PrevLogEntry = last.Index
@@ -114,22 +124,67 @@ func (n *commitNotifier) answeredSince(id string, at time.Time) bool {
 	return f != nil && f.answered.After(at)
 }
 
-// begin counts an append to a follower as under way. It cancels that follower's pending notice, because the append
-// carries the commit index.
-func (n *commitNotifier) begin(id raft.ServerID, to raft.ServerAddress) *followerProgress {
+// begin counts an append to a follower as under way, and cancels that follower's pending notice. The append carries the
+// commit index instead, unless the follower may go on lagging. Then begin lowers the append's commit index to the one
+// that the follower knows, which is always safe. An append that was held has lagged enough.
+func (n *commitNotifier) begin(
+	id raft.ServerID, to raft.ServerAddress, in *raft.AppendEntriesRequest, held bool,
+) *followerProgress {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	f := n.progressOf(id, to)
+	f.calls++
+	f.disarm()
+	now := time.Now()
+	if len(in.Entries) > 0 {
+		f.lag.noteAppend(now, in.Entries)
+	}
+	told := f.known.LeaderCommitIndex
+	if in.LeaderCommitIndex <= told {
+		return f
+	}
+	if !held && in.Term == f.known.Term && n.mayLag(f, now, in.LeaderCommitIndex) && f.lag.age(now) < lagAtLeast {
+		in.LeaderCommitIndex = told
+	} else {
+		f.lag.end()
+	}
+	return f
+}
+
+// progressOf returns the record of a follower, a new one if there is none. The caller holds mu.
+func (n *commitNotifier) progressOf(id raft.ServerID, to raft.ServerAddress) *followerProgress {
 	f := n.followers[id]
 	if f == nil {
 		f = &followerProgress{id: id, address: to}
 		n.followers[id] = f
 	}
-	f.calls++
+	return f
+}
+
+func (f *followerProgress) disarm() {
 	if f.armed {
 		f.armed = false
 		f.timer.Stop()
 	}
-	return f
+}
+
+// mayLag reports whether a follower need not learn promptly of a commit index that is new to it. The caller holds mu.
+func (n *commitNotifier) mayLag(f *followerProgress, now time.Time, commit uint64) bool {
+	return n.canAsk != nil && f.lag.allowed(now, f.known.LeaderCommitIndex, commit) && n.canAsk(f.address)
+}
+
+// asked handles a follower's request for prompt notices up to an index. A reader may be waiting already, so a follower
+// that lags gets its notice at once.
+func (n *commitNotifier) asked(from raft.ServerAddress, through uint64) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	f := n.progressOf(raft.ServerID(from), from)
+	f.lag.wanted = max(f.lag.wanted, through)
+	f.release()
+	if !f.lag.since.IsZero() {
+		f.disarm()
+		n.sendLocked(f)
+	}
 }
 
 // advanced schedules a notice for each follower that needs one. It is called when the commit index has grown.
@@ -137,6 +192,7 @@ func (n *commitNotifier) advanced() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, f := range n.followers {
+		n.checkHold(f)
 		n.schedule(f)
 	}
 }
@@ -150,11 +206,15 @@ func (n *commitNotifier) pendingCommit(f *followerProgress) (commit uint64, need
 
 // schedule starts the pause before a notice, if one is needed. The caller holds mu.
 func (n *commitNotifier) schedule(f *followerProgress) {
-	if _, needed := n.pendingCommit(f); !needed || f.armed {
+	commit, needed := n.pendingCommit(f)
+	if !needed || f.armed {
 		return
 	}
 	pause := notifyAfterBusy
-	if now := time.Now(); f.budgetFullAt.Sub(now) < notifyBurst*notifyRefill {
+	switch now := time.Now(); {
+	case n.mayLag(f, now, commit):
+		pause = lagAtMost - f.lag.age(now)
+	case f.budgetFullAt.Sub(now) < notifyBurst*notifyRefill:
 		pause = notifyAfterIdle
 		f.budgetFullAt = now.Add(max(f.budgetFullAt.Sub(now), 0) + notifyRefill)
 	}
@@ -170,10 +230,16 @@ func (n *commitNotifier) send(f *followerProgress) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	f.armed = false
+	n.sendLocked(f)
+}
+
+// sendLocked begins to send a notice, if one is needed. The caller holds mu.
+func (n *commitNotifier) sendLocked(f *followerProgress) {
 	commit, needed := n.pendingCommit(f)
 	if !needed {
 		return
 	}
+	f.lag.end()
 	f.known.LeaderCommitIndex = commit
 	notice := f.known
 	f.calls++
@@ -187,8 +253,9 @@ func (n *commitNotifier) send(f *followerProgress) {
 	})
 }
 
-// stop prevents further notices and waits for the notices that are being sent.
+// stop prevents further notices and holds, and waits for the notices that are being sent.
 func (n *commitNotifier) stop() {
+	n.suspendHolds(true)
 	n.mu.Lock()
 	n.stopped = true
 	n.mu.Unlock()

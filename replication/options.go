@@ -275,6 +275,11 @@ type Options struct {
 	// tenants are served round-robin. work is the number of records that the command may process, if that can be more
 	// than one. ProposeVector passes only its first command. Default: all commands have the same tenant.
 	Tenant func(command []byte) (name []byte, work int)
+	// Watched reports whether a reader on this node watches the state for changes. If Watched is set, the followers of
+	// a busy group apply entries in batches, up to 100 ms after the leader. A follower does not lag like that while
+	// Watched returns true or a call of WaitApplied waits. Watched must be cheap, and be set on every replica or on
+	// none. Default: followers never lag on purpose.
+	Watched func() bool
 	// ElectionTimeout is from MinElectionTimeout to MaxElectionTimeout, and should be the same on every replica.
 	// Default: DefaultElectionTimeout.
 	ElectionTimeout time.Duration

@@ -74,6 +74,7 @@ type partitionWorld struct {
 	trailing uint64
 	again    string
 	counts   partitionCounts
+	notices  noticeBoard
 
 	mu     sync.Mutex
 	nodes  [partitionNodes]*partitionNode
@@ -117,7 +118,13 @@ func (w *partitionWorld) boot(i int, fs *vfs.MemFS, boot uint64) *partitionNode 
 	}
 	o := options(n.store, &chainMachine{node: n})
 	o.NodeID, o.ReplicaID, o.BootID = fmt.Sprintf("n%d", i+1), partitionID(i), boot
-	o.Bootstrap, o.Transport = founders, copyingTransport{n.transport}
+	o.Bootstrap = founders
+	o.Transport = struct {
+		copyingTransport
+		noticeLine
+	}{copyingTransport{n.transport}, noticeLine{&w.notices, n.transport.LocalAddr()}}
+	// In some rounds one node has a reader, and so is neither spare nor lagging.
+	o.Watched = func() bool { return w.seed%(2*partitionNodes) == uint64(i) }
 	o.SnapshotEntries, o.TrailingEntries = 12, 4*MaxEntriesInFlight
 	g, err := NewGroup(o)
 	if err != nil {

@@ -73,6 +73,9 @@ func (g *Group) transfer(ctx context.Context, to string) error {
 		g.gate.Unlock()
 		g.wakeSupervisor()
 	}()
+	notifier := g.current().notifier
+	notifier.suspendHolds(true)
+	defer notifier.suspendHolds(false)
 	err := g.tryCandidates(ctx, to)
 	if err == nil {
 		g.transfers.Add(1)

@@ -91,8 +91,12 @@ func (t *Transport) deliver() {
 // but a slow disk can delay that. After answerTimeout, dispatch answers "busy" and moves on. Raft's late answer then
 // goes into a buffered channel and is dropped.
 func (t *Transport) dispatch(r request) {
-	if q, ok := r.command.(*historyRequest); ok {
+	switch q := r.command.(type) {
+	case *historyRequest:
 		t.answerHistory(r, q)
+		return
+	case *noticeRequest:
+		t.answerNoticeRequest(r, q)
 		return
 	}
 	if t.hasNoRoomFor(r.command) {

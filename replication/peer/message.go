@@ -240,6 +240,12 @@ func decodeRequest(k kind, body []byte) (command any, header raft.RPCHeader, err
 			return nil, raft.RPCHeader{}, err
 		}
 		return q, q.RPCHeader, nil
+	case kindNotices:
+		q, err := decodeNoticeRequest(body)
+		if err != nil {
+			return nil, raft.RPCHeader{}, err
+		}
+		return q, q.RPCHeader, nil
 	case kindTimeoutNow:
 		q, err := decodeTimeoutNow(body)
 		if err != nil {

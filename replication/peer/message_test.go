@@ -272,6 +272,8 @@ func FuzzFrames(f *testing.F) {
 	}
 	history := &historyRequest{RPCHeader: headerOf("n1"), history: []byte{2, 9, 0, 7}}
 	f.Add(seal(appendHistory(newFrame(0), history), frame{kind: kindHistory}))
+	notices := &noticeRequest{RPCHeader: headerOf("n1"), through: 300}
+	f.Add(seal(appendNoticeRequest(newFrame(0), notices), frame{kind: kindNotices}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		_ = walkFrames(b, func(fr frame) {
 			if command, _, err := decodeRequest(fr.kind, fr.body); err == nil {
@@ -302,6 +304,8 @@ func again(t *testing.T, k kind, command any) {
 		b = appendTimeoutNow(nil, q)
 	case *historyRequest:
 		b = appendHistory(nil, q)
+	case *noticeRequest:
+		b = appendNoticeRequest(nil, q)
 	}
 	got, _, err := decodeRequest(k, b)
 	if err != nil || !reflect.DeepEqual(normal(got), normal(command)) {

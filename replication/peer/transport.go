@@ -35,7 +35,8 @@ type Transport struct {
 	admit          atomic.Pointer[func(last, bytes uint64) bool]
 	full           sync.Map // the addresses of replicas that refused the last entries for lack of room
 
-	checkHistory atomic.Pointer[func(history []byte) error]
+	checkHistory    atomic.Pointer[func(history []byte) error]
+	askedForNotices atomic.Pointer[func(follower raft.ServerAddress, through uint64)]
 
 	wrote   atomic.Int64 // when entries were last announced by Hurry, by the clock Network.now
 	waiting atomic.Int64 // unanswered empty appends, which may be delayed until the next heartbeats
@@ -241,8 +242,8 @@ func (t *Transport) call(class Class, to raft.ServerAddress, b []byte, f frame, 
 	if err != nil {
 		return err
 	}
-	if f.kind == kindHistory && s.peer.Apply.Supported < historyFrom {
-		return nil // the peer's binary is too old to check histories
+	if !s.peer.understands(f.kind) {
+		return nil // the newer kinds of requests are optional
 	}
 	c, err := s.begin(b, f, class, string(to), into)
 	if err != nil {

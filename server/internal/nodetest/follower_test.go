@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -135,4 +136,40 @@ func BenchmarkFollower(b *testing.B) {
 			}
 		}
 	})
+}
+
+// The followers of a busy shard apply its entries late. Whoever waits on one of them must not notice that.
+func TestReadersOnTheFollowersOfABusyShard(t *testing.T) {
+	const pace, slowest = 10 * time.Millisecond, 25 * time.Millisecond // of fake time
+	runScenarios(t, 3, map[string]func(*streamer){"group": func(s *streamer) {
+		s.put("streams/busy", `{}`)
+		s.put("subscriptions/rare", `{"stream": "busy", "filter": {"event_types": ["rare"]}}`)
+		load := func() {
+			for range 40 {
+				s.publish("busy", "x")
+				time.Sleep(pace)
+			}
+		}
+		for round := range 4 * len(s.nodes) {
+			reader, writer := s.nodes[round%len(s.nodes)], newStreamer(s.t, s.nodes[(round+1)%len(s.nodes)].n)
+			load()
+			event := newStreamer(s.t, reader.n).publish("busy", "x")
+			began := time.Now()
+			code, _ := reader.call(s.t, "GET", "/v1/streams/busy/entries/"+event.EntryId, "")
+			if took := time.Since(began); code != 200 || took > slowest {
+				s.t.Errorf("round %d: a read got %d after %v", round, code, took)
+			}
+
+			read := make(chan *sealanev1.ReadResponse)
+			go func() { read <- newStreamer(s.t, reader.n).read("rare", `{"timeout_ms": 10000}`) }()
+			load()
+			writer.publish("busy", "x", "Sealane-Event-Type", "rare")
+			began = time.Now()
+			deliveries := (<-read).Deliveries
+			if took := time.Since(began); len(deliveries) != 1 || took > slowest {
+				s.t.Fatalf("round %d: a consumer got %d entries after %v", round, len(deliveries), took)
+			}
+			s.settle("rare:ack", "", deliveries...)
+		}
+	}})
 }

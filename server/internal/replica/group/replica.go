@@ -153,6 +153,17 @@ func (r *Replica) Installed(uint64) {
 	r.Watch.NotifyAll()
 }
 
+// Subscribe registers a watcher for one message, stream or subscription. The caller calls stop when it is done.
+func (r *Replica) Subscribe(id shard.MessageID) (w *watch.Watcher, stop func(), err error) {
+	w, stop, err = r.Watch.Subscribe(id)
+	if err == nil {
+		r.Group.StopLagging()
+	}
+	return w, stop, err
+}
+
+func (r *Replica) watched() bool { return r.Watch.Count.Load() > 0 }
+
 // redirectWatchers sends watchers to other nodes while the replica is quarantined or has stopped following for lack of
 // disk space, and accepts them again otherwise.
 func (r *Replica) redirectWatchers() { r.Watch.Redirect(r.behind.Load() || r.Group.Quarantined()) }

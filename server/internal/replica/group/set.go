@@ -149,6 +149,7 @@ func (gs *Set) openGroup(
 		o.BatchBytes = max(int(gs.perShard(gs.proc.Memory.Plan.Batches)), replication.MaxEntryBytes)
 		o.LogBytes = uint64(gs.perShard(gs.space.Volume.LogBytes()))
 		o.Tenant = logcodec.Tenant
+		o.Watched = machine.(*Replica).watched
 		// Log entries may be compressed once this replica's apply version allows it. The other replicas need not be
 		// asked: the entry that raised the version precedes every new entry in the log, whichever node leads.
 		o.MayCompress = func() bool {

@@ -56,7 +56,7 @@ func (rd *Reader) followRemote(ctx context.Context, sh *group.Shard, id shard.Me
 // Subscribe registers a watcher for changes of a message, on the local replica or else on another node's.
 func (rd *Reader) Subscribe(ctx context.Context, sh *group.Shard, id shard.MessageID) (*watch.Watcher, func(), error) {
 	if r := sh.Here(); r != nil {
-		return r.Watch.Subscribe(id)
+		return r.Subscribe(id)
 	}
 	w, stop := rd.remoteWatch(ctx, sh, id)
 	return w, stop, nil

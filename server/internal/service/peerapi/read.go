@@ -168,7 +168,7 @@ func (s *Service) Watch(m *peerv1.WatchRequest, stream peerv1.PeerService_WatchS
 		return status.Error(codes.InvalidArgument, "not a message id")
 	}
 	copy(id[:], m.GetMessageId())
-	w, stop, err := r.Watch.Subscribe(id)
+	w, stop, err := r.Subscribe(id)
 	if err != nil {
 		return status.Error(codes.ResourceExhausted, err.Error())
 	}

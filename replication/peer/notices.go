@@ -1,0 +1,61 @@
+package peer
+
+import (
+	"fmt"
+
+	"github.com/hashicorp/raft"
+)
+
+// noticeRequestsFrom is the first apply version whose binaries know kindNotices.
+const noticeRequestsFrom = 11
+
+// noticeRequest is a follower's request to be told promptly about commits up to an index. Like a historyRequest, it
+// never reaches Raft, and its answer is an empty raft.TimeoutNowResponse.
+type noticeRequest struct {
+	raft.RPCHeader
+	through uint64
+}
+
+func appendNoticeRequest(b []byte, q *noticeRequest) []byte {
+	return appendUvarints(appendRPCHeader(b, q.RPCHeader), q.through)
+}
+
+func decodeNoticeRequest(b []byte) (*noticeRequest, error) {
+	c := cursor{b: b}
+	q := &noticeRequest{RPCHeader: c.answerHeader()}
+	q.through = c.uvarint()
+	if !c.done() {
+		return nil, fmt.Errorf("%w: request for notices", ErrMalformed)
+	}
+	return q, nil
+}
+
+// AskForNotices asks the leader to tell this replica promptly about commits up to an index. A leader whose binary is
+// too old for the request always does that, and is sent nothing.
+func (t *Transport) AskForNotices(leader raft.ServerAddress, through uint64) error {
+	b := appendNoticeRequest(newFrame(128), &noticeRequest{RPCHeader: t.header(), through: through})
+	return t.call(ClassHeartbeat, leader, b, frame{kind: kindNotices, urgent: true}, &raft.TimeoutNowResponse{})
+}
+
+// OnAskedForNotices sets the function that receives the requests of AskForNotices. It must not block.
+func (t *Transport) OnAskedForNotices(asked func(follower raft.ServerAddress, through uint64)) {
+	t.askedForNotices.Store(&asked)
+}
+
+// CanAskForNotices reports whether a follower is connected and its binary has AskForNotices.
+func (t *Transport) CanAskForNotices(follower raft.ServerAddress) bool {
+	l, err := t.linkTo(follower)
+	if err != nil {
+		return false
+	}
+	s := l.data.current()
+	return s != nil && s.peer.understands(kindNotices)
+}
+
+func (t *Transport) answerNoticeRequest(r request, q *noticeRequest) {
+	if asked := t.askedForNotices.Load(); asked != nil {
+		(*asked)(raft.ServerAddress(q.Addr), q.through)
+	}
+	answer := raft.RPCResponse{Response: &raft.TimeoutNowResponse{RPCHeader: t.header()}}
+	r.in.answer(r.frame, appendAnswer(nil, answer), ClassAnswer)
+}
