@@ -32,6 +32,9 @@ func (t *Tx) circuitOutcome(
 		// The outcome says nothing about the target, but it still ends the trial.
 		ev = lane.EventTrialAbandoned
 	}
+	if ev == lane.EventSuccess && rec.Circuit == (lane.CircuitState{}) {
+		return nil // nearly every outcome ends here, without a read of the destination's thresholds
+	}
 	if !rec.Circuit.Heeds(ev, a.Trial, a.AdmittedAt, rec.ChangedAt) {
 		return nil
 	}
