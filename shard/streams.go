@@ -281,6 +281,14 @@ const MaxRelay = streams.MaxRelay
 // Publish relays its entry at once.
 const MaxLocal = streams.MaxLocal
 
+// LocalEndpoint is a push subscription that a Publish serves itself.
+type LocalEndpoint = streams.LocalEndpoint
+
+// LocalEndpoints returns the push subscriptions that a Publish to a partition serves itself while they are caught up.
+func LocalEndpoints(r Reader, p Part) ([]LocalEndpoint, error) {
+	return streams.LocalEndpoints(r, p)
+}
+
 // HeldSince returns roughly when a consumer's oldest open lease in a consumer group's lane was granted, or 0 if the
 // consumer holds no lease.
 func HeldSince(r Reader, l LaneID, consumer string) (since policy.Time, err error) {

@@ -205,6 +205,9 @@ const (
 	EndedInvitations Rule = 11
 	// FileKeyRevocation records the revoked API keys of the file of principals.
 	FileKeyRevocation Rule = 11
+	// AdmissionWithPublish admits the first attempt of an endpoint's message in the log entry of the publish that makes
+	// the message.
+	AdmissionWithPublish Rule = 11
 )
 
 // Has reports whether a Raft group at this version follows the rule.

@@ -410,7 +410,7 @@ func (c *claim) prepareAdmission(it *item) {
 // addAdapterFields completes the admission with the request's hash, the version of its credentials, and the
 // connection's checkpoint.
 func (c *claim) addAdapterFields() {
-	c.admit.RequestHash = c.opened.adapter.RequestHash(&c.delivery)
+	c.admit.RequestHash = c.requestHash()
 	c.admit.CredentialsVersion = c.opened.credentials
 	if conn, ok := c.conn.(ResourceConn); ok {
 		if at := conn.Checkpoint(&c.delivery); at != "" && c.host.follows(rules.AttemptCheckpoints) {
@@ -418,6 +418,17 @@ func (c *claim) addAdapterFields() {
 			c.addEarlierAttempts()
 		}
 	}
+}
+
+// requestHash returns the hash that the admission records. An admission that goes with a publish does not know the
+// event ID yet. So that all attempts of a generation have one hash, the message ID stands for the event ID in each.
+func (c *claim) requestHash() [32]byte {
+	d := &c.delivery
+	if eventID := d.EventID; eventID != d.MessageID && !c.export && c.host.follows(rules.AdmissionWithPublish) {
+		d.EventID = d.MessageID
+		defer func() { d.EventID = eventID }()
+	}
+	return c.opened.adapter.RequestHash(d)
 }
 
 // addEarlierAttempts adds the generation's earlier attempts to the Delivery. An adapter needs them to replace a

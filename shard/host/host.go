@@ -28,22 +28,24 @@ var ErrStillSending = errors.New("host: requests are still running")
 // Depose and Effects must be called in the order in which their events happened.
 type Host struct {
 	// The first group of fields is shared between goroutines.
-	opt           Options
-	inbox         inbox
-	term          atomic.Uint64      // the term in which requests may be sent; 0 when not leading
-	firstTerm     atomic.Uint64      // the first term that this Host has led; 0 if none
-	wantsWork     atomic.Bool        // the Host leads, so it takes all effects and accepts calls of Submit
-	queuedSubmits atomic.Int64       // messages from Submit that wait for the loop
-	base          context.Context    // the parent of every request, dial and probe
-	stop          context.CancelFunc // cancels base
-	done          chan struct{}      // closed when the loop has ended
-	sends         sync.WaitGroup     // counts the sender goroutines
-	senders       chan sendJob       // passes requests to idle sender goroutines; closed by the loop
-	idleSenders   atomic.Int32       // sender goroutines that wait for a request
-	background    sync.WaitGroup     // counts the goroutines of dials, health checks and probes
-	closeOnce     sync.Once
-	closeErr      error      // the result of Close
-	anchoring     sync.Mutex // held while the shard clock is read and the Stamper is moved to it
+	opt             Options
+	inbox           inbox
+	term            atomic.Uint64 // the term in which requests may be sent; 0 when not leading
+	firstTerm       atomic.Uint64 // the first term that this Host has led; 0 if none
+	wantsWork       atomic.Bool   // the Host leads, so it takes all effects and accepts calls of Submit
+	queuedSubmits   atomic.Int64  // messages from Submit that wait for the loop
+	queuedPublishes atomic.Int64  // entries from Publish that wait for the loop
+	feeds           feedSet
+	base            context.Context    // the parent of every request, dial and probe
+	stop            context.CancelFunc // cancels base
+	done            chan struct{}      // closed when the loop has ended
+	sends           sync.WaitGroup     // counts the sender goroutines
+	senders         chan sendJob       // passes requests to idle sender goroutines; closed by the loop
+	idleSenders     atomic.Int32       // sender goroutines that wait for a request
+	background      sync.WaitGroup     // counts the goroutines of dials, health checks and probes
+	closeOnce       sync.Once
+	closeErr        error      // the result of Close
+	anchoring       sync.Mutex // held while the shard clock is read and the Stamper is moved to it
 
 	// Only the loop goroutine uses the remaining fields.
 	loopState
@@ -75,7 +77,7 @@ type Host struct {
 	poked    []*target    // targets that the next claim pass examines
 	reload   []*laneState // lanes whose records must be read again
 
-	submits    []*Submitted  // new messages to be proposed in this turn
+	arrivals   []arrival     // new messages and entries to be proposed in this turn
 	admitAfter time.Duration // mono time until which admissions pause, after the log refused a vector of them
 	admitPause time.Duration // the length of that pause; 0 once the log accepts admissions again
 

@@ -8,15 +8,16 @@ import (
 	"github.com/sealane/sealane/shard"
 )
 
-// message tells the loop of one event from another goroutine. Exactly one of effects, call, returned, submit and
-// verdict is set. Messages keep their order, so the loop never sees an effect before a change of leadership that
-// preceded it.
+// message tells the loop of one event from another goroutine. Exactly one of effects, call, returned, submit,
+// publish and verdict is set. Messages keep their order, so the loop never sees an effect before a change of leadership
+// that preceded it.
 type message struct {
 	effects  []shard.Effect
 	at       time.Duration // mono time at which the effects were applied
 	call     func()        // a function to run on the loop
 	returned *claim        // a claim whose request has ended
 	submit   *Submitted    // a new message on its way into the log
+	publish  *Published    // a new stream entry on its way into the log
 	verdict  *proposal     // a proposal that the log has answered, with results or err
 	results  []shard.Result
 	err      error

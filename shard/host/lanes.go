@@ -322,6 +322,7 @@ func (h *Host) sweep() {
 		return
 	}
 	h.sweepAt = h.mono + sweepEvery
+	h.feeds.forgetUnused(h.mono - targetIdle) // the endpoints have no open connection after that
 	lanes := h.sweepLanes()
 	targets := h.sweepTargets()
 	if lanes == maxSweep || targets == maxSweep {

@@ -87,8 +87,11 @@ func (n nodeLog) Propose(cmds []shard.Command, c Class, done func([]shard.Result
 		return errNotLeader
 	}
 	for i, c := range cmds {
-		if s, ok := c.(*Submitted); ok {
-			cmds[i] = s.Submit
+		switch c := c.(type) {
+		case *Submitted:
+			cmds[i] = c.Submit
+		case *Published:
+			cmds[i] = c.Publish
 		}
 	}
 	f := fateApply

@@ -74,11 +74,11 @@ func (h *Host) shutDown() {
 	h.endTerm()
 	messages, _, _ := h.inbox.take(nil)
 	for i := range messages {
-		if messages[i].call != nil || messages[i].returned != nil || messages[i].submit != nil {
-			h.handle(&messages[i])
+		if m := &messages[i]; m.call != nil || m.returned != nil || m.submit != nil || m.publish != nil {
+			h.handle(m)
 		}
 	}
-	h.proposeSubmits()
+	h.proposeArrivals()
 	h.countPayload(-h.payloadBytes) // the loop will not see the remaining requests return
 }
 
@@ -95,7 +95,7 @@ func (h *Host) turn(spare []message) []message {
 	}
 	h.inbox.handled()
 	h.noteDroppedEffects(missed, deadline)
-	h.proposeSubmits()
+	h.proposeArrivals()
 	h.proposeSuccessors()
 	h.settler.flush()
 	if h.leading != 0 {
@@ -145,7 +145,9 @@ func (h *Host) handle(m *message) {
 		}
 		h.closeTimeLimit()
 	case m.submit != nil:
-		h.submits = append(h.submits, m.submit)
+		h.arrivals = append(h.arrivals, m.submit.arrival())
+	case m.publish != nil:
+		h.arrivals = append(h.arrivals, m.publish.arrival())
 	case m.returned != nil:
 		h.requestReturned(m.returned)
 	case m.verdict != nil:
@@ -188,6 +190,8 @@ func (h *Host) handleEffect(e *shard.Effect, at time.Duration) {
 		}
 	case shard.EffectDeadline:
 		h.timers.noteDeadline(e.Due)
+	case shard.EffectStream:
+		h.streamChanged(e)
 	case shard.EffectRaised:
 		// A higher apply version can give the trimmer new work, such as counting the stored messages of older lanes.
 		h.trimmer.sweepSoon()
@@ -292,6 +296,7 @@ func (h *Host) resetTermState() {
 	h.shares = newShares(h.fair)
 	h.fairIDs = map[lane.ID]*target{}
 	h.windows.reset()
+	h.feeds.forgetUnused(never)
 	h.wakes = nil
 	h.poked = nil
 	h.reload = nil
@@ -321,7 +326,7 @@ func (h *Host) sleepTime() time.Duration {
 	if len(h.flight) > 0 {
 		at = min(at, h.watchAt)
 	}
-	if len(h.lanes) > 0 || len(h.opened) > 0 {
+	if len(h.lanes) > 0 || len(h.opened) > 0 || len(h.feeds.byPart) > 0 {
 		at = min(at, h.sweepAt)
 	}
 	if at == never {

@@ -55,7 +55,11 @@ func (h *Host) handleAdmission(e *shard.Effect, at time.Duration) {
 	if timeout <= 0 {
 		timeout = DefaultTimeout
 	}
-	if err := c.gate(); err != nil {
+	err := c.gate()
+	if err == nil && c.admit.PublishedTo != 0 {
+		err = h.readEventID(c)
+	}
+	if err != nil {
 		h.notSent(c, err)
 		return
 	}

@@ -14,9 +14,10 @@ type Submitted struct {
 }
 
 // submitVector and submitBytes bound one vector of new messages with their admissions, so that the vector fits one log
-// entry and is applied or lost as a whole.
+// entry and is applied or lost as a whole. A vector has up to submitVector arrivals, an admission for each submit, and
+// as many admissions again for its publishes.
 const (
-	submitVector = 96
+	submitVector = 80
 	submitBytes  = 128 << 10
 	// maxSubmits bounds the new messages that wait for the Host's loop. Beyond it, callers propose their messages
 	// themselves. That loses little, because a loop that is so far behind could not send the messages at once anyway.
@@ -38,17 +39,32 @@ func (h *Host) Submit(s *Submitted) bool {
 	return true
 }
 
-// proposeSubmits proposes the new messages of this turn, in their order. Each vector holds the messages of only one
-// namespace, because the log lets namespaces take turns.
-func (h *Host) proposeSubmits() {
-	all := h.submits
-	h.submits = nil
-	h.queuedSubmits.Add(-int64(len(all)))
+// arrival is a Submitted or a Published that waits for the end of the loop's turn.
+type arrival struct {
+	command   shard.Command
+	namespace string
+	bytes     int
+	done      func(shard.Result, error)
+	claims    int // how many admissions follow the command
+}
+
+func (s *Submitted) arrival() arrival {
+	return arrival{command: s, namespace: s.Namespace, bytes: len(s.Encoded), done: s.Done}
+}
+
+func (p *Published) arrival() arrival {
+	return arrival{command: p, namespace: p.Namespace, bytes: len(p.Encoded), done: p.Done}
+}
+
+// proposeArrivals proposes the new messages and entries of this turn, in their order. Each vector holds those of only
+// one namespace, because the log lets namespaces take turns.
+func (h *Host) proposeArrivals() {
+	all := h.arrivals
+	h.arrivals = nil
 	for len(all) > 0 {
-		n, size := 1, len(all[0].Encoded)
-		for n < min(len(all), submitVector) && size+len(all[n].Encoded) <= submitBytes &&
-			all[n].Namespace == all[0].Namespace {
-			size += len(all[n].Encoded)
+		n, size, namespace := 1, all[0].bytes, all[0].namespace
+		for n < min(len(all), submitVector) && size+all[n].bytes <= submitBytes && all[n].namespace == namespace {
+			size += all[n].bytes
 			n++
 		}
 		h.proposeWithAdmissions(all[:n:n])
@@ -56,30 +72,48 @@ func (h *Host) proposeSubmits() {
 	}
 }
 
-// proposeWithAdmissions proposes new messages as one vector. Each message that can be claimed is followed by its
-// admission.
-func (h *Host) proposeWithAdmissions(batch []*Submitted) {
+// proposeWithAdmissions proposes arrivals as one vector. Each is followed by the admissions of those of its messages
+// that can be claimed.
+func (h *Host) proposeWithAdmissions(batch []arrival) {
 	cmds := make([]shard.Command, 0, 2*len(batch))
-	claims := make([]*claim, len(batch)) // nil where a message is not claimed
 	var claimed []*claim
-	for i, s := range batch {
-		cmds = append(cmds, s)
-		if c := h.claimNew(s.Submit); c != nil {
-			claims[i] = c
-			claimed = append(claimed, c)
+	var publishes int64
+	for i := range batch {
+		before := len(claimed)
+		switch c := batch[i].command.(type) {
+		case *Submitted:
+			if claim := h.claimNew(c.Submit); claim != nil {
+				claimed = append(claimed, claim)
+			}
+		case *Published:
+			publishes++
+			// A command that fills a log entry by itself would leave its admissions to the next entry.
+			if batch[i].bytes <= submitBytes {
+				claimed = h.claimPublished(c.Publish, claimed)
+			}
+		}
+		batch[i].claims = len(claimed) - before
+		cmds = append(cmds, batch[i].command)
+		for _, c := range claimed[before:] {
 			cmds = append(cmds, &c.admit)
 		}
 	}
 	if len(claimed) > 0 {
 		h.opt.Observer.Claimed(len(claimed))
 	}
+	h.proposeVector(batch, cmds, claimed)
+	h.queuedPublishes.Add(-publishes)
+	h.queuedSubmits.Add(publishes - int64(len(batch)))
+}
+
+func (h *Host) proposeVector(batch []arrival, cmds []shard.Command, claimed []*claim) {
 	want := len(cmds)
 	verdict := &proposal{done: func(results []shard.Result, err error) { h.admissionsDone(claimed, results, err) }}
 	// The callers get their results on the log's goroutine, without waiting for the loop. Only the results of the
 	// admissions go through the inbox.
 	answer := func(results []shard.Result, err error) {
 		err = checkAnswer(want, results, err)
-		admissions := answerSubmits(batch, claims, results, err)
+		admissions := answerArrivals(batch, results, err)
 		if len(claimed) > 0 {
 			h.inbox.put(message{verdict: verdict, results: admissions, err: err})
 		}
@@ -89,21 +123,18 @@ func (h *Host) proposeWithAdmissions(batch []*Submitted) {
 	}
 }
 
-// answerSubmits passes each message's result to its Done callback, and returns the remaining results, which are those
-// of the admissions.
-func answerSubmits(batch []*Submitted, claims []*claim, results []shard.Result, err error) []shard.Result {
+// answerArrivals passes each arrival's result to its callback, and returns the remaining results, which are those of
+// the admissions.
+func answerArrivals(batch []arrival, results []shard.Result, err error) []shard.Result {
 	var admissions []shard.Result
-	for i, s := range batch {
+	for _, a := range batch {
 		if err != nil {
-			s.Done(shard.Result{}, err)
+			a.done(shard.Result{}, err)
 			continue
 		}
-		s.Done(results[0], nil)
-		results = results[1:]
-		if claims[i] != nil {
-			admissions = append(admissions, results[0])
-			results = results[1:]
-		}
+		a.done(results[0], nil)
+		admissions = append(admissions, results[1:1+a.claims]...)
+		results = results[1+a.claims:]
 	}
 	return admissions
 }

@@ -14,6 +14,7 @@ import (
 // request is one physical request a receiver saw.
 type request struct {
 	id          string
+	event       string
 	generation  uint32
 	attempt     uint32
 	payload     string
@@ -247,7 +248,7 @@ func (c *testConn) Send(ctx context.Context, d *Delivery, gate func() error) sha
 	r := c.t.r
 	r.mu.Lock()
 	if !r.quiet {
-		r.requests = append(r.requests, request{d.MessageID, d.Generation, d.Attempt, string(d.Payload), time.Now(), c.t.c.node.name, c.t.credentials})
+		r.requests = append(r.requests, request{d.MessageID, d.EventID, d.Generation, d.Attempt, string(d.Payload), time.Now(), c.t.c.node.name, c.t.credentials})
 	}
 	n := len(r.requests)
 	r.inside++

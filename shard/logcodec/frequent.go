@@ -72,6 +72,7 @@ func (f *frequent) toLog(c shard.Command) generated {
 			Version:            c.Version,
 			CredentialsVersion: c.CredentialsVersion,
 			Checkpoint:         c.Checkpoint,
+			PublishedTo:        uint32(c.PublishedTo),
 		}
 		return &f.admit
 	case *shard.RecordOutcome:

@@ -50,6 +50,7 @@ func frequent(t *rapid.T) shard.Command {
 		return &shard.Admit{
 			ID: sampleID, Generation: u32("generation"), Attempt: u32("attempt"), RequestHash: hash, Version: rapid.Uint64().Draw(t, "version"),
 			CredentialsVersion: rapid.Uint64().Draw(t, "credentials"), Checkpoint: rapid.String().Draw(t, "checkpoint"),
+			PublishedTo: shard.LaneID(u32("published to")),
 		}
 	}
 	return &shard.RecordOutcome{ID: sampleID, Generation: u32("generation"), Attempt: u32("attempt"), Outcome: shard.Outcome{

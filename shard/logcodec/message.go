@@ -91,7 +91,7 @@ func admitFromLog(c *shard.Admit, m *logv1.Admit) (*shard.Admit, error) {
 	hash, err := hashOf(m.RequestHash)
 	*c = shard.Admit{
 		ID: id, Generation: m.Generation, Attempt: m.Attempt, RequestHash: hash, Version: m.Version,
-		CredentialsVersion: m.CredentialsVersion, Checkpoint: m.Checkpoint,
+		CredentialsVersion: m.CredentialsVersion, Checkpoint: m.Checkpoint, PublishedTo: shard.LaneID(m.PublishedTo),
 	}
 	return c, err
 }

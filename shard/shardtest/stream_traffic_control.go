@@ -254,6 +254,23 @@ func (t *StreamTraffic) erase() []shard.Command {
 	return just(&c)
 }
 
+// publishWithAdmissions generates a publish, and an admission for each lane. Most of those predict a message that the
+// publish does not make, and some name a message that exists.
+func (t *StreamTraffic) publishWithAdmissions() []shard.Command {
+	lanes, err := shard.ScanLanes(t.r, 0, 100)
+	t.check(err)
+	out := just(t.publish())
+	for _, l := range lanes {
+		random := [10]byte{1, byte(t.base.pick(256)), byte(t.base.pick(256))}
+		id := shard.NewMessageID(Incarnation, ShardNumber, int64(t.base.now)/int64(time.Millisecond), random)
+		if t.base.oneIn(8) {
+			id = t.message()
+		}
+		out = append(out, &shard.Admit{ID: id, Generation: 1, Attempt: 1, PublishedTo: l.ID})
+	}
+	return out
+}
+
 func (t *StreamTraffic) wild() []shard.Command {
 	if t.base.oneIn(2) {
 		return t.erase()
@@ -262,6 +279,9 @@ func (t *StreamTraffic) wild() []shard.Command {
 	t.check(err)
 	if rules.Version(version).Has(rules.PayloadRetention) && t.base.oneIn(4) {
 		return just(&shard.DropPayloads{Lane: t.lane().ID, Before: t.soon(), Max: 10})
+	}
+	if rules.Version(version).Has(rules.AdmissionWithPublish) && t.base.oneIn(3) {
+		return t.publishWithAdmissions()
 	}
 	id, attempt := t.message(), uint32(1+t.base.pick(2))
 	key := anyOf(t, append([]string{t.stream, t.stream + "none", "push", ":", ""}, t.live...)...)

@@ -121,6 +121,25 @@ func publishRelaysForItself(s *streamer, r *receiver) {
 	}
 }
 
+func eventIsAdmittedWithItsPublish(s *streamer, r *receiver) {
+	s.put("streams/idle", `{}`)
+	s.putDestination("hook", endpointBody(r.URL+"/hook", `"stream": "idle"`))
+	for range 2 { // the relay catches up, and a publish finds that it has
+		s.storedMessage("hook", s.publish("idle", "warm"))
+	}
+	log := shardOf(s.t, partsOf(s.node().n).Groups, "hook").Replica.Load().Group
+	for _, node := range s.nodes { // the leader and both followers
+		before := log.Applied()
+		code, event := node.call(s.t, "POST", "/v1/streams/idle/entries", "x")
+		s.equal("the status", code, 200)
+		m := s.storedMessage("hook", &sealanev1.PublishResponse{EventId: event["event_id"].(string)})
+		s.equal("entries for the publish and the outcome", log.Applied()-before, 2)
+		s.equal("the state", s.message(m.ID.String()).State, sealanev1.GenerationState_DELIVERED)
+		sent := r.requests()
+		s.equal("the event ID that was sent", sent[len(sent)-1].header.Get("Webhook-Id"), event["event_id"])
+	}
+}
+
 // A customer at its quota gets its space back as soon as the endpoint no longer keeps the payloads.
 func sharedPayloadsReturnTheirSpace(s *streamer, r *receiver) {
 	for name, shorter := range map[string]string{"dropped": `{"payload_retention": "1s"}`, "removed": `{"retention": "60s"}`} {

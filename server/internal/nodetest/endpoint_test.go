@@ -32,7 +32,7 @@ func TestEndpoints(t *testing.T) {
 		"updates": updatesAtOnce, "bad input": badEndpointInput, "leaked": leakedSecret, "repin": correctedURL,
 		"warnings": warningsOfApply, "follows": backlogFollows, "400": badRequestIsAmbiguous,
 		"placement": endpointPlacement, "own entry": publishRelaysForItself, "space": sharedPayloadsReturnTheirSpace,
-		"erasure under a reused name": erasureUnderAReusedName,
+		"erasure under a reused name": erasureUnderAReusedName, "admitted at once": eventIsAdmittedWithItsPublish,
 	} {
 		scenarios[name] = func(s *streamer) { scenario(s, newReceiver(s.t)) }
 	}

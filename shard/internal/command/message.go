@@ -96,6 +96,9 @@ type Admit struct {
 	// Checkpoint is where the adapter looks for the attempt if its response is lost: opaque UTF-8 of at most
 	// MaxDetailBytes. From apply version 8.
 	Checkpoint string
+	// PublishedTo is set only in the admissions that directly follow a Publish. The message that the Publish makes in
+	// this lane gets the ID above, and only that message can be admitted. From apply version 11.
+	PublishedTo record.LaneID
 }
 
 // RecordOutcome settles an attempt. If it already has an outcome, this one is taken as evidence.

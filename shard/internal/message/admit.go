@@ -17,6 +17,9 @@ func (t *Tx) Admit(c *command.Admit) (command.Result, error) {
 	if c.Checkpoint != "" && !t.Follows(rules.AttemptCheckpoints) {
 		return command.Result{}, t.ErrTooNew("a checkpoint")
 	}
+	if c.PublishedTo != 0 && !t.Follows(rules.AdmissionWithPublish) {
+		return command.Result{}, t.ErrTooNew("an admission with a publish")
+	}
 	ref := record.Ref{ID: c.ID, Generation: c.Generation}
 	g, err := t.Generation(ref)
 	if err != nil {
@@ -78,6 +81,8 @@ func (t *Tx) checkAdmit(
 	switch {
 	case g.Work == record.WorkNone || l.Leased():
 		return record.ErrStale.With("work", "none")
+	case c.PublishedTo != 0 && (g.Lane != c.PublishedTo || g.CreatedIndex != t.Entry.Index):
+		return record.ErrStale.With("id", "it belongs to a message that this publish did not make")
 	case c.Version != 0 && c.Version != g.DestinationVersion:
 		return record.ErrStale.With("version", "%d, it is pinned to %d", c.Version, g.DestinationVersion)
 	case c.Attempt != g.Attempts+1:

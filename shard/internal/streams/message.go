@@ -30,11 +30,16 @@ func (t *Tx) messageOf(
 	from *record.Cursor, e *record.StreamEntry, c *command.Submit, d *record.Destination, l *record.LaneRecord,
 	shared *message.SharedPayload,
 ) (*record.Message, *record.Generation, error) {
+	c.ID = t.nextMessageID()
+	return t.namedMessageOf(from, e, c, d, l, shared)
+}
+
+// nextMessageID returns the ID of the next message that is made of an entry.
+func (t *Tx) nextMessageID() record.MessageID {
 	// The counter is unique, and it orders the messages of one command, which share their position in the log.
 	serial := [10]byte{0xff, 0xff}
 	binary.BigEndian.PutUint64(serial[2:], t.Meta.Submitted)
-	c.ID = record.NewMessageID(t.Workspace.Incarnation, t.Workspace.Shard, query.Millis(t.Now), serial)
-	return t.namedMessageOf(from, e, c, d, l, shared)
+	return record.NewMessageID(t.Workspace.Incarnation, t.Workspace.Shard, query.Millis(t.Now), serial)
 }
 
 // namedMessageOf is messageOf for a Submit that already has its ID.

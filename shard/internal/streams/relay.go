@@ -60,7 +60,8 @@ type relaying struct {
 	destination *record.Destination
 	lane        *record.LaneRecord
 	mark        *record.RelayMark
-	recovering  *recoverGate // nil until an entry has an ordering key
+	recovering  *recoverGate     // nil until an entry has an ordering key
+	proposedID  record.MessageID // the ID that a publish gives its one message; zero: the next of the counter
 }
 
 // openRelay finds the lane of a batch and its mark, or the reason to refuse the whole batch.
@@ -134,8 +135,15 @@ func (w *relaying) take(e *record.StreamEntry, shared *message.SharedPayload) (*
 	if rej, err := w.checkRecover(e); err != nil || rej != nil {
 		return rej, err
 	}
-	c := w.submitOfRelayed(e)
-	m, g, err := w.messageOf(&w.from, e, c, w.destination, w.lane, shared)
+	c := submitOfRelayed(e)
+	if w.Follows(rules.EventLookups) {
+		c.IdempotencyKey = e.IdempotencyKey
+	}
+	c.ID = w.proposedID
+	if c.ID.IsZero() {
+		c.ID = w.nextMessageID()
+	}
+	m, g, err := w.namedMessageOf(&w.from, e, c, w.destination, w.lane, shared)
 	if err != nil {
 		return nil, err
 	}
@@ -174,11 +182,8 @@ func adjustMark(m *record.RelayMark, c *command.Relay, restores int) {
 }
 
 // submitOfRelayed is submitOfEntry with the entry's labels as attributes.
-func (t *Tx) submitOfRelayed(e *record.StreamEntry) *command.Submit {
+func submitOfRelayed(e *record.StreamEntry) *command.Submit {
 	c := submitOfEntry(e)
-	if t.Follows(rules.EventLookups) {
-		c.IdempotencyKey = e.IdempotencyKey
-	}
 	labels := [...]record.Attribute{
 		{Name: record.AttributeEventType, Value: e.EventType},
 		{Name: AttributeOrigin, Value: e.Origin},

@@ -138,6 +138,9 @@ func (t *Tx) serveEndpoint(h *txn.HeldPart, key string, e *record.StreamEntry) (
 	if err != nil || rej != nil {
 		return false, err
 	}
+	if w.proposedID, err = t.idToAdmit(e, w.lane.ID); err != nil {
+		return false, err
+	}
 	if rej, err := w.share(h, e); err != nil || rej != nil {
 		return false, err
 	}

@@ -2,12 +2,14 @@ package group
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/config"
 	"github.com/sealane/sealane/server/internal/base/wait"
@@ -147,6 +149,13 @@ func (gs *Set) openReplica(sh *Shard, voters []string) error {
 		Contention:   &gs.Contention,
 		Payloads:     gs.proc.Memory.Deliveries,
 		MaxHeldBytes: int(min(gs.perShard(gs.proc.Memory.Plan.HeldPayloads), 32<<20)),
+
+		DeferOutcomes: true,
+		NewMessageID: func(now policy.Time) shard.MessageID {
+			var random [10]byte
+			rand.Read(random[:]) // never fails: the runtime ends the process instead
+			return shard.NewMessageID(gs.Cluster.Incarnation, sh.Number, int64(now)/int64(time.Millisecond), random)
+		},
 	})
 	if err != nil {
 		return err

@@ -238,11 +238,18 @@ func (r *Replica) Propose(cmds []shard.Command, class host.Class, done func([]sh
 	return nil
 }
 
-// Submit offers a new message to the shard's Host, which may send it at once. The Host takes only messages that are due
-// and have no ordering key, since it does not keep their order. If Submit returns true, done is called once.
-func (r *Replica) Submit(c *shard.Submit, encoded []byte, done func(shard.Result, error)) bool {
-	return c.OrderingKey == "" && c.DeliverAt == 0 &&
-		r.Host.Submit(&host.Submitted{Submit: c, Encoded: encoded, Done: done})
+// Offer offers a client's submit or publish to the shard's Host, which may send its messages at once. The Host takes
+// only those that are due and have no ordering key, since it does not keep their order. If Offer returns true, done is
+// called once.
+func (r *Replica) Offer(command shard.Command, encoded []byte, done func(shard.Result, error)) bool {
+	switch c := command.(type) {
+	case *shard.Submit:
+		return c.OrderingKey == "" && c.DeliverAt == 0 &&
+			r.Host.Submit(&host.Submitted{Submit: c, Encoded: encoded, Done: done})
+	case *shard.Publish:
+		return c.Entry.OrderingKey == "" && r.Host.Publish(&host.Published{Publish: c, Encoded: encoded, Done: done})
+	}
+	return false
 }
 
 // NotAccepted reports whether an error proves that a proposal was not accepted.

@@ -23,9 +23,9 @@ func (gs *Set) newShard(number uint16) *Shard {
 	return s
 }
 
-func (s *Shard) submitDirectly(c *shard.Submit, encoded []byte, done func(shard.Result, error)) bool {
+func (s *Shard) submitDirectly(c shard.Command, encoded []byte, done func(shard.Result, error)) bool {
 	r := s.Replica.Load()
-	return r != nil && r.Submit(c, encoded, done)
+	return r != nil && r.Offer(c, encoded, done)
 }
 
 // Here returns this node's replica if it may serve reads. It returns nil if there is no replica, or if the replica is

@@ -23,9 +23,9 @@ type Shard struct {
 	direct DirectSubmit
 }
 
-// DirectSubmit offers a submit to the shard's Host on this node, which leads the shard and can admit the first attempt
-// in the same log entry. It reports whether the Host took the submit; only then is done called.
-type DirectSubmit func(c *shard.Submit, encoded []byte, done func(shard.Result, error)) bool
+// DirectSubmit offers a submit or a publish to the shard's Host on this node, which leads the shard and can admit first
+// attempts in the same log entry. It reports whether the Host took the command; only then is done called.
+type DirectSubmit func(c shard.Command, encoded []byte, done func(shard.Result, error)) bool
 
 // NewShard returns the proposer for the shard behind ref. diskLevel becomes the implementation of Ref.DiskLevel.
 func NewShard(ref *Ref, diskLevel func(*Ref) disk.Level, budget *memory.Budget, direct DirectSubmit) *Shard {
@@ -60,8 +60,10 @@ func (s *Shard) start(
 	ctx context.Context, class replication.Class, cmds []shard.Command, done func([]shard.Result, error),
 ) {
 	if len(cmds) == 1 && s.Ref.Leads() {
-		if c, ok := cmds[0].(*shard.Submit); ok {
-			s.submitLocally(ctx, c, done)
+		_, submit := cmds[0].(*shard.Submit)
+		_, publish := cmds[0].(*shard.Publish)
+		if submit || publish && class == replication.Client {
+			s.submitLocally(ctx, cmds[0], done)
 			return
 		}
 	}
@@ -90,9 +92,9 @@ func (s *Shard) send(p *proposal, done func([]shard.Result, error)) {
 	s.Ref.propose(p)
 }
 
-// submitLocally offers a submit directly to the shard's Host on this node, which leads the shard. It falls back to an
-// ordinary proposal if the Host declines the submit or loses the leadership.
-func (s *Shard) submitLocally(ctx context.Context, c *shard.Submit, done func([]shard.Result, error)) {
+// submitLocally offers a submit or a publish directly to the shard's Host on this node, which leads the shard. It falls
+// back to an ordinary proposal if the Host declines the command or loses the leadership.
+func (s *Shard) submitLocally(ctx context.Context, c shard.Command, done func([]shard.Result, error)) {
 	encoded, err := logcodec.Append(nil, c)
 	if err == nil {
 		err = s.Ref.CheckDisk(replication.Client, encoded)
@@ -123,7 +125,7 @@ func (s *Shard) submitLocally(ctx context.Context, c *shard.Submit, done func([]
 	}
 }
 
-// routeSubmit routes a submit whose memory is reserved.
+// routeSubmit routes a submit or a publish whose memory is reserved.
 func (s *Shard) routeSubmit(ctx context.Context, encoded []byte, done func([]shard.Result, error)) {
 	p := newProposal(ctx, replication.Client, [][]byte{encoded}, s.releasing(int64(len(encoded)), done))
 	p.submit = true
@@ -144,10 +146,15 @@ func (s *Shard) releasing(size int64, done func([]shard.Result, error)) func([]a
 func Encode(cmds []shard.Command) (encoded [][]byte, err error) {
 	encoded = make([][]byte, len(cmds))
 	for i, c := range cmds {
-		if s, ok := c.(*host.Submitted); ok {
-			encoded[i] = s.Encoded
-		} else if encoded[i], err = logcodec.Append(nil, c); err != nil {
-			return nil, err
+		switch c := c.(type) {
+		case *host.Submitted:
+			encoded[i] = c.Encoded
+		case *host.Published:
+			encoded[i] = c.Encoded
+		default:
+			if encoded[i], err = logcodec.Append(nil, c); err != nil {
+				return nil, err
+			}
 		}
 	}
 	return encoded, nil

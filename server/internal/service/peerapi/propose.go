@@ -83,7 +83,7 @@ func (s *Service) proposeHere(p *peerv1.Proposal, a *responseQueue) {
 		a.refuse(p, err)
 		return
 	}
-	if p.GetSubmit() && len(p.GetCommands()) == 1 && s.submitHere(p, a) {
+	if p.GetSubmit() && !p.GetEngine() && len(p.GetCommands()) == 1 && s.submitHere(p, a) {
 		return
 	}
 	err = group.ProposeVector(s.proc.Running, class, p.GetCommands(), func(results []any, index uint64, err error) {
@@ -104,20 +104,18 @@ func (s *Service) checkDisk(p *peerv1.Proposal, class replication.Class) error {
 	return ref.CheckDisk(class, p.GetCommands()[0])
 }
 
-// submitHere offers a submit that another node forwarded to the shard's Host, which runs the deliveries and may send
-// the message at once, as it does for a local submit. If it returns false, the message is proposed like any other
-// command.
+// submitHere offers a submit or a publish that another node forwarded to the shard's Host, which runs the deliveries
+// and may send the messages at once. If it returns false, the command is proposed like any other.
 func (s *Service) submitHere(p *peerv1.Proposal, a *responseQueue) bool {
 	r, err := s.groups.ReplicaOfGroup(p.GetGroup())
 	if err != nil {
 		return false
 	}
-	cmd, err := logcodec.Decode(p.GetCommands()[0])
-	c, ok := cmd.(*shard.Submit)
-	if err != nil || !ok {
+	c, err := logcodec.Decode(p.GetCommands()[0])
+	if err != nil {
 		return false
 	}
-	return r.Submit(c, p.GetCommands()[0], func(res shard.Result, err error) {
+	return r.Offer(c, p.GetCommands()[0], func(res shard.Result, err error) {
 		if err != nil {
 			a.refuse(p, err)
 			return

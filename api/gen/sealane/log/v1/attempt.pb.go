@@ -167,7 +167,10 @@ type Admit struct {
 	// The newer version that supplied the credentials; 0: the pinned one. From apply version 8.
 	CredentialsVersion uint64 `protobuf:"varint,6,opt,name=credentials_version,json=credentialsVersion,proto3" json:"credentials_version,omitempty"`
 	// Where the adapter looks for the attempt if its response is lost, up to 256 bytes. From apply version 8.
-	Checkpoint    string `protobuf:"bytes,7,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	Checkpoint string `protobuf:"bytes,7,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	// Set only in the admissions that directly follow a Publish. The message that the Publish makes in this lane gets
+	// the ID above, and only that message can be admitted. From apply version 11.
+	PublishedTo   uint32 `protobuf:"varint,8,opt,name=published_to,json=publishedTo,proto3" json:"published_to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -249,6 +252,13 @@ func (x *Admit) GetCheckpoint() string {
 		return x.Checkpoint
 	}
 	return ""
+}
+
+func (x *Admit) GetPublishedTo() uint32 {
+	if x != nil {
+		return x.PublishedTo
+	}
+	return 0
 }
 
 // Settles an attempt; becomes evidence if the attempt was settled before.
@@ -810,7 +820,7 @@ var File_sealane_log_v1_attempt_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_attempt_proto_rawDesc = "" +
 	"\n" +
-	"\x1csealane/log/v1/attempt.proto\x12\x0esealane.log.v1\"\xdf\x01\n" +
+	"\x1csealane/log/v1/attempt.proto\x12\x0esealane.log.v1\"\x82\x02\n" +
 	"\x05Admit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x1e\n" +
 	"\n" +
@@ -822,7 +832,8 @@ const file_sealane_log_v1_attempt_proto_rawDesc = "" +
 	"\x13credentials_version\x18\x06 \x01(\x04R\x12credentialsVersion\x12\x1e\n" +
 	"\n" +
 	"checkpoint\x18\a \x01(\tR\n" +
-	"checkpoint\"\x8c\x01\n" +
+	"checkpoint\x12!\n" +
+	"\fpublished_to\x18\b \x01(\rR\vpublishedTo\"\x8c\x01\n" +
 	"\rRecordOutcome\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x1e\n" +
 	"\n" +

@@ -50,6 +50,11 @@ func (m *Admit) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.PublishedTo != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.PublishedTo))
+		i--
+		dAtA[i] = 0x40
+	}
 	if len(m.Checkpoint) > 0 {
 		i -= len(m.Checkpoint)
 		copy(dAtA[i:], m.Checkpoint)
@@ -354,6 +359,9 @@ func (m *Admit) SizeVT() (n int) {
 	l = len(m.Checkpoint)
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.PublishedTo != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.PublishedTo))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -662,6 +670,25 @@ func (m *Admit) UnmarshalVTUnsafe(dAtA []byte) error {
 			}
 			m.Checkpoint = stringValue
 			iNdEx = postIndex
+		case 8:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field PublishedTo", wireType)
+			}
+			m.PublishedTo = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.PublishedTo |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

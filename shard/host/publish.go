@@ -1,0 +1,166 @@
+package host
+
+import (
+	"errors"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/shard"
+)
+
+// Published is a new stream entry on its way into the log. Like a Submitted, it is proposed as a Command in place of
+// the embedded Publish.
+type Published struct {
+	*shard.Publish
+	Encoded []byte
+	// Done receives the log's answer. It is called exactly once, from any goroutine, and must be cheap.
+	Done func(shard.Result, error)
+}
+
+// Publish is Submit for a stream entry: the messages that the entry becomes are admitted in its own log entry, for each
+// endpoint that could be sent to at once. False means that no endpoint is known to take the entry that way; the caller
+// then proposes the entry itself.
+func (h *Host) Publish(p *Published) bool {
+	// Once an entry waits for the loop, the later ones take the same way, so that they do not pass it.
+	if !h.wantsWork.Load() || h.queuedPublishes.Load() == 0 && h.feeds.get(p.Part) == nil {
+		return false
+	}
+	h.queuedPublishes.Add(1)
+	if !h.inbox.put(message{publish: p}) {
+		h.queuedPublishes.Add(-1)
+		return false
+	}
+	return true
+}
+
+// feed is a partition whose last publish has served all its endpoints itself, so that the next probably will too. Only
+// the loop uses its fields.
+type feed struct {
+	endpoints []endpoint    // nil until a publish needs them
+	usedAt    time.Duration // mono time of the last publish
+}
+
+type endpoint struct {
+	shard.LocalEndpoint
+	// atBroker says that the endpoint's admissions record a checkpoint. That may depend on the event ID, so such a
+	// message is admitted only after its publish.
+	atBroker bool
+}
+
+// feedSet holds the feeds of a term. The loop changes it, and the callers of Publish read it.
+type feedSet struct {
+	mu     sync.RWMutex
+	byPart map[shard.Part]*feed
+}
+
+func (s *feedSet) get(p shard.Part) *feed {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.byPart[p]
+}
+
+func (s *feedSet) add(p shard.Part, now time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.byPart == nil {
+		s.byPart = map[shard.Part]*feed{}
+	}
+	// The names are substrings of a whole command, which the set would otherwise keep in memory.
+	p.Namespace = strings.Clone(p.Namespace)
+	p.Key = strings.Clone(p.Key)
+	s.byPart[p] = &feed{usedAt: now}
+}
+
+func (s *feedSet) remove(p shard.Part) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.byPart, p)
+}
+
+// forgetUnused removes the feeds whose last publish was before a mono time.
+func (s *feedSet) forgetUnused(before time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for p, f := range s.byPart {
+		if f.usedAt < before {
+			delete(s.byPart, p)
+		}
+	}
+}
+
+// streamChanged keeps the feeds up to date with an EffectStream.
+func (h *Host) streamChanged(e *shard.Effect) {
+	part := shard.Part{Namespace: e.Namespace, Key: e.Destination, Partition: e.Partition}.Stream()
+	known := h.feeds.get(part) != nil
+	switch {
+	case known && (e.Redefined || !e.Relayed && part.Key == e.Destination):
+		h.feeds.remove(part)
+	case !known && e.Relayed && h.opt.NewMessageID != nil && h.follows(rules.AdmissionWithPublish):
+		h.feeds.add(part, h.mono)
+	}
+}
+
+// claimPublished appends to claims a claim for each message of a new entry that can be sent at once, until claims has
+// submitVector items.
+func (h *Host) claimPublished(p *shard.Publish, claims []*claim) []*claim {
+	f := h.feeds.get(p.Part)
+	if f == nil || p.Entry.OrderingKey != "" {
+		return claims
+	}
+	f.usedAt = h.mono
+	if f.endpoints == nil {
+		local, err := shard.LocalEndpoints(h.opt.Store.Reader(), p.Part)
+		if err != nil {
+			h.fail(err)
+			return claims
+		}
+		for _, l := range local {
+			f.endpoints = append(f.endpoints, endpoint{LocalEndpoint: l})
+		}
+	}
+	for i := 0; i < len(f.endpoints) && len(claims) < submitVector; i++ {
+		e := &f.endpoints[i]
+		if s := e.Message(p); s != nil && !e.atBroker {
+			claims = h.claimForEndpoint(e, s, claims)
+		}
+	}
+	return claims
+}
+
+// claimForEndpoint appends to claims a claim for an endpoint's new message, if that can be sent at once.
+func (h *Host) claimForEndpoint(e *endpoint, s *shard.Submit, claims []*claim) []*claim {
+	s.ID = h.opt.NewMessageID(h.stamp)
+	c := h.claimNew(s)
+	if c == nil {
+		return claims
+	}
+	if c.admit.Checkpoint != "" {
+		e.atBroker = true
+		h.shares.giveBack(s.Namespace, c.share)
+		h.releaseClaim(c)
+		h.windows.forget(c.item)
+		return claims
+	}
+	c.admit.PublishedTo = c.target.lane.id
+	return append(claims, c)
+}
+
+// errMessageGone stops an admitted attempt whose message was erased before the request could be completed.
+var errMessageGone = errors.New("host: the message was erased before it was sent")
+
+// readEventID completes the request of a message that was admitted with its publish. The event ID depends on the
+// entry's offset and time, which only apply has decided.
+func (h *Host) readEventID(c *claim) error {
+	d, ok, err := shard.LoadDelivery(h.opt.Store.Reader(), c.key().ref)
+	if err != nil {
+		h.fail(err)
+		return err
+	}
+	if !ok {
+		return errMessageGone
+	}
+	c.delivery.EventID = d.Message.EventID()
+	return nil
+}
