@@ -338,6 +338,9 @@ func (a *audit) request(q *request, e entry) {
 	if q.payload != sha256.Sum256(e.m.GetPayload()) || fmt.Sprintf("%x", q.hash) != e.at.GetRequestSha256() {
 		r.problem("%s is not the request that was admitted", q.name())
 	}
+	if event := e.m.GetEventId(); q.event != event {
+		r.problem("%s was sent as event %s, its message is of event %s", q.name(), q.event, event)
+	}
 	if owner := e.at.GetOwner(); owner.GetNode() != q.node {
 		r.problem("%s was sent by %s, its admission is of %s", q.name(), q.node, owner.GetNode())
 	}

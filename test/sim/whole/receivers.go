@@ -52,6 +52,7 @@ var tempers = map[string]temper{
 // request is what a receiver saw.
 type request struct {
 	message    string
+	event      string
 	generation uint32
 	attempt    uint32
 	dest       string
@@ -156,8 +157,18 @@ type target struct {
 	timeout time.Duration
 }
 
-func (t *target) TryConn() (host.Conn, bool) { return nil, false }
-func (t *target) Close()                     {}
+// TryConn mostly has an idle connection to a receiver that is up. A message is then admitted as it is made.
+func (t *target) TryConn() (host.Conn, bool) {
+	r := t.c.r
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.random.IntN(4) == 0 || r.random.IntN(1000) < r.temper(t.dest).down {
+		return nil, false
+	}
+	return &hand{t}, true
+}
+
+func (t *target) Close() {}
 
 func (t *target) RequestHash(d *host.Delivery) [32]byte { return requestHash(t.dest, d) }
 
@@ -224,7 +235,7 @@ func (h *hand) Send(ctx context.Context, d *host.Delivery, gate func() error) sh
 	r.mu.Unlock()
 	req := request{
 		message: d.MessageID, generation: d.Generation, attempt: d.Attempt, dest: t.dest, payload: sha256.Sum256(d.Payload),
-		hash: requestHash(t.dest, d), node: t.c.node, boot: t.c.boot,
+		event: d.EventID, hash: requestHash(t.dest, d), node: t.c.node, boot: t.c.boot,
 	}
 	r.run.background.Go(func() { r.arrive(req, travel, answer) })
 	select {
