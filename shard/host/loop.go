@@ -213,6 +213,10 @@ func (h *Host) workArrived(e *shard.Effect) {
 	if t == nil {
 		return
 	}
+	if e.Submit != nil && e.Submit.DeliverAt == 0 {
+		// The message is due from its acceptance, so the shard clock needs no Tick while it waits for a connection.
+		h.observeClock(e.Due)
+	}
 	t.noteArrival(e, h.stamp)
 	recorded := h.windows.arrive(t, e)
 	if recorded {

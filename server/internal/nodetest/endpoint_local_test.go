@@ -124,19 +124,25 @@ func publishRelaysForItself(s *streamer, r *receiver) {
 func eventIsAdmittedWithItsPublish(s *streamer, r *receiver) {
 	s.put("streams/idle", `{}`)
 	s.putDestination("hook", endpointBody(r.URL+"/hook", `"stream": "idle"`))
-	for range 2 { // the relay catches up, and a publish finds that it has
-		s.storedMessage("hook", s.publish("idle", "warm"))
-	}
+	s.storedMessage("hook", s.publish("idle", "first")) // the relay has caught up after that
 	log := shardOf(s.t, partsOf(s.node().n).Groups, "hook").Replica.Load().Group
-	for _, node := range s.nodes { // the leader and both followers
+	deliver := func(through *bench) (event *sealanev1.PublishResponse, entries uint64) {
 		before := log.Applied()
-		code, event := node.call(s.t, "POST", "/v1/streams/idle/entries", "x")
-		s.equal("the status", code, 200)
-		m := s.storedMessage("hook", &sealanev1.PublishResponse{EventId: event["event_id"].(string)})
-		s.equal("entries for the publish and the outcome", log.Applied()-before, 2)
-		s.equal("the state", s.message(m.ID.String()).State, sealanev1.GenerationState_DELIVERED)
+		event = newStreamer(s.t, through.n).publish("idle", "x")
+		time.Sleep(200 * time.Millisecond)
+		return event, log.Applied() - before
+	}
+	_, entries := deliver(s.node())
+	s.equal("entries without a connection that may be reused", entries, 3)
+	for _, node := range s.nodes { // the leader and both followers
+		deliver(node)
+		event, entries := deliver(node)
+		s.equal("entries with one", entries, 2)
+		m := s.message(s.storedMessage("hook", event).ID.String())
+		s.equal("the state", m.State, sealanev1.GenerationState_DELIVERED)
+		s.equal("the position of the admission", m.Generations[0].Attempts[0].AdmittedPosition, event.Position)
 		sent := r.requests()
-		s.equal("the event ID that was sent", sent[len(sent)-1].header.Get("Webhook-Id"), event["event_id"])
+		s.equal("the event ID that was sent", sent[len(sent)-1].id, event.EventId)
 	}
 }
 

@@ -107,7 +107,7 @@ func singleItemsMatchTheGateway(s *streamer) {
 			{`{"%s":"one"}`, []string{"Content-Type", "application/x-www-form-urlencoded"}},
 			{`{"%s":"one"}`, []string{"Accept", "text/html", "Traceparent", goodTrace}},
 			{`{"%s":"one"}`, []string{"Sealane-Namespace", "none"}},
-			{`{"%s":"one"}`, []string{"Sealane-Submit-By", "2020-01-01T00:00:00Z"}},
+			{`{"%s":"one"}`, []string{"Sealane-Submit-By", "yesterday"}},
 			{`{"%s":"one"}`, []string{"Sealane-Unknown", "x"}},
 		} {
 			body, header := fmt.Sprintf(c.body, field), append(c.header, "Idempotency-Key", fmt.Sprint("case ", i))

@@ -143,7 +143,7 @@ func TestReadersOnTheFollowersOfABusyShard(t *testing.T) {
 	const pace, slowest = 10 * time.Millisecond, 25 * time.Millisecond // of fake time
 	runScenarios(t, 3, map[string]func(*streamer){"group": func(s *streamer) {
 		s.put("streams/busy", `{}`)
-		s.put("subscriptions/rare", `{"stream": "busy", "filter": {"event_types": ["rare"]}}`)
+		s.put("subscriptions/rare", `{"stream": "busy", "event_types": ["rare"]}`)
 		load := func() {
 			for range 40 {
 				s.publish("busy", "x")
