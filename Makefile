@@ -354,6 +354,19 @@ bench-streams: bench-build ## only consumer groups beside JetStream and Redis St
 	@test/internal/programs/install redis-server
 	PATH=$(CURDIR)/$(BIN)/programs:$$PATH $(BIN)/bench -parts streams -streams consume,handler -run 30s -rounds 3 -shards 16 -only $(STREAM_SYSTEMS) $(BENCH)
 
+BESIDE_RELEASE := $(BIN)/bench -release "$$(test/compat/release binary "$$(test/compat/release names | tail -n 1)")" \
+	-run 10s -warmup 2s -shards 16
+THREE_NODES := sealane-3,release-3,nats-r3-1
+
+# The part latency runs half as many rounds as -rounds says.
+.PHONY: bench-release
+bench-release: bench-build ## light and full loads beside the newest release and JetStream, three rounds of 10 s; 15 minutes
+	$(BESIDE_RELEASE) -out $(BIN)/bench-release/light -rounds 3 -parts light,light-events -only $(THREE_NODES) $(BENCH)
+	$(BESIDE_RELEASE) -out $(BIN)/bench-release/latency -rounds 6 -parts latency -only $(THREE_NODES) $(BENCH)
+	$(BESIDE_RELEASE) -out $(BIN)/bench-release/full -rounds 3 -parts deliver \
+		-only sealane-rest,release-rest,sealane-3-rest,release-3-rest,$(THREE_NODES) $(BENCH)
+	$(BIN)/bench -from $(BIN)/bench-release/light,$(BIN)/bench-release/latency,$(BIN)/bench-release/full
+
 .PHONY: bench-customers
 bench-customers: ## what 20,000 customers with two endpoints each cost while most do nothing
 	$(GO) test ./test/resources -timeout 30m -run '^$$' -bench Customers -benchtime 1x -v
