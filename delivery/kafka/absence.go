@@ -30,15 +30,18 @@ func (s *topic) doubtOfAbsence(ctx context.Context, search *search) (string, err
 		return "retention or compaction has removed records there", nil
 	}
 	if search.leaderEnd < 0 {
+		searched := search.next
 		end, err := s.offsetAt(ctx, s.partitions[partition].address, partition, logEnd)
 		if err != nil {
 			return "", err
 		}
 		search.leaderEnd = end
+		search.cut = end < searched
 	}
 	switch {
-	case search.leaderEnd < search.start:
-		// An unclean election has cut the log. A consumer may have read the record before that.
+	case search.cut:
+		// An unclean election has cut the log, or a topic without an ID was created again. A consumer may have read
+		// the record before that.
 		return "the partition has lost records", nil
 	case search.next > search.leaderEnd:
 		return "", nil

@@ -65,6 +65,7 @@ type search struct {
 	// leaderEnd is where the leader's log ended, uncommitted records included, at one moment after the attempt. It is
 	// -1 until a proof of absence needs it.
 	leaderEnd int64
+	cut       bool // the leader's log was then shorter than the part that had been searched
 	probedAt  time.Time
 }
 

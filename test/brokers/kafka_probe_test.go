@@ -91,14 +91,7 @@ func TestKafkaAbsenceWaitsForTheFollowers(t *testing.T) {
 	k.shape.replicas = [][]int32{{0, 1, 2}}
 	k.create()
 	var diverged atomic.Bool
-	k.ControlKey(kmsg.ListOffsets.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
-		k.KeepControl()
-		resp := r.ResponseKind().(*kmsg.ListOffsetsResponse)
-		resp.Topics = []kmsg.ListOffsetsResponseTopic{{
-			Topic: k.spec.Topic, Partitions: []kmsg.ListOffsetsResponseTopicPartition{{Offset: 1}},
-		}}
-		return resp, nil, diverged.Load() && k.CurrentNode() == 0
-	})
+	k.reportLogEnd(1, func() bool { return diverged.Load() && k.CurrentNode() == 0 })
 	s := newSender(t, k.open(loopback()))
 	first, second := s.unsent("first", deposed), s.unsent("second", deposed)
 	check(k.MoveTopicPartition(k.spec.Topic, 0, 1))
@@ -113,6 +106,37 @@ func TestKafkaAbsenceWaitsForTheFollowers(t *testing.T) {
 	diverged.Store(true)
 	s.admit("later", 1).want("KA1")
 	second.wantFinding(policy.ProbeAbsent, "")
+}
+
+func TestKafkaLogThatShrankProvesNothing(t *testing.T) {
+	t.Parallel()
+	k := startKafkaStandIn(t)
+	k.delete()
+	k.shape.replicas = [][]int32{{0}}
+	k.create()
+	var shrunk atomic.Bool
+	k.reportLogEnd(1, shrunk.Load)
+	s := newSender(t, k.open(loopback()))
+	unknown := s.unsent("unknown", deposed)
+	for _, id := range []string{"a", "b", "c"} {
+		s.admit(id, 1).want("KA1")
+	}
+	shrunk.Store(true)
+	unknown.wantDoubt("has lost records")
+}
+
+// reportLogEnd makes the stand-in give an offset as the end of its log while a condition holds.
+func (k kafkaStandIn) reportLogEnd(offset int64, while func() bool) {
+	k.ControlKey(kmsg.ListOffsets.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
+		k.KeepControl()
+		resp := r.ResponseKind().(*kmsg.ListOffsetsResponse)
+		resp.Topics = []kmsg.ListOffsetsResponseTopic{{
+			Topic: k.spec.Topic, Partitions: []kmsg.ListOffsetsResponseTopicPartition{{Offset: offset}},
+		}}
+		// A consumer's request is for the high watermark. Only this replica ID asks for the end of the log.
+		const anyReplica = -2
+		return resp, nil, r.(*kmsg.ListOffsetsRequest).ReplicaID == anyReplica && while()
+	})
 }
 
 // throttleNext makes the stand-in answer the next request of one kind as a broker does whose quota is exceeded. It
