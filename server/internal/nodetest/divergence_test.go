@@ -39,9 +39,14 @@ type divergence struct {
 	message string
 }
 
-func startDivergence(t *testnode.T, change func(*server.Config)) *divergence {
+func divergenceContext(t *testnode.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
 	t.Cleanup(cancel)
+	return ctx
+}
+
+func startDivergence(t *testnode.T, change func(*server.Config)) *divergence {
+	ctx := divergenceContext(t)
 	d := &divergence{t: t, ctx: ctx, url: newReceiver(t).URL + "/ok?" + soundText}
 	d.trio = startCluster(t, 3, func(cfg *server.Config) { cfg.Shards = 1 }, change)
 	d.apply(ctx, "n1", "hook", d.url)
@@ -275,6 +280,8 @@ func TestAlteredLeaderInAHeldCluster(t *testing.T) {
 func TestDivergenceWithoutMajority(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		d := startDivergence(t, func(cfg *server.Config) { cfg.HoldUpgrade = true })
+		time.Sleep(11 * time.Minute) // a cluster is not compared in its first ten minutes
+		d.ctx = divergenceContext(t)
 		d.alter("n1", wrongText, onlyShard)
 		d.alter("n2", "other-text", onlyShard)
 		d.lead("n1", onlyShard)
