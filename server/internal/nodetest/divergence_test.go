@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -281,6 +282,7 @@ func TestDivergenceWithoutMajority(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		d := startDivergence(t, func(cfg *server.Config) { cfg.HoldUpgrade = true })
 		time.Sleep(11 * time.Minute) // a cluster is not compared in its first ten minutes
+		synctest.Wait()
 		d.ctx = divergenceContext(t)
 		d.alter("n1", wrongText, onlyShard)
 		d.alter("n2", "other-text", onlyShard)

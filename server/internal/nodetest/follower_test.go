@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -162,6 +163,7 @@ func TestReadersOnTheFollowersOfABusyShard(t *testing.T) {
 
 			read := make(chan *sealanev1.ReadResponse)
 			go func() { read <- newStreamer(s.t, reader.n).read("rare", `{"timeout_ms": 10000}`) }()
+			synctest.Wait() // the consumer is waiting
 			load()
 			writer.publish("busy", "x", "Sealane-Event-Type", "rare")
 			began = time.Now()
