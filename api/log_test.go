@@ -80,7 +80,7 @@ func TestLogCommandNumbers(t *testing.T) {
 			"index_definitions": 18, "begin_erasure": 19, "finish_erasure": 20, "remove_versions": 21,
 			"update_namespace": 28, "clear_namespace": 29, "set_clock_back": 32, "choose_key": 33, "reencrypt": 34,
 			"invite": 35, "redeem": 36, "set_platform": 37, "forget_changes": 38,
-			"revoke_file_key": 39, "withdraw_invitation": 40,
+			"revoke_file_key": 39, "withdraw_invitation": 40, "found_shards": 41,
 		}},
 	} {
 		kinds := c.of.Oneofs().ByName("kind")

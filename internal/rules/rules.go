@@ -208,6 +208,12 @@ const (
 	// AdmissionWithPublish admits the first attempt of an endpoint's message in the log entry of the publish that makes
 	// the message.
 	AdmissionWithPublish Rule = 11
+	// ShardIndex records the definitions of each shard and the shards of each namespace, and limits an operation on a
+	// whole namespace to those shards.
+	ShardIndex Rule = 11
+	// Growth lets a running cluster get more shards and another number of replicas, and raises the limits on namespaces
+	// and definitions.
+	Growth Rule = 11
 )
 
 // Has reports whether a Raft group at this version follows the rule.

@@ -84,6 +84,18 @@ export interface AddNodeOutput {
   peer_address: string;
 }
 
+/** Adds shards to the running cluster. New definitions are then placed in the shards that have the fewest. No stored message moves, and shards are never removed. It needs apply version 11. */
+export interface AddShards {
+  /** The number of shards that the cluster is to have, from its present number to 256. */
+  to?: number;
+}
+
+/** Adds shards to the running cluster. New definitions are then placed in the shards that have the fewest. No stored message moves, and shards are never removed. It needs apply version 11. */
+export interface AddShardsOutput {
+  /** The number of shards that the cluster is to have, from its present number to 256. */
+  to: number;
+}
+
 export type Any = Record<string, unknown>;
 
 /** An API key's metadata. It never includes the key or its hash. */
@@ -463,6 +475,10 @@ export interface Cluster {
   restored?: RestoredBackup;
   /** All shards, by number. */
   shards: Shard[];
+  /** How many more nodes can fail now, whichever they are, before a shard or the control group stops. */
+  tolerated_node_failures: number;
+  /** The zones of which any one can fail now without stopping a shard or the control group, in alphabetical order. */
+  tolerated_zones: string[];
   /** What an upgrade to a newer apply version is doing or waiting for; empty when none is pending. */
   upgrade_status: string;
 }
@@ -544,13 +560,15 @@ export interface CreateNamespaceRequest {
   labels?: Record<string, string>;
   /** `[A-Za-z0-9][A-Za-z0-9._-]{0,62}`, case-sensitive. Capitals need apply version 9. */
   name: string;
+  /** From apply version 11: the partitions of each stream that is created, 1 to 64. 0: as in the platform's namespace_defaults, or else 1. */
+  partitions?: number;
   /** Its limits. Absent: those of the platform's namespace_defaults, or else none. */
   quota?: Quota;
   /** Why, for the audit: 1 to 256 bytes. */
   reason: string;
   /** Makes a revoked namespace active again, with its data. Its old keys stay revoked. */
   reopen?: boolean;
-  /** From apply version 9, like the fields below: up to 16 streams to create in it, each with one partition and a retention_max_age of 30 days. The platform's namespace_defaults can set both. */
+  /** From apply version 9, like the fields below: up to 16 streams to create in it, each with a retention_max_age of 30 days. The platform's namespace_defaults can set both. */
   streams?: string[];
 }
 
@@ -570,6 +588,8 @@ export interface CreateOperationRequest {
   activate_node?: ActivateNode;
   /** Takes a node into the cluster. */
   add_node?: AddNode;
+  /** Give the cluster more shards. */
+  add_shards?: AddShards;
   /** Give existing endpoints the platform's defaults. */
   apply_endpoint_defaults?: ApplyEndpointDefaults;
   /** Stops further pages of an operation. */
@@ -620,6 +640,8 @@ export interface CreateOperationRequest {
   rotate_keys?: RotateKeys;
   /** Moves the cursor of a subscription. */
   seek?: Seek;
+  /** Set the number of replicas of each shard. */
+  set_replicas?: SetReplicas;
   /** Takes a snapshot of a shard. */
   snapshot?: Snapshot;
   /** Hands the leadership of a shard over. */
@@ -2700,6 +2722,8 @@ export interface NamespaceChange {
 
 /** What a new namespace gets unless its creation says otherwise. */
 export interface NamespaceDefaults {
+  /** From apply version 11: the partitions of each of its first streams, 1 to 64. 0: 1. */
+  partitions?: number;
   /** Each limit that its creation does not set. */
   quota?: Quota;
   /** The retention_max_age of its first streams. Absent: 30 days. */
@@ -2710,6 +2734,8 @@ export interface NamespaceDefaults {
 
 /** What a new namespace gets unless its creation says otherwise. */
 export interface NamespaceDefaultsOutput {
+  /** From apply version 11: the partitions of each of its first streams, 1 to 64. 0: 1. */
+  partitions: number;
   /** Each limit that its creation does not set. */
   quota?: QuotaOutput;
   /** The retention_max_age of its first streams. Absent: 30 days. */
@@ -2840,6 +2866,8 @@ export interface Operation {
   actor: string;
   /** Takes a node into the cluster. */
   add_node?: AddNodeOutput;
+  /** Give the cluster more shards. */
+  add_shards?: AddShardsOutput;
   /** Give existing endpoints the platform's defaults. */
   apply_endpoint_defaults?: ApplyEndpointDefaultsOutput;
   /** Stops further pages of an operation. */
@@ -2906,6 +2934,8 @@ export interface Operation {
   rotate_keys?: RotateKeysOutput;
   /** Moves the cursor of a subscription. */
   seek?: SeekOutput;
+  /** Set the number of replicas of each shard. */
+  set_replicas?: SetReplicasOutput;
   /** Takes a snapshot of a shard. */
   snapshot?: SnapshotOutput;
   /** How far it is. */
@@ -4031,6 +4061,18 @@ export interface SeekOutput {
 /** The causes, in the order in which they are looked for: the first that applies is reported. - HOLD_UNSPECIFIED: Not stated. - SENDING: Nothing holds it up. - NOT_LEADING: The responding node does not lead the shard and cannot tell. - FAILED: The leader could not read the shard's state; the shard is stopping. - DRAINING: The leader drains before its process stops or hands its leadership over. - CLOSED: The gate is CLOSED. - PAUSED: The gate is PAUSED. - NOTHING_DUE: Nothing is due. - ORDER_WAIT: All that is due waits behind the heads of its ordering keys. - RECOVERING: The leader is recovering the attempts that an earlier leader left open. - CLOCK_GATE: The leader's wall clock jumped and is not trusted yet. - CIRCUIT_OPEN: The circuit is open: until its time has passed and the readiness check succeeds. - TRIAL: The circuit is half-open, and its one trial is under way. - BLOCKED: The target is not as the destination says; see BlockedReason. - CONNECTING: A connection is being made, or will be after a pause. - AT_MAX_IN_FLIGHT: Requests or bytes in flight are at their limit. - RATE_LIMITED: rate_per_second is reached. - LOG_BUSY: The log was too busy to record new attempts. They are proposed again after a pause. - DISABLED: The system has disabled the lane, and no operator has paused it. It is reported in place of PAUSED. */
 export type SendHold = "HOLD_UNSPECIFIED" | "SENDING" | "NOT_LEADING" | "FAILED" | "DRAINING" | "CLOSED" | "PAUSED" | "NOTHING_DUE" | "ORDER_WAIT" | "RECOVERING" | "CLOCK_GATE" | "CIRCUIT_OPEN" | "TRIAL" | "BLOCKED" | "CONNECTING" | "AT_MAX_IN_FLIGHT" | "RATE_LIMITED" | "LOG_BUSY" | "DISABLED";
 
+/** Sets the number of voters of each shard, and of the control group. While fewer than five nodes are ACTIVE, three of five vote. It needs apply version 11. */
+export interface SetReplicas {
+  /** 3 or 5. */
+  replicas?: number;
+}
+
+/** Sets the number of voters of each shard, and of the control group. While fewer than five nodes are ACTIVE, three of five vote. It needs apply version 11. */
+export interface SetReplicasOutput {
+  /** 3 or 5. */
+  replicas: number;
+}
+
 /** The choices. - SEVERITY_UNSPECIFIED: Not set. - WARNING: It needs a person some time. The cluster stays HEALTHY. - PROBLEM: It impairs service or redundancy now. */
 export type Severity = "SEVERITY_UNSPECIFIED" | "WARNING" | "PROBLEM";
 
@@ -4042,13 +4084,15 @@ export interface Shard {
   apply_version: number;
   /** It has a leader, and most of its voters are reachable, as the responding node knows. */
   available: boolean;
+  /** The responding node has counted its messages, or its leader has. */
+  counted: boolean;
   /** Its replicas are known to differ. `trouble` says what to do. */
   diverged: boolean;
   /** The node that leads it; empty if there is none, or none is known. */
   leader: string;
   /** Its number, from 0. Without meaning for the control group. */
   number: number;
-  /** Generations pending there, of all namespaces; 0 for callers with neither role monitor nor cluster. */
+  /** Generations pending, of all namespaces; 0 unless `counted`, and for callers with neither role monitor nor cluster. */
   pending: string;
   /** Its replicas, by node. */
   replicas: Replica[];
@@ -4058,7 +4102,7 @@ export interface Shard {
   term: string;
   /** A human-readable description of what is wrong; empty if nothing is. */
   trouble: string;
-  /** Attempts UNKNOWN there, in the same way. */
+  /** Attempts that are UNKNOWN, in the same way. */
   uncertain_attempts: string;
   /** When the digests of its replicas were last compared; absent if never. */
   verified_at?: string;

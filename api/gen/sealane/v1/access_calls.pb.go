@@ -552,8 +552,8 @@ type CreateNamespaceRequest struct {
 	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Makes a revoked namespace active again, with its data. Its old keys stay revoked.
 	Reopen bool `protobuf:"varint,3,opt,name=reopen,proto3" json:"reopen,omitempty"`
-	// From apply version 9, like the fields below: up to 16 streams to create in it, each with one partition and a
-	// retention_max_age of 30 days. The platform's namespace_defaults can set both.
+	// From apply version 9, like the fields below: up to 16 streams to create in it, each with a retention_max_age of 30
+	// days. The platform's namespace_defaults can set both.
 	Streams []string `protobuf:"bytes,4,rep,name=streams,proto3" json:"streams,omitempty"`
 	// What it is for, up to 1,024 bytes.
 	Description string `protobuf:"bytes,5,opt,name=description,proto3" json:"description,omitempty"`
@@ -566,6 +566,9 @@ type CreateNamespaceRequest struct {
 	// Returns an active namespace of this name as it is, whoever created it, and adds the streams that it lacks. Set it
 	// only if the name cannot be another customer's.
 	AllowExisting bool `protobuf:"varint,9,opt,name=allow_existing,json=allowExisting,proto3" json:"allow_existing,omitempty"`
+	// From apply version 11: the partitions of each stream that is created, 1 to 64. 0: as in the platform's
+	// namespace_defaults, or else 1.
+	Partitions    uint32 `protobuf:"varint,10,opt,name=partitions,proto3" json:"partitions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -661,6 +664,13 @@ func (x *CreateNamespaceRequest) GetAllowExisting() bool {
 		return x.AllowExisting
 	}
 	return false
+}
+
+func (x *CreateNamespaceRequest) GetPartitions() uint32 {
+	if x != nil {
+		return x.Partitions
+	}
+	return 0
 }
 
 // The namespace that was created.
@@ -2033,7 +2043,7 @@ const file_sealane_v1_access_calls_proto_rawDesc = "" +
 	"\x06active\x18\x06 \x01(\bR\x06active\x121\n" +
 	"\acreated\x18\a \x01(\v2\x17.sealane.v1.AuditRecordR\acreated\x121\n" +
 	"\arevoked\x18\b \x01(\v2\x17.sealane.v1.AuditRecordR\arevoked\x12\x17\n" +
-	"\ain_file\x18\t \x01(\bR\x06inFile\"\xa3\x03\n" +
+	"\ain_file\x18\t \x01(\bR\x06inFile\"\xc3\x03\n" +
 	"\x16CreateNamespaceRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
@@ -2044,7 +2054,11 @@ const file_sealane_v1_access_calls_proto_rawDesc = "" +
 	"\x05quota\x18\a \x01(\v2\x11.sealane.v1.QuotaR\x05quota\x126\n" +
 	"\vevent_types\x18\b \x03(\v2\x15.sealane.v1.EventTypeR\n" +
 	"eventTypes\x12%\n" +
-	"\x0eallow_existing\x18\t \x01(\bR\rallowExisting\x1a9\n" +
+	"\x0eallow_existing\x18\t \x01(\bR\rallowExisting\x12\x1e\n" +
+	"\n" +
+	"partitions\x18\n" +
+	" \x01(\rR\n" +
+	"partitions\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"l\n" +

@@ -54,6 +54,10 @@ type Cluster struct {
 	Findings []*Finding `protobuf:"bytes,12,rep,name=findings,proto3" json:"findings,omitempty"`
 	// The nodes whose reports the responding node lacks. The findings may miss what only those nodes know.
 	MissingReports []string `protobuf:"bytes,13,rep,name=missing_reports,json=missingReports,proto3" json:"missing_reports,omitempty"`
+	// How many more nodes can fail now, whichever they are, before a shard or the control group stops.
+	ToleratedNodeFailures uint32 `protobuf:"varint,14,opt,name=tolerated_node_failures,json=toleratedNodeFailures,proto3" json:"tolerated_node_failures,omitempty"`
+	// The zones of which any one can fail now without stopping a shard or the control group, in alphabetical order.
+	ToleratedZones []string `protobuf:"bytes,15,rep,name=tolerated_zones,json=toleratedZones,proto3" json:"tolerated_zones,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -175,6 +179,20 @@ func (x *Cluster) GetFindings() []*Finding {
 func (x *Cluster) GetMissingReports() []string {
 	if x != nil {
 		return x.MissingReports
+	}
+	return nil
+}
+
+func (x *Cluster) GetToleratedNodeFailures() uint32 {
+	if x != nil {
+		return x.ToleratedNodeFailures
+	}
+	return 0
+}
+
+func (x *Cluster) GetToleratedZones() []string {
+	if x != nil {
+		return x.ToleratedZones
 	}
 	return nil
 }
@@ -459,9 +477,9 @@ type Shard struct {
 	AppliedPosition string `protobuf:"bytes,5,opt,name=applied_position,json=appliedPosition,proto3" json:"applied_position,omitempty"`
 	// The shard clock there; absent if it holds no replica.
 	ShardClock *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=shard_clock,json=shardClock,proto3" json:"shard_clock,omitempty"`
-	// Generations pending there, of all namespaces; 0 for callers with neither role monitor nor cluster.
+	// Generations pending, of all namespaces; 0 unless `counted`, and for callers with neither role monitor nor cluster.
 	Pending uint64 `protobuf:"varint,7,opt,name=pending,proto3" json:"pending,omitempty"`
-	// Attempts UNKNOWN there, in the same way.
+	// Attempts that are UNKNOWN, in the same way.
 	UncertainAttempts uint64 `protobuf:"varint,8,opt,name=uncertain_attempts,json=uncertainAttempts,proto3" json:"uncertain_attempts,omitempty"`
 	// It has a leader, and most of its voters are reachable, as the responding node knows.
 	Available bool `protobuf:"varint,9,opt,name=available,proto3" json:"available,omitempty"`
@@ -472,7 +490,9 @@ type Shard struct {
 	// When the digests of its replicas were last compared; absent if never.
 	VerifiedAt *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=verified_at,json=verifiedAt,proto3" json:"verified_at,omitempty"`
 	// Its replicas are known to differ. `trouble` says what to do.
-	Diverged      bool `protobuf:"varint,13,opt,name=diverged,proto3" json:"diverged,omitempty"`
+	Diverged bool `protobuf:"varint,13,opt,name=diverged,proto3" json:"diverged,omitempty"`
+	// The responding node has counted its messages, or its leader has.
+	Counted       bool `protobuf:"varint,14,opt,name=counted,proto3" json:"counted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -598,6 +618,13 @@ func (x *Shard) GetDiverged() bool {
 	return false
 }
 
+func (x *Shard) GetCounted() bool {
+	if x != nil {
+		return x.Counted
+	}
+	return false
+}
+
 // A replica of a shard.
 type Replica struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -703,7 +730,7 @@ var File_sealane_v1_cluster_proto protoreflect.FileDescriptor
 const file_sealane_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x18sealane/v1/cluster.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15sealane/v1/disk.proto\x1a\x18sealane/v1/finding.proto\x1a\x17sealane/v1/states.proto\"\xb5\x04\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15sealane/v1/disk.proto\x1a\x18sealane/v1/finding.proto\x1a\x17sealane/v1/states.proto\"\x96\x05\n" +
 	"\aCluster\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\tR\vincarnation\x12\x1f\n" +
 	"\vanswered_by\x18\x02 \x01(\tR\n" +
@@ -719,7 +746,9 @@ const file_sealane_v1_cluster_proto_rawDesc = "" +
 	" \x01(\tR\rupgradeStatus\x127\n" +
 	"\x06health\x18\v \x01(\x0e2\x1f.sealane.v1.ClusterHealth.ValueR\x06health\x12/\n" +
 	"\bfindings\x18\f \x03(\v2\x13.sealane.v1.FindingR\bfindings\x12'\n" +
-	"\x0fmissing_reports\x18\r \x03(\tR\x0emissingReports\"\xbe\x01\n" +
+	"\x0fmissing_reports\x18\r \x03(\tR\x0emissingReports\x126\n" +
+	"\x17tolerated_node_failures\x18\x0e \x01(\rR\x15toleratedNodeFailures\x12'\n" +
+	"\x0ftolerated_zones\x18\x0f \x03(\tR\x0etoleratedZones\"\xbe\x01\n" +
 	"\x0eRestoredBackup\x12\x1b\n" +
 	"\tbackup_id\x18\x01 \x01(\tR\bbackupId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x120\n" +
@@ -746,7 +775,7 @@ const file_sealane_v1_cluster_proto_rawDesc = "" +
 	"\fhold_upgrade\x18\x0e \x01(\bR\vholdUpgrade\x12%\n" +
 	"\x0esubmit_refusal\x18\x0f \x01(\tR\rsubmitRefusal\x12$\n" +
 	"\x04disk\x18\x10 \x01(\v2\x10.sealane.v1.DiskR\x04disk\x12\x12\n" +
-	"\x04zone\x18\x11 \x01(\tR\x04zone\"\xe3\x03\n" +
+	"\x04zone\x18\x11 \x01(\tR\x04zone\"\xfd\x03\n" +
 	"\x05Shard\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\x12\x12\n" +
@@ -763,7 +792,8 @@ const file_sealane_v1_cluster_proto_rawDesc = "" +
 	"\rapply_version\x18\v \x01(\rR\fapplyVersion\x12;\n" +
 	"\vverified_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"verifiedAt\x12\x1a\n" +
-	"\bdiverged\x18\r \x01(\bR\bdiverged\"\x97\x02\n" +
+	"\bdiverged\x18\r \x01(\bR\bdiverged\x12\x18\n" +
+	"\acounted\x18\x0e \x01(\bR\acounted\"\x97\x02\n" +
 	"\aReplica\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x121\n" +
 	"\x04role\x18\x02 \x01(\x0e2\x1d.sealane.v1.ReplicaRole.ValueR\x04role\x12#\n" +

@@ -65,6 +65,8 @@ type CreateOperationRequest struct {
 	//	*CreateOperationRequest_ResetClock
 	//	*CreateOperationRequest_RotateKeys
 	//	*CreateOperationRequest_ApplyEndpointDefaults
+	//	*CreateOperationRequest_AddShards
+	//	*CreateOperationRequest_SetReplicas
 	Parameters    isCreateOperationRequest_Parameters `protobuf_oneof:"parameters"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -391,6 +393,24 @@ func (x *CreateOperationRequest) GetApplyEndpointDefaults() *ApplyEndpointDefaul
 	return nil
 }
 
+func (x *CreateOperationRequest) GetAddShards() *AddShards {
+	if x != nil {
+		if x, ok := x.Parameters.(*CreateOperationRequest_AddShards); ok {
+			return x.AddShards
+		}
+	}
+	return nil
+}
+
+func (x *CreateOperationRequest) GetSetReplicas() *SetReplicas {
+	if x != nil {
+		if x, ok := x.Parameters.(*CreateOperationRequest_SetReplicas); ok {
+			return x.SetReplicas
+		}
+	}
+	return nil
+}
+
 type isCreateOperationRequest_Parameters interface {
 	isCreateOperationRequest_Parameters()
 }
@@ -545,6 +565,16 @@ type CreateOperationRequest_ApplyEndpointDefaults struct {
 	ApplyEndpointDefaults *ApplyEndpointDefaults `protobuf:"bytes,44,opt,name=apply_endpoint_defaults,json=applyEndpointDefaults,proto3,oneof"`
 }
 
+type CreateOperationRequest_AddShards struct {
+	// Give the cluster more shards.
+	AddShards *AddShards `protobuf:"bytes,45,opt,name=add_shards,json=addShards,proto3,oneof"`
+}
+
+type CreateOperationRequest_SetReplicas struct {
+	// Set the number of replicas of each shard.
+	SetReplicas *SetReplicas `protobuf:"bytes,46,opt,name=set_replicas,json=setReplicas,proto3,oneof"`
+}
+
 func (*CreateOperationRequest_Replay) isCreateOperationRequest_Parameters() {}
 
 func (*CreateOperationRequest_Resolve) isCreateOperationRequest_Parameters() {}
@@ -604,6 +634,10 @@ func (*CreateOperationRequest_ResetClock) isCreateOperationRequest_Parameters() 
 func (*CreateOperationRequest_RotateKeys) isCreateOperationRequest_Parameters() {}
 
 func (*CreateOperationRequest_ApplyEndpointDefaults) isCreateOperationRequest_Parameters() {}
+
+func (*CreateOperationRequest_AddShards) isCreateOperationRequest_Parameters() {}
+
+func (*CreateOperationRequest_SetReplicas) isCreateOperationRequest_Parameters() {}
 
 // The receipt.
 type CreateOperationResponse struct {
@@ -1277,7 +1311,7 @@ var File_sealane_v1_control_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_control_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1esealane/v1/control_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1asealane/v1/operation.proto\x1a\x1csealane/v1/query_calls.proto\x1a\x17sealane/v1/states.proto\x1a\x16sealane/v1/words.proto\"\xad\x0f\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1asealane/v1/operation.proto\x1a\x1csealane/v1/query_calls.proto\x1a\x17sealane/v1/states.proto\x1a\x16sealane/v1/words.proto\"\xa3\x10\n" +
 	"\x16CreateOperationRequest\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12,\n" +
@@ -1318,7 +1352,10 @@ const file_sealane_v1_control_calls_proto_rawDesc = "" +
 	"resetClock\x129\n" +
 	"\vrotate_keys\x18+ \x01(\v2\x16.sealane.v1.RotateKeysH\x00R\n" +
 	"rotateKeys\x12[\n" +
-	"\x17apply_endpoint_defaults\x18, \x01(\v2!.sealane.v1.ApplyEndpointDefaultsH\x00R\x15applyEndpointDefaultsB\f\n" +
+	"\x17apply_endpoint_defaults\x18, \x01(\v2!.sealane.v1.ApplyEndpointDefaultsH\x00R\x15applyEndpointDefaults\x126\n" +
+	"\n" +
+	"add_shards\x18- \x01(\v2\x15.sealane.v1.AddShardsH\x00R\taddShards\x12<\n" +
+	"\fset_replicas\x18. \x01(\v2\x17.sealane.v1.SetReplicasH\x00R\vsetReplicasB\f\n" +
 	"\n" +
 	"parametersJ\x04\b#\x10$R\x06backup\"N\n" +
 	"\x17CreateOperationResponse\x123\n" +
@@ -1427,16 +1464,18 @@ var file_sealane_v1_control_calls_proto_goTypes = []any{
 	(*ResetClock)(nil),              // 38: sealane.v1.ResetClock
 	(*RotateKeys)(nil),              // 39: sealane.v1.RotateKeys
 	(*ApplyEndpointDefaults)(nil),   // 40: sealane.v1.ApplyEndpointDefaults
-	(*Operation)(nil),               // 41: sealane.v1.Operation
-	(OperationState_Value)(0),       // 42: sealane.v1.OperationState.Value
-	(IntendedAction_Value)(0),       // 43: sealane.v1.IntendedAction.Value
-	(Consistency_Value)(0),          // 44: sealane.v1.Consistency.Value
-	(*durationpb.Duration)(nil),     // 45: google.protobuf.Duration
-	(GenerationState_Value)(0),      // 46: sealane.v1.GenerationState.Value
-	(*timestamppb.Timestamp)(nil),   // 47: google.protobuf.Timestamp
-	(*ReadMetadata)(nil),            // 48: sealane.v1.ReadMetadata
-	(PreflightQuestion_Value)(0),    // 49: sealane.v1.PreflightQuestion.Value
-	(PreflightVerdict_Value)(0),     // 50: sealane.v1.PreflightVerdict.Value
+	(*AddShards)(nil),               // 41: sealane.v1.AddShards
+	(*SetReplicas)(nil),             // 42: sealane.v1.SetReplicas
+	(*Operation)(nil),               // 43: sealane.v1.Operation
+	(OperationState_Value)(0),       // 44: sealane.v1.OperationState.Value
+	(IntendedAction_Value)(0),       // 45: sealane.v1.IntendedAction.Value
+	(Consistency_Value)(0),          // 46: sealane.v1.Consistency.Value
+	(*durationpb.Duration)(nil),     // 47: google.protobuf.Duration
+	(GenerationState_Value)(0),      // 48: sealane.v1.GenerationState.Value
+	(*timestamppb.Timestamp)(nil),   // 49: google.protobuf.Timestamp
+	(*ReadMetadata)(nil),            // 50: sealane.v1.ReadMetadata
+	(PreflightQuestion_Value)(0),    // 51: sealane.v1.PreflightQuestion.Value
+	(PreflightVerdict_Value)(0),     // 52: sealane.v1.PreflightVerdict.Value
 }
 var file_sealane_v1_control_calls_proto_depIdxs = []int32{
 	11, // 0: sealane.v1.CreateOperationRequest.replay:type_name -> sealane.v1.Replay
@@ -1469,25 +1508,27 @@ var file_sealane_v1_control_calls_proto_depIdxs = []int32{
 	38, // 27: sealane.v1.CreateOperationRequest.reset_clock:type_name -> sealane.v1.ResetClock
 	39, // 28: sealane.v1.CreateOperationRequest.rotate_keys:type_name -> sealane.v1.RotateKeys
 	40, // 29: sealane.v1.CreateOperationRequest.apply_endpoint_defaults:type_name -> sealane.v1.ApplyEndpointDefaults
-	41, // 30: sealane.v1.CreateOperationResponse.operation:type_name -> sealane.v1.Operation
-	41, // 31: sealane.v1.GetOperationResponse.operation:type_name -> sealane.v1.Operation
-	42, // 32: sealane.v1.ListOperationsRequest.state:type_name -> sealane.v1.OperationState.Value
-	41, // 33: sealane.v1.ListOperationsResponse.operations:type_name -> sealane.v1.Operation
-	41, // 34: sealane.v1.WatchOperationResponse.operation:type_name -> sealane.v1.Operation
-	43, // 35: sealane.v1.PreflightRequest.action:type_name -> sealane.v1.IntendedAction.Value
-	44, // 36: sealane.v1.PreflightRequest.consistency:type_name -> sealane.v1.Consistency.Value
-	45, // 37: sealane.v1.PreflightRequest.wait:type_name -> google.protobuf.Duration
-	10, // 38: sealane.v1.PreflightResponse.answers:type_name -> sealane.v1.PreflightAnswer
-	46, // 39: sealane.v1.PreflightResponse.state:type_name -> sealane.v1.GenerationState.Value
-	47, // 40: sealane.v1.PreflightResponse.deadline:type_name -> google.protobuf.Timestamp
-	48, // 41: sealane.v1.PreflightResponse.read:type_name -> sealane.v1.ReadMetadata
-	49, // 42: sealane.v1.PreflightAnswer.question:type_name -> sealane.v1.PreflightQuestion.Value
-	50, // 43: sealane.v1.PreflightAnswer.verdict:type_name -> sealane.v1.PreflightVerdict.Value
-	44, // [44:44] is the sub-list for method output_type
-	44, // [44:44] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	41, // 30: sealane.v1.CreateOperationRequest.add_shards:type_name -> sealane.v1.AddShards
+	42, // 31: sealane.v1.CreateOperationRequest.set_replicas:type_name -> sealane.v1.SetReplicas
+	43, // 32: sealane.v1.CreateOperationResponse.operation:type_name -> sealane.v1.Operation
+	43, // 33: sealane.v1.GetOperationResponse.operation:type_name -> sealane.v1.Operation
+	44, // 34: sealane.v1.ListOperationsRequest.state:type_name -> sealane.v1.OperationState.Value
+	43, // 35: sealane.v1.ListOperationsResponse.operations:type_name -> sealane.v1.Operation
+	43, // 36: sealane.v1.WatchOperationResponse.operation:type_name -> sealane.v1.Operation
+	45, // 37: sealane.v1.PreflightRequest.action:type_name -> sealane.v1.IntendedAction.Value
+	46, // 38: sealane.v1.PreflightRequest.consistency:type_name -> sealane.v1.Consistency.Value
+	47, // 39: sealane.v1.PreflightRequest.wait:type_name -> google.protobuf.Duration
+	10, // 40: sealane.v1.PreflightResponse.answers:type_name -> sealane.v1.PreflightAnswer
+	48, // 41: sealane.v1.PreflightResponse.state:type_name -> sealane.v1.GenerationState.Value
+	49, // 42: sealane.v1.PreflightResponse.deadline:type_name -> google.protobuf.Timestamp
+	50, // 43: sealane.v1.PreflightResponse.read:type_name -> sealane.v1.ReadMetadata
+	51, // 44: sealane.v1.PreflightAnswer.question:type_name -> sealane.v1.PreflightQuestion.Value
+	52, // 45: sealane.v1.PreflightAnswer.verdict:type_name -> sealane.v1.PreflightVerdict.Value
+	46, // [46:46] is the sub-list for method output_type
+	46, // [46:46] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_control_calls_proto_init() }
@@ -1530,6 +1571,8 @@ func file_sealane_v1_control_calls_proto_init() {
 		(*CreateOperationRequest_ResetClock)(nil),
 		(*CreateOperationRequest_RotateKeys)(nil),
 		(*CreateOperationRequest_ApplyEndpointDefaults)(nil),
+		(*CreateOperationRequest_AddShards)(nil),
+		(*CreateOperationRequest_SetReplicas)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -70,6 +70,8 @@ type Operation struct {
 	//	*Operation_ResetClock
 	//	*Operation_RotateKeys
 	//	*Operation_ApplyEndpointDefaults
+	//	*Operation_AddShards
+	//	*Operation_SetReplicas
 	Parameters isOperation_Parameters `protobuf_oneof:"parameters"`
 	// Canonical hash of kind, scope, parameters and reason, 64 lower-case hexadecimal digits. Equal for equal operations.
 	CanonicalSha256 string `protobuf:"bytes,50,opt,name=canonical_sha256,json=canonicalSha256,proto3" json:"canonical_sha256,omitempty"`
@@ -436,6 +438,24 @@ func (x *Operation) GetApplyEndpointDefaults() *ApplyEndpointDefaults {
 	return nil
 }
 
+func (x *Operation) GetAddShards() *AddShards {
+	if x != nil {
+		if x, ok := x.Parameters.(*Operation_AddShards); ok {
+			return x.AddShards
+		}
+	}
+	return nil
+}
+
+func (x *Operation) GetSetReplicas() *SetReplicas {
+	if x != nil {
+		if x, ok := x.Parameters.(*Operation_SetReplicas); ok {
+			return x.SetReplicas
+		}
+	}
+	return nil
+}
+
 func (x *Operation) GetCanonicalSha256() string {
 	if x != nil {
 		return x.CanonicalSha256
@@ -653,6 +673,16 @@ type Operation_ApplyEndpointDefaults struct {
 	ApplyEndpointDefaults *ApplyEndpointDefaults `protobuf:"bytes,44,opt,name=apply_endpoint_defaults,json=applyEndpointDefaults,proto3,oneof"`
 }
 
+type Operation_AddShards struct {
+	// Give the cluster more shards.
+	AddShards *AddShards `protobuf:"bytes,45,opt,name=add_shards,json=addShards,proto3,oneof"`
+}
+
+type Operation_SetReplicas struct {
+	// Set the number of replicas of each shard.
+	SetReplicas *SetReplicas `protobuf:"bytes,46,opt,name=set_replicas,json=setReplicas,proto3,oneof"`
+}
+
 func (*Operation_Replay) isOperation_Parameters() {}
 
 func (*Operation_Resolve) isOperation_Parameters() {}
@@ -712,6 +742,10 @@ func (*Operation_ResetClock) isOperation_Parameters() {}
 func (*Operation_RotateKeys) isOperation_Parameters() {}
 
 func (*Operation_ApplyEndpointDefaults) isOperation_Parameters() {}
+
+func (*Operation_AddShards) isOperation_Parameters() {}
+
+func (*Operation_SetReplicas) isOperation_Parameters() {}
 
 // How far the nodes are in removing erased bytes from their files. It follows the end of the operation.
 type FileErasure struct {
@@ -2670,6 +2704,100 @@ func (*ResetClock) Descriptor() ([]byte, []int) {
 	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{29}
 }
 
+// Adds shards to the running cluster. New definitions are then placed in the shards that have the fewest. No stored
+// message moves, and shards are never removed. It needs apply version 11.
+type AddShards struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number of shards that the cluster is to have, from its present number to 256.
+	To            uint32 `protobuf:"varint,1,opt,name=to,proto3" json:"to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AddShards) Reset() {
+	*x = AddShards{}
+	mi := &file_sealane_v1_operation_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AddShards) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AddShards) ProtoMessage() {}
+
+func (x *AddShards) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_operation_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AddShards.ProtoReflect.Descriptor instead.
+func (*AddShards) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *AddShards) GetTo() uint32 {
+	if x != nil {
+		return x.To
+	}
+	return 0
+}
+
+// Sets the number of voters of each shard, and of the control group. While fewer than five nodes are ACTIVE, three of
+// five vote. It needs apply version 11.
+type SetReplicas struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 3 or 5.
+	Replicas      uint32 `protobuf:"varint,1,opt,name=replicas,proto3" json:"replicas,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetReplicas) Reset() {
+	*x = SetReplicas{}
+	mi := &file_sealane_v1_operation_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetReplicas) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetReplicas) ProtoMessage() {}
+
+func (x *SetReplicas) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_operation_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetReplicas.ProtoReflect.Descriptor instead.
+func (*SetReplicas) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *SetReplicas) GetReplicas() uint32 {
+	if x != nil {
+		return x.Replicas
+	}
+	return 0
+}
+
 // Waits until every node has the newest cluster key, and encrypts all stored secrets again with it. The note of the
 // control group's target then says which keys are no longer needed. In a cluster made by `sealane init` it also makes
 // the new key and removes the old ones. Only one runs at a time.
@@ -2683,7 +2811,7 @@ type RotateKeys struct {
 
 func (x *RotateKeys) Reset() {
 	*x = RotateKeys{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[30]
+	mi := &file_sealane_v1_operation_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2695,7 +2823,7 @@ func (x *RotateKeys) String() string {
 func (*RotateKeys) ProtoMessage() {}
 
 func (x *RotateKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[30]
+	mi := &file_sealane_v1_operation_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2708,7 +2836,7 @@ func (x *RotateKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKeys.ProtoReflect.Descriptor instead.
 func (*RotateKeys) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{30}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RotateKeys) GetAuthority() bool {
@@ -2734,7 +2862,7 @@ type RepairReplicas struct {
 
 func (x *RepairReplicas) Reset() {
 	*x = RepairReplicas{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[31]
+	mi := &file_sealane_v1_operation_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2746,7 +2874,7 @@ func (x *RepairReplicas) String() string {
 func (*RepairReplicas) ProtoMessage() {}
 
 func (x *RepairReplicas) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[31]
+	mi := &file_sealane_v1_operation_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2759,7 +2887,7 @@ func (x *RepairReplicas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairReplicas.ProtoReflect.Descriptor instead.
 func (*RepairReplicas) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{31}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RepairReplicas) GetShard() uint32 {
@@ -2799,7 +2927,7 @@ type Seek struct {
 
 func (x *Seek) Reset() {
 	*x = Seek{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[32]
+	mi := &file_sealane_v1_operation_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2811,7 +2939,7 @@ func (x *Seek) String() string {
 func (*Seek) ProtoMessage() {}
 
 func (x *Seek) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[32]
+	mi := &file_sealane_v1_operation_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2824,7 +2952,7 @@ func (x *Seek) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Seek.ProtoReflect.Descriptor instead.
 func (*Seek) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{32}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Seek) GetSubscription() string {
@@ -2855,7 +2983,7 @@ type DeleteSubscription struct {
 
 func (x *DeleteSubscription) Reset() {
 	*x = DeleteSubscription{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[33]
+	mi := &file_sealane_v1_operation_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2867,7 +2995,7 @@ func (x *DeleteSubscription) String() string {
 func (*DeleteSubscription) ProtoMessage() {}
 
 func (x *DeleteSubscription) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[33]
+	mi := &file_sealane_v1_operation_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2880,7 +3008,7 @@ func (x *DeleteSubscription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSubscription.ProtoReflect.Descriptor instead.
 func (*DeleteSubscription) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{33}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DeleteSubscription) GetSubscription() string {
@@ -2910,7 +3038,7 @@ type DeleteStream struct {
 
 func (x *DeleteStream) Reset() {
 	*x = DeleteStream{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[34]
+	mi := &file_sealane_v1_operation_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2922,7 +3050,7 @@ func (x *DeleteStream) String() string {
 func (*DeleteStream) ProtoMessage() {}
 
 func (x *DeleteStream) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[34]
+	mi := &file_sealane_v1_operation_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2935,7 +3063,7 @@ func (x *DeleteStream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteStream.ProtoReflect.Descriptor instead.
 func (*DeleteStream) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{34}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DeleteStream) GetStream() string {
@@ -2972,7 +3100,7 @@ type Erase struct {
 
 func (x *Erase) Reset() {
 	*x = Erase{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[35]
+	mi := &file_sealane_v1_operation_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2984,7 +3112,7 @@ func (x *Erase) String() string {
 func (*Erase) ProtoMessage() {}
 
 func (x *Erase) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[35]
+	mi := &file_sealane_v1_operation_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2997,7 +3125,7 @@ func (x *Erase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erase.ProtoReflect.Descriptor instead.
 func (*Erase) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{35}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Erase) GetStream() string {
@@ -3057,7 +3185,7 @@ type Recover struct {
 
 func (x *Recover) Reset() {
 	*x = Recover{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[36]
+	mi := &file_sealane_v1_operation_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3069,7 +3197,7 @@ func (x *Recover) String() string {
 func (*Recover) ProtoMessage() {}
 
 func (x *Recover) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[36]
+	mi := &file_sealane_v1_operation_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3082,7 +3210,7 @@ func (x *Recover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recover.ProtoReflect.Descriptor instead.
 func (*Recover) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{36}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Recover) GetDestination() string {
@@ -3169,7 +3297,7 @@ type RecoverResult struct {
 
 func (x *RecoverResult) Reset() {
 	*x = RecoverResult{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[37]
+	mi := &file_sealane_v1_operation_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3181,7 +3309,7 @@ func (x *RecoverResult) String() string {
 func (*RecoverResult) ProtoMessage() {}
 
 func (x *RecoverResult) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[37]
+	mi := &file_sealane_v1_operation_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3194,7 +3322,7 @@ func (x *RecoverResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverResult.ProtoReflect.Descriptor instead.
 func (*RecoverResult) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{37}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RecoverResult) GetDeadLettered() uint64 {
@@ -3280,7 +3408,7 @@ type RecoverLeftOut struct {
 
 func (x *RecoverLeftOut) Reset() {
 	*x = RecoverLeftOut{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[38]
+	mi := &file_sealane_v1_operation_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3292,7 +3420,7 @@ func (x *RecoverLeftOut) String() string {
 func (*RecoverLeftOut) ProtoMessage() {}
 
 func (x *RecoverLeftOut) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[38]
+	mi := &file_sealane_v1_operation_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3305,7 +3433,7 @@ func (x *RecoverLeftOut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverLeftOut.ProtoReflect.Descriptor instead.
 func (*RecoverLeftOut) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{38}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RecoverLeftOut) GetUncertain() uint64 {
@@ -3355,7 +3483,7 @@ type DeleteNamespace struct {
 
 func (x *DeleteNamespace) Reset() {
 	*x = DeleteNamespace{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[39]
+	mi := &file_sealane_v1_operation_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3367,7 +3495,7 @@ func (x *DeleteNamespace) String() string {
 func (*DeleteNamespace) ProtoMessage() {}
 
 func (x *DeleteNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[39]
+	mi := &file_sealane_v1_operation_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3380,7 +3508,7 @@ func (x *DeleteNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNamespace.ProtoReflect.Descriptor instead.
 func (*DeleteNamespace) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{39}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DeleteNamespace) GetNamespace() string {
@@ -3406,7 +3534,7 @@ type ApplyEndpointDefaults struct {
 
 func (x *ApplyEndpointDefaults) Reset() {
 	*x = ApplyEndpointDefaults{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[40]
+	mi := &file_sealane_v1_operation_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3418,7 +3546,7 @@ func (x *ApplyEndpointDefaults) String() string {
 func (*ApplyEndpointDefaults) ProtoMessage() {}
 
 func (x *ApplyEndpointDefaults) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[40]
+	mi := &file_sealane_v1_operation_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3431,7 +3559,7 @@ func (x *ApplyEndpointDefaults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyEndpointDefaults.ProtoReflect.Descriptor instead.
 func (*ApplyEndpointDefaults) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{40}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ApplyEndpointDefaults) GetNamespace() string {
@@ -3460,7 +3588,7 @@ var File_sealane_v1_operation_proto protoreflect.FileDescriptor
 const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\n" +
 	"\x1asealane/v1/operation.proto\x12\n" +
-	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17sealane/v1/states.proto\"\xfb\x13\n" +
+	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17sealane/v1/states.proto\"\xf1\x14\n" +
 	"\tOperation\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x14\n" +
@@ -3504,7 +3632,10 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"resetClock\x129\n" +
 	"\vrotate_keys\x18+ \x01(\v2\x16.sealane.v1.RotateKeysH\x00R\n" +
 	"rotateKeys\x12[\n" +
-	"\x17apply_endpoint_defaults\x18, \x01(\v2!.sealane.v1.ApplyEndpointDefaultsH\x00R\x15applyEndpointDefaults\x12)\n" +
+	"\x17apply_endpoint_defaults\x18, \x01(\v2!.sealane.v1.ApplyEndpointDefaultsH\x00R\x15applyEndpointDefaults\x126\n" +
+	"\n" +
+	"add_shards\x18- \x01(\v2\x15.sealane.v1.AddShardsH\x00R\taddShards\x12<\n" +
+	"\fset_replicas\x18. \x01(\v2\x17.sealane.v1.SetReplicasH\x00R\vsetReplicas\x12)\n" +
 	"\x10canonical_sha256\x182 \x01(\tR\x0fcanonicalSha256\x12?\n" +
 	"\rregistered_at\x183 \x01(\v2\x1a.google.protobuf.TimestampR\fregisteredAt\x12/\n" +
 	"\x13registered_position\x184 \x01(\tR\x12registeredPosition\x129\n" +
@@ -3669,7 +3800,11 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\rResumeCluster\"\x10\n" +
 	"\x0eUpgradeCluster\"\f\n" +
 	"\n" +
-	"ResetClock\"*\n" +
+	"ResetClock\"\x1b\n" +
+	"\tAddShards\x12\x0e\n" +
+	"\x02to\x18\x01 \x01(\rR\x02to\")\n" +
+	"\vSetReplicas\x12\x1a\n" +
+	"\breplicas\x18\x01 \x01(\rR\breplicas\"*\n" +
 	"\n" +
 	"RotateKeys\x12\x1c\n" +
 	"\tauthority\x18\x01 \x01(\bR\tauthority\"|\n" +
@@ -3738,7 +3873,7 @@ func file_sealane_v1_operation_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_operation_proto_rawDescData
 }
 
-var file_sealane_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+var file_sealane_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_sealane_v1_operation_proto_goTypes = []any{
 	(*Operation)(nil),             // 0: sealane.v1.Operation
 	(*FileErasure)(nil),           // 1: sealane.v1.FileErasure
@@ -3770,27 +3905,29 @@ var file_sealane_v1_operation_proto_goTypes = []any{
 	(*ResumeCluster)(nil),         // 27: sealane.v1.ResumeCluster
 	(*UpgradeCluster)(nil),        // 28: sealane.v1.UpgradeCluster
 	(*ResetClock)(nil),            // 29: sealane.v1.ResetClock
-	(*RotateKeys)(nil),            // 30: sealane.v1.RotateKeys
-	(*RepairReplicas)(nil),        // 31: sealane.v1.RepairReplicas
-	(*Seek)(nil),                  // 32: sealane.v1.Seek
-	(*DeleteSubscription)(nil),    // 33: sealane.v1.DeleteSubscription
-	(*DeleteStream)(nil),          // 34: sealane.v1.DeleteStream
-	(*Erase)(nil),                 // 35: sealane.v1.Erase
-	(*Recover)(nil),               // 36: sealane.v1.Recover
-	(*RecoverResult)(nil),         // 37: sealane.v1.RecoverResult
-	(*RecoverLeftOut)(nil),        // 38: sealane.v1.RecoverLeftOut
-	(*DeleteNamespace)(nil),       // 39: sealane.v1.DeleteNamespace
-	(*ApplyEndpointDefaults)(nil), // 40: sealane.v1.ApplyEndpointDefaults
-	(OperationState_Value)(0),     // 41: sealane.v1.OperationState.Value
-	(*timestamppb.Timestamp)(nil), // 42: google.protobuf.Timestamp
-	(*status.Status)(nil),         // 43: google.rpc.Status
-	(TargetState_Value)(0),        // 44: sealane.v1.TargetState.Value
-	(GenerationState_Value)(0),    // 45: sealane.v1.GenerationState.Value
-	(TerminalReason_Value)(0),     // 46: sealane.v1.TerminalReason.Value
-	(ResolveVerdict_Value)(0),     // 47: sealane.v1.ResolveVerdict.Value
+	(*AddShards)(nil),             // 30: sealane.v1.AddShards
+	(*SetReplicas)(nil),           // 31: sealane.v1.SetReplicas
+	(*RotateKeys)(nil),            // 32: sealane.v1.RotateKeys
+	(*RepairReplicas)(nil),        // 33: sealane.v1.RepairReplicas
+	(*Seek)(nil),                  // 34: sealane.v1.Seek
+	(*DeleteSubscription)(nil),    // 35: sealane.v1.DeleteSubscription
+	(*DeleteStream)(nil),          // 36: sealane.v1.DeleteStream
+	(*Erase)(nil),                 // 37: sealane.v1.Erase
+	(*Recover)(nil),               // 38: sealane.v1.Recover
+	(*RecoverResult)(nil),         // 39: sealane.v1.RecoverResult
+	(*RecoverLeftOut)(nil),        // 40: sealane.v1.RecoverLeftOut
+	(*DeleteNamespace)(nil),       // 41: sealane.v1.DeleteNamespace
+	(*ApplyEndpointDefaults)(nil), // 42: sealane.v1.ApplyEndpointDefaults
+	(OperationState_Value)(0),     // 43: sealane.v1.OperationState.Value
+	(*timestamppb.Timestamp)(nil), // 44: google.protobuf.Timestamp
+	(*status.Status)(nil),         // 45: google.rpc.Status
+	(TargetState_Value)(0),        // 46: sealane.v1.TargetState.Value
+	(GenerationState_Value)(0),    // 47: sealane.v1.GenerationState.Value
+	(TerminalReason_Value)(0),     // 48: sealane.v1.TerminalReason.Value
+	(ResolveVerdict_Value)(0),     // 49: sealane.v1.ResolveVerdict.Value
 }
 var file_sealane_v1_operation_proto_depIdxs = []int32{
-	41, // 0: sealane.v1.Operation.state:type_name -> sealane.v1.OperationState.Value
+	43, // 0: sealane.v1.Operation.state:type_name -> sealane.v1.OperationState.Value
 	8,  // 1: sealane.v1.Operation.replay:type_name -> sealane.v1.Replay
 	10, // 2: sealane.v1.Operation.resolve:type_name -> sealane.v1.Resolve
 	11, // 3: sealane.v1.Operation.purge:type_name -> sealane.v1.Purge
@@ -3801,12 +3938,12 @@ var file_sealane_v1_operation_proto_depIdxs = []int32{
 	16, // 8: sealane.v1.Operation.reset_circuit:type_name -> sealane.v1.ResetCircuit
 	17, // 9: sealane.v1.Operation.repin_messages:type_name -> sealane.v1.RepinMessages
 	18, // 10: sealane.v1.Operation.cancel_operation:type_name -> sealane.v1.CancelOperation
-	32, // 11: sealane.v1.Operation.seek:type_name -> sealane.v1.Seek
-	33, // 12: sealane.v1.Operation.delete_subscription:type_name -> sealane.v1.DeleteSubscription
-	34, // 13: sealane.v1.Operation.delete_stream:type_name -> sealane.v1.DeleteStream
-	35, // 14: sealane.v1.Operation.erase:type_name -> sealane.v1.Erase
-	36, // 15: sealane.v1.Operation.recover:type_name -> sealane.v1.Recover
-	39, // 16: sealane.v1.Operation.delete_namespace:type_name -> sealane.v1.DeleteNamespace
+	34, // 11: sealane.v1.Operation.seek:type_name -> sealane.v1.Seek
+	35, // 12: sealane.v1.Operation.delete_subscription:type_name -> sealane.v1.DeleteSubscription
+	36, // 13: sealane.v1.Operation.delete_stream:type_name -> sealane.v1.DeleteStream
+	37, // 14: sealane.v1.Operation.erase:type_name -> sealane.v1.Erase
+	38, // 15: sealane.v1.Operation.recover:type_name -> sealane.v1.Recover
+	41, // 16: sealane.v1.Operation.delete_namespace:type_name -> sealane.v1.DeleteNamespace
 	19, // 17: sealane.v1.Operation.add_node:type_name -> sealane.v1.AddNode
 	20, // 18: sealane.v1.Operation.remove_node:type_name -> sealane.v1.RemoveNode
 	21, // 19: sealane.v1.Operation.move_replica:type_name -> sealane.v1.MoveReplica
@@ -3817,46 +3954,48 @@ var file_sealane_v1_operation_proto_depIdxs = []int32{
 	26, // 24: sealane.v1.Operation.activate_node:type_name -> sealane.v1.ActivateNode
 	27, // 25: sealane.v1.Operation.resume_cluster:type_name -> sealane.v1.ResumeCluster
 	28, // 26: sealane.v1.Operation.upgrade_cluster:type_name -> sealane.v1.UpgradeCluster
-	31, // 27: sealane.v1.Operation.repair_replicas:type_name -> sealane.v1.RepairReplicas
+	33, // 27: sealane.v1.Operation.repair_replicas:type_name -> sealane.v1.RepairReplicas
 	29, // 28: sealane.v1.Operation.reset_clock:type_name -> sealane.v1.ResetClock
-	30, // 29: sealane.v1.Operation.rotate_keys:type_name -> sealane.v1.RotateKeys
-	40, // 30: sealane.v1.Operation.apply_endpoint_defaults:type_name -> sealane.v1.ApplyEndpointDefaults
-	42, // 31: sealane.v1.Operation.registered_at:type_name -> google.protobuf.Timestamp
-	42, // 32: sealane.v1.Operation.updated_at:type_name -> google.protobuf.Timestamp
-	42, // 33: sealane.v1.Operation.completed_at:type_name -> google.protobuf.Timestamp
-	2,  // 34: sealane.v1.Operation.targets:type_name -> sealane.v1.OperationTarget
-	6,  // 35: sealane.v1.Operation.progress:type_name -> sealane.v1.OperationProgress
-	43, // 36: sealane.v1.Operation.error:type_name -> google.rpc.Status
-	1,  // 37: sealane.v1.Operation.file_erasure:type_name -> sealane.v1.FileErasure
-	42, // 38: sealane.v1.FileErasure.deadline:type_name -> google.protobuf.Timestamp
-	44, // 39: sealane.v1.OperationTarget.state:type_name -> sealane.v1.TargetState.Value
-	6,  // 40: sealane.v1.OperationTarget.progress:type_name -> sealane.v1.OperationProgress
-	43, // 41: sealane.v1.OperationTarget.error:type_name -> google.rpc.Status
-	5,  // 42: sealane.v1.OperationTarget.digests:type_name -> sealane.v1.ReplicaDigest
-	3,  // 43: sealane.v1.OperationTarget.matched_reasons:type_name -> sealane.v1.OperationCount
-	3,  // 44: sealane.v1.OperationTarget.refusals:type_name -> sealane.v1.OperationCount
-	4,  // 45: sealane.v1.OperationTarget.sample:type_name -> sealane.v1.OperationSample
-	45, // 46: sealane.v1.OperationSample.state:type_name -> sealane.v1.GenerationState.Value
-	37, // 47: sealane.v1.OperationProgress.recover:type_name -> sealane.v1.RecoverResult
-	46, // 48: sealane.v1.DeadLetterFilter.reason:type_name -> sealane.v1.TerminalReason.Value
-	42, // 49: sealane.v1.DeadLetterFilter.failed_after:type_name -> google.protobuf.Timestamp
-	42, // 50: sealane.v1.DeadLetterFilter.failed_before:type_name -> google.protobuf.Timestamp
-	45, // 51: sealane.v1.DeadLetterFilter.state:type_name -> sealane.v1.GenerationState.Value
-	7,  // 52: sealane.v1.Replay.filter:type_name -> sealane.v1.DeadLetterFilter
-	42, // 53: sealane.v1.UncertainFilter.since_after:type_name -> google.protobuf.Timestamp
-	42, // 54: sealane.v1.UncertainFilter.since_before:type_name -> google.protobuf.Timestamp
-	47, // 55: sealane.v1.Resolve.verdict:type_name -> sealane.v1.ResolveVerdict.Value
-	9,  // 56: sealane.v1.Resolve.filter:type_name -> sealane.v1.UncertainFilter
-	7,  // 57: sealane.v1.Purge.filter:type_name -> sealane.v1.DeadLetterFilter
-	7,  // 58: sealane.v1.AbandonExport.filter:type_name -> sealane.v1.DeadLetterFilter
-	42, // 59: sealane.v1.Recover.since:type_name -> google.protobuf.Timestamp
-	42, // 60: sealane.v1.Recover.until:type_name -> google.protobuf.Timestamp
-	38, // 61: sealane.v1.RecoverResult.left_out:type_name -> sealane.v1.RecoverLeftOut
-	62, // [62:62] is the sub-list for method output_type
-	62, // [62:62] is the sub-list for method input_type
-	62, // [62:62] is the sub-list for extension type_name
-	62, // [62:62] is the sub-list for extension extendee
-	0,  // [0:62] is the sub-list for field type_name
+	32, // 29: sealane.v1.Operation.rotate_keys:type_name -> sealane.v1.RotateKeys
+	42, // 30: sealane.v1.Operation.apply_endpoint_defaults:type_name -> sealane.v1.ApplyEndpointDefaults
+	30, // 31: sealane.v1.Operation.add_shards:type_name -> sealane.v1.AddShards
+	31, // 32: sealane.v1.Operation.set_replicas:type_name -> sealane.v1.SetReplicas
+	44, // 33: sealane.v1.Operation.registered_at:type_name -> google.protobuf.Timestamp
+	44, // 34: sealane.v1.Operation.updated_at:type_name -> google.protobuf.Timestamp
+	44, // 35: sealane.v1.Operation.completed_at:type_name -> google.protobuf.Timestamp
+	2,  // 36: sealane.v1.Operation.targets:type_name -> sealane.v1.OperationTarget
+	6,  // 37: sealane.v1.Operation.progress:type_name -> sealane.v1.OperationProgress
+	45, // 38: sealane.v1.Operation.error:type_name -> google.rpc.Status
+	1,  // 39: sealane.v1.Operation.file_erasure:type_name -> sealane.v1.FileErasure
+	44, // 40: sealane.v1.FileErasure.deadline:type_name -> google.protobuf.Timestamp
+	46, // 41: sealane.v1.OperationTarget.state:type_name -> sealane.v1.TargetState.Value
+	6,  // 42: sealane.v1.OperationTarget.progress:type_name -> sealane.v1.OperationProgress
+	45, // 43: sealane.v1.OperationTarget.error:type_name -> google.rpc.Status
+	5,  // 44: sealane.v1.OperationTarget.digests:type_name -> sealane.v1.ReplicaDigest
+	3,  // 45: sealane.v1.OperationTarget.matched_reasons:type_name -> sealane.v1.OperationCount
+	3,  // 46: sealane.v1.OperationTarget.refusals:type_name -> sealane.v1.OperationCount
+	4,  // 47: sealane.v1.OperationTarget.sample:type_name -> sealane.v1.OperationSample
+	47, // 48: sealane.v1.OperationSample.state:type_name -> sealane.v1.GenerationState.Value
+	39, // 49: sealane.v1.OperationProgress.recover:type_name -> sealane.v1.RecoverResult
+	48, // 50: sealane.v1.DeadLetterFilter.reason:type_name -> sealane.v1.TerminalReason.Value
+	44, // 51: sealane.v1.DeadLetterFilter.failed_after:type_name -> google.protobuf.Timestamp
+	44, // 52: sealane.v1.DeadLetterFilter.failed_before:type_name -> google.protobuf.Timestamp
+	47, // 53: sealane.v1.DeadLetterFilter.state:type_name -> sealane.v1.GenerationState.Value
+	7,  // 54: sealane.v1.Replay.filter:type_name -> sealane.v1.DeadLetterFilter
+	44, // 55: sealane.v1.UncertainFilter.since_after:type_name -> google.protobuf.Timestamp
+	44, // 56: sealane.v1.UncertainFilter.since_before:type_name -> google.protobuf.Timestamp
+	49, // 57: sealane.v1.Resolve.verdict:type_name -> sealane.v1.ResolveVerdict.Value
+	9,  // 58: sealane.v1.Resolve.filter:type_name -> sealane.v1.UncertainFilter
+	7,  // 59: sealane.v1.Purge.filter:type_name -> sealane.v1.DeadLetterFilter
+	7,  // 60: sealane.v1.AbandonExport.filter:type_name -> sealane.v1.DeadLetterFilter
+	44, // 61: sealane.v1.Recover.since:type_name -> google.protobuf.Timestamp
+	44, // 62: sealane.v1.Recover.until:type_name -> google.protobuf.Timestamp
+	40, // 63: sealane.v1.RecoverResult.left_out:type_name -> sealane.v1.RecoverLeftOut
+	64, // [64:64] is the sub-list for method output_type
+	64, // [64:64] is the sub-list for method input_type
+	64, // [64:64] is the sub-list for extension type_name
+	64, // [64:64] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_operation_proto_init() }
@@ -3896,6 +4035,8 @@ func file_sealane_v1_operation_proto_init() {
 		(*Operation_ResetClock)(nil),
 		(*Operation_RotateKeys)(nil),
 		(*Operation_ApplyEndpointDefaults)(nil),
+		(*Operation_AddShards)(nil),
+		(*Operation_SetReplicas)(nil),
 	}
 	file_sealane_v1_operation_proto_msgTypes[13].OneofWrappers = []any{}
 	file_sealane_v1_operation_proto_msgTypes[14].OneofWrappers = []any{}
@@ -3903,14 +4044,14 @@ func file_sealane_v1_operation_proto_init() {
 	file_sealane_v1_operation_proto_msgTypes[16].OneofWrappers = []any{}
 	file_sealane_v1_operation_proto_msgTypes[23].OneofWrappers = []any{}
 	file_sealane_v1_operation_proto_msgTypes[24].OneofWrappers = []any{}
-	file_sealane_v1_operation_proto_msgTypes[31].OneofWrappers = []any{}
+	file_sealane_v1_operation_proto_msgTypes[33].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_operation_proto_rawDesc), len(file_sealane_v1_operation_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   41,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -223,7 +223,9 @@ type NamespaceDefaults struct {
 	// The retention_max_age of its first streams. Absent: 30 days.
 	RetentionMaxAge *durationpb.Duration `protobuf:"bytes,2,opt,name=retention_max_age,json=retentionMaxAge,proto3" json:"retention_max_age,omitempty"`
 	// Each limit that its creation does not set.
-	Quota         *Quota `protobuf:"bytes,3,opt,name=quota,proto3" json:"quota,omitempty"`
+	Quota *Quota `protobuf:"bytes,3,opt,name=quota,proto3" json:"quota,omitempty"`
+	// From apply version 11: the partitions of each of its first streams, 1 to 64. 0: 1.
+	Partitions    uint32 `protobuf:"varint,4,opt,name=partitions,proto3" json:"partitions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -277,6 +279,13 @@ func (x *NamespaceDefaults) GetQuota() *Quota {
 		return x.Quota
 	}
 	return nil
+}
+
+func (x *NamespaceDefaults) GetPartitions() uint32 {
+	if x != nil {
+		return x.Partitions
+	}
+	return 0
 }
 
 // The company's portal.
@@ -793,11 +802,14 @@ const file_sealane_v1_platform_proto_rawDesc = "" +
 	"\x06schema\x18\x04 \x01(\tR\x06schema\x12\x1e\n" +
 	"\n" +
 	"deprecated\x18\x05 \x01(\bR\n" +
-	"deprecated\"\x9d\x01\n" +
+	"deprecated\"\xbd\x01\n" +
 	"\x11NamespaceDefaults\x12\x18\n" +
 	"\astreams\x18\x01 \x03(\tR\astreams\x12E\n" +
 	"\x11retention_max_age\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x0fretentionMaxAge\x12'\n" +
-	"\x05quota\x18\x03 \x01(\v2\x11.sealane.v1.QuotaR\x05quota\"\x90\x01\n" +
+	"\x05quota\x18\x03 \x01(\v2\x11.sealane.v1.QuotaR\x05quota\x12\x1e\n" +
+	"\n" +
+	"partitions\x18\x04 \x01(\rR\n" +
+	"partitions\"\x90\x01\n" +
 	"\x0ePortalSettings\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04logo\x18\x02 \x01(\fR\x04logo\x12!\n" +

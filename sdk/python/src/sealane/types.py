@@ -87,6 +87,18 @@ class AddNodeOutput(TypedDict):
     """Its peer address, `host:port`."""
 
 
+class AddShards(TypedDict):
+    """Adds shards to the running cluster. New definitions are then placed in the shards that have the fewest. No stored message moves, and shards are never removed. It needs apply version 11."""
+    to: NotRequired[int]
+    """The number of shards that the cluster is to have, from its present number to 256."""
+
+
+class AddShardsOutput(TypedDict):
+    """Adds shards to the running cluster. New definitions are then placed in the shards that have the fewest. No stored message moves, and shards are never removed. It needs apply version 11."""
+    to: int
+    """The number of shards that the cluster is to have, from its present number to 256."""
+
+
 Any: TypeAlias = dict[str, object]
 
 
@@ -462,6 +474,10 @@ class Cluster(TypedDict):
     """The newest backup that it was restored from; absent if there is none."""
     shards: 'list[Shard]'
     """All shards, by number."""
+    tolerated_node_failures: int
+    """How many more nodes can fail now, whichever they are, before a shard or the control group stops."""
+    tolerated_zones: list[str]
+    """The zones of which any one can fail now without stopping a shard or the control group, in alphabetical order."""
     upgrade_status: str
     """What an upgrade to a newer apply version is doing or waiting for; empty when none is pending."""
 
@@ -544,6 +560,8 @@ class CreateNamespaceRequest(TypedDict):
     """Up to 32 labels. A key matches `[A-Za-z0-9][A-Za-z0-9._/-]{0,62}`, and a value has up to 255 bytes."""
     name: str
     """`[A-Za-z0-9][A-Za-z0-9._-]{0,62}`, case-sensitive. Capitals need apply version 9."""
+    partitions: NotRequired[int]
+    """From apply version 11: the partitions of each stream that is created, 1 to 64. 0: as in the platform's namespace_defaults, or else 1."""
     quota: NotRequired['Quota']
     """Its limits. Absent: those of the platform's namespace_defaults, or else none."""
     reason: str
@@ -551,7 +569,7 @@ class CreateNamespaceRequest(TypedDict):
     reopen: NotRequired[bool]
     """Makes a revoked namespace active again, with its data. Its old keys stay revoked."""
     streams: NotRequired[list[str]]
-    """From apply version 9, like the fields below: up to 16 streams to create in it, each with one partition and a retention_max_age of 30 days. The platform's namespace_defaults can set both."""
+    """From apply version 9, like the fields below: up to 16 streams to create in it, each with a retention_max_age of 30 days. The platform's namespace_defaults can set both."""
 
 
 class CreateNamespaceResponse(TypedDict):
@@ -570,6 +588,8 @@ class CreateOperationRequest(TypedDict):
     """Undoes drain_node."""
     add_node: NotRequired['AddNode']
     """Takes a node into the cluster."""
+    add_shards: NotRequired['AddShards']
+    """Give the cluster more shards."""
     apply_endpoint_defaults: NotRequired['ApplyEndpointDefaults']
     """Give existing endpoints the platform's defaults."""
     cancel_operation: NotRequired['CancelOperation']
@@ -620,6 +640,8 @@ class CreateOperationRequest(TypedDict):
     """Encrypt all stored secrets again with the newest cluster key."""
     seek: NotRequired['Seek']
     """Moves the cursor of a subscription."""
+    set_replicas: NotRequired['SetReplicas']
+    """Set the number of replicas of each shard."""
     snapshot: NotRequired['Snapshot']
     """Takes a snapshot of a shard."""
     transfer_leadership: NotRequired['TransferLeadership']
@@ -2697,6 +2719,8 @@ class NamespaceChange(TypedDict):
 
 class NamespaceDefaults(TypedDict):
     """What a new namespace gets unless its creation says otherwise."""
+    partitions: NotRequired[int]
+    """From apply version 11: the partitions of each of its first streams, 1 to 64. 0: 1."""
     quota: NotRequired['Quota']
     """Each limit that its creation does not set."""
     retention_max_age: NotRequired[str]
@@ -2707,6 +2731,8 @@ class NamespaceDefaults(TypedDict):
 
 class NamespaceDefaultsOutput(TypedDict):
     """What a new namespace gets unless its creation says otherwise."""
+    partitions: int
+    """From apply version 11: the partitions of each of its first streams, 1 to 64. 0: 1."""
     quota: NotRequired['QuotaOutput']
     """Each limit that its creation does not set."""
     retention_max_age: NotRequired[str]
@@ -2838,6 +2864,8 @@ class Operation(TypedDict):
     """Who asked, from the credential."""
     add_node: NotRequired['AddNodeOutput']
     """Takes a node into the cluster."""
+    add_shards: NotRequired['AddShardsOutput']
+    """Give the cluster more shards."""
     apply_endpoint_defaults: NotRequired['ApplyEndpointDefaultsOutput']
     """Give existing endpoints the platform's defaults."""
     cancel_operation: NotRequired['CancelOperationOutput']
@@ -2904,6 +2932,8 @@ class Operation(TypedDict):
     """Encrypt all stored secrets again with the newest cluster key."""
     seek: NotRequired['SeekOutput']
     """Moves the cursor of a subscription."""
+    set_replicas: NotRequired['SetReplicasOutput']
+    """Set the number of replicas of each shard."""
     snapshot: NotRequired['SnapshotOutput']
     """Takes a snapshot of a shard."""
     state: 'OperationState'
@@ -4032,6 +4062,18 @@ class SeekOutput(TypedDict):
 SendHold: TypeAlias = Literal["HOLD_UNSPECIFIED", "SENDING", "NOT_LEADING", "FAILED", "DRAINING", "CLOSED", "PAUSED", "NOTHING_DUE", "ORDER_WAIT", "RECOVERING", "CLOCK_GATE", "CIRCUIT_OPEN", "TRIAL", "BLOCKED", "CONNECTING", "AT_MAX_IN_FLIGHT", "RATE_LIMITED", "LOG_BUSY", "DISABLED"]
 
 
+class SetReplicas(TypedDict):
+    """Sets the number of voters of each shard, and of the control group. While fewer than five nodes are ACTIVE, three of five vote. It needs apply version 11."""
+    replicas: NotRequired[int]
+    """3 or 5."""
+
+
+class SetReplicasOutput(TypedDict):
+    """Sets the number of voters of each shard, and of the control group. While fewer than five nodes are ACTIVE, three of five vote. It needs apply version 11."""
+    replicas: int
+    """3 or 5."""
+
+
 Severity: TypeAlias = Literal["SEVERITY_UNSPECIFIED", "WARNING", "PROBLEM"]
 
 
@@ -4043,6 +4085,8 @@ class Shard(TypedDict):
     """The version of the rules by which its leader applies the log; 0 when no leader is known."""
     available: bool
     """It has a leader, and most of its voters are reachable, as the responding node knows."""
+    counted: bool
+    """The responding node has counted its messages, or its leader has."""
     diverged: bool
     """Its replicas are known to differ. `trouble` says what to do."""
     leader: str
@@ -4050,7 +4094,7 @@ class Shard(TypedDict):
     number: int
     """Its number, from 0. Without meaning for the control group."""
     pending: str
-    """Generations pending there, of all namespaces; 0 for callers with neither role monitor nor cluster."""
+    """Generations pending, of all namespaces; 0 unless `counted`, and for callers with neither role monitor nor cluster."""
     replicas: 'list[Replica]'
     """Its replicas, by node."""
     shard_clock: NotRequired[str]
@@ -4060,7 +4104,7 @@ class Shard(TypedDict):
     trouble: str
     """A human-readable description of what is wrong; empty if nothing is."""
     uncertain_attempts: str
-    """Attempts UNKNOWN there, in the same way."""
+    """Attempts that are UNKNOWN, in the same way."""
     verified_at: NotRequired[str]
     """When the digests of its replicas were last compared; absent if never."""
 

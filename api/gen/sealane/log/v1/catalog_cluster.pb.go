@@ -792,6 +792,107 @@ func (x *OpenFeatures) GetVersion() uint32 {
 	return 0
 }
 
+// Opens the shards that were added so far to new definitions, and adds more.
+type FoundShards struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number of shards that the cluster must have.
+	From uint32 `protobuf:"varint,1,opt,name=from,proto3" json:"from,omitempty"`
+	// The shards to add, in the order of their numbers.
+	Shards        []*NewShard `protobuf:"bytes,2,rep,name=shards,proto3" json:"shards,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FoundShards) Reset() {
+	*x = FoundShards{}
+	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FoundShards) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FoundShards) ProtoMessage() {}
+
+func (x *FoundShards) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FoundShards.ProtoReflect.Descriptor instead.
+func (*FoundShards) Descriptor() ([]byte, []int) {
+	return file_sealane_log_v1_catalog_cluster_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *FoundShards) GetFrom() uint32 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *FoundShards) GetShards() []*NewShard {
+	if x != nil {
+		return x.Shards
+	}
+	return nil
+}
+
+// A shard that is added to a running cluster.
+type NewShard struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The replica IDs of its first voters. The first is its preferred leader.
+	Voters        []string `protobuf:"bytes,1,rep,name=voters,proto3" json:"voters,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NewShard) Reset() {
+	*x = NewShard{}
+	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NewShard) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NewShard) ProtoMessage() {}
+
+func (x *NewShard) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_log_v1_catalog_cluster_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NewShard.ProtoReflect.Descriptor instead.
+func (*NewShard) Descriptor() ([]byte, []int) {
+	return file_sealane_log_v1_catalog_cluster_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *NewShard) GetVoters() []string {
+	if x != nil {
+		return x.Voters
+	}
+	return nil
+}
+
 var File_sealane_log_v1_catalog_cluster_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_catalog_cluster_proto_rawDesc = "" +
@@ -839,7 +940,12 @@ const file_sealane_log_v1_catalog_cluster_proto_rawDesc = "" +
 	"\x02to\x18\x01 \x01(\rR\x02to\x12\x1c\n" +
 	"\tconfirmed\x18\x02 \x03(\tR\tconfirmed\"(\n" +
 	"\fOpenFeatures\x12\x18\n" +
-	"\aversion\x18\x01 \x01(\rR\aversion*o\n" +
+	"\aversion\x18\x01 \x01(\rR\aversion\"S\n" +
+	"\vFoundShards\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\rR\x04from\x120\n" +
+	"\x06shards\x18\x02 \x03(\v2\x18.sealane.log.v1.NewShardR\x06shards\"\"\n" +
+	"\bNewShard\x12\x16\n" +
+	"\x06voters\x18\x01 \x03(\tR\x06voters*o\n" +
 	"\tNodeState\x12\x1a\n" +
 	"\x16NODE_STATE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11NODE_STATE_ACTIVE\x10\x01\x12\x17\n" +
@@ -866,7 +972,7 @@ func file_sealane_log_v1_catalog_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_sealane_log_v1_catalog_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_sealane_log_v1_catalog_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_sealane_log_v1_catalog_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_sealane_log_v1_catalog_cluster_proto_goTypes = []any{
 	(NodeState)(0),              // 0: sealane.log.v1.NodeState
 	(ReplicaState)(0),           // 1: sealane.log.v1.ReplicaState
@@ -880,16 +986,19 @@ var file_sealane_log_v1_catalog_cluster_proto_goTypes = []any{
 	(*PreferLeader)(nil),        // 9: sealane.log.v1.PreferLeader
 	(*RaiseClusterVersion)(nil), // 10: sealane.log.v1.RaiseClusterVersion
 	(*OpenFeatures)(nil),        // 11: sealane.log.v1.OpenFeatures
+	(*FoundShards)(nil),         // 12: sealane.log.v1.FoundShards
+	(*NewShard)(nil),            // 13: sealane.log.v1.NewShard
 }
 var file_sealane_log_v1_catalog_cluster_proto_depIdxs = []int32{
-	2, // 0: sealane.log.v1.RegisterNode.node:type_name -> sealane.log.v1.ClusterNode
-	0, // 1: sealane.log.v1.SetNodeState.state:type_name -> sealane.log.v1.NodeState
-	1, // 2: sealane.log.v1.ChangePlacement.state:type_name -> sealane.log.v1.ReplicaState
-	3, // [3:3] is the sub-list for method output_type
-	3, // [3:3] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	2,  // 0: sealane.log.v1.RegisterNode.node:type_name -> sealane.log.v1.ClusterNode
+	0,  // 1: sealane.log.v1.SetNodeState.state:type_name -> sealane.log.v1.NodeState
+	1,  // 2: sealane.log.v1.ChangePlacement.state:type_name -> sealane.log.v1.ReplicaState
+	13, // 3: sealane.log.v1.FoundShards.shards:type_name -> sealane.log.v1.NewShard
+	4,  // [4:4] is the sub-list for method output_type
+	4,  // [4:4] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_sealane_log_v1_catalog_cluster_proto_init() }
@@ -903,7 +1012,7 @@ func file_sealane_log_v1_catalog_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_log_v1_catalog_cluster_proto_rawDesc), len(file_sealane_log_v1_catalog_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   10,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -60,6 +60,7 @@ type CatalogCommand struct {
 	//	*CatalogCommand_ForgetChanges
 	//	*CatalogCommand_RevokeFileKey
 	//	*CatalogCommand_WithdrawInvitation
+	//	*CatalogCommand_FoundShards
 	Kind          isCatalogCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -390,6 +391,15 @@ func (x *CatalogCommand) GetWithdrawInvitation() *WithdrawInvitation {
 	return nil
 }
 
+func (x *CatalogCommand) GetFoundShards() *FoundShards {
+	if x != nil {
+		if x, ok := x.Kind.(*CatalogCommand_FoundShards); ok {
+			return x.FoundShards
+		}
+	}
+	return nil
+}
+
 type isCatalogCommand_Kind interface {
 	isCatalogCommand_Kind()
 }
@@ -554,6 +564,11 @@ type CatalogCommand_WithdrawInvitation struct {
 	WithdrawInvitation *WithdrawInvitation `protobuf:"bytes,40,opt,name=withdraw_invitation,json=withdrawInvitation,proto3,oneof"`
 }
 
+type CatalogCommand_FoundShards struct {
+	// Adds shards. From apply version 11.
+	FoundShards *FoundShards `protobuf:"bytes,41,opt,name=found_shards,json=foundShards,proto3,oneof"`
+}
+
 func (*CatalogCommand_FoundCluster) isCatalogCommand_Kind() {}
 
 func (*CatalogCommand_ApplyDestination) isCatalogCommand_Kind() {}
@@ -617,6 +632,8 @@ func (*CatalogCommand_ForgetChanges) isCatalogCommand_Kind() {}
 func (*CatalogCommand_RevokeFileKey) isCatalogCommand_Kind() {}
 
 func (*CatalogCommand_WithdrawInvitation) isCatalogCommand_Kind() {}
+
+func (*CatalogCommand_FoundShards) isCatalogCommand_Kind() {}
 
 // Sets the cluster's identity and shape. It is the first command of the log.
 type FoundCluster struct {
@@ -977,7 +994,7 @@ var File_sealane_log_v1_catalog_command_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_catalog_command_proto_rawDesc = "" +
 	"\n" +
-	"$sealane/log/v1/catalog_command.proto\x12\x0esealane.log.v1\x1a#sealane/log/v1/catalog_access.proto\x1a$sealane/log/v1/catalog_cluster.proto\x1a&sealane/log/v1/catalog_operation.proto\x1a\x1csealane/log/v1/cleanup.proto\x1a\x1csealane/log/v1/command.proto\x1a sealane/log/v1/destination.proto\x1a\x19sealane/log/v1/keys.proto\x1a\x1dsealane/log/v1/platform.proto\"\x8e\x12\n" +
+	"$sealane/log/v1/catalog_command.proto\x12\x0esealane.log.v1\x1a#sealane/log/v1/catalog_access.proto\x1a$sealane/log/v1/catalog_cluster.proto\x1a&sealane/log/v1/catalog_operation.proto\x1a\x1csealane/log/v1/cleanup.proto\x1a\x1csealane/log/v1/command.proto\x1a sealane/log/v1/destination.proto\x1a\x19sealane/log/v1/keys.proto\x1a\x1dsealane/log/v1/platform.proto\"\xd0\x12\n" +
 	"\x0eCatalogCommand\x12C\n" +
 	"\rfound_cluster\x18\x01 \x01(\v2\x1c.sealane.log.v1.FoundClusterH\x00R\ffoundCluster\x12O\n" +
 	"\x11apply_destination\x18\x02 \x01(\v2 .sealane.log.v1.ApplyDestinationH\x00R\x10applyDestination\x12R\n" +
@@ -1012,7 +1029,8 @@ const file_sealane_log_v1_catalog_command_proto_rawDesc = "" +
 	"\fset_platform\x18% \x01(\v2\x1b.sealane.log.v1.SetPlatformH\x00R\vsetPlatform\x12F\n" +
 	"\x0eforget_changes\x18& \x01(\v2\x1d.sealane.log.v1.ForgetChangesH\x00R\rforgetChanges\x12D\n" +
 	"\x0frevoke_file_key\x18' \x01(\v2\x1a.sealane.log.v1.RevocationH\x00R\rrevokeFileKey\x12U\n" +
-	"\x13withdraw_invitation\x18( \x01(\v2\".sealane.log.v1.WithdrawInvitationH\x00R\x12withdrawInvitationB\x06\n" +
+	"\x13withdraw_invitation\x18( \x01(\v2\".sealane.log.v1.WithdrawInvitationH\x00R\x12withdrawInvitation\x12@\n" +
+	"\ffound_shards\x18) \x01(\v2\x1b.sealane.log.v1.FoundShardsH\x00R\vfoundShardsB\x06\n" +
 	"\x04kind\"\xb0\x01\n" +
 	"\fFoundCluster\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x06R\vincarnation\x12\x16\n" +
@@ -1088,10 +1106,11 @@ var file_sealane_log_v1_catalog_command_proto_goTypes = []any{
 	(*SetPlatform)(nil),         // 27: sealane.log.v1.SetPlatform
 	(*ForgetChanges)(nil),       // 28: sealane.log.v1.ForgetChanges
 	(*WithdrawInvitation)(nil),  // 29: sealane.log.v1.WithdrawInvitation
-	(*ClusterNode)(nil),         // 30: sealane.log.v1.ClusterNode
-	(*NamespaceSettings)(nil),   // 31: sealane.log.v1.NamespaceSettings
-	(*DestinationSpec)(nil),     // 32: sealane.log.v1.DestinationSpec
-	(*Exposure)(nil),            // 33: sealane.log.v1.Exposure
+	(*FoundShards)(nil),         // 30: sealane.log.v1.FoundShards
+	(*ClusterNode)(nil),         // 31: sealane.log.v1.ClusterNode
+	(*NamespaceSettings)(nil),   // 32: sealane.log.v1.NamespaceSettings
+	(*DestinationSpec)(nil),     // 33: sealane.log.v1.DestinationSpec
+	(*Exposure)(nil),            // 34: sealane.log.v1.Exposure
 }
 var file_sealane_log_v1_catalog_command_proto_depIdxs = []int32{
 	1,  // 0: sealane.log.v1.CatalogCommand.found_cluster:type_name -> sealane.log.v1.FoundCluster
@@ -1126,17 +1145,18 @@ var file_sealane_log_v1_catalog_command_proto_depIdxs = []int32{
 	28, // 29: sealane.log.v1.CatalogCommand.forget_changes:type_name -> sealane.log.v1.ForgetChanges
 	15, // 30: sealane.log.v1.CatalogCommand.revoke_file_key:type_name -> sealane.log.v1.Revocation
 	29, // 31: sealane.log.v1.CatalogCommand.withdraw_invitation:type_name -> sealane.log.v1.WithdrawInvitation
-	30, // 32: sealane.log.v1.FoundCluster.founders:type_name -> sealane.log.v1.ClusterNode
-	31, // 33: sealane.log.v1.CreateNamespace.settings:type_name -> sealane.log.v1.NamespaceSettings
-	32, // 34: sealane.log.v1.ApplyDestination.spec:type_name -> sealane.log.v1.DestinationSpec
-	33, // 35: sealane.log.v1.ApplyDestination.accepted:type_name -> sealane.log.v1.Exposure
-	32, // 36: sealane.log.v1.ApplyDestination.subscription:type_name -> sealane.log.v1.DestinationSpec
-	33, // 37: sealane.log.v1.DeleteDestination.accepted:type_name -> sealane.log.v1.Exposure
-	38, // [38:38] is the sub-list for method output_type
-	38, // [38:38] is the sub-list for method input_type
-	38, // [38:38] is the sub-list for extension type_name
-	38, // [38:38] is the sub-list for extension extendee
-	0,  // [0:38] is the sub-list for field type_name
+	30, // 32: sealane.log.v1.CatalogCommand.found_shards:type_name -> sealane.log.v1.FoundShards
+	31, // 33: sealane.log.v1.FoundCluster.founders:type_name -> sealane.log.v1.ClusterNode
+	32, // 34: sealane.log.v1.CreateNamespace.settings:type_name -> sealane.log.v1.NamespaceSettings
+	33, // 35: sealane.log.v1.ApplyDestination.spec:type_name -> sealane.log.v1.DestinationSpec
+	34, // 36: sealane.log.v1.ApplyDestination.accepted:type_name -> sealane.log.v1.Exposure
+	33, // 37: sealane.log.v1.ApplyDestination.subscription:type_name -> sealane.log.v1.DestinationSpec
+	34, // 38: sealane.log.v1.DeleteDestination.accepted:type_name -> sealane.log.v1.Exposure
+	39, // [39:39] is the sub-list for method output_type
+	39, // [39:39] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_sealane_log_v1_catalog_command_proto_init() }
@@ -1185,6 +1205,7 @@ func file_sealane_log_v1_catalog_command_proto_init() {
 		(*CatalogCommand_ForgetChanges)(nil),
 		(*CatalogCommand_RevokeFileKey)(nil),
 		(*CatalogCommand_WithdrawInvitation)(nil),
+		(*CatalogCommand_FoundShards)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

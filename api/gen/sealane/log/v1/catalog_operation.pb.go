@@ -87,6 +87,10 @@ const (
 	OperationKind_OPERATION_KIND_ROTATE_KEYS OperationKind = 30
 	// Gives existing endpoints the platform's defaults. From apply version 10.
 	OperationKind_OPERATION_KIND_APPLY_ENDPOINT_DEFAULTS OperationKind = 31
+	// Adds shards to the cluster. From apply version 11.
+	OperationKind_OPERATION_KIND_ADD_SHARDS OperationKind = 32
+	// Sets the number of replicas of each shard. From apply version 11.
+	OperationKind_OPERATION_KIND_SET_REPLICAS OperationKind = 33
 )
 
 // Enum value maps for OperationKind.
@@ -123,6 +127,8 @@ var (
 		29: "OPERATION_KIND_RESET_CLOCK",
 		30: "OPERATION_KIND_ROTATE_KEYS",
 		31: "OPERATION_KIND_APPLY_ENDPOINT_DEFAULTS",
+		32: "OPERATION_KIND_ADD_SHARDS",
+		33: "OPERATION_KIND_SET_REPLICAS",
 	}
 	OperationKind_value = map[string]int32{
 		"OPERATION_KIND_UNSPECIFIED":             0,
@@ -156,6 +162,8 @@ var (
 		"OPERATION_KIND_RESET_CLOCK":             29,
 		"OPERATION_KIND_ROTATE_KEYS":             30,
 		"OPERATION_KIND_APPLY_ENDPOINT_DEFAULTS": 31,
+		"OPERATION_KIND_ADD_SHARDS":              32,
+		"OPERATION_KIND_SET_REPLICAS":            33,
 	}
 )
 
@@ -863,7 +871,9 @@ type OperationParams struct {
 	// The one namespace whose endpoints get the platform's defaults. From apply version 10, like the field below.
 	Namespace string `protobuf:"bytes,10,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	// The endpoints are only counted.
-	DryRun        bool `protobuf:"varint,11,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,11,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// The number of shards, or of replicas, that the cluster is to have. From apply version 11.
+	Count         uint32 `protobuf:"varint,12,opt,name=count,proto3" json:"count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -973,6 +983,13 @@ func (x *OperationParams) GetDryRun() bool {
 		return x.DryRun
 	}
 	return false
+}
+
+func (x *OperationParams) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
 }
 
 // An operation's stage in one group.
@@ -1440,7 +1457,7 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"errorClass\x12!\n" +
 	"\ffailed_after\x18\x04 \x01(\x03R\vfailedAfter\x12#\n" +
 	"\rfailed_before\x18\x05 \x01(\x03R\ffailedBefore\x12\x14\n" +
-	"\x05state\x18\x06 \x01(\rR\x05state\"\xa8\x02\n" +
+	"\x05state\x18\x06 \x01(\rR\x05state\"\xbe\x02\n" +
 	"\x0fOperationParams\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12!\n" +
 	"\fpeer_address\x18\x02 \x01(\tR\vpeerAddress\x12\x12\n" +
@@ -1454,7 +1471,8 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\tauthority\x18\t \x01(\bR\tauthority\x12\x1c\n" +
 	"\tnamespace\x18\n" +
 	" \x01(\tR\tnamespace\x12\x17\n" +
-	"\adry_run\x18\v \x01(\bR\x06dryRun\"\x88\x03\n" +
+	"\adry_run\x18\v \x01(\bR\x06dryRun\x12\x14\n" +
+	"\x05count\x18\f \x01(\rR\x05count\"\x88\x03\n" +
 	"\x0fOperationTarget\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12:\n" +
 	"\x05state\x18\x02 \x01(\x0e2$.sealane.log.v1.OperationTargetStateR\x05state\x12\x1f\n" +
@@ -1487,7 +1505,7 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12%\n" +
 	"\x0eexpect_version\x18\x02 \x01(\x04R\rexpectVersion\x122\n" +
 	"\x05state\x18\x03 \x01(\x0e2\x1c.sealane.log.v1.OperationEndR\x05state\x12\x16\n" +
-	"\x06detail\x18\x04 \x01(\tR\x06detail*\x87\b\n" +
+	"\x06detail\x18\x04 \x01(\tR\x06detail*\xc7\b\n" +
 	"\rOperationKind\x12\x1e\n" +
 	"\x1aOPERATION_KIND_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17OPERATION_KIND_ADD_NODE\x10\x01\x12\x1e\n" +
@@ -1520,7 +1538,9 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x16OPERATION_KIND_RECOVER\x10\x1b\x12\x1e\n" +
 	"\x1aOPERATION_KIND_RESET_CLOCK\x10\x1d\x12\x1e\n" +
 	"\x1aOPERATION_KIND_ROTATE_KEYS\x10\x1e\x12*\n" +
-	"&OPERATION_KIND_APPLY_ENDPOINT_DEFAULTS\x10\x1f*\xf8\x01\n" +
+	"&OPERATION_KIND_APPLY_ENDPOINT_DEFAULTS\x10\x1f\x12\x1d\n" +
+	"\x19OPERATION_KIND_ADD_SHARDS\x10 \x12\x1f\n" +
+	"\x1bOPERATION_KIND_SET_REPLICAS\x10!*\xf8\x01\n" +
 	"\x14OperationTargetState\x12&\n" +
 	"\"OPERATION_TARGET_STATE_UNSPECIFIED\x10\x00\x12\"\n" +
 	"\x1eOPERATION_TARGET_STATE_PENDING\x10\x01\x12#\n" +

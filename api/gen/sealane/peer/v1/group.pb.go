@@ -107,7 +107,7 @@ func (x ChangeGroupRequest_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeGroupRequest_Kind.Descriptor instead.
 func (ChangeGroupRequest_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{10, 0}
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{11, 0}
 }
 
 // Asks for a read index.
@@ -204,7 +204,9 @@ func (x *ReadIndexResponse) GetIndex() uint64 {
 
 // Asks for a node's groups.
 type ReportRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The shards' groups whose messages the node is to count, if it leads them. Binaries before apply version 11 do not.
+	Count         []uint32 `protobuf:"varint,1,rep,packed,name=count,proto3" json:"count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -237,6 +239,13 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
 	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ReportRequest) GetCount() []uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return nil
 }
 
 // A node's groups.
@@ -591,7 +600,11 @@ type GroupReport struct {
 	// The code of failure's cause, such as DAMAGED; empty without a failure, and from releases up to 0.9.
 	FailureCause string `protobuf:"bytes,14,opt,name=failure_cause,json=failureCause,proto3" json:"failure_cause,omitempty"`
 	// First index of the log; 0 while it is empty, and from releases up to 0.9.
-	FirstIndex    uint64 `protobuf:"varint,15,opt,name=first_index,json=firstIndex,proto3" json:"first_index,omitempty"`
+	FirstIndex uint64 `protobuf:"varint,15,opt,name=first_index,json=firstIndex,proto3" json:"first_index,omitempty"`
+	// Set if the request asked for it, and this replica leads.
+	Counts *MessageCounts `protobuf:"bytes,16,opt,name=counts,proto3" json:"counts,omitempty"`
+	// The replica IDs that could not catch up, because this leader had no room to keep the log for them.
+	Outrun        []string `protobuf:"bytes,17,rep,name=outrun,proto3" json:"outrun,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -731,6 +744,75 @@ func (x *GroupReport) GetFirstIndex() uint64 {
 	return 0
 }
 
+func (x *GroupReport) GetCounts() *MessageCounts {
+	if x != nil {
+		return x.Counts
+	}
+	return nil
+}
+
+func (x *GroupReport) GetOutrun() []string {
+	if x != nil {
+		return x.Outrun
+	}
+	return nil
+}
+
+// The messages of a shard that have not ended.
+type MessageCounts struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Generations that are pending.
+	Pending uint64 `protobuf:"varint,1,opt,name=pending,proto3" json:"pending,omitempty"`
+	// Attempts that are UNKNOWN.
+	UncertainAttempts uint64 `protobuf:"varint,2,opt,name=uncertain_attempts,json=uncertainAttempts,proto3" json:"uncertain_attempts,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
+}
+
+func (x *MessageCounts) Reset() {
+	*x = MessageCounts{}
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MessageCounts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MessageCounts) ProtoMessage() {}
+
+func (x *MessageCounts) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MessageCounts.ProtoReflect.Descriptor instead.
+func (*MessageCounts) Descriptor() ([]byte, []int) {
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *MessageCounts) GetPending() uint64 {
+	if x != nil {
+		return x.Pending
+	}
+	return 0
+}
+
+func (x *MessageCounts) GetUncertainAttempts() uint64 {
+	if x != nil {
+		return x.UncertainAttempts
+	}
+	return 0
+}
+
 // A member of a group.
 type GroupMember struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -744,7 +826,7 @@ type GroupMember struct {
 
 func (x *GroupMember) Reset() {
 	*x = GroupMember{}
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[9]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -756,7 +838,7 @@ func (x *GroupMember) String() string {
 func (*GroupMember) ProtoMessage() {}
 
 func (x *GroupMember) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[9]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -769,7 +851,7 @@ func (x *GroupMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupMember.ProtoReflect.Descriptor instead.
 func (*GroupMember) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{9}
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GroupMember) GetReplica() string {
@@ -812,7 +894,7 @@ type ChangeGroupRequest struct {
 
 func (x *ChangeGroupRequest) Reset() {
 	*x = ChangeGroupRequest{}
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[10]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -824,7 +906,7 @@ func (x *ChangeGroupRequest) String() string {
 func (*ChangeGroupRequest) ProtoMessage() {}
 
 func (x *ChangeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[10]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -837,7 +919,7 @@ func (x *ChangeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeGroupRequest.ProtoReflect.Descriptor instead.
 func (*ChangeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{10}
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ChangeGroupRequest) GetGroup() uint32 {
@@ -913,7 +995,7 @@ type ChangeGroupResponse struct {
 
 func (x *ChangeGroupResponse) Reset() {
 	*x = ChangeGroupResponse{}
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[11]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -925,7 +1007,7 @@ func (x *ChangeGroupResponse) String() string {
 func (*ChangeGroupResponse) ProtoMessage() {}
 
 func (x *ChangeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[11]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -938,7 +1020,7 @@ func (x *ChangeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeGroupResponse.ProtoReflect.Descriptor instead.
 func (*ChangeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{11}
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ChangeGroupResponse) GetIndex() uint64 {
@@ -986,7 +1068,7 @@ type ClockReset struct {
 
 func (x *ClockReset) Reset() {
 	*x = ClockReset{}
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[12]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -998,7 +1080,7 @@ func (x *ClockReset) String() string {
 func (*ClockReset) ProtoMessage() {}
 
 func (x *ClockReset) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[12]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1011,7 +1093,7 @@ func (x *ClockReset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockReset.ProtoReflect.Descriptor instead.
 func (*ClockReset) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{12}
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ClockReset) GetOrder() uint64 {
@@ -1063,7 +1145,7 @@ type DigestCheck struct {
 
 func (x *DigestCheck) Reset() {
 	*x = DigestCheck{}
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[13]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1075,7 +1157,7 @@ func (x *DigestCheck) String() string {
 func (*DigestCheck) ProtoMessage() {}
 
 func (x *DigestCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[13]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1088,7 +1170,7 @@ func (x *DigestCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DigestCheck.ProtoReflect.Descriptor instead.
 func (*DigestCheck) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{13}
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DigestCheck) GetIndex() uint64 {
@@ -1150,7 +1232,7 @@ type DiskReport struct {
 
 func (x *DiskReport) Reset() {
 	*x = DiskReport{}
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[14]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1162,7 +1244,7 @@ func (x *DiskReport) String() string {
 func (*DiskReport) ProtoMessage() {}
 
 func (x *DiskReport) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[14]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1175,7 +1257,7 @@ func (x *DiskReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskReport.ProtoReflect.Descriptor instead.
 func (*DiskReport) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{14}
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DiskReport) GetLevel() uint32 {
@@ -1214,8 +1296,9 @@ const file_sealane_peer_v1_group_proto_rawDesc = "" +
 	"\x10ReadIndexRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\")\n" +
 	"\x11ReadIndexResponse\x12\x14\n" +
-	"\x05index\x18\x01 \x01(\x04R\x05index\"\x0f\n" +
-	"\rReportRequest\"\xae\x02\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\"%\n" +
+	"\rReportRequest\x12\x14\n" +
+	"\x05count\x18\x01 \x03(\rR\x05count\"\xae\x02\n" +
 	"\x0eReportResponse\x124\n" +
 	"\x06groups\x18\x01 \x03(\v2\x1c.sealane.peer.v1.GroupReportR\x06groups\x12\x1d\n" +
 	"\n" +
@@ -1236,7 +1319,7 @@ const file_sealane_peer_v1_group_proto_rawDesc = "" +
 	"\aContact\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\tR\areplica\x12\x1a\n" +
 	"\banswered\x18\x02 \x01(\bR\banswered\x12#\n" +
-	"\rsilent_millis\x18\x03 \x01(\x04R\fsilentMillis\"\xa2\x04\n" +
+	"\rsilent_millis\x18\x03 \x01(\x04R\fsilentMillis\"\xf2\x04\n" +
 	"\vGroupReport\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x16\n" +
@@ -1255,7 +1338,12 @@ const file_sealane_peer_v1_group_proto_rawDesc = "" +
 	"\x05check\x18\r \x01(\v2\x1c.sealane.peer.v1.DigestCheckR\x05check\x12#\n" +
 	"\rfailure_cause\x18\x0e \x01(\tR\ffailureCause\x12\x1f\n" +
 	"\vfirst_index\x18\x0f \x01(\x04R\n" +
-	"firstIndex\"=\n" +
+	"firstIndex\x126\n" +
+	"\x06counts\x18\x10 \x01(\v2\x1e.sealane.peer.v1.MessageCountsR\x06counts\x12\x16\n" +
+	"\x06outrun\x18\x11 \x03(\tR\x06outrun\"X\n" +
+	"\rMessageCounts\x12\x18\n" +
+	"\apending\x18\x01 \x01(\x04R\apending\x12-\n" +
+	"\x12uncertain_attempts\x18\x02 \x01(\x04R\x11uncertainAttempts\"=\n" +
 	"\vGroupMember\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\tR\areplica\x12\x14\n" +
 	"\x05voter\x18\x02 \x01(\bR\x05voter\"\x9e\x04\n" +
@@ -1329,7 +1417,7 @@ func file_sealane_peer_v1_group_proto_rawDescGZIP() []byte {
 }
 
 var file_sealane_peer_v1_group_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_sealane_peer_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_sealane_peer_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_sealane_peer_v1_group_proto_goTypes = []any{
 	(ChangeGroupRequest_Kind)(0), // 0: sealane.peer.v1.ChangeGroupRequest.Kind
 	(*ReadIndexRequest)(nil),     // 1: sealane.peer.v1.ReadIndexRequest
@@ -1341,28 +1429,30 @@ var file_sealane_peer_v1_group_proto_goTypes = []any{
 	(*MarkFormatResponse)(nil),   // 7: sealane.peer.v1.MarkFormatResponse
 	(*Contact)(nil),              // 8: sealane.peer.v1.Contact
 	(*GroupReport)(nil),          // 9: sealane.peer.v1.GroupReport
-	(*GroupMember)(nil),          // 10: sealane.peer.v1.GroupMember
-	(*ChangeGroupRequest)(nil),   // 11: sealane.peer.v1.ChangeGroupRequest
-	(*ChangeGroupResponse)(nil),  // 12: sealane.peer.v1.ChangeGroupResponse
-	(*ClockReset)(nil),           // 13: sealane.peer.v1.ClockReset
-	(*DigestCheck)(nil),          // 14: sealane.peer.v1.DigestCheck
-	(*DiskReport)(nil),           // 15: sealane.peer.v1.DiskReport
+	(*MessageCounts)(nil),        // 10: sealane.peer.v1.MessageCounts
+	(*GroupMember)(nil),          // 11: sealane.peer.v1.GroupMember
+	(*ChangeGroupRequest)(nil),   // 12: sealane.peer.v1.ChangeGroupRequest
+	(*ChangeGroupResponse)(nil),  // 13: sealane.peer.v1.ChangeGroupResponse
+	(*ClockReset)(nil),           // 14: sealane.peer.v1.ClockReset
+	(*DigestCheck)(nil),          // 15: sealane.peer.v1.DigestCheck
+	(*DiskReport)(nil),           // 16: sealane.peer.v1.DiskReport
 }
 var file_sealane_peer_v1_group_proto_depIdxs = []int32{
 	9,  // 0: sealane.peer.v1.ReportResponse.groups:type_name -> sealane.peer.v1.GroupReport
 	8,  // 1: sealane.peer.v1.ReportResponse.contacts:type_name -> sealane.peer.v1.Contact
 	5,  // 2: sealane.peer.v1.ReportResponse.upgrade:type_name -> sealane.peer.v1.UpgradeSupport
-	15, // 3: sealane.peer.v1.ReportResponse.disk:type_name -> sealane.peer.v1.DiskReport
-	10, // 4: sealane.peer.v1.GroupReport.members:type_name -> sealane.peer.v1.GroupMember
-	14, // 5: sealane.peer.v1.GroupReport.check:type_name -> sealane.peer.v1.DigestCheck
-	0,  // 6: sealane.peer.v1.ChangeGroupRequest.kind:type_name -> sealane.peer.v1.ChangeGroupRequest.Kind
-	14, // 7: sealane.peer.v1.ChangeGroupRequest.check:type_name -> sealane.peer.v1.DigestCheck
-	13, // 8: sealane.peer.v1.ChangeGroupResponse.clock_reset:type_name -> sealane.peer.v1.ClockReset
-	9,  // [9:9] is the sub-list for method output_type
-	9,  // [9:9] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	16, // 3: sealane.peer.v1.ReportResponse.disk:type_name -> sealane.peer.v1.DiskReport
+	11, // 4: sealane.peer.v1.GroupReport.members:type_name -> sealane.peer.v1.GroupMember
+	15, // 5: sealane.peer.v1.GroupReport.check:type_name -> sealane.peer.v1.DigestCheck
+	10, // 6: sealane.peer.v1.GroupReport.counts:type_name -> sealane.peer.v1.MessageCounts
+	0,  // 7: sealane.peer.v1.ChangeGroupRequest.kind:type_name -> sealane.peer.v1.ChangeGroupRequest.Kind
+	15, // 8: sealane.peer.v1.ChangeGroupRequest.check:type_name -> sealane.peer.v1.DigestCheck
+	14, // 9: sealane.peer.v1.ChangeGroupResponse.clock_reset:type_name -> sealane.peer.v1.ClockReset
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_sealane_peer_v1_group_proto_init() }
@@ -1370,14 +1460,14 @@ func file_sealane_peer_v1_group_proto_init() {
 	if File_sealane_peer_v1_group_proto != nil {
 		return
 	}
-	file_sealane_peer_v1_group_proto_msgTypes[14].OneofWrappers = []any{}
+	file_sealane_peer_v1_group_proto_msgTypes[15].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_peer_v1_group_proto_rawDesc), len(file_sealane_peer_v1_group_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   15,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

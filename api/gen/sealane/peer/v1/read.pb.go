@@ -136,7 +136,9 @@ type OpenView struct {
 	// Wait until this index is applied; 0: do not wait.
 	Index uint64 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
 	// How long to wait for the index.
-	Wait          *durationpb.Duration `protobuf:"bytes,4,opt,name=wait,proto3" json:"wait,omitempty"`
+	Wait *durationpb.Duration `protobuf:"bytes,4,opt,name=wait,proto3" json:"wait,omitempty"`
+	// The query that the view is opened for, if it is known. Binaries before apply version 11 ignore it.
+	Query         *ViewQuery `protobuf:"bytes,5,opt,name=query,proto3" json:"query,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -199,6 +201,132 @@ func (x *OpenView) GetWait() *durationpb.Duration {
 	return nil
 }
 
+func (x *OpenView) GetQuery() *ViewQuery {
+	if x != nil {
+		return x.Query
+	}
+	return nil
+}
+
+// A query that the serving node runs on the view, to return at once what the query reads.
+type ViewQuery struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The full name of the request's type.
+	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	// The namespace that it reads.
+	Namespace string `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	// The encoded request.
+	Request       []byte `protobuf:"bytes,3,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ViewQuery) Reset() {
+	*x = ViewQuery{}
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ViewQuery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ViewQuery) ProtoMessage() {}
+
+func (x *ViewQuery) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ViewQuery.ProtoReflect.Descriptor instead.
+func (*ViewQuery) Descriptor() ([]byte, []int) {
+	return file_sealane_peer_v1_read_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ViewQuery) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *ViewQuery) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *ViewQuery) GetRequest() []byte {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+// What a query has read in one step.
+type ViewRead struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A get or a scan.
+	Step *ViewRequest `protobuf:"bytes,1,opt,name=step,proto3" json:"step,omitempty"`
+	// Its result.
+	Result        *ViewResponse `protobuf:"bytes,2,opt,name=result,proto3" json:"result,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ViewRead) Reset() {
+	*x = ViewRead{}
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ViewRead) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ViewRead) ProtoMessage() {}
+
+func (x *ViewRead) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ViewRead.ProtoReflect.Descriptor instead.
+func (*ViewRead) Descriptor() ([]byte, []int) {
+	return file_sealane_peer_v1_read_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ViewRead) GetStep() *ViewRequest {
+	if x != nil {
+		return x.Step
+	}
+	return nil
+}
+
+func (x *ViewRead) GetResult() *ViewResponse {
+	if x != nil {
+		return x.Result
+	}
+	return nil
+}
+
 // Reads a key.
 type ViewGet struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -210,7 +338,7 @@ type ViewGet struct {
 
 func (x *ViewGet) Reset() {
 	*x = ViewGet{}
-	mi := &file_sealane_peer_v1_read_proto_msgTypes[2]
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -222,7 +350,7 @@ func (x *ViewGet) String() string {
 func (*ViewGet) ProtoMessage() {}
 
 func (x *ViewGet) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_read_proto_msgTypes[2]
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -235,7 +363,7 @@ func (x *ViewGet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewGet.ProtoReflect.Descriptor instead.
 func (*ViewGet) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_read_proto_rawDescGZIP(), []int{2}
+	return file_sealane_peer_v1_read_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ViewGet) GetKey() []byte {
@@ -262,7 +390,7 @@ type ViewScan struct {
 
 func (x *ViewScan) Reset() {
 	*x = ViewScan{}
-	mi := &file_sealane_peer_v1_read_proto_msgTypes[3]
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -274,7 +402,7 @@ func (x *ViewScan) String() string {
 func (*ViewScan) ProtoMessage() {}
 
 func (x *ViewScan) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_read_proto_msgTypes[3]
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -287,7 +415,7 @@ func (x *ViewScan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewScan.ProtoReflect.Descriptor instead.
 func (*ViewScan) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_read_proto_rawDescGZIP(), []int{3}
+	return file_sealane_peer_v1_read_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ViewScan) GetLower() []byte {
@@ -333,7 +461,7 @@ type ViewResponse struct {
 
 func (x *ViewResponse) Reset() {
 	*x = ViewResponse{}
-	mi := &file_sealane_peer_v1_read_proto_msgTypes[4]
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -345,7 +473,7 @@ func (x *ViewResponse) String() string {
 func (*ViewResponse) ProtoMessage() {}
 
 func (x *ViewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_read_proto_msgTypes[4]
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -358,7 +486,7 @@ func (x *ViewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewResponse.ProtoReflect.Descriptor instead.
 func (*ViewResponse) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_read_proto_rawDescGZIP(), []int{4}
+	return file_sealane_peer_v1_read_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ViewResponse) GetOpened() *ViewOpened {
@@ -394,14 +522,16 @@ type ViewOpened struct {
 	// Milliseconds since the node heard from the leader; 0 at the leader.
 	LeaderContactMillis uint64 `protobuf:"varint,4,opt,name=leader_contact_millis,json=leaderContactMillis,proto3" json:"leader_contact_millis,omitempty"`
 	// What the shard clock would be if something were applied now, unix nanoseconds.
-	Now           int64 `protobuf:"varint,5,opt,name=now,proto3" json:"now,omitempty"`
+	Now int64 `protobuf:"varint,5,opt,name=now,proto3" json:"now,omitempty"`
+	// What the query has read, up to a bound of the server's.
+	Reads         []*ViewRead `protobuf:"bytes,6,rep,name=reads,proto3" json:"reads,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ViewOpened) Reset() {
 	*x = ViewOpened{}
-	mi := &file_sealane_peer_v1_read_proto_msgTypes[5]
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -413,7 +543,7 @@ func (x *ViewOpened) String() string {
 func (*ViewOpened) ProtoMessage() {}
 
 func (x *ViewOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_read_proto_msgTypes[5]
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -426,7 +556,7 @@ func (x *ViewOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewOpened.ProtoReflect.Descriptor instead.
 func (*ViewOpened) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_read_proto_rawDescGZIP(), []int{5}
+	return file_sealane_peer_v1_read_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ViewOpened) GetApplied() uint64 {
@@ -464,6 +594,13 @@ func (x *ViewOpened) GetNow() int64 {
 	return 0
 }
 
+func (x *ViewOpened) GetReads() []*ViewRead {
+	if x != nil {
+		return x.Reads
+	}
+	return nil
+}
+
 // A key and its value.
 type ViewPair struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -477,7 +614,7 @@ type ViewPair struct {
 
 func (x *ViewPair) Reset() {
 	*x = ViewPair{}
-	mi := &file_sealane_peer_v1_read_proto_msgTypes[6]
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -489,7 +626,7 @@ func (x *ViewPair) String() string {
 func (*ViewPair) ProtoMessage() {}
 
 func (x *ViewPair) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_read_proto_msgTypes[6]
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -502,7 +639,7 @@ func (x *ViewPair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewPair.ProtoReflect.Descriptor instead.
 func (*ViewPair) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_read_proto_rawDescGZIP(), []int{6}
+	return file_sealane_peer_v1_read_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ViewPair) GetKey() []byte {
@@ -532,7 +669,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_sealane_peer_v1_read_proto_msgTypes[7]
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -544,7 +681,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_read_proto_msgTypes[7]
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -557,7 +694,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_read_proto_rawDescGZIP(), []int{7}
+	return file_sealane_peer_v1_read_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *WatchRequest) GetGroup() uint32 {
@@ -583,7 +720,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_sealane_peer_v1_read_proto_msgTypes[8]
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -595,7 +732,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_read_proto_msgTypes[8]
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -608,7 +745,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_read_proto_rawDescGZIP(), []int{8}
+	return file_sealane_peer_v1_read_proto_rawDescGZIP(), []int{10}
 }
 
 // Asks for the runtime state of lanes.
@@ -626,7 +763,7 @@ type LaneStatusRequest struct {
 
 func (x *LaneStatusRequest) Reset() {
 	*x = LaneStatusRequest{}
-	mi := &file_sealane_peer_v1_read_proto_msgTypes[9]
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -638,7 +775,7 @@ func (x *LaneStatusRequest) String() string {
 func (*LaneStatusRequest) ProtoMessage() {}
 
 func (x *LaneStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_read_proto_msgTypes[9]
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -651,7 +788,7 @@ func (x *LaneStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaneStatusRequest.ProtoReflect.Descriptor instead.
 func (*LaneStatusRequest) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_read_proto_rawDescGZIP(), []int{9}
+	return file_sealane_peer_v1_read_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *LaneStatusRequest) GetGroup() uint32 {
@@ -688,7 +825,7 @@ type LaneStatusResponse struct {
 
 func (x *LaneStatusResponse) Reset() {
 	*x = LaneStatusResponse{}
-	mi := &file_sealane_peer_v1_read_proto_msgTypes[10]
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -700,7 +837,7 @@ func (x *LaneStatusResponse) String() string {
 func (*LaneStatusResponse) ProtoMessage() {}
 
 func (x *LaneStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_read_proto_msgTypes[10]
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -713,7 +850,7 @@ func (x *LaneStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaneStatusResponse.ProtoReflect.Descriptor instead.
 func (*LaneStatusResponse) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_read_proto_rawDescGZIP(), []int{10}
+	return file_sealane_peer_v1_read_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *LaneStatusResponse) GetStatuses() [][]byte {
@@ -743,7 +880,7 @@ type ProbesRequest struct {
 
 func (x *ProbesRequest) Reset() {
 	*x = ProbesRequest{}
-	mi := &file_sealane_peer_v1_read_proto_msgTypes[11]
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -755,7 +892,7 @@ func (x *ProbesRequest) String() string {
 func (*ProbesRequest) ProtoMessage() {}
 
 func (x *ProbesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_read_proto_msgTypes[11]
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -768,7 +905,7 @@ func (x *ProbesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbesRequest.ProtoReflect.Descriptor instead.
 func (*ProbesRequest) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_read_proto_rawDescGZIP(), []int{11}
+	return file_sealane_peer_v1_read_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ProbesRequest) GetGroup() uint32 {
@@ -798,7 +935,7 @@ type GenerationRef struct {
 
 func (x *GenerationRef) Reset() {
 	*x = GenerationRef{}
-	mi := &file_sealane_peer_v1_read_proto_msgTypes[12]
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -810,7 +947,7 @@ func (x *GenerationRef) String() string {
 func (*GenerationRef) ProtoMessage() {}
 
 func (x *GenerationRef) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_read_proto_msgTypes[12]
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -823,7 +960,7 @@ func (x *GenerationRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GenerationRef.ProtoReflect.Descriptor instead.
 func (*GenerationRef) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_read_proto_rawDescGZIP(), []int{12}
+	return file_sealane_peer_v1_read_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GenerationRef) GetMessageId() []byte {
@@ -851,7 +988,7 @@ type ProbesResponse struct {
 
 func (x *ProbesResponse) Reset() {
 	*x = ProbesResponse{}
-	mi := &file_sealane_peer_v1_read_proto_msgTypes[13]
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -863,7 +1000,7 @@ func (x *ProbesResponse) String() string {
 func (*ProbesResponse) ProtoMessage() {}
 
 func (x *ProbesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_read_proto_msgTypes[13]
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -876,7 +1013,7 @@ func (x *ProbesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbesResponse.ProtoReflect.Descriptor instead.
 func (*ProbesResponse) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_read_proto_rawDescGZIP(), []int{13}
+	return file_sealane_peer_v1_read_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ProbesResponse) GetReports() [][]byte {
@@ -895,12 +1032,20 @@ const file_sealane_peer_v1_read_proto_rawDesc = "" +
 	"\x04open\x18\x01 \x01(\v2\x19.sealane.peer.v1.OpenViewH\x00R\x04open\x12,\n" +
 	"\x03get\x18\x02 \x01(\v2\x18.sealane.peer.v1.ViewGetH\x00R\x03get\x12/\n" +
 	"\x04scan\x18\x03 \x01(\v2\x19.sealane.peer.v1.ViewScanH\x00R\x04scanB\x06\n" +
-	"\x04step\"\x89\x01\n" +
+	"\x04step\"\xbb\x01\n" +
 	"\bOpenView\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\"\n" +
 	"\flinearizable\x18\x02 \x01(\bR\flinearizable\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12-\n" +
-	"\x04wait\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"\x1b\n" +
+	"\x04wait\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x04wait\x120\n" +
+	"\x05query\x18\x05 \x01(\v2\x1a.sealane.peer.v1.ViewQueryR\x05query\"W\n" +
+	"\tViewQuery\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x1c\n" +
+	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x18\n" +
+	"\arequest\x18\x03 \x01(\fR\arequest\"s\n" +
+	"\bViewRead\x120\n" +
+	"\x04step\x18\x01 \x01(\v2\x1c.sealane.peer.v1.ViewRequestR\x04step\x125\n" +
+	"\x06result\x18\x02 \x01(\v2\x1d.sealane.peer.v1.ViewResponseR\x06result\"\x1b\n" +
 	"\aViewGet\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\"f\n" +
 	"\bViewScan\x12\x14\n" +
@@ -911,14 +1056,15 @@ const file_sealane_peer_v1_read_proto_rawDesc = "" +
 	"\fViewResponse\x123\n" +
 	"\x06opened\x18\x01 \x01(\v2\x1b.sealane.peer.v1.ViewOpenedR\x06opened\x12/\n" +
 	"\x05pairs\x18\x02 \x03(\v2\x19.sealane.peer.v1.ViewPairR\x05pairs\x12\x12\n" +
-	"\x04more\x18\x03 \x01(\bR\x04more\"\x9e\x01\n" +
+	"\x04more\x18\x03 \x01(\bR\x04more\"\xcf\x01\n" +
 	"\n" +
 	"ViewOpened\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12\x18\n" +
 	"\apending\x18\x02 \x01(\bR\apending\x12\x16\n" +
 	"\x06leader\x18\x03 \x01(\bR\x06leader\x122\n" +
 	"\x15leader_contact_millis\x18\x04 \x01(\x04R\x13leaderContactMillis\x12\x10\n" +
-	"\x03now\x18\x05 \x01(\x03R\x03now\"2\n" +
+	"\x03now\x18\x05 \x01(\x03R\x03now\x12/\n" +
+	"\x05reads\x18\x06 \x03(\v2\x19.sealane.peer.v1.ViewReadR\x05reads\"2\n" +
 	"\bViewPair\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"C\n" +
@@ -958,37 +1104,43 @@ func file_sealane_peer_v1_read_proto_rawDescGZIP() []byte {
 	return file_sealane_peer_v1_read_proto_rawDescData
 }
 
-var file_sealane_peer_v1_read_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_sealane_peer_v1_read_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_sealane_peer_v1_read_proto_goTypes = []any{
 	(*ViewRequest)(nil),         // 0: sealane.peer.v1.ViewRequest
 	(*OpenView)(nil),            // 1: sealane.peer.v1.OpenView
-	(*ViewGet)(nil),             // 2: sealane.peer.v1.ViewGet
-	(*ViewScan)(nil),            // 3: sealane.peer.v1.ViewScan
-	(*ViewResponse)(nil),        // 4: sealane.peer.v1.ViewResponse
-	(*ViewOpened)(nil),          // 5: sealane.peer.v1.ViewOpened
-	(*ViewPair)(nil),            // 6: sealane.peer.v1.ViewPair
-	(*WatchRequest)(nil),        // 7: sealane.peer.v1.WatchRequest
-	(*WatchResponse)(nil),       // 8: sealane.peer.v1.WatchResponse
-	(*LaneStatusRequest)(nil),   // 9: sealane.peer.v1.LaneStatusRequest
-	(*LaneStatusResponse)(nil),  // 10: sealane.peer.v1.LaneStatusResponse
-	(*ProbesRequest)(nil),       // 11: sealane.peer.v1.ProbesRequest
-	(*GenerationRef)(nil),       // 12: sealane.peer.v1.GenerationRef
-	(*ProbesResponse)(nil),      // 13: sealane.peer.v1.ProbesResponse
-	(*durationpb.Duration)(nil), // 14: google.protobuf.Duration
+	(*ViewQuery)(nil),           // 2: sealane.peer.v1.ViewQuery
+	(*ViewRead)(nil),            // 3: sealane.peer.v1.ViewRead
+	(*ViewGet)(nil),             // 4: sealane.peer.v1.ViewGet
+	(*ViewScan)(nil),            // 5: sealane.peer.v1.ViewScan
+	(*ViewResponse)(nil),        // 6: sealane.peer.v1.ViewResponse
+	(*ViewOpened)(nil),          // 7: sealane.peer.v1.ViewOpened
+	(*ViewPair)(nil),            // 8: sealane.peer.v1.ViewPair
+	(*WatchRequest)(nil),        // 9: sealane.peer.v1.WatchRequest
+	(*WatchResponse)(nil),       // 10: sealane.peer.v1.WatchResponse
+	(*LaneStatusRequest)(nil),   // 11: sealane.peer.v1.LaneStatusRequest
+	(*LaneStatusResponse)(nil),  // 12: sealane.peer.v1.LaneStatusResponse
+	(*ProbesRequest)(nil),       // 13: sealane.peer.v1.ProbesRequest
+	(*GenerationRef)(nil),       // 14: sealane.peer.v1.GenerationRef
+	(*ProbesResponse)(nil),      // 15: sealane.peer.v1.ProbesResponse
+	(*durationpb.Duration)(nil), // 16: google.protobuf.Duration
 }
 var file_sealane_peer_v1_read_proto_depIdxs = []int32{
 	1,  // 0: sealane.peer.v1.ViewRequest.open:type_name -> sealane.peer.v1.OpenView
-	2,  // 1: sealane.peer.v1.ViewRequest.get:type_name -> sealane.peer.v1.ViewGet
-	3,  // 2: sealane.peer.v1.ViewRequest.scan:type_name -> sealane.peer.v1.ViewScan
-	14, // 3: sealane.peer.v1.OpenView.wait:type_name -> google.protobuf.Duration
-	5,  // 4: sealane.peer.v1.ViewResponse.opened:type_name -> sealane.peer.v1.ViewOpened
-	6,  // 5: sealane.peer.v1.ViewResponse.pairs:type_name -> sealane.peer.v1.ViewPair
-	12, // 6: sealane.peer.v1.ProbesRequest.generations:type_name -> sealane.peer.v1.GenerationRef
-	7,  // [7:7] is the sub-list for method output_type
-	7,  // [7:7] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	4,  // 1: sealane.peer.v1.ViewRequest.get:type_name -> sealane.peer.v1.ViewGet
+	5,  // 2: sealane.peer.v1.ViewRequest.scan:type_name -> sealane.peer.v1.ViewScan
+	16, // 3: sealane.peer.v1.OpenView.wait:type_name -> google.protobuf.Duration
+	2,  // 4: sealane.peer.v1.OpenView.query:type_name -> sealane.peer.v1.ViewQuery
+	0,  // 5: sealane.peer.v1.ViewRead.step:type_name -> sealane.peer.v1.ViewRequest
+	6,  // 6: sealane.peer.v1.ViewRead.result:type_name -> sealane.peer.v1.ViewResponse
+	7,  // 7: sealane.peer.v1.ViewResponse.opened:type_name -> sealane.peer.v1.ViewOpened
+	8,  // 8: sealane.peer.v1.ViewResponse.pairs:type_name -> sealane.peer.v1.ViewPair
+	3,  // 9: sealane.peer.v1.ViewOpened.reads:type_name -> sealane.peer.v1.ViewRead
+	14, // 10: sealane.peer.v1.ProbesRequest.generations:type_name -> sealane.peer.v1.GenerationRef
+	11, // [11:11] is the sub-list for method output_type
+	11, // [11:11] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_sealane_peer_v1_read_proto_init() }
@@ -1007,7 +1159,7 @@ func file_sealane_peer_v1_read_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_peer_v1_read_proto_rawDesc), len(file_sealane_peer_v1_read_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -27,6 +27,9 @@ export type AddNode = {
   node_id: string;
   peer_address: string;
 };
+export type AddShards = {
+  to: number;
+};
 export type Any = Record<string, unknown>;
 export type ApiKey = {
   id: string;
@@ -170,6 +173,8 @@ export type Cluster = {
   health: ClusterHealth;
   findings: Finding[];
   missing_reports: string[];
+  tolerated_node_failures: number;
+  tolerated_zones: string[];
 };
 export type ClusterHealth = "CLUSTER_HEALTH_UNSPECIFIED" | "HEALTHY" | "DEGRADED" | "PAUSED" | "UNAVAILABLE";
 export type CommitBody = {
@@ -212,6 +217,7 @@ export type CreateNamespaceRequest = {
   quota?: Quota;
   event_types: EventType[];
   allow_existing: boolean;
+  partitions: number;
 };
 export type CreateNamespaceResponse = {
   namespace?: Namespace;
@@ -250,6 +256,8 @@ export type CreateOperationRequest = {
   reset_clock?: ResetClock;
   rotate_keys?: RotateKeys;
   apply_endpoint_defaults?: ApplyEndpointDefaults;
+  add_shards?: AddShards;
+  set_replicas?: SetReplicas;
 };
 export type CreateOperationResponse = {
   operation?: Operation;
@@ -954,6 +962,7 @@ export type NamespaceDefaults = {
   streams: string[];
   retention_max_age: string;
   quota?: Quota;
+  partitions: number;
 };
 export type NamespaceUse = {
   destinations: number;
@@ -1034,6 +1043,8 @@ export type Operation = {
   reset_clock?: ResetClock;
   rotate_keys?: RotateKeys;
   apply_endpoint_defaults?: ApplyEndpointDefaults;
+  add_shards?: AddShards;
+  set_replicas?: SetReplicas;
   canonical_sha256: string;
   registered_at?: string;
   registered_position: string;
@@ -1437,6 +1448,9 @@ export type Seek = {
   to: string;
 };
 export type SendHold = "HOLD_UNSPECIFIED" | "SENDING" | "NOT_LEADING" | "FAILED" | "DRAINING" | "CLOSED" | "PAUSED" | "NOTHING_DUE" | "ORDER_WAIT" | "RECOVERING" | "CLOCK_GATE" | "CIRCUIT_OPEN" | "TRIAL" | "BLOCKED" | "CONNECTING" | "AT_MAX_IN_FLIGHT" | "RATE_LIMITED" | "LOG_BUSY" | "DISABLED";
+export type SetReplicas = {
+  replicas: number;
+};
 export type Severity = "SEVERITY_UNSPECIFIED" | "WARNING" | "PROBLEM";
 export type Shard = {
   number: number;
@@ -1452,6 +1466,7 @@ export type Shard = {
   apply_version: number;
   verified_at?: string;
   diverged: boolean;
+  counted: boolean;
 };
 export type SideEffect = "SIDE_EFFECT_UNSPECIFIED" | "PUBLISHED" | "NOT_PUBLISHED" | "UNKNOWN";
 export type Snapshot = {
