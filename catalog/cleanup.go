@@ -21,8 +21,8 @@ const (
 	MaxRemovedVersions = 8192
 )
 
-// IndexDefinitions adds the next page of the definitions that were stored before apply version 9 to the cleanup
-// indexes. Propose it repeatedly while Unindexed reports true.
+// IndexDefinitions adds the next page of older definitions to the indexes that they lack: the cleanup indexes of apply
+// version 9, and then the indexes of shards of version 11. Propose it repeatedly while Unindexed reports true.
 type IndexDefinitions struct{}
 
 // RemoveVersions removes old versions of a definition. The proposer has checked that no shard has these versions or can
@@ -36,7 +36,7 @@ func (*IndexDefinitions) command() {}
 func (*RemoveVersions) command()   {}
 
 // countLive updates the counters for a definition that is about to get a version that is not deleted. It refuses a new
-// or deleted definition if the cluster already has MaxDestinations live ones. known says whether the name has any
+// or deleted definition if the cluster already has as many live ones as it may. known says whether the name has any
 // stored version. Applying a deleted destination again also cancels the destination's erasure.
 func countLive(st State, m *meta, namespace, name string, known bool) (verdict, err error) {
 	key := nameKey(keyDeleted, namespace, name)
@@ -47,8 +47,12 @@ func countLive(st State, m *meta, namespace, name string, known bool) (verdict, 
 	if known && !deleted {
 		return nil, nil // the definition is already counted
 	}
-	if m.Destinations-m.Deleted >= MaxDestinations {
-		return fmt.Errorf("%w: the limit is %d", ErrFull, MaxDestinations), nil
+	limit := uint32(MaxDestinations)
+	if m.version.Has(rules.Growth) {
+		limit = DefinitionLimit
+	}
+	if m.Destinations-m.Deleted >= limit {
+		return fmt.Errorf("%w: the limit is %d", ErrFull, limit), nil
 	}
 	if !known {
 		m.Destinations++
@@ -84,24 +88,42 @@ func indexForCleanup(st State, m *meta, newest *Version, deleted bool) error {
 	return st.Set(key, nil)
 }
 
-// Unindexed reports whether definitions that were stored before apply version 9 may be missing from the cleanup
-// indexes.
+// Unindexed reports whether definitions that were stored at an older apply version may be missing from an index.
 func Unindexed(r Reader) (bool, error) {
 	m, _, err := get[meta](r, []byte{keyMeta})
-	return m.IndexFrom != "", err
+	return m.IndexFrom != "" || m.ShardIndexFrom != "", err
 }
 
 func indexDefinitions(st State, m *meta) (Result, error) {
-	if m.IndexFrom == "" {
-		return Result{}, nil
+	switch {
+	case m.IndexFrom != "":
+		return indexNextPage(st, &m.IndexFrom, func(v *Version) error {
+			gone, err := isDeletedKey(st, v.Namespace, v.Spec.Name)
+			if err != nil {
+				return err
+			}
+			return indexForCleanup(st, m, v, v.Deleted || gone)
+		})
+	case m.ShardIndexFrom != "":
+		r, err := indexNextPage(st, &m.ShardIndexFrom, func(v *Version) error { return indexShards(st, m, v) })
+		if m.ShardIndexFrom == "" {
+			m.ShardIndexAt = m.index
+		}
+		return r, err
 	}
-	page, err := scanNames(st, []byte(m.IndexFrom), indexPage+1)
+	return Result{}, nil
+}
+
+// indexNextPage calls index with the newest version of each definition of the page that begins at the state key from.
+// It moves from to the next page, or empties it after the last.
+func indexNextPage(st State, from *string, index func(*Version) error) (Result, error) {
+	page, err := scanNames(st, []byte(*from), indexPage+1)
 	if err != nil {
 		return Result{}, err
 	}
-	m.IndexFrom = ""
+	*from = ""
 	if len(page) > indexPage {
-		m.IndexFrom = string(nameKey(keyNewest, page[indexPage].Namespace, page[indexPage].Name))
+		*from = string(nameKey(keyNewest, page[indexPage].Namespace, page[indexPage].Name))
 		page = page[:indexPage]
 	}
 	for _, n := range page {
@@ -109,11 +131,7 @@ func indexDefinitions(st State, m *meta) (Result, error) {
 		if err != nil {
 			return Result{}, err
 		}
-		gone, err := isDeletedKey(st, n.Namespace, n.Name)
-		if err != nil {
-			return Result{}, err
-		}
-		if err := indexForCleanup(st, m, &v, v.Deleted || gone); err != nil {
+		if err := index(&v); err != nil {
 			return Result{}, err
 		}
 	}
@@ -128,14 +146,23 @@ type Name struct{ Namespace, Name string }
 // after the last key with the same first byte.
 func scanNames(r Reader, from []byte, limit int) (names []Name, err error) {
 	err = r.Scan(from, []byte{from[0] + 1}, false, func(k, _ []byte) (bool, error) {
-		if len(k) < 3 || len(k) < 3+int(binary.BigEndian.Uint16(k[1:])) {
-			return false, fmt.Errorf("%w: key %x of a definition", ErrCorrupt, k)
+		n, err := parseName(k[1:])
+		if err != nil {
+			return false, err
 		}
-		split := 3 + int(binary.BigEndian.Uint16(k[1:]))
-		names = append(names, Name{string(k[3:split]), string(k[split:])})
+		names = append(names, n)
 		return len(names) < limit, nil
 	})
 	return names, err
+}
+
+// parseName reads the namespace and the name with which a state key ends.
+func parseName(b []byte) (Name, error) {
+	if len(b) < 2 || len(b) < 2+int(binary.BigEndian.Uint16(b)) {
+		return Name{}, fmt.Errorf("%w: key %x of a definition", ErrCorrupt, b)
+	}
+	split := 2 + int(binary.BigEndian.Uint16(b))
+	return Name{string(b[2:split]), string(b[split:])}, nil
 }
 
 // Deleted returns up to limit deleted definitions that are not yet erased. The page starts after the name after, or at

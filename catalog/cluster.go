@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -18,8 +19,8 @@ const (
 	DefaultReplicationFactor = 3
 	// MaxReplicationFactor bounds the voters of a shard.
 	MaxReplicationFactor = 5
-	// ControlVoters is the desired number of voters in the control group. Every other node holds a learner of that
-	// group.
+	// ControlVoters is the number of voters that the control group should have at least; see Cluster.VotersOf. Every
+	// other node holds a learner of that group.
 	ControlVoters = 3
 	// ControlGroup is the control group's number; shard i is group i+1.
 	ControlGroup = 0
@@ -68,6 +69,29 @@ type Cluster struct {
 	// FeatureVersion is the apply version that every Raft group has reached, so API calls may use that version's
 	// features. Zero means 7.
 	FeatureVersion uint32 `json:"feature_version,omitempty"`
+
+	// The fields below are from apply version 11. GrownFrom is the number of shards with which the cluster was founded.
+	// It is 0 until shards are added.
+	GrownFrom uint32 `json:"grown_from,omitempty"`
+	// Unopened counts the shards with the highest numbers that take no definitions yet; see FoundShards.
+	Unopened uint32 `json:"unopened,omitempty"`
+	// ReplicasSet means that a set_replicas operation has chosen ReplicationFactor.
+	ReplicasSet bool `json:"replicas_set,omitempty"`
+}
+
+// FoundingShards returns the number of shards with which the cluster was founded. It places every definition that does
+// not record its shards.
+func (c *Cluster) FoundingShards() uint32 { return cmp.Or(c.GrownFrom, c.Shards) }
+
+// OpenShards returns the number of shards that take new definitions.
+func (c *Cluster) OpenShards() uint32 { return c.Shards - c.Unopened }
+
+// VotersOf returns how many voters a group should have if the cluster has enough nodes.
+func (c *Cluster) VotersOf(group uint32) int {
+	if group == ControlGroup {
+		return max(ControlVoters, int(c.ReplicationFactor))
+	}
+	return int(c.ReplicationFactor)
 }
 
 // GetCluster reads the cluster record; ok is false before the cluster is founded.
@@ -79,7 +103,7 @@ func foundCluster(st State, m *meta, c *FoundCluster) (Result, error) {
 		return Result{}, err
 	}
 	if ok {
-		if have.Incarnation != c.Incarnation || have.Shards != c.Shards {
+		if have.Incarnation != c.Incarnation || have.FoundingShards() != c.Shards {
 			return Result{
 				Err: fmt.Errorf("%w: incarnation %016x with %d shards", ErrForeignState, have.Incarnation, have.Shards),
 			}, nil

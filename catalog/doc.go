@@ -41,5 +41,6 @@
 //
 // Start with destination.go for definitions and machine.go for Apply. cluster.go, node.go, replica.go and operation.go
 // hold the cluster's records, and placement.go maps a destination's lanes to shards. namespace*.go and quota.go hold
-// the tenants, their limits and their deletion.
+// the tenants, their limits and their deletion. growth.go adds shards and replicas, and shard_index.go says which
+// shards hold what.
 package catalog

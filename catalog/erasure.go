@@ -187,6 +187,10 @@ func finishErasure(st State, m *meta, c *FinishErasure) (r Result, err error) {
 		if err != nil {
 			return Result{}, err
 		}
+		newest, _, err := Newest(st, e.Namespace, e.Name.Name)
+		if err != nil {
+			return Result{}, err
+		}
 		// The oldest versions are deleted first, so the newest version exists until the last page.
 		page := versions[:min(left, len(versions))]
 		for _, v := range page {
@@ -198,6 +202,9 @@ func finishErasure(st State, m *meta, c *FinishErasure) (r Result, err error) {
 		r.Changed = true
 		if len(page) < len(versions) {
 			break
+		}
+		if err := unindexShards(st, &newest); err != nil {
+			return Result{}, err
 		}
 		if err := deleteDefinitionIndexes(st, m, e.Name); err != nil {
 			return Result{}, err

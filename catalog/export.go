@@ -107,22 +107,27 @@ func Exporter(r Reader, namespace, target string) (string, error) {
 
 // Holders returns, in ascending order, the shards in which a version must be installed. These are the shards that hold
 // the destination's lanes. If dead letters are exported to the destination they are all shards, because every shard has
-// its own export lane.
+// its own export lane. shards is the cluster's number of shards, which is used only if r records no growth.
 func Holders(r Reader, v *Version, shards uint32) ([]uint16, error) {
 	everywhere, err := ExportedTo(r, v.Namespace, v.Spec.Name)
 	if err != nil {
 		return nil, err
 	}
+	cluster, _, err := GetCluster(r)
+	if err != nil {
+		return nil, err
+	}
+	if cluster.GrownFrom == 0 {
+		cluster.Shards = shards
+	}
 	var numbers []uint16
 	if everywhere {
-		for number := range shards {
+		for number := range cluster.Shards {
 			numbers = append(numbers, uint16(number))
 		}
 		return numbers, nil
 	}
-	for slot := range v.Spec.Lane.Spread {
-		numbers = append(numbers, v.ShardOf(slot, shards))
-	}
+	numbers = v.slotShards(v.Spec.Lane.Spread, &cluster)
 	slices.Sort(numbers)
 	return slices.Compact(numbers), nil
 }

@@ -33,8 +33,8 @@ var (
 	// ErrSpreadFixed means that a definition tried to change lane.spread. The spread is fixed when a destination is
 	// first applied, because it decides which shards hold the destination's messages.
 	ErrSpreadFixed = errors.New("catalog: spread cannot change after the first apply")
-	// ErrFull means that the cluster has MaxDestinations definitions, or that a limit on subscriptions or listeners is
-	// reached.
+	// ErrFull means that the cluster has as many definitions as it may (see DefinitionLimit), or that a limit on
+	// subscriptions or listeners is reached.
 	ErrFull = errors.New("catalog: too many destinations")
 	// ErrUnknownCommand stops the control group at an entry this build does not know.
 	ErrUnknownCommand = errors.New("catalog: unknown command")
@@ -51,9 +51,14 @@ var (
 	ErrStale = errors.New("catalog: the state has moved on")
 )
 
-// MaxDestinations bounds the destinations, streams and subscriptions of a cluster together. Before apply version 9,
-// deleted definitions count too.
-const MaxDestinations = 200_000
+// Bounds on the destinations, streams and subscriptions of a cluster together.
+const (
+	// MaxDestinations is the bound before apply version 11. Before version 9, deleted definitions count too.
+	MaxDestinations = 200_000
+	// DefinitionLimit is the bound from apply version 11 on. It gives each of GrownNamespaceLimit namespaces a stream
+	// and two endpoints, each of which is a destination and a subscription.
+	DefinitionLimit = 5 * GrownNamespaceLimit
+)
 
 // Entry is one entry of the control group's log.
 type Entry struct {
@@ -131,7 +136,7 @@ type meta struct {
 	// Removed counts the replica IDs of removed data directories, which are stored under keyRemoved.
 	Removed uint32 `json:"removed,omitempty"`
 	// Deleted counts the deleted definitions under keyDeleted. Destinations includes them, but they do not count
-	// towards MaxDestinations.
+	// towards the limit of definitions.
 	Deleted uint32 `json:"deleted,omitempty"`
 	// Epoch is the erasure epoch. Each BeginErasure, Reencrypt or page of a namespace's deletion that affects a
 	// definition raises it.
@@ -149,6 +154,10 @@ type meta struct {
 	LastPlatform uint64 `json:"last_platform,omitempty"`
 	// LastChange is the number of the newest Change.
 	LastChange uint64 `json:"last_change,omitempty"`
+	// ShardIndexFrom is like IndexFrom, for the indexes of shards. ShardIndexAt is the log index from which those are
+	// complete, or 0 while they are not.
+	ShardIndexFrom string `json:"shard_index_from,omitempty"`
+	ShardIndexAt   uint64 `json:"shard_index_at,omitempty"`
 	// index is the log index of the entry that is being applied. It is not stored.
 	index uint64
 	// version selects the rules of the command being applied. It is stored as Cluster.ApplyVersion.
@@ -300,6 +309,10 @@ func apply(st State, m *meta, c Command) (Result, error) {
 		if m.version.Has(rules.FileKeyRevocation) {
 			return revokeFileKey(st, m, c)
 		}
+	case *FoundShards:
+		if m.version.Has(rules.Growth) {
+			return foundShards(st, m, c)
+		}
 	case *IndexDefinitions:
 		if m.version.Has(rules.DefinitionCleanup) {
 			return indexDefinitions(st, m)
@@ -367,11 +380,6 @@ func applyDestination(st State, m *meta, c *ApplyDestination) (Result, error) {
 	if verdict, err := c.checkExposure(st, m); verdict != nil || err != nil {
 		return Result{Err: verdict}, err
 	}
-	// countLive changes the counters of definitions, and a later refusal would not undo that. So it must be the last
-	// step that can refuse the command.
-	if verdict, err := countLive(st, m, c.Namespace, c.Spec.Name, ok); verdict != nil || err != nil {
-		return Result{Err: verdict}, err
-	}
 	next := Version{
 		Namespace: c.Namespace,
 		Version:   last.Version + 1,
@@ -384,6 +392,14 @@ func applyDestination(st State, m *meta, c *ApplyDestination) (Result, error) {
 	}
 	if !ok && m.version.Has(rules.LocalEndpoints) {
 		next.Home = c.home()
+	}
+	if verdict, err := next.place(st, &last); verdict != nil || err != nil {
+		return Result{Err: verdict}, err
+	}
+	// countLive changes the counters of definitions, and a later refusal would not undo that. So it must be the last
+	// step that can refuse the command.
+	if verdict, err := countLive(st, m, c.Namespace, c.Spec.Name, ok); verdict != nil || err != nil {
+		return Result{Err: verdict}, err
 	}
 	return Result{Version: next, Changed: true}, saveVersion(st, m, &last, next)
 }
@@ -420,6 +436,7 @@ func deleteDestination(st State, m *meta, c *DeleteDestination, force bool, oper
 		Spec:      last.Spec,
 		Deleted:   true,
 		Home:      last.Home,
+		Shards:    last.Shards,
 	}
 	if m.version.Has(rules.DefinitionCleanup) {
 		next.Operation = operation
@@ -451,6 +468,9 @@ func saveVersion(st State, m *meta, last *Version, v Version) error {
 	if err := indexForCleanup(st, m, &v, v.Deleted); err != nil {
 		return err
 	}
+	if err := indexShards(st, m, &v); err != nil {
+		return err
+	}
 	if err := put(st, versionKey(v.Namespace, v.Spec.Name, v.Version), v); err != nil {
 		return err
 	}
@@ -461,7 +481,7 @@ func saveVersion(st State, m *meta, last *Version, v Version) error {
 // bytes.
 type storedValue interface {
 	meta | *meta | Cluster | Version | Namespace | APIKey | Node | Placement | *Operation | Named |
-		Invitations | KeyRotation | Platform | Change | Audit
+		Invitations | KeyRotation | Platform | Change | Audit | namespaceShards
 }
 
 func put[V storedValue](st State, key []byte, v V) error {

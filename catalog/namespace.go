@@ -12,7 +12,7 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
-// ErrTooManyNamespaces means that the cluster has reached its limit of namespaces; see NamespaceLimit.
+// ErrTooManyNamespaces means that the cluster has reached its limit of namespaces; see GrownNamespaceLimit.
 var ErrTooManyNamespaces = errors.New("catalog: too many namespaces")
 
 // ErrNamespaceNotFound means that the namespace was never created, or has been deleted.
@@ -31,6 +31,8 @@ const (
 	MaxNamespaces = 10_000
 	// NamespaceLimit replaces MaxNamespaces as the bound on a cluster's namespaces from apply version 9 on.
 	NamespaceLimit = 50_000
+	// GrownNamespaceLimit replaces NamespaceLimit from apply version 11 on.
+	GrownNamespaceLimit = 250_000
 )
 
 // Namespace is a tenant.
@@ -98,6 +100,9 @@ func createNamespace(st State, m *meta, c *CreateNamespace) (Result, error) {
 		valid = ValidObjectName
 		pattern = ObjectNamePattern
 		limit = NamespaceLimit
+	}
+	if m.version.Has(rules.Growth) {
+		limit = GrownNamespaceLimit
 	}
 	if !valid(c.Name) {
 		return Result{Err: fmt.Errorf("%w: namespace must match %s", ErrInvalid, pattern)}, nil

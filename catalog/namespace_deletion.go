@@ -47,15 +47,22 @@ const (
 
 // definitionPrefixes returns the prefixes of all state keys that belong to the definitions of a namespace. The keys are
 // removed in this order, so that between two pages no index refers to a record that is already gone.
-func definitionPrefixes(namespace string) [][]byte {
+func definitionPrefixes(r Reader, namespace string) ([][]byte, error) {
+	used, err := getNamespaceShards(r, namespace)
+	if err != nil {
+		return nil, err
+	}
 	prefixes := [][]byte{nameKey(keyListener, "", namespace+"/")}
+	for _, shard := range append(used.Shards, everyShard) {
+		prefixes = append(prefixes, shardDefinitionKey(shard, Name{Namespace: namespace}))
+	}
 	for _, kind := range []byte{
 		keyListener, keyDeleted, keyOldVersions, keyExporter, keyExportedTo, keyReader, keySender, keyStreamName,
-		keySubscriptionName, keyNewest, keyVersion,
+		keySubscriptionName, keyNewest, keyVersion, keyNamespaceShards,
 	} {
 		prefixes = append(prefixes, nameKey(kind, namespace, ""))
 	}
-	return prefixes
+	return prefixes, nil
 }
 
 // ClearNamespace removes a page of the records of a namespace that is being deleted, and cancels its open operations.
@@ -220,7 +227,11 @@ func (o *Operation) restartDeletion() {
 // more is left, due reports whether a ClearNamespace would make progress. If due is false too, only cancelled
 // operations remain, and the caller must wait for them to end.
 func NamespaceCleared(r Reader, name string) (cleared, due bool, err error) {
-	for _, prefix := range append(definitionPrefixes(name), nameKey(keyAPIKeyIndex, name, "")) {
+	prefixes, err := definitionPrefixes(r, name)
+	if err != nil {
+		return false, true, err
+	}
+	for _, prefix := range append(prefixes, nameKey(keyAPIKeyIndex, name, "")) {
 		keys, err := firstKeys(r, prefix, 1)
 		if err != nil {
 			return false, true, err
@@ -314,7 +325,11 @@ func clearOperations(st State, m *meta, namespace string) (changed int, err erro
 // clearDefinitions removes up to limit records of a namespace's definitions. Like BeginErasure it starts a new erasure
 // epoch, so that the shards can refuse a late install of a removed definition.
 func clearDefinitions(st State, m *meta, namespace string, limit int) (removed int, err error) {
-	for _, prefix := range definitionPrefixes(namespace) {
+	prefixes, err := definitionPrefixes(st, namespace)
+	if err != nil {
+		return 0, err
+	}
+	for _, prefix := range prefixes {
 		keys, err := firstKeys(st, prefix, limit-removed)
 		if err != nil {
 			return 0, err
@@ -328,6 +343,10 @@ func clearDefinitions(st State, m *meta, namespace string, limit int) (removed i
 			m.Deleted -= uint32(len(keys))
 		case keyNewest:
 			m.Destinations -= uint32(len(keys))
+		case keyShardDefinition:
+			if err := countDefinitions(st, binary.BigEndian.Uint16(prefix[1:]), -len(keys)); err != nil {
+				return 0, err
+			}
 		}
 	}
 	if removed > 0 {

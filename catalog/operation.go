@@ -85,6 +85,10 @@ const (
 	RotateKeys OperationKind = 30
 	// ApplyEndpointDefaults gives existing endpoints the platform's defaults. Its one target is the control group.
 	ApplyEndpointDefaults OperationKind = 31
+	// AddShards adds shards until the cluster has Params.Count. SetReplicas gives every group Params.Count voters. The
+	// one target of both is the control group.
+	AddShards   OperationKind = 32
+	SetReplicas OperationKind = 33
 )
 
 var kindNames = [...]string{
@@ -107,6 +111,10 @@ func (k OperationKind) String() string {
 		return "rotate_keys"
 	case k == ApplyEndpointDefaults:
 		return "apply_endpoint_defaults"
+	case k == AddShards:
+		return "add_shards"
+	case k == SetReplicas:
+		return "set_replicas"
 	case k.control():
 		return controlops.Kind(k).String()
 	}
@@ -118,8 +126,10 @@ func (k OperationKind) String() string {
 
 func (k OperationKind) known() bool {
 	return k >= AddNode && k <= ResumeCluster || k == CancelOperation || k == ResetClock || k == RotateKeys ||
-		k == ApplyEndpointDefaults || k.maintenance() || k.control()
+		k == ApplyEndpointDefaults || k.grows() || k.maintenance() || k.control()
 }
+
+func (k OperationKind) grows() bool { return k == AddShards || k == SetReplicas }
 
 func (k OperationKind) maintenance() bool { return k == UpgradeCluster || k == RepairReplicas }
 
@@ -179,6 +189,8 @@ type OperationParams struct {
 	Namespace string `json:"namespace,omitempty"`
 	// DryRun makes apply_endpoint_defaults count the endpoints that it would change, without changing them.
 	DryRun bool `json:"dry_run,omitempty"`
+	// Count is the number of shards for add_shards, and the number of replicas for set_replicas.
+	Count uint32 `json:"count,omitempty"`
 }
 
 // OperationTarget is an operation's progress in one Raft group. The set of groups is fixed when the operation is

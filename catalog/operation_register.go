@@ -61,6 +61,9 @@ func OperationHash(kind OperationKind, p OperationParams, reason string) [32]byt
 		text(p.Namespace)
 		flag(p.DryRun)
 	}
+	if kind.grows() {
+		b = binary.BigEndian.AppendUint32(b, p.Count)
+	}
 	return sha256.Sum256(b)
 }
 
@@ -90,7 +93,7 @@ func registerOperation(st State, m *meta, c *RegisterOperation) (Result, error) 
 			return Result{Err: verdict}, err
 		}
 	}
-	targets, work, verdict, err := c.targets(st, c.removes(m))
+	targets, work, verdict, err := c.targets(st, m)
 	if verdict != nil || err != nil {
 		return Result{Err: verdict}, err
 	}
@@ -139,6 +142,9 @@ func registerOperation(st State, m *meta, c *RegisterOperation) (Result, error) 
 			return Result{}, err
 		}
 	}
+	if err := noteOperationShards(st, m, &next); err != nil {
+		return Result{}, err
+	}
 	r, err := saveOperation(st, m, &next)
 	r.Version = first.Version
 	r.Subscriptions = first.Subscriptions
@@ -146,13 +152,15 @@ func registerOperation(st State, m *meta, c *RegisterOperation) (Result, error) 
 }
 
 // applyAtRegistration applies the part of an operation that takes effect in the registering command itself: cancelling
-// another operation, beginning a key rotation, or deleting a destination.
+// another operation, beginning a key rotation, setting the number of replicas, or deleting a destination.
 func (c *RegisterOperation) applyAtRegistration(st State, m *meta) (Result, error) {
 	switch {
 	case c.Kind == CancelOperation:
 		return cancelOperation(st, m, c)
 	case c.Kind == RotateKeys:
 		return Result{}, beginRotation(st, m, c.ID)
+	case c.Kind == SetReplicas:
+		return Result{}, setReplicas(st, c.Params.Count)
 	case c.removes(m):
 		return deleteForRemoval(st, m, c)
 	}
@@ -188,14 +196,14 @@ func (c *RegisterOperation) check() error {
 // targets returns the Raft groups that the operation works on. work is the part of c.Work that is stored in the
 // operation's record, which leaves out the message IDs.
 func (c *RegisterOperation) targets(
-	r Reader, removes bool,
+	r Reader, m *meta,
 ) (targets []OperationTarget, work *controlops.Work, verdict, err error) {
 	if c.Work == nil {
 		targets, verdict, err = targetsOf(r, c.Kind, &c.Params)
 		return targets, nil, verdict, err
 	}
 	kept := *c.Work
-	targets, verdict, err = workTargets(r, &kept, removes)
+	targets, verdict, err = workTargets(r, m, &kept, c.removes(m))
 	kept.Messages = nil
 	kept.Named = uint32(len(c.Work.Messages))
 	return targets, &kept, verdict, err
@@ -220,6 +228,9 @@ func targetsOf(r Reader, kind OperationKind, p *OperationParams) (targets []Oper
 		return []OperationTarget{{Group: ControlGroup, State: TargetPending}}, verdict, err
 	case UpgradeCluster, ApplyEndpointDefaults:
 		return []OperationTarget{{Group: ControlGroup, State: TargetPending}}, nil, nil
+	case AddShards, SetReplicas:
+		verdict, err = checkCount(r, kind, p.Count)
+		return []OperationTarget{{Group: ControlGroup, State: TargetPending}}, verdict, err
 	case RepairReplicas:
 		return repairTargets(r, p)
 	case ResetClock:

@@ -91,7 +91,12 @@ func TestOperationHash(t *testing.T) {
 		default:
 			f.SetUint(1)
 		}
-		add(v.Field(i).Name, catalog.ApplyEndpointDefaults, p, "")
+		kind := catalog.ApplyEndpointDefaults
+		if p.Count > 0 {
+			kind = catalog.AddShards
+			add("no count", kind, catalog.OperationParams{}, "")
+		}
+		add(v.Field(i).Name, kind, p, "")
 	}
 }
 

@@ -45,7 +45,7 @@ func GetWork(r Reader, id string) (*controlops.Work, error) {
 // workTargets returns the shards that an operation on lanes or messages works on. If the operation names one
 // destination and asks for its latest version, workTargets also stores that version's number in w.Latest. removes says
 // that the operation deletes its destination.
-func workTargets(r Reader, w *controlops.Work, removes bool) (targets []OperationTarget, verdict, err error) {
+func workTargets(r Reader, m *meta, w *controlops.Work, removes bool) (targets []OperationTarget, verdict, err error) {
 	cluster, _, err := GetCluster(r)
 	if err != nil {
 		return nil, nil, err
@@ -76,7 +76,7 @@ func workTargets(r Reader, w *controlops.Work, removes bool) (targets []Operatio
 			w.Latest = last.Version
 		}
 		for i := range last.Spec.Lane.Spread {
-			slots = append(slots, last.ShardOf(i, cluster.Shards))
+			slots = append(slots, last.ShardOf(i, cluster.FoundingShards()))
 		}
 		exports, err := coversExports(r, w)
 		if err != nil {
@@ -86,7 +86,11 @@ func workTargets(r Reader, w *controlops.Work, removes bool) (targets []Operatio
 			slots = append(slots, uint16(i))
 		}
 	}
-	for _, shard := range w.Targets(slots, cluster.Shards) {
+	shards, err := limitToNamespace(r, m, w, w.Targets(slots, cluster.Shards))
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, shard := range shards {
 		targets = append(targets, OperationTarget{Group: uint32(shard) + 1, State: TargetPending})
 	}
 	if len(targets) == 0 {
@@ -236,7 +240,7 @@ func SlotsIn(r Reader, w *controlops.Work, shard uint16) ([]uint32, error) {
 	}
 	var slots []uint32
 	for slot := range last.Spec.Lane.Spread {
-		if (w.AllSlots || w.Slot == slot) && last.ShardOf(slot, cluster.Shards) == shard {
+		if (w.AllSlots || w.Slot == slot) && last.ShardOf(slot, cluster.FoundingShards()) == shard {
 			slots = append(slots, slot)
 		}
 	}

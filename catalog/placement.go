@@ -3,8 +3,9 @@ package catalog
 import (
 	"cmp"
 	"encoding/binary"
+	"fmt"
 	"hash/fnv"
-	"sort"
+	"slices"
 
 	"github.com/sealane/sealane/internal/stream"
 )
@@ -12,41 +13,122 @@ import (
 // ShardOf returns the shard that holds a slot of a destination. It ranks the shards by rendezvous hashing of the
 // namespace and the destination's name, and slot i gets the shard of rank i. The result depends only on the arguments,
 // so every node and client computes the same shard. An endpoint may be placed by the name of its stream instead, which
-// Version.ShardOf takes into account.
+// Version.ShardOf takes into account, as it does the shards that a definition of a grown cluster records.
 func ShardOf(namespace, destination string, slot, shards uint32) uint16 {
-	type rank struct {
-		weight uint64
-		shard  uint32
+	if slot > 0 {
+		return rankShards(namespace, destination, shards)[slot%shards]
 	}
-	// A subscription is hashed by its stream's internal name, so that both are in the same shards.
-	name := hash(namespace, cmp.Or(stream.Of(destination), destination))
-	rankOf := func(i uint32) rank { return rank{weight: mix(name ^ mix(uint64(i)+1)), shard: i} }
 	// The first rank can be found without allocating and sorting the whole ranking.
-	if slot == 0 {
-		best := rankOf(0)
-		for i := uint32(1); i < shards; i++ {
-			if r := rankOf(i); r.weight > best.weight {
-				best = r
-			}
+	name := placementHash(namespace, destination)
+	best, most := uint16(0), weight(name, 0)
+	for i := uint32(1); i < shards; i++ {
+		if w := weight(name, uint16(i)); w > most {
+			best, most = uint16(i), w
 		}
-		return uint16(best.shard)
 	}
-	ranks := make([]rank, shards)
-	for i := range shards {
-		ranks[i] = rankOf(i)
-	}
-	sort.Slice(ranks, func(a, b int) bool {
-		if ranks[a].weight != ranks[b].weight {
-			return ranks[a].weight > ranks[b].weight
-		}
-		return ranks[a].shard < ranks[b].shard
-	})
-	return uint16(ranks[slot%shards].shard)
+	return best
 }
 
-// ShardOf returns the shard that holds a slot of the definition.
+// rankShards returns all shards in the order in which a name's slots are given to them.
+func rankShards(namespace, destination string, shards uint32) []uint16 {
+	name := placementHash(namespace, destination)
+	ranked := make([]uint16, shards)
+	for i := range ranked {
+		ranked[i] = uint16(i)
+	}
+	slices.SortStableFunc(ranked, func(a, b uint16) int { return cmp.Compare(weight(name, b), weight(name, a)) })
+	return ranked
+}
+
+// placementHash hashes a subscription by its stream's internal name, so that both are in the same shards.
+func placementHash(namespace, destination string) uint64 {
+	return hash(namespace, cmp.Or(stream.Of(destination), destination))
+}
+
+func weight(name uint64, shard uint16) uint64 { return mix(name ^ mix(uint64(shard)+1)) }
+
+// ShardOf returns the shard that holds a slot of the definition. shards is Cluster.FoundingShards.
 func (v *Version) ShardOf(slot, shards uint32) uint16 {
+	if n := uint32(len(v.Shards)); n > 0 {
+		return v.Shards[slot%n]
+	}
 	return ShardOf(v.Namespace, cmp.Or(v.Home, v.Spec.Name), slot, shards)
+}
+
+// ChooseShards returns a shard for each slot of a new destination or stream. Until shards are added, the hash of the
+// name spreads the definitions evenly. Afterwards the shards with the fewest definitions are chosen.
+func ChooseShards(r Reader, n Name, slots uint32) ([]uint16, error) {
+	cluster, _, err := GetCluster(r)
+	if err != nil {
+		return nil, err
+	}
+	ranked := rankShards(n.Namespace, n.Name, cluster.OpenShards())
+	if cluster.GrownFrom > 0 {
+		counts, err := DefinitionCounts(r, cluster.Shards)
+		if err != nil {
+			return nil, err
+		}
+		slices.SortStableFunc(ranked, func(a, b uint16) int { return cmp.Compare(counts[a], counts[b]) })
+	}
+	chosen := make([]uint16, slots)
+	for slot := range chosen {
+		chosen[slot] = ranked[slot%len(ranked)]
+	}
+	return chosen, nil
+}
+
+// place sets the shards of the next version of a definition. last is the zero value for a new definition.
+func (v *Version) place(r Reader, last *Version) (verdict, err error) {
+	v.Shards = last.Shards
+	cluster, _, err := GetCluster(r)
+	if err != nil || cluster.GrownFrom == 0 {
+		return nil, err
+	}
+	follows := cmp.Or(v.Home, stream.Of(v.Spec.Name))
+	switch {
+	case stream.IsStream(v.Spec.Name):
+		return v.placeStream(&cluster, last), nil
+	case last.Version > 0:
+		return nil, nil
+	case follows == "":
+		v.Shards, err = ChooseShards(r, Name{v.Namespace, v.Spec.Name}, v.Spec.Lane.Spread)
+		return nil, err
+	}
+	of, _, err := Newest(r, v.Namespace, follows)
+	of.Namespace = v.Namespace
+	of.Spec.Name = follows
+	v.Shards = of.slotShards(v.Spec.Lane.Spread, &cluster)
+	return nil, err
+}
+
+// placeStream is place for a stream. Its definition lists its shards, so its proposer has chosen them.
+func (v *Version) placeStream(cluster *Cluster, last *Version) (verdict error) {
+	var listed []uint16
+	if v.Spec.kind() == stream.KindStream {
+		s, _ := stream.Decode[stream.Stream](v.Spec.Target.Spec) // one that does not decode lists no shards
+		listed = s.Shards
+	}
+	if last.Version > 0 {
+		if !slices.Equal(listed, last.slotShards(last.Spec.Lane.Spread, cluster)) {
+			return fmt.Errorf("%w: %s was created meanwhile, in other shards", ErrStale, Describe(v.Spec.Name))
+		}
+		return nil
+	}
+	if len(listed) == 0 || len(listed) != int(v.Spec.Lane.Spread) || uint32(slices.Max(listed)) >= cluster.Shards {
+		return fmt.Errorf("%w: %s needs a shard from 0 to %d for each partition", ErrInvalid, Describe(v.Spec.Name),
+			cluster.Shards-1)
+	}
+	v.Shards = listed
+	return nil
+}
+
+// slotShards returns the shard of each of the definition's first slots.
+func (v *Version) slotShards(slots uint32, cluster *Cluster) []uint16 {
+	shards := make([]uint16, slots)
+	for slot := range slots {
+		shards[slot] = v.ShardOf(slot, cluster.FoundingShards())
+	}
+	return shards
 }
 
 // WithoutSubscription returns a command that creates an endpoint's destination without its subscription. The

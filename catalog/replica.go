@@ -95,6 +95,8 @@ type Placement struct {
 	Changed uint64 `json:"changed"`
 	// Founding lists the replica IDs that bootstrap the group's Raft configuration as voters. The list never changes.
 	Founding []string `json:"founding,omitempty"`
+	// Seed is set for a shard that was added to a running cluster.
+	Seed *Seed `json:"seed,omitempty"`
 }
 
 // PlacedReplica is one replica of a Raft group, with its desired state.
@@ -102,7 +104,7 @@ type PlacedReplica struct {
 	ID    string       `json:"id"` // replica id
 	State ReplicaState `json:"state"`
 	// Since is the control group's log index at which the replica entered its state, or 0 if it has been in that state
-	// since the cluster was founded.
+	// since its group was founded.
 	Since uint64 `json:"since,omitempty"`
 }
 

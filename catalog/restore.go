@@ -41,6 +41,14 @@ type Restored struct {
 	First uint64   `json:"first"`
 }
 
+// LastOf returns a group's last log index in the backup, which is 0 for a shard that was added later.
+func (r *Restored) LastOf(group uint32) uint64 {
+	if int(group) >= len(r.Last) {
+		return 0
+	}
+	return r.Last[group]
+}
+
 // restoreIndexGap is the unit of the gap that a restore leaves after the log indexes of the old cluster. The old
 // cluster may still be running, and the gap keeps the two clusters from using the same index. A group that writes
 // 10,000 entries a second takes 300 years to cross it.
@@ -55,7 +63,7 @@ func FirstIndex(last []uint64) uint64 {
 // backup. It returns that restore, or nil if the index was not lost.
 func (c *Cluster) Lost(group uint32, index uint64) *Restored {
 	for i := range c.Restores {
-		if r := &c.Restores[i]; int(group) < len(r.Last) && r.Last[group] < index && index < r.First {
+		if r := &c.Restores[i]; r.LastOf(group) < index && index < r.First {
 			return r
 		}
 	}

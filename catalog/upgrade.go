@@ -66,6 +66,9 @@ func raiseVersion(st State, m *meta, c *RaiseVersion) (Result, error) {
 	if m.Destinations > 0 && to.Has(rules.DefinitionCleanup) && !m.version.Has(rules.DefinitionCleanup) {
 		m.IndexFrom = string([]byte{keyNewest})
 	}
+	if to.Has(rules.ShardIndex) && !m.version.Has(rules.ShardIndex) {
+		m.beginShardIndex()
+	}
 	cluster.ApplyVersion = c.To
 	m.version = to
 	return Result{Changed: true}, put(st, []byte{keyCluster}, cluster)
@@ -110,6 +113,9 @@ func (k OperationKind) checkAvailable(v rules.Version) error {
 	}
 	if k == ApplyEndpointDefaults {
 		rule = rules.PlatformDefinition
+	}
+	if k.grows() {
+		rule = rules.Growth
 	}
 	if !v.Has(rule) {
 		return fmt.Errorf("%w: %s needs apply version %d, the cluster is at %d", ErrUpgradeRequired, k, rule, v)

@@ -9,6 +9,7 @@ func Next(v *View) []Step {
 	for i := range v.Operations {
 		c.operation(&v.Operations[i])
 	}
+	c.openShards()
 	// Only a few replicas can be filled at once, so the most urgent work is planned first: restoring the replicas of
 	// all groups, then spreading them over zones, then balancing them.
 	for _, g := range c.groups {

@@ -51,6 +51,10 @@ func (c *cluster) operation(o *catalog.Operation) {
 		}
 	case catalog.UpgradeCluster:
 		c.upgradeCluster(o)
+	case catalog.AddShards:
+		c.addShards(o)
+	case catalog.SetReplicas:
+		c.setReplicas(o)
 	case catalog.RotateKeys, catalog.ApplyEndpointDefaults: // packages keyrotation and platformapi record the progress
 	}
 	c.finish(o)

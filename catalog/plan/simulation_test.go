@@ -311,7 +311,7 @@ func (w *world) goodGroup(p *catalog.Placement, v *plan.View, members int) {
 	factor := int(v.Cluster.ReplicationFactor)
 	copies, want := min(members, factor), catalog.Voters(members, factor)
 	if p.Group == 0 {
-		copies, want = members, catalog.Voters(members, catalog.ControlVoters)
+		copies, want = members, catalog.Voters(members, max(factor, catalog.ControlVoters))
 	}
 	if len(p.Replicas) != copies || voters != want && !(members == 2 && voters == 2) {
 		w.fatalf("group %d has %d replicas and %d voters, want %d and %d:\n%s", p.Group, len(p.Replicas), voters, copies, want, w.describe())

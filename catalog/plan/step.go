@@ -42,11 +42,14 @@ const (
 	Repair
 	// ResetClock has the leader set the group's clock back, and records the result in Operation's target.
 	ResetClock
+
+	// Found proposes a catalog.FoundShards, like the steps of the first block.
+	Found
 )
 
 var stepNames = [...]string{
 	"none", "record", "prefer", "set_node", "advance", "finish", "add_learner", "promote", "demote", "remove_member",
-	"transfer", "snapshot", "verify_digests", "repair", "reset_clock",
+	"transfer", "snapshot", "verify_digests", "repair", "reset_clock", "found_shards",
 }
 
 func (k StepKind) String() string {
@@ -67,7 +70,7 @@ type Step struct {
 	// MembersAt is the log index of the Raft configuration from which a change was planned. The change must not be
 	// applied to any other configuration.
 	MembersAt uint64
-	// Command is the command to propose to the control group, for the kinds from Record to Finish.
+	// Command is the command to propose to the control group, for the kinds from Record to Finish, and Found.
 	Command catalog.Command
 	// Members lists all members of the group, sorted by replica ID, and Alive lists the members that answer. Both are
 	// set for long-running steps such as CompareDigests.

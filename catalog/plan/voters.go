@@ -5,7 +5,7 @@ import "github.com/sealane/sealane/catalog"
 // How many replicas vote.
 //
 // A shard should have as many voters as the replication factor or the number of nodes allows, rounded down to an odd
-// number (catalog.Voters). The control group should have ControlVoters voters, and a learner on every other node.
+// number (catalog.Voters). The control group should have as many but at least three, and a learner on every other node.
 //
 // A cluster that grows from one node to two keeps one voter, and makes the second replica a learner. With two voters
 // the failure of either node would stop every shard, so the cluster would become less available by growing. With a
@@ -35,10 +35,9 @@ func (c *cluster) wanted(g *group) (copies, votes int) {
 			voting++
 		}
 	}
-	factor := int(c.v.Cluster.ReplicationFactor)
+	factor := c.v.Cluster.VotersOf(g.Group)
 	copies = min(n, factor)
 	if g.Group == catalog.ControlGroup {
-		factor = catalog.ControlVoters
 		copies = n
 	}
 	votes = catalog.Voters(n, factor)

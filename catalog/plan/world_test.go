@@ -83,17 +83,24 @@ func newWorldOf(t testing.TB, seed uint64, founders int, shards, factor uint32) 
 	if err := w.propose(&catalog.FoundCluster{Incarnation: 7, Shards: shards, ReplicationFactor: factor, Founders: nodes}); err != nil {
 		t.Fatal(err)
 	}
-	for group := uint32(1); group <= shards; group++ {
-		p, _, err := catalog.GetPlacement(w.st, group)
-		if err != nil {
-			t.Fatal(err)
-		}
-		w.raft = append(w.raft, newRaft(group, p.Founding))
-		for _, id := range p.Founding {
-			w.holder(id).open[group] = 1
+	w.addGroups()
+	for _, r := range w.raft[1:] {
+		for _, m := range r.members {
+			w.holder(m.Replica).open[r.number] = 1
 		}
 	}
 	return w
+}
+
+// addGroups models the groups that have been founded since its last call. Their nodes have not opened them yet.
+func (w *world) addGroups() {
+	placements, err := catalog.Placements(w.st)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	for _, p := range placements[len(w.raft):] {
+		w.raft = append(w.raft, newRaft(p.Group, p.Founding))
+	}
 }
 
 func newRaft(number uint32, founding []string) *simRaft {
@@ -293,6 +300,9 @@ func (w *world) groups(n *simNode) (out []plan.GroupView) {
 // execute makes one step and checks it.
 func (w *world) execute(s *plan.Step) error {
 	w.steps++
+	if s.Kind == plan.Found {
+		defer w.addGroups()
+	}
 	if s.Command != nil {
 		return w.propose(s.Command)
 	}

@@ -64,6 +64,8 @@ func DecodeCatalog(b []byte) (catalog.Command, error) {
 	switch k := m.Kind.(type) {
 	case *logv1.CatalogCommand_FoundCluster:
 		return foundFromLog(k.FoundCluster)
+	case *logv1.CatalogCommand_FoundShards:
+		return foundShardsFromLog(k.FoundShards)
 	case *logv1.CatalogCommand_ApplyDestination:
 		return applyFromLog(k.ApplyDestination)
 	case *logv1.CatalogCommand_DeleteDestination:

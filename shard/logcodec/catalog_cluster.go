@@ -36,6 +36,8 @@ func clusterToLog(m *logv1.CatalogCommand, c catalog.Command) bool {
 		m.Kind = &logv1.CatalogCommand_SetClockBack{SetClockBack: &logv1.SetClockBack{Order: c.Order, To: int64(c.To)}}
 	case *catalog.OpenFeatures:
 		m.Kind = &logv1.CatalogCommand_OpenFeatures{OpenFeatures: &logv1.OpenFeatures{Version: c.Version}}
+	case *catalog.FoundShards:
+		m.Kind = &logv1.CatalogCommand_FoundShards{FoundShards: foundShardsToLog(c)}
 	case *catalog.Invite:
 		m.Kind = &logv1.CatalogCommand_Invite{Invite: &logv1.Invite{Node: c.Node, Token: c.Token}}
 	case *catalog.Redeem:
@@ -61,6 +63,24 @@ func foundFromLog(m *logv1.FoundCluster) (*catalog.FoundCluster, error) {
 		n, bad := nodeFromLog(f)
 		err = errors.Join(err, bad)
 		c.Founders = append(c.Founders, n)
+	}
+	return c, err
+}
+
+func foundShardsToLog(c *catalog.FoundShards) *logv1.FoundShards {
+	m := &logv1.FoundShards{From: c.From}
+	for _, voters := range c.Voters {
+		m.Shards = append(m.Shards, &logv1.NewShard{Voters: voters})
+	}
+	return m
+}
+
+func foundShardsFromLog(m *logv1.FoundShards) (*catalog.FoundShards, error) {
+	c := &catalog.FoundShards{From: m.From}
+	err := known(m)
+	for _, s := range m.Shards {
+		err = errors.Join(err, known(s))
+		c.Voters = append(c.Voters, s.Voters)
 	}
 	return c, err
 }

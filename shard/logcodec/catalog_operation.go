@@ -27,6 +27,7 @@ func operationToLog(m *logv1.CatalogCommand, c catalog.Command) bool {
 				Authority:   p.Authority,
 				Namespace:   p.Namespace,
 				DryRun:      p.DryRun,
+				Count:       p.Count,
 			},
 			Work: workToLog(c.Work), Accepted: exposureToLog(c.Accepted),
 		}}
@@ -74,6 +75,7 @@ func registerOperationFromLog(m *logv1.RegisterOperation) (*catalog.RegisterOper
 			Authority:   p.GetAuthority(),
 			Namespace:   p.GetNamespace(),
 			DryRun:      p.GetDryRun(),
+			Count:       p.GetCount(),
 		},
 		Work: work, Accepted: exposureFromLog(m.Accepted),
 	}, err

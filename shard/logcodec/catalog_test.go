@@ -109,6 +109,7 @@ var catalogUpgradeSamples = map[string]catalog.Command{
 	"\x9a\x02\x06\x0a\x01n\x12\x01t":          &catalog.Invite{Node: "n", Token: "t"},
 	"\xa2\x02\x06\x0a\x01t\x12\x01m":          &catalog.Redeem{Token: "t", Member: "m"},
 	"\xc2\x02\x03\x0a\x01n":                   &catalog.WithdrawInvitation{Node: "n"},
+	"\xca\x02\x07\x08\x02\x12\x03\x0a\x01n":   &catalog.FoundShards{From: 2, Voters: [][]string{{"n"}}},
 	"\xba\x02\x09\x0a\x01i\x12\x01a\x1a\x01r": &catalog.RevokeFileKey{ID: "i", Actor: "a", Reason: "r"},
 
 	"\xaa\x02\x0a\x08\x01\x12\x01s\x1a\x01a\x20\x01": &catalog.SetPlatform{Replaces: 1, Spec: []byte("s"), Actor: "a", Delete: true},
