@@ -15,24 +15,77 @@ const foundingTerm = 1
 // FoundingMarker returns the snapshot marker that bootstraps a group from an existing state. The group's log begins
 // after index, and replica is its only member.
 func FoundingMarker(index uint64, replica string) storage.SnapshotMarker {
-	c := raft.Configuration{
-		Servers: []raft.Server{{
-			Suffrage: raft.Voter,
-			ID:       raft.ServerID(replica),
-			Address:  raft.ServerAddress(replica),
-		}},
-	}
+	return foundingMarker(index, []string{replica})
+}
+
+func foundingMarker(index uint64, voters []string) storage.SnapshotMarker {
 	return storage.SnapshotMarker{
 		Index:              index,
 		Term:               foundingTerm,
-		Configuration:      raft.EncodeConfiguration(c),
+		Configuration:      raft.EncodeConfiguration(configurationOf(voters)),
 		ConfigurationIndex: index,
 	}
+}
+
+func configurationOf(voters []string) (c raft.Configuration) {
+	for _, id := range voters {
+		c.Servers = append(c.Servers, raft.Server{
+			Suffrage: raft.Voter,
+			ID:       raft.ServerID(id),
+			Address:  raft.ServerAddress(id),
+		})
+	}
+	return c
 }
 
 // Found bootstraps a new group from the state that a store holds for it. The group must not have taken part in Raft
 // yet. Its log begins after the state's applied index. Other replicas join and receive the state as in any group.
 func Found(ctx context.Context, store *storage.Store, group uint32, replica string) error {
+	return found(ctx, store, group, []string{replica})
+}
+
+// Seed bootstraps one founder's replica of a new group whose log begins after index. first writes the state at that
+// index, and must write the same on every founder. Seed completes the work of an interrupted call, and does nothing
+// for a replica that has taken part in Raft or is being refilled. index must be above 1, or the group can never fill
+// another replica from the state.
+func Seed(
+	ctx context.Context, store *storage.Store, group uint32, voters []string, index uint64,
+	first func(*storage.Batch) error,
+) error {
+	log, err := store.RaftLog(group)
+	if err != nil {
+		return err
+	}
+	// The term is written last. Stable values are cached in memory, so Get fails only if there is none.
+	_, noTerm := log.Get(termKey)
+	if _, lost := log.Loss(); lost || noTerm == nil {
+		return nil
+	}
+	state := store.State(group)
+	applied, err := state.Applied()
+	if err == nil && applied == 0 {
+		err = writeFirstState(state, index, first)
+	}
+	if err != nil {
+		return fmt.Errorf("seed group %d: %w", group, err)
+	}
+	return found(ctx, store, group, voters)
+}
+
+func writeFirstState(state *storage.State, index uint64, first func(*storage.Batch) error) error {
+	b := state.NewBatch()
+	defer b.Close()
+	if err := first(b); err != nil {
+		return err
+	}
+	b.SetApplied(index)
+	return b.Commit()
+}
+
+// termKey is the stable value in which Raft stores its term.
+var termKey = []byte("CurrentTerm")
+
+func found(ctx context.Context, store *storage.Store, group uint32, voters []string) error {
 	if err := store.Flush(ctx); err != nil {
 		return err
 	}
@@ -44,11 +97,11 @@ func Found(ctx context.Context, store *storage.Store, group uint32, replica stri
 	if err != nil {
 		return err
 	}
-	if err := store.SaveSnapshotMarker(group, FoundingMarker(applied, replica)); err != nil {
+	if err := store.SaveSnapshotMarker(group, foundingMarker(applied, voters)); err != nil {
 		return fmt.Errorf("found group %d: %w", group, err)
 	}
 	if err := log.InstalledSnapshot(applied, foundingTerm); err != nil {
 		return fmt.Errorf("found group %d: %w", group, err)
 	}
-	return log.SetUint64([]byte("CurrentTerm"), foundingTerm) // the key under which Raft stores its term
+	return log.SetUint64(termKey, foundingTerm)
 }

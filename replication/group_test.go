@@ -482,7 +482,7 @@ func TestLimits(t *testing.T) {
 	if MaxCommandBytes > ClientQueueBytes || ClientQueueBytes > EngineQueueBytes || ClientQueueCommands >= EngineQueueCommands {
 		t.Error("queues do not fit their commands, or the engine has less room than clients")
 	}
-	if maxHeldBytes < 4*defaultSnapshotBytes || maxHeldBytes < 2*defaultTrailingEntries*MaxEntryBytes {
+	if DefaultHoldBytes < 4*defaultSnapshotBytes || DefaultHoldBytes < 2*defaultTrailingEntries*MaxEntryBytes {
 		t.Error("the log behind a state that is sent is not held much longer than the trailing log")
 	}
 	if lowPriorityDelay > MinElectionTimeout/100 {

@@ -69,14 +69,7 @@ func (g *Group) bootstrap() error {
 	if len(g.opts.Bootstrap) == 0 || g.Lost() {
 		return nil
 	}
-	var c raft.Configuration
-	for _, id := range g.opts.Bootstrap {
-		c.Servers = append(c.Servers, raft.Server{
-			Suffrage: raft.Voter,
-			ID:       raft.ServerID(id),
-			Address:  raft.ServerAddress(id),
-		})
-	}
+	c := configurationOf(g.opts.Bootstrap)
 	exists, err := raft.HasExistingState(g.log, g.log, g.snaps)
 	if err != nil {
 		return err

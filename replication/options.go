@@ -65,10 +65,6 @@ const (
 	leastTrailingEntries   = 4 * MaxEntriesInFlight
 	defaultSnapshotBytes   = 64 << 20
 	defaultSnapshotEntries = 16 << 10
-	// maxHeldBytes limits how much log is kept from truncation while the state is being sent to another replica. It is
-	// several times the log between two snapshots, and several times the trailing entries. With a smaller limit the log
-	// would be truncated before the receiving replica could catch up from it.
-	maxHeldBytes = 1 << 30
 
 	// stuckTimeouts is the number of election timeouts for which Raft may refuse proposals with "transfer in progress"
 	// before the supervisor restarts Raft (see hashicorp/raft#696). A healthy transfer lasts at most two.
@@ -275,6 +271,9 @@ type Options struct {
 	// tenants are served round-robin. work is the number of records that the command may process, if that can be more
 	// than one. ProposeVector passes only its first command. Default: all commands have the same tenant.
 	Tenant func(command []byte) (name []byte, work int)
+	// HoldBytes returns how much log may be kept from truncation now, for one replica that is being sent the state or
+	// is catching up after that. Default: DefaultHoldBytes.
+	HoldBytes func() uint64
 	// Watched reports whether a reader on this node watches the state for changes. If Watched is set, the followers of
 	// a busy group apply entries in batches, up to 100 ms after the leader. A follower does not lag like that while
 	// Watched returns true or a call of WaitApplied waits. Watched must be cheap, and be set on every replica or on
@@ -295,6 +294,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.BatchBytes <= 0 || o.BatchBytes > applyBatchBytes {
 		o.BatchBytes = applyBatchBytes
+	}
+	if o.HoldBytes == nil {
+		o.HoldBytes = func() uint64 { return DefaultHoldBytes }
 	}
 	o.ElectionTimeout = cmp.Or(o.ElectionTimeout, DefaultElectionTimeout)
 	// Half of LogBytes goes to the trailing entries, and a quarter to the entries between two snapshots. The last

@@ -64,6 +64,7 @@ type snapshots struct {
 	stale atomic.Bool     // an install made Raft's cached last entry wrong; the supervisor restarts Raft
 
 	resends resendPauses
+	fills   *fills
 
 	// receiving is held during a refill, and while a state that Raft received is recorded as the pending install. The
 	// store keeps only one pending install for a group.
@@ -212,11 +213,11 @@ func (s *snapshots) outdated(id string) error {
 
 // send exports the state for a peer. It keeps the log after the marker m from being truncated, because the peer needs
 // those entries to catch up.
-func (s *snapshots) send(m storage.SnapshotMarker) (*exportStream, error) {
+func (s *snapshots) send(to raft.ServerID, m storage.SnapshotMarker) (*exportStream, error) {
 	if s.quarantined() {
 		return nil, errQuarantined
 	}
-	releaseFirst, ok := s.index.log.Hold(m.Index, maxHeldBytes)
+	releaseFirst, ok := s.index.log.Hold(m.Index, s.fills.limit())
 	if !ok {
 		return nil, s.outdated(markerID(m))
 	}
@@ -233,38 +234,33 @@ func (s *snapshots) send(m storage.SnapshotMarker) (*exportStream, error) {
 	// This export may have waited for others, so the log's protection from truncation (see storage.RaftLog.Hold) may
 	// have lapsed by now. Protect the log again, and give up if the entries after the marker are gone: the peer could
 	// not catch up from this state.
-	release, ok := s.index.log.Hold(m.Index, maxHeldBytes)
+	release, ok := s.index.log.Hold(m.Index, s.fills.limit())
 	if !ok {
 		return nil, errors.Join(s.outdated(markerID(m)), e.Close())
 	}
-	return &exportStream{Export: e, ctx: s.ctx, release: release}, nil
+	kept := &fill{all: s.fills, replica: to, at: m.Index, release: release}
+	return &exportStream{Export: e, ctx: s.ctx, fill: kept}, nil
 }
 
 // errSendLater means that the state was not exported, because the peer is unreachable or is being backed off from. It
 // is no fault of this replica.
 var errSendLater = errors.New("replication: the state is sent later")
 
-// catchUpHold is how long the log is kept from truncation after a peer has installed the state, so that the peer can
-// catch up from the log. With a large state or a busy group, the peer may be further behind than TrailingEntries allows
-// for. Truncation also resumes once the log has grown by maxHeldBytes.
-const catchUpHold = time.Minute
-
-// exportStream reads an exported state for a peer, and fails when the group stops. Close lets the log be truncated
-// again (see storage.RaftLog.Hold): after catchUpHold if the peer installed the state, and otherwise at once. After a
-// failure it is useless to keep the log, because Raft sends a new state even if only the response was lost.
+// exportStream reads an exported state for a peer, and fails when the group stops.
 type exportStream struct {
 	*storage.Export
 	ctx       context.Context
-	release   func()
+	fill      *fill
 	installed bool
 }
 
-// Close is part of io.Closer.
+// Close goes on keeping the log if the peer has installed the state. After a failure that is useless, because Raft
+// sends a new state even if only the response was lost.
 func (s *exportStream) Close() error {
 	if s.installed {
-		time.AfterFunc(catchUpHold, s.release)
+		s.fill.catchUp(s.ctx)
 	} else {
-		s.release()
+		s.fill.release()
 	}
 	return s.Export.Close()
 }

@@ -170,7 +170,7 @@ func (s guardedTransport) InstallSnapshot(
 	if err != nil {
 		return fmt.Errorf("%w: %w", errSendLater, err)
 	}
-	o.exportStream, err = o.owner.send(o.marker)
+	o.exportStream, err = o.owner.send(id, o.marker)
 	if err != nil {
 		return err
 	}

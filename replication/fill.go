@@ -1,0 +1,119 @@
+package replication
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/sealane/sealane/storage"
+)
+
+// A replica that has installed the leader's state needs every entry that was written meanwhile, and those that are
+// written while it catches up. If one is truncated first, the replica needs a whole state again, and a large, busy
+// group could never fill a replica. So the leader keeps the log for as long as the replica makes progress, up to
+// Options.HoldBytes. A replica for which that is not enough has been outrun.
+
+const (
+	// DefaultHoldBytes is the default of Options.HoldBytes. It is several times the log between two snapshots, and
+	// several times the trailing entries.
+	DefaultHoldBytes = 1 << 30
+	// catchUpHold is how long the log is kept for a replica that makes no progress.
+	catchUpHold = time.Minute
+	// catchUpCheck is how often the log is released up to the entry that the replica has reached.
+	catchUpCheck = 2 * time.Second
+)
+
+// fills is what the fills of one group share.
+type fills struct {
+	log    *storage.RaftLog
+	limit  func() uint64
+	stored func(raft.ServerID) uint64 // the last entry that a follower has confirmed
+	near   uint64                     // a replica this close to the log's end is served by the trailing entries
+
+	mu     sync.Mutex
+	outrun []raft.ServerID
+}
+
+// fill keeps the log for one replica.
+type fill struct {
+	all     *fills
+	replica raft.ServerID
+	at      uint64 // the replica has the entries up to this index
+	movedAt time.Time
+	release func()
+}
+
+// catchUp begins to follow the progress of a replica that has just installed the state.
+func (f *fill) catchUp(ctx context.Context) {
+	f.movedAt = time.Now()
+	f.check(ctx)
+}
+
+// check moves the hold on the log to the entry that the replica has reached, and calls itself again later while the
+// replica needs the hold.
+func (f *fill) check(ctx context.Context) {
+	defer f.release() // the new hold is taken first, so that no truncation comes between
+	if ctx.Err() != nil {
+		return
+	}
+	if at := f.all.stored(f.replica); at > f.at {
+		f.at = at
+		f.movedAt = time.Now()
+	}
+	log := f.all.log
+	last, _ := log.LastIndex() // never fails
+	limit, whole := f.all.limit(), log.Bytes(last)
+	kept := whole - min(whole, log.Bytes(f.at))
+	release, ok := log.Hold(f.at, limit-min(limit, kept))
+	caughtUp := ok && f.at+f.all.near >= last
+	if caughtUp || !ok {
+		f.all.setOutrun(f.replica, !ok)
+	}
+	if caughtUp || !ok || time.Since(f.movedAt) >= catchUpHold {
+		release()
+		return
+	}
+	f.release = release
+	time.AfterFunc(catchUpCheck, func() { f.check(ctx) })
+}
+
+func (all *fills) setOutrun(replica raft.ServerID, outrun bool) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	all.outrun = slices.DeleteFunc(all.outrun, func(id raft.ServerID) bool { return id == replica })
+	if outrun {
+		all.outrun = append(all.outrun, replica)
+	}
+}
+
+// Outrun returns the members whose last state from this leader was of no use, because the log grew by more than
+// Options.HoldBytes before they had caught up. The leader goes on sending them states.
+func (g *Group) Outrun() (replicas []string) {
+	all := g.snaps.fills
+	members := g.Configured()
+	last, _ := g.log.LastIndex() // never fails
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	all.outrun = slices.DeleteFunc(all.outrun, func(id raft.ServerID) bool {
+		caughtUp := all.stored(id)+all.near >= last
+		return caughtUp || g.current().State() != raft.Leader || !slices.Contains(members, string(id))
+	})
+	for _, id := range all.outrun {
+		replicas = append(replicas, string(id))
+	}
+	return replicas
+}
+
+// storedBy returns the last entry that a follower has confirmed to this replica, or 0.
+func (g *Group) storedBy(follower raft.ServerID) uint64 {
+	n := g.current().notifier
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if f := n.followers[follower]; f != nil {
+		return f.known.PrevLogEntry
+	}
+	return 0
+}

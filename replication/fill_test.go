@@ -1,0 +1,142 @@
+package replication
+
+import (
+	"io"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/hashicorp/raft"
+
+	"github.com/sealane/sealane/internal/testwait"
+	"github.com/sealane/sealane/storage"
+)
+
+// holdAtMost reopens all replicas with a bound on the log that is kept for a fill.
+func (c *cluster) holdAtMost(t *testing.T, bytes func() uint64) {
+	adjust := c.adjust
+	c.adjust = func(o *Options) {
+		adjust(o)
+		o.HoldBytes = bytes
+	}
+	for i := range c.replicas {
+		c.restart(t, i)
+	}
+}
+
+func TestOutrunReplicaIsReported(t *testing.T) {
+	skipIfShort(t)
+	synctest.Test(t, func(t *testing.T) {
+		c, sends := installCluster(t, 3)
+		defer c.close(t)
+		c.holdAtMost(t, func() uint64 { return 1 << 10 })
+		leader, away, acked := leaveBehind(t, c, 20, 200)
+		g := c.replicas[leader].group
+
+		// Each state takes as long to send as 200 entries take to write, until the load ends.
+		sending, loadEnded := make(chan chan struct{}), make(chan struct{})
+		during := func(_ int64, data io.Reader) io.Reader {
+			written := make(chan struct{})
+			select {
+			case sending <- written:
+				<-written
+			case <-loadEnded:
+			}
+			return data
+		}
+		sends[leader].change.Store(&during)
+		c.connect(away)
+		for round := 1; round <= 3; round++ {
+			written := <-sending
+			if outrun := g.Outrun(); round > 1 && !slices.Equal(outrun, []string{c.replicas[away].id}) {
+				t.Errorf("after %d useless states, these are outrun: %v", round-1, outrun)
+			}
+			acked = append(acked, doMany(t, g, 200*round, 200*round+200)...)
+			synctest.Wait()
+			close(written)
+		}
+		close(loadEnded)
+		<-time.After(time.Minute)
+		c.same(t, leader, acked)
+		if outrun := g.Outrun(); len(outrun) > 0 {
+			t.Errorf("%v has caught up, and still counts as outrun", outrun)
+		}
+	})
+}
+
+// The replica needs several times catchUpHold for the entries that were written while its state was sent.
+func TestSlowReplicaCatchesUpFromTheLog(t *testing.T) {
+	skipIfShort(t)
+	synctest.Test(t, func(t *testing.T) {
+		c, sends := installCluster(t, 3)
+		defer c.close(t)
+		leader, away, acked := leaveBehind(t, c, 20, 200)
+		g, slow := c.replicas[leader].group, c.replicas[away]
+		sending, goOn := make(chan struct{}), make(chan struct{})
+		var once sync.Once
+		during := func(_ int64, data io.Reader) io.Reader {
+			once.Do(func() { close(sending); <-goOn })
+			return data
+		}
+		sends[leader].change.Store(&during)
+		sends[leader].setHook(func(kind string, to raft.ServerID, call func() error) error {
+			if string(to) == slow.id && kind == "append" && slow.group.Status().Installs > 0 {
+				<-time.After(catchUpHold / 3)
+			}
+			return call()
+		})
+		c.connect(away)
+		<-sending
+		next := 200 + 10*maxAppendEntries
+		acked = append(acked, doMany(t, g, 200, next)...)
+		close(goOn)
+		for range 10 {
+			<-time.After(catchUpHold / 3)
+			acked = append(acked, doMany(t, g, next, next+20)...) // each round causes a snapshot
+			next += 20
+		}
+		sends[leader].setHook(func(_ string, _ raft.ServerID, call func() error) error { return call() })
+		<-time.After(time.Minute)
+		c.same(t, leader, acked)
+		if n := slow.group.Status().Installs; n != 1 {
+			t.Errorf("the replica got %d states", n)
+		}
+	})
+}
+
+func TestSeededGroupBeginsAfterItsIndex(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const index = 1000
+		seed := func(c *cluster, store *storage.Store) {
+			err := Seed(t.Context(), store, options(store, nil).Group, c.founders, index, func(b *storage.Batch) error {
+				return b.Set([]byte("first"), []byte("state"))
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		c := newClusterWith(t, 3, 3, func(c *cluster) {
+			for _, r := range c.replicas {
+				r.store = openStore(t, "data", vfs.NewMem())
+				seed(c, r.store)
+			}
+		})
+		defer c.close(t)
+		acked := doMany(t, c.replicas[c.leader(t, -1)].group, 0, 5)
+		for i, r := range c.replicas {
+			closeGroup(t, r.group)
+			seed(c, r.store) // a node does this at each start
+			c.open(t, i)
+		}
+		c.same(t, c.leader(t, -1), acked)
+		for _, r := range c.replicas {
+			testwait.Until(t, "the entries follow the seed", func() bool { return r.group.Applied() > index+5 })
+			if _, ok, err := r.store.State(r.group.opts.Group).Get([]byte("first")); !ok || err != nil {
+				t.Errorf("%s lacks the first state: %v", r.id, err)
+			}
+		}
+	})
+}
