@@ -214,6 +214,17 @@ func ScanLaneNames(r Reader, namespace, destination string, slot uint32, limit i
 	return query.ScanLaneNames(r, namespace, destination, slot, limit)
 }
 
+// LanesOf returns the lanes that a destination has in the shard, ordered by slot. Its export lane, if any, comes last.
+func LanesOf(r Reader, namespace, destination string) ([]LaneRecord, error) {
+	return query.LanesOf(r, namespace, destination)
+}
+
+// InstalledVersion returns the number of a definition's newest installed version, or 0 if none is installed.
+func InstalledVersion(r Reader, namespace, name string) (uint64, error) {
+	version, _, err := record.NewestVersion(r, nil, namespace, name)
+	return version, err
+}
+
 // UncertainItem is one UNKNOWN attempt that waits for evidence or for an operator's decision.
 type UncertainItem = query.UncertainItem
 

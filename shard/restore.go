@@ -88,6 +88,20 @@ func (r *Restore) Step(m *Machine, st State, e *Entry) (done bool, err error) {
 	return r.markDuplicates(st)
 }
 
+// Inherit prepares the empty state of a shard that is added to a cluster, as if the shard had been restored each time
+// that the cluster was. Shards that hand entries to each other must count the same restores. And the old cluster may
+// have used this shard's offsets, in a shard that it added after its backup.
+func Inherit(m *Machine, st State, restores []Past, now policy.Time) error {
+	if len(restores) == 0 {
+		return nil
+	}
+	identity := record.Identity{Shard: m.workspace.Shard, Incarnation: m.workspace.Incarnation, Past: restores}
+	if err := st.Set(record.IncarnationKey(), identity.Encode()); err != nil {
+		return err
+	}
+	return raiseOffsetFloor(m, st, now)
+}
+
 // writeIdentity replaces the incarnation in the backup's state with the new cluster's incarnation, and records the old
 // incarnation as a Past.
 func (r *Restore) writeIdentity(m *Machine, st State, index uint64) error {

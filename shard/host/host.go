@@ -353,3 +353,16 @@ func (h *Host) fail(err error) {
 		h.opt.Failed(err)
 	}
 }
+
+// SetShards replaces Options.Shards after shards were added to the cluster.
+func (h *Host) SetShards(shards uint32) {
+	h.inbox.put(message{call: func() {
+		h.opt.Shards = shards
+		h.trimmer.shards = shards
+		for id, l := range h.lanes {
+			if l.exports() {
+				h.reloadLane(id)
+			}
+		}
+	}})
+}

@@ -68,8 +68,20 @@ func ScanLaneNames(
 	if destination != "" {
 		lower = append(record.LaneNameKey(namespace, destination, slot), 0)
 	}
+	return lanesNamed(r, lower, record.PrefixEnd(prefix), limit)
+}
+
+// LanesOf returns the lanes of one destination, ordered by slot.
+func LanesOf(r record.Reader, namespace, destination string) ([]record.LaneRecord, error) {
+	prefix := record.NewKey(record.KeyLaneByName).Text(namespace).Text(destination)
+	const noLimit = 1<<31 - 1
+	return lanesNamed(r, prefix, record.PrefixEnd(prefix), noLimit)
+}
+
+// lanesNamed reads up to limit lanes that a range of the index of names lists.
+func lanesNamed(r record.Reader, lower, upper []byte, limit int) ([]record.LaneRecord, error) {
 	var ids []record.LaneID
-	err := r.Scan(lower, record.PrefixEnd(prefix), false, func(_, v []byte) (bool, error) {
+	err := r.Scan(lower, upper, false, func(_, v []byte) (bool, error) {
 		d := record.OpenRecord("lane name", v)
 		ids = append(ids, record.LaneID(d.U32()))
 		return len(ids) < limit, d.Finish()
