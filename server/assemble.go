@@ -120,6 +120,12 @@ func (n *Node) assemble() {
 func (n *Node) startServices() *frontend.Services {
 	control := operationapi.New(n.proc, n.peers, n.groups, n.definitions, n.reader, n.controller, n.upgrader)
 	logs, subscriptions := streams.New(n.cfg, n.groups, n.definitions, n.reader, n.installer, n.upgrader, control)
+	read.Serve(n.reader, logs.GetStream)
+	read.Serve(n.reader, logs.ListStreams)
+	read.Serve(n.reader, logs.GetEntry)
+	read.Serve(n.reader, logs.ListEntries)
+	read.Serve(n.reader, subscriptions.GetSubscription)
+	read.Serve(n.reader, subscriptions.ListSubscriptions)
 	destination := destinationapi.New(n.cfg, n.groups, n.definitions, n.installer, n.upgrader,
 		subscriptions.Endpoints(), control)
 	destination.Inspector = n.inspector

@@ -13,7 +13,7 @@ type Seams = config.Seams
 
 // Limits and defaults of a node's configuration.
 const (
-	// MaxShards bounds the shards of a cluster.
+	// MaxShards bounds the shards with which a cluster is founded. It can grow to catalog.ShardLimit.
 	MaxShards = config.MaxShards
 	// DefaultShards is the number of a new cluster's shards, DevShards that of `dev`.
 	DefaultShards = config.DefaultShards

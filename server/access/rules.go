@@ -184,6 +184,8 @@ var operations = map[string]Roles{
 	"repair_replicas":         Cluster,
 	"reset_clock":             Cluster,
 	"rotate_keys":             Cluster,
+	"add_shards":              Cluster,
+	"set_replicas":            Cluster,
 	"delete_namespace":        Cluster | Platform,
 	"apply_endpoint_defaults": Platform,
 }

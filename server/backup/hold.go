@@ -17,7 +17,7 @@ const (
 	// holdLasts is how long a renewal is certain to keep the shards' retention from removing records. A node asks the
 	// shards for 120 s, but skips a renewal that follows another within 15 s. That leaves 105 s, rounded down here.
 	holdLasts = 100 * time.Second
-	// holdTries bounds how often a backup is started, when its retention hold lapses.
+	// holdTries bounds how often a backup is started, when its retention hold lapses or shards are added.
 	holdTries = 3
 )
 

@@ -34,6 +34,9 @@ type TakeOptions struct {
 // ErrNoState means that no node sent a state within TakeOptions.Patience. The text has the last reason given, if any.
 var ErrNoState = errors.New("backup: nobody gives the state")
 
+// errGrown ends a try of a backup, because the states that it has copied lack shards that the cluster has now.
+var errGrown = errors.New("shards were added meanwhile; if they still are, take the backup when that has ended")
+
 // Retries for one state: its node may go away, or be busy reading another state for another caller.
 const (
 	takeTries = 10
@@ -116,7 +119,7 @@ func (t *taking) run(ctx context.Context) (*Manifest, error) {
 	stopRenewing := t.hold.keep(ctx, t.source)
 	defer stopRenewing()
 	err := t.states(ctx)
-	for try := 1; errors.Is(err, errHoldLapsed) && try < holdTries; try++ {
+	for try := 1; (errors.Is(err, errHoldLapsed) || errors.Is(err, errGrown)) && try < holdTries; try++ {
 		if t.Retried != nil {
 			t.Retried(err)
 		}

@@ -105,7 +105,13 @@ func (w *writer) begin(ctx context.Context, group uint32, h *sealanev1.BackupHea
 		m.Shards = h.GetShards()
 		m.Began = h.GetBegan().AsTime()
 	}
-	if h.Incarnation != m.Incarnation || h.Shards != m.Shards {
+	if len(m.States) == 0 && h.Incarnation == m.Incarnation {
+		m.Shards = max(m.Shards, h.Shards) // a new try begins with the shards that were added during the last
+	}
+	if h.Incarnation == m.Incarnation && h.Shards != m.Shards {
+		return errGrown
+	}
+	if h.Incarnation != m.Incarnation {
 		return fmt.Errorf("the nodes are of different clusters: %s with %d shards, and %s with %d", m.Incarnation,
 			m.Shards, h.Incarnation, h.Shards)
 	}

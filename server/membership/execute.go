@@ -107,7 +107,7 @@ func (d *Driver) severity(group uint32, err error) slog.Level {
 // execute does one step.
 func (d *Driver) execute(ctx context.Context, s *plan.Step) error {
 	switch s.Kind {
-	case plan.Record, plan.Prefer, plan.SetNode, plan.Advance, plan.Finish:
+	case plan.Record, plan.Prefer, plan.SetNode, plan.Advance, plan.Finish, plan.Found:
 		return d.propose(ctx, s.Command)
 	case plan.AddLearner, plan.Promote, plan.Demote, plan.RemoveMember, plan.TransferTo:
 		return d.opts.Groups.Change(ctx, s.Leader, s.Group, Change{

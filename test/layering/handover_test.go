@@ -32,6 +32,7 @@ var handOvers = map[string]string{
 	"server/internal/management/keyrotation Reencrypt":           "each copy of a secret opens by itself, and the manifest names the keys of all",
 	"server/internal/replica/upgrade RaiseVersion":               "the upgrade is finished",
 	"server/internal/replica/group ResetClock":                   "each group finishes its own reset",
+	"server/internal/replica/group RaiseVersion":                 "the control group is copied last, so a backup has every shard that it names",
 	"controlops ControlStep":                                     "the operation is cancelled, or shown as outstanding in that shard",
 	"controlops/coordinator ControlStep":                         "as in controlops",
 }

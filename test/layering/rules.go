@@ -87,7 +87,7 @@ func shardParts(names ...string) []string {
 var otherModules = []string{"test/bench"}
 
 // testsMayImport is what test files may import in addition to their package's rule.
-var testsMayImport = []string{"internal/doctest", "internal/testnode", "internal/testscale", "internal/testwait",
+var testsMayImport = []string{"internal/doctest", "internal/testnode/...", "internal/testscale", "internal/testwait",
 	"shard/shardtest", "storage/storagetest", "delivery/deliverytest", "replication/peer/peertest", "replication",
 	"server/internal/base/metrics/metricstest", "shard/host", "shard/logcodec", "delivery/http", "server", "internal/outboxrelay",
 	"server/internal/management/autobackup", "server/internal/service/streams", "server/internal/management/usage",

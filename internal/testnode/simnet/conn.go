@@ -166,6 +166,8 @@ func (c *conn) closeArrived() bool {
 // put queues a piece for delivery. It returns false if the network breaks the connection instead.
 func (p *pipe) put(b []byte, latency time.Duration) bool {
 	l := p.n.link(p.way)
+	l.carried.Writes++
+	l.carried.Bytes += len(b)
 	if l.resets > 0 && p.n.random.IntN(1000) < l.resets {
 		return false
 	}

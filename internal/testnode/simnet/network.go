@@ -44,6 +44,23 @@ type link struct {
 	firewalled    bool          // connections dialled in this direction are blocked both ways
 	maxWriteBytes int           // a larger write stalls its connection; 0 means no limit
 	pipes         map[*pipe]struct{}
+	carried       Traffic
+}
+
+// Traffic counts writes to connections.
+type Traffic struct{ Writes, Bytes int }
+
+// Carried returns all traffic so far, except that from and to one host.
+func (n *Network) Carried(except string) (sum Traffic) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for d, l := range n.links {
+		if d.from != except && d.to != except {
+			sum.Writes += l.carried.Writes
+			sum.Bytes += l.carried.Bytes
+		}
+	}
+	return sum
 }
 
 // New returns a network without faults. The seed decides the delays and resets of the faults that are added.

@@ -9,7 +9,10 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"testing"
 	"time"
+
+	"github.com/sealane/sealane/internal/testnode"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -115,4 +118,22 @@ func singleItemsMatchTheGateway(s *streamer) {
 			s.equal(fmt.Sprintf("%s, case %d", path, i), respond(path, body, header...), respond(path, body, append(header, viaGateway...)...))
 		}
 	}
+}
+
+func TestMistypedHeaderOnTheJSONRoutes(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		s := newStreamer(t, t.StartNode())
+		s.put("streams/events", `{}`)
+		s.put("destinations/hook", `{"http": {"url": "http://127.0.0.1:1/"}}`)
+		for path, body := range map[string]string{
+			"/v1/messages":       `{"destination": "hook"}`,
+			"/v1/messages:batch": `{"messages": [{"destination": "hook"}]}`,
+			"/v1/entries":        `{"stream": "events"}`,
+		} {
+			code, answer := s.node().raw(t, "POST", path, strings.NewReader(body), "Sealane-Deliver-Att", "2027-06-01T00:00:00Z")
+			if code != 200 || !strings.Contains(string(answer), "Sealane-Deliver-Att is not a header") {
+				t.Errorf("%s: %d %s", path, code, answer)
+			}
+		}
+	})
 }

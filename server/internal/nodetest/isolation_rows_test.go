@@ -122,6 +122,8 @@ var isolationOperations = map[string][]string{
 
 	"add_node": {`{}`}, "remove_node": {`{}`}, "move_replica": {`{}`}, "transfer_leadership": {`{}`}, "snapshot": {`{}`},
 	"rotate_keys":    {`{}`},
+	"add_shards":     {`{"to": 4}`},
+	"set_replicas":   {`{"replicas": 3}`},
 	"verify_digests": {`{}`}, "drain_node": {`{}`}, "activate_node": {`{}`}, "resume_cluster": {`{}`}, "upgrade_cluster": {`{}`},
 	"repair_replicas": {`{}`},
 	"reset_clock":     {`{}`},

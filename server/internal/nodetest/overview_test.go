@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"slices"
 	"testing"
+	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testnode"
@@ -77,6 +78,8 @@ func TestOverviewNamesUnreadableShards(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startCluster(t, 5)
 		c.until(t.Context(), "n1", "all shards are replicated", replicated(3))
+		c.through().put("streams/wide", `{"partitions": 4}`) // an overview reads only the shards of its namespace
+		t.Pause(time.Second)
 		for _, replica := range c.status(t.Context(), "n1").Shards[0].Replicas {
 			c.Stop(replica.NodeId)
 		}

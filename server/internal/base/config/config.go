@@ -11,7 +11,7 @@ import (
 
 // Limits of a node's configuration.
 const (
-	// MaxShards bounds the shards of a cluster.
+	// MaxShards bounds the shards with which a cluster is founded.
 	MaxShards = 64
 	// DefaultShards is the shard count of a new cluster, and DevShards that of `dev`.
 	DefaultShards = 16
@@ -114,9 +114,12 @@ type Config struct {
 	// PortalFrameAncestors are the origins that may embed the portal, separated by commas or spaces. Empty: none. Key
 	// portal-frame-ancestors.
 	PortalFrameAncestors string `koanf:"portal-frame-ancestors"`
-	// Shards is the shard count, 1 to 64, fixed when the cluster is founded. 0 means the default for a new cluster and
-	// the recorded count for an existing one. Key shards.
+	// Shards is the number of shards with which the cluster is founded, 1 to 64. 0 means the default for a new cluster
+	// and the recorded count for an existing one. Key shards.
 	Shards uint32 `koanf:"shards"`
+	// Replicas is the number of voters of each shard, 3 or 5, in a cluster in which that has never been set. 0 leaves
+	// the number as it is, which is 3 in a new cluster. Key replicas.
+	Replicas uint32 `koanf:"replicas"`
 	// AllowPrivateDestinations permits HTTP destinations on private, loopback and link-local addresses. Key
 	// allow-private-destinations.
 	AllowPrivateDestinations bool `koanf:"allow-private-destinations"`

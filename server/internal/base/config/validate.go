@@ -32,6 +32,7 @@ func (c Config) Validate() error {
 	c.validateClientPorts(&v)
 	c.validatePeers(&v)
 	v.check(c.Shards <= MaxShards, "shards", fmt.Sprintf("must be from 1 to %d", MaxShards))
+	v.check(c.Replicas == 0 || c.Replicas == 3 || c.Replicas == 5, "replicas", "must be 3 or 5")
 	v.check(c.MaxPayloadBytes >= 1 && c.MaxPayloadBytes <= HardPayloadBytes, "max-payload-bytes",
 		fmt.Sprintf("must be from 1 to %d", HardPayloadBytes))
 	v.check(c.MinFreeBytes == 0 || c.MinFreeBytes >= MinFreeFloor, "min-free-bytes",

@@ -36,6 +36,7 @@ const (
 	ClientsShed        Kind = "clients_shed"
 	ReplicaStopped     Kind = "replica_stopped"
 	ReplicaBehind      Kind = "replica_behind"
+	ReplicaOutrun      Kind = "replica_outrun"
 	ReplicaQuarantined Kind = "replica_quarantined"
 	StorageDamaged     Kind = "storage_damaged"
 	EntriesGivenUp     Kind = "entries_given_up"
@@ -153,6 +154,10 @@ var Rules = map[Kind]Rule{
 	ReplicaBehind: {
 		Next: "if `sealane cluster status` does not show it catching up, check its disk and processor",
 	},
+	ReplicaOutrun: {
+		Next: "free disk space on the node that leads the shard, which keeps the log in a quarter of it; " +
+			"or lower the shard's load until `sealane cluster status` shows the replica caught up",
+	},
 	ReplicaQuarantined: {Next: "run `sealane cluster repair --reason TEXT`"},
 	StorageDamaged:     {Next: "keep the other nodes running while they refill it, and check its disk with `dmesg`"},
 	EntriesGivenUp:     {Next: salvageKept},
@@ -182,7 +187,7 @@ var Rules = map[Kind]Rule{
 	VotersMissing: {Shared: true, Next: "stop no other node while `sealane cluster status` shows this"},
 	TooFewCopies: {
 		Shared: true,
-		Next: "wait while replicas are being filled; " +
+		Next: "start any node that is down, and wait while replicas are being filled; " +
 			"otherwise add a node with `sealane cluster invite NAME --reason TEXT` or `sealane serve --join`",
 	},
 	ReplicasDiffer: {

@@ -79,14 +79,19 @@ func fillItems[T any](
 	if most := shard.MaxKeyBytes - len(":999"); batch && len(key) > most {
 		c.Fail(headerIdempotencyKey, "has %d bytes, the limit in a batch is %d", len(key), most)
 	}
-	if c.Err() != nil || proto.Size(f.from) == 0 && f.origin == "" {
+	// Released nodes accept an unknown header on these routes, so it gets a warning and no refusal.
+	var ignored []string
+	if unknown := unknownHeaders(h); len(unknown) > 0 {
+		ignored = []string{unknown[0] + " is not a header of this call, and was ignored"}
+	}
+	if c.Err() != nil || proto.Size(f.from) == 0 && f.origin == "" && ignored == nil {
 		return nil, c.Err()
 	}
 	for i, item := range items {
 		if batch && key != "" {
 			f.from.IdempotencyKey = key + ":" + strconv.Itoa(i)
 		}
-		f.warnings = nil
+		f.warnings = slices.Clone(ignored)
 		if item != nil {
 			fill(&f, item)
 		}

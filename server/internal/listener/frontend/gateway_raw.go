@@ -32,10 +32,22 @@ const (
 	headerOrigin         = "Sealane-Origin-Stream"
 )
 
-// knownHeaders lists the Sealane- headers that a raw route recognises, apart from attributes.
+// knownHeaders lists the Sealane- headers that a submit or publish recognises, apart from attributes.
 var knownHeaders = []string{
 	headerOrderingKey, headerDeliverAt, headerExpireAt, headerSubmitBy, headerEventType, headerOrigin, headerCallID,
 	access.NamespaceHeader,
+}
+
+// unknownHeaders returns the sorted names of the Sealane- headers that mean nothing to a submit or publish.
+func unknownHeaders(h http.Header) (names []string) {
+	for name := range h {
+		if strings.HasPrefix(name, "Sealane-") && !strings.HasPrefix(name, headerAttribute) &&
+			!slices.Contains(knownHeaders, name) {
+			names = append(names, request.Clipped(name))
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 // submitRaw takes the request's body as the payload, byte for byte, without parsing or decoding it.
@@ -100,11 +112,8 @@ func (g *gateway) rawRequest(r *http.Request, forbidden []string) (*sealanev1.Su
 		c.Fail("Content-Encoding", "is %q: an encoding is not passed on, so the receiver could not read the payload",
 			request.Clipped(e))
 	}
-	for name := range r.Header {
-		if strings.HasPrefix(name, "Sealane-") && !strings.HasPrefix(name, headerAttribute) &&
-			!slices.Contains(knownHeaders, name) {
-			c.Fail(request.Clipped(name), "is not a header of this call")
-		}
+	for _, name := range unknownHeaders(r.Header) {
+		c.Fail(name, "is not a header of this call")
 	}
 	if err := c.Err(); err != nil {
 		return nil, err

@@ -176,7 +176,7 @@ func unixNanos(t time.Time) int64 {
 // withSeries opens the backup location, records its newest backup, and calls use. It connects anew each time, which
 // picks up changed credentials.
 func (s *Scheduler) withSeries(ctx context.Context, use func(*backup.Series) error) error {
-	series, err := backup.OpenSeries(s.cfg.BackupTo, s.groups.Cluster.Incarnation, s.groups.Cluster.Shards)
+	series, err := backup.OpenSeries(s.cfg.BackupTo, s.groups.Cluster.Incarnation, s.groups.Count())
 	if err != nil {
 		return err
 	}

@@ -59,8 +59,12 @@ type node struct {
 
 func (n *node) control() catalog.Reader  { return n.groups.ControlState() }
 func (n *node) leadsControl() bool       { return n.groups.Control.Ref.Leads() }
-func (n *node) shards() uint32           { return n.groups.Cluster.Shards }
 func (n *node) leads(number uint16) bool { return n.groups.Shards()[number].Ref.Leads() }
+
+func (n *node) shards() uint32 {
+	shards, _ := n.groups.CurrentShards() // the cleaner's next read of the control group meets the same error
+	return uint32(len(shards))
+}
 
 func (n *node) proposeControl(ctx context.Context, c catalog.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)

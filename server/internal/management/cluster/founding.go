@@ -269,7 +269,8 @@ func (mb *Member) clusterKnown() (bool, error) {
 	if err != nil || !ok {
 		return false, err
 	}
-	if mb.cfg.Shards != 0 && mb.cfg.Shards != cluster.Shards {
+	// The setting may name the shards at founding, or any number that the cluster has had since.
+	if given := mb.cfg.Shards; given != 0 && (given < cluster.FoundingShards() || given > cluster.Shards) {
 		return false, fmt.Errorf("%w: it has %d, the configuration says shards %d", apierr.ErrShardCount,
 			cluster.Shards, mb.cfg.Shards)
 	}

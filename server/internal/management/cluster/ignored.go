@@ -22,8 +22,8 @@ import (
 
 const (
 	settingsEvery = 10 * time.Second
-	// zoneGrace is the time that a new or restarted cluster gets to reach the apply version that records zones.
-	zoneGrace = time.Minute
+	// upgradeGrace is the time that a new or restarted cluster gets to reach the apply version that a setting needs.
+	upgradeGrace = time.Minute
 )
 
 // IgnoredSettings says which settings of this node have no effect, and what to do. It is empty if there are none.
@@ -40,7 +40,7 @@ func (mb *Member) watchSettings(ctx context.Context) {
 		if !joinKnown {
 			join, joinKnown = mb.ignoredJoin(ctx)
 		}
-		sentences := []string{mb.ignoredFounders(ctx), join, mb.ignoredZone()}
+		sentences := []string{mb.ignoredFounders(ctx), join, mb.ignoredZone(), mb.ignoredReplicas()}
 		text := strings.Join(slices.DeleteFunc(sentences, func(s string) bool { return s == "" }), "; ")
 		if text != "" && text != mb.IgnoredSettings() {
 			mb.log.Warn(text)
@@ -96,8 +96,16 @@ func (mb *Member) unknownFounders() []string {
 }
 
 func (mb *Member) ignoredZone() string {
-	if mb.cfg.Zone == "" || time.Since(mb.proc.Started) < zoneGrace || mb.hasRule(rules.Zones) {
+	if mb.cfg.Zone == "" || !mb.awaitsUpgrade(rules.Zones) {
 		return ""
 	}
-	return "zone is ignored until the cluster's upgrade is done; `sealane cluster status` says what that waits for"
+	return "zone" + untilUpgraded
+}
+
+const untilUpgraded = " is ignored until the cluster's upgrade is done; " +
+	"`sealane cluster status` says what that waits for"
+
+// awaitsUpgrade reports whether the cluster lacks a rule, although it has had time for an upgrade.
+func (mb *Member) awaitsUpgrade(rule rules.Rule) bool {
+	return time.Since(mb.proc.Started) >= upgradeGrace && !mb.hasRule(rule)
 }

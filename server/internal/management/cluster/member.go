@@ -166,6 +166,7 @@ const leaderPoll = 10 * time.Millisecond
 func (mb *Member) Follow(ctx context.Context) {
 	mb.proc.Background.Go(func() { mb.installer.Run(ctx) })
 	mb.proc.Background.Go(func() { mb.watchSettings(ctx) })
+	mb.proc.Background.Go(func() { mb.applyReplicas(ctx) })
 	mb.stayRegistered()
 	for {
 		if err := mb.rememberRoster(); err != nil && ctx.Err() == nil {

@@ -24,10 +24,10 @@ type installs struct {
 	changed []catalog.Version
 }
 
-// maxChanged bounds the list of new versions. Once it is full, the shards are compared with the whole catalog instead.
+// maxChanged bounds the list of new versions. Once it is full, the shards are compared with the catalog instead.
 const maxChanged = 4096
 
-// addShard schedules a comparison of one shard with the whole catalog for the installer's next round.
+// addShard schedules a comparison of one shard with the catalog for the installer's next round.
 func (i *installs) addShard(number uint16) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -71,8 +71,52 @@ func (ins *Installer) Run(ctx context.Context) {
 			}
 		}
 		ins.installMissing(ctx, updated, func(visit visitor) error { return ins.walkChanged(changed, visit) })
-		ins.installMissing(ctx, compared, ins.walkCatalog)
+		ins.compare(ctx, compared)
 	}
+}
+
+// compare installs whatever the given shards lack. It reads the whole catalog only while that has no index of shards.
+func (ins *Installer) compare(ctx context.Context, shards []*group.Shard) {
+	if len(shards) == 0 {
+		return
+	}
+	if indexed, _ := catalog.ShardsIndexed(ins.groups.Control.State); !indexed { // the walk meets any error again
+		ins.installMissing(ctx, shards, ins.walkCatalog)
+		return
+	}
+	for _, sh := range shards {
+		err := catalog.ShardDefinitions(ins.groups.Control.State, sh.Number, func(n catalog.Name, newest uint64) error {
+			return cmp.Or(ctx.Err(), ins.bringUpTo(ctx, sh, n, newest))
+		})
+		ins.retryAfter(ctx, sh, err)
+	}
+}
+
+// bringUpTo installs the versions of a definition in a shard that lacks the newest. A shard that has the newest needs
+// an older one only for an operation, which InstallBefore sees to.
+func (ins *Installer) bringUpTo(ctx context.Context, sh *group.Shard, n catalog.Name, newest uint64) error {
+	r, control := sh.Replica.Load(), ins.groups.Control.State
+	if r == nil {
+		return nil
+	}
+	installed, err := shard.InstalledVersion(r.Reader(), n.Namespace, n.Name)
+	if err != nil || installed >= newest {
+		return err
+	}
+	numbers, err := catalog.VersionsUpTo(control, n, newest)
+	if err != nil {
+		return err
+	}
+	for _, number := range numbers {
+		v, ok, err := catalog.GetVersion(control, n.Namespace, n.Name, number)
+		if err == nil && ok {
+			err = ins.installIfMissing(ctx, sh, v)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 type visitor = func(catalog.Version) error

@@ -77,7 +77,11 @@ func heldByExports(format string, args ...any) error {
 
 // nothingExported makes sure that no shard holds a dead letter that still has to go to a destination.
 func (ins *Installer) nothingExported(ctx context.Context, v catalog.Version, fresh read.Freshness) error {
-	for _, sh := range ins.groups.Shards() {
+	shards, err := ins.reader.ShardsFor(ctx, v.Namespace, "", fresh) // an export waits in its dead letter's shard
+	if err != nil {
+		return err
+	}
+	for _, sh := range shards {
 		l, ok, err := ins.reader.LaneIn(ctx, sh, v.Namespace, v.Spec.Name, shard.ExportSlot(sh.Number), fresh)
 		if err != nil {
 			return err

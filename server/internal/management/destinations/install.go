@@ -211,7 +211,7 @@ func (ins *Installer) nothingPending(ctx context.Context, v catalog.Version) err
 
 // Install makes a version known to the shards that need it.
 func (ins *Installer) Install(ctx context.Context, v catalog.Version) error {
-	return ins.installAmong(ctx, ins.groups.Shards(), v)
+	return ins.installAmong(ctx, nil, v)
 }
 
 // installTo makes a version known to one shard, if the shard needs it.
@@ -232,19 +232,15 @@ func (ins *Installer) installAmong(ctx context.Context, shards []*group.Shard, v
 	return nil
 }
 
-// holders returns those of the given shards in which a version of a definition must be installed.
-func (ins *Installer) holders(shards []*group.Shard, v *catalog.Version) ([]*group.Shard, error) {
-	numbers, err := catalog.Holders(ins.groups.Control.State, v, ins.groups.Cluster.Shards)
+// holders returns the shards in which a version of a definition must be installed. among limits them, unless it is nil.
+func (ins *Installer) holders(among []*group.Shard, v *catalog.Version) ([]*group.Shard, error) {
+	numbers, err := catalog.Holders(ins.groups.Control.State, v, ins.groups.Cluster.FoundingShards())
 	if err != nil {
 		return nil, err
 	}
-	var holders []*group.Shard
-	for _, sh := range shards {
-		if slices.Contains(numbers, sh.Number) {
-			holders = append(holders, sh)
-		}
-	}
-	return holders, nil
+	return slices.DeleteFunc(ins.groups.Recorded(numbers), func(sh *group.Shard) bool {
+		return among != nil && !slices.Contains(among, sh)
+	}), nil
 }
 
 // maxInstallTries bounds how often an install is retried after a concurrent erasure or key rotation has made it stale.

@@ -159,7 +159,7 @@ func (n notifier) wakeSubscriptions(ctx context.Context, l *shard.LaneRecord) (f
 		failed = cmp.Or(failed, err)
 		for partition := range v.Spec.Lane.Spread {
 			wake := &shard.WakeRelay{Part: shard.Part{Namespace: l.Namespace, Key: key, Partition: partition}}
-			err := proposeIfLed(ctx, n.runner.groups.ShardOfPart(wake.Part), replication.Engine, wake)
+			err := proposeIfLed(ctx, n.runner.groups.ShardOfSlot(&v, partition), replication.Engine, wake)
 			if !errors.Is(err, shard.ErrSubscriptionNotFound) {
 				failed = cmp.Or(failed, err)
 			}
@@ -209,5 +209,5 @@ func (r *Runner) appendNotification(ctx context.Context, to catalog.Name, entry 
 		Entry:   entry,
 		KeepKey: keepNotificationKey,
 	}
-	return proposeIfLed(ctx, r.groups.ShardOfPart(c.Part), replication.Client, c)
+	return proposeIfLed(ctx, r.groups.ShardOfSlot(&v, partition), replication.Client, c)
 }

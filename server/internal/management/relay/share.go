@@ -1,7 +1,7 @@
 package relay
 
 import (
-	"math/bits"
+	"slices"
 	"time"
 
 	"github.com/sealane/sealane/internal/fair"
@@ -14,14 +14,18 @@ import (
 // If nothing could be sent for fair.Wait, a new period begins, in which the earlier rounds no longer count. A shard
 // that hangs therefore does not hold up the subscriptions whose lanes are in other shards.
 type share struct {
-	shards  uint64 // a bit for each shard that the partition sends to
+	shards  []uint16 // those that the partition sends to
 	period  uint64
 	entries int // entries sent to the lanes in the current period, and not answered yet
 	renewAt time.Time
 }
 
 // addShard records that the partition sends to a shard. Each such shard raises the limit by fair.Share.
-func (s *share) addShard(shard uint16) { s.shards |= 1 << shard }
+func (s *share) addShard(shard uint16) {
+	if !slices.Contains(s.shards, shard) {
+		s.shards = append(s.shards, shard)
+	}
+}
 
 // available returns how many more entries may be sent.
 func (s *share) available(now time.Time) int {
@@ -29,7 +33,7 @@ func (s *share) available(now time.Time) int {
 		s.period++
 		s.entries = 0
 	}
-	return fair.Share*max(bits.OnesCount64(s.shards), 1) - s.entries
+	return fair.Share*max(len(s.shards), 1) - s.entries
 }
 
 // take counts entries as in flight to the lanes. It returns the number of the current counting period, which the caller

@@ -190,7 +190,7 @@ func (c *survey) addNodeFindings(n *sealanev1.Node) {
 
 func (c *survey) addZoneFindings() {
 	for _, m := range plan.ZoneMajorities(&plan.View{
-		Cluster:    c.groups.Cluster,
+		Cluster:    c.record,
 		Nodes:      c.nodes,
 		Placements: c.placements,
 	}) {

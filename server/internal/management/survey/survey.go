@@ -50,20 +50,16 @@ func (sv *Surveyor) Describe(ctx context.Context) (*sealanev1.Cluster, error) {
 // describe builds the description of the cluster. It includes the shards' message counts only if withState is set,
 // because counting walks every lane.
 func (sv *Surveyor) describe(ctx context.Context, withState bool) (*sealanev1.Cluster, error) {
-	c, err := sv.survey(ctx)
+	c, err := sv.survey(ctx, withState)
 	if err != nil {
 		return nil, err
 	}
 	out := &sealanev1.Cluster{
 		Incarnation:       fmt.Sprintf("%016x", sv.groups.Cluster.Incarnation),
 		AnsweredBy:        sv.cfg.NodeID,
-		ReplicationFactor: sv.groups.Cluster.ReplicationFactor,
+		ReplicationFactor: c.record.ReplicationFactor,
 	}
-	record, _, err := catalog.GetCluster(sv.groups.ControlState())
-	if err != nil {
-		return nil, err
-	}
-	progress := upgrade.Assess(&record, c.nodes, c.reports)
+	progress := upgrade.Assess(&c.record, c.nodes, c.reports)
 	out.ApplyVersion = uint32(progress.Features)
 	out.UpgradeStatus = progress.String()
 	if r := sv.groups.Cluster.Restores; len(r) > 0 {
@@ -88,6 +84,7 @@ func (sv *Surveyor) describe(ctx context.Context, withState bool) (*sealanev1.Cl
 		}
 		out.Shards = append(out.Shards, sh)
 	}
+	out.ToleratedNodeFailures, out.ToleratedZones = c.tolerance()
 	c.conclude(out)
 	sv.history.setStartTimes(out.Findings)
 	return out, nil
@@ -96,6 +93,7 @@ func (sv *Surveyor) describe(ctx context.Context, withState bool) (*sealanev1.Cl
 // survey holds the records and reports gathered for one description of the cluster.
 type survey struct {
 	*Surveyor
+	record     catalog.Cluster
 	nodes      []catalog.Node
 	placements []catalog.Placement
 	reports    map[string]*peerv1.ReportResponse // of the nodes that answered
@@ -105,11 +103,15 @@ type survey struct {
 	heard      map[string]peers.Heard
 	network    *vitals.Network
 	findings   []*sealanev1.Finding
+	quorums    []quorum // of the groups that have been described
 }
 
-func (sv *Surveyor) survey(ctx context.Context) (*survey, error) {
+func (sv *Surveyor) survey(ctx context.Context, withState bool) (*survey, error) {
 	c := &survey{Surveyor: sv, hellos: sv.peers.LastHellos(), led: map[string]uint32{}}
 	var err error
+	if c.record, _, err = catalog.GetCluster(sv.groups.ControlState()); err != nil {
+		return nil, err
+	}
 	if c.nodes, err = catalog.Nodes(sv.groups.ControlState()); err != nil {
 		return nil, err
 	}
@@ -117,8 +119,12 @@ func (sv *Surveyor) survey(ctx context.Context) (*survey, error) {
 		return nil, err
 	}
 	began := time.Now()
-	c.reports = sv.groups.Reports(ctx)
-	c.settle(ctx, config.ScaleTimeout(sv.cfg, settleWithin)-time.Since(began), sv.groups.ReportsOf)
+	ask := sv.groups.ReportsOf
+	if withState {
+		ask = sv.groups.CountingReports
+	}
+	c.reports = ask(ctx, sv.peers.Others())
+	c.settle(ctx, config.ScaleTimeout(sv.cfg, settleWithin)-time.Since(began), ask)
 	c.heard = sv.peers.Heard()
 	c.network = sv.monitor.Network()
 	for i := range c.placements {
@@ -208,11 +214,13 @@ func (c *survey) group(p *catalog.Placement) *sealanev1.Shard {
 	out := &sealanev1.Shard{Leader: leader, Term: at.GetTerm()}
 	if at != nil {
 		out.ApplyVersion = uint32(rules.Stored(at.GetApplyVersion()))
+		setCounts(out, at.GetCounts())
 	}
 	if p.Group != catalog.ControlGroup {
 		out.Number = p.Group - 1
 	}
 	voters, alive := 0, 0
+	var voting []string // the nodes of the voters that are alive
 	for _, placed := range p.Replicas {
 		node := catalog.NodeOf(placed.ID)
 		r := reportOf(c.reports[node], p.Group)
@@ -230,6 +238,7 @@ func (c *survey) group(p *catalog.Placement) *sealanev1.Shard {
 		case r != nil:
 			if voter {
 				alive++
+				voting = append(voting, node)
 			}
 			replica.Role = roleIn(node == leader, voter)
 			out.Trouble = cmp.Or(c.describeReplica(replica, r, at), out.Trouble)
@@ -238,6 +247,7 @@ func (c *survey) group(p *catalog.Placement) *sealanev1.Shard {
 		}
 		out.Replicas = append(out.Replicas, replica)
 	}
+	c.quorums = append(c.quorums, quorum{alive: voting, needed: voters/2 + 1})
 	out.Available = leader != "" && 2*alive > voters
 	shortage := c.shortage(p.Group, voters)
 	if shortage != "" && leader != "" {
@@ -269,7 +279,11 @@ func (c *survey) describeReplica(out *sealanev1.Replica, own, leader *peerv1.Gro
 	if leader != nil {
 		lag := c.groups.Cluster.Behind(own.GetAppliedIndex(), leader.GetCommitIndex())
 		out.Lag = &lag
+		outrun := func(replica string) bool { return catalog.NodeOf(replica) == node }
 		switch {
+		case slices.ContainsFunc(leader.GetOutrun(), outrun):
+			const why = "while it was being filled, more was written than its leader has room to keep"
+			c.add(finding.ReplicaOutrun, node, fmt.Sprintf("node %s cannot catch up: %s", node, why), own.GetGroup())
 		case lag >= muchBehind:
 			c.add(finding.ReplicaBehind, node, fmt.Sprintf("node %s is %d entries behind", node, lag), own.GetGroup())
 		case out.GetRole() == sealanev1.ReplicaRole_FOLLOWER && own.GetLastIndex()+1 < leader.GetFirstIndex():
@@ -300,10 +314,7 @@ func (c *survey) noteMissingVoter(node string, groups ...uint32) {
 // shortage describes a group that has fewer voters than the replication factor, and so survives fewer failures than
 // intended. A single-node cluster is never short.
 func (c *survey) shortage(group uint32, voters int) string {
-	factor := int(c.groups.Cluster.ReplicationFactor)
-	if group == catalog.ControlGroup {
-		factor = catalog.ControlVoters
-	}
+	factor := c.record.VotersOf(group)
 	active := 0
 	for i := range c.nodes {
 		if c.nodes[i].State == catalog.NodeActive {
@@ -347,17 +358,15 @@ func describeState(out *sealanev1.Shard, r *group.Replica) error {
 		return err
 	}
 	out.ShardClock = convert.Timestamp(meta.Clock)
-	// A scan of the lanes would make the replica write out its newest commits, and every client asks for the status.
-	err = r.Census(func(c *group.Census) {
-		for _, l := range c.Active {
-			out.Pending += l.Counts.Pending()
-		}
-	})
-	if err != nil {
-		return err
-	}
-	out.UncertainAttempts, err = group.CountUncertain(r)
+	counts, err := r.CountMessages()
+	setCounts(out, counts)
 	return err
+}
+
+func setCounts(out *sealanev1.Shard, counts *peerv1.MessageCounts) {
+	out.Counted = counts != nil
+	out.Pending = counts.GetPending()
+	out.UncertainAttempts = counts.GetUncertainAttempts()
 }
 
 func restoredOf(r *catalog.Restored) *sealanev1.RestoredBackup {
@@ -372,7 +381,11 @@ func restoredOf(r *catalog.Restored) *sealanev1.RestoredBackup {
 // ShortOfVoters counts the groups that have fewer voters than they are meant to have.
 func (sv *Surveyor) ShortOfVoters(nodes []catalog.Node) (count int, err error) {
 	c := survey{Surveyor: sv, nodes: nodes}
-	placements, err := catalog.Placements(sv.groups.Control.Local) // a metrics scrape must not call other nodes
+	state := sv.groups.Control.Local // a metrics scrape must not call other nodes
+	if c.record, _, err = catalog.GetCluster(state); err != nil {
+		return 0, err
+	}
+	placements, err := catalog.Placements(state)
 	for i := range placements {
 		if c.shortage(placements[i].Group, placements[i].Count(catalog.ReplicaVoter)) != "" {
 			count++

@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/catalog"
-	"github.com/sealane/sealane/server/internal/replica/group"
 )
 
 // Fewer voters than the replication factor is reported unless the cluster has a single node. The text says whether more
@@ -34,10 +33,11 @@ func TestShortage(t *testing.T) {
 		{"whole, one drained", node(active, active, draining), 3, 1, 3, ""},
 		{"a replacement", node(active, active, active, active), 3, 1, 4, ""},
 		{"five wanted", node(active, active, active, active), 5, 1, 3, "3 of 5 voters, with 4 active nodes"},
-		{"control group", node(active, active, active, active, active), 5, catalog.ControlGroup, 3, ""},
-		{"control group short", node(active, active, active), 5, catalog.ControlGroup, 1, "1 of 3 voters, more are being brought up"},
+		{"control group", node(active, active, active, active, active), 1, catalog.ControlGroup, 3, ""},
+		{"control group of five", node(active, active, active, active), 5, catalog.ControlGroup, 3, "3 of 5 voters, with 4 active nodes"},
+		{"control group short", node(active, active, active), 1, catalog.ControlGroup, 1, "1 of 3 voters, more are being brought up"},
 	} {
-		s := &survey{Surveyor: &Surveyor{groups: &group.Set{Cluster: catalog.Cluster{ReplicationFactor: c.factor}}}, nodes: c.nodes}
+		s := &survey{record: catalog.Cluster{ReplicationFactor: c.factor}, nodes: c.nodes}
 		if got := s.shortage(c.group, c.voters); got != c.want {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)
 		}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/server/internal/replica/read"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
 // reuseFactor makes the meter reuse a measurement for this many times as long as the measurement took, even if the
@@ -33,7 +35,11 @@ type measured struct {
 
 // NewMeter returns the meter of a node.
 func NewMeter(groups *group.Set, reader *read.Reader) *Meter {
-	return &Meter{groups: groups, reader: reader, turn: make(chan struct{}, 1), shards: map[uint16]measured{}}
+	m := &Meter{groups: groups, reader: reader, turn: make(chan struct{}, 1), shards: map[uint16]measured{}}
+	read.Serve(reader, func(ctx context.Context, of *sealanev1.GetNamespaceRequest) (uint64, error) {
+		return m.StoredBytes(ctx, of.GetName())
+	})
+	return m
 }
 
 // Item is the size of an object, or of a whole namespace if Kind and Name are empty.

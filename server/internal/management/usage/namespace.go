@@ -6,13 +6,20 @@ import (
 
 	"github.com/sealane/sealane/server/internal/replica/read"
 	"github.com/sealane/sealane/shard"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// StoredBytes returns how many bytes one namespace stores in all shards. Unlike Measure, it excludes bytes that are
+// StoredBytes returns how many bytes one namespace stores in its shards. Unlike Measure, it excludes bytes that are
 // only estimated from samples, because quotas refuse messages based on the result. It reads no data of other
 // namespaces.
 func (m *Meter) StoredBytes(ctx context.Context, namespace string) (total uint64, err error) {
-	for _, sh := range m.groups.Shards() {
+	shards, err := m.groups.ShardsOf(namespace, "")
+	if err != nil {
+		return 0, err
+	}
+	ctx = read.Whole(ctx, namespace, &sealanev1.GetNamespaceRequest{Name: namespace})
+	for _, sh := range shards {
 		v, _, err := m.reader.View(ctx, sh, read.Freshness{Confirm: true})
 		if err != nil {
 			return 0, fmt.Errorf("shard %d: %w", sh.Number, err)

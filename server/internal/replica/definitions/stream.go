@@ -65,7 +65,7 @@ func (c *Cache) decodeDefinition(v catalog.Version) (d *Definition, err error) {
 		return nil, err
 	}
 	for partition := range v.Spec.Lane.Spread {
-		d.Shards = append(d.Shards, c.groups.ShardOfPart(d.Part(partition)))
+		d.Shards = append(d.Shards, c.groups.ShardOfSlot(&v, partition))
 	}
 	if stream.IsStream(v.Spec.Name) {
 		if d.Stream, err = stream.Decode[stream.Stream](target.Spec); err != nil {

@@ -29,7 +29,7 @@ type Control struct {
 	Local              *storage.State
 	Group              *replication.Group
 	Stamper            *host.Stamper
-	Changed            chan struct{}          // signalled when log entries or a snapshot were applied; capacity 1
+	Changed            chan struct{}          // signalled when anything but customers' records has changed; capacity 1
 	onVersion          func(catalog.Version)  // called for a new version of a destination
 	onNamespaceCleared func(namespace string) // called when definitions of a namespace were removed
 	onReplaced         func()                 // called when the whole state may have changed, as by a snapshot
@@ -40,6 +40,7 @@ type Control struct {
 	pending      []catalog.Version // the definition versions that the entries created or re-encrypted
 	cleared      []string          // namespaces that have lost definitions
 	touched      bool              // a command concerns a destination, even if this replica rejected it
+	rearranged   bool              // a command may concern more than one customer's records
 	platformSet  bool              // a command sets the platform's definition
 	resetApplied bool              // a command sets the control group's clock back
 
@@ -62,6 +63,7 @@ func (c *Control) Apply(b *storage.Batch, e replication.Entry) ([]any, error) {
 			return nil, fmt.Errorf("command %d: %w", i, err)
 		}
 		entry.Commands[i] = cmd
+		c.rearranged = c.rearranged || !signsUp(cmd)
 		switch cmd.(type) {
 		case *catalog.ApplyDestination, *catalog.DeleteDestination, *catalog.Reencrypt:
 			c.touched = true
@@ -90,6 +92,17 @@ func (c *Control) Apply(b *storage.Batch, e replication.Entry) ([]any, error) {
 	return out, nil
 }
 
+// signsUp reports whether a command is one of those with which customers are added. Nothing in the cluster's
+// arrangement follows from such a command, and checking that arrangement would cost time for every shard and a call to
+// every node.
+func signsUp(cmd catalog.Command) bool {
+	switch cmd.(type) {
+	case *catalog.CreateNamespace, *catalog.CreateAPIKey, *catalog.ApplyDestination:
+		return true
+	}
+	return false
+}
+
 // Committed is called once the applied entries are visible in the control group's state. It passes the new versions of
 // definitions to the callbacks, and wakes the goroutine that keeps this node in line with that state.
 func (c *Control) Committed(applied uint64) {
@@ -116,7 +129,10 @@ func (c *Control) Committed(applied uint64) {
 	c.cleared = nil
 	c.touched = false
 	c.platformSet = false
-	wait.Signal(c.Changed)
+	if c.rearranged {
+		c.rearranged = false
+		wait.Signal(c.Changed)
+	}
 }
 
 // Installed is called after a snapshot, and wakes the goroutine that follows the state. The versions that the snapshot

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/config"
 	"github.com/sealane/sealane/server/internal/base/wait"
@@ -18,6 +19,7 @@ import (
 	"github.com/sealane/sealane/server/internal/replica/watch"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/host"
+	"github.com/sealane/sealane/storage"
 )
 
 // Reconcile opens the replicas that the control group has placed on this node, and removes those whose removal it has
@@ -27,7 +29,11 @@ func (gs *Set) Reconcile(ctx context.Context) error {
 	gs.reconcileMu.Lock()
 	defer gs.reconcileMu.Unlock()
 	reconcile := gs.reconcileShard
-	for _, sh := range gs.Shards() {
+	shards, err := gs.CurrentShards()
+	if err != nil && !errors.Is(err, apierr.ErrNoReplica) {
+		return err
+	}
+	for _, sh := range shards {
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -62,7 +68,11 @@ func (gs *Set) reconcileShard(sh *Shard) (err error) {
 		if err := gs.prepareReplica(sh); err != nil {
 			return fmt.Errorf("shard %d: %w", sh.Number, err)
 		}
-		if err := gs.openReplica(sh, gs.bootstrapOf(&p)); err != nil {
+		voters := gs.bootstrapOf(&p)
+		if err := gs.seed(sh, voters, p.Seed); err != nil {
+			return fmt.Errorf("shard %d: %w", sh.Number, err)
+		}
+		if err := gs.openReplica(sh, voters); err != nil {
 			return fmt.Errorf("shard %d: %w", sh.Number, err)
 		}
 	}
@@ -100,6 +110,31 @@ func (gs *Set) bootstrapOf(p *catalog.Placement) []string {
 		}
 	}
 	return nil
+}
+
+// seed writes the first state of a shard that was added to the running cluster, if this node is one of its founders.
+func (gs *Set) seed(sh *Shard, voters []string, seed *catalog.Seed) error {
+	if seed == nil || voters == nil {
+		return nil
+	}
+	raise := &shard.Entry{
+		Index:    seed.Index,
+		Stamp:    seed.At,
+		Commands: []shard.Command{&shard.RaiseVersion{To: seed.ApplyVersion}},
+	}
+	var restores []shard.Past
+	for _, r := range gs.Cluster.Restores {
+		restores = append(restores, shard.Past{Incarnation: r.From, First: r.First})
+	}
+	first := func(b *storage.Batch) error {
+		m := shard.NewMachine(sh.Number, gs.Cluster.Incarnation)
+		if err := shard.Inherit(m, b, restores, seed.At); err != nil {
+			return err
+		}
+		_, _, err := m.ApplyEntry(b, raise)
+		return err
+	}
+	return replication.Seed(context.Background(), gs.store, sh.Ref.Number, voters, seed.Index, first)
 }
 
 // openReplica brings up this node's replica of a shard.
@@ -142,7 +177,7 @@ func (gs *Set) openReplica(sh *Shard, voters []string) error {
 		StillLeads:   r.stillLeads,
 		ProcessGone:  gs.processGone,
 		Failed:       gs.proc.Fail,
-		Shards:       gs.Cluster.Shards,
+		Shards:       gs.Count(),
 		Probed:       gs.metrics.Probed,
 		MaxInFlight:  config.ShardRequests,
 		Blocked:      gs.notices.Blocked,
@@ -172,6 +207,7 @@ func (gs *Set) openReplica(sh *Shard, voters []string) error {
 	gs.vouch(r.Group, r.Stamper)
 	sh.Ref.Local.Store(r.Group)
 	sh.Replica.Store(r)
+	r.Host.SetShards(gs.Count()) // shards may have been added since the Host was made
 	gs.guardDisk(r)
 	gs.rejoinIfLost(sh.Ref.Number, r.Group)
 	if !r.filled.Load() {

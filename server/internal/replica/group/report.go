@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -60,6 +61,7 @@ func (gs *Set) Report() *peerv1.ReportResponse {
 			LastIndex:           st.LastIndex,
 			LeaderContactMillis: uint64(SinceContact(st.LastContact, gs.proc.Started).Milliseconds()),
 			FirstIndex:          st.FirstIndex,
+			Outrun:              group.Outrun(),
 		}
 		version, err := stateversion.Read(gs.store, number)
 		r.ApplyVersion = uint32(version)
@@ -77,6 +79,38 @@ func (gs *Set) Report() *peerv1.ReportResponse {
 		out.Groups = append(out.Groups, r)
 	}
 	return out
+}
+
+// ReportCounting is Report, with the counts of messages in those of the given groups that this node leads.
+func (gs *Set) ReportCounting(groups []uint32) *peerv1.ReportResponse {
+	out := gs.Report()
+	for _, g := range out.GetGroups() {
+		if !g.GetLeads() || !slices.Contains(groups, g.GetGroup()) {
+			continue
+		}
+		if r, err := gs.ReplicaOfGroup(g.GetGroup()); err == nil {
+			g.Counts, _ = r.CountMessages() // the group reports a state that cannot be read as its failure
+		}
+	}
+	return out
+}
+
+// CountMessages counts the shard's pending generations and uncertain attempts.
+func (r *Replica) CountMessages() (*peerv1.MessageCounts, error) {
+	counts := &peerv1.MessageCounts{}
+	// A scan of the lanes would make the replica write out its newest commits, and every client asks for the status.
+	err := r.Census(func(c *Census) {
+		for _, l := range c.Active {
+			counts.Pending += l.Counts.Pending()
+		}
+	})
+	if err == nil {
+		counts.UncertainAttempts, err = CountUncertain(r)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return counts, nil
 }
 
 // submitRefusal says why this node refuses new messages, whatever their destination.
@@ -175,6 +209,21 @@ func (gs *Set) Reports(ctx context.Context) map[string]*peerv1.ReportResponse {
 
 // ReportsOf is like Reports, but asks only the given nodes. This node's own report is always included.
 func (gs *Set) ReportsOf(ctx context.Context, nodes []string) map[string]*peerv1.ReportResponse {
+	return gs.reports(ctx, nodes, nil)
+}
+
+// CountingReports is like ReportsOf, and has the leaders count the messages of the shards that this node cannot read.
+func (gs *Set) CountingReports(ctx context.Context, nodes []string) map[string]*peerv1.ReportResponse {
+	var elsewhere []uint32
+	for _, sh := range gs.Shards() {
+		if sh.Here() == nil {
+			elsewhere = append(elsewhere, sh.Ref.Number)
+		}
+	}
+	return gs.reports(ctx, nodes, elsewhere)
+}
+
+func (gs *Set) reports(ctx context.Context, nodes []string, count []uint32) map[string]*peerv1.ReportResponse {
 	ctx, cancel := context.WithTimeout(ctx, config.ScaleTimeout(gs.cfg, reportWait))
 	defer cancel()
 	out := map[string]*peerv1.ReportResponse{gs.cfg.NodeID: gs.Report()}
@@ -189,7 +238,7 @@ func (gs *Set) ReportsOf(ctx context.Context, nodes []string) map[string]*peerv1
 			if err != nil {
 				return
 			}
-			report, err := l.Peer().Report(ctx, &peerv1.ReportRequest{})
+			report, err := l.Peer().Report(ctx, &peerv1.ReportRequest{Count: count})
 			if err != nil {
 				return
 			}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/sealane/sealane/catalog"
@@ -17,7 +18,11 @@ func (gs *Set) ShardFor(id shard.MessageID) (*Shard, error) {
 	if made := id.Incarnation(); made != gs.Cluster.Incarnation && gs.Cluster.RestoredFrom(made) == nil {
 		return nil, apierr.ErrForeignIncarnation
 	}
-	return gs.ShardAt(id.Shard())
+	sh, err := gs.ShardAt(id.Shard())
+	if err != nil && id.Incarnation() != gs.Cluster.Incarnation {
+		return nil, gs.Restored(id, shard.ErrMessageNotFound) // the old cluster added the shard after the backup
+	}
+	return sh, err
 }
 
 // Restored adds an explanation to a not-found error if the id comes from the cluster that this one was restored from:
@@ -38,7 +43,7 @@ func (gs *Set) CheckPosition(p shard.Position) error {
 	if r := gs.Cluster.Lost(Of(p.Shard), p.Index); r != nil {
 		return fmt.Errorf("%w: position %s came after the backup of %s, which ends at %s", apierr.ErrNotInBackup,
 			p, formatTime(r.Began),
-			shard.Position{Shard: p.Shard, Index: r.Last[Of(p.Shard)]})
+			shard.Position{Shard: p.Shard, Index: r.LastOf(Of(p.Shard))})
 	}
 	return nil
 }
@@ -46,6 +51,9 @@ func (gs *Set) CheckPosition(p shard.Position) error {
 // ShardAt returns the shard with a number, or apierr.ErrUnknownShard.
 func (gs *Set) ShardAt(number uint16) (*Shard, error) {
 	shards := gs.Shards()
+	if int(number) >= len(shards) {
+		shards, _ = gs.CurrentShards() // without the control group's state, the shard stays unknown
+	}
 	if int(number) >= len(shards) {
 		return nil, fmt.Errorf("%w: %d, there are %d", apierr.ErrUnknownShard, number, len(shards))
 	}
@@ -57,16 +65,23 @@ func (gs *Set) ShardOfSlot(v *catalog.Version, slot uint32) *Shard {
 	if number, ok := shard.ExportShard(slot); ok && int(number) < len(gs.Shards()) {
 		return gs.Shards()[number]
 	}
-	return gs.Shards()[v.ShardOf(slot, gs.Cluster.Shards)]
+	return gs.recorded(v.ShardOf(slot, gs.Cluster.FoundingShards()))
 }
 
-// ShardOfPart is the shard that holds a partition, or a subscription's cursor in it.
-func (gs *Set) ShardOfPart(p shard.Part) *Shard {
-	return gs.Shards()[catalog.ShardOf(p.Namespace, p.Key, p.Partition, gs.Cluster.Shards)]
+// recorded returns a shard that the control group's state names, even if Shards does not have it yet.
+func (gs *Set) recorded(number uint16) *Shard { return gs.grow(uint32(number) + 1)[number] }
+
+// Recorded returns the shards with numbers that the control group's state names.
+func (gs *Set) Recorded(numbers []uint16) []*Shard {
+	shards := make([]*Shard, len(numbers))
+	for i, number := range numbers {
+		shards[i] = gs.recorded(number)
+	}
+	return shards
 }
 
-// FindSlot is ShardOfSlot for a caller that has only the destination's name. For an unknown name it returns the shard
-// in which a new destination would be placed.
+// FindSlot is ShardOfSlot for a caller that has only the destination's name. For an unknown name it returns some
+// shard, which lacks the destination like every other.
 func (gs *Set) FindSlot(ctx context.Context, namespace, destination string, slot uint32) (*Shard, error) {
 	v, known, err := catalog.Newest(gs.Control.State, namespace, destination)
 	if err == nil && (!known || v.Deleted) { // it may just have been applied through another node
@@ -82,26 +97,25 @@ func (gs *Set) FindSlot(ctx context.Context, namespace, destination string, slot
 }
 
 // ShardsOf returns the shards that hold a destination's ordinary lanes, in ascending order. With an empty destination
-// it returns all shards.
+// it returns the shards that may hold any lane or partition of the namespace.
 func (gs *Set) ShardsOf(namespace, destination string) ([]*Shard, error) {
 	if destination == "" {
-		return gs.Shards(), nil
+		numbers, known, err := catalog.NamespaceShards(gs.Control.State, namespace)
+		if err != nil || !known {
+			return gs.Shards(), err
+		}
+		return gs.Recorded(numbers), nil
 	}
 	v, ok, err := catalog.Newest(gs.Control.State, namespace, destination) // deleted ones have messages too
 	if err != nil || !ok {
 		return nil, err
 	}
-	holds := make(map[*Shard]bool)
+	var numbers []uint16
 	for slot := range v.Spec.Lane.Spread {
-		holds[gs.ShardOfSlot(&v, slot)] = true
+		numbers = append(numbers, v.ShardOf(slot, gs.Cluster.FoundingShards()))
 	}
-	var out []*Shard
-	for _, sh := range gs.Shards() {
-		if holds[sh] {
-			out = append(out, sh)
-		}
-	}
-	return out, nil
+	slices.Sort(numbers)
+	return gs.Recorded(slices.Compact(numbers)), nil
 }
 
 // ShardsWithLanes is like ShardsOf, but includes export lanes. A destination that dead letters are exported to may have

@@ -43,9 +43,12 @@ type Set struct {
 
 	Contention host.Contention // detects whether this node is sending for more than one namespace
 
-	Control     *Control
-	Cluster     catalog.Cluster // the cluster's record; set before shardRefs
+	Control *Control
+	// Cluster is the cluster's record as this process first read it; set before shardRefs. Only what never changes may
+	// be taken from it: the incarnation, the restores and the number of shards at founding.
+	Cluster     catalog.Cluster
 	shardRefs   atomic.Pointer[[]*Shard]
+	growing     sync.Mutex    // serializes changes of shardRefs
 	Paused      atomic.Bool   // the cluster was restored and not resumed yet
 	reconcileMu sync.Mutex    // serializes opening and removing replicas
 	checking    sync.Mutex    // one digest check is recorded at a time
@@ -120,8 +123,8 @@ func (gs *Set) controlReplaced() {
 func (gs *Set) ControlState() catalog.Reader { return gs.Control.State }
 
 // perShard returns one shard's share of an amount of memory or disk space, assuming that this node has a replica of
-// every shard.
-func (gs *Set) perShard(bytes int64) int64 { return bytes / int64(gs.Cluster.Shards) }
+// every shard. A replica that was opened before shards were added keeps its larger share until the node restarts.
+func (gs *Set) perShard(bytes int64) int64 { return bytes / int64(gs.Count()) }
 
 // openGroup starts this node's replica of one group. The replica is bootstrapped only if voters are given and it has no
 // state. After closing the group, the caller must call unplug to remove it from the peer transport, so that it can be
@@ -144,6 +147,7 @@ func (gs *Set) openGroup(
 		SnapshotEntries: fault.SnapshotEntries(),
 		TrailingEntries: fault.TrailingEntries(),
 		ElectionTimeout: gs.cfg.ElectionTimeout,
+		HoldBytes:       gs.holdBytes,
 	}
 	if number != catalog.ControlGroup {
 		o.BatchBytes = max(int(gs.perShard(gs.proc.Memory.Plan.Batches)), replication.MaxEntryBytes)
@@ -207,12 +211,39 @@ func (gs *Set) StartControl(voters []string) (err error) {
 func (gs *Set) SetCluster(cluster catalog.Cluster) {
 	gs.Cluster = cluster
 	gs.Paused.Store(cluster.Paused)
-	refs := make([]*Shard, cluster.Shards)
-	for i := range refs {
-		refs[i] = gs.newShard(uint16(i))
+	gs.grow(cluster.Shards)
+}
+
+// grow makes the shards up to a count known, unless they are already, and returns all shards.
+func (gs *Set) grow(count uint32) []*Shard {
+	if known := gs.Shards(); len(known) >= int(count) {
+		return known
+	}
+	gs.growing.Lock()
+	defer gs.growing.Unlock()
+	refs := slices.Clone(gs.Shards())
+	for len(refs) < int(count) {
+		refs = append(refs, gs.newShard(uint16(len(refs))))
 	}
 	gs.shardRefs.Store(&refs)
+	for r := range gs.Replicas() {
+		r.Host.SetShards(uint32(len(refs)))
+	}
+	return refs
 }
+
+// CurrentShards is Shards for a caller that must miss no shard that the control group's state has now. Shards alone
+// follows that state a moment later.
+func (gs *Set) CurrentShards() ([]*Shard, error) {
+	if gs.Shards() == nil {
+		return nil, nil
+	}
+	cluster, _, err := catalog.GetCluster(gs.Control.State)
+	return gs.grow(cluster.Shards), err
+}
+
+// Count returns the number of shards that Shards has.
+func (gs *Set) Count() uint32 { return uint32(len(gs.Shards())) }
 
 // Replicas iterates over this node's shard replicas.
 func (gs *Set) Replicas() iter.Seq[*Replica] {
@@ -226,6 +257,7 @@ func (gs *Set) Replicas() iter.Seq[*Replica] {
 }
 
 // Shards returns all shards of the cluster, indexed by number. It returns nil until the cluster's record is known.
+// A later call returns more if shards were added.
 func (gs *Set) Shards() []*Shard {
 	if s := gs.shardRefs.Load(); s != nil {
 		return *s

@@ -12,6 +12,9 @@ import (
 // Activity returns a namespace's recent traffic from the replica that v was read from. ok is false if that replica does
 // not answer, for example because it runs an older release.
 func (v *View) Activity(ctx context.Context, namespace string) (h activity.History, ok bool) {
+	if v.rehearsed {
+		return h, false
+	}
 	if v.Read.GetNode() == v.reader.cfg.NodeID {
 		if r := v.Shard.Here(); r != nil {
 			return r.Activity.History(namespace), true

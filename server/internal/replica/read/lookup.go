@@ -64,6 +64,7 @@ func (rd *Reader) Look(
 func (rd *Reader) LaneIn(
 	ctx context.Context, sh *group.Shard, namespace, name string, slot uint32, fresh Freshness,
 ) (shard.LaneRecord, bool, error) {
+	ctx = Whole(ctx, namespace, &sealanev1.GetLaneRequest{Destination: name, Slot: slot})
 	look, _, err := rd.View(ctx, sh, fresh)
 	if err != nil {
 		return shard.LaneRecord{}, false, err

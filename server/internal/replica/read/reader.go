@@ -1,10 +1,12 @@
 package read
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -35,6 +37,7 @@ type Reader struct {
 	peers  *peers.Peers
 	groups *group.Set
 
+	queries sync.Map      // what Serve has registered, by the full name of the request's type
 	backups chan struct{} // capacity 1: held while a state is read for a backup
 }
 
@@ -59,14 +62,18 @@ type View struct {
 	Close   func()
 	Read    *sealanev1.ReadMetadata
 	runtime map[shard.LaneID]host.LaneStatus // caches the results of AskRuntime
-	Judge   *shard.Judge                     // evaluates decisions about uncertain attempts; set on first use
+	// rehearsed says that the query's result is thrown away, so nothing need be asked of the leader; see Whole.
+	rehearsed bool
+	Judge     *shard.Judge // evaluates decisions about uncertain attempts; set on first use
 }
 
 // View waits until a replica is as fresh as the read requires, and takes a snapshot of it. It uses the local replica,
 // or another node's if there is none. pending means that the position was not reached in time, and the view has only
 // its metadata.
 func (rd *Reader) View(ctx context.Context, sh *group.Shard, f Freshness) (v *View, pending bool, err error) {
-	if f.Confirm {
+	if r := rehearsalOf(ctx); r != nil {
+		v = r.viewOf(sh)
+	} else if f.Confirm {
 		v, err = rd.defaultView(ctx, sh)
 	} else {
 		v, pending, err = rd.nearestView(ctx, sh, f.Need(sh.Number))
@@ -190,6 +197,7 @@ func (rd *Reader) RemoteView(ctx context.Context, sh *group.Shard, w Need) (v *V
 		Linearizable: w.Linearizable,
 		Index:        w.Index,
 		Wait:         durationpb.New(w.Wait),
+		Query:        queryOf(ctx),
 	}
 	err = fmt.Errorf("%w: shard %d", apierr.ErrNoReplica, sh.Number)
 	for _, node := range rd.holders(sh.Ref) {
@@ -245,21 +253,56 @@ func waitApplied(ctx context.Context, r *group.Replica, index uint64, wait time.
 func (rd *Reader) Views(
 	ctx context.Context, shards []*group.Shard, f Freshness,
 ) (vs []*View, reads []*sealanev1.ReadMetadata, pending bool, err error) {
-	for _, sh := range shards {
-		v, late, err := rd.View(ctx, sh, f)
-		if err != nil {
-			CloseViews(vs)
-			return nil, nil, false, err
+	vs = make([]*View, len(shards))
+	errs := make([]error, len(shards))
+	var opening sync.WaitGroup
+	turns := make(chan struct{}, remoteViewsAtOnce)
+	for i, sh := range shards {
+		if sh.Here() != nil {
+			vs[i], _, errs[i] = rd.View(ctx, sh, f)
+			continue
 		}
-		pending = pending || late
-		vs = append(vs, v)
+		turns <- struct{}{}
+		opening.Go(func() {
+			vs[i], _, errs[i] = rd.View(ctx, sh, f)
+			<-turns
+		})
+	}
+	opening.Wait()
+	vs = slices.DeleteFunc(vs, func(v *View) bool { return v == nil })
+	for _, v := range vs {
+		pending = pending || v.Read.GetStatus() == sealanev1.ReadStatus_PENDING
 		reads = append(reads, v.Read)
+	}
+	if err := cmp.Or(errs...); err != nil {
+		CloseViews(vs)
+		return nil, nil, false, err
 	}
 	if pending {
 		CloseViews(vs)
 		vs = nil
 	}
 	return vs, reads, pending, nil
+}
+
+// remoteViewsAtOnce bounds the views on other nodes that one call opens at the same time.
+const remoteViewsAtOnce = 16
+
+// ShardsFor returns the shards that a read of a whole namespace, or of one destination, must visit; see
+// group.Set.ShardsOf. The control group's state says which those are, and may lack a definition that was just applied
+// through another node. So a read that asks for more than this node has acknowledged first brings that state up to
+// date.
+func (rd *Reader) ShardsFor(ctx context.Context, namespace, destination string, f Freshness) ([]*group.Shard, error) {
+	shards, err := rd.groups.ShardsOf(namespace, destination)
+	strict := f.Consistency == sealanev1.Consistency_linearizable
+	for number := range f.Positions {
+		strict = strict || !slices.ContainsFunc(shards, func(sh *group.Shard) bool { return sh.Number == number })
+	}
+	if err != nil || !strict || rehearsalOf(ctx) != nil {
+		return shards, err
+	}
+	rd.groups.Control.CatchUp(ctx)
+	return rd.groups.ShardsOf(namespace, destination)
 }
 
 // CloseViews closes every view in vs.
@@ -269,7 +312,10 @@ func CloseViews(vs []*View) {
 	}
 }
 
-// Cluster describes the cluster that the view's shard belongs to.
+// Shards returns the cluster's number of shards.
+func (v *View) Shards() uint32 { return v.reader.groups.Count() }
+
+// Cluster describes the cluster that the view's shard belongs to; see group.Set.Cluster.
 func (v *View) Cluster() *catalog.Cluster { return &v.reader.groups.Cluster }
 
 // Paused reports whether the cluster was restored and has not been resumed.

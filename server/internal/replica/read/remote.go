@@ -25,11 +25,15 @@ const (
 type remoteState struct {
 	stream peerv1.PeerService_ViewClient
 	cancel context.CancelFunc
+	known  knownReads // what came with the view
 }
 
 func (s *remoteState) close() { s.cancel() }
 
 func (s *remoteState) step(step *peerv1.ViewRequest) (*peerv1.ViewResponse, error) {
+	if known := s.known[keyOfStep(step)]; known != nil {
+		return known, nil
+	}
 	err := s.stream.Send(step)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, apierr.PeerError(err)
@@ -94,7 +98,8 @@ func openRemote(ctx context.Context, l *peers.Link, open *peerv1.OpenView) (*rem
 		cancel()
 		return nil, nil, apierr.PeerError(err)
 	}
-	return &remoteState{stream: stream, cancel: cancel}, answer.GetOpened(), nil
+	opened := answer.GetOpened()
+	return &remoteState{stream: stream, cancel: cancel, known: knownReadsOf(opened.GetReads())}, opened, nil
 }
 
 // remoteFirstPage is how many keys the first page of a remote scan requests. Most scans stop early, so pages start

@@ -38,6 +38,9 @@ func (v *View) AskRuntime(ctx context.Context, ids []shard.LaneID) error {
 	if v.runtime == nil {
 		v.runtime = make(map[shard.LaneID]host.LaneStatus, len(ids))
 	}
+	if v.rehearsed {
+		return nil
+	}
 	if r := v.Shard.Replica.Load(); r != nil && r.Leading() {
 		for _, id := range ids {
 			st, err := r.Host.LaneStatus(ctx, id)
@@ -97,7 +100,7 @@ func (v *View) ProbesOf(ctx context.Context, refs []shard.Ref) []host.ProbeRepor
 	}
 	reports := make([]host.ProbeReport, len(refs))
 	node := v.Shard.Ref.Leader()
-	if node == "" || node == v.reader.cfg.NodeID {
+	if node == "" || node == v.reader.cfg.NodeID || v.rehearsed {
 		return reports
 	}
 	l, err := v.reader.peers.Link(node)

@@ -178,8 +178,9 @@ func (u *Upgrader) checkNobodyJoined(ctx context.Context, confirmed []string) er
 // raiseShards raises every shard to an apply version. It continues after a failure, so that one shard without a leader
 // does not hold up the others.
 func (u *Upgrader) raiseShards(ctx context.Context, to rules.Version, raised map[uint16]rules.Version) error {
-	var failures []error
-	for _, sh := range u.groups.Shards() {
+	shards, err := u.groups.CurrentShards()
+	failures := []error{err}
+	for _, sh := range shards {
 		if raised[sh.Number] >= to {
 			continue
 		}

@@ -1,6 +1,7 @@
 package accessapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,7 +49,11 @@ func (s *Service) CreateNamespace(
 			streams = defaults.GetStreams()
 		}
 	}
-	streams = checkInitialStreams(&c, "streams", streams, &create.Settings.Quota)
+	partitions := cmp.Or(m.GetPartitions(), defaults.GetPartitions(), 1)
+	streams = checkInitialStreams(&c, "", streams, partitions, &create.Settings.Quota)
+	if m.GetPartitions() != 0 && len(streams) == 0 {
+		c.Fail("partitions", "are those of the namespace's first streams, and streams is empty")
+	}
 	if c.DeclaredTypes("event_types", m.GetEventTypes()) != nil && len(streams) == 0 {
 		c.Fail("event_types", "are those of the namespace's first streams, and streams is empty")
 	}
@@ -61,6 +66,9 @@ func (s *Service) CreateNamespace(
 		what = strings.Join(fields, " with ")
 	} else if !catalog.ValidName(create.Name) {
 		rule, what = rules.Platform, "a name with capitals"
+	}
+	if m.GetPartitions() != 0 {
+		rule, what = rules.Growth, "partitions"
 	}
 	if err := s.beginWithRule(ctx, &c, rule, what); err != nil {
 		return nil, apierr.Response(err)
@@ -84,7 +92,7 @@ func (s *Service) CreateNamespace(
 			streams = nil
 		}
 	}
-	if err := s.createStreams(ctx, create.Name, streams, m.GetEventTypes(), defaults); err != nil {
+	if err := s.createStreams(ctx, create.Name, streams, partitions, m.GetEventTypes(), defaults); err != nil {
 		return nil, apierr.Response(err)
 	}
 	return &sealanev1.CreateNamespaceResponse{

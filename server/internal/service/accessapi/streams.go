@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 
@@ -24,7 +25,13 @@ const (
 
 // checkInitialStreams validates the names of the streams that are created with a namespace, and returns them sorted and
 // without duplicates.
-func checkInitialStreams(c *request.Checker, field string, names []string, quota *catalog.Quota) []string {
+func checkInitialStreams(
+	c *request.Checker, prefix string, names []string, partitions uint32, quota *catalog.Quota,
+) []string {
+	field := prefix + "streams"
+	if partitions > stream.MaxPartitions {
+		c.Fail(prefix+"partitions", "is %d, want 1 to %d", partitions, stream.MaxPartitions)
+	}
 	if len(names) > maxInitialStreams {
 		c.Fail(field, "has %d names, the limit is %d", len(names), maxInitialStreams)
 		return nil
@@ -38,12 +45,16 @@ func checkInitialStreams(c *request.Checker, field string, names []string, quota
 			c.Fail(field, "has %d names, and quota.%s is %d", len(names), r, limit.Max)
 		}
 	}
+	all := uint64(len(names)) * uint64(partitions)
+	if limit := quota.Of(catalog.ResourcePartitions); partitions > 1 && !limit.Allows(all) {
+		c.Fail(prefix+"partitions", "makes %d partitions in all, and quota.partitions is %d", all, limit.Max)
+	}
 	return names
 }
 
 // CheckDefaults refuses namespace_defaults with which no namespace could be created.
 func CheckDefaults(c *request.Checker, d *sealanev1.NamespaceDefaults) {
-	checkInitialStreams(c, "namespace_defaults.streams", d.GetStreams(), new(parseQuota(d.GetQuota())))
+	checkInitialStreams(c, "namespace_defaults.", d.GetStreams(), d.GetPartitions(), new(parseQuota(d.GetQuota())))
 	if d.GetRetentionMaxAge() != nil {
 		c.MaxAge("namespace_defaults.retention_max_age", d.GetRetentionMaxAge())
 	}
@@ -52,7 +63,7 @@ func CheckDefaults(c *request.Checker, d *sealanev1.NamespaceDefaults) {
 // createStreams creates each named stream that does not exist yet. It leaves existing streams alone, so that a retry
 // completes an interrupted CreateNamespace without undoing later changes to the streams.
 func (s *Service) createStreams(
-	ctx context.Context, namespace string, names []string, types []*sealanev1.EventType,
+	ctx context.Context, namespace string, names []string, partitions uint32, types []*sealanev1.EventType,
 	defaults *sealanev1.NamespaceDefaults,
 ) error {
 	maxAge := cmp.Or(defaults.GetRetentionMaxAge(), durationpb.New(initialStreamMaxAge))
@@ -62,7 +73,7 @@ func (s *Service) createStreams(
 		if err == nil && !named.Live {
 			_, err = s.others.Streams.ApplyStream(ctx, &sealanev1.ApplyStreamRequest{
 				Name:   name,
-				Stream: &sealanev1.Stream{Partitions: 1, RetentionMaxAge: maxAge, EventTypes: types},
+				Stream: &sealanev1.Stream{Partitions: partitions, RetentionMaxAge: maxAge, EventTypes: types},
 			})
 		}
 		if err != nil {

@@ -67,10 +67,16 @@ func (c *clientBackup) Progress(bytes uint64) error {
 }
 
 func (c *clientBackup) Header(node string, h *peerv1.BackupHeader) error {
+	// The shards are counted after the state was read. If the first and the last header of a backup agree, the control
+	// group's state therefore has exactly the shards that were copied.
+	shards, err := c.groups.CurrentShards()
+	if err != nil {
+		return err
+	}
 	logVersion := rules.Stored(h.GetApplyVersion()).LogVersion()
 	header := &sealanev1.BackupHeader{
 		Incarnation: fmt.Sprintf("%016x", c.groups.Cluster.Incarnation),
-		Shards:      c.groups.Cluster.Shards,
+		Shards:      uint32(len(shards)),
 		NodeId:      node,
 		Index:       h.GetIndex(),
 		Bytes:       h.GetBytes(),

@@ -43,16 +43,26 @@ func (s *Service) holdEntries(ctx context.Context, cancel context.CancelCauseFun
 	return s.renewHold(ctx)
 }
 
+// holdRenewal says when a backup last suspended trimming, and in how many shards.
+type holdRenewal struct {
+	at     time.Time
+	shards int
+}
+
 func (s *Service) renewHold(ctx context.Context) error {
 	now := time.Now()
-	if last := s.held.Load(); last != nil && now.Sub(*last) < entryHold/8 {
+	shards, err := s.groups.CurrentShards()
+	if err != nil {
+		return err
+	}
+	if last := s.held.Load(); last != nil && now.Sub(last.at) < entryHold/8 && last.shards == len(shards) {
 		return nil
 	}
-	for _, sh := range s.groups.Shards() {
+	for _, sh := range shards {
 		if _, err := propose.Accepted(sh.Do(ctx, replication.Engine, &shard.HoldEntries{For: entryHold})); err != nil {
 			return fmt.Errorf("suspend trimming in shard %d: %w", sh.Number, err)
 		}
 	}
-	s.held.Store(&now)
+	s.held.Store(&holdRenewal{at: now, shards: len(shards)})
 	return nil
 }

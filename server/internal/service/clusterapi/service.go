@@ -32,7 +32,7 @@ type Service struct {
 	meter    *usage.Meter
 	gate     *admission.Gate
 	upgrader *upgrade.Upgrader
-	held     atomic.Pointer[time.Time] // when a backup last suspended trimming
+	held     atomic.Pointer[holdRenewal]
 
 	lock    chan struct{} // held during a survey; callers that arrive meanwhile share its result
 	last    *sealanev1.Cluster

@@ -76,7 +76,7 @@ func (s *Service) spec(ctx context.Context, m *sealanev1.ApplyDestinationRequest
 		return spec, err
 	}
 	var c request.Checker
-	for _, p := range spec.Validate(s.groups.Cluster.Shards) {
+	for _, p := range spec.Validate(s.groups.Count()) {
 		c.Fail(p.Field, "%s", p.Reason)
 	}
 	if share := spec.Lane.MaxBytesInFlight / uint64(max(spec.Lane.Spread, 1)); share < uint64(s.cfg.MaxPayloadBytes) {

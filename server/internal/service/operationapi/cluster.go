@@ -104,6 +104,16 @@ func (s *Service) clusterOperation(
 	case *sealanev1.CreateOperationRequest_ApplyEndpointDefaults:
 		op.Kind = catalog.ApplyEndpointDefaults
 		op.Params = defaultsParams(&c, access.From(ctx), p.ApplyEndpointDefaults)
+	case *sealanev1.CreateOperationRequest_AddShards:
+		op.Kind = catalog.AddShards
+		op.Params.Count = p.AddShards.GetTo()
+		request.Between(&c, "add_shards.to", &op.Params.Count, 1, catalog.ShardLimit)
+	case *sealanev1.CreateOperationRequest_SetReplicas:
+		op.Kind = catalog.SetReplicas
+		op.Params.Count = p.SetReplicas.GetReplicas()
+		if n := op.Params.Count; n != catalog.DefaultReplicationFactor && n != catalog.MaxReplicationFactor {
+			c.Fail("set_replicas.replicas", "is %d, want 3 or 5", n)
+		}
 	default:
 		return nil, false, nil
 	}
@@ -160,6 +170,8 @@ var neededRules = map[catalog.OperationKind]rules.Rule{
 	catalog.RepairReplicas: rules.MaintenanceOperations,
 	catalog.ResetClock:     rules.ClockReset,
 	catalog.RotateKeys:     rules.KeyRotation,
+	catalog.AddShards:      rules.Growth,
+	catalog.SetReplicas:    rules.Growth,
 
 	catalog.ApplyEndpointDefaults: rules.PlatformDefinition,
 }
@@ -409,6 +421,10 @@ func setClusterParameters(out *sealanev1.Operation, o *catalog.Operation) {
 				Namespace: p.Namespace, AllNamespaces: p.Namespace == "", DryRun: p.DryRun,
 			},
 		}
+	case catalog.AddShards:
+		out.Parameters = &sealanev1.Operation_AddShards{AddShards: &sealanev1.AddShards{To: p.Count}}
+	case catalog.SetReplicas:
+		out.Parameters = &sealanev1.Operation_SetReplicas{SetReplicas: &sealanev1.SetReplicas{Replicas: p.Count}}
 	case catalog.ResumeCluster:
 		out.Parameters = &sealanev1.Operation_ResumeCluster{ResumeCluster: &sealanev1.ResumeCluster{}}
 	}

@@ -105,7 +105,11 @@ func (s *Service) streamOfEvent(namespace, newest string, event stream.EventID) 
 // a restore, because the restored copy of another shard may still hold messages made from that entry.
 func (s *Service) findEntry(ctx context.Context, w *controlops.Work) error {
 	name := shard.Part{Namespace: w.Namespace, Key: w.Destination, Partition: w.Slot}
-	return s.reader.Confirmed(ctx, s.groups.ShardOfPart(name), true, func(v *read.View) error {
+	sh, err := s.groups.FindSlot(ctx, name.Namespace, name.Key, name.Partition)
+	if err != nil {
+		return err
+	}
+	return s.reader.Confirmed(ctx, sh, true, func(v *read.View) error {
 		p, err := shard.GetPartition(v.State, name)
 		if err != nil {
 			return err

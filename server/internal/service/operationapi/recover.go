@@ -11,6 +11,7 @@ import (
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
+	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/server/internal/replica/read"
 	"github.com/sealane/sealane/shard"
 
@@ -94,7 +95,8 @@ func (s *Service) countUnrelayed(ctx context.Context, w *controlops.Work) error 
 	for _, key := range keys {
 		subscription, _, err := catalog.Newest(control, w.Namespace, key)
 		for i := uint32(0); i < subscription.Spec.Lane.Spread && err == nil; i++ {
-			err = s.countPartition(ctx, w, &d, shard.Part{Namespace: w.Namespace, Key: key, Partition: i})
+			name := shard.Part{Namespace: w.Namespace, Key: key, Partition: i}
+			err = s.countPartition(ctx, w, &d, name, s.groups.ShardOfSlot(&subscription, i))
 		}
 		if _, gone := errors.AsType[*shard.Rejection](err); err != nil && !gone {
 			return err
@@ -103,9 +105,11 @@ func (s *Service) countUnrelayed(ctx context.Context, w *controlops.Work) error 
 	return nil
 }
 
-func (s *Service) countPartition(ctx context.Context, w *controlops.Work, d *catalog.Version, name shard.Part) error {
+func (s *Service) countPartition(
+	ctx context.Context, w *controlops.Work, d *catalog.Version, name shard.Part, sh *group.Shard,
+) error {
 	var unrelayed, dropped uint64
-	err := s.reader.Confirmed(ctx, s.groups.ShardOfPart(name), true, func(v *read.View) error {
+	err := s.reader.Confirmed(ctx, sh, true, func(v *read.View) error {
 		c, p, err := shard.OpenSubscription(v.State, name)
 		if err != nil {
 			return err

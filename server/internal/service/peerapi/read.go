@@ -44,13 +44,17 @@ func (s *Service) View(stream peerv1.PeerService_ViewServer) error {
 		return status.Error(codes.Unavailable, err.Error())
 	}
 	defer v.Close()
-	err = stream.Send(&peerv1.ViewResponse{Opened: &peerv1.ViewOpened{
+	opened := &peerv1.ViewOpened{
 		Applied:             v.Applied,
 		Pending:             pending,
 		Leader:              v.Leader,
 		LeaderContactMillis: uint64(v.Contact.Milliseconds()),
 		Now:                 int64(v.Now),
-	}})
+	}
+	if !pending {
+		opened.Reads = s.reader.Rehearse(stream.Context(), s.groups.Shards()[r.Shard], v, open.GetQuery())
+	}
+	err = stream.Send(&peerv1.ViewResponse{Opened: opened})
 	if err != nil || pending {
 		return err
 	}

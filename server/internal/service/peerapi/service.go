@@ -226,8 +226,8 @@ func (s *Service) ReadIndex(ctx context.Context, m *peerv1.ReadIndexRequest) (*p
 }
 
 // Report returns the state of every Raft group on this node.
-func (s *Service) Report(context.Context, *peerv1.ReportRequest) (*peerv1.ReportResponse, error) {
-	return s.groups.Report(), nil
+func (s *Service) Report(_ context.Context, m *peerv1.ReportRequest) (*peerv1.ReportResponse, error) {
+	return s.groups.ReportCounting(m.GetCount()), nil
 }
 
 // ChangeGroup performs one step of a cluster operation on this node's replica of a Raft group.

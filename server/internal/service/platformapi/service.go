@@ -64,6 +64,11 @@ func (s *Service) apply(
 	if err != nil {
 		return nil, err
 	}
+	if next.GetNamespaceDefaults().GetPartitions() != 0 {
+		if err := s.upgrader.Require(ctx, rules.Growth, "namespace_defaults.partitions"); err != nil {
+			return nil, err
+		}
+	}
 	spec, err := proto.Marshal(next)
 	if err != nil {
 		return nil, err

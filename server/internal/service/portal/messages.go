@@ -82,7 +82,7 @@ func (c *call) listMessages(m *sealanev1.ListMessagesRequest) (*sealanev1.ListMe
 // listed returns the named endpoint, or all endpoints that the link can see if name is empty.
 func (c *call) listed(name string) ([]*sealanev1.Destination, error) {
 	if name == "" {
-		return c.find("", catalog.MaxDestinations, c.sees)
+		return c.find("", catalog.DefinitionLimit, c.sees)
 	}
 	d, err := c.endpoint(name)
 	return []*sealanev1.Destination{d}, err

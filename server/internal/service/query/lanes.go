@@ -18,11 +18,15 @@ import (
 
 // ListLanes lists lanes by destination and slot, over all shards.
 func (s *Service) ListLanes(ctx context.Context, m *sealanev1.ListLanesRequest) (*sealanev1.ListLanesResponse, error) {
+	ctx = read.Whole(ctx, auth.NamespaceOf(ctx), m)
 	l, fresh, err := s.laneRequest(ctx, m)
 	if err != nil {
 		return nil, apierr.Response(err)
 	}
-	replicas, err := s.groups.ShardsWithLanes(l.namespace, m.GetDestination())
+	replicas, err := s.reader.ShardsFor(ctx, l.namespace, m.GetDestination(), fresh)
+	if err == nil && m.GetDestination() != "" {
+		replicas, err = s.groups.ShardsWithLanes(l.namespace, m.GetDestination())
+	}
 	if err != nil {
 		return nil, apierr.Response(err)
 	}
@@ -177,14 +181,7 @@ func (l *laneLister) read(v *read.View) ([]shard.LaneRecord, bool, error) {
 		recs, err := shard.ScanLaneNames(v.State, l.namespace, l.from.destination, l.from.slot, want)
 		return recs, len(recs) == want, err
 	}
-	recs, err := lanesOf(v.State, l.namespace, l.req.GetDestination())
-	if err != nil {
-		return nil, false, err
-	}
-	exports, ok, err := shard.LaneByName(v.State, l.namespace, l.req.GetDestination(), shard.ExportSlot(v.Shard.Number))
-	if ok {
-		recs = append(recs, exports)
-	}
+	recs, err := shard.LanesOf(v.State, l.namespace, l.req.GetDestination())
 	kept := recs[:0]
 	for _, rec := range recs {
 		if l.req.Slot != nil && rec.Slot != l.req.GetSlot() {

@@ -166,6 +166,7 @@ func (p *mergedPage) rows(
 func (s *Service) ListDeadLetters(
 	ctx context.Context, m *sealanev1.ListDeadLettersRequest,
 ) (*sealanev1.ListDeadLettersResponse, error) {
+	ctx = read.Whole(ctx, auth.NamespaceOf(ctx), m)
 	f := &filter{namespace: auth.NamespaceOf(ctx), destination: m.GetDestination(), errorClass: m.GetErrorClass()}
 	page, err := s.deadLetterRequest(m, f)
 	if err == nil {
@@ -241,7 +242,7 @@ func (s *Service) deadLetterRequest(m *sealanev1.ListDeadLettersRequest, f *filt
 func (s *Service) look(
 	ctx context.Context, f *filter, fresh read.Freshness, use func([]*read.View) error,
 ) ([]*sealanev1.ReadMetadata, error) {
-	replicas, err := s.groups.ShardsOf(f.namespace, f.destination)
+	replicas, err := s.reader.ShardsFor(ctx, f.namespace, f.destination, fresh)
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/server/internal/base/apierr"
+	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 	"github.com/sealane/sealane/server/internal/replica/group"
@@ -79,6 +80,7 @@ type messageLister struct {
 func (s *Service) ListMessages(
 	ctx context.Context, m *sealanev1.ListMessagesRequest,
 ) (*sealanev1.ListMessagesResponse, error) {
+	ctx = read.Whole(ctx, auth.NamespaceOf(ctx), m)
 	l, page, err := s.messageLister(ctx, m)
 	if err != nil {
 		return nil, apierr.Response(err)
@@ -97,7 +99,7 @@ func (s *Service) listByLane(
 	if err != nil {
 		return nil, err
 	}
-	replicas, err := s.groups.ShardsOf(l.namespace, l.destination)
+	replicas, err := s.reader.ShardsFor(ctx, l.namespace, l.destination, page.fresh)
 	if err != nil {
 		return nil, err
 	}
@@ -159,7 +161,9 @@ func (l *messageLister) walkLanes(v *read.View, first shard.LaneID, fn func(*sha
 			return fn(rec)
 		})
 	}
-	lanes, err := lanesOf(v.State, l.namespace, l.destination)
+	lanes, err := shard.LanesOf(v.State, l.namespace, l.destination)
+	exports := func(rec shard.LaneRecord) bool { return rec.Slot >= catalog.MaxSpread }
+	lanes = slices.DeleteFunc(lanes, exports)
 	slices.SortFunc(lanes, func(a, b shard.LaneRecord) int { return cmp.Compare(a.ID, b.ID) }) // tokens resume by ID
 	for i, more := 0, true; i < len(lanes) && more && err == nil; i++ {
 		if lanes[i].ID >= first {
@@ -167,21 +171,6 @@ func (l *messageLister) walkLanes(v *read.View, first shard.LaneID, fn func(*sha
 		}
 	}
 	return err
-}
-
-// lanesOf returns the lanes that a destination has in one shard, ordered by slot.
-func lanesOf(r shard.Reader, namespace, destination string) ([]shard.LaneRecord, error) {
-	var lanes []shard.LaneRecord
-	for slot := range uint32(catalog.MaxSpread) {
-		l, ok, err := shard.LaneByName(r, namespace, destination, slot)
-		if err != nil {
-			return nil, err
-		}
-		if ok {
-			lanes = append(lanes, l)
-		}
-	}
-	return lanes, nil
 }
 
 // scanLane scans one lane. It returns false if the page is full.

@@ -108,8 +108,8 @@ func (l *messageLister) laneParts(vs []*read.View, cursor []byte) (parts []shard
 	return parts, nil
 }
 
-// eventParts finds the messages that were made from one event. It asks every shard, because a push subscription creates
-// its messages in the shards of its destination.
+// eventParts finds the messages that were made from one event. It asks every shard of the namespace, because a push
+// subscription creates its messages in the shards of its destination.
 func (l *messageLister) eventParts(vs []*read.View, cursor []byte) (parts []shardRows, err error) {
 	filter, streamKey := l.filter, ""
 	filter.Destination = l.destination

@@ -13,6 +13,7 @@ import (
 	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/replica/activity"
+	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/server/internal/replica/read"
 	"github.com/sealane/sealane/shard"
 
@@ -32,21 +33,27 @@ var defaultFreshness = read.Freshness{Consistency: sealanev1.Consistency_local, 
 func (s *Service) GetOverview(
 	ctx context.Context, m *sealanev1.GetOverviewRequest,
 ) (*sealanev1.GetOverviewResponse, error) {
+	ctx = read.Whole(ctx, auth.NamespaceOf(ctx), m)
 	limit := int(cmp.Or(m.GetMaxTroubledLanes(), defaultTroubledLanes))
 	if limit < 0 || limit > maxSuspects {
 		return nil, apierr.Response(apierr.Invalid("max_troubled_lanes", "is %d, want 1 to %d", limit, maxSuspects))
 	}
+	var shards []*group.Shard
+	var err error
 	fill := fillOverview
-	if m.GetAllNamespaces() {
-		if err := s.mayViewAllNamespaces(ctx); err != nil {
-			return nil, apierr.Response(err)
-		}
+	if !m.GetAllNamespaces() {
+		shards, err = s.groups.ShardsOf(auth.NamespaceOf(ctx), "")
+	} else if err = s.mayViewAllNamespaces(ctx); err == nil {
+		shards = s.groups.Shards()
 		fill = fillClusterOverview
+	}
+	if err != nil {
+		return nil, apierr.Response(err)
 	}
 	out := &sealanev1.GetOverviewResponse{}
 	var views []*read.View
 	defer func() { read.CloseViews(views) }()
-	for _, sh := range s.groups.Shards() {
+	for _, sh := range shards {
 		switch v, _, err := s.reader.View(ctx, sh, defaultFreshness); {
 		case err == nil:
 			views = append(views, v)

@@ -7,9 +7,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
-	"github.com/sealane/sealane/server/internal/base/config"
 	"github.com/sealane/sealane/server/internal/base/wait"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/mapping/request"
@@ -37,13 +37,24 @@ func New(
 	groups *group.Set, defs *definitions.Cache, reader *read.Reader, upgrader *upgrade.Upgrader,
 	draining <-chan struct{},
 ) *Service {
-	return &Service{groups: groups, definitions: defs, reader: reader, upgrader: upgrader, draining: draining}
+	s := &Service{groups: groups, definitions: defs, reader: reader, upgrader: upgrader, draining: draining}
+	read.Serve(reader, s.GetMessage)
+	read.Serve(reader, s.GetDeadLetter)
+	read.Serve(reader, s.GetLane)
+	read.Serve(reader, s.GetOverview)
+	read.Serve(reader, s.ListMessages)
+	read.Serve(reader, s.ListDeadLetters)
+	read.Serve(reader, s.ListUncertainAttempts)
+	read.Serve(reader, s.ListLanes)
+	read.Serve(reader, s.ListDestinationSummaries)
+	return s
 }
 
 // GetMessage reads one message with all that is known of it.
 func (s *Service) GetMessage(
 	ctx context.Context, m *sealanev1.GetMessageRequest,
 ) (*sealanev1.GetMessageResponse, error) {
+	ctx = read.Whole(ctx, auth.NamespaceOf(ctx), m)
 	out := &sealanev1.GetMessageResponse{}
 	var err error
 	out.Read, err = s.reader.ReadOne(ctx, "id", m.GetId(), func(r *group.Shard) (read.Freshness, error) {
@@ -88,6 +99,7 @@ func readMessage(v *read.View, namespace string, id shard.MessageID, withPayload
 func (s *Service) GetDeadLetter(
 	ctx context.Context, m *sealanev1.GetDeadLetterRequest,
 ) (*sealanev1.GetDeadLetterResponse, error) {
+	ctx = read.Whole(ctx, auth.NamespaceOf(ctx), m)
 	out := &sealanev1.GetDeadLetterResponse{}
 	var err error
 	out.Read, err = s.reader.ReadOne(ctx, "message_id", m.GetMessageId(), func(r *group.Shard) (read.Freshness, error) {
@@ -126,10 +138,11 @@ func readDeadLetter(
 
 // GetLane reads one lane.
 func (s *Service) GetLane(ctx context.Context, m *sealanev1.GetLaneRequest) (*sealanev1.GetLaneResponse, error) {
+	ctx = read.Whole(ctx, auth.NamespaceOf(ctx), m)
 	var c request.Checker
 	c.Lanes("destination", m.GetDestination())
-	if _, exports := shard.ExportShard(m.GetSlot()); !exports && m.GetSlot() >= config.MaxShards {
-		c.Fail("slot", "is %d, want 0 to %d", m.GetSlot(), config.MaxShards-1)
+	if _, exports := shard.ExportShard(m.GetSlot()); !exports && m.GetSlot() >= catalog.MaxSpread {
+		c.Fail("slot", "is %d, want 0 to %d", m.GetSlot(), catalog.MaxSpread-1)
 	}
 	if err := c.Err(); err != nil {
 		return nil, apierr.Response(err)
@@ -296,6 +309,8 @@ type watchedState struct {
 func (s *Service) watched(
 	ctx context.Context, r *group.Shard, f read.Freshness, id shard.MessageID, withPayload bool,
 ) (st watchedState, err error) {
+	sameReads := &sealanev1.GetMessageRequest{Id: id.String(), IncludePayload: withPayload}
+	ctx = read.Whole(ctx, auth.NamespaceOf(ctx), sameReads)
 	st.read, err = s.reader.Look(ctx, r, f, func(v *read.View) error {
 		mv, err := shard.GetMessage(v.State, id, withPayload)
 		if err != nil {

@@ -19,6 +19,7 @@ import (
 func (s *Service) ListDestinationSummaries(
 	ctx context.Context, m *sealanev1.ListDestinationSummariesRequest,
 ) (*sealanev1.ListDestinationSummariesResponse, error) {
+	ctx = read.Whole(ctx, auth.NamespaceOf(ctx), m)
 	page, next, err := s.destinationPage(ctx, m)
 	if err != nil {
 		return nil, apierr.Response(err)

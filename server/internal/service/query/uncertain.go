@@ -25,6 +25,7 @@ const maxUncertainCounted = 100_000
 func (s *Service) ListUncertainAttempts(
 	ctx context.Context, m *sealanev1.ListUncertainAttemptsRequest,
 ) (*sealanev1.ListUncertainAttemptsResponse, error) {
+	ctx = read.Whole(ctx, auth.NamespaceOf(ctx), m)
 	f := &filter{namespace: auth.NamespaceOf(ctx), destination: m.GetDestination(), errorClass: m.GetCause()}
 	page, err := s.uncertainRequest(m, f)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/server/internal/base/apierr"
+	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 	"github.com/sealane/sealane/server/internal/replica/definitions"
@@ -43,6 +44,7 @@ func (s *Streams) browse(
 
 // GetEntry returns an entry with the messages that were made of it.
 func (s *Streams) GetEntry(ctx context.Context, m *sealanev1.GetEntryRequest) (*sealanev1.GetEntryResponse, error) {
+	ctx = read.Whole(ctx, auth.NamespaceOf(ctx), m)
 	d, err := s.find(ctx, catalog.Streams, m.GetName())
 	if err != nil {
 		return nil, apierr.Response(err)
@@ -56,8 +58,13 @@ func (s *Streams) GetEntry(ctx context.Context, m *sealanev1.GetEntryRequest) (*
 	if want.ByEvent && (!want.Event.BelongsTo(d.Namespace, d.Spec.Name) || int(id.Partition) >= len(d.Shards)) {
 		return nil, apierr.Response(noSuchEntry("is no event of stream %q", d.Stream.Name))
 	}
+	// A push subscription makes its messages in the destination's shards.
+	shards, err := s.groups.ShardsOf(d.Namespace, "")
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
 	out := &sealanev1.GetEntryResponse{}
-	for _, sh := range s.groups.Shards() { // a push subscription makes its messages in the destination's shards
+	for _, sh := range shards {
 		if err := s.listMessages(ctx, sh, d.Part(id.Partition), want, out); err != nil {
 			return nil, apierr.Response(err)
 		}

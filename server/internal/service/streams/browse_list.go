@@ -11,9 +11,11 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/server/internal/base/apierr"
+	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 	"github.com/sealane/sealane/server/internal/replica/definitions"
+	"github.com/sealane/sealane/server/internal/replica/read"
 	"github.com/sealane/sealane/shard"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -51,6 +53,7 @@ type listedEntry struct {
 func (s *Streams) ListEntries(
 	ctx context.Context, m *sealanev1.ListEntriesRequest,
 ) (*sealanev1.ListEntriesResponse, error) {
+	ctx = read.Whole(ctx, auth.NamespaceOf(ctx), m)
 	return apierr.Respond(s.listEntries(ctx, m))
 }
 

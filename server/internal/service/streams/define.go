@@ -40,8 +40,8 @@ func policies(c *request.Checker, in *sealanev1.Destination, kind string) catalo
 }
 
 // streamSpec makes the stored form of a stream. last is nil for a new one.
-func streamSpec(
-	m *sealanev1.Stream, last *definitions.Definition, namespace, key string, shards uint32,
+func (s *Streams) streamSpec(
+	m *sealanev1.Stream, last *definitions.Definition, namespace, key string,
 ) (d catalog.Destination, err error) {
 	var c request.Checker
 	partitions := cmp.Or(m.GetPartitions(), 1)
@@ -54,24 +54,31 @@ func streamSpec(
 	if c.Err() != nil {
 		return d, c.Err()
 	}
-	s := stream.Stream{Name: stream.Name(key), Maxlen: m.RetentionMaxlen, MaxBytes: m.GetMaxBytes()}
-	s.EventTypes = c.DeclaredTypes("event_types", m.GetEventTypes())
-	s.Notifications = readNotifications(&c, m)
-	readRetention(&c, m, &s)
+	def := stream.Stream{Name: stream.Name(key), Maxlen: m.RetentionMaxlen, MaxBytes: m.GetMaxBytes()}
+	def.EventTypes = c.DeclaredTypes("event_types", m.GetEventTypes())
+	def.Notifications = readNotifications(&c, m)
+	readRetention(&c, m, &def)
 	if c.Err() != nil {
 		return d, c.Err()
 	}
-	for partition := range partitions {
-		s.Shards = append(s.Shards, catalog.ShardOf(namespace, key, partition, shards))
+	if last != nil {
+		def.Shards = last.Stream.Shards
+	} else {
+		name := catalog.Name{Namespace: namespace, Name: key}
+		def.Shards, err = catalog.ChooseShards(s.groups.ControlState(), name, partitions)
+	}
+	if err != nil {
+		return d, err
 	}
 	// The lane and circuit limits apply to dead-letter exports into the stream. Those depend only on another shard and
 	// not on an outside receiver, so the circuit stays open only briefly.
+	// The limit stays the same when shards are added, so that applying the stream again changes nothing.
 	d.Name = key
 	d.Lane.Spread = partitions
-	d.Lane.MaxInFlight = 32 * shards
+	d.Lane.MaxInFlight = 32 * s.groups.Cluster.FoundingShards()
 	d.Circuit.OpenFor = time.Second
 	d.Circuit.MaxOpenFor = 30 * time.Second
-	d.Target.Spec, err = json.Marshal(s)
+	d.Target.Spec, err = json.Marshal(def)
 	return d, err
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 	"github.com/sealane/sealane/server/internal/replica/definitions"
+	"github.com/sealane/sealane/server/internal/replica/read"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -24,6 +25,7 @@ const maxListedConsumers = 20
 func (s *Subscriptions) ListSubscriptions(
 	ctx context.Context, m *sealanev1.ListSubscriptionsRequest,
 ) (*sealanev1.ListSubscriptionsResponse, error) {
+	ctx = read.Whole(ctx, auth.NamespaceOf(ctx), m)
 	return apierr.Respond(s.list(ctx, m))
 }
 
@@ -87,7 +89,7 @@ func (s *Subscriptions) furthestBehind(
 	}
 	s.groups.Control.CatchUp(ctx)
 	all, err := scanDefinitions(ctx, s.groups, s.definitions, catalog.Subscriptions, auth.NamespaceOf(ctx), "", selects,
-		catalog.MaxDestinations)
+		catalog.DefinitionLimit)
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 	"github.com/sealane/sealane/server/internal/replica/definitions"
+	"github.com/sealane/sealane/server/internal/replica/read"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -37,7 +38,7 @@ func (s *Streams) apply(ctx context.Context, m *sealanev1.ApplyStreamRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	spec, err := streamSpec(given, t.last, namespace, t.named.NextKey("", t.name), s.groups.Cluster.Shards)
+	spec, err := s.streamSpec(given, t.last, namespace, t.named.NextKey("", t.name))
 	if err != nil {
 		return nil, err
 	}
@@ -112,6 +113,7 @@ func (s *Streams) exposure(
 
 // GetStream returns a stream with its status.
 func (s *Streams) GetStream(ctx context.Context, m *sealanev1.GetStreamRequest) (*sealanev1.GetStreamResponse, error) {
+	ctx = read.Whole(ctx, auth.NamespaceOf(ctx), m)
 	d, err := s.find(ctx, catalog.Streams, m.GetName())
 	if err != nil {
 		return nil, apierr.Response(err)
@@ -123,6 +125,7 @@ func (s *Streams) GetStream(ctx context.Context, m *sealanev1.GetStreamRequest) 
 func (s *Streams) ListStreams(
 	ctx context.Context, m *sealanev1.ListStreamsRequest,
 ) (*sealanev1.ListStreamsResponse, error) {
+	ctx = read.Whole(ctx, auth.NamespaceOf(ctx), m)
 	page, next, err := s.page(ctx, catalog.Streams, request.ListStreams, m, nil)
 	if err != nil {
 		return nil, apierr.Response(err)

@@ -14,6 +14,7 @@ import (
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/mapping/request"
+	"github.com/sealane/sealane/server/internal/replica/read"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -149,6 +150,7 @@ func checkImmutableOptions(c *request.Checker, was, next *sealanev1.Subscription
 func (s *Subscriptions) GetSubscription(
 	ctx context.Context, m *sealanev1.GetSubscriptionRequest,
 ) (*sealanev1.GetSubscriptionResponse, error) {
+	ctx = read.Whole(ctx, auth.NamespaceOf(ctx), m)
 	d, err := s.find(ctx, catalog.Subscriptions, m.GetName())
 	if err != nil {
 		return nil, apierr.Response(err)
