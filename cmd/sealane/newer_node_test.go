@@ -31,6 +31,8 @@ var sampleArguments = map[string]string{
 	"cluster lock-out":          "x --new-key x --reason x --dry-run",
 	"api-key create":            "x --role reader --reason x",
 	"cluster add":               "x --peer-addr x:1 --reason x",
+	"cluster add-shards":        "--to 2 --reason x",
+	"cluster set-replicas":      "5 --reason x",
 	"deadletter abandon-export": "--all --yes --reason x",
 	"deadletter purge":          "--all --yes --reason x",
 	"deadletter replay":         "--all --reason x",

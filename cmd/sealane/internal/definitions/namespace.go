@@ -32,6 +32,7 @@ func declaredTypes(flags []string) (types []*sealanev1.EventType) {
 func namespaceCreate(a *cli.App) *cobra.Command {
 	var reopen, allowExisting bool
 	var streams, eventTypes []string
+	var partitions uint32
 	var settings settingsFlags
 	run := func(ctx context.Context, c *client.Client, name, reason string) error {
 		given, _, err := settings.read()
@@ -43,6 +44,7 @@ func namespaceCreate(a *cli.App) *cobra.Command {
 			Reason:        reason,
 			Reopen:        reopen,
 			Streams:       streams,
+			Partitions:    partitions,
 			EventTypes:    declaredTypes(eventTypes),
 			Description:   given.GetDescription(),
 			Labels:        given.GetLabels(),
@@ -61,7 +63,9 @@ func namespaceCreate(a *cli.App) *cobra.Command {
 	c.Flags().BoolVar(&reopen, "reopen", false, "make a revoked namespace active again, with its data")
 	c.Flags().BoolVar(&allowExisting, "allow-existing", false, "succeed if it exists, whoever created it")
 	c.Flags().StringSliceVar(&streams, "stream", nil,
-		"a stream to create in it, with one partition and 30 days of retention; may be repeated")
+		"a stream to create in it, with 30 days of retention; may be repeated")
+	c.Flags().Uint32Var(&partitions, "partitions", 0,
+		"the partitions of each of those streams, 1 to 64; default: as the platform says, or 1")
 	c.Flags().StringArrayVar(&eventTypes, "event-type", nil,
 		"NAME or NAME=DESCRIPTION, an event type that those streams declare; may be repeated")
 	settings.register(c)

@@ -24,7 +24,7 @@ func clusterCommand(a *cli.App) *cobra.Command {
 	commands := []*cobra.Command{
 		clusterStatus(a), clusterDisk(a), clusterInvite(a), clusterInvitations(a), clusterWithdraw(a),
 		clusterAdd(a), clusterRemove(a), lockout.Command(a), clusterDrain(a), clusterActivate(a),
-		clusterMove(a), clusterTransfer(a),
+		clusterMove(a), clusterTransfer(a), clusterAddShards(a), clusterSetReplicas(a),
 		clusterSnapshot(a), clusterVerify(a), clusterRepair(a), clusterResume(a), clusterUpgrade(a),
 		clusterResetClock(a), clusterRotateKeys(a),
 	}

@@ -48,6 +48,9 @@ func printCluster(w io.Writer, c *sealanev1.Cluster) {
 	if v := c.GetApplyVersion(); v != 0 {
 		fmt.Fprintf(w, "apply version %d%s\n", v, cli.Prefixed("; ", cli.Printable(c.GetUpgradeStatus())))
 	}
+	if tolerance := toleranceOf(c); tolerance != "" {
+		fmt.Fprintln(w, tolerance)
+	}
 	if missing := c.GetMissingReports(); len(missing) > 0 {
 		fmt.Fprintf(w, "it has no report from %s\n", strings.Join(missing, ", "))
 	}
@@ -59,7 +62,7 @@ func printCluster(w io.Writer, c *sealanev1.Cluster) {
 	shards.Add("SHARD", "LEADER", "TERM", "PENDING", "UNCERTAIN", "REPLICAS")
 	for _, s := range c.GetShards() {
 		pending, uncertain := "-", "-"
-		if s.GetAppliedPosition() != "" {
+		if s.GetCounted() || s.GetAppliedPosition() != "" { // a node of an earlier release counts only its own replicas
 			pending, uncertain = cli.Number(s.GetPending()), cli.Number(s.GetUncertainAttempts())
 		}
 		shards.Add(cli.Number(s.GetNumber()), cmp.Or(s.GetLeader(), "-"), cli.Number(s.GetTerm()), pending, uncertain,
@@ -69,6 +72,26 @@ func printCluster(w io.Writer, c *sealanev1.Cluster) {
 		shards.Add("control", cmp.Or(s.GetLeader(), "-"), cli.Number(s.GetTerm()), "-", "-", replicas(s))
 	}
 	shards.Print(w)
+}
+
+// toleranceOf says which further failures the cluster survives. It returns "" for a single node, and if the responding
+// node is of a release that does not know that.
+func toleranceOf(c *sealanev1.Cluster) string {
+	if len(currentNodes(c)) < 2 || !slices.ContainsFunc(c.GetShards(), (*sealanev1.Shard).GetCounted) {
+		return ""
+	}
+	text := "it can lose no node now"
+	if n := int(c.GetToleratedNodeFailures()); n > 0 {
+		text = fmt.Sprintf("it can lose any %d %s now", n, cli.Plural(n, "node"))
+	}
+	zoned := slices.ContainsFunc(currentNodes(c), func(n *sealanev1.Node) bool { return n.GetZone() != "" })
+	switch zones := c.GetToleratedZones(); {
+	case len(zones) > 0:
+		text += "; zones of which it can lose one: " + cli.Printable(strings.Join(zones, ", "))
+	case zoned:
+		text += "; it can lose no zone"
+	}
+	return text
 }
 
 func printNodes(w io.Writer, list []*sealanev1.Node) {

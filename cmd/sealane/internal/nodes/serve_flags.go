@@ -68,7 +68,9 @@ func nodeFlags(f *pflag.FlagSet, cfg *server.Config) {
 	f.StringVar(&cfg.HTTPAddr, "http-addr", cfg.HTTPAddr,
 		"listen address for REST, metrics and health checks; port 0 picks a free port")
 	f.Uint32Var(&cfg.Shards, "shards", cfg.Shards,
-		"number of shards of a new cluster, 1 to 64; cannot be changed later; 0: the default")
+		"number of shards of a new cluster, 1 to 64; \"cluster add-shards\" adds more later; 0: the default")
+	f.Uint32Var(&cfg.Replicas, "replicas", cfg.Replicas,
+		"replicas of each shard of a new cluster, 3 or 5; \"cluster set-replicas\" changes that later; 0: 3")
 	f.IntVar(&cfg.MaxPayloadBytes, "max-payload-bytes", cfg.MaxPayloadBytes, "largest payload, 1 to 16777216")
 	f.Int64Var(&cfg.MemoryLimit, "memory-limit", 0,
 		"bytes of memory to stay within, at least 256MiB; 0: the cgroup's limit, else the machine's memory")

@@ -239,10 +239,11 @@ func finish(a *cli.App, op *sealanev1.Operation) error {
 	}
 	fmt.Fprintf(a.Out, "%s: %s%s (operation %s)\n", describeOperation(op), op.GetState(),
 		cli.Prefixed(": ", cli.Printable(op.GetError().GetMessage())), op.GetOperationId())
+	noted := op.GetRemoveNode() != nil || op.GetSetReplicas() != nil
 	if op.GetVerifyDigests() != nil {
 		t, _, _ := digestTable(op.GetTargets())
 		t.Print(a.Out)
-	} else if targets := op.GetTargets(); op.GetRemoveNode() != nil && failed == nil && targets[0].GetNote() != "" {
+	} else if targets := op.GetTargets(); noted && failed == nil && targets[0].GetNote() != "" {
 		fmt.Fprintln(a.Out, cli.Printable(targets[0].GetNote()))
 	} else if op.GetRotateKeys() != nil {
 		if op.GetError() == nil { // after a failure the note only repeats the error, which is printed above

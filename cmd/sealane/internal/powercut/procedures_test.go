@@ -1,6 +1,7 @@
 package powercut
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/signal"
@@ -42,6 +43,8 @@ var procedures = []procedure{
 	{"resetting-the-clock", resettingTheClock, writes{300, 0}},
 	{"locking-out", lockingOut, writes{1500, 55}},
 	{"recovering-access", recoveringAccess, writes{40, 7}},
+	{"adding-shards", addingShards, writes{400, 20}},
+	{"setting-replicas", settingReplicas, writes{800, 20}},
 }
 
 func TestMain(m *testing.M) {
@@ -103,6 +106,34 @@ func joining(s *site) func() {
 	return func() {
 		s.join("n4")
 		s.awaitHealthy()
+	}
+}
+
+// addingShards ends with a destination that has a lane in every shard, old and new, for the audit's messages.
+func addingShards(s *site) func() {
+	s.grow(s.initFirst(" --set shards=2"))
+	return func() {
+		s.operate("cluster add-shards --to 20")
+		s.applyDestinationAs("wide", 20)
+		s.startTraffic()
+		s.awaitHealthy()
+	}
+}
+
+func settingReplicas(s *site) func() {
+	s.grow(s.initFirst(" --set shards=4"))
+	s.join("n4")
+	s.join("n5")
+	s.awaitHealthy()
+	return func() {
+		s.operate("cluster set-replicas 5")
+		s.await("two nodes may fail", func() error {
+			status, err := s.try(command{line: "cluster status"})
+			if err == nil && !strings.Contains(status, "it can lose any 2 nodes now") {
+				err = errors.New(status)
+			}
+			return err
+		})
 	}
 }
 

@@ -24,12 +24,13 @@ type site struct {
 	outages  sync.WaitGroup
 
 	// Only the operator uses these.
-	settings   string        // flags for every init
-	clockError time.Duration // of every new host
-	admin      cli.Context
-	backendKey string // if it is set, the traffic uses this key and not the administrator's
-	addresses  int
-	operations int
+	settings    string        // flags for every init
+	clockError  time.Duration // of every new host
+	admin       cli.Context
+	backendKey  string // if it is set, the traffic uses this key and not the administrator's
+	destination string // of the traffic
+	addresses   int
+	operations  int
 
 	mu       sync.Mutex
 	random   *rand.Rand // of the cuts

@@ -17,12 +17,12 @@ import (
 // destination has a lane in every shard, and a secret that only the cluster key decrypts. It repeats unknown attempts,
 // so every message must end as delivered.
 const destination = `
-name: orders
+name: %s
 http:
-  url: %s/orders
+  url: %s/%[1]s
   signing: {standard_webhooks: {secret: {generate: true}}}
 uncertainty: {on_uncertain: retry, accept_duplicates: true}
-lane: {spread: %d}
+lane: {spread: %[3]d}
 `
 
 // traffic is one client that submits until it is stopped.
@@ -32,8 +32,13 @@ type traffic struct {
 }
 
 func (s *site) applyDestination() {
-	shards := cmp.Or(s.members()[0].machine.Config.Shards, server.DefaultShards)
-	s.run(command{line: "destination apply -f -", input: fmt.Sprintf(destination, s.receiver.URL(), shards)})
+	s.applyDestinationAs("orders", cmp.Or(s.members()[0].machine.Config.Shards, server.DefaultShards))
+}
+
+// applyDestinationAs applies a destination, which takes the traffic that starts from now on.
+func (s *site) applyDestinationAs(name string, shards uint32) {
+	s.run(command{line: "destination apply -f -", input: fmt.Sprintf(destination, name, s.receiver.URL(), shards)})
+	s.destination = name
 }
 
 func (s *site) client() *client.Client { return s.clientWith(s.admin.APIKey) }
@@ -54,7 +59,7 @@ func (s *site) startTraffic() {
 	ctx, stop := context.WithCancel(s.t.Context())
 	next := &traffic{stop: stop, load: robustness.Load{
 		Pick:      func(*rand.Rand) robustness.Submitter { return c },
-		Streams:   []robustness.Stream{{Destination: "orders"}},
+		Streams:   []robustness.Stream{{Destination: s.destination}},
 		PerSecond: 10,
 		Workers:   4,
 		Seed:      uint64(len(s.traffic)),
