@@ -34,10 +34,11 @@ func TestHelmChartOptions(t *testing.T) {
 	for values, wants := range map[string]map[string][]string{
 		"join=true": {
 			"Service/sealane":     {"7450", "!7452"},
-			"StatefulSet/sealane": {`"configMap":{"name":"sealane-join"}`, `"/etc/sealane-join"`, "!--api-", "!--monitor-"},
+			"StatefulSet/sealane": {`"configMap":{"name":"sealane-join"}`, `"/etc/sealane-join"`, "!--api-", "!--monitor-", "!--replicas"},
 		},
+		"join=true,replicas=5,replicationFactor=5": {"StatefulSet/sealane": {"--replicas=5"}},
 		// What --reuse-values passes on from a released chart.
-		"join=true,tls=null,monitor=null,networkPolicy=null,zones=null,backup=null": {
+		"join=true,tls=null,monitor=null,networkPolicy=null,zones=null,backup=null,replicationFactor=null": {
 			"StatefulSet/sealane": {"--tls-cert=/etc/sealane/node.pem", "!--api-", "!--monitor-", "!ZONE"},
 		},
 		"join=true,settings.config=/etc/sealane/more.yaml": {

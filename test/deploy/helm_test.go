@@ -209,6 +209,7 @@ func TestHelmChartRefusesWrongValues(t *testing.T) {
 		"image=x,backup.to=/backups": "backup.claim", "image=x,backup.to=/tmp": "backup/to", "image=x,backup.keep=0": "backup/keep",
 		"image=x,env[0].name=A,env[0].value=1": "env/0/value", "image=x,monitor.serviceMonitor=true": "monitor.enabled",
 		"image=x,tls.issuerRef.kind=Issuer": "name", "image=x,networkPolicy.enable=true": "enable",
+		"image=x,replicationFactor=4": "replicationFactor", "image=x,replicationFactor=5": "5 or more",
 	} {
 		out, err := exec.Command(programs.Find(t, "helm"), "template", chart, "--kube-version", "1.33.0", "--set", values).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), want) {

@@ -17,9 +17,13 @@ tls:
   apiSecret: ""
 
 replicas: 3
-# The first pods found the cluster together, with this many shards. Neither number can change afterwards.
+# The first pods found the cluster together, with this many shards. Change neither value afterwards. For more shards, run
+# `sealane cluster add-shards`.
 founders: 3
 shards: 16
+# The replicas of each shard: 3, or 5 to survive the loss of any two pods. 5 needs an image of release 0.11 or newer. To
+# go back to 3, run `sealane cluster set-replicas` too.
+replicationFactor: 3
 # Set it once the cluster exists, never at the first install. A pod with an empty volume then joins the cluster.
 join: false
 

@@ -4,7 +4,10 @@
 {{- if lt (int .Values.replicas) (min 3 .Values.founders) }}
 {{- fail "replicas must stay at 3 or more: fewer can lose the majority" }}
 {{- end }}
-{{- range list "node-id" "data-dir" "grpc-addr" "http-addr" "peer-addr" "initial-cluster" "join" "shards" }}
+{{- if and (eq (int .Values.replicationFactor) 5) (lt (int .Values.replicas) 5) }}
+{{- fail "replicas must be 5 or more with replicationFactor 5: each pod holds one replica of a shard" }}
+{{- end }}
+{{- range list "node-id" "data-dir" "grpc-addr" "http-addr" "peer-addr" "initial-cluster" "join" "shards" "replicas" }}
 {{- if hasKey $.Values.settings . }}
 {{- fail (printf "settings.%s cannot be changed: the chart sets it" .) }}
 {{- end }}
@@ -86,6 +89,9 @@ spec:
             {{- else }}
             - --initial-cluster={{ include "sealane.founders" . }}
             - --shards={{ .Values.shards }}
+            {{- end }}
+            {{- if eq (int .Values.replicationFactor) 5 }}
+            - --replicas=5
             {{- end }}
             {{- if $tls }}
             - --tls-cert=/etc/sealane-tls/tls.crt
