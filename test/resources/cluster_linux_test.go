@@ -54,7 +54,11 @@ type cluster struct {
 
 // startCluster passes only addresses and the memory limit; 0 is the default.
 func startCluster(t testing.TB, dir string, nodes, limit int) *cluster {
-	ctx, cancel := context.WithTimeout(t.Context(), deadline)
+	lifetime := deadline
+	if _, ok := t.(*testing.B); ok {
+		lifetime = 2 * time.Hour // signing up the customers alone takes longer than a test may
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), lifetime)
 	t.Cleanup(cancel)
 	c := &cluster{t: t, ctx: ctx, http: httpClient}
 	c.receiver = httptest.NewServer(http.HandlerFunc(c.receive))

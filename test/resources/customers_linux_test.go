@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -13,11 +14,13 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sealane/sealane/server"
+	"github.com/sealane/sealane/test/internal/realnode"
 )
 
 var (
-	customerCount = flag.Int("customers", 20_000, "how many customers BenchmarkCustomers makes")
-	customerRun   = flag.Duration("customers.run", 15*time.Second, "how long each run of BenchmarkCustomers lasts")
+	customerCount   = flag.Int("customers", 100_000, "how many customers BenchmarkCustomers makes")
+	customersBeside = flag.Int("customers.beside", 10_000, "the customers of the node that it is compared with")
+	customerRun     = flag.Duration("customers.run", 15*time.Second, "how long each run of BenchmarkCustomers lasts")
 )
 
 const (
@@ -129,7 +132,8 @@ func (p *platform) run() (events float64, took, used time.Duration) {
 }
 
 // BenchmarkCustomers measures what customers cost while they do nothing: memory, idle processor time, the time of a
-// restart, and the rate of 200 active ones beside that of a node that has no others. Run it with -benchtime 1x.
+// restart, the rate of 200 active ones beside that of a node with fewer others, and the processor time of a change of
+// leader. Run it with -benchtime 1x.
 func BenchmarkCustomers(b *testing.B) {
 	many := startPlatform(b, *customerCount)
 	many.reportIdle(b, "")
@@ -142,7 +146,7 @@ func BenchmarkCustomers(b *testing.B) {
 	}).Seconds(), "restart-s")
 	many.reportIdle(b, "restarted-")
 
-	few := startPlatform(b, activeCustomers)
+	few := startPlatform(b, *customersBeside)
 	var rate, cost [2]float64
 	const rounds = 3
 	for range rounds {
@@ -156,7 +160,44 @@ func BenchmarkCustomers(b *testing.B) {
 	b.ReportMetric(rate[1]/rate[0], "rate-ratio")
 	b.ReportMetric(float64(many.peak(many.entry))/mib, "restarted-peak-MiB")
 	many.addEventType(b)
+	many.reportTransfer(b)
 	b.ReportMetric(0, "ns/op")
+}
+
+// reportTransfer adds two nodes, and measures what all three spend on a transfer of one shard's leadership.
+func (p *platform) reportTransfer(b *testing.B) {
+	first := p.entry
+	for _, id := range []string{"n2", "n3"} {
+		n := realnode.New(b)
+		n.ID = id
+		n.Flags = []string{"--join", first.Peer, "--allow-loopback-destinations"}
+		n.Start()
+		p.nodes = append(p.nodes, n)
+	}
+	p.awaitOutput("healthy: 3 nodes", "cluster", "status")
+	used := func() (sum time.Duration) {
+		for _, p.entry = range p.nodes {
+			sum += p.processorTime()
+		}
+		p.entry = first
+		return sum
+	}
+	const watch = 10 * time.Second
+	during := func(do func()) time.Duration {
+		before, began := used(), time.Now()
+		do()
+		p.idle(watch - time.Since(began))
+		return used() - before
+	}
+	p.idle(time.Minute) // for the leaders to spread
+	var costs []time.Duration
+	for range 3 {
+		idle := during(func() {})
+		costs = append(costs, during(func() { first.CLI("cluster", "transfer", "0", "--reason", "benchmark", "--wait") })-idle)
+	}
+	slices.Sort(costs)
+	b.Logf("processor time of three transfers, above that of rest: %v", costs)
+	b.ReportMetric(costs[1].Seconds(), "transfer-cpu-s")
 }
 
 // addEventType makes one call, and then checks that every customer's stream knows the new type.

@@ -177,6 +177,13 @@ func (r *Run) record(s Submitted) {
 	r.recorded = append(r.recorded, s)
 }
 
+// Include adds to the audit what a test has submitted by itself.
+func (r *Run) Include(submitted ...Submitted) {
+	for _, s := range submitted {
+		r.record(s)
+	}
+}
+
 // Submitted is everything that anybody submitted.
 func (r *Run) Submitted() []Submitted {
 	all := r.Load.Submitted()

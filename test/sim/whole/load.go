@@ -164,7 +164,7 @@ func (l *load) once(random *rand.Rand, key string) {
 
 // submit submits one message, sometimes twice under one key at the same time.
 func (l *load) submit(random *rand.Rand, key string) {
-	s := &submit{key: key, dest: destinations[random.IntN(len(destinations))], payload: sha256.Sum256([]byte(key))}
+	s := &submit{key: key, dest: l.run.pickDestination(random), payload: sha256.Sum256([]byte(key))}
 	if random.IntN(10) == 0 && !strings.HasSuffix(s.dest, "-retry") { // retrying an UNKNOWN attempt under an ordering key needs a receiver that deduplicates
 		s.ordering = fmt.Sprintf("o%d", random.IntN(3))
 	}

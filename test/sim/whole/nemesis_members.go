@@ -44,7 +44,7 @@ func (n *nemesis) operateWithin(req *sealanev1.CreateOperationRequest, wait time
 }
 
 func (n *nemesis) transfer() {
-	n.operate(transferTo(n.name("transfer"), uint32(n.dice.int(int(n.plan.shards))), n.dice.pick(append(n.cluster.up(), ""))))
+	n.operate(transferTo(n.name("transfer"), n.anyShard(), n.dice.pick(append(n.cluster.up(), ""))))
 }
 
 func transferTo(id string, shard uint32, node string) *sealanev1.CreateOperationRequest {
@@ -56,7 +56,7 @@ func transferTo(id string, shard uint32, node string) *sealanev1.CreateOperation
 // flap moves leaderships as fast as it can.
 func (n *nemesis) flap() {
 	for range 6 {
-		shard := uint32(n.dice.int(int(n.plan.shards)))
+		shard := n.anyShard()
 		id, node := n.name("flap"), n.dice.pick(n.cluster.up())
 		n.background.Go(func() {
 			req := transferTo(id, shard, node)
@@ -74,7 +74,7 @@ func (n *nemesis) transferCut() {
 	if node == "" {
 		return
 	}
-	req := transferTo(n.name("cut"), uint32(n.dice.int(int(n.plan.shards))), node)
+	req := transferTo(n.name("cut"), n.anyShard(), node)
 	n.background.Go(func() { n.operate(req) })
 	n.dice.rest(0, 300)
 	all := n.cluster.all()
@@ -97,7 +97,7 @@ func (n *nemesis) move() {
 	}
 	n.operate(&sealanev1.CreateOperationRequest{
 		OperationId: n.name("move"), Parameters: &sealanev1.CreateOperationRequest_MoveReplica{MoveReplica: &sealanev1.MoveReplica{
-			Shard: uint32(n.dice.int(int(n.plan.shards))), FromNodeId: two[0], ToNodeId: two[1],
+			Shard: n.anyShard(), FromNodeId: two[0], ToNodeId: two[1],
 		}},
 	})
 }

@@ -28,12 +28,12 @@ func (r *Run) heal() {
 
 // awaitLife waits until every node is open and every shard accepts a write through every node.
 func (r *Run) awaitLife() bool {
-	if !r.cluster.awaitOpen(openWithin) {
+	if !r.cluster.awaitOpen(openWithin) || !r.awaitShards() {
 		return false
 	}
 	deadline := time.Now().Add(leadWithin)
 	left := map[uint32]bool{}
-	for i := range r.plan.shards {
+	for i := range r.shards {
 		left[i] = true
 	}
 	for n := 0; len(left) > 0; n++ {
@@ -42,7 +42,7 @@ func (r *Run) awaitLife() bool {
 			return false
 		}
 		key := fmt.Sprintf("life-%d", n)
-		s := &submit{key: key, dest: "good-wide", payload: payloadOf(key)}
+		s := &submit{key: key, dest: r.widest, payload: payloadOf(key)}
 		r.journal.begin(s)
 		if _, position, ok := r.load.submitOnce(s); ok {
 			if shard, _, err := positionOf(position); err == nil {
@@ -60,7 +60,7 @@ func (r *Run) awaitRest() bool {
 	began := time.Now()
 	for n := 0; ; n++ {
 		for i, dest := range destinations { // the response to an operator's resume may have been lost
-			if n%20 == 0 {
+			if n%5 == 0 {
 				if _, err := r.load.operation(resumeOf(dest, 1_000_000+n*100+i), 20*time.Second); err != nil {
 					r.problem("resume %s: %v", dest, err)
 				}
@@ -83,7 +83,7 @@ func (r *Run) awaitRest() bool {
 				strings.Join(busy, "\n      "), r.lanes())
 			return false
 		}
-		time.Sleep(250 * time.Millisecond)
+		time.Sleep(time.Second) // each round reads every message
 	}
 }
 

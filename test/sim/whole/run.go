@@ -58,6 +58,8 @@ type Run struct {
 	subscribers *streamload.Load
 
 	mu           sync.Mutex
+	shards       uint32 // the most that have been ordered
+	widest       string // the destination that has lanes in the most shards
 	problems     []string
 	expected     map[string][]error   // why a node may stop by itself
 	unknownSince map[string]time.Time // when operators first saw each UNKNOWN attempt
@@ -68,6 +70,7 @@ func newRun(t *testnode.T, seed uint64, p plan) *Run {
 	r := &Run{
 		seed: seed, plan: p, random: rand.New(rand.NewPCG(seed, 1)), t: t, journal: newJournal(),
 		expected: map[string][]error{}, unknownSince: map[string]time.Time{}, did: map[string]int{},
+		shards: p.shards, widest: "good-wide",
 	}
 	r.receivers = newReceivers(r, seed)
 	r.cluster = newCluster(r)

@@ -30,6 +30,9 @@ var kinds = map[string]func(seed uint64) plan{
 	"losses": func(uint64) plan {
 		return plan{nodes: 5, lasts: 60 * time.Second, faults: together(losers, members, crashes)}
 	},
+	"growth": func(s uint64) plan {
+		return plan{nodes: 3 + 2*int(s%2), lasts: 30 * time.Second, faults: together(growth, growth, growth, crashes, members, leavers)}
+	},
 	"clocks": func(uint64) plan {
 		return plan{nodes: 3, lasts: 40 * time.Second, faults: together(clocks, crashes), clocks: true}
 	},
@@ -39,7 +42,7 @@ var kinds = map[string]func(seed uint64) plan{
 	"space": spacePlan,
 	"all": func(s uint64) plan {
 		return plan{nodes: 3 + int(s%3), lasts: 60 * time.Second, clocks: true,
-			faults: together(crashes, networks, clocks, stalls, handing, cut, restarts, members, leavers, losers)}
+			faults: together(crashes, networks, clocks, stalls, handing, cut, restarts, members, growth, leavers, losers)}
 	},
 }
 
@@ -58,6 +61,7 @@ func TestTransfers(t *testing.T) { simulate(t, "transfers") }
 func TestRestarts(t *testing.T)  { simulate(t, "restarts") }
 func TestMembers(t *testing.T)   { simulate(t, "members") }
 func TestLosses(t *testing.T)    { simulate(t, "losses") }
+func TestGrowth(t *testing.T)    { simulate(t, "growth") }
 func TestClocks(t *testing.T)    { simulate(t, "clocks") }
 func TestAll(t *testing.T)       { simulate(t, "all") }
 
