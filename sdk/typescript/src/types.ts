@@ -2722,7 +2722,7 @@ export interface NamespaceChange {
 
 /** What a new namespace gets unless its creation says otherwise. */
 export interface NamespaceDefaults {
-  /** From apply version 11: the partitions of each of its first streams, 1 to 64. 0: 1. */
+  /** The partitions of each of its first streams, 1 to 64. Default: 1. */
   partitions?: number;
   /** Each limit that its creation does not set. */
   quota?: Quota;
@@ -2734,7 +2734,7 @@ export interface NamespaceDefaults {
 
 /** What a new namespace gets unless its creation says otherwise. */
 export interface NamespaceDefaultsOutput {
-  /** From apply version 11: the partitions of each of its first streams, 1 to 64. 0: 1. */
+  /** The partitions of each of its first streams, 1 to 64. Default: 1. */
   partitions: number;
   /** Each limit that its creation does not set. */
   quota?: QuotaOutput;

@@ -224,7 +224,7 @@ type NamespaceDefaults struct {
 	RetentionMaxAge *durationpb.Duration `protobuf:"bytes,2,opt,name=retention_max_age,json=retentionMaxAge,proto3" json:"retention_max_age,omitempty"`
 	// Each limit that its creation does not set.
 	Quota *Quota `protobuf:"bytes,3,opt,name=quota,proto3" json:"quota,omitempty"`
-	// From apply version 11: the partitions of each of its first streams, 1 to 64. 0: 1.
+	// The partitions of each of its first streams, 1 to 64. Default: 1.
 	Partitions    uint32 `protobuf:"varint,4,opt,name=partitions,proto3" json:"partitions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

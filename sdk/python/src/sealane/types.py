@@ -2720,7 +2720,7 @@ class NamespaceChange(TypedDict):
 class NamespaceDefaults(TypedDict):
     """What a new namespace gets unless its creation says otherwise."""
     partitions: NotRequired[int]
-    """From apply version 11: the partitions of each of its first streams, 1 to 64. 0: 1."""
+    """The partitions of each of its first streams, 1 to 64. Default: 1."""
     quota: NotRequired['Quota']
     """Each limit that its creation does not set."""
     retention_max_age: NotRequired[str]
@@ -2732,7 +2732,7 @@ class NamespaceDefaults(TypedDict):
 class NamespaceDefaultsOutput(TypedDict):
     """What a new namespace gets unless its creation says otherwise."""
     partitions: int
-    """From apply version 11: the partitions of each of its first streams, 1 to 64. 0: 1."""
+    """The partitions of each of its first streams, 1 to 64. Default: 1."""
     quota: NotRequired['QuotaOutput']
     """Each limit that its creation does not set."""
     retention_max_age: NotRequired[str]
