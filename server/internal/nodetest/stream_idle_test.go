@@ -5,14 +5,19 @@ import (
 	"maps"
 	"slices"
 	"testing"
+	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testnode"
 )
 
+// relayKeptFor is how long an idle partition keeps what it has loaded for relaying.
+const relayKeptFor = 30 * time.Second
+
 // quiet waits until no partition has a goroutine or a timer, which leaves only the log to wake one.
 func quiet(c *trio, s *streamer) {
 	s.t.Helper()
+	time.Sleep(relayKeptFor)
 	s.until("no partition has a goroutine or a timer", func() bool {
 		return c.sum("sealane_partition_tasks_") == 0
 	})
@@ -79,6 +84,7 @@ func TestIdlePartitionsAfterLeaderChanges(t *testing.T) {
 			return c.sum("sealane_partition_tasks_running") == 0 &&
 				c.sum("sealane_partition_tasks_scheduled") == 1 // for the key of the trimmed entry
 		}
+		time.Sleep(relayKeptFor)
 		s.until("one timer", settled)
 
 		for _, id := range []string{"n1", "n2", "n3"} {

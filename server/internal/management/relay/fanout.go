@@ -67,6 +67,7 @@ type fanOut struct {
 	queued      int
 	unsaved     bool
 	savedAt     time.Time
+	idleSince   time.Time // when it last ran out of work
 	sending
 }
 

@@ -1,7 +1,7 @@
 // Package relay does the background work of a partition's leader: it relays entries to the lanes of push subscriptions,
 // and trims entries by retention. Each partition has a worker for one leadership term. A worker loads all that it needs
 // from the shard's state, so nothing is lost when it ends. It is woken by the effects of applied log entries, and has
-// no goroutine or timer while its partition is idle.
+// no goroutine while its partition is idle, and after half a minute no timer either.
 //
 // The leader of a shard also publishes the pending notifications of its lanes; see notify.go.
 package relay
@@ -18,8 +18,9 @@ import (
 	"github.com/sealane/sealane/shard"
 )
 
-// maxStarting bounds the tasks of a shard that take their first step at once when a term begins.
-const maxStarting = 16
+// maxStarting bounds the tasks that take their first step at once when terms begin. It holds for all shards together,
+// because more busy goroutines would delay the elections of the shards that have no leader yet.
+const maxStarting = 8
 
 // Runner keeps a worker for each partition that this node leads.
 type Runner struct {
@@ -28,6 +29,7 @@ type Runner struct {
 	groups      *group.Set
 	definitions *definitions.Cache
 	wake        chan struct{} // makes Run check at once which shards this node leads; capacity 1
+	starting    chan struct{} // has a token for each task that takes the first step of its term
 	pool        pool          // tracks the goroutines and timers of all partitions' tasks
 	notifiers   pool
 	refusals    refusals
@@ -54,7 +56,7 @@ func (l *leadership) current() bool { return l.ctx.Err() == nil && l.shard.Ref.T
 func New(log *slog.Logger, node string, groups *group.Set, defs *definitions.Cache) *Runner {
 	return &Runner{
 		log: log, node: node, groups: groups, definitions: defs,
-		wake: make(chan struct{}, 1), led: map[uint16]*leadership{},
+		wake: make(chan struct{}, 1), starting: make(chan struct{}, maxStarting), led: map[uint16]*leadership{},
 		refusals: refusals{waiting: make(chan notification, refusalsWaiting)},
 	}
 }
@@ -157,29 +159,56 @@ func (r *Runner) begin(l *leadership) {
 		r.log.Warn("partitions could not be listed; trying again", "shard", l.shard.Number, "error", err)
 		parts, err = usedPartitions(l.replica.Reader())
 	}
-	starting := make(chan struct{}, maxStarting)
-	for _, part := range parts {
-		w := r.add(l, part)
+	for _, p := range parts {
+		w := r.add(l, p.Part)
 		if w == nil {
 			continue
 		}
-		for _, t := range []*task{&w.relaying, &w.trimming} {
-			starting <- struct{}{}
-			t.wakeAndThen(func() { <-starting })
+		if p.unrelayed {
+			r.start(l, &w.relaying)
 		}
+		r.start(l, &w.trimming)
 	}
 }
 
+// start wakes a task once fewer than maxStarting others are in their first step, unless the term ends first.
+func (r *Runner) start(l *leadership, t *task) {
+	select {
+	case r.starting <- struct{}{}:
+		t.wakeAndThen(func() { <-r.starting })
+	case <-l.ctx.Done():
+	}
+}
+
+// usedPartition is a partition that may have work.
+type usedPartition struct {
+	shard.Part
+	head, relayed uint64 // as in shard.Partition
+	unrelayed     bool   // a push subscription is behind or blocked
+}
+
 // usedPartitions lists the partitions of a shard that may have work. It omits partitions that never had an entry,
-// except deleted partitions, which may still have cursors to remove.
-func usedPartitions(state shard.Reader) (parts []shard.Part, err error) {
+// except deleted partitions, which may still have cursors to remove. Most partitions have nothing to relay, and one
+// scan of all cursors finds that out at a fraction of the cost of their steps.
+func usedPartitions(state shard.Reader) (parts []*usedPartition, err error) {
+	byName := map[shard.Part]*usedPartition{}
 	err = shard.ScanPartitions(state, func(p *shard.Partition) (bool, error) {
 		if p.Head > 0 || p.Deleted {
-			parts = append(parts, p.Part)
+			byName[p.Part] = &usedPartition{Part: p.Part, head: p.Head, relayed: p.Relayed}
+			parts = append(parts, byName[p.Part])
 		}
 		return true, nil
 	})
-	return parts, err
+	if err != nil {
+		return nil, err
+	}
+	return parts, shard.ScanAllCursors(state, func(c *shard.Cursor) (bool, error) {
+		if p := byName[c.Part.Stream()]; p != nil && c.Type == stream.Push {
+			behind := c.Position(&shard.Partition{Relayed: p.relayed}) < p.head
+			p.unrelayed = p.unrelayed || behind || c.Blocked != ""
+		}
+		return true, nil
+	})
 }
 
 // add creates the worker of a partition. It returns nil if the partition already has a worker, or the term is over.

@@ -114,17 +114,35 @@ func (w *worker) relay(ctx context.Context) (time.Duration, error) {
 		w.fanOut = newFanOut(w)
 	}
 	idle, err := w.fanOut.step(ctx)
-	// A new leader visits every partition, and most then stay idle, so their fanOut is dropped to save memory. A
-	// partition that is woken a second time keeps its fanOut.
-	if err != nil || idle == forever && !w.wasIdle && w.fanOut.cheapToRebuild() {
+	if err != nil {
 		w.fanOut = nil
 	}
-	if errors.Is(err, errConcurrentChange) {
+	switch {
+	case errors.Is(err, errConcurrentChange):
 		return 0, nil
-	}
-	w.wasIdle = w.wasIdle || idle == forever
-	if errors.Is(err, shard.ErrStreamNotFound) {
+	case errors.Is(err, shard.ErrStreamNotFound):
 		return forever, nil
+	case err == nil && idle == forever:
+		return w.rest(), nil
 	}
 	return idle, err
+}
+
+// keepIdle is how long a fanOut that is cheap to rebuild is kept without work.
+const keepIdle = 30 * time.Second
+
+// rest drops the fanOut of a partition that stays idle, and returns how long the relaying task may sleep. A new leader
+// visits every partition, and most then stay idle, so the first fanOut is dropped at once.
+func (w *worker) rest() time.Duration {
+	f, first := w.fanOut, !w.wasIdle
+	w.wasIdle = true
+	switch {
+	case !f.cheapToRebuild():
+		return forever
+	case first || !f.idleSince.IsZero() && time.Since(f.idleSince) >= keepIdle:
+		w.fanOut = nil
+		return forever
+	}
+	f.idleSince = time.Now()
+	return keepIdle
 }
