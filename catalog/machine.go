@@ -505,3 +505,13 @@ func nameKey(kind byte, namespace, name string) []byte {
 func versionKey(namespace, name string, version uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(nameKey(keyVersion, namespace, name), 0), version)
 }
+
+// nameInVersionKey returns the name in a key that versionKey has made, or "" if the key is too short to be one.
+func nameInVersionKey(key []byte) string {
+	const head, tail = 3, 9 // the kind and the namespace's length; the zero byte and the version
+	if len(key) < head+tail {
+		return ""
+	}
+	end := len(key) - tail
+	return string(key[min(head+int(binary.BigEndian.Uint16(key[1:])), end):end])
+}

@@ -141,13 +141,22 @@ func Names(r Reader, namespace string, page int) iter.Seq2[[]Name, error] {
 
 // All calls fn with every stored version of every definition, in key order. The shards must have all these versions
 // installed.
-func All(r Reader, fn func(Version) error) error {
+func All(r Reader, fn func(Version) error) error { return allVersions(r, everyKey, fn) }
+
+// AllDestinations is like All, but does not spend time on decoding streams and subscriptions.
+func AllDestinations(r Reader, fn func(Version) error) error {
+	return allVersions(r, func(key []byte) bool { return !stream.IsKey(nameInVersionKey(key)) }, fn)
+}
+
+func everyKey([]byte) bool { return true }
+
+func allVersions(r Reader, wanted func(key []byte) bool, fn func(Version) error) error {
 	// A scan holds everything that it has read in memory until it ends, so a large catalog is read in pages.
 	const page = 256
 	var from []byte
 	for {
 		n := 0
-		next, err := ScanVersions(r, from, func(v *Version) (bool, error) {
+		next, err := scanVersions(r, from, wanted, func(v *Version) (bool, error) {
 			n++
 			if n > page {
 				return false, nil
@@ -168,10 +177,19 @@ func All(r Reader, fn func(Version) error) error {
 // first version if from is nil. next is the key of the version for which fn returned false, so passing it as from
 // resumes with that version. next is nil if the scan reached the end.
 func ScanVersions(r Reader, from []byte, fn func(*Version) (bool, error)) (next []byte, err error) {
+	return scanVersions(r, from, everyKey, fn)
+}
+
+func scanVersions(
+	r Reader, from []byte, wanted func(key []byte) bool, fn func(*Version) (bool, error),
+) (next []byte, err error) {
 	if from == nil {
 		from = []byte{keyVersion}
 	}
 	err = r.Scan(from, []byte{keyVersion + 1}, false, func(key, b []byte) (bool, error) {
+		if !wanted(key) {
+			return true, nil
+		}
 		var v Version
 		if err := json.Unmarshal(b, &v); err != nil {
 			return false, fmt.Errorf("%w: %w", ErrCorrupt, err)

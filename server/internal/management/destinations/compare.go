@@ -81,7 +81,7 @@ func (ins *Installer) compare(ctx context.Context, shards []*group.Shard) {
 		return
 	}
 	if indexed, _ := catalog.ShardsIndexed(ins.groups.Control.State); !indexed { // the walk meets any error again
-		ins.installMissing(ctx, shards, ins.walkCatalog)
+		ins.installMissing(ctx, shards, func(visit visitor) error { return catalog.All(ins.groups.Control.State, visit) })
 		return
 	}
 	for _, sh := range shards {

@@ -1,6 +1,7 @@
 package destinations
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -106,29 +107,20 @@ func addUses(uses map[string]secretUse, state catalog.Reader, v catalog.Version)
 	return nil
 }
 
-// walkCatalog visits every version in the catalog. If the secrets in use are not known yet, it collects them in the
-// same walk, because decoding the catalog is most of the work.
-func (ins *Installer) walkCatalog(visit visitor) error {
+// collectSecrets searches all destinations for the secrets that they use.
+func (ins *Installer) collectSecrets(ctx context.Context) error {
 	state, s := ins.groups.Control.State, &ins.secrets
 	s.mu.Lock()
-	complete := s.complete
 	s.complete = true // set first, so that a change during the walk can clear it again
 	s.mu.Unlock()
-	if complete {
-		return catalog.All(state, visit)
-	}
 	uses := map[string]secretUse{}
-	err := catalog.All(state, func(v catalog.Version) error {
-		if err := addUses(uses, state, v); err != nil {
-			return err
-		}
-		return visit(v)
+	err := catalog.AllDestinations(state, func(v catalog.Version) error {
+		return cmp.Or(ctx.Err(), addUses(uses, state, v))
 	})
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.complete = s.complete && err == nil
 	maps.Copy(s.uses, uses)
-	s.woken.Store(true)
 	return err
 }
 
@@ -224,7 +216,7 @@ func (ins *Installer) secretsInUse(ctx context.Context) (map[string]secretUse, e
 	s.noted = nil
 	s.mu.Unlock()
 	if !complete {
-		if err := ins.walkCatalog(func(catalog.Version) error { return ctx.Err() }); err != nil {
+		if err := ins.collectSecrets(ctx); err != nil {
 			return nil, err
 		}
 	}
