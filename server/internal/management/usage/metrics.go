@@ -2,6 +2,7 @@ package usage
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -19,6 +20,8 @@ const (
 	scrapeWait = 100 * time.Millisecond
 	// measureLimit bounds a measurement, which may wait for other nodes.
 	measureLimit = 5 * time.Minute
+	// longestReuse bounds how long scrapes report one measurement without asking the meter again.
+	longestReuse = 2 * time.Minute
 )
 
 var (
@@ -48,7 +51,13 @@ type Collector struct {
 	last      atomic.Pointer[largest]
 }
 
-type largest struct{ namespaces, objects []Item }
+type largest struct {
+	namespaces, objects []Item
+	// reusedUntil spares scrapes the sorting of all objects, which takes a second if there are several 100,000.
+	reusedUntil time.Time
+}
+
+func firstOf(items []Item) []Item { return slices.Clone(items[:min(len(items), maxExported)]) }
 
 // NewCollector returns the collector of a node.
 func NewCollector(proc *process.Process, space *disk.Monitor, meter *Meter) *Collector {
@@ -90,6 +99,10 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 
 // measure starts a background measurement, unless one is running, and waits up to scrapeWait for it to finish.
 func (c *Collector) measure() {
+	began := time.Now()
+	if last := c.last.Load(); last != nil && began.Before(last.reusedUntil) {
+		return
+	}
 	if c.proc.Running.Err() != nil || !c.measuring.CompareAndSwap(false, true) {
 		return
 	}
@@ -104,7 +117,8 @@ func (c *Collector) measure() {
 			c.last.Store(nil) // old figures must not pass for current ones
 			return
 		}
-		c.last.Store(&largest{namespaces[:min(len(namespaces), maxExported)], objects[:min(len(objects), maxExported)]})
+		reusedUntil := time.Now().Add(min(reuseFactor*time.Since(began), longestReuse))
+		c.last.Store(&largest{firstOf(namespaces), firstOf(objects), reusedUntil})
 	})
 	wait.Idle(c.proc.Running, done, scrapeWait)
 }
