@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/rules"
@@ -235,7 +237,9 @@ func TestDeletionOfANamespaceVisitsOnlyItsShards(t *testing.T) {
 
 func TestTheLastCustomer(t *testing.T) {
 	testscale.OnlyFull(t, "it stores more than a million definitions")
-	state := storagetest.OpenMem(t).State(catalog.ControlGroup) // a Mem is too slow for so many keys
+	options := storagetest.Options(t, vfs.NewMem())
+	options.CacheBytes, options.MemTableBytes = 0, 0 // a node's sizes; those of tests are too slow for so many keys
+	state := storagetest.Open(t, options).State(catalog.ControlGroup)
 	index := uint64(0)
 	refusal := func(commands ...catalog.Command) (first error) {
 		index++
@@ -254,15 +258,20 @@ func TestTheLastCustomer(t *testing.T) {
 	if err := refusal(&catalog.FoundCluster{Incarnation: 7, Shards: 16, Founders: founders(3)}, raiseTo(rules.Growth)); err != nil {
 		t.Fatal(err)
 	}
-	for i := range catalog.GrownNamespaceLimit {
-		if err := refusal(signUp(fmt.Sprint("cus_", i))...); err != nil {
-			t.Fatalf("customer %d: %v", i+1, err)
+	const perEntry = 500
+	for first := 0; first < catalog.GrownNamespaceLimit; first += perEntry {
+		var commands []catalog.Command
+		for i := range perEntry {
+			commands = append(commands, signUp(fmt.Sprintf("cus_%06d", first+i))...)
+		}
+		if err := refusal(commands...); err != nil {
+			t.Fatalf("after %d customers: %v", first, err)
 		}
 	}
 	if err := refusal(&catalog.CreateNamespace{Name: "more"}); !errors.Is(err, catalog.ErrTooManyNamespaces) {
 		t.Errorf("one more namespace: %v", err)
 	}
-	if err := refusal(in("cus_0", named("more", 1))); !errors.Is(err, catalog.ErrFull) {
+	if err := refusal(in("cus_000000", named("more", 1))); !errors.Is(err, catalog.ErrFull) {
 		t.Errorf("one more definition: %v", err)
 	}
 }

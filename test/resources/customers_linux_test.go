@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -170,7 +171,8 @@ func (p *platform) reportTransfer(b *testing.B) {
 	for _, id := range []string{"n2", "n3"} {
 		n := realnode.New(b)
 		n.ID = id
-		n.Flags = []string{"--join", first.Peer, "--allow-loopback-destinations"}
+		n.Flags = []string{"--join", first.Peer, "--allow-loopback-destinations",
+			"--cluster-key", filepath.Join(first.Dir, "cluster.keys")}
 		n.Start()
 		p.nodes = append(p.nodes, n)
 	}
@@ -189,15 +191,29 @@ func (p *platform) reportTransfer(b *testing.B) {
 		p.idle(watch - time.Since(began))
 		return used() - before
 	}
-	p.idle(time.Minute) // for the leaders to spread
+	p.awaitSpread()
+	p.idle(time.Minute) // for compactions, and for what the new leaders read once
+	const transfers = 7
 	var costs []time.Duration
-	for range 3 {
+	for range transfers {
 		idle := during(func() {})
 		costs = append(costs, during(func() { first.CLI("cluster", "transfer", "0", "--reason", "benchmark", "--wait") })-idle)
 	}
 	slices.Sort(costs)
-	b.Logf("processor time of three transfers, above that of rest: %v", costs)
-	b.ReportMetric(costs[1].Seconds(), "transfer-cpu-s")
+	b.Logf("processor time of the transfers, above that of rest: %v", costs)
+	b.ReportMetric(costs[transfers/2].Seconds(), "transfer-cpu-s")
+}
+
+// awaitSpread waits until every node leads its share of the shards, so that no other transfer is measured.
+func (p *platform) awaitSpread() {
+	for _, n := range p.nodes {
+		p.until(func() error {
+			if led := int(n.Metrics()["sealane_shard_leading"]); led < server.DefaultShards/len(p.nodes) {
+				return fmt.Errorf("%s leads %d shards", n.ID, led)
+			}
+			return nil
+		})
+	}
 }
 
 // addEventType makes one call, and then checks that every customer's stream knows the new type.
