@@ -1976,6 +1976,116 @@ func (x *RotateSecretResponse) GetWarnings() []string {
 	return nil
 }
 
+// Whose signing secret to show.
+type RevealSecretRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The destination.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// As in RotateSecretRequest.
+	Scheme        string `protobuf:"bytes,2,opt,name=scheme,proto3" json:"scheme,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RevealSecretRequest) Reset() {
+	*x = RevealSecretRequest{}
+	mi := &file_sealane_v1_access_calls_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RevealSecretRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RevealSecretRequest) ProtoMessage() {}
+
+func (x *RevealSecretRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_access_calls_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RevealSecretRequest.ProtoReflect.Descriptor instead.
+func (*RevealSecretRequest) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_access_calls_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *RevealSecretRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *RevealSecretRequest) GetScheme() string {
+	if x != nil {
+		return x.Scheme
+	}
+	return ""
+}
+
+// A signing secret.
+type RevealSecretResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The newest one. A secret that a rotation has replaced is never shown.
+	Secret string `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
+	// The destination's version that has it.
+	Version       uint32 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RevealSecretResponse) Reset() {
+	*x = RevealSecretResponse{}
+	mi := &file_sealane_v1_access_calls_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RevealSecretResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RevealSecretResponse) ProtoMessage() {}
+
+func (x *RevealSecretResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_access_calls_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RevealSecretResponse.ProtoReflect.Descriptor instead.
+func (*RevealSecretResponse) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_access_calls_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *RevealSecretResponse) GetSecret() string {
+	if x != nil {
+		return x.Secret
+	}
+	return ""
+}
+
+func (x *RevealSecretResponse) GetVersion() uint32 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
 var File_sealane_v1_access_calls_proto protoreflect.FileDescriptor
 
 const file_sealane_v1_access_calls_proto_rawDesc = "" +
@@ -2154,7 +2264,13 @@ const file_sealane_v1_access_calls_proto_rawDesc = "" +
 	"\tunchanged\x18\x03 \x01(\bR\tunchanged\x12)\n" +
 	"\x10generated_secret\x18\x04 \x01(\tR\x0fgeneratedSecret\x12W\n" +
 	"\x1aprevious_secret_expires_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x17previousSecretExpiresAt\x12\x1a\n" +
-	"\bwarnings\x18\x06 \x03(\tR\bwarningsB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\bwarnings\x18\x06 \x03(\tR\bwarnings\"A\n" +
+	"\x13RevealSecretRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06scheme\x18\x02 \x01(\tR\x06scheme\"H\n" +
+	"\x14RevealSecretResponse\x12\x16\n" +
+	"\x06secret\x18\x01 \x01(\tR\x06secret\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\rR\aversionB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_access_calls_proto_rawDescOnce sync.Once
@@ -2168,7 +2284,7 @@ func file_sealane_v1_access_calls_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_access_calls_proto_rawDescData
 }
 
-var file_sealane_v1_access_calls_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_sealane_v1_access_calls_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_sealane_v1_access_calls_proto_goTypes = []any{
 	(*AuditRecord)(nil),             // 0: sealane.v1.AuditRecord
 	(*Namespace)(nil),               // 1: sealane.v1.Namespace
@@ -2196,46 +2312,48 @@ var file_sealane_v1_access_calls_proto_goTypes = []any{
 	(*RevokeApiKeyResponse)(nil),    // 23: sealane.v1.RevokeApiKeyResponse
 	(*RotateSecretRequest)(nil),     // 24: sealane.v1.RotateSecretRequest
 	(*RotateSecretResponse)(nil),    // 25: sealane.v1.RotateSecretResponse
-	nil,                             // 26: sealane.v1.Namespace.LabelsEntry
-	nil,                             // 27: sealane.v1.CreateNamespaceRequest.LabelsEntry
-	nil,                             // 28: sealane.v1.NamespaceChange.LabelsEntry
-	(*timestamppb.Timestamp)(nil),   // 29: google.protobuf.Timestamp
-	(*EventType)(nil),               // 30: sealane.v1.EventType
-	(*fieldmaskpb.FieldMask)(nil),   // 31: google.protobuf.FieldMask
-	(*Operation)(nil),               // 32: sealane.v1.Operation
-	(*durationpb.Duration)(nil),     // 33: google.protobuf.Duration
+	(*RevealSecretRequest)(nil),     // 26: sealane.v1.RevealSecretRequest
+	(*RevealSecretResponse)(nil),    // 27: sealane.v1.RevealSecretResponse
+	nil,                             // 28: sealane.v1.Namespace.LabelsEntry
+	nil,                             // 29: sealane.v1.CreateNamespaceRequest.LabelsEntry
+	nil,                             // 30: sealane.v1.NamespaceChange.LabelsEntry
+	(*timestamppb.Timestamp)(nil),   // 31: google.protobuf.Timestamp
+	(*EventType)(nil),               // 32: sealane.v1.EventType
+	(*fieldmaskpb.FieldMask)(nil),   // 33: google.protobuf.FieldMask
+	(*Operation)(nil),               // 34: sealane.v1.Operation
+	(*durationpb.Duration)(nil),     // 35: google.protobuf.Duration
 }
 var file_sealane_v1_access_calls_proto_depIdxs = []int32{
-	29, // 0: sealane.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
+	31, // 0: sealane.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
 	0,  // 1: sealane.v1.Namespace.created:type_name -> sealane.v1.AuditRecord
 	0,  // 2: sealane.v1.Namespace.revoked:type_name -> sealane.v1.AuditRecord
 	0,  // 3: sealane.v1.Namespace.reopened:type_name -> sealane.v1.AuditRecord
-	26, // 4: sealane.v1.Namespace.labels:type_name -> sealane.v1.Namespace.LabelsEntry
+	28, // 4: sealane.v1.Namespace.labels:type_name -> sealane.v1.Namespace.LabelsEntry
 	2,  // 5: sealane.v1.Namespace.quota:type_name -> sealane.v1.Quota
 	3,  // 6: sealane.v1.Namespace.use:type_name -> sealane.v1.NamespaceUse
 	0,  // 7: sealane.v1.Namespace.updated:type_name -> sealane.v1.AuditRecord
-	29, // 8: sealane.v1.ApiKey.expires_at:type_name -> google.protobuf.Timestamp
+	31, // 8: sealane.v1.ApiKey.expires_at:type_name -> google.protobuf.Timestamp
 	0,  // 9: sealane.v1.ApiKey.created:type_name -> sealane.v1.AuditRecord
 	0,  // 10: sealane.v1.ApiKey.revoked:type_name -> sealane.v1.AuditRecord
-	27, // 11: sealane.v1.CreateNamespaceRequest.labels:type_name -> sealane.v1.CreateNamespaceRequest.LabelsEntry
+	29, // 11: sealane.v1.CreateNamespaceRequest.labels:type_name -> sealane.v1.CreateNamespaceRequest.LabelsEntry
 	2,  // 12: sealane.v1.CreateNamespaceRequest.quota:type_name -> sealane.v1.Quota
-	30, // 13: sealane.v1.CreateNamespaceRequest.event_types:type_name -> sealane.v1.EventType
+	32, // 13: sealane.v1.CreateNamespaceRequest.event_types:type_name -> sealane.v1.EventType
 	1,  // 14: sealane.v1.CreateNamespaceResponse.namespace:type_name -> sealane.v1.Namespace
 	1,  // 15: sealane.v1.ListNamespacesResponse.namespaces:type_name -> sealane.v1.Namespace
 	1,  // 16: sealane.v1.GetNamespaceResponse.namespace:type_name -> sealane.v1.Namespace
 	12, // 17: sealane.v1.UpdateNamespaceRequest.change:type_name -> sealane.v1.NamespaceChange
-	31, // 18: sealane.v1.UpdateNamespaceRequest.update_mask:type_name -> google.protobuf.FieldMask
-	28, // 19: sealane.v1.NamespaceChange.labels:type_name -> sealane.v1.NamespaceChange.LabelsEntry
+	33, // 18: sealane.v1.UpdateNamespaceRequest.update_mask:type_name -> google.protobuf.FieldMask
+	30, // 19: sealane.v1.NamespaceChange.labels:type_name -> sealane.v1.NamespaceChange.LabelsEntry
 	2,  // 20: sealane.v1.NamespaceChange.quota:type_name -> sealane.v1.Quota
 	1,  // 21: sealane.v1.UpdateNamespaceResponse.namespace:type_name -> sealane.v1.Namespace
-	32, // 22: sealane.v1.DeleteNamespaceResponse.operation:type_name -> sealane.v1.Operation
+	34, // 22: sealane.v1.DeleteNamespaceResponse.operation:type_name -> sealane.v1.Operation
 	1,  // 23: sealane.v1.RevokeNamespaceResponse.namespace:type_name -> sealane.v1.Namespace
-	29, // 24: sealane.v1.CreateApiKeyRequest.expires_at:type_name -> google.protobuf.Timestamp
+	31, // 24: sealane.v1.CreateApiKeyRequest.expires_at:type_name -> google.protobuf.Timestamp
 	4,  // 25: sealane.v1.CreateApiKeyResponse.api_key:type_name -> sealane.v1.ApiKey
 	4,  // 26: sealane.v1.ListApiKeysResponse.api_keys:type_name -> sealane.v1.ApiKey
 	4,  // 27: sealane.v1.RevokeApiKeyResponse.api_key:type_name -> sealane.v1.ApiKey
-	33, // 28: sealane.v1.RotateSecretRequest.grace:type_name -> google.protobuf.Duration
-	29, // 29: sealane.v1.RotateSecretResponse.previous_secret_expires_at:type_name -> google.protobuf.Timestamp
+	35, // 28: sealane.v1.RotateSecretRequest.grace:type_name -> google.protobuf.Duration
+	31, // 29: sealane.v1.RotateSecretResponse.previous_secret_expires_at:type_name -> google.protobuf.Timestamp
 	30, // [30:30] is the sub-list for method output_type
 	30, // [30:30] is the sub-list for method input_type
 	30, // [30:30] is the sub-list for extension type_name
@@ -2258,7 +2376,7 @@ func file_sealane_v1_access_calls_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_access_calls_proto_rawDesc), len(file_sealane_v1_access_calls_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   29,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

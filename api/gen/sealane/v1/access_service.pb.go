@@ -26,7 +26,8 @@ var File_sealane_v1_access_service_proto protoreflect.FileDescriptor
 const file_sealane_v1_access_service_proto_rawDesc = "" +
 	"\n" +
 	"\x1fsealane/v1/access_service.proto\x12\n" +
-	"sealane.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1dsealane/v1/access_calls.proto2\xf1\t\n" +
+	"sealane.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1dsealane/v1/access_calls.proto2\xf9\n" +
+	"\n" +
 	"\rAccessService\x12x\n" +
 	"\x0fCreateNamespace\x12\".sealane.v1.CreateNamespaceRequest\x1a#.sealane.v1.CreateNamespaceResponse\"\x1c\x82\xd3\xe4\x93\x02\x13:\x01*\"\x0e/v1/namespaces\x90\x02\x02\x12r\n" +
 	"\x0eListNamespaces\x12!.sealane.v1.ListNamespacesRequest\x1a\".sealane.v1.ListNamespacesResponse\"\x19\x82\xd3\xe4\x93\x02\x10\x12\x0e/v1/namespaces\x90\x02\x02\x12~\n" +
@@ -37,7 +38,8 @@ const file_sealane_v1_access_service_proto_rawDesc = "" +
 	"\fCreateApiKey\x12\x1f.sealane.v1.CreateApiKeyRequest\x1a .sealane.v1.CreateApiKeyResponse\"\x16\x82\xd3\xe4\x93\x02\x10:\x01*\"\v/v1/apiKeys\x12f\n" +
 	"\vListApiKeys\x12\x1e.sealane.v1.ListApiKeysRequest\x1a\x1f.sealane.v1.ListApiKeysResponse\"\x16\x82\xd3\xe4\x93\x02\r\x12\v/v1/apiKeys\x90\x02\x02\x12x\n" +
 	"\fRevokeApiKey\x12\x1f.sealane.v1.RevokeApiKeyRequest\x1a .sealane.v1.RevokeApiKeyResponse\"%\x82\xd3\xe4\x93\x02\x1c:\x01*\"\x17/v1/apiKeys/{id}:revoke\x90\x02\x02\x12\x82\x01\n" +
-	"\fRotateSecret\x12\x1f.sealane.v1.RotateSecretRequest\x1a .sealane.v1.RotateSecretResponse\"/\x82\xd3\xe4\x93\x02):\x01*\"$/v1/destinations/{name}:rotateSecretB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\fRotateSecret\x12\x1f.sealane.v1.RotateSecretRequest\x1a .sealane.v1.RotateSecretResponse\"/\x82\xd3\xe4\x93\x02):\x01*\"$/v1/destinations/{name}:rotateSecret\x12\x85\x01\n" +
+	"\fRevealSecret\x12\x1f.sealane.v1.RevealSecretRequest\x1a .sealane.v1.RevealSecretResponse\"2\x82\xd3\xe4\x93\x02):\x01*\"$/v1/destinations/{name}:revealSecret\x90\x02\x02B9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var file_sealane_v1_access_service_proto_goTypes = []any{
 	(*CreateNamespaceRequest)(nil),  // 0: sealane.v1.CreateNamespaceRequest
@@ -50,16 +52,18 @@ var file_sealane_v1_access_service_proto_goTypes = []any{
 	(*ListApiKeysRequest)(nil),      // 7: sealane.v1.ListApiKeysRequest
 	(*RevokeApiKeyRequest)(nil),     // 8: sealane.v1.RevokeApiKeyRequest
 	(*RotateSecretRequest)(nil),     // 9: sealane.v1.RotateSecretRequest
-	(*CreateNamespaceResponse)(nil), // 10: sealane.v1.CreateNamespaceResponse
-	(*ListNamespacesResponse)(nil),  // 11: sealane.v1.ListNamespacesResponse
-	(*GetNamespaceResponse)(nil),    // 12: sealane.v1.GetNamespaceResponse
-	(*UpdateNamespaceResponse)(nil), // 13: sealane.v1.UpdateNamespaceResponse
-	(*DeleteNamespaceResponse)(nil), // 14: sealane.v1.DeleteNamespaceResponse
-	(*RevokeNamespaceResponse)(nil), // 15: sealane.v1.RevokeNamespaceResponse
-	(*CreateApiKeyResponse)(nil),    // 16: sealane.v1.CreateApiKeyResponse
-	(*ListApiKeysResponse)(nil),     // 17: sealane.v1.ListApiKeysResponse
-	(*RevokeApiKeyResponse)(nil),    // 18: sealane.v1.RevokeApiKeyResponse
-	(*RotateSecretResponse)(nil),    // 19: sealane.v1.RotateSecretResponse
+	(*RevealSecretRequest)(nil),     // 10: sealane.v1.RevealSecretRequest
+	(*CreateNamespaceResponse)(nil), // 11: sealane.v1.CreateNamespaceResponse
+	(*ListNamespacesResponse)(nil),  // 12: sealane.v1.ListNamespacesResponse
+	(*GetNamespaceResponse)(nil),    // 13: sealane.v1.GetNamespaceResponse
+	(*UpdateNamespaceResponse)(nil), // 14: sealane.v1.UpdateNamespaceResponse
+	(*DeleteNamespaceResponse)(nil), // 15: sealane.v1.DeleteNamespaceResponse
+	(*RevokeNamespaceResponse)(nil), // 16: sealane.v1.RevokeNamespaceResponse
+	(*CreateApiKeyResponse)(nil),    // 17: sealane.v1.CreateApiKeyResponse
+	(*ListApiKeysResponse)(nil),     // 18: sealane.v1.ListApiKeysResponse
+	(*RevokeApiKeyResponse)(nil),    // 19: sealane.v1.RevokeApiKeyResponse
+	(*RotateSecretResponse)(nil),    // 20: sealane.v1.RotateSecretResponse
+	(*RevealSecretResponse)(nil),    // 21: sealane.v1.RevealSecretResponse
 }
 var file_sealane_v1_access_service_proto_depIdxs = []int32{
 	0,  // 0: sealane.v1.AccessService.CreateNamespace:input_type -> sealane.v1.CreateNamespaceRequest
@@ -72,18 +76,20 @@ var file_sealane_v1_access_service_proto_depIdxs = []int32{
 	7,  // 7: sealane.v1.AccessService.ListApiKeys:input_type -> sealane.v1.ListApiKeysRequest
 	8,  // 8: sealane.v1.AccessService.RevokeApiKey:input_type -> sealane.v1.RevokeApiKeyRequest
 	9,  // 9: sealane.v1.AccessService.RotateSecret:input_type -> sealane.v1.RotateSecretRequest
-	10, // 10: sealane.v1.AccessService.CreateNamespace:output_type -> sealane.v1.CreateNamespaceResponse
-	11, // 11: sealane.v1.AccessService.ListNamespaces:output_type -> sealane.v1.ListNamespacesResponse
-	12, // 12: sealane.v1.AccessService.GetNamespace:output_type -> sealane.v1.GetNamespaceResponse
-	13, // 13: sealane.v1.AccessService.UpdateNamespace:output_type -> sealane.v1.UpdateNamespaceResponse
-	14, // 14: sealane.v1.AccessService.DeleteNamespace:output_type -> sealane.v1.DeleteNamespaceResponse
-	15, // 15: sealane.v1.AccessService.RevokeNamespace:output_type -> sealane.v1.RevokeNamespaceResponse
-	16, // 16: sealane.v1.AccessService.CreateApiKey:output_type -> sealane.v1.CreateApiKeyResponse
-	17, // 17: sealane.v1.AccessService.ListApiKeys:output_type -> sealane.v1.ListApiKeysResponse
-	18, // 18: sealane.v1.AccessService.RevokeApiKey:output_type -> sealane.v1.RevokeApiKeyResponse
-	19, // 19: sealane.v1.AccessService.RotateSecret:output_type -> sealane.v1.RotateSecretResponse
-	10, // [10:20] is the sub-list for method output_type
-	0,  // [0:10] is the sub-list for method input_type
+	10, // 10: sealane.v1.AccessService.RevealSecret:input_type -> sealane.v1.RevealSecretRequest
+	11, // 11: sealane.v1.AccessService.CreateNamespace:output_type -> sealane.v1.CreateNamespaceResponse
+	12, // 12: sealane.v1.AccessService.ListNamespaces:output_type -> sealane.v1.ListNamespacesResponse
+	13, // 13: sealane.v1.AccessService.GetNamespace:output_type -> sealane.v1.GetNamespaceResponse
+	14, // 14: sealane.v1.AccessService.UpdateNamespace:output_type -> sealane.v1.UpdateNamespaceResponse
+	15, // 15: sealane.v1.AccessService.DeleteNamespace:output_type -> sealane.v1.DeleteNamespaceResponse
+	16, // 16: sealane.v1.AccessService.RevokeNamespace:output_type -> sealane.v1.RevokeNamespaceResponse
+	17, // 17: sealane.v1.AccessService.CreateApiKey:output_type -> sealane.v1.CreateApiKeyResponse
+	18, // 18: sealane.v1.AccessService.ListApiKeys:output_type -> sealane.v1.ListApiKeysResponse
+	19, // 19: sealane.v1.AccessService.RevokeApiKey:output_type -> sealane.v1.RevokeApiKeyResponse
+	20, // 20: sealane.v1.AccessService.RotateSecret:output_type -> sealane.v1.RotateSecretResponse
+	21, // 21: sealane.v1.AccessService.RevealSecret:output_type -> sealane.v1.RevealSecretResponse
+	11, // [11:22] is the sub-list for method output_type
+	0,  // [0:11] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name

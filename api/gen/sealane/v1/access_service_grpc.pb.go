@@ -29,6 +29,7 @@ const (
 	AccessService_ListApiKeys_FullMethodName     = "/sealane.v1.AccessService/ListApiKeys"
 	AccessService_RevokeApiKey_FullMethodName    = "/sealane.v1.AccessService/RevokeApiKey"
 	AccessService_RotateSecret_FullMethodName    = "/sealane.v1.AccessService/RotateSecret"
+	AccessService_RevealSecret_FullMethodName    = "/sealane.v1.AccessService/RevealSecret"
 )
 
 // AccessServiceClient is the client API for AccessService service.
@@ -60,6 +61,8 @@ type AccessServiceClient interface {
 	RevokeApiKey(ctx context.Context, in *RevokeApiKeyRequest, opts ...grpc.CallOption) (*RevokeApiKeyResponse, error)
 	// Replaces a webhook's signing secret. Requests carry both signatures during the grace time. Role admin.
 	RotateSecret(ctx context.Context, in *RotateSecretRequest, opts ...grpc.CallOption) (*RotateSecretResponse, error)
+	// Shows a webhook's signing secret again, if the platform allows that. Each call is audited. Role admin.
+	RevealSecret(ctx context.Context, in *RevealSecretRequest, opts ...grpc.CallOption) (*RevealSecretResponse, error)
 }
 
 type accessServiceClient struct {
@@ -170,6 +173,16 @@ func (c *accessServiceClient) RotateSecret(ctx context.Context, in *RotateSecret
 	return out, nil
 }
 
+func (c *accessServiceClient) RevealSecret(ctx context.Context, in *RevealSecretRequest, opts ...grpc.CallOption) (*RevealSecretResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RevealSecretResponse)
+	err := c.cc.Invoke(ctx, AccessService_RevealSecret_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // AccessServiceServer is the server API for AccessService service.
 // All implementations must embed UnimplementedAccessServiceServer
 // for forward compatibility.
@@ -199,6 +212,8 @@ type AccessServiceServer interface {
 	RevokeApiKey(context.Context, *RevokeApiKeyRequest) (*RevokeApiKeyResponse, error)
 	// Replaces a webhook's signing secret. Requests carry both signatures during the grace time. Role admin.
 	RotateSecret(context.Context, *RotateSecretRequest) (*RotateSecretResponse, error)
+	// Shows a webhook's signing secret again, if the platform allows that. Each call is audited. Role admin.
+	RevealSecret(context.Context, *RevealSecretRequest) (*RevealSecretResponse, error)
 	mustEmbedUnimplementedAccessServiceServer()
 }
 
@@ -238,6 +253,9 @@ func (UnimplementedAccessServiceServer) RevokeApiKey(context.Context, *RevokeApi
 }
 func (UnimplementedAccessServiceServer) RotateSecret(context.Context, *RotateSecretRequest) (*RotateSecretResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RotateSecret not implemented")
+}
+func (UnimplementedAccessServiceServer) RevealSecret(context.Context, *RevealSecretRequest) (*RevealSecretResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RevealSecret not implemented")
 }
 func (UnimplementedAccessServiceServer) mustEmbedUnimplementedAccessServiceServer() {}
 func (UnimplementedAccessServiceServer) testEmbeddedByValue()                       {}
@@ -440,6 +458,24 @@ func _AccessService_RotateSecret_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _AccessService_RevealSecret_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RevealSecretRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AccessServiceServer).RevealSecret(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AccessService_RevealSecret_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AccessServiceServer).RevealSecret(ctx, req.(*RevealSecretRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // AccessService_ServiceDesc is the grpc.ServiceDesc for AccessService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -486,6 +522,10 @@ var AccessService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RotateSecret",
 			Handler:    _AccessService_RotateSecret_Handler,
+		},
+		{
+			MethodName: "RevealSecret",
+			Handler:    _AccessService_RevealSecret_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -49,6 +49,7 @@ type CreateOperationRequest struct {
 	//	*CreateOperationRequest_DeleteSubscription
 	//	*CreateOperationRequest_DeleteStream
 	//	*CreateOperationRequest_Erase
+	//	*CreateOperationRequest_CancelMessages
 	//	*CreateOperationRequest_Recover
 	//	*CreateOperationRequest_DeleteNamespace
 	//	*CreateOperationRequest_AddNode
@@ -244,6 +245,15 @@ func (x *CreateOperationRequest) GetErase() *Erase {
 	if x != nil {
 		if x, ok := x.Parameters.(*CreateOperationRequest_Erase); ok {
 			return x.Erase
+		}
+	}
+	return nil
+}
+
+func (x *CreateOperationRequest) GetCancelMessages() *CancelMessages {
+	if x != nil {
+		if x, ok := x.Parameters.(*CreateOperationRequest_CancelMessages); ok {
+			return x.CancelMessages
 		}
 	}
 	return nil
@@ -485,6 +495,11 @@ type CreateOperationRequest_Erase struct {
 	Erase *Erase `protobuf:"bytes,25,opt,name=erase,proto3,oneof"`
 }
 
+type CreateOperationRequest_CancelMessages struct {
+	// Cancels the waiting messages of a destination or consumer group.
+	CancelMessages *CancelMessages `protobuf:"bytes,26,opt,name=cancel_messages,json=cancelMessages,proto3,oneof"`
+}
+
 type CreateOperationRequest_Recover struct {
 	// Sends what a destination has missed.
 	Recover *Recover `protobuf:"bytes,27,opt,name=recover,proto3,oneof"`
@@ -602,6 +617,8 @@ func (*CreateOperationRequest_DeleteSubscription) isCreateOperationRequest_Param
 func (*CreateOperationRequest_DeleteStream) isCreateOperationRequest_Parameters() {}
 
 func (*CreateOperationRequest_Erase) isCreateOperationRequest_Parameters() {}
+
+func (*CreateOperationRequest_CancelMessages) isCreateOperationRequest_Parameters() {}
 
 func (*CreateOperationRequest_Recover) isCreateOperationRequest_Parameters() {}
 
@@ -1311,7 +1328,7 @@ var File_sealane_v1_control_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_control_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1esealane/v1/control_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1asealane/v1/operation.proto\x1a\x1csealane/v1/query_calls.proto\x1a\x17sealane/v1/states.proto\x1a\x16sealane/v1/words.proto\"\xa3\x10\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1asealane/v1/operation.proto\x1a\x1csealane/v1/query_calls.proto\x1a\x17sealane/v1/states.proto\x1a\x16sealane/v1/words.proto\"\xea\x10\n" +
 	"\x16CreateOperationRequest\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12,\n" +
@@ -1332,7 +1349,8 @@ const file_sealane_v1_control_calls_proto_rawDesc = "" +
 	"\x04seek\x18\x16 \x01(\v2\x10.sealane.v1.SeekH\x00R\x04seek\x12Q\n" +
 	"\x13delete_subscription\x18\x17 \x01(\v2\x1e.sealane.v1.DeleteSubscriptionH\x00R\x12deleteSubscription\x12?\n" +
 	"\rdelete_stream\x18\x18 \x01(\v2\x18.sealane.v1.DeleteStreamH\x00R\fdeleteStream\x12)\n" +
-	"\x05erase\x18\x19 \x01(\v2\x11.sealane.v1.EraseH\x00R\x05erase\x12/\n" +
+	"\x05erase\x18\x19 \x01(\v2\x11.sealane.v1.EraseH\x00R\x05erase\x12E\n" +
+	"\x0fcancel_messages\x18\x1a \x01(\v2\x1a.sealane.v1.CancelMessagesH\x00R\x0ecancelMessages\x12/\n" +
 	"\arecover\x18\x1b \x01(\v2\x13.sealane.v1.RecoverH\x00R\arecover\x12H\n" +
 	"\x10delete_namespace\x18\x1c \x01(\v2\x1b.sealane.v1.DeleteNamespaceH\x00R\x0fdeleteNamespace\x120\n" +
 	"\badd_node\x18\x1e \x01(\v2\x13.sealane.v1.AddNodeH\x00R\aaddNode\x129\n" +
@@ -1448,34 +1466,35 @@ var file_sealane_v1_control_calls_proto_goTypes = []any{
 	(*DeleteSubscription)(nil),      // 22: sealane.v1.DeleteSubscription
 	(*DeleteStream)(nil),            // 23: sealane.v1.DeleteStream
 	(*Erase)(nil),                   // 24: sealane.v1.Erase
-	(*Recover)(nil),                 // 25: sealane.v1.Recover
-	(*DeleteNamespace)(nil),         // 26: sealane.v1.DeleteNamespace
-	(*AddNode)(nil),                 // 27: sealane.v1.AddNode
-	(*RemoveNode)(nil),              // 28: sealane.v1.RemoveNode
-	(*MoveReplica)(nil),             // 29: sealane.v1.MoveReplica
-	(*TransferLeadership)(nil),      // 30: sealane.v1.TransferLeadership
-	(*Snapshot)(nil),                // 31: sealane.v1.Snapshot
-	(*VerifyDigests)(nil),           // 32: sealane.v1.VerifyDigests
-	(*DrainNode)(nil),               // 33: sealane.v1.DrainNode
-	(*ActivateNode)(nil),            // 34: sealane.v1.ActivateNode
-	(*ResumeCluster)(nil),           // 35: sealane.v1.ResumeCluster
-	(*UpgradeCluster)(nil),          // 36: sealane.v1.UpgradeCluster
-	(*RepairReplicas)(nil),          // 37: sealane.v1.RepairReplicas
-	(*ResetClock)(nil),              // 38: sealane.v1.ResetClock
-	(*RotateKeys)(nil),              // 39: sealane.v1.RotateKeys
-	(*ApplyEndpointDefaults)(nil),   // 40: sealane.v1.ApplyEndpointDefaults
-	(*AddShards)(nil),               // 41: sealane.v1.AddShards
-	(*SetReplicas)(nil),             // 42: sealane.v1.SetReplicas
-	(*Operation)(nil),               // 43: sealane.v1.Operation
-	(OperationState_Value)(0),       // 44: sealane.v1.OperationState.Value
-	(IntendedAction_Value)(0),       // 45: sealane.v1.IntendedAction.Value
-	(Consistency_Value)(0),          // 46: sealane.v1.Consistency.Value
-	(*durationpb.Duration)(nil),     // 47: google.protobuf.Duration
-	(GenerationState_Value)(0),      // 48: sealane.v1.GenerationState.Value
-	(*timestamppb.Timestamp)(nil),   // 49: google.protobuf.Timestamp
-	(*ReadMetadata)(nil),            // 50: sealane.v1.ReadMetadata
-	(PreflightQuestion_Value)(0),    // 51: sealane.v1.PreflightQuestion.Value
-	(PreflightVerdict_Value)(0),     // 52: sealane.v1.PreflightVerdict.Value
+	(*CancelMessages)(nil),          // 25: sealane.v1.CancelMessages
+	(*Recover)(nil),                 // 26: sealane.v1.Recover
+	(*DeleteNamespace)(nil),         // 27: sealane.v1.DeleteNamespace
+	(*AddNode)(nil),                 // 28: sealane.v1.AddNode
+	(*RemoveNode)(nil),              // 29: sealane.v1.RemoveNode
+	(*MoveReplica)(nil),             // 30: sealane.v1.MoveReplica
+	(*TransferLeadership)(nil),      // 31: sealane.v1.TransferLeadership
+	(*Snapshot)(nil),                // 32: sealane.v1.Snapshot
+	(*VerifyDigests)(nil),           // 33: sealane.v1.VerifyDigests
+	(*DrainNode)(nil),               // 34: sealane.v1.DrainNode
+	(*ActivateNode)(nil),            // 35: sealane.v1.ActivateNode
+	(*ResumeCluster)(nil),           // 36: sealane.v1.ResumeCluster
+	(*UpgradeCluster)(nil),          // 37: sealane.v1.UpgradeCluster
+	(*RepairReplicas)(nil),          // 38: sealane.v1.RepairReplicas
+	(*ResetClock)(nil),              // 39: sealane.v1.ResetClock
+	(*RotateKeys)(nil),              // 40: sealane.v1.RotateKeys
+	(*ApplyEndpointDefaults)(nil),   // 41: sealane.v1.ApplyEndpointDefaults
+	(*AddShards)(nil),               // 42: sealane.v1.AddShards
+	(*SetReplicas)(nil),             // 43: sealane.v1.SetReplicas
+	(*Operation)(nil),               // 44: sealane.v1.Operation
+	(OperationState_Value)(0),       // 45: sealane.v1.OperationState.Value
+	(IntendedAction_Value)(0),       // 46: sealane.v1.IntendedAction.Value
+	(Consistency_Value)(0),          // 47: sealane.v1.Consistency.Value
+	(*durationpb.Duration)(nil),     // 48: google.protobuf.Duration
+	(GenerationState_Value)(0),      // 49: sealane.v1.GenerationState.Value
+	(*timestamppb.Timestamp)(nil),   // 50: google.protobuf.Timestamp
+	(*ReadMetadata)(nil),            // 51: sealane.v1.ReadMetadata
+	(PreflightQuestion_Value)(0),    // 52: sealane.v1.PreflightQuestion.Value
+	(PreflightVerdict_Value)(0),     // 53: sealane.v1.PreflightVerdict.Value
 }
 var file_sealane_v1_control_calls_proto_depIdxs = []int32{
 	11, // 0: sealane.v1.CreateOperationRequest.replay:type_name -> sealane.v1.Replay
@@ -1492,43 +1511,44 @@ var file_sealane_v1_control_calls_proto_depIdxs = []int32{
 	22, // 11: sealane.v1.CreateOperationRequest.delete_subscription:type_name -> sealane.v1.DeleteSubscription
 	23, // 12: sealane.v1.CreateOperationRequest.delete_stream:type_name -> sealane.v1.DeleteStream
 	24, // 13: sealane.v1.CreateOperationRequest.erase:type_name -> sealane.v1.Erase
-	25, // 14: sealane.v1.CreateOperationRequest.recover:type_name -> sealane.v1.Recover
-	26, // 15: sealane.v1.CreateOperationRequest.delete_namespace:type_name -> sealane.v1.DeleteNamespace
-	27, // 16: sealane.v1.CreateOperationRequest.add_node:type_name -> sealane.v1.AddNode
-	28, // 17: sealane.v1.CreateOperationRequest.remove_node:type_name -> sealane.v1.RemoveNode
-	29, // 18: sealane.v1.CreateOperationRequest.move_replica:type_name -> sealane.v1.MoveReplica
-	30, // 19: sealane.v1.CreateOperationRequest.transfer_leadership:type_name -> sealane.v1.TransferLeadership
-	31, // 20: sealane.v1.CreateOperationRequest.snapshot:type_name -> sealane.v1.Snapshot
-	32, // 21: sealane.v1.CreateOperationRequest.verify_digests:type_name -> sealane.v1.VerifyDigests
-	33, // 22: sealane.v1.CreateOperationRequest.drain_node:type_name -> sealane.v1.DrainNode
-	34, // 23: sealane.v1.CreateOperationRequest.activate_node:type_name -> sealane.v1.ActivateNode
-	35, // 24: sealane.v1.CreateOperationRequest.resume_cluster:type_name -> sealane.v1.ResumeCluster
-	36, // 25: sealane.v1.CreateOperationRequest.upgrade_cluster:type_name -> sealane.v1.UpgradeCluster
-	37, // 26: sealane.v1.CreateOperationRequest.repair_replicas:type_name -> sealane.v1.RepairReplicas
-	38, // 27: sealane.v1.CreateOperationRequest.reset_clock:type_name -> sealane.v1.ResetClock
-	39, // 28: sealane.v1.CreateOperationRequest.rotate_keys:type_name -> sealane.v1.RotateKeys
-	40, // 29: sealane.v1.CreateOperationRequest.apply_endpoint_defaults:type_name -> sealane.v1.ApplyEndpointDefaults
-	41, // 30: sealane.v1.CreateOperationRequest.add_shards:type_name -> sealane.v1.AddShards
-	42, // 31: sealane.v1.CreateOperationRequest.set_replicas:type_name -> sealane.v1.SetReplicas
-	43, // 32: sealane.v1.CreateOperationResponse.operation:type_name -> sealane.v1.Operation
-	43, // 33: sealane.v1.GetOperationResponse.operation:type_name -> sealane.v1.Operation
-	44, // 34: sealane.v1.ListOperationsRequest.state:type_name -> sealane.v1.OperationState.Value
-	43, // 35: sealane.v1.ListOperationsResponse.operations:type_name -> sealane.v1.Operation
-	43, // 36: sealane.v1.WatchOperationResponse.operation:type_name -> sealane.v1.Operation
-	45, // 37: sealane.v1.PreflightRequest.action:type_name -> sealane.v1.IntendedAction.Value
-	46, // 38: sealane.v1.PreflightRequest.consistency:type_name -> sealane.v1.Consistency.Value
-	47, // 39: sealane.v1.PreflightRequest.wait:type_name -> google.protobuf.Duration
-	10, // 40: sealane.v1.PreflightResponse.answers:type_name -> sealane.v1.PreflightAnswer
-	48, // 41: sealane.v1.PreflightResponse.state:type_name -> sealane.v1.GenerationState.Value
-	49, // 42: sealane.v1.PreflightResponse.deadline:type_name -> google.protobuf.Timestamp
-	50, // 43: sealane.v1.PreflightResponse.read:type_name -> sealane.v1.ReadMetadata
-	51, // 44: sealane.v1.PreflightAnswer.question:type_name -> sealane.v1.PreflightQuestion.Value
-	52, // 45: sealane.v1.PreflightAnswer.verdict:type_name -> sealane.v1.PreflightVerdict.Value
-	46, // [46:46] is the sub-list for method output_type
-	46, // [46:46] is the sub-list for method input_type
-	46, // [46:46] is the sub-list for extension type_name
-	46, // [46:46] is the sub-list for extension extendee
-	0,  // [0:46] is the sub-list for field type_name
+	25, // 14: sealane.v1.CreateOperationRequest.cancel_messages:type_name -> sealane.v1.CancelMessages
+	26, // 15: sealane.v1.CreateOperationRequest.recover:type_name -> sealane.v1.Recover
+	27, // 16: sealane.v1.CreateOperationRequest.delete_namespace:type_name -> sealane.v1.DeleteNamespace
+	28, // 17: sealane.v1.CreateOperationRequest.add_node:type_name -> sealane.v1.AddNode
+	29, // 18: sealane.v1.CreateOperationRequest.remove_node:type_name -> sealane.v1.RemoveNode
+	30, // 19: sealane.v1.CreateOperationRequest.move_replica:type_name -> sealane.v1.MoveReplica
+	31, // 20: sealane.v1.CreateOperationRequest.transfer_leadership:type_name -> sealane.v1.TransferLeadership
+	32, // 21: sealane.v1.CreateOperationRequest.snapshot:type_name -> sealane.v1.Snapshot
+	33, // 22: sealane.v1.CreateOperationRequest.verify_digests:type_name -> sealane.v1.VerifyDigests
+	34, // 23: sealane.v1.CreateOperationRequest.drain_node:type_name -> sealane.v1.DrainNode
+	35, // 24: sealane.v1.CreateOperationRequest.activate_node:type_name -> sealane.v1.ActivateNode
+	36, // 25: sealane.v1.CreateOperationRequest.resume_cluster:type_name -> sealane.v1.ResumeCluster
+	37, // 26: sealane.v1.CreateOperationRequest.upgrade_cluster:type_name -> sealane.v1.UpgradeCluster
+	38, // 27: sealane.v1.CreateOperationRequest.repair_replicas:type_name -> sealane.v1.RepairReplicas
+	39, // 28: sealane.v1.CreateOperationRequest.reset_clock:type_name -> sealane.v1.ResetClock
+	40, // 29: sealane.v1.CreateOperationRequest.rotate_keys:type_name -> sealane.v1.RotateKeys
+	41, // 30: sealane.v1.CreateOperationRequest.apply_endpoint_defaults:type_name -> sealane.v1.ApplyEndpointDefaults
+	42, // 31: sealane.v1.CreateOperationRequest.add_shards:type_name -> sealane.v1.AddShards
+	43, // 32: sealane.v1.CreateOperationRequest.set_replicas:type_name -> sealane.v1.SetReplicas
+	44, // 33: sealane.v1.CreateOperationResponse.operation:type_name -> sealane.v1.Operation
+	44, // 34: sealane.v1.GetOperationResponse.operation:type_name -> sealane.v1.Operation
+	45, // 35: sealane.v1.ListOperationsRequest.state:type_name -> sealane.v1.OperationState.Value
+	44, // 36: sealane.v1.ListOperationsResponse.operations:type_name -> sealane.v1.Operation
+	44, // 37: sealane.v1.WatchOperationResponse.operation:type_name -> sealane.v1.Operation
+	46, // 38: sealane.v1.PreflightRequest.action:type_name -> sealane.v1.IntendedAction.Value
+	47, // 39: sealane.v1.PreflightRequest.consistency:type_name -> sealane.v1.Consistency.Value
+	48, // 40: sealane.v1.PreflightRequest.wait:type_name -> google.protobuf.Duration
+	10, // 41: sealane.v1.PreflightResponse.answers:type_name -> sealane.v1.PreflightAnswer
+	49, // 42: sealane.v1.PreflightResponse.state:type_name -> sealane.v1.GenerationState.Value
+	50, // 43: sealane.v1.PreflightResponse.deadline:type_name -> google.protobuf.Timestamp
+	51, // 44: sealane.v1.PreflightResponse.read:type_name -> sealane.v1.ReadMetadata
+	52, // 45: sealane.v1.PreflightAnswer.question:type_name -> sealane.v1.PreflightQuestion.Value
+	53, // 46: sealane.v1.PreflightAnswer.verdict:type_name -> sealane.v1.PreflightVerdict.Value
+	47, // [47:47] is the sub-list for method output_type
+	47, // [47:47] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	47, // [47:47] is the sub-list for extension extendee
+	0,  // [0:47] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_control_calls_proto_init() }
@@ -1555,6 +1575,7 @@ func file_sealane_v1_control_calls_proto_init() {
 		(*CreateOperationRequest_DeleteSubscription)(nil),
 		(*CreateOperationRequest_DeleteStream)(nil),
 		(*CreateOperationRequest_Erase)(nil),
+		(*CreateOperationRequest_CancelMessages)(nil),
 		(*CreateOperationRequest_Recover)(nil),
 		(*CreateOperationRequest_DeleteNamespace)(nil),
 		(*CreateOperationRequest_AddNode)(nil),

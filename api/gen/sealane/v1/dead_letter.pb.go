@@ -92,7 +92,10 @@ type DeadLetter struct {
 	// See Message.event_type.
 	EventType string `protobuf:"bytes,32,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
 	// When its content was erased with that of its entry. Absent: it was not.
-	ErasedAt      *timestamppb.Timestamp `protobuf:"bytes,33,opt,name=erased_at,json=erasedAt,proto3" json:"erased_at,omitempty"`
+	ErasedAt *timestamppb.Timestamp `protobuf:"bytes,33,opt,name=erased_at,json=erasedAt,proto3" json:"erased_at,omitempty"`
+	// The last error in one line of up to 160 bytes: that of the nack, or the error class with the beginning of the
+	// response. Empty if there was no attempt. The receiver wrote it: show it as text only.
+	Error         string `protobuf:"bytes,34,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -356,6 +359,13 @@ func (x *DeadLetter) GetErasedAt() *timestamppb.Timestamp {
 		return x.ErasedAt
 	}
 	return nil
+}
+
+func (x *DeadLetter) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
 }
 
 // Where a dead letter's export stands.
@@ -1001,7 +1011,7 @@ var File_sealane_v1_dead_letter_proto protoreflect.FileDescriptor
 const file_sealane_v1_dead_letter_proto_rawDesc = "" +
 	"\n" +
 	"\x1csealane/v1/dead_letter.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/message.proto\x1a\x17sealane/v1/states.proto\"\xb5\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/message.proto\x1a\x17sealane/v1/states.proto\"\xcb\n" +
 	"\n" +
 	"\n" +
 	"DeadLetter\x12\x1d\n" +
@@ -1046,7 +1056,8 @@ const file_sealane_v1_dead_letter_proto_rawDesc = "" +
 	"\bevent_id\x18\x1f \x01(\tR\aeventId\x12\x1d\n" +
 	"\n" +
 	"event_type\x18  \x01(\tR\teventType\x127\n" +
-	"\terased_at\x18! \x01(\v2\x1a.google.protobuf.TimestampR\berasedAt\"\xc2\x04\n" +
+	"\terased_at\x18! \x01(\v2\x1a.google.protobuf.TimestampR\berasedAt\x12\x14\n" +
+	"\x05error\x18\" \x01(\tR\x05error\"\xc2\x04\n" +
 	"\x10DeadLetterExport\x123\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1d.sealane.v1.ExportState.ValueR\x05state\x12\x1b\n" +
 	"\texport_id\x18\x02 \x01(\tR\bexportId\x12 \n" +

@@ -74,6 +74,9 @@ type Destination struct {
 	Profile string `protobuf:"bytes,21,opt,name=profile,proto3" json:"profile,omitempty"`
 	// Waiting messages and replays move to the newest version. Unset: true in the profile `customer`, otherwise false.
 	FollowNewest *bool `protobuf:"varint,22,opt,name=follow_newest,json=followNewest,proto3,oneof" json:"follow_newest,omitempty"`
+	// While true, nothing is sent, submits are refused, and the events of `subscribe` are skipped. Waiting messages keep
+	// waiting. Absent: an apply leaves it as it is.
+	SwitchedOff *bool `protobuf:"varint,23,opt,name=switched_off,json=switchedOff,proto3,oneof" json:"switched_off,omitempty"`
 	// Output only, ignored in a request. From 1, without gaps.
 	Version uint32 `protobuf:"varint,30,opt,name=version,proto3" json:"version,omitempty"`
 	// Output only, ignored in a request. When this version was applied.
@@ -281,6 +284,13 @@ func (x *Destination) GetProfile() string {
 func (x *Destination) GetFollowNewest() bool {
 	if x != nil && x.FollowNewest != nil {
 		return *x.FollowNewest
+	}
+	return false
+}
+
+func (x *Destination) GetSwitchedOff() bool {
+	if x != nil && x.SwitchedOff != nil {
+		return *x.SwitchedOff
 	}
 	return false
 }
@@ -2695,7 +2705,7 @@ var File_sealane_v1_destination_proto protoreflect.FileDescriptor
 const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\n" +
 	"\x1csealane/v1/destination.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16sealane/v1/words.proto\"\xd3\v\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16sealane/v1/words.proto\"\x8c\f\n" +
 	"\vDestination\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12,\n" +
 	"\x04http\x18\x02 \x01(\v2\x16.sealane.v1.HttpTargetH\x00R\x04http\x12/\n" +
@@ -2718,7 +2728,8 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\x06labels\x18\x13 \x03(\v2#.sealane.v1.Destination.LabelsEntryR\x06labels\x123\n" +
 	"\tsubscribe\x18\x14 \x01(\v2\x15.sealane.v1.SubscribeR\tsubscribe\x12\x18\n" +
 	"\aprofile\x18\x15 \x01(\tR\aprofile\x12(\n" +
-	"\rfollow_newest\x18\x16 \x01(\bH\x02R\ffollowNewest\x88\x01\x01\x12\x18\n" +
+	"\rfollow_newest\x18\x16 \x01(\bH\x02R\ffollowNewest\x88\x01\x01\x12&\n" +
+	"\fswitched_off\x18\x17 \x01(\bH\x03R\vswitchedOff\x88\x01\x01\x12\x18\n" +
 	"\aversion\x18\x1e \x01(\rR\aversion\x129\n" +
 	"\n" +
 	"created_at\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x1c\n" +
@@ -2736,7 +2747,8 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\t\n" +
 	"\aadapterB\x0e\n" +
 	"\f_descriptionB\x10\n" +
-	"\x0e_follow_newest\"\xe6\x01\n" +
+	"\x0e_follow_newestB\x0f\n" +
+	"\r_switched_off\"\xe6\x01\n" +
 	"\tSubscribe\x12\x16\n" +
 	"\x06stream\x18\x01 \x01(\tR\x06stream\x12\x1f\n" +
 	"\vevent_types\x18\x02 \x03(\tR\n" +

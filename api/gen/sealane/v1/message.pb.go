@@ -23,6 +23,99 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// The causes.
+type WaitCause_Value int32
+
+const (
+	// Not stated.
+	WaitCause_WAIT_UNSPECIFIED WaitCause_Value = 0
+	// The answer to a request, or the ack of a lease.
+	WaitCause_ANSWER WaitCause_Value = 1
+	// A decision about an attempt whose outcome is unknown.
+	WaitCause_DECISION WaitCause_Value = 2
+	// Its destination is switched off.
+	WaitCause_SWITCHED_OFF WaitCause_Value = 3
+	// Its lane, or the whole cluster, is paused.
+	WaitCause_PAUSED WaitCause_Value = 4
+	// The system has disabled its destination.
+	WaitCause_DISABLED WaitCause_Value = 5
+	// An earlier message with the same ordering key.
+	WaitCause_ORDERING_KEY WaitCause_Value = 6
+	// Its deliver_at.
+	WaitCause_SCHEDULE WaitCause_Value = 7
+	// The time of its next retry.
+	WaitCause_RETRY WaitCause_Value = 8
+	// The circuit breaker, which other failures have opened.
+	WaitCause_CIRCUIT WaitCause_Value = 9
+	// The target cannot be reached, or is not as the destination says.
+	WaitCause_BLOCKED WaitCause_Value = 10
+	// Its turn, under the limits on rate and concurrency.
+	WaitCause_TURN WaitCause_Value = 11
+	// A consumer that reads it.
+	WaitCause_CONSUMER WaitCause_Value = 12
+)
+
+// Enum value maps for WaitCause_Value.
+var (
+	WaitCause_Value_name = map[int32]string{
+		0:  "WAIT_UNSPECIFIED",
+		1:  "ANSWER",
+		2:  "DECISION",
+		3:  "SWITCHED_OFF",
+		4:  "PAUSED",
+		5:  "DISABLED",
+		6:  "ORDERING_KEY",
+		7:  "SCHEDULE",
+		8:  "RETRY",
+		9:  "CIRCUIT",
+		10: "BLOCKED",
+		11: "TURN",
+		12: "CONSUMER",
+	}
+	WaitCause_Value_value = map[string]int32{
+		"WAIT_UNSPECIFIED": 0,
+		"ANSWER":           1,
+		"DECISION":         2,
+		"SWITCHED_OFF":     3,
+		"PAUSED":           4,
+		"DISABLED":         5,
+		"ORDERING_KEY":     6,
+		"SCHEDULE":         7,
+		"RETRY":            8,
+		"CIRCUIT":          9,
+		"BLOCKED":          10,
+		"TURN":             11,
+		"CONSUMER":         12,
+	}
+)
+
+func (x WaitCause_Value) Enum() *WaitCause_Value {
+	p := new(WaitCause_Value)
+	*p = x
+	return p
+}
+
+func (x WaitCause_Value) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (WaitCause_Value) Descriptor() protoreflect.EnumDescriptor {
+	return file_sealane_v1_message_proto_enumTypes[0].Descriptor()
+}
+
+func (WaitCause_Value) Type() protoreflect.EnumType {
+	return &file_sealane_v1_message_proto_enumTypes[0]
+}
+
+func (x WaitCause_Value) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use WaitCause_Value.Descriptor instead.
+func (WaitCause_Value) EnumDescriptor() ([]byte, []int) {
+	return file_sealane_v1_message_proto_rawDescGZIP(), []int{12, 0}
+}
+
 // Everything Sealane knows about one message: what was submitted, and each generation of its delivery. A submit creates
 // the first generation, and each reschedule or replay creates another.
 //
@@ -99,7 +192,9 @@ type Message struct {
 	// When its content was erased with that of its entry. Absent: it was not.
 	ErasedAt *timestamppb.Timestamp `protobuf:"bytes,34,opt,name=erased_at,json=erasedAt,proto3" json:"erased_at,omitempty"`
 	// The event_id of the entry that it was made of. A message that was submitted directly has its own id here.
-	EventId       string `protobuf:"bytes,35,opt,name=event_id,json=eventId,proto3" json:"event_id,omitempty"`
+	EventId string `protobuf:"bytes,35,opt,name=event_id,json=eventId,proto3" json:"event_id,omitempty"`
+	// What it waits for. Only GetMessage and TraceEvent set it, and only while the message is pending.
+	Waiting       *Waiting `protobuf:"bytes,36,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -379,6 +474,13 @@ func (x *Message) GetEventId() string {
 	return ""
 }
 
+func (x *Message) GetWaiting() *Waiting {
+	if x != nil {
+		return x.Waiting
+	}
+	return nil
+}
+
 // One line of a listing of messages.
 type MessageSummary struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -421,7 +523,11 @@ type MessageSummary struct {
 	// See Message.event_type.
 	EventType string `protobuf:"bytes,19,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
 	// The subscription that made it, if any.
-	Subscription  string `protobuf:"bytes,20,opt,name=subscription,proto3" json:"subscription,omitempty"`
+	Subscription string `protobuf:"bytes,20,opt,name=subscription,proto3" json:"subscription,omitempty"`
+	// The protocol's status of its last attempt; 0 if there was none.
+	LastStatus uint32 `protobuf:"varint,21,opt,name=last_status,json=lastStatus,proto3" json:"last_status,omitempty"`
+	// It is a test event, which has the attribute `test-event: true`.
+	Test          bool `protobuf:"varint,22,opt,name=test,proto3" json:"test,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -594,6 +700,20 @@ func (x *MessageSummary) GetSubscription() string {
 		return x.Subscription
 	}
 	return ""
+}
+
+func (x *MessageSummary) GetLastStatus() uint32 {
+	if x != nil {
+		return x.LastStatus
+	}
+	return 0
+}
+
+func (x *MessageSummary) GetTest() bool {
+	if x != nil {
+		return x.Test
+	}
+	return false
 }
 
 // One delivery of a message.
@@ -1300,7 +1420,8 @@ type Evidence struct {
 	// What else the adapter noted, such as the receiver's request IDs: up to 16 pairs, 1 KiB together.
 	Details map[string]string `protobuf:"bytes,9,rep,name=details,proto3" json:"details,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The first 2 KiB of a response that was not a success, or that answered a test message, as text, without the
-	// destination's secrets. The receiver wrote it: show it as text only.
+	// destination's secrets. Of a nack, up to 4 KiB of its error, if `detail` is not all of that. The receiver wrote it:
+	// show it as text only.
 	ResponseBody string `protobuf:"bytes,10,opt,name=response_body,json=responseBody,proto3" json:"response_body,omitempty"`
 	// From the first byte written to the outcome. Absent if nothing was sent.
 	Duration      *durationpb.Duration `protobuf:"bytes,11,opt,name=duration,proto3" json:"duration,omitempty"`
@@ -1770,12 +1891,122 @@ func (x *ReceiverKey) GetValue() string {
 	return ""
 }
 
+// Why a pending message has not ended yet.
+type Waiting struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What it waits for. Of several causes, this is the one that a person must deal with, or else the one that ends last.
+	Cause WaitCause_Value `protobuf:"varint,1,opt,name=cause,proto3,enum=sealane.v1.WaitCause_Value" json:"cause,omitempty"`
+	// When the wait ends by itself; absent if that is not known, or if it does not.
+	Until *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=until,proto3" json:"until,omitempty"`
+	// The same as a sentence, with what an operator can do.
+	Explanation string `protobuf:"bytes,3,opt,name=explanation,proto3" json:"explanation,omitempty"`
+	// With ORDERING_KEY: the message that must end first.
+	BehindMessageId string `protobuf:"bytes,4,opt,name=behind_message_id,json=behindMessageId,proto3" json:"behind_message_id,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *Waiting) Reset() {
+	*x = Waiting{}
+	mi := &file_sealane_v1_message_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Waiting) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Waiting) ProtoMessage() {}
+
+func (x *Waiting) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_message_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Waiting.ProtoReflect.Descriptor instead.
+func (*Waiting) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_message_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *Waiting) GetCause() WaitCause_Value {
+	if x != nil {
+		return x.Cause
+	}
+	return WaitCause_WAIT_UNSPECIFIED
+}
+
+func (x *Waiting) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
+	}
+	return nil
+}
+
+func (x *Waiting) GetExplanation() string {
+	if x != nil {
+		return x.Explanation
+	}
+	return ""
+}
+
+func (x *Waiting) GetBehindMessageId() string {
+	if x != nil {
+		return x.BehindMessageId
+	}
+	return ""
+}
+
+// What a pending message waits for.
+type WaitCause struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WaitCause) Reset() {
+	*x = WaitCause{}
+	mi := &file_sealane_v1_message_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WaitCause) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WaitCause) ProtoMessage() {}
+
+func (x *WaitCause) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_message_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WaitCause.ProtoReflect.Descriptor instead.
+func (*WaitCause) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_message_proto_rawDescGZIP(), []int{12}
+}
+
 var File_sealane_v1_message_proto protoreflect.FileDescriptor
 
 const file_sealane_v1_message_proto_rawDesc = "" +
 	"\n" +
 	"\x18sealane/v1/message.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17sealane/v1/states.proto\"\xfc\f\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17sealane/v1/states.proto\"\xab\r\n" +
 	"\aMessage\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12 \n" +
@@ -1821,13 +2052,14 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"event_type\x18  \x01(\tR\teventType\x12H\n" +
 	"\x12payload_removed_at\x18! \x01(\v2\x1a.google.protobuf.TimestampR\x10payloadRemovedAt\x127\n" +
 	"\terased_at\x18\" \x01(\v2\x1a.google.protobuf.TimestampR\berasedAt\x12\x19\n" +
-	"\bevent_id\x18# \x01(\tR\aeventId\x1a=\n" +
+	"\bevent_id\x18# \x01(\tR\aeventId\x12-\n" +
+	"\awaiting\x18$ \x01(\v2\x13.sealane.v1.WaitingR\awaiting\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcf\x06\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x84\a\n" +
 	"\x0eMessageSummary\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x12\n" +
@@ -1854,7 +2086,10 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\bevent_id\x18\x12 \x01(\tR\aeventId\x12\x1d\n" +
 	"\n" +
 	"event_type\x18\x13 \x01(\tR\teventType\x12\"\n" +
-	"\fsubscription\x18\x14 \x01(\tR\fsubscription\"\xe6\f\n" +
+	"\fsubscription\x18\x14 \x01(\tR\fsubscription\x12\x1f\n" +
+	"\vlast_status\x18\x15 \x01(\rR\n" +
+	"lastStatus\x12\x12\n" +
+	"\x04test\x18\x16 \x01(\bR\x04test\"\xe6\f\n" +
 	"\n" +
 	"Generation\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x127\n" +
@@ -1981,7 +2216,30 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\x10attempts_unknown\x18\x04 \x01(\rR\x0fattemptsUnknown\"7\n" +
 	"\vReceiverKey\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05valueB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\x05value\x18\x02 \x01(\tR\x05value\"\xbc\x01\n" +
+	"\aWaiting\x121\n" +
+	"\x05cause\x18\x01 \x01(\x0e2\x1b.sealane.v1.WaitCause.ValueR\x05cause\x120\n" +
+	"\x05until\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12 \n" +
+	"\vexplanation\x18\x03 \x01(\tR\vexplanation\x12*\n" +
+	"\x11behind_message_id\x18\x04 \x01(\tR\x0fbehindMessageId\"\xce\x01\n" +
+	"\tWaitCause\"\xc0\x01\n" +
+	"\x05Value\x12\x14\n" +
+	"\x10WAIT_UNSPECIFIED\x10\x00\x12\n" +
+	"\n" +
+	"\x06ANSWER\x10\x01\x12\f\n" +
+	"\bDECISION\x10\x02\x12\x10\n" +
+	"\fSWITCHED_OFF\x10\x03\x12\n" +
+	"\n" +
+	"\x06PAUSED\x10\x04\x12\f\n" +
+	"\bDISABLED\x10\x05\x12\x10\n" +
+	"\fORDERING_KEY\x10\x06\x12\f\n" +
+	"\bSCHEDULE\x10\a\x12\t\n" +
+	"\x05RETRY\x10\b\x12\v\n" +
+	"\aCIRCUIT\x10\t\x12\v\n" +
+	"\aBLOCKED\x10\n" +
+	"\x12\b\n" +
+	"\x04TURN\x10\v\x12\f\n" +
+	"\bCONSUMER\x10\fB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_message_proto_rawDescOnce sync.Once
@@ -1995,96 +2253,103 @@ func file_sealane_v1_message_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_message_proto_rawDescData
 }
 
-var file_sealane_v1_message_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_sealane_v1_message_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_sealane_v1_message_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_sealane_v1_message_proto_goTypes = []any{
-	(*Message)(nil),               // 0: sealane.v1.Message
-	(*MessageSummary)(nil),        // 1: sealane.v1.MessageSummary
-	(*Generation)(nil),            // 2: sealane.v1.Generation
-	(*Attempt)(nil),               // 3: sealane.v1.Attempt
-	(*OwnerEpoch)(nil),            // 4: sealane.v1.OwnerEpoch
-	(*Outcome)(nil),               // 5: sealane.v1.Outcome
-	(*Evidence)(nil),              // 6: sealane.v1.Evidence
-	(*Resolution)(nil),            // 7: sealane.v1.Resolution
-	(*HistoryEntry)(nil),          // 8: sealane.v1.HistoryEntry
-	(*Tombstone)(nil),             // 9: sealane.v1.Tombstone
-	(*ReceiverKey)(nil),           // 10: sealane.v1.ReceiverKey
-	nil,                           // 11: sealane.v1.Message.AttributesEntry
-	nil,                           // 12: sealane.v1.Message.HeadersEntry
-	nil,                           // 13: sealane.v1.Evidence.DetailsEntry
-	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
-	(GenerationState_Value)(0),    // 15: sealane.v1.GenerationState.Value
-	(TerminalReason_Value)(0),     // 16: sealane.v1.TerminalReason.Value
-	(GenerationOrigin_Value)(0),   // 17: sealane.v1.GenerationOrigin.Value
-	(DeadlineReason_Value)(0),     // 18: sealane.v1.DeadlineReason.Value
-	(NextAttemptReason_Value)(0),  // 19: sealane.v1.NextAttemptReason.Value
-	(Work_Value)(0),               // 20: sealane.v1.Work.Value
-	(SideEffect_Value)(0),         // 21: sealane.v1.SideEffect.Value
-	(Disposition_Value)(0),        // 22: sealane.v1.Disposition.Value
-	(*durationpb.Duration)(nil),   // 23: google.protobuf.Duration
-	(HistoryEvent_Value)(0),       // 24: sealane.v1.HistoryEvent.Value
+	(WaitCause_Value)(0),          // 0: sealane.v1.WaitCause.Value
+	(*Message)(nil),               // 1: sealane.v1.Message
+	(*MessageSummary)(nil),        // 2: sealane.v1.MessageSummary
+	(*Generation)(nil),            // 3: sealane.v1.Generation
+	(*Attempt)(nil),               // 4: sealane.v1.Attempt
+	(*OwnerEpoch)(nil),            // 5: sealane.v1.OwnerEpoch
+	(*Outcome)(nil),               // 6: sealane.v1.Outcome
+	(*Evidence)(nil),              // 7: sealane.v1.Evidence
+	(*Resolution)(nil),            // 8: sealane.v1.Resolution
+	(*HistoryEntry)(nil),          // 9: sealane.v1.HistoryEntry
+	(*Tombstone)(nil),             // 10: sealane.v1.Tombstone
+	(*ReceiverKey)(nil),           // 11: sealane.v1.ReceiverKey
+	(*Waiting)(nil),               // 12: sealane.v1.Waiting
+	(*WaitCause)(nil),             // 13: sealane.v1.WaitCause
+	nil,                           // 14: sealane.v1.Message.AttributesEntry
+	nil,                           // 15: sealane.v1.Message.HeadersEntry
+	nil,                           // 16: sealane.v1.Evidence.DetailsEntry
+	(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
+	(GenerationState_Value)(0),    // 18: sealane.v1.GenerationState.Value
+	(TerminalReason_Value)(0),     // 19: sealane.v1.TerminalReason.Value
+	(GenerationOrigin_Value)(0),   // 20: sealane.v1.GenerationOrigin.Value
+	(DeadlineReason_Value)(0),     // 21: sealane.v1.DeadlineReason.Value
+	(NextAttemptReason_Value)(0),  // 22: sealane.v1.NextAttemptReason.Value
+	(Work_Value)(0),               // 23: sealane.v1.Work.Value
+	(SideEffect_Value)(0),         // 24: sealane.v1.SideEffect.Value
+	(Disposition_Value)(0),        // 25: sealane.v1.Disposition.Value
+	(*durationpb.Duration)(nil),   // 26: google.protobuf.Duration
+	(HistoryEvent_Value)(0),       // 27: sealane.v1.HistoryEvent.Value
 }
 var file_sealane_v1_message_proto_depIdxs = []int32{
-	11, // 0: sealane.v1.Message.attributes:type_name -> sealane.v1.Message.AttributesEntry
-	14, // 1: sealane.v1.Message.deliver_at:type_name -> google.protobuf.Timestamp
-	14, // 2: sealane.v1.Message.expire_at:type_name -> google.protobuf.Timestamp
-	14, // 3: sealane.v1.Message.accepted_at:type_name -> google.protobuf.Timestamp
-	15, // 4: sealane.v1.Message.state:type_name -> sealane.v1.GenerationState.Value
-	16, // 5: sealane.v1.Message.reason:type_name -> sealane.v1.TerminalReason.Value
-	2,  // 6: sealane.v1.Message.generations:type_name -> sealane.v1.Generation
-	8,  // 7: sealane.v1.Message.history:type_name -> sealane.v1.HistoryEntry
-	9,  // 8: sealane.v1.Message.tombstone:type_name -> sealane.v1.Tombstone
-	10, // 9: sealane.v1.Message.receiver_key:type_name -> sealane.v1.ReceiverKey
-	12, // 10: sealane.v1.Message.headers:type_name -> sealane.v1.Message.HeadersEntry
-	14, // 11: sealane.v1.Message.payload_removed_at:type_name -> google.protobuf.Timestamp
-	14, // 12: sealane.v1.Message.erased_at:type_name -> google.protobuf.Timestamp
-	15, // 13: sealane.v1.MessageSummary.state:type_name -> sealane.v1.GenerationState.Value
-	16, // 14: sealane.v1.MessageSummary.reason:type_name -> sealane.v1.TerminalReason.Value
-	14, // 15: sealane.v1.MessageSummary.accepted_at:type_name -> google.protobuf.Timestamp
-	14, // 16: sealane.v1.MessageSummary.deliver_at:type_name -> google.protobuf.Timestamp
-	14, // 17: sealane.v1.MessageSummary.next_attempt_at:type_name -> google.protobuf.Timestamp
-	14, // 18: sealane.v1.MessageSummary.ended_at:type_name -> google.protobuf.Timestamp
-	15, // 19: sealane.v1.Generation.state:type_name -> sealane.v1.GenerationState.Value
-	16, // 20: sealane.v1.Generation.reason:type_name -> sealane.v1.TerminalReason.Value
-	17, // 21: sealane.v1.Generation.origin:type_name -> sealane.v1.GenerationOrigin.Value
-	14, // 22: sealane.v1.Generation.created_at:type_name -> google.protobuf.Timestamp
-	14, // 23: sealane.v1.Generation.deliver_at:type_name -> google.protobuf.Timestamp
-	14, // 24: sealane.v1.Generation.expire_at:type_name -> google.protobuf.Timestamp
-	14, // 25: sealane.v1.Generation.deadline:type_name -> google.protobuf.Timestamp
-	18, // 26: sealane.v1.Generation.deadline_reason:type_name -> sealane.v1.DeadlineReason.Value
-	14, // 27: sealane.v1.Generation.next_attempt_at:type_name -> google.protobuf.Timestamp
-	19, // 28: sealane.v1.Generation.next_attempt_reason:type_name -> sealane.v1.NextAttemptReason.Value
-	20, // 29: sealane.v1.Generation.next_work:type_name -> sealane.v1.Work.Value
-	14, // 30: sealane.v1.Generation.first_admitted_at:type_name -> google.protobuf.Timestamp
-	14, // 31: sealane.v1.Generation.ended_at:type_name -> google.protobuf.Timestamp
-	3,  // 32: sealane.v1.Generation.attempts:type_name -> sealane.v1.Attempt
-	14, // 33: sealane.v1.Generation.repinned_at:type_name -> google.protobuf.Timestamp
-	14, // 34: sealane.v1.Attempt.admitted_at:type_name -> google.protobuf.Timestamp
-	4,  // 35: sealane.v1.Attempt.owner:type_name -> sealane.v1.OwnerEpoch
-	14, // 36: sealane.v1.Attempt.deadline:type_name -> google.protobuf.Timestamp
-	20, // 37: sealane.v1.Attempt.work:type_name -> sealane.v1.Work.Value
-	5,  // 38: sealane.v1.Attempt.outcome:type_name -> sealane.v1.Outcome
-	21, // 39: sealane.v1.Attempt.side_effect:type_name -> sealane.v1.SideEffect.Value
-	14, // 40: sealane.v1.Attempt.next_attempt_at:type_name -> google.protobuf.Timestamp
-	7,  // 41: sealane.v1.Attempt.resolutions:type_name -> sealane.v1.Resolution
-	21, // 42: sealane.v1.Outcome.side_effect:type_name -> sealane.v1.SideEffect.Value
-	22, // 43: sealane.v1.Outcome.disposition:type_name -> sealane.v1.Disposition.Value
-	23, // 44: sealane.v1.Outcome.retry_after:type_name -> google.protobuf.Duration
-	6,  // 45: sealane.v1.Outcome.evidence:type_name -> sealane.v1.Evidence
-	14, // 46: sealane.v1.Outcome.recorded_at:type_name -> google.protobuf.Timestamp
-	14, // 47: sealane.v1.Evidence.observed_at:type_name -> google.protobuf.Timestamp
-	13, // 48: sealane.v1.Evidence.details:type_name -> sealane.v1.Evidence.DetailsEntry
-	23, // 49: sealane.v1.Evidence.duration:type_name -> google.protobuf.Duration
-	21, // 50: sealane.v1.Resolution.side_effect:type_name -> sealane.v1.SideEffect.Value
-	6,  // 51: sealane.v1.Resolution.evidence:type_name -> sealane.v1.Evidence
-	14, // 52: sealane.v1.Resolution.recorded_at:type_name -> google.protobuf.Timestamp
-	14, // 53: sealane.v1.HistoryEntry.at:type_name -> google.protobuf.Timestamp
-	24, // 54: sealane.v1.HistoryEntry.event:type_name -> sealane.v1.HistoryEvent.Value
-	14, // 55: sealane.v1.Tombstone.removed_at:type_name -> google.protobuf.Timestamp
-	56, // [56:56] is the sub-list for method output_type
-	56, // [56:56] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	14, // 0: sealane.v1.Message.attributes:type_name -> sealane.v1.Message.AttributesEntry
+	17, // 1: sealane.v1.Message.deliver_at:type_name -> google.protobuf.Timestamp
+	17, // 2: sealane.v1.Message.expire_at:type_name -> google.protobuf.Timestamp
+	17, // 3: sealane.v1.Message.accepted_at:type_name -> google.protobuf.Timestamp
+	18, // 4: sealane.v1.Message.state:type_name -> sealane.v1.GenerationState.Value
+	19, // 5: sealane.v1.Message.reason:type_name -> sealane.v1.TerminalReason.Value
+	3,  // 6: sealane.v1.Message.generations:type_name -> sealane.v1.Generation
+	9,  // 7: sealane.v1.Message.history:type_name -> sealane.v1.HistoryEntry
+	10, // 8: sealane.v1.Message.tombstone:type_name -> sealane.v1.Tombstone
+	11, // 9: sealane.v1.Message.receiver_key:type_name -> sealane.v1.ReceiverKey
+	15, // 10: sealane.v1.Message.headers:type_name -> sealane.v1.Message.HeadersEntry
+	17, // 11: sealane.v1.Message.payload_removed_at:type_name -> google.protobuf.Timestamp
+	17, // 12: sealane.v1.Message.erased_at:type_name -> google.protobuf.Timestamp
+	12, // 13: sealane.v1.Message.waiting:type_name -> sealane.v1.Waiting
+	18, // 14: sealane.v1.MessageSummary.state:type_name -> sealane.v1.GenerationState.Value
+	19, // 15: sealane.v1.MessageSummary.reason:type_name -> sealane.v1.TerminalReason.Value
+	17, // 16: sealane.v1.MessageSummary.accepted_at:type_name -> google.protobuf.Timestamp
+	17, // 17: sealane.v1.MessageSummary.deliver_at:type_name -> google.protobuf.Timestamp
+	17, // 18: sealane.v1.MessageSummary.next_attempt_at:type_name -> google.protobuf.Timestamp
+	17, // 19: sealane.v1.MessageSummary.ended_at:type_name -> google.protobuf.Timestamp
+	18, // 20: sealane.v1.Generation.state:type_name -> sealane.v1.GenerationState.Value
+	19, // 21: sealane.v1.Generation.reason:type_name -> sealane.v1.TerminalReason.Value
+	20, // 22: sealane.v1.Generation.origin:type_name -> sealane.v1.GenerationOrigin.Value
+	17, // 23: sealane.v1.Generation.created_at:type_name -> google.protobuf.Timestamp
+	17, // 24: sealane.v1.Generation.deliver_at:type_name -> google.protobuf.Timestamp
+	17, // 25: sealane.v1.Generation.expire_at:type_name -> google.protobuf.Timestamp
+	17, // 26: sealane.v1.Generation.deadline:type_name -> google.protobuf.Timestamp
+	21, // 27: sealane.v1.Generation.deadline_reason:type_name -> sealane.v1.DeadlineReason.Value
+	17, // 28: sealane.v1.Generation.next_attempt_at:type_name -> google.protobuf.Timestamp
+	22, // 29: sealane.v1.Generation.next_attempt_reason:type_name -> sealane.v1.NextAttemptReason.Value
+	23, // 30: sealane.v1.Generation.next_work:type_name -> sealane.v1.Work.Value
+	17, // 31: sealane.v1.Generation.first_admitted_at:type_name -> google.protobuf.Timestamp
+	17, // 32: sealane.v1.Generation.ended_at:type_name -> google.protobuf.Timestamp
+	4,  // 33: sealane.v1.Generation.attempts:type_name -> sealane.v1.Attempt
+	17, // 34: sealane.v1.Generation.repinned_at:type_name -> google.protobuf.Timestamp
+	17, // 35: sealane.v1.Attempt.admitted_at:type_name -> google.protobuf.Timestamp
+	5,  // 36: sealane.v1.Attempt.owner:type_name -> sealane.v1.OwnerEpoch
+	17, // 37: sealane.v1.Attempt.deadline:type_name -> google.protobuf.Timestamp
+	23, // 38: sealane.v1.Attempt.work:type_name -> sealane.v1.Work.Value
+	6,  // 39: sealane.v1.Attempt.outcome:type_name -> sealane.v1.Outcome
+	24, // 40: sealane.v1.Attempt.side_effect:type_name -> sealane.v1.SideEffect.Value
+	17, // 41: sealane.v1.Attempt.next_attempt_at:type_name -> google.protobuf.Timestamp
+	8,  // 42: sealane.v1.Attempt.resolutions:type_name -> sealane.v1.Resolution
+	24, // 43: sealane.v1.Outcome.side_effect:type_name -> sealane.v1.SideEffect.Value
+	25, // 44: sealane.v1.Outcome.disposition:type_name -> sealane.v1.Disposition.Value
+	26, // 45: sealane.v1.Outcome.retry_after:type_name -> google.protobuf.Duration
+	7,  // 46: sealane.v1.Outcome.evidence:type_name -> sealane.v1.Evidence
+	17, // 47: sealane.v1.Outcome.recorded_at:type_name -> google.protobuf.Timestamp
+	17, // 48: sealane.v1.Evidence.observed_at:type_name -> google.protobuf.Timestamp
+	16, // 49: sealane.v1.Evidence.details:type_name -> sealane.v1.Evidence.DetailsEntry
+	26, // 50: sealane.v1.Evidence.duration:type_name -> google.protobuf.Duration
+	24, // 51: sealane.v1.Resolution.side_effect:type_name -> sealane.v1.SideEffect.Value
+	7,  // 52: sealane.v1.Resolution.evidence:type_name -> sealane.v1.Evidence
+	17, // 53: sealane.v1.Resolution.recorded_at:type_name -> google.protobuf.Timestamp
+	17, // 54: sealane.v1.HistoryEntry.at:type_name -> google.protobuf.Timestamp
+	27, // 55: sealane.v1.HistoryEntry.event:type_name -> sealane.v1.HistoryEvent.Value
+	17, // 56: sealane.v1.Tombstone.removed_at:type_name -> google.protobuf.Timestamp
+	0,  // 57: sealane.v1.Waiting.cause:type_name -> sealane.v1.WaitCause.Value
+	17, // 58: sealane.v1.Waiting.until:type_name -> google.protobuf.Timestamp
+	59, // [59:59] is the sub-list for method output_type
+	59, // [59:59] is the sub-list for method input_type
+	59, // [59:59] is the sub-list for extension type_name
+	59, // [59:59] is the sub-list for extension extendee
+	0,  // [0:59] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_message_proto_init() }
@@ -2098,13 +2363,14 @@ func file_sealane_v1_message_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_message_proto_rawDesc), len(file_sealane_v1_message_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   14,
+			NumEnums:      1,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_sealane_v1_message_proto_goTypes,
 		DependencyIndexes: file_sealane_v1_message_proto_depIdxs,
+		EnumInfos:         file_sealane_v1_message_proto_enumTypes,
 		MessageInfos:      file_sealane_v1_message_proto_msgTypes,
 	}.Build()
 	File_sealane_v1_message_proto = out.File

@@ -54,6 +54,7 @@ type Operation struct {
 	//	*Operation_DeleteSubscription
 	//	*Operation_DeleteStream
 	//	*Operation_Erase
+	//	*Operation_CancelMessages
 	//	*Operation_Recover
 	//	*Operation_DeleteNamespace
 	//	*Operation_AddNode
@@ -289,6 +290,15 @@ func (x *Operation) GetErase() *Erase {
 	if x != nil {
 		if x, ok := x.Parameters.(*Operation_Erase); ok {
 			return x.Erase
+		}
+	}
+	return nil
+}
+
+func (x *Operation) GetCancelMessages() *CancelMessages {
+	if x != nil {
+		if x, ok := x.Parameters.(*Operation_CancelMessages); ok {
+			return x.CancelMessages
 		}
 	}
 	return nil
@@ -593,6 +603,11 @@ type Operation_Erase struct {
 	Erase *Erase `protobuf:"bytes,25,opt,name=erase,proto3,oneof"`
 }
 
+type Operation_CancelMessages struct {
+	// Cancels the waiting messages of a destination or consumer group.
+	CancelMessages *CancelMessages `protobuf:"bytes,26,opt,name=cancel_messages,json=cancelMessages,proto3,oneof"`
+}
+
 type Operation_Recover struct {
 	// Sends what a destination has missed.
 	Recover *Recover `protobuf:"bytes,27,opt,name=recover,proto3,oneof"`
@@ -710,6 +725,8 @@ func (*Operation_DeleteSubscription) isOperation_Parameters() {}
 func (*Operation_DeleteStream) isOperation_Parameters() {}
 
 func (*Operation_Erase) isOperation_Parameters() {}
+
+func (*Operation_CancelMessages) isOperation_Parameters() {}
 
 func (*Operation_Recover) isOperation_Parameters() {}
 
@@ -1307,7 +1324,12 @@ type DeadLetterFilter struct {
 	Subscription string `protobuf:"bytes,7,opt,name=subscription,proto3" json:"subscription,omitempty"`
 	// Only of the consumer groups of this stream, written `orders` or `orders:dlq`. Excludes destination and
 	// subscription.
-	Stream        string `protobuf:"bytes,8,opt,name=stream,proto3" json:"stream,omitempty"`
+	Stream string `protobuf:"bytes,8,opt,name=stream,proto3" json:"stream,omitempty"`
+	// Only with this text in DeadLetter.error, whatever the case of its ASCII letters. After a leading `=`, only those of
+	// exactly this DeadLetterGroup.error. Up to 255 bytes.
+	Error string `protobuf:"bytes,9,opt,name=error,proto3" json:"error,omitempty"`
+	// Only of this event type, or of a prefix such as `invoice.*`.
+	EventType     string `protobuf:"bytes,10,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1394,6 +1416,20 @@ func (x *DeadLetterFilter) GetSubscription() string {
 func (x *DeadLetterFilter) GetStream() string {
 	if x != nil {
 		return x.Stream
+	}
+	return ""
+}
+
+func (x *DeadLetterFilter) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *DeadLetterFilter) GetEventType() string {
+	if x != nil {
+		return x.EventType
 	}
 	return ""
 }
@@ -1745,6 +1781,117 @@ func (x *Purge) GetDryRun() bool {
 	return false
 }
 
+// Cancels waiting messages, and makes a consumer group skip the entries that it has not read. A message that the
+// receiver may have is refused with TOO_LATE, and what arrives after the operation has begun is left alone. Fields that
+// are set must all match.
+type CancelMessages struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name of the destination; either this or subscription.
+	Destination string `protobuf:"bytes,1,opt,name=destination,proto3" json:"destination,omitempty"`
+	// Name of the consumer group.
+	Subscription string `protobuf:"bytes,2,opt,name=subscription,proto3" json:"subscription,omitempty"`
+	// Only of this event type, or of a prefix such as `invoice.*`.
+	EventType string `protobuf:"bytes,3,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
+	// Only what was submitted or published at or after this time.
+	AcceptedAfter *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=accepted_after,json=acceptedAfter,proto3" json:"accepted_after,omitempty"`
+	// Only what was submitted or published before this time.
+	AcceptedBefore *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=accepted_before,json=acceptedBefore,proto3" json:"accepted_before,omitempty"`
+	// Only messages whose deliver_at is this time or a later one.
+	DeliverAfter *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=deliver_after,json=deliverAfter,proto3" json:"deliver_after,omitempty"`
+	// Messages per second over all shards, up to 100,000. 0 means 1,000.
+	RatePerSecond uint32 `protobuf:"varint,7,opt,name=rate_per_second,json=ratePerSecond,proto3" json:"rate_per_second,omitempty"`
+	// Only count.
+	DryRun        bool `protobuf:"varint,8,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CancelMessages) Reset() {
+	*x = CancelMessages{}
+	mi := &file_sealane_v1_operation_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CancelMessages) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CancelMessages) ProtoMessage() {}
+
+func (x *CancelMessages) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_operation_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CancelMessages.ProtoReflect.Descriptor instead.
+func (*CancelMessages) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *CancelMessages) GetDestination() string {
+	if x != nil {
+		return x.Destination
+	}
+	return ""
+}
+
+func (x *CancelMessages) GetSubscription() string {
+	if x != nil {
+		return x.Subscription
+	}
+	return ""
+}
+
+func (x *CancelMessages) GetEventType() string {
+	if x != nil {
+		return x.EventType
+	}
+	return ""
+}
+
+func (x *CancelMessages) GetAcceptedAfter() *timestamppb.Timestamp {
+	if x != nil {
+		return x.AcceptedAfter
+	}
+	return nil
+}
+
+func (x *CancelMessages) GetAcceptedBefore() *timestamppb.Timestamp {
+	if x != nil {
+		return x.AcceptedBefore
+	}
+	return nil
+}
+
+func (x *CancelMessages) GetDeliverAfter() *timestamppb.Timestamp {
+	if x != nil {
+		return x.DeliverAfter
+	}
+	return nil
+}
+
+func (x *CancelMessages) GetRatePerSecond() uint32 {
+	if x != nil {
+		return x.RatePerSecond
+	}
+	return 0
+}
+
+func (x *CancelMessages) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
 // Gives up on the export of dead letters. The dead letters stay.
 type AbandonExport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1760,7 +1907,7 @@ type AbandonExport struct {
 
 func (x *AbandonExport) Reset() {
 	*x = AbandonExport{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[12]
+	mi := &file_sealane_v1_operation_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1772,7 +1919,7 @@ func (x *AbandonExport) String() string {
 func (*AbandonExport) ProtoMessage() {}
 
 func (x *AbandonExport) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[12]
+	mi := &file_sealane_v1_operation_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1785,7 +1932,7 @@ func (x *AbandonExport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbandonExport.ProtoReflect.Descriptor instead.
 func (*AbandonExport) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{12}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *AbandonExport) GetFilter() *DeadLetterFilter {
@@ -1822,7 +1969,7 @@ type PauseLane struct {
 
 func (x *PauseLane) Reset() {
 	*x = PauseLane{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[13]
+	mi := &file_sealane_v1_operation_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1834,7 +1981,7 @@ func (x *PauseLane) String() string {
 func (*PauseLane) ProtoMessage() {}
 
 func (x *PauseLane) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[13]
+	mi := &file_sealane_v1_operation_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1847,7 +1994,7 @@ func (x *PauseLane) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseLane.ProtoReflect.Descriptor instead.
 func (*PauseLane) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{13}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PauseLane) GetDestination() string {
@@ -1880,7 +2027,7 @@ type ResumeLane struct {
 
 func (x *ResumeLane) Reset() {
 	*x = ResumeLane{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[14]
+	mi := &file_sealane_v1_operation_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1892,7 +2039,7 @@ func (x *ResumeLane) String() string {
 func (*ResumeLane) ProtoMessage() {}
 
 func (x *ResumeLane) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[14]
+	mi := &file_sealane_v1_operation_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1905,7 +2052,7 @@ func (x *ResumeLane) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeLane.ProtoReflect.Descriptor instead.
 func (*ResumeLane) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{14}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ResumeLane) GetDestination() string {
@@ -1946,7 +2093,7 @@ type CloseLane struct {
 
 func (x *CloseLane) Reset() {
 	*x = CloseLane{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[15]
+	mi := &file_sealane_v1_operation_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1958,7 +2105,7 @@ func (x *CloseLane) String() string {
 func (*CloseLane) ProtoMessage() {}
 
 func (x *CloseLane) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[15]
+	mi := &file_sealane_v1_operation_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1971,7 +2118,7 @@ func (x *CloseLane) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseLane.ProtoReflect.Descriptor instead.
 func (*CloseLane) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{15}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CloseLane) GetDestination() string {
@@ -2008,7 +2155,7 @@ type ResetCircuit struct {
 
 func (x *ResetCircuit) Reset() {
 	*x = ResetCircuit{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[16]
+	mi := &file_sealane_v1_operation_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2020,7 +2167,7 @@ func (x *ResetCircuit) String() string {
 func (*ResetCircuit) ProtoMessage() {}
 
 func (x *ResetCircuit) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[16]
+	mi := &file_sealane_v1_operation_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2033,7 +2180,7 @@ func (x *ResetCircuit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetCircuit.ProtoReflect.Descriptor instead.
 func (*ResetCircuit) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{16}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ResetCircuit) GetDestination() string {
@@ -2069,7 +2216,7 @@ type RepinMessages struct {
 
 func (x *RepinMessages) Reset() {
 	*x = RepinMessages{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[17]
+	mi := &file_sealane_v1_operation_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2081,7 +2228,7 @@ func (x *RepinMessages) String() string {
 func (*RepinMessages) ProtoMessage() {}
 
 func (x *RepinMessages) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[17]
+	mi := &file_sealane_v1_operation_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2094,7 +2241,7 @@ func (x *RepinMessages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepinMessages.ProtoReflect.Descriptor instead.
 func (*RepinMessages) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{17}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RepinMessages) GetDestination() string {
@@ -2143,7 +2290,7 @@ type CancelOperation struct {
 
 func (x *CancelOperation) Reset() {
 	*x = CancelOperation{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[18]
+	mi := &file_sealane_v1_operation_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2155,7 +2302,7 @@ func (x *CancelOperation) String() string {
 func (*CancelOperation) ProtoMessage() {}
 
 func (x *CancelOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[18]
+	mi := &file_sealane_v1_operation_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2168,7 +2315,7 @@ func (x *CancelOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelOperation.ProtoReflect.Descriptor instead.
 func (*CancelOperation) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{18}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CancelOperation) GetOperationId() string {
@@ -2191,7 +2338,7 @@ type AddNode struct {
 
 func (x *AddNode) Reset() {
 	*x = AddNode{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[19]
+	mi := &file_sealane_v1_operation_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2203,7 +2350,7 @@ func (x *AddNode) String() string {
 func (*AddNode) ProtoMessage() {}
 
 func (x *AddNode) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[19]
+	mi := &file_sealane_v1_operation_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2216,7 +2363,7 @@ func (x *AddNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNode.ProtoReflect.Descriptor instead.
 func (*AddNode) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{19}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AddNode) GetNodeId() string {
@@ -2246,7 +2393,7 @@ type RemoveNode struct {
 
 func (x *RemoveNode) Reset() {
 	*x = RemoveNode{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[20]
+	mi := &file_sealane_v1_operation_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2258,7 +2405,7 @@ func (x *RemoveNode) String() string {
 func (*RemoveNode) ProtoMessage() {}
 
 func (x *RemoveNode) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[20]
+	mi := &file_sealane_v1_operation_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2271,7 +2418,7 @@ func (x *RemoveNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNode.ProtoReflect.Descriptor instead.
 func (*RemoveNode) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{20}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RemoveNode) GetNodeId() string {
@@ -2303,7 +2450,7 @@ type MoveReplica struct {
 
 func (x *MoveReplica) Reset() {
 	*x = MoveReplica{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[21]
+	mi := &file_sealane_v1_operation_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2315,7 +2462,7 @@ func (x *MoveReplica) String() string {
 func (*MoveReplica) ProtoMessage() {}
 
 func (x *MoveReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[21]
+	mi := &file_sealane_v1_operation_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2328,7 +2475,7 @@ func (x *MoveReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveReplica.ProtoReflect.Descriptor instead.
 func (*MoveReplica) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{21}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *MoveReplica) GetShard() uint32 {
@@ -2365,7 +2512,7 @@ type TransferLeadership struct {
 
 func (x *TransferLeadership) Reset() {
 	*x = TransferLeadership{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[22]
+	mi := &file_sealane_v1_operation_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2377,7 +2524,7 @@ func (x *TransferLeadership) String() string {
 func (*TransferLeadership) ProtoMessage() {}
 
 func (x *TransferLeadership) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[22]
+	mi := &file_sealane_v1_operation_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2390,7 +2537,7 @@ func (x *TransferLeadership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadership.ProtoReflect.Descriptor instead.
 func (*TransferLeadership) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{22}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *TransferLeadership) GetShard() uint32 {
@@ -2418,7 +2565,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[23]
+	mi := &file_sealane_v1_operation_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2430,7 +2577,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[23]
+	mi := &file_sealane_v1_operation_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2443,7 +2590,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{23}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Snapshot) GetShard() uint32 {
@@ -2464,7 +2611,7 @@ type VerifyDigests struct {
 
 func (x *VerifyDigests) Reset() {
 	*x = VerifyDigests{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[24]
+	mi := &file_sealane_v1_operation_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2476,7 +2623,7 @@ func (x *VerifyDigests) String() string {
 func (*VerifyDigests) ProtoMessage() {}
 
 func (x *VerifyDigests) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[24]
+	mi := &file_sealane_v1_operation_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2489,7 +2636,7 @@ func (x *VerifyDigests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyDigests.ProtoReflect.Descriptor instead.
 func (*VerifyDigests) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{24}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *VerifyDigests) GetShard() uint32 {
@@ -2510,7 +2657,7 @@ type DrainNode struct {
 
 func (x *DrainNode) Reset() {
 	*x = DrainNode{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[25]
+	mi := &file_sealane_v1_operation_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2522,7 +2669,7 @@ func (x *DrainNode) String() string {
 func (*DrainNode) ProtoMessage() {}
 
 func (x *DrainNode) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[25]
+	mi := &file_sealane_v1_operation_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2535,7 +2682,7 @@ func (x *DrainNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNode.ProtoReflect.Descriptor instead.
 func (*DrainNode) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{25}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DrainNode) GetNodeId() string {
@@ -2556,7 +2703,7 @@ type ActivateNode struct {
 
 func (x *ActivateNode) Reset() {
 	*x = ActivateNode{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[26]
+	mi := &file_sealane_v1_operation_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2568,7 +2715,7 @@ func (x *ActivateNode) String() string {
 func (*ActivateNode) ProtoMessage() {}
 
 func (x *ActivateNode) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[26]
+	mi := &file_sealane_v1_operation_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2581,7 +2728,7 @@ func (x *ActivateNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivateNode.ProtoReflect.Descriptor instead.
 func (*ActivateNode) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{26}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ActivateNode) GetNodeId() string {
@@ -2600,7 +2747,7 @@ type ResumeCluster struct {
 
 func (x *ResumeCluster) Reset() {
 	*x = ResumeCluster{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[27]
+	mi := &file_sealane_v1_operation_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2612,7 +2759,7 @@ func (x *ResumeCluster) String() string {
 func (*ResumeCluster) ProtoMessage() {}
 
 func (x *ResumeCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[27]
+	mi := &file_sealane_v1_operation_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2625,7 +2772,7 @@ func (x *ResumeCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeCluster.ProtoReflect.Descriptor instead.
 func (*ResumeCluster) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{27}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{28}
 }
 
 // Raises the cluster to the newest apply version, even if nodes run with --hold-upgrade. It cannot be undone. While a
@@ -2638,7 +2785,7 @@ type UpgradeCluster struct {
 
 func (x *UpgradeCluster) Reset() {
 	*x = UpgradeCluster{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[28]
+	mi := &file_sealane_v1_operation_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2650,7 +2797,7 @@ func (x *UpgradeCluster) String() string {
 func (*UpgradeCluster) ProtoMessage() {}
 
 func (x *UpgradeCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[28]
+	mi := &file_sealane_v1_operation_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2663,7 +2810,7 @@ func (x *UpgradeCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeCluster.ProtoReflect.Descriptor instead.
 func (*UpgradeCluster) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{28}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{29}
 }
 
 // Sets the time of each shard, and of the control group, back to the time on which a majority of its voters agrees. It
@@ -2676,7 +2823,7 @@ type ResetClock struct {
 
 func (x *ResetClock) Reset() {
 	*x = ResetClock{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[29]
+	mi := &file_sealane_v1_operation_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2688,7 +2835,7 @@ func (x *ResetClock) String() string {
 func (*ResetClock) ProtoMessage() {}
 
 func (x *ResetClock) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[29]
+	mi := &file_sealane_v1_operation_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2701,7 +2848,7 @@ func (x *ResetClock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetClock.ProtoReflect.Descriptor instead.
 func (*ResetClock) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{29}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{30}
 }
 
 // Adds shards to the running cluster. New definitions are then placed in the shards that have the fewest. No stored
@@ -2716,7 +2863,7 @@ type AddShards struct {
 
 func (x *AddShards) Reset() {
 	*x = AddShards{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[30]
+	mi := &file_sealane_v1_operation_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2728,7 +2875,7 @@ func (x *AddShards) String() string {
 func (*AddShards) ProtoMessage() {}
 
 func (x *AddShards) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[30]
+	mi := &file_sealane_v1_operation_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2741,7 +2888,7 @@ func (x *AddShards) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddShards.ProtoReflect.Descriptor instead.
 func (*AddShards) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{30}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *AddShards) GetTo() uint32 {
@@ -2763,7 +2910,7 @@ type SetReplicas struct {
 
 func (x *SetReplicas) Reset() {
 	*x = SetReplicas{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[31]
+	mi := &file_sealane_v1_operation_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2775,7 +2922,7 @@ func (x *SetReplicas) String() string {
 func (*SetReplicas) ProtoMessage() {}
 
 func (x *SetReplicas) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[31]
+	mi := &file_sealane_v1_operation_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2788,7 +2935,7 @@ func (x *SetReplicas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReplicas.ProtoReflect.Descriptor instead.
 func (*SetReplicas) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{31}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SetReplicas) GetReplicas() uint32 {
@@ -2811,7 +2958,7 @@ type RotateKeys struct {
 
 func (x *RotateKeys) Reset() {
 	*x = RotateKeys{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[32]
+	mi := &file_sealane_v1_operation_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2823,7 +2970,7 @@ func (x *RotateKeys) String() string {
 func (*RotateKeys) ProtoMessage() {}
 
 func (x *RotateKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[32]
+	mi := &file_sealane_v1_operation_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2836,7 +2983,7 @@ func (x *RotateKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKeys.ProtoReflect.Descriptor instead.
 func (*RotateKeys) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{32}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RotateKeys) GetAuthority() bool {
@@ -2862,7 +3009,7 @@ type RepairReplicas struct {
 
 func (x *RepairReplicas) Reset() {
 	*x = RepairReplicas{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[33]
+	mi := &file_sealane_v1_operation_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2874,7 +3021,7 @@ func (x *RepairReplicas) String() string {
 func (*RepairReplicas) ProtoMessage() {}
 
 func (x *RepairReplicas) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[33]
+	mi := &file_sealane_v1_operation_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2887,7 +3034,7 @@ func (x *RepairReplicas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairReplicas.ProtoReflect.Descriptor instead.
 func (*RepairReplicas) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{33}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RepairReplicas) GetShard() uint32 {
@@ -2927,7 +3074,7 @@ type Seek struct {
 
 func (x *Seek) Reset() {
 	*x = Seek{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[34]
+	mi := &file_sealane_v1_operation_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2939,7 +3086,7 @@ func (x *Seek) String() string {
 func (*Seek) ProtoMessage() {}
 
 func (x *Seek) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[34]
+	mi := &file_sealane_v1_operation_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2952,7 +3099,7 @@ func (x *Seek) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Seek.ProtoReflect.Descriptor instead.
 func (*Seek) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{34}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Seek) GetSubscription() string {
@@ -2983,7 +3130,7 @@ type DeleteSubscription struct {
 
 func (x *DeleteSubscription) Reset() {
 	*x = DeleteSubscription{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[35]
+	mi := &file_sealane_v1_operation_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2995,7 +3142,7 @@ func (x *DeleteSubscription) String() string {
 func (*DeleteSubscription) ProtoMessage() {}
 
 func (x *DeleteSubscription) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[35]
+	mi := &file_sealane_v1_operation_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3008,7 +3155,7 @@ func (x *DeleteSubscription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSubscription.ProtoReflect.Descriptor instead.
 func (*DeleteSubscription) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{35}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DeleteSubscription) GetSubscription() string {
@@ -3038,7 +3185,7 @@ type DeleteStream struct {
 
 func (x *DeleteStream) Reset() {
 	*x = DeleteStream{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[36]
+	mi := &file_sealane_v1_operation_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3050,7 +3197,7 @@ func (x *DeleteStream) String() string {
 func (*DeleteStream) ProtoMessage() {}
 
 func (x *DeleteStream) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[36]
+	mi := &file_sealane_v1_operation_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3063,7 +3210,7 @@ func (x *DeleteStream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteStream.ProtoReflect.Descriptor instead.
 func (*DeleteStream) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{36}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DeleteStream) GetStream() string {
@@ -3100,7 +3247,7 @@ type Erase struct {
 
 func (x *Erase) Reset() {
 	*x = Erase{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[37]
+	mi := &file_sealane_v1_operation_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3112,7 +3259,7 @@ func (x *Erase) String() string {
 func (*Erase) ProtoMessage() {}
 
 func (x *Erase) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[37]
+	mi := &file_sealane_v1_operation_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3125,7 +3272,7 @@ func (x *Erase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erase.ProtoReflect.Descriptor instead.
 func (*Erase) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{37}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Erase) GetStream() string {
@@ -3185,7 +3332,7 @@ type Recover struct {
 
 func (x *Recover) Reset() {
 	*x = Recover{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[38]
+	mi := &file_sealane_v1_operation_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3197,7 +3344,7 @@ func (x *Recover) String() string {
 func (*Recover) ProtoMessage() {}
 
 func (x *Recover) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[38]
+	mi := &file_sealane_v1_operation_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3210,7 +3357,7 @@ func (x *Recover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recover.ProtoReflect.Descriptor instead.
 func (*Recover) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{38}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Recover) GetDestination() string {
@@ -3290,14 +3437,16 @@ type RecoverResult struct {
 	// The destination was disabled, and the recover enabled it.
 	Enabled bool `protobuf:"varint,8,opt,name=enabled,proto3" json:"enabled,omitempty"`
 	// An operator has paused the destination, or a slot of it. Nothing is sent there until resume_lane.
-	Paused        bool `protobuf:"varint,9,opt,name=paused,proto3" json:"paused,omitempty"`
+	Paused bool `protobuf:"varint,9,opt,name=paused,proto3" json:"paused,omitempty"`
+	// The destination is switched off now. Nothing is sent until it is switched on.
+	SwitchedOff   bool `protobuf:"varint,10,opt,name=switched_off,json=switchedOff,proto3" json:"switched_off,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RecoverResult) Reset() {
 	*x = RecoverResult{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[39]
+	mi := &file_sealane_v1_operation_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3309,7 +3458,7 @@ func (x *RecoverResult) String() string {
 func (*RecoverResult) ProtoMessage() {}
 
 func (x *RecoverResult) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[39]
+	mi := &file_sealane_v1_operation_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3322,7 +3471,7 @@ func (x *RecoverResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverResult.ProtoReflect.Descriptor instead.
 func (*RecoverResult) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{39}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RecoverResult) GetDeadLettered() uint64 {
@@ -3388,6 +3537,13 @@ func (x *RecoverResult) GetPaused() bool {
 	return false
 }
 
+func (x *RecoverResult) GetSwitchedOff() bool {
+	if x != nil {
+		return x.SwitchedOff
+	}
+	return false
+}
+
 // What a recover did not send, by cause.
 type RecoverLeftOut struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3408,7 +3564,7 @@ type RecoverLeftOut struct {
 
 func (x *RecoverLeftOut) Reset() {
 	*x = RecoverLeftOut{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[40]
+	mi := &file_sealane_v1_operation_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3420,7 +3576,7 @@ func (x *RecoverLeftOut) String() string {
 func (*RecoverLeftOut) ProtoMessage() {}
 
 func (x *RecoverLeftOut) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[40]
+	mi := &file_sealane_v1_operation_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3433,7 +3589,7 @@ func (x *RecoverLeftOut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverLeftOut.ProtoReflect.Descriptor instead.
 func (*RecoverLeftOut) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{40}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RecoverLeftOut) GetUncertain() uint64 {
@@ -3483,7 +3639,7 @@ type DeleteNamespace struct {
 
 func (x *DeleteNamespace) Reset() {
 	*x = DeleteNamespace{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[41]
+	mi := &file_sealane_v1_operation_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3495,7 +3651,7 @@ func (x *DeleteNamespace) String() string {
 func (*DeleteNamespace) ProtoMessage() {}
 
 func (x *DeleteNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[41]
+	mi := &file_sealane_v1_operation_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3508,7 +3664,7 @@ func (x *DeleteNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNamespace.ProtoReflect.Descriptor instead.
 func (*DeleteNamespace) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{41}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DeleteNamespace) GetNamespace() string {
@@ -3534,7 +3690,7 @@ type ApplyEndpointDefaults struct {
 
 func (x *ApplyEndpointDefaults) Reset() {
 	*x = ApplyEndpointDefaults{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[42]
+	mi := &file_sealane_v1_operation_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3546,7 +3702,7 @@ func (x *ApplyEndpointDefaults) String() string {
 func (*ApplyEndpointDefaults) ProtoMessage() {}
 
 func (x *ApplyEndpointDefaults) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[42]
+	mi := &file_sealane_v1_operation_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3559,7 +3715,7 @@ func (x *ApplyEndpointDefaults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyEndpointDefaults.ProtoReflect.Descriptor instead.
 func (*ApplyEndpointDefaults) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{42}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ApplyEndpointDefaults) GetNamespace() string {
@@ -3588,7 +3744,7 @@ var File_sealane_v1_operation_proto protoreflect.FileDescriptor
 const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\n" +
 	"\x1asealane/v1/operation.proto\x12\n" +
-	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17sealane/v1/states.proto\"\xf1\x14\n" +
+	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17sealane/v1/states.proto\"\xb8\x15\n" +
 	"\tOperation\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x14\n" +
@@ -3612,7 +3768,8 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\x04seek\x18\x16 \x01(\v2\x10.sealane.v1.SeekH\x00R\x04seek\x12Q\n" +
 	"\x13delete_subscription\x18\x17 \x01(\v2\x1e.sealane.v1.DeleteSubscriptionH\x00R\x12deleteSubscription\x12?\n" +
 	"\rdelete_stream\x18\x18 \x01(\v2\x18.sealane.v1.DeleteStreamH\x00R\fdeleteStream\x12)\n" +
-	"\x05erase\x18\x19 \x01(\v2\x11.sealane.v1.EraseH\x00R\x05erase\x12/\n" +
+	"\x05erase\x18\x19 \x01(\v2\x11.sealane.v1.EraseH\x00R\x05erase\x12E\n" +
+	"\x0fcancel_messages\x18\x1a \x01(\v2\x1a.sealane.v1.CancelMessagesH\x00R\x0ecancelMessages\x12/\n" +
 	"\arecover\x18\x1b \x01(\v2\x13.sealane.v1.RecoverH\x00R\arecover\x12H\n" +
 	"\x10delete_namespace\x18\x1c \x01(\v2\x1b.sealane.v1.DeleteNamespaceH\x00R\x0fdeleteNamespace\x120\n" +
 	"\badd_node\x18\x1e \x01(\v2\x13.sealane.v1.AddNodeH\x00R\aaddNode\x129\n" +
@@ -3693,7 +3850,7 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\x0ftotal_estimated\x18\x06 \x01(\bR\x0etotalEstimated\x12&\n" +
 	"\x0fleft_in_streams\x18\a \x01(\x04R\rleftInStreams\x123\n" +
 	"\arecover\x18\b \x01(\v2\x19.sealane.v1.RecoverResultR\arecover\x12%\n" +
-	"\x0emissed_skipped\x18\t \x01(\x04R\rmissedSkipped\"\x84\x03\n" +
+	"\x0emissed_skipped\x18\t \x01(\x04R\rmissedSkipped\"\xb9\x03\n" +
 	"\x10DeadLetterFilter\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x128\n" +
 	"\x06reason\x18\x02 \x01(\x0e2 .sealane.v1.TerminalReason.ValueR\x06reason\x12\x1f\n" +
@@ -3703,7 +3860,11 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\rfailed_before\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\ffailedBefore\x127\n" +
 	"\x05state\x18\x06 \x01(\x0e2!.sealane.v1.GenerationState.ValueR\x05state\x12\"\n" +
 	"\fsubscription\x18\a \x01(\tR\fsubscription\x12\x16\n" +
-	"\x06stream\x18\b \x01(\tR\x06stream\"\xe3\x01\n" +
+	"\x06stream\x18\b \x01(\tR\x06stream\x12\x14\n" +
+	"\x05error\x18\t \x01(\tR\x05error\x12\x1d\n" +
+	"\n" +
+	"event_type\x18\n" +
+	" \x01(\tR\teventType\"\xe3\x01\n" +
 	"\x06Replay\x124\n" +
 	"\x06filter\x18\x01 \x01(\v2\x1c.sealane.v1.DeadLetterFilterR\x06filter\x12\x1f\n" +
 	"\vmessage_ids\x18\x02 \x03(\tR\n" +
@@ -3736,7 +3897,17 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\vmessage_ids\x18\x02 \x03(\tR\n" +
 	"messageIds\x12&\n" +
 	"\x0frate_per_second\x18\x03 \x01(\rR\rratePerSecond\x12\x17\n" +
-	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"\x7f\n" +
+	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"\xff\x02\n" +
+	"\x0eCancelMessages\x12 \n" +
+	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\"\n" +
+	"\fsubscription\x18\x02 \x01(\tR\fsubscription\x12\x1d\n" +
+	"\n" +
+	"event_type\x18\x03 \x01(\tR\teventType\x12A\n" +
+	"\x0eaccepted_after\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\racceptedAfter\x12C\n" +
+	"\x0faccepted_before\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x0eacceptedBefore\x12?\n" +
+	"\rdeliver_after\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\fdeliverAfter\x12&\n" +
+	"\x0frate_per_second\x18\a \x01(\rR\rratePerSecond\x12\x17\n" +
+	"\adry_run\x18\b \x01(\bR\x06dryRun\"\x7f\n" +
 	"\rAbandonExport\x124\n" +
 	"\x06filter\x18\x01 \x01(\v2\x1c.sealane.v1.DeadLetterFilterR\x06filter\x12\x1f\n" +
 	"\vmessage_ids\x18\x02 \x03(\tR\n" +
@@ -3837,7 +4008,7 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\x0frate_per_second\x18\x06 \x01(\rR\rratePerSecond\x12\x17\n" +
 	"\adry_run\x18\a \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
-	"message_id\x18\b \x01(\tR\tmessageId\"\xab\x02\n" +
+	"message_id\x18\b \x01(\tR\tmessageId\"\xce\x02\n" +
 	"\rRecoverResult\x12#\n" +
 	"\rdead_lettered\x18\x01 \x01(\x04R\fdeadLettered\x12\x18\n" +
 	"\aexpired\x18\x02 \x01(\x04R\aexpired\x12\x18\n" +
@@ -3847,7 +4018,9 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\tunrelayed\x18\x06 \x01(\x04R\tunrelayed\x125\n" +
 	"\bleft_out\x18\a \x01(\v2\x1a.sealane.v1.RecoverLeftOutR\aleftOut\x12\x18\n" +
 	"\aenabled\x18\b \x01(\bR\aenabled\x12\x16\n" +
-	"\x06paused\x18\t \x01(\bR\x06paused\"\x9f\x01\n" +
+	"\x06paused\x18\t \x01(\bR\x06paused\x12!\n" +
+	"\fswitched_off\x18\n" +
+	" \x01(\bR\vswitchedOff\"\x9f\x01\n" +
 	"\x0eRecoverLeftOut\x12\x1c\n" +
 	"\tuncertain\x18\x01 \x01(\x04R\tuncertain\x12'\n" +
 	"\x0fpayload_removed\x18\x02 \x01(\x04R\x0epayloadRemoved\x12\x16\n" +
@@ -3873,7 +4046,7 @@ func file_sealane_v1_operation_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_operation_proto_rawDescData
 }
 
-var file_sealane_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+var file_sealane_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_sealane_v1_operation_proto_goTypes = []any{
 	(*Operation)(nil),             // 0: sealane.v1.Operation
 	(*FileErasure)(nil),           // 1: sealane.v1.FileErasure
@@ -3887,115 +4060,120 @@ var file_sealane_v1_operation_proto_goTypes = []any{
 	(*UncertainFilter)(nil),       // 9: sealane.v1.UncertainFilter
 	(*Resolve)(nil),               // 10: sealane.v1.Resolve
 	(*Purge)(nil),                 // 11: sealane.v1.Purge
-	(*AbandonExport)(nil),         // 12: sealane.v1.AbandonExport
-	(*PauseLane)(nil),             // 13: sealane.v1.PauseLane
-	(*ResumeLane)(nil),            // 14: sealane.v1.ResumeLane
-	(*CloseLane)(nil),             // 15: sealane.v1.CloseLane
-	(*ResetCircuit)(nil),          // 16: sealane.v1.ResetCircuit
-	(*RepinMessages)(nil),         // 17: sealane.v1.RepinMessages
-	(*CancelOperation)(nil),       // 18: sealane.v1.CancelOperation
-	(*AddNode)(nil),               // 19: sealane.v1.AddNode
-	(*RemoveNode)(nil),            // 20: sealane.v1.RemoveNode
-	(*MoveReplica)(nil),           // 21: sealane.v1.MoveReplica
-	(*TransferLeadership)(nil),    // 22: sealane.v1.TransferLeadership
-	(*Snapshot)(nil),              // 23: sealane.v1.Snapshot
-	(*VerifyDigests)(nil),         // 24: sealane.v1.VerifyDigests
-	(*DrainNode)(nil),             // 25: sealane.v1.DrainNode
-	(*ActivateNode)(nil),          // 26: sealane.v1.ActivateNode
-	(*ResumeCluster)(nil),         // 27: sealane.v1.ResumeCluster
-	(*UpgradeCluster)(nil),        // 28: sealane.v1.UpgradeCluster
-	(*ResetClock)(nil),            // 29: sealane.v1.ResetClock
-	(*AddShards)(nil),             // 30: sealane.v1.AddShards
-	(*SetReplicas)(nil),           // 31: sealane.v1.SetReplicas
-	(*RotateKeys)(nil),            // 32: sealane.v1.RotateKeys
-	(*RepairReplicas)(nil),        // 33: sealane.v1.RepairReplicas
-	(*Seek)(nil),                  // 34: sealane.v1.Seek
-	(*DeleteSubscription)(nil),    // 35: sealane.v1.DeleteSubscription
-	(*DeleteStream)(nil),          // 36: sealane.v1.DeleteStream
-	(*Erase)(nil),                 // 37: sealane.v1.Erase
-	(*Recover)(nil),               // 38: sealane.v1.Recover
-	(*RecoverResult)(nil),         // 39: sealane.v1.RecoverResult
-	(*RecoverLeftOut)(nil),        // 40: sealane.v1.RecoverLeftOut
-	(*DeleteNamespace)(nil),       // 41: sealane.v1.DeleteNamespace
-	(*ApplyEndpointDefaults)(nil), // 42: sealane.v1.ApplyEndpointDefaults
-	(OperationState_Value)(0),     // 43: sealane.v1.OperationState.Value
-	(*timestamppb.Timestamp)(nil), // 44: google.protobuf.Timestamp
-	(*status.Status)(nil),         // 45: google.rpc.Status
-	(TargetState_Value)(0),        // 46: sealane.v1.TargetState.Value
-	(GenerationState_Value)(0),    // 47: sealane.v1.GenerationState.Value
-	(TerminalReason_Value)(0),     // 48: sealane.v1.TerminalReason.Value
-	(ResolveVerdict_Value)(0),     // 49: sealane.v1.ResolveVerdict.Value
+	(*CancelMessages)(nil),        // 12: sealane.v1.CancelMessages
+	(*AbandonExport)(nil),         // 13: sealane.v1.AbandonExport
+	(*PauseLane)(nil),             // 14: sealane.v1.PauseLane
+	(*ResumeLane)(nil),            // 15: sealane.v1.ResumeLane
+	(*CloseLane)(nil),             // 16: sealane.v1.CloseLane
+	(*ResetCircuit)(nil),          // 17: sealane.v1.ResetCircuit
+	(*RepinMessages)(nil),         // 18: sealane.v1.RepinMessages
+	(*CancelOperation)(nil),       // 19: sealane.v1.CancelOperation
+	(*AddNode)(nil),               // 20: sealane.v1.AddNode
+	(*RemoveNode)(nil),            // 21: sealane.v1.RemoveNode
+	(*MoveReplica)(nil),           // 22: sealane.v1.MoveReplica
+	(*TransferLeadership)(nil),    // 23: sealane.v1.TransferLeadership
+	(*Snapshot)(nil),              // 24: sealane.v1.Snapshot
+	(*VerifyDigests)(nil),         // 25: sealane.v1.VerifyDigests
+	(*DrainNode)(nil),             // 26: sealane.v1.DrainNode
+	(*ActivateNode)(nil),          // 27: sealane.v1.ActivateNode
+	(*ResumeCluster)(nil),         // 28: sealane.v1.ResumeCluster
+	(*UpgradeCluster)(nil),        // 29: sealane.v1.UpgradeCluster
+	(*ResetClock)(nil),            // 30: sealane.v1.ResetClock
+	(*AddShards)(nil),             // 31: sealane.v1.AddShards
+	(*SetReplicas)(nil),           // 32: sealane.v1.SetReplicas
+	(*RotateKeys)(nil),            // 33: sealane.v1.RotateKeys
+	(*RepairReplicas)(nil),        // 34: sealane.v1.RepairReplicas
+	(*Seek)(nil),                  // 35: sealane.v1.Seek
+	(*DeleteSubscription)(nil),    // 36: sealane.v1.DeleteSubscription
+	(*DeleteStream)(nil),          // 37: sealane.v1.DeleteStream
+	(*Erase)(nil),                 // 38: sealane.v1.Erase
+	(*Recover)(nil),               // 39: sealane.v1.Recover
+	(*RecoverResult)(nil),         // 40: sealane.v1.RecoverResult
+	(*RecoverLeftOut)(nil),        // 41: sealane.v1.RecoverLeftOut
+	(*DeleteNamespace)(nil),       // 42: sealane.v1.DeleteNamespace
+	(*ApplyEndpointDefaults)(nil), // 43: sealane.v1.ApplyEndpointDefaults
+	(OperationState_Value)(0),     // 44: sealane.v1.OperationState.Value
+	(*timestamppb.Timestamp)(nil), // 45: google.protobuf.Timestamp
+	(*status.Status)(nil),         // 46: google.rpc.Status
+	(TargetState_Value)(0),        // 47: sealane.v1.TargetState.Value
+	(GenerationState_Value)(0),    // 48: sealane.v1.GenerationState.Value
+	(TerminalReason_Value)(0),     // 49: sealane.v1.TerminalReason.Value
+	(ResolveVerdict_Value)(0),     // 50: sealane.v1.ResolveVerdict.Value
 }
 var file_sealane_v1_operation_proto_depIdxs = []int32{
-	43, // 0: sealane.v1.Operation.state:type_name -> sealane.v1.OperationState.Value
+	44, // 0: sealane.v1.Operation.state:type_name -> sealane.v1.OperationState.Value
 	8,  // 1: sealane.v1.Operation.replay:type_name -> sealane.v1.Replay
 	10, // 2: sealane.v1.Operation.resolve:type_name -> sealane.v1.Resolve
 	11, // 3: sealane.v1.Operation.purge:type_name -> sealane.v1.Purge
-	12, // 4: sealane.v1.Operation.abandon_export:type_name -> sealane.v1.AbandonExport
-	13, // 5: sealane.v1.Operation.pause_lane:type_name -> sealane.v1.PauseLane
-	14, // 6: sealane.v1.Operation.resume_lane:type_name -> sealane.v1.ResumeLane
-	15, // 7: sealane.v1.Operation.close_lane:type_name -> sealane.v1.CloseLane
-	16, // 8: sealane.v1.Operation.reset_circuit:type_name -> sealane.v1.ResetCircuit
-	17, // 9: sealane.v1.Operation.repin_messages:type_name -> sealane.v1.RepinMessages
-	18, // 10: sealane.v1.Operation.cancel_operation:type_name -> sealane.v1.CancelOperation
-	34, // 11: sealane.v1.Operation.seek:type_name -> sealane.v1.Seek
-	35, // 12: sealane.v1.Operation.delete_subscription:type_name -> sealane.v1.DeleteSubscription
-	36, // 13: sealane.v1.Operation.delete_stream:type_name -> sealane.v1.DeleteStream
-	37, // 14: sealane.v1.Operation.erase:type_name -> sealane.v1.Erase
-	38, // 15: sealane.v1.Operation.recover:type_name -> sealane.v1.Recover
-	41, // 16: sealane.v1.Operation.delete_namespace:type_name -> sealane.v1.DeleteNamespace
-	19, // 17: sealane.v1.Operation.add_node:type_name -> sealane.v1.AddNode
-	20, // 18: sealane.v1.Operation.remove_node:type_name -> sealane.v1.RemoveNode
-	21, // 19: sealane.v1.Operation.move_replica:type_name -> sealane.v1.MoveReplica
-	22, // 20: sealane.v1.Operation.transfer_leadership:type_name -> sealane.v1.TransferLeadership
-	23, // 21: sealane.v1.Operation.snapshot:type_name -> sealane.v1.Snapshot
-	24, // 22: sealane.v1.Operation.verify_digests:type_name -> sealane.v1.VerifyDigests
-	25, // 23: sealane.v1.Operation.drain_node:type_name -> sealane.v1.DrainNode
-	26, // 24: sealane.v1.Operation.activate_node:type_name -> sealane.v1.ActivateNode
-	27, // 25: sealane.v1.Operation.resume_cluster:type_name -> sealane.v1.ResumeCluster
-	28, // 26: sealane.v1.Operation.upgrade_cluster:type_name -> sealane.v1.UpgradeCluster
-	33, // 27: sealane.v1.Operation.repair_replicas:type_name -> sealane.v1.RepairReplicas
-	29, // 28: sealane.v1.Operation.reset_clock:type_name -> sealane.v1.ResetClock
-	32, // 29: sealane.v1.Operation.rotate_keys:type_name -> sealane.v1.RotateKeys
-	42, // 30: sealane.v1.Operation.apply_endpoint_defaults:type_name -> sealane.v1.ApplyEndpointDefaults
-	30, // 31: sealane.v1.Operation.add_shards:type_name -> sealane.v1.AddShards
-	31, // 32: sealane.v1.Operation.set_replicas:type_name -> sealane.v1.SetReplicas
-	44, // 33: sealane.v1.Operation.registered_at:type_name -> google.protobuf.Timestamp
-	44, // 34: sealane.v1.Operation.updated_at:type_name -> google.protobuf.Timestamp
-	44, // 35: sealane.v1.Operation.completed_at:type_name -> google.protobuf.Timestamp
-	2,  // 36: sealane.v1.Operation.targets:type_name -> sealane.v1.OperationTarget
-	6,  // 37: sealane.v1.Operation.progress:type_name -> sealane.v1.OperationProgress
-	45, // 38: sealane.v1.Operation.error:type_name -> google.rpc.Status
-	1,  // 39: sealane.v1.Operation.file_erasure:type_name -> sealane.v1.FileErasure
-	44, // 40: sealane.v1.FileErasure.deadline:type_name -> google.protobuf.Timestamp
-	46, // 41: sealane.v1.OperationTarget.state:type_name -> sealane.v1.TargetState.Value
-	6,  // 42: sealane.v1.OperationTarget.progress:type_name -> sealane.v1.OperationProgress
-	45, // 43: sealane.v1.OperationTarget.error:type_name -> google.rpc.Status
-	5,  // 44: sealane.v1.OperationTarget.digests:type_name -> sealane.v1.ReplicaDigest
-	3,  // 45: sealane.v1.OperationTarget.matched_reasons:type_name -> sealane.v1.OperationCount
-	3,  // 46: sealane.v1.OperationTarget.refusals:type_name -> sealane.v1.OperationCount
-	4,  // 47: sealane.v1.OperationTarget.sample:type_name -> sealane.v1.OperationSample
-	47, // 48: sealane.v1.OperationSample.state:type_name -> sealane.v1.GenerationState.Value
-	39, // 49: sealane.v1.OperationProgress.recover:type_name -> sealane.v1.RecoverResult
-	48, // 50: sealane.v1.DeadLetterFilter.reason:type_name -> sealane.v1.TerminalReason.Value
-	44, // 51: sealane.v1.DeadLetterFilter.failed_after:type_name -> google.protobuf.Timestamp
-	44, // 52: sealane.v1.DeadLetterFilter.failed_before:type_name -> google.protobuf.Timestamp
-	47, // 53: sealane.v1.DeadLetterFilter.state:type_name -> sealane.v1.GenerationState.Value
-	7,  // 54: sealane.v1.Replay.filter:type_name -> sealane.v1.DeadLetterFilter
-	44, // 55: sealane.v1.UncertainFilter.since_after:type_name -> google.protobuf.Timestamp
-	44, // 56: sealane.v1.UncertainFilter.since_before:type_name -> google.protobuf.Timestamp
-	49, // 57: sealane.v1.Resolve.verdict:type_name -> sealane.v1.ResolveVerdict.Value
-	9,  // 58: sealane.v1.Resolve.filter:type_name -> sealane.v1.UncertainFilter
-	7,  // 59: sealane.v1.Purge.filter:type_name -> sealane.v1.DeadLetterFilter
-	7,  // 60: sealane.v1.AbandonExport.filter:type_name -> sealane.v1.DeadLetterFilter
-	44, // 61: sealane.v1.Recover.since:type_name -> google.protobuf.Timestamp
-	44, // 62: sealane.v1.Recover.until:type_name -> google.protobuf.Timestamp
-	40, // 63: sealane.v1.RecoverResult.left_out:type_name -> sealane.v1.RecoverLeftOut
-	64, // [64:64] is the sub-list for method output_type
-	64, // [64:64] is the sub-list for method input_type
-	64, // [64:64] is the sub-list for extension type_name
-	64, // [64:64] is the sub-list for extension extendee
-	0,  // [0:64] is the sub-list for field type_name
+	13, // 4: sealane.v1.Operation.abandon_export:type_name -> sealane.v1.AbandonExport
+	14, // 5: sealane.v1.Operation.pause_lane:type_name -> sealane.v1.PauseLane
+	15, // 6: sealane.v1.Operation.resume_lane:type_name -> sealane.v1.ResumeLane
+	16, // 7: sealane.v1.Operation.close_lane:type_name -> sealane.v1.CloseLane
+	17, // 8: sealane.v1.Operation.reset_circuit:type_name -> sealane.v1.ResetCircuit
+	18, // 9: sealane.v1.Operation.repin_messages:type_name -> sealane.v1.RepinMessages
+	19, // 10: sealane.v1.Operation.cancel_operation:type_name -> sealane.v1.CancelOperation
+	35, // 11: sealane.v1.Operation.seek:type_name -> sealane.v1.Seek
+	36, // 12: sealane.v1.Operation.delete_subscription:type_name -> sealane.v1.DeleteSubscription
+	37, // 13: sealane.v1.Operation.delete_stream:type_name -> sealane.v1.DeleteStream
+	38, // 14: sealane.v1.Operation.erase:type_name -> sealane.v1.Erase
+	12, // 15: sealane.v1.Operation.cancel_messages:type_name -> sealane.v1.CancelMessages
+	39, // 16: sealane.v1.Operation.recover:type_name -> sealane.v1.Recover
+	42, // 17: sealane.v1.Operation.delete_namespace:type_name -> sealane.v1.DeleteNamespace
+	20, // 18: sealane.v1.Operation.add_node:type_name -> sealane.v1.AddNode
+	21, // 19: sealane.v1.Operation.remove_node:type_name -> sealane.v1.RemoveNode
+	22, // 20: sealane.v1.Operation.move_replica:type_name -> sealane.v1.MoveReplica
+	23, // 21: sealane.v1.Operation.transfer_leadership:type_name -> sealane.v1.TransferLeadership
+	24, // 22: sealane.v1.Operation.snapshot:type_name -> sealane.v1.Snapshot
+	25, // 23: sealane.v1.Operation.verify_digests:type_name -> sealane.v1.VerifyDigests
+	26, // 24: sealane.v1.Operation.drain_node:type_name -> sealane.v1.DrainNode
+	27, // 25: sealane.v1.Operation.activate_node:type_name -> sealane.v1.ActivateNode
+	28, // 26: sealane.v1.Operation.resume_cluster:type_name -> sealane.v1.ResumeCluster
+	29, // 27: sealane.v1.Operation.upgrade_cluster:type_name -> sealane.v1.UpgradeCluster
+	34, // 28: sealane.v1.Operation.repair_replicas:type_name -> sealane.v1.RepairReplicas
+	30, // 29: sealane.v1.Operation.reset_clock:type_name -> sealane.v1.ResetClock
+	33, // 30: sealane.v1.Operation.rotate_keys:type_name -> sealane.v1.RotateKeys
+	43, // 31: sealane.v1.Operation.apply_endpoint_defaults:type_name -> sealane.v1.ApplyEndpointDefaults
+	31, // 32: sealane.v1.Operation.add_shards:type_name -> sealane.v1.AddShards
+	32, // 33: sealane.v1.Operation.set_replicas:type_name -> sealane.v1.SetReplicas
+	45, // 34: sealane.v1.Operation.registered_at:type_name -> google.protobuf.Timestamp
+	45, // 35: sealane.v1.Operation.updated_at:type_name -> google.protobuf.Timestamp
+	45, // 36: sealane.v1.Operation.completed_at:type_name -> google.protobuf.Timestamp
+	2,  // 37: sealane.v1.Operation.targets:type_name -> sealane.v1.OperationTarget
+	6,  // 38: sealane.v1.Operation.progress:type_name -> sealane.v1.OperationProgress
+	46, // 39: sealane.v1.Operation.error:type_name -> google.rpc.Status
+	1,  // 40: sealane.v1.Operation.file_erasure:type_name -> sealane.v1.FileErasure
+	45, // 41: sealane.v1.FileErasure.deadline:type_name -> google.protobuf.Timestamp
+	47, // 42: sealane.v1.OperationTarget.state:type_name -> sealane.v1.TargetState.Value
+	6,  // 43: sealane.v1.OperationTarget.progress:type_name -> sealane.v1.OperationProgress
+	46, // 44: sealane.v1.OperationTarget.error:type_name -> google.rpc.Status
+	5,  // 45: sealane.v1.OperationTarget.digests:type_name -> sealane.v1.ReplicaDigest
+	3,  // 46: sealane.v1.OperationTarget.matched_reasons:type_name -> sealane.v1.OperationCount
+	3,  // 47: sealane.v1.OperationTarget.refusals:type_name -> sealane.v1.OperationCount
+	4,  // 48: sealane.v1.OperationTarget.sample:type_name -> sealane.v1.OperationSample
+	48, // 49: sealane.v1.OperationSample.state:type_name -> sealane.v1.GenerationState.Value
+	40, // 50: sealane.v1.OperationProgress.recover:type_name -> sealane.v1.RecoverResult
+	49, // 51: sealane.v1.DeadLetterFilter.reason:type_name -> sealane.v1.TerminalReason.Value
+	45, // 52: sealane.v1.DeadLetterFilter.failed_after:type_name -> google.protobuf.Timestamp
+	45, // 53: sealane.v1.DeadLetterFilter.failed_before:type_name -> google.protobuf.Timestamp
+	48, // 54: sealane.v1.DeadLetterFilter.state:type_name -> sealane.v1.GenerationState.Value
+	7,  // 55: sealane.v1.Replay.filter:type_name -> sealane.v1.DeadLetterFilter
+	45, // 56: sealane.v1.UncertainFilter.since_after:type_name -> google.protobuf.Timestamp
+	45, // 57: sealane.v1.UncertainFilter.since_before:type_name -> google.protobuf.Timestamp
+	50, // 58: sealane.v1.Resolve.verdict:type_name -> sealane.v1.ResolveVerdict.Value
+	9,  // 59: sealane.v1.Resolve.filter:type_name -> sealane.v1.UncertainFilter
+	7,  // 60: sealane.v1.Purge.filter:type_name -> sealane.v1.DeadLetterFilter
+	45, // 61: sealane.v1.CancelMessages.accepted_after:type_name -> google.protobuf.Timestamp
+	45, // 62: sealane.v1.CancelMessages.accepted_before:type_name -> google.protobuf.Timestamp
+	45, // 63: sealane.v1.CancelMessages.deliver_after:type_name -> google.protobuf.Timestamp
+	7,  // 64: sealane.v1.AbandonExport.filter:type_name -> sealane.v1.DeadLetterFilter
+	45, // 65: sealane.v1.Recover.since:type_name -> google.protobuf.Timestamp
+	45, // 66: sealane.v1.Recover.until:type_name -> google.protobuf.Timestamp
+	41, // 67: sealane.v1.RecoverResult.left_out:type_name -> sealane.v1.RecoverLeftOut
+	68, // [68:68] is the sub-list for method output_type
+	68, // [68:68] is the sub-list for method input_type
+	68, // [68:68] is the sub-list for extension type_name
+	68, // [68:68] is the sub-list for extension extendee
+	0,  // [0:68] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_operation_proto_init() }
@@ -4019,6 +4197,7 @@ func file_sealane_v1_operation_proto_init() {
 		(*Operation_DeleteSubscription)(nil),
 		(*Operation_DeleteStream)(nil),
 		(*Operation_Erase)(nil),
+		(*Operation_CancelMessages)(nil),
 		(*Operation_Recover)(nil),
 		(*Operation_DeleteNamespace)(nil),
 		(*Operation_AddNode)(nil),
@@ -4038,20 +4217,20 @@ func file_sealane_v1_operation_proto_init() {
 		(*Operation_AddShards)(nil),
 		(*Operation_SetReplicas)(nil),
 	}
-	file_sealane_v1_operation_proto_msgTypes[13].OneofWrappers = []any{}
 	file_sealane_v1_operation_proto_msgTypes[14].OneofWrappers = []any{}
 	file_sealane_v1_operation_proto_msgTypes[15].OneofWrappers = []any{}
 	file_sealane_v1_operation_proto_msgTypes[16].OneofWrappers = []any{}
-	file_sealane_v1_operation_proto_msgTypes[23].OneofWrappers = []any{}
+	file_sealane_v1_operation_proto_msgTypes[17].OneofWrappers = []any{}
 	file_sealane_v1_operation_proto_msgTypes[24].OneofWrappers = []any{}
-	file_sealane_v1_operation_proto_msgTypes[33].OneofWrappers = []any{}
+	file_sealane_v1_operation_proto_msgTypes[25].OneofWrappers = []any{}
+	file_sealane_v1_operation_proto_msgTypes[34].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_operation_proto_rawDesc), len(file_sealane_v1_operation_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   43,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -674,9 +674,13 @@ type DestinationSummary struct {
 	// Sums over its lanes. Its expired messages are counted in totals.expired.
 	Totals *MessageTotals `protobuf:"bytes,3,opt,name=totals,proto3" json:"totals,omitempty"`
 	// Its first troubled lane, or else its first one. Absent before it has any.
-	Lane          *Lane `protobuf:"bytes,4,opt,name=lane,proto3" json:"lane,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Lane *Lane `protobuf:"bytes,4,opt,name=lane,proto3" json:"lane,omitempty"`
+	// As in Destination.
+	SwitchedOff bool `protobuf:"varint,5,opt,name=switched_off,json=switchedOff,proto3" json:"switched_off,omitempty"`
+	// It is an endpoint that selects events by their attributes.
+	AttributeFilter bool `protobuf:"varint,6,opt,name=attribute_filter,json=attributeFilter,proto3" json:"attribute_filter,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *DestinationSummary) Reset() {
@@ -735,6 +739,20 @@ func (x *DestinationSummary) GetLane() *Lane {
 		return x.Lane
 	}
 	return nil
+}
+
+func (x *DestinationSummary) GetSwitchedOff() bool {
+	if x != nil {
+		return x.SwitchedOff
+	}
+	return false
+}
+
+func (x *DestinationSummary) GetAttributeFilter() bool {
+	if x != nil {
+		return x.AttributeFilter
+	}
+	return false
 }
 
 // The names to look for.
@@ -899,12 +917,14 @@ const file_sealane_v1_overview_calls_proto_rawDesc = "" +
 	"page_token\x18\x03 \x01(\tR\tpageToken\"\x8e\x01\n" +
 	" ListDestinationSummariesResponse\x12B\n" +
 	"\fdestinations\x18\x01 \x03(\v2\x1e.sealane.v1.DestinationSummaryR\fdestinations\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xb0\x01\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xfe\x01\n" +
 	"\x12DestinationSummary\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
 	"\x12target_description\x18\x02 \x01(\tR\x11targetDescription\x121\n" +
 	"\x06totals\x18\x03 \x01(\v2\x19.sealane.v1.MessageTotalsR\x06totals\x12$\n" +
-	"\x04lane\x18\x04 \x01(\v2\x10.sealane.v1.LaneR\x04lane\",\n" +
+	"\x04lane\x18\x04 \x01(\v2\x10.sealane.v1.LaneR\x04lane\x12!\n" +
+	"\fswitched_off\x18\x05 \x01(\bR\vswitchedOff\x12)\n" +
+	"\x10attribute_filter\x18\x06 \x01(\bR\x0fattributeFilter\",\n" +
 	"\x12SearchNamesRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\"y\n" +
 	"\x13SearchNamesResponse\x12\"\n" +

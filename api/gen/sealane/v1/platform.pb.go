@@ -29,7 +29,7 @@ type Platform struct {
 	// The catalog: up to 1,000 event types. The types that a stream declares add to it.
 	EventTypes []*CatalogEventType `protobuf:"bytes,1,rep,name=event_types,json=eventTypes,proto3" json:"event_types,omitempty"`
 	// Values for new destinations with the profile `customer`. They win over the profile, and an endpoint's own win over
-	// them. Not name, profile, subscribe, http.url or a secret.
+	// them. Not name, profile, subscribe, switched_off, http.url or a secret.
 	EndpointDefaults *Destination `protobuf:"bytes,2,opt,name=endpoint_defaults,json=endpointDefaults,proto3" json:"endpoint_defaults,omitempty"`
 	// Values for new namespaces.
 	NamespaceDefaults *NamespaceDefaults `protobuf:"bytes,3,opt,name=namespace_defaults,json=namespaceDefaults,proto3" json:"namespace_defaults,omitempty"`
@@ -37,6 +37,8 @@ type Platform struct {
 	HttpsOnly bool `protobuf:"varint,4,opt,name=https_only,json=httpsOnly,proto3" json:"https_only,omitempty"`
 	// How the portal looks, and who may embed it.
 	Portal *PortalSettings `protobuf:"bytes,5,opt,name=portal,proto3" json:"portal,omitempty"`
+	// Lets portal links and the administrators of a namespace see a signing secret again, through RevealSecret.
+	RevealSecrets bool `protobuf:"varint,6,opt,name=reveal_secrets,json=revealSecrets,proto3" json:"reveal_secrets,omitempty"`
 	// Output only, ignored in a request. From 1; 0 while there is no definition.
 	Version uint32 `protobuf:"varint,30,opt,name=version,proto3" json:"version,omitempty"`
 	// Output only, ignored in a request. When this version was applied.
@@ -110,6 +112,13 @@ func (x *Platform) GetPortal() *PortalSettings {
 		return x.Portal
 	}
 	return nil
+}
+
+func (x *Platform) GetRevealSecrets() bool {
+	if x != nil {
+		return x.RevealSecrets
+	}
+	return false
 }
 
 func (x *Platform) GetVersion() uint32 {
@@ -781,7 +790,7 @@ var File_sealane_v1_platform_proto protoreflect.FileDescriptor
 const file_sealane_v1_platform_proto_rawDesc = "" +
 	"\n" +
 	"\x19sealane/v1/platform.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dsealane/v1/access_calls.proto\x1a\x1csealane/v1/destination.proto\"\xa4\x03\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dsealane/v1/access_calls.proto\x1a\x1csealane/v1/destination.proto\"\xcb\x03\n" +
 	"\bPlatform\x12=\n" +
 	"\vevent_types\x18\x01 \x03(\v2\x1c.sealane.v1.CatalogEventTypeR\n" +
 	"eventTypes\x12D\n" +
@@ -789,7 +798,8 @@ const file_sealane_v1_platform_proto_rawDesc = "" +
 	"\x12namespace_defaults\x18\x03 \x01(\v2\x1d.sealane.v1.NamespaceDefaultsR\x11namespaceDefaults\x12\x1d\n" +
 	"\n" +
 	"https_only\x18\x04 \x01(\bR\thttpsOnly\x122\n" +
-	"\x06portal\x18\x05 \x01(\v2\x1a.sealane.v1.PortalSettingsR\x06portal\x12\x18\n" +
+	"\x06portal\x18\x05 \x01(\v2\x1a.sealane.v1.PortalSettingsR\x06portal\x12%\n" +
+	"\x0ereveal_secrets\x18\x06 \x01(\bR\rrevealSecrets\x12\x18\n" +
 	"\aversion\x18\x1e \x01(\rR\aversion\x129\n" +
 	"\n" +
 	"created_at\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x1d\n" +

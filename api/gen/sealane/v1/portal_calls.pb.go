@@ -239,7 +239,11 @@ type GetPortalResponse struct {
 	// As in CreatePortalLinkRequest.
 	Theme string `protobuf:"bytes,9,opt,name=theme,proto3" json:"theme,omitempty"`
 	// As in CreatePortalLinkRequest.
-	ReturnUrl     string `protobuf:"bytes,10,opt,name=return_url,json=returnUrl,proto3" json:"return_url,omitempty"`
+	ReturnUrl string `protobuf:"bytes,10,opt,name=return_url,json=returnUrl,proto3" json:"return_url,omitempty"`
+	// The platform lets a link that may edit see a signing secret again.
+	RevealSecrets bool `protobuf:"varint,11,opt,name=reveal_secrets,json=revealSecrets,proto3" json:"reveal_secrets,omitempty"`
+	// The link has a renew_url, so the page goes on after expires_at.
+	Renews        bool `protobuf:"varint,12,opt,name=renews,proto3" json:"renews,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -344,6 +348,20 @@ func (x *GetPortalResponse) GetReturnUrl() string {
 	return ""
 }
 
+func (x *GetPortalResponse) GetRevealSecrets() bool {
+	if x != nil {
+		return x.RevealSecrets
+	}
+	return false
+}
+
+func (x *GetPortalResponse) GetRenews() bool {
+	if x != nil {
+		return x.Renews
+	}
+	return false
+}
+
 var File_sealane_v1_portal_calls_proto protoreflect.FileDescriptor
 
 const file_sealane_v1_portal_calls_proto_rawDesc = "" +
@@ -363,7 +381,7 @@ const file_sealane_v1_portal_calls_proto_rawDesc = "" +
 	"\n" +
 	"expires_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\x12\x1a\n" +
 	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"\x12\n" +
-	"\x10GetPortalRequest\"\x9e\x03\n" +
+	"\x10GetPortalRequest\"\xdd\x03\n" +
 	"\x11GetPortalResponse\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x129\n" +
 	"\n" +
@@ -379,7 +397,9 @@ const file_sealane_v1_portal_calls_proto_rawDesc = "" +
 	"\x05theme\x18\t \x01(\tR\x05theme\x12\x1d\n" +
 	"\n" +
 	"return_url\x18\n" +
-	" \x01(\tR\treturnUrlB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	" \x01(\tR\treturnUrl\x12%\n" +
+	"\x0ereveal_secrets\x18\v \x01(\bR\rrevealSecrets\x12\x16\n" +
+	"\x06renews\x18\f \x01(\bR\x06renewsB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_portal_calls_proto_rawDescOnce sync.Once

@@ -529,7 +529,14 @@ type ListDeadLettersRequest struct {
 	Subscription string `protobuf:"bytes,12,opt,name=subscription,proto3" json:"subscription,omitempty"`
 	// Only of the consumer groups of this stream, written `orders` or `orders:dlq`. Excludes destination and
 	// subscription.
-	Stream        string `protobuf:"bytes,13,opt,name=stream,proto3" json:"stream,omitempty"`
+	Stream string `protobuf:"bytes,13,opt,name=stream,proto3" json:"stream,omitempty"`
+	// Only with this text in DeadLetter.error, whatever the case of its ASCII letters. After a leading `=`, only those of
+	// exactly this DeadLetterGroup.error. Up to 255 bytes.
+	Error string `protobuf:"bytes,14,opt,name=error,proto3" json:"error,omitempty"`
+	// Only of this event type, or of a prefix such as `invoice.*`.
+	EventType string `protobuf:"bytes,15,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
+	// Leave out what was replayed, as a replay or purge by filter does.
+	Unreplayed    bool `protobuf:"varint,16,opt,name=unreplayed,proto3" json:"unreplayed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -655,6 +662,27 @@ func (x *ListDeadLettersRequest) GetStream() string {
 	return ""
 }
 
+func (x *ListDeadLettersRequest) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *ListDeadLettersRequest) GetEventType() string {
+	if x != nil {
+		return x.EventType
+	}
+	return ""
+}
+
+func (x *ListDeadLettersRequest) GetUnreplayed() bool {
+	if x != nil {
+		return x.Unreplayed
+	}
+	return false
+}
+
 // A page of dead letters.
 type ListDeadLettersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -719,6 +747,216 @@ func (x *ListDeadLettersResponse) GetNextPageToken() string {
 	return ""
 }
 
+// Which dead letters to count.
+type CountDeadLettersRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As for a replay or purge, but what was replayed is counted too. Absent: all of the namespace.
+	Filter *DeadLetterFilter `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
+	// next_page_token of the previous page, unchanged and with the same filter. Empty: the first page.
+	PageToken     string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CountDeadLettersRequest) Reset() {
+	*x = CountDeadLettersRequest{}
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CountDeadLettersRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CountDeadLettersRequest) ProtoMessage() {}
+
+func (x *CountDeadLettersRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CountDeadLettersRequest.ProtoReflect.Descriptor instead.
+func (*CountDeadLettersRequest) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_query_calls_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *CountDeadLettersRequest) GetFilter() *DeadLetterFilter {
+	if x != nil {
+		return x.Filter
+	}
+	return nil
+}
+
+func (x *CountDeadLettersRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
+// The counts of a part of the dead letters. Add up the pages for the whole.
+type CountDeadLettersResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The largest first. After 1,000 groups, further errors of the page are counted under the error `(other)`.
+	Groups []*DeadLetterGroup `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
+	// How many dead letters this page has looked at, whether or not they matched.
+	Examined uint64 `protobuf:"varint,2,opt,name=examined,proto3" json:"examined,omitempty"`
+	// Token of the next page; empty on the last one.
+	NextPageToken string `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CountDeadLettersResponse) Reset() {
+	*x = CountDeadLettersResponse{}
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CountDeadLettersResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CountDeadLettersResponse) ProtoMessage() {}
+
+func (x *CountDeadLettersResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CountDeadLettersResponse.ProtoReflect.Descriptor instead.
+func (*CountDeadLettersResponse) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_query_calls_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *CountDeadLettersResponse) GetGroups() []*DeadLetterGroup {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *CountDeadLettersResponse) GetExamined() uint64 {
+	if x != nil {
+		return x.Examined
+	}
+	return 0
+}
+
+func (x *CountDeadLettersResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
+}
+
+// The dead letters of one destination that have the same reason and error.
+type DeadLetterGroup struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in DeadLetter.
+	Destination string `protobuf:"bytes,1,opt,name=destination,proto3" json:"destination,omitempty"`
+	// As in DeadLetter.
+	Reason TerminalReason_Value `protobuf:"varint,2,opt,name=reason,proto3,enum=sealane.v1.TerminalReason_Value" json:"reason,omitempty"`
+	// DeadLetter.error, with `*` for each word that has four digits or more, such as an ID.
+	Error string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
+	// How many are kept.
+	Kept uint64 `protobuf:"varint,4,opt,name=kept,proto3" json:"kept,omitempty"`
+	// How many of those were replayed.
+	Replayed uint64 `protobuf:"varint,5,opt,name=replayed,proto3" json:"replayed,omitempty"`
+	// When the newest failed.
+	LastFailedAt  *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=last_failed_at,json=lastFailedAt,proto3" json:"last_failed_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeadLetterGroup) Reset() {
+	*x = DeadLetterGroup{}
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeadLetterGroup) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeadLetterGroup) ProtoMessage() {}
+
+func (x *DeadLetterGroup) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeadLetterGroup.ProtoReflect.Descriptor instead.
+func (*DeadLetterGroup) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_query_calls_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *DeadLetterGroup) GetDestination() string {
+	if x != nil {
+		return x.Destination
+	}
+	return ""
+}
+
+func (x *DeadLetterGroup) GetReason() TerminalReason_Value {
+	if x != nil {
+		return x.Reason
+	}
+	return TerminalReason_REASON_UNSPECIFIED
+}
+
+func (x *DeadLetterGroup) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *DeadLetterGroup) GetKept() uint64 {
+	if x != nil {
+		return x.Kept
+	}
+	return 0
+}
+
+func (x *DeadLetterGroup) GetReplayed() uint64 {
+	if x != nil {
+		return x.Replayed
+	}
+	return 0
+}
+
+func (x *DeadLetterGroup) GetLastFailedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LastFailedAt
+	}
+	return nil
+}
+
 // Which dead letter to read.
 type GetDeadLetterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -738,7 +976,7 @@ type GetDeadLetterRequest struct {
 
 func (x *GetDeadLetterRequest) Reset() {
 	*x = GetDeadLetterRequest{}
-	mi := &file_sealane_v1_query_calls_proto_msgTypes[7]
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -750,7 +988,7 @@ func (x *GetDeadLetterRequest) String() string {
 func (*GetDeadLetterRequest) ProtoMessage() {}
 
 func (x *GetDeadLetterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_query_calls_proto_msgTypes[7]
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -763,7 +1001,7 @@ func (x *GetDeadLetterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeadLetterRequest.ProtoReflect.Descriptor instead.
 func (*GetDeadLetterRequest) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_query_calls_proto_rawDescGZIP(), []int{7}
+	return file_sealane_v1_query_calls_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GetDeadLetterRequest) GetMessageId() string {
@@ -814,7 +1052,7 @@ type GetDeadLetterResponse struct {
 
 func (x *GetDeadLetterResponse) Reset() {
 	*x = GetDeadLetterResponse{}
-	mi := &file_sealane_v1_query_calls_proto_msgTypes[8]
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -826,7 +1064,7 @@ func (x *GetDeadLetterResponse) String() string {
 func (*GetDeadLetterResponse) ProtoMessage() {}
 
 func (x *GetDeadLetterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_query_calls_proto_msgTypes[8]
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -839,7 +1077,7 @@ func (x *GetDeadLetterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeadLetterResponse.ProtoReflect.Descriptor instead.
 func (*GetDeadLetterResponse) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_query_calls_proto_rawDescGZIP(), []int{8}
+	return file_sealane_v1_query_calls_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetDeadLetterResponse) GetDeadLetter() *DeadLetter {
@@ -885,7 +1123,7 @@ type ListUncertainAttemptsRequest struct {
 
 func (x *ListUncertainAttemptsRequest) Reset() {
 	*x = ListUncertainAttemptsRequest{}
-	mi := &file_sealane_v1_query_calls_proto_msgTypes[9]
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -897,7 +1135,7 @@ func (x *ListUncertainAttemptsRequest) String() string {
 func (*ListUncertainAttemptsRequest) ProtoMessage() {}
 
 func (x *ListUncertainAttemptsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_query_calls_proto_msgTypes[9]
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -910,7 +1148,7 @@ func (x *ListUncertainAttemptsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUncertainAttemptsRequest.ProtoReflect.Descriptor instead.
 func (*ListUncertainAttemptsRequest) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_query_calls_proto_rawDescGZIP(), []int{9}
+	return file_sealane_v1_query_calls_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListUncertainAttemptsRequest) GetDestination() string {
@@ -1002,7 +1240,7 @@ type ListUncertainAttemptsResponse struct {
 
 func (x *ListUncertainAttemptsResponse) Reset() {
 	*x = ListUncertainAttemptsResponse{}
-	mi := &file_sealane_v1_query_calls_proto_msgTypes[10]
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1014,7 +1252,7 @@ func (x *ListUncertainAttemptsResponse) String() string {
 func (*ListUncertainAttemptsResponse) ProtoMessage() {}
 
 func (x *ListUncertainAttemptsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_query_calls_proto_msgTypes[10]
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1027,7 +1265,7 @@ func (x *ListUncertainAttemptsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUncertainAttemptsResponse.ProtoReflect.Descriptor instead.
 func (*ListUncertainAttemptsResponse) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_query_calls_proto_rawDescGZIP(), []int{10}
+	return file_sealane_v1_query_calls_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListUncertainAttemptsResponse) GetUncertainAttempts() []*UncertainAttempt {
@@ -1093,7 +1331,7 @@ type ListLanesRequest struct {
 
 func (x *ListLanesRequest) Reset() {
 	*x = ListLanesRequest{}
-	mi := &file_sealane_v1_query_calls_proto_msgTypes[11]
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1105,7 +1343,7 @@ func (x *ListLanesRequest) String() string {
 func (*ListLanesRequest) ProtoMessage() {}
 
 func (x *ListLanesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_query_calls_proto_msgTypes[11]
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1118,7 +1356,7 @@ func (x *ListLanesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLanesRequest.ProtoReflect.Descriptor instead.
 func (*ListLanesRequest) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_query_calls_proto_rawDescGZIP(), []int{11}
+	return file_sealane_v1_query_calls_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListLanesRequest) GetDestination() string {
@@ -1199,7 +1437,7 @@ type ListLanesResponse struct {
 
 func (x *ListLanesResponse) Reset() {
 	*x = ListLanesResponse{}
-	mi := &file_sealane_v1_query_calls_proto_msgTypes[12]
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1211,7 +1449,7 @@ func (x *ListLanesResponse) String() string {
 func (*ListLanesResponse) ProtoMessage() {}
 
 func (x *ListLanesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_query_calls_proto_msgTypes[12]
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1224,7 +1462,7 @@ func (x *ListLanesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLanesResponse.ProtoReflect.Descriptor instead.
 func (*ListLanesResponse) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_query_calls_proto_rawDescGZIP(), []int{12}
+	return file_sealane_v1_query_calls_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListLanesResponse) GetLanes() []*Lane {
@@ -1267,7 +1505,7 @@ type GetLaneRequest struct {
 
 func (x *GetLaneRequest) Reset() {
 	*x = GetLaneRequest{}
-	mi := &file_sealane_v1_query_calls_proto_msgTypes[13]
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1279,7 +1517,7 @@ func (x *GetLaneRequest) String() string {
 func (*GetLaneRequest) ProtoMessage() {}
 
 func (x *GetLaneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_query_calls_proto_msgTypes[13]
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1292,7 +1530,7 @@ func (x *GetLaneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLaneRequest.ProtoReflect.Descriptor instead.
 func (*GetLaneRequest) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_query_calls_proto_rawDescGZIP(), []int{13}
+	return file_sealane_v1_query_calls_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetLaneRequest) GetDestination() string {
@@ -1343,7 +1581,7 @@ type GetLaneResponse struct {
 
 func (x *GetLaneResponse) Reset() {
 	*x = GetLaneResponse{}
-	mi := &file_sealane_v1_query_calls_proto_msgTypes[14]
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1355,7 +1593,7 @@ func (x *GetLaneResponse) String() string {
 func (*GetLaneResponse) ProtoMessage() {}
 
 func (x *GetLaneResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_query_calls_proto_msgTypes[14]
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1368,7 +1606,7 @@ func (x *GetLaneResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLaneResponse.ProtoReflect.Descriptor instead.
 func (*GetLaneResponse) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_query_calls_proto_rawDescGZIP(), []int{14}
+	return file_sealane_v1_query_calls_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetLaneResponse) GetLane() *Lane {
@@ -1400,7 +1638,7 @@ type WatchMessageRequest struct {
 
 func (x *WatchMessageRequest) Reset() {
 	*x = WatchMessageRequest{}
-	mi := &file_sealane_v1_query_calls_proto_msgTypes[15]
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1412,7 +1650,7 @@ func (x *WatchMessageRequest) String() string {
 func (*WatchMessageRequest) ProtoMessage() {}
 
 func (x *WatchMessageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_query_calls_proto_msgTypes[15]
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1425,7 +1663,7 @@ func (x *WatchMessageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchMessageRequest.ProtoReflect.Descriptor instead.
 func (*WatchMessageRequest) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_query_calls_proto_rawDescGZIP(), []int{15}
+	return file_sealane_v1_query_calls_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *WatchMessageRequest) GetId() string {
@@ -1462,7 +1700,7 @@ type WatchMessageResponse struct {
 
 func (x *WatchMessageResponse) Reset() {
 	*x = WatchMessageResponse{}
-	mi := &file_sealane_v1_query_calls_proto_msgTypes[16]
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1474,7 +1712,7 @@ func (x *WatchMessageResponse) String() string {
 func (*WatchMessageResponse) ProtoMessage() {}
 
 func (x *WatchMessageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_query_calls_proto_msgTypes[16]
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1487,7 +1725,7 @@ func (x *WatchMessageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchMessageResponse.ProtoReflect.Descriptor instead.
 func (*WatchMessageResponse) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_query_calls_proto_rawDescGZIP(), []int{16}
+	return file_sealane_v1_query_calls_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *WatchMessageResponse) GetMessage() *Message {
@@ -1517,7 +1755,7 @@ type WaitPositionRequest struct {
 
 func (x *WaitPositionRequest) Reset() {
 	*x = WaitPositionRequest{}
-	mi := &file_sealane_v1_query_calls_proto_msgTypes[17]
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1529,7 +1767,7 @@ func (x *WaitPositionRequest) String() string {
 func (*WaitPositionRequest) ProtoMessage() {}
 
 func (x *WaitPositionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_query_calls_proto_msgTypes[17]
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1542,7 +1780,7 @@ func (x *WaitPositionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitPositionRequest.ProtoReflect.Descriptor instead.
 func (*WaitPositionRequest) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_query_calls_proto_rawDescGZIP(), []int{17}
+	return file_sealane_v1_query_calls_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *WaitPositionRequest) GetPosition() string {
@@ -1570,7 +1808,7 @@ type WaitPositionResponse struct {
 
 func (x *WaitPositionResponse) Reset() {
 	*x = WaitPositionResponse{}
-	mi := &file_sealane_v1_query_calls_proto_msgTypes[18]
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1582,7 +1820,7 @@ func (x *WaitPositionResponse) String() string {
 func (*WaitPositionResponse) ProtoMessage() {}
 
 func (x *WaitPositionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_query_calls_proto_msgTypes[18]
+	mi := &file_sealane_v1_query_calls_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1595,7 +1833,7 @@ func (x *WaitPositionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitPositionResponse.ProtoReflect.Descriptor instead.
 func (*WaitPositionResponse) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_query_calls_proto_rawDescGZIP(), []int{18}
+	return file_sealane_v1_query_calls_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *WaitPositionResponse) GetRead() *ReadMetadata {
@@ -1610,7 +1848,7 @@ var File_sealane_v1_query_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_query_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1csealane/v1/query_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1csealane/v1/dead_letter.proto\x1a\x15sealane/v1/lane.proto\x1a\x18sealane/v1/message.proto\x1a\x17sealane/v1/states.proto\x1a\x16sealane/v1/words.proto\"\x9a\x02\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1csealane/v1/dead_letter.proto\x1a\x15sealane/v1/lane.proto\x1a\x18sealane/v1/message.proto\x1a\x1asealane/v1/operation.proto\x1a\x17sealane/v1/states.proto\x1a\x16sealane/v1/words.proto\"\x9a\x02\n" +
 	"\fReadMetadata\x124\n" +
 	"\x06status\x18\x01 \x01(\x0e2\x1c.sealane.v1.ReadStatus.ValueR\x06status\x12)\n" +
 	"\x10applied_position\x18\x02 \x01(\tR\x0fappliedPosition\x12;\n" +
@@ -1651,7 +1889,7 @@ const file_sealane_v1_query_calls_proto_rawDesc = "" +
 	"\x14ListMessagesResponse\x126\n" +
 	"\bmessages\x18\x01 \x03(\v2\x1a.sealane.v1.MessageSummaryR\bmessages\x12.\n" +
 	"\x05reads\x18\x02 \x03(\v2\x18.sealane.v1.ReadMetadataR\x05reads\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xd4\x04\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xa9\x05\n" +
 	"\x16ListDeadLettersRequest\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x127\n" +
 	"\x05state\x18\x02 \x01(\x0e2!.sealane.v1.GenerationState.ValueR\x05state\x128\n" +
@@ -1668,11 +1906,32 @@ const file_sealane_v1_query_calls_proto_rawDesc = "" +
 	"\n" +
 	"page_token\x18\v \x01(\tR\tpageToken\x12\"\n" +
 	"\fsubscription\x18\f \x01(\tR\fsubscription\x12\x16\n" +
-	"\x06stream\x18\r \x01(\tR\x06stream\"\xac\x01\n" +
+	"\x06stream\x18\r \x01(\tR\x06stream\x12\x14\n" +
+	"\x05error\x18\x0e \x01(\tR\x05error\x12\x1d\n" +
+	"\n" +
+	"event_type\x18\x0f \x01(\tR\teventType\x12\x1e\n" +
+	"\n" +
+	"unreplayed\x18\x10 \x01(\bR\n" +
+	"unreplayed\"\xac\x01\n" +
 	"\x17ListDeadLettersResponse\x129\n" +
 	"\fdead_letters\x18\x01 \x03(\v2\x16.sealane.v1.DeadLetterR\vdeadLetters\x12.\n" +
 	"\x05reads\x18\x02 \x03(\v2\x18.sealane.v1.ReadMetadataR\x05reads\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xe1\x01\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"n\n" +
+	"\x17CountDeadLettersRequest\x124\n" +
+	"\x06filter\x18\x01 \x01(\v2\x1c.sealane.v1.DeadLetterFilterR\x06filter\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x02 \x01(\tR\tpageToken\"\x93\x01\n" +
+	"\x18CountDeadLettersResponse\x123\n" +
+	"\x06groups\x18\x01 \x03(\v2\x1b.sealane.v1.DeadLetterGroupR\x06groups\x12\x1a\n" +
+	"\bexamined\x18\x02 \x01(\x04R\bexamined\x12&\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xf5\x01\n" +
+	"\x0fDeadLetterGroup\x12 \n" +
+	"\vdestination\x18\x01 \x01(\tR\vdestination\x128\n" +
+	"\x06reason\x18\x02 \x01(\x0e2 .sealane.v1.TerminalReason.ValueR\x06reason\x12\x14\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\x12\x12\n" +
+	"\x04kept\x18\x04 \x01(\x04R\x04kept\x12\x1a\n" +
+	"\breplayed\x18\x05 \x01(\x04R\breplayed\x12@\n" +
+	"\x0elast_failed_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\flastFailedAt\"\xe1\x01\n" +
 	"\x14GetDeadLetterRequest\x12\x1d\n" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x1e\n" +
@@ -1756,7 +2015,7 @@ func file_sealane_v1_query_calls_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_query_calls_proto_rawDescData
 }
 
-var file_sealane_v1_query_calls_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_sealane_v1_query_calls_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_sealane_v1_query_calls_proto_goTypes = []any{
 	(*ReadMetadata)(nil),                  // 0: sealane.v1.ReadMetadata
 	(*GetMessageRequest)(nil),             // 1: sealane.v1.GetMessageRequest
@@ -1765,83 +2024,91 @@ var file_sealane_v1_query_calls_proto_goTypes = []any{
 	(*ListMessagesResponse)(nil),          // 4: sealane.v1.ListMessagesResponse
 	(*ListDeadLettersRequest)(nil),        // 5: sealane.v1.ListDeadLettersRequest
 	(*ListDeadLettersResponse)(nil),       // 6: sealane.v1.ListDeadLettersResponse
-	(*GetDeadLetterRequest)(nil),          // 7: sealane.v1.GetDeadLetterRequest
-	(*GetDeadLetterResponse)(nil),         // 8: sealane.v1.GetDeadLetterResponse
-	(*ListUncertainAttemptsRequest)(nil),  // 9: sealane.v1.ListUncertainAttemptsRequest
-	(*ListUncertainAttemptsResponse)(nil), // 10: sealane.v1.ListUncertainAttemptsResponse
-	(*ListLanesRequest)(nil),              // 11: sealane.v1.ListLanesRequest
-	(*ListLanesResponse)(nil),             // 12: sealane.v1.ListLanesResponse
-	(*GetLaneRequest)(nil),                // 13: sealane.v1.GetLaneRequest
-	(*GetLaneResponse)(nil),               // 14: sealane.v1.GetLaneResponse
-	(*WatchMessageRequest)(nil),           // 15: sealane.v1.WatchMessageRequest
-	(*WatchMessageResponse)(nil),          // 16: sealane.v1.WatchMessageResponse
-	(*WaitPositionRequest)(nil),           // 17: sealane.v1.WaitPositionRequest
-	(*WaitPositionResponse)(nil),          // 18: sealane.v1.WaitPositionResponse
-	(ReadStatus_Value)(0),                 // 19: sealane.v1.ReadStatus.Value
-	(*timestamppb.Timestamp)(nil),         // 20: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),           // 21: google.protobuf.Duration
-	(Consistency_Value)(0),                // 22: sealane.v1.Consistency.Value
-	(*Message)(nil),                       // 23: sealane.v1.Message
-	(GenerationState_Value)(0),            // 24: sealane.v1.GenerationState.Value
-	(*MessageSummary)(nil),                // 25: sealane.v1.MessageSummary
-	(TerminalReason_Value)(0),             // 26: sealane.v1.TerminalReason.Value
-	(*DeadLetter)(nil),                    // 27: sealane.v1.DeadLetter
-	(*UncertainAttempt)(nil),              // 28: sealane.v1.UncertainAttempt
-	(*UncertainCount)(nil),                // 29: sealane.v1.UncertainCount
-	(Gate_Value)(0),                       // 30: sealane.v1.Gate.Value
-	(*Lane)(nil),                          // 31: sealane.v1.Lane
+	(*CountDeadLettersRequest)(nil),       // 7: sealane.v1.CountDeadLettersRequest
+	(*CountDeadLettersResponse)(nil),      // 8: sealane.v1.CountDeadLettersResponse
+	(*DeadLetterGroup)(nil),               // 9: sealane.v1.DeadLetterGroup
+	(*GetDeadLetterRequest)(nil),          // 10: sealane.v1.GetDeadLetterRequest
+	(*GetDeadLetterResponse)(nil),         // 11: sealane.v1.GetDeadLetterResponse
+	(*ListUncertainAttemptsRequest)(nil),  // 12: sealane.v1.ListUncertainAttemptsRequest
+	(*ListUncertainAttemptsResponse)(nil), // 13: sealane.v1.ListUncertainAttemptsResponse
+	(*ListLanesRequest)(nil),              // 14: sealane.v1.ListLanesRequest
+	(*ListLanesResponse)(nil),             // 15: sealane.v1.ListLanesResponse
+	(*GetLaneRequest)(nil),                // 16: sealane.v1.GetLaneRequest
+	(*GetLaneResponse)(nil),               // 17: sealane.v1.GetLaneResponse
+	(*WatchMessageRequest)(nil),           // 18: sealane.v1.WatchMessageRequest
+	(*WatchMessageResponse)(nil),          // 19: sealane.v1.WatchMessageResponse
+	(*WaitPositionRequest)(nil),           // 20: sealane.v1.WaitPositionRequest
+	(*WaitPositionResponse)(nil),          // 21: sealane.v1.WaitPositionResponse
+	(ReadStatus_Value)(0),                 // 22: sealane.v1.ReadStatus.Value
+	(*timestamppb.Timestamp)(nil),         // 23: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),           // 24: google.protobuf.Duration
+	(Consistency_Value)(0),                // 25: sealane.v1.Consistency.Value
+	(*Message)(nil),                       // 26: sealane.v1.Message
+	(GenerationState_Value)(0),            // 27: sealane.v1.GenerationState.Value
+	(*MessageSummary)(nil),                // 28: sealane.v1.MessageSummary
+	(TerminalReason_Value)(0),             // 29: sealane.v1.TerminalReason.Value
+	(*DeadLetter)(nil),                    // 30: sealane.v1.DeadLetter
+	(*DeadLetterFilter)(nil),              // 31: sealane.v1.DeadLetterFilter
+	(*UncertainAttempt)(nil),              // 32: sealane.v1.UncertainAttempt
+	(*UncertainCount)(nil),                // 33: sealane.v1.UncertainCount
+	(Gate_Value)(0),                       // 34: sealane.v1.Gate.Value
+	(*Lane)(nil),                          // 35: sealane.v1.Lane
 }
 var file_sealane_v1_query_calls_proto_depIdxs = []int32{
-	19, // 0: sealane.v1.ReadMetadata.status:type_name -> sealane.v1.ReadStatus.Value
-	20, // 1: sealane.v1.ReadMetadata.shard_clock:type_name -> google.protobuf.Timestamp
-	21, // 2: sealane.v1.ReadMetadata.leader_contact:type_name -> google.protobuf.Duration
-	22, // 3: sealane.v1.GetMessageRequest.consistency:type_name -> sealane.v1.Consistency.Value
-	21, // 4: sealane.v1.GetMessageRequest.wait:type_name -> google.protobuf.Duration
-	23, // 5: sealane.v1.GetMessageResponse.message:type_name -> sealane.v1.Message
+	22, // 0: sealane.v1.ReadMetadata.status:type_name -> sealane.v1.ReadStatus.Value
+	23, // 1: sealane.v1.ReadMetadata.shard_clock:type_name -> google.protobuf.Timestamp
+	24, // 2: sealane.v1.ReadMetadata.leader_contact:type_name -> google.protobuf.Duration
+	25, // 3: sealane.v1.GetMessageRequest.consistency:type_name -> sealane.v1.Consistency.Value
+	24, // 4: sealane.v1.GetMessageRequest.wait:type_name -> google.protobuf.Duration
+	26, // 5: sealane.v1.GetMessageResponse.message:type_name -> sealane.v1.Message
 	0,  // 6: sealane.v1.GetMessageResponse.read:type_name -> sealane.v1.ReadMetadata
-	24, // 7: sealane.v1.ListMessagesRequest.state:type_name -> sealane.v1.GenerationState.Value
-	20, // 8: sealane.v1.ListMessagesRequest.accepted_after:type_name -> google.protobuf.Timestamp
-	20, // 9: sealane.v1.ListMessagesRequest.accepted_before:type_name -> google.protobuf.Timestamp
-	22, // 10: sealane.v1.ListMessagesRequest.consistency:type_name -> sealane.v1.Consistency.Value
-	21, // 11: sealane.v1.ListMessagesRequest.wait:type_name -> google.protobuf.Duration
-	25, // 12: sealane.v1.ListMessagesResponse.messages:type_name -> sealane.v1.MessageSummary
+	27, // 7: sealane.v1.ListMessagesRequest.state:type_name -> sealane.v1.GenerationState.Value
+	23, // 8: sealane.v1.ListMessagesRequest.accepted_after:type_name -> google.protobuf.Timestamp
+	23, // 9: sealane.v1.ListMessagesRequest.accepted_before:type_name -> google.protobuf.Timestamp
+	25, // 10: sealane.v1.ListMessagesRequest.consistency:type_name -> sealane.v1.Consistency.Value
+	24, // 11: sealane.v1.ListMessagesRequest.wait:type_name -> google.protobuf.Duration
+	28, // 12: sealane.v1.ListMessagesResponse.messages:type_name -> sealane.v1.MessageSummary
 	0,  // 13: sealane.v1.ListMessagesResponse.reads:type_name -> sealane.v1.ReadMetadata
-	24, // 14: sealane.v1.ListDeadLettersRequest.state:type_name -> sealane.v1.GenerationState.Value
-	26, // 15: sealane.v1.ListDeadLettersRequest.reason:type_name -> sealane.v1.TerminalReason.Value
-	20, // 16: sealane.v1.ListDeadLettersRequest.failed_after:type_name -> google.protobuf.Timestamp
-	20, // 17: sealane.v1.ListDeadLettersRequest.failed_before:type_name -> google.protobuf.Timestamp
-	22, // 18: sealane.v1.ListDeadLettersRequest.consistency:type_name -> sealane.v1.Consistency.Value
-	21, // 19: sealane.v1.ListDeadLettersRequest.wait:type_name -> google.protobuf.Duration
-	27, // 20: sealane.v1.ListDeadLettersResponse.dead_letters:type_name -> sealane.v1.DeadLetter
+	27, // 14: sealane.v1.ListDeadLettersRequest.state:type_name -> sealane.v1.GenerationState.Value
+	29, // 15: sealane.v1.ListDeadLettersRequest.reason:type_name -> sealane.v1.TerminalReason.Value
+	23, // 16: sealane.v1.ListDeadLettersRequest.failed_after:type_name -> google.protobuf.Timestamp
+	23, // 17: sealane.v1.ListDeadLettersRequest.failed_before:type_name -> google.protobuf.Timestamp
+	25, // 18: sealane.v1.ListDeadLettersRequest.consistency:type_name -> sealane.v1.Consistency.Value
+	24, // 19: sealane.v1.ListDeadLettersRequest.wait:type_name -> google.protobuf.Duration
+	30, // 20: sealane.v1.ListDeadLettersResponse.dead_letters:type_name -> sealane.v1.DeadLetter
 	0,  // 21: sealane.v1.ListDeadLettersResponse.reads:type_name -> sealane.v1.ReadMetadata
-	22, // 22: sealane.v1.GetDeadLetterRequest.consistency:type_name -> sealane.v1.Consistency.Value
-	21, // 23: sealane.v1.GetDeadLetterRequest.wait:type_name -> google.protobuf.Duration
-	27, // 24: sealane.v1.GetDeadLetterResponse.dead_letter:type_name -> sealane.v1.DeadLetter
-	0,  // 25: sealane.v1.GetDeadLetterResponse.read:type_name -> sealane.v1.ReadMetadata
-	21, // 26: sealane.v1.ListUncertainAttemptsRequest.min_age:type_name -> google.protobuf.Duration
-	22, // 27: sealane.v1.ListUncertainAttemptsRequest.consistency:type_name -> sealane.v1.Consistency.Value
-	21, // 28: sealane.v1.ListUncertainAttemptsRequest.wait:type_name -> google.protobuf.Duration
-	28, // 29: sealane.v1.ListUncertainAttemptsResponse.uncertain_attempts:type_name -> sealane.v1.UncertainAttempt
-	0,  // 30: sealane.v1.ListUncertainAttemptsResponse.reads:type_name -> sealane.v1.ReadMetadata
-	29, // 31: sealane.v1.ListUncertainAttemptsResponse.counts:type_name -> sealane.v1.UncertainCount
-	30, // 32: sealane.v1.ListLanesRequest.gate:type_name -> sealane.v1.Gate.Value
-	22, // 33: sealane.v1.ListLanesRequest.consistency:type_name -> sealane.v1.Consistency.Value
-	21, // 34: sealane.v1.ListLanesRequest.wait:type_name -> google.protobuf.Duration
-	31, // 35: sealane.v1.ListLanesResponse.lanes:type_name -> sealane.v1.Lane
-	0,  // 36: sealane.v1.ListLanesResponse.reads:type_name -> sealane.v1.ReadMetadata
-	22, // 37: sealane.v1.GetLaneRequest.consistency:type_name -> sealane.v1.Consistency.Value
-	21, // 38: sealane.v1.GetLaneRequest.wait:type_name -> google.protobuf.Duration
-	31, // 39: sealane.v1.GetLaneResponse.lane:type_name -> sealane.v1.Lane
-	0,  // 40: sealane.v1.GetLaneResponse.read:type_name -> sealane.v1.ReadMetadata
-	23, // 41: sealane.v1.WatchMessageResponse.message:type_name -> sealane.v1.Message
-	0,  // 42: sealane.v1.WatchMessageResponse.read:type_name -> sealane.v1.ReadMetadata
-	21, // 43: sealane.v1.WaitPositionRequest.wait:type_name -> google.protobuf.Duration
-	0,  // 44: sealane.v1.WaitPositionResponse.read:type_name -> sealane.v1.ReadMetadata
-	45, // [45:45] is the sub-list for method output_type
-	45, // [45:45] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	31, // 22: sealane.v1.CountDeadLettersRequest.filter:type_name -> sealane.v1.DeadLetterFilter
+	9,  // 23: sealane.v1.CountDeadLettersResponse.groups:type_name -> sealane.v1.DeadLetterGroup
+	29, // 24: sealane.v1.DeadLetterGroup.reason:type_name -> sealane.v1.TerminalReason.Value
+	23, // 25: sealane.v1.DeadLetterGroup.last_failed_at:type_name -> google.protobuf.Timestamp
+	25, // 26: sealane.v1.GetDeadLetterRequest.consistency:type_name -> sealane.v1.Consistency.Value
+	24, // 27: sealane.v1.GetDeadLetterRequest.wait:type_name -> google.protobuf.Duration
+	30, // 28: sealane.v1.GetDeadLetterResponse.dead_letter:type_name -> sealane.v1.DeadLetter
+	0,  // 29: sealane.v1.GetDeadLetterResponse.read:type_name -> sealane.v1.ReadMetadata
+	24, // 30: sealane.v1.ListUncertainAttemptsRequest.min_age:type_name -> google.protobuf.Duration
+	25, // 31: sealane.v1.ListUncertainAttemptsRequest.consistency:type_name -> sealane.v1.Consistency.Value
+	24, // 32: sealane.v1.ListUncertainAttemptsRequest.wait:type_name -> google.protobuf.Duration
+	32, // 33: sealane.v1.ListUncertainAttemptsResponse.uncertain_attempts:type_name -> sealane.v1.UncertainAttempt
+	0,  // 34: sealane.v1.ListUncertainAttemptsResponse.reads:type_name -> sealane.v1.ReadMetadata
+	33, // 35: sealane.v1.ListUncertainAttemptsResponse.counts:type_name -> sealane.v1.UncertainCount
+	34, // 36: sealane.v1.ListLanesRequest.gate:type_name -> sealane.v1.Gate.Value
+	25, // 37: sealane.v1.ListLanesRequest.consistency:type_name -> sealane.v1.Consistency.Value
+	24, // 38: sealane.v1.ListLanesRequest.wait:type_name -> google.protobuf.Duration
+	35, // 39: sealane.v1.ListLanesResponse.lanes:type_name -> sealane.v1.Lane
+	0,  // 40: sealane.v1.ListLanesResponse.reads:type_name -> sealane.v1.ReadMetadata
+	25, // 41: sealane.v1.GetLaneRequest.consistency:type_name -> sealane.v1.Consistency.Value
+	24, // 42: sealane.v1.GetLaneRequest.wait:type_name -> google.protobuf.Duration
+	35, // 43: sealane.v1.GetLaneResponse.lane:type_name -> sealane.v1.Lane
+	0,  // 44: sealane.v1.GetLaneResponse.read:type_name -> sealane.v1.ReadMetadata
+	26, // 45: sealane.v1.WatchMessageResponse.message:type_name -> sealane.v1.Message
+	0,  // 46: sealane.v1.WatchMessageResponse.read:type_name -> sealane.v1.ReadMetadata
+	24, // 47: sealane.v1.WaitPositionRequest.wait:type_name -> google.protobuf.Duration
+	0,  // 48: sealane.v1.WaitPositionResponse.read:type_name -> sealane.v1.ReadMetadata
+	49, // [49:49] is the sub-list for method output_type
+	49, // [49:49] is the sub-list for method input_type
+	49, // [49:49] is the sub-list for extension type_name
+	49, // [49:49] is the sub-list for extension extendee
+	0,  // [0:49] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_query_calls_proto_init() }
@@ -1852,16 +2119,17 @@ func file_sealane_v1_query_calls_proto_init() {
 	file_sealane_v1_dead_letter_proto_init()
 	file_sealane_v1_lane_proto_init()
 	file_sealane_v1_message_proto_init()
+	file_sealane_v1_operation_proto_init()
 	file_sealane_v1_states_proto_init()
 	file_sealane_v1_words_proto_init()
-	file_sealane_v1_query_calls_proto_msgTypes[11].OneofWrappers = []any{}
+	file_sealane_v1_query_calls_proto_msgTypes[14].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_query_calls_proto_rawDesc), len(file_sealane_v1_query_calls_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   19,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -26,12 +26,15 @@ var File_sealane_v1_query_service_proto protoreflect.FileDescriptor
 const file_sealane_v1_query_service_proto_rawDesc = "" +
 	"\n" +
 	"\x1esealane/v1/query_service.proto\x12\n" +
-	"sealane.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1fsealane/v1/overview_calls.proto\x1a\x1csealane/v1/query_calls.proto2\xb4\v\n" +
+	"sealane.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1csealane/v1/event_calls.proto\x1a\x1fsealane/v1/overview_calls.proto\x1a\x1csealane/v1/query_calls.proto2\x9d\r\n" +
 	"\fQueryService\x12i\n" +
 	"\n" +
 	"GetMessage\x12\x1d.sealane.v1.GetMessageRequest\x1a\x1e.sealane.v1.GetMessageResponse\"\x1c\x82\xd3\xe4\x93\x02\x13\x12\x11/v1/messages/{id}\x90\x02\x02\x12j\n" +
-	"\fListMessages\x12\x1f.sealane.v1.ListMessagesRequest\x1a .sealane.v1.ListMessagesResponse\"\x17\x82\xd3\xe4\x93\x02\x0e\x12\f/v1/messages\x90\x02\x02\x12v\n" +
-	"\x0fListDeadLetters\x12\".sealane.v1.ListDeadLettersRequest\x1a#.sealane.v1.ListDeadLettersResponse\"\x1a\x82\xd3\xe4\x93\x02\x11\x12\x0f/v1/deadLetters\x90\x02\x02\x12}\n" +
+	"\fListMessages\x12\x1f.sealane.v1.ListMessagesRequest\x1a .sealane.v1.ListMessagesResponse\"\x17\x82\xd3\xe4\x93\x02\x0e\x12\f/v1/messages\x90\x02\x02\x12g\n" +
+	"\n" +
+	"TraceEvent\x12\x1d.sealane.v1.TraceEventRequest\x1a\x1e.sealane.v1.TraceEventResponse\"\x1a\x82\xd3\xe4\x93\x02\x11\x12\x0f/v1/eventTraces\x90\x02\x02\x12v\n" +
+	"\x0fListDeadLetters\x12\".sealane.v1.ListDeadLettersRequest\x1a#.sealane.v1.ListDeadLettersResponse\"\x1a\x82\xd3\xe4\x93\x02\x11\x12\x0f/v1/deadLetters\x90\x02\x02\x12~\n" +
+	"\x10CountDeadLetters\x12#.sealane.v1.CountDeadLettersRequest\x1a$.sealane.v1.CountDeadLettersResponse\"\x1f\x82\xd3\xe4\x93\x02\x16\x12\x14/v1/deadLetterCounts\x90\x02\x02\x12}\n" +
 	"\rGetDeadLetter\x12 .sealane.v1.GetDeadLetterRequest\x1a!.sealane.v1.GetDeadLetterResponse\"'\x82\xd3\xe4\x93\x02\x1e\x12\x1c/v1/deadLetters/{message_id}\x90\x02\x02\x12\x8e\x01\n" +
 	"\x15ListUncertainAttempts\x12(.sealane.v1.ListUncertainAttemptsRequest\x1a).sealane.v1.ListUncertainAttemptsResponse\" \x82\xd3\xe4\x93\x02\x17\x12\x15/v1/uncertainAttempts\x90\x02\x02\x12^\n" +
 	"\tListLanes\x12\x1c.sealane.v1.ListLanesRequest\x1a\x1d.sealane.v1.ListLanesResponse\"\x14\x82\xd3\xe4\x93\x02\v\x12\t/v1/lanes\x90\x02\x02\x12G\n" +
@@ -47,60 +50,68 @@ const file_sealane_v1_query_service_proto_rawDesc = "" +
 var file_sealane_v1_query_service_proto_goTypes = []any{
 	(*GetMessageRequest)(nil),                // 0: sealane.v1.GetMessageRequest
 	(*ListMessagesRequest)(nil),              // 1: sealane.v1.ListMessagesRequest
-	(*ListDeadLettersRequest)(nil),           // 2: sealane.v1.ListDeadLettersRequest
-	(*GetDeadLetterRequest)(nil),             // 3: sealane.v1.GetDeadLetterRequest
-	(*ListUncertainAttemptsRequest)(nil),     // 4: sealane.v1.ListUncertainAttemptsRequest
-	(*ListLanesRequest)(nil),                 // 5: sealane.v1.ListLanesRequest
-	(*GetLaneRequest)(nil),                   // 6: sealane.v1.GetLaneRequest
-	(*WatchMessageRequest)(nil),              // 7: sealane.v1.WatchMessageRequest
-	(*WaitPositionRequest)(nil),              // 8: sealane.v1.WaitPositionRequest
-	(*GetCallerRequest)(nil),                 // 9: sealane.v1.GetCallerRequest
-	(*GetOverviewRequest)(nil),               // 10: sealane.v1.GetOverviewRequest
-	(*ListDestinationSummariesRequest)(nil),  // 11: sealane.v1.ListDestinationSummariesRequest
-	(*SearchNamesRequest)(nil),               // 12: sealane.v1.SearchNamesRequest
-	(*GetMessageResponse)(nil),               // 13: sealane.v1.GetMessageResponse
-	(*ListMessagesResponse)(nil),             // 14: sealane.v1.ListMessagesResponse
-	(*ListDeadLettersResponse)(nil),          // 15: sealane.v1.ListDeadLettersResponse
-	(*GetDeadLetterResponse)(nil),            // 16: sealane.v1.GetDeadLetterResponse
-	(*ListUncertainAttemptsResponse)(nil),    // 17: sealane.v1.ListUncertainAttemptsResponse
-	(*ListLanesResponse)(nil),                // 18: sealane.v1.ListLanesResponse
-	(*GetLaneResponse)(nil),                  // 19: sealane.v1.GetLaneResponse
-	(*WatchMessageResponse)(nil),             // 20: sealane.v1.WatchMessageResponse
-	(*WaitPositionResponse)(nil),             // 21: sealane.v1.WaitPositionResponse
-	(*GetCallerResponse)(nil),                // 22: sealane.v1.GetCallerResponse
-	(*GetOverviewResponse)(nil),              // 23: sealane.v1.GetOverviewResponse
-	(*ListDestinationSummariesResponse)(nil), // 24: sealane.v1.ListDestinationSummariesResponse
-	(*SearchNamesResponse)(nil),              // 25: sealane.v1.SearchNamesResponse
+	(*TraceEventRequest)(nil),                // 2: sealane.v1.TraceEventRequest
+	(*ListDeadLettersRequest)(nil),           // 3: sealane.v1.ListDeadLettersRequest
+	(*CountDeadLettersRequest)(nil),          // 4: sealane.v1.CountDeadLettersRequest
+	(*GetDeadLetterRequest)(nil),             // 5: sealane.v1.GetDeadLetterRequest
+	(*ListUncertainAttemptsRequest)(nil),     // 6: sealane.v1.ListUncertainAttemptsRequest
+	(*ListLanesRequest)(nil),                 // 7: sealane.v1.ListLanesRequest
+	(*GetLaneRequest)(nil),                   // 8: sealane.v1.GetLaneRequest
+	(*WatchMessageRequest)(nil),              // 9: sealane.v1.WatchMessageRequest
+	(*WaitPositionRequest)(nil),              // 10: sealane.v1.WaitPositionRequest
+	(*GetCallerRequest)(nil),                 // 11: sealane.v1.GetCallerRequest
+	(*GetOverviewRequest)(nil),               // 12: sealane.v1.GetOverviewRequest
+	(*ListDestinationSummariesRequest)(nil),  // 13: sealane.v1.ListDestinationSummariesRequest
+	(*SearchNamesRequest)(nil),               // 14: sealane.v1.SearchNamesRequest
+	(*GetMessageResponse)(nil),               // 15: sealane.v1.GetMessageResponse
+	(*ListMessagesResponse)(nil),             // 16: sealane.v1.ListMessagesResponse
+	(*TraceEventResponse)(nil),               // 17: sealane.v1.TraceEventResponse
+	(*ListDeadLettersResponse)(nil),          // 18: sealane.v1.ListDeadLettersResponse
+	(*CountDeadLettersResponse)(nil),         // 19: sealane.v1.CountDeadLettersResponse
+	(*GetDeadLetterResponse)(nil),            // 20: sealane.v1.GetDeadLetterResponse
+	(*ListUncertainAttemptsResponse)(nil),    // 21: sealane.v1.ListUncertainAttemptsResponse
+	(*ListLanesResponse)(nil),                // 22: sealane.v1.ListLanesResponse
+	(*GetLaneResponse)(nil),                  // 23: sealane.v1.GetLaneResponse
+	(*WatchMessageResponse)(nil),             // 24: sealane.v1.WatchMessageResponse
+	(*WaitPositionResponse)(nil),             // 25: sealane.v1.WaitPositionResponse
+	(*GetCallerResponse)(nil),                // 26: sealane.v1.GetCallerResponse
+	(*GetOverviewResponse)(nil),              // 27: sealane.v1.GetOverviewResponse
+	(*ListDestinationSummariesResponse)(nil), // 28: sealane.v1.ListDestinationSummariesResponse
+	(*SearchNamesResponse)(nil),              // 29: sealane.v1.SearchNamesResponse
 }
 var file_sealane_v1_query_service_proto_depIdxs = []int32{
 	0,  // 0: sealane.v1.QueryService.GetMessage:input_type -> sealane.v1.GetMessageRequest
 	1,  // 1: sealane.v1.QueryService.ListMessages:input_type -> sealane.v1.ListMessagesRequest
-	2,  // 2: sealane.v1.QueryService.ListDeadLetters:input_type -> sealane.v1.ListDeadLettersRequest
-	3,  // 3: sealane.v1.QueryService.GetDeadLetter:input_type -> sealane.v1.GetDeadLetterRequest
-	4,  // 4: sealane.v1.QueryService.ListUncertainAttempts:input_type -> sealane.v1.ListUncertainAttemptsRequest
-	5,  // 5: sealane.v1.QueryService.ListLanes:input_type -> sealane.v1.ListLanesRequest
-	6,  // 6: sealane.v1.QueryService.GetLane:input_type -> sealane.v1.GetLaneRequest
-	7,  // 7: sealane.v1.QueryService.WatchMessage:input_type -> sealane.v1.WatchMessageRequest
-	8,  // 8: sealane.v1.QueryService.WaitPosition:input_type -> sealane.v1.WaitPositionRequest
-	9,  // 9: sealane.v1.QueryService.GetCaller:input_type -> sealane.v1.GetCallerRequest
-	10, // 10: sealane.v1.QueryService.GetOverview:input_type -> sealane.v1.GetOverviewRequest
-	11, // 11: sealane.v1.QueryService.ListDestinationSummaries:input_type -> sealane.v1.ListDestinationSummariesRequest
-	12, // 12: sealane.v1.QueryService.SearchNames:input_type -> sealane.v1.SearchNamesRequest
-	13, // 13: sealane.v1.QueryService.GetMessage:output_type -> sealane.v1.GetMessageResponse
-	14, // 14: sealane.v1.QueryService.ListMessages:output_type -> sealane.v1.ListMessagesResponse
-	15, // 15: sealane.v1.QueryService.ListDeadLetters:output_type -> sealane.v1.ListDeadLettersResponse
-	16, // 16: sealane.v1.QueryService.GetDeadLetter:output_type -> sealane.v1.GetDeadLetterResponse
-	17, // 17: sealane.v1.QueryService.ListUncertainAttempts:output_type -> sealane.v1.ListUncertainAttemptsResponse
-	18, // 18: sealane.v1.QueryService.ListLanes:output_type -> sealane.v1.ListLanesResponse
-	19, // 19: sealane.v1.QueryService.GetLane:output_type -> sealane.v1.GetLaneResponse
-	20, // 20: sealane.v1.QueryService.WatchMessage:output_type -> sealane.v1.WatchMessageResponse
-	21, // 21: sealane.v1.QueryService.WaitPosition:output_type -> sealane.v1.WaitPositionResponse
-	22, // 22: sealane.v1.QueryService.GetCaller:output_type -> sealane.v1.GetCallerResponse
-	23, // 23: sealane.v1.QueryService.GetOverview:output_type -> sealane.v1.GetOverviewResponse
-	24, // 24: sealane.v1.QueryService.ListDestinationSummaries:output_type -> sealane.v1.ListDestinationSummariesResponse
-	25, // 25: sealane.v1.QueryService.SearchNames:output_type -> sealane.v1.SearchNamesResponse
-	13, // [13:26] is the sub-list for method output_type
-	0,  // [0:13] is the sub-list for method input_type
+	2,  // 2: sealane.v1.QueryService.TraceEvent:input_type -> sealane.v1.TraceEventRequest
+	3,  // 3: sealane.v1.QueryService.ListDeadLetters:input_type -> sealane.v1.ListDeadLettersRequest
+	4,  // 4: sealane.v1.QueryService.CountDeadLetters:input_type -> sealane.v1.CountDeadLettersRequest
+	5,  // 5: sealane.v1.QueryService.GetDeadLetter:input_type -> sealane.v1.GetDeadLetterRequest
+	6,  // 6: sealane.v1.QueryService.ListUncertainAttempts:input_type -> sealane.v1.ListUncertainAttemptsRequest
+	7,  // 7: sealane.v1.QueryService.ListLanes:input_type -> sealane.v1.ListLanesRequest
+	8,  // 8: sealane.v1.QueryService.GetLane:input_type -> sealane.v1.GetLaneRequest
+	9,  // 9: sealane.v1.QueryService.WatchMessage:input_type -> sealane.v1.WatchMessageRequest
+	10, // 10: sealane.v1.QueryService.WaitPosition:input_type -> sealane.v1.WaitPositionRequest
+	11, // 11: sealane.v1.QueryService.GetCaller:input_type -> sealane.v1.GetCallerRequest
+	12, // 12: sealane.v1.QueryService.GetOverview:input_type -> sealane.v1.GetOverviewRequest
+	13, // 13: sealane.v1.QueryService.ListDestinationSummaries:input_type -> sealane.v1.ListDestinationSummariesRequest
+	14, // 14: sealane.v1.QueryService.SearchNames:input_type -> sealane.v1.SearchNamesRequest
+	15, // 15: sealane.v1.QueryService.GetMessage:output_type -> sealane.v1.GetMessageResponse
+	16, // 16: sealane.v1.QueryService.ListMessages:output_type -> sealane.v1.ListMessagesResponse
+	17, // 17: sealane.v1.QueryService.TraceEvent:output_type -> sealane.v1.TraceEventResponse
+	18, // 18: sealane.v1.QueryService.ListDeadLetters:output_type -> sealane.v1.ListDeadLettersResponse
+	19, // 19: sealane.v1.QueryService.CountDeadLetters:output_type -> sealane.v1.CountDeadLettersResponse
+	20, // 20: sealane.v1.QueryService.GetDeadLetter:output_type -> sealane.v1.GetDeadLetterResponse
+	21, // 21: sealane.v1.QueryService.ListUncertainAttempts:output_type -> sealane.v1.ListUncertainAttemptsResponse
+	22, // 22: sealane.v1.QueryService.ListLanes:output_type -> sealane.v1.ListLanesResponse
+	23, // 23: sealane.v1.QueryService.GetLane:output_type -> sealane.v1.GetLaneResponse
+	24, // 24: sealane.v1.QueryService.WatchMessage:output_type -> sealane.v1.WatchMessageResponse
+	25, // 25: sealane.v1.QueryService.WaitPosition:output_type -> sealane.v1.WaitPositionResponse
+	26, // 26: sealane.v1.QueryService.GetCaller:output_type -> sealane.v1.GetCallerResponse
+	27, // 27: sealane.v1.QueryService.GetOverview:output_type -> sealane.v1.GetOverviewResponse
+	28, // 28: sealane.v1.QueryService.ListDestinationSummaries:output_type -> sealane.v1.ListDestinationSummariesResponse
+	29, // 29: sealane.v1.QueryService.SearchNames:output_type -> sealane.v1.SearchNamesResponse
+	15, // [15:30] is the sub-list for method output_type
+	0,  // [0:15] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name
@@ -111,6 +122,7 @@ func file_sealane_v1_query_service_proto_init() {
 	if File_sealane_v1_query_service_proto != nil {
 		return
 	}
+	file_sealane_v1_event_calls_proto_init()
 	file_sealane_v1_overview_calls_proto_init()
 	file_sealane_v1_query_calls_proto_init()
 	type x struct{}

@@ -21,7 +21,9 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	QueryService_GetMessage_FullMethodName               = "/sealane.v1.QueryService/GetMessage"
 	QueryService_ListMessages_FullMethodName             = "/sealane.v1.QueryService/ListMessages"
+	QueryService_TraceEvent_FullMethodName               = "/sealane.v1.QueryService/TraceEvent"
 	QueryService_ListDeadLetters_FullMethodName          = "/sealane.v1.QueryService/ListDeadLetters"
+	QueryService_CountDeadLetters_FullMethodName         = "/sealane.v1.QueryService/CountDeadLetters"
 	QueryService_GetDeadLetter_FullMethodName            = "/sealane.v1.QueryService/GetDeadLetter"
 	QueryService_ListUncertainAttempts_FullMethodName    = "/sealane.v1.QueryService/ListUncertainAttempts"
 	QueryService_ListLanes_FullMethodName                = "/sealane.v1.QueryService/ListLanes"
@@ -44,8 +46,12 @@ type QueryServiceClient interface {
 	GetMessage(ctx context.Context, in *GetMessageRequest, opts ...grpc.CallOption) (*GetMessageResponse, error)
 	// Messages by destination, event, key, type, state and time.
 	ListMessages(ctx context.Context, in *ListMessagesRequest, opts ...grpc.CallOption) (*ListMessagesResponse, error)
+	// What became of an event: for each endpoint and subscription its message, or why there is none.
+	TraceEvent(ctx context.Context, in *TraceEventRequest, opts ...grpc.CallOption) (*TraceEventResponse, error)
 	// Dead letters, newest failure first.
 	ListDeadLetters(ctx context.Context, in *ListDeadLettersRequest, opts ...grpc.CallOption) (*ListDeadLettersResponse, error)
+	// Dead letters counted by their error.
+	CountDeadLetters(ctx context.Context, in *CountDeadLettersRequest, opts ...grpc.CallOption) (*CountDeadLettersResponse, error)
 	// One dead letter with all its attempts.
 	GetDeadLetter(ctx context.Context, in *GetDeadLetterRequest, opts ...grpc.CallOption) (*GetDeadLetterResponse, error)
 	// Attempts whose outcome is unknown, oldest first.
@@ -96,10 +102,30 @@ func (c *queryServiceClient) ListMessages(ctx context.Context, in *ListMessagesR
 	return out, nil
 }
 
+func (c *queryServiceClient) TraceEvent(ctx context.Context, in *TraceEventRequest, opts ...grpc.CallOption) (*TraceEventResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(TraceEventResponse)
+	err := c.cc.Invoke(ctx, QueryService_TraceEvent_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *queryServiceClient) ListDeadLetters(ctx context.Context, in *ListDeadLettersRequest, opts ...grpc.CallOption) (*ListDeadLettersResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListDeadLettersResponse)
 	err := c.cc.Invoke(ctx, QueryService_ListDeadLetters_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *queryServiceClient) CountDeadLetters(ctx context.Context, in *CountDeadLettersRequest, opts ...grpc.CallOption) (*CountDeadLettersResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CountDeadLettersResponse)
+	err := c.cc.Invoke(ctx, QueryService_CountDeadLetters_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -225,8 +251,12 @@ type QueryServiceServer interface {
 	GetMessage(context.Context, *GetMessageRequest) (*GetMessageResponse, error)
 	// Messages by destination, event, key, type, state and time.
 	ListMessages(context.Context, *ListMessagesRequest) (*ListMessagesResponse, error)
+	// What became of an event: for each endpoint and subscription its message, or why there is none.
+	TraceEvent(context.Context, *TraceEventRequest) (*TraceEventResponse, error)
 	// Dead letters, newest failure first.
 	ListDeadLetters(context.Context, *ListDeadLettersRequest) (*ListDeadLettersResponse, error)
+	// Dead letters counted by their error.
+	CountDeadLetters(context.Context, *CountDeadLettersRequest) (*CountDeadLettersResponse, error)
 	// One dead letter with all its attempts.
 	GetDeadLetter(context.Context, *GetDeadLetterRequest) (*GetDeadLetterResponse, error)
 	// Attempts whose outcome is unknown, oldest first.
@@ -263,8 +293,14 @@ func (UnimplementedQueryServiceServer) GetMessage(context.Context, *GetMessageRe
 func (UnimplementedQueryServiceServer) ListMessages(context.Context, *ListMessagesRequest) (*ListMessagesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListMessages not implemented")
 }
+func (UnimplementedQueryServiceServer) TraceEvent(context.Context, *TraceEventRequest) (*TraceEventResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method TraceEvent not implemented")
+}
 func (UnimplementedQueryServiceServer) ListDeadLetters(context.Context, *ListDeadLettersRequest) (*ListDeadLettersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListDeadLetters not implemented")
+}
+func (UnimplementedQueryServiceServer) CountDeadLetters(context.Context, *CountDeadLettersRequest) (*CountDeadLettersResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CountDeadLetters not implemented")
 }
 func (UnimplementedQueryServiceServer) GetDeadLetter(context.Context, *GetDeadLetterRequest) (*GetDeadLetterResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetDeadLetter not implemented")
@@ -353,6 +389,24 @@ func _QueryService_ListMessages_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
+func _QueryService_TraceEvent_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(TraceEventRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueryServiceServer).TraceEvent(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: QueryService_TraceEvent_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueryServiceServer).TraceEvent(ctx, req.(*TraceEventRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _QueryService_ListDeadLetters_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ListDeadLettersRequest)
 	if err := dec(in); err != nil {
@@ -367,6 +421,24 @@ func _QueryService_ListDeadLetters_Handler(srv interface{}, ctx context.Context,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(QueryServiceServer).ListDeadLetters(ctx, req.(*ListDeadLettersRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _QueryService_CountDeadLetters_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CountDeadLettersRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueryServiceServer).CountDeadLetters(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: QueryService_CountDeadLetters_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueryServiceServer).CountDeadLetters(ctx, req.(*CountDeadLettersRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -560,8 +632,16 @@ var QueryService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _QueryService_ListMessages_Handler,
 		},
 		{
+			MethodName: "TraceEvent",
+			Handler:    _QueryService_TraceEvent_Handler,
+		},
+		{
 			MethodName: "ListDeadLetters",
 			Handler:    _QueryService_ListDeadLetters_Handler,
+		},
+		{
+			MethodName: "CountDeadLetters",
+			Handler:    _QueryService_CountDeadLetters_Handler,
 		},
 		{
 			MethodName: "GetDeadLetter",

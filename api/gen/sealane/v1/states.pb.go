@@ -802,6 +802,8 @@ const (
 	SendHold_LOG_BUSY SendHold_Value = 17
 	// The system has disabled the lane, and no operator has paused it. It is reported in place of PAUSED.
 	SendHold_DISABLED SendHold_Value = 18
+	// The destination is switched off. It is reported in place of PAUSED and DISABLED.
+	SendHold_SWITCHED_OFF SendHold_Value = 19
 )
 
 // Enum value maps for SendHold_Value.
@@ -826,6 +828,7 @@ var (
 		16: "RATE_LIMITED",
 		17: "LOG_BUSY",
 		18: "DISABLED",
+		19: "SWITCHED_OFF",
 	}
 	SendHold_Value_value = map[string]int32{
 		"HOLD_UNSPECIFIED": 0,
@@ -847,6 +850,7 @@ var (
 		"RATE_LIMITED":     16,
 		"LOG_BUSY":         17,
 		"DISABLED":         18,
+		"SWITCHED_OFF":     19,
 	}
 )
 
@@ -2627,8 +2631,8 @@ const file_sealane_v1_states_proto_rawDesc = "" +
 	"\n" +
 	"\x06CLOSED\x10\x01\x12\b\n" +
 	"\x04OPEN\x10\x02\x12\r\n" +
-	"\tHALF_OPEN\x10\x03\"\xb9\x02\n" +
-	"\bSendHold\"\xac\x02\n" +
+	"\tHALF_OPEN\x10\x03\"\xcb\x02\n" +
+	"\bSendHold\"\xbe\x02\n" +
 	"\x05Value\x12\x14\n" +
 	"\x10HOLD_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aSENDING\x10\x01\x12\x0f\n" +
@@ -2656,7 +2660,8 @@ const file_sealane_v1_states_proto_rawDesc = "" +
 	"\x10AT_MAX_IN_FLIGHT\x10\x0f\x12\x10\n" +
 	"\fRATE_LIMITED\x10\x10\x12\f\n" +
 	"\bLOG_BUSY\x10\x11\x12\f\n" +
-	"\bDISABLED\x10\x12\"\x99\x01\n" +
+	"\bDISABLED\x10\x12\x12\x10\n" +
+	"\fSWITCHED_OFF\x10\x13\"\x99\x01\n" +
 	"\vExportState\"\x89\x01\n" +
 	"\x05Value\x12\x1c\n" +
 	"\x18EXPORT_STATE_UNSPECIFIED\x10\x00\x12\x12\n" +

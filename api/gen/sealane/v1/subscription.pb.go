@@ -97,6 +97,11 @@ type Subscription struct {
 	PayloadRetention *durationpb.Duration `protobuf:"bytes,29,opt,name=payload_retention,json=payloadRetention,proto3" json:"payload_retention,omitempty"`
 	// Only entries that have each of these attributes, with one of its 1 to 64 strings.
 	AttributeValues map[string]*structpb.ListValue `protobuf:"bytes,30,rep,name=attribute_values,json=attributeValues,proto3" json:"attribute_values,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// stream: deliveries per second to all consumers together, redeliveries included, up to 1,000,000. It is split evenly
+	// over the partitions. Absent or 0: no limit.
+	RatePerSecond *uint32 `protobuf:"varint,31,opt,name=rate_per_second,json=ratePerSecond,proto3,oneof" json:"rate_per_second,omitempty"`
+	// stream: the same per minute. Excludes rate_per_second.
+	RatePerMinute *uint32 `protobuf:"varint,32,opt,name=rate_per_minute,json=ratePerMinute,proto3,oneof" json:"rate_per_minute,omitempty"`
 	// Output only. From 1.
 	Version uint32 `protobuf:"varint,40,opt,name=version,proto3" json:"version,omitempty"`
 	// Output only. When this version was made.
@@ -142,8 +147,10 @@ type Subscription struct {
 	StatusReason string `protobuf:"bytes,62,opt,name=status_reason,json=statusReason,proto3" json:"status_reason,omitempty"`
 	// Output only. push: it is the `subscribe` of its destination, and is changed and deleted only through that.
 	OwnedByDestination bool `protobuf:"varint,63,opt,name=owned_by_destination,json=ownedByDestination,proto3" json:"owned_by_destination,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// Output only. push: it skips all entries, because the endpoint that owns it is switched off.
+	SwitchedOff   bool `protobuf:"varint,64,opt,name=switched_off,json=switchedOff,proto3" json:"switched_off,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Subscription) Reset() {
@@ -386,6 +393,20 @@ func (x *Subscription) GetAttributeValues() map[string]*structpb.ListValue {
 	return nil
 }
 
+func (x *Subscription) GetRatePerSecond() uint32 {
+	if x != nil && x.RatePerSecond != nil {
+		return *x.RatePerSecond
+	}
+	return 0
+}
+
+func (x *Subscription) GetRatePerMinute() uint32 {
+	if x != nil && x.RatePerMinute != nil {
+		return *x.RatePerMinute
+	}
+	return 0
+}
+
 func (x *Subscription) GetVersion() uint32 {
 	if x != nil {
 		return x.Version
@@ -522,6 +543,13 @@ func (x *Subscription) GetStatusReason() string {
 func (x *Subscription) GetOwnedByDestination() bool {
 	if x != nil {
 		return x.OwnedByDestination
+	}
+	return false
+}
+
+func (x *Subscription) GetSwitchedOff() bool {
+	if x != nil {
+		return x.SwitchedOff
 	}
 	return false
 }
@@ -950,7 +978,7 @@ var File_sealane_v1_subscription_proto protoreflect.FileDescriptor
 const file_sealane_v1_subscription_proto_rawDesc = "" +
 	"\n" +
 	"\x1dsealane/v1/subscription.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1csealane/v1/destination.proto\x1a\x16sealane/v1/words.proto\"\x8b\x16\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1csealane/v1/destination.proto\x1a\x16sealane/v1/words.proto\"\xb0\x17\n" +
 	"\fSubscription\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06stream\x18\x02 \x01(\tR\x06stream\x12\x12\n" +
@@ -990,7 +1018,9 @@ const file_sealane_v1_subscription_proto_rawDesc = "" +
 	"R\fretryBackoff\x88\x01\x01\x12:\n" +
 	"\x17max_retry_delay_seconds\x18\x1c \x01(\x01H\vR\x14maxRetryDelaySeconds\x88\x01\x01\x12F\n" +
 	"\x11payload_retention\x18\x1d \x01(\v2\x19.google.protobuf.DurationR\x10payloadRetention\x12X\n" +
-	"\x10attribute_values\x18\x1e \x03(\v2-.sealane.v1.Subscription.AttributeValuesEntryR\x0fattributeValues\x12\x18\n" +
+	"\x10attribute_values\x18\x1e \x03(\v2-.sealane.v1.Subscription.AttributeValuesEntryR\x0fattributeValues\x12+\n" +
+	"\x0frate_per_second\x18\x1f \x01(\rH\fR\rratePerSecond\x88\x01\x01\x12+\n" +
+	"\x0frate_per_minute\x18  \x01(\rH\rR\rratePerMinute\x88\x01\x01\x12\x18\n" +
 	"\aversion\x18( \x01(\rR\aversion\x129\n" +
 	"\n" +
 	"created_at\x18) \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x1c\n" +
@@ -998,21 +1028,22 @@ const file_sealane_v1_subscription_proto_rawDesc = "" +
 	"\asources\x18+ \x03(\v2%.sealane.v1.Subscription.SourcesEntryR\asources\x12\x12\n" +
 	"\x04lane\x18, \x01(\tR\x04lane\x12\x16\n" +
 	"\x06status\x18- \x01(\tR\x06status\x12\x15\n" +
-	"\x03lag\x18. \x01(\x04H\fR\x03lag\x88\x01\x01\x12$\n" +
-	"\vlag_seconds\x18/ \x01(\x01H\rR\n" +
+	"\x03lag\x18. \x01(\x04H\x0eR\x03lag\x88\x01\x01\x12$\n" +
+	"\vlag_seconds\x18/ \x01(\x01H\x0fR\n" +
 	"lagSeconds\x88\x01\x01\x12\x1d\n" +
-	"\apending\x180 \x01(\x04H\x0eR\apending\x88\x01\x01\x12 \n" +
-	"\tdlq_depth\x181 \x01(\x04H\x0fR\bdlqDepth\x88\x01\x01\x12*\n" +
-	"\x0econsumer_count\x182 \x01(\rH\x10R\rconsumerCount\x88\x01\x01\x12\x18\n" +
+	"\apending\x180 \x01(\x04H\x10R\apending\x88\x01\x01\x12 \n" +
+	"\tdlq_depth\x181 \x01(\x04H\x11R\bdlqDepth\x88\x01\x01\x12*\n" +
+	"\x0econsumer_count\x182 \x01(\rH\x12R\rconsumerCount\x88\x01\x01\x12\x18\n" +
 	"\ablocked\x183 \x01(\tR\ablocked\x12'\n" +
 	"\x0fholds_retention\x184 \x01(\bR\x0eholdsRetention\x12\x14\n" +
 	"\x05owner\x185 \x01(\tR\x05owner\x12>\n" +
 	"\tpositions\x186 \x03(\v2 .sealane.v1.SubscriptionPositionR\tpositions\x126\n" +
 	"\x06totals\x187 \x01(\v2\x1e.sealane.v1.SubscriptionTotalsR\x06totals\x12=\n" +
-	"\x18oldest_unsettled_seconds\x18< \x01(\x01H\x11R\x16oldestUnsettledSeconds\x88\x01\x01\x12>\n" +
+	"\x18oldest_unsettled_seconds\x18< \x01(\x01H\x13R\x16oldestUnsettledSeconds\x88\x01\x01\x12>\n" +
 	"\tconsumers\x18= \x03(\v2 .sealane.v1.SubscriptionConsumerR\tconsumers\x12#\n" +
 	"\rstatus_reason\x18> \x01(\tR\fstatusReason\x120\n" +
-	"\x14owned_by_destination\x18? \x01(\bR\x12ownedByDestination\x1a=\n" +
+	"\x14owned_by_destination\x18? \x01(\bR\x12ownedByDestination\x12!\n" +
+	"\fswitched_off\x18@ \x01(\bR\vswitchedOff\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a^\n" +
@@ -1033,7 +1064,9 @@ const file_sealane_v1_subscription_proto_rawDesc = "" +
 	"\x0e_tick_intervalB\x1b\n" +
 	"\x19_position_update_intervalB\x10\n" +
 	"\x0e_retry_backoffB\x1a\n" +
-	"\x18_max_retry_delay_secondsB\x06\n" +
+	"\x18_max_retry_delay_secondsB\x12\n" +
+	"\x10_rate_per_secondB\x12\n" +
+	"\x10_rate_per_minuteB\x06\n" +
 	"\x04_lagB\x0e\n" +
 	"\f_lag_secondsB\n" +
 	"\n" +

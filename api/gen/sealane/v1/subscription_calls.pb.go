@@ -870,7 +870,7 @@ type NackRequest struct {
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// 1 to 1,000.
 	Receipts []string `protobuf:"bytes,2,rep,name=receipts,proto3" json:"receipts,omitempty"`
-	// Why, for the ledger. Cut to 256 bytes.
+	// Why, for the ledger. A text of more than 4 KiB, such as a stack trace, keeps its first and its last lines.
 	Error string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
 	// Do not retry.
 	Permanent bool `protobuf:"varint,4,opt,name=permanent,proto3" json:"permanent,omitempty"`

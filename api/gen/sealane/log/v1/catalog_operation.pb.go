@@ -77,6 +77,8 @@ const (
 	OperationKind_OPERATION_KIND_DELETE_STREAM OperationKind = 24
 	// Erases an entry and its messages. From apply version 9.
 	OperationKind_OPERATION_KIND_ERASE OperationKind = 25
+	// Cancels waiting messages. From apply version 11.
+	OperationKind_OPERATION_KIND_CANCEL_MESSAGES OperationKind = 26
 	// Deletes a namespace. From apply version 9.
 	OperationKind_OPERATION_KIND_DELETE_NAMESPACE OperationKind = 28
 	// Sends what a destination has missed. From apply version 9.
@@ -122,6 +124,7 @@ var (
 		23: "OPERATION_KIND_DELETE_SUBSCRIPTION",
 		24: "OPERATION_KIND_DELETE_STREAM",
 		25: "OPERATION_KIND_ERASE",
+		26: "OPERATION_KIND_CANCEL_MESSAGES",
 		28: "OPERATION_KIND_DELETE_NAMESPACE",
 		27: "OPERATION_KIND_RECOVER",
 		29: "OPERATION_KIND_RESET_CLOCK",
@@ -157,6 +160,7 @@ var (
 		"OPERATION_KIND_DELETE_SUBSCRIPTION":     23,
 		"OPERATION_KIND_DELETE_STREAM":           24,
 		"OPERATION_KIND_ERASE":                   25,
+		"OPERATION_KIND_CANCEL_MESSAGES":         26,
 		"OPERATION_KIND_DELETE_NAMESPACE":        28,
 		"OPERATION_KIND_RECOVER":                 27,
 		"OPERATION_KIND_RESET_CLOCK":             29,
@@ -770,7 +774,13 @@ type OperationFilter struct {
 	// Before this time.
 	FailedBefore int64 `protobuf:"varint,5,opt,name=failed_before,json=failedBefore,proto3" json:"failed_before,omitempty"`
 	// State of the generation.
-	State         uint32 `protobuf:"varint,6,opt,name=state,proto3" json:"state,omitempty"`
+	State uint32 `protobuf:"varint,6,opt,name=state,proto3" json:"state,omitempty"`
+	// As in ControlSelection. From apply version 11.
+	Error string `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
+	// As in ControlSelection. From apply version 11.
+	EventType string `protobuf:"bytes,8,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
+	// As in ControlSelection. From apply version 11.
+	DeliverAfter  int64 `protobuf:"varint,9,opt,name=deliver_after,json=deliverAfter,proto3" json:"deliver_after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -843,6 +853,27 @@ func (x *OperationFilter) GetFailedBefore() int64 {
 func (x *OperationFilter) GetState() uint32 {
 	if x != nil {
 		return x.State
+	}
+	return 0
+}
+
+func (x *OperationFilter) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *OperationFilter) GetEventType() string {
+	if x != nil {
+		return x.EventType
+	}
+	return ""
+}
+
+func (x *OperationFilter) GetDeliverAfter() int64 {
+	if x != nil {
+		return x.DeliverAfter
 	}
 	return 0
 }
@@ -1449,7 +1480,7 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x06urgent\x18\x18 \x01(\bR\x06urgent\x12\x1f\n" +
 	"\vskip_missed\x18( \x01(\bR\n" +
 	"skipMissed\x12.\n" +
-	"\x06missed\x18) \x03(\v2\x16.sealane.log.v1.MissedR\x06missed\"\xca\x01\n" +
+	"\x06missed\x18) \x03(\v2\x16.sealane.log.v1.MissedR\x06missed\"\xa4\x02\n" +
 	"\x0fOperationFilter\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\rR\x06reason\x12\x1f\n" +
@@ -1457,7 +1488,11 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"errorClass\x12!\n" +
 	"\ffailed_after\x18\x04 \x01(\x03R\vfailedAfter\x12#\n" +
 	"\rfailed_before\x18\x05 \x01(\x03R\ffailedBefore\x12\x14\n" +
-	"\x05state\x18\x06 \x01(\rR\x05state\"\xbe\x02\n" +
+	"\x05state\x18\x06 \x01(\rR\x05state\x12\x14\n" +
+	"\x05error\x18\a \x01(\tR\x05error\x12\x1d\n" +
+	"\n" +
+	"event_type\x18\b \x01(\tR\teventType\x12#\n" +
+	"\rdeliver_after\x18\t \x01(\x03R\fdeliverAfter\"\xbe\x02\n" +
 	"\x0fOperationParams\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12!\n" +
 	"\fpeer_address\x18\x02 \x01(\tR\vpeerAddress\x12\x12\n" +
@@ -1505,7 +1540,7 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12%\n" +
 	"\x0eexpect_version\x18\x02 \x01(\x04R\rexpectVersion\x122\n" +
 	"\x05state\x18\x03 \x01(\x0e2\x1c.sealane.log.v1.OperationEndR\x05state\x12\x16\n" +
-	"\x06detail\x18\x04 \x01(\tR\x06detail*\xc7\b\n" +
+	"\x06detail\x18\x04 \x01(\tR\x06detail*\xeb\b\n" +
 	"\rOperationKind\x12\x1e\n" +
 	"\x1aOPERATION_KIND_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17OPERATION_KIND_ADD_NODE\x10\x01\x12\x1e\n" +
@@ -1533,7 +1568,8 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x13OPERATION_KIND_SEEK\x10\x16\x12&\n" +
 	"\"OPERATION_KIND_DELETE_SUBSCRIPTION\x10\x17\x12 \n" +
 	"\x1cOPERATION_KIND_DELETE_STREAM\x10\x18\x12\x18\n" +
-	"\x14OPERATION_KIND_ERASE\x10\x19\x12#\n" +
+	"\x14OPERATION_KIND_ERASE\x10\x19\x12\"\n" +
+	"\x1eOPERATION_KIND_CANCEL_MESSAGES\x10\x1a\x12#\n" +
 	"\x1fOPERATION_KIND_DELETE_NAMESPACE\x10\x1c\x12\x1a\n" +
 	"\x16OPERATION_KIND_RECOVER\x10\x1b\x12\x1e\n" +
 	"\x1aOPERATION_KIND_RESET_CLOCK\x10\x1d\x12\x1e\n" +

@@ -53,6 +53,8 @@ const (
 	ControlAction_CONTROL_ACTION_RECOVER ControlAction = 12
 	// Removes everything of the namespace that the selection names as its destination. From apply version 9.
 	ControlAction_CONTROL_ACTION_DELETE_NAMESPACE ControlAction = 13
+	// Cancels waiting messages, and the unread entries of a group. From apply version 11.
+	ControlAction_CONTROL_ACTION_CANCEL ControlAction = 14
 )
 
 // Enum value maps for ControlAction.
@@ -72,6 +74,7 @@ var (
 		11: "CONTROL_ACTION_ERASE",
 		12: "CONTROL_ACTION_RECOVER",
 		13: "CONTROL_ACTION_DELETE_NAMESPACE",
+		14: "CONTROL_ACTION_CANCEL",
 	}
 	ControlAction_value = map[string]int32{
 		"CONTROL_ACTION_UNSPECIFIED":      0,
@@ -88,6 +91,7 @@ var (
 		"CONTROL_ACTION_ERASE":            11,
 		"CONTROL_ACTION_RECOVER":          12,
 		"CONTROL_ACTION_DELETE_NAMESPACE": 13,
+		"CONTROL_ACTION_CANCEL":           14,
 	}
 )
 
@@ -485,7 +489,13 @@ type ControlSelection struct {
 	// The same, before this time; 0: no bound.
 	FailedBefore int64 `protobuf:"varint,10,opt,name=failed_before,json=failedBefore,proto3" json:"failed_before,omitempty"`
 	// Repin: only what is pinned to this version; 0: every other one.
-	FromVersion   uint64 `protobuf:"varint,11,opt,name=from_version,json=fromVersion,proto3" json:"from_version,omitempty"`
+	FromVersion uint64 `protobuf:"varint,11,opt,name=from_version,json=fromVersion,proto3" json:"from_version,omitempty"`
+	// Only dead letters with this text in their error. From apply version 11.
+	Error string `protobuf:"bytes,12,opt,name=error,proto3" json:"error,omitempty"`
+	// Only this event type, or a prefix that ends in `*`. From apply version 11.
+	EventType string `protobuf:"bytes,13,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
+	// Cancel: only what is scheduled for this time or a later one; 0: no bound. From apply version 11.
+	DeliverAfter  int64 `protobuf:"varint,14,opt,name=deliver_after,json=deliverAfter,proto3" json:"deliver_after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -597,6 +607,27 @@ func (x *ControlSelection) GetFromVersion() uint64 {
 	return 0
 }
 
+func (x *ControlSelection) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *ControlSelection) GetEventType() string {
+	if x != nil {
+		return x.EventType
+	}
+	return ""
+}
+
+func (x *ControlSelection) GetDeliverAfter() int64 {
+	if x != nil {
+		return x.DeliverAfter
+	}
+	return 0
+}
+
 var File_sealane_log_v1_control_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_control_proto_rawDesc = "" +
@@ -629,7 +660,7 @@ const file_sealane_log_v1_control_proto_rawDesc = "" +
 	"\fEntryToErase\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x13\n" +
-	"\x05as_of\x18\x03 \x01(\x03R\x04asOf\"\xfb\x02\n" +
+	"\x05as_of\x18\x03 \x01(\x03R\x04asOf\"\xd5\x03\n" +
 	"\x10ControlSelection\x12\x1a\n" +
 	"\bmessages\x18\x01 \x03(\fR\bmessages\x12\x1e\n" +
 	"\n" +
@@ -645,7 +676,11 @@ const file_sealane_log_v1_control_proto_rawDesc = "" +
 	"\ffailed_after\x18\t \x01(\x03R\vfailedAfter\x12#\n" +
 	"\rfailed_before\x18\n" +
 	" \x01(\x03R\ffailedBefore\x12!\n" +
-	"\ffrom_version\x18\v \x01(\x04R\vfromVersion*\xb1\x03\n" +
+	"\ffrom_version\x18\v \x01(\x04R\vfromVersion\x12\x14\n" +
+	"\x05error\x18\f \x01(\tR\x05error\x12\x1d\n" +
+	"\n" +
+	"event_type\x18\r \x01(\tR\teventType\x12#\n" +
+	"\rdeliver_after\x18\x0e \x01(\x03R\fdeliverAfter*\xcc\x03\n" +
 	"\rControlAction\x12\x1e\n" +
 	"\x1aCONTROL_ACTION_UNSPECIFIED\x10\x00\x12\x1d\n" +
 	"\x19CONTROL_ACTION_PAUSE_LANE\x10\x01\x12\x1e\n" +
@@ -661,7 +696,8 @@ const file_sealane_log_v1_control_proto_rawDesc = "" +
 	"\x12\x18\n" +
 	"\x14CONTROL_ACTION_ERASE\x10\v\x12\x1a\n" +
 	"\x16CONTROL_ACTION_RECOVER\x10\f\x12#\n" +
-	"\x1fCONTROL_ACTION_DELETE_NAMESPACE\x10\r*\xaf\x01\n" +
+	"\x1fCONTROL_ACTION_DELETE_NAMESPACE\x10\r\x12\x19\n" +
+	"\x15CONTROL_ACTION_CANCEL\x10\x0e*\xaf\x01\n" +
 	"\x0eResolveVerdict\x12\x1f\n" +
 	"\x1bRESOLVE_VERDICT_UNSPECIFIED\x10\x00\x12\x1d\n" +
 	"\x19RESOLVE_VERDICT_PUBLISHED\x10\x01\x12!\n" +

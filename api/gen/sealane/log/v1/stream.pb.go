@@ -423,7 +423,9 @@ type Settle struct {
 	// The wait after a nack or release, if has_delay is set. From apply version 9.
 	Delay int64 `protobuf:"varint,7,opt,name=delay,proto3" json:"delay,omitempty"`
 	// The consumer named the wait.
-	HasDelay      bool `protobuf:"varint,8,opt,name=has_delay,json=hasDelay,proto3" json:"has_delay,omitempty"`
+	HasDelay bool `protobuf:"varint,8,opt,name=has_delay,json=hasDelay,proto3" json:"has_delay,omitempty"`
+	// The whole error with its lines, if `error` is not all of it. From apply version 11.
+	FullError     string `protobuf:"bytes,9,opt,name=full_error,json=fullError,proto3" json:"full_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -512,6 +514,13 @@ func (x *Settle) GetHasDelay() bool {
 		return x.HasDelay
 	}
 	return false
+}
+
+func (x *Settle) GetFullError() string {
+	if x != nil {
+		return x.FullError
+	}
+	return ""
 }
 
 // Claims, renews or releases the ownership of an event_store subscription.
@@ -1237,7 +1246,7 @@ const file_sealane_log_v1_stream_proto_rawDesc = "" +
 	"\x05token\x18\x05 \x01(\fR\x05token\x12\x16\n" +
 	"\x06recall\x18\x06 \x01(\bR\x06recall\x12\x1d\n" +
 	"\n" +
-	"held_since\x18\a \x01(\x03R\theldSince\"\xe5\x01\n" +
+	"held_since\x18\a \x01(\x03R\theldSince\"\x84\x02\n" +
 	"\x06Settle\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\"\n" +
 	"\fsubscription\x18\x02 \x01(\tR\fsubscription\x12\x18\n" +
@@ -1246,7 +1255,9 @@ const file_sealane_log_v1_stream_proto_rawDesc = "" +
 	"\x05error\x18\x05 \x01(\tR\x05error\x12\x1c\n" +
 	"\textension\x18\x06 \x01(\x03R\textension\x12\x14\n" +
 	"\x05delay\x18\a \x01(\x03R\x05delay\x12\x1b\n" +
-	"\thas_delay\x18\b \x01(\bR\bhasDelay\"\xbf\x01\n" +
+	"\thas_delay\x18\b \x01(\bR\bhasDelay\x12\x1d\n" +
+	"\n" +
+	"full_error\x18\t \x01(\tR\tfullError\"\xbf\x01\n" +
 	"\x03Own\x12(\n" +
 	"\x04part\x18\x01 \x01(\v2\x14.sealane.log.v1.PartR\x04part\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\fR\x05token\x12\x14\n" +
