@@ -40,6 +40,8 @@ type Destination struct {
 	Defaults []byte `json:"defaults,omitempty"`
 	// FollowNewest moves waiting messages and replays to this version while it is the newest.
 	FollowNewest bool `json:"follow_newest,omitempty"`
+	// SwitchedOff refuses new messages and holds the waiting ones. It needs apply version 11.
+	SwitchedOff bool `json:"switched_off,omitempty"`
 }
 
 // HTTPTarget is a webhook. Secrets are references, never values.

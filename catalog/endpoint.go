@@ -38,10 +38,10 @@ const (
 	ProfileNone     = "none"
 )
 
-// HasKeptFields reports whether a definition has a description, labels, a subscription or a profile. A call that
-// applies the destination again keeps these fields unless it names them.
+// HasKeptFields reports whether a definition has a description, labels, a subscription or a profile, or is switched
+// off. A call that applies the destination again keeps these fields unless it names them.
 func (d *Destination) HasKeptFields() bool {
-	return d.Description != "" || d.Labels != "" || d.Subscribe != nil || d.Profile != ""
+	return d.Description != "" || d.Labels != "" || d.Subscribe != nil || d.Profile != "" || d.SwitchedOff
 }
 
 // OwnedSubscription returns the newest version of the subscription that a destination owns, or false if the destination
@@ -99,6 +99,10 @@ func applyWithSubscription(st State, m *meta, c *ApplyDestination) (Result, erro
 			return Result{Err: verdict}, nil
 		}
 		return applyDestination(st, m, c)
+	}
+	if c.Spec.SwitchedOff && !m.version.Has(rules.SwitchingOff) {
+		verdict := fmt.Errorf("%w: switched_off needs apply version %d", ErrUpgradeRequired, rules.SwitchingOff)
+		return Result{Err: verdict}, nil
 	}
 	if verdict, err := c.checkAdoptedKey(st, m); verdict != nil || err != nil {
 		return Result{Err: verdict}, err

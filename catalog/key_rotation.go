@@ -188,6 +188,11 @@ func reencrypt(st State, m *meta, c *Reencrypt) (r Result, err error) {
 	return r, nil
 }
 
+// CustomerHeadersLabel is the destination label that lists the secret headers set by the customer, each by its
+// SecretMark. A header whose value anybody else replaces therefore counts as the platform's, and so do all headers if
+// the label is lost.
+const CustomerHeadersLabel = "sealane.io/portal-headers"
+
 // SecretMark returns a short hash of a ciphertext. A destination's label can use the hash to refer to that secret.
 func SecretMark(encrypted string) string {
 	sum := sha256.Sum256([]byte(encrypted))

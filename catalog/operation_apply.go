@@ -52,6 +52,17 @@ func OpenOperations(r Reader) ([]Operation, error) {
 	return readOperations(r, []byte{keyOperationOpen}, []byte{keyOperationOpen + 1}, false, MaxOpenOperations)
 }
 
+// OperationsOf returns the open and the finished operations of a namespace, without queued operations.
+func OperationsOf(r Reader, namespace string) ([]Operation, error) {
+	open, err := OpenOperations(r)
+	if err != nil {
+		return nil, err
+	}
+	open = slices.DeleteFunc(open, func(o Operation) bool { return o.owner() != namespace })
+	done, err := readOperations(r, ownerKey(namespace), append(ownerKey(namespace), 0xff), false, MaxOperations)
+	return append(open, done...), err
+}
+
 func readOperations(r Reader, lower, upper []byte, reverse bool, limit int) ([]Operation, error) {
 	var out []Operation
 	if limit <= 0 {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/sealane/sealane/controlops"
+	"github.com/sealane/sealane/internal/rules"
 )
 
 // RecordTargets records the progress that an operation on lanes or messages has made in its shards. The operation ends
@@ -49,6 +50,9 @@ func workTargets(r Reader, m *meta, w *controlops.Work, removes bool) (targets [
 	cluster, _, err := GetCluster(r)
 	if err != nil {
 		return nil, nil, err
+	}
+	if w.SelectsByContent() && !m.version.Has(rules.DeadLetterErrors) {
+		return nil, fmt.Errorf("%w: the filter needs apply version %d", ErrUpgradeRequired, rules.DeadLetterErrors), nil
 	}
 	for _, id := range w.Messages {
 		// A restored cluster also accepts the message IDs of the clusters that it was restored from.

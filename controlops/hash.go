@@ -69,6 +69,11 @@ func (w *Work) Hash(reason string) [32]byte {
 	if w.Kind == Recover {
 		flag(w.IncludeDelivered)
 	}
+	if w.SelectsByContent() {
+		text(w.Filter.Error)
+		text(w.Filter.EventType)
+		number(uint64(w.Filter.DeliverAfter))
+	}
 	return sha256.Sum256(b)
 }
 

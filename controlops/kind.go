@@ -33,6 +33,10 @@ const (
 	// partition.
 	Erase Kind = 25
 
+	// From apply version 11. Work.Destination may be the internal name of a consumer group. Work.Filter.FailedAfter and
+	// FailedBefore hold the request's accepted_after and accepted_before.
+	CancelMessages Kind = 26
+
 	// From apply version 9. Work.Filter.FailedAfter and FailedBefore hold the request's since and until.
 	Recover Kind = 27
 
@@ -90,6 +94,14 @@ var kinds = [...]traits{
 	DeleteStream: {name: "delete_stream", action: shard.ActionCloseLane, scope: onStreams, rule: rules.Streams},
 
 	Erase: {name: "erase", action: shard.ActionErase, scope: onEntry, rule: rules.EntryErasure, afterDeletion: true},
+
+	CancelMessages: {
+		name:   "cancel_messages",
+		action: shard.ActionCancel,
+		scope:  onPending,
+		rule:   rules.CancelByFilter,
+		paced:  true,
+	},
 
 	Recover: {
 		name:    "recover",

@@ -45,6 +45,9 @@ func (o *Order) Step(number uint16, slots []uint32, executed, most uint32, end b
 			FailedAfter:  w.Filter.FailedAfter,
 			FailedBefore: w.Filter.FailedBefore,
 			FromVersion:  w.FromVersion,
+			Error:        w.Filter.Error,
+			EventType:    w.Filter.EventType,
+			DeliverAfter: w.Filter.DeliverAfter,
 		},
 	}
 	c.SeekTo = w.SeekTo

@@ -24,6 +24,11 @@ type Filter struct {
 	FailedBefore policy.Time `json:"failed_before,omitempty"`
 	// State is shard.StateDeadLettered or shard.StateExpired. 0 means shard.StateDeadLettered.
 	State shard.GenerationState `json:"state,omitempty"`
+
+	// The remaining fields need apply version 11, and mean the same as in shard.Selection.
+	Error        string      `json:"error,omitempty"`
+	EventType    string      `json:"event_type,omitempty"`
+	DeliverAfter policy.Time `json:"deliver_after,omitempty"`
 }
 
 // Work is what an operation is to do: its kind and its parameters. The struct has the parameters of all kinds, and
@@ -31,8 +36,8 @@ type Filter struct {
 type Work struct {
 	Kind      Kind   `json:"kind"`
 	Namespace string `json:"namespace"`
-	// Destination names the destination of a lane operation, repin_messages or recover. The Kind constants say what it
-	// names for the other kinds.
+	// Destination names the destination of a lane operation, repin_messages, cancel_messages or recover. The Kind
+	// constants say what it names for the other kinds.
 	Destination string `json:"destination,omitempty"`
 	// Slot selects the one lane that a lane operation works on, unless AllSlots is set.
 	Slot     uint32 `json:"slot,omitempty"`
@@ -106,6 +111,11 @@ func (w *Work) Queued() bool {
 	return w.Kind.traits().queued || w.Kind == Replay && len(w.Messages) == 1
 }
 
+// SelectsByContent reports whether the filter has a field that needs apply version 11.
+func (w *Work) SelectsByContent() bool {
+	return w != nil && (w.Filter.Error != "" || w.Filter.EventType != "" || w.Filter.DeliverAfter != 0)
+}
+
 // Violation describes an invalid parameter. Field is the parameter's name in the public API.
 type Violation struct{ Field, Text string }
 
@@ -129,6 +139,12 @@ func (w *Work) Check() *Violation {
 		return violation("from_version", "is the version that messages shall move to")
 	case w.Kind == Recover && w.Filter.FailedBefore != 0 && w.Filter.FailedAfter >= w.Filter.FailedBefore:
 		return violation("until", "must be later than since")
+	case w.Kind == CancelMessages && w.Filter.FailedBefore != 0 && w.Filter.FailedAfter >= w.Filter.FailedBefore:
+		return violation("accepted_before", "must be later than accepted_after")
+	case len(w.Filter.Error) > shard.MaxKeyBytes || !utf8.ValidString(w.Filter.Error):
+		return violation("filter.error", "must be at most %d bytes of UTF-8", shard.MaxKeyBytes)
+	case len(w.Filter.EventType) > shard.MaxKeyBytes || !utf8.ValidString(w.Filter.EventType):
+		return violation("filter.event_type", "must be at most %d bytes of UTF-8", shard.MaxKeyBytes)
 	case w.SkipMissed && (w.Kind != ResumeLane || !w.AllSlots):
 		return violation("skip_missed", "cannot be given together with a slot")
 	case len(w.Missed) > shard.MaxMissed || len(w.Missed) > 0 && !w.SkipMissed:

@@ -27,7 +27,7 @@ var storedTimes = map[string][]string{
 	},
 	"a caller gave it, so it is true": {
 		"Message: DeliverAt ExpireAt", "Generation: ExpireAt", "GenerationInternal: RequestedAt", "Grant: ExpiresAt",
-		"Filter: FailedAfter FailedBefore",
+		"Filter: FailedAfter FailedBefore DeliverAfter", "Skip: After Before",
 	},
 	"it is part of an ID, or is compared with one": {
 		"StreamEntry: At", "Source: PublishedAt", "Published: At", "Notification: At", "SlotReport: At",
@@ -41,12 +41,13 @@ var storedTimes = map[string][]string{
 	"it stays, and selections reach up to record.LatestTime": {
 		"OperationRecord: FirstAt", "DeadLetter: FailedAt", "Attempt: OutcomeAt",
 	},
+	"it is ignored while it lies too far ahead": {"CursorInternal: NextLease"},
 	"it only tells what happened": {
 		"Message: AcceptedAt PayloadRemovedAt ErasedAt", "Generation: CreatedAt RepinnedAt", "Attempt: AdmittedAt NextAt",
 		"Resolution: At", "Evidence: At", "Export: BeganAt", "LateExport: At", "Tombstone: At", "LaneRecord: CreatedAt",
 		"Notification: Since", "ageListing: Since", "StreamEntryInternal: ErasedAt", "Version: CreatedAt",
 		"Namespace: CreatedAt", "Cluster: FoundedAt", "Restored: Began RestoredAt", "Operation: UpdatedAt",
-		"Node: RegisteredAt RemovedAt", "Audit: At", "Platform: CreatedAt", "Change: At",
+		"Node: RegisteredAt RemovedAt", "Audit: At", "Platform: CreatedAt", "Change: At", "Seed: At",
 	},
 	"it is not stored": {
 		"ReportHealth: At Since", "EntryFilter: After Before", "Setback: Next", "Entry: Stamp", "RestoreCluster: Began",

@@ -157,6 +157,7 @@ const (
 	MaxTraceParentBytes = record.MaxTraceParentBytes
 	MaxTraceStateBytes  = record.MaxTraceStateBytes
 	MaxBodyBytes        = record.MaxBodyBytes
+	MaxNackBytes        = record.MaxNackBytes
 	MaxHorizon          = record.MaxHorizon
 	MaxExpiry           = record.MaxExpiry
 	MaxDetailBytes      = record.MaxDetailBytes

@@ -63,7 +63,7 @@ func TestAccessesOfADeliveredMessage(t *testing.T) {
 	c = s.Submit("d", "x")
 	c.IdempotencyKey = "b"
 	entry("a submit alone", 5, 8, c)
-	entry("its admission", 3, 6, &shard.Admit{ID: c.ID, Generation: 1, Attempt: 1})
+	entry("its admission", 4, 6, &shard.Admit{ID: c.ID, Generation: 1, Attempt: 1})
 	entry("its outcome", 3, 5, deliveredAtOnce(c.ID))
 
 	p, id := paidEvent(strings.Repeat("x", 2000)), s.NextID()

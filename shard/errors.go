@@ -50,6 +50,7 @@ var (
 	ErrNotOwner             = record.ErrNotOwner
 	ErrOffsetOutOfRange     = record.ErrOffsetOutOfRange
 	ErrLaneDisabled         = record.ErrLaneDisabled
+	ErrSwitchedOff          = record.ErrSwitchedOff
 )
 
 // Rejections lists every rejection of a command.

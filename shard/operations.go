@@ -28,6 +28,7 @@ const (
 	ActionSeek            = record.ActionSeek
 	ActionErase           = record.ActionErase
 	ActionRecover         = record.ActionRecover
+	ActionCancel          = record.ActionCancel
 	ActionDeleteNamespace = record.ActionDeleteNamespace
 )
 

@@ -84,6 +84,29 @@ func ListDeadLetters(
 	return query.ListDeadLetters(r, f, cursor, limit)
 }
 
+// FailedScan is a walk through the failed generations that a filter selects, in no particular order.
+type FailedScan = query.FailedScan
+
+// ScanFailed calls fn with each selected generation, until the scan has used its budget or has reached its end.
+func ScanFailed(r Reader, f *DeadLetterFilter, s *FailedScan, fn func(*ListItem) error) error {
+	return query.ScanFailed(r, f, s, fn)
+}
+
+// ErrorOf returns the last error of a generation in one line, or "" if no attempt has failed.
+func ErrorOf(g *Generation) string { return record.ErrorOf(g) }
+
+// ErrorGroup replaces each word of an error that looks like an ID with *, so that errors of one cause are equal.
+func ErrorGroup(text string) string { return record.ErrorGroup(text) }
+
+// HeadOfKey returns the generation that holds the ordering key of a message, or a zero Ref.
+func HeadOfKey(r Reader, m *Message) (Ref, error) {
+	head, err := record.GetRecord(r, record.OrderHeadKey(m), record.DecodeOrderHead)
+	if err != nil || head == nil {
+		return Ref{}, err
+	}
+	return head.Ref, nil
+}
+
 // CountDeadLetters counts a destination's failed generations by reason, over its lanes in this shard.
 func CountDeadLetters(r Reader, namespace, destination string) ([]DeadLetterCount, error) {
 	return query.CountDeadLetters(r, namespace, destination)

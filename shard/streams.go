@@ -309,3 +309,9 @@ func PlanTrim(r Reader, p *Partition, now policy.Time, limit uint64) (plan TrimP
 func GetCursor(r Reader, p Part) (*Cursor, error) {
 	return record.GetCursor(r, p)
 }
+
+// KeySearch looks for the events that were published with an idempotency key.
+type KeySearch = query.KeySearch
+
+// Cancelled reports whether a consumer group will pass an entry without reading it, because it was cancelled.
+func Cancelled(c *Cursor, e *StreamEntry) bool { return record.SkipsOf(c).Have(e) }

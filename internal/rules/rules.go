@@ -214,6 +214,17 @@ const (
 	// Growth lets a running cluster get more shards and another number of replicas, and raises the limits on namespaces
 	// and definitions.
 	Growth Rule = 11
+	// DeadLetterErrors keeps the whole error of a nack, lists each dead letter with its error and event type, and lets
+	// operations select by those.
+	DeadLetterErrors Rule = 11
+	// CancelByFilter adds the operation that cancels waiting messages and unread entries.
+	CancelByFilter Rule = 11
+	// SwitchingOff lets a destination be switched off.
+	SwitchingOff Rule = 11
+	// RevealedSecrets lets the platform's definition allow that signing secrets are shown again.
+	RevealedSecrets Rule = 11
+	// GroupRates limits the rate at which a consumer group's messages are leased.
+	GroupRates Rule = 11
 )
 
 // Has reports whether a Raft group at this version follows the rule.

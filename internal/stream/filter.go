@@ -27,6 +27,8 @@ type Filter struct {
 	OriginPrefix string `json:"origin_prefix,omitempty"`
 	// Choices are sorted by name. They need rules.AttributeChoices.
 	Choices []Choice `json:"choices,omitempty"`
+	// None selects no entry, whatever the other parts are. It needs rules.SwitchingOff.
+	None bool `json:"none,omitempty"`
 }
 
 // Labels are the parts of an entry that a filter can test.
@@ -37,7 +39,7 @@ type Labels struct {
 
 // SelectsAll reports whether no part of the filter is set.
 func (f *Filter) SelectsAll() bool {
-	return len(f.EventTypes)+len(f.Origin)+len(f.OriginPrefix)+len(f.Attributes)+len(f.Choices) == 0
+	return !f.None && len(f.EventTypes)+len(f.Origin)+len(f.OriginPrefix)+len(f.Attributes)+len(f.Choices) == 0
 }
 
 // AttributeNames returns the sorted names of the attributes that the filter tests.
@@ -54,7 +56,7 @@ func (f *Filter) AttributeNames() (names []string) {
 
 // Matches reports whether the filter selects an entry.
 func (f *Filter) Matches(e Labels) bool {
-	if f.Origin != "" && f.Origin != e.Origin || !strings.HasPrefix(e.Origin, f.OriginPrefix) {
+	if f.None || f.Origin != "" && f.Origin != e.Origin || !strings.HasPrefix(e.Origin, f.OriginPrefix) {
 		return false
 	}
 	for _, want := range f.Attributes {

@@ -17,7 +17,7 @@ import (
 type laneState struct {
 	id             shard.LaneID
 	name           LaneName
-	gate           lane.Gate
+	gate           lane.Gate // also paused while the destination is switched off
 	controlVersion uint64    // counts the operator's actions that have taken effect on the lane
 	targets        []*target // the targets for which this Host has seen work, ordered by ID
 
@@ -164,6 +164,9 @@ func (h *Host) updateLane(l *laneState, rec *shard.LaneRecord) {
 	if !ok {
 		d.Circuit = policy.DefaultCircuit()
 	}
+	if d.SwitchedOff && l.gate == lane.GateOpen {
+		l.gate = lane.GatePaused
+	}
 	limits := LimitsOf(&d, l.name.Slot, h.opt.Shards)
 	lanes := d.Spread
 	if l.exports() {
@@ -175,7 +178,7 @@ func (h *Host) updateLane(l *laneState, rec *shard.LaneRecord) {
 	l.maxBytes = limits.MaxBytesInFly
 	// The time between two requests is computed from the whole destination's rate, because this lane's share of that
 	// rate is rounded to an integer.
-	l.rate.set(max(limitRate(d.Limits.RatePerSecond, lanes), spacing(d.Limits.RatePerMinute, time.Minute, lanes)))
+	l.rate.set(d.Limits.Spacing(lanes))
 	l.circuit = d.Circuit
 	l.dedups = d.Uncertainty.ReceiverDedupWindow > 0
 }

@@ -26,7 +26,7 @@ func TestLimitRelations(t *testing.T) {
 		{"one attempt to connect fits the longest pause", connectTimeout <= maxConnectPause},
 		{"closing waits longer than a request may be late", closeWait > sendGrace},
 		{"a target is let go before its lane", targetIdle < laneIdle && sweepEvery <= targetIdle},
-		{"a lane is remembered for longer than its pace, at one message a second shared by 64 shards", limitRate(1, 64) <= laneIdle},
+		{"a lane is remembered for longer than its pace, at one message a second shared by 64 shards", shard.LaneLimits{RatePerSecond: 1}.Spacing(64) <= laneIdle},
 		{"a visit serves several messages", fairQuantum >= 4*costPerMessage},
 		{"retention is looked at often enough", minTrimPause < maxTrimPause && maxTrimPause < DefaultRetention && trimRecheck < DefaultRetention},
 		{"one vector of trims is bounded", trimPage <= shard.MaxTrim && trimPage <= maxVector},
@@ -72,8 +72,8 @@ func TestRateArithmetic(t *testing.T) {
 		per, spread uint32
 		want        time.Duration
 	}{{0, 1, 0}, {1, 1, time.Second}, {100, 1, 10 * time.Millisecond}, {3, 1, 333333334}, {10, 4, 400 * time.Millisecond}, {1<<32 - 1, 1, 1}} {
-		if got := limitRate(c.per, c.spread); got != c.want {
-			t.Errorf("limitRate(%d, %d) = %d, want %d", c.per, c.spread, got, c.want)
+		if got := (shard.LaneLimits{RatePerSecond: c.per}).Spacing(c.spread); got != c.want {
+			t.Errorf("%d a second over %d lanes gives %d, want %d", c.per, c.spread, got, c.want)
 		}
 	}
 	r := rateLimit{interval: time.Second}

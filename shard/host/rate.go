@@ -12,21 +12,6 @@ type rateLimit struct {
 	next     time.Duration // mono time at which the next claim would be exactly on pace
 }
 
-// limitRate returns the time between two claims of one lane, if spread lanes share a rate of perSecond. It rounds up,
-// so that the lanes together never exceed the rate. A rate of 0 gives 0, which means no limit.
-func limitRate(perSecond, spread uint32) time.Duration {
-	return spacing(perSecond, time.Second, spread)
-}
-
-// spacing is limitRate for a rate in any unit of time.
-func spacing(rate uint32, unit time.Duration, spread uint32) time.Duration {
-	if rate == 0 {
-		return 0
-	}
-	per := uint64(rate)
-	return time.Duration((uint64(unit)*uint64(max(spread, 1)) + per - 1) / per)
-}
-
 // set changes the spacing. A shorter spacing also shortens the current wait, which can be long under a rate per minute.
 func (r *rateLimit) set(interval time.Duration) {
 	if interval < r.interval {

@@ -51,6 +51,9 @@ func selectionToLog(s *shard.Selection) *logv1.ControlSelection {
 		FailedAfter:  int64(s.FailedAfter),
 		FailedBefore: int64(s.FailedBefore),
 		FromVersion:  s.FromVersion,
+		Error:        s.Error,
+		EventType:    s.EventType,
+		DeliverAfter: int64(s.DeliverAfter),
 	}
 	for i := range s.Messages {
 		m.Messages = append(m.Messages, s.Messages[i][:])
@@ -117,6 +120,9 @@ func selectionFromLog(m *logv1.ControlSelection) (shard.Selection, error) {
 		FailedAfter:  timeOf(m.FailedAfter),
 		FailedBefore: timeOf(m.FailedBefore),
 		FromVersion:  m.FromVersion,
+		Error:        m.Error,
+		EventType:    m.EventType,
+		DeliverAfter: timeOf(m.DeliverAfter),
 	}
 	// Releases up to 0.10 proposed any reason that a caller sent. The state machine rejects a reason that it cannot
 	// select by, whereas an error here would stop the shard at that entry for good.

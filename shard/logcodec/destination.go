@@ -41,6 +41,7 @@ func destinationToLog(d *shard.Destination) *logv1.Destination {
 		Deleted:             d.Deleted,
 		PayloadRetention:    int64(d.PayloadRetention),
 		FollowNewest:        d.FollowNewest,
+		SwitchedOff:         d.SwitchedOff,
 	}
 }
 
@@ -76,6 +77,7 @@ func installFromLog(m *logv1.InstallDestination) (*shard.InstallDestination, err
 		Deleted:             d.GetDeleted(),
 		PayloadRetention:    duration(d.GetPayloadRetention()),
 		FollowNewest:        d.GetFollowNewest(),
+		SwitchedOff:         d.GetSwitchedOff(),
 	}}, nil
 }
 

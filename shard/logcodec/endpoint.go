@@ -40,6 +40,7 @@ func endpointToLog(s *catalog.Destination, m *logv1.DestinationSpec) {
 	m.Profile = s.Profile
 	m.SetByProfile = s.SetByProfile
 	m.FollowNewest = s.FollowNewest
+	m.SwitchedOff = s.SwitchedOff
 	m.Defaults = s.Defaults
 	m.Labels = string(s.Labels)
 	if to := s.Subscribe; to != nil {
@@ -58,6 +59,7 @@ func endpointFromLog(m *logv1.DestinationSpec, s *catalog.Destination) (err erro
 	s.Profile = m.GetProfile()
 	s.SetByProfile = m.GetSetByProfile()
 	s.FollowNewest = m.GetFollowNewest()
+	s.SwitchedOff = m.GetSwitchedOff()
 	s.Defaults = m.GetDefaults()
 	s.Labels = catalog.Labels(m.GetLabels())
 	if to := m.GetSubscribe(); to != nil {

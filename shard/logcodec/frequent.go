@@ -102,6 +102,7 @@ func (f *frequent) toLog(c shard.Command) generated {
 			Extension:    int64(c.Extension),
 			Delay:        int64(c.Delay),
 			HasDelay:     c.HasDelay,
+			FullError:    c.FullError,
 		}
 		return &f.settle
 	}
@@ -200,7 +201,7 @@ func validTexts(body generated) bool {
 		return valid(m.Part.Namespace, m.Part.Key) && validPairs(e.Attributes) &&
 			valid(e.EventType, e.Origin, e.OrderingKey, e.IdempotencyKey, e.ContentType, e.TraceParent, e.TraceState)
 	case *logv1.Settle:
-		return valid(m.Namespace, m.Subscription, m.Error)
+		return valid(m.Namespace, m.Subscription, m.Error, m.FullError)
 	}
 	return false
 }

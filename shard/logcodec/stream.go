@@ -232,6 +232,7 @@ func (r *streamReader) settle(c *shard.Settle, m *logv1.Settle) *shard.Settle {
 	*c = shard.Settle{
 		Namespace: m.Namespace, Subscription: m.Subscription, Receipt: receipt, Verdict: shard.Verdict(m.Verdict),
 		Error: m.Error, Extension: duration(m.Extension), Delay: duration(m.Delay), HasDelay: m.HasDelay,
+		FullError: m.FullError,
 	}
 	return c
 }

@@ -90,13 +90,13 @@ func TestKindOf(t *testing.T) {
 	}
 }
 
-func TestFieldsOfVersion9RoundTrip(t *testing.T) {
+func TestLaterFieldsRoundTrip(t *testing.T) {
 	for _, c := range streamSamples() {
 		switch c := c.(type) {
 		case *shard.Lease:
 			c.HeldSince = 6
 		case *shard.Settle:
-			c.Delay, c.HasDelay = 5, true
+			c.Delay, c.HasDelay, c.FullError = 5, true, "a\nb"
 		case *shard.TrimEntries:
 			c.OvertakeAll, c.Release = true, shard.Release{Unused: "\xff\x01", UnusedAfter: 6, Free: 7, Expand: sampleID}
 		}

@@ -86,6 +86,9 @@ func (t *StreamTraffic) subscribe(name string, kind stream.Type) shard.Command {
 		s.Filter = anyOf(t, stream.Filter{EventTypes: []string{"order.*"}}, stream.Filter{Origin: "shop"},
 			stream.Filter{Attributes: []stream.Attribute{{Name: "region", Value: "eu"}}})
 	}
+	if t.Wild && s.Type == stream.Push {
+		s.Filter.None = t.base.oneIn(3)
+	}
 	d := Subscription(key, s, anyOf[uint32](t, 0, 1, 3, 3))
 	d.Spread = t.spread
 	d.Timeout = anyOf(t, time.Second/2, time.Second, 3*time.Second)
@@ -115,6 +118,7 @@ func (t *StreamTraffic) subscribe(name string, kind stream.Type) shard.Command {
 	}
 	if t.Wild {
 		d.TargetKey = anyOf(t, d.TargetKey, "other")
+		d.Limits.RatePerSecond = anyOf[uint32](t, 0, 0, 1, 30)
 	}
 	return t.install(d)
 }
@@ -254,6 +258,20 @@ func (t *StreamTraffic) erase() []shard.Command {
 	return just(&c)
 }
 
+// cancelByFilter generates the first pages of a cancellation.
+func (t *StreamTraffic) cancelByFilter() (pages []shard.Command) {
+	first := t.step(shard.ActionCancel, anyOf(t, append([]string{"push"}, t.live...)...))
+	first.Max = anyOf[uint32](t, 0, 1, 2)
+	first.Selection.EventType = anyOf(t, "", "order.*")
+	first.Selection.FailedBefore = anyOf(t, 0, t.soon())
+	for step := range anyOf[uint32](t, 1, 4) {
+		page := *first
+		page.Step += step
+		pages = append(pages, &page)
+	}
+	return pages
+}
+
 // publishWithAdmissions generates a publish, and an admission for each lane. Most of those predict a message that the
 // publish does not make, and some name a message that exists.
 func (t *StreamTraffic) publishWithAdmissions() []shard.Command {
@@ -277,6 +295,9 @@ func (t *StreamTraffic) wild() []shard.Command {
 	}
 	version, err := shard.ApplyVersion(t.r)
 	t.check(err)
+	if rules.Version(version).Has(rules.CancelByFilter) && t.base.oneIn(4) {
+		return t.cancelByFilter()
+	}
 	if rules.Version(version).Has(rules.PayloadRetention) && t.base.oneIn(4) {
 		return just(&shard.DropPayloads{Lane: t.lane().ID, Before: t.soon(), Max: 10})
 	}

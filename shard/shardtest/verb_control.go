@@ -16,7 +16,7 @@ var laneActions = map[string]shard.ControlAction{
 
 var messageActions = map[string]shard.ControlAction{
 	"replay": shard.ActionReplay, "purge": shard.ActionPurge, "repin": shard.ActionRepin,
-	"abandon": shard.ActionAbandonExport, "recover": shard.ActionRecover,
+	"abandon": shard.ActionAbandonExport, "recover": shard.ActionRecover, "cancel": shard.ActionCancel,
 }
 
 var verdicts = map[string]shard.ResolveVerdict{
@@ -90,6 +90,8 @@ func (s *Script) selection(a args, sel *shard.Selection) error {
 		sel.Destination = a.first()
 	}
 	sel.ErrorClass = a.text("class", "")
+	sel.Error = a.text("error", "")
+	sel.DeliverAfter = a.at("scheduled")
 	sel.FromVersion = a.num("from", 0)
 	sel.FailedAfter = a.at("after")
 	sel.FailedBefore = a.at("before")

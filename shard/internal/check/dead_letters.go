@@ -63,6 +63,11 @@ func (c *checker) listedDeadLetter(k, v []byte) error {
 		places := message.DeadLetterPlaces(&l, it.Ref.ID, g)
 		keyFits := bytes.Equal(places[0], k) || bytes.Equal(places[1], k)
 		valueFits := g.State == it.State && g.LastErrorClass == it.ErrorClass && it.Replayed == replayed
+		if it.Described && m != nil {
+			// An outcome that arrives after the end may change the error, but none survives an erasure.
+			errorText, eventType := query.ErrorAndType(m, g)
+			valueFits = valueFits && it.EventType == eventType && (it.Error == errorText || !g.Internal.Erased)
+		}
 		return ok && m != nil && keyFits && valueFits
 	})
 }

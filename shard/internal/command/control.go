@@ -82,6 +82,12 @@ type Selection struct {
 	FailedAfter  policy.Time // at or after; Resolve: when the outcome became UNKNOWN; Recover: when it was published
 	FailedBefore policy.Time // before; 0: no bound
 	FromVersion  uint64      // Repin: only what is pinned to this version; 0: every other one
+
+	// The remaining fields are set from apply version 11 on. For Cancel, FailedAfter and FailedBefore bound the time
+	// at which a message was submitted or published.
+	Error        string      // see record.ErrorMatches
+	EventType    string      // exact, or a prefix followed by *
+	DeliverAfter policy.Time // Cancel: only what is scheduled for this time or a later one
 }
 
 // NewestVersion in a ControlStep's Version asks a Replay for the newest version of each message's destination.

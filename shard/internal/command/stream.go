@@ -52,6 +52,7 @@ type Settle struct {
 	Extension    time.Duration // 0: the subscription's lease
 	Delay        time.Duration // with HasDelay, the wait after a nack or release; from apply version 9
 	HasDelay     bool
+	FullError    string // the whole error with its lines, if Error is not all of it; from apply version 11
 }
 
 // Own claims, renews or releases the ownership of an event_store subscription in one partition. Partition 0 decides who

@@ -65,6 +65,12 @@ var actions = [...]action{
 		page:  neverRefused((*Tx).recoverStep),
 		undo:  (*Tx).undoRecover,
 	},
+	record.ActionCancel: {
+		rule:  rules.CancelByFilter,
+		check: needsDestination,
+		page:  (*Tx).cancelStep,
+		count: countScheduled,
+	},
 }
 
 // neverRefused adapts an action that refuses only single items, never a whole step.

@@ -188,6 +188,9 @@ func (w *entryEraser) eraseGeneration(id record.MessageID, g *record.Generation)
 			return err
 		}
 	}
+	if err := w.RelistErased(id, g); err != nil {
+		return err
+	}
 	switch {
 	case g.State == record.StateDeadLettered:
 		err = w.eraseExport(record.Ref{ID: id, Generation: g.Number})

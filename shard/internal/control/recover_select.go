@@ -2,7 +2,6 @@ package control
 
 import (
 	"bytes"
-	"slices"
 	"time"
 
 	"github.com/sealane/sealane/policy"
@@ -31,10 +30,10 @@ type recoverSource func(r *recovery, lanes []*record.LaneRecord, cursor []byte, 
 // the operation's cursor, so it is part of the stored format.
 var recoverSources = [...]recoverSource{
 	pendingSource(record.KeyOrder),
-	uncertainSource,
-	openSource,
+	(*recovery).unknownAfter,
+	(*recovery).openAfter,
 	pendingSource(record.KeyDue),
-	openSource,
+	(*recovery).openAfter,
 	endedSource(record.StateDeadLettered),
 	endedSource(record.StateExpired),
 	endedSource(record.StateCancelled),
@@ -161,43 +160,6 @@ func pendingSource(kind byte) recoverSource {
 	return func(r *recovery, lanes []*record.LaneRecord, cursor []byte, n int) ([]indexItem, error) {
 		return r.pendingAfter(kind, lanes, cursor, n)
 	}
-}
-
-// uncertainSource and openSource read indexes that all lanes of the shard share.
-func uncertainSource(r *recovery, lanes []*record.LaneRecord, cursor []byte, n int) (items []indexItem, err error) {
-	if !slices.ContainsFunc(lanes, func(l *record.LaneRecord) bool { return l.Counts.Uncertain > 0 }) {
-		return nil, nil
-	}
-	found, err := query.ScanUncertain(r.State, cursor, n)
-	if err != nil {
-		return nil, err
-	}
-	for _, it := range found {
-		items = append(items, itemIn(lanes, it.Lane, it.Ref, it.Cursor))
-	}
-	return items, nil
-}
-
-func openSource(r *recovery, lanes []*record.LaneRecord, cursor []byte, n int) (items []indexItem, err error) {
-	if !slices.ContainsFunc(lanes, func(l *record.LaneRecord) bool { return l.Counts.OpenAttempts > 0 }) {
-		return nil, nil
-	}
-	found, err := query.ScanOpenAttempts(r.State, cursor, n)
-	if err != nil {
-		return nil, err
-	}
-	for _, it := range found {
-		items = append(items, itemIn(lanes, it.Lane, it.Ref, it.Cursor))
-	}
-	return items, nil
-}
-
-// itemIn returns the item for an index entry. An entry of another lane yields an item that only moves the cursor.
-func itemIn(lanes []*record.LaneRecord, id record.LaneID, ref record.Ref, key []byte) indexItem {
-	if !hasLane(lanes, id) {
-		ref = record.Ref{}
-	}
-	return indexItem{ref, key}
 }
 
 // endedSource reads the generations in one terminal state. A message cannot end before it is published, so the scan

@@ -64,6 +64,9 @@ func (t *Tx) moveCursors(p *Page, name record.Part, to stream.Start) error {
 		case p.DryRun:
 			p.note(record.OperationItem{Lane: c.Lane}, nil)
 		default:
+			if offset < c.Position(partition) {
+				record.SetSkips(c, nil) // whoever goes back wants to read everything from there on
+			}
 			c.Repeats = max(c.Repeats, c.Position(partition))
 			c.Offset = offset
 			c.Internal.Origin = offset

@@ -61,6 +61,8 @@ func (t *Tx) filter(p *Page) *query.DeadLetterFilter {
 		State:       s.State,
 		Reason:      s.Reason,
 		ErrorClass:  s.ErrorClass,
+		Error:       s.Error,
+		EventType:   s.EventType,
 		After:       s.FailedAfter,
 		Before:      record.LatestTime(&t.Meta, p.op.FirstAt).Add(1),
 		Pending:     p.Action != record.ActionAbandonExport,
@@ -163,6 +165,43 @@ func (t *Tx) pendingAfter(
 		}
 	}
 	return items, nil
+}
+
+// unknownAfter and openAfter are like pendingAfter, for indexes that all lanes of the shard share.
+func (t *Tx) unknownAfter(lanes []*record.LaneRecord, cursor []byte, n int) (items []indexItem, err error) {
+	if !slices.ContainsFunc(lanes, func(l *record.LaneRecord) bool { return l.Counts.Uncertain > 0 }) {
+		return nil, nil
+	}
+	found, err := query.ScanUncertain(t.State, cursor, n)
+	if err != nil {
+		return nil, err
+	}
+	for _, it := range found {
+		items = append(items, itemIn(lanes, it.Lane, it.Ref, it.Cursor))
+	}
+	return items, nil
+}
+
+func (t *Tx) openAfter(lanes []*record.LaneRecord, cursor []byte, n int) (items []indexItem, err error) {
+	if !slices.ContainsFunc(lanes, func(l *record.LaneRecord) bool { return l.Counts.OpenAttempts > 0 }) {
+		return nil, nil
+	}
+	found, err := query.ScanOpenAttempts(t.State, cursor, n)
+	if err != nil {
+		return nil, err
+	}
+	for _, it := range found {
+		items = append(items, itemIn(lanes, it.Lane, it.Ref, it.Cursor))
+	}
+	return items, nil
+}
+
+// itemIn returns the item for an index entry. An entry of another lane yields an item that only moves the cursor.
+func itemIn(lanes []*record.LaneRecord, id record.LaneID, ref record.Ref, key []byte) indexItem {
+	if !hasLane(lanes, id) {
+		ref = record.Ref{}
+	}
+	return indexItem{ref, key}
 }
 
 // sortLanes sorts lanes by ID, which is their order in the keys of an index.

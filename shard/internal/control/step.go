@@ -78,6 +78,10 @@ func (t *Tx) knowsStep(c *command.ControlStep) bool {
 		return false
 	case c.IncludeDelivered && !t.Follows(rules.Recovery):
 		return false
+	case c.Selection.Error+c.Selection.EventType != "" && !t.Follows(rules.DeadLetterErrors):
+		return false
+	case c.Selection.DeliverAfter != 0 && !t.Follows(rules.CancelByFilter):
+		return false
 	}
 	return true
 }
@@ -96,6 +100,10 @@ func (t *Tx) validateStep(c *command.ControlStep) *record.Rejection {
 		return command.TooLong("destination", record.MaxDestinationName)
 	case len(s.ErrorClass) > record.MaxDetailBytes:
 		return command.TooLong("error_class", record.MaxDetailBytes)
+	case len(s.Error) > record.MaxKeyBytes:
+		return command.TooLong("error", record.MaxKeyBytes)
+	case len(s.EventType) > record.MaxKeyBytes:
+		return command.TooLong("event_type", record.MaxKeyBytes)
 	case len(s.Messages) > record.MaxControlMessages:
 		return record.ErrInvalidArgument.With("message_ids", "must be at most %d", record.MaxControlMessages)
 	case len(s.Slots) > record.MaxControlPage:

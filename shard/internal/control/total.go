@@ -18,7 +18,7 @@ func (t *Tx) total(p *Page) (n uint64, estimated bool, err error) {
 		return 0, false, nil
 	}
 	f := t.filter(p)
-	uncounted := f.After != 0 || p.Selection.FailedBefore != 0 || f.ErrorClass != ""
+	uncounted := f.After != 0 || p.Selection.FailedBefore != 0 || f.ErrorClass+f.Error+f.EventType != ""
 	estimated = uncounted || a.exact == nil || !a.exact(f)
 	lanes, err := t.lanesFor(p)
 	if err != nil || len(lanes) >= record.MaxControlScan {

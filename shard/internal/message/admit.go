@@ -57,6 +57,9 @@ func (t *Tx) Admit(c *command.Admit) (command.Result, error) {
 	if rej := t.checkAdmit(c, g, l, circuit); rej != nil {
 		return refusedAdmit(c, g, rej), nil
 	}
+	if rej, err := t.checkSwitchedOn(g, l); err != nil || rej != nil {
+		return refusedAdmit(c, g, rej), err
+	}
 	if rej, err := t.checkCredentials(c, d); err != nil || rej != nil {
 		return refusedAdmit(c, g, rej), err
 	}
@@ -99,6 +102,18 @@ func (t *Tx) checkAdmit(
 		return record.ErrStale.With("circuit", "%s", circuit.Phase)
 	}
 	return nil
+}
+
+// checkSwitchedOn refuses an admission that the leader proposed before it knew that the destination is off.
+func (t *Tx) checkSwitchedOn(g *record.Generation, l *record.LaneRecord) (*record.Rejection, error) {
+	if g.CreatedIndex == t.Entry.Index && g.Number == 1 { // its submit or relay has just checked that
+		return nil, nil
+	}
+	newest, err := t.Newest(l.Namespace, l.Destination)
+	if err != nil || newest == nil || !newest.SwitchedOff {
+		return nil, err
+	}
+	return record.ErrStale.With("destination", "switched off"), nil
 }
 
 // dedupClosed reports whether a permitted retry could no longer finish inside the receiver's deduplication window.

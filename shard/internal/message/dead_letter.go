@@ -3,6 +3,7 @@ package message
 import (
 	"fmt"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/shard/internal/query"
 	"github.com/sealane/sealane/shard/internal/record"
 )
@@ -69,12 +70,34 @@ func (t *Tx) listDeadLetter(l *record.LaneRecord, id record.MessageID, g *record
 	e.U32(uint32(l.ID))
 	e.Bool(replayed)
 	e.Text(g.LastErrorClass)
+	if t.Follows(rules.DeadLetterErrors) {
+		m, err := t.ExistingMessage(id)
+		if err != nil {
+			return err
+		}
+		e.Texts(query.ErrorAndType(m, g))
+	}
 	for _, k := range DeadLetterPlaces(l, id, g) {
 		if err := t.State.Set(k, e.B); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// RelistErased removes from the indexes what they quote of a failed generation that is being erased.
+func (t *Tx) RelistErased(id record.MessageID, g *record.Generation) error {
+	if !record.IsFailure(g.State) || !t.Follows(rules.DeadLetterErrors) {
+		return nil
+	}
+	rec, err := query.GetDeadLetter(t.State, record.Ref{ID: id, Generation: g.Number})
+	if err != nil {
+		return err
+	}
+	if rec == nil {
+		return fmt.Errorf("%w: %s-%d is %s, and has no dead letter record", record.ErrCorrupt, id, g.Number, g.State)
+	}
+	return t.putDeadLetter(rec, g, func(*record.LaneCounts, int) {})
 }
 
 // DeadLetterPlaces returns a failed generation's keys in the index of its namespace and in that of its lane.

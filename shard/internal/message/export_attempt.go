@@ -99,6 +99,8 @@ func (t *Tx) checkExport(
 		return record.ErrStale.With("due", "not before %d", x.NextAt)
 	case newest == nil || newest.Version != c.Version:
 		return record.ErrStale.With("version", "%d is not the newest", c.Version)
+	case newest.SwitchedOff:
+		return record.ErrStale.With("destination", "switched off")
 	case l.Gate != lane.GateOpen:
 		return record.ErrStale.With("gate", "%s", l.Gate)
 	case !circuit.Allows(t.Now):

@@ -73,6 +73,9 @@ func (t *Tx) CheckSubmit(c *command.Submit, d *record.Destination) *record.Rejec
 	if d == nil || d.Deleted || stream.IsKey(d.Name) {
 		return record.ErrDestinationUnknown.With("destination", "%q has no installed version", c.Destination)
 	}
+	if d.SwitchedOff {
+		return record.ErrSwitchedOff.With("destination", "%q is switched off", c.Destination)
+	}
 	if c.OrderingKey != "" && !t.KeepsOrder(d) {
 		return record.ErrOrderingKey.With("ordering_key",
 			"the destination retries uncertain attempts without receiver dedup")

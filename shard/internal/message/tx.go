@@ -61,6 +61,9 @@ func (t *Tx) CheckRules(d *record.Destination) *record.Rejection {
 	if d.FollowNewest && !t.Follows(rules.FollowNewest) {
 		return record.ErrNotSupported.With("follow_newest", "needs apply version %d", rules.FollowNewest)
 	}
+	if d.SwitchedOff && !t.Follows(rules.SwitchingOff) {
+		return record.ErrNotSupported.With("switched_off", "needs apply version %d", rules.SwitchingOff)
+	}
 	if d.PayloadRetention != 0 && !t.Follows(rules.PayloadRetention) {
 		return record.ErrNotSupported.With("payload_retention", "needs apply version %d", rules.PayloadRetention)
 	}

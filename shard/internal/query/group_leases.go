@@ -141,7 +141,7 @@ func SettleOutcome(c *command.Settle, now policy.Time) record.Outcome {
 		o.HasRetryAfter = true
 	}
 	o.Evidence = record.Evidence{
-		Rule: RuleNack, Statement: "RECEIVER_STATEMENT", ErrorClass: RuleNack, Detail: c.Error, At: now,
+		Rule: RuleNack, Statement: record.StatementReceiver, ErrorClass: RuleNack, Detail: c.Error, At: now,
 	}
 	switch c.Verdict {
 	case command.VerdictAck:

@@ -2,6 +2,7 @@ package query
 
 import (
 	"cmp"
+	"time"
 
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/lane"
@@ -71,6 +72,33 @@ func GroupShare(v *GroupView) uint32 {
 
 // GroupRoom returns how many more leases may be granted now. If n is 0, wake is when time alone changes that.
 func GroupRoom(v *GroupView, now policy.Time) (n uint64, wake policy.Time) {
+	n, wake = roomInFlight(v, now)
+	spacing := v.Cursor.Internal.Spacing
+	if n == 0 || spacing == 0 {
+		return n, wake
+	}
+	next := OnPace(v.Cursor, now)
+	if next > now {
+		return 0, next
+	}
+	return min(n, uint64(now.Sub(next)/spacing)+1), wake
+}
+
+// rateSlack is how far a group may fall behind its pace and still make up for it. Each read takes some time to reach
+// the log, and without slack that time would be lost from the rate.
+const rateSlack = 50 * time.Millisecond
+
+// OnPace returns the time from which a group's rate allows its next lease.
+func OnPace(c *record.Cursor, now policy.Time) policy.Time {
+	next := max(c.Internal.NextLease, now.Add(-rateSlack))
+	if next > now.Add(c.Internal.Spacing) { // the rate was raised, or the clock was set back
+		return now
+	}
+	return next
+}
+
+// roomInFlight is GroupRoom without the rate limit.
+func roomInFlight(v *GroupView, now policy.Time) (n uint64, wake policy.Time) {
 	if v.Lane.Target(GroupTarget) == nil || v.Lane.Gate != lane.GateOpen {
 		return 0, policy.MaxTime
 	}

@@ -27,6 +27,9 @@ type ListItem struct {
 	// of dead letters
 	Replayed   bool
 	ErrorClass string
+	// Described says that Error and EventType are set. An index entry from before apply version 11 lacks them.
+	Described        bool
+	Error, EventType string
 }
 
 // ScanDown walks the keys with a prefix that are below the cursor, in descending order.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/internal/record"
 )
@@ -19,13 +20,61 @@ type DeadLetterFilter struct {
 	After       policy.Time // failed at or after
 	Before      policy.Time // failed before; 0: no bound
 	Pending     bool        // only what was not replayed
+	Error       string      // see record.ErrorMatches
+	EventType   string      // exact, or a prefix followed by *
+}
+
+// describeCost is how many index entries the reading of one entry's records counts as.
+const describeCost = 8
+
+// matches reports whether the filter selects an entry of its ranges, and what it has cost to find that out.
+func (f *DeadLetterFilter) matches(r record.Reader, it *ListItem, describe bool) (ok bool, cost int, err error) {
+	if f.ErrorClass != "" && f.ErrorClass != it.ErrorClass || f.Pending && it.Replayed {
+		return false, 1, nil
+	}
+	cost = 1
+	if !it.Described && (describe || f.Error != "" || f.EventType != "") {
+		cost = describeCost
+		if err := it.describe(r); err != nil {
+			return false, cost, err
+		}
+	}
+	typeMatches := f.EventType == "" || stream.TypeMatches(f.EventType, it.EventType)
+	return typeMatches && record.ErrorMatches(f.Error, it.Error), cost, nil
+}
+
+func (it *ListItem) describe(r record.Reader) error {
+	m, err := LoadMessage(r, nil, it.Ref.ID)
+	if err != nil {
+		return err
+	}
+	g, err := GetGeneration(r, it.Ref)
+	if err != nil {
+		return err
+	}
+	if m == nil || g == nil {
+		return fmt.Errorf("%w: %s-%d is listed as failed, and is missing", record.ErrCorrupt, it.Ref.ID, it.Ref.Generation)
+	}
+	it.Error, it.EventType = ErrorAndType(m, g)
+	it.Described = true
+	return nil
+}
+
+// ErrorAndType returns the texts by which filters select a failed generation. The message's own record is erased after
+// its generations, so the generation says whether the event type may be shown.
+func ErrorAndType(m *record.Message, g *record.Generation) (errorText, eventType string) {
+	if !g.Internal.Erased {
+		eventType = m.EventType()
+	}
+	return record.ErrorOf(g), eventType
 }
 
 // ListDeadLetters returns up to limit failed generations before the cursor, newest first. more is the cursor of the
 // next page, or nil at the end. It is a place in time, so it is valid in every shard and under every filter.
 //
 // Each destination and reason has its own range in the index, so a page reads about as many index entries as it
-// returns. Only ErrorClass and Pending are checked entry by entry, for at most MaxListScan entries of each range.
+// returns. The error, the event type and Pending are checked entry by entry, for at most MaxListScan entries of each
+// range.
 func ListDeadLetters(
 	r record.Reader, f *DeadLetterFilter, cursor []byte, limit int,
 ) (items []ListItem, more []byte, err error) {
@@ -126,11 +175,14 @@ func (f *DeadLetterFilter) scan(
 		if err != nil {
 			return false, err
 		}
-		classMatches := f.ErrorClass == "" || f.ErrorClass == it.ErrorClass
-		if classMatches && !(f.Pending && it.Replayed) {
+		selected, cost, err := f.matches(r, &it, false)
+		if err != nil {
+			return false, err
+		}
+		if selected {
 			items = append(items, it)
 		}
-		scanned++
+		scanned += cost
 		if len(items) >= w.Limit || scanned >= w.Scan {
 			left = it.Cursor
 			return false, nil
@@ -182,10 +234,60 @@ func DeadLetterItem(place, v []byte, reason record.TerminalReason) (ListItem, er
 		Replayed:   d.Bool(),
 		ErrorClass: d.Text(),
 	}
+	if len(d.B) > 0 {
+		it.Described = true
+		it.Error = d.Text()
+		it.EventType = d.Text()
+	}
 	if reason >= record.FirstExpiry {
 		it.State = record.StateExpired
 	}
 	return it, d.Finish()
+}
+
+// FailedScan is a walk through the failed generations that a filter selects, in no particular order.
+type FailedScan struct {
+	Cursor   []byte // the index key after which the walk goes on; nil before its first page and after its last
+	Budget   int    // how many more index entries may be read
+	Examined uint64
+}
+
+// ScanFailed calls fn with each selected generation, until the scan has used its budget or has reached its end.
+func ScanFailed(r record.Reader, f *DeadLetterFilter, s *FailedScan, fn func(*ListItem) error) error {
+	ranges, err := f.ranges(r)
+	if err != nil {
+		return err
+	}
+	slices.SortFunc(ranges, func(a, b failedRange) int { return bytes.Compare(a.prefix, b.prefix) })
+	after := s.Cursor
+	s.Cursor = nil
+	for _, p := range ranges {
+		lower, upper := f.bounds(p.prefix, FailedWalk{})
+		lower = KeyFrom(lower, after)
+		if bytes.Compare(lower, upper) >= 0 {
+			continue
+		}
+		err := r.Scan(lower, upper, false, func(k, v []byte) (bool, error) {
+			it, err := DeadLetterItem(k[len(p.prefix):], v, p.reason)
+			if err != nil {
+				return false, err
+			}
+			selected, cost, err := f.matches(r, &it, true)
+			if err == nil && selected {
+				err = fn(&it)
+			}
+			s.Examined++
+			s.Budget -= cost
+			if s.Budget <= 0 {
+				s.Cursor = bytes.Clone(k)
+			}
+			return s.Budget > 0, err
+		})
+		if err != nil || s.Cursor != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // CountDeadLetters counts a destination's failed generations by reason, over its lanes in this shard. It reads only the

@@ -18,6 +18,7 @@ const (
 	ActionErase           ControlAction = 11 // from apply version 9
 	ActionRecover         ControlAction = 12 // from apply version 9
 	ActionDeleteNamespace ControlAction = 13 // from apply version 9
+	ActionCancel          ControlAction = 14 // from apply version 11
 )
 
 var actionNames = [...]string{
@@ -35,6 +36,7 @@ var actionNames = [...]string{
 	ActionSeek:            "SEEK",
 	ActionErase:           "ERASE",
 	ActionRecover:         "RECOVER",
+	ActionCancel:          "CANCEL",
 }
 
 func (a ControlAction) String() string {

@@ -135,6 +135,10 @@ const (
 	tagLabelBytes       fieldTag = 131 // Partition
 	tagLifetime         fieldTag = 132 // Generation
 	tagMoved            fieldTag = 133 // Partition
+	tagSkips            fieldTag = 134 // Cursor
+	tagSpacing          fieldTag = 135 // Cursor
+	tagNextLease        fieldTag = 136 // Cursor
+	tagSwitchedOff      fieldTag = 137 // Cursor, Destination
 )
 
 // Optional adds a field at the current position, unless its value is empty.

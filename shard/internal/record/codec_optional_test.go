@@ -142,7 +142,7 @@ func version9Codecs() (codecs []recordCodec) {
 	return codecs
 }
 
-// version10Codecs add the optional fields of version 10, whose samples may change until it is released.
+// version10Codecs add the optional fields of version 10.
 func version10Codecs() (codecs []recordCodec) {
 	for _, c := range version9Codecs() {
 		switch v := c.full.(type) {
@@ -160,4 +160,22 @@ func version10Codecs() (codecs []recordCodec) {
 		codecs = append(codecs, c)
 	}
 	return codecs
+}
+
+// version11Codecs add the optional fields of version 11, whose samples may change until it is released.
+func version11Codecs() (codecs []recordCodec) {
+	for _, c := range version10Codecs() {
+		if v, ok := c.full.(*Destination); ok {
+			v.SwitchedOff = true
+			c.name = "version 11 destination"
+			codecs = append(codecs, c)
+		}
+	}
+	cursor := &Cursor{
+		Part: goldenPart, Type: "stream", Offset: 2, Seeks: 3, SeekID: "op", Repeats: 4, Maxlen: 5, Lane: 6, Totals: GroupTotals{Acked: 7},
+		Owner: "ada", OwnedUntil: 8, Following: true, Blocked: "why", Stopped: true,
+		Internal: CursorInternal{Spacing: 500, NextLease: 501, Off: true},
+	}
+	SetSkips(cursor, Skips{{Through: 502, EventType: "order.*", After: 503, Before: 504}, {Through: 505}})
+	return append(codecs, codecOf("version 11 cursor", cursor, nil, own(EncodeCursor), DecodeCursor))
 }

@@ -36,6 +36,9 @@ type Destination struct {
 	PayloadRetention time.Duration
 	// FollowNewest moves waiting messages and replays to this version while it is the newest. From apply version 9.
 	FollowNewest bool
+	// SwitchedOff refuses new messages and holds the waiting ones, while this version is the newest. From apply
+	// version 11.
+	SwitchedOff bool
 }
 
 // LaneLimits bound a destination. MaxPending and MaxPendingBytes are those of one lane; the others are split over its
@@ -47,6 +50,19 @@ type LaneLimits struct {
 	MaxPendingBytes uint64 // payload bytes of those
 	MaxBytesInFly   uint64 // payload bytes in flight
 	RatePerMinute   uint32 // in place of RatePerSecond; from apply version 9
+}
+
+// Spacing returns the time between two requests of one lane, if that many lanes share the rate. It rounds up, so that
+// the lanes together never exceed the rate. It returns 0 if there is no rate limit.
+func (l LaneLimits) Spacing(lanes uint32) time.Duration {
+	rate, unit := uint64(l.RatePerSecond), time.Second
+	if l.RatePerMinute > 0 {
+		rate, unit = uint64(l.RatePerMinute), time.Minute
+	}
+	if rate == 0 {
+		return 0
+	}
+	return time.Duration((uint64(unit)*uint64(max(lanes, 1)) + rate - 1) / rate)
 }
 
 // PayloadLife returns how long the delivered messages of a destination or group keep their payloads. limited is false
@@ -164,6 +180,7 @@ func EncodeDestination(v *Destination) []byte {
 	e.Bool(v.Deleted)
 	e.optionalUint(tagPayloadRetention, uint64(v.PayloadRetention))
 	e.optionalBool(tagFollowNewest, v.FollowNewest)
+	e.optionalBool(tagSwitchedOff, v.SwitchedOff)
 	return e.B
 }
 
@@ -216,6 +233,7 @@ func DecodeDestination(b []byte) (*Destination, error) {
 	v.Deleted = d.Bool()
 	v.PayloadRetention = time.Duration(d.optionalUint(tagPayloadRetention, maxUint64))
 	v.FollowNewest = d.optionalBool(tagFollowNewest)
+	v.SwitchedOff = d.optionalBool(tagSwitchedOff)
 	return v, d.Finish()
 }
 

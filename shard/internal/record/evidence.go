@@ -30,7 +30,7 @@ type Evidence struct {
 
 	// The remaining fields must be zero while the shard is at apply version 7.
 	Details        Details
-	Body           string // the beginning of the response, as text; apply cuts it to MaxBodyBytes
+	Body           string // the beginning of the response as text, up to MaxBodyBytes; or a nack's whole error
 	DurationMicros uint64 // from the first byte written to the outcome
 }
 
@@ -54,13 +54,19 @@ func TruncateEvidence(e *Evidence) {
 	}
 }
 
-// CutDetail truncates a text at a character boundary, because records are shown in formats that reject invalid UTF-8.
-func CutDetail(s string) string {
-	if len(s) <= MaxDetailBytes {
+// CutDetail truncates a text to MaxDetailBytes.
+func CutDetail(s string) string { return cutText(s, MaxDetailBytes) }
+
+// CutNack truncates a consumer's error to MaxNackBytes.
+func CutNack(s string) string { return cutText(s, MaxNackBytes) }
+
+// cutText truncates a text at a character boundary, because records are shown in formats that reject invalid UTF-8.
+func cutText(s string, limit int) string {
+	if len(s) <= limit {
 		return s
 	}
-	end := MaxDetailBytes
-	for end > MaxDetailBytes-utf8.UTFMax && !utf8.RuneStart(s[end]) {
+	end := limit
+	for end > limit-utf8.UTFMax && !utf8.RuneStart(s[end]) {
 		end--
 	}
 	return s[:end]

@@ -90,7 +90,7 @@ func hashFrom(first byte) (h [32]byte) {
 	return h
 }
 
-var recordCodecs = slices.Concat(plainCodecs, extendedCodecs(), version9Codecs(), version10Codecs(), streamCodecs())
+var recordCodecs = slices.Concat(plainCodecs, extendedCodecs(), version9Codecs(), version10Codecs(), version11Codecs(), streamCodecs())
 
 var plainCodecs = []recordCodec{
 	codecOf("message", fullMessage(), fixMessage, own(EncodeMessage), DecodeMessage),
@@ -343,7 +343,8 @@ func TestGoldenSamplesAreFull(t *testing.T) {
 		if slices.ContainsFunc(recordCodecs, func(x recordCodec) bool {
 			return x.name == "extended "+c.name || x.name == "version 9 "+c.name ||
 				x.name == strings.Replace(c.name, "extended", "version 9", 1) && x.name != c.name ||
-				x.name == strings.Replace(c.name, "version 9", "version 10", 1) && x.name != c.name
+				x.name == strings.Replace(c.name, "version 9", "version 10", 1) && x.name != c.name ||
+				x.name == strings.Replace(c.name, "version 10", "version 11", 1) && x.name != c.name
 		}) {
 			continue // that sample has the optional fields too
 		}

@@ -126,6 +126,8 @@ var (
 	ErrOffsetOutOfRange = &Rejection{Reason: "OFFSET_OUT_OF_RANGE"}
 	// ErrLaneDisabled means that the lane takes no entries from push subscriptions until it is resumed.
 	ErrLaneDisabled = &Rejection{Reason: "LANE_DISABLED"}
+	// ErrSwitchedOff means that the destination takes no message until it is switched on.
+	ErrSwitchedOff = &Rejection{Reason: "SWITCHED_OFF"}
 )
 
 // NotFound is the rejection for a stream or subscription that does not exist.
@@ -145,6 +147,6 @@ func Rejections() []*Rejection {
 		ErrAlreadyOpen, ErrAlreadyPaused, ErrNotSupported, ErrInvalidArgument, ErrOutcomeIllegal, ErrNotReplayable,
 		ErrAllowDuplicate, ErrHeld, ErrNotHeld, ErrMessageRemoved, ErrStreamNotFound, ErrSubscriptionNotFound,
 		ErrStreamFull, ErrInvalidReceipt, ErrLeaseEnded, ErrAlreadyOwned, ErrNotOwner, ErrOffsetOutOfRange,
-		ErrPayloadRemoved, ErrLaneDisabled,
+		ErrPayloadRemoved, ErrLaneDisabled, ErrSwitchedOff,
 	}
 }

@@ -2,6 +2,7 @@ package record
 
 import (
 	"crypto/sha256"
+	"time"
 
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
@@ -46,6 +47,13 @@ type CursorInternal struct {
 	Seeking policy.Time // nothing is leased until then, because a seek is still dropping messages
 	// RecordMillis is the time in the ID of the last lease record, and Records counts the records with that time.
 	RecordMillis, Records uint64
+	Skips                 string // encoded; see SkipsOf. From apply version 11.
+	// Spacing is the time between two leases under the group's rate limit, or 0 if it has none. NextLease is when the
+	// next one is on pace. From apply version 11.
+	Spacing   time.Duration
+	NextLease policy.Time
+
+	Off bool // the endpoint of a push subscription is switched off; from apply version 11
 
 	// Of an event_store subscription.
 	Fence     uint64 // partition 0 raises it with each claim; the others refuse a claim that does not raise theirs
@@ -111,6 +119,10 @@ func EncodeCursor(space []byte, c *Cursor) []byte {
 	e.optionalUints(tagLastRecord, c.Internal.RecordMillis, c.Internal.Records)
 	e.groupQueues(&c.Internal.Queues)
 	e.optionalBool(tagStopped, c.Stopped)
+	e.Optional(tagSkips, []byte(c.Internal.Skips))
+	e.optionalUint(tagSpacing, uint64(c.Internal.Spacing))
+	e.optionalUint(tagNextLease, uint64(c.Internal.NextLease))
+	e.optionalBool(tagSwitchedOff, c.Internal.Off)
 	return e.B
 }
 
@@ -148,5 +160,9 @@ func DecodeCursor(b []byte) (*Cursor, error) {
 	d.optionalUints(tagLastRecord, &c.Internal.RecordMillis, &c.Internal.Records)
 	c.Internal.Queues = d.groupQueues()
 	c.Stopped = d.optionalBool(tagStopped)
+	c.Internal.Skips = d.skips()
+	c.Internal.Spacing = time.Duration(d.optionalUint(tagSpacing, uint64(policy.MaxTime)))
+	c.Internal.NextLease = policy.Time(d.optionalUint(tagNextLease, uint64(policy.MaxTime)))
+	c.Internal.Off = d.optionalBool(tagSwitchedOff)
 	return c, d.Finish()
 }

@@ -36,6 +36,9 @@ func (t *Tx) CheckDefinition(d *record.Destination) (*record.Rejection, error) {
 		return record.ErrNotSupported.With("target", "attribute_values needs apply version %d",
 			rules.AttributeChoices), nil
 	}
+	if s.Filter.None && !t.Follows(rules.SwitchingOff) {
+		return record.ErrNotSupported.With("target", "switched_off needs apply version %d", rules.SwitchingOff), nil
+	}
 	if of, err := t.Newest(d.Namespace, stream.Of(d.Name)); err != nil || of == nil {
 		return record.Part{Key: stream.Of(d.Name)}.NotFound(), err
 	}
@@ -74,6 +77,14 @@ func (t *Tx) defineCursor(h *txn.HeldPart, p *record.Partition, d *record.Destin
 		}
 	}
 	h.Cursor.Maxlen = s.Maxlen
+	if h.Cursor.Internal.Off && !s.Filter.None {
+		// The relay may not have passed the last entries from the time when the endpoint was off.
+		h.Cursor.Offset = p.Head
+	}
+	h.Cursor.Internal.Off = s.Filter.None
+	if h.Cursor.Type == stream.Group && t.Follows(rules.GroupRates) {
+		h.Cursor.Internal.Spacing = d.Limits.Spacing(d.Spread)
+	}
 	if h.Cursor.Type != stream.Group || d.Circuit.FailureThreshold > 0 {
 		return nil
 	}

@@ -99,8 +99,10 @@ func (w *leasing) takeEntries(filter *stream.Filter) error {
 		current = d.Entry()
 		return &current, d.Finish()
 	}
+	skips := record.SkipsOf(w.Cursor)
+	defer record.SetSkips(w.Cursor, skips)
 	return record.ScanEntries(w.Partition, w.State, w.Cursor.Offset, decode, func(e *record.StreamEntry) (bool, error) {
-		if !e.SelectedBy(filter) {
+		if !e.SelectedBy(filter) || skips.Have(e) {
 			w.Cursor.Offset = e.Offset
 			w.Streams.Budget -= skipCost
 			return w.Streams.Budget > 0, nil
@@ -216,9 +218,17 @@ func (w *leasing) grant(id record.MessageID, g *record.Generation, e *record.Str
 	if info.Internal.Solitary {
 		beginSolitary(&w.Cursor.Internal.Queues.SolitaryState, info.Consumer, w.Now)
 	}
-	w.left--
+	w.countLease()
 	w.out.Leased(id, g, e)
 	return nil
+}
+
+// countLease charges a granted lease to the read and to the group's rate.
+func (w *leasing) countLease() {
+	w.left--
+	if c := &w.Cursor.Internal; c.Spacing > 0 {
+		c.NextLease = query.OnPace(w.Cursor, w.Now).Add(c.Spacing)
+	}
 }
 
 // boundLedger makes room for one more attempt, so that a message that is leased without end has a bounded ledger. The

@@ -112,7 +112,7 @@ func (w *leasing) grantRow(id record.MessageID, row *record.LeaseRow, e *record.
 		Attempt: 1,
 		Due:     row.Deadline,
 	})
-	w.left--
+	w.countLease()
 	w.out.LeasedRow(id, row, e)
 	return true, nil
 }

@@ -47,7 +47,11 @@ func (t *Tx) Settle(c *command.Settle) (command.Result, error) {
 		return t.extensionResult(ref, a.Lease.Consumer), t.moveLease(ref, g, length)
 	case extend: // the lease has ended, or its lane is closed
 	case !a.Settled:
-		return t.FirstOutcome(ref, g, a, message.Legalised(o))
+		o = message.Legalised(o)
+		if c.Verdict != command.VerdictAck && t.Follows(rules.DeadLetterErrors) {
+			o.Evidence.Body = record.CutNack(c.FullError)
+		}
+		return t.FirstOutcome(ref, g, a, o)
 	case a.SideEffect == o.SideEffect: // the verdict repeats the outcome
 		return t.LateOutcome(ref, g, a, &o)
 	case a.SideEffect == policy.Unknown && c.Verdict == command.VerdictAck:

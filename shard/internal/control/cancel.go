@@ -1,0 +1,195 @@
+package control
+
+import (
+	"slices"
+
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/shard/internal/command"
+	"github.com/sealane/sealane/shard/internal/query"
+	"github.com/sealane/sealane/shard/internal/record"
+)
+
+// A cancellation walks the order index and then the due index. Traffic goes on between its pages, so a message may be
+// in flight while the walk passes its place, and wait for a retry at an earlier place afterwards. The walk is therefore
+// repeated until it finds nothing more. What is in flight or UNCERTAIN at the end is counted as outstanding.
+
+// cancelScan bounds the messages that one page examines.
+const cancelScan = 1024
+
+// The first byte of a cancellation's cursor is its stage. In the stages of the walk, a key of an index follows.
+const (
+	stageUnread    = iota // a group's unread entries; see cancel_unread.go
+	stageFirstWalk        // counts refusals, which a later walk would meet again
+	stageEmptyWalk        // a later walk that has cancelled nothing so far
+	stageLaterWalk
+)
+
+// cancelStep executes one page of a cancellation by filter.
+func (t *Tx) cancelStep(p *Page) (*record.Rejection, error) {
+	lanes, err := t.LanesOf(p.Namespace, p.Selection.Destination)
+	if err != nil {
+		return nil, err
+	}
+	sortLanes(lanes)
+	if len(p.op.Cursor) == 0 {
+		if rej, err := t.skipUnread(p, lanes); rej != nil || err != nil {
+			return rej, err
+		}
+	}
+	if p.op.Cursor[0] == stageUnread {
+		if end, err := t.countSkipped(p); err != nil || !end {
+			return nil, err
+		}
+		p.op.Cursor = []byte{stageFirstWalk, record.KeyOrder}
+	}
+	for left := cancelScan; !p.op.Done; {
+		end, err := t.cancelFrom(p, lanes, &left)
+		if err != nil || !end {
+			return nil, err
+		}
+		p.op.Cursor, p.op.Done = afterIndex(p)
+	}
+	p.op.Outstanding, err = t.countUncancellable(p, lanes)
+	return nil, err
+}
+
+// afterIndex returns the cursor that follows the end of an index, or reports that the operation is done.
+func afterIndex(p *Page) (cursor []byte, done bool) {
+	stage, index := p.op.Cursor[0], p.op.Cursor[1]
+	if index == record.KeyOrder {
+		return []byte{stage, record.KeyDue}, false
+	}
+	// Nothing can have moved during an operation of one page.
+	return []byte{stageEmptyWalk, record.KeyOrder}, stage == stageEmptyWalk || p.DryRun || p.op.Steps == 1
+}
+
+// cancelFrom goes on in the cursor's index for at most left messages, and reports whether it has reached the end.
+func (t *Tx) cancelFrom(p *Page, lanes []*record.LaneRecord, left *int) (end bool, err error) {
+	stage, index := p.op.Cursor[0], p.op.Cursor[1]
+	items, err := t.pendingAfter(index, lanes, p.op.Cursor[1:], *left)
+	if err != nil {
+		return false, err
+	}
+	for _, it := range items {
+		if len(p.items) == p.maxItems() {
+			return false, nil
+		}
+		cancelled, err := t.cancelWaiting(p, it.ref, index == record.KeyOrder, stage == stageFirstWalk)
+		if err != nil {
+			return false, err
+		}
+		if cancelled && stage == stageEmptyWalk {
+			stage = stageLaterWalk
+		}
+		p.op.Cursor = append([]byte{stage}, it.key...)
+	}
+	*left -= len(items)
+	return *left > 0, nil
+}
+
+// cancelWaiting cancels a generation if the operation selects it and it waits. A generation with an ordering key may be
+// in both indexes, and is taken only from the order index.
+func (t *Tx) cancelWaiting(p *Page, ref record.Ref, ordered, countRefusal bool) (cancelled bool, err error) {
+	g, err := t.PendingGeneration(ref)
+	if err != nil || g.Ordered != ordered || g.OpenInFlight+g.OpenUnknown > 0 {
+		return false, err
+	}
+	m, err := t.ExistingMessage(ref.ID)
+	if err != nil || !p.cancels(m, g) {
+		return false, err
+	}
+	it := record.OperationItem{Ref: ref, Lane: g.Lane, State: g.State}
+	if g.Reached {
+		if countRefusal {
+			p.note(it, record.ErrTooLate.With("state", "the cluster that this one was restored from may have sent it"))
+		}
+		return false, nil
+	}
+	if !p.DryRun {
+		r, err := t.Cancel(&command.Cancel{ID: ref.ID, Generation: ref.Generation, Reason: p.Actor + ": " + p.Reason})
+		if err != nil {
+			return false, err
+		}
+		it.State = r.State
+	}
+	p.note(it, nil)
+	return true, nil
+}
+
+// cancels reports whether a cancellation selects a generation.
+func (p *Page) cancels(m *record.Message, g *record.Generation) bool {
+	at := m.AcceptedAt
+	if m.Source != nil {
+		at = m.Source.PublishedAt
+	}
+	filter := p.skipThrough(0)
+	return g.CreatedIndex <= p.op.FirstIndex && g.DeliverAt >= p.Selection.DeliverAfter &&
+		filter.Matches(m.EventType(), at)
+}
+
+// countUncancellable counts the selected generations that are in flight or UNCERTAIN. If there are too many to examine,
+// it counts all that the lanes have.
+func (t *Tx) countUncancellable(p *Page, lanes []*record.LaneRecord) (n uint64, err error) {
+	refs, complete, err := t.unsettledOf(lanes)
+	if err != nil {
+		return 0, err
+	}
+	if !complete {
+		for _, l := range lanes {
+			n += l.Counts.InFlight + l.Counts.Uncertain
+		}
+		return n, nil
+	}
+	for _, ref := range refs {
+		m, err := query.LoadMessage(t.State, nil, ref.ID)
+		if err != nil {
+			return 0, err
+		}
+		g, err := query.GetGeneration(t.State, ref)
+		if err != nil {
+			return 0, err
+		}
+		if m != nil && g != nil && !g.State.Terminal() && p.cancels(m, g) {
+			n++
+		}
+	}
+	return n, nil
+}
+
+// unsettledOf lists the generations of the lanes that have an open or UNKNOWN attempt, each once.
+func (t *Tx) unsettledOf(lanes []*record.LaneRecord) (refs []record.Ref, complete bool, err error) {
+	uncertain, err := t.unknownAfter(lanes, nil, record.MaxControlScan)
+	if err != nil {
+		return nil, false, err
+	}
+	open, err := t.openAfter(lanes, nil, record.MaxControlScan)
+	if err != nil {
+		return nil, false, err
+	}
+	seen := map[record.Ref]bool{{}: true} // the items of other lanes have the zero Ref
+	add := func(ref record.Ref) {
+		if !seen[ref] {
+			seen[ref] = true
+			refs = append(refs, ref)
+		}
+	}
+	for _, it := range slices.Concat(uncertain, open) {
+		add(it.ref)
+	}
+	if err := t.WriteLeaseRecords(); err != nil {
+		return nil, false, err
+	}
+	for _, l := range lanes {
+		if !stream.IsSubscription(l.Destination) || len(refs) > cancelScan {
+			break
+		}
+		err := query.ScanLeases(t.State, l.ID, func(o query.OpenLease) (bool, error) {
+			add(o.Ref)
+			return len(refs) <= cancelScan, nil
+		})
+		if err != nil {
+			return nil, false, err
+		}
+	}
+	return refs, max(len(uncertain), len(open)) < record.MaxControlScan && len(refs) <= cancelScan, nil
+}

@@ -1,0 +1,136 @@
+package control
+
+import (
+	"slices"
+
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/shard/internal/record"
+)
+
+// An entry that a group has not read is no message yet, and a cursor cannot pass one entry and keep an earlier one. So
+// the first page of a cancellation gives each cursor a record.Skip, by which reads pass the selected entries. The later
+// pages only count those entries, and move the cursor over as many as lie directly before it.
+
+// entriesPerItem is how many entries that are only read count as one item of a page.
+const entriesPerItem = record.MaxControlScan / record.MaxControlPage
+
+// skipThrough returns the filter of a cancellation, for the entries up to an offset.
+func (p *Page) skipThrough(offset uint64) record.Skip {
+	s := &p.Selection
+	return record.Skip{Through: offset, EventType: s.EventType, After: s.FailedAfter, Before: s.FailedBefore}
+}
+
+// unreadRange is the part of a partition that a cancellation has yet to count.
+type unreadRange struct{ partition, after, through uint64 }
+
+// skipUnread makes a group's cursors skip the selected entries, and sets the operation's first cursor.
+func (t *Tx) skipUnread(p *Page, lanes []*record.LaneRecord) (*record.Rejection, error) {
+	var ranges []unreadRange
+	var cursors []*record.Cursor
+	for _, l := range lanes {
+		if !l.Leased() || p.Selection.DeliverAfter != 0 {
+			break
+		}
+		h, partition, err := t.Subscribed(record.PartOfLane(l), stream.Group)
+		if err != nil {
+			return nil, err
+		}
+		if h == nil || h.Cursor.Position(partition) >= partition.Head {
+			continue
+		}
+		skips := record.SkipsOf(h.Cursor)
+		if slices.Contains(skips, p.skipThrough(partition.Head)) {
+			continue // an earlier cancellation has skipped the same entries
+		}
+		if len(skips) >= record.MaxSkips {
+			return record.ErrBacklogFull.With("subscription",
+				"has %d cancellations that it has not read past yet; let it read, or seek it", record.MaxSkips), nil
+		}
+		ranges = append(ranges, unreadRange{uint64(l.Slot), h.Cursor.Position(partition), partition.Head})
+		cursors = append(cursors, h.Cursor)
+	}
+	for i, c := range cursors {
+		p.op.Total += ranges[i].through - ranges[i].after
+		if !p.DryRun {
+			record.SetSkips(c, append(record.SkipsOf(c), p.skipThrough(ranges[i].through)))
+		}
+	}
+	p.op.Cursor = encodeUnread(ranges)
+	return nil, nil
+}
+
+// countSkipped counts one page of the skipped entries, and reports whether it was the last.
+func (t *Tx) countSkipped(p *Page) (end bool, err error) {
+	ranges, err := decodeUnread(p.op.Cursor)
+	left := p.room * entriesPerItem
+	for err == nil && len(ranges) > 0 && left > 0 {
+		err = t.countRange(p, &ranges[0], &left)
+		if ranges[0].after >= ranges[0].through {
+			ranges = ranges[1:]
+		}
+	}
+	p.queued = p.room - left/entriesPerItem
+	p.op.Cursor = encodeUnread(ranges)
+	return len(ranges) == 0, err
+}
+
+func (t *Tx) countRange(p *Page, r *unreadRange, left *int) error {
+	name := record.Part{Namespace: p.Namespace, Key: p.Selection.Destination, Partition: uint32(r.partition)}
+	h, partition, err := t.Subscribed(name, stream.Group)
+	if err != nil || h == nil { // the group was deleted
+		r.after = r.through
+		return err
+	}
+	_, s, err := t.SubscriptionDefinition(name)
+	if err != nil {
+		return err
+	}
+	c, own := h.Cursor, p.skipThrough(r.through)
+	skips := record.SkipsOf(c)
+	earlier := skips
+	if i := slices.Index(skips, own); i >= 0 && !p.DryRun {
+		earlier = skips[:i]
+	}
+	leads := !p.DryRun && c.Position(partition) >= r.after // the cursor has passed all that was counted
+	err = partition.ScanEntries(t.State, r.after, func(e *record.StreamEntry) (bool, error) {
+		if e.Offset > r.through {
+			return false, nil
+		}
+		selected := e.SelectedBy(&s.Filter)
+		if selected && own.Has(e) && !earlier.Have(e) {
+			p.op.Matched++
+			p.op.Applied++
+		}
+		if e.Offset > c.Offset {
+			leads = leads && (!selected || skips.Have(e))
+			if leads {
+				c.Offset = e.Offset
+			}
+		}
+		r.after = e.Offset
+		*left--
+		return *left > 0, nil
+	})
+	if *left > 0 {
+		r.after = r.through
+	}
+	record.SetSkips(c, skips)
+	return err
+}
+
+func encodeUnread(ranges []unreadRange) []byte {
+	e := record.Encoder{B: []byte{stageUnread}}
+	e.Uint(uint64(len(ranges)))
+	for _, r := range ranges {
+		e.Uints(r.partition, r.after, r.through)
+	}
+	return e.B
+}
+
+func decodeUnread(cursor []byte) (ranges []unreadRange, err error) {
+	d := record.Decoder{B: cursor[1:], What: "cursor of a cancellation"}
+	for range d.Count() {
+		ranges = append(ranges, unreadRange{partition: d.Uint(), after: d.Uint(), through: d.Uint()})
+	}
+	return ranges, d.Finish()
+}

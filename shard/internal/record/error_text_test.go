@@ -1,0 +1,60 @@
+package record
+
+import (
+	"strings"
+	"testing"
+	"unicode/utf8"
+)
+
+func nacked(text string) *Generation {
+	a := &Attempt{Settled: true, Lease: &LeaseInfo{}}
+	a.Outcome.Evidence = Evidence{Statement: StatementReceiver, ErrorClass: "NACK", Detail: CutDetail(text), Body: text}
+	return &Generation{Newest: a}
+}
+
+func TestErrorOfANack(t *testing.T) {
+	for text, want := range map[string]string{
+		"":                      "NACK",
+		" no\tsuch   user \r\n": "no such user",
+		"java.io.IOException: closed\n\tat a.B.c(B.java:7)\n\t... 3 more":                       "java.io.IOException: closed",
+		"Traceback (most recent call last):\n  File \"a.py\"\n    f()\nReadTimeout: slow\nhint": "ReadTimeout: slow",
+		"x" + strings.Repeat("é", 200):                                                          "x" + strings.Repeat("é", 79),
+	} {
+		if got := ErrorOf(nacked(text)); got != want {
+			t.Errorf("%q gives %q, want %q", text, got, want)
+		}
+	}
+}
+
+func TestErrorMatches(t *testing.T) {
+	const text = "HTTP_422: no order ord_81723 at 2026-01-02"
+	if got, want := ErrorGroup(text), "HTTP_422: no order * at *"; got != want {
+		t.Errorf("the group is %q, want %q", got, want)
+	}
+	for filter, want := range map[string]bool{
+		"": true, "NO ORDER": true, "ord_817": true, "order * at": true, "=HTTP_422: no order * at *": true,
+		"=HTTP_422": false, "=": false, "no invoice": false, text + "!": false,
+	} {
+		if ErrorMatches(filter, text) != want {
+			t.Errorf("%q matches: %t", filter, !want)
+		}
+	}
+}
+
+// FuzzErrorText checks that the group under which an error is counted also selects it.
+func FuzzErrorText(f *testing.F) {
+	f.Add("Traceback (most recent call last):\n  a\nE: id 12345")
+	f.Add("=* 0000-")
+	f.Fuzz(func(t *testing.T, text string) {
+		line := ErrorOf(nacked(text))
+		if line == "" || len(line) > MaxErrorBytes || strings.Contains(line, "\n") {
+			t.Fatalf("the error is %q", line)
+		}
+		if utf8.ValidString(text) && !utf8.ValidString(line) {
+			t.Fatalf("%q is cut inside a character", line)
+		}
+		if group := ErrorGroup(line); !ErrorMatches("="+group, line) || ErrorGroup(group) != group {
+			t.Fatalf("%q is counted under %q", line, group)
+		}
+	})
+}

@@ -1,0 +1,70 @@
+package record
+
+import (
+	"slices"
+
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/policy"
+)
+
+// Skip selects entries that a consumer group passes without reading them, because they were cancelled.
+type Skip struct {
+	Through       uint64      // the partition's head when they were cancelled
+	EventType     string      // exact, or a prefix followed by *; empty: all
+	After, Before policy.Time // published at or after, and before; 0: no bound
+}
+
+// MaxSkips bounds the Skips of one cursor.
+const MaxSkips = 16
+
+// Matches reports whether an event type and a time are selected, whatever the offset.
+func (s Skip) Matches(eventType string, at policy.Time) bool {
+	inTime := at >= s.After && (s.Before == 0 || at < s.Before)
+	return inTime && (s.EventType == "" || stream.TypeMatches(s.EventType, eventType))
+}
+
+// Has reports whether an entry is skipped.
+func (s Skip) Has(e *StreamEntry) bool { return e.Offset <= s.Through && s.Matches(e.EventType, e.At) }
+
+// Skips are the skips of one cursor, oldest first.
+type Skips []Skip
+
+// Have reports whether any of them has an entry.
+func (all Skips) Have(e *StreamEntry) bool {
+	return slices.ContainsFunc(all, func(s Skip) bool { return s.Has(e) })
+}
+
+// SkipsOf returns the skips of a cursor.
+func SkipsOf(c *Cursor) Skips {
+	all, _ := decodeSkips(c.Internal.Skips) // DecodeCursor has checked them
+	return all
+}
+
+// SetSkips replaces the skips of a cursor. It leaves out those that the cursor has passed.
+func SetSkips(c *Cursor, all Skips) {
+	var e Encoder
+	for _, s := range all {
+		if s.Through > c.Offset {
+			e.Uint(s.Through)
+			e.Text(s.EventType)
+			e.times(s.After, s.Before)
+		}
+	}
+	c.Internal.Skips = string(e.B)
+}
+
+func decodeSkips(encoded string) (all Skips, err error) {
+	d := Decoder{B: []byte(encoded)}
+	for len(d.B) > 0 && d.err == nil {
+		all = append(all, Skip{Through: d.Uint(), EventType: d.Text(), After: d.Time(), Before: d.Time()})
+	}
+	return all, d.err
+}
+
+func (d *Decoder) skips() string {
+	encoded := string(d.Optional(tagSkips))
+	if _, err := decodeSkips(encoded); err != nil {
+		d.fail("malformed skips")
+	}
+	return encoded
+}
