@@ -70,6 +70,8 @@ var calls = map[string]Roles{
 
 	sealanev1.QueryService_GetMessage_FullMethodName:            readRoles,
 	sealanev1.QueryService_ListMessages_FullMethodName:          readRoles,
+	sealanev1.QueryService_CountDeadLetters_FullMethodName:      readRoles,
+	sealanev1.QueryService_TraceEvent_FullMethodName:            readRoles,
 	sealanev1.QueryService_ListDeadLetters_FullMethodName:       readRoles,
 	sealanev1.QueryService_GetDeadLetter_FullMethodName:         readRoles,
 	sealanev1.QueryService_ListUncertainAttempts_FullMethodName: readRoles,
@@ -98,6 +100,7 @@ var calls = map[string]Roles{
 	sealanev1.AccessService_CreateApiKey_FullMethodName:    Admin | Cluster | Platform,
 	sealanev1.AccessService_ListApiKeys_FullMethodName:     Admin | Cluster | Platform,
 	sealanev1.AccessService_RevokeApiKey_FullMethodName:    Admin | Cluster | Platform,
+	sealanev1.AccessService_RevealSecret_FullMethodName:    Admin,
 	sealanev1.AccessService_RotateSecret_FullMethodName:    Admin,
 
 	sealanev1.PlatformService_ApplyPlatform_FullMethodName:  Platform,
@@ -161,6 +164,7 @@ var operations = map[string]Roles{
 	"pause_lane":              Operator | Admin,
 	"resume_lane":             Operator | Admin,
 	"reset_circuit":           Operator | Admin,
+	"cancel_messages":         Operator | Admin,
 	"repin_messages":          Operator | Admin,
 	"cancel_operation":        Operator | Admin | Cluster | Platform,
 	"purge":                   Admin,

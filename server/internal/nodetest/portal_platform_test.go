@@ -203,3 +203,48 @@ func platformLinks(c *platformCase) {
 		c.admin.refused("POST portalLinks", body, "INVALID_REQUEST", words)
 	}
 }
+
+func platformReveal(c *platformCase) {
+	u := c.customer
+	const reveal = "POST destinations/hook:revealSecret"
+	made := u.putDestination("hook", c.endpoint("events", "/ok", ""))
+	c.admin.putDestination("hidden", c.endpoint("internal", "/ok", ""))
+	c.admin.putDestination("unsigned", `{"http": {"url": "`+c.receiver.URL+`"}}`)
+	u.refused(reveal, "{}", "SECRET_HIDDEN", "")
+	c.admin.refused(reveal, "{}", "SECRET_HIDDEN", "reveal_secrets")
+
+	c.define(`"reveal_secrets": true`)
+	for _, caller := range []*streamer{u, c.admin} {
+		u.equal("the secret", rest(caller, &sealanev1.RevealSecretResponse{}, reveal, "{}").Secret, made.GeneratedSecret)
+		u.equal("in another read", strings.Contains(caller.text("GET destinations/hook"), made.GeneratedSecret), false)
+	}
+	rotated := rest(u, &sealanev1.RotateSecretResponse{}, "POST destinations/hook:rotateSecret", `{"reason": "lost"}`)
+	u.equal("after a rotation", rest(u, &sealanev1.RevealSecretResponse{}, reveal, "{}").Secret, rotated.GeneratedSecret)
+	u.refused("POST destinations/hidden:revealSecret", "{}", "DESTINATION_NOT_FOUND", "")
+	c.admin.refused("POST destinations/unsigned:revealSecret", "{}", "SECRET_HIDDEN", "not signed")
+	operator := c.with(c.t, c.platform.newKey(c.namespace, "support", "reader operator").Text)
+	operator.refused(reveal, "{}", "ROLE_REQUIRED", "")
+
+	c.define("")
+	u.refused(reveal, "{}", "SECRET_HIDDEN", "")
+}
+
+// platformSupport checks what a link learns of an event, and that the switch is the customer's.
+func platformSupport(c *platformCase) {
+	u := c.customer
+	u.putDestination("hook", c.endpoint("events", "/ok", ""))
+	c.admin.put("subscriptions/ours", `{"stream": "events"}`)
+	c.admin.putDestination("hidden", c.endpoint("internal", "/ok", ""))
+	c.admin.setOff("hook", true)
+	c.admin.publish("events", "{}", "Idempotency-Key", "order-7")
+	private := c.admin.publish("internal", "{}", "Idempotency-Key", "order-7")
+	u.fatesAre("order-7", "hook:SWITCHED_OFF")
+	u.equal("events", []int{len(u.traces("order-7")), len(u.traces(private.EventId)), len(c.admin.traces("order-7"))}, "[1 0 2]")
+
+	u.putDestination("hook", c.endpoint("events", "/new", ""))
+	u.equal("after an edit", u.getDestination("hook").GetSwitchedOff(), true)
+	u.setOff("hook", false)
+	u.fatesAre(c.admin.publish("events", "{}").EventId, "hook:DELIVERED")
+	u.setOff("hook", true)
+	u.deleteDestination("hook")
+}

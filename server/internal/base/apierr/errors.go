@@ -50,5 +50,8 @@ var (
 var (
 	ErrLinkExpired  = errors.New("server: the portal link has expired")
 	ErrNotForPortal = errors.New("server: not allowed with a portal link")
+	// ErrSecretHidden means that the platform does not let secrets be shown again, or that Sealane does not store this
+	// one.
+	ErrSecretHidden = errors.New("server: the secret cannot be shown")
 	ErrPortalLimit  = errors.New("server: the limit is reached")
 )

@@ -27,6 +27,7 @@ var objects = map[string]string{
 	"AccessService/GetNamespace":    notAudited,
 	"AccessService/ListApiKeys":     notAudited,
 	"AccessService/ListNamespaces":  notAudited,
+	"AccessService/RevealSecret":    "destination",
 	"AccessService/RevokeApiKey":    "api_key",
 	"AccessService/RevokeNamespace": "namespace",
 	"AccessService/RotateSecret":    "destination",
@@ -65,6 +66,7 @@ var objects = map[string]string{
 	"PortalService/CreatePortalLink": "portal_link",
 	"PortalService/GetPortal":        notAudited,
 
+	"QueryService/CountDeadLetters":         notAudited,
 	"QueryService/GetCaller":                notAudited,
 	"QueryService/GetDeadLetter":            notAudited,
 	"QueryService/GetLane":                  notAudited,
@@ -76,6 +78,7 @@ var objects = map[string]string{
 	"QueryService/ListMessages":             notAudited,
 	"QueryService/ListUncertainAttempts":    notAudited,
 	"QueryService/SearchNames":              notAudited,
+	"QueryService/TraceEvent":               notAudited,
 	"QueryService/WaitPosition":             notAudited,
 	"QueryService/WatchMessage":             "message",
 

@@ -26,6 +26,7 @@ func DeadLetterOf(
 		Reason:             sealanev1.TerminalReason_Value(d.Reason),
 		FirstErrorClass:    d.FirstErrorClass,
 		LastErrorClass:     d.LastErrorClass,
+		Error:              shard.ErrorOf(g.Generation),
 		FailedAt:           Timestamp(d.FailedAt),
 		FailedPosition:     PositionText(number, d.FailedIndex),
 		AcceptedAt:         Timestamp(m.AcceptedAt),

@@ -319,6 +319,7 @@ func ShardDestination(v catalog.Version) (shard.Destination, error) {
 		Deleted:             v.Deleted,
 		PayloadRetention:    s.PayloadRetention,
 		FollowNewest:        s.FollowNewest,
+		SwitchedOff:         s.SwitchedOff,
 		Limits:              LaneLimits(s.Lane),
 	}
 	return d, nil

@@ -18,6 +18,7 @@ func (r *specReader) endpoint(d *sealanev1.Destination, out *catalog.Destination
 	out.Labels = catalog.LabelsOf(d.GetLabels())
 	out.Profile = d.GetProfile()
 	out.FollowNewest = d.GetFollowNewest()
+	out.SwitchedOff = d.GetSwitchedOff()
 	to := d.GetSubscribe()
 	if to == nil {
 		return
@@ -44,6 +45,9 @@ func showEndpoint(d *catalog.Destination, out *sealanev1.Destination) {
 	}
 	if d.FollowNewest {
 		out.FollowNewest = proto.Bool(true)
+	}
+	if d.SwitchedOff {
+		out.SwitchedOff = proto.Bool(true)
 	}
 }
 

@@ -146,13 +146,14 @@ func ShowHealth(out *sealanev1.Lane, l *shard.LaneRecord) {
 
 // holdTexts has the explanations of why a lane is not sending, for the reasons whose text is constant.
 var holdTexts = map[sealanev1.SendHold_Value]string{
-	sealanev1.SendHold_NOT_LEADING: "another node leads the shard",
-	sealanev1.SendHold_FAILED:      "the shard's state could not be read; the node's log says why",
-	sealanev1.SendHold_DRAINING:    "the node is stopping",
-	sealanev1.SendHold_ORDER_WAIT:  "all that waits is behind the heads of its ordering keys",
-	sealanev1.SendHold_RECOVERING:  "attempts of an earlier leader are being settled",
-	sealanev1.SendHold_CLOCK_GATE:  "the wall clock of the node made a step and is not trusted yet",
-	sealanev1.SendHold_LOG_BUSY:    "the log refused admissions for lack of room",
+	sealanev1.SendHold_NOT_LEADING:  "another node leads the shard",
+	sealanev1.SendHold_SWITCHED_OFF: "the destination is switched off",
+	sealanev1.SendHold_FAILED:       "the shard's state could not be read; the node's log says why",
+	sealanev1.SendHold_DRAINING:     "the node is stopping",
+	sealanev1.SendHold_ORDER_WAIT:   "all that waits is behind the heads of its ordering keys",
+	sealanev1.SendHold_RECOVERING:   "attempts of an earlier leader are being settled",
+	sealanev1.SendHold_CLOCK_GATE:   "the wall clock of the node made a step and is not trusted yet",
+	sealanev1.SendHold_LOG_BUSY:     "the log refused admissions for lack of room",
 }
 
 func orNobody(s string) string {

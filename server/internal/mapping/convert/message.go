@@ -407,6 +407,7 @@ func SummaryOf(v *shard.MessageView) *sealanev1.MessageSummary {
 		IdempotencyKey: m.IdempotencyKey,
 		EventId:        m.EventID(),
 		EventType:      m.EventType(),
+		Test:           slices.Contains(m.Attributes, shard.Attribute{Name: shard.AttributeTest, Value: "true"}),
 	}
 	if m.Source != nil {
 		_, _, out.Subscription = sourceOf(m.Source)
@@ -422,6 +423,9 @@ func SummaryOf(v *shard.MessageView) *sealanev1.MessageSummary {
 		out.DestinationVersion = uint32(g.DestinationVersion)
 		out.Attempts = g.Attempts
 		out.LastErrorClass = g.LastErrorClass
+		if g.Newest != nil {
+			out.LastStatus = g.Newest.Outcome.Evidence.Status
+		}
 		out.DeliverAt = Timestamp(g.DeliverAt)
 		out.EndedAt = Timestamp(g.TerminalAt)
 		if g.Work != shard.WorkNone && !g.State.Terminal() {

@@ -36,6 +36,8 @@ const (
 	ListSubscriptions Listing = 8
 	ListNamespaces    Listing = 9
 	ListAPIKeys       Listing = 10
+	CountDeadLetters  Listing = 11
+	TraceEvent        Listing = 12
 	ListEntries       Listing = 20
 )
 

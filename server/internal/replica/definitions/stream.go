@@ -30,6 +30,10 @@ func (l *Lookup) readDefinition(ctx context.Context, key objectName) (*Definitio
 }
 
 func (l *Lookup) named(ctx context.Context, k objectName) (catalog.Named, error) {
+	if of, view := strings.CutSuffix(k.name, ":"+stream.DeadLetterView); view && catalog.ValidObjectName(of) {
+		return catalog.Named{}, apierr.Invalid(k.field(), "is %q, but dead letters are not a stream; "+
+			"`sealane deadletter list --stream %s` or GET /v1/deadLetters?stream=%[2]s lists them", k.name, of)
+	}
 	if !catalog.ValidObjectName(k.name) {
 		return catalog.Named{}, apierr.Invalid(k.field(), "is %.64q, want %s", k.name, catalog.ObjectNamePattern)
 	}

@@ -34,6 +34,10 @@ func (s *Service) Nack(ctx context.Context, m *sealanev1.NackRequest) (*sealanev
 		Verdict: shard.VerdictNack,
 		Error:   delivery.Clean(strings.Join(strings.Fields(text[:min(len(text), 4*shard.MaxDetailBytes)]), " ")),
 	}
+	// An older cluster takes the nack without the rest of a long error, and does not make the consumer wait for that.
+	if full := fullError(text); full != cmd.Error && s.upgrader.Available(rules.DeadLetterErrors) {
+		cmd.FullError = full
+	}
 	cmd.HasDelay = m.GetDelay() != nil
 	if cmd.HasDelay {
 		if err := s.upgrader.Require(ctx, rules.GroupFailures, "delay"); err != nil {

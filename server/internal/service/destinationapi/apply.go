@@ -72,8 +72,8 @@ func (s *Service) requireNewFields(ctx context.Context, m *sealanev1.ApplyDestin
 	return nil
 }
 
-// withKeptFields returns a copy of the given definition in which an omitted description, subscribe, profile or labels
-// keeps its value from the current version.
+// withKeptFields returns a copy of the given definition in which an omitted description, subscribe, profile, labels or
+// switched_off keeps its value from the current version.
 func withKeptFields(given, current *sealanev1.Destination) *sealanev1.Destination {
 	d := proto.CloneOf(given)
 	if current == nil {
@@ -82,6 +82,7 @@ func withKeptFields(given, current *sealanev1.Destination) *sealanev1.Destinatio
 	d.Description = cmp.Or(d.Description, current.Description)
 	d.Subscribe = cmp.Or(d.Subscribe, current.Subscribe)
 	d.Profile = cmp.Or(d.Profile, current.Profile)
+	d.SwitchedOff = cmp.Or(d.SwitchedOff, current.SwitchedOff)
 	if len(d.Labels) == 0 {
 		d.Labels = maps.Clone(current.Labels)
 	}

@@ -28,7 +28,7 @@ const (
 	retryShowsSecret = 10 * time.Minute
 )
 
-// Rotator is the part of the AccessService that rotates signing secrets, which is an edit of a destination.
+// Rotator is the part of the AccessService that rotates and shows signing secrets, which belong to destinations.
 type Rotator struct {
 	log          *slog.Logger
 	destinations *Service

@@ -64,6 +64,11 @@ func (s *Service) AddShardProgress(ctx context.Context, o *catalog.Operation, ou
 	out.FileErasure = s.fileErasure(o)
 	if o.Work.Kind == controlops.Recover {
 		showRecovered(out, o, records)
+		if result := out.Progress.Recover; result != nil {
+			// Without the control group's state the result merely lacks this note.
+			d, _, _ := catalog.Newest(s.groups.ControlState(), o.Work.Namespace, o.Work.Destination)
+			result.SwitchedOff = d.Spec.SwitchedOff
+		}
 	}
 	if o.State == catalog.OperationRejected {
 		out.Error = out.Targets[0].Error

@@ -61,6 +61,9 @@ func (s *Service) streamWork(ctx context.Context, m *sealanev1.CreateOperationRe
 		return err
 	}
 	w.Destination = d.Spec.Name
+	if w.Kind == controlops.Seek && d.Options.GetSwitchedOff() {
+		return shard.ErrSwitchedOff.With("seek.subscription", "would skip the entries; switch the endpoint on first")
+	}
 	if !w.AllSlots {
 		return s.checkSeek(ctx, r, d)
 	}

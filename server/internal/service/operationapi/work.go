@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/sealane/sealane/controlops"
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
@@ -58,6 +59,8 @@ func (s *Service) workOf(ctx context.Context, m *sealanev1.CreateOperationReques
 		r.lanes(controlops.ResetCircuit, p.ResetCircuit.GetDestination(), p.ResetCircuit.Slot)
 	case *sealanev1.CreateOperationRequest_RepinMessages:
 		r.repin(p.RepinMessages)
+	case *sealanev1.CreateOperationRequest_CancelMessages:
+		return r.w, s.cancelWork(ctx, m, r)
 	case *sealanev1.CreateOperationRequest_Seek, *sealanev1.CreateOperationRequest_DeleteSubscription,
 		*sealanev1.CreateOperationRequest_DeleteStream:
 		return r.w, s.streamWork(ctx, m, r)
@@ -79,6 +82,9 @@ func (s *Service) workOf(ctx context.Context, m *sealanev1.CreateOperationReques
 		if v := r.w.Check(); v != nil {
 			r.Fail(r.field(v.Field), "%s", v.Text)
 		}
+	}
+	if r.Err() == nil && r.w.SelectsByContent() {
+		return r.w, s.upgrader.Require(ctx, rules.DeadLetterErrors, "a filter by error or event_type")
 	}
 	return r.w, r.Err()
 }
@@ -193,6 +199,8 @@ func (r *workReader) selection(kind controlops.Kind, f *sealanev1.DeadLetterFilt
 		Destination: f.GetDestination(),
 		Reason:      r.DeadLetterReason(r.field("filter.reason"), f.GetReason()),
 		ErrorClass:  f.GetErrorClass(),
+		Error:       f.GetError(),
+		EventType:   r.TypePattern(r.field("filter.event_type"), f.GetEventType()),
 		State:       shard.GenerationState(r.Enum(r.field("filter.state"), f.GetState())),
 	}
 	r.times("failed", f.GetFailedAfter(), f.GetFailedBefore())
@@ -296,6 +304,8 @@ func setWorkParameters(out *sealanev1.Operation, w *controlops.Work) {
 		}
 	case controlops.Erase:
 		out.Parameters = &sealanev1.Operation_Erase{Erase: eraseOf(w)}
+	case controlops.CancelMessages:
+		out.Parameters = &sealanev1.Operation_CancelMessages{CancelMessages: cancelOf(w)}
 	case controlops.Recover:
 		out.Parameters = &sealanev1.Operation_Recover{Recover: recoverOf(w, ids)}
 	case controlops.RepinMessages:
@@ -348,6 +358,8 @@ func filterOf(w *controlops.Work) *sealanev1.DeadLetterFilter {
 		FailedAfter:  convert.Timestamp(f.FailedAfter),
 		FailedBefore: convert.Timestamp(f.FailedBefore),
 		State:        sealanev1.GenerationState_Value(f.State),
+		Error:        f.Error,
+		EventType:    f.EventType,
 	}
 	if stream.IsStream(f.Destination) {
 		out.Destination = ""

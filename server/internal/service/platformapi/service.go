@@ -69,6 +69,11 @@ func (s *Service) apply(
 			return nil, err
 		}
 	}
+	if next.GetRevealSecrets() {
+		if err := s.upgrader.Require(ctx, rules.RevealedSecrets, "reveal_secrets"); err != nil {
+			return nil, err
+		}
+	}
 	spec, err := proto.Marshal(next)
 	if err != nil {
 		return nil, err

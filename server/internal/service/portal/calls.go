@@ -21,11 +21,13 @@ var allowed = map[string]handler{
 	sealanev1.DestinationService_UpdateDestination_FullMethodName: typed((*call).updateEndpoint),
 	sealanev1.DestinationService_DeleteDestination_FullMethodName: typed((*call).deleteEndpoint),
 	sealanev1.AccessService_RotateSecret_FullMethodName:           typed((*call).rotateSecret),
+	sealanev1.AccessService_RevealSecret_FullMethodName:           typed((*call).revealSecret),
 
 	sealanev1.QueryService_ListDestinationSummaries_FullMethodName: typed((*call).listSummaries),
 	sealanev1.QueryService_ListLanes_FullMethodName:                typed((*call).listLanes),
 	sealanev1.QueryService_ListMessages_FullMethodName:             typed((*call).listMessages),
 	sealanev1.QueryService_GetMessage_FullMethodName:               typed((*call).getMessage),
+	sealanev1.QueryService_TraceEvent_FullMethodName:               typed((*call).traceEvent),
 	sealanev1.DeliveryService_Submit_FullMethodName:                typed((*call).sendTest),
 
 	sealanev1.ControlService_CreateOperation_FullMethodName: typed((*call).createOperation),
@@ -45,14 +47,16 @@ func (c *call) getPortal(*sealanev1.GetPortalRequest) (*sealanev1.GetPortalRespo
 		return nil, err
 	}
 	out := &sealanev1.GetPortalResponse{
-		EventTypes:   platform.Settings.GetEventTypes(),
-		Portal:       platform.Settings.GetPortal(),
-		HttpsOnly:    platform.Settings.GetHttpsOnly(),
-		Theme:        c.link.Page.Theme,
-		ReturnUrl:    c.link.Page.ReturnURL,
-		Namespace:    c.link.Namespace,
-		ExpiresAt:    &timestamppb.Timestamp{Seconds: c.link.Expires},
-		MaxEndpoints: c.maxEndpoints(),
+		EventTypes:    platform.Settings.GetEventTypes(),
+		Portal:        platform.Settings.GetPortal(),
+		HttpsOnly:     platform.Settings.GetHttpsOnly(),
+		RevealSecrets: platform.Settings.GetRevealSecrets(),
+		Theme:         c.link.Page.Theme,
+		ReturnUrl:     c.link.Page.ReturnURL,
+		Renews:        c.link.Page.RenewURL != "",
+		Namespace:     c.link.Namespace,
+		ExpiresAt:     &timestamppb.Timestamp{Seconds: c.link.Expires},
+		MaxEndpoints:  c.maxEndpoints(),
 	}
 	for _, name := range c.link.Streams {
 		found, err := c.inner.Stream.GetStream(c.ctx, &sealanev1.GetStreamRequest{Name: name})

@@ -18,11 +18,6 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// customerHeadersLabel is the destination label that lists the secret headers set by the customer, as hashes of their
-// ciphertexts. A header whose value anybody else replaces therefore counts as the platform's, and so do all headers if
-// the label is lost.
-const customerHeadersLabel = "sealane.io/portal-headers"
-
 // maxSecretHeaders repeats a destination's limit on secret headers, so that it can be checked before anything is
 // encrypted.
 const maxSecretHeaders = 8
@@ -30,7 +25,7 @@ const maxSecretHeaders = 8
 func mark(ref *sealanev1.SecretReference) string { return catalog.SecretMark(ref.GetEncrypted()) }
 
 func isCustomerSecret(d *sealanev1.Destination, ref *sealanev1.SecretReference) bool {
-	return ref.GetEncrypted() != "" && slices.Contains(strings.Fields(d.GetLabels()[customerHeadersLabel]), mark(ref))
+	return ref.GetEncrypted() != "" && slices.Contains(strings.Fields(d.GetLabels()[catalog.CustomerHeadersLabel]), mark(ref))
 }
 
 // secretHeaders returns the secret headers and labels to store for an endpoint. The platform's headers stay unchanged,
@@ -66,9 +61,9 @@ func (c *call) secretHeaders(
 	}
 	labels = map[string]string{}
 	maps.Copy(labels, current.GetLabels())
-	delete(labels, customerHeadersLabel)
+	delete(labels, catalog.CustomerHeadersLabel)
 	if len(marks) > 0 {
-		labels[customerHeadersLabel] = strings.Join(marks, " ")
+		labels[catalog.CustomerHeadersLabel] = strings.Join(marks, " ")
 	}
 	return headers, labels, nil
 }

@@ -24,10 +24,11 @@ const maxEditTries = 8
 // settable lists the endpoint fields that a portal link may set, as update mask paths.
 var settable = []string{
 	"description", "http.url", "http.headers", "http.secret_headers", "subscribe.stream", "subscribe.event_types",
+	"switched_off",
 }
 
 // applyEndpoint creates an endpoint, or replaces its settable fields and keeps all others. As in an ordinary
-// ApplyDestination, an omitted description or subscribe keeps its value.
+// ApplyDestination, an omitted description, subscribe or switched_off keeps its value.
 func (c *call) applyEndpoint(
 	m *sealanev1.ApplyDestinationRequest,
 ) (out *sealanev1.ApplyDestinationResponse, err error) {
@@ -51,6 +52,7 @@ func (c *call) applyEndpoint(
 		kept := proto.CloneOf(want)
 		kept.Description = cmp.Or(want.Description, current.Description)
 		kept.Subscribe = cmp.Or(want.Subscribe, current.Subscribe)
+		kept.SwitchedOff = cmp.Or(want.SwitchedOff, current.SwitchedOff)
 		done, err := c.change(current, kept, m.IfVersion)
 		out = &sealanev1.ApplyDestinationResponse{
 			Name:      name,
@@ -150,6 +152,7 @@ func (c *call) settings(current, want *sealanev1.Destination) (*sealanev1.Destin
 	return &sealanev1.Destination{
 		Description: want.Description,
 		Labels:      labels,
+		SwitchedOff: want.SwitchedOff,
 		Adapter: &sealanev1.Destination_Http{Http: &sealanev1.HttpTarget{
 			Url:           want.GetHttp().GetUrl(),
 			Headers:       want.GetHttp().GetHeaders(),

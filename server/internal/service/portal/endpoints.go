@@ -168,3 +168,10 @@ func (c *call) rotateSecret(m *sealanev1.RotateSecretRequest) (*sealanev1.Rotate
 	}
 	return c.inner.Access.RotateSecret(c.ctx, m)
 }
+
+func (c *call) revealSecret(m *sealanev1.RevealSecretRequest) (*sealanev1.RevealSecretResponse, error) {
+	if _, err := c.endpoint(m.GetName()); err != nil {
+		return nil, err
+	}
+	return c.inner.Access.RevealSecret(c.ctx, m)
+}

@@ -12,7 +12,7 @@ var operationKinds = []string{"pause_lane", "resume_lane", "replay", "recover", 
 
 // endpointFields lists the Destination fields that a token may send and see. It includes output-only fields, so that a
 // definition that was read can be applied again.
-const endpointFields = "name description http subscribe version created_at"
+const endpointFields = "name description http subscribe switched_off version created_at"
 
 // accepted lists, by message type, the request fields that a portal token may set.
 var accepted = fieldsOf(map[protoreflect.Name]string{
@@ -22,6 +22,7 @@ var accepted = fieldsOf(map[protoreflect.Name]string{
 	"UpdateDestinationRequest": "name destination if_version update_mask",
 	"DeleteDestinationRequest": "name force operation_id reason",
 	"RotateSecretRequest":      "name grace reason request_id force",
+	"RevealSecretRequest":      "name",
 	"Destination":              endpointFields,
 	"HttpTarget":               "url headers secret_headers",
 	"SecretReference":          "value",
@@ -32,6 +33,7 @@ var accepted = fieldsOf(map[protoreflect.Name]string{
 	"ListMessagesRequest": "destination state accepted_after accepted_before event_id event_type " +
 		"idempotency_key pending newest_first page_size page_token",
 	"GetMessageRequest": "id include_payload include_request_headers",
+	"TraceEventRequest": "id_or_key destination",
 	"SubmitRequest":     "destination idempotency_key event_type",
 
 	"CreateOperationRequest": "operation_id reason " + strings.Join(operationKinds, " "),
@@ -49,7 +51,7 @@ var accepted = fieldsOf(map[protoreflect.Name]string{
 // alone.
 var shown = fieldsOf(map[protoreflect.Name]string{
 	"GetPortalResponse": "namespace expires_at streams max_endpoints rights event_types portal https_only " +
-		"theme return_url",
+		"theme return_url reveal_secrets renews",
 	"GetCallerResponse": "name namespace roles operations",
 	"Stream":            "name event_types notifications",
 	"CatalogEventType":  "name description example schema deprecated",
@@ -62,12 +64,13 @@ var shown = fieldsOf(map[protoreflect.Name]string{
 	"UpdateDestinationResponse": "name version unchanged created_at warnings",
 	"DeleteDestinationResponse": "operation",
 	"RotateSecretResponse":      "name version unchanged generated_secret previous_secret_expires_at",
+	"RevealSecretResponse":      "secret version",
 	"Destination":               endpointFields,
 	"HttpTarget":                "url headers secret_headers",
 	"Subscribe":                 "stream event_types",
 
 	"ListDestinationSummariesResponse": "destinations next_page_token",
-	"DestinationSummary":               "name totals lane",
+	"DestinationSummary":               "name totals lane switched_off attribute_filter",
 	"MessageTotals":                    "pending in_flight uncertain delivered dead_letters expired",
 	"ListLanesResponse":                "lanes",
 	"Lane":                             "destination gate gate_actor blocked targets pending disabled failing_since",
@@ -78,11 +81,15 @@ var shown = fieldsOf(map[protoreflect.Name]string{
 
 	"ListMessagesResponse": "messages next_page_token",
 	"MessageSummary": "id destination generation state reason attempts accepted_at next_attempt_at " +
-		"ended_at last_error_class event_id event_type",
+		"ended_at last_error_class event_id event_type destination_version last_status test",
+	"TraceEventResponse": "events",
+	"EventTrace":         "event_id event_type published_at erased_at fates",
+	"EventFate":          "destination fate message waiting",
+	"Waiting":            "cause until behind_message_id",
 	"GetMessageResponse": "message read",
 	"ReadMetadata":       "status",
 	"Message": "id destination content_type payload_size payload accepted_at generation state reason " +
-		"possible_duplicate generations receiver_key event_id event_type payload_removed_at erased_at",
+		"possible_duplicate generations receiver_key event_id event_type payload_removed_at erased_at waiting",
 	"ReceiverKey": "name value",
 	"Generation": "number state reason destination_version origin created_at next_attempt_at ended_at attempts " +
 		"repinned_from_version repinned_at",
@@ -96,13 +103,14 @@ var shown = fieldsOf(map[protoreflect.Name]string{
 	"Operation": "operation_id reason state registered_at completed_at progress error " +
 		strings.Join(operationKinds, " "),
 	"OperationProgress": "matched applied skipped failed total recover missed_skipped",
-	"RecoverResult":     "dead_lettered expired waiting uncertain delivered unrelayed left_out enabled paused",
-	"RecoverLeftOut":    "uncertain payload_removed erased dropped other",
-	"PauseLane":         "destination",
-	"ResumeLane":        "destination skip_missed",
-	"Replay":            "message_ids allow_duplicate",
-	"Recover":           "destination since until allow_duplicate include_delivered dry_run message_id",
-	"Seek":              "subscription to",
+	"RecoverResult": "dead_lettered expired waiting uncertain delivered unrelayed left_out enabled paused " +
+		"switched_off",
+	"RecoverLeftOut": "uncertain payload_removed erased dropped other",
+	"PauseLane":      "destination",
+	"ResumeLane":     "destination skip_missed",
+	"Replay":         "message_ids allow_duplicate",
+	"Recover":        "destination since until allow_duplicate include_delivered dry_run message_id",
+	"Seek":           "subscription to",
 })
 
 // fields is an allow-list of fields, by the name of an API message. A message that is not listed has no allowed fields.

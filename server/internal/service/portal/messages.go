@@ -79,6 +79,29 @@ func (c *call) listMessages(m *sealanev1.ListMessagesRequest) (*sealanev1.ListMe
 	return out, nil
 }
 
+// traceEvent returns what became of an event at the link's endpoints. An event that none of them has a message of is
+// shown only if it is of one of the link's streams.
+func (c *call) traceEvent(m *sealanev1.TraceEventRequest) (*sealanev1.TraceEventResponse, error) {
+	endpoints, err := c.listed(m.GetDestination())
+	if err != nil {
+		return nil, err
+	}
+	out, err := c.inner.Query.TraceEvent(c.ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	hidden := func(f *sealanev1.EventFate) bool {
+		return !slices.ContainsFunc(endpoints, func(d *sealanev1.Destination) bool {
+			return d.GetName() == f.GetDestination() && (f.GetMessage() != nil || d.GetName() == f.GetSubscription())
+		})
+	}
+	out.Events = slices.DeleteFunc(out.Events, func(e *sealanev1.EventTrace) bool {
+		e.Fates = slices.DeleteFunc(e.Fates, hidden)
+		return len(e.Fates) == 0 && !slices.Contains(c.link.Streams, e.GetStream())
+	})
+	return out, nil
+}
+
 // listed returns the named endpoint, or all endpoints that the link can see if name is empty.
 func (c *call) listed(name string) ([]*sealanev1.Destination, error) {
 	if name == "" {

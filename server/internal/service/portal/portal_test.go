@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/secret"
@@ -117,7 +118,7 @@ func TestPlatformCredentials(t *testing.T) {
 		`"tls": {"client_key": {"encrypted": "sealed:2"}}`:                        true,
 	} {
 		d := &sealanev1.Destination{}
-		must(d, protojson.Unmarshal(fmt.Appendf(nil, `{"labels": {%q: %q}, "http": {%s}}`, customerHeadersLabel, own, settings), d))
+		must(d, protojson.Unmarshal(fmt.Appendf(nil, `{"labels": {%q: %q}, "http": {%s}}`, catalog.CustomerHeadersLabel, own, settings), d))
 		if got := hasPlatformCredentials(d); got != want {
 			t.Errorf("%s: %t", settings, got)
 		}

@@ -96,6 +96,12 @@ func LaneOf(ctx context.Context, v *read.View, l *shard.LaneRecord) (*sealanev1.
 		out.UncertainHead = head.ID.String()
 	}
 	convert.ShowHealth(out, l)
+	if d.SwitchedOff && l.Gate != lane.GateClosed {
+		out.Hold = sealanev1.SendHold_SWITCHED_OFF
+		for _, t := range out.Targets {
+			t.Hold = out.Hold
+		}
+	}
 	out.HoldExplanation = convert.HoldText(out, v.Now) + convert.FailureText(out, l.Health.ErrorClass)
 	if l.Leased() {
 		showGroup(out)

@@ -8,10 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/internal/base/apierr"
-	"github.com/sealane/sealane/server/internal/base/auth"
-	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/server/internal/replica/read"
@@ -68,13 +65,10 @@ func ascending(a, b []byte) int { return bytes.Compare(a, b) }
 
 func descending(a, b []byte) int { return bytes.Compare(b, a) }
 
-// filter holds the criteria by which a listing selects dead letters or uncertain attempts.
+// filter holds the criteria by which a listing chooses its shards, and selects uncertain attempts.
 type filter struct {
 	namespace, destination string
-	state                  shard.GenerationState
-	reason                 shard.TerminalReason
 	errorClass             string
-	after, till            policy.Time
 	message                shard.MessageID
 	minAge                 int64 // list only rows at least this many nanoseconds old; 0 lists all
 }
@@ -162,44 +156,6 @@ func (p *mergedPage) rows(
 	return rows, token, nil
 }
 
-// ListDeadLetters lists dead letters of all shards, newest failure first.
-func (s *Service) ListDeadLetters(
-	ctx context.Context, m *sealanev1.ListDeadLettersRequest,
-) (*sealanev1.ListDeadLettersResponse, error) {
-	ctx = read.Whole(ctx, auth.NamespaceOf(ctx), m)
-	f := &filter{namespace: auth.NamespaceOf(ctx), destination: m.GetDestination(), errorClass: m.GetErrorClass()}
-	page, err := s.deadLetterRequest(m, f)
-	if err == nil {
-		f.destination, err = s.definitions.ScopeOf(ctx, f.namespace, m)
-	}
-	if err != nil {
-		return nil, apierr.Response(err)
-	}
-	out := &sealanev1.ListDeadLettersResponse{}
-	out.Reads, err = s.look(ctx, f, page.fresh, func(vs []*read.View) error {
-		rows, token, err := page.rows(vs, f, deadLetterPart, descending)
-		if err != nil {
-			return err
-		}
-		out.NextPageToken = token
-		for _, row := range rows {
-			mv, err := shard.GetMessage(row.v.State, row.ref.ID, false)
-			if err != nil {
-				return err
-			}
-			if g := GenerationNumber(mv, row.ref.Generation); g != nil && g.DeadLetter != nil {
-				out.DeadLetters = append(out.DeadLetters,
-					convert.DeadLetterOf(mv.Message, g, g.DeadLetter, row.v.Shard.Number, false))
-			}
-		}
-		return nil
-	})
-	if err != nil {
-		return nil, apierr.Response(err)
-	}
-	return out, nil
-}
-
 // GenerationNumber returns the generation of a message that has the given number, or nil if mv is nil or has no such
 // generation.
 func GenerationNumber(mv *shard.MessageView, number uint32) *shard.GenerationView {
@@ -212,29 +168,6 @@ func GenerationNumber(mv *shard.MessageView, number uint32) *shard.GenerationVie
 		}
 	}
 	return nil
-}
-
-func (s *Service) deadLetterRequest(m *sealanev1.ListDeadLettersRequest, f *filter) (page mergedPage, err error) {
-	var c request.Checker
-	if f.destination != "" {
-		c.Lanes("destination", f.destination)
-	}
-	switch m.GetState() {
-	case sealanev1.GenerationState_STATE_UNSPECIFIED, sealanev1.GenerationState_DEAD_LETTERED:
-		f.state = shard.StateDeadLettered
-	case sealanev1.GenerationState_EXPIRED:
-		f.state = shard.StateExpired
-	default:
-		c.Fail("state", "is %s, want DEAD_LETTERED or EXPIRED", m.GetState())
-	}
-	f.reason = c.DeadLetterReason("reason", m.GetReason())
-	c.Key("error_class", f.errorClass)
-	f.after = c.Time("failed_after", m.GetFailedAfter(), false)
-	f.till = c.Time("failed_before", m.GetFailedBefore(), false)
-	if err = c.Err(); err != nil {
-		return page, err
-	}
-	return s.mergedPage(request.ListDeadLetters, m)
 }
 
 // look opens snapshots (read.View) of the shards that can match a filter and calls use with them. It skips use if a
@@ -262,21 +195,4 @@ func (s *Service) look(
 		return reads, nil
 	}
 	return reads, use(vs)
-}
-
-func deadLetterPart(v *read.View, f *filter, cursor []byte, limit int) (shardRows, error) {
-	items, more, err := shard.ListDeadLetters(v.State, &shard.DeadLetterFilter{
-		Namespace:   f.namespace,
-		Destination: f.destination,
-		State:       f.state,
-		Reason:      f.reason,
-		ErrorClass:  f.errorClass,
-		After:       f.after,
-		Before:      f.till,
-	}, cursor, limit)
-	p := shardRows{frontier: more}
-	for _, it := range items {
-		p.rows = append(p.rows, mergeRow{v: v, key: it.Cursor, ref: it.Ref, lane: it.Lane})
-	}
-	return p, err
 }

@@ -61,6 +61,9 @@ func (s *Service) GetMessage(
 		return s.reader.Single(r, m.GetConsistency(), m.GetPosition(), m.GetWait())
 	}, func(v *read.View, id shard.MessageID) (err error) {
 		out.Message, err = readMessage(v, auth.NamespaceOf(ctx), id, m.GetIncludePayload())
+		if err == nil {
+			out.Message.Waiting, err = waitingOf(ctx, v, id, out.Message.GetState())
+		}
 		if err != nil || !m.GetIncludeRequestHeaders() {
 			return err
 		}

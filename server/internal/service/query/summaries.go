@@ -72,6 +72,8 @@ func (s *Service) summarize(
 			Name:              d.Name,
 			TargetDescription: d.TargetDescription,
 			Totals:            &sealanev1.MessageTotals{},
+			SwitchedOff:       d.GetSwitchedOff(),
+			AttributeFilter:   len(d.GetSubscribe().GetAttributes()) > 0,
 		}
 		out = append(out, summary)
 		byName[d.Name] = summary

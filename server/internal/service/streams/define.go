@@ -102,6 +102,7 @@ func subscriptionSpec(
 		Discard:     o.EnableDlq != nil && !*o.EnableDlq,
 		Owned:       o.OwnedByDestination,
 	}
+	s.Filter.None = o.SwitchedOff
 	o.Start = s.Start.String()
 	if s.Start.Entry.Offset > 0 {
 		c.Fail("start", "must be beginning, end or a time; a seek can name an entry")
@@ -138,6 +139,11 @@ func checkNumbers(c *request.Checker, o *sealanev1.Subscription, partitions uint
 	checkRetries(c, o)
 	request.Between(c, "max_in_flight", o.MaxInFlight, uint64(partitions), catalog.MaxInFlight)
 	request.Between(c, "max_pending", o.MaxPending, uint64(partitions), catalog.MaxPending)
+	request.Between(c, "rate_per_second", o.RatePerSecond, 0, catalog.MaxRatePerSecond)
+	request.Between(c, "rate_per_minute", o.RatePerMinute, 0, catalog.MaxRatePerMinute)
+	if o.GetRatePerSecond() > 0 && o.GetRatePerMinute() > 0 {
+		c.Fail("rate_per_minute", "excludes rate_per_second")
+	}
 	request.Between(c, "tick_interval", o.TickInterval, 0, request.MaxReadTimeout/1000)
 	request.Between(c, "position_update_interval", o.PositionUpdateInterval, 1, 1_000_000)
 }
@@ -171,6 +177,8 @@ func groupPolicies(c *request.Checker, o *sealanev1.Subscription, d *catalog.Des
 	}
 	d.Lane.MaxInFlight = o.GetMaxInFlight()
 	d.Lane.MaxPending = o.GetMaxPending()
+	d.Lane.RatePerSecond = o.GetRatePerSecond()
+	d.Lane.RatePerMinute = o.GetRatePerMinute()
 	d.IdempotencyWindow = 0
 	if !o.GetEnableDlq() && d.DeadLetter.Export != "" {
 		c.Fail("dead_letter.export", "needs enable_dlq")

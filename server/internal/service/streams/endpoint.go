@@ -59,6 +59,7 @@ func (s Endpoints) Plan(ctx context.Context, cmd *catalog.ApplyDestination, forc
 	var c request.Checker
 	o := resolve(&c, optionsOf(name, to), &config.Config{}, endpointVersion)
 	o.OwnedByDestination = true
+	o.SwitchedOff = cmd.Spec.SwitchedOff
 	switch {
 	// An earlier subscription with this name was deleted. It must have stopped before the destination exists again.
 	case t.last == nil && t.named.Key != "":

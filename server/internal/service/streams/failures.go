@@ -28,12 +28,16 @@ const (
 // applyVersion returns the cluster's apply version, which determines a subscription's defaults. It refuses options that
 // the version does not support.
 func (s *service) applyVersion(ctx context.Context, given *sealanev1.Subscription) (rules.Version, error) {
-	status, err := s.upgrader.Await(ctx, rules.GroupFailures)
+	needed := rules.GroupFailures
+	if given.RatePerSecond != nil || given.RatePerMinute != nil {
+		needed = rules.GroupRates
+	}
+	status, err := s.upgrader.Await(ctx, needed)
 	if err != nil {
 		return 0, err
 	}
 	if newer := newerOptions(given, status.Features); len(newer) > 0 {
-		err = status.Require(rules.GroupFailures, strings.Join(newer, " with "))
+		err = status.Require(needed, strings.Join(newer, " with "))
 	}
 	return status.Features, err
 }

@@ -1,0 +1,197 @@
+package nodetest
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sealane/sealane/server"
+	"github.com/sealane/sealane/server/secret"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+func TestTrace(t *testing.T) {
+	t.Parallel()
+	key, err := secret.EnsureKeyFile(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	scenarios := map[string]func(*streamer){}
+	for name, scenario := range map[string]func(*streamer, *receiver){
+		"stays true": reasonsStayTrue, "keys": traceByKey, "not known": traceAfterAPurge, "waits": whatMessagesWaitFor,
+		"off": offMeansOff, "off and waiting": offHoldsWaitingMessages, "groups": traceOfGroups,
+	} {
+		scenarios[name] = func(s *streamer) { scenario(s, newReceiver(s.t)) }
+	}
+	runScenarios(t, 4, scenarios, func(cfg *server.Config) { cfg.ClusterKey = key })
+}
+
+func (s *streamer) traces(idOrKey string) []*sealanev1.EventTrace {
+	s.t.Helper()
+	return rest(s, &sealanev1.TraceEventResponse{}, "GET eventTraces?id_or_key="+idOrKey, "").Events
+}
+
+// fatesAre waits until an event's fates are these, each written as NAME:FATE.
+func (s *streamer) fatesAre(idOrKey, want string) {
+	s.t.Helper()
+	var got []string
+	for range 100 {
+		got = nil
+		for _, e := range s.traces(idOrKey) {
+			for _, f := range e.Fates {
+				got = append(got, fmt.Sprint(max(f.Destination, f.Subscription), ":", f.Fate))
+			}
+		}
+		if strings.Join(got, " ") == want {
+			return
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	s.t.Fatalf("the fates of %s are %v, want %s\n%v", idOrKey, got, want, s.traces(idOrKey))
+}
+
+func (s *streamer) setOff(name string, off bool) {
+	s.t.Helper()
+	s.patchDestination(name, fmt.Sprintf(`{"switched_off": %t}`, off))
+}
+
+func reasonsStayTrue(s *streamer, r *receiver) {
+	s.put("streams/events", `{}`)
+	s.putDestination("all", endpointBody(r.URL+"/all", `"stream": "events"`))
+	s.putDestination("picky", endpointBody(r.URL+"/picky", `"stream": "events", "event_types": ["user.*"]`))
+	s.putDestination("regional", endpointBody(r.URL+"/regional", `"stream": "events", "attributes": {"region": "eu"}`))
+	s.putDestination("sleepy", endpointBody(r.URL+"/sleepy", `"stream": "events"`, `, "switched_off": true`))
+	first := s.publish("events", "first", "Sealane-Event-Type", "invoice.paid").EventId
+	s.putDestination("young", endpointBody(r.URL+"/young", `"stream": "events"`))
+	const then = "all:DELIVERED picky:FILTERED_OUT regional:FILTERED_OUT sleepy:SWITCHED_OFF young:CREATED_LATER"
+	s.fatesAre(first, then)
+	s.caughtUp("picky")
+
+	s.patchDestination("picky", `{"subscribe": {"event_types": ["invoice.*"]}}`)
+	s.setOff("sleepy", false)
+	s.setOff("all", true)
+	second := s.publish("events", "second", "Sealane-Event-Type", "invoice.paid").EventId
+	s.fatesAre(second, "all:SWITCHED_OFF picky:DELIVERED regional:FILTERED_OUT sleepy:DELIVERED young:DELIVERED")
+	time.Sleep(2 * time.Minute)
+	s.fatesAre(first, then)
+	s.contains("the old filter", s.traces(first)[0].Fates[1].Explanation, "was left out by the filter: user.*")
+
+	s.operate(`"seek": {"subscription": "young", "to": "beginning"}`)
+	s.fatesAre(first, strings.Replace(then, "CREATED_LATER", "DELIVERED", 1))
+}
+
+func traceByKey(s *streamer, r *receiver) {
+	for _, name := range []string{"a", "b"} {
+		s.put("streams/"+name, `{"partitions": 4}`)
+		s.putDestination(name, endpointBody(r.URL, `"event_types": ["none"], "stream": "`+name+`"`))
+	}
+	s.putDestination("direct", fmt.Sprintf(`{"http": {"url": "%s/refuse", "status_rules": {"422": "dead_letter"}}}`, r.URL))
+	s.publish("a", "", "Idempotency-Key", "order-7")
+	time.Sleep(time.Second)
+	s.publish("b", "", "Idempotency-Key", "order-7", "Sealane-Ordering-Key", "customer-3")
+	time.Sleep(time.Second)
+	submitted := s.submitTo("direct", "", "Idempotency-Key", "order-7")
+	s.fatesAre("order-7", "direct:FAILED b:FILTERED_OUT a:FILTERED_OUT")
+	s.fatesAre(submitted.MessageId, "direct:FAILED")
+
+	foreign := "evt_" + strings.Repeat("0", 40)
+	s.publish("a", "", "Idempotency-Key", foreign)
+	s.fatesAre(foreign, "a:FILTERED_OUT")
+	s.equal("an unknown key", len(s.traces("order-8")), 0)
+}
+
+func traceAfterAPurge(s *streamer, r *receiver) {
+	s.put("streams/events", `{}`)
+	s.putDestination("hook", endpointBody(r.URL, `"stream": "events"`))
+	id := s.publish("events", "x").EventId
+	s.fatesAre(id, "hook:DELIVERED")
+	s.operate(fmt.Sprintf(`"purge": {"message_ids": [%q]}`, s.traces(id)[0].Fates[0].Message.Id))
+	s.patchDestination("hook", `{"subscribe": {"event_types": ["other"]}}`)
+	s.fatesAre(id, "hook:NOT_KNOWN")
+}
+
+func traceOfGroups(s *streamer, _ *receiver) {
+	s.put("streams/jobs", `{}`)
+	for _, name := range []string{"acked", "cancelled", "idle", "sought"} {
+		s.put("subscriptions/"+name, `{"stream": "jobs"}`)
+	}
+	id := s.publish("jobs", "x").EventId
+	s.equal("ack", s.settle("acked:ack", "", s.take("acked", 1)...), "ok")
+	s.operate(`"cancel_messages": {"subscription": "cancelled"}`)
+	s.operate(`"seek": {"subscription": "sought", "to": "end"}`)
+	s.fatesAre(id, "acked:DELIVERED cancelled:SKIPPED idle:WAITING sought:SKIPPED")
+}
+
+func (s *streamer) waitsFor(id, cause string) *sealanev1.Waiting {
+	s.t.Helper()
+	s.until(id+" waits for "+cause, func() bool { return s.message(id).Waiting.GetCause().String() == cause })
+	return s.message(id).Waiting
+}
+
+func whatMessagesWaitFor(s *streamer, r *receiver) {
+	broken := s.t.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) }))
+	s.t.Cleanup(broken.Close)
+	submit := func(name, url, settings string, header ...string) string {
+		s.put("destinations/"+name, fmt.Sprintf(`{%s"http": {"url": %q}}`, settings, url))
+		return s.submitTo(name, "x", header...).MessageId
+	}
+	at := time.Now().Add(time.Hour).Truncate(time.Second)
+	scheduled := submit("later", r.URL, "", "Sealane-Deliver-At", at.Format(time.RFC3339))
+	s.equal("until", s.waitsFor(scheduled, "SCHEDULE").Until.AsTime().Equal(at), true)
+	s.operate(`"pause_lane": {"destination": "later"}`)
+	s.waitsFor(scheduled, "PAUSED")
+
+	unknown := submit("silent", r.URL+"/drop", "", "Sealane-Ordering-Key", "k")
+	s.waitsFor(unknown, "DECISION")
+	behind := s.submitTo("silent", "y", "Sealane-Ordering-Key", "k").MessageId
+	s.equal("behind", s.waitsFor(behind, "ORDERING_KEY").BehindMessageId, unknown)
+
+	s.waitsFor(submit("failing", broken.URL, `"retry": {"schedule": ["3600s"]},`), "RETRY")
+	s.waitsFor(submit("open", broken.URL, `"circuit": {"failure_threshold": 1, "open_for": "60s"},`), "CIRCUIT")
+
+	delivered := submit("slow", r.URL, `"lane": {"rate_per_minute": 1},`)
+	limited := s.submitTo("slow", "y").MessageId
+	time.Sleep(5 * time.Second)
+	s.contains("the rate", s.waitsFor(limited, "TURN").Explanation, "rate limit")
+	s.equal("what has ended", s.message(delivered).Waiting == nil, true)
+}
+
+func offMeansOff(s *streamer, r *receiver) {
+	s.put("streams/events", `{"partitions": 2}`)
+	body := endpointBody(r.URL+"/hook", `"stream": "events"`)
+	s.putDestination("hook", body)
+	s.setOff("hook", true)
+	since := time.Now().Format(time.RFC3339Nano)
+	s.fill("events", 10)
+	s.refused("POST destinations/hook/messages", "x", "SWITCHED_OFF", "hook")
+	s.refused("POST operations", operationBody(`"seek": {"subscription": "hook", "to": "beginning"}`), "SWITCHED_OFF", "")
+	s.equal("an apply leaves it off", s.putDestination("hook", body).Unchanged, true)
+	s.operate(`"pause_lane": {"destination": "hook"}`)
+	s.operate(`"resume_lane": {"destination": "hook"}`)
+	_, recovered := s.recover("", &sealanev1.Recover{Destination: "hook"})
+	s.equal("so do a resume and a recover", []bool{recovered.SwitchedOff, s.getDestination("hook").GetSwitchedOff()}, "[true true]")
+	s.until("it holds no entries back", func() bool { return s.subscription("hook").GetLag() == 0 })
+
+	s.setOff("hook", false)
+	s.publish("events", "new")
+	time.Sleep(5 * time.Second)
+	s.arrives(r, "/hook", "new")
+	s.operate(fmt.Sprintf(`"seek": {"subscription": "hook", "to": %q}`, since))
+	s.until("the missed events are fetched", func() bool { return len(r.bodies("/hook")) == 12 })
+}
+
+func offHoldsWaitingMessages(s *streamer, r *receiver) {
+	s.putDestination("hook", fmt.Sprintf(`{"http": {"url": "%s/hook"}}`, r.URL))
+	in := func(d time.Duration) string { return time.Now().Add(d).Format(time.RFC3339) }
+	kept := s.submitTo("hook", "kept", "Sealane-Deliver-At", in(5*time.Second)).MessageId
+	brief := s.submitTo("hook", "brief", "Sealane-Deliver-At", in(5*time.Second), "Sealane-Expire-At", in(20*time.Second)).MessageId
+	s.setOff("hook", true)
+	time.Sleep(time.Minute)
+	s.waitsFor(kept, "SWITCHED_OFF")
+	s.equal("while it is off", []any{s.message(brief).State, s.firstLane("hook").Hold, len(r.requests())}, "[EXPIRED SWITCHED_OFF 0]")
+	s.setOff("hook", false)
+	s.arrives(r, "/hook", "kept")
+}

@@ -1,0 +1,254 @@
+package nodetest
+
+import (
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sealane/sealane/server/internal/base/process"
+	"github.com/sealane/sealane/shard"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// The cluster has four nodes, so each shard has one without a replica.
+func TestTriage(t *testing.T) {
+	t.Parallel()
+	runScenarios(t, 4, map[string]func(*streamer){
+		"errors": deadLettersByError, "stack trace": longNackError, "many long errors": batchOfLongErrors,
+		"cancel": cancelScheduled, "cancel unsent": cancelOnlyUnsent, "cancel a group": cancelInAGroup,
+		"rate": rateOfAGroup, "bad input": badTriageInput,
+	})
+}
+
+// outcome runs an operation to its end, in whichever state that is.
+func (s *streamer) outcome(parameters string) *sealanev1.Operation {
+	s.t.Helper()
+	op := rest(s, &sealanev1.Operation{}, "POST operations", operationBody(parameters))
+	s.until(parameters, func() bool {
+		op = rest(s, &sealanev1.Operation{}, "GET operations/"+op.OperationId, "")
+		return op.CompletedAt != nil
+	})
+	return op
+}
+
+// counted returns the groups of dead letters as "error kept/replayed". It waits until all replicas have the same.
+func (s *streamer) counted(query string) (groups []string) {
+	s.t.Helper()
+	time.Sleep(time.Second)
+	for _, g := range rest(s, &sealanev1.CountDeadLettersResponse{}, "GET deadLetterCounts?"+query, "").Groups {
+		groups = append(groups, fmt.Sprintf("%s %d/%d", g.Error, g.Kept, g.Replayed))
+	}
+	return groups
+}
+
+func deadLettersByError(s *streamer) {
+	s.put("streams/jobs", `{"partitions":4}`)
+	s.put("subscriptions/w", `{"stream":"jobs","circuit":{"disabled":true}}`)
+	s.fill("jobs", 12, func(i int, m *sealanev1.PublishRequest) { m.EventType = []string{"invoice.paid", "user.created"}[i%2] })
+	for _, d := range s.take("w", 12) {
+		text := fmt.Sprint("ReadTimeout after order ", process.RandomID())
+		if n := string(d.Payload); n == "0" || n == "1" || n == "2" {
+			text = "KeyError: 'plan'"
+		}
+		s.equal("nack", s.settle("w:nack", fmt.Sprintf(`"permanent":true,"error":%q,`, text), d), "ok")
+	}
+	s.equal("groups", s.counted("filter.subscription=w"), "[ReadTimeout after order * 9/0 KeyError: 'plan' 3/0]")
+
+	for _, c := range []struct {
+		text, eventType string
+		want            int
+	}{
+		{"readtimeout", "", 9}, {"=ReadTimeout after order *", "", 9}, {"=ReadTimeout", "", 0},
+		{"", "invoice.*", 6}, {"KeyError", "invoice.paid", 2}, {"", "invoice", 0},
+	} {
+		listed := s.deadLetters(url.Values{"error": {c.text}, "event_type": {c.eventType}}.Encode())
+		counts := rest(s, &sealanev1.CountDeadLettersResponse{},
+			"GET deadLetterCounts?"+url.Values{"filter.error": {c.text}, "filter.event_type": {c.eventType}}.Encode(), "")
+		kept := 0
+		for _, g := range counts.Groups {
+			kept += int(g.Kept)
+		}
+		filter := fmt.Sprintf(`{"dry_run":true,"allow_duplicate":true,"filter":{"error":%q,"event_type":%q}}`, c.text, c.eventType)
+		replay := s.outcome(`"replay":` + filter).Progress.Applied
+		purge := s.outcome(`"purge":` + strings.Replace(filter, `"allow_duplicate":true,`, "", 1)).Progress.Applied
+		s.equal(fmt.Sprint("list, count, replay and purge of ", c), []any{len(listed), kept, replay, purge}, slices.Repeat([]int{c.want}, 4))
+	}
+
+	s.operate(`"replay":{"filter":{"error":"KeyError"}}`)
+	s.equal("replayed", slices.Sorted(slices.Values(payloadsOf(s.take("w", 3)))), "[0 1 2]")
+	s.equal("unreplayed", []int{len(s.deadLetters("error=KeyError")), len(s.deadLetters("error=KeyError&unreplayed=true"))}, "[3 0]")
+	s.operate(`"purge":{"filter":{"event_type":"user.created"}}`)
+	s.equal("what is left", s.counted(""), "[ReadTimeout after order * 4/0 KeyError: 'plan' 3/3]")
+}
+
+func stackTrace(frames int) string {
+	return "Traceback (most recent call last):\n" + strings.Repeat("  File \"wörker.py\", line 7, in handle\n", frames) +
+		"ValueError: no such user ada-1815"
+}
+
+func longNackError(s *streamer) {
+	s.put("streams/jobs", `{}`)
+	s.put("subscriptions/w", `{"stream":"jobs"}`)
+	s.publish("jobs", "x", "Sealane-Event-Type", "about.ada-1815")
+	d := s.take("w", 1)[0]
+	s.equal("nack", s.settle("w:nack", fmt.Sprintf(`"permanent":true,"error":%q,`, stackTrace(1000)), d), "ok")
+	kept := s.message(d.MessageId).Generations[0].Attempts[0].Outcome.Evidence.ResponseBody
+	if len(kept) > shard.MaxNackBytes || len(kept) < shard.MaxNackBytes-200 ||
+		!strings.HasPrefix(kept, "Traceback") || !strings.HasSuffix(kept, "ada-1815") {
+		s.t.Errorf("the evidence has %d bytes: %s", len(kept), kept)
+	}
+	s.equal("in the list", s.deadLetters("")[0].Error, "ValueError: no such user ada-1815")
+
+	s.operate(`"erase":{"stream":"jobs","entry_id":"0-1"}`)
+	s.until("the erasure reaches every replica", func() bool { return !s.stores("ada-1815") })
+	s.equal("after the erasure", []any{len(s.deadLetters("error=ValueError")), s.counted("")}, "[0 [NACK 1/0]]")
+}
+
+// batchOfLongErrors has more text in one call than fits a log entry.
+func batchOfLongErrors(s *streamer) {
+	const n = 1000
+	s.put("streams/jobs", `{}`)
+	s.put("subscriptions/w", `{"stream":"jobs","max_in_flight":1000,"circuit":{"disabled":true}}`)
+	s.fill("jobs", n)
+	s.equal("nack", s.settle("w:nack", fmt.Sprintf(`"permanent":true,"error":%q,`, stackTrace(200)), s.take("w", n)...), "ok")
+	s.equal("groups", s.counted(""), "[ValueError: no such user * 1000/0]")
+}
+
+func (s *streamer) states(destination string) map[string]int {
+	states := map[string]int{}
+	for _, row := range s.listed("destination=" + destination) {
+		states[row.State.String()]++
+	}
+	return states
+}
+
+func cancelScheduled(s *streamer) {
+	r := newReceiver(s.t)
+	s.put("destinations/mail", fmt.Sprintf(`{"lane":{"spread":4},"http":{"url":%q}}`, r.URL))
+	schedule := func(n int, eventType string, in time.Duration) {
+		for i := range n {
+			s.submitTo("mail", eventType, "Sealane-Event-Type", eventType, "Sealane-Ordering-Key", []string{"", eventType}[i%2],
+				"Sealane-Deliver-At", time.Now().Add(in).Format(time.RFC3339))
+		}
+	}
+	schedule(60, "promo.spring", time.Hour)
+	schedule(4, "receipt", time.Hour)
+	schedule(2, "receipt.late", 48*time.Hour)
+
+	const mistake = `"cancel_messages":{"destination":"mail","event_type":"promo.*","rate_per_second":20`
+	s.equal("dry run", []any{s.outcome(mistake + `,"dry_run":true}`).Progress.Applied, s.states("mail")}, "[60 map[SCHEDULED:66]]")
+	running := rest(s, &sealanev1.Operation{}, "POST operations", operationBody(mistake+"}"))
+	time.Sleep(1500 * time.Millisecond)
+	schedule(1, "promo.summer", time.Hour)
+	s.complete("GET operations/"+running.OperationId, "")
+	s.equal("what came during the operation stays", s.states("mail"), "map[CANCELLED:60 SCHEDULED:7]")
+
+	s.operate(fmt.Sprintf(`"cancel_messages":{"destination":"mail","deliver_after":%q}`, time.Now().Add(24*time.Hour).Format(time.RFC3339)))
+	s.equal("by schedule", s.states("mail"), "map[CANCELLED:62 SCHEDULED:5]")
+}
+
+func cancelOnlyUnsent(s *streamer) {
+	r := newReceiver(s.t)
+	s.put("destinations/pay", fmt.Sprintf(`{"http":{"url":"%s/drop"}}`, r.URL))
+	s.submitTo("pay", "unknown", "Sealane-Ordering-Key", "k")
+	s.submitTo("pay", "behind", "Sealane-Ordering-Key", "k")
+	s.laneBecomes("pay", "uncertain", func(l *sealanev1.Lane) bool { return l.Uncertain == 1 })
+	op := s.outcome(`"cancel_messages":{"destination":"pay"}`)
+	s.equal("the operation", []any{op.State, op.Progress.Applied}, "[COMPLETED_WITH_OUTSTANDING 1]")
+	s.equal("the messages", s.states("pay"), "map[CANCELLED:1 UNCERTAIN:1]")
+}
+
+func cancelInAGroup(s *streamer) {
+	s.put("streams/jobs", `{"partitions":2}`)
+	s.put("subscriptions/w", `{"stream":"jobs","retry_delay_seconds":1,"circuit":{"disabled":true}}`)
+	s.put("subscriptions/other", `{"stream":"jobs"}`)
+	publish := func(n int, eventType string) {
+		s.fill("jobs", n, func(_ int, m *sealanev1.PublishRequest) { m.EventType, m.Payload = eventType, []byte(eventType) })
+	}
+	publish(3, "wrong")
+	read := s.take("w", 3)
+	s.equal("nack", s.settle("w:nack", `"delay":"60s",`, read[:2]...), "ok")
+	publish(2, "right")
+	publish(500, "wrong")
+	publish(2, "right")
+
+	const wrong = `"cancel_messages":{"subscription":"w","event_type":"wrong"`
+	s.equal("dry run", s.outcome(wrong+`,"dry_run":true}`).Progress.Applied, 502)
+	op := s.outcome(wrong + "}")
+	s.equal("the leased one is left", []any{op.State, op.Progress.Applied}, "[COMPLETED_WITH_OUTSTANDING 502]")
+	s.equal("ack", s.settle("w:ack", "", read[2]), "ok")
+	s.equal("a second time", s.outcome(wrong+"}").Progress.Applied, 0)
+	publish(1, "wrong")
+	left := s.take("w", 5)
+	s.equal("what is left", slices.Sorted(slices.Values(payloadsOf(left))), "[right right right right wrong]")
+	s.equal("ack", s.settle("w:ack", "", left...), "ok")
+	time.Sleep(time.Minute)
+	s.empty("w")
+	s.caughtUp("w")
+	s.equal("another group", s.subscription("other").GetLag(), 508)
+
+	s.operate(`"seek":{"subscription":"w","to":"beginning"}`)
+	s.equal("after a seek", s.subscription("w").GetLag(), 508)
+	s.take("w", 508)
+}
+
+func rateOfAGroup(s *streamer) {
+	s.put("streams/jobs", `{"partitions":2}`)
+	s.put("subscriptions/w", `{"stream":"jobs","rate_per_second":10}`)
+	s.fill("jobs", 400)
+	readFor := func(span time.Duration) (n int) {
+		for end, turn := time.Now().Add(span), 0; time.Now().Before(end); turn++ {
+			got := s.read("w", fmt.Sprintf(`{"consumer":"worker-%d","count":50,"timeout_ms":500}`, turn%3)).Deliveries
+			if n += len(got); len(got) > 0 {
+				s.equal("ack", s.settle("w:ack", "", got...), "ok")
+			}
+		}
+		return n
+	}
+	time.Sleep(time.Minute) // an idle group saves up no burst
+	if n := readFor(10 * time.Second); n < 90 || n > 104 {
+		s.t.Errorf("%d deliveries in 10 s at 10 a second", n)
+	}
+	s.put("subscriptions/w", `{"stream":"jobs","rate_per_minute":12}`)
+	if n := readFor(time.Minute); n < 10 || n > 14 {
+		s.t.Errorf("%d deliveries in a minute at 12 a minute", n)
+	}
+	s.put("subscriptions/w", `{"stream":"jobs","rate_per_minute":0}`)
+	if n := readFor(time.Second); n < 280 {
+		s.t.Errorf("%d deliveries without a limit", n)
+	}
+}
+
+func badTriageInput(s *streamer) {
+	s.put("streams/jobs", `{}`)
+	s.put("subscriptions/w", `{"stream":"jobs"}`)
+	s.put("subscriptions/reader", `{"stream":"jobs","type":"event_store"}`)
+	long := strings.Repeat("x", 256)
+	for call, words := range map[string]string{
+		"GET deadLetters?error=" + long:               "255",
+		"GET deadLetters?event_type=a*b":              "event_type",
+		"GET deadLetterCounts?filter.error=" + long:   "filter.error",
+		"GET deadLetterCounts?filter.state=DELIVERED": "filter.state",
+		"GET eventTraces":                             "id_or_key",
+		"GET eventTraces?id_or_key=" + long:           "255",
+	} {
+		s.refused(call, "", "INVALID_REQUEST", words)
+	}
+	for parameters, words := range map[string]string{
+		``:                                     "destination",
+		`"destination":"a","subscription":"w"`: "subscription",
+		`"subscription":"reader"`:              "is of",
+		`"subscription":"w","event_type":"*a"`: "event_type",
+		`"subscription":"w","accepted_after":"2000-01-02T00:00:00Z","accepted_before":"2000-01-01T00:00:00Z"`: "later than",
+	} {
+		s.refused("POST operations", operationBody(`"cancel_messages":{`+parameters+`}`), "INVALID_REQUEST", words)
+	}
+	s.refused("POST operations", operationBody(`"cancel_messages":{"destination":"nobody"}`), "DESTINATION_NOT_FOUND", "nobody")
+	s.refused("PUT subscriptions/w", `{"stream":"jobs","rate_per_second":1,"rate_per_minute":1}`, "INVALID_REQUEST", "rate_per_")
+	s.refused("PUT subscriptions/w", `{"stream":"jobs","rate_per_second":1000001}`, "INVALID_REQUEST", "1000000")
+	s.refused("PUT subscriptions/reader", `{"stream":"jobs","type":"event_store","rate_per_second":1}`, "INVALID_REQUEST", "rate_per_second")
+}

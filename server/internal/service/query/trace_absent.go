@@ -1,0 +1,231 @@
+package query
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/controlops"
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/server/internal/mapping/convert"
+	"github.com/sealane/sealane/shard"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// Nothing records that a subscription has passed an event without making a message, because that would cost a write for
+// each endpoint and event. The reason is derived instead: from the subscription's cursor, from its versions since the
+// event was published, and from the operations since then. If those allow several reasons, the answer is NOT_KNOWN.
+
+// installLag is how long before an event a version may have been replaced and still have acted on the event. The new
+// version takes time to reach the shard, whose clock may also differ from that of the control group.
+const installLag = time.Minute
+
+// pastVersion is one version of a subscription.
+type pastVersion struct {
+	*stream.Subscription
+	number uint64
+	since  policy.Time
+}
+
+// absence finds out why one subscription has no message of an event.
+type absence struct {
+	*tracer
+	*tracedEvent
+	cursor   *shard.Cursor
+	versions []pastVersion // those that may have acted on the event, newest first
+	fate     *sealanev1.EventFate
+}
+
+// addAbsences adds a fate for each subscription of the event's stream that has no message.
+func (t *tracer) addAbsences(out *sealanev1.EventTrace, e *tracedEvent) error {
+	keys, err := catalog.SubscriptionsOf(t.groups.ControlState(), t.namespace, e.streamKey)
+	if err != nil {
+		return err
+	}
+	served := map[string]bool{}
+	for _, f := range out.Fates {
+		served[f.Subscription] = true
+	}
+	for _, key := range keys {
+		a := &absence{tracer: t, tracedEvent: e, cursor: e.cursors[key]}
+		if a.cursor == nil || served[stream.Name(key)] {
+			continue
+		}
+		if err := a.readVersions(); err != nil {
+			return err
+		}
+		if len(a.versions) == 0 || t.destination != "" && a.versions[0].Destination != t.destination {
+			continue
+		}
+		if len(out.Fates) == maxFates {
+			out.FatesCapped = true
+			return nil
+		}
+		a.fate = &sealanev1.EventFate{Destination: a.versions[0].Destination, Subscription: stream.Name(key)}
+		if err := a.explain(); err != nil {
+			return err
+		}
+		out.Fates = append(out.Fates, a.fate)
+	}
+	return nil
+}
+
+func (a *absence) readVersions() error {
+	control := a.groups.ControlState()
+	v, ok, err := catalog.Newest(control, a.namespace, a.cursor.Key)
+	for ok && err == nil && !v.Deleted {
+		s, decodeErr := stream.Decode[stream.Subscription](v.Spec.Target.Spec)
+		a.versions = append(a.versions, pastVersion{Subscription: s, number: v.Version, since: v.CreatedAt})
+		if decodeErr != nil || v.CreatedAt < a.id.PublishedAt().Add(-installLag) {
+			return decodeErr
+		}
+		v, ok, err = catalog.GetVersion(control, a.namespace, a.cursor.Key, v.Version-1)
+	}
+	return err
+}
+
+func (a *absence) is(fate sealanev1.Fate_Value, format string, args ...any) {
+	a.fate.Fate = fate
+	a.fate.Explanation = fmt.Sprintf(format, args...)
+}
+
+func (a *absence) explain() error {
+	offset := a.id.Entry().Offset
+	oldest := a.versions[len(a.versions)-1]
+	startsLater := oldest.number == 1 && oldest.since > a.id.PublishedAt() && oldest.Start.At > a.id.PublishedAt()
+	switch {
+	case a.lost:
+		a.is(sealanev1.Fate_NOT_KNOWN, "The cluster was restored from a backup that does not have this event.")
+	case offset <= a.cursor.Internal.Origin && (a.cursor.Seeks == 0 || startsLater):
+		a.is(sealanev1.Fate_CREATED_LATER, "The subscription begins after this event. A seek sends earlier events.")
+	case a.entry != nil && a.entry.Erased():
+		a.is(sealanev1.Fate_ERASED, erasedText)
+	case offset > a.cursor.Position(a.partition):
+		a.explainUnread()
+	default:
+		return a.explainPassed()
+	}
+	return nil
+}
+
+// refuses reports whether a version certainly makes no message of the event.
+func (a *absence) refuses(v pastVersion) bool {
+	return v.Filter.None || a.entry != nil && !v.Filter.Matches(a.entry.Labels)
+}
+
+// refusedBy sets the fate of an event that a version has refused. tense is "is" or "was".
+func (a *absence) refusedBy(v pastVersion, tense string) {
+	if v.Filter.None {
+		a.is(sealanev1.Fate_SWITCHED_OFF, "The endpoint %s switched off. Once it is on, a seek sends what it missed.", tense)
+		return
+	}
+	byType := stream.Filter{EventTypes: v.Filter.EventTypes}
+	if byType.Matches(a.entry.Labels) {
+		a.is(sealanev1.Fate_FILTERED_OUT, "It %s left out by the filter on attributes or origin.", tense)
+		return
+	}
+	const named = 5
+	types := strings.Join(v.Filter.EventTypes[:min(len(v.Filter.EventTypes), named)], ", ")
+	if more := len(v.Filter.EventTypes) - named; more > 0 {
+		types += fmt.Sprintf(" and %d more", more)
+	}
+	a.is(sealanev1.Fate_FILTERED_OUT, "Its type %s left out by the filter: %s.", tense, types)
+}
+
+// explainUnread explains an event that the cursor has not reached, on which the newest version is going to act.
+func (a *absence) explainUnread() {
+	switch newest := a.versions[0]; {
+	case a.refuses(newest):
+		a.refusedBy(newest, "is")
+	case shard.Cancelled(a.cursor, a.entry):
+		a.is(sealanev1.Fate_SKIPPED, "It was cancelled before the group had read it.")
+	case a.cursor.Stopped:
+		a.waitsFor(sealanev1.Fate_DISABLED, waitWhileDisabled())
+	case newest.Type != stream.Push:
+		a.waitsFor(sealanev1.Fate_WAITING, waitForConsumer())
+	case a.cursor.Blocked != "":
+		a.waitsFor(sealanev1.Fate_WAITING, waits(sealanev1.WaitCause_BLOCKED, 0,
+			"It waits in the stream, because the destination takes nothing now: %s.", a.cursor.Blocked))
+	default:
+		a.waitsFor(sealanev1.Fate_WAITING, waits(sealanev1.WaitCause_TURN, 0, "It waits in the stream for its turn."))
+	}
+}
+
+func (a *absence) waitsFor(fate sealanev1.Fate_Value, w *sealanev1.Waiting) {
+	a.is(fate, "%s", w.GetExplanation())
+	a.fate.Waiting = w
+}
+
+// explainPassed explains an event that the cursor has passed. Some version has refused it, an operation has skipped it,
+// or its message was removed since.
+func (a *absence) explainPassed() error {
+	skippedBy, removable, err := a.otherCauses()
+	if err != nil {
+		return err
+	}
+	atPublish := slices.IndexFunc(a.versions, func(v pastVersion) bool { return v.since <= a.id.PublishedAt() })
+	refusing := slices.IndexFunc(a.versions, a.refuses)
+	// After a seek, a later version may have made a message after all.
+	readAgain := a.cursor.Seeks > 0 && atPublish > 0 && removable
+	switch {
+	case atPublish >= 0 && a.refuses(a.versions[atPublish]) && !readAgain:
+		a.refusedBy(a.versions[atPublish], "was")
+	case a.versions[0].Type == stream.EventStore && a.entry != nil && refusing < 0 && skippedBy == "":
+		a.is(sealanev1.Fate_DELIVERED, "The subscription's reader has committed a later position.")
+	case removable:
+		a.is(sealanev1.Fate_NOT_KNOWN, "If it had a message, retention or a purge has removed that.")
+	case a.entry == nil:
+		a.is(sealanev1.Fate_NOT_KNOWN, "It had no message, and retention has removed the entry that would tell why.")
+	case refusing >= 0 && skippedBy == "":
+		a.refusedBy(a.versions[refusing], "was")
+	case refusing < 0 && skippedBy != "":
+		a.is(sealanev1.Fate_SKIPPED, "It was skipped by %s.", skippedBy)
+	default:
+		a.is(sealanev1.Fate_NOT_KNOWN, "It has no message. The subscription was changed or moved while it waited.")
+	}
+	return nil
+}
+
+// otherCauses describes the newest operation that may have skipped the event, and reports whether a message of the
+// event could have been removed by now.
+func (a *absence) otherCauses() (skippedBy string, removable bool, err error) {
+	control := a.groups.ControlState()
+	lanes, _, err := catalog.Newest(control, a.namespace, cmp.Or(a.versions[0].Destination, a.cursor.Key))
+	if err == nil && a.operations == nil {
+		a.operations, err = catalog.OperationsOf(control, a.namespace)
+	}
+	removable = a.now.Sub(a.id.PublishedAt()) >= min(lanes.Spec.Retention, lanes.Spec.DeadLetter.Retention)
+	for i := range a.operations {
+		o := &a.operations[i]
+		if o.Work == nil || o.Work.DryRun || o.RegisteredAt < a.id.PublishedAt().Add(-installLag) {
+			continue
+		}
+		scope := o.Work.OnDestination()
+		covers := scope == "" || scope == lanes.Spec.Name || scope == a.streamKey
+		removable = removable || o.Work.Kind == controlops.Purge && covers
+		if a.maySkip(o.Work) {
+			skippedBy = fmt.Sprintf("the operation %s (%s)", convert.PublicOperationID(o.ID), o.Kind)
+		}
+	}
+	return skippedBy, removable, err
+}
+
+func (a *absence) maySkip(w *controlops.Work) bool {
+	at := a.id.Entry()
+	switch w.Kind {
+	case controlops.Seek:
+		return w.Destination == a.cursor.Key && at.Offset <= a.cursor.Internal.Origin
+	case controlops.CancelMessages:
+		return w.Destination == a.cursor.Key
+	}
+	return slices.ContainsFunc(w.Missed, func(m shard.Missed) bool {
+		return m.Subscription == a.cursor.Key && m.Partition == at.Partition && at.Offset <= m.Through
+	})
+}
+
+func timeText(t time.Time) string { return t.UTC().Format(time.RFC3339) }

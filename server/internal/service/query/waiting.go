@@ -1,0 +1,162 @@
+package query
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/sealane/sealane/lane"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/server/internal/mapping/convert"
+	"github.com/sealane/sealane/server/internal/replica/read"
+	"github.com/sealane/sealane/shard"
+	"github.com/sealane/sealane/shard/host"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// overdueAfter is how long a message must have been due before the shard's leader is asked why. Reading a message that
+// was just submitted thus costs no call to another node.
+const overdueAfter = time.Second
+
+func waits(cause sealanev1.WaitCause_Value, until policy.Time, format string, args ...any) *sealanev1.Waiting {
+	return &sealanev1.Waiting{Cause: cause, Until: convert.Timestamp(until), Explanation: fmt.Sprintf(format, args...)}
+}
+
+// waitingOf says what a message waits for. It returns nil unless state is that of a pending message.
+func waitingOf(
+	ctx context.Context, v *read.View, id shard.MessageID, state sealanev1.GenerationState_Value,
+) (*sealanev1.Waiting, error) {
+	if state == 0 || shard.GenerationState(state).Terminal() {
+		return nil, nil
+	}
+	mv, err := shard.GetMessage(v.State, id, false)
+	current := GenerationNumber(mv, currentOf(mv))
+	if err != nil || current == nil {
+		return nil, err
+	}
+	m, g := mv.Message, current.Generation
+	if w := waitForAttempt(g); w != nil {
+		return w, nil
+	}
+	l, _, err := shard.GetLane(v.State, g.Lane)
+	if err != nil {
+		return nil, err
+	}
+	if w, err := waitForPerson(v, &l); w != nil || err != nil {
+		return w, err
+	}
+	if g.Ordered && !g.OrderHead {
+		head, err := shard.HeadOfKey(v.State, m)
+		w := waits(sealanev1.WaitCause_ORDERING_KEY, 0, "It waits behind %s, which has the same ordering key.", head.ID)
+		w.BehindMessageId = head.ID.String()
+		return w, err
+	}
+	if w := waitForTime(v.Now, &l, g); w != nil {
+		return w, nil
+	}
+	return waitForLane(ctx, v, &l, g)
+}
+
+func currentOf(mv *shard.MessageView) uint32 {
+	if mv == nil {
+		return 0
+	}
+	return mv.Message.Current
+}
+
+func waitForAttempt(g *shard.Generation) *sealanev1.Waiting {
+	switch {
+	case g.OpenInFlight > 0 && g.Consumer() != "":
+		return waits(sealanev1.WaitCause_ANSWER, g.Newest.Deadline, "Consumer %q is handling it.", g.Consumer())
+	case g.OpenInFlight > 0:
+		return waits(sealanev1.WaitCause_ANSWER, g.Newest.Deadline, "It is being sent, and has no answer yet.")
+	case g.Work == shard.WorkNone && g.OpenUnknown > 0:
+		return waits(sealanev1.WaitCause_DECISION, 0,
+			"Nobody knows whether the receiver has it, so it is not sent again until an operator resolves the attempt.")
+	}
+	return nil
+}
+
+// waitForPerson returns a wait that lasts until somebody ends it, or nil.
+func waitForPerson(v *read.View, l *shard.LaneRecord) (*sealanev1.Waiting, error) {
+	d, _, err := shard.NewestDestination(v.State, l.Namespace, l.Destination)
+	switch {
+	case err != nil:
+		return nil, err
+	case v.Paused():
+		return waits(sealanev1.WaitCause_PAUSED, 0,
+			"The cluster was restored from a backup, and sends nothing until it is resumed."), nil
+	case l.PausedByOperator():
+		return waits(sealanev1.WaitCause_PAUSED, 0, "Its lane was paused by %s, and sends nothing until it is resumed.",
+			l.GateActor), nil
+	case d.SwitchedOff:
+		return waits(sealanev1.WaitCause_SWITCHED_OFF, 0,
+			"Its destination is switched off. It is sent if the destination is switched on before it expires."), nil
+	case l.Disabled():
+		return waitWhileDisabled(), nil
+	}
+	return nil, nil
+}
+
+func waitWhileDisabled() *sealanev1.Waiting {
+	return waits(sealanev1.WaitCause_DISABLED, 0,
+		"The destination was disabled after it kept failing. It is sent once the destination is recovered or resumed.")
+}
+
+// waitForTime returns the later of a generation's own wait and that of its target's circuit, or nil if it has neither.
+func waitForTime(now policy.Time, l *shard.LaneRecord, g *shard.Generation) *sealanev1.Waiting {
+	var circuit lane.CircuitState
+	if t := l.Target(g.Target); t != nil {
+		circuit = t.Circuit
+	}
+	switch {
+	case circuit.Phase != lane.CircuitClosed && g.NextAt <= max(now, circuit.OpenUntil):
+		until := circuit.OpenUntil
+		if until <= now {
+			until = 0
+		}
+		return waits(sealanev1.WaitCause_CIRCUIT, until,
+			"Too many attempts have failed, so the circuit breaker holds the lane's messages until a trial succeeds.")
+	case g.NextAt <= now:
+		return nil
+	case g.NextReason == shard.NextHeldByRecover:
+		return waits(sealanev1.WaitCause_TURN, 0, "A recover sends it when its turn comes.")
+	case g.Attempts == 0:
+		return waits(sealanev1.WaitCause_SCHEDULE, g.NextAt, "It is scheduled for a later time.")
+	}
+	return waits(sealanev1.WaitCause_RETRY, g.NextAt, "Its last attempt failed with %s, and it waits for the next one.",
+		g.LastErrorClass)
+}
+
+// waitForLane explains why a message that is due has not left.
+func waitForLane(
+	ctx context.Context, v *read.View, l *shard.LaneRecord, g *shard.Generation,
+) (*sealanev1.Waiting, error) {
+	if l.Leased() {
+		return waitForConsumer(), nil
+	}
+	turn := waits(sealanev1.WaitCause_TURN, 0, "It is due, and waits for its turn in the lane.")
+	if v.Now.Sub(g.NextAt) < overdueAfter {
+		return turn, nil
+	}
+	status, err := read.RuntimeOf(ctx, v, l.ID)
+	for _, t := range status.Targets {
+		switch {
+		case t.Target != g.Target:
+		case t.BlockedReason != "":
+			return waits(sealanev1.WaitCause_BLOCKED, 0, "The lane is blocked: %s.", t.BlockedReason), nil
+		case t.Why == host.WhyConnecting:
+			return waits(sealanev1.WaitCause_BLOCKED, 0, "The lane has no connection to the receiver yet."), nil
+		case t.Why == host.WhyRate:
+			turn.Explanation = "It is due, and waits for its turn under the lane's rate limit."
+		case t.Why == host.WhyMaxInFlight:
+			turn.Explanation = "It is due, and waits until fewer of the lane's requests are in flight."
+		}
+	}
+	return turn, err
+}
+
+func waitForConsumer() *sealanev1.Waiting {
+	return waits(sealanev1.WaitCause_CONSUMER, 0, "It waits for a consumer to read it, within the group's limits.")
+}
