@@ -33,7 +33,10 @@ func BenchmarkFirstRows(b *testing.B) {
 	dir := cmp.Or(*dataDir, b.TempDir())
 	n := startNode(b, func(cfg *server.Config) { cfg.DataDir = dir })
 	n.seed()
-	pages := views(n.populate())
+	pages := append(views(n.populate()),
+		view{name: "dead-letters-of-one-error", path: "dead-letters?error=cause-07", full: "Permanent failure"},
+		view{name: "dead-letter-counts", path: "dead-letters", full: "Show all"},
+		view{name: "dead-letter-progress", path: "dead-letters", full: "By error"})
 	signedIn := n.signIn("admin", "")
 	for _, v := range pages {
 		b.Run(v.name, func(b *testing.B) {
@@ -103,8 +106,13 @@ func (n *node) seedDestination(ctx context.Context, name string, messages int) e
 	if _, err := n.Destinations().ApplyDestination(ctx, n.webhook(name)); err != nil {
 		return err
 	}
-	one := []*sealanev1.SubmitRequest{{Destination: name, Payload: []byte(`{"type":"invoice.issued"}`)}}
-	for batch := range slices.Chunk(slices.Repeat(one, messages), 1000) {
+	const causes = 20
+	all := make([]*sealanev1.SubmitRequest, messages)
+	for i := range all {
+		attributes := map[string]string{"cause": fmt.Sprintf("cause-%02d in order %d", i%causes, 10_000+i)}
+		all[i] = &sealanev1.SubmitRequest{Destination: name, Attributes: attributes, Payload: []byte(`{"type":"invoice.issued"}`)}
+	}
+	for batch := range slices.Chunk(all, 1000) {
 		resp, err := n.Delivery().SubmitBatch(ctx, &sealanev1.SubmitBatchRequest{Messages: batch})
 		if err != nil {
 			return err

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -132,7 +133,7 @@ func (n *node) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case n.repaired.Load():
 	case strings.HasPrefix(r.URL.Path, "/refusing"):
-		http.Error(w, "response "+markup, http.StatusUnprocessableEntity)
+		http.Error(w, cmp.Or(r.Header.Get("Sealane-Attr-Cause"), "response "+markup), http.StatusUnprocessableEntity)
 	case strings.HasPrefix(r.URL.Path, "/busy"):
 		w.WriteHeader(http.StatusServiceUnavailable)
 	case strings.HasPrefix(r.URL.Path, "/dropping"):

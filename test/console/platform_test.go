@@ -258,7 +258,7 @@ func (c *company) findEvents(u *tab) {
 	u.until(`user.refresh() && user.sees("Attempt 2")`)
 }
 
-// renewLink has the link expire under a half-filled form.
+// renewLink has the link expire under a half-filled form, and then under a secret.
 func (c *company) renewLink(u *tab) {
 	u.click("Endpoints")
 	u.click("Add endpoint")
@@ -270,8 +270,12 @@ func (c *company) renewLink(u *tab) {
 	u.click("Add")
 	u.until(`!window.before && [...document.querySelectorAll("input")].some((input) => input.value === "Half filled")`)
 	u.click("Add")
+	u.sees("shown only once")
+	c.wait(u, 25*time.Minute)
+	evaluate[bool](u, `window.before = true`)
+	u.until(`user.refresh() && user.sees("This link has expired", "shown only once")`)
 	u.click("Done")
-	u.sees("Half filled", "Paused", "Resume")
+	u.until(`!window.before && user.sees("Half filled", "Paused", "Resume") && !user.sees("This link expires")`)
 }
 
 func TestConsoleOfAPlatform(t *testing.T) {
@@ -292,9 +296,10 @@ func TestConsoleOfAPlatform(t *testing.T) {
 	u.fill(searchBox, event)
 	u.sees("Its deliveries in namespace acme", "In stream events of namespace acme")
 	u.click("evt_…" + event[len(event)-12:])
-	u.until(`location.search === "?namespace=acme" && user.rows(2)`)
+	u.until(`location.search === "?namespace=acme" && user.sees("What became of an event") && user.rows(2)`)
 
-	u.open("namespaces")
+	u.fill(searchBox, "Acm")
+	u.seesRow("Acme Ltd", "Customer")
 	u.click("acme")
 	u.sees("Quota and use", "billing", "At the limit", "10 MiB")
 	u.checkLayout("customer")

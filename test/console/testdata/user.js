@@ -36,7 +36,13 @@ window.user = {
   },
 
   sees: (...texts) => texts.every((text) => document.body?.innerText.includes(text)),
-  rows: (count) => document.querySelectorAll("main tbody tr").length === Number(count),
+  // The rows of a summary above the list are not counted.
+  rows: (count) => document.querySelectorAll("main tbody tr:not(.summary *)").length === Number(count),
+
+  seesRow(...texts) {
+    const has = (row) => texts.every((text) => row.innerText.includes(text));
+    return this.refresh() && [...document.querySelectorAll("main tbody tr")].some(has);
+  },
 
   // Spares a test the wait for the page's next refresh.
   refresh() {

@@ -8,17 +8,14 @@ import { Button } from "../ui/controls";
 import { closeDialog, Dialog, openDialog } from "../ui/Dialog";
 import { Form, type IdFor } from "../ui/Form";
 import { Notice } from "../ui/states";
+import { CancelButton } from "./Cancel";
 import { OperationDialog, ProgressDialog, ReasonField } from "./OperationDialog";
 import { useRecover } from "./Recover";
 import { RotateDialog } from "./Secret";
+import { SwitchButton } from "./Switch";
 
-export function DestinationButtons({
-  destination: { name, http },
-  lanes,
-}: {
-  destination: Destination;
-  lanes: Lane[];
-}) {
+export function DestinationButtons({ destination, lanes }: { destination: Destination; lanes: Lane[] }) {
+  const { name, http } = destination;
   const { may, hasRole } = useRights();
   const pending = sum(lanes, (lane) => lane.pending);
   return (
@@ -27,6 +24,8 @@ export function DestinationButtons({
         <Button onClick={() => openDialog(<RetryDialog name={name} />)}>Retry now</Button>
       )}
       {may("recover") && <Button onClick={() => openDialog(<RecoverDialog name={name} />)}>Recover</Button>}
+      {pending > 0 && <CancelButton destination={name} />}
+      {hasRole("admin") && <SwitchButton destination={destination} noun="destination" />}
       {hasRole("admin") && http?.signing && (
         <Button onClick={() => openDialog(<AuditedRotation name={name} />)}>Rotate secret</Button>
       )}

@@ -1,4 +1,4 @@
-import { useState } from "preact/hooks";
+import { useRef, useState } from "preact/hooks";
 import { localTime, zoneName } from "../lib/format";
 import { CheckField, SelectField, TextField } from "../ui/controls";
 import { counting, DryRun, useDryRun } from "./DryRun";
@@ -14,7 +14,7 @@ const periods = {
 };
 
 /** The choice of a period up to now. `since` is null for a time that is not valid, and undefined for everything. */
-export function usePeriod(initial: "24" | "all") {
+export function usePeriod(initial: "24" | "all", { label = "Period", hint = "" } = {}) {
   const [opened] = useState(Date.now());
   const [period, setPeriod] = useState<string>(initial);
   const [custom, setCustom] = useState(localTime(new Date(opened - 24 * hourMs)));
@@ -22,7 +22,13 @@ export function usePeriod(initial: "24" | "all") {
   const { all, ...bounded } = periods;
   const fields = (
     <div class="fields">
-      <SelectField label="Period" options={initial === "all" ? periods : bounded} value={period} onValue={setPeriod} />
+      <SelectField
+        label={label}
+        hint={hint}
+        options={initial === "all" ? periods : bounded}
+        value={period}
+        onValue={setPeriod}
+      />
       {period === "custom" && (
         <TextField
           label="Since"
@@ -40,13 +46,20 @@ export function usePeriod(initial: "24" | "all") {
 
 /** The choices of a recover, with their fields and a count of what they would send. */
 export function useRecover(destination: string, noun: string) {
-  const { since, fields: period } = usePeriod("all");
+  const { since, fields: period } = usePeriod("all", {
+    label: `Period of the ${noun}s that have ended`,
+    hint: "Those that still wait are all sent, whatever their age.",
+  });
   const [delivered, setDelivered] = useState(false);
   const [duplicates, setDuplicates] = useState(false);
   const recover = { destination, since, include_delivered: delivered, allow_duplicate: duplicates };
   const valid = since !== null;
   const dryRun = useDryRun(valid ? { recover: { ...recover, ...counting } } : undefined);
   const result = dryRun.operation && recoverResult(dryRun.operation);
+  // A period selects only among what has ended, so it is offered once a count has found something of that kind.
+  const offersPeriod = useRef(false);
+  const ended = [result?.dead_lettered, result?.expired, result?.delivered, result?.uncertain];
+  offersPeriod.current ||= ended.some(Number);
   const fields = (
     <>
       {valid &&
@@ -55,7 +68,7 @@ export function useRecover(destination: string, noun: string) {
         ) : (
           <DryRun result={dryRun} noun={noun} verb="sent" />
         ))}
-      {period}
+      {offersPeriod.current && period}
       <CheckField label={`Include ${noun}s that were delivered`} value={delivered} onValue={setDelivered} />
       {(duplicates || Number(result?.left_out?.uncertain) > 0) && (
         <CheckField label={`Include ${noun}s that may have arrived`} value={duplicates} onValue={setDuplicates} />

@@ -33,6 +33,7 @@ export function RecoverSummary({ result, noun, verb }: { result: RecoverResult; 
       {Number(result.unrelayed) > 0 && <small>Up to {count(result.unrelayed)} more that were held back follow.</small>}
       {leftOut && <small>Left out: {leftOut}</small>}
       {result.paused && <small>It is paused, so nothing is sent until it is resumed.</small>}
+      {result.switched_off && <small>It is switched off, so nothing is sent until it is switched on.</small>}
     </Notice>
   );
 }

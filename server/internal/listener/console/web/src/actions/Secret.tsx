@@ -3,27 +3,27 @@ import { useState } from "preact/hooks";
 import { api, hasReason, request } from "../api/client";
 import type { RotateSecretResponse } from "../api/schema";
 import { Button, CheckField, SelectField } from "../ui/controls";
-import { closeDialog, Dialog, openDialog } from "../ui/Dialog";
+import { closeDialog, Dialog, openLastingDialog } from "../ui/Dialog";
 import { Form, type IdFor } from "../ui/Form";
 import { Notice } from "../ui/states";
 import { Copyable, Time } from "../ui/values";
 
-/** Shows a secret that was just generated, if there is one, and whatever else the response said. */
-export function SecretDialog({
-  title,
-  secret,
-  children,
-}: {
+type SecretProps = {
   title: string;
   secret: string;
+  /** The reader can have the secret shown again later. */
+  revealable?: boolean;
   children?: ComponentChildren;
-}) {
+};
+
+/** Shows a secret, if there is one, and whatever else the response said. Open it as a lasting dialog. */
+export function SecretDialog({ title, secret, revealable, children }: SecretProps) {
   return (
     <Dialog title={title}>
       {secret && (
         <Notice tone="info">
           <p>
-            <strong>The receiver checks signatures with this secret. It is shown only once.</strong>
+            <strong>The receiver checks signatures with this secret.{!revealable && " It is shown only once."}</strong>
           </p>
           <Copyable text={secret} />
         </Notice>
@@ -45,9 +45,9 @@ const graces = {
   "0s": "Not at all: it has leaked",
 };
 
-type Props = { destination: string; reason: string; children?: ComponentChildren };
+type Props = { destination: string; reason: string; revealable?: boolean; children?: ComponentChildren };
 
-export function RotateDialog({ destination, reason, children }: Props) {
+export function RotateDialog({ destination, reason, revealable, children }: Props) {
   const [grace, setGrace] = useState("86400s");
   const [force, setForce] = useState<boolean>();
   async function rotate(idFor: IdFor) {
@@ -60,8 +60,8 @@ export function RotateDialog({ destination, reason, children }: Props) {
       setForce(false);
       throw new Error("The secret from before the last rotation still signs. Rotating again would stop it.");
     });
-    openDialog(
-      <SecretDialog title="The secret was rotated" secret={done.generated_secret}>
+    openLastingDialog(
+      <SecretDialog title="The secret was rotated" secret={done.generated_secret} revealable={revealable}>
         {done.previous_secret_expires_at ? (
           <p>
             The old secret also signs until <Time at={done.previous_secret_expires_at} exact />.

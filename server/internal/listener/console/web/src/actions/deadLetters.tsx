@@ -16,10 +16,17 @@ function failedBefore(scope: Scope, time?: string) {
   return !own || Date.parse(time) < Date.parse(own) ? { filter: { ...scope.filter, failed_before: time } } : scope;
 }
 
-const ReplayedNote = ({ scope }: Props) =>
-  "filter" in scope ? (
-    <small>Dead letters that were already replayed are left out. To include one, select it in the list.</small>
-  ) : null;
+function FilterNote({ scope }: Props) {
+  if (!("filter" in scope)) return null;
+  const { error, event_type } = scope.filter;
+  return (
+    <small>
+      {error && `Only those with the error “${error.replace(/^=/, "")}”. `}
+      {event_type && `Only those of the type ${event_type}. `}
+      Dead letters that were already replayed are left out. To include one, select it in the list.
+    </small>
+  );
+}
 
 function describe(scope: Scope) {
   if ("message_ids" in scope) return plural(scope.message_ids.length, "message");
@@ -45,7 +52,7 @@ export function ReplayDialog({ scope, onCreated }: Props) {
       order={{ replay: { ...failedBefore(scope, dryRun.before), ...options, rate_per_second: Number(rate) } }}
     >
       <DryRun result={dryRun} noun="message" verb="sent again" />
-      <ReplayedNote scope={scope} />
+      <FilterNote scope={scope} />
       <div class="fields">
         <SelectField label="Send with" options={versions} value={version} onValue={setVersion} />
         {"filter" in scope && (
@@ -78,7 +85,7 @@ export function PurgeDialog({ scope, onCreated, replayed = 0 }: Props & { replay
       order={{ purge: failedBefore(scope, dryRun.before) }}
     >
       <DryRun result={dryRun} noun="message" verb="purged" />
-      <ReplayedNote scope={scope} />
+      <FilterNote scope={scope} />
       {replayed > 0 && (
         <Notice tone="warn">
           The selection has {plural(replayed, "replayed dead letter")}. Purging removes the whole message, including the

@@ -4,6 +4,7 @@ import type { Status } from "./schema";
 /** Refusals whose own text names an API field that the console shows under another name. */
 const refusals: Record<string, string> = {
   ALLOW_DUPLICATE_REQUIRED: "the receiver may already have the message, and such messages were not included",
+  TOO_LATE: "it has ended, or the receiver may already have it",
 };
 
 export const refusalText = (reason: string) => refusals[reason] ?? words(reason).toLowerCase();

@@ -14,10 +14,18 @@ const refreshes = new Store(0);
 export const refreshAll = () => refreshes.set(refreshes.value + 1);
 document.addEventListener("visibilitychange", () => document.hidden || refreshAll());
 
-type Options<T> = { load?: (key: string) => Promise<T>; live?: boolean };
+type Options<T> = {
+  load?: (key: string) => Promise<T>;
+  live?: boolean;
+  /** The longer it takes to load, the less often it is refreshed. */
+  costly?: boolean;
+};
+
+/** A costly query rests this many times as long as it took. */
+const restFactor = 30;
 
 /** Loads a URL and, unless `live` is false, keeps it fresh while the tab is visible. An empty key loads nothing. */
-export function useQuery<T>(key: string, { load = get, live = true }: Options<T> = {}): Query<T> {
+export function useQuery<T>(key: string, { load = get, live = true, costly }: Options<T> = {}): Query<T> {
   const [state, setState] = useState<Query<T> & { key?: string }>({});
   const loader = useRef(load);
   loader.current = load;
@@ -30,6 +38,7 @@ export function useQuery<T>(key: string, { load = get, live = true }: Options<T>
     async function refresh() {
       clearTimeout(timer);
       const turn = ++newest;
+      const began = performance.now();
       const result = await loader.current(key).then(
         (fresh) => ({ data: fresh }),
         (error) => ({ data, error: asError(error) }),
@@ -37,7 +46,8 @@ export function useQuery<T>(key: string, { load = get, live = true }: Options<T>
       if (turn !== newest) return;
       data = result.data;
       setState({ key, ...result });
-      if (live && !document.hidden) timer = setTimeout(refresh, refreshMs);
+      const restMs = costly ? (performance.now() - began) * restFactor : 0;
+      if (live && !document.hidden) timer = setTimeout(refresh, Math.max(refreshMs, restMs));
     }
     void refresh();
     const unsubscribe = refreshes.subscribe(() => (live || !data) && refresh());
@@ -46,7 +56,7 @@ export function useQuery<T>(key: string, { load = get, live = true }: Options<T>
       clearTimeout(timer);
       unsubscribe();
     };
-  }, [key, live]);
+  }, [key, live, costly]);
 
   return state.key === key ? state : {};
 }

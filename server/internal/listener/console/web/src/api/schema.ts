@@ -111,6 +111,16 @@ export type CancelBody = {
   generation: number;
   reason: string;
 };
+export type CancelMessages = {
+  destination: string;
+  subscription: string;
+  event_type: string;
+  accepted_after?: string;
+  accepted_before?: string;
+  deliver_after?: string;
+  rate_per_second: number;
+  dry_run: boolean;
+};
 export type CancelOperation = {
   operation_id: string;
 };
@@ -184,6 +194,11 @@ export type CommitBody = {
 };
 export type CommitResponse = Record<string, unknown>;
 export type Consistency = "CONSISTENCY_UNSPECIFIED" | "local" | "position" | "linearizable";
+export type CountDeadLettersResponse = {
+  groups: DeadLetterGroup[];
+  examined: string;
+  next_page_token: string;
+};
 export type CreateApiKeyRequest = {
   name: string;
   namespace: string;
@@ -240,6 +255,7 @@ export type CreateOperationRequest = {
   delete_subscription?: v1_DeleteSubscription;
   delete_stream?: v1_DeleteStream;
   erase?: Erase;
+  cancel_messages?: CancelMessages;
   recover?: Recover;
   delete_namespace?: v1_DeleteNamespace;
   add_node?: AddNode;
@@ -309,6 +325,7 @@ export type DeadLetter = {
   event_id: string;
   event_type: string;
   erased_at?: string;
+  error: string;
 };
 export type DeadLetterExport = {
   state: ExportState;
@@ -338,6 +355,16 @@ export type DeadLetterFilter = {
   state: GenerationState;
   subscription: string;
   stream: string;
+  error: string;
+  event_type: string;
+};
+export type DeadLetterGroup = {
+  destination: string;
+  reason: TerminalReason;
+  error: string;
+  kept: string;
+  replayed: string;
+  last_failed_at?: string;
 };
 export type DeadLetterPolicy = {
   retention: string;
@@ -399,6 +426,7 @@ export type Destination = {
   subscribe?: Subscribe;
   profile: string;
   follow_newest: boolean;
+  switched_off: boolean;
   version: number;
   created_at?: string;
   namespace: string;
@@ -418,6 +446,8 @@ export type DestinationSummary = {
   target_description: string;
   totals?: MessageTotals;
   lane?: Lane;
+  switched_off: boolean;
+  attribute_filter: boolean;
 };
 export type DisabledCause = "DISABLED_CAUSE_UNSPECIFIED" | "FAILING" | "GONE";
 export type Disk = {
@@ -457,6 +487,25 @@ export type Erase = {
   dry_run: boolean;
   urgent: boolean;
 };
+export type EventFate = {
+  destination: string;
+  subscription: string;
+  fate: Fate;
+  explanation: string;
+  message?: MessageSummary;
+  waiting?: Waiting;
+};
+export type EventTrace = {
+  event_id: string;
+  stream: string;
+  event_type: string;
+  idempotency_key: string;
+  published_at?: string;
+  erased_at?: string;
+  entry_removed: boolean;
+  fates: EventFate[];
+  fates_capped: boolean;
+};
 export type EventType = {
   name: string;
   description: string;
@@ -487,6 +536,7 @@ export type FailedCount = {
   kept: string;
   replayed: string;
 };
+export type Fate = "FATE_UNSPECIFIED" | "DELIVERED" | "WAITING" | "FAILED" | "EXPIRED" | "CANCELLED" | "ERASED" | "FILTERED_OUT" | "SWITCHED_OFF" | "DISABLED" | "CREATED_LATER" | "SKIPPED" | "NOT_KNOWN";
 export type FileErasure = {
   deadline?: string;
   done_nodes: string[];
@@ -603,6 +653,8 @@ export type GetPortalResponse = {
   https_only: boolean;
   theme: string;
   return_url: string;
+  reveal_secrets: boolean;
+  renews: boolean;
 };
 export type GetStreamResponse = {
   stream?: Stream;
@@ -891,6 +943,7 @@ export type Message = {
   payload_removed_at?: string;
   erased_at?: string;
   event_id: string;
+  waiting?: Waiting;
 };
 export type MessageSummary = {
   id: string;
@@ -913,6 +966,8 @@ export type MessageSummary = {
   event_id: string;
   event_type: string;
   subscription: string;
+  last_status: number;
+  test: boolean;
 };
 export type MessageTotals = {
   pending: string;
@@ -1027,6 +1082,7 @@ export type Operation = {
   delete_subscription?: v1_DeleteSubscription;
   delete_stream?: v1_DeleteStream;
   erase?: Erase;
+  cancel_messages?: CancelMessages;
   recover?: Recover;
   delete_namespace?: v1_DeleteNamespace;
   add_node?: AddNode;
@@ -1125,6 +1181,7 @@ export type Platform = {
   namespace_defaults?: NamespaceDefaults;
   https_only: boolean;
   portal?: PortalSettings;
+  reveal_secrets: boolean;
   version: number;
   created_at?: string;
   created_by: string;
@@ -1271,6 +1328,7 @@ export type RecoverResult = {
   left_out?: RecoverLeftOut;
   enabled: boolean;
   paused: boolean;
+  switched_off: boolean;
 };
 export type RedisSentinel = {
   master_name: string;
@@ -1389,6 +1447,13 @@ export type RetryPolicy = {
   preset: RetryPreset;
 };
 export type RetryPreset = "RETRY_PRESET_UNSPECIFIED" | "standard";
+export type RevealSecretBody = {
+  scheme: string;
+};
+export type RevealSecretResponse = {
+  secret: string;
+  version: number;
+};
 export type RevokeApiKeyBody = {
   reason: string;
 };
@@ -1447,7 +1512,7 @@ export type Seek = {
   subscription: string;
   to: string;
 };
-export type SendHold = "HOLD_UNSPECIFIED" | "SENDING" | "NOT_LEADING" | "FAILED" | "DRAINING" | "CLOSED" | "PAUSED" | "NOTHING_DUE" | "ORDER_WAIT" | "RECOVERING" | "CLOCK_GATE" | "CIRCUIT_OPEN" | "TRIAL" | "BLOCKED" | "CONNECTING" | "AT_MAX_IN_FLIGHT" | "RATE_LIMITED" | "LOG_BUSY" | "DISABLED";
+export type SendHold = "HOLD_UNSPECIFIED" | "SENDING" | "NOT_LEADING" | "FAILED" | "DRAINING" | "CLOSED" | "PAUSED" | "NOTHING_DUE" | "ORDER_WAIT" | "RECOVERING" | "CLOCK_GATE" | "CIRCUIT_OPEN" | "TRIAL" | "BLOCKED" | "CONNECTING" | "AT_MAX_IN_FLIGHT" | "RATE_LIMITED" | "LOG_BUSY" | "DISABLED" | "SWITCHED_OFF";
 export type SetReplicas = {
   replicas: number;
 };
@@ -1586,6 +1651,8 @@ export type Subscription = {
   max_retry_delay_seconds: number;
   payload_retention: string;
   attribute_values: Record<string, unknown[]>;
+  rate_per_second: number;
+  rate_per_minute: number;
   version: number;
   created_at?: string;
   namespace: string;
@@ -1606,6 +1673,7 @@ export type Subscription = {
   consumers: SubscriptionConsumer[];
   status_reason: string;
   owned_by_destination: boolean;
+  switched_off: boolean;
 };
 export type SubscriptionConsumer = {
   name: string;
@@ -1638,6 +1706,10 @@ export type Tombstone = {
   reason: string;
   actor: string;
   attempts_unknown: number;
+};
+export type TraceEventResponse = {
+  events: EventTrace[];
+  next_page_token: string;
 };
 export type TransferLeadership = {
   shard: number;
@@ -1701,6 +1773,13 @@ export type UpdateNamespaceResponse = {
 export type UpgradeCluster = Record<string, unknown>;
 export type VerifyDigests = {
   shard: number;
+};
+export type WaitCause = "WAIT_UNSPECIFIED" | "ANSWER" | "DECISION" | "SWITCHED_OFF" | "PAUSED" | "DISABLED" | "ORDERING_KEY" | "SCHEDULE" | "RETRY" | "CIRCUIT" | "BLOCKED" | "TURN" | "CONSUMER";
+export type Waiting = {
+  cause: WaitCause;
+  until?: string;
+  explanation: string;
+  behind_message_id: string;
 };
 export type WatchMessageResponse = {
   message?: Message;

@@ -1,6 +1,6 @@
 import { api, find } from "./client";
 import { useQuery } from "./query";
-import type { Attempt, Destination, Generation } from "./schema";
+import type { Attempt, Destination, Generation, MessageSummary } from "./schema";
 
 async function load(url: string) {
   const destination = await find<Destination>(url);
@@ -11,6 +11,15 @@ async function load(url: string) {
 function useTarget(destination: string, version: number) {
   const known = version > 0 && !destination.includes(":");
   return useQuery(known ? api(["destinations", destination], { version }) : "", { load, live: false }).data;
+}
+
+/** Where each of the messages of a list goes, or went. Each version is loaded once. */
+export function useRowTargets(rows: MessageSummary[] = []) {
+  const urlOf = (row: MessageSummary) => api(["destinations", row.destination], { version: row.destination_version });
+  const urls = [...new Set(rows.map(urlOf))].sort();
+  const loadAll = async () => new Map(await Promise.all(urls.map(async (url) => [url, await load(url)] as const)));
+  const targets = useQuery(urls.join(" "), { load: loadAll, live: false }).data;
+  return (row: MessageSummary) => targets?.get(urlOf(row));
 }
 
 /** Where a generation goes, and where each of its attempts went. */

@@ -12,6 +12,11 @@ export const sentence = (text: string) => text.charAt(0).toUpperCase() + text.sl
 export const words = (name = "") =>
   name.endsWith("UNSPECIFIED") ? "" : sentence(name.toLowerCase().replaceAll("_", " "));
 
+export function rate(limits?: { rate_per_second?: number; rate_per_minute?: number }) {
+  if (limits?.rate_per_second) return `${count(limits.rate_per_second)} per second`;
+  return limits?.rate_per_minute ? `${count(limits.rate_per_minute)} per minute` : "None";
+}
+
 export function bytes(size: Count) {
   if (size === undefined) return "–";
   const power = Math.min(4, Math.floor(Math.log2(Math.max(1, Number(size))) / 10));

@@ -13,6 +13,7 @@ import { Card, PageHeader } from "../ui/layout";
 import { Empty } from "../ui/states";
 import { type Column, PagedTable } from "../ui/Table";
 import { LaneLink, MessageLink, Time } from "../ui/values";
+import { DeadLetterCounts } from "./DeadLetterCounts";
 
 export const deadLetterReasons: TerminalReason[] = [
   "PERMANENT_FAILURE",
@@ -27,13 +28,14 @@ const idOf = (row: DeadLetter) => `${row.message_id}-${row.generation}`;
 const columns: Column<DeadLetter>[] = [
   { title: "Message", cell: (row) => <MessageLink id={row.message_id} note={row.idempotency_key} /> },
   { title: "Destination", minor: true, cell: (row) => <LaneLink name={row.destination} /> },
+  { title: "Event type", minor: true, cell: (row) => row.event_type },
   {
-    title: "Reason",
+    title: "Error",
     cell: (row) => (
       <div class="inline">
         <div>
-          {words(row.reason)}
-          <small>{row.last_error_class}</small>
+          <span class="error-text">{row.error}</span>
+          <small>{words(row.reason)}</small>
         </div>
         {row.replayed_as > 0 && <Badge tone="info">Replayed</Badge>}
         {row.possible_duplicate && <Badge tone="warn">May have arrived</Badge>}
@@ -46,17 +48,21 @@ const columns: Column<DeadLetter>[] = [
 ];
 
 export function DeadLettersPage() {
-  const { destination, subscription, state, reason, after, before, hide_replayed, page } = useParams();
+  const { destination, subscription, state, reason, error, type, after, before, hide_replayed, page } = useParams();
   const expired = state === "EXPIRED";
   const filter = {
     destination,
     subscription,
+    error,
+    event_type: type,
     failed_after: after,
     failed_before: before,
     ...(expired ? { state: "EXPIRED" as const } : { reason: deadLetterReasons.find((known) => known === reason) }),
   };
-  const query = usePage("deadLetters", filter, (response: ListDeadLettersResponse) =>
-    response.dead_letters.filter((row) => !(hide_replayed && row.replayed_as)),
+  const query = usePage(
+    "deadLetters",
+    { ...filter, unreplayed: Boolean(hide_replayed) },
+    (response: ListDeadLettersResponse) => response.dead_letters,
   );
   const { may } = useRights();
 
@@ -77,7 +83,7 @@ export function DeadLettersPage() {
   const none = !query.data?.rows.length;
   const empty = (
     <Empty icon="check" title={expired ? "No expired messages" : "No dead letters"}>
-      {destination || subscription || reason || after || before || hide_replayed
+      {destination || subscription || reason || error || type || after || before || hide_replayed
         ? "None match these filters."
         : "Messages that cannot be delivered appear here."}
     </Empty>
@@ -105,6 +111,8 @@ export function DeadLettersPage() {
         <Tabs param="state" options={{ "": "Failed", EXPIRED: "Expired" }} />
         <TextFilter param="destination" label="Destination" excludes="subscription" />
         <TextFilter param="subscription" label="Subscription" excludes="destination" />
+        <TextFilter param="error" label="Error contains" />
+        <TextFilter param="type" label="Event type" />
         {!expired && <SelectFilter param="reason" all="Any reason" values={deadLetterReasons} />}
         <PeriodFilter event="Failed" />
         <CheckField
@@ -113,6 +121,7 @@ export function DeadLettersPage() {
           onValue={(hide) => navigate(withParams({ hide_replayed: hide }))}
         />
       </div>
+      <DeadLetterCounts filter={filter} />
       <Card>
         <PagedTable
           query={query}

@@ -5,9 +5,10 @@ import { TestMessageDialog } from "../actions/TestMessage";
 import { api } from "../api/client";
 import { useQuery } from "../api/query";
 import type { Destination, Lane, TerminalReason } from "../api/schema";
-import { count, duration, plural, sum } from "../lib/format";
+import { duration, plural, rate, sum } from "../lib/format";
 import { link } from "../lib/router";
 import { useRights } from "../shell/session";
+import { State } from "../ui/Badge";
 import { Button } from "../ui/controls";
 import { openDialog } from "../ui/Dialog";
 import { Card, Facts, PageHeader, Stat } from "../ui/layout";
@@ -25,7 +26,12 @@ export function DestinationPage({ name }: { name: string }) {
     <Loaded query={query}>
       {(destination) => (
         <>
-          <PageHeader title={name} parent="destinations" about={<code>{destination.target_description}</code>}>
+          <PageHeader
+            title={name}
+            parent="destinations"
+            badge={destination.switched_off && <State of="SWITCHED_OFF" />}
+            about={<code>{destination.target_description}</code>}
+          >
             {state.data && <LaneButtons destination={name} lanes={state.data.lanes} />}
             {state.data && <DestinationButtons destination={destination} lanes={state.data.lanes} />}
             {hasRole("admin") && (
@@ -33,7 +39,7 @@ export function DestinationPage({ name }: { name: string }) {
                 Edit
               </a>
             )}
-            {hasRole("submitter") && (
+            {hasRole("submitter") && !destination.switched_off && (
               <Button look="primary" onClick={() => openDialog(<TestMessageDialog destination={name} />)}>
                 Send a test message
               </Button>
@@ -129,11 +135,7 @@ function Settings({ destination }: { destination: Destination }) {
               .map((scheme) => schemes[scheme] ?? scheme)
               .join(" and ") ||
               "None"),
-          "Rate limit": lane?.rate_per_second
-            ? `${count(lane.rate_per_second)} per second`
-            : lane?.rate_per_minute
-              ? `${count(lane.rate_per_minute)} per minute`
-              : "None",
+          "Rate limit": rate(lane),
           Retention: `${duration(destination.retention)}; dead letters ${duration(destination.dead_letter?.retention)}`,
         }}
       />

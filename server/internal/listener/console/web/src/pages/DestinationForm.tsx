@@ -7,7 +7,7 @@ import { type Draft, isDraft } from "../lib/draft";
 import { link, navigate } from "../lib/router";
 import { useRights } from "../shell/session";
 import { Button, CodeField } from "../ui/controls";
-import { openDialog } from "../ui/Dialog";
+import { openLastingDialog } from "../ui/Dialog";
 import { Form } from "../ui/Form";
 import { Card, PageHeader } from "../ui/layout";
 import { Empty, Loaded, Notice } from "../ui/states";
@@ -32,6 +32,7 @@ function definitionOf({
   retry_span,
   rotation_reason,
   set_by_profile,
+  switched_off,
   ...definition
 }: Destination): Draft {
   return definition;
@@ -58,7 +59,7 @@ async function save(draft: Draft, original?: Destination) {
     },
   );
   navigate(link(["destinations", name]));
-  if (saved.warnings.length || saved.generated_secret) openDialog(<Saved saved={saved} />);
+  if (saved.warnings.length || saved.generated_secret) openLastingDialog(<Saved saved={saved} />);
 }
 
 function Editor({ original }: { original?: Destination }) {

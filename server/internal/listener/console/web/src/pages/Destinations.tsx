@@ -41,7 +41,7 @@ const columns: Column<DestinationSummary>[] = [
       </>
     ),
   },
-  { title: "State", cell: (row) => <LaneState lane={row.lane} /> },
+  { title: "State", cell: (row) => <LaneState lane={row.lane} off={row.switched_off} /> },
   { title: "Pending", numeric: true, cell: (row) => <Amount of={row.totals?.pending} /> },
   { title: "Uncertain", numeric: true, minor: true, cell: (row) => <Amount of={row.totals?.uncertain} /> },
   { title: "Dead letters", numeric: true, minor: true, cell: (row) => <Amount of={row.totals?.dead_letters} /> },

@@ -6,6 +6,7 @@ import { Card, Facts, PageHeader } from "../ui/layout";
 import { Loaded, Notice } from "../ui/states";
 import { type Column, Table } from "../ui/Table";
 import { Copyable, MessageLink, Payload, Time } from "../ui/values";
+import { traceLink } from "./Trace";
 
 const columns: Column<EntryMessage>[] = [
   { title: "Message", cell: (row) => <MessageLink id={row.message_id} /> },
@@ -48,7 +49,10 @@ export function EntryPage({ stream, id }: { stream: string; id: string }) {
             ) : (
               <Notice tone="plain">Retention has removed this entry.</Notice>
             )}
-            <Card title="Messages made of it">
+            <Card
+              title="Messages made of it"
+              aside={entry?.event_id && <a href={traceLink(entry.event_id)}>What became of it</a>}
+            >
               <Table
                 rows={messages}
                 id={(row) => row.message_id}

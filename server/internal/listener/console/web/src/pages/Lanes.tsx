@@ -15,7 +15,8 @@ export const useLanes = (destination = "") =>
 export function whyWaiting(lane: Lane) {
   const target = failingTarget(lane);
   const circuit = target?.circuit;
-  if (!circuit || lane.gate !== "OPEN" || lane.blocked) return sentence(lane.hold_explanation);
+  if (!circuit || lane.gate !== "OPEN" || lane.blocked || lane.hold === "SWITCHED_OFF")
+    return sentence(lane.hold_explanation);
   const at = trialTime(target);
   const trial = at ? ` Next trial ${relativeTime(at)}.` : "";
   return `${target.current ? "The" : "An earlier"} target is failing: ${circuit.last_error_detail || circuit.last_error_class || circuit.reason}.${trial}`;

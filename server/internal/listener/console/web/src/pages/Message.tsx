@@ -1,7 +1,7 @@
 import { PurgeDialog, ReplayDialog } from "../actions/deadLetters";
 import { api } from "../api/client";
 import { useQuery } from "../api/query";
-import type { GetMessageResponse, Message } from "../api/schema";
+import type { GetMessageResponse, Message, Waiting } from "../api/schema";
 import { link } from "../lib/router";
 import { useRights } from "../shell/session";
 import { State } from "../ui/Badge";
@@ -12,6 +12,7 @@ import { PayloadCard } from "../ui/PayloadCard";
 import { Empty, Loaded, Notice } from "../ui/states";
 import { Copyable, LaneLink, Time } from "../ui/values";
 import { Timeline } from "./Timeline";
+import { traceLink } from "./Trace";
 
 export function MessagePage({ id }: { id: string }) {
   return (
@@ -35,6 +36,7 @@ function MessageView({ message }: Props) {
       >
         {!tombstone && <Actions message={message} />}
       </PageHeader>
+      {message.waiting && <WaitingNotice waiting={message.waiting} />}
       {message.possible_duplicate && (
         <Notice tone="warn">
           Possible duplicate: an attempt without a definite outcome, or an earlier delivery, may have reached the
@@ -61,6 +63,20 @@ function MessageView({ message }: Props) {
         </div>
       )}
     </>
+  );
+}
+
+function WaitingNotice({ waiting: { explanation, until, behind_message_id } }: { waiting: Waiting }) {
+  return (
+    <Notice tone="info">
+      <span class="error-text">{explanation}</span>{" "}
+      {behind_message_id && <a href={link(["messages", behind_message_id])}>Open that message</a>}
+      {until && (
+        <small>
+          Until <Time at={until} exact />
+        </small>
+      )}
+    </Notice>
   );
 }
 
@@ -106,6 +122,7 @@ function Details({ message }: Props) {
             </a>
           ),
           "Event ID": message.event_id && <Copyable text={message.event_id} />,
+          "Other receivers": stream && <a href={traceLink(message.event_id)}>What became of the event</a>,
           "Event type": message.event_type,
           Erased: message.erased_at && <Time at={message.erased_at} exact />,
           Trace: message.traceparent && <Copyable text={message.traceparent} />,

@@ -8,6 +8,7 @@ import { Card, PageHeader } from "../ui/layout";
 import { Empty, Loaded } from "../ui/states";
 import { type Column, PagedTable, Table } from "../ui/Table";
 import { LaneLink, MessageLink, Time } from "../ui/values";
+import { traceLink } from "./Trace";
 
 const states: GenerationState[] = [
   "SCHEDULED",
@@ -37,8 +38,9 @@ export function MessagesPage() {
   const empty = (
     <Empty icon="mail" title="No messages">
       {destination || state || key || type || event || after || before
-        ? "None match these filters."
+        ? "None match these filters. "
         : "Messages appear here as soon as they are accepted."}
+      {(event || key) && <a href={traceLink(event || key || "")}>What became of this event?</a>}
     </Empty>
   );
   return (
@@ -46,7 +48,11 @@ export function MessagesPage() {
       <PageHeader
         title="Messages"
         about={destination ? "Newest first." : "Listed lane by lane, with the newest of each lane first."}
-      />
+      >
+        <a class="button" href={traceLink(event || key || "")}>
+          Trace an event
+        </a>
+      </PageHeader>
       <div class="filters">
         <TextFilter param="destination" label="Destination" />
         <TextFilter param="key" label="Idempotency key" />

@@ -17,7 +17,8 @@ import { whyWaiting } from "./Lanes";
 import { ClusterAttention } from "./Overview";
 
 const searchLabel = "Name begins with, or label=value";
-const filterOf = (text = "") => (text.includes("=") ? { label: text.trim() } : { name_prefix: text.trim() });
+export const namespaceFilter = (text = "") =>
+  text.includes("=") ? { label: text.trim() } : { name_prefix: text.trim() };
 
 export function NamespaceState({ namespace: { active, deletion_id } }: { namespace: Namespace }) {
   if (active && !deletion_id) return null;
@@ -54,7 +55,11 @@ const noMatch = (
 );
 
 export function NamespacesPage() {
-  const query = usePage("namespaces", filterOf(useParams().find), (page: ListNamespacesResponse) => page.namespaces);
+  const query = usePage(
+    "namespaces",
+    namespaceFilter(useParams().find),
+    (page: ListNamespacesResponse) => page.namespaces,
+  );
   return (
     <>
       <PageHeader title="All namespaces" about="Who is in trouble, across the cluster." />
@@ -117,7 +122,7 @@ export const showNamespaceSwitch = () => openDialog(<NamespaceSwitch />);
 /** It asks the server for a few matches, since a cluster may have tens of thousands of namespaces. */
 function NamespaceSwitch() {
   const [text, setText] = useState("");
-  const query = useQuery<ListNamespacesResponse>(api(["namespaces"], { ...filterOf(text), page_size: 8 }), {
+  const query = useQuery<ListNamespacesResponse>(api(["namespaces"], { ...namespaceFilter(text), page_size: 8 }), {
     live: false,
   });
   return (

@@ -2,13 +2,16 @@ import { useContext } from "preact/hooks";
 import { api, find } from "../api/client";
 import { useQuery } from "../api/query";
 import type {
+  EventTrace,
   FindEventResponse,
   GetMessageResponse,
   ListMessagesResponse,
+  ListNamespacesResponse,
   MessageSummary,
   Operation,
   SearchNamesResponse,
 } from "../api/schema";
+import { loadTraces } from "../api/traces";
 import { shortId, words } from "../lib/format";
 import { link, useParams } from "../lib/router";
 import { namespaceLink } from "../shell/namespace";
@@ -17,6 +20,8 @@ import { Badge } from "../ui/Badge";
 import { Card, PageHeader } from "../ui/layout";
 import { Empty, Loaded } from "../ui/states";
 import { type Column, Table } from "../ui/Table";
+import { namespaceFilter } from "./Namespaces";
+import { traceLink } from "./Trace";
 
 /** What shortId shows, or only its end. */
 const shortenedId = /^(msg_)?(…|\.{3})|^(msg_)?(?=.*\d)[a-z\d]{12}$/i;
@@ -42,6 +47,36 @@ async function searchKeys(key: string) {
   return [...(page?.messages.map(messageResult) ?? []), ...(page?.next_page_token ? [more] : [])];
 }
 
+function eventResult({ event_id, event_type, fates }: EventTrace): Result {
+  const byFate = Map.groupBy(fates, ({ fate }) => words(fate).toLowerCase());
+  const summary = [...byFate].map(([fate, rows]) => `${rows.length} ${fate}`).join(", ");
+  return {
+    kind: "event",
+    title: `What became of ${event_type || shortId(event_id)}`,
+    note: summary || "Nothing reads its stream",
+    href: traceLink(event_id),
+  };
+}
+
+/** A submitted message is its own event, and is listed as a message. */
+const searchEvents = async (text: string) => (await loadTraces(text)).filter(({ stream }) => stream).map(eventResult);
+
+/** For a platform. The names of namespaces are case-sensitive, and most are in lower case. */
+async function searchCustomers(text: string): Promise<Result[]> {
+  const list = (name: string) =>
+    find<ListNamespacesResponse>(api(["namespaces"], { ...namespaceFilter(name), page_size: 10 }));
+  const pages = await Promise.all([...new Set([text, text.toLowerCase()])].map(list));
+  return pages
+    .flatMap((page) => page?.namespaces ?? [])
+    .filter(({ name }) => name !== "default")
+    .map(({ name, description }) => ({
+      kind: "customer",
+      title: name,
+      note: description,
+      href: namespaceLink(name, link(["customer"])),
+    }));
+}
+
 /** For a platform: the namespace that has an event or a message, unless it is the one that is open. */
 async function searchElsewhere(id: string, here: string): Promise<Result[]> {
   const found = await find<FindEventResponse>(api(["events", id]));
@@ -55,6 +90,7 @@ async function searchElsewhere(id: string, here: string): Promise<Result[]> {
   });
   if (!stream) return [result("message", `In namespace ${namespace}`, link(["messages", id]))];
   return [
+    result("event", `What became of it in namespace ${namespace}`, traceLink(id)),
     result("message", `Its deliveries in namespace ${namespace}`, link(["messages"], { event: id })),
     result("entry", `In stream ${stream} of namespace ${namespace}`, link(["streams", stream, id])),
   ];
@@ -95,9 +131,12 @@ export function SearchPage() {
   const direct = useQuery<Result[]>(text, { load: search, live: false });
   const byKey = useQuery<Result[]>(text, { load: searchKeys, live: false });
   const { namespace } = useContext(Caller);
-  const anywhere = useRights().hasRole("platform") && /^(evt|msg)_[\w-]+$/.test(text);
-  const load = async (id: string) => (anywhere ? searchElsewhere(id, namespace) : []);
-  const parts = [direct, byKey, useQuery<Result[]>(text, { load, live: false })];
+  const platform = useRights().hasRole("platform");
+  const load = (text: string) =>
+    /^(evt|msg)_[\w-]+$/.test(text) ? searchElsewhere(text, namespace) : searchCustomers(text);
+  const elsewhere = useQuery<Result[]>(text, { load: platform ? load : async () => [], live: false });
+  const events = useQuery<Result[]>(text, { load: searchEvents, live: false });
+  const parts = [events, direct, byKey, elsewhere];
   const found = parts.flatMap(({ data = [] }) => data);
   const query = {
     data: found.length || parts.every(({ data }) => data) ? found : undefined,

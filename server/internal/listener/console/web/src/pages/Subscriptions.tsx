@@ -1,3 +1,4 @@
+import { CancelButton } from "../actions/Cancel";
 import { LaneButtons } from "../actions/LaneButtons";
 import { api } from "../api/client";
 import { pageSize, usePage, useQuery } from "../api/query";
@@ -7,9 +8,9 @@ import type {
   SubscriptionConsumer,
   SubscriptionPosition,
 } from "../api/schema";
-import { count, duration, sentence } from "../lib/format";
+import { count, duration, rate, sentence } from "../lib/format";
 import { link, useParams } from "../lib/router";
-import { Badge } from "../ui/Badge";
+import { Badge, State } from "../ui/Badge";
 import { Tabs, TextFilter } from "../ui/filters";
 import { Card, Facts, PageHeader, Stat } from "../ui/layout";
 import { Empty, Loaded, Notice } from "../ui/states";
@@ -27,7 +28,8 @@ const behind = ({ lag_seconds }: Subscription) => (lag_seconds ? `${duration(lag
 const age = (seconds?: number) =>
   seconds ? duration(seconds) : <span class="muted">{seconds === 0 ? "0" : "–"}</span>;
 
-function statusBadge({ status, blocked }: Subscription) {
+function statusBadge({ status, blocked, switched_off }: Subscription) {
+  if (switched_off) return <State of="SWITCHED_OFF" />;
   if (blocked) return <Badge tone="bad">Blocked</Badge>;
   return status === "ok" ? <Badge tone="good">Caught up</Badge> : <Badge tone="warn">{sentence(status)}</Badge>;
 }
@@ -146,6 +148,9 @@ function SubscriptionView({ subscription }: { subscription: Subscription }) {
         }
       >
         {lanes && <LaneButtons destination={lane} lanes={lanes} />}
+        {type === "stream" && [subscription.lag, subscription.pending].some(Number) && (
+          <CancelButton subscription={name} />
+        )}
       </PageHeader>
       {blocked && <Notice tone="warn">{sentence(blocked)}</Notice>}
       {status_reason && <Notice tone="plain">{sentence(status_reason)}</Notice>}
@@ -179,6 +184,7 @@ function SubscriptionView({ subscription }: { subscription: Subscription }) {
             of={{
               Destination: destination && <LaneLink name={destination} />,
               "Event types": subscription.event_types.join(", ") || "All",
+              "Rate limit": type === "stream" && rate(subscription),
               Lease: duration(subscription.lease),
               Retries: subscription.max_retries === 2 ** 32 - 1 ? "Unlimited" : subscription.max_retries,
               "Leases so far":

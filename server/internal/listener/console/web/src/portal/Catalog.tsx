@@ -68,12 +68,26 @@ function Document({ title, json }: { title: string; json: string }) {
   );
 }
 
+/** The pattern of the group of a type: `invoice.*` for `invoice.paid`. A type without a dot is in no group. */
+const groupOf = (name: string) => (name.includes(".") ? `${name.split(".")[0]}.*` : "");
+
+/** The types by the pattern of their group. A type that is alone in its group is listed under the empty pattern. */
+function groupsOf(types: CatalogEventType[]) {
+  const all = Map.groupBy(types, ({ name }) => groupOf(name));
+  return Map.groupBy(types, ({ name }) => (all.get(groupOf(name))?.length === 1 ? "" : groupOf(name)));
+}
+
+/** The types and patterns that can be ticked. */
+export const choicesOf = (types: CatalogEventType[]) => [...types.map(({ name }) => name), ...groupsOf(types).keys()];
+
 type ChoiceProps = { types: CatalogEventType[]; ticked: string[]; onTicked: (types: string[]) => void };
 
 export function TypeChoice({ types, ticked, onTicked }: ChoiceProps) {
   const [text, setText] = useState("");
   if (!types.length) return null;
-  const shown = matching(types, text);
+  const groups = [...groupsOf(types)]
+    .map(([pattern, members]) => ({ pattern, members: matching(members, text) }))
+    .filter(({ members }) => members.length);
   return (
     <>
       {types.length > fewTypes && (
@@ -85,18 +99,39 @@ export function TypeChoice({ types, ticked, onTicked }: ChoiceProps) {
         />
       )}
       <fieldset class="event-types" aria-label="Event types">
-        {shown.map(({ name, description, deprecated }) => (
-          <CheckField
-            key={name}
-            label={name}
-            hint={deprecated ? `Deprecated. ${description}` : description}
-            value={ticked.includes(name)}
-            onValue={(on) => onTicked(on ? [...ticked, name] : ticked.filter((type) => type !== name))}
-          />
+        {groups.map(({ pattern, members }) => (
+          <Group key={pattern} pattern={pattern} types={members} ticked={ticked} onTicked={onTicked} />
         ))}
-        {!shown.length && <small>No such event type.</small>}
+        {!groups.length && <small>No such event type.</small>}
       </fieldset>
       {types.length > fewTypes && <small>Chosen: {ticked.join(", ") || "none"}</small>}
+    </>
+  );
+}
+
+function Group({ pattern, types, ticked, onTicked }: ChoiceProps & { pattern: string }) {
+  const whole = ticked.includes(pattern);
+  // The pattern replaces the group's single types, so that the group counts once towards the limit of a filter.
+  const outside = ticked.filter((type) => groupOf(type) !== pattern);
+  const choices = types.map(({ name, description, deprecated }) => (
+    <CheckField
+      key={name}
+      label={name}
+      hint={deprecated ? `Deprecated. ${description}` : description}
+      value={ticked.includes(name)}
+      onValue={(on) => onTicked(on ? [...ticked, name] : ticked.filter((type) => type !== name))}
+    />
+  ));
+  if (!pattern) return <>{choices}</>;
+  return (
+    <>
+      <CheckField
+        label={`All of ${pattern}`}
+        hint={whole ? "Including types that are added to the group later." : undefined}
+        value={whole}
+        onValue={(on) => onTicked(on ? [...outside, pattern] : outside)}
+      />
+      {!whole && <div class="members">{choices}</div>}
     </>
   );
 }

@@ -1,34 +1,41 @@
+import { useContext } from "preact/hooks";
 import { RotateDialog } from "../actions/Secret";
+import { SwitchButton } from "../actions/Switch";
 import { api } from "../api/client";
 import { useQuery } from "../api/query";
-import type { Destination, ListDestinationSummariesResponse, ListMessagesResponse } from "../api/schema";
+import type { Destination, DestinationSummary, ListMessagesResponse } from "../api/schema";
 import { link } from "../lib/router";
 import { Button } from "../ui/controls";
 import { openDialog } from "../ui/Dialog";
 import { Card, Facts, PageHeader, Stat } from "../ui/layout";
 import { Loaded, Notice } from "../ui/states";
 import { Time } from "../ui/values";
-import { DeleteDialog, EarlierDialog, PauseDialog, RecoverDialog, ResumeDialog, TestDialog } from "./dialogs";
-import { eventTypesText } from "./Endpoints";
+import {
+  DeleteDialog,
+  EarlierDialog,
+  PauseDialog,
+  RecoverDialog,
+  ResumeDialog,
+  RevealDialog,
+  TestDialog,
+} from "./dialogs";
+import { eventTypesText, useSummary } from "./Endpoints";
 import { EndpointEvents } from "./Events";
-import { reason, useMay } from "./session";
+import { Link, reason, useMay } from "./session";
 import { type Health, HealthBadge, healthOf } from "./words";
 
 export const toEndpoints = { href: link([]), text: "Endpoints" };
 
 export function EndpointPage({ name }: { name: string }) {
   const query = useQuery<Destination>(api(["destinations", name]));
-  const summaries = useQuery<ListDestinationSummariesResponse>(
-    api(["destinationSummaries"], { name_prefix: name, page_size: 1 }),
-  );
-  const summary = summaries.data?.destinations[0];
+  const summary = useSummary(name);
   const recent = useQuery<ListMessagesResponse>(
     summary?.lane?.failing_since ? api(["messages"], { destination: name, newest_first: true, page_size: 20 }) : "",
   );
   const lastError = recent.data?.messages.find(
     (row) => row.state !== "DELIVERED" && row.last_error_class,
   )?.last_error_class;
-  const health = summary && healthOf(summary.lane, lastError);
+  const health = summary && healthOf(summary, lastError);
   return (
     <Loaded query={query}>
       {(endpoint) => (
@@ -48,8 +55,8 @@ export function EndpointPage({ name }: { name: string }) {
             <Stat label="Failed" value={summary?.totals?.dead_letters} />
             <Stat label="Expired" value={summary?.totals?.expired} />
           </div>
-          <Settings endpoint={endpoint} />
-          <EndpointEvents name={name} />
+          <Settings endpoint={endpoint} summary={summary} />
+          <EndpointEvents endpoint={endpoint} />
         </>
       )}
     </Loaded>
@@ -60,10 +67,11 @@ type Props = { endpoint: Destination };
 
 function SendingButtons({ endpoint, health: { state } }: Props & { health: Health }) {
   const { name } = endpoint;
-  const operates = useMay("operate") && state !== "On hold";
+  const operates = useMay("operate") && state !== "On hold" && state !== "Off";
   const sends = state === "Active" || state === "Failing";
   return (
     <>
+      {useMay("edit") && <SwitchButton destination={endpoint} noun="endpoint" />}
       {operates && sends && <Button onClick={() => openDialog(<PauseDialog name={name} />)}>Pause</Button>}
       {operates && !sends && (
         <Button
@@ -93,14 +101,20 @@ function SendingButtons({ endpoint, health: { state } }: Props & { health: Healt
   );
 }
 
-function Settings({ endpoint }: Props) {
+function Settings({ endpoint, summary }: Props & { summary?: DestinationSummary }) {
   const { name, http } = endpoint;
+  const { reveal_secrets } = useContext(Link);
   const buttons = useMay("edit") && (
     <div class="inline">
       <a class="button" href={link(["endpoints", name, "edit"])}>
         Edit
       </a>
-      <Button onClick={() => openDialog(<RotateDialog destination={name} reason={reason} />)}>Rotate secret</Button>
+      {reveal_secrets && <Button onClick={() => openDialog(<RevealDialog name={name} />)}>Show secret</Button>}
+      <Button
+        onClick={() => openDialog(<RotateDialog destination={name} reason={reason} revealable={reveal_secrets} />)}
+      >
+        Rotate secret
+      </Button>
       <Button look="danger" onClick={() => openDialog(<DeleteDialog name={name} />)}>
         Delete
       </Button>
@@ -110,7 +124,7 @@ function Settings({ endpoint }: Props) {
     <Card title="Settings" aside={buttons} padded>
       <Facts
         of={{
-          Receives: eventTypesText(endpoint),
+          Receives: eventTypesText(endpoint, summary),
           Headers: Object.keys({ ...http?.headers, ...http?.secret_headers })
             .sort()
             .join(", "),

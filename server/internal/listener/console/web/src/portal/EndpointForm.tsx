@@ -7,12 +7,13 @@ import type { ApplyDestinationResponse, Destination } from "../api/schema";
 import { sentence } from "../lib/format";
 import { link, navigate } from "../lib/router";
 import { CheckField, SelectField, TextField } from "../ui/controls";
-import { openDialog } from "../ui/Dialog";
+import { openLastingDialog } from "../ui/Dialog";
 import { Form } from "../ui/Form";
 import { Card, PageHeader } from "../ui/layout";
 import { Loaded, Notice } from "../ui/states";
-import { TypeChoice } from "./Catalog";
+import { choicesOf, TypeChoice } from "./Catalog";
 import { toEndpoints } from "./Endpoint";
+import { useEndpoints, useSummary } from "./Endpoints";
 import { HeaderFields, headerRows, headerSettings } from "./Headers";
 import { useForm } from "./renewal";
 import { Link, useCatalog } from "./session";
@@ -49,6 +50,8 @@ function explain(error: Error, editing: boolean) {
 }
 
 const withScheme = (url: string) => (url.includes("://") ? url : `https://${url}`);
+const canonical = (url: string) => (URL.canParse(url) ? new URL(url).href : url);
+const sameUrl = (stored: string, typed: string) => canonical(stored) === canonical(withScheme(typed.trim()));
 const listOf = (text: string) => text.split(/[\s,]+/).filter(Boolean);
 
 function initialValues(stream: string, catalog: string[], original?: Destination) {
@@ -68,21 +71,26 @@ function initialValues(stream: string, catalog: string[], original?: Destination
 }
 
 function Editor({ original }: { original?: Destination }) {
-  const { streams, https_only } = useContext(Link);
+  const { streams, https_only, reveal_secrets } = useContext(Link);
   const first = original?.subscribe?.stream ?? streams[0]?.name ?? "";
-  const known = useCatalog(first).map((type) => type.name);
+  const known = choicesOf(useCatalog(first));
   const [values, set] = useForm(() => initialValues(first, known, original));
   const { name, version, url, description, stream, all, ticked, others, headers, paused } = values;
-  const offered = useCatalog(stream).filter(
+  const catalog = useCatalog(stream);
+  const twin = useEndpoints()?.find((other) => other.name !== name && sameUrl(other.http?.url ?? "", url));
+  const filtered = useSummary(original?.name)?.attribute_filter;
+  const offered = catalog.filter(
     (type) => !type.deprecated || ticked.includes(type.name) || original?.subscribe?.event_types.includes(type.name),
   );
 
   async function save() {
-    const chosen = ticked.filter((type) => offered.some((one) => one.name === type));
+    const chosen = ticked.filter((type) => choicesOf(catalog).includes(type));
     const event_types = all ? [] : [...new Set([...chosen, ...listOf(others)])];
     if (!all && !event_types.length) throw new Error("Choose at least one event type, or all events.");
     if (event_types.length > maxTypes)
-      throw new Error(`Choose at most ${maxTypes} event types, or all events. ${event_types.length} are chosen.`);
+      throw new Error(
+        `Choose at most ${maxTypes} event types, or all events. ${event_types.length} are chosen. “All of” a group counts as one.`,
+      );
     const endpoint = {
       description,
       http: { url: withScheme(url.trim()), ...headerSettings(headers) },
@@ -94,8 +102,12 @@ function Editor({ original }: { original?: Destination }) {
     );
     navigate(link(["endpoints", name]));
     if (!saved.generated_secret && !saved.warnings.length) return;
-    openDialog(
-      <SecretDialog title={`The endpoint was ${original ? "saved" : "added"}`} secret={saved.generated_secret}>
+    openLastingDialog(
+      <SecretDialog
+        title={`The endpoint was ${original ? "saved" : "added"}`}
+        secret={saved.generated_secret}
+        revealable={reveal_secrets}
+      >
         {saved.warnings.map((warning) => (
           <Notice key={warning} tone="warn">
             {reworded(warning)}
@@ -123,6 +135,12 @@ function Editor({ original }: { original?: Destination }) {
             value={url}
             onValue={(url) => set({ url })}
           />
+          {twin && (
+            <Notice tone="warn">
+              <a href={link(["endpoints", twin.name])}>Another endpoint</a> has this URL. An event that both receive
+              arrives twice, signed with different secrets.
+            </Notice>
+          )}
           <TextField
             label="Description"
             placeholder="Optional"
@@ -146,6 +164,12 @@ function Editor({ original }: { original?: Destination }) {
               value={stream}
               onValue={(stream) => set({ stream })}
             />
+          )}
+          {filtered && (
+            <Notice tone="info">
+              The provider has also set a filter on attributes. Only events that pass it are sent, whatever you choose
+              here.
+            </Notice>
           )}
           <CheckField
             label="All events"

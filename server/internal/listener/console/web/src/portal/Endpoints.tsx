@@ -1,7 +1,7 @@
 import { useContext } from "preact/hooks";
 import { api, get } from "../api/client";
 import { useQuery } from "../api/query";
-import type { Destination, DestinationSummary } from "../api/schema";
+import type { Destination, DestinationSummary, ListDestinationSummariesResponse } from "../api/schema";
 import { plural } from "../lib/format";
 import { link } from "../lib/router";
 import { Card, PageHeader } from "../ui/layout";
@@ -13,7 +13,7 @@ import { HealthBadge, healthOf } from "./words";
 
 type Row = { endpoint: Destination; summary?: DestinationSummary };
 
-export async function loadAll<T>(listing: string) {
+async function loadAll<T>(listing: string) {
   const rows: T[] = [];
   for (let page_token = ""; ; ) {
     const page = await get<{ destinations: T[]; next_page_token: string }>(api([listing], { page_token }));
@@ -33,7 +33,18 @@ async function load(): Promise<Row[]> {
     .sort((a, b) => (a.endpoint.http?.url ?? "").localeCompare(b.endpoint.http?.url ?? ""));
 }
 
-export const eventTypesText = ({ subscribe }: Destination) => subscribe?.event_types.join(", ") || "All events";
+export function eventTypesText({ subscribe }: Destination, summary?: DestinationSummary) {
+  const types = subscribe?.event_types.join(", ");
+  return summary?.attribute_filter ? `${types || "All types"}, with a filter on attributes` : types || "All events";
+}
+
+/** Of all names with a prefix, the prefix itself comes first. */
+export const useSummary = (name = "") =>
+  useQuery<ListDestinationSummariesResponse>(name && api(["destinationSummaries"], { name_prefix: name, page_size: 1 }))
+    .data?.destinations[0];
+
+export const useEndpoints = () => useQuery("destinations", { load: loadAll<Destination>, live: false }).data;
+
 const failedCount = (summary?: DestinationSummary) =>
   Number(summary?.totals?.dead_letters ?? 0) + Number(summary?.totals?.expired ?? 0);
 
@@ -47,10 +58,14 @@ const columns: Column<Row>[] = [
       </>
     ),
   },
-  { title: "Receives", minor: true, cell: ({ endpoint }) => <div class="clipped">{eventTypesText(endpoint)}</div> },
+  {
+    title: "Receives",
+    minor: true,
+    cell: ({ endpoint, summary }) => <div class="clipped">{eventTypesText(endpoint, summary)}</div>,
+  },
   { title: "Waiting", numeric: true, minor: true, cell: ({ summary }) => <Amount of={summary?.totals?.pending} /> },
   { title: "Failed", numeric: true, minor: true, cell: ({ summary }) => <Amount of={failedCount(summary)} /> },
-  { title: "State", numeric: true, cell: ({ summary }) => <HealthBadge health={healthOf(summary?.lane)} /> },
+  { title: "State", numeric: true, cell: ({ summary }) => <HealthBadge health={healthOf(summary)} /> },
 ];
 
 export function EndpointsPage() {

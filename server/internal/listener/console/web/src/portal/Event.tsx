@@ -12,11 +12,11 @@ import { openDialog } from "../ui/Dialog";
 import { Card, Facts, PageHeader } from "../ui/layout";
 import { PayloadCard } from "../ui/PayloadCard";
 import { Step } from "../ui/Step";
-import { Loaded } from "../ui/states";
+import { Loaded, Notice } from "../ui/states";
 import { Code, Copyable, Time } from "../ui/values";
 import { ResendDialog, SendNowDialog } from "./dialogs";
 import { useMay } from "./session";
-import { DeliveryBadge, failureText } from "./words";
+import { DeliveryBadge, failureText, waitTexts } from "./words";
 
 export function EventPage({ id }: { id: string }) {
   return (
@@ -27,7 +27,7 @@ export function EventPage({ id }: { id: string }) {
 }
 
 function EventView({ message }: { message: Message }) {
-  const { id, state, destination, receiver_key } = message;
+  const { id, state, destination, receiver_key, waiting } = message;
   const resendable = ["DEAD_LETTERED", "EXPIRED", "DELIVERED"].includes(state) && !message.payload_removed_at;
   return (
     <>
@@ -47,6 +47,12 @@ function EventView({ message }: { message: Message }) {
           </Button>
         )}
       </PageHeader>
+      {waiting && (
+        <Notice tone="info">
+          {waitTexts[waiting.cause]}{" "}
+          {waiting.behind_message_id && <a href={link(["events", waiting.behind_message_id])}>Open that event</a>}
+        </Notice>
+      )}
       <div class="halves">
         <Card title="Attempts" padded>
           <ol class="timeline">
@@ -106,11 +112,7 @@ function Attempts({ destination, generation }: { destination: string; generation
 
 function NextAttempt({ at }: { at: string }) {
   const due = Date.parse(at) <= Date.now();
-  return (
-    <Step tone="info" title={due ? "Waiting for its turn" : "Next attempt"} at={due ? undefined : at}>
-      <small>It waits longer while the endpoint is paused or failing. The endpoint's page says why.</small>
-    </Step>
-  );
+  return <Step tone="info" title={due ? "Waiting" : "Next attempt"} at={due ? undefined : at} />;
 }
 
 const results: Record<string, string> = {

@@ -1,43 +1,40 @@
-import { usePage, useQuery } from "../api/query";
+import { usePage } from "../api/query";
 import type { Destination, ListMessagesResponse, MessageSummary } from "../api/schema";
+import { useRowTargets } from "../api/targets";
 import { link, useParams } from "../lib/router";
+import { Badge } from "../ui/Badge";
 import { PeriodFilter, Tabs, TextFilter } from "../ui/filters";
 import { Card, PageHeader } from "../ui/layout";
 import { Empty } from "../ui/states";
 import { type Column, PagedTable } from "../ui/Table";
 import { Time } from "../ui/values";
-import { loadAll } from "./Endpoints";
+import { Absences } from "./Absences";
 import { useCatalog } from "./session";
 import { DeliveryBadge } from "./words";
 
-export function EventsPage() {
-  const endpoints = useQuery("destinations", { load: loadAll<Destination>, live: false }).data;
-  const endpointColumn: Column<MessageSummary> = {
-    title: "Endpoint",
-    minor: true,
-    cell: (row) => <div class="clipped">{endpoints?.find(({ name }) => name === row.destination)?.http?.url}</div>,
-  };
-  return (
-    <>
-      <PageHeader title="Events" about="One row for each endpoint that an event is sent to." />
-      <Events columns={columns.toSpliced(1, 0, endpointColumn)} />
-    </>
-  );
-}
+export const EventsPage = () => (
+  <>
+    <PageHeader title="Events" about="One row for each endpoint that an event is sent to." />
+    <Events />
+  </>
+);
 
-export const EndpointEvents = ({ name }: { name: string }) => <Events endpoint={name} columns={columns} />;
+export const EndpointEvents = ({ endpoint }: { endpoint: Destination }) => <Events endpoint={endpoint} />;
 
-const columns: Column<MessageSummary>[] = [
+/** `sentTo` gives a row's URL, unless the page names it already. */
+const columnsFor = (sentTo: (row: MessageSummary) => string | undefined): Column<MessageSummary>[] => [
   {
     title: "Event",
     cell: (row) => (
       <>
-        <a href={link(["events", row.id])}>{row.event_type || "Event"}</a>
+        <a href={link(["events", row.id])}>{row.event_type || "Event"}</a> {row.test && <Badge tone="info">Test</Badge>}
         <small class="mono">{row.event_id || row.id}</small>
+        {sentTo(row) && <small class="clipped">To {sentTo(row)}</small>}
       </>
     ),
   },
   { title: "State", cell: (row) => <DeliveryBadge state={row.state} /> },
+  { title: "Status code", numeric: true, minor: true, cell: (row) => row.last_status || <span class="muted">–</span> },
   { title: "Attempts", numeric: true, minor: true, cell: (row) => row.attempts },
   { title: "Created", numeric: true, cell: (row) => <Time at={row.accepted_at} /> },
 ];
@@ -52,7 +49,7 @@ const states = {
 
 const isId = (text: string) => /^(evt_\w{40}|msg_\w{48}(-\d+)?)$/.test(text);
 
-function Events({ endpoint, columns }: { endpoint?: string; columns: Column<MessageSummary>[] }) {
+function Events({ endpoint }: { endpoint?: Destination }) {
   const { state, type = "", find = "", after, before } = useParams();
   const types = useCatalog().map(({ name }) => name);
   const filters = {
@@ -64,9 +61,11 @@ function Events({ endpoint, columns }: { endpoint?: string; columns: Column<Mess
   };
   const query = usePage(
     "messages",
-    { destination: endpoint, newest_first: true, ...filters },
+    { destination: endpoint?.name, newest_first: true, ...filters },
     (page: ListMessagesResponse) => page.messages,
   );
+  const targetOf = useRowTargets(query.data?.rows);
+  const columns = columnsFor((row) => (targetOf(row) === endpoint?.http?.url ? undefined : targetOf(row)));
   const empty = (
     <Empty icon="mail" title="No events">
       {Object.values(filters).some(Boolean)
@@ -82,6 +81,7 @@ function Events({ endpoint, columns }: { endpoint?: string; columns: Column<Mess
         <TextFilter param="find" label="Event ID or key" />
         <PeriodFilter event="Created" />
       </div>
+      {find && <Absences idOrKey={find} endpoint={endpoint?.name} />}
       <Card title={endpoint && "Events"}>
         <PagedTable query={query} id={(row) => row.id} columns={columns} empty={empty} />
       </Card>

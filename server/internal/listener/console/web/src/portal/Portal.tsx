@@ -60,7 +60,7 @@ function Brand() {
 }
 
 function Heading({ section = "" }: { section?: string }) {
-  const { portal, return_url, expires_at } = useContext(Link);
+  const { portal, return_url, expires_at, renews } = useContext(Link);
   const sections = { "": "Endpoints", events: "Events", ...(useCatalog().length > 0 && { types: "Event types" }) };
   const current = section in sections ? section : "";
   return (
@@ -68,9 +68,11 @@ function Heading({ section = "" }: { section?: string }) {
       <div class="spread">
         <Brand />
         <div class="inline">
-          <small>
-            This link expires <Time at={expires_at} exact />
-          </small>
+          {!renews && (
+            <small>
+              This link expires <Time at={expires_at} exact />
+            </small>
+          )}
           {portal?.docs_url && (
             <a href={portal.docs_url} target="_blank" rel="noreferrer">
               Documentation

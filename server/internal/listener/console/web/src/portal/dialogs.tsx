@@ -2,13 +2,14 @@ import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { usePeriod, useRecover } from "../actions/Recover";
 import { RecoverSummary, recoverResult } from "../actions/RecoverSummary";
+import { SecretDialog } from "../actions/Secret";
 import { api, request } from "../api/client";
 import { createOperation, follow, type Order } from "../api/operations";
-import type { Destination, Operation, SubmitResponse } from "../api/schema";
+import type { Destination, Operation, RevealSecretResponse, SubmitResponse } from "../api/schema";
 import { indentJson } from "../lib/payload";
 import { link, navigate } from "../lib/router";
 import { Button, CheckField, SelectField } from "../ui/controls";
-import { closeDialog, Dialog, openDialog } from "../ui/Dialog";
+import { closeDialog, Dialog, openDialog, openLastingDialog } from "../ui/Dialog";
 import { Form, type IdFor } from "../ui/Form";
 import { Notice } from "../ui/states";
 import { Code } from "../ui/values";
@@ -103,7 +104,8 @@ export const SendNowDialog = ({ name, id }: Props & { id: string }) => (
     order={{ recover: { destination: name, message_id: id, allow_duplicate: true } }}
   >
     <p>
-      It no longer waits for its next attempt. A disabled endpoint is enabled for it, and a paused one stays paused.
+      It no longer waits for its next attempt. A disabled endpoint is enabled for it, and one that is paused or off
+      stays so.
     </p>
   </Confirm>
 );
@@ -150,6 +152,20 @@ export function TestDialog({ endpoint: { name, subscribe } }: { endpoint: Destin
           onValue={setType}
         />
         <Code>{indentJson(example || JSON.stringify({ type, data: {} }))}</Code>
+      </Form>
+    </Dialog>
+  );
+}
+
+export function RevealDialog({ name }: Props) {
+  async function reveal() {
+    const { secret } = await request<RevealSecretResponse>("POST", `${api(["destinations", name])}:revealSecret`, {});
+    openLastingDialog(<SecretDialog title="The signing secret" secret={secret} revealable />);
+  }
+  return (
+    <Dialog title="Show the signing secret">
+      <Form label="Show" submit={reveal} cancel={closeDialog}>
+        <p>Whoever has it can sign requests to your server. It is recorded that you have seen it.</p>
       </Form>
     </Dialog>
   );

@@ -1,6 +1,7 @@
 import { render } from "preact";
 import { apiKey, keyRefused, rememberKey } from "../api/client";
 import { link, navigate } from "../lib/router";
+import { afterLastingDialog } from "../ui/Dialog";
 import { Portal } from "./Portal";
 import { renewIfExpired } from "./renewal";
 
@@ -8,14 +9,14 @@ import { renewIfExpired } from "./renewal";
 function takeToken() {
   const token = /^#token=([\w-]*)/.exec(location.hash)?.[1];
   if (token === undefined) return;
-  navigate(link([]), { replace: true });
   keyRefused.set(undefined);
+  navigate(link([]), { replace: true });
   apiKey.set(token);
 }
 
 rememberKey("sealane.portal");
 takeToken();
-keyRefused.subscribe(renewIfExpired);
+keyRefused.subscribe(() => afterLastingDialog(() => renewIfExpired(keyRefused.value)));
 addEventListener("hashchange", takeToken);
 const root = document.getElementById("app");
 if (root) render(<Portal />, root);

@@ -11,6 +11,8 @@ export const Link = createContext<GetPortalResponse>({
   https_only: false,
   theme: "",
   return_url: "",
+  reveal_secrets: false,
+  renews: false,
 });
 
 /** Tells which controls to offer. The server decides what is allowed. */

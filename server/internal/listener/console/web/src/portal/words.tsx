@@ -1,4 +1,4 @@
-import type { GenerationState, Lane } from "../api/schema";
+import type { DestinationSummary, Fate, GenerationState, WaitCause } from "../api/schema";
 import { exactTime, words } from "../lib/format";
 import { failingTarget } from "../lib/lanes";
 import { Badge, type Tone } from "../ui/Badge";
@@ -27,22 +27,25 @@ export function failureText(errorClass: string) {
 }
 
 export type Health = {
-  state: "Active" | "Failing" | "Disabled" | "Paused" | "On hold";
+  state: "Active" | "Failing" | "Disabled" | "Paused" | "Off" | "On hold";
   tone: Tone;
   why?: string;
 };
 
 /** `lastError` stands in for failures that do not count towards the circuit, which therefore does not name them. */
-export function healthOf(lane?: Lane, lastError = ""): Health {
-  if (!lane) return { state: "Active", tone: "good" };
-  const failure = failureText(lane.blocked?.class || failingTarget(lane)?.circuit?.last_error_class || lastError);
-  const last = failure && `Last attempt: ${failure}. `;
-  if (lane.gate_actor === "operator")
+export function healthOf(summary?: DestinationSummary, lastError = ""): Health {
+  const lane = summary?.lane;
+  if (lane?.gate_actor === "operator")
     return {
       state: "On hold",
       tone: "warn",
       why: "The provider has paused it. Nothing is sent until they resume it.",
     };
+  if (summary?.switched_off)
+    return { state: "Off", tone: "plain", why: "It is switched off. Nothing is sent, and new events are skipped." };
+  if (!lane) return { state: "Active", tone: "good" };
+  const failure = failureText(lane.blocked?.class || failingTarget(lane)?.circuit?.last_error_class || lastError);
+  const last = failure && `Last attempt: ${failure}. `;
   if (lane.disabled) {
     const cause = lane.disabled.cause === "GONE" ? "it kept answering with status 410 (Gone)" : "it kept failing";
     const at = lane.disabled.at ? ` on ${exactTime(lane.disabled.at)}` : "";
@@ -79,3 +82,28 @@ export function DeliveryBadge({ state }: { state: GenerationState }) {
   const [text, tone] = deliveries[state] ?? [words(state), "plain"];
   return <Badge tone={tone}>{text}</Badge>;
 }
+
+/** What a delivery waits for, in words for the owner of the receiver. */
+export const waitTexts: Partial<Record<WaitCause, string>> = {
+  ANSWER: "It is being sent, and waits for your server's answer.",
+  DECISION: "Your server may have it, but did not confirm that. It is not sent again unless you ask for it.",
+  SWITCHED_OFF: "It waits until the endpoint is switched on.",
+  PAUSED: "It waits until the endpoint is resumed.",
+  DISABLED: "The endpoint was disabled because it kept failing. It waits until you recover or enable the endpoint.",
+  ORDERING_KEY: "It waits for an earlier event that must arrive first.",
+  SCHEDULE: "It is scheduled for a later time.",
+  RETRY: "The last attempt failed, and it waits for the next one.",
+  CIRCUIT: "Many requests to this endpoint have failed, so it waits until a trial request succeeds.",
+  BLOCKED: "It waits because the endpoint cannot be reached.",
+  TURN: "It waits for its turn.",
+};
+
+/** Why an endpoint has no delivery of an event. */
+export const absenceTexts: Partial<Record<Fate, string>> = {
+  FILTERED_OUT: "The endpoint's filter did not include this event.",
+  SWITCHED_OFF: "The endpoint was switched off. While it is on, “Send earlier events” fetches what it has missed.",
+  CREATED_LATER: "The endpoint was added after this event. “Send earlier events” fetches it.",
+  SKIPPED: "It was skipped on request. “Send earlier events” fetches it.",
+  ERASED: "Its content was erased, and it is not sent any more.",
+  NOT_KNOWN: "There is no record of a delivery, and what is still kept does not tell why.",
+};

@@ -13,6 +13,7 @@ import { OverviewPage } from "../pages/Overview";
 import { SearchPage } from "../pages/Search";
 import { StreamPage, StreamsPage } from "../pages/Streams";
 import { SubscriptionPage, SubscriptionsPage } from "../pages/Subscriptions";
+import { TracePage } from "../pages/Trace";
 import { UncertainPage } from "../pages/Uncertain";
 import { Empty } from "../ui/states";
 
@@ -27,6 +28,8 @@ export function pageFor([section = "", name, detail]: string[]) {
       return <NewDestinationPage />;
     case "messages":
       return name ? <MessagePage id={name} /> : <MessagesPage />;
+    case "trace":
+      return <TracePage />;
     case "dead-letters":
       return <DeadLettersPage />;
     case "uncertain":

@@ -1,5 +1,5 @@
 import type { ComponentChildren } from "preact";
-import type { GenerationState, Lane, OperationState, SendHold, SideEffect } from "../api/schema";
+import type { Fate, GenerationState, Lane, OperationState, SendHold, SideEffect } from "../api/schema";
 import { words } from "../lib/format";
 import { failingTarget, targetsInUse } from "../lib/lanes";
 
@@ -21,6 +21,9 @@ const tones: Record<string, Tone> = {
   CIRCUIT_OPEN: "bad",
   BLOCKED: "bad",
   FAILED: "bad",
+  DISABLED: "bad",
+  NOT_KNOWN: "warn",
+  WAITING: "info",
   UNCERTAIN: "warn",
   UNKNOWN: "warn",
   COMPLETED_WITH_OUTSTANDING: "warn",
@@ -33,12 +36,13 @@ const tones: Record<string, Tone> = {
   APPLYING: "info",
   RATE_LIMITED: "info",
   AT_MAX_IN_FLIGHT: "info",
-} satisfies Partial<Record<GenerationState | SideEffect | OperationState | SendHold, Tone>>;
+} satisfies Partial<Record<GenerationState | SideEffect | OperationState | SendHold | Fate, Tone>>;
 
 export const toneOf = (state: string) => tones[state] ?? "plain";
 export const State = ({ of }: { of: string }) => <Badge tone={toneOf(of)}>{words(of)}</Badge>;
 
-export function LaneState({ lane }: { lane?: Lane }) {
+export function LaneState({ lane, off }: { lane?: Lane; off?: boolean }) {
+  if (off || lane?.hold === "SWITCHED_OFF") return <State of="SWITCHED_OFF" />;
   if (!lane) return <Badge tone="plain">No messages yet</Badge>;
   if (lane.disabled) return <Badge tone="bad">Disabled</Badge>;
   if (lane.gate !== "OPEN") return <State of={lane.gate} />;

@@ -10,8 +10,26 @@ const current = new Store<VNode | null>(null);
 export const openDialog = (dialog: VNode) => current.set(dialog);
 export const closeDialog = () => current.set(null);
 export const DialogHost = () => useStore(current);
+
+let lasting: VNode | undefined;
+
+/** Opens a dialog that stays when the key or link expires, because what it shows cannot be loaded again. */
+export function openLastingDialog(dialog: VNode) {
+  lasting = dialog;
+  current.set(dialog);
+}
+
+/** Runs an action at once, or when the lasting dialog that is open has been closed. */
+export function afterLastingDialog(action: () => void) {
+  if (current.value !== lasting) return action();
+  const unsubscribe = current.subscribe(() => {
+    unsubscribe();
+    action();
+  });
+}
+
 route.subscribe(closeDialog);
-apiKey.subscribe(closeDialog);
+apiKey.subscribe(() => current.value === lasting || closeDialog());
 
 export function Dialog({ title, children }: { title: string; children: ComponentChildren }) {
   const element = useRef<HTMLDialogElement>(null);

@@ -1,0 +1,51 @@
+import { useState } from "preact/hooks";
+import { useRights } from "../shell/session";
+import { Button, CheckField } from "../ui/controls";
+import { openDialog } from "../ui/Dialog";
+import { LiveInput } from "../ui/filters";
+import { counting, DryRun, useDryRun } from "./DryRun";
+import { OperationDialog } from "./OperationDialog";
+import { usePeriod } from "./Recover";
+
+type Props = { destination?: string; subscription?: string };
+
+export function CancelButton(props: Props) {
+  if (!useRights().may("cancel_messages")) return null;
+  return <Button onClick={() => openDialog(<CancelDialog {...props} />)}>Cancel messages</Button>;
+}
+
+function CancelDialog({ destination, subscription }: Props) {
+  const [opened] = useState(new Date().toJSON());
+  const [type, setType] = useState("");
+  const [scheduled, setScheduled] = useState(false);
+  const { since, fields: period } = usePeriod("all", { label: "Accepted in" });
+  const filter = {
+    destination,
+    subscription,
+    event_type: type.trim(),
+    accepted_after: since,
+    deliver_after: scheduled ? opened : undefined,
+  };
+  const valid = since !== null;
+  const dryRun = useDryRun(valid ? { cancel_messages: { ...filter, ...counting } } : undefined);
+  return (
+    <OperationDialog
+      title={`Cancel waiting messages of ${destination ?? subscription}`}
+      label="Cancel them"
+      danger
+      disabled={!dryRun.total}
+      order={{ cancel_messages: { ...filter, accepted_before: dryRun.before } }}
+    >
+      {valid && <DryRun result={dryRun} noun="message" verb="cancelled" />}
+      <LiveInput
+        label="Event type, such as invoice.*"
+        value={type}
+        onSettled={setType}
+        onKeyDown={(event) => event.key === "Enter" && event.preventDefault()}
+      />
+      {period}
+      {destination && <CheckField label="Only those scheduled for later" value={scheduled} onValue={setScheduled} />}
+      <p>A message that may have been sent is left as it is. Cancelling cannot be undone.</p>
+    </OperationDialog>
+  );
+}

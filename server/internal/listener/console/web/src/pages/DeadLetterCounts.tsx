@@ -1,0 +1,96 @@
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { api, get } from "../api/client";
+import { useQuery } from "../api/query";
+import type { CountDeadLettersResponse, DeadLetterGroup } from "../api/schema";
+import { count } from "../lib/format";
+import { withParams } from "../lib/router";
+import type { Params } from "../lib/url";
+import { Button } from "../ui/controls";
+import { Card } from "../ui/layout";
+import { Loaded } from "../ui/states";
+import { type Column, Table } from "../ui/Table";
+import { Amount, Time } from "../ui/values";
+
+type Row = { error: string; kept: number; replayed: number; last: string };
+
+/** The server counts the rest under this name when there are too many errors. No filter selects it. */
+const otherErrors = "(other)";
+const fewRows = 5;
+
+function add(rows: Map<string, Row>, { error, kept, replayed, last_failed_at = "" }: DeadLetterGroup) {
+  const row = rows.get(error) ?? { error, kept: 0, replayed: 0, last: last_failed_at };
+  row.kept += Number(kept);
+  row.replayed += Number(replayed);
+  if (Date.parse(last_failed_at) > Date.parse(row.last)) row.last = last_failed_at;
+  rows.set(error, row);
+}
+
+/** Adds up the pages of a count, and stops when the view has gone on to another filter. */
+function useCounts(filter: Params) {
+  const params = Object.fromEntries(Object.entries(filter).map(([name, value]) => [`filter.${name}`, value]));
+  const key = api(["deadLetterCounts"], params);
+  const [examined, setExamined] = useState(0);
+  const wanted = useRef(key);
+  useLayoutEffect(() => {
+    wanted.current = key;
+    setExamined(0);
+    return () => {
+      wanted.current = "";
+    };
+  }, [key]);
+  async function load() {
+    const rows = new Map<string, Row>();
+    let page_token = "";
+    let seen = 0;
+    do {
+      const page = await get<CountDeadLettersResponse>(api(["deadLetterCounts"], { ...params, page_token }));
+      for (const group of page.groups) add(rows, group);
+      seen += Number(page.examined);
+      page_token = page.next_page_token;
+      if (wanted.current === key) setExamined(seen);
+    } while (page_token && wanted.current === key);
+    return [...rows.values()].sort((a, b) => b.kept - a.kept);
+  }
+  return { query: useQuery(key, { load, costly: true }), examined };
+}
+
+const columns: Column<Row>[] = [
+  {
+    title: "Error",
+    cell: ({ error }) =>
+      error === otherErrors ? (
+        "Other errors"
+      ) : (
+        <a class="error-text" href={withParams({ error: `=${error}` })}>
+          {error || "No attempt was made"}
+        </a>
+      ),
+  },
+  { title: "Kept", numeric: true, cell: (row) => <Amount of={row.kept} /> },
+  { title: "Replayed", numeric: true, minor: true, cell: (row) => <Amount of={row.replayed} /> },
+  { title: "Last", numeric: true, minor: true, cell: (row) => <Time at={row.last} /> },
+];
+
+export function DeadLetterCounts({ filter }: { filter: Params }) {
+  const { query, examined } = useCounts(filter);
+  const [shown, setShown] = useState(fewRows);
+  if (query.data?.length === 0) return null;
+  const more = query.data && query.data.length > shown && (
+    <Button onClick={() => setShown(Infinity)}>Show all {count(query.data.length)}</Button>
+  );
+  return (
+    <div class="summary">
+      <Card title="By error" aside={more}>
+        {query.data || query.error ? (
+          <Loaded query={query}>
+            {(rows) => <Table rows={rows.slice(0, shown)} id={(row) => row.error} columns={columns} />}
+          </Loaded>
+        ) : (
+          <p class="padded muted" role="status">
+            Counting… {count(examined)} so far
+          </p>
+        )}
+      </Card>
+    </div>
+  );
+}

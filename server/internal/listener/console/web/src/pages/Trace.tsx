@@ -1,0 +1,101 @@
+import { useQuery } from "../api/query";
+import type { EventFate, EventTrace } from "../api/schema";
+import { loadTraces } from "../api/traces";
+import { link, useParams } from "../lib/router";
+import { State } from "../ui/Badge";
+import { TextFilter } from "../ui/filters";
+import { Card, Facts, PageHeader } from "../ui/layout";
+import { Empty, Loaded, Notice } from "../ui/states";
+import { type Column, Table } from "../ui/Table";
+import { Copyable, LaneLink, MessageLink, Time } from "../ui/values";
+
+export const traceLink = (idOrKey: string) => link(["trace"], { event: idOrKey });
+
+const columns: Column<EventFate>[] = [
+  {
+    title: "Receiver",
+    cell: ({ destination, subscription }) =>
+      destination ? (
+        <LaneLink name={destination} />
+      ) : (
+        <a href={link(["subscriptions", subscription])}>{subscription}</a>
+      ),
+  },
+  { title: "Fate", cell: ({ fate }) => <State of={fate} /> },
+  {
+    title: "Why",
+    cell: ({ explanation, waiting }) => (
+      <>
+        {explanation}
+        {waiting?.until && (
+          <small>
+            Until <Time at={waiting.until} exact />
+          </small>
+        )}
+      </>
+    ),
+  },
+  { title: "Message", cell: ({ message }) => message && <MessageLink id={message.id} /> },
+];
+
+export function TracePage() {
+  const { event = "", destination } = useParams();
+  const load = () => loadTraces(event, destination);
+  const query = useQuery(event && JSON.stringify([event, destination]), { load, costly: true });
+  const nothing = (
+    <Card>
+      <Empty icon="search" title={event ? "No such event" : "Enter an event ID or key"}>
+        {event && "It was not published in this namespace, or retention has removed it. IDs and keys must be complete."}
+      </Empty>
+    </Card>
+  );
+  return (
+    <>
+      <PageHeader title="What became of an event" parent="messages" />
+      <div class="filters wide">
+        <TextFilter param="event" label="Event ID or key" />
+        <TextFilter param="destination" label="Destination" />
+      </div>
+      {event ? (
+        <Loaded query={query}>
+          {(traces) => (traces.length ? traces.map((trace) => <Trace key={trace.event_id} trace={trace} />) : nothing)}
+        </Loaded>
+      ) : (
+        nothing
+      )}
+    </>
+  );
+}
+
+function Trace({ trace }: { trace: EventTrace }) {
+  const { event_id, stream, idempotency_key, erased_at } = trace;
+  const entry = trace.entry_removed ? (
+    `Retention has removed it from ${stream}`
+  ) : (
+    <a href={link(["streams", stream, event_id])}>In {stream}</a>
+  );
+  return (
+    <Card title={trace.event_type || "Event"}>
+      <div class="padded">
+        <Facts
+          of={{
+            "Event ID": <Copyable text={event_id} />,
+            "Idempotency key": idempotency_key && <Copyable text={idempotency_key} />,
+            [stream ? "Published" : "Submitted"]: <Time at={trace.published_at} exact />,
+            Entry: stream && entry,
+            Erased: erased_at && <Time at={erased_at} exact />,
+          }}
+        />
+      </div>
+      <Table
+        rows={trace.fates}
+        id={(row) => row.message?.id ?? row.subscription}
+        columns={columns}
+        empty={<p class="padded muted">No endpoint or subscription reads this stream.</p>}
+      />
+      {trace.fates_capped && (
+        <Notice tone="plain">There are more receivers. Name a destination to see its fate.</Notice>
+      )}
+    </Card>
+  );
+}

@@ -1,0 +1,49 @@
+import { useQuery } from "../api/query";
+import type { EventFate } from "../api/schema";
+import { loadTraces } from "../api/traces";
+import { link } from "../lib/router";
+import { State } from "../ui/Badge";
+import { Card } from "../ui/layout";
+import { Notice } from "../ui/states";
+import { type Column, Table } from "../ui/Table";
+import { Time } from "../ui/values";
+import { useEndpoints } from "./Endpoints";
+import { absenceTexts, waitTexts } from "./words";
+
+/** The endpoints that have no delivery of an event, each with the reason. The list of events shows the others. */
+export function Absences({ idOrKey, endpoint }: { idOrKey: string; endpoint?: string }) {
+  const { data: traces = [], error } = useQuery(idOrKey, { load: () => loadTraces(idOrKey, endpoint), costly: true });
+  const endpoints = useEndpoints();
+  const columns: Column<EventFate>[] = [
+    {
+      title: "Endpoint",
+      cell: ({ destination }) => (
+        <a href={link(["endpoints", destination])}>
+          {endpoints?.find(({ name }) => name === destination)?.http?.url ?? destination}
+        </a>
+      ),
+    },
+    { title: "State", cell: ({ fate }) => <State of={fate} /> },
+    { title: "Why", cell: ({ fate, waiting }) => (waiting ? waitTexts[waiting.cause] : absenceTexts[fate]) },
+  ];
+  if (error) return <Notice tone="warn">The endpoints without this event could not be loaded. {error.message}</Notice>;
+  return (
+    <>
+      {traces.map(({ event_id, event_type, published_at, fates }) => {
+        const absent = fates.filter(({ message }) => !message);
+        const published = (
+          <small>
+            Created <Time at={published_at} exact />
+          </small>
+        );
+        return (
+          absent.length > 0 && (
+            <Card key={event_id} title={`Not sent: ${event_type || "this event"}`} aside={published}>
+              <Table rows={absent} id={(row) => row.destination} columns={columns} />
+            </Card>
+          )
+        );
+      })}
+    </>
+  );
+}

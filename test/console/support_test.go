@@ -1,0 +1,214 @@
+package console
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testwait"
+)
+
+// endpoint applies an endpoint of the stream events. Its name is also its path at the receiver.
+func (n *node) endpoint(name, subscribe, settings string) {
+	n.t.Helper()
+	n.ok(n.Destinations().ApplyDestination(n.t.Context(), parse(&sealanev1.ApplyDestinationRequest{},
+		`{"destination": {"name": %q, "http": {"url": "%s/%[1]s", "status_rules": {"422": "dead_letter"}},
+		"subscribe": {"stream": "events"%[3]s}%[4]s}}`, name, n.receiver.URL, subscribe, settings)))
+}
+
+func (n *node) operate(id, parameters string) {
+	n.t.Helper()
+	n.ok(n.Control().CreateOperation(n.t.Context(), parse(&sealanev1.CreateOperationRequest{},
+		`{"operation_id": %q, "reason": "test", %s}`, id, parameters)))
+}
+
+func (n *node) publishWithKey(key string) (eventID string) {
+	n.t.Helper()
+	published, err := n.Publish(n.t.Context(), client.Entry{
+		Stream: "events", EventType: "invoice.paid", IdempotencyKey: key, Payload: []byte(examplePayload),
+	})
+	n.ok(nil, err)
+	return published.EventID
+}
+
+// seesRow waits for a row of a table that has all the texts.
+func (u *tab) seesRow(texts ...string) {
+	u.t.Helper()
+	u.step("seesRow", texts...)
+}
+
+// TestWeNeverGotIt answers one ticket for each cause, in the console and in the portal.
+func TestWeNeverGotIt(t *testing.T) {
+	n := startNode(t, inMemory)
+	n.declareEvents()
+	n.endpoint("busy-disabled", "", `, "circuit": {"disable_after": "1s", "failure_threshold": 1, "open_for": "0.1s"}`)
+	n.publishWithKey("earlier")
+	testwait.Until(t, "the endpoint is disabled", func() bool {
+		lanes := must(n.Query().ListLanes(t.Context(), &sealanev1.ListLanesRequest{Destination: "busy-disabled"})).Lanes
+		return len(lanes) > 0 && lanes[0].Disabled != nil
+	})
+	n.endpoint("filtered", `, "event_types": ["user.*"]`, "")
+	n.endpoint("off", "", `, "switched_off": true`)
+	n.endpoint("paused", "", "")
+	n.operate("pause", `"pause_lane": {"destination": "paused"}`)
+	n.endpoint("refusing", "", "")
+	n.endpoint("busy-expired", "", `, "retry": {"lifetime": "0.2s"}`)
+	n.endpoint("working", "", "")
+	erased := n.publishWithKey("invoice-3")
+	n.operate("erase", fmt.Sprintf(`"erase": {"stream": "events", "entry_id": %q}`, erased))
+	missing := n.publishWithKey("invoice-4")
+	n.endpoint("later", "", "")
+
+	u := n.signIn("reader", "")
+	for _, text := range []string{missing, "invoice-4"} {
+		u.open("cluster")
+		u.fill(searchBox, text)
+		u.click("What became of invoice.paid")
+		u.seesRow("working", "Delivered")
+	}
+	u.seesRow("filtered", "Filtered out", "user.*")
+	u.seesRow("off", "Switched off")
+	u.seesRow("busy-disabled", "Disabled", "recovered")
+	u.seesRow("later", "Created later")
+	u.seesRow("paused", "Waiting", "paused by admin")
+	u.seesRow("refusing", "Failed", "HTTP_422")
+	u.seesRow("busy-expired", "Expired")
+	u.checkLayout("trace")
+	u.fill("Destination", "paused")
+	u.rows(1)
+	u.until(`document.querySelector("td a.id").click() === undefined`)
+	u.sees("Message to paused", "sends nothing until it is resumed")
+	u.checkLayout("waiting")
+	u.open("trace?event=" + erased)
+	u.seesRow("paused", "Erased")
+	u.checkLayout("trace-erased")
+
+	n.endpoint("filtered", "", "") // the reason stays true
+	u = n.browse(n.link("3600s").Url)
+	u.click("Events")
+	u.fill("Event ID or key", "invoice-4")
+	u.seesRow("/filtered", "did not include")
+	u.seesRow("/off", "was switched off")
+	u.seesRow("/busy-disabled", "kept failing")
+	u.seesRow("/later", "added after")
+	u.seesRow("/refusing", "Failed", "422")
+	u.seesRow("/busy-expired", "Expired")
+	u.seesRow("/paused", "Waiting")
+	u.checkPortal("never-got-it")
+	u.click("Waiting")
+	u.until(`!user.sees("/refusing") && user.click("invoice.paid")`)
+	u.sees("It waits until the endpoint is resumed")
+	u.checkPortal("waiting")
+	u.open("events?find=" + erased)
+	u.seesRow("/busy-disabled", "content was erased")
+}
+
+func TestDeadLettersByError(t *testing.T) {
+	n := startNode(t, inMemory)
+	n.declareEvents()
+	n.ok(n.Subscriptions().ApplySubscription(t.Context(), parse(&sealanev1.ApplySubscriptionRequest{},
+		`{"subscription": {"name": "workers", "stream": "events"}}`)))
+	for i, text := range []string{"ReadTimeout in order 81723", "ReadTimeout in order 99214", "KeyError: " + markup + "\n  at line 7"} {
+		n.publish([]string{"invoice.paid", "user.created"}[i%2])
+		read := must(n.Subscriptions().Read(t.Context(), &sealanev1.ReadRequest{Name: "workers"}))
+		n.ok(n.Subscriptions().Nack(t.Context(), &sealanev1.NackRequest{
+			Name: "workers", Receipts: []string{read.Deliveries[0].Receipt}, Error: text, Permanent: true,
+		}))
+	}
+	u := n.signIn("operator", "dead-letters")
+	u.seesRow("ReadTimeout in order *", "2")
+	u.seesRow("invoice.paid", "KeyError: "+markup)
+	u.checkLayout("dead-letters-by-error")
+	u.click("ReadTimeout in order *")
+	u.rows(2)
+	u.fill("Event type", "user.*")
+	u.rows(1)
+	u.click("Replay all")
+	u.sees("1 message would be sent again", "of the type user.*")
+	u.confirm("Replay", "fixed")
+	u.seesRow("order 99214", "Replayed")
+}
+
+func TestCancelAndSwitchOff(t *testing.T) {
+	n := startNode(t, inMemory)
+	n.ok(n.Destinations().ApplyDestination(t.Context(), n.webhook("mail")))
+	var ids []string
+	for _, eventType := range []string{"promo.spring", "promo.summer", "receipt"} {
+		m := client.Message{Destination: "mail", EventType: eventType, DeliverAt: time.Now().Add(time.Hour)}
+		ids = append(ids, must(n.Submit(t.Context(), m)).MessageID)
+	}
+	u := n.signIn("admin", "destinations/mail")
+	u.click("Cancel messages")
+	u.sees("3 messages would be cancelled")
+	u.fill("Event type, such as invoice.*", "promo.*")
+	u.sees("2 messages would be cancelled")
+	u.checkLayout("cancel")
+	u.confirm("Cancel them", "wrong list")
+	n.await("CANCELLED", ids[:2]...)
+	n.await("SCHEDULED", ids[2])
+
+	u.click("Switch off")
+	u.sees("Submits are refused")
+	u.click("Switch off")
+	u.sees("Switched off", "Switch on")
+	u.isNotOffered("Send a test message")
+	u.checkLayout("switched-off")
+}
+
+// manyTypes returns a catalog with 14 groups of 8 types, and 2 types without a group.
+func manyTypes() (types []*sealanev1.CatalogEventType) {
+	for i := range 14 * 8 {
+		types = append(types, &sealanev1.CatalogEventType{Name: fmt.Sprintf("group%d.type%d", i/8, i%8)})
+	}
+	return append(types, &sealanev1.CatalogEventType{Name: "ping"}, &sealanev1.CatalogEventType{Name: "alone.here"})
+}
+
+func TestPortalOfALargeCatalog(t *testing.T) {
+	n := startNode(t, inMemory)
+	n.declareEvents()
+	platform := &sealanev1.Platform{EventTypes: manyTypes(), RevealSecrets: true}
+	n.ok(n.Platform().ApplyPlatform(t.Context(), &sealanev1.ApplyPlatformRequest{Platform: platform}))
+	n.endpoint("regional", `, "attributes": {"region": ["eu"]}`, "")
+	u := n.browse(n.link("3600s").Url)
+	u.seesRow("/regional", "with a filter on attributes")
+
+	u.click("Add endpoint")
+	u.fill("URL", n.receiver.URL+"/regional")
+	u.sees("Another endpoint has this URL")
+	u.click("All events")
+	u.click("group0.type1")
+	for i := range 10 {
+		u.click(fmt.Sprintf("All of group%d.*", i))
+	}
+	u.click("group10.type3")
+	u.isNotOffered("group0.type1", "All of alone.*")
+	u.checkPortal("groups")
+	u.fill("URL", n.receiver.URL+"/old")
+	u.click("Add")
+	u.sees("checks signatures with this secret")
+	secret := evaluate[string](u, `document.querySelector("dialog code").innerText`)
+	u.click("Done")
+	u.sees("group0.*, group1.*", "group10.type3")
+	u.click("Show secret")
+	u.click("Show")
+	u.sees(secret)
+	u.checkPortal("revealed")
+	u.click("Done")
+
+	u.click("Send a test event")
+	u.click("Send")
+	u.until(`user.refresh() && user.sees("Attempt 1: delivered")`)
+	u.click("‹ Endpoint")
+	u.changeURL(n.receiver.URL + "/new")
+	u.sees("group0.*, group1.*")
+	u.seesRow("Test", "To "+n.receiver.URL+"/old", "200")
+	for _, step := range [][2]string{{"Switch off", "new events are skipped"}, {"Switch on", "Active"}} {
+		u.click(step[0])
+		u.sees("Switch this endpoint")
+		u.click(step[0])
+		u.sees(step[1])
+		u.checkPortal(step[0])
+	}
+}
