@@ -15,7 +15,8 @@ const (
 	maxBatch         = 1000
 	maxLeases        = 10_000
 	maxConsumerBytes = 255
-	maxNackBytes     = 256
+	// maxNackBytes bounds the error of a nack. It is more than a node keeps, so that the node chooses where to cut.
+	maxNackBytes = 8 << 10
 )
 
 // ConsumeOption configures Consume or Follow. A value out of range, or an option of the other function, is an error

@@ -30,6 +30,14 @@ type outcome struct {
 
 var released = outcome{nack: true, release: true}
 
+// bothEnds shortens an error to about maxNackBytes. A stack trace says most in its first and its last lines.
+func bothEnds(text string) string {
+	if len(text) > maxNackBytes {
+		text = text[:maxNackBytes/2] + "\n" + text[len(text)-maxNackBytes/2:]
+	}
+	return validPrefix(text, len(text))
+}
+
 func outcomeOf(err error) outcome {
 	if err == nil {
 		return outcome{}
@@ -37,7 +45,7 @@ func outcomeOf(err error) outcome {
 	o := released
 	if !errors.Is(err, ErrNotHandled) {
 		// Sprint survives an Error method that panics, such as that of a nil pointer.
-		text := validPrefix(fmt.Sprint(err), maxNackBytes)
+		text := bothEnds(fmt.Sprint(err))
 		o = outcome{nack: true, permanent: errors.As(err, new(permanentError)), text: text}
 	}
 	if e, ok := errors.AsType[delayedError](err); ok && !o.permanent {

@@ -155,6 +155,7 @@ var decidedAtApply = map[string]bool{
 	"INVALID_DELIVERY_WINDOW":    true,
 	"ORDERING_KEY_NOT_SUPPORTED": true,
 	"LANE_CLOSED":                true,
+	"SWITCHED_OFF":               true,
 	"LANE_BACKLOG_FULL":          true,
 	"STREAM_FULL":                true,
 }

@@ -50,6 +50,11 @@ export class Api {
     return this.transport.call({ method: "POST", path: "/v1/cluster/invitations/{node_id}:withdraw", variables: [node_id], fields, shape: ["unchanged", "warnings"], idempotent: true }, options);
   }
 
+  /** Dead letters counted by their error. */
+  countDeadLetters(fields: types.CountDeadLettersQuery = {}, options?: CallOptions): AsyncGenerator<types.DeadLetterGroup, void> {
+    return this.transport.list({ method: "GET", path: "/v1/deadLetterCounts", variables: [], fields, shape: ["examined", "groups", "next_page_token"], idempotent: true }, "groups", options);
+  }
+
   /** Dead letters, newest failure first. */
   listDeadLetters(fields: types.ListDeadLettersQuery = {}, options?: CallOptions): AsyncGenerator<types.DeadLetter, void> {
     return this.transport.list({ method: "GET", path: "/v1/deadLetters", variables: [], fields, shape: ["dead_letters", "next_page_token", "reads"], idempotent: true }, "dead_letters", options);
@@ -77,7 +82,7 @@ export class Api {
 
   /** One version of a destination. Over REST the response is the destination itself. */
   getDestination(name: string, fields: types.GetDestinationQuery = {}, options?: CallOptions): Promise<types.DestinationOutput> {
-    return this.transport.call({ method: "GET", path: "/v1/destinations/{name}", variables: [name], fields, shape: ["circuit", "created_at", "created_by", "dead_letter", "description", "follow_newest", "grpc", "http", "idempotency_window", "kafka", "labels", "lane", "name", "namespace", "nats", "payload_retention", "profile", "redis", "retention", "retry", "retry_span", "rotation_reason", "set_by_platform", "set_by_profile", "stream", "subscribe", "target_description", "uncertainty", "version"], idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/destinations/{name}", variables: [name], fields, shape: ["circuit", "created_at", "created_by", "dead_letter", "description", "follow_newest", "grpc", "http", "idempotency_window", "kafka", "labels", "lane", "name", "namespace", "nats", "payload_retention", "profile", "redis", "retention", "retry", "retry_span", "rotation_reason", "set_by_platform", "set_by_profile", "stream", "subscribe", "switched_off", "target_description", "uncertainty", "version"], idempotent: true }, options);
   }
 
   /** Changes the named fields of a destination and keeps the others, also against a change at the same moment. Over REST the body is a JSON merge patch. */
@@ -90,9 +95,19 @@ export class Api {
     return this.transport.call({ method: "PUT", path: "/v1/destinations/{name}", variables: [name], definition, fields, shape: ["created_at", "generated_secret", "name", "repin", "retry_span", "unchanged", "version", "warnings"] }, options);
   }
 
+  /** Shows a webhook's signing secret again, if the platform allows that. Each call is audited. Role admin. */
+  revealSecret(name: string, fields: types.RevealSecretBody = {}, options?: CallOptions): Promise<types.RevealSecretResponse> {
+    return this.transport.call({ method: "POST", path: "/v1/destinations/{name}:revealSecret", variables: [name], fields, shape: ["secret", "version"], idempotent: true }, options);
+  }
+
   /** Replaces a webhook's signing secret. Requests carry both signatures during the grace time. Role admin. */
   rotateSecret(name: string, fields: types.RotateSecretBody, options?: CallOptions): Promise<types.RotateSecretResponse> {
     return this.transport.call({ method: "POST", path: "/v1/destinations/{name}:rotateSecret", variables: [name], fields, shape: ["generated_secret", "name", "previous_secret_expires_at", "unchanged", "version", "warnings"], idField: "request_id", generateId: true }, options);
+  }
+
+  /** What became of an event: for each endpoint and subscription its message, or why there is none. */
+  traceEvent(fields: types.TraceEventQuery = {}, options?: CallOptions): AsyncGenerator<types.EventTrace, void> {
+    return this.transport.list({ method: "GET", path: "/v1/eventTraces", variables: [], fields, shape: ["events", "next_page_token"], idempotent: true }, "events", options);
   }
 
   /** Finds the namespace of an event. */
@@ -147,7 +162,7 @@ export class Api {
 
   /** Deletes a namespace with its keys and all of its data, by a control operation. Role platform or cluster; apply version 9. */
   deleteNamespace(name: string, fields: types.DeleteNamespaceQuery = {}, options?: CallOptions): Promise<types.Operation> {
-    return this.transport.call({ method: "DELETE", path: "/v1/namespaces/{name}", variables: [name], fields, shape: ["abandon_export", "activate_node", "actor", "add_node", "add_shards", "apply_endpoint_defaults", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "set_replicas", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests"], idField: "operation_id", generateId: true }, options);
+    return this.transport.call({ method: "DELETE", path: "/v1/namespaces/{name}", variables: [name], fields, shape: ["abandon_export", "activate_node", "actor", "add_node", "add_shards", "apply_endpoint_defaults", "cancel_messages", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "set_replicas", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests"], idField: "operation_id", generateId: true }, options);
   }
 
   /** Reads a namespace with its quota and use. Role platform or cluster; readers get the quota and use of their own. */
@@ -172,12 +187,12 @@ export class Api {
 
   /** Registers an operation. Success means that it is registered, not that it is done: get or watch it. Repeating an operation_id with the same content returns the existing operation, on any node. With other content it fails with ALREADY_EXISTS, OPERATION_CONFLICT. */
   createOperation(fields: types.CreateOperationRequest, options?: CallOptions): Promise<types.Operation> {
-    return this.transport.call({ method: "POST", path: "/v1/operations", variables: [], fields, shape: ["abandon_export", "activate_node", "actor", "add_node", "add_shards", "apply_endpoint_defaults", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "set_replicas", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests"], idempotent: true, idField: "operation_id", generateId: true }, options);
+    return this.transport.call({ method: "POST", path: "/v1/operations", variables: [], fields, shape: ["abandon_export", "activate_node", "actor", "add_node", "add_shards", "apply_endpoint_defaults", "cancel_messages", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "set_replicas", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests"], idempotent: true, idField: "operation_id", generateId: true }, options);
   }
 
   /** One operation with its targets and its progress. Over REST the response is the operation itself. */
   getOperation(id: string, fields: Record<string, never> = {}, options?: CallOptions): Promise<types.Operation> {
-    return this.transport.call({ method: "GET", path: "/v1/operations/{id}", variables: [id], fields, shape: ["abandon_export", "activate_node", "actor", "add_node", "add_shards", "apply_endpoint_defaults", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "set_replicas", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests"], idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/operations/{id}", variables: [id], fields, shape: ["abandon_export", "activate_node", "actor", "add_node", "add_shards", "apply_endpoint_defaults", "cancel_messages", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "set_replicas", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests"], idempotent: true }, options);
   }
 
   /** Totals, troubled lanes and recent traffic of the namespace, or the troubled lanes of all namespaces. */
@@ -192,7 +207,7 @@ export class Api {
 
   /** Reads the platform's definition. */
   getPlatform(fields: types.GetPlatformQuery = {}, options?: CallOptions): Promise<types.PlatformOutput> {
-    return this.transport.call({ method: "GET", path: "/v1/platform", variables: [], fields, shape: ["created_at", "created_by", "endpoint_defaults", "event_types", "https_only", "namespace_defaults", "portal", "version"], idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/platform", variables: [], fields, shape: ["created_at", "created_by", "endpoint_defaults", "event_types", "https_only", "namespace_defaults", "portal", "reveal_secrets", "version"], idempotent: true }, options);
   }
 
   /** Replaces the platform's definition. Existing endpoints keep their defaults until the operation apply_endpoint_defaults. */
@@ -202,7 +217,7 @@ export class Api {
 
   /** What the caller's link gives access to. Only for the token of a link. */
   getPortal(fields: Record<string, never> = {}, options?: CallOptions): Promise<types.GetPortalResponse> {
-    return this.transport.call({ method: "GET", path: "/v1/portal", variables: [], fields, shape: ["event_types", "expires_at", "https_only", "max_endpoints", "namespace", "portal", "return_url", "rights", "streams", "theme"], idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/portal", variables: [], fields, shape: ["event_types", "expires_at", "https_only", "max_endpoints", "namespace", "portal", "renews", "return_url", "reveal_secrets", "rights", "streams", "theme"], idempotent: true }, options);
   }
 
   /** Makes a short-lived link to the portal of the caller's namespace. Nothing is stored. Role reader, operator or admin; the link can do no more than the caller. */
@@ -217,7 +232,7 @@ export class Api {
 
   /** Deletes a stream and its entries. Unless forced, it is refused with STREAM_IN_USE while the stream has subscriptions. Role: admin. */
   deleteStream(name: string, fields: types.DeleteStreamQuery = {}, options?: CallOptions): Promise<types.Operation> {
-    return this.transport.call({ method: "DELETE", path: "/v1/streams/{name}", variables: [name], fields, shape: ["abandon_export", "activate_node", "actor", "add_node", "add_shards", "apply_endpoint_defaults", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "set_replicas", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests"], idField: "operation_id", generateId: true }, options);
+    return this.transport.call({ method: "DELETE", path: "/v1/streams/{name}", variables: [name], fields, shape: ["abandon_export", "activate_node", "actor", "add_node", "add_shards", "apply_endpoint_defaults", "cancel_messages", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "set_replicas", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests"], idField: "operation_id", generateId: true }, options);
   }
 
   /** Returns a stream with its status. */
@@ -252,12 +267,12 @@ export class Api {
 
   /** Deletes a subscription. Unless forced, it is refused with SUBSCRIPTION_IN_USE while a group has pending messages or a push subscription has lag. Role: admin. */
   deleteSubscription(name: string, fields: types.DeleteSubscriptionQuery = {}, options?: CallOptions): Promise<types.Operation> {
-    return this.transport.call({ method: "DELETE", path: "/v1/subscriptions/{name}", variables: [name], fields, shape: ["abandon_export", "activate_node", "actor", "add_node", "add_shards", "apply_endpoint_defaults", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "set_replicas", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests"], idField: "operation_id", generateId: true }, options);
+    return this.transport.call({ method: "DELETE", path: "/v1/subscriptions/{name}", variables: [name], fields, shape: ["abandon_export", "activate_node", "actor", "add_node", "add_shards", "apply_endpoint_defaults", "cancel_messages", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "set_replicas", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests"], idField: "operation_id", generateId: true }, options);
   }
 
   /** Returns a subscription with its status. */
   getSubscription(name: string, fields: Record<string, never> = {}, options?: CallOptions): Promise<types.SubscriptionOutput> {
-    return this.transport.call({ method: "GET", path: "/v1/subscriptions/{name}", variables: [name], fields, shape: ["attribute_values", "attributes", "blocked", "blocking_timeout_ms", "circuit", "consumer_count", "consumers", "created_at", "dead_letter", "destination", "dlq_depth", "enable_dlq", "event_types", "holds_retention", "lag", "lag_seconds", "lane", "lease", "lifetime", "max_in_flight", "max_pending", "max_retries", "max_retry_delay_seconds", "messages_per_tick", "name", "namespace", "oldest_unsettled_seconds", "on_uncertain", "origin_stream", "owned_by_destination", "owner", "payload_retention", "pending", "position_update_interval", "positions", "profile", "retention", "retention_maxlen", "retry_backoff", "retry_delay_seconds", "sources", "start", "status", "status_reason", "stream", "tick_interval", "totals", "type", "version", "when_exhausted"], idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/subscriptions/{name}", variables: [name], fields, shape: ["attribute_values", "attributes", "blocked", "blocking_timeout_ms", "circuit", "consumer_count", "consumers", "created_at", "dead_letter", "destination", "dlq_depth", "enable_dlq", "event_types", "holds_retention", "lag", "lag_seconds", "lane", "lease", "lifetime", "max_in_flight", "max_pending", "max_retries", "max_retry_delay_seconds", "messages_per_tick", "name", "namespace", "oldest_unsettled_seconds", "on_uncertain", "origin_stream", "owned_by_destination", "owner", "payload_retention", "pending", "position_update_interval", "positions", "profile", "rate_per_minute", "rate_per_second", "retention", "retention_maxlen", "retry_backoff", "retry_delay_seconds", "sources", "start", "status", "status_reason", "stream", "switched_off", "tick_interval", "totals", "type", "version", "when_exhausted"], idempotent: true }, options);
   }
 
   /** Creates or changes a subscription, and returns once every partition has it. Role: admin. */

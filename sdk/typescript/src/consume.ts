@@ -15,7 +15,7 @@ import { blockFor, final, maxBatch, renewalTimeout, Subscriber, type SubscriberO
 import { Throttle } from "./throttle.js";
 import { hasResults, longestPause, type Transport } from "./transport.js";
 import type * as types from "./types.js";
-import { checkRange, clipped, duration, milliseconds, sleep } from "./values.js";
+import { bothEnds, checkRange, duration, milliseconds, sleep } from "./values.js";
 
 const maxReads = 4;
 const maxLeases = 10_000;
@@ -294,7 +294,7 @@ export class Member extends Subscriber {
     if (thrown instanceof NotHandled) return nack({ release: true, delay: this.delayFor(thrown) });
     if (thrown instanceof WrongHandler) return released;
     this.report.error(thrown, delivery);
-    const error = clipped(describe(thrown), 256);
+    const error = bothEnds(describe(thrown));
     if (thrown instanceof RetryAfter) return nack({ error, delay: this.delayFor(thrown) });
     this.report.warn(`the handler failed for entry ${delivery.entry_id}:`, thrown);
     return thrown instanceof Abandoned ? released : nack({ error, permanent: thrown instanceof Permanent });

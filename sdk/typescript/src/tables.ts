@@ -93,6 +93,7 @@ export const Reason = {
   READ_NOT_CONFIRMED: "READ_NOT_CONFIRMED",
   ROLE_REQUIRED: "ROLE_REQUIRED",
   ROTATION_IN_PROGRESS: "ROTATION_IN_PROGRESS",
+  SECRET_HIDDEN: "SECRET_HIDDEN",
   SHARD_FAILED: "SHARD_FAILED",
   SPREAD_FIXED: "SPREAD_FIXED",
   STALE: "STALE",
@@ -104,6 +105,7 @@ export const Reason = {
   SUBSCRIPTION_IN_USE: "SUBSCRIPTION_IN_USE",
   SUBSCRIPTION_NOT_FOUND: "SUBSCRIPTION_NOT_FOUND",
   SUBSCRIPTION_OWNED: "SUBSCRIPTION_OWNED",
+  SWITCHED_OFF: "SWITCHED_OFF",
   TOO_LARGE: "TOO_LARGE",
   TOO_LATE: "TOO_LATE",
   TOO_MANY_API_KEYS: "TOO_MANY_API_KEYS",
@@ -121,5 +123,5 @@ export const Reason = {
 } as const;
 export type Reason = keyof typeof Reason;
 
-export const countFields = ["acked", "applied", "attempts", "behind_uncertain", "bytes", "bytes_in_flight", "bytes_written", "cancelled", "count", "created", "dead_lettered", "dead_letters", "delivered", "discarded", "dlq_depth", "dropped", "dropped_unread", "erased", "expired", "failed", "free_bytes", "held", "in_flight", "kept", "lag", "leases_ended", "left_in_streams", "length", "matched", "max_bytes", "max_bytes_in_flight", "max_pending", "max_pending_bytes", "messages", "missed_skipped", "nacked", "not_published", "omitted_objects", "open_attempts", "other", "payload_removed", "pending", "pending_bytes", "published", "replayed", "reserve_bytes", "retention_maxlen", "scheduled", "skipped", "stored_bytes", "superseded", "total", "total_bytes", "uncertain", "uncertain_attempts", "unknown", "unrelayed", "waiting"] as const;
+export const countFields = ["acked", "applied", "attempts", "behind_uncertain", "bytes", "bytes_in_flight", "bytes_written", "cancelled", "count", "created", "dead_lettered", "dead_letters", "delivered", "discarded", "dlq_depth", "dropped", "dropped_unread", "erased", "examined", "expired", "failed", "free_bytes", "held", "in_flight", "kept", "lag", "leases_ended", "left_in_streams", "length", "matched", "max_bytes", "max_bytes_in_flight", "max_pending", "max_pending_bytes", "messages", "missed_skipped", "nacked", "not_published", "omitted_objects", "open_attempts", "other", "payload_removed", "pending", "pending_bytes", "published", "replayed", "reserve_bytes", "retention_maxlen", "scheduled", "skipped", "stored_bytes", "superseded", "total", "total_bytes", "uncertain", "uncertain_attempts", "unknown", "unrelayed", "waiting"] as const;
 export const opaqueFields = ["attribute_values", "attributes", "details", "extensions", "headers", "labels", "metadata", "params", "sources"] as const;

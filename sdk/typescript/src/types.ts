@@ -298,6 +298,46 @@ export interface CancelBody {
   reason?: string;
 }
 
+/** Cancels waiting messages, and makes a consumer group skip the entries that it has not read. A message that the receiver may have is refused with TOO_LATE, and what arrives after the operation has begun is left alone. Fields that are set must all match. */
+export interface CancelMessages {
+  /** Only what was submitted or published at or after this time. */
+  accepted_after?: Date | string;
+  /** Only what was submitted or published before this time. */
+  accepted_before?: Date | string;
+  /** Only messages whose deliver_at is this time or a later one. */
+  deliver_after?: Date | string;
+  /** Name of the destination; either this or subscription. */
+  destination?: string;
+  /** Only count. */
+  dry_run?: boolean;
+  /** Only of this event type, or of a prefix such as `invoice.*`. */
+  event_type?: string;
+  /** Messages per second over all shards, up to 100,000. 0 means 1,000. */
+  rate_per_second?: number;
+  /** Name of the consumer group. */
+  subscription?: string;
+}
+
+/** Cancels waiting messages, and makes a consumer group skip the entries that it has not read. A message that the receiver may have is refused with TOO_LATE, and what arrives after the operation has begun is left alone. Fields that are set must all match. */
+export interface CancelMessagesOutput {
+  /** Only what was submitted or published at or after this time. */
+  accepted_after?: string;
+  /** Only what was submitted or published before this time. */
+  accepted_before?: string;
+  /** Only messages whose deliver_at is this time or a later one. */
+  deliver_after?: string;
+  /** Name of the destination; either this or subscription. */
+  destination: string;
+  /** Only count. */
+  dry_run: boolean;
+  /** Only of this event type, or of a prefix such as `invoice.*`. */
+  event_type: string;
+  /** Messages per second over all shards, up to 100,000. 0 means 1,000. */
+  rate_per_second: number;
+  /** Name of the consumer group. */
+  subscription: string;
+}
+
 /** Stops an operation. Completed steps are not undone. */
 export interface CancelOperation {
   /** The operation to cancel. */
@@ -502,6 +542,42 @@ export type CommitResponse = unknown;
 /** The choices. - CONSISTENCY_UNSPECIFIED: `position` where the request names one. Otherwise like `local`, but including all that the responding node has acknowledged or reported as done, as long as a replica that has it can be reached. - local: What the responding replica has applied. May be old; the answer says how far it is. - position: At least as new as the position in the request. Any replica can answer. - linearizable: At least as new as the moment the request arrived; confirmed by the leader with a quorum. */
 export type Consistency = "CONSISTENCY_UNSPECIFIED" | "local" | "position" | "linearizable";
 
+/** The parameters of CountDeadLetters. */
+export interface CountDeadLettersQuery {
+  /** Name of the destination. */
+  "filter.destination"?: string;
+  /** Only with this text in DeadLetter.error, whatever the case of its ASCII letters. After a leading `=`, only those of exactly this DeadLetterGroup.error. Up to 255 bytes. */
+  "filter.error"?: string;
+  /** Last error class. */
+  "filter.error_class"?: string;
+  /** Only of this event type, or of a prefix such as `invoice.*`. */
+  "filter.event_type"?: string;
+  /** Failed at or after this time. */
+  "filter.failed_after"?: Date | string;
+  /** Failed before this time. */
+  "filter.failed_before"?: Date | string;
+  /** Reason of the failure. - REASON_UNSPECIFIED: The generation has not ended. - PUBLISHED: An attempt was published. - EVIDENCE: Later evidence showed that an unknown attempt had been published. - PERMANENT_FAILURE: The receiver refused the message for good. - EXHAUSTED: The attempts that the policy allows are used up. - UNCERTAINTY_GIVEN_UP: The policy gave up on an uncertainty (when_exhausted: dead_letter). - OPERATOR_GAVE_UP: A named operator gave up on an uncertainty. - LANE_CLOSED: The lane was closed before the generation was admitted. It cannot be replayed. - EXPIRE_AT: expire_at passed. - LIFETIME: The lifetime of the retry policy passed. - CANCELLED: A client cancelled it. - RESCHEDULED: A client rescheduled it. - REPLAYED: A replay made the next generation. - DISCARDED: CANCELLED without its payload: it failed for good in a consumer group that keeps no dead letters. - ERASED: CANCELLED because the entry that it was made of was erased. */
+  "filter.reason"?: "REASON_UNSPECIFIED" | "PUBLISHED" | "EVIDENCE" | "PERMANENT_FAILURE" | "EXHAUSTED" | "UNCERTAINTY_GIVEN_UP" | "OPERATOR_GAVE_UP" | "LANE_CLOSED" | "EXPIRE_AT" | "LIFETIME" | "CANCELLED" | "RESCHEDULED" | "REPLAYED" | "DISCARDED" | "ERASED";
+  /** DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED. - STATE_UNSPECIFIED: Not stated; never stored. - SCHEDULED: Waits for its first attempt. - IN_FLIGHT: An attempt is admitted and has no outcome yet. - RETRY_WAIT: Every attempt ended NOT_PUBLISHED with evidence; another one is due later. - UNCERTAIN: At least one attempt is UNKNOWN. Only evidence or an operator ends this state, never the passing of time. - DELIVERED: Terminal: an attempt was published, and evidence says so. - DEAD_LETTERED: Terminal: failed for good; there is a dead letter. - CANCELLED: Terminal: cancelled while no attempt was in flight or unknown. - EXPIRED: Terminal: expire_at or the lifetime passed. - SUPERSEDED: Terminal: a reschedule made the next generation. */
+  "filter.state"?: "STATE_UNSPECIFIED" | "SCHEDULED" | "IN_FLIGHT" | "RETRY_WAIT" | "UNCERTAIN" | "DELIVERED" | "DEAD_LETTERED" | "CANCELLED" | "EXPIRED" | "SUPERSEDED";
+  /** Only of the consumer groups of this stream, written `orders` or `orders:dlq`. Excludes destination and subscription. */
+  "filter.stream"?: string;
+  /** Only of this consumer group. Excludes destination. */
+  "filter.subscription"?: string;
+  /** next_page_token of the previous page, unchanged and with the same filter. Empty: the first page. */
+  page_token?: string;
+}
+
+/** The counts of a part of the dead letters. Add up the pages for the whole. */
+export interface CountDeadLettersResponse {
+  /** How many dead letters this page has looked at, whether or not they matched. */
+  examined: string;
+  /** The largest first. After 1,000 groups, further errors of the page are counted under the error `(other)`. */
+  groups: DeadLetterGroup[];
+  /** Token of the next page; empty on the last one. */
+  next_page_token: string;
+}
+
 /** The key to create. */
 export interface CreateApiKeyRequest {
   /** Absent: never. If the caller's own key expires, this is required and cannot be later. */
@@ -592,6 +668,8 @@ export interface CreateOperationRequest {
   add_shards?: AddShards;
   /** Give existing endpoints the platform's defaults. */
   apply_endpoint_defaults?: ApplyEndpointDefaults;
+  /** Cancels the waiting messages of a destination or consumer group. */
+  cancel_messages?: CancelMessages;
   /** Stops further pages of an operation. */
   cancel_operation?: CancelOperation;
   /** Closes lanes and dead-letters their unsent messages. */
@@ -704,6 +782,8 @@ export interface DeadLetter {
   destination_version: number;
   /** When its content was erased with that of its entry. Absent: it was not. */
   erased_at?: string;
+  /** The last error in one line of up to 160 bytes: that of the nack, or the error class with the beginning of the response. Empty if there was no attempt. The receiver wrote it: show it as text only. */
+  error: string;
   /** See Message.event_id. */
   event_id: string;
   /** See Message.event_type. */
@@ -806,8 +886,12 @@ export interface DeadLetterExportPolicyOutput {
 export interface DeadLetterFilter {
   /** Name of the destination. */
   destination?: string;
+  /** Only with this text in DeadLetter.error, whatever the case of its ASCII letters. After a leading `=`, only those of exactly this DeadLetterGroup.error. Up to 255 bytes. */
+  error?: string;
   /** Last error class. */
   error_class?: string;
+  /** Only of this event type, or of a prefix such as `invoice.*`. */
+  event_type?: string;
   /** Failed at or after this time. */
   failed_after?: Date | string;
   /** Failed before this time. */
@@ -826,8 +910,12 @@ export interface DeadLetterFilter {
 export interface DeadLetterFilterOutput {
   /** Name of the destination. */
   destination: string;
+  /** Only with this text in DeadLetter.error, whatever the case of its ASCII letters. After a leading `=`, only those of exactly this DeadLetterGroup.error. Up to 255 bytes. */
+  error: string;
   /** Last error class. */
   error_class: string;
+  /** Only of this event type, or of a prefix such as `invoice.*`. */
+  event_type: string;
   /** Failed at or after this time. */
   failed_after?: string;
   /** Failed before this time. */
@@ -840,6 +928,22 @@ export interface DeadLetterFilterOutput {
   stream: string;
   /** Only of this consumer group. Excludes destination. */
   subscription: string;
+}
+
+/** The dead letters of one destination that have the same reason and error. */
+export interface DeadLetterGroup {
+  /** As in DeadLetter. */
+  destination: string;
+  /** DeadLetter.error, with `*` for each word that has four digits or more, such as an ID. */
+  error: string;
+  /** How many are kept. */
+  kept: string;
+  /** When the newest failed. */
+  last_failed_at?: string;
+  /** As in DeadLetter. */
+  reason: TerminalReason;
+  /** How many of those were replayed. */
+  replayed: string;
 }
 
 /** Retention and export of dead letters. */
@@ -1021,6 +1125,8 @@ export interface Destination {
   stream?: StreamTarget;
   /** Makes it an endpoint: it gets a push subscription of its own name, which changes and is deleted with it. Absent: an apply leaves it as it is; UpdateDestination removes it. */
   subscribe?: Subscribe;
+  /** While true, nothing is sent, submits are refused, and the events of `subscribe` are skipped. Waiting messages keep waiting. Absent: an apply leaves it as it is. */
+  switched_off?: boolean;
   /** Output only, ignored in a request. A description of the target, without credentials. */
   target_description?: string;
   /** What to do about an UNKNOWN attempt. Absent: hold; for NATS, resend inside a dedup window of 2 min. */
@@ -1091,6 +1197,8 @@ export interface DestinationOutput {
   stream?: StreamTargetOutput;
   /** Makes it an endpoint: it gets a push subscription of its own name, which changes and is deleted with it. Absent: an apply leaves it as it is; UpdateDestination removes it. */
   subscribe?: SubscribeOutput;
+  /** While true, nothing is sent, submits are refused, and the events of `subscribe` are skipped. Waiting messages keep waiting. Absent: an apply leaves it as it is. */
+  switched_off?: boolean;
   /** Output only, ignored in a request. A description of the target, without credentials. */
   target_description: string;
   /** What to do about an UNKNOWN attempt. Absent: hold; for NATS, resend inside a dedup window of 2 min. */
@@ -1101,10 +1209,14 @@ export interface DestinationOutput {
 
 /** A destination's state without its definition. */
 export interface DestinationSummary {
+  /** It is an endpoint that selects events by their attributes. */
+  attribute_filter: boolean;
   /** Its first troubled lane, or else its first one. Absent before it has any. */
   lane?: Lane;
   /** Its name. */
   name: string;
+  /** As in Destination. */
+  switched_off: boolean;
   /** Where messages go, without credentials. */
   target_description: string;
   /** Sums over its lanes. Its expired messages are counted in totals.expired. */
@@ -1219,6 +1331,44 @@ export interface ErrorInfo {
   reason: string;
 }
 
+/** What became of an event at one endpoint or subscription. */
+export interface EventFate {
+  /** The destination; empty for a subscription that consumers read. */
+  destination: string;
+  /** In a sentence, with what can be done. */
+  explanation: string;
+  /** In a word. */
+  fate: Fate;
+  /** The message that was made of it; absent if there is none. */
+  message?: MessageSummary;
+  /** The subscription; empty for a message that was submitted. */
+  subscription: string;
+  /** With WAITING and DISABLED: what it waits for. */
+  waiting?: Waiting;
+}
+
+/** One event, and what each reader of its stream has made of it. */
+export interface EventTrace {
+  /** The stream no longer has its entry. */
+  entry_removed: boolean;
+  /** When its content was erased. Absent: it was not. */
+  erased_at?: string;
+  /** Its event ID. */
+  event_id: string;
+  /** Its event type; empty if it has none, or if that is no longer known. */
+  event_type: string;
+  /** One for each message that was made of it, and for each subscription of the stream without one, by name. */
+  fates: EventFate[];
+  /** There are more than the 1,000 fates that are listed. Name a destination. */
+  fates_capped: boolean;
+  /** Its idempotency key, in the same way. */
+  idempotency_key: string;
+  /** When it was published or submitted. */
+  published_at?: string;
+  /** Its stream; empty for a message that was submitted to a destination. */
+  stream: string;
+}
+
 /** An event type that a stream declares. */
 export interface EventType {
   /** What it means, up to 512 bytes on one line. */
@@ -1251,7 +1401,7 @@ export interface Evidence {
   observed_at?: string;
   /** The address that was dialled, `ip:port`; empty if none was. */
   remote_address: string;
-  /** The first 2 KiB of a response that was not a success, or that answered a test message, as text, without the destination's secrets. The receiver wrote it: show it as text only. */
+  /** The first 2 KiB of a response that was not a success, or that answered a test message, as text, without the destination's secrets. Of a nack, up to 4 KiB of its error, if `detail` is not all of that. The receiver wrote it: show it as text only. */
   response_body: string;
   /** The row of the classification table that decided, for example `HTTP_H4`, `RECOVERY`, `SEND_GATE`, `OPERATOR`. */
   rule: string;
@@ -1287,6 +1437,9 @@ export interface FailedCount {
   /** Of those, how many have a later generation: they were replayed. */
   replayed: string;
 }
+
+/** The fates. - FATE_UNSPECIFIED: Not stated. - DELIVERED: The receiver has accepted it, or a consumer has acked it. - WAITING: It has not ended yet, or has not left the stream yet. - FAILED: It is a dead letter, or its group has discarded it. - EXPIRED: Its time ran out. - CANCELLED: Its message was cancelled. - ERASED: Its content was erased before it was delivered. - FILTERED_OUT: The filter did not select it. - SWITCHED_OFF: The endpoint was switched off. - DISABLED: It waits because the system has disabled the destination. - CREATED_LATER: The subscription begins after it. - SKIPPED: An operation has skipped it: a seek, a cancellation, or a resume with skip_missed. - NOT_KNOWN: There is no message, and what is still stored does not tell why. */
+export type Fate = "FATE_UNSPECIFIED" | "DELIVERED" | "WAITING" | "FAILED" | "EXPIRED" | "CANCELLED" | "ERASED" | "FILTERED_OUT" | "SWITCHED_OFF" | "DISABLED" | "CREATED_LATER" | "SKIPPED" | "NOT_KNOWN";
 
 /** One field that was refused. */
 export interface FieldViolation {
@@ -1579,8 +1732,12 @@ export interface GetPortalResponse {
   namespace: string;
   /** The platform's look, without origins. */
   portal?: PortalSettingsOutput;
+  /** The link has a renew_url, so the page goes on after expires_at. */
+  renews: boolean;
   /** As in CreatePortalLinkRequest. */
   return_url: string;
+  /** The platform lets a link that may edit see a signing secret again. */
+  reveal_secrets: boolean;
   /** What the link may do beside reading: `edit` (also create, delete and rotate), `operate` (pause, resume, resend and recover) and `test`. */
   rights: string[];
   /** The link's streams that exist, with only their names and event types. */
@@ -2190,8 +2347,12 @@ export interface ListDeadLettersQuery {
   consistency?: "CONSISTENCY_UNSPECIFIED" | "local" | "position" | "linearizable";
   /** Only of this destination. Empty: all. */
   destination?: string;
+  /** Only with this text in DeadLetter.error, whatever the case of its ASCII letters. After a leading `=`, only those of exactly this DeadLetterGroup.error. Up to 255 bytes. */
+  error?: string;
   /** Only with this last error class. Empty: all. */
   error_class?: string;
+  /** Only of this event type, or of a prefix such as `invoice.*`. */
+  event_type?: string;
   /** Only those that failed at or after this time. */
   failed_after?: Date | string;
   /** Only those that failed before this time. */
@@ -2210,6 +2371,8 @@ export interface ListDeadLettersQuery {
   stream?: string;
   /** Only of this consumer group. Excludes destination. */
   subscription?: string;
+  /** Leave out what was replayed, as a replay or purge by filter does. */
+  unreplayed?: boolean;
   /** How long to wait for the positions, up to 60 s; then the status is PENDING. Absent: 5 s. */
   wait?: string;
 }
@@ -2576,6 +2739,8 @@ export interface Message {
   tracestate: string;
   /** Attempts that were still UNKNOWN when their generation was removed by retention. */
   trimmed_unknown_attempts: number;
+  /** What it waits for. Only GetMessage and TraceEvent set it, and only while the message is pending. */
+  waiting?: Waiting;
 }
 
 /** One line of a listing of messages. */
@@ -2604,6 +2769,8 @@ export interface MessageSummary {
   idempotency_key: string;
   /** Error class of the last attempt that was not published; empty if there was none. */
   last_error_class: string;
+  /** The protocol's status of its last attempt; 0 if there was none. */
+  last_status: number;
   /** When the next attempt is due; absent if none is planned. */
   next_attempt_at?: string;
   /** As submitted; empty if none was given. */
@@ -2620,6 +2787,8 @@ export interface MessageSummary {
   state: GenerationState;
   /** The subscription that made it, if any. */
   subscription: string;
+  /** It is a test event, which has the attribute `test-event: true`. */
+  test: boolean;
 }
 
 /** Generations by state. */
@@ -2662,7 +2831,7 @@ export interface MoveReplicaOutput {
 export interface NackBody {
   /** How long they wait before the next delivery, 0s to 30 days, in place of the subscription's delay. Excludes permanent. Needs apply version 9. */
   delay?: string;
-  /** Why, for the ledger. Cut to 256 bytes. */
+  /** Why, for the ledger. A text of more than 4 KiB, such as a stack trace, keeps its first and its last lines. */
   error?: string;
   /** Do not retry. */
   permanent?: boolean;
@@ -2870,6 +3039,8 @@ export interface Operation {
   add_shards?: AddShardsOutput;
   /** Give existing endpoints the platform's defaults. */
   apply_endpoint_defaults?: ApplyEndpointDefaultsOutput;
+  /** Cancels the waiting messages of a destination or consumer group. */
+  cancel_messages?: CancelMessagesOutput;
   /** Stops further pages of an operation. */
   cancel_operation?: CancelOperationOutput;
   /** Canonical hash of kind, scope, parameters and reason, 64 lower-case hexadecimal digits. Equal for equal operations. */
@@ -3115,7 +3286,7 @@ export interface Platform {
   created_at?: Date | string;
   /** Output only, ignored in a request. Who applied it. */
   created_by?: string;
-  /** Values for new destinations with the profile `customer`. They win over the profile, and an endpoint's own win over them. Not name, profile, subscribe, http.url or a secret. */
+  /** Values for new destinations with the profile `customer`. They win over the profile, and an endpoint's own win over them. Not name, profile, subscribe, switched_off, http.url or a secret. */
   endpoint_defaults?: Destination;
   /** The catalog: up to 1,000 event types. The types that a stream declares add to it. */
   event_types?: CatalogEventType[];
@@ -3125,6 +3296,8 @@ export interface Platform {
   namespace_defaults?: NamespaceDefaults;
   /** How the portal looks, and who may embed it. */
   portal?: PortalSettings;
+  /** Lets portal links and the administrators of a namespace see a signing secret again, through RevealSecret. */
+  reveal_secrets?: boolean;
   /** Output only, ignored in a request. From 1; 0 while there is no definition. */
   version?: number;
 }
@@ -3135,7 +3308,7 @@ export interface PlatformOutput {
   created_at?: string;
   /** Output only, ignored in a request. Who applied it. */
   created_by: string;
-  /** Values for new destinations with the profile `customer`. They win over the profile, and an endpoint's own win over them. Not name, profile, subscribe, http.url or a secret. */
+  /** Values for new destinations with the profile `customer`. They win over the profile, and an endpoint's own win over them. Not name, profile, subscribe, switched_off, http.url or a secret. */
   endpoint_defaults?: DestinationOutput;
   /** The catalog: up to 1,000 event types. The types that a stream declares add to it. */
   event_types: CatalogEventTypeOutput[];
@@ -3145,6 +3318,8 @@ export interface PlatformOutput {
   namespace_defaults?: NamespaceDefaultsOutput;
   /** How the portal looks, and who may embed it. */
   portal?: PortalSettingsOutput;
+  /** Lets portal links and the administrators of a namespace see a signing secret again, through RevealSecret. */
+  reveal_secrets: boolean;
   /** Output only, ignored in a request. From 1; 0 while there is no definition. */
   version: number;
 }
@@ -3512,6 +3687,8 @@ export interface RecoverResult {
   left_out?: RecoverLeftOut;
   /** An operator has paused the destination, or a slot of it. Nothing is sent there until resume_lane. */
   paused: boolean;
+  /** The destination is switched off now. Nothing is sent until it is switched on. */
+  switched_off: boolean;
   /** UNCERTAIN messages that are sent again. */
   uncertain: string;
   /** Entries that the destination's subscriptions had not relayed when the recover was requested. They are not part of OperationProgress.applied, and are counted only for the operation as a whole. */
@@ -3908,6 +4085,20 @@ export interface RetryPolicyOutput {
 /** The choices. - RETRY_PRESET_UNSPECIFIED: None, unless no other retry field is set. - standard: 12 attempts over two days, after 1s, 5s, 30s, 2m, 10m, 30m, 2h, 5h, 10h, 14h and 20h, each plus up to a fifth. */
 export type RetryPreset = "RETRY_PRESET_UNSPECIFIED" | "standard";
 
+/** Whose signing secret to show. */
+export interface RevealSecretBody {
+  /** As in RotateSecretRequest. */
+  scheme?: string;
+}
+
+/** A signing secret. */
+export interface RevealSecretResponse {
+  /** The newest one. A secret that a rotation has replaced is never shown. */
+  secret: string;
+  /** The destination's version that has it. */
+  version: number;
+}
+
 /** The key to revoke. */
 export interface RevokeApiKeyBody {
   /** Why, for the audit: 1 to 256 bytes. */
@@ -4058,8 +4249,8 @@ export interface SeekOutput {
   to: string;
 }
 
-/** The causes, in the order in which they are looked for: the first that applies is reported. - HOLD_UNSPECIFIED: Not stated. - SENDING: Nothing holds it up. - NOT_LEADING: The responding node does not lead the shard and cannot tell. - FAILED: The leader could not read the shard's state; the shard is stopping. - DRAINING: The leader drains before its process stops or hands its leadership over. - CLOSED: The gate is CLOSED. - PAUSED: The gate is PAUSED. - NOTHING_DUE: Nothing is due. - ORDER_WAIT: All that is due waits behind the heads of its ordering keys. - RECOVERING: The leader is recovering the attempts that an earlier leader left open. - CLOCK_GATE: The leader's wall clock jumped and is not trusted yet. - CIRCUIT_OPEN: The circuit is open: until its time has passed and the readiness check succeeds. - TRIAL: The circuit is half-open, and its one trial is under way. - BLOCKED: The target is not as the destination says; see BlockedReason. - CONNECTING: A connection is being made, or will be after a pause. - AT_MAX_IN_FLIGHT: Requests or bytes in flight are at their limit. - RATE_LIMITED: rate_per_second is reached. - LOG_BUSY: The log was too busy to record new attempts. They are proposed again after a pause. - DISABLED: The system has disabled the lane, and no operator has paused it. It is reported in place of PAUSED. */
-export type SendHold = "HOLD_UNSPECIFIED" | "SENDING" | "NOT_LEADING" | "FAILED" | "DRAINING" | "CLOSED" | "PAUSED" | "NOTHING_DUE" | "ORDER_WAIT" | "RECOVERING" | "CLOCK_GATE" | "CIRCUIT_OPEN" | "TRIAL" | "BLOCKED" | "CONNECTING" | "AT_MAX_IN_FLIGHT" | "RATE_LIMITED" | "LOG_BUSY" | "DISABLED";
+/** The causes, in the order in which they are looked for: the first that applies is reported. - HOLD_UNSPECIFIED: Not stated. - SENDING: Nothing holds it up. - NOT_LEADING: The responding node does not lead the shard and cannot tell. - FAILED: The leader could not read the shard's state; the shard is stopping. - DRAINING: The leader drains before its process stops or hands its leadership over. - CLOSED: The gate is CLOSED. - PAUSED: The gate is PAUSED. - NOTHING_DUE: Nothing is due. - ORDER_WAIT: All that is due waits behind the heads of its ordering keys. - RECOVERING: The leader is recovering the attempts that an earlier leader left open. - CLOCK_GATE: The leader's wall clock jumped and is not trusted yet. - CIRCUIT_OPEN: The circuit is open: until its time has passed and the readiness check succeeds. - TRIAL: The circuit is half-open, and its one trial is under way. - BLOCKED: The target is not as the destination says; see BlockedReason. - CONNECTING: A connection is being made, or will be after a pause. - AT_MAX_IN_FLIGHT: Requests or bytes in flight are at their limit. - RATE_LIMITED: rate_per_second is reached. - LOG_BUSY: The log was too busy to record new attempts. They are proposed again after a pause. - DISABLED: The system has disabled the lane, and no operator has paused it. It is reported in place of PAUSED. - SWITCHED_OFF: The destination is switched off. It is reported in place of PAUSED and DISABLED. */
+export type SendHold = "HOLD_UNSPECIFIED" | "SENDING" | "NOT_LEADING" | "FAILED" | "DRAINING" | "CLOSED" | "PAUSED" | "NOTHING_DUE" | "ORDER_WAIT" | "RECOVERING" | "CLOCK_GATE" | "CIRCUIT_OPEN" | "TRIAL" | "BLOCKED" | "CONNECTING" | "AT_MAX_IN_FLIGHT" | "RATE_LIMITED" | "LOG_BUSY" | "DISABLED" | "SWITCHED_OFF";
 
 /** Sets the number of voters of each shard, and of the control group. While fewer than five nodes are ACTIVE, three of five vote. It needs apply version 11. */
 export interface SetReplicas {
@@ -4434,6 +4625,10 @@ export interface Subscription {
   positions?: SubscriptionPosition[];
   /** `production`, `fast`, `batch`, `debug` or `projection`. */
   profile?: string;
+  /** stream: the same per minute. Excludes rate_per_second. */
+  rate_per_minute?: number;
+  /** stream: deliveries per second to all consumers together, redeliveries included, up to 1,000,000. It is split evenly over the partitions. Absent or 0: no limit. */
+  rate_per_second?: number;
   /** stream: how long acknowledged messages stay in the ledger. Default: 7 days. */
   retention?: string;
   /** stream, push: turns on retention for a stream that sets none itself. 0 or absent: no cap. */
@@ -4452,6 +4647,8 @@ export interface Subscription {
   status_reason?: string;
   /** The stream. Required, and fixed at creation. */
   stream?: string;
+  /** Output only. push: it skips all entries, because the endpoint that owns it is switched off. */
+  switched_off?: boolean;
   /** event_store: seconds between a worker's reads while it is caught up, up to 60. Default: 1. */
   tick_interval?: number;
   /** Output only. stream: counts since it was created. */
@@ -4562,6 +4759,10 @@ export interface SubscriptionOutput {
   positions: SubscriptionPositionOutput[];
   /** `production`, `fast`, `batch`, `debug` or `projection`. */
   profile: string;
+  /** stream: the same per minute. Excludes rate_per_second. */
+  rate_per_minute?: number;
+  /** stream: deliveries per second to all consumers together, redeliveries included, up to 1,000,000. It is split evenly over the partitions. Absent or 0: no limit. */
+  rate_per_second?: number;
   /** stream: how long acknowledged messages stay in the ledger. Default: 7 days. */
   retention?: string;
   /** stream, push: turns on retention for a stream that sets none itself. 0 or absent: no cap. */
@@ -4580,6 +4781,8 @@ export interface SubscriptionOutput {
   status_reason: string;
   /** The stream. Required, and fixed at creation. */
   stream: string;
+  /** Output only. push: it skips all entries, because the endpoint that owns it is switched off. */
+  switched_off: boolean;
   /** event_store: seconds between a worker's reads while it is caught up, up to 60. Default: 1. */
   tick_interval?: number;
   /** Output only. stream: counts since it was created. */
@@ -4680,6 +4883,24 @@ export interface Tombstone {
   reason: string;
   /** When it was removed. */
   removed_at?: string;
+}
+
+/** The parameters of TraceEvent. */
+export interface TraceEventQuery {
+  /** Only what became of it at this destination. Empty: everywhere. */
+  destination?: string;
+  /** Its event ID, or the idempotency key with which it was published or submitted. The event ID of a submitted message is its message ID. A text that is the ID of no event counts as a key. */
+  id_or_key?: string;
+  /** next_page_token of the previous page. Empty: the first page. */
+  page_token?: string;
+}
+
+/** What became of the events that have an ID or a key. */
+export interface TraceEventResponse {
+  /** At most one for an event ID. A key can have been used in several streams, or again after it had expired. */
+  events: EventTrace[];
+  /** Set if the search for a key has found nothing so far, and has not seen all events with an ordering key yet. */
+  next_page_token: string;
 }
 
 /** Transfers the leadership of a shard, without making any attempt UNKNOWN. */
@@ -4864,6 +5085,21 @@ export interface VerifyDigests {
 export interface VerifyDigestsOutput {
   /** The shard. Absent: all. */
   shard?: number;
+}
+
+/** The causes. - WAIT_UNSPECIFIED: Not stated. - ANSWER: The answer to a request, or the ack of a lease. - DECISION: A decision about an attempt whose outcome is unknown. - SWITCHED_OFF: Its destination is switched off. - PAUSED: Its lane, or the whole cluster, is paused. - DISABLED: The system has disabled its destination. - ORDERING_KEY: An earlier message with the same ordering key. - SCHEDULE: Its deliver_at. - RETRY: The time of its next retry. - CIRCUIT: The circuit breaker, which other failures have opened. - BLOCKED: The target cannot be reached, or is not as the destination says. - TURN: Its turn, under the limits on rate and concurrency. - CONSUMER: A consumer that reads it. */
+export type WaitCause = "WAIT_UNSPECIFIED" | "ANSWER" | "DECISION" | "SWITCHED_OFF" | "PAUSED" | "DISABLED" | "ORDERING_KEY" | "SCHEDULE" | "RETRY" | "CIRCUIT" | "BLOCKED" | "TURN" | "CONSUMER";
+
+/** Why a pending message has not ended yet. */
+export interface Waiting {
+  /** With ORDERING_KEY: the message that must end first. */
+  behind_message_id: string;
+  /** What it waits for. Of several causes, this is the one that a person must deal with, or else the one that ends last. */
+  cause: WaitCause;
+  /** The same as a sentence, with what an operator can do. */
+  explanation: string;
+  /** When the wait ends by itself; absent if that is not known, or if it does not. */
+  until?: string;
 }
 
 /** A message after a change. */

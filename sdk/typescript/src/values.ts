@@ -97,6 +97,14 @@ export function clipped(text: string, size: number): string {
   return bytes.toString("utf8", 0, bytes.write(text));
 }
 
+/** Shortens an error to its first and last 4 KiB, where a stack trace says most. A node keeps less than that. */
+export function bothEnds(error: string): string {
+  const half = 4096;
+  const bytes = Buffer.from(error);
+  if (bytes.length <= 2 * half) return bytes.toString();
+  return `${bytes.subarray(0, half).toString()}\n${bytes.subarray(-half).toString()}`;
+}
+
 export function checkRange(name: string, value: number | undefined, low: number, high: number): void {
   if (value !== undefined && !(Number.isInteger(value) && value >= low && value <= high)) {
     throw new RangeError(`${name} is ${value}, want a whole number from ${low} to ${high}`);

@@ -28,6 +28,7 @@ const decidedAtApply = new Set([
   "INVALID_DELIVERY_WINDOW",
   "ORDERING_KEY_NOT_SUPPORTED",
   "LANE_CLOSED",
+  "SWITCHED_OFF",
   "LANE_BACKLOG_FULL",
   "STREAM_FULL",
 ]);

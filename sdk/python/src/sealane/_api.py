@@ -17,15 +17,18 @@ GET_DISK_USAGE = Route("GET", "/v1/cluster/disk-usage", idempotent=True, shape=(
 LIST_INVITATIONS = Route("GET", "/v1/cluster/invitations", idempotent=True, shape=("invitations",))
 CREATE_INVITATION = Route("POST", "/v1/cluster/invitations", shape=("expires_at", "token",))
 WITHDRAW_INVITATION = Route("POST", "/v1/cluster/invitations/{node_id}:withdraw", idempotent=True, shape=("unchanged", "warnings",))
+COUNT_DEAD_LETTERS = Route("GET", "/v1/deadLetterCounts", idempotent=True, shape=("examined", "groups", "next_page_token",))
 LIST_DEAD_LETTERS = Route("GET", "/v1/deadLetters", idempotent=True, shape=("dead_letters", "next_page_token", "reads",))
 GET_DEAD_LETTER = Route("GET", "/v1/deadLetters/{message_id}", idempotent=True)
 LIST_DESTINATION_SUMMARIES = Route("GET", "/v1/destinationSummaries", idempotent=True, shape=("destinations", "next_page_token",))
 LIST_DESTINATIONS = Route("GET", "/v1/destinations", idempotent=True, shape=("destinations", "next_page_token",))
 DELETE_DESTINATION = Route("DELETE", "/v1/destinations/{name}", id_field="operation_id")
-GET_DESTINATION = Route("GET", "/v1/destinations/{name}", idempotent=True, shape=("circuit", "created_at", "created_by", "dead_letter", "description", "follow_newest", "grpc", "http", "idempotency_window", "kafka", "labels", "lane", "name", "namespace", "nats", "payload_retention", "profile", "redis", "retention", "retry", "retry_span", "rotation_reason", "set_by_platform", "set_by_profile", "stream", "subscribe", "target_description", "uncertainty", "version",))
+GET_DESTINATION = Route("GET", "/v1/destinations/{name}", idempotent=True, shape=("circuit", "created_at", "created_by", "dead_letter", "description", "follow_newest", "grpc", "http", "idempotency_window", "kafka", "labels", "lane", "name", "namespace", "nats", "payload_retention", "profile", "redis", "retention", "retry", "retry_span", "rotation_reason", "set_by_platform", "set_by_profile", "stream", "subscribe", "switched_off", "target_description", "uncertainty", "version",))
 UPDATE_DESTINATION = Route("PATCH", "/v1/destinations/{name}", shape=("created_at", "generated_secret", "name", "repin", "retry_span", "unchanged", "version", "warnings",))
 APPLY_DESTINATION = Route("PUT", "/v1/destinations/{name}", shape=("created_at", "generated_secret", "name", "repin", "retry_span", "unchanged", "version", "warnings",))
+REVEAL_SECRET = Route("POST", "/v1/destinations/{name}:revealSecret", idempotent=True, shape=("secret", "version",))
 ROTATE_SECRET = Route("POST", "/v1/destinations/{name}:rotateSecret", id_field="request_id", generate_id=True, shape=("generated_secret", "name", "previous_secret_expires_at", "unchanged", "version", "warnings",))
+TRACE_EVENT = Route("GET", "/v1/eventTraces", idempotent=True, shape=("events", "next_page_token",))
 FIND_EVENT = Route("GET", "/v1/events/{id}", idempotent=True, shape=("namespace", "stream",))
 LIST_LANES = Route("GET", "/v1/lanes", idempotent=True, shape=("lanes", "next_page_token", "reads",))
 LIST_MESSAGES = Route("GET", "/v1/messages", idempotent=True, shape=("messages", "next_page_token", "reads",))
@@ -36,29 +39,29 @@ RESCHEDULE = Route("POST", "/v1/messages/{id}:reschedule", id_field="request_id"
 SEARCH_NAMES = Route("GET", "/v1/names", idempotent=True, shape=("destinations", "streams", "subscriptions",))
 LIST_NAMESPACES = Route("GET", "/v1/namespaces", idempotent=True, shape=("namespaces", "next_page_token",))
 CREATE_NAMESPACE = Route("POST", "/v1/namespaces", idempotent=True, shape=("namespace", "unchanged",))
-DELETE_NAMESPACE = Route("DELETE", "/v1/namespaces/{name}", id_field="operation_id", generate_id=True, shape=("abandon_export", "activate_node", "actor", "add_node", "add_shards", "apply_endpoint_defaults", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "set_replicas", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests",))
+DELETE_NAMESPACE = Route("DELETE", "/v1/namespaces/{name}", id_field="operation_id", generate_id=True, shape=("abandon_export", "activate_node", "actor", "add_node", "add_shards", "apply_endpoint_defaults", "cancel_messages", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "set_replicas", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests",))
 GET_NAMESPACE = Route("GET", "/v1/namespaces/{name}", idempotent=True, shape=("active", "created", "creation_id", "deletion_id", "description", "in_file", "labels", "name", "quota", "reopened", "revoked", "updated", "use",))
 UPDATE_NAMESPACE = Route("PATCH", "/v1/namespaces/{name}", idempotent=True, shape=("active", "created", "creation_id", "deletion_id", "description", "in_file", "labels", "name", "quota", "reopened", "revoked", "updated", "use",))
 REVOKE_NAMESPACE = Route("POST", "/v1/namespaces/{name}:revoke", idempotent=True, shape=("namespace", "unchanged", "warnings",))
 LIST_OPERATIONS = Route("GET", "/v1/operations", idempotent=True, shape=("next_page_token", "operations",))
-CREATE_OPERATION = Route("POST", "/v1/operations", idempotent=True, id_field="operation_id", generate_id=True, shape=("abandon_export", "activate_node", "actor", "add_node", "add_shards", "apply_endpoint_defaults", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "set_replicas", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests",))
-GET_OPERATION = Route("GET", "/v1/operations/{id}", idempotent=True, shape=("abandon_export", "activate_node", "actor", "add_node", "add_shards", "apply_endpoint_defaults", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "set_replicas", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests",))
+CREATE_OPERATION = Route("POST", "/v1/operations", idempotent=True, id_field="operation_id", generate_id=True, shape=("abandon_export", "activate_node", "actor", "add_node", "add_shards", "apply_endpoint_defaults", "cancel_messages", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "set_replicas", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests",))
+GET_OPERATION = Route("GET", "/v1/operations/{id}", idempotent=True, shape=("abandon_export", "activate_node", "actor", "add_node", "add_shards", "apply_endpoint_defaults", "cancel_messages", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "set_replicas", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests",))
 GET_OVERVIEW = Route("GET", "/v1/overview", idempotent=True, shape=("activity", "most_dead_letters", "step", "totals", "troubled_lanes", "troubled_lanes_capped", "unreadable_shards",))
 DELETE_PLATFORM = Route("DELETE", "/v1/platform", shape=("unchanged",))
-GET_PLATFORM = Route("GET", "/v1/platform", idempotent=True, shape=("created_at", "created_by", "endpoint_defaults", "event_types", "https_only", "namespace_defaults", "portal", "version",))
+GET_PLATFORM = Route("GET", "/v1/platform", idempotent=True, shape=("created_at", "created_by", "endpoint_defaults", "event_types", "https_only", "namespace_defaults", "portal", "reveal_secrets", "version",))
 APPLY_PLATFORM = Route("PUT", "/v1/platform", shape=("created_at", "unchanged", "version", "warnings",))
-GET_PORTAL = Route("GET", "/v1/portal", idempotent=True, shape=("event_types", "expires_at", "https_only", "max_endpoints", "namespace", "portal", "return_url", "rights", "streams", "theme",))
+GET_PORTAL = Route("GET", "/v1/portal", idempotent=True, shape=("event_types", "expires_at", "https_only", "max_endpoints", "namespace", "portal", "renews", "return_url", "reveal_secrets", "rights", "streams", "theme",))
 CREATE_PORTAL_LINK = Route("POST", "/v1/portalLinks", idempotent=True, shape=("expires_at", "token", "url", "warnings",))
 LIST_STREAMS = Route("GET", "/v1/streams", idempotent=True, shape=("next_page_token", "streams",))
-DELETE_STREAM = Route("DELETE", "/v1/streams/{name}", id_field="operation_id", generate_id=True, shape=("abandon_export", "activate_node", "actor", "add_node", "add_shards", "apply_endpoint_defaults", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "set_replicas", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests",))
+DELETE_STREAM = Route("DELETE", "/v1/streams/{name}", id_field="operation_id", generate_id=True, shape=("abandon_export", "activate_node", "actor", "add_node", "add_shards", "apply_endpoint_defaults", "cancel_messages", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "set_replicas", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests",))
 GET_STREAM = Route("GET", "/v1/streams/{name}", idempotent=True, shape=("bytes", "created_at", "dropped_unread", "event_types", "idempotency_window", "length", "max_bytes", "name", "namespace", "notifications", "partition_status", "partitions", "retention_max_age", "retention_maxlen", "version", "when_full",))
 APPLY_STREAM = Route("PUT", "/v1/streams/{name}", shape=("name", "unchanged", "version", "warnings",))
 LIST_ENTRIES = Route("GET", "/v1/streams/{name}/entries", idempotent=True, shape=("entries", "head", "next_after", "next_page_token",))
 GET_ENTRY = Route("GET", "/v1/streams/{name}/entries/{entry_id}", idempotent=True, shape=("entry", "messages", "messages_capped",))
 LIST_PROFILES = Route("GET", "/v1/subscriptionProfiles", idempotent=True, shape=("profiles",))
 LIST_SUBSCRIPTIONS = Route("GET", "/v1/subscriptions", idempotent=True, shape=("next_page_token", "subscriptions",))
-DELETE_SUBSCRIPTION = Route("DELETE", "/v1/subscriptions/{name}", id_field="operation_id", generate_id=True, shape=("abandon_export", "activate_node", "actor", "add_node", "add_shards", "apply_endpoint_defaults", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "set_replicas", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests",))
-GET_SUBSCRIPTION = Route("GET", "/v1/subscriptions/{name}", idempotent=True, shape=("attribute_values", "attributes", "blocked", "blocking_timeout_ms", "circuit", "consumer_count", "consumers", "created_at", "dead_letter", "destination", "dlq_depth", "enable_dlq", "event_types", "holds_retention", "lag", "lag_seconds", "lane", "lease", "lifetime", "max_in_flight", "max_pending", "max_retries", "max_retry_delay_seconds", "messages_per_tick", "name", "namespace", "oldest_unsettled_seconds", "on_uncertain", "origin_stream", "owned_by_destination", "owner", "payload_retention", "pending", "position_update_interval", "positions", "profile", "retention", "retention_maxlen", "retry_backoff", "retry_delay_seconds", "sources", "start", "status", "status_reason", "stream", "tick_interval", "totals", "type", "version", "when_exhausted",))
+DELETE_SUBSCRIPTION = Route("DELETE", "/v1/subscriptions/{name}", id_field="operation_id", generate_id=True, shape=("abandon_export", "activate_node", "actor", "add_node", "add_shards", "apply_endpoint_defaults", "cancel_messages", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_lane", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "resume_cluster", "resume_lane", "rotate_keys", "seek", "set_replicas", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests",))
+GET_SUBSCRIPTION = Route("GET", "/v1/subscriptions/{name}", idempotent=True, shape=("attribute_values", "attributes", "blocked", "blocking_timeout_ms", "circuit", "consumer_count", "consumers", "created_at", "dead_letter", "destination", "dlq_depth", "enable_dlq", "event_types", "holds_retention", "lag", "lag_seconds", "lane", "lease", "lifetime", "max_in_flight", "max_pending", "max_retries", "max_retry_delay_seconds", "messages_per_tick", "name", "namespace", "oldest_unsettled_seconds", "on_uncertain", "origin_stream", "owned_by_destination", "owner", "payload_retention", "pending", "position_update_interval", "positions", "profile", "rate_per_minute", "rate_per_second", "retention", "retention_maxlen", "retry_backoff", "retry_delay_seconds", "sources", "start", "status", "status_reason", "stream", "switched_off", "tick_interval", "totals", "type", "version", "when_exhausted",))
 APPLY_SUBSCRIPTION = Route("PUT", "/v1/subscriptions/{name}", shape=("name", "unchanged", "version", "warnings",))
 ACK = Route("POST", "/v1/subscriptions/{name}:ack", idempotent=True, shape=("results",))
 COMMIT = Route("POST", "/v1/subscriptions/{name}:commit", idempotent=True)
@@ -105,6 +108,10 @@ class Api(BlockingBase):
         """Ends the invitation of a node, so that neither its token nor the host that has redeemed it can join. Needs apply version 11. Role: cluster."""
         return cast("types.WithdrawInvitationResponse", self._call(WITHDRAW_INVITATION, [node_id], fields))
 
+    def count_dead_letters(self, **fields: Unpack[types.CountDeadLettersQuery]) -> Iterator[types.DeadLetterGroup]:
+        """Dead letters counted by their error."""
+        return cast("Iterator[types.DeadLetterGroup]", self._list(COUNT_DEAD_LETTERS, [], fields, "groups"))
+
     def list_dead_letters(self, **fields: Unpack[types.ListDeadLettersQuery]) -> Iterator[types.DeadLetter]:
         """Dead letters, newest failure first."""
         return cast("Iterator[types.DeadLetter]", self._list(LIST_DEAD_LETTERS, [], fields, "dead_letters"))
@@ -137,9 +144,17 @@ class Api(BlockingBase):
         """Registers a destination, or the next version of one. Over REST the body is the destination, in the shape of a destination file. A definition equal to the newest version makes no new one."""
         return cast("types.ApplyDestinationResponse", self._call(APPLY_DESTINATION, [name], fields, definition))
 
+    def reveal_secret(self, name: str, **fields: Unpack[types.RevealSecretBody]) -> types.RevealSecretResponse:
+        """Shows a webhook's signing secret again, if the platform allows that. Each call is audited. Role admin."""
+        return cast("types.RevealSecretResponse", self._call(REVEAL_SECRET, [name], fields))
+
     def rotate_secret(self, name: str, **fields: Unpack[types.RotateSecretBody]) -> types.RotateSecretResponse:
         """Replaces a webhook's signing secret. Requests carry both signatures during the grace time. Role admin."""
         return cast("types.RotateSecretResponse", self._call(ROTATE_SECRET, [name], fields))
+
+    def trace_event(self, **fields: Unpack[types.TraceEventQuery]) -> Iterator[types.EventTrace]:
+        """What became of an event: for each endpoint and subscription its message, or why there is none."""
+        return cast("Iterator[types.EventTrace]", self._list(TRACE_EVENT, [], fields, "events"))
 
     def find_event(self, id: str) -> types.FindEventResponse:
         """Finds the namespace of an event."""
@@ -339,6 +354,10 @@ class AsyncApi(AsyncBase):
         """Ends the invitation of a node, so that neither its token nor the host that has redeemed it can join. Needs apply version 11. Role: cluster."""
         return cast("types.WithdrawInvitationResponse", await self._call(WITHDRAW_INVITATION, [node_id], fields))
 
+    def count_dead_letters(self, **fields: Unpack[types.CountDeadLettersQuery]) -> AsyncIterator[types.DeadLetterGroup]:
+        """Dead letters counted by their error."""
+        return cast("AsyncIterator[types.DeadLetterGroup]", self._list(COUNT_DEAD_LETTERS, [], fields, "groups"))
+
     def list_dead_letters(self, **fields: Unpack[types.ListDeadLettersQuery]) -> AsyncIterator[types.DeadLetter]:
         """Dead letters, newest failure first."""
         return cast("AsyncIterator[types.DeadLetter]", self._list(LIST_DEAD_LETTERS, [], fields, "dead_letters"))
@@ -371,9 +390,17 @@ class AsyncApi(AsyncBase):
         """Registers a destination, or the next version of one. Over REST the body is the destination, in the shape of a destination file. A definition equal to the newest version makes no new one."""
         return cast("types.ApplyDestinationResponse", await self._call(APPLY_DESTINATION, [name], fields, definition))
 
+    async def reveal_secret(self, name: str, **fields: Unpack[types.RevealSecretBody]) -> types.RevealSecretResponse:
+        """Shows a webhook's signing secret again, if the platform allows that. Each call is audited. Role admin."""
+        return cast("types.RevealSecretResponse", await self._call(REVEAL_SECRET, [name], fields))
+
     async def rotate_secret(self, name: str, **fields: Unpack[types.RotateSecretBody]) -> types.RotateSecretResponse:
         """Replaces a webhook's signing secret. Requests carry both signatures during the grace time. Role admin."""
         return cast("types.RotateSecretResponse", await self._call(ROTATE_SECRET, [name], fields))
+
+    def trace_event(self, **fields: Unpack[types.TraceEventQuery]) -> AsyncIterator[types.EventTrace]:
+        """What became of an event: for each endpoint and subscription its message, or why there is none."""
+        return cast("AsyncIterator[types.EventTrace]", self._list(TRACE_EVENT, [], fields, "events"))
 
     async def find_event(self, id: str) -> types.FindEventResponse:
         """Finds the namespace of an event."""

@@ -16,7 +16,7 @@ from ._invoke import Call, WrongHandler
 from ._responses import for_receipts
 from ._subscriber import FINAL, MAX_BATCH, TICK, Job, Options, Overdue, Subscriber, pause_if_early, renewal_timeout
 from ._transport import LONGEST_PAUSE, Transport
-from ._values import check_range, clipped, seconds, wait_seconds
+from ._values import both_ends, check_range, seconds, wait_seconds
 
 MAX_READS = 4
 MAX_LEASES = 10_000
@@ -349,7 +349,7 @@ class Member(Subscriber):
         if isinstance(error, WrongHandler | KeyboardInterrupt):
             return RELEASED
         self.hooks.report(error, call.delivery)
-        text = clipped(_describe(error), 256)
+        text = both_ends(_describe(error))
         if isinstance(error, RetryAfter):
             return Nack(text, delay=_delay(error.seconds))
         log.warning("%s: the handler failed for entry %s", self.name, call.delivery.entry_id, exc_info=error)

@@ -106,6 +106,15 @@ def clipped(text: str, size: int) -> str:
     return text.encode(errors="replace")[:size].decode(errors="ignore")
 
 
+def both_ends(error: str) -> str:
+    """Shortens an error to its first and last 4 KiB, where a stack trace says most. A node keeps less than that."""
+    half = 4096
+    data = error.encode(errors="replace")
+    if len(data) > 2 * half:
+        data = data[:half] + b"\n" + data[-half:]
+    return data.decode(errors="ignore")
+
+
 def check_range(name: str, value: float | None, low: float, high: float) -> None:
     if value is None:
         return

@@ -31,6 +31,7 @@ DECIDED_AT_APPLY = frozenset(
         "INVALID_DELIVERY_WINDOW",
         "ORDERING_KEY_NOT_SUPPORTED",
         "LANE_CLOSED",
+        "SWITCHED_OFF",
         "LANE_BACKLOG_FULL",
         "STREAM_FULL",
     }

@@ -297,6 +297,46 @@ class CancelBody(TypedDict):
     """For the history, up to 256 bytes; a longer one is cut."""
 
 
+class CancelMessages(TypedDict):
+    """Cancels waiting messages, and makes a consumer group skip the entries that it has not read. A message that the receiver may have is refused with TOO_LATE, and what arrives after the operation has begun is left alone. Fields that are set must all match."""
+    accepted_after: NotRequired[datetime | str]
+    """Only what was submitted or published at or after this time."""
+    accepted_before: NotRequired[datetime | str]
+    """Only what was submitted or published before this time."""
+    deliver_after: NotRequired[datetime | str]
+    """Only messages whose deliver_at is this time or a later one."""
+    destination: NotRequired[str]
+    """Name of the destination; either this or subscription."""
+    dry_run: NotRequired[bool]
+    """Only count."""
+    event_type: NotRequired[str]
+    """Only of this event type, or of a prefix such as `invoice.*`."""
+    rate_per_second: NotRequired[int]
+    """Messages per second over all shards, up to 100,000. 0 means 1,000."""
+    subscription: NotRequired[str]
+    """Name of the consumer group."""
+
+
+class CancelMessagesOutput(TypedDict):
+    """Cancels waiting messages, and makes a consumer group skip the entries that it has not read. A message that the receiver may have is refused with TOO_LATE, and what arrives after the operation has begun is left alone. Fields that are set must all match."""
+    accepted_after: NotRequired[str]
+    """Only what was submitted or published at or after this time."""
+    accepted_before: NotRequired[str]
+    """Only what was submitted or published before this time."""
+    deliver_after: NotRequired[str]
+    """Only messages whose deliver_at is this time or a later one."""
+    destination: str
+    """Name of the destination; either this or subscription."""
+    dry_run: bool
+    """Only count."""
+    event_type: str
+    """Only of this event type, or of a prefix such as `invoice.*`."""
+    rate_per_second: int
+    """Messages per second over all shards, up to 100,000. 0 means 1,000."""
+    subscription: str
+    """Name of the consumer group."""
+
+
 class CancelOperation(TypedDict):
     """Stops an operation. Completed steps are not undone."""
     operation_id: NotRequired[str]
@@ -502,6 +542,31 @@ class CommitResponse(TypedDict):
 Consistency: TypeAlias = Literal["CONSISTENCY_UNSPECIFIED", "local", "position", "linearizable"]
 
 
+CountDeadLettersQuery = TypedDict("CountDeadLettersQuery", {
+    "filter.destination": NotRequired[str],
+    "filter.error": NotRequired[str],
+    "filter.error_class": NotRequired[str],
+    "filter.event_type": NotRequired[str],
+    "filter.failed_after": NotRequired[datetime | str],
+    "filter.failed_before": NotRequired[datetime | str],
+    "filter.reason": NotRequired['Literal["REASON_UNSPECIFIED", "PUBLISHED", "EVIDENCE", "PERMANENT_FAILURE", "EXHAUSTED", "UNCERTAINTY_GIVEN_UP", "OPERATOR_GAVE_UP", "LANE_CLOSED", "EXPIRE_AT", "LIFETIME", "CANCELLED", "RESCHEDULED", "REPLAYED", "DISCARDED", "ERASED"]'],
+    "filter.state": NotRequired['Literal["STATE_UNSPECIFIED", "SCHEDULED", "IN_FLIGHT", "RETRY_WAIT", "UNCERTAIN", "DELIVERED", "DEAD_LETTERED", "CANCELLED", "EXPIRED", "SUPERSEDED"]'],
+    "filter.stream": NotRequired[str],
+    "filter.subscription": NotRequired[str],
+    "page_token": NotRequired[str],
+})
+
+
+class CountDeadLettersResponse(TypedDict):
+    """The counts of a part of the dead letters. Add up the pages for the whole."""
+    examined: str
+    """How many dead letters this page has looked at, whether or not they matched."""
+    groups: 'list[DeadLetterGroup]'
+    """The largest first. After 1,000 groups, further errors of the page are counted under the error `(other)`."""
+    next_page_token: str
+    """Token of the next page; empty on the last one."""
+
+
 class CreateApiKeyRequest(TypedDict):
     """The key to create."""
     expires_at: NotRequired[datetime | str]
@@ -592,6 +657,8 @@ class CreateOperationRequest(TypedDict):
     """Give the cluster more shards."""
     apply_endpoint_defaults: NotRequired['ApplyEndpointDefaults']
     """Give existing endpoints the platform's defaults."""
+    cancel_messages: NotRequired['CancelMessages']
+    """Cancels the waiting messages of a destination or consumer group."""
     cancel_operation: NotRequired['CancelOperation']
     """Stops further pages of an operation."""
     close_lane: NotRequired['CloseLane']
@@ -704,6 +771,8 @@ class DeadLetter(TypedDict):
     """The pinned destination version, from 1."""
     erased_at: NotRequired[str]
     """When its content was erased with that of its entry. Absent: it was not."""
+    error: str
+    """The last error in one line of up to 160 bytes: that of the nack, or the error class with the beginning of the response. Empty if there was no attempt. The receiver wrote it: show it as text only."""
     event_id: str
     """See Message.event_id."""
     event_type: str
@@ -806,8 +875,12 @@ class DeadLetterFilter(TypedDict):
     """Selects failed generations. Fields that are set must all match; a filter without any matches every dead letter of the namespace."""
     destination: NotRequired[str]
     """Name of the destination."""
+    error: NotRequired[str]
+    """Only with this text in DeadLetter.error, whatever the case of its ASCII letters. After a leading `=`, only those of exactly this DeadLetterGroup.error. Up to 255 bytes."""
     error_class: NotRequired[str]
     """Last error class."""
+    event_type: NotRequired[str]
+    """Only of this event type, or of a prefix such as `invoice.*`."""
     failed_after: NotRequired[datetime | str]
     """Failed at or after this time."""
     failed_before: NotRequired[datetime | str]
@@ -826,8 +899,12 @@ class DeadLetterFilterOutput(TypedDict):
     """Selects failed generations. Fields that are set must all match; a filter without any matches every dead letter of the namespace."""
     destination: str
     """Name of the destination."""
+    error: str
+    """Only with this text in DeadLetter.error, whatever the case of its ASCII letters. After a leading `=`, only those of exactly this DeadLetterGroup.error. Up to 255 bytes."""
     error_class: str
     """Last error class."""
+    event_type: str
+    """Only of this event type, or of a prefix such as `invoice.*`."""
     failed_after: NotRequired[str]
     """Failed at or after this time."""
     failed_before: NotRequired[str]
@@ -840,6 +917,22 @@ class DeadLetterFilterOutput(TypedDict):
     """Only of the consumer groups of this stream, written `orders` or `orders:dlq`. Excludes destination and subscription."""
     subscription: str
     """Only of this consumer group. Excludes destination."""
+
+
+class DeadLetterGroup(TypedDict):
+    """The dead letters of one destination that have the same reason and error."""
+    destination: str
+    """As in DeadLetter."""
+    error: str
+    """DeadLetter.error, with `*` for each word that has four digits or more, such as an ID."""
+    kept: str
+    """How many are kept."""
+    last_failed_at: NotRequired[str]
+    """When the newest failed."""
+    reason: 'TerminalReason'
+    """As in DeadLetter."""
+    replayed: str
+    """How many of those were replayed."""
 
 
 class DeadLetterPolicy(TypedDict):
@@ -1021,6 +1114,8 @@ class Destination(TypedDict):
     """A stream of this cluster."""
     subscribe: NotRequired['Subscribe']
     """Makes it an endpoint: it gets a push subscription of its own name, which changes and is deleted with it. Absent: an apply leaves it as it is; UpdateDestination removes it."""
+    switched_off: NotRequired[bool]
+    """While true, nothing is sent, submits are refused, and the events of `subscribe` are skipped. Waiting messages keep waiting. Absent: an apply leaves it as it is."""
     target_description: NotRequired[str]
     """Output only, ignored in a request. A description of the target, without credentials."""
     uncertainty: NotRequired['UncertaintyPolicy']
@@ -1091,6 +1186,8 @@ class DestinationOutput(TypedDict):
     """A stream of this cluster."""
     subscribe: NotRequired['SubscribeOutput']
     """Makes it an endpoint: it gets a push subscription of its own name, which changes and is deleted with it. Absent: an apply leaves it as it is; UpdateDestination removes it."""
+    switched_off: NotRequired[bool]
+    """While true, nothing is sent, submits are refused, and the events of `subscribe` are skipped. Waiting messages keep waiting. Absent: an apply leaves it as it is."""
     target_description: str
     """Output only, ignored in a request. A description of the target, without credentials."""
     uncertainty: NotRequired['UncertaintyPolicyOutput']
@@ -1101,10 +1198,14 @@ class DestinationOutput(TypedDict):
 
 class DestinationSummary(TypedDict):
     """A destination's state without its definition."""
+    attribute_filter: bool
+    """It is an endpoint that selects events by their attributes."""
     lane: NotRequired['Lane']
     """Its first troubled lane, or else its first one. Absent before it has any."""
     name: str
     """Its name."""
+    switched_off: bool
+    """As in Destination."""
     target_description: str
     """Where messages go, without credentials."""
     totals: NotRequired['MessageTotals']
@@ -1216,6 +1317,44 @@ ErrorInfo = TypedDict("ErrorInfo", {
 })
 
 
+class EventFate(TypedDict):
+    """What became of an event at one endpoint or subscription."""
+    destination: str
+    """The destination; empty for a subscription that consumers read."""
+    explanation: str
+    """In a sentence, with what can be done."""
+    fate: 'Fate'
+    """In a word."""
+    message: NotRequired['MessageSummary']
+    """The message that was made of it; absent if there is none."""
+    subscription: str
+    """The subscription; empty for a message that was submitted."""
+    waiting: NotRequired['Waiting']
+    """With WAITING and DISABLED: what it waits for."""
+
+
+class EventTrace(TypedDict):
+    """One event, and what each reader of its stream has made of it."""
+    entry_removed: bool
+    """The stream no longer has its entry."""
+    erased_at: NotRequired[str]
+    """When its content was erased. Absent: it was not."""
+    event_id: str
+    """Its event ID."""
+    event_type: str
+    """Its event type; empty if it has none, or if that is no longer known."""
+    fates: 'list[EventFate]'
+    """One for each message that was made of it, and for each subscription of the stream without one, by name."""
+    fates_capped: bool
+    """There are more than the 1,000 fates that are listed. Name a destination."""
+    idempotency_key: str
+    """Its idempotency key, in the same way."""
+    published_at: NotRequired[str]
+    """When it was published or submitted."""
+    stream: str
+    """Its stream; empty for a message that was submitted to a destination."""
+
+
 class EventType(TypedDict):
     """An event type that a stream declares."""
     description: NotRequired[str]
@@ -1249,7 +1388,7 @@ class Evidence(TypedDict):
     remote_address: str
     """The address that was dialled, `ip:port`; empty if none was."""
     response_body: str
-    """The first 2 KiB of a response that was not a success, or that answered a test message, as text, without the destination's secrets. The receiver wrote it: show it as text only."""
+    """The first 2 KiB of a response that was not a success, or that answered a test message, as text, without the destination's secrets. Of a nack, up to 4 KiB of its error, if `detail` is not all of that. The receiver wrote it: show it as text only."""
     rule: str
     """The row of the classification table that decided, for example `HTTP_H4`, `RECOVERY`, `SEND_GATE`, `OPERATOR`."""
     statement: str
@@ -1283,6 +1422,9 @@ class FailedCount(TypedDict):
     """Why they failed."""
     replayed: str
     """Of those, how many have a later generation: they were replayed."""
+
+
+Fate: TypeAlias = Literal["FATE_UNSPECIFIED", "DELIVERED", "WAITING", "FAILED", "EXPIRED", "CANCELLED", "ERASED", "FILTERED_OUT", "SWITCHED_OFF", "DISABLED", "CREATED_LATER", "SKIPPED", "NOT_KNOWN"]
 
 
 class FieldViolation(TypedDict):
@@ -1576,8 +1718,12 @@ class GetPortalResponse(TypedDict):
     """The customer."""
     portal: NotRequired['PortalSettingsOutput']
     """The platform's look, without origins."""
+    renews: bool
+    """The link has a renew_url, so the page goes on after expires_at."""
     return_url: str
     """As in CreatePortalLinkRequest."""
+    reveal_secrets: bool
+    """The platform lets a link that may edit see a signing secret again."""
     rights: list[str]
     """What the link may do beside reading: `edit` (also create, delete and rotate), `operate` (pause, resume, resend and recover) and `test`."""
     streams: 'list[StreamOutput]'
@@ -2187,8 +2333,12 @@ class ListDeadLettersQuery(TypedDict):
     """How fresh the response must be. Unset: position where any are given, else local. - CONSISTENCY_UNSPECIFIED: `position` where the request names one. Otherwise like `local`, but including all that the responding node has acknowledged or reported as done, as long as a replica that has it can be reached. - local: What the responding replica has applied. May be old; the answer says how far it is. - position: At least as new as the position in the request. Any replica can answer. - linearizable: At least as new as the moment the request arrived; confirmed by the leader with a quorum."""
     destination: NotRequired[str]
     """Only of this destination. Empty: all."""
+    error: NotRequired[str]
+    """Only with this text in DeadLetter.error, whatever the case of its ASCII letters. After a leading `=`, only those of exactly this DeadLetterGroup.error. Up to 255 bytes."""
     error_class: NotRequired[str]
     """Only with this last error class. Empty: all."""
+    event_type: NotRequired[str]
+    """Only of this event type, or of a prefix such as `invoice.*`."""
     failed_after: NotRequired[datetime | str]
     """Only those that failed at or after this time."""
     failed_before: NotRequired[datetime | str]
@@ -2207,6 +2357,8 @@ class ListDeadLettersQuery(TypedDict):
     """Only of the consumer groups of this stream, written `orders` or `orders:dlq`. Excludes destination and subscription."""
     subscription: NotRequired[str]
     """Only of this consumer group. Excludes destination."""
+    unreplayed: NotRequired[bool]
+    """Leave out what was replayed, as a replay or purge by filter does."""
     wait: NotRequired[str]
     """How long to wait for the positions, up to 60 s; then the status is PENDING. Absent: 5 s."""
 
@@ -2573,6 +2725,8 @@ class Message(TypedDict):
     """W3C tracestate that is passed on."""
     trimmed_unknown_attempts: int
     """Attempts that were still UNKNOWN when their generation was removed by retention."""
+    waiting: NotRequired['Waiting']
+    """What it waits for. Only GetMessage and TraceEvent set it, and only while the message is pending."""
 
 
 class MessageSummary(TypedDict):
@@ -2601,6 +2755,8 @@ class MessageSummary(TypedDict):
     """See Message.idempotency_key."""
     last_error_class: str
     """Error class of the last attempt that was not published; empty if there was none."""
+    last_status: int
+    """The protocol's status of its last attempt; 0 if there was none."""
     next_attempt_at: NotRequired[str]
     """When the next attempt is due; absent if none is planned."""
     ordering_key: str
@@ -2617,6 +2773,8 @@ class MessageSummary(TypedDict):
     """State of the current generation."""
     subscription: str
     """The subscription that made it, if any."""
+    test: bool
+    """It is a test event, which has the attribute `test-event: true`."""
 
 
 class MessageTotals(TypedDict):
@@ -2660,7 +2818,7 @@ class NackBody(TypedDict):
     delay: NotRequired[str]
     """How long they wait before the next delivery, 0s to 30 days, in place of the subscription's delay. Excludes permanent. Needs apply version 9."""
     error: NotRequired[str]
-    """Why, for the ledger. Cut to 256 bytes."""
+    """Why, for the ledger. A text of more than 4 KiB, such as a stack trace, keeps its first and its last lines."""
     permanent: NotRequired[bool]
     """Do not retry."""
     receipts: list[str]
@@ -2868,6 +3026,8 @@ class Operation(TypedDict):
     """Give the cluster more shards."""
     apply_endpoint_defaults: NotRequired['ApplyEndpointDefaultsOutput']
     """Give existing endpoints the platform's defaults."""
+    cancel_messages: NotRequired['CancelMessagesOutput']
+    """Cancels the waiting messages of a destination or consumer group."""
     cancel_operation: NotRequired['CancelOperationOutput']
     """Stops further pages of an operation."""
     canonical_sha256: str
@@ -3114,7 +3274,7 @@ class Platform(TypedDict):
     created_by: NotRequired[str]
     """Output only, ignored in a request. Who applied it."""
     endpoint_defaults: NotRequired['Destination']
-    """Values for new destinations with the profile `customer`. They win over the profile, and an endpoint's own win over them. Not name, profile, subscribe, http.url or a secret."""
+    """Values for new destinations with the profile `customer`. They win over the profile, and an endpoint's own win over them. Not name, profile, subscribe, switched_off, http.url or a secret."""
     event_types: NotRequired['list[CatalogEventType]']
     """The catalog: up to 1,000 event types. The types that a stream declares add to it."""
     https_only: NotRequired[bool]
@@ -3123,6 +3283,8 @@ class Platform(TypedDict):
     """Values for new namespaces."""
     portal: NotRequired['PortalSettings']
     """How the portal looks, and who may embed it."""
+    reveal_secrets: NotRequired[bool]
+    """Lets portal links and the administrators of a namespace see a signing secret again, through RevealSecret."""
     version: NotRequired[int]
     """Output only, ignored in a request. From 1; 0 while there is no definition."""
 
@@ -3134,7 +3296,7 @@ class PlatformOutput(TypedDict):
     created_by: str
     """Output only, ignored in a request. Who applied it."""
     endpoint_defaults: NotRequired['DestinationOutput']
-    """Values for new destinations with the profile `customer`. They win over the profile, and an endpoint's own win over them. Not name, profile, subscribe, http.url or a secret."""
+    """Values for new destinations with the profile `customer`. They win over the profile, and an endpoint's own win over them. Not name, profile, subscribe, switched_off, http.url or a secret."""
     event_types: 'list[CatalogEventTypeOutput]'
     """The catalog: up to 1,000 event types. The types that a stream declares add to it."""
     https_only: bool
@@ -3143,6 +3305,8 @@ class PlatformOutput(TypedDict):
     """Values for new namespaces."""
     portal: NotRequired['PortalSettingsOutput']
     """How the portal looks, and who may embed it."""
+    reveal_secrets: bool
+    """Lets portal links and the administrators of a namespace see a signing secret again, through RevealSecret."""
     version: int
     """Output only, ignored in a request. From 1; 0 while there is no definition."""
 
@@ -3510,6 +3674,8 @@ class RecoverResult(TypedDict):
     """What it did not send."""
     paused: bool
     """An operator has paused the destination, or a slot of it. Nothing is sent there until resume_lane."""
+    switched_off: bool
+    """The destination is switched off now. Nothing is sent until it is switched on."""
     uncertain: str
     """UNCERTAIN messages that are sent again."""
     unrelayed: str
@@ -3909,6 +4075,20 @@ class RetryPolicyOutput(TypedDict):
 RetryPreset: TypeAlias = Literal["RETRY_PRESET_UNSPECIFIED", "standard"]
 
 
+class RevealSecretBody(TypedDict):
+    """Whose signing secret to show."""
+    scheme: NotRequired[str]
+    """As in RotateSecretRequest."""
+
+
+class RevealSecretResponse(TypedDict):
+    """A signing secret."""
+    secret: str
+    """The newest one. A secret that a rotation has replaced is never shown."""
+    version: int
+    """The destination's version that has it."""
+
+
 class RevokeApiKeyBody(TypedDict):
     """The key to revoke."""
     reason: str
@@ -4059,7 +4239,7 @@ class SeekOutput(TypedDict):
     """The next entry to read: `beginning` (also `earliest`), `end` (also `latest` and `now`), a past time in RFC 3339, or an entry ID, which moves only its partition."""
 
 
-SendHold: TypeAlias = Literal["HOLD_UNSPECIFIED", "SENDING", "NOT_LEADING", "FAILED", "DRAINING", "CLOSED", "PAUSED", "NOTHING_DUE", "ORDER_WAIT", "RECOVERING", "CLOCK_GATE", "CIRCUIT_OPEN", "TRIAL", "BLOCKED", "CONNECTING", "AT_MAX_IN_FLIGHT", "RATE_LIMITED", "LOG_BUSY", "DISABLED"]
+SendHold: TypeAlias = Literal["HOLD_UNSPECIFIED", "SENDING", "NOT_LEADING", "FAILED", "DRAINING", "CLOSED", "PAUSED", "NOTHING_DUE", "ORDER_WAIT", "RECOVERING", "CLOCK_GATE", "CIRCUIT_OPEN", "TRIAL", "BLOCKED", "CONNECTING", "AT_MAX_IN_FLIGHT", "RATE_LIMITED", "LOG_BUSY", "DISABLED", "SWITCHED_OFF"]
 
 
 class SetReplicas(TypedDict):
@@ -4433,6 +4613,10 @@ class Subscription(TypedDict):
     """Output only. The partitions that could be read."""
     profile: NotRequired[str]
     """`production`, `fast`, `batch`, `debug` or `projection`."""
+    rate_per_minute: NotRequired[int]
+    """stream: the same per minute. Excludes rate_per_second."""
+    rate_per_second: NotRequired[int]
+    """stream: deliveries per second to all consumers together, redeliveries included, up to 1,000,000. It is split evenly over the partitions. Absent or 0: no limit."""
     retention: NotRequired[str]
     """stream: how long acknowledged messages stay in the ledger. Default: 7 days."""
     retention_maxlen: NotRequired[int | str]
@@ -4451,6 +4635,8 @@ class Subscription(TypedDict):
     """Output only. Why the status is `lagging`, with the consumer or the ordering key if one is the cause."""
     stream: NotRequired[str]
     """The stream. Required, and fixed at creation."""
+    switched_off: NotRequired[bool]
+    """Output only. push: it skips all entries, because the endpoint that owns it is switched off."""
     tick_interval: NotRequired[float]
     """event_store: seconds between a worker's reads while it is caught up, up to 60. Default: 1."""
     totals: NotRequired['SubscriptionTotals']
@@ -4561,6 +4747,10 @@ class SubscriptionOutput(TypedDict):
     """Output only. The partitions that could be read."""
     profile: str
     """`production`, `fast`, `batch`, `debug` or `projection`."""
+    rate_per_minute: NotRequired[int]
+    """stream: the same per minute. Excludes rate_per_second."""
+    rate_per_second: NotRequired[int]
+    """stream: deliveries per second to all consumers together, redeliveries included, up to 1,000,000. It is split evenly over the partitions. Absent or 0: no limit."""
     retention: NotRequired[str]
     """stream: how long acknowledged messages stay in the ledger. Default: 7 days."""
     retention_maxlen: NotRequired[str]
@@ -4579,6 +4769,8 @@ class SubscriptionOutput(TypedDict):
     """Output only. Why the status is `lagging`, with the consumer or the ordering key if one is the cause."""
     stream: str
     """The stream. Required, and fixed at creation."""
+    switched_off: bool
+    """Output only. push: it skips all entries, because the endpoint that owns it is switched off."""
     tick_interval: NotRequired[float]
     """event_store: seconds between a worker's reads while it is caught up, up to 60. Default: 1."""
     totals: NotRequired['SubscriptionTotalsOutput']
@@ -4679,6 +4871,24 @@ class Tombstone(TypedDict):
     """`RETENTION` or `PURGE`."""
     removed_at: NotRequired[str]
     """When it was removed."""
+
+
+class TraceEventQuery(TypedDict):
+    """The parameters of TraceEvent."""
+    destination: NotRequired[str]
+    """Only what became of it at this destination. Empty: everywhere."""
+    id_or_key: NotRequired[str]
+    """Its event ID, or the idempotency key with which it was published or submitted. The event ID of a submitted message is its message ID. A text that is the ID of no event counts as a key."""
+    page_token: NotRequired[str]
+    """next_page_token of the previous page. Empty: the first page."""
+
+
+class TraceEventResponse(TypedDict):
+    """What became of the events that have an ID or a key."""
+    events: 'list[EventTrace]'
+    """At most one for an event ID. A key can have been used in several streams, or again after it had expired."""
+    next_page_token: str
+    """Set if the search for a key has found nothing so far, and has not seen all events with an ordering key yet."""
 
 
 class TransferLeadership(TypedDict):
@@ -4865,6 +5075,21 @@ class VerifyDigestsOutput(TypedDict):
     """Compares the digests of all replicas at one index."""
     shard: NotRequired[int]
     """The shard. Absent: all."""
+
+
+WaitCause: TypeAlias = Literal["WAIT_UNSPECIFIED", "ANSWER", "DECISION", "SWITCHED_OFF", "PAUSED", "DISABLED", "ORDERING_KEY", "SCHEDULE", "RETRY", "CIRCUIT", "BLOCKED", "TURN", "CONSUMER"]
+
+
+class Waiting(TypedDict):
+    """Why a pending message has not ended yet."""
+    behind_message_id: str
+    """With ORDERING_KEY: the message that must end first."""
+    cause: 'WaitCause'
+    """What it waits for. Of several causes, this is the one that a person must deal with, or else the one that ends last."""
+    explanation: str
+    """The same as a sentence, with what an operator can do."""
+    until: NotRequired[str]
+    """When the wait ends by itself; absent if that is not known, or if it does not."""
 
 
 class WatchMessageResponse(TypedDict):
