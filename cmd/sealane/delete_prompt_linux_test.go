@@ -75,6 +75,23 @@ func TestNamespaceDeleteAsksOnlyPeople(t *testing.T) {
 	}
 }
 
+func TestEraseAsksOnlyPeople(t *testing.T) {
+	n := newernode.Start(t)
+	n.Only("")
+	for answer, want := range map[string]bool{"y": true, "n": false, "": true} {
+		a := &cli.App{In: strings.NewReader(""), Out: io.Discard, Err: io.Discard, Now: time.Now}
+		if answer != "" {
+			terminal := terminalWith(t, answer)
+			a.In, a.Err = terminal, terminal
+		}
+		run(a, strings.Fields("stream erase orders 0-1 --reason test --addr "+n.Address))
+		acted := slices.ContainsFunc(n.TakeCalls(), func(call newernode.Call) bool { return call.Method.Name() == "CreateOperation" })
+		if acted != want {
+			t.Errorf("with the answer %q it acted: %t", answer, acted)
+		}
+	}
+}
+
 func TestQuestionIsSeenWhileErrorsAreRedirected(t *testing.T) {
 	screen := openDevice(t, "/dev/ptmx")
 	terminal := typeOn(t, screen, "y")

@@ -5,9 +5,12 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testwait"
+
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
 
 func (s *scene) prints(t *testing.T, stdin, line string, parts ...string) {
@@ -66,6 +69,18 @@ func TestHints(t *testing.T) {
 	s.prints(t, "", "api-key list", "--namespace NAME")
 	s.prints(t, "", "message list --since yesterday", "how long ago, like 24h")
 	s.prints(t, "", "message list --idempotency-key=", "is empty", "exit 2")
+}
+
+func TestHintsUnderAContext(t *testing.T) {
+	s := newScene(t)
+	var out strings.Builder
+	for _, line := range []string{"context add ours --addr " + s.node, "context use ours", "subscription get nobody"} {
+		out.Reset()
+		run(&cli.App{Out: &out, Err: &out, Now: time.Now, Env: []string{"XDG_CONFIG_HOME=" + s.dir}}, strings.Fields(line))
+	}
+	if !strings.Contains(out.String(), "`sealane subscription list`") {
+		t.Errorf("the hint is not the plain command:\n%s", &out)
+	}
 }
 
 func TestCommandsTakeAWebhookID(t *testing.T) {

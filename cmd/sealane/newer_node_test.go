@@ -28,6 +28,8 @@ func askNewer(n *newernode.Node, in io.Reader, args ...string) (out string, code
 var sampleArguments = map[string]string{
 	"backup create": "-", "kubernetes roll": "-", "outbox relay": "-", "subscription consume": "-",
 	"cluster recover-access":    "-",
+	"import svix":               "-",
+	"message cancel":            "--destination x --yes --reason x",
 	"cluster lock-out":          "x --new-key x --reason x --dry-run",
 	"api-key create":            "x --role reader --reason x",
 	"cluster add":               "x --peer-addr x:1 --reason x",

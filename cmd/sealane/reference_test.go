@@ -63,6 +63,9 @@ func TestReferenceOfCommandsAndSettings(t *testing.T) {
 
 	p.Reset()
 	p.Text("# Commands")
+	p.Text("`sealane completion bash` prints a script with which Tab completes commands, flags, their values, and the names\n" +
+		"of your destinations, streams and subscriptions. Load it with `source <(sealane completion bash)`. There are scripts\n" +
+		"for `zsh`, `fish` and `powershell` too.")
 	p.Text("`--help` explains each command, and `sealane help exit-codes` the exit codes. The flags of `serve`, which `dev` partly\n" +
 		"shares, are the [settings](configuration.md). Every command that calls a node takes these, but those\n" +
 		"that concern the whole cluster have no `--namespace`:")

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -78,8 +79,24 @@ func fieldNames(d protoreflect.MessageDescriptor, omit func(protoreflect.FieldDe
 	return names
 }
 
-func unknownField(known []string) string {
-	return "is not a known field; known here: " + strings.Join(known, ", ")
+func unknownField(name string, known []string) string {
+	return "is not a known field; " + suggestField(name, known) + "known here: " + strings.Join(known, ", ")
+}
+
+// suggestField helps with a field that has a longer name elsewhere, such as subscription_type for type. It names the
+// field of that last word, and the other fields that end in it.
+func suggestField(name string, known []string) string {
+	word := name[strings.LastIndexByte(name, '_')+1:]
+	if !slices.Contains(known, word) {
+		return ""
+	}
+	names := []string{word}
+	for _, other := range known {
+		if strings.HasSuffix(other, "_"+word) {
+			names = append(names, other)
+		}
+	}
+	return "did you mean " + strings.Join(names, " or ") + "? "
 }
 
 // oneofConflict returns the field of fd's oneof that is already set, or nil.

@@ -21,7 +21,7 @@ func ParsePath(d protoreflect.MessageDescriptor, text string) (Path, error) {
 		name, rest, more = strings.Cut(rest, ".")
 		fd := findField(d, name)
 		if fd == nil {
-			return Path{}, problem("%s", unknownField(fieldNames(d, nil))).under(join(p.String(), name))
+			return Path{}, problem("%s", unknownField(name, fieldNames(d, nil))).under(join(p.String(), name))
 		}
 		p.fields = append(p.fields, fd)
 		d = fd.Message()

@@ -67,9 +67,9 @@ func (f *fileReader) fields(n *yaml.Node, path string, names, shown []string) it
 				return
 			case i < 0 && n.Style&yaml.FlowStyle != 0 && IsNull(value):
 				const hint = "inside { } a comma ends a value, so put a value with commas in quotes"
-				f.problem(key, join(path, clip(key.Value)), "%s; %s", unknownField(shown), hint)
+				f.problem(key, join(path, clip(key.Value)), "%s; %s", unknownField(key.Value, shown), hint)
 			case i < 0:
-				f.problem(key, join(path, clip(key.Value)), "%s", unknownField(shown))
+				f.problem(key, join(path, clip(key.Value)), "%s", unknownField(key.Value, shown))
 			case seen[i]:
 				f.problem(key, join(path, names[i]), "stands twice")
 			default:

@@ -49,12 +49,27 @@ func (t Token) Text() string {
 	return tokenPrefix + base64.RawURLEncoding.EncodeToString(b)
 }
 
-// ParseToken decodes the result of Text. It ignores white space, since a terminal may have wrapped the line.
-func ParseToken(text string) (Token, error) {
-	encoded, ok := strings.CutPrefix(strings.Join(strings.Fields(text), ""), tokenPrefix)
+// ParseToken decodes the result of Text. It ignores white space, since a terminal may have wrapped the line, and any
+// text around the token, such as the advice that is printed with it.
+func ParseToken(text string) (t Token, err error) {
+	_, rest, ok := strings.Cut(text, tokenPrefix)
+	if !ok {
+		_, rest, ok = strings.Cut(strings.Join(strings.Fields(text), ""), tokenPrefix)
+	}
 	if !ok {
 		return Token{}, errors.New("holds no token, which begins with " + tokenPrefix)
 	}
+	encoded := ""
+	for part := range strings.FieldsSeq(rest) {
+		encoded += part
+		if t, err = decodeToken(encoded); err == nil {
+			return t, nil
+		}
+	}
+	return decodeToken(encoded)
+}
+
+func decodeToken(encoded string) (Token, error) {
 	var t Token
 	b, err := base64.RawURLEncoding.DecodeString(encoded)
 	if err == nil {

@@ -184,6 +184,15 @@ func TestTokenKnowsItsCluster(t *testing.T) {
 	}
 }
 
+func TestTokenAmongOtherOutput(t *testing.T) {
+	token := must(must(NewShared(nil, nil, time.Now())).NewToken("n2", []string{"n1.example:7452"}))
+	text := token.Text()
+	got, err := ParseToken("It works for an hour.\n" + text[:40] + "\n" + text[40:] + "\nOn the new host, run sealane init\n")
+	if err != nil || !got.Key().Equal(token.Key()) {
+		t.Errorf("the token is not found: %v", err)
+	}
+}
+
 func FuzzParseToken(f *testing.F) {
 	text := must(must(NewShared(nil, nil, time.Now())).NewToken("n2", []string{"n1.example:7452"})).Text()
 	f.Add(text[:40] + "\r\n " + text[40:] + "\n")

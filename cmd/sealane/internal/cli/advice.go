@@ -50,6 +50,8 @@ var adviceByReason = map[string]string{
 	"LANE_BACKLOG_FULL": "wait until the lane has delivered some (`sealane lane get NAME`), " +
 		"then submit again with the same key",
 	"LANE_CLOSED":              "use another destination, or delete this one and apply it again",
+	"SWITCHED_OFF":             "`sealane destination on NAME` switches it on",
+	"SECRET_HIDDEN":            "`sealane secret rotate NAME --reason TEXT` makes a new secret, and shows it",
 	"TOO_LATE":                 "an attempt was admitted already; `sealane message get ID` shows how it went",
 	"ALREADY_TERMINAL":         "nothing to do: the generation has ended; `sealane message get ID` shows how",
 	"VERSION_CONFLICT":         "another generation is current; `sealane message get ID` shows which",
@@ -117,7 +119,7 @@ var adviceByCode = map[codes.Code]string{
 
 // advisedCommand matches a command in backquotes that calls a node.
 var advisedCommand = regexp.MustCompile("`sealane " +
-	"(api-key|cluster|deadletter|dlq|destination|lane|message|operation|recover|stream|subscription|uncertain) [^`\n]*")
+	"(api-key|cluster|deadletter|dlq|destination|lane|message|operation|recover|stream|subscription|trace|uncertain) [^`\n]*")
 
 // Advice appends connection flags to the sealane commands that a text suggests, so that they reach the same node and
 // namespace as the current command.
@@ -125,7 +127,7 @@ func (a *App) Advice(text string) string {
 	return advisedCommand.ReplaceAllStringFunc(text, func(command string) string {
 		flags := a.AddrFlag()
 		if strings.HasPrefix(command, "`sealane cluster ") { // cluster commands have no --namespace
-			flags = AddrFlagFor(a.Addr)
+			flags = a.ownAddrFlag() + Prefixed(" --context ", a.context)
 		}
 		return strings.TrimSuffix(command, flags) + flags
 	})

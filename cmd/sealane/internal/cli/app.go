@@ -40,6 +40,8 @@ type App struct {
 	caller    credentials
 	context   string
 	namespace string
+	// savedAddr says that Addr is that of the saved Context, which a suggested command finds by itself.
+	savedAddr bool
 
 	// relativeTimes maps each flag that was given as a duration from now to the resulting time. To repeat the same
 	// request, the user must pass that absolute time.
@@ -52,6 +54,9 @@ func (a *App) ConfigureRoot(root *cobra.Command) {
 	root.SetOut(a.Out)
 	root.SetErr(a.Err)
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		if before := cmd.Flags().Args(); cmd.HasSubCommands() && len(before) > 0 {
+			return UnknownCommand(cmd, before[0]) // the flag is probably one of the command that was meant
+		}
 		try := fmt.Sprintf("`%s --help` shows the flags", cmd.CommandPath())
 		var bad *pflag.InvalidValueError
 		if errors.As(err, &bad) {
@@ -74,6 +79,9 @@ func (a *App) ConfigureRoot(root *cobra.Command) {
 // Execute runs a command line, reports its error and returns the exit code.
 func (a *App) Execute(root *cobra.Command, args []string) int {
 	a.AcceptSpellings(root)
+	if len(args) > 0 && strings.HasPrefix(args[0], cobra.ShellCompRequestCmd) {
+		a.addCompletions(root)
+	}
 	root.SetArgs(args)
 	return a.report(root.Execute())
 }

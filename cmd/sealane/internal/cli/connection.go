@@ -88,6 +88,7 @@ func (a *App) Target(cmd *cobra.Command) (Context, error) {
 	if target, err = a.withOverrides(target, addr); err != nil {
 		return target, err
 	}
+	a.savedAddr = addr == "" && target.Addr != ""
 	if _, set := a.LookupEnv(envAddr); addr == "" && (set || cmd.Flags().Changed("addr")) {
 		target.Addr = "" // let Dial refuse an empty address, which most likely comes from an unset shell variable
 	} else {
@@ -161,7 +162,7 @@ func (a *App) inNamespace(cmd *cobra.Command, c *client.Client) *client.Client {
 // AddrFlag returns the flags that a suggested command needs to reach the same node, as the same caller and in the same
 // namespace. It leaves out credentials and a namespace from the environment, which the next command inherits anyway.
 func (a *App) AddrFlag() string {
-	flags, c := AddrFlagFor(a.Addr), &a.caller
+	flags, c := a.ownAddrFlag(), &a.caller
 	if c.plaintext {
 		flags += " --plaintext"
 	}
@@ -175,6 +176,13 @@ func (a *App) AddrFlag() string {
 		}
 	}
 	return flags
+}
+
+func (a *App) ownAddrFlag() string {
+	if a.savedAddr {
+		return ""
+	}
+	return AddrFlagFor(a.Addr)
 }
 
 // plainWord matches text that a shell reads as one word without quotes.

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -86,6 +87,10 @@ func (a *App) givenKey() (string, error) {
 			return "", Usagef("api-key: %s: %w", path, Cause(err))
 		}
 		apiKey = string(b)
+	}
+	// The file may also have caught the notes that are printed with a new key.
+	if keys := slices.DeleteFunc(strings.Fields(apiKey), func(s string) bool { return !access.IsKey(s) }); len(keys) == 1 {
+		return keys[0], nil
 	}
 	apiKey = strings.TrimSpace(apiKey)
 	if apiKey != "" && !access.IsKey(apiKey) {

@@ -65,7 +65,7 @@ func outputWord(text string) string { return input.Word(text, OutputTable, Outpu
 // looksRepeatable lists single-value flags that users tend to repeat in order to name several things. Repeating one
 // prints a warning.
 var looksRepeatable = []string{"file", "lines", "payload", "config", "destination", "stream", "subscription", "state",
-	"error-class"}
+	"error-class", "error", "event-type"}
 
 // Set parses the flag's value. It tries pflag's parser first, so that any text that pflag accepts keeps its meaning.
 func (v *flagValue) Set(text string) error {

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -68,7 +69,11 @@ func PrintRowsJSON[M proto.Message](a *App, name string, rows []M, next string) 
 }
 
 // Table prints rows in columns as wide as their widest cell.
-type Table struct{ rows [][]string }
+type Table struct {
+	// Fitted makes App.PrintRows use PrintFitted.
+	Fitted bool
+	rows   [][]string
+}
 
 // Add appends a row. It replaces control characters, because cells often hold untrusted text.
 func (t *Table) Add(cells ...string) {
@@ -84,8 +89,8 @@ func (t *Table) Extend(row int, cells ...string) { t.rows[row] = append(t.rows[r
 // Len returns the number of rows, including the heading.
 func (t *Table) Len() int { return len(t.rows) }
 
-func (t *Table) Print(w io.Writer) {
-	var width []int
+// widths returns the width of each column.
+func (t *Table) widths() (width []int) {
 	for _, r := range t.rows {
 		for i, c := range r {
 			if i == len(width) {
@@ -94,16 +99,63 @@ func (t *Table) Print(w io.Writer) {
 			width[i] = max(width[i], utf8.RuneCountInString(c))
 		}
 	}
+	return width
+}
+
+func (t *Table) Print(w io.Writer) {
+	width := t.widths()
 	for _, r := range t.rows {
-		var b strings.Builder
-		for i, c := range r {
-			b.WriteString(c)
-			if i < len(r)-1 {
-				b.WriteString(strings.Repeat(" ", width[i]-utf8.RuneCountInString(c)+2))
-			}
-		}
-		fmt.Fprintln(w, strings.TrimRight(b.String(), " "))
+		printRow(w, r, width)
 	}
+}
+
+func printRow(w io.Writer, cells []string, width []int) {
+	var b strings.Builder
+	for i, c := range cells {
+		b.WriteString(c)
+		if i < len(cells)-1 {
+			b.WriteString(strings.Repeat(" ", width[i]-utf8.RuneCountInString(c)+columnGap))
+		}
+	}
+	fmt.Fprintln(w, strings.TrimRight(b.String(), " "))
+}
+
+const (
+	columnGap = 2
+	// pipeWidth is the width to which PrintFitted keeps outside a terminal, and minLastColumn the least that it leaves
+	// to the last column.
+	pipeWidth     = 140
+	minLastColumn = 40
+)
+
+// PrintFitted is Print for a table whose last column is free text, which it cuts to the width of the terminal. If the
+// terminal leaves too little room, that text gets a line of its own. Elsewhere a row is always one line.
+func (t *Table) PrintFitted(w io.Writer) {
+	width, terminal := t.widths(), TerminalWidth(w)
+	last := len(width) - 1
+	room := cmp.Or(terminal, pipeWidth)
+	for _, column := range width[:last] {
+		room -= column + columnGap
+	}
+	below := terminal > 0 && room < min(minLastColumn, width[last])
+	for i, r := range t.rows {
+		if !below {
+			printRow(w, append(r[:last:last], shortened(r[last], max(room, min(minLastColumn, width[last])))), width)
+			continue
+		}
+		printRow(w, r[:last], width)
+		if i > 0 {
+			fmt.Fprintln(w, "  "+shortened(r[last], terminal-2))
+		}
+	}
+}
+
+func shortened(text string, width int) string {
+	const dots = "..."
+	if runes := []rune(text); len(runes) > width && width > len(dots) {
+		return string(runes[:width-len(dots)]) + dots
+	}
+	return text
 }
 
 // StatusLine replaces the progress line on a terminal. Elsewhere it prints nothing.

@@ -56,9 +56,12 @@ func FetchPages[T any](
 
 // PrintRows prints a list's table, or the text none if it is empty, and the token of the next page.
 func (a *App) PrintRows(t *Table, rows int, none, next string) {
-	if rows == 0 {
+	switch {
+	case rows == 0:
 		fmt.Fprintln(a.Err, none)
-	} else {
+	case t.Fitted:
+		t.PrintFitted(a.Out)
+	default:
 		t.Print(a.Out)
 	}
 	if next != "" {

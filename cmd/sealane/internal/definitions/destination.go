@@ -15,7 +15,7 @@ import (
 func destinationCommand(a *cli.App) *cobra.Command {
 	commands := []*cobra.Command{
 		destinationApply(a), destinationUpdate(a), destinationList(a), destinationGet(a), destinationStatus(a),
-		destinationDelete(a), destinationRepin(a),
+		destinationDelete(a), destinationRepin(a), destinationSwitch(a, true), destinationSwitch(a, false),
 	}
 	a.ClientFlags(commands...)
 	return cli.Group("destination", "Manage destinations, the targets that messages are delivered to", commands...)
@@ -38,7 +38,7 @@ Every field is optional but name and http.url. Durations are written 15s, 1h30m,
   stream: {name: orders}
 
 With "subscribe: {stream: events, event_types: [invoice.*]}" it is an endpoint: it gets a push subscription and, for http,
-the profile customer. A file without subscribe, profile, description or labels leaves them as they are.
+the profile customer. A file without subscribe, profile, description, labels or switched_off leaves them as they are.
 
 Without any retry field, a destination gets the preset: 12 attempts over two days. Fields beside the preset replace its
 values. Retry fields without the preset start from 8 attempts within about two minutes.`
@@ -114,6 +114,7 @@ func destinationList(a *cli.App) *cobra.Command {
 						cmp.Or(d.GetTargetDescription(), d.GetHttp().GetUrl()),
 						cli.Number(d.GetRetry().GetMaxAttempts()), holdOr(d), cli.Time(d.GetCreatedAt()))
 				}
+				addOffColumn(t, rows)
 				a.PrintRows(t, len(rows), "no destinations", next)
 				noteShortRetries(a.Err, rows)
 				return nil

@@ -46,7 +46,8 @@ func secretCommand(a *cli.App) *cobra.Command {
 		Use: "new-key FILE", Short: "Generate a cluster key", Long: newKeyHelp, Args: cli.Args("FILE"),
 		RunE: func(_ *cobra.Command, args []string) error { return addClusterKey(args[0]) },
 	}
-	return cli.Group("secret", "Encrypt and rotate the secrets of destinations", encrypt, key, secretRotate(a))
+	return cli.Group("secret", "Encrypt, rotate and show the secrets of destinations", encrypt, key, secretRotate(a),
+		secretReveal(a))
 }
 
 func encryptSecret(a *cli.App, path, namespace string) error {

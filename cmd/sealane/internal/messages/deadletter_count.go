@@ -3,10 +3,12 @@ package messages
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
@@ -19,49 +21,181 @@ type failedFor struct {
 	reason      sealanev1.TerminalReason_Value
 }
 
+const countHelp = `Counts dead letters and expired messages by destination and error. In an error, * stands for a word that looks like
+an ID. To select exactly the dead letters of one row, give list, replay or purge the flag --error '=ERROR'.
+
+Counting by error reads all dead letters. --by reason takes the same time however many there are, but cannot filter by
+anything but --destination. A dead letter is still counted after it was replayed.`
+
 func deadLetterCount(a *cli.App) *cobra.Command {
-	var destination string
+	var d deadLetterChoice
+	var by string
 	c := &cobra.Command{
-		Use: "count", Short: "Count dead letters and expired messages by destination and reason", Args: cli.Args(),
-		Long: "The counts are exact, and take the same time however many dead letters there are. " +
-			"A dead letter is still\ncounted after it was replayed.",
+		Use: "count", Short: "Count dead letters and expired messages by their error", Long: countHelp,
+		Args: cli.Args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
-				sums := map[failedFor]*sealanev1.FailedCount{}
-				for l, err := range c.Lanes(ctx, &sealanev1.ListLanesRequest{Destination: destination}) {
-					if err != nil {
-						return err
-					}
-					for _, f := range l.GetKept().GetFailed() {
-						key := failedFor{l.GetDestination(), f.GetReason()}
-						if sums[key] == nil {
-							sums[key] = &sealanev1.FailedCount{Reason: f.GetReason()}
-						}
-						sums[key].Kept += f.GetKept()
-						sums[key].Replayed += f.GetReplayed()
-					}
-				}
-				a.WarnOfUnknownDestination(ctx, c, cmd, len(sums))
-				return printFailedCounts(a, sums)
-			})
+			filter, err := d.filter(a, cmd)
+			if err := cmp.Or(err, a.CheckTimeout()); err != nil {
+				return err
+			}
+			filtered := d != deadLetterChoice{destination: d.destination}
+			switch {
+			case by == "reason" && filtered:
+				return cli.Usagef("by reason goes with no other filter than --destination")
+			case by == "reason":
+				return countByReason(a, cmd, d.destination)
+			case by != "error":
+				return cli.Usagef("by is %q, want error or reason", by)
+			}
+			err = a.Dial(cmd, func(c *client.Client) error { return countByError(a, cmd, c, filter) })
+			if e, ok := client.AsError(err); ok && e.Code == codes.Unimplemented && !filtered {
+				return countByReason(a, cmd, d.destination) // the node is of an earlier release
+			}
+			return err
 		},
 	}
-	c.Flags().StringVar(&destination, "destination", "", "filter by destination")
+	d.flags(c)
+	c.Flags().Lookup("state").Usage = "DEAD_LETTERED or EXPIRED; default: both"
+	c.Flags().StringVar(&by, "by", "error", "error, or reason")
 	return c
 }
 
-func printFailedCounts(a *cli.App, sums map[failedFor]*sealanev1.FailedCount) error {
-	keys := slices.SortedFunc(maps.Keys(sums), func(a, b failedFor) int {
-		return cmp.Or(cmp.Compare(a.destination, b.destination), cmp.Compare(a.reason, b.reason))
+func countByError(a *cli.App, cmd *cobra.Command, c *client.Client, filter *sealanev1.DeadLetterFilter) error {
+	states := []sealanev1.GenerationState_Value{filter.GetState()}
+	if filter.GetState() == sealanev1.GenerationState_STATE_UNSPECIFIED {
+		states = []sealanev1.GenerationState_Value{
+			sealanev1.GenerationState_DEAD_LETTERED, sealanev1.GenerationState_EXPIRED,
+		}
+	}
+	defer a.StatusLine("")
+	var sum errorCounts
+	for _, filter.State = range states {
+		req := &sealanev1.CountDeadLettersRequest{Filter: filter}
+		for more := true; more; more = req.PageToken != "" {
+			ctx, cancel := context.WithTimeout(cmd.Context(), a.Timeout)
+			page, err := c.Query().CountDeadLetters(ctx, req)
+			cancel()
+			if err != nil {
+				return err
+			}
+			sum.add(page)
+			req.PageToken = page.GetNextPageToken()
+			a.StatusLine(fmt.Sprintf("%d dead letters examined", sum.examined))
+		}
+	}
+	a.StatusLine("")
+	ctx, cancel := context.WithTimeout(cmd.Context(), a.Timeout)
+	defer cancel()
+	a.WarnOfUnknownDestination(ctx, c, cmd, len(sum.groups))
+	return sum.print(a)
+}
+
+// errorCounts adds up the pages of counts by error.
+type errorCounts struct {
+	groups   map[errorGroup]*sealanev1.DeadLetterGroup
+	examined uint64
+}
+
+type errorGroup struct {
+	failedFor
+	text string
+}
+
+func (sum *errorCounts) add(page *sealanev1.CountDeadLettersResponse) {
+	if sum.groups == nil {
+		sum.groups = map[errorGroup]*sealanev1.DeadLetterGroup{}
+	}
+	sum.examined += page.GetExamined()
+	for _, g := range page.GetGroups() {
+		key := errorGroup{failedFor{g.GetDestination(), g.GetReason()}, g.GetError()}
+		have := sum.groups[key]
+		if have == nil {
+			sum.groups[key] = g
+			continue
+		}
+		have.Kept += g.GetKept()
+		have.Replayed += g.GetReplayed()
+		if g.GetLastFailedAt().AsTime().After(have.GetLastFailedAt().AsTime()) {
+			have.LastFailedAt = g.GetLastFailedAt()
+		}
+	}
+}
+
+func (sum *errorCounts) print(a *cli.App) error {
+	groups := slices.SortedFunc(maps.Values(sum.groups), func(a, b *sealanev1.DeadLetterGroup) int {
+		return cmp.Or(cmp.Compare(b.GetKept(), a.GetKept()), cmp.Compare(a.GetDestination(), b.GetDestination()),
+			cmp.Compare(a.GetError(), b.GetError()), cmp.Compare(a.GetReason(), b.GetReason()))
 	})
 	if a.JSON() {
-		rows := make([]map[string]any, len(keys))
-		for i, k := range keys {
-			rows[i] = map[string]any{"destination": k.destination, "reason": k.reason.String(),
-				"kept": sums[k].GetKept(), "replayed": sums[k].GetReplayed()}
+		byReason := reasonCounts{}
+		rows := make([]map[string]any, len(groups))
+		for i, g := range groups {
+			byReason.add(failedFor{g.GetDestination(), g.GetReason()}, g.GetKept(), g.GetReplayed())
+			rows[i] = map[string]any{
+				"destination": g.GetDestination(), "reason": g.GetReason().String(), "error": g.GetError(),
+				"kept": g.GetKept(), "replayed": g.GetReplayed(), "last_failed_at": cli.Time(g.GetLastFailedAt()),
+			}
 		}
-		return a.PrintRaw(map[string]any{"counts": rows})
+		return a.PrintRaw(map[string]any{"counts": byReason.rows(), "errors": rows})
 	}
+	t := &cli.Table{}
+	t.Add("DESTINATION", "REASON", "KEPT", "REPLAYED", "ERROR")
+	for _, g := range groups {
+		t.Add(g.GetDestination(), g.GetReason().String(), cli.Number(g.GetKept()), cli.Number(g.GetReplayed()),
+			cmp.Or(g.GetError(), "-"))
+	}
+	a.PrintRows(t, len(groups), "no dead letters", "")
+	return nil
+}
+
+// reasonCounts adds up counts by destination and reason.
+type reasonCounts map[failedFor]*sealanev1.FailedCount
+
+func (sums reasonCounts) add(key failedFor, kept, replayed uint64) {
+	if sums[key] == nil {
+		sums[key] = &sealanev1.FailedCount{Reason: key.reason}
+	}
+	sums[key].Kept += kept
+	sums[key].Replayed += replayed
+}
+
+func (sums reasonCounts) keys() []failedFor {
+	return slices.SortedFunc(maps.Keys(sums), func(a, b failedFor) int {
+		return cmp.Or(cmp.Compare(a.destination, b.destination), cmp.Compare(a.reason, b.reason))
+	})
+}
+
+func (sums reasonCounts) rows() []map[string]any {
+	rows := []map[string]any{}
+	for _, k := range sums.keys() {
+		rows = append(rows, map[string]any{"destination": k.destination, "reason": k.reason.String(),
+			"kept": sums[k].GetKept(), "replayed": sums[k].GetReplayed()})
+	}
+	return rows
+}
+
+// countByReason reads the counters of the lanes.
+func countByReason(a *cli.App, cmd *cobra.Command, destination string) error {
+	return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+		sums := reasonCounts{}
+		for l, err := range c.Lanes(ctx, &sealanev1.ListLanesRequest{Destination: destination}) {
+			if err != nil {
+				return err
+			}
+			for _, f := range l.GetKept().GetFailed() {
+				sums.add(failedFor{l.GetDestination(), f.GetReason()}, f.GetKept(), f.GetReplayed())
+			}
+		}
+		a.WarnOfUnknownDestination(ctx, c, cmd, len(sums))
+		return sums.print(a)
+	})
+}
+
+func (sums reasonCounts) print(a *cli.App) error {
+	if a.JSON() {
+		return a.PrintRaw(map[string]any{"counts": sums.rows()})
+	}
+	keys := sums.keys()
 	t := &cli.Table{}
 	t.Add("DESTINATION", "REASON", "KEPT", "REPLAYED")
 	for _, k := range keys {

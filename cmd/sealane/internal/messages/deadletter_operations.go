@@ -11,8 +11,8 @@ import (
 const replayHelp = `Delivers failed messages again. Each gets a new generation with a fresh retry budget and lifetime. Its
 history is kept.
 
-Give message IDs, or select dead letters by destination, consumer group, stream, failure reason, last
-error class and time; --all selects all. Preview with --dry-run. A delivered message can also be sent
+Give message IDs, or select dead letters by destination, consumer group, stream, error, event type,
+failure reason and time; --all selects all. Preview with --dry-run. A delivered message can also be sent
 again, by its ID.
 
 Messages that the receiver may already have are refused without --allow-duplicate. The replay runs at
@@ -24,58 +24,71 @@ them, when and why is kept. Dead letters that wait for export are skipped. This 
 The entry that a message was made of stays in its stream; "sealane stream erase" removes both.
 
 Give message IDs, or select dead letters with the same flags as for replay; --all selects all. Preview
-with --dry-run.`
+with --dry-run. A filter leaves out what was replayed: purge such a message by its ID.`
 
-// deadLetterChoice holds the flags that select the dead letters of an operation.
+// deadLetterChoice holds the flags that select dead letters.
 type deadLetterChoice struct {
-	destination, state, failure, class string
-	failed                             cli.Period
-	subscription, stream               string
-	all                                bool
+	destination, subscription, stream string
+	state, failure, class             string
+	errorText, eventType              string
+	failed                            cli.Period
 }
 
 func (d *deadLetterChoice) flags(c *cobra.Command) {
 	f := c.Flags()
 	f.StringVar(&d.destination, "destination", "", "filter by destination")
-	groupFlags(c, &d.subscription, &d.stream)
+	f.StringVar(&d.subscription, "subscription", "", "filter by consumer group")
+	f.StringVar(&d.stream, "stream", "", "filter by the stream that the consumer groups read")
 	f.StringVar(&d.state, "state", "", "DEAD_LETTERED (default) or EXPIRED")
 	f.StringVar(&d.failure, "failed-for", "",
 		"only those that failed for this reason, for example EXHAUSTED or PERMANENT_FAILURE")
 	f.StringVar(&d.class, "error-class", "", "only with this last error class, for example TIMEOUT")
+	f.StringVar(&d.errorText, "error", "",
+		"only with this text in the error, in any case; =TEXT: only exactly this error, as count shows it")
+	f.StringVar(&d.eventType, "event-type", "", "only of this event type, or of a prefix such as order.*")
 	d.failed.Register(c, "failed")
-	f.BoolVar(&d.all, "all", false, "select all dead letters")
 }
 
-// deadLetterFilter builds a filter from the flags. It returns nil if message IDs are given.
-func deadLetterFilter(
-	a *cli.App, cmd *cobra.Command, d *deadLetterChoice, ids []string,
+func (d *deadLetterChoice) filter(a *cli.App, cmd *cobra.Command) (f *sealanev1.DeadLetterFilter, err error) {
+	if err := cli.RefuseEmpty(cmd, "error", "event-type"); err != nil {
+		return nil, err
+	}
+	f = &sealanev1.DeadLetterFilter{
+		Destination: d.destination, Subscription: d.subscription, Stream: d.stream,
+		ErrorClass: d.class, Error: d.errorText, EventType: d.eventType,
+	}
+	f.State, err = cli.EnumFlag[sealanev1.GenerationState_Value]("state", d.state, "DEAD_LETTERED or EXPIRED")
+	if err != nil {
+		return nil, err
+	}
+	reasons := cli.EnumChoices(sealanev1.TerminalReason_REASON_UNSPECIFIED.Descriptor())
+	if f.Reason, err = cli.EnumFlag[sealanev1.TerminalReason_Value]("reason", d.failure, reasons); err != nil {
+		return nil, err
+	}
+	f.FailedAfter, f.FailedBefore, err = a.PeriodBounds(d.failed, "failed")
+	return f, err
+}
+
+// operationFilter builds the filter of an operation from the flags. It returns nil if message IDs are given.
+func (d *deadLetterChoice) operationFilter(
+	a *cli.App, cmd *cobra.Command, ids []string, all bool,
 ) (*sealanev1.DeadLetterFilter, error) {
-	chosen := *d != deadLetterChoice{all: d.all}
+	chosen := *d != deadLetterChoice{}
 	if err := cli.RepeatableTimes(cmd, "operation-id", "since", "failed-after", "failed-before"); err != nil {
 		return nil, err
 	}
 	switch {
-	case len(ids) > 0 && (chosen || d.all):
+	case len(ids) > 0 && (chosen || all):
 		return nil, cli.Usagef("name messages, or select dead letters with flags, not both")
 	case len(ids) > 0:
 		return nil, nil
-	case chosen && d.all:
+	case chosen && all:
 		return nil, cli.Usagef("all means every dead letter; leave it out, or the flags that select some")
-	case !chosen && !d.all:
-		return nil, cli.Usagef("which? name messages, select dead letters with --destination, " +
-			"--subscription, --stream, " +
-			"--failed-for, --error-class, --state or --failed-after, or say --all")
+	case !chosen && !all:
+		return nil, cli.Usagef("which? name messages, select dead letters with --destination, --subscription, " +
+			"--stream, --error, --event-type, --failed-for, --error-class, --state or --failed-after, or say --all")
 	}
-	// Reuse the flag parsing of `deadletter list`, so that both commands select the same dead letters.
-	req, err := listDeadLetters(a, d.state, d.failure, d.failed, cli.ReadFlags{})
-	if err != nil {
-		return nil, err
-	}
-	return &sealanev1.DeadLetterFilter{
-		Destination: d.destination, Reason: req.GetReason(), ErrorClass: d.class, FailedAfter: req.GetFailedAfter(),
-		FailedBefore: req.GetFailedBefore(),
-		State:        req.GetState(), Subscription: d.subscription, Stream: d.stream,
-	}, nil
+	return d.filter(a, cmd)
 }
 
 // deadLetterOperation builds a command that starts an operation on dead letters. build receives either a filter or
@@ -85,9 +98,10 @@ func deadLetterOperation(
 	build func(req *sealanev1.CreateOperationRequest, filter *sealanev1.DeadLetterFilter, ids []string) error,
 ) *cobra.Command {
 	var d deadLetterChoice
+	var all bool
 	c := operations.NewCommand(a, use+" [MESSAGE_ID...]", short, long,
 		nil, func(cmd *cobra.Command, ids []string, req *sealanev1.CreateOperationRequest) error {
-			filter, err := deadLetterFilter(a, cmd, &d, ids)
+			filter, err := d.operationFilter(a, cmd, ids, all)
 			if err != nil {
 				return err
 			}
@@ -95,6 +109,7 @@ func deadLetterOperation(
 		})
 	c.Args = cobra.ArbitraryArgs
 	d.flags(c)
+	c.Flags().BoolVar(&all, "all", false, "select all dead letters")
 	c.Flags().BoolVar(dryRun, "dry-run", false, "count, show a sample, and change nothing")
 	return c
 }

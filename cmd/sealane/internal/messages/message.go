@@ -31,7 +31,7 @@ func messageGet(a *cli.App) *cobra.Command {
 		Long: "Shows a message's state, every attempt with its evidence, what happens next and when, " +
 			"and which actions\nare safe. --output json prints the full record.\n\n" +
 			"ID is a message ID, or the webhook-id that a receiver saw. Every command accepts either.\n" +
-			"For one that begins with evt_, `message list --event-id` finds the messages.",
+			"For one that begins with evt_, `sealane trace` finds the messages.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			level, err := r.Level()
 			if err != nil {
@@ -94,32 +94,6 @@ func reason(r sealanev1.TerminalReason_Value) string {
 		return "-"
 	}
 	return r.String()
-}
-
-func messageCancel(a *cli.App) *cobra.Command {
-	var generation uint32
-	var why string
-	c := &cobra.Command{
-		Use: "cancel ID", Short: "Cancel a message that waits for its first attempt or a retry", Args: cli.Args("ID"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
-				resp, err := c.Delivery().Cancel(ctx,
-					&sealanev1.CancelRequest{Id: args[0], Generation: generation, Reason: why})
-				if err != nil {
-					return err
-				}
-				if a.JSON() {
-					return a.PrintJSON(resp)
-				}
-				_, err = fmt.Fprintf(a.Out, "%s generation %d: cancelled at %s\n", resp.GetMessageId(),
-					resp.GetGeneration(), resp.GetPosition())
-				return err
-			})
-		},
-	}
-	c.Flags().Uint32Var(&generation, "generation", 0, "fail unless this generation is the current one; 0: any")
-	c.Flags().StringVar(&why, "reason", "", "reason to record in the message's history, up to 256 bytes")
-	return c
 }
 
 func messageReschedule(a *cli.App) *cobra.Command {

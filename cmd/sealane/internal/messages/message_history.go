@@ -43,10 +43,13 @@ func (s *historyPrinter) printHistory() {
 	if why := explain(reasonMeans, m.GetReason()); why != "" {
 		s.line("  why        %s: %s", m.GetReason(), why)
 	}
+	if w := m.GetWaiting(); w != nil {
+		s.line("  waiting    %s", cli.Printable(w.GetExplanation()))
+	}
 	if m.GetPossibleDuplicate() {
 		s.line("  duplicate  possible: an attempt may have taken effect beside what is listed here")
 	}
-	s.line("  accepted   %s at %s, %s%s", cli.Time(m.GetAcceptedAt()), m.GetAcceptedPosition(),
+	s.line("  accepted   %s, %s%s", cli.Time(m.GetAcceptedAt()),
 		cli.Bytes(m.GetPayloadSize()), cli.Prefixed(", ", cli.Printable(m.GetContentType())))
 	if at := m.GetErasedAt(); at != nil {
 		s.line("  payload    erased %s with its entry, so the message cannot be replayed", cli.Time(at))
@@ -106,8 +109,7 @@ func (s *historyPrinter) generation(g *sealanev1.Generation) {
 		s.attempt(t)
 	}
 	if e := g.GetEndedAt(); e != nil {
-		s.line("  ended      %s at %s: %s (%s%s)", cli.Time(e), g.GetEndedPosition(), g.GetState(), g.GetReason(),
-			cli.By(g.GetGivenUpBy()))
+		s.line("  ended      %s: %s (%s%s)", cli.Time(e), g.GetState(), g.GetReason(), cli.By(g.GetGivenUpBy()))
 	}
 }
 
@@ -129,22 +131,28 @@ func (s *historyPrinter) attempts(g *sealanev1.Generation) string {
 func (s *historyPrinter) attempt(t *sealanev1.Attempt) {
 	o := t.GetOutcome()
 	if o == nil {
-		s.line("  attempt %d  in flight since %s (admitted at %s); its answer is due by %s", t.GetNumber(),
-			cli.Time(t.GetAdmittedAt()), t.GetAdmittedPosition(), cli.Time(t.GetDeadline()))
+		s.line("  attempt %d  in flight since %s; its answer is due by %s", t.GetNumber(),
+			cli.Time(t.GetAdmittedAt()), cli.Time(t.GetDeadline()))
 		s.consumer(t)
 		return
 	}
 	e := o.GetEvidence()
 	took := o.GetRecordedAt().AsTime().Sub(t.GetAdmittedAt().AsTime())
 	s.line("  attempt %d  %s, %s", t.GetNumber(), o.GetSideEffect(), outcomeMeans(t))
-	s.line("    admitted %s at %s%s, settled after %s at %s", cli.Time(t.GetAdmittedAt()), t.GetAdmittedPosition(),
-		workMeans[t.GetWork()], cli.Duration(took), o.GetPosition())
+	s.line("    began    %s%s, and ended after %s", cli.Time(t.GetAdmittedAt()), workMeans[t.GetWork()],
+		cli.Duration(took))
 	s.consumer(t)
 	s.line("    evidence %s", evidence(e))
-	if d := cli.Printable(e.GetDetail()); d != "" {
+	// The body of a lease is the whole of the error whose beginning is the detail.
+	wholeError := t.GetConsumer() != "" && e.GetResponseBody() != ""
+	if d := cli.Printable(e.GetDetail()); d != "" && !wholeError {
 		s.line("    detail   %s", d)
 	}
-	printResponse(s.line, e)
+	if wholeError {
+		printQuoted(s.line, "error", e.GetResponseBody())
+	} else {
+		printResponse(s.line, e)
+	}
 	if t.GetFailedAlone() {
 		s.line("    counted  towards its budget: the receiver accepted other messages meanwhile")
 	}
@@ -154,7 +162,9 @@ func (s *historyPrinter) attempt(t *sealanev1.Attempt) {
 	if r := o.GetRetryAfter(); r != nil {
 		s.line("    asked    to wait %s", cli.Duration(r.AsDuration()))
 	}
-	s.line("    decision %s%s", cmp.Or(t.GetDecision(), "-"), cli.Prefixed(", next attempt ", timeOr(t)))
+	if t.GetDecision() != "" {
+		s.line("    then     %s%s", decisionText(t.GetDecision()), cli.Prefixed(", at ", timeOr(t)))
+	}
 	for _, r := range t.GetResolutions() {
 		s.resolution(r)
 	}
@@ -208,8 +218,8 @@ func (s *historyPrinter) resolution(r *sealanev1.Resolution) {
 	if r.GetOverride() {
 		kind = "override"
 	}
-	s.line("    later    %s: %s%s, %s at %s", cli.Time(r.GetRecordedAt()), r.GetSideEffect(),
-		cli.By(cli.Printable(r.GetActor())), kind, r.GetPosition())
+	s.line("    later    %s: %s%s, %s", cli.Time(r.GetRecordedAt()), r.GetSideEffect(),
+		cli.By(cli.Printable(r.GetActor())), kind)
 	if r.GetReason() != "" {
 		s.line("             reason: %s", cli.Printable(r.GetReason()))
 	}
@@ -358,13 +368,19 @@ func printResponse(line func(string, ...any), e *sealanev1.Evidence) {
 	if d := e.GetDuration(); d != nil {
 		line("    took     %s", cli.Duration(d.AsDuration()))
 	}
-	if body := strings.TrimSpace(e.GetResponseBody()); body != "" {
-		// Prefix each line with a bar, so that the receiver's text cannot pass for this command's output.
-		for i, text := range strings.Split(strings.NewReplacer("\r\n", "\n", "\t", " ").Replace(body), "\n") {
-			line("    %-8s | %s", cli.FirstLabel(i, "response"), cli.Printable(text))
-		}
-		if len(e.GetResponseBody()) > bodyKept-utf8.UTFMax {
-			line("             only the first 2 KiB are kept")
-		}
+	printQuoted(line, "response", e.GetResponseBody())
+	if len(e.GetResponseBody()) > bodyKept-utf8.UTFMax {
+		line("             only the first 2 KiB are kept")
+	}
+}
+
+// printQuoted prefixes each line of a receiver's text with a bar, so that it cannot pass for this command's output.
+func printQuoted(line func(string, ...any), label, text string) {
+	text = strings.NewReplacer("\r\n", "\n", "\t", " ").Replace(strings.TrimSpace(text))
+	if text == "" {
+		return
+	}
+	for i, one := range strings.Split(text, "\n") {
+		line("    %-8s | %s", cli.FirstLabel(i, label), cli.Printable(one))
 	}
 }

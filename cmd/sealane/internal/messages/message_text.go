@@ -135,6 +135,45 @@ var deadlineMeans = map[sealanev1.DeadlineReason_Value]string{
 	sealanev1.DeadlineReason_LIFETIME:                    "the policy's lifetime",
 }
 
+// decisionMeans describes what followed an attempt, by the first code of its decision.
+var decisionMeans = map[string]string{
+	"DELIVERED":               "the message counts as delivered",
+	"RETRY":                   "another attempt is planned",
+	"UNCERTAIN_RETRY":         "it is repeated, although the receiver may have it",
+	"HOLD":                    "it is held until evidence comes or an operator decides",
+	"DEAD_LETTER":             "the message became a dead letter",
+	"EXPIRE":                  "the message expired",
+	"CANCEL":                  "the message was cancelled",
+	"ENDED":                   "nothing: the message had ended before",
+	"OTHER_ATTEMPT_IN_FLIGHT": "another attempt, which was in flight, decides",
+}
+
+// decisionCauses describes why, by the last code of a decision.
+var decisionCauses = map[string]string{
+	"HOLD_POLICY":          "the destination does not repeat an attempt that may have arrived",
+	"RETRIES_USED":         "the permitted repetitions are used up",
+	"DEDUP_WINDOW_CLOSED":  "the receiver would no longer recognize a repetition",
+	"ATTEMPTS_USED":        "the permitted attempts are used up",
+	"EXHAUSTED":            "the permitted attempts are used up",
+	"DEADLINE":             "a repetition would come after the message's deadline",
+	"ORDERING_NEEDS_DEDUP": "it has an ordering key, and the receiver is not known to ignore repetitions",
+	"PERMANENT_FAILURE":    "it was refused for good",
+	"LANE_CLOSED":          "its lane is closed",
+	"ERASED":               "its entry was erased",
+	"EVIDENCE":             "later evidence showed that it had arrived",
+	"RETRY_AFTER":          "the receiver asked for a pause",
+}
+
+// decisionText puts the codes of an attempt's decision into words. Codes of a later release are shown as they are.
+func decisionText(decision string) string {
+	first, _, _ := strings.Cut(decision, " ")
+	if decisionMeans[first] == "" {
+		return cli.Printable(decision)
+	}
+	last := decision[strings.LastIndexByte(decision, ' ')+1:]
+	return decisionMeans[first] + cli.Prefixed(", because ", decisionCauses[last])
+}
+
 // groupOf returns the subscription in the name of a consumer group's lane, which is stream:subscription. It returns ""
 // for an ordinary destination.
 func groupOf(destination string) string {

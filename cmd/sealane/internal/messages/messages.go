@@ -1,4 +1,5 @@
-// Package messages holds the commands that submit and inspect messages: message, deadletter, uncertain and outbox.
+// Package messages holds the commands that submit and inspect messages: message, trace, deadletter, uncertain
+// and outbox.
 package messages
 
 import (
@@ -9,5 +10,7 @@ import (
 
 // Commands returns the top-level commands of this package.
 func Commands(a *cli.App) []*cobra.Command {
-	return []*cobra.Command{messageCommand(a), deadLetterCommand(a), uncertainCommand(a), outboxCommand(a)}
+	return []*cobra.Command{
+		messageCommand(a), traceCommand(a), deadLetterCommand(a), uncertainCommand(a), outboxCommand(a),
+	}
 }

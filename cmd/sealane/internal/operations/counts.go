@@ -27,6 +27,7 @@ var wordings = map[string]wording{
 	"close_lane":       {"message", "dead-lettered"},
 	"reset_circuit":    {"lane", "reset"},
 	"repin_messages":   {"message", "moved"},
+	"cancel_messages":  {"message", "cancelled"},
 	"erase":            {"record", "erased"},
 	"delete_namespace": {"record", "removed"},
 	"recover":          {"message", "queued for delivery"},
@@ -89,6 +90,9 @@ func printCounts(a *cli.App, op *sealanev1.Operation) {
 	}
 	if op.GetCloseLane() != nil && op.GetState() == sealanev1.OperationState_COMPLETED_WITH_OUTSTANDING {
 		fmt.Fprintln(w, a.Advice("  messages that are in flight or uncertain remain; see `sealane uncertain list`"))
+	}
+	if op.GetCancelMessages() != nil {
+		printUncancelled(w, op)
 	}
 	if closed := op.GetCloseLane(); closed.GetDeleteDestination() {
 		fmt.Fprintf(w, "  destination %s is deleted\n", closed.GetDestination())
@@ -205,5 +209,14 @@ func printRollout(w io.Writer, op *sealanev1.Operation) {
 	}
 	for i, part := range strings.Split(op.GetTargets()[0].GetNote(), "; ") {
 		fmt.Fprintf(w, "  %-8s %s\n", cli.FirstLabel(i, "with"), cli.Printable(part))
+	}
+}
+
+// printUncancelled prints what a cancellation has left because the receiver may have it.
+func printUncancelled(w io.Writer, op *sealanev1.Operation) {
+	for _, t := range op.GetTargets() {
+		if t.GetNote() != "" && t.GetProgress().GetFailed() == 0 {
+			fmt.Fprintf(w, "  not cancelled in %s: %s\n", targetName(t), cli.Printable(t.GetNote()))
+		}
 	}
 }

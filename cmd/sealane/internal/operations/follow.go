@@ -94,6 +94,9 @@ func Start(a *cli.App, cmd *cobra.Command, o Flags, req *sealanev1.CreateOperati
 		if p := req.GetReplay(); p != nil && p.GetVersion() == Pinned {
 			hintNewest(ctx, a, c, op.GetOperationId(), p)
 		}
+		if f := req.GetPurge().GetFilter(); f != nil {
+			noteReplayed(ctx, a, c, f)
+		}
 		if ended(op.GetState()) {
 			return finish(a, op)
 		}

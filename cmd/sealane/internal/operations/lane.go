@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -137,10 +139,12 @@ func laneGet(a *cli.App) *cobra.Command {
 				return err
 			}
 			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
-				resp, err := c.Query().GetLane(ctx, &sealanev1.GetLaneRequest{
+				req := &sealanev1.GetLaneRequest{
 					Destination: args[0], Slot: slot, Consistency: level, Position: r.Position,
 					Wait: durationpb.New(r.Wait),
-				})
+				}
+				resp, err := getLane(ctx, c, req)
+				args[0] = req.GetDestination()
 				if cmd.Flags().Changed("slot") {
 					return cli.PrintRead(a, &r, resp.GetLane(), resp.GetRead(), err, printLane)
 				}
@@ -160,6 +164,22 @@ func laneGet(a *cli.App) *cobra.Command {
 	r.Register(c)
 	c.Flags().Uint32Var(&slot, "slot", 0, "lane number; default: slot 0, with a summary of the other lanes")
 	return c
+}
+
+// getLane reads a lane. If no destination has the name and a consumer group does, it changes req to that group's lane.
+func getLane(ctx context.Context, c *client.Client, req *sealanev1.GetLaneRequest) (*sealanev1.GetLaneResponse, error) {
+	resp, err := c.Query().GetLane(ctx, req)
+	e, refused := client.AsError(err)
+	if !refused || e.Code != codes.NotFound || cli.UnknownDestination(ctx, c, req.GetDestination()) == nil {
+		return resp, err
+	}
+	// Without such a group, the first error stands.
+	group, _ := c.Subscriptions().GetSubscription(ctx, &sealanev1.GetSubscriptionRequest{Name: req.GetDestination()})
+	if group.GetSubscription().GetLane() == "" {
+		return resp, err
+	}
+	req.Destination = group.GetSubscription().GetLane()
+	return c.Query().GetLane(ctx, req)
 }
 
 // otherLanes lists a destination's lanes other than slot 0, which was already shown. With JSON output it only mentions
@@ -249,8 +269,9 @@ func printLane(w io.Writer, l *sealanev1.Lane) {
 	s := l.GetLimits()
 	line("  limits     %d in flight, %s, %d pending", s.GetMaxInFlight(), rateOf(s), s.GetMaxPending())
 	for _, t := range l.GetTargets() {
-		line("  target     %s (version %d): %s, %s", cli.Printable(t.GetDescription()), t.GetDestinationVersion(),
-			readiness(t.GetReadiness()), t.GetHold())
+		states := slices.Compact([]string{readiness(t.GetReadiness()), t.GetHold().String()})
+		line("  target     %s (version %d): %s", cli.Printable(t.GetDescription()), t.GetDestinationVersion(),
+			strings.Join(states, ", "))
 		if b := t.GetBlocked(); b != nil {
 			since := ""
 			if b.GetSince() != nil {

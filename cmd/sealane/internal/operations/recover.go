@@ -92,6 +92,9 @@ func printRecovered(a *cli.App, w io.Writer, op *sealanev1.Operation) {
 	} else if r.GetEnabled() {
 		fmt.Fprintf(w, "  %s was disabled, and is enabled again\n", name)
 	}
+	if r.GetSwitchedOff() {
+		fmt.Fprintf(w, "  %s is switched off; nothing is sent until `sealane destination on %[1]s%s`\n", name, a.AddrFlag())
+	}
 	if r.GetPaused() {
 		fmt.Fprintf(w,
 			"  an operator has paused %s; nothing is sent until `sealane lane resume %[1]s --reason TEXT%s`\n",

@@ -60,11 +60,9 @@ func replayedByAnother(ctx context.Context, c *client.Client, m *sealanev1.DeadL
 // replayedMessages returns the first maxHinted messages that a replay selects, leaving out any that cannot be read.
 func replayedMessages(ctx context.Context, c *client.Client, p *sealanev1.Replay) (list []*sealanev1.DeadLetter) {
 	if f := p.GetFilter(); f != nil {
-		resp, err := c.Query().ListDeadLetters(ctx, &sealanev1.ListDeadLettersRequest{
-			Destination: f.GetDestination(), State: f.GetState(), Reason: f.GetReason(), ErrorClass: f.GetErrorClass(),
-			FailedAfter: f.GetFailedAfter(), FailedBefore: f.GetFailedBefore(), PageSize: maxHinted,
-			Subscription: f.GetSubscription(), Stream: f.GetStream(),
-		})
+		req := ListingOf(f)
+		req.PageSize = maxHinted
+		resp, err := c.Query().ListDeadLetters(ctx, req)
 		if err != nil {
 			return nil
 		}
@@ -78,4 +76,32 @@ func replayedMessages(ctx context.Context, c *client.Client, p *sealanev1.Replay
 		}
 	}
 	return list
+}
+
+// ListingOf returns the request that lists what a filter matches.
+func ListingOf(f *sealanev1.DeadLetterFilter) *sealanev1.ListDeadLettersRequest {
+	return &sealanev1.ListDeadLettersRequest{
+		Destination: f.GetDestination(), Subscription: f.GetSubscription(), Stream: f.GetStream(),
+		State: f.GetState(), Reason: f.GetReason(), ErrorClass: f.GetErrorClass(),
+		Error: f.GetError(), EventType: f.GetEventType(),
+		FailedAfter: f.GetFailedAfter(), FailedBefore: f.GetFailedBefore(),
+	}
+}
+
+// noteReplayed says how many dead letters a filter matches that a purge leaves out, because they were replayed. It reads
+// one page of counts, and says nothing if that fails.
+func noteReplayed(ctx context.Context, a *cli.App, c *client.Client, f *sealanev1.DeadLetterFilter) {
+	page, err := c.Query().CountDeadLetters(ctx, &sealanev1.CountDeadLettersRequest{Filter: f})
+	replayed := uint64(0)
+	for _, g := range page.GetGroups() {
+		replayed += g.GetReplayed()
+	}
+	if err != nil || replayed == 0 {
+		return
+	}
+	count := cli.Number(replayed)
+	if page.GetNextPageToken() != "" {
+		count = "at least " + count
+	}
+	fmt.Fprintf(a.Err, "left out: %s that match but were replayed; purge such a message by its ID\n", count)
 }

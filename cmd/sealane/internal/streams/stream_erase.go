@@ -22,6 +22,7 @@ reason is kept: put no personal data in it.`
 
 func streamErase(a *cli.App) *cobra.Command {
 	var p sealanev1.Erase
+	var yes bool
 	c := operations.NewCommand(a, "erase STREAM ENTRY_ID", "Remove the content of one entry and of its messages",
 		streamEraseHelp,
 		[]string{"STREAM", "ENTRY_ID"},
@@ -32,10 +33,16 @@ func streamErase(a *cli.App) *cobra.Command {
 			if p.DryRun && !a.JSON() {
 				previewEntry(a, cmd, &p)
 			}
-			return nil
+			// A script is not asked and needs no --yes, because earlier releases did not require it.
+			if reason, _ := cmd.Flags().GetString("reason"); p.DryRun || reason == "" || !a.CanAsk() {
+				return nil
+			}
+			question := fmt.Sprintf("Erase entry %s of stream %s and its messages, for good?", p.EntryId, p.Stream)
+			return a.Confirm(yes, cli.Printable(question))
 		})
 	c.Flags().BoolVar(&p.DryRun, "dry-run", false, "count, show a sample, and change nothing")
 	c.Flags().BoolVar(&p.Urgent, "urgent", false, "have the nodes rewrite their files at once and at full speed")
+	c.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	return operations.WaitByDefault(c)
 }
 

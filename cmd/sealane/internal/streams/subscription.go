@@ -65,6 +65,8 @@ var subscriptionFlags = []definitions.FieldFlag{
 		Usage: "`duration` for which a consumer holds a message (default 30s) or an owner may be silent (default 10s)",
 	},
 	{Field: "max_in_flight", Usage: "stream: maximum `number` of messages leased at once (default 1000)"},
+	{Field: "rate_per_second", Usage: "stream: maximum `number` of deliveries a second, to all consumers together"},
+	{Field: "rate_per_minute", Usage: "stream: the same `number` for a minute"},
 	{Field: "max_pending", Usage: "stream: `number` of unsettled messages (default 100000)"},
 	{Field: "on_uncertain", Usage: "stream: after a lease has expired, retry (default) or hold"},
 	{

@@ -1,0 +1,57 @@
+package definitions
+
+import (
+	"context"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+)
+
+const offHelp = `Switches a destination off. Nothing is sent to it, submits are refused, and an endpoint skips the events of its stream.
+Messages that already wait are kept, and are sent if it is switched on before they expire.
+
+To keep new messages for later instead, use "sealane lane pause".`
+
+const onHelp = `Switches a destination on. An endpoint gets the events that are published from now on.
+"sealane subscription seek NAME --to TIME" sends earlier ones.`
+
+// destinationSwitch builds the command off or the command on.
+func destinationSwitch(a *cli.App, off bool) *cobra.Command {
+	c := &cobra.Command{Use: "on NAME", Short: "Switch a destination on again", Long: onHelp, Args: cli.Args("NAME")}
+	state := "it is switched on"
+	if off {
+		c.Use = "off NAME"
+		c.Short = "Switch a destination off, so that it gets nothing new"
+		c.Long = offHelp
+		state = "it is switched off"
+	}
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+			resp, err := c.Destinations().UpdateDestination(ctx, &sealanev1.UpdateDestinationRequest{
+				Name:        args[0],
+				Destination: &sealanev1.Destination{SwitchedOff: &off},
+				UpdateMask:  []string{"switched_off"},
+			})
+			if err != nil {
+				return err
+			}
+			return printApplied(a, "destination", resp, state)
+		})
+	}
+	return c
+}
+
+// addOffColumn adds a column to a table of destinations if any of them is switched off.
+func addOffColumn(t *cli.Table, rows []*sealanev1.Destination) {
+	if !slices.ContainsFunc(rows, (*sealanev1.Destination).GetSwitchedOff) {
+		return
+	}
+	t.Extend(0, "SWITCHED OFF")
+	for i, d := range rows {
+		t.Extend(i+1, cli.YesNo(d.GetSwitchedOff()))
+	}
+}

@@ -1,0 +1,40 @@
+package definitions
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+)
+
+const revealHelp = `Prints the current signing secret of a webhook. The platform's definition must set reveal_secrets, and each call is
+recorded in the audit log. A secret from env or file is never shown.`
+
+func secretReveal(a *cli.App) *cobra.Command {
+	req := &sealanev1.RevealSecretRequest{}
+	c := &cobra.Command{
+		Use: "reveal DESTINATION", Short: "Show a webhook's signing secret again", Long: revealHelp,
+		Args: cli.Args("DESTINATION"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			req.Name = args[0]
+			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+				resp, err := c.Access().RevealSecret(ctx, req)
+				if err != nil {
+					return err
+				}
+				if a.JSON() {
+					return a.PrintJSON(resp)
+				}
+				_, err = fmt.Fprintln(a.Out, cli.Printable(resp.GetSecret()))
+				return err
+			})
+		},
+	}
+	c.Flags().StringVar(&req.Scheme, "scheme", "", "standard_webhooks or hmac; default: the first of those that it has")
+	a.ClientFlags(c)
+	return c
+}

@@ -1,0 +1,139 @@
+package messages
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/cmd/sealane/internal/operations"
+)
+
+const deadLetterListHelp = `Lists dead letters with their errors, newest first. The same flags select dead letters for count, replay and purge.
+A replay or purge leaves out what was replayed before, and so does --unreplayed.`
+
+func deadLetterList(a *cli.App) *cobra.Command {
+	var r cli.ReadFlags
+	var p cli.Paging
+	var d deadLetterChoice
+	var wide, unreplayed bool
+	c := &cobra.Command{
+		Use: "list", Short: "List dead letters, newest first", Long: deadLetterListHelp, Args: cli.Args(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			filter, err := d.filter(a, cmd)
+			if err := cmp.Or(err, p.Check()); err != nil {
+				return err
+			}
+			req := operations.ListingOf(filter)
+			req.Unreplayed = unreplayed
+			req.Positions = r.Positions()
+			req.Wait = durationpb.New(r.Wait)
+			if req.Consistency, err = r.Level(); err != nil {
+				return err
+			}
+			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+				fetch := func(size int32, token string) ([]*sealanev1.DeadLetter, string, error) {
+					req.PageSize = size
+					req.PageToken = token
+					resp, err := c.Query().ListDeadLetters(ctx, req)
+					if err == nil {
+						err = cli.CheckReads(r.Position, resp.GetReads()...)
+					}
+					return resp.GetDeadLetters(), resp.GetNextPageToken(), err
+				}
+				rows, next, err := cli.FetchPages(p, fetch)
+				if err != nil {
+					return err
+				}
+				a.WarnOfUnknownDestination(ctx, c, cmd, len(rows))
+				if a.JSON() {
+					return cli.PrintRowsJSON(a, "dead_letters", rows, next)
+				}
+				t := deadLetterTable(rows, a.Now())
+				if wide {
+					t = wideDeadLetterTable(rows)
+				}
+				a.PrintRows(t, len(rows), "no dead letters", next)
+				return nil
+			})
+		},
+	}
+	r.Register(c)
+	p.Register(c)
+	d.flags(c)
+	c.Flags().StringVar(&d.failure, "reason", "", "the same as --failed-for")
+	c.Flags().BoolVar(&unreplayed, "unreplayed", false, "leave out what was replayed")
+	c.Flags().BoolVar(&wide, "wide", false, "show all columns, and the whole error")
+	return c
+}
+
+func deadLetterTable(rows []*sealanev1.DeadLetter, now time.Time) *cli.Table {
+	t := &cli.Table{Fitted: true}
+	t.Add("MESSAGE", "DESTINATION", "AGE", "ERROR")
+	for _, d := range rows {
+		marks := ""
+		if d.GetReplayedAs() != 0 {
+			marks += "[replayed] "
+		}
+		if mayBeDelivered(d) {
+			marks += "[may be delivered] "
+		}
+		t.Add(d.GetMessageId(), d.GetDestination(), age(now.Sub(d.GetFailedAt().AsTime())), marks+errorOf(d))
+	}
+	return t
+}
+
+// errorOf returns a dead letter's error. A node of an earlier release knows only its class, and a message that was never
+// sent has only a reason.
+func errorOf(d *sealanev1.DeadLetter) string {
+	return cmp.Or(d.GetError(), d.GetLastErrorClass(), d.GetReason().String())
+}
+
+// age formats a duration in its largest unit.
+func age(d time.Duration) string {
+	const day = 24 * time.Hour
+	switch {
+	case d >= 2*day:
+		return fmt.Sprintf("%dd", d/day)
+	case d >= 2*time.Hour:
+		return fmt.Sprintf("%dh", d/time.Hour)
+	case d >= 2*time.Minute:
+		return fmt.Sprintf("%dm", d/time.Minute)
+	}
+	return fmt.Sprintf("%ds", max(d, 0)/time.Second)
+}
+
+func wideDeadLetterTable(rows []*sealanev1.DeadLetter) *cli.Table {
+	t := &cli.Table{}
+	t.Add("MESSAGE", "GEN", "DESTINATION", "REASON", "LAST ERROR", "ATTEMPTS", "FAILED", "MAY BE DELIVERED",
+		"REPLAYED", "EXPORT")
+	for _, d := range rows {
+		t.Add(d.GetMessageId(), cli.Number(d.GetGeneration()), d.GetDestination(), d.GetReason().String(),
+			cmp.Or(d.GetError(), d.GetLastErrorClass(), "-"),
+			cli.Number(d.GetAttemptCount()), cli.Time(d.GetFailedAt()), cli.YesNo(mayBeDelivered(d)),
+			replayedAs(d), d.GetExport().GetState().String())
+	}
+	addEntryColumns(t, rows)
+	addKeyColumn(t, rows)
+	return t
+}
+
+// addEntryColumns adds columns about the stream entry to the table, if any dead letter came from a stream.
+func addEntryColumns(t *cli.Table, rows []*sealanev1.DeadLetter) {
+	if !slices.ContainsFunc(rows, func(d *sealanev1.DeadLetter) bool { return d.GetOriginalStream() != "" }) {
+		return
+	}
+	t.Extend(0, "STREAM", "ENTRY", "SUBSCRIPTION", "EVENT TYPE", "RETRIES", "CONSUMER")
+	for i, d := range rows {
+		t.Extend(i+1, cmp.Or(d.GetOriginalStream(), "-"), cmp.Or(d.GetOriginalId(), "-"),
+			cmp.Or(d.GetConsumerGroup(), "-"), cmp.Or(cli.Printable(d.GetEventType()), "-"),
+			cli.Number(d.GetRetryCount()), cmp.Or(cli.Printable(d.GetConsumer()), "-"))
+	}
+}

@@ -1,0 +1,116 @@
+package messages
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/cmd/sealane/internal/operations"
+)
+
+const cancelHelp = `Cancels one message by its ID, or the waiting messages of a destination or consumer group in one operation.
+A consumer group also skips the matching entries that it has not read yet.
+
+  sealane message cancel --destination mail --event-type reminder --since 10m --reason "sent by mistake" --dry-run
+
+A message that the receiver may have is never cancelled, nor one that arrives after the operation has begun. Delivery
+goes on meanwhile, so pause the lane first if the messages are due. A cancellation cannot be undone.`
+
+// cancelChoice holds the flags of a cancellation by filter.
+type cancelChoice struct {
+	sealanev1.CancelMessages
+	accepted     cli.Period
+	deliverAfter string
+	yes          bool
+}
+
+// filterFlags are the flags that go only with a cancellation by filter.
+var filterFlags = []string{
+	"destination", "subscription", "event-type", "accepted-after", "accepted-before", "since", "deliver-after", "rate",
+	"dry-run", "operation-id",
+}
+
+func messageCancel(a *cli.App) *cobra.Command {
+	var generation uint32
+	var o operations.Flags
+	var choice cancelChoice
+	c := &cobra.Command{
+		Use:   "cancel ID | --destination NAME | --subscription NAME",
+		Short: "Cancel messages that wait for their first attempt or a retry",
+		Long:  cancelHelp,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 && choice.Destination+choice.Subscription != "" {
+				return choice.start(a, cmd, o)
+			}
+			if err := cli.Args("ID")(cmd, args); err != nil {
+				return err
+			}
+			for _, name := range filterFlags {
+				if cmd.Flags().Changed(name) {
+					return cli.Usagef("%s is for a cancellation by filter, and does not go with an ID", name)
+				}
+			}
+			return cancelOne(a, cmd, &sealanev1.CancelRequest{Id: args[0], Generation: generation, Reason: o.Reason})
+		},
+	}
+	o.Register(c)
+	f := c.Flags()
+	f.Lookup("reason").Usage = "reason to record, up to 256 bytes; required with a filter"
+	f.Uint32Var(&generation, "generation", 0, "with an ID: fail unless this generation is the current one; 0: any")
+	f.StringVar(&choice.Destination, "destination", "", "cancel the waiting messages of this destination")
+	f.StringVar(&choice.Subscription, "subscription", "", "cancel what waits for this consumer group")
+	f.StringVar(&choice.EventType, "event-type", "", "only of this event type, or of a prefix such as order.*")
+	choice.accepted.Register(c, "accepted")
+	f.StringVar(&choice.deliverAfter, "deliver-after", "",
+		"only what is scheduled for this time or later, or for this long from now")
+	f.Uint32Var(&choice.RatePerSecond, "rate", 0, "messages per second across all shards, up to 100000; 0 means 1000")
+	f.BoolVar(&choice.DryRun, "dry-run", false, "count, show a sample, and change nothing")
+	f.BoolVarP(&choice.yes, "yes", "y", false, "skip the confirmation prompt")
+	return c
+}
+
+func (p *cancelChoice) start(a *cli.App, cmd *cobra.Command, o operations.Flags) (err error) {
+	err = cmp.Or(
+		cli.RefuseEmpty(cmd, "event-type", "accepted-after", "accepted-before", "since", "deliver-after"),
+		cli.RepeatableTimes(cmd, "operation-id", "since", "accepted-after", "accepted-before", "deliver-after"),
+		cli.CheckReason(o.Reason))
+	if err != nil {
+		return err
+	}
+	if cmd.Flags().Changed("generation") {
+		return cli.Usagef("generation goes with an ID")
+	}
+	if p.AcceptedAfter, p.AcceptedBefore, err = a.PeriodBounds(p.accepted, "accepted"); err != nil {
+		return err
+	}
+	if p.DeliverAfter, err = a.TimeFlag("deliver-after", p.deliverAfter); err != nil {
+		return err
+	}
+	question := "Cancel every waiting message of " + cli.Printable(p.Destination+p.Subscription) + " that matches?"
+	if err := a.Confirm(p.yes || p.DryRun, question); err != nil {
+		return err
+	}
+	return operations.Start(a, cmd, o, &sealanev1.CreateOperationRequest{
+		Parameters: &sealanev1.CreateOperationRequest_CancelMessages{CancelMessages: &p.CancelMessages},
+	})
+}
+
+func cancelOne(a *cli.App, cmd *cobra.Command, req *sealanev1.CancelRequest) error {
+	return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+		resp, err := c.Delivery().Cancel(ctx, req)
+		if err != nil {
+			return err
+		}
+		if a.JSON() {
+			return a.PrintJSON(resp)
+		}
+		_, err = fmt.Fprintf(a.Out, "%s generation %d: cancelled at %s\n", resp.GetMessageId(), resp.GetGeneration(),
+			resp.GetPosition())
+		return err
+	})
+}

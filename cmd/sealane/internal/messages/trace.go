@@ -1,0 +1,115 @@
+package messages
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+)
+
+const traceHelp = `Shows what became of an event: for each endpoint and subscription its message, or why there is none.
+
+Give the event ID, a message ID, or the idempotency key with which the event was published. With the role platform, an ID
+is found in any namespace.`
+
+func traceCommand(a *cli.App) *cobra.Command {
+	req := &sealanev1.TraceEventRequest{}
+	c := &cobra.Command{
+		Use: "trace ID_OR_KEY", Short: "Show what became of an event", Long: traceHelp, Args: cli.Args("ID_OR_KEY"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			req.IdOrKey = args[0]
+			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+				resp, err := traceAnywhere(ctx, a, c, req)
+				switch {
+				case err != nil:
+					return err
+				case len(resp.GetEvents()) == 0:
+					return status.Errorf(codes.NotFound, "no event has the ID or key %q here: it was never published, "+
+						"is of another namespace, or retention has removed it; an erased event is found by its ID", args[0])
+				case a.JSON():
+					return a.PrintJSON(resp)
+				}
+				for i, e := range resp.GetEvents() {
+					if i > 0 {
+						fmt.Fprintln(a.Out)
+					}
+					printTrace(a.Out, e)
+				}
+				return nil
+			})
+		},
+	}
+	c.Flags().StringVar(&req.Destination, "destination", "", "only what became of it at this destination")
+	a.ClientFlags(c)
+	return c
+}
+
+// traceAnywhere traces an event in the client's namespace, or else in the one that the cluster names for its ID.
+func traceAnywhere(
+	ctx context.Context, a *cli.App, c *client.Client, req *sealanev1.TraceEventRequest,
+) (*sealanev1.TraceEventResponse, error) {
+	resp, err := c.Query().TraceEvent(ctx, req)
+	for err == nil && resp.GetNextPageToken() != "" {
+		req.PageToken = resp.GetNextPageToken()
+		resp, err = c.Query().TraceEvent(ctx, req)
+	}
+	if err != nil || len(resp.GetEvents()) > 0 {
+		return resp, err
+	}
+	owner, err := c.Platform().FindEvent(ctx, &sealanev1.FindEventRequest{Id: req.GetIdOrKey()})
+	if err != nil { // the text is a key, or the caller may not look into other namespaces
+		return resp, nil
+	}
+	fmt.Fprintf(a.Err, "it is an event of the namespace %s\n", owner.GetNamespace())
+	req.PageToken = ""
+	return c.In(owner.GetNamespace()).Query().TraceEvent(ctx, req)
+}
+
+func printTrace(w io.Writer, e *sealanev1.EventTrace) {
+	line := func(format string, args ...any) { fmt.Fprintln(w, cli.Printable(fmt.Sprintf(format, args...))) }
+	line("%s%s", e.GetEventId(), cli.Prefixed(", ", e.GetEventType()))
+	if e.GetStream() == "" {
+		line("  submitted  %s", cli.Time(e.GetPublishedAt()))
+	} else {
+		line("  published  %s to stream %s", cli.Time(e.GetPublishedAt()), e.GetStream())
+	}
+	if key := e.GetIdempotencyKey(); key != "" {
+		line("  key        %s", key)
+	}
+	if at := e.GetErasedAt(); at != nil {
+		line("  erased     %s", cli.Time(at))
+	}
+	if e.GetEntryRemoved() {
+		line("  The stream no longer has its entry.")
+	}
+	if len(e.GetFates()) == 0 {
+		line("  It has no message, and no endpoint or subscription reads its stream.")
+	}
+	for _, f := range e.GetFates() {
+		line("")
+		line("%s: %s", cmp.Or(f.GetDestination(), f.GetSubscription()), f.GetFate())
+		line("  %s%s", f.GetExplanation(), untilText(f.GetWaiting()))
+		if m := f.GetMessage(); m != nil {
+			line("  %s, %d %s", m.GetId(), m.GetAttempts(), cli.Plural(int(m.GetAttempts()), "attempt"))
+		}
+	}
+	if e.GetFatesCapped() {
+		line("")
+		line("There are more: name one with --destination.")
+	}
+}
+
+func untilText(w *sealanev1.Waiting) string {
+	if w.GetUntil() == nil {
+		return ""
+	}
+	return " Until " + cli.Time(w.GetUntil()) + "."
+}

@@ -1,0 +1,216 @@
+package svix
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"google.golang.org/protobuf/types/known/structpb"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/stream"
+)
+
+// The labels by which a repeated import knows what it has made.
+const (
+	idLabel      = "svix.com/id"
+	updatedLabel = "svix.com/updated-at"
+)
+
+// Limits of the platform's catalog.
+const (
+	maxEventTypes       = 1000
+	maxTypeDescription  = 512
+	maxTypeDocumentSize = 32 << 10
+)
+
+// losses collects what an object has lost on the way, each as a phrase.
+type losses []string
+
+func (l *losses) add(format string, args ...any) { *l = append(*l, fmt.Sprintf(format, args...)) }
+
+// nameOf returns the name of an application or endpoint in Sealane: its uid if that is a valid name, or else its ID.
+func nameOf(id, uid string, lost *losses) string {
+	if catalog.ValidObjectName(uid) {
+		return uid
+	}
+	if uid != "" {
+		lost.add("its uid %.80q is no valid name, so it is named by its ID", uid)
+	}
+	return id
+}
+
+// labelsOf converts metadata. It leaves room for the labels of the import and of the portal.
+func labelsOf(id string, metadata map[string]string, lost *losses) map[string]string {
+	const ownLabels = 3
+	labels := map[string]string{}
+	for _, key := range slices.Sorted(maps.Keys(metadata)) {
+		reserved := strings.HasPrefix(key, "svix.com/") || strings.HasPrefix(key, "sealane.io/")
+		valid := len(catalog.CheckLabels("", map[string]string{key: metadata[key]}, "")) == 0
+		if reserved || !valid || len(labels) == catalog.MaxLabels-ownLabels {
+			lost.add("the metadata %.80q does not fit a label", key)
+			continue
+		}
+		labels[key] = metadata[key]
+	}
+	labels[idLabel] = id
+	return labels
+}
+
+// oneLine returns a description without control characters, cut to a limit.
+func oneLine(text string, limit int, lost *losses) string {
+	text = strings.Join(strings.FieldsFunc(text, func(r rune) bool { return !unicode.IsGraphic(r) || r == ' ' }), " ")
+	if len(text) > limit {
+		lost.add("its description is cut to %d bytes", limit)
+		text = strings.ToValidUTF8(text[:limit], "")
+	}
+	return text
+}
+
+func namespaceOf(app *application, streamName string, lost *losses) *sealanev1.CreateNamespaceRequest {
+	if rate := cmp.Or(app.ThrottleRate, app.RateLimit); rate > 0 {
+		lost.add("its throttle of %d messages a second is not moved; give its endpoints lane.rate_per_second", rate)
+	}
+	return &sealanev1.CreateNamespaceRequest{
+		Name:          nameOf(app.ID, app.UID, lost),
+		Reason:        "imported from Svix",
+		Description:   oneLine(app.Name, catalog.MaxDescriptionBytes, lost),
+		Labels:        labelsOf(app.ID, app.Metadata, lost),
+		Streams:       []string{streamName},
+		AllowExisting: true,
+	}
+}
+
+func (e *endpoint) updated() string { return e.UpdatedAt.UTC().Format(time.RFC3339Nano) }
+
+// destinationOf converts an endpoint. known are the names of all event types. It fails if the endpoint would not work,
+// or would get other events than it has asked for.
+func destinationOf(
+	e *endpoint, parts *endpointParts, streamName string, known []string, lost *losses,
+) (*sealanev1.Destination, error) {
+	key := parts.Secret.Key
+	if key == "" || strings.HasPrefix(key, "whpk_") || strings.HasPrefix(key, "whsk_") {
+		return nil, errors.New("it has no symmetric secret, and Sealane makes no Ed25519 signatures")
+	}
+	types, err := filterOf(slices.Concat(e.EventTypes, e.FilterTypes), known, lost)
+	if err != nil {
+		return nil, err
+	}
+	if parts.Transformation.Enabled {
+		lost.add("its transformation is not moved, so it gets the payload as it was published")
+	}
+	d := &sealanev1.Destination{
+		Description: new(oneLine(e.Description, catalog.MaxDescriptionBytes, lost)),
+		Labels:      labelsOf(e.ID, e.Metadata, lost),
+		SwitchedOff: &e.Disabled,
+		Subscribe:   &sealanev1.Subscribe{Stream: streamName, EventTypes: types},
+	}
+	d.Labels[updatedLabel] = e.updated()
+	if rate := cmp.Or(e.ThrottleRate, e.RateLimit); rate > 0 {
+		d.Lane = &sealanev1.LaneLimits{RatePerSecond: rate}
+	}
+	if len(e.Channels) > 0 {
+		channels := &structpb.ListValue{}
+		for _, name := range e.Channels {
+			channels.Values = append(channels.Values, structpb.NewStringValue(name))
+		}
+		d.Subscribe.Attributes = map[string]*structpb.ListValue{"channel": channels}
+	}
+	target := &sealanev1.HttpTarget{Url: e.URL, Signing: signingOf("whsec_" + strings.TrimPrefix(key, "whsec_"))}
+	addHeaders(target, parts, lost)
+	d.Adapter = &sealanev1.Destination_Http{Http: target}
+	return d, nil
+}
+
+// signingOf returns the signature that receivers of Svix expect. An empty secret is left out.
+func signingOf(secret string) *sealanev1.HttpSigning {
+	w := &sealanev1.StandardWebhooks{HeaderPrefix: "svix"}
+	if secret != "" {
+		w.Secret = secretOf(secret)
+	}
+	return &sealanev1.HttpSigning{Scheme: &sealanev1.HttpSigning_StandardWebhooks{StandardWebhooks: w}}
+}
+
+func secretOf(value string) *sealanev1.SecretReference {
+	return &sealanev1.SecretReference{Source: &sealanev1.SecretReference_Value{Value: value}}
+}
+
+// addHeaders stores an endpoint's headers as secrets as far as the limit allows, because any of them may be one.
+func addHeaders(to *sealanev1.HttpTarget, parts *endpointParts, lost *losses) {
+	for _, name := range parts.Headers.Sensitive {
+		lost.add("Svix does not return the value of its header %.80q; the receiver may refuse requests until it is set", name)
+	}
+	to.Headers = map[string]string{}
+	to.SecretHeaders = map[string]*sealanev1.SecretReference{}
+	for _, name := range slices.Sorted(maps.Keys(parts.Headers.Headers)) {
+		value := parts.Headers.Headers[name]
+		if value == "" || len(to.SecretHeaders) == catalog.MaxSecretHeaders {
+			to.Headers[name] = value
+		} else {
+			to.SecretHeaders[name] = secretOf(value)
+		}
+	}
+}
+
+// filterOf returns an endpoint's event types within the limit of a filter. If they are too many, each group of which
+// the endpoint has all known types is replaced by its prefix.
+func filterOf(types, known []string, lost *losses) ([]string, error) {
+	types = slices.Compact(slices.Sorted(slices.Values(types)))
+	if len(types) <= stream.MaxEventTypes {
+		return types, nil
+	}
+	var patterns []string
+	for _, name := range types {
+		group, _, dotted := strings.Cut(name, ".")
+		missing := func(other string) bool { return strings.HasPrefix(other, group+".") && !slices.Contains(types, other) }
+		if dotted && !slices.ContainsFunc(known, missing) {
+			name = group + ".*"
+		}
+		patterns = append(patterns, name)
+	}
+	patterns = slices.Compact(patterns)
+	if len(patterns) > stream.MaxEventTypes {
+		return nil, fmt.Errorf("it has %d event types, and a filter takes %d types or prefixes", len(types),
+			stream.MaxEventTypes)
+	}
+	lost.add("its %d event types are selected by prefixes, which also match types that are added later", len(types))
+	return patterns, nil
+}
+
+func catalogTypeOf(t *eventType, lost *losses) *sealanev1.CatalogEventType {
+	out := &sealanev1.CatalogEventType{
+		Name:        t.Name,
+		Description: oneLine(t.Description, maxTypeDescription, lost),
+		Deprecated:  t.Archived || t.Deprecated,
+	}
+	if t.FeatureFlag != "" || len(t.FeatureFlags) > 0 {
+		lost.add("it is behind a feature flag, so it is marked as deprecated, and the portal does not offer it")
+		out.Deprecated = true
+	}
+	if len(t.Schemas) == 0 {
+		return out
+	}
+	// The keys are version numbers.
+	newest := slices.MaxFunc(slices.Collect(maps.Keys(t.Schemas)), func(a, b string) int {
+		return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b))
+	})
+	var schema bytes.Buffer
+	if json.Compact(&schema, t.Schemas[newest]) != nil || schema.Len() > maxTypeDocumentSize {
+		lost.add("its schema has more than %d bytes", maxTypeDocumentSize)
+		return out
+	}
+	out.Schema = schema.String()
+	var with struct{ Examples []json.RawMessage }
+	if json.Unmarshal(schema.Bytes(), &with) == nil && len(with.Examples) > 0 {
+		out.Example = string(with.Examples[0])
+	}
+	return out
+}

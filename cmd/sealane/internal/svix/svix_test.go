@@ -1,0 +1,110 @@
+package svix
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/stream"
+)
+
+// script answers each request with its next "STATUS BODY", and repeats the last. A 429 asks for a pause of a minute.
+type script []string
+
+func (s *script) RoundTrip(*http.Request) (*http.Response, error) {
+	resp := &http.Response{Header: http.Header{}}
+	status, body, _ := strings.Cut((*s)[0], " ")
+	if len(*s) > 1 {
+		*s = (*s)[1:]
+	}
+	if status == "429" {
+		resp.Header.Set("Retry-After", "60")
+	}
+	resp.Status, resp.Body = status, io.NopCloser(strings.NewReader(body))
+	_, err := fmt.Sscan(status, &resp.StatusCode)
+	return resp, err
+}
+
+func TestListing(t *testing.T) {
+	const first, last = `200 {"data": [{"id": "a"}], "iterator": "a"}`, `200 {"data": [{"id": "b"}], "done": true}`
+	for name, c := range map[string]struct {
+		answers script
+		want    string
+		takes   time.Duration
+	}{
+		"two pages":     {script{first, last}, "a b", 0},
+		"a rate limit":  {script{first, "429", "503", last}, "a b", time.Minute + 2*firstPause},
+		"a wrong token": {script{"401"}, "check the token", 0},
+		"a redirect":    {script{"302"}, "302", 0},
+		"a web page":    {script{"200 <html>"}, "check --url", 0},
+		"no end":        {script{first}, "check --url", 0},
+		"an outage":     {script{first, "429"}, "answers 429", patience},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			from := &account{url: "http://svix.invalid", http: &http.Client{Transport: &c.answers}}
+			from.waiting = func(string, time.Duration) {}
+			began := time.Now()
+			var got []string
+			for app, err := range from.applications(t.Context(), nil) {
+				if err != nil {
+					got = append(got, err.Error())
+					continue
+				}
+				got = append(got, app.ID)
+			}
+			if took := time.Since(began); !strings.Contains(strings.Join(got, " "), c.want) || took != c.takes {
+				t.Errorf("%s: %q after %s, want %q after %s", name, got, took, c.want, c.takes)
+			}
+		})
+	}
+}
+
+func TestLongFilter(t *testing.T) {
+	var known []string
+	for i := range 100 {
+		known = append(known, fmt.Sprintf("g%d.t%02d", i/50, i))
+	}
+	var lost losses
+	got, err := filterOf(known[:70], known, &lost)
+	if want := append([]string{"g0.*"}, known[50:70]...); err != nil || !slices.Equal(got, want) || len(lost) != 1 {
+		t.Errorf("the filter is %v with the losses %q: %v", got, lost, err)
+	}
+	if got, err := filterOf(known[1:99], known, &lost); err == nil {
+		t.Errorf("a filter that would select other types is moved as %v", got)
+	}
+}
+
+// FuzzConvert checks that whatever Svix answers becomes a definition within the limits, or is refused.
+func FuzzConvert(f *testing.F) {
+	f.Add(`{"id": "ep_1", "uid": "a b", "description": "x\n\u001b", "metadata": {"": "1", "sealane.io/x": "2"},
+		"filterTypes": ["a.b"], "Secret": {"key": "whsec_YQ=="}, "schemas": {"2": {"examples": [1]}, "10": null}}`)
+	f.Fuzz(func(t *testing.T, text string) {
+		var e endpoint
+		var parts endpointParts
+		var kind eventType
+		for _, into := range []any{&e, &parts, &kind} {
+			if json.Unmarshal([]byte(text), into) != nil {
+				return
+			}
+		}
+		var lost losses
+		if c := catalogTypeOf(&kind, &lost); len(c.Description) > maxTypeDescription || len(c.Schema) > maxTypeDocumentSize {
+			t.Errorf("the event type is too large: %v", c)
+		}
+		d, err := destinationOf(&e, &parts, "events", nil, &lost)
+		if err != nil {
+			return
+		}
+		if len(d.GetDescription()) > catalog.MaxDescriptionBytes || len(d.Labels) >= catalog.MaxLabels ||
+			len(d.Subscribe.EventTypes) > stream.MaxEventTypes || d.Labels[catalog.CustomerHeadersLabel] != "" {
+			t.Errorf("the endpoint is not valid: %v", d)
+		}
+	})
+}
