@@ -282,7 +282,7 @@ func (a *audit) submits() {
 // it.
 func (a *audit) requests() {
 	r, counts := a.r, map[ledgerKey]int{}
-	seen := r.receivers.requests()
+	seen := slices.DeleteFunc(r.receivers.requests(), func(q request) bool { return isDesk(q.dest) })
 	isExport := func(q request) bool { return strings.HasPrefix(q.message, exportPrefix) }
 	var exports []request
 	for _, q := range seen {

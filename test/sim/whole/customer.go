@@ -112,16 +112,21 @@ func (c *customer) applyEndpoint(name string, payloadRetention time.Duration) {
 	d.Subscribe = &sealanev1.Subscribe{Stream: customerStream}
 	d.PayloadRetention = durationpb.New(payloadRetention)
 	d.Circuit.MaxOpenFor = durationpb.New(10 * time.Second)
-	d.Uncertainty = &sealanev1.UncertaintyPolicy{
+	d.Uncertainty = retryUnknown()
+	c.call(fmt.Sprintf("let %s keep payloads for %s", name, payloadRetention), func(ctx context.Context) error {
+		_, err := c.client.Destinations().ApplyDestination(ctx, &sealanev1.ApplyDestinationRequest{Destination: d})
+		return err
+	})
+}
+
+// retryUnknown returns the policy of a destination whose unknown attempts no operator resolves.
+func retryUnknown() *sealanev1.UncertaintyPolicy {
+	return &sealanev1.UncertaintyPolicy{
 		OnUncertain:      sealanev1.OnUncertain_retry,
 		MaxRetries:       3,
 		AcceptDuplicates: true,
 		WhenExhausted:    sealanev1.WhenExhausted_dead_letter,
 	}
-	c.call(fmt.Sprintf("let %s keep payloads for %s", name, payloadRetention), func(ctx context.Context) error {
-		_, err := c.client.Destinations().ApplyDestination(ctx, &sealanev1.ApplyDestinationRequest{Destination: d})
-		return err
-	})
 }
 
 // work begins with a burst of events. After that, removals alternate with single events.

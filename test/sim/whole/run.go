@@ -106,6 +106,12 @@ func (r *Run) count(what string) {
 	r.did[what]++
 }
 
+func (r *Run) timesDone(what string) int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.did[what]
+}
+
 // awaitWithin repeats a call, with pauses, until it succeeds or the run has a problem.
 func (r *Run) awaitWithin(what string, limit, pause time.Duration, try func(context.Context) error) {
 	for end := time.Now().Add(limit); !r.bad(); time.Sleep(pause) {
@@ -188,6 +194,7 @@ func (r *Run) perform() {
 	r.load.work(r.plan.workers)
 	r.load.operate()
 	r.registers.begin()
+	desk := r.openDesk()
 	r.injectFaults()
 	r.heal()
 	alive := r.awaitLife()
@@ -198,6 +205,7 @@ func (r *Run) perform() {
 	if !alive || !r.awaitRest() || !r.awaitSubscribers() || !r.awaitVoters() {
 		return
 	}
+	desk.audit()
 	r.compareDigests()
 	r.audit()
 }
