@@ -2,70 +2,103 @@ package manual
 
 import (
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 
+	"golang.org/x/sync/errgroup"
+
+	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/doctest"
 	"github.com/sealane/sealane/test/internal/programs"
 )
 
-// The page leaves it to its reader to start a node, and afterwards to publish. The customer then changes the host.
+// The page leaves it to its reader to start a node. An import is interrupted before the page's commands run.
 const (
-	beforeTheMove = `SEALANE_URL=https://localhost:7451 APP=app_2Nf3x ENDPOINT=ep_2Nf4y SVIX_TOKEN=token
-sealane dev --tls tls > node.log 2>&1 &
-export CURL_CA_BUNDLE=tls/ca.pem
-until curl -sf "$SEALANE_URL/readyz"; do sleep 1; done
-KEY=$(curl -sS --cert tls/client.pem --key tls/client.key "$SEALANE_URL/v1/apiKeys" -d '{"name": "backend",
-  "roles": ["platform", "admin", "operator", "reader", "submitter"], "reason": "our backend"}' | jq -r .key)
+	beforeTheImport = `sealane dev > node.log 2>&1 &
+until curl -sf localhost:7451/readyz; do sleep 1; done
+sealane import svix 2> interrupted.log &
+curl -sf "$SVIX_SERVER_URL/stalled"
+kill $!
+wait $! && exit 1
+grep interrupted interrupted.log
 `
-	afterTheMove = `ours() { api "$KEY" -H "Sealane-Namespace: $APP" "$SEALANE_URL/v1/$1" "${@:2}"; }
-for event in user.created/eu invoice.paid/us invoice.paid/eu; do
-  ours streams/events/entries -H "Sealane-Event-Type: ${event%/*}" -H "Sealane-Attr-Channel: ${event#*/}" -d "$event"
-done
-ours "destinations/$ENDPOINT" | jq -e '.lane.rate_per_second == 7 and .labels.plan == "gold"'
-ours lanes | jq -e '.lanes[0].gate == "PAUSED"'
-ours operations -d '{"operation_id": "on", "reason": "wanted again", "resume_lane": {"destination": "'"$ENDPOINT"'"}}'
-until api "$TOKEN" "$SEALANE_URL/v1/messages?state=DELIVERED" | grep -q invoice.paid; do sleep 1; done
-api "$TOKEN" -X PATCH "$SEALANE_URL/v1/destinations/$ENDPOINT" -d '{"http": {"url": "https://example.com/moved"}}'
+	// The customers do what the portal lets them do.
+	afterTheImport = `as() {
+  token=$(curl -sS -H "Sealane-Namespace: $1" localhost:7451/v1/portalLinks -d '{}' | jq -r .token)
+  curl -sS --fail-with-body -H "Authorization: Bearer $token" -X PATCH localhost:7451/v1/destinations/ep_0 -d "$2"
+}
+curl -sS -H "Sealane-Namespace: cus_0" localhost:7451/v1/destinations/ep_0 | jq -e '.lane.rate_per_second == 7 and .labels.plan == "gold"'
+curl -sS localhost:7451/v1/platform | jq -e '[.event_types[] | [.example, .deprecated]] == ([false, true, false] | map(["{\"id\":7}", .]))'
+sealane stream publish events --namespace cus_1 --payload "while it is off"
+as cus_1 '{"switched_off": false}'
+as cus_0 "{\"http\": {\"url\": \"${RECEIVER/127.0.0.1/localhost}/ok?0\"}}"
 `
+	importAgain = `sealane import svix --app app_0,app_1 -o json | jq -c .counts.endpoints`
 )
 
-func TestMovingAnEndpointFromSvix(t *testing.T) {
+func TestImportFromSvix(t *testing.T) {
 	t.Parallel()
+	const applications = 1000
 	programs.Find(t, "jq")
-	const secret = "whsec_c2VjcmV0LW9mLXRoZS1yZWNlaXZlci0x"
 	sh, receiver := newShell(t), newReceiver(t)
-	svix := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		answer, ok := map[string]string{
-			"": `{"id": "ep_2Nf4y", "url": "` + receiver.url + `/ok?moved", "description": "Billing", "filterTypes": ["invoice.paid"],
-				"disabled": true, "channels": ["eu"], "rateLimit": 7, "metadata": {"plan": "gold"}}`,
-			"/secret":  `{"key": "` + secret + `"}`,
-			"/headers": `{"headers": {"X-Api-Key": "theirs", "X-Tenant": "7"}, "sensitive": ["authorization"]}`,
-		}[strings.TrimPrefix(r.URL.Path, "/api/v1/app/app_2Nf3x/endpoint/ep_2Nf4y")]
-		if !ok || r.Header.Get("Authorization") != "Bearer token" {
-			w.WriteHeader(http.StatusNotFound)
-		}
-		fmt.Fprint(w, answer)
-	}))
-	defer svix.Close()
-	examples := []doctest.Example{{Code: "SVIX_URL=" + svix.URL + "\n" + beforeTheMove}}
+	account := newSvixAccount(t, applications, receiver.url)
+	account.stallAt = 400
+	variables := fmt.Sprintf("export SVIX_SERVER_URL=%s SVIX_AUTH_TOKEN=%s RECEIVER=%s\n", account.url, svixToken, receiver.url)
+	examples := []doctest.Example{{Code: variables + beforeTheImport}}
 	examples = append(examples, doctest.Examples(read(t, "docs/reference/svix.md"))...)
-	sh.run(append(examples, doctest.Example{Code: afterTheMove}))
-
-	got := receiver.await(t, "moved", 1)
-	if len(got) != 1 || got[0].body != "invoice.paid/eu" {
-		t.Fatalf("the receiver got %v", got)
-	}
-	got[0].checkSignedBy(t, secret)
-	h := got[0].header
-	for _, name := range []string{"Id", "Timestamp", "Signature"} {
-		if h.Get("Svix-"+name) != h.Get("Webhook-"+name) {
-			t.Errorf("Svix-%s is %q", name, h.Get("Svix-"+name))
+	outputs := sh.run(append(examples,
+		doctest.Example{Code: afterTheImport},
+		doctest.Example{Code: importAgain, Output: `{"moved":0,"already_there":2,"not_moved":0}`}))
+	for _, loss := range []string{
+		`cus_0/ep_0: its header "Content-Type" is left out`, `cus_2/ep_0: its transformation`, `its header "authorization"`,
+	} {
+		// The header is refused only by the run that creates the endpoint, which was interrupted afterwards.
+		if !strings.Contains(outputs[0]+outputs[1], loss) {
+			t.Errorf("the import does not say %q:\n%s", loss, outputs[1])
 		}
 	}
-	if h.Get("X-Api-Key") != "theirs" || h.Get("X-Tenant") != "7" {
-		t.Errorf("the customer's headers are missing in %v", h)
+
+	publishToAll(t, sh.localize("127.0.0.1:7450"), applications)
+	for app := range applications {
+		got := receiver.await(t, fmt.Sprint(app), 1)
+		if len(got) != 1 || got[0].body != "invoice.paid/eu" {
+			t.Fatalf("the receiver %d got %v", app, got)
+		}
+		got[0].checkSignedBy(t, svixSecret(app))
+		h := got[0].header
+		for _, name := range []string{"Id", "Timestamp", "Signature"} {
+			if h.Get("Svix-"+name) != h.Get("Webhook-"+name) {
+				t.Errorf("Svix-%s is %q", name, h.Get("Svix-"+name))
+			}
+		}
+		if app == elaborate && (h.Get("X-Api-Key") != "theirs" || h.Get("X-Tenant") != "7") {
+			t.Errorf("the customer's headers are missing in %v", h)
+		}
 	}
+}
+
+// publishToAll sends each customer the event invoice.paid/eu. The one with filters first gets two that it has left out.
+func publishToAll(t *testing.T, address string, applications int) {
+	c, err := client.Dial(address, client.Options{})
+	check(t, err)
+	defer c.Close()
+	publish := func(namespace, eventType, channel string) error {
+		_, err := c.In(namespace).Publish(t.Context(), client.Entry{
+			Stream: "events", EventType: eventType,
+			Attributes: map[string]string{"channel": channel}, Payload: []byte(eventType + "/" + channel),
+		})
+		return err
+	}
+	check(t, publish("cus_0", "user.created", "eu"))
+	check(t, publish("cus_0", "invoice.paid", "us"))
+	var publishers errgroup.Group
+	publishers.SetLimit(16)
+	for app := range applications {
+		namespace := fmt.Sprint("cus_", app)
+		if app == withoutUID {
+			namespace = fmt.Sprint("app_", app)
+		}
+		publishers.Go(func() error { return publish(namespace, "invoice.paid", "eu") })
+	}
+	check(t, publishers.Wait())
 }
