@@ -21,6 +21,8 @@ type Restore struct {
 	Last uint64 // the applied index of the backup
 	// Mender supplies the stream entries that the backup of this shard lacks. It may be nil.
 	Mender Repairer
+	// Salvaged says that the states are those of surviving replicas, so one shard may be any time behind another.
+	Salvaged bool
 
 	// Counts of the work that the steps have done so far.
 	Settled    uint64 // attempts that became UNKNOWN

@@ -53,9 +53,9 @@ func raiseOffsetFloor(m *Machine, st State, now policy.Time) error {
 }
 
 // restoreStreams adapts a page of the partitions, and then of the cursors, to a restore. The old cluster may have
-// delivered any entry after the backup, so all entries count as possible repeats. A push subscription starts over,
-// because its destination's lanes may have been backed up earlier than its cursor. Each lane records the offset through
-// which it has taken the subscription's entries, and so skips the entries that it already has.
+// delivered any entry after the backup, so all entries count as possible repeats. A push subscription goes back to
+// the last change of its definition, because its destination's lanes may have been backed up earlier than its cursor.
+// Each lane records the offset through which it has taken the subscription's entries, and so skips those that it has.
 func (r *Restore) restoreStreams(st State, restores int) (done bool, err error) {
 	seen := 0
 	err = st.Scan(query.KeyFrom(record.NewKey(record.KeyPartition), r.afterPart), record.NewKey(record.KeyCursor+1),
@@ -63,7 +63,7 @@ func (r *Restore) restoreStreams(st State, restores int) (done bool, err error) 
 			seen++
 			r.afterPart = slices.Clone(k)
 			if k[0] == record.KeyCursor {
-				return seen < restoreGenerations, restoreCursor(st, k, v)
+				return seen < restoreGenerations, r.restoreCursor(st, k, v)
 			}
 			p, err := record.DecodePartition(v)
 			if err != nil {
@@ -75,7 +75,7 @@ func (r *Restore) restoreStreams(st State, restores int) (done bool, err error) 
 	return seen < restoreGenerations, err
 }
 
-func restoreCursor(st State, key, value []byte) error {
+func (r *Restore) restoreCursor(st State, key, value []byte) error {
 	c, err := record.DecodeCursor(value)
 	if err != nil {
 		return err
@@ -91,7 +91,10 @@ func restoreCursor(st State, key, value []byte) error {
 	c.Repeats = p.Head
 	c.Internal.Fence = 0
 	if c.Type == stream.Push {
-		c.Offset = max(c.Internal.Origin, p.Trimmed)
+		if r.Salvaged {
+			c.Internal.Redefined = 0
+		}
+		c.Offset = max(c.Internal.Origin, c.Internal.Redefined, p.Trimmed)
 		c.Following = false
 	}
 	return st.Set(key, record.EncodeCursor(nil, c))

@@ -64,6 +64,8 @@ type Manifest struct {
 	Finished time.Time `json:"finished"`
 	// Scheduled marks a backup that belongs to a Series, and that Series.Prune will eventually remove.
 	Scheduled bool `json:"scheduled,omitempty"`
+	// Salvaged marks a backup that was made of the data directories of stopped nodes.
+	Salvaged bool `json:"salvaged,omitempty"`
 	// Ancestors are the clusters that this one descends from by restores. Only a scheduled backup names them.
 	Ancestors []Ancestor `json:"ancestors,omitempty"`
 	// ClusterKeys are the IDs of the keys with which the backup's secrets are encrypted. Releases up to 0.9 record

@@ -236,7 +236,7 @@ func (r *restoring) fill(ctx context.Context, s *State, at Progress) error {
 // shard adapts a shard's state to the new cluster by running shard.Restore, with one log index for each step.
 func (r *restoring) shard(ctx context.Context, s *State, repairs *repairer) error {
 	machine := shard.NewMachine(uint16(s.Group-1), r.incarnation)
-	steps := &shard.Restore{From: r.m.incarnation(), Last: s.Index, Mender: repairs}
+	steps := &shard.Restore{From: r.m.incarnation(), Last: s.Index, Mender: repairs, Salvaged: r.m.Salvaged}
 	for index, done := r.first, false; !done; index++ {
 		if err := ctx.Err(); err != nil {
 			return err

@@ -83,6 +83,7 @@ func Salvage(ctx context.Context, dir string, o SalvageOptions) (*Salvaged, erro
 	err = errors.Join(err, os.RemoveAll(work))
 	if err == nil {
 		w.manifest.Began = s.out.completeUntil(time.Unix(0, int64(s.cluster.FoundedAt)).UTC())
+		w.manifest.Salvaged = true
 		s.out.Manifest, err = w.finish(ctx, time.Now())
 	}
 	if err != nil {

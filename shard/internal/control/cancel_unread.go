@@ -38,13 +38,14 @@ func (t *Tx) skipUnread(p *Page, lanes []*record.LaneRecord) (*record.Rejection,
 		if h == nil || h.Cursor.Position(partition) >= partition.Head {
 			continue
 		}
-		skips := record.SkipsOf(h.Cursor)
-		if slices.Contains(skips, p.skipThrough(partition.Head)) {
+		own, skips := p.skipThrough(partition.Head), record.SkipsOf(h.Cursor)
+		if slices.Contains(skips, own) {
 			continue // an earlier cancellation has skipped the same entries
 		}
-		if len(skips) >= record.MaxSkips {
-			return record.ErrBacklogFull.With("subscription",
-				"has %d cancellations that it has not read past yet; let it read, or seek it", record.MaxSkips), nil
+		// A cancellation of everything replaces the others when it moves the cursor, so it is never refused.
+		if len(skips) >= record.MaxSkips && !p.DryRun && (!own.HasAll() || len(skips) > record.MaxSkips) {
+			return record.ErrInvalidArgument.With("subscription", "has %d cancellations whose entries it has not read "+
+				"past; let it read on, or cancel without a filter", record.MaxSkips), nil
 		}
 		ranges = append(ranges, unreadRange{uint64(l.Slot), h.Cursor.Position(partition), partition.Head})
 		cursors = append(cursors, h.Cursor)
@@ -113,6 +114,9 @@ func (t *Tx) countRange(p *Page, r *unreadRange, left *int) error {
 	})
 	if *left > 0 {
 		r.after = r.through
+	}
+	if r.after >= r.through && p.op.Applied == 0 && !p.DryRun { // it skips nothing, so it need not take up a place
+		skips = slices.DeleteFunc(skips, func(s record.Skip) bool { return s == own })
 	}
 	record.SetSkips(c, skips)
 	return err

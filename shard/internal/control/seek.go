@@ -70,6 +70,7 @@ func (t *Tx) moveCursors(p *Page, name record.Part, to stream.Start) error {
 			c.Repeats = max(c.Repeats, c.Position(partition))
 			c.Offset = offset
 			c.Internal.Origin = offset
+			c.Internal.Redefined = 0
 			c.SeekID = p.OperationID
 			c.Seeks = max(c.Seeks, uint32(len(t.Workspace.Past))*restoredSeeks) + 1
 			c.Following = false

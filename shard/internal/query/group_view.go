@@ -88,13 +88,20 @@ func GroupRoom(v *GroupView, now policy.Time) (n uint64, wake policy.Time) {
 // the log, and without slack that time would be lost from the rate.
 const rateSlack = 50 * time.Millisecond
 
-// OnPace returns the time from which a group's rate allows its next lease.
+// OnPace returns the time from which a group's rate allows the next lease of a partition. The partitions are in
+// different logs, so they take turns by the clock: each has every nth Turn, and loses a turn that it does not use.
 func OnPace(c *record.Cursor, now policy.Time) policy.Time {
-	next := max(c.Internal.NextLease, now.Add(-rateSlack))
-	if next > now.Add(c.Internal.Spacing) { // the rate was raised, or the clock was set back
-		return now
+	spacing, turn := c.Internal.Spacing, c.Internal.Turn
+	next := c.Internal.NextLease
+	if next > now.Add(spacing) { // the rate was raised, or the clock was set back
+		next = now
 	}
-	return next
+	if turn >= spacing { // the only partition
+		return max(next, now.Add(-rateSlack))
+	}
+	next = max(next, now.Add(-max(rateSlack, turn-1)))
+	sinceTurn := (time.Duration(next)%spacing + spacing - time.Duration(c.Partition)*turn%spacing) % spacing
+	return next.Add((spacing - sinceTurn) % spacing)
 }
 
 // roomInFlight is GroupRoom without the rate limit.

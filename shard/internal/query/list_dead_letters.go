@@ -53,7 +53,8 @@ func (it *ListItem) describe(r record.Reader) error {
 		return err
 	}
 	if m == nil || g == nil {
-		return fmt.Errorf("%w: %s-%d is listed as failed, and is missing", record.ErrCorrupt, it.Ref.ID, it.Ref.Generation)
+		return fmt.Errorf("%w: %s-%d is listed as failed, and is missing",
+			record.ErrCorrupt, it.Ref.ID, it.Ref.Generation)
 	}
 	it.Error, it.EventType = ErrorAndType(m, g)
 	it.Described = true

@@ -139,6 +139,8 @@ const (
 	tagSpacing          fieldTag = 135 // Cursor
 	tagNextLease        fieldTag = 136 // Cursor
 	tagSwitchedOff      fieldTag = 137 // Cursor, Destination
+	tagTurn             fieldTag = 138 // Cursor
+	tagRedefined        fieldTag = 139 // Cursor
 )
 
 // Optional adds a field at the current position, unless its value is empty.

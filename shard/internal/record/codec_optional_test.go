@@ -174,7 +174,7 @@ func version11Codecs() (codecs []recordCodec) {
 	cursor := &Cursor{
 		Part: goldenPart, Type: "stream", Offset: 2, Seeks: 3, SeekID: "op", Repeats: 4, Maxlen: 5, Lane: 6, Totals: GroupTotals{Acked: 7},
 		Owner: "ada", OwnedUntil: 8, Following: true, Blocked: "why", Stopped: true,
-		Internal: CursorInternal{Spacing: 500, NextLease: 501, Off: true},
+		Internal: CursorInternal{Spacing: 500, NextLease: 501, Off: true, Turn: 250, Redefined: 506},
 	}
 	SetSkips(cursor, Skips{{Through: 502, EventType: "order.*", After: 503, Before: 504}, {Through: 505}})
 	return append(codecs, codecOf("version 11 cursor", cursor, nil, own(EncodeCursor), DecodeCursor))

@@ -1,9 +1,13 @@
 package record
 
-import "strings"
+import (
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
 
 // Operations select dead letters by the functions of this file, so their results are part of what apply computes. They
-// treat only ASCII specially, because the tables of Unicode change between releases of Go.
+// use no part of Unicode's tables that can change between releases of Go.
 
 // ErrorOf returns the last error of a generation in one line of up to MaxErrorBytes, or "" if no attempt has failed.
 func ErrorOf(g *Generation) string {
@@ -36,19 +40,24 @@ const StatementReceiver = "RECEIVER_STATEMENT"
 
 func isSpace(r rune) bool { return r <= ' ' }
 
-// headline returns the line of a stack trace that names the error. Python puts that line last, and other languages
-// first.
+// headline returns the part of a long error that names it. Python puts that after the frames of a stack trace, and
+// other languages in the first line. Indented JSON has no such line.
 func headline(trace string) string {
-	lines := strings.Split(strings.TrimFunc(trace, isSpace), "\n")
-	if !strings.HasPrefix(lines[0], "Traceback (") {
-		return lines[0]
+	trace = strings.TrimFunc(trace, isSpace)
+	lines := strings.Split(trace, "\n")
+	switch first := strings.TrimFunc(lines[0], isSpace); {
+	case first == "{" || first == "[":
+		return trace
+	case !strings.HasPrefix(first, "Traceback ("):
+		return first
 	}
-	// The frames are indented. The error follows the last of them, and may have several lines itself.
-	last := len(lines) - 1
-	for last > 1 && !strings.HasPrefix(lines[last-1], " ") {
-		last--
+	named := lines[len(lines)-1]
+	for i := len(lines) - 1; i > 0 && !strings.HasPrefix(lines[i], `  File "`); i-- {
+		if lines[i] != "" && !isSpace(rune(lines[i][0])) {
+			named = lines[i]
+		}
 	}
-	return lines[last]
+	return named
 }
 
 // idDigits is the number of digits from which a word counts as an ID. A status code has fewer.
@@ -65,7 +74,8 @@ func ErrorGroup(text string) string {
 			}
 			continue
 		}
-		if digits >= idDigits {
+		isCode := word == 0 && digits > 0 && text[0] >= 'A' && text[0] <= 'Z' // such as ORA-00001
+		if digits >= idDigits && !isCode {
 			group = append(append(group, text[copied:word]...), '*')
 			copied = i
 		}
@@ -98,7 +108,10 @@ func ErrorMatches(text, errorText string) bool {
 }
 
 func containsFolded(s, part string) bool {
-	for start := 0; start+len(part) <= len(s); start++ {
+	if strings.ContainsFunc(part, func(r rune) bool { return r >= utf8.RuneSelf }) {
+		return strings.Contains(strings.Map(lowerRune, s), strings.Map(lowerRune, part))
+	}
+	for start := 0; start+len(part) <= len(s); start++ { // this path allocates nothing
 		equal := 0
 		for equal < len(part) && lower(s[start+equal]) == lower(part[equal]) {
 			equal++
@@ -108,4 +121,12 @@ func containsFolded(s, part string) bool {
 		}
 	}
 	return false
+}
+
+// lowerRune knows the Latin, Greek and Cyrillic capitals of the first blocks, which are complete.
+func lowerRune(r rune) rune {
+	if r < 0x180 || r >= 0x386 && r <= 0x3ab || r >= 0x400 && r <= 0x42f {
+		return unicode.ToLower(r)
+	}
+	return r
 }

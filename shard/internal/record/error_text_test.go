@@ -16,9 +16,11 @@ func TestErrorOfANack(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                      "NACK",
 		" no\tsuch   user \r\n": "no such user",
-		"java.io.IOException: closed\n\tat a.B.c(B.java:7)\n\t... 3 more":                       "java.io.IOException: closed",
-		"Traceback (most recent call last):\n  File \"a.py\"\n    f()\nReadTimeout: slow\nhint": "ReadTimeout: slow",
-		"x" + strings.Repeat("é", 200):                                                          "x" + strings.Repeat("é", 79),
+		"java.io.IOException: closed\n\tat a.B.c(B.java:7)\n\t... 3 more":                                           "java.io.IOException: closed",
+		"Traceback (most recent call last):\n  File \"a.py\"\n    f()\nReadTimeout: slow\nhint":                     "ReadTimeout: slow",
+		"Traceback (most recent call last):\n  File \"a.py\"\nInvalid: 1 error\nname\n  required\n    see the docs": "Invalid: 1 error",
+		"{\n  \"code\": 7\n}":          `{ "code": 7 }`,
+		"x" + strings.Repeat("é", 200): "x" + strings.Repeat("é", 79),
 	} {
 		if got := ErrorOf(nacked(text)); got != want {
 			t.Errorf("%q gives %q, want %q", text, got, want)
@@ -27,13 +29,13 @@ func TestErrorOfANack(t *testing.T) {
 }
 
 func TestErrorMatches(t *testing.T) {
-	const text = "HTTP_422: no order ord_81723 at 2026-01-02"
-	if got, want := ErrorGroup(text), "HTTP_422: no order * at *"; got != want {
+	const text = "ORA-00001: no order ord_81723 at 2026-01-02 ÜBER"
+	if got, want := ErrorGroup(text), "ORA-00001: no order * at * ÜBER"; got != want {
 		t.Errorf("the group is %q, want %q", got, want)
 	}
 	for filter, want := range map[string]bool{
-		"": true, "NO ORDER": true, "ord_817": true, "order * at": true, "=HTTP_422: no order * at *": true,
-		"=HTTP_422": false, "=": false, "no invoice": false, text + "!": false,
+		"": true, "NO ORDER": true, "ord_817": true, "order * at": true, "=ORA-00001: no order * at * ÜBER": true, "über": true,
+		"=ORA-00001": false, "=": false, "no invoice": false, text + "!": false,
 	} {
 		if ErrorMatches(filter, text) != want {
 			t.Errorf("%q matches: %t", filter, !want)

@@ -48,12 +48,17 @@ type CursorInternal struct {
 	// RecordMillis is the time in the ID of the last lease record, and Records counts the records with that time.
 	RecordMillis, Records uint64
 	Skips                 string // encoded; see SkipsOf. From apply version 11.
-	// Spacing is the time between two leases under the group's rate limit, or 0 if it has none. NextLease is when the
-	// next one is on pace. From apply version 11.
-	Spacing   time.Duration
-	NextLease policy.Time
+	// Spacing is the time between two leases of this partition under the group's rate limit, or 0 if it has none. Turn
+	// is the time between two leases of the whole group. NextLease is when the next one is on pace. From apply
+	// version 11.
+	Spacing, Turn time.Duration
+	NextLease     policy.Time
 
-	Off bool // the endpoint of a push subscription is switched off; from apply version 11
+	// Of a push subscription, from apply version 11.
+	Off bool // its endpoint is switched off
+	// Redefined is the position at the last change of its definition while no backup ran. Every later backup has the
+	// messages of the entries up to there, so a restore does not put those entries through a newer filter.
+	Redefined uint64
 
 	// Of an event_store subscription.
 	Fence     uint64 // partition 0 raises it with each claim; the others refuse a claim that does not raise theirs
@@ -123,6 +128,8 @@ func EncodeCursor(space []byte, c *Cursor) []byte {
 	e.optionalUint(tagSpacing, uint64(c.Internal.Spacing))
 	e.optionalUint(tagNextLease, uint64(c.Internal.NextLease))
 	e.optionalBool(tagSwitchedOff, c.Internal.Off)
+	e.optionalUint(tagTurn, uint64(c.Internal.Turn))
+	e.optionalUint(tagRedefined, c.Internal.Redefined)
 	return e.B
 }
 
@@ -164,5 +171,7 @@ func DecodeCursor(b []byte) (*Cursor, error) {
 	c.Internal.Spacing = time.Duration(d.optionalUint(tagSpacing, uint64(policy.MaxTime)))
 	c.Internal.NextLease = policy.Time(d.optionalUint(tagNextLease, uint64(policy.MaxTime)))
 	c.Internal.Off = d.optionalBool(tagSwitchedOff)
+	c.Internal.Turn = time.Duration(d.optionalUint(tagTurn, uint64(policy.MaxTime)))
+	c.Internal.Redefined = d.optionalUint(tagRedefined, maxUint64)
 	return c, d.Finish()
 }

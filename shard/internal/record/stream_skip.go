@@ -14,7 +14,7 @@ type Skip struct {
 	After, Before policy.Time // published at or after, and before; 0: no bound
 }
 
-// MaxSkips bounds the Skips of one cursor.
+// MaxSkips bounds the Skips of one cursor, beside one that has all entries.
 const MaxSkips = 16
 
 // Matches reports whether an event type and a time are selected, whatever the offset.
@@ -22,6 +22,9 @@ func (s Skip) Matches(eventType string, at policy.Time) bool {
 	inTime := at >= s.After && (s.Before == 0 || at < s.Before)
 	return inTime && (s.EventType == "" || stream.TypeMatches(s.EventType, eventType))
 }
+
+// HasAll reports whether every entry up to Through is skipped.
+func (s Skip) HasAll() bool { return s == Skip{Through: s.Through} }
 
 // Has reports whether an entry is skipped.
 func (s Skip) Has(e *StreamEntry) bool { return e.Offset <= s.Through && s.Matches(e.EventType, e.At) }

@@ -77,13 +77,12 @@ func (t *Tx) defineCursor(h *txn.HeldPart, p *record.Partition, d *record.Destin
 		}
 	}
 	h.Cursor.Maxlen = s.Maxlen
-	if h.Cursor.Internal.Off && !s.Filter.None {
-		// The relay may not have passed the last entries from the time when the endpoint was off.
-		h.Cursor.Offset = p.Head
+	if h.Cursor.Type == stream.Push && t.Follows(rules.SwitchingOff) {
+		return t.redefinePush(h.Cursor, p, s)
 	}
-	h.Cursor.Internal.Off = s.Filter.None
 	if h.Cursor.Type == stream.Group && t.Follows(rules.GroupRates) {
 		h.Cursor.Internal.Spacing = d.Limits.Spacing(d.Spread)
+		h.Cursor.Internal.Turn = d.Limits.Spacing(1)
 	}
 	if h.Cursor.Type != stream.Group || d.Circuit.FailureThreshold > 0 {
 		return nil
@@ -94,6 +93,21 @@ func (t *Tx) defineCursor(h *txn.HeldPart, p *record.Partition, d *record.Destin
 	}
 	t.ResetCircuits(l) // a circuit that is turned off while open would never close
 	return nil
+}
+
+// redefinePush records what the earlier versions of a push subscription have decided.
+func (t *Tx) redefinePush(c *record.Cursor, p *record.Partition, s *stream.Subscription) error {
+	if c.Internal.Off && !s.Filter.None {
+		// The relay may not have passed the last entries from the time when the endpoint was off.
+		c.Offset = p.Head
+	}
+	c.Internal.Off = s.Filter.None
+	// A running backup may have copied a lane's shard before the last entries were relayed to it.
+	held, err := query.HeldUntil(t.State)
+	if held <= t.Now {
+		c.Internal.Redefined = record.CursorReached(c, p)
+	}
+	return err
 }
 
 func (t *Tx) newCursor(
