@@ -546,7 +546,7 @@ export type Consistency = "CONSISTENCY_UNSPECIFIED" | "local" | "position" | "li
 export interface CountDeadLettersQuery {
   /** Name of the destination. */
   "filter.destination"?: string;
-  /** Only with this text in DeadLetter.error, whatever the case of its ASCII letters. After a leading `=`, only those of exactly this DeadLetterGroup.error. Up to 255 bytes. */
+  /** Only with this text in DeadLetter.error, in upper or lower case. After a leading `=`, only those of exactly this DeadLetterGroup.error. Up to 255 bytes. */
   "filter.error"?: string;
   /** Last error class. */
   "filter.error_class"?: string;
@@ -572,7 +572,7 @@ export interface CountDeadLettersQuery {
 export interface CountDeadLettersResponse {
   /** How many dead letters this page has looked at, whether or not they matched. */
   examined: string;
-  /** The largest first. After 1,000 groups, further errors of the page are counted under the error `(other)`. */
+  /** The largest first. After 1,000 groups, further ones of the page have the destination `(other)`. After 2,000, their error is `(other)` too. */
   groups: DeadLetterGroup[];
   /** Token of the next page; empty on the last one. */
   next_page_token: string;
@@ -886,7 +886,7 @@ export interface DeadLetterExportPolicyOutput {
 export interface DeadLetterFilter {
   /** Name of the destination. */
   destination?: string;
-  /** Only with this text in DeadLetter.error, whatever the case of its ASCII letters. After a leading `=`, only those of exactly this DeadLetterGroup.error. Up to 255 bytes. */
+  /** Only with this text in DeadLetter.error, in upper or lower case. After a leading `=`, only those of exactly this DeadLetterGroup.error. Up to 255 bytes. */
   error?: string;
   /** Last error class. */
   error_class?: string;
@@ -910,7 +910,7 @@ export interface DeadLetterFilter {
 export interface DeadLetterFilterOutput {
   /** Name of the destination. */
   destination: string;
-  /** Only with this text in DeadLetter.error, whatever the case of its ASCII letters. After a leading `=`, only those of exactly this DeadLetterGroup.error. Up to 255 bytes. */
+  /** Only with this text in DeadLetter.error, in upper or lower case. After a leading `=`, only those of exactly this DeadLetterGroup.error. Up to 255 bytes. */
   error: string;
   /** Last error class. */
   error_class: string;
@@ -2347,7 +2347,7 @@ export interface ListDeadLettersQuery {
   consistency?: "CONSISTENCY_UNSPECIFIED" | "local" | "position" | "linearizable";
   /** Only of this destination. Empty: all. */
   destination?: string;
-  /** Only with this text in DeadLetter.error, whatever the case of its ASCII letters. After a leading `=`, only those of exactly this DeadLetterGroup.error. Up to 255 bytes. */
+  /** Only with this text in DeadLetter.error, in upper or lower case. After a leading `=`, only those of exactly this DeadLetterGroup.error. Up to 255 bytes. */
   error?: string;
   /** Only with this last error class. Empty: all. */
   error_class?: string;

@@ -14,6 +14,7 @@ var isolationCalls = map[string][]string{
 	"AccessService/ListApiKeys":     {`{}`, `{"namespace": "$namespace"}`},
 	"AccessService/RevokeApiKey":    {`{"id": "$key", "reason": "r"}`},
 	"AccessService/RotateSecret":    {`{"name": "$destination", "reason": "r"}`},
+	"AccessService/RevealSecret":    {`{"name": "$destination"}`},
 
 	"ClusterService/GetCluster":         {`{}`},
 	"ClusterService/GetDiskUsage":       {`{}`},
@@ -57,6 +58,12 @@ var isolationCalls = map[string][]string{
 		`{}`, `{"destination": "hook"}`, `{"destination": "$destination"}`, `{"idempotency_key": "$idempotency"}`, `{"event_id": "$event"}`,
 		`{"event_id": "$dead"}`, `{"subscription": "$group"}`, `{"newest_first": true}`, `{"destination": "hook", "event_id": "$event"}`,
 		`{"page_token": "@messages"}`, `{"destination": "hook", "page_token": "@hook"}`,
+	},
+	"QueryService/TraceEvent": {
+		`{"id_or_key": "$event"}`, `{"id_or_key": "$dead"}`, `{"id_or_key": "$event", "destination": "$destination"}`,
+	},
+	"QueryService/CountDeadLetters": {
+		`{}`, `{"filter": {"destination": "$destination"}}`, `{"filter": {"subscription": "$group"}}`,
 	},
 	"QueryService/ListDeadLetters": {
 		`{}`, `{"destination": "$destination"}`, `{"subscription": "$group"}`, `{"stream": "$stream"}`, `{"page_token": "@deadLetters"}`,
@@ -112,6 +119,7 @@ var isolationOperations = map[string][]string{
 	"close_lane":          {`{"destination": "$destination"}`},
 	"reset_circuit":       {`{"destination": "$destination"}`},
 	"repin_messages":      {`{"destination": "$destination"}`},
+	"cancel_messages":     {`{"destination": "$destination"}`, `{"subscription": "$group"}`},
 	"recover":             {`{"destination": "$destination"}`, `{"destination": "hook", "include_delivered": true}`, `{"destination": "hook", "message_id": "$dead"}`},
 	"cancel_operation":    {`{"operation_id": "$operation"}`},
 	"seek":                {`{"subscription": "$group", "to": "end"}`, `{"subscription": "workers", "to": "end"}`},

@@ -252,7 +252,13 @@ func asREST(t *testnode.T, template, bodyField, request string) (path, body stri
 	}
 	body, query := take(bodyField), url.Values{}
 	for name := range fields {
-		query.Set(name, take(name))
+		var inner map[string]string
+		if json.Unmarshal(fields[name], &inner) != nil {
+			query.Set(name, take(name))
+		}
+		for field, value := range inner {
+			query.Set(name+"."+field, value)
+		}
 	}
 	return path + "?" + query.Encode(), body
 }

@@ -242,7 +242,11 @@ func platformSupport(c *platformCase) {
 	u.equal("events", []int{len(u.traces("order-7")), len(u.traces(private.EventId)), len(c.admin.traces("order-7"))}, "[1 0 2]")
 
 	u.putDestination("hook", c.endpoint("events", "/new", ""))
-	u.equal("after an edit", u.getDestination("hook").GetSwitchedOff(), true)
+	rest(u, &sealanev1.RotateSecretResponse{}, "POST destinations/hook:rotateSecret", `{"reason": "routine"}`)
+	c.define(`"endpoint_defaults": {"http": {"timeout": "7s"}}`)
+	u.equal("endpoints with new defaults", c.rollOut(`"all_namespaces": true`).Progress.Applied, 2)
+	u.fatesAre(c.admin.publish("events", "{}").EventId, "hook:SWITCHED_OFF")
+	u.equal("after other changes", u.getDestination("hook").GetSwitchedOff(), true)
 	u.setOff("hook", false)
 	u.fatesAre(c.admin.publish("events", "{}").EventId, "hook:DELIVERED")
 	u.setOff("hook", true)

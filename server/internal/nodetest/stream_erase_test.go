@@ -56,7 +56,7 @@ func entryErasure(s *streamer) {
 		s.equal("erased", progress("e2").Applied, 4)
 	}
 	s.refused("POST operations", erase("e2", `"entry_id":"0-2"`), "OPERATION_CONFLICT", "")
-	s.equal("nack", s.settle("laggard:nack", `"error":"`+secret+`",`, leased), "ok")
+	s.equal("nack", s.settle("laggard:nack", `"error":"two lines\n`+secret+`",`, leased), "ok")
 	s.equal("a publisher's retry", publish().Deduplicated, true)
 	s.until("every replica has erased it", func() bool { return !s.stores(secret) })
 

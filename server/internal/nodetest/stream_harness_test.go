@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -133,6 +135,12 @@ func (s *streamer) equal(what string, got, want any) {
 func (s *streamer) until(what string, ok func() bool) {
 	s.t.Helper()
 	testwait.Until(s.t, what, ok)
+}
+
+// pass lets fake time pass, and waits until the nodes have done what became due.
+func pass(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
 }
 
 func (s *streamer) read(name, body string) *sealanev1.ReadResponse {

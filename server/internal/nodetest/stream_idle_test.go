@@ -17,7 +17,7 @@ const relayKeptFor = 30 * time.Second
 // quiet waits until no partition has a goroutine or a timer, which leaves only the log to wake one.
 func quiet(c *trio, s *streamer) {
 	s.t.Helper()
-	time.Sleep(relayKeptFor)
+	pass(relayKeptFor)
 	s.until("no partition has a goroutine or a timer", func() bool {
 		return c.sum("sealane_partition_tasks_") == 0
 	})
@@ -84,7 +84,7 @@ func TestIdlePartitionsAfterLeaderChanges(t *testing.T) {
 			return c.sum("sealane_partition_tasks_running") == 0 &&
 				c.sum("sealane_partition_tasks_scheduled") == 1 // for the key of the trimmed entry
 		}
-		time.Sleep(relayKeptFor)
+		pass(relayKeptFor)
 		s.until("one timer", settled)
 
 		for _, id := range []string{"n1", "n2", "n3"} {

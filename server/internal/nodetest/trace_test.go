@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/server"
+	"github.com/sealane/sealane/server/backup"
 	"github.com/sealane/sealane/server/secret"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -22,7 +23,7 @@ func TestTrace(t *testing.T) {
 	scenarios := map[string]func(*streamer){}
 	for name, scenario := range map[string]func(*streamer, *receiver){
 		"stays true": reasonsStayTrue, "keys": traceByKey, "not known": traceAfterAPurge, "waits": whatMessagesWaitFor,
-		"off": offMeansOff, "off and waiting": offHoldsWaitingMessages, "groups": traceOfGroups,
+		"off": offMeansOff, "off and waiting": offHoldsWaitingMessages, "groups": traceOfGroups, "restore": skipsSurviveARestore,
 	} {
 		scenarios[name] = func(s *streamer) { scenario(s, newReceiver(s.t)) }
 	}
@@ -48,7 +49,7 @@ func (s *streamer) fatesAre(idOrKey, want string) {
 		if strings.Join(got, " ") == want {
 			return
 		}
-		time.Sleep(100 * time.Millisecond)
+		pass(100 * time.Millisecond)
 	}
 	s.t.Fatalf("the fates of %s are %v, want %s\n%v", idOrKey, got, want, s.traces(idOrKey))
 }
@@ -75,7 +76,7 @@ func reasonsStayTrue(s *streamer, r *receiver) {
 	s.setOff("all", true)
 	second := s.publish("events", "second", "Sealane-Event-Type", "invoice.paid").EventId
 	s.fatesAre(second, "all:SWITCHED_OFF picky:DELIVERED regional:FILTERED_OUT sleepy:DELIVERED young:DELIVERED")
-	time.Sleep(2 * time.Minute)
+	pass(2 * time.Minute)
 	s.fatesAre(first, then)
 	s.contains("the old filter", s.traces(first)[0].Fates[1].Explanation, "was left out by the filter: user.*")
 
@@ -90,9 +91,9 @@ func traceByKey(s *streamer, r *receiver) {
 	}
 	s.putDestination("direct", fmt.Sprintf(`{"http": {"url": "%s/refuse", "status_rules": {"422": "dead_letter"}}}`, r.URL))
 	s.publish("a", "", "Idempotency-Key", "order-7")
-	time.Sleep(time.Second)
+	pass(time.Second)
 	s.publish("b", "", "Idempotency-Key", "order-7", "Sealane-Ordering-Key", "customer-3")
-	time.Sleep(time.Second)
+	pass(time.Second)
 	submitted := s.submitTo("direct", "", "Idempotency-Key", "order-7")
 	s.fatesAre("order-7", "direct:FAILED b:FILTERED_OUT a:FILTERED_OUT")
 	s.fatesAre(submitted.MessageId, "direct:FAILED")
@@ -100,6 +101,7 @@ func traceByKey(s *streamer, r *receiver) {
 	foreign := "evt_" + strings.Repeat("0", 40)
 	s.publish("a", "", "Idempotency-Key", foreign)
 	s.fatesAre(foreign, "a:FILTERED_OUT")
+	s.refused("GET eventTraces?id_or_key=order-7&destination=nobody", "", "DESTINATION_NOT_FOUND", "nobody")
 	s.equal("an unknown key", len(s.traces("order-8")), 0)
 }
 
@@ -118,11 +120,42 @@ func traceOfGroups(s *streamer, _ *receiver) {
 	for _, name := range []string{"acked", "cancelled", "idle", "sought"} {
 		s.put("subscriptions/"+name, `{"stream": "jobs"}`)
 	}
+	s.put("subscriptions/cancelled", `{"stream": "jobs", "event_types": ["other"]}`)
+	s.put("subscriptions/cancelled", `{"stream": "jobs"}`)
 	id := s.publish("jobs", "x").EventId
 	s.equal("ack", s.settle("acked:ack", "", s.take("acked", 1)...), "ok")
 	s.operate(`"cancel_messages": {"subscription": "cancelled"}`)
 	s.operate(`"seek": {"subscription": "sought", "to": "end"}`)
 	s.fatesAre(id, "acked:DELIVERED cancelled:SKIPPED idle:WAITING sought:SKIPPED")
+	s.operate(`"seek": {"subscription": "cancelled", "to": "end"}`)
+	s.contains("the first cause", s.traces(id)[0].Fates[1].Explanation, "cancel_messages")
+}
+
+// skipsSurviveARestore has one endpoint in its stream's shard, and others with lanes in all shards.
+func skipsSurviveARestore(s *streamer, r *receiver) {
+	s.put("streams/events", `{}`)
+	for name, spread := range map[string]int{"near": 1, "far": 4, "picky": 4} {
+		s.putDestination(name, endpointBody(r.URL+"/"+name, `"stream": "events"`, fmt.Sprintf(`, "profile": "none", "lane": {"spread": %d}`, spread)))
+	}
+	s.fatesAre(s.publish("events", "before").EventId, "far:DELIVERED near:DELIVERED picky:DELIVERED")
+	change := func(off bool, types string) {
+		s.setOff("near", off)
+		s.setOff("far", off)
+		s.patchDestination("picky", `{"subscribe": {"event_types": [`+types+`]}}`)
+	}
+	change(true, `"other"`)
+	skipped := s.publish("events", "skipped").EventId
+	s.caughtUp("picky")
+	change(false, "")
+	dir := s.t.TempDir()
+	_, err := backup.Take(s.t.Context(), s.node().cluster, dir, backup.TakeOptions{})
+	s.must(err)
+
+	s, _ = restoreAlone(s.t, dir)
+	s.operate(`"resume_cluster": {}`)
+	s.fatesAre(s.publish("events", "after").EventId, "far:DELIVERED near:DELIVERED picky:DELIVERED")
+	s.fatesAre(skipped, "far:SWITCHED_OFF near:SWITCHED_OFF picky:FILTERED_OUT")
+	s.equal("requests", len(r.requests()), 6)
 }
 
 func (s *streamer) waitsFor(id, cause string) *sealanev1.Waiting {
@@ -154,7 +187,7 @@ func whatMessagesWaitFor(s *streamer, r *receiver) {
 
 	delivered := submit("slow", r.URL, `"lane": {"rate_per_minute": 1},`)
 	limited := s.submitTo("slow", "y").MessageId
-	time.Sleep(5 * time.Second)
+	pass(5 * time.Second)
 	s.contains("the rate", s.waitsFor(limited, "TURN").Explanation, "rate limit")
 	s.equal("what has ended", s.message(delivered).Waiting == nil, true)
 }
@@ -177,7 +210,7 @@ func offMeansOff(s *streamer, r *receiver) {
 
 	s.setOff("hook", false)
 	s.publish("events", "new")
-	time.Sleep(5 * time.Second)
+	pass(5 * time.Second)
 	s.arrives(r, "/hook", "new")
 	s.operate(fmt.Sprintf(`"seek": {"subscription": "hook", "to": %q}`, since))
 	s.until("the missed events are fetched", func() bool { return len(r.bodies("/hook")) == 12 })
@@ -189,7 +222,7 @@ func offHoldsWaitingMessages(s *streamer, r *receiver) {
 	kept := s.submitTo("hook", "kept", "Sealane-Deliver-At", in(5*time.Second)).MessageId
 	brief := s.submitTo("hook", "brief", "Sealane-Deliver-At", in(5*time.Second), "Sealane-Expire-At", in(20*time.Second)).MessageId
 	s.setOff("hook", true)
-	time.Sleep(time.Minute)
+	pass(time.Minute)
 	s.waitsFor(kept, "SWITCHED_OFF")
 	s.equal("while it is off", []any{s.message(brief).State, s.firstLane("hook").Hold, len(r.requests())}, "[EXPIRED SWITCHED_OFF 0]")
 	s.setOff("hook", false)

@@ -20,7 +20,7 @@ func TestTriage(t *testing.T) {
 	runScenarios(t, 4, map[string]func(*streamer){
 		"errors": deadLettersByError, "stack trace": longNackError, "many long errors": batchOfLongErrors,
 		"cancel": cancelScheduled, "cancel unsent": cancelOnlyUnsent, "cancel a group": cancelInAGroup,
-		"rate": rateOfAGroup, "bad input": badTriageInput,
+		"rate": rateOfAGroup, "many cancellations": manyCancellations, "bad input": badTriageInput,
 	})
 }
 
@@ -38,7 +38,7 @@ func (s *streamer) outcome(parameters string) *sealanev1.Operation {
 // counted returns the groups of dead letters as "error kept/replayed". It waits until all replicas have the same.
 func (s *streamer) counted(query string) (groups []string) {
 	s.t.Helper()
-	time.Sleep(time.Second)
+	pass(time.Second)
 	for _, g := range rest(s, &sealanev1.CountDeadLettersResponse{}, "GET deadLetterCounts?"+query, "").Groups {
 		groups = append(groups, fmt.Sprintf("%s %d/%d", g.Error, g.Kept, g.Replayed))
 	}
@@ -142,7 +142,7 @@ func cancelScheduled(s *streamer) {
 	const mistake = `"cancel_messages":{"destination":"mail","event_type":"promo.*","rate_per_second":20`
 	s.equal("dry run", []any{s.outcome(mistake + `,"dry_run":true}`).Progress.Applied, s.states("mail")}, "[60 map[SCHEDULED:66]]")
 	running := rest(s, &sealanev1.Operation{}, "POST operations", operationBody(mistake+"}"))
-	time.Sleep(1500 * time.Millisecond)
+	pass(1500 * time.Millisecond)
 	schedule(1, "promo.summer", time.Hour)
 	s.complete("GET operations/"+running.OperationId, "")
 	s.equal("what came during the operation stays", s.states("mail"), "map[CANCELLED:60 SCHEDULED:7]")
@@ -186,7 +186,7 @@ func cancelInAGroup(s *streamer) {
 	left := s.take("w", 5)
 	s.equal("what is left", slices.Sorted(slices.Values(payloadsOf(left))), "[right right right right wrong]")
 	s.equal("ack", s.settle("w:ack", "", left...), "ok")
-	time.Sleep(time.Minute)
+	pass(time.Minute)
 	s.empty("w")
 	s.caughtUp("w")
 	s.equal("another group", s.subscription("other").GetLag(), 508)
@@ -196,8 +196,29 @@ func cancelInAGroup(s *streamer) {
 	s.take("w", 508)
 }
 
+func manyCancellations(s *streamer) {
+	s.put("streams/jobs", `{}`)
+	s.put("subscriptions/w", `{"stream":"jobs"}`)
+	s.fill("jobs", 20, func(i int, m *sealanev1.PublishRequest) { m.EventType = fmt.Sprint("t", i) })
+	cancel := func(fields string) string {
+		op := s.outcome(`"cancel_messages":{"subscription":"w"` + fields + "}")
+		return fmt.Sprint(op.State, " ", op.Progress.GetApplied())
+	}
+	for i := 1; i <= 16; i++ {
+		s.equal("one that matches nothing", cancel(fmt.Sprintf(`,"event_type":"none%d"`, i)), "COMPLETED 0")
+		if i < 16 {
+			s.equal("one that matches", cancel(fmt.Sprintf(`,"event_type":"t%d"`, i)), "COMPLETED 1")
+		}
+	}
+	s.equal("the last", cancel(`,"event_type":"t16"`), "COMPLETED 1")
+	s.equal("one too many", cancel(`,"event_type":"t17"`), "REJECTED 0")
+	s.equal("its dry run", cancel(`,"event_type":"t17","dry_run":true`), "COMPLETED 1")
+	s.equal("everything", cancel(""), "COMPLETED 4")
+	s.caughtUp("w")
+}
+
 func rateOfAGroup(s *streamer) {
-	s.put("streams/jobs", `{"partitions":2}`)
+	s.put("streams/jobs", `{"partitions":4}`)
 	s.put("subscriptions/w", `{"stream":"jobs","rate_per_second":10}`)
 	s.fill("jobs", 400)
 	readFor := func(span time.Duration) (n int) {
@@ -209,16 +230,17 @@ func rateOfAGroup(s *streamer) {
 		}
 		return n
 	}
-	time.Sleep(time.Minute) // an idle group saves up no burst
+	pass(time.Minute) // an idle group saves up no burst
 	if n := readFor(10 * time.Second); n < 90 || n > 104 {
 		s.t.Errorf("%d deliveries in 10 s at 10 a second", n)
 	}
 	s.put("subscriptions/w", `{"stream":"jobs","rate_per_minute":12}`)
-	if n := readFor(time.Minute); n < 10 || n > 14 {
-		s.t.Errorf("%d deliveries in a minute at 12 a minute", n)
+	pass(time.Minute)
+	if first, later := readFor(time.Second), readFor(time.Minute); first > 2 || later < 11 || later > 13 {
+		s.t.Errorf("%d deliveries in the first second and %d in the next minute, at 12 a minute", first, later)
 	}
 	s.put("subscriptions/w", `{"stream":"jobs","rate_per_minute":0}`)
-	if n := readFor(time.Second); n < 280 {
+	if n := readFor(time.Second); n < 270 {
 		s.t.Errorf("%d deliveries without a limit", n)
 	}
 }
@@ -227,6 +249,9 @@ func badTriageInput(s *streamer) {
 	s.put("streams/jobs", `{}`)
 	s.put("subscriptions/w", `{"stream":"jobs"}`)
 	s.put("subscriptions/reader", `{"stream":"jobs","type":"event_store"}`)
+	s.put("subscriptions/w", `{"stream":"jobs","switched_off":true}`) // only responses have this field
+	s.publish("jobs", "x")
+	s.take("w", 1)
 	long := strings.Repeat("x", 256)
 	for call, words := range map[string]string{
 		"GET deadLetters?error=" + long:               "255",

@@ -1325,7 +1325,7 @@ type DeadLetterFilter struct {
 	// Only of the consumer groups of this stream, written `orders` or `orders:dlq`. Excludes destination and
 	// subscription.
 	Stream string `protobuf:"bytes,8,opt,name=stream,proto3" json:"stream,omitempty"`
-	// Only with this text in DeadLetter.error, whatever the case of its ASCII letters. After a leading `=`, only those of
+	// Only with this text in DeadLetter.error, in upper or lower case. After a leading `=`, only those of
 	// exactly this DeadLetterGroup.error. Up to 255 bytes.
 	Error string `protobuf:"bytes,9,opt,name=error,proto3" json:"error,omitempty"`
 	// Only of this event type, or of a prefix such as `invoice.*`.

@@ -530,7 +530,7 @@ type ListDeadLettersRequest struct {
 	// Only of the consumer groups of this stream, written `orders` or `orders:dlq`. Excludes destination and
 	// subscription.
 	Stream string `protobuf:"bytes,13,opt,name=stream,proto3" json:"stream,omitempty"`
-	// Only with this text in DeadLetter.error, whatever the case of its ASCII letters. After a leading `=`, only those of
+	// Only with this text in DeadLetter.error, in upper or lower case. After a leading `=`, only those of
 	// exactly this DeadLetterGroup.error. Up to 255 bytes.
 	Error string `protobuf:"bytes,14,opt,name=error,proto3" json:"error,omitempty"`
 	// Only of this event type, or of a prefix such as `invoice.*`.
@@ -805,7 +805,8 @@ func (x *CountDeadLettersRequest) GetPageToken() string {
 // The counts of a part of the dead letters. Add up the pages for the whole.
 type CountDeadLettersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The largest first. After 1,000 groups, further errors of the page are counted under the error `(other)`.
+	// The largest first. After 1,000 groups, further ones of the page have the destination `(other)`. After 2,000, their
+	// error is `(other)` too.
 	Groups []*DeadLetterGroup `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
 	// How many dead letters this page has looked at, whether or not they matched.
 	Examined uint64 `protobuf:"varint,2,opt,name=examined,proto3" json:"examined,omitempty"`

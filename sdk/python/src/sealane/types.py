@@ -562,7 +562,7 @@ class CountDeadLettersResponse(TypedDict):
     examined: str
     """How many dead letters this page has looked at, whether or not they matched."""
     groups: 'list[DeadLetterGroup]'
-    """The largest first. After 1,000 groups, further errors of the page are counted under the error `(other)`."""
+    """The largest first. After 1,000 groups, further ones of the page have the destination `(other)`. After 2,000, their error is `(other)` too."""
     next_page_token: str
     """Token of the next page; empty on the last one."""
 
@@ -876,7 +876,7 @@ class DeadLetterFilter(TypedDict):
     destination: NotRequired[str]
     """Name of the destination."""
     error: NotRequired[str]
-    """Only with this text in DeadLetter.error, whatever the case of its ASCII letters. After a leading `=`, only those of exactly this DeadLetterGroup.error. Up to 255 bytes."""
+    """Only with this text in DeadLetter.error, in upper or lower case. After a leading `=`, only those of exactly this DeadLetterGroup.error. Up to 255 bytes."""
     error_class: NotRequired[str]
     """Last error class."""
     event_type: NotRequired[str]
@@ -900,7 +900,7 @@ class DeadLetterFilterOutput(TypedDict):
     destination: str
     """Name of the destination."""
     error: str
-    """Only with this text in DeadLetter.error, whatever the case of its ASCII letters. After a leading `=`, only those of exactly this DeadLetterGroup.error. Up to 255 bytes."""
+    """Only with this text in DeadLetter.error, in upper or lower case. After a leading `=`, only those of exactly this DeadLetterGroup.error. Up to 255 bytes."""
     error_class: str
     """Last error class."""
     event_type: str
@@ -2334,7 +2334,7 @@ class ListDeadLettersQuery(TypedDict):
     destination: NotRequired[str]
     """Only of this destination. Empty: all."""
     error: NotRequired[str]
-    """Only with this text in DeadLetter.error, whatever the case of its ASCII letters. After a leading `=`, only those of exactly this DeadLetterGroup.error. Up to 255 bytes."""
+    """Only with this text in DeadLetter.error, in upper or lower case. After a leading `=`, only those of exactly this DeadLetterGroup.error. Up to 255 bytes."""
     error_class: NotRequired[str]
     """Only with this last error class. Empty: all."""
     event_type: NotRequired[str]

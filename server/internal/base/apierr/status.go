@@ -135,6 +135,7 @@ var rejectionTexts = map[shard.Reason]string{
 	shard.ErrDeliveryWindow.Reason:       "the times of the delivery are out of bounds",
 	shard.ErrOrderingKey.Reason:          "this destination cannot keep an order",
 	shard.ErrLaneDisabled.Reason:         "the lane is disabled",
+	shard.ErrSwitchedOff.Reason:          "no message is taken",
 	shard.ErrLaneClosed.Reason:           "the lane is closed",
 	shard.ErrBacklogFull.Reason:          "the backlog is full",
 	shard.ErrMessageNotFound.Reason:      "no such message",

@@ -81,7 +81,8 @@ func (ins *Installer) compare(ctx context.Context, shards []*group.Shard) {
 		return
 	}
 	if indexed, _ := catalog.ShardsIndexed(ins.groups.Control.State); !indexed { // the walk meets any error again
-		ins.installMissing(ctx, shards, func(visit visitor) error { return catalog.All(ins.groups.Control.State, visit) })
+		walkAll := func(visit visitor) error { return catalog.All(ins.groups.Control.State, visit) }
+		ins.installMissing(ctx, shards, walkAll)
 		return
 	}
 	for _, sh := range shards {

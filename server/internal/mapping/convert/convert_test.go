@@ -96,9 +96,10 @@ func TestWordsAgree(t *testing.T) {
 			t.Errorf("the runtime says %s, which the contract does not know", w)
 		}
 	}
-	var disabled sealanev1.Lane // this word comes from the lane's record
+	var disabled, off sealanev1.Lane // these words come from the records
+	ShowSwitchedOff(&off)
 	ShowHealth(&disabled, &shard.LaneRecord{Health: lane.Health{Condition: lane.Disabled}})
-	words = append(words, disabled.Hold.String())
+	words = append(words, disabled.Hold.String(), off.Hold.String())
 	for _, name := range sealanev1.SendHold_Value_name {
 		if name != "HOLD_UNSPECIFIED" && !slices.Contains(words, name) {
 			t.Errorf("the contract has %s, which the runtime never says", name)

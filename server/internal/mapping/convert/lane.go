@@ -138,9 +138,16 @@ func ShowHealth(out *sealanev1.Lane, l *shard.LaneRecord) {
 	if l.PausedByOperator() {
 		return
 	}
-	out.Hold = sealanev1.SendHold_DISABLED
+	overrideHold(out, sealanev1.SendHold_DISABLED)
+}
+
+// ShowSwitchedOff overrides the hold of a lane whose destination is switched off.
+func ShowSwitchedOff(out *sealanev1.Lane) { overrideHold(out, sealanev1.SendHold_SWITCHED_OFF) }
+
+func overrideHold(out *sealanev1.Lane, hold sealanev1.SendHold_Value) {
+	out.Hold = hold
 	for _, t := range out.Targets {
-		t.Hold = out.Hold
+		t.Hold = hold
 	}
 }
 

@@ -25,7 +25,8 @@ const maxSecretHeaders = 8
 func mark(ref *sealanev1.SecretReference) string { return catalog.SecretMark(ref.GetEncrypted()) }
 
 func isCustomerSecret(d *sealanev1.Destination, ref *sealanev1.SecretReference) bool {
-	return ref.GetEncrypted() != "" && slices.Contains(strings.Fields(d.GetLabels()[catalog.CustomerHeadersLabel]), mark(ref))
+	marks := strings.Fields(d.GetLabels()[catalog.CustomerHeadersLabel])
+	return ref.GetEncrypted() != "" && slices.Contains(marks, mark(ref))
 }
 
 // secretHeaders returns the secret headers and labels to store for an endpoint. The platform's headers stay unchanged,

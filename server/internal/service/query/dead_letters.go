@@ -119,9 +119,10 @@ func (s *Service) ListDeadLetters(
 const (
 	// countBudget bounds the dead letters that one page of counts examines, to a fraction of a second.
 	countBudget = 200_000
-	// maxGroups bounds the groups of a page with an error of their own. The rest are counted under otherErrors.
-	maxGroups   = 1000
-	otherErrors = "(other)"
+	// maxGroups bounds the groups of a page with a destination of their own. As many more have only an error of their
+	// own, so the sums by error stay right with any number of destinations. others stands for what a group lacks.
+	maxGroups = 1000
+	others    = "(other)"
 )
 
 // CountDeadLetters counts a page of dead letters by their error. It goes through the shards one after another, so its
@@ -199,7 +200,11 @@ func (all groupCounts) add(destination string, it *shard.ListItem) {
 	key := groupKey{destination: destination, error: shard.ErrorGroup(it.Error), reason: it.Reason}
 	count := all[key]
 	if count == nil && len(all) >= maxGroups {
-		key.error = otherErrors
+		key.destination = others
+		count = all[key]
+	}
+	if count == nil && len(all) >= 2*maxGroups {
+		key.error = others
 		count = all[key]
 	}
 	if count == nil {

@@ -97,10 +97,7 @@ func LaneOf(ctx context.Context, v *read.View, l *shard.LaneRecord) (*sealanev1.
 	}
 	convert.ShowHealth(out, l)
 	if d.SwitchedOff && l.Gate != lane.GateClosed {
-		out.Hold = sealanev1.SendHold_SWITCHED_OFF
-		for _, t := range out.Targets {
-			t.Hold = out.Hold
-		}
+		convert.ShowSwitchedOff(out)
 	}
 	out.HoldExplanation = convert.HoldText(out, v.Now) + convert.FailureText(out, l.Health.ErrorClass)
 	if l.Leased() {

@@ -62,6 +62,9 @@ func (s *Service) traceEvent(
 	}
 	s.groups.Control.CatchUp(ctx)
 	t := &tracer{Service: s, namespace: auth.NamespaceOf(ctx), destination: m.GetDestination()}
+	if err := t.checkDestination(); err != nil {
+		return nil, err
+	}
 	shards, err := s.groups.ShardsOf(t.namespace, "")
 	if err != nil {
 		return nil, err
@@ -93,6 +96,18 @@ func (s *Service) traceEvent(
 		return b.GetPublishedAt().AsTime().Compare(a.GetPublishedAt().AsTime())
 	})
 	return out, nil
+}
+
+// checkDestination refuses a destination that never existed, because an empty answer would read as a fact about it.
+func (t *tracer) checkDestination() error {
+	if t.destination == "" {
+		return nil
+	}
+	_, known, err := catalog.Newest(t.groups.ControlState(), t.namespace, t.destination)
+	if err == nil && !known {
+		return fmt.Errorf("%w: %q", apierr.ErrDestinationNotFound, t.destination)
+	}
+	return err
 }
 
 // isID reports whether a text has the form of an event ID or a message ID. Other systems use the same prefixes for IDs
@@ -151,7 +166,8 @@ func (t *tracer) messages(
 			return nil, false, err
 		}
 		rows = append(rows, page.GetMessages()...)
-		if list.PageToken = page.GetNextPageToken(); list.PageToken == "" {
+		list.PageToken = page.GetNextPageToken()
+		if list.PageToken == "" {
 			return rows, false, nil
 		}
 	}
@@ -170,6 +186,10 @@ func (t *tracer) addMessages(
 			fate.Destination = m.GetDestination()
 		}
 		fate.Fate, fate.Explanation = fateOfMessage(m)
+		if out.ErasedAt != nil && (fate.Fate == sealanev1.Fate_FAILED || fate.Fate == sealanev1.Fate_EXPIRED) {
+			fate.Fate = sealanev1.Fate_ERASED
+			fate.Explanation += " " + erasedText
+		}
 		if fate.Fate == sealanev1.Fate_WAITING && explained < maxExplainedWaits {
 			explained++
 			found, err := t.GetMessage(ctx, &sealanev1.GetMessageRequest{Id: m.GetId()})

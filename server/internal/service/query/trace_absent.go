@@ -120,8 +120,11 @@ func (a *absence) refuses(v pastVersion) bool {
 
 // refusedBy sets the fate of an event that a version has refused. tense is "is" or "was".
 func (a *absence) refusedBy(v pastVersion, tense string) {
-	if v.Filter.None {
-		a.is(sealanev1.Fate_SWITCHED_OFF, "The endpoint %s switched off. Once it is on, a seek sends what it missed.", tense)
+	whenOn := v.Filter
+	whenOn.None = false
+	if v.Filter.None && (a.entry == nil || whenOn.Matches(a.entry.Labels)) {
+		a.is(sealanev1.Fate_SWITCHED_OFF,
+			"The endpoint %s switched off. Once it is on, a seek sends what it missed.", tense)
 		return
 	}
 	byType := stream.Filter{EventTypes: v.Filter.EventTypes}
@@ -144,6 +147,9 @@ func (a *absence) explainUnread() {
 		a.refusedBy(newest, "is")
 	case shard.Cancelled(a.cursor, a.entry):
 		a.is(sealanev1.Fate_SKIPPED, "It was cancelled before the group had read it.")
+	case newest.Type == stream.Push && len(a.partition.Restored) > 0 && a.id.Entry().Offset <= a.cursor.Repeats:
+		a.waitsFor(sealanev1.Fate_WAITING, waits(sealanev1.WaitCause_TURN, 0,
+			"The cluster was restored. The event is sent unless the destination had a message of it before."))
 	case a.cursor.Stopped:
 		a.waitsFor(sealanev1.Fate_DISABLED, waitWhileDisabled())
 	case newest.Type != stream.Push:
@@ -183,7 +189,7 @@ func (a *absence) explainPassed() error {
 		a.is(sealanev1.Fate_NOT_KNOWN, "It had no message, and retention has removed the entry that would tell why.")
 	case refusing >= 0 && skippedBy == "":
 		a.refusedBy(a.versions[refusing], "was")
-	case refusing < 0 && skippedBy != "":
+	case skippedBy != "" && (refusing < 0 || atPublish >= 0 && refusing > atPublish):
 		a.is(sealanev1.Fate_SKIPPED, "It was skipped by %s.", skippedBy)
 	default:
 		a.is(sealanev1.Fate_NOT_KNOWN, "It has no message. The subscription was changed or moved while it waited.")
@@ -191,7 +197,7 @@ func (a *absence) explainPassed() error {
 	return nil
 }
 
-// otherCauses describes the newest operation that may have skipped the event, and reports whether a message of the
+// otherCauses describes the first operation that may have skipped the event, and reports whether a message of the
 // event could have been removed by now.
 func (a *absence) otherCauses() (skippedBy string, removable bool, err error) {
 	control := a.groups.ControlState()
@@ -200,6 +206,7 @@ func (a *absence) otherCauses() (skippedBy string, removable bool, err error) {
 		a.operations, err = catalog.OperationsOf(control, a.namespace)
 	}
 	removable = a.now.Sub(a.id.PublishedAt()) >= min(lanes.Spec.Retention, lanes.Spec.DeadLetter.Retention)
+	skippedAt := policy.MaxTime
 	for i := range a.operations {
 		o := &a.operations[i]
 		if o.Work == nil || o.Work.DryRun || o.RegisteredAt < a.id.PublishedAt().Add(-installLag) {
@@ -208,20 +215,27 @@ func (a *absence) otherCauses() (skippedBy string, removable bool, err error) {
 		scope := o.Work.OnDestination()
 		covers := scope == "" || scope == lanes.Spec.Name || scope == a.streamKey
 		removable = removable || o.Work.Kind == controlops.Purge && covers
-		if a.maySkip(o.Work) {
+		if a.maySkip(o) && o.RegisteredAt < skippedAt {
+			skippedAt = o.RegisteredAt
 			skippedBy = fmt.Sprintf("the operation %s (%s)", convert.PublicOperationID(o.ID), o.Kind)
 		}
 	}
 	return skippedBy, removable, err
 }
 
-func (a *absence) maySkip(w *controlops.Work) bool {
-	at := a.id.Entry()
+func (a *absence) maySkip(o *catalog.Operation) bool {
+	at, w, published := a.id.Entry(), o.Work, a.id.PublishedAt()
+	if o.CompletedAt != 0 && o.CompletedAt < published {
+		return false
+	}
 	switch w.Kind {
 	case controlops.Seek:
 		return w.Destination == a.cursor.Key && at.Offset <= a.cursor.Internal.Origin
 	case controlops.CancelMessages:
-		return w.Destination == a.cursor.Key
+		f := &w.Filter
+		inTime := published >= f.FailedAfter && (f.FailedBefore == 0 || published < f.FailedBefore)
+		ofType := f.EventType == "" || a.entry == nil || stream.TypeMatches(f.EventType, a.entry.EventType)
+		return w.Destination == a.cursor.Key && inTime && ofType
 	}
 	return slices.ContainsFunc(w.Missed, func(m shard.Missed) bool {
 		return m.Subscription == a.cursor.Key && m.Partition == at.Partition && at.Offset <= m.Through

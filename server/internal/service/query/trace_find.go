@@ -167,7 +167,8 @@ func (t *tracer) searchStreams(
 				if at < 0 || key == from.Stream && number < from.Partition {
 					continue
 				}
-				p, err := shard.GetPartition(vs[at].State, shard.Part{Namespace: t.namespace, Key: key, Partition: number})
+				name := shard.Part{Namespace: t.namespace, Key: key, Partition: number}
+				p, err := shard.GetPartition(vs[at].State, name)
 				if err == nil && p != nil {
 					err = search.In(vs[at].State, p)
 				}

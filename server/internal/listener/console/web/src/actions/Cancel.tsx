@@ -32,17 +32,22 @@ function CancelDialog({ destination, subscription }: Props) {
     <OperationDialog
       title={`Cancel waiting messages of ${destination ?? subscription}`}
       label="Cancel them"
+      dismiss="Keep them"
       danger
       disabled={!dryRun.total}
       order={{ cancel_messages: { ...filter, accepted_before: dryRun.before } }}
     >
       {valid && <DryRun result={dryRun} noun="message" verb="cancelled" />}
-      <LiveInput
-        label="Event type, such as invoice.*"
-        value={type}
-        onSettled={setType}
-        onKeyDown={(event) => event.key === "Enter" && event.preventDefault()}
-      />
+      <label class="field" for="cancelled-type">
+        <span>Event type</span>
+        <LiveInput
+          id="cancelled-type"
+          label="Event type, such as invoice.*"
+          value={type}
+          onSettled={setType}
+          onKeyDown={(event) => event.key === "Enter" && event.preventDefault()}
+        />
+      </label>
       {period}
       {destination && <CheckField label="Only those scheduled for later" value={scheduled} onValue={setScheduled} />}
       <p>A message that may have been sent is left as it is. Cancelling cannot be undone.</p>

@@ -18,6 +18,7 @@ export function ReasonField(props: { value: string; onValue: (value: string) => 
 type Props = {
   title: string;
   label: string;
+  dismiss?: string;
   order: Order;
   danger?: boolean;
   disabled?: boolean;

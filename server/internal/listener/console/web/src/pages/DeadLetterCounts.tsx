@@ -71,6 +71,7 @@ const columns: Column<Row>[] = [
   { title: "Last", numeric: true, minor: true, cell: (row) => <Time at={row.last} /> },
 ];
 
+/** The class `summary` keeps the keys that move through rows to the list below. */
 export function DeadLetterCounts({ filter }: { filter: Params }) {
   const { query, examined } = useCounts(filter);
   const [shown, setShown] = useState(fewRows);

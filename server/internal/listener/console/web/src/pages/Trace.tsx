@@ -24,18 +24,18 @@ const columns: Column<EventFate>[] = [
   { title: "Fate", cell: ({ fate }) => <State of={fate} /> },
   {
     title: "Why",
-    cell: ({ explanation, waiting }) => (
+    cell: ({ explanation, waiting, message }) => (
       <>
-        {explanation}
+        <div class="error-text">{explanation}</div>
         {waiting?.until && (
           <small>
             Until <Time at={waiting.until} exact />
           </small>
         )}
+        {message && <MessageLink id={message.id} />}
       </>
     ),
   },
-  { title: "Message", cell: ({ message }) => message && <MessageLink id={message.id} /> },
 ];
 
 export function TracePage() {
@@ -91,7 +91,7 @@ function Trace({ trace }: { trace: EventTrace }) {
         rows={trace.fates}
         id={(row) => row.message?.id ?? row.subscription}
         columns={columns}
-        empty={<p class="padded muted">No endpoint or subscription reads this stream.</p>}
+        empty={<p class="padded muted">None of these receivers reads its stream.</p>}
       />
       {trace.fates_capped && (
         <Notice tone="plain">There are more receivers. Name a destination to see its fate.</Notice>

@@ -6,7 +6,7 @@ import { sections } from "./sections";
 
 /** Moves the focus to the link of the next or previous table row. */
 export function moveFocus(by: 1 | -1) {
-  const rows = [...document.querySelectorAll("main tbody tr:has(a)")];
+  const rows = [...document.querySelectorAll("main tbody tr:has(a):not(.summary *)")];
   const at = rows.findIndex((row) => row.contains(document.activeElement));
   rows[at + by]?.querySelector("a")?.focus();
 }

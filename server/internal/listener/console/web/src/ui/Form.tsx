@@ -13,6 +13,8 @@ type Props = {
   label: string;
   submit: (idFor: IdFor) => Promise<void>;
   cancel?: () => void;
+  /** The text of the button that calls cancel. */
+  dismiss?: string;
   danger?: boolean;
   disabled?: boolean;
   children: ComponentChildren;
@@ -21,7 +23,7 @@ type Props = {
 const reveal = (element: HTMLElement | null) => element?.scrollIntoView({ block: "nearest" });
 
 /** A form that succeeds at most once, however often it is submitted. */
-export function Form({ label, submit, cancel, danger, disabled, children }: Props) {
+export function Form({ label, submit, cancel, dismiss = "Cancel", danger, disabled, children }: Props) {
   const locked = useRef(false);
   const ids = useRef<Record<string, string>>({});
   const [busy, setBusy] = useState(false);
@@ -58,7 +60,7 @@ export function Form({ label, submit, cancel, danger, disabled, children }: Prop
         </div>
       )}
       <div class="buttons">
-        {cancel && <Button onClick={cancel}>Cancel</Button>}
+        {cancel && <Button onClick={cancel}>{dismiss}</Button>}
         <button type="submit" class={`button primary ${danger ? "danger" : ""}`} disabled={busy || disabled}>
           {busy ? "Working…" : label}
         </button>
