@@ -28,6 +28,7 @@ type svixAccount struct {
 	url, receiver string
 	applications  int
 	requests      atomic.Int64
+	renamed       atomic.Bool // each application and endpoint has a new uid
 
 	// The first request for the endpoints of the application stallAt closes stalled, and waits until its caller is gone.
 	stallAt   int
@@ -41,8 +42,8 @@ func newSvixAccount(t *testing.T, applications int, receiver string) *svixAccoun
 	const app, endpoint = "GET /api/v1/app/{app}", "GET /api/v1/app/{app}/endpoint/ep_0"
 	for pattern, answer := range map[string]func(r *http.Request, app int) any{
 		"GET /api/v1/event-type":     func(r *http.Request, _ int) any { return pageOf(r, len(svixTypes), svixType) },
-		"GET /api/v1/app":            func(r *http.Request, _ int) any { return pageOf(r, a.applications, svixApplication) },
-		app:                          func(_ *http.Request, app int) any { return svixApplication(app) },
+		"GET /api/v1/app":            func(r *http.Request, _ int) any { return pageOf(r, a.applications, a.application) },
+		app:                          func(_ *http.Request, app int) any { return a.application(app) },
 		app + "/endpoint":            a.endpoints,
 		endpoint + "/secret":         func(_ *http.Request, app int) any { return object{"key": svixSecret(app)} },
 		endpoint + "/headers":        func(_ *http.Request, app int) any { return svixHeaders(app) },
@@ -56,6 +57,7 @@ func newSvixAccount(t *testing.T, applications int, receiver string) *svixAccoun
 		case <-r.Context().Done():
 		}
 	})
+	routes.HandleFunc("POST /rename", func(http.ResponseWriter, *http.Request) { a.renamed.Store(true) })
 	server := httptest.NewServer(routes)
 	t.Cleanup(server.Close)
 	a.url = server.URL
@@ -117,10 +119,13 @@ const (
 	plain // this one, and all that follow
 )
 
-func svixApplication(i int) object {
+func (a *svixAccount) application(i int) object {
 	app := dated(object{"id": fmt.Sprint("app_", i), "name": fmt.Sprint("Müller & Söhne ", i), "metadata": object{}})
 	if i != withoutUID {
 		app["uid"] = fmt.Sprint("cus_", i)
+	}
+	if a.renamed.Load() {
+		app["uid"] = fmt.Sprint("renamed_", i)
 	}
 	return app
 }
@@ -136,6 +141,9 @@ func (a *svixAccount) endpoints(r *http.Request, app int) any {
 		"id": "ep_0", "url": fmt.Sprint(a.receiver, "/ok?", app), "description": "", "metadata": object{}, "version": 1,
 		"disabled": app == disabled, "filterTypes": nil,
 	})
+	if a.renamed.Load() {
+		e["uid"] = "renamed"
+	}
 	if app == elaborate {
 		e["filterTypes"], e["channels"] = []string{"invoice.paid"}, []string{"eu"}
 		e["throttleRate"], e["metadata"] = 7, object{"plan": "gold"}

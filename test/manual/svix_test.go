@@ -33,7 +33,8 @@ sealane stream publish events --namespace cus_1 --payload "while it is off"
 as cus_1 '{"switched_off": false}'
 as cus_0 "{\"http\": {\"url\": \"${RECEIVER/127.0.0.1/localhost}/ok?0\"}}"
 `
-	importAgain = `sealane import svix --app app_0,app_1 -o json | jq -c .counts.endpoints`
+	importAgain = `curl -sf -X POST "$SVIX_SERVER_URL/rename"
+sealane import svix --app app_0,app_1 -o json | jq -c .counts.endpoints`
 )
 
 func TestImportFromSvix(t *testing.T) {

@@ -119,7 +119,8 @@ var adviceByCode = map[codes.Code]string{
 
 // advisedCommand matches a command in backquotes that calls a node.
 var advisedCommand = regexp.MustCompile("`sealane " +
-	"(api-key|cluster|deadletter|dlq|destination|lane|message|operation|recover|stream|subscription|trace|uncertain) [^`\n]*")
+	"(api-key|cluster|deadletter|dlq|destination|lane|message|operation|recover|stream|subscription|trace|uncertain)" +
+	" [^`\n]*")
 
 // Advice appends connection flags to the sealane commands that a text suggests, so that they reach the same node and
 // namespace as the current command.

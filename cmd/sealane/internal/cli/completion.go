@@ -30,7 +30,7 @@ func (a *App) addCompletions(c *cobra.Command) {
 	}
 	for _, name := range []string{
 		"output", "context", "namespace", "destination", "stream", "subscription", "state", "failed-for", "verdict",
-		"consistency", "action",
+		"consistency", "action", "by",
 	} {
 		if c.LocalFlags().Lookup(name) != nil {
 			_ = c.RegisterFlagCompletionFunc(name, a.completer(c, name)) // fails only for an unknown or a repeated flag
@@ -79,6 +79,8 @@ func (a *App) valuesOf(cmd, owner *cobra.Command, kind string) []string {
 			"PERMANENT_FAILURE", "EXHAUSTED", "UNCERTAINTY_GIVEN_UP", "OPERATOR_GAVE_UP", "LANE_CLOSED", "EXPIRE_AT",
 			"LIFETIME",
 		}
+	case "by":
+		return []string{"error", "reason"}
 	case "verdict":
 		return []string{"published", "not-published", "retry", "dead-letter"}
 	case "consistency":
@@ -116,7 +118,8 @@ var listers = map[string]lister{
 		return namesOf(page.GetSubscriptions()), page.GetNextPageToken(), err
 	},
 	"namespace": func(ctx context.Context, c *client.Client, token string) ([]string, string, error) {
-		page, err := c.Access().ListNamespaces(ctx, &sealanev1.ListNamespacesRequest{PageSize: MaxPage, PageToken: token})
+		req := &sealanev1.ListNamespacesRequest{PageSize: MaxPage, PageToken: token}
+		page, err := c.Access().ListNamespaces(ctx, req)
 		return namesOf(page.GetNamespaces()), page.GetNextPageToken(), err
 	},
 }

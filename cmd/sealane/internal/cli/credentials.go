@@ -89,7 +89,8 @@ func (a *App) givenKey() (string, error) {
 		apiKey = string(b)
 	}
 	// The file may also have caught the notes that are printed with a new key.
-	if keys := slices.DeleteFunc(strings.Fields(apiKey), func(s string) bool { return !access.IsKey(s) }); len(keys) == 1 {
+	keys := slices.DeleteFunc(strings.Fields(apiKey), func(s string) bool { return !access.IsKey(s) })
+	if len(keys) == 1 {
 		return keys[0], nil
 	}
 	apiKey = strings.TrimSpace(apiKey)

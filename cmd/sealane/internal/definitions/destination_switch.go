@@ -11,8 +11,8 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
 
-const offHelp = `Switches a destination off. Nothing is sent to it, submits are refused, and an endpoint skips the events of its stream.
-Messages that already wait are kept, and are sent if it is switched on before they expire.
+const offHelp = `Switches a destination off. Nothing is sent to it, submits are refused, and an endpoint skips the
+events of its stream. Messages that already wait are kept, and are sent if it is switched on before they expire.
 
 To keep new messages for later instead, use "sealane lane pause".`
 

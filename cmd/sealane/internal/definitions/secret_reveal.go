@@ -11,8 +11,8 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
 
-const revealHelp = `Prints the current signing secret of a webhook. The platform's definition must set reveal_secrets, and each call is
-recorded in the audit log. A secret from env or file is never shown.`
+const revealHelp = `Prints the current signing secret of a webhook. The platform's definition must set
+reveal_secrets, and each call is recorded in the audit log. A secret from env or file is never shown.`
 
 func secretReveal(a *cli.App) *cobra.Command {
 	req := &sealanev1.RevealSecretRequest{}

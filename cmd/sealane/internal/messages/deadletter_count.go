@@ -21,11 +21,12 @@ type failedFor struct {
 	reason      sealanev1.TerminalReason_Value
 }
 
-const countHelp = `Counts dead letters and expired messages by destination and error. In an error, * stands for a word that looks like
-an ID. To select exactly the dead letters of one row, give list, replay or purge the flag --error '=ERROR'.
+const countHelp = `Counts dead letters and expired messages by destination and error. In an error, * stands for a
+word that looks like an ID. To select exactly the dead letters of one row, give list, replay or purge the flag
+--error '=ERROR'.
 
-Counting by error reads all dead letters. --by reason takes the same time however many there are, but cannot filter by
-anything but --destination. A dead letter is still counted after it was replayed.`
+Counting by error reads all dead letters. --by reason takes the same time however many there are, but cannot filter
+by anything but --destination. A dead letter is still counted after it was replayed.`
 
 func deadLetterCount(a *cli.App) *cobra.Command {
 	var d deadLetterChoice

@@ -16,8 +16,8 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/operations"
 )
 
-const deadLetterListHelp = `Lists dead letters with their errors, newest first. The same flags select dead letters for count, replay and purge.
-A replay or purge leaves out what was replayed before, and so does --unreplayed.`
+const deadLetterListHelp = `Lists dead letters with their errors, newest first. The same flags select dead letters
+for count, replay and purge. A replay or purge leaves out what was replayed before, and so does --unreplayed.`
 
 func deadLetterList(a *cli.App) *cobra.Command {
 	var r cli.ReadFlags
@@ -90,8 +90,8 @@ func deadLetterTable(rows []*sealanev1.DeadLetter, now time.Time) *cli.Table {
 	return t
 }
 
-// errorOf returns a dead letter's error. A node of an earlier release knows only its class, and a message that was never
-// sent has only a reason.
+// errorOf returns a dead letter's error. A node of an earlier release knows only its class, and a message that was
+// never sent has only a reason.
 func errorOf(d *sealanev1.DeadLetter) string {
 	return cmp.Or(d.GetError(), d.GetLastErrorClass(), d.GetReason().String())
 }

@@ -13,13 +13,13 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/operations"
 )
 
-const cancelHelp = `Cancels one message by its ID, or the waiting messages of a destination or consumer group in one operation.
-A consumer group also skips the matching entries that it has not read yet.
+const cancelHelp = `Cancels one message by its ID, or the waiting messages of a destination or consumer group in one
+operation. A consumer group also skips the matching entries that it has not read yet.
 
   sealane message cancel --destination mail --event-type reminder --since 10m --reason "sent by mistake" --dry-run
 
-A message that the receiver may have is never cancelled, nor one that arrives after the operation has begun. Delivery
-goes on meanwhile, so pause the lane first if the messages are due. A cancellation cannot be undone.`
+A message that the receiver may have is never cancelled, nor one that arrives after the operation has begun.
+Delivery goes on meanwhile, so pause the lane first if the messages are due. A cancellation cannot be undone.`
 
 // cancelChoice holds the flags of a cancellation by filter.
 type cancelChoice struct {
@@ -40,7 +40,7 @@ func messageCancel(a *cli.App) *cobra.Command {
 	var o operations.Flags
 	var choice cancelChoice
 	c := &cobra.Command{
-		Use:   "cancel ID | --destination NAME | --subscription NAME",
+		Use:   "cancel [ID]",
 		Short: "Cancel messages that wait for their first attempt or a retry",
 		Long:  cancelHelp,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -15,10 +15,11 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
 
-const traceHelp = `Shows what became of an event: for each endpoint and subscription its message, or why there is none.
+const traceHelp = `Shows what became of an event: for each endpoint and subscription its message, or why there is
+none.
 
-Give the event ID, a message ID, or the idempotency key with which the event was published. With the role platform, an ID
-is found in any namespace.`
+Give the event ID, a message ID, or the idempotency key with which the event was published. With the role platform,
+an ID is found in any namespace.`
 
 func traceCommand(a *cli.App) *cobra.Command {
 	req := &sealanev1.TraceEventRequest{}
@@ -33,7 +34,8 @@ func traceCommand(a *cli.App) *cobra.Command {
 					return err
 				case len(resp.GetEvents()) == 0:
 					return status.Errorf(codes.NotFound, "no event has the ID or key %q here: it was never published, "+
-						"is of another namespace, or retention has removed it; an erased event is found by its ID", args[0])
+						"is of another namespace, or retention has removed it; "+
+						"an erased event is found by its ID", args[0])
 				case a.JSON():
 					return a.PrintJSON(resp)
 				}
@@ -41,7 +43,7 @@ func traceCommand(a *cli.App) *cobra.Command {
 					if i > 0 {
 						fmt.Fprintln(a.Out)
 					}
-					printTrace(a.Out, e)
+					printTrace(a.Out, e, req.GetDestination())
 				}
 				return nil
 			})
@@ -61,19 +63,20 @@ func traceAnywhere(
 		req.PageToken = resp.GetNextPageToken()
 		resp, err = c.Query().TraceEvent(ctx, req)
 	}
-	if err != nil || len(resp.GetEvents()) > 0 {
+	// The destination that is not found may be one of the event's namespace.
+	if err != nil && status.Code(err) != codes.NotFound || len(resp.GetEvents()) > 0 {
 		return resp, err
 	}
-	owner, err := c.Platform().FindEvent(ctx, &sealanev1.FindEventRequest{Id: req.GetIdOrKey()})
-	if err != nil { // the text is a key, or the caller may not look into other namespaces
-		return resp, nil
+	owner, unknown := c.Platform().FindEvent(ctx, &sealanev1.FindEventRequest{Id: req.GetIdOrKey()})
+	if unknown != nil { // the text is a key, or the caller may not look into other namespaces
+		return resp, err
 	}
 	fmt.Fprintf(a.Err, "it is an event of the namespace %s\n", owner.GetNamespace())
 	req.PageToken = ""
 	return c.In(owner.GetNamespace()).Query().TraceEvent(ctx, req)
 }
 
-func printTrace(w io.Writer, e *sealanev1.EventTrace) {
+func printTrace(w io.Writer, e *sealanev1.EventTrace, destination string) {
 	line := func(format string, args ...any) { fmt.Fprintln(w, cli.Printable(fmt.Sprintf(format, args...))) }
 	line("%s%s", e.GetEventId(), cli.Prefixed(", ", e.GetEventType()))
 	if e.GetStream() == "" {
@@ -90,7 +93,11 @@ func printTrace(w io.Writer, e *sealanev1.EventTrace) {
 	if e.GetEntryRemoved() {
 		line("  The stream no longer has its entry.")
 	}
-	if len(e.GetFates()) == 0 {
+	switch {
+	case len(e.GetFates()) > 0:
+	case destination != "":
+		line("  It has no message to %s, which does not read its stream.", destination)
+	default:
 		line("  It has no message, and no endpoint or subscription reads its stream.")
 	}
 	for _, f := range e.GetFates() {

@@ -88,8 +88,8 @@ func ListingOf(f *sealanev1.DeadLetterFilter) *sealanev1.ListDeadLettersRequest 
 	}
 }
 
-// noteReplayed says how many dead letters a filter matches that a purge leaves out, because they were replayed. It reads
-// one page of counts, and says nothing if that fails.
+// noteReplayed says how many dead letters a filter matches that a purge leaves out, because they were replayed. It
+// reads one page of counts, and says nothing if that fails.
 func noteReplayed(ctx context.Context, a *cli.App, c *client.Client, f *sealanev1.DeadLetterFilter) {
 	page, err := c.Query().CountDeadLetters(ctx, &sealanev1.CountDeadLettersRequest{Filter: f})
 	replayed := uint64(0)

@@ -62,6 +62,7 @@ type (
 		Transformation struct {
 			Enabled bool `json:"enabled"`
 		}
+		transformationHidden bool // Svix has refused to show it
 	}
 )
 
@@ -237,7 +238,7 @@ func (a *account) applications(ctx context.Context, named []string) iter.Seq2[*a
 	}
 	return func(yield func(*application, error) bool) {
 		for _, id := range named {
-			app := &application{}
+			app := &application{ID: id}
 			if err := a.get(ctx, applicationPath(id), nil, app); !yield(app, err) {
 				return
 			}
@@ -261,8 +262,9 @@ func (a *account) partsOf(ctx context.Context, app *application, e *endpoint) (*
 		return nil, err
 	}
 	err := a.get(ctx, path+"/transformation", nil, &parts.Transformation)
-	if _, refused := errors.AsType[*refusal](err); refused {
-		err = nil // not every server and plan has transformations
+	if r, refused := errors.AsType[*refusal](err); refused { // not every server and plan has transformations
+		parts.transformationHidden = r.status != http.StatusNotFound && r.status != http.StatusNotImplemented
+		err = nil
 	}
 	return parts, err
 }

@@ -1,6 +1,7 @@
 // Package svix holds the command that imports a Svix account: its event types, applications and endpoints.
 //
-// account.go reads the account, convert.go turns its objects into definitions, and importer.go stores those.
+// account.go reads the account, convert.go turns its objects into definitions, and importer.go stores those. It
+// leaves the endpoints of each application to customer.go.
 package svix
 
 import (
@@ -23,10 +24,11 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
 
-const help = `Copies a Svix account: its event types into the platform's catalog, each application into a namespace, and each endpoint
-with its signing secret, headers, filters and state. Nothing in Svix is changed, and no message is copied.
+const help = `Copies a Svix account: its event types into the platform's catalog, each application into a namespace,
+and each endpoint with its signing secret, headers, filters and state. Nothing in Svix is changed, and no message is
+copied.
 
-The token is read from --token-file, or from ` + envToken + `. The caller needs the roles platform and admin.
+The token is read from --token-file, or from` + envToken + `. The caller needs the roles platform and admin.
 
 The command ends with a list of what it could not move, and exits with 1 if a whole object is among that. After an
 interruption, run it again: it leaves alone what is already there.`
@@ -126,7 +128,8 @@ func (o *options) account(a *cli.App) (*account, error) {
 	transport.MaxIdleConnsPerHost = o.parallel + 1
 	// A redirect could lead the token to another server.
 	noRedirects := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	return &account{url: address, token: token, http: &http.Client{Transport: transport, CheckRedirect: noRedirects}}, nil
+	caller := &http.Client{Transport: transport, CheckRedirect: noRedirects}
+	return &account{url: address, token: token, http: caller}, nil
 }
 
 func (o *options) token(a *cli.App) (string, error) {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -30,6 +31,8 @@ const (
 	maxEventTypes       = 1000
 	maxTypeDescription  = 512
 	maxTypeDocumentSize = 32 << 10
+	// maxCatalogSize leaves room in the platform's definition for the names and descriptions of all further types.
+	maxCatalogSize = 700 << 10
 )
 
 // losses collects what an object has lost on the way, each as a phrase.
@@ -54,12 +57,16 @@ func labelsOf(id string, metadata map[string]string, lost *losses) map[string]st
 	labels := map[string]string{}
 	for _, key := range slices.Sorted(maps.Keys(metadata)) {
 		reserved := strings.HasPrefix(key, "svix.com/") || strings.HasPrefix(key, "sealane.io/")
-		valid := len(catalog.CheckLabels("", map[string]string{key: metadata[key]}, "")) == 0
-		if reserved || !valid || len(labels) == catalog.MaxLabels-ownLabels {
-			lost.add("the metadata %.80q does not fit a label", key)
-			continue
+		switch problems := catalog.CheckLabels("", map[string]string{key: metadata[key]}, ""); {
+		case reserved:
+			lost.add("the metadata %.80q is left out: its prefix is reserved", key)
+		case len(problems) > 0:
+			lost.add("the metadata %.80q is left out: %s %s", key, problems[0].Field, problems[0].Reason)
+		case len(labels) == catalog.MaxLabels-ownLabels:
+			lost.add("the metadata %.80q is left out: there is room for %d labels", key, len(labels))
+		default:
+			labels[key] = metadata[key]
 		}
-		labels[key] = metadata[key]
 	}
 	labels[idLabel] = id
 	return labels
@@ -107,6 +114,9 @@ func destinationOf(
 	if parts.Transformation.Enabled {
 		lost.add("its transformation is not moved, so it gets the payload as it was published")
 	}
+	if parts.transformationHidden {
+		lost.add("Svix does not say whether it has a transformation, which would not be moved")
+	}
 	d := &sealanev1.Destination{
 		Description: new(oneLine(e.Description, catalog.MaxDescriptionBytes, lost)),
 		Labels:      labelsOf(e.ID, e.Metadata, lost),
@@ -146,15 +156,21 @@ func secretOf(value string) *sealanev1.SecretReference {
 // addHeaders stores an endpoint's headers as secrets as far as the limit allows, because any of them may be one.
 func addHeaders(to *sealanev1.HttpTarget, parts *endpointParts, lost *losses) {
 	for _, name := range parts.Headers.Sensitive {
-		lost.add("Svix does not return the value of its header %.80q; the receiver may refuse requests until it is set", name)
+		lost.add("Svix does not return the value of its header %.80q; the receiver may refuse requests until it is set",
+			name)
 	}
 	to.Headers = map[string]string{}
 	to.SecretHeaders = map[string]*sealanev1.SecretReference{}
 	for _, name := range slices.Sorted(maps.Keys(parts.Headers.Headers)) {
 		value := parts.Headers.Headers[name]
-		if value == "" || len(to.SecretHeaders) == catalog.MaxSecretHeaders {
+		switch {
+		case value == "":
 			to.Headers[name] = value
-		} else {
+		case len(to.SecretHeaders) == catalog.MaxSecretHeaders:
+			lost.add("its header %.80q is stored in plain text, because %d are secret already",
+				name, catalog.MaxSecretHeaders)
+			to.Headers[name] = value
+		default:
 			to.SecretHeaders[name] = secretOf(value)
 		}
 	}
@@ -170,7 +186,9 @@ func filterOf(types, known []string, lost *losses) ([]string, error) {
 	var patterns []string
 	for _, name := range types {
 		group, _, dotted := strings.Cut(name, ".")
-		missing := func(other string) bool { return strings.HasPrefix(other, group+".") && !slices.Contains(types, other) }
+		missing := func(other string) bool {
+			return strings.HasPrefix(other, group+".") && !slices.Contains(types, other)
+		}
 		if dotted && !slices.ContainsFunc(known, missing) {
 			name = group + ".*"
 		}
@@ -184,6 +202,9 @@ func filterOf(types, known []string, lost *losses) ([]string, error) {
 	lost.add("its %d event types are selected by prefixes, which also match types that are added later", len(types))
 	return patterns, nil
 }
+
+// validTypeName matches the names that an event type can have. Svix's own are narrower, but one byte longer.
+var validTypeName = regexp.MustCompile(`^[!-)+-~]{1,255}$`)
 
 func catalogTypeOf(t *eventType, lost *losses) *sealanev1.CatalogEventType {
 	out := &sealanev1.CatalogEventType{

@@ -5,9 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -15,7 +13,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
-	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/client"
 )
 
@@ -29,6 +26,9 @@ type importer struct {
 	report  *report
 
 	typeNames []string
+	// The namespaces that imports have made, and those that this one is making. A uid can change in Svix, so an
+	// application is known by its ID.
+	namespaceOfApp, appOfNamespace map[string]string
 }
 
 // call makes one call to the cluster, within the timeout.
@@ -59,15 +59,63 @@ func (im *importer) run(ctx context.Context) error {
 	if err := im.moveEventTypes(ctx); err != nil {
 		return err
 	}
+	if err := im.findImported(ctx); err != nil {
+		return err
+	}
 	workers, ctx := errgroup.WithContext(ctx)
 	workers.SetLimit(im.parallel)
 	for app, err := range im.from.applications(ctx, im.apps) {
+		if isGone(err) && app != nil {
+			im.report.fail(applications, "application "+app.ID, err)
+			continue
+		}
 		if err != nil {
 			return cmp.Or(workers.Wait(), err)
 		}
-		workers.Go(func() error { return im.moveApplication(ctx, app) })
+		var lost losses
+		create := namespaceOf(app, im.stream, &lost)
+		if err := im.claimName(app, create, &lost); err != nil {
+			im.report.fail(applications, app.title(), err)
+			continue
+		}
+		workers.Go(func() error { return im.moveApplication(ctx, app, create, lost) })
 	}
 	return workers.Wait()
+}
+
+func (app *application) title() string { return "application " + cmp.Or(app.UID, app.ID) }
+
+// findImported reads which namespaces earlier imports have made.
+func (im *importer) findImported(ctx context.Context) error {
+	im.namespaceOfApp = map[string]string{}
+	im.appOfNamespace = map[string]string{}
+	req := &sealanev1.ListNamespacesRequest{Label: []string{idLabel}, PageSize: 1000}
+	for more := true; more; more = req.PageToken != "" {
+		page, err := call(ctx, im, im.to.Access().ListNamespaces, req)
+		if err != nil {
+			return err
+		}
+		for _, n := range page.GetNamespaces() {
+			im.namespaceOfApp[n.GetLabels()[idLabel]] = n.GetName()
+			im.appOfNamespace[n.GetName()] = n.GetLabels()[idLabel]
+		}
+		req.PageToken = page.GetNextPageToken()
+	}
+	return nil
+}
+
+// claimName settles the name of an application's namespace. It runs for one application at a time, so that no two get
+// the same.
+func (im *importer) claimName(app *application, create *sealanev1.CreateNamespaceRequest, lost *losses) error {
+	if name := im.namespaceOfApp[app.ID]; name != "" && name != create.Name {
+		lost.add("its uid has changed, and its namespace keeps the name %q", name)
+		create.Name = name
+	}
+	if owner := im.appOfNamespace[create.Name]; owner != "" && owner != app.ID {
+		return fmt.Errorf("%w by the namespace of the application %.80q", errNameTaken, owner)
+	}
+	im.appOfNamespace[create.Name] = app.ID
+	return nil
 }
 
 // moveEventTypes adds the event types that the platform's catalog lacks. It also gives the platform the defaults that
@@ -86,7 +134,8 @@ func (im *importer) moveEventTypes(ctx context.Context) error {
 		im.addEventType(next, t)
 	}
 	if len(next.GetNamespaceDefaults().GetStreams()) == 0 {
-		proto.Merge(next, &sealanev1.Platform{NamespaceDefaults: &sealanev1.NamespaceDefaults{Streams: []string{im.stream}}})
+		defaults := &sealanev1.NamespaceDefaults{Streams: []string{im.stream}}
+		proto.Merge(next, &sealanev1.Platform{NamespaceDefaults: defaults})
 	}
 	if next.GetEndpointDefaults().GetHttp().GetSigning() == nil {
 		target := &sealanev1.Destination_Http{Http: &sealanev1.HttpTarget{Signing: signingOf("")}}
@@ -108,19 +157,29 @@ func (im *importer) addEventType(p *sealanev1.Platform, t *eventType) {
 	switch {
 	case slices.ContainsFunc(p.EventTypes, func(have *sealanev1.CatalogEventType) bool { return have.Name == t.Name }):
 		im.report.add(eventTypes, present, object, nil)
+	case !validTypeName.MatchString(t.Name):
+		im.report.fail(eventTypes, object,
+			errors.New("a name has up to 255 bytes of printable ASCII, without spaces or '*'"))
 	case len(p.EventTypes) >= maxEventTypes:
-		im.report.fail(eventTypes, object, fmt.Errorf("the catalog holds %d types; it can still be published", maxEventTypes))
+		im.report.fail(eventTypes, object,
+			fmt.Errorf("the catalog holds %d types; it can still be published", maxEventTypes))
 	default:
 		var lost losses
-		p.EventTypes = append(p.EventTypes, catalogTypeOf(t, &lost))
+		added := catalogTypeOf(t, &lost)
+		if added.Schema != "" && proto.Size(p)+proto.Size(added) > maxCatalogSize {
+			lost.add("its schema is left out, because the catalog is full")
+			added.Schema = ""
+			added.Example = ""
+		}
+		p.EventTypes = append(p.EventTypes, added)
 		im.report.add(eventTypes, moved, object, lost)
 	}
 }
 
-func (im *importer) moveApplication(ctx context.Context, app *application) error {
-	var lost losses
-	create := namespaceOf(app, im.stream, &lost)
-	object := "application " + cmp.Or(app.UID, app.ID)
+func (im *importer) moveApplication(
+	ctx context.Context, app *application, create *sealanev1.CreateNamespaceRequest, lost losses,
+) error {
+	object := app.title()
 	result, err := im.ensureNamespace(ctx, app, create)
 	if errors.Is(err, errNameTaken) || concernsOneObject(err) {
 		im.report.fail(applications, object, err)
@@ -130,9 +189,15 @@ func (im *importer) moveApplication(ctx context.Context, app *application) error
 		return err
 	}
 	im.report.add(applications, result, object, lost)
-	into := &customer{importer: im, app: app, client: im.to.In(create.GetName()), isNew: result == moved}
+	into := &customer{importer: im, app: app, client: im.to.In(create.GetName())}
+	if result == present {
+		if err := into.readDestinations(ctx); err != nil {
+			return err
+		}
+	}
 	for e, err := range im.from.endpoints(ctx, app) {
 		if isGone(err) {
+			im.report.fail(endpoints, "the endpoints of "+object, err)
 			return nil
 		}
 		if err == nil {
@@ -160,8 +225,8 @@ func (im *importer) ensureNamespace(
 	case err != nil:
 		return 0, err
 	case owner == "" && !im.intoExisting:
-		return 0, fmt.Errorf("%w by a namespace that no import has made; if that is this customer's, give --into-existing",
-			errNameTaken)
+		return 0, fmt.Errorf("%w by a namespace that no import has made; "+
+			"if that is this customer's, give --into-existing", errNameTaken)
 	case owner != "" && owner != app.ID:
 		return 0, fmt.Errorf("%w by the namespace of the application %.80q", errNameTaken, owner)
 	}
@@ -170,140 +235,4 @@ func (im *importer) ensureNamespace(
 	}
 	_, err = call(ctx, im, im.to.Access().CreateNamespace, create)
 	return result, err
-}
-
-// customer copies the endpoints of one application.
-type customer struct {
-	*importer
-	app    *application
-	client *client.Client
-	isNew  bool // the namespace did not exist before this import
-}
-
-// moveEndpoint copies an endpoint and reports the result. It returns only an error that ends the import.
-func (c *customer) moveEndpoint(ctx context.Context, e *endpoint) error {
-	var lost losses
-	object := "endpoint " + cmp.Or(c.app.UID, c.app.ID) + "/" + cmp.Or(e.UID, e.ID)
-	result, err := c.ensureEndpoint(ctx, e, &lost)
-	_, unfit := errors.AsType[unfitError](err)
-	switch {
-	case isGone(err):
-	case unfit || concernsOneObject(err):
-		c.report.fail(endpoints, object, err)
-	case err != nil:
-		return err
-	default:
-		c.report.add(endpoints, result, object, lost)
-	}
-	return nil
-}
-
-// unfitError says why an endpoint cannot be one of Sealane.
-type unfitError struct{ error }
-
-func (c *customer) ensureEndpoint(ctx context.Context, e *endpoint, lost *losses) (outcome, error) {
-	name := nameOf(e.ID, e.UID, lost)
-	have, err := c.existing(ctx, name)
-	if err != nil {
-		return 0, err
-	}
-	if have != nil && have.GetLabels()[idLabel] != e.ID {
-		return 0, unfitError{errors.New("its name is taken by a destination that was not imported from it")}
-	}
-	parts, err := c.from.partsOf(ctx, c.app, e)
-	if err != nil {
-		return 0, err
-	}
-	d, err := destinationOf(e, parts, c.stream, c.typeNames, lost)
-	if err != nil {
-		return 0, unfitError{err}
-	}
-	if have != nil && !c.overwrite {
-		if have.GetLabels()[updatedLabel] != e.updated() {
-			lost.add("it was changed in Svix after its import; --overwrite copies it again")
-		}
-		if have.GetVersion() == 1 && !c.dryRun { // an interruption may have come before its second step
-			err = c.markHeaders(ctx, have)
-		}
-		return present, err
-	}
-	if c.dryRun {
-		return moved, nil
-	}
-	if err := c.apply(ctx, name, d, have.GetVersion(), lost); err != nil || len(d.GetHttp().GetSecretHeaders()) == 0 {
-		return moved, err
-	}
-	if have, err = c.read(ctx, name); err != nil {
-		return 0, err
-	}
-	return moved, c.markHeaders(ctx, have)
-}
-
-// existing returns the destination of a name, or nil.
-func (c *customer) existing(ctx context.Context, name string) (*sealanev1.Destination, error) {
-	if c.isNew {
-		return nil, nil
-	}
-	have, err := c.read(ctx, name)
-	if hasCode(err, codes.NotFound) {
-		return nil, nil
-	}
-	return have, err
-}
-
-func (c *customer) read(ctx context.Context, name string) (*sealanev1.Destination, error) {
-	found, err := call(ctx, c.importer, c.client.Destinations().GetDestination, &sealanev1.GetDestinationRequest{Name: name})
-	return found.GetDestination(), err
-}
-
-// apply stores an endpoint in place of a version. It leaves out the headers that the cluster refuses, such as those
-// that Sealane sets itself.
-func (c *customer) apply(ctx context.Context, name string, d *sealanev1.Destination, version uint32, lost *losses) error {
-	req := &sealanev1.ApplyDestinationRequest{Name: name, Destination: d, IfVersion: &version}
-	for {
-		_, err := call(ctx, c.importer, c.client.Destinations().ApplyDestination, req)
-		e, refused := client.AsError(err)
-		if !refused || !dropRefusedHeaders(d.GetHttp(), e.Violations, lost) {
-			return err
-		}
-	}
-}
-
-func dropRefusedHeaders(target *sealanev1.HttpTarget, violations []client.Violation, lost *losses) (dropped bool) {
-	names := slices.Concat(slices.Sorted(maps.Keys(target.Headers)), slices.Sorted(maps.Keys(target.SecretHeaders)))
-	for _, name := range names {
-		i := slices.IndexFunc(violations, func(v client.Violation) bool {
-			field := strings.TrimSuffix(strings.Replace(v.Field, "secret_headers", "headers", 1), ".value")
-			return strings.EqualFold(field, "http.headers."+name)
-		})
-		if i >= 0 {
-			delete(target.Headers, name)
-			delete(target.SecretHeaders, name)
-			lost.add("its header %.80q is left out: it %s", name, violations[i].Description)
-			dropped = true
-		}
-	}
-	return dropped
-}
-
-// markHeaders records that an endpoint's secret headers are the customer's, who could otherwise neither change them nor
-// move the endpoint to another host. The marks are of the encrypted values, so this is a step of its own.
-func (c *customer) markHeaders(ctx context.Context, d *sealanev1.Destination) error {
-	var marks []string
-	headers := d.GetHttp().GetSecretHeaders()
-	for _, name := range slices.Sorted(maps.Keys(headers)) {
-		marks = append(marks, catalog.SecretMark(headers[name].GetEncrypted()))
-	}
-	if len(marks) == 0 {
-		return nil
-	}
-	labels := maps.Clone(d.GetLabels())
-	labels[catalog.CustomerHeadersLabel] = strings.Join(marks, " ")
-	_, err := call(ctx, c.importer, c.client.Destinations().UpdateDestination, &sealanev1.UpdateDestinationRequest{
-		Name:        d.GetName(),
-		Destination: &sealanev1.Destination{Labels: labels},
-		UpdateMask:  []string{"labels"},
-		IfVersion:   &d.Version,
-	})
-	return err
 }

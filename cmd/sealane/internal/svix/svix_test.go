@@ -11,7 +11,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/stream"
 )
 
@@ -78,6 +82,19 @@ func TestLongFilter(t *testing.T) {
 	}
 	if got, err := filterOf(known[1:99], known, &lost); err == nil {
 		t.Errorf("a filter that would select other types is moved as %v", got)
+	}
+}
+
+func TestEventTypesThatDoNotFit(t *testing.T) {
+	im := &importer{report: newReport(&cli.App{Err: io.Discard})}
+	p := &sealanev1.Platform{}
+	im.addEventType(p, &eventType{Name: "has space"})
+	schema := json.RawMessage(`{"title":"` + strings.Repeat("x", 30<<10) + `"}`)
+	for i := range 100 {
+		im.addEventType(p, &eventType{Name: fmt.Sprint("t", i), Schemas: map[string]json.RawMessage{"1": schema}})
+	}
+	if got := *im.report.counts[eventTypes]; got != (counts{Moved: 100, NotMoved: 1}) || proto.Size(p) > 1<<20 {
+		t.Errorf("the counts are %+v, and the definition has %d bytes", got, proto.Size(p))
 	}
 }
 

@@ -1,0 +1,166 @@
+package svix
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/client"
+)
+
+// customer copies the endpoints of one application.
+type customer struct {
+	*importer
+	app    *application
+	client *client.Client
+	before []*sealanev1.Destination // those that the namespace had before this import
+}
+
+func (c *customer) readDestinations(ctx context.Context) error {
+	req := &sealanev1.ListDestinationsRequest{PageSize: 1000}
+	for more := true; more; more = req.PageToken != "" {
+		page, err := call(ctx, c.importer, c.client.Destinations().ListDestinations, req)
+		if err != nil {
+			return err
+		}
+		c.before = append(c.before, page.GetDestinations()...)
+		req.PageToken = page.GetNextPageToken()
+	}
+	return nil
+}
+
+// moveEndpoint copies an endpoint and reports the result. It returns only an error that ends the import.
+func (c *customer) moveEndpoint(ctx context.Context, e *endpoint) error {
+	var lost losses
+	object := "endpoint " + cmp.Or(c.app.UID, c.app.ID) + "/" + cmp.Or(e.UID, e.ID)
+	result, err := c.ensureEndpoint(ctx, e, &lost)
+	_, unfit := errors.AsType[unfitError](err)
+	switch {
+	case isGone(err):
+	case unfit || concernsOneObject(err):
+		c.report.fail(endpoints, object, err)
+	case err != nil:
+		return err
+	default:
+		c.report.add(endpoints, result, object, lost)
+	}
+	return nil
+}
+
+// unfitError says why an endpoint cannot be one of Sealane.
+type unfitError struct{ error }
+
+func (c *customer) ensureEndpoint(ctx context.Context, e *endpoint, lost *losses) (outcome, error) {
+	name := nameOf(e.ID, e.UID, lost)
+	have := c.importedFrom(e)
+	hasName := func(d *sealanev1.Destination) bool { return d.GetName() == name }
+	switch {
+	case have != nil && !hasName(have):
+		lost.add("its uid has changed, and it keeps the name %q", have.GetName())
+		name = have.GetName()
+	case have == nil && slices.ContainsFunc(c.before, hasName):
+		return 0, unfitError{errors.New("its name is taken by a destination that was not imported from it")}
+	}
+	parts, err := c.from.partsOf(ctx, c.app, e)
+	if err != nil {
+		return 0, err
+	}
+	d, err := destinationOf(e, parts, c.stream, c.typeNames, lost)
+	if err != nil {
+		return 0, unfitError{err}
+	}
+	if have != nil && !c.overwrite {
+		if have.GetLabels()[updatedLabel] != e.updated() {
+			lost.add("it was changed in Svix after its import; --overwrite copies it again")
+		}
+		if have.GetVersion() == 1 && !c.dryRun { // an interruption may have come before its second step
+			err = c.markHeaders(ctx, have)
+		}
+		return present, err
+	}
+	if c.dryRun {
+		return moved, nil
+	}
+	if err := c.apply(ctx, name, d, have.GetVersion(), lost); err != nil || len(d.GetHttp().GetSecretHeaders()) == 0 {
+		return moved, err
+	}
+	if have, err = c.read(ctx, name); err != nil {
+		return 0, err
+	}
+	return moved, c.markHeaders(ctx, have)
+}
+
+// importedFrom returns the destination that an earlier import has made of an endpoint, or nil.
+func (c *customer) importedFrom(e *endpoint) *sealanev1.Destination {
+	for _, d := range c.before {
+		if d.GetLabels()[idLabel] == e.ID {
+			return d
+		}
+	}
+	return nil
+}
+
+func (c *customer) read(ctx context.Context, name string) (*sealanev1.Destination, error) {
+	req := &sealanev1.GetDestinationRequest{Name: name}
+	found, err := call(ctx, c.importer, c.client.Destinations().GetDestination, req)
+	return found.GetDestination(), err
+}
+
+// apply stores an endpoint in place of a version. It leaves out the headers that the cluster refuses, such as those
+// that Sealane sets itself.
+func (c *customer) apply(
+	ctx context.Context, name string, d *sealanev1.Destination, version uint32, lost *losses,
+) error {
+	req := &sealanev1.ApplyDestinationRequest{Name: name, Destination: d, IfVersion: &version}
+	for {
+		_, err := call(ctx, c.importer, c.client.Destinations().ApplyDestination, req)
+		e, refused := client.AsError(err)
+		if !refused || !dropRefusedHeaders(d.GetHttp(), e.Violations, lost) {
+			return err
+		}
+	}
+}
+
+func dropRefusedHeaders(target *sealanev1.HttpTarget, violations []client.Violation, lost *losses) (dropped bool) {
+	names := slices.Concat(slices.Sorted(maps.Keys(target.Headers)), slices.Sorted(maps.Keys(target.SecretHeaders)))
+	for _, name := range names {
+		i := slices.IndexFunc(violations, func(v client.Violation) bool {
+			field := strings.TrimSuffix(strings.Replace(v.Field, "secret_headers", "headers", 1), ".value")
+			return strings.EqualFold(field, "http.headers."+name)
+		})
+		if i >= 0 {
+			delete(target.Headers, name)
+			delete(target.SecretHeaders, name)
+			lost.add("its header %.80q is left out: it %s", name, violations[i].Description)
+			dropped = true
+		}
+	}
+	return dropped
+}
+
+// markHeaders records that an endpoint's secret headers are the customer's, who could otherwise neither change them nor
+// move the endpoint to another host. The marks are of the encrypted values, so this is a step of its own.
+func (c *customer) markHeaders(ctx context.Context, d *sealanev1.Destination) error {
+	var marks []string
+	headers := d.GetHttp().GetSecretHeaders()
+	for _, name := range slices.Sorted(maps.Keys(headers)) {
+		marks = append(marks, catalog.SecretMark(headers[name].GetEncrypted()))
+	}
+	if len(marks) == 0 {
+		return nil
+	}
+	labels := maps.Clone(d.GetLabels())
+	labels[catalog.CustomerHeadersLabel] = strings.Join(marks, " ")
+	_, err := call(ctx, c.importer, c.client.Destinations().UpdateDestination, &sealanev1.UpdateDestinationRequest{
+		Name:        d.GetName(),
+		Destination: &sealanev1.Destination{Labels: labels},
+		UpdateMask:  []string{"labels"},
+		IfVersion:   &d.Version,
+	})
+	return err
+}
