@@ -111,7 +111,7 @@ func (r *Relay) send(ctx context.Context, rows []*row, resend func(*row, *client
 // permanent, nor are those about capacity, leadership, credentials or the cluster's version.
 func permanent(e *client.Error) bool {
 	switch e.Reason {
-	case "DESTINATION_NOT_FOUND", "STREAM_NOT_FOUND", "IDEMPOTENCY_CONFLICT", "LANE_CLOSED":
+	case "DESTINATION_NOT_FOUND", "STREAM_NOT_FOUND", "IDEMPOTENCY_CONFLICT", "LANE_CLOSED", "SWITCHED_OFF":
 		return true
 	}
 	return e.Code == codes.InvalidArgument && e.Field != "submit_by" // submit_by comes from the relay, not the row

@@ -16,6 +16,7 @@ func TestPermanent(t *testing.T) {
 			{Code: codes.InvalidArgument, Reason: "TOO_LARGE", Field: "payload"},
 			{Code: codes.AlreadyExists, Reason: "IDEMPOTENCY_CONFLICT"},
 			{Code: codes.FailedPrecondition, Reason: "LANE_CLOSED"},
+			{Code: codes.FailedPrecondition, Reason: "SWITCHED_OFF"},
 		},
 		false: {
 			{Code: codes.InvalidArgument, Reason: "INVALID_REQUEST", Field: "submit_by"},

@@ -225,6 +225,12 @@ func offHoldsWaitingMessages(s *streamer, r *receiver) {
 	pass(time.Minute)
 	s.waitsFor(kept, "SWITCHED_OFF")
 	s.equal("while it is off", []any{s.message(brief).State, s.firstLane("hook").Hold, len(r.requests())}, "[EXPIRED SWITCHED_OFF 0]")
+	scrapes := ""
+	for _, n := range s.nodes {
+		_, text := n.raw(s.t, "GET", "/metrics", nil)
+		scrapes += string(text)
+	}
+	s.contains("nothing is overdue", scrapes, `sealane_destination_oldest_due_seconds{destination="hook"} 0`+"\n")
 	s.setOff("hook", false)
 	s.arrives(r, "/hook", "kept")
 }

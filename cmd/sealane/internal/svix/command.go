@@ -28,7 +28,7 @@ const help = `Copies a Svix account: its event types into the platform's catalog
 and each endpoint with its signing secret, headers, filters and state. Nothing in Svix is changed, and no message is
 copied.
 
-The token is read from --token-file, or from` + envToken + `. The caller needs the roles platform and admin.
+The token is read from --token-file, or from ` + envToken + `. The caller needs the roles platform and admin.
 
 The command ends with a list of what it could not move, and exits with 1 if a whole object is among that. After an
 interruption, run it again: it leaves alone what is already there.`

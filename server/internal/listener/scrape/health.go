@@ -59,6 +59,14 @@ func laneHealth(state shard.Reader, l *shard.LaneRecord, now policy.Time) (worst
 		h, err = targetHealth(state, l, &l.Targets[i], now)
 		worst = worst.with(h)
 	}
+	if err != nil || worst == (health{}) {
+		return worst, err
+	}
+	// A customer may switch an endpoint off for as long as it likes, and that must not alert the operator.
+	newest, _, err := shard.NewestDestination(state, l.Namespace, l.Destination)
+	if newest.SwitchedOff {
+		worst = health{}
+	}
 	return worst, err
 }
 
