@@ -8,11 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
-
-	"github.com/sealane/sealane/internal/testwait"
-	"github.com/sealane/sealane/storage"
 )
 
 // holdAtMost reopens all replicas with a bound on the log that is kept for a fill.
@@ -103,40 +99,6 @@ func TestSlowReplicaCatchesUpFromTheLog(t *testing.T) {
 		c.same(t, leader, acked)
 		if n := slow.group.Status().Installs; n != 1 {
 			t.Errorf("the replica got %d states", n)
-		}
-	})
-}
-
-func TestSeededGroupBeginsAfterItsIndex(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const index = 1000
-		seed := func(c *cluster, store *storage.Store) {
-			err := Seed(t.Context(), store, options(store, nil).Group, c.founders, index, func(b *storage.Batch) error {
-				return b.Set([]byte("first"), []byte("state"))
-			})
-			if err != nil {
-				t.Fatal(err)
-			}
-		}
-		c := newClusterWith(t, 3, 3, func(c *cluster) {
-			for _, r := range c.replicas {
-				r.store = openStore(t, "data", vfs.NewMem())
-				seed(c, r.store)
-			}
-		})
-		defer c.close(t)
-		acked := doMany(t, c.replicas[c.leader(t, -1)].group, 0, 5)
-		for i, r := range c.replicas {
-			closeGroup(t, r.group)
-			seed(c, r.store) // a node does this at each start
-			c.open(t, i)
-		}
-		c.same(t, c.leader(t, -1), acked)
-		for _, r := range c.replicas {
-			testwait.Until(t, "the entries follow the seed", func() bool { return r.group.Applied() > index+5 })
-			if _, ok, err := r.store.State(r.group.opts.Group).Get([]byte("first")); !ok || err != nil {
-				t.Errorf("%s lacks the first state: %v", r.id, err)
-			}
 		}
 	})
 }

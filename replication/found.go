@@ -61,10 +61,9 @@ func Seed(
 	if _, lost := log.Loss(); lost || noTerm == nil {
 		return nil
 	}
-	state := store.State(group)
-	applied, err := state.Applied()
+	applied, err := store.State(group).Applied()
 	if err == nil && applied == 0 {
-		err = writeFirstState(state, index, first)
+		err = writeFirstState(store, group, index, first)
 	}
 	if err != nil {
 		return fmt.Errorf("seed group %d: %w", group, err)
@@ -72,8 +71,11 @@ func Seed(
 	return found(ctx, store, group, voters)
 }
 
-func writeFirstState(state *storage.State, index uint64, first func(*storage.Batch) error) error {
-	b := state.NewBatch()
+func writeFirstState(store *storage.Store, group uint32, index uint64, first func(*storage.Batch) error) error {
+	if err := store.ExpectSeed(group, index); err != nil {
+		return err
+	}
+	b := store.State(group).NewBatch()
 	defer b.Close()
 	if err := first(b); err != nil {
 		return err

@@ -12,8 +12,8 @@ import (
 	"github.com/sealane/sealane/storage/internal/enginefs"
 )
 
-// A group's state can be ahead of its log for two reasons: the state was received from another replica, or the log has
-// lost its last entries. To tell the two apart, every install records its applied index in a note (see Store.Note).
+// A group's state can be ahead of its log for two reasons: the state was installed or seeded, or the log has lost its
+// last entries. To tell the two apart, every install or seed records its applied index in a note (see Store.Note).
 // Older releases write no such note, so a second note identifies the last run of the store that did.
 
 const (
@@ -26,6 +26,12 @@ const (
 
 func installedNote(group uint32) string {
 	return installedNotes + strconv.FormatUint(uint64(group), 10)
+}
+
+// ExpectSeed durably records that an empty group is about to get a state at an applied index that its log lacks. Call
+// it before that state is committed. Otherwise a crash would leave a directory that Open takes for damaged.
+func (s *Store) ExpectSeed(group uint32, applied uint64) error {
+	return s.SetNote(installedNote(group), applied)
 }
 
 func putNote(b *pebble.Batch, name string, value uint64) error {
