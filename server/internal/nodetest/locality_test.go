@@ -1,10 +1,12 @@
 package nodetest
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
+	"math"
+	"net/http"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -23,7 +25,7 @@ type customerSite struct {
 	url      string
 	holders  []string // the nodes that have the customer's shard
 	others   []string
-	stranger *streamer // calls through the first of the others
+	stranger *streamer // calls through the first of the others, which does not lead the control group
 }
 
 func startCustomerSite(t *testnode.T, nodes int, shards uint32) *customerSite {
@@ -48,6 +50,10 @@ func startCustomerSite(t *testnode.T, nodes int, shards uint32) *customerSite {
 			c.others = append(c.others, id)
 		}
 	}
+	// The control group's leader needs no read barriers, so a sign-up through it would cost a quarter as much.
+	if partsOf(c.Node(c.others[0])).Groups.Control.Ref.Leads() {
+		slices.Reverse(c.others)
+	}
 	c.stranger = c.through(c.others[0])
 	return c
 }
@@ -55,15 +61,16 @@ func startCustomerSite(t *testnode.T, nodes int, shards uint32) *customerSite {
 // cost returns the traffic between nodes during a call. Heartbeats can only add to it, so it takes the least of several
 // tries.
 func (c *customerSite) cost(pause time.Duration, call func(try int)) simnet.Traffic {
-	var tries []simnet.Traffic
+	least := simnet.Traffic{Writes: math.MaxInt, Bytes: math.MaxInt}
 	for try := range 3 {
 		c.t.Pause(pause + 137*time.Millisecond)
 		before := c.t.Network.Carried(testnode.ClientHost)
 		call(try)
 		after := c.t.Network.Carried(testnode.ClientHost)
-		tries = append(tries, simnet.Traffic{Writes: after.Writes - before.Writes, Bytes: after.Bytes - before.Bytes})
+		least.Writes = min(least.Writes, after.Writes-before.Writes)
+		least.Bytes = min(least.Bytes, after.Bytes-before.Bytes)
 	}
-	return slices.MinFunc(tries, func(a, b simnet.Traffic) int { return cmp.Compare(a.Bytes, b.Bytes) })
+	return least
 }
 
 func (c *customerSite) listMessages() {
@@ -106,7 +113,8 @@ func TestCostOfACustomersCalls(t *testing.T) {
 func TestFrozenNodeDelaysOnlyItsCustomers(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startCustomerSite(t, 5, 16)
-		frozen := c.others[1]
+		// A list of entries confirms its stream's definition with the control group's leader, so that node must run.
+		frozen, caller := c.others[0], c.through(c.others[1])
 		for id := range c.Nodes() {
 			t.Network.Hold(id, frozen)
 			t.Network.Hold(frozen, id)
@@ -114,10 +122,27 @@ func TestFrozenNodeDelaysOnlyItsCustomers(t *testing.T) {
 		defer t.Network.Heal()
 		for _, path := range []string{"messages", "deadLetters", "uncertainAttempts", "lanes", "overview", "streams/events/entries"} {
 			began := time.Now()
-			code, body := c.stranger.node().raw(t, "GET", "/v1/"+path, nil, c.as...)
+			code, body := caller.node().raw(t, "GET", "/v1/"+path, nil, c.as...)
 			if took := time.Since(began); code != 200 || took > 100*time.Millisecond { // of fake time
 				t.Errorf("%s: %d after %s: %.200s", path, code, took, body)
 			}
+		}
+	})
+}
+
+// Each read barrier of the control group is a log entry that every node must store.
+func TestRehearsalAddsNoReadBarrier(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		c := startCustomerSite(t, 5, 4)
+		control := partsOf(c.Node(c.others[0])).Groups.Control.Group
+		number := c.stranger.shardAt(c.stranger.publish("events", "{}", c.as...).Position)
+		for _, holder := range c.holders { // at most one of them leads the control group
+			c.stranger.operate(fmt.Sprintf(`"transfer_leadership": {"shard": %d, "to_node_id": %q}`, number, holder))
+			t.Pause(5 * time.Second)
+			before := control.Applied()
+			rest(c.stranger, &sealanev1.ListEntriesResponse{}, "GET streams/events/entries", "", c.as...)
+			t.Pause(100 * time.Millisecond)
+			c.stranger.equal("the entries of the control group", control.Applied()-before, uint64(1))
 		}
 	})
 }
@@ -137,6 +162,53 @@ func TestStatusCountsEveryShard(t *testing.T) {
 					pending += sh.GetPending()
 				}
 				return pending == 40
+			})
+		}
+	})
+}
+
+// A node that is cut off knows neither a customer's first definition nor an added shard. It must not answer that the
+// customer has no messages, or that the cluster has no such shard.
+func TestNodeWithAnOldCatalogDeniesNothing(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		c := startCluster(t, 4, func(cfg *server.Config) { cfg.Shards = 1 })
+		s, behind := c.through("n1"), c.through("n4")
+		rest(behind, &sealanev1.CreateNamespaceResponse{}, "POST namespaces", `{"name": "acme", "reason": "test"}`)
+		as := []string{"Sealane-Namespace", "acme"}
+		for id := range c.Nodes() {
+			t.Network.Hold(id, "n4")
+			t.Network.Hold("n4", id)
+		}
+		t.Pause(10 * time.Second)
+		submitTo := func(name string) *sealanev1.SubmitResponse {
+			rest(s, &sealanev1.ApplyDestinationResponse{}, "PUT destinations/"+name, `{"http": {"url": "http://127.0.0.1:1/"}}`, as...)
+			return rest(s, &sealanev1.SubmitResponse{}, "POST destinations/"+name+"/messages", "{}", as...)
+		}
+		old := submitTo("old")
+		s.operate(`"add_shards": {"to": 2}`)
+		added := submitTo("added")
+		s.equal("the shard of the second message", s.shardAt(added.Position), uint16(1))
+
+		wanted := map[string]string{
+			"messages?consistency=linearizable":                 old.MessageId,
+			"messages?consistency=linearizable&destination=old": old.MessageId,
+			"lanes?consistency=linearizable":                    `"added"`,
+			"messages?positions=" + old.Position:                old.MessageId,
+			"lanes?destination=old&positions=" + old.Position:   `"old"`,
+			"messages?positions=" + added.Position:              added.MessageId,
+			"messages/" + added.MessageId:                       added.MessageId,
+		}
+		for path := range wanted {
+			code, body := behind.node().raw(t, "GET", "/v1/"+path, nil, as...)
+			if code != http.StatusServiceUnavailable && !strings.Contains(string(body), `"PENDING"`) {
+				t.Errorf("%s: %d %.300s", path, code, body)
+			}
+		}
+		t.Network.Heal()
+		for path, text := range wanted {
+			s.until(path, func() bool {
+				_, body := behind.node().raw(t, "GET", "/v1/"+path, nil, as...)
+				return strings.Contains(string(body), text)
 			})
 		}
 	})

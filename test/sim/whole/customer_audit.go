@@ -27,6 +27,10 @@ func (c *customer) use(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+	if len(page.GetReads()) == 0 {
+		c.problem("%s has answered a linearizable read of %s without reading a shard", node.id, c.name)
+		return 0, nil
+	}
 	if read := page.GetReads()[0]; read.GetStatus() != sealanev1.ReadStatus_ANSWERED {
 		return 0, fmt.Errorf("%s has not caught up: %v", node.id, read)
 	}

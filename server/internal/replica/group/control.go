@@ -2,6 +2,7 @@ package group
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -212,6 +213,16 @@ func (c *Control) Refresh(ctx context.Context) error {
 	return c.await(ctx, index)
 }
 
+// Confirm is Refresh for a read. Unless the caller has given up, a timeout is replication.ErrBarrier, after which a
+// client tries another node.
+func (c *Control) Confirm(ctx context.Context) error {
+	err := c.Refresh(ctx)
+	if ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("%w: this node has not caught up with the control group", replication.ErrBarrier)
+	}
+	return err
+}
+
 // AwaitLeader returns once the control group's leader has answered a request, which may take an election.
 func (c *Control) AwaitLeader(ctx context.Context) error {
 	if c.Ref.Leads() {
@@ -226,10 +237,17 @@ func (c *Control) AwaitLeader(ctx context.Context) error {
 // catchUpWait bounds CatchUp.
 const catchUpWait = time.Second
 
+type noCatchUpKey struct{}
+
+// WithoutCatchUp returns a context in which CatchUp does nothing, for work whose result no caller sees.
+func WithoutCatchUp(ctx context.Context) context.Context {
+	return context.WithValue(ctx, noCatchUpKey{}, true)
+}
+
 // CatchUp tries to bring this node's state up to date before a read, so that a change made through another node is
 // visible here. If no leader answers in time, it gives up silently and the read may be stale.
 func (c *Control) CatchUp(ctx context.Context) {
-	if c.Ref.Leads() {
+	if c.Ref.Leads() || ctx.Value(noCatchUpKey{}) != nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, catchUpWait)

@@ -19,7 +19,7 @@ func (gs *Set) ShardFor(id shard.MessageID) (*Shard, error) {
 		return nil, apierr.ErrForeignIncarnation
 	}
 	sh, err := gs.ShardAt(id.Shard())
-	if err != nil && id.Incarnation() != gs.Cluster.Incarnation {
+	if errors.Is(err, apierr.ErrUnknownShard) && id.Incarnation() != gs.Cluster.Incarnation {
 		return nil, gs.Restored(id, shard.ErrMessageNotFound) // the old cluster added the shard after the backup
 	}
 	return sh, err
@@ -48,11 +48,24 @@ func (gs *Set) CheckPosition(p shard.Position) error {
 	return nil
 }
 
+// ShardsUpTo is Shards for a caller that is going to refuse a number which the result lacks. The shard may have been
+// added while this node was behind, so the control group's leader is asked first.
+func (gs *Set) ShardsUpTo(number uint32) ([]*Shard, error) {
+	shards := gs.Shards()
+	if number < uint32(len(shards)) || number >= catalog.ShardLimit {
+		return shards, nil
+	}
+	if err := gs.Control.Confirm(gs.proc.Running); err != nil {
+		return nil, err
+	}
+	return gs.CurrentShards()
+}
+
 // ShardAt returns the shard with a number, or apierr.ErrUnknownShard.
 func (gs *Set) ShardAt(number uint16) (*Shard, error) {
-	shards := gs.Shards()
-	if int(number) >= len(shards) {
-		shards, _ = gs.CurrentShards() // without the control group's state, the shard stays unknown
+	shards, err := gs.ShardsUpTo(uint32(number))
+	if err != nil {
+		return nil, err
 	}
 	if int(number) >= len(shards) {
 		return nil, fmt.Errorf("%w: %d, there are %d", apierr.ErrUnknownShard, number, len(shards))
@@ -116,13 +129,4 @@ func (gs *Set) ShardsOf(namespace, destination string) ([]*Shard, error) {
 	}
 	slices.Sort(numbers)
 	return gs.Recorded(slices.Compact(numbers)), nil
-}
-
-// ShardsWithLanes is like ShardsOf, but includes export lanes. A destination that dead letters are exported to may have
-// such a lane in every shard.
-func (gs *Set) ShardsWithLanes(namespace, destination string) ([]*Shard, error) {
-	if everywhere, err := catalog.ExportedTo(gs.Control.State, namespace, destination); err != nil || everywhere {
-		return gs.Shards(), err
-	}
-	return gs.ShardsOf(namespace, destination)
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -289,20 +290,38 @@ func (rd *Reader) Views(
 const remoteViewsAtOnce = 16
 
 // ShardsFor returns the shards that a read of a whole namespace, or of one destination, must visit; see
-// group.Set.ShardsOf. The control group's state says which those are, and may lack a definition that was just applied
-// through another node. So a read that asks for more than this node has acknowledged first brings that state up to
-// date.
+// group.Set.ShardsOf. The control group's state says which those are, and this node's copy may lack any number of
+// definitions. A read that left out their shards would report acknowledged messages as absent.
 func (rd *Reader) ShardsFor(ctx context.Context, namespace, destination string, f Freshness) ([]*group.Shard, error) {
 	shards, err := rd.groups.ShardsOf(namespace, destination)
-	strict := f.Consistency == sealanev1.Consistency_linearizable
-	for number := range f.Positions {
-		strict = strict || !slices.ContainsFunc(shards, func(sh *group.Shard) bool { return sh.Number == number })
-	}
-	if err != nil || !strict || rehearsalOf(ctx) != nil {
+	if err != nil || rehearsalOf(ctx) != nil {
 		return shards, err
 	}
-	rd.groups.Control.CatchUp(ctx)
+	// A known destination keeps its shards, so it can be read while the control group has no leader.
+	known := destination != "" && len(shards) > 0
+	switch linearizable := f.Consistency == sealanev1.Consistency_linearizable; {
+	case linearizable && known:
+		rd.groups.Control.CatchUp(ctx)
+	case linearizable:
+		if err := rd.groups.Control.Confirm(ctx); err != nil {
+			return nil, err
+		}
+	case known:
+		return shards, nil
+	default:
+		return rd.withPositions(shards, f), nil
+	}
 	return rd.groups.ShardsOf(namespace, destination)
+}
+
+// withPositions adds the shards in which a read names a position, and keeps the ascending order.
+func (rd *Reader) withPositions(shards []*group.Shard, f Freshness) []*group.Shard {
+	numbers := slices.Collect(maps.Keys(f.Positions))
+	for _, sh := range shards {
+		numbers = append(numbers, sh.Number)
+	}
+	slices.Sort(numbers)
+	return rd.groups.Recorded(slices.Compact(numbers))
 }
 
 // CloseViews closes every view in vs.

@@ -83,6 +83,7 @@ func (rd *Reader) Rehearse(
 	}()
 	if run, ok := rd.queries.Load(q.GetKind()); ok {
 		ctx = access.With(ctx, &access.Caller{Principal: access.Principal{Namespace: q.GetNamespace()}})
+		ctx = group.WithoutCatchUp(ctx)
 		run.(func(context.Context, []byte))(context.WithValue(ctx, rehearsalKey{}, r), q.GetRequest())
 	}
 	return r.reads

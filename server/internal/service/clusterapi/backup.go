@@ -26,9 +26,13 @@ func (s *Service) Backup(m *sealanev1.BackupRequest, stream sealanev1.ClusterSer
 	out := &clientBackup{groups: s.groups, stream: stream, began: time.Now()}
 	number := uint32(catalog.ControlGroup)
 	if m.Shard != nil {
-		if int64(m.GetShard()) >= int64(len(s.groups.Shards())) {
+		shards, err := s.groups.ShardsUpTo(m.GetShard())
+		if err != nil {
+			return apierr.Response(err)
+		}
+		if int64(m.GetShard()) >= int64(len(shards)) {
 			return apierr.Response(apierr.Invalid("shard", "is %d, the cluster has shards 0 to %d", m.GetShard(),
-				len(s.groups.Shards())-1))
+				len(shards)-1))
 		}
 		number = group.Of(uint16(m.GetShard()))
 	}

@@ -129,8 +129,9 @@ func nodeID(c *request.Checker, field, id string) string {
 }
 
 func (s *Service) shardGroup(c *request.Checker, field string, number uint32) uint32 {
-	if shards := len(s.groups.Shards()); int64(number) >= int64(shards) {
-		c.Fail(field, "is %d, the cluster has shards 0 to %d", number, shards-1)
+	// After an error the number is left to the control group, which checks it when it registers the operation.
+	if shards, err := s.groups.ShardsUpTo(number); err == nil && int64(number) >= int64(len(shards)) {
+		c.Fail(field, "is %d, the cluster has shards 0 to %d", number, len(shards)-1)
 		return 0
 	}
 	return group.Of(uint16(number))

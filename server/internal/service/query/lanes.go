@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/mapping/request"
+	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/server/internal/replica/read"
 	"github.com/sealane/sealane/shard"
 
@@ -23,10 +25,7 @@ func (s *Service) ListLanes(ctx context.Context, m *sealanev1.ListLanesRequest) 
 	if err != nil {
 		return nil, apierr.Response(err)
 	}
-	replicas, err := s.reader.ShardsFor(ctx, l.namespace, m.GetDestination(), fresh)
-	if err == nil && m.GetDestination() != "" {
-		replicas, err = s.groups.ShardsWithLanes(l.namespace, m.GetDestination())
-	}
+	replicas, err := s.shardsWithLanes(ctx, l.namespace, m.GetDestination(), fresh)
 	if err != nil {
 		return nil, apierr.Response(err)
 	}
@@ -220,4 +219,20 @@ func troubled(lane *sealanev1.Lane) bool {
 		doubtful := phase == sealanev1.CircuitPhase_HALF_OPEN || t.Circuit.GetConsecutiveFailures() > 0
 		return failing && (inUse || t.Current) || doubtful && inUse
 	})
+}
+
+// shardsWithLanes is read.Reader.ShardsFor with export lanes. A destination to which dead letters are exported may have
+// one in every shard.
+func (s *Service) shardsWithLanes(
+	ctx context.Context, namespace, destination string, fresh read.Freshness,
+) ([]*group.Shard, error) {
+	shards, err := s.reader.ShardsFor(ctx, namespace, destination, fresh)
+	if err != nil || destination == "" {
+		return shards, err
+	}
+	exported, err := catalog.ExportedTo(s.groups.ControlState(), namespace, destination)
+	if err != nil || !exported {
+		return shards, err
+	}
+	return s.groups.CurrentShards()
 }

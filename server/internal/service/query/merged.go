@@ -175,16 +175,9 @@ func GenerationNumber(mv *shard.MessageView, number uint32) *shard.GenerationVie
 func (s *Service) look(
 	ctx context.Context, f *filter, fresh read.Freshness, use func([]*read.View) error,
 ) ([]*sealanev1.ReadMetadata, error) {
-	replicas, err := s.reader.ShardsFor(ctx, f.namespace, f.destination, fresh)
+	replicas, err := s.shardsOf(ctx, f, fresh)
 	if err != nil {
 		return nil, err
-	}
-	if !f.message.IsZero() {
-		r, err := s.groups.ShardFor(f.message)
-		if err != nil {
-			return nil, apierr.FieldError("message_id", err)
-		}
-		replicas = []*group.Shard{r}
 	}
 	vs, reads, pending, err := s.reader.Views(ctx, replicas, fresh)
 	if err != nil {
@@ -195,4 +188,15 @@ func (s *Service) look(
 		return reads, nil
 	}
 	return reads, use(vs)
+}
+
+func (s *Service) shardsOf(ctx context.Context, f *filter, fresh read.Freshness) ([]*group.Shard, error) {
+	if f.message.IsZero() {
+		return s.reader.ShardsFor(ctx, f.namespace, f.destination, fresh)
+	}
+	sh, err := s.groups.ShardFor(f.message)
+	if err != nil {
+		return nil, apierr.FieldError("message_id", err)
+	}
+	return []*group.Shard{sh}, nil
 }

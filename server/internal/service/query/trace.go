@@ -32,8 +32,8 @@ type tracer struct {
 	*Service
 	namespace   string
 	destination string // empty: all
-	// consistency is linearizable, so that a message which exists is never reported as missing. While one of the
-	// namespace's shards has no leader, a stale answer is better than none.
+	// consistency is linearizable, so that a message which exists is never reported as missing. While the control
+	// group or one of the namespace's shards has no leader, a stale answer is better than none.
 	consistency sealanev1.Consistency_Value
 
 	operations []catalog.Operation // of the namespace; read on first use
@@ -69,7 +69,8 @@ func (s *Service) traceEvent(
 	if err != nil {
 		return nil, err
 	}
-	if !slices.ContainsFunc(shards, func(sh *group.Shard) bool { return !sh.HasLeader() }) {
+	leaderless := func(sh *group.Shard) bool { return !sh.HasLeader() }
+	if s.groups.Control.Ref.Leader() != "" && !slices.ContainsFunc(shards, leaderless) {
 		t.consistency = sealanev1.Consistency_linearizable
 	}
 	out = &sealanev1.TraceEventResponse{}
