@@ -196,6 +196,7 @@ func TestNodeWithAnOldCatalogDeniesNothing(t *testing.T) {
 			"messages?positions=" + old.Position:                old.MessageId,
 			"lanes?destination=old&positions=" + old.Position:   `"old"`,
 			"messages?positions=" + added.Position:              added.MessageId,
+			"eventTraces?id_or_key=" + old.MessageId:            old.MessageId,
 			"messages/" + added.MessageId:                       added.MessageId,
 		}
 		for path := range wanted {

@@ -13,7 +13,6 @@ import (
 	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/mapping/request"
-	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/shard"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -27,14 +26,12 @@ const (
 	maxExplainedWaits = 100
 )
 
-// tracer answers one TraceEvent call.
+// tracer answers one TraceEvent call. Its reads are linearizable, because it draws conclusions from what is absent. A
+// replica that is behind would say that an acknowledged event was never published.
 type tracer struct {
 	*Service
 	namespace   string
 	destination string // empty: all
-	// consistency is linearizable, so that a message which exists is never reported as missing. While the control
-	// group or one of the namespace's shards has no leader, a stale answer is better than none.
-	consistency sealanev1.Consistency_Value
 
 	operations []catalog.Operation // of the namespace; read on first use
 }
@@ -60,18 +57,12 @@ func (s *Service) traceEvent(
 	if err := c.Err(); err != nil {
 		return nil, err
 	}
-	s.groups.Control.CatchUp(ctx)
+	if err := s.groups.Control.Confirm(ctx); err != nil {
+		return nil, err
+	}
 	t := &tracer{Service: s, namespace: auth.NamespaceOf(ctx), destination: m.GetDestination()}
 	if err := t.checkDestination(); err != nil {
 		return nil, err
-	}
-	shards, err := s.groups.ShardsOf(t.namespace, "")
-	if err != nil {
-		return nil, err
-	}
-	leaderless := func(sh *group.Shard) bool { return !sh.HasLeader() }
-	if s.groups.Control.Ref.Leader() != "" && !slices.ContainsFunc(shards, leaderless) {
-		t.consistency = sealanev1.Consistency_linearizable
 	}
 	out = &sealanev1.TraceEventResponse{}
 	if id := strings.TrimSpace(m.GetIdOrKey()); isID(id) {
@@ -159,7 +150,7 @@ func (t *tracer) trace(ctx context.Context, id string) (*sealanev1.EventTrace, e
 func (t *tracer) messages(
 	ctx context.Context, list *sealanev1.ListMessagesRequest, limit int,
 ) (rows []*sealanev1.MessageSummary, more bool, err error) {
-	list.Consistency = t.consistency
+	list.Consistency = sealanev1.Consistency_linearizable
 	for len(rows) < limit {
 		list.PageSize = int32(limit - len(rows))
 		page, err := t.ListMessages(ctx, list)

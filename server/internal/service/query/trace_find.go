@@ -68,7 +68,7 @@ func (t *tracer) readEvent(ctx context.Context, id stream.EventID) (*tracedEvent
 	name := shard.Part{Namespace: t.namespace, Key: streams[0].Spec.Name, Partition: id.Entry().Partition}
 	e := &tracedEvent{id: id, streamKey: name.Key, cursors: map[string]*shard.Cursor{}}
 	sh := t.groups.ShardOfSlot(&streams[0], name.Partition)
-	return e, t.reader.Confirmed(ctx, sh, sh.HasLeader(), func(v *read.View) error {
+	return e, t.reader.Confirmed(ctx, sh, true, func(v *read.View) error {
 		p, err := shard.GetPartition(v.State, name)
 		if err != nil || p == nil || p.Deleted {
 			return err
@@ -154,11 +154,7 @@ func (t *tracer) searchStreams(
 	if err != nil {
 		return nil, err
 	}
-	fresh, err := t.reader.FreshnessOf(t.consistency, "positions", nil, nil)
-	if err != nil {
-		return nil, err
-	}
-	_, err = t.look(ctx, &filter{namespace: t.namespace}, fresh, func(vs []*read.View) error {
+	_, err = t.look(ctx, &filter{namespace: t.namespace}, read.Linearizable, func(vs []*read.View) error {
 		for i := range streams {
 			key := streams[i].Spec.Name
 			for number := range streams[i].Spec.Lane.Spread {
