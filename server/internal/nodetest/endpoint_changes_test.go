@@ -86,6 +86,9 @@ func warningsOfApply(s *streamer, r *receiver) {
 	s.warns(subscribe("warned-some", `, "attributes": {}`), "event_types was dropped", "attributes.x was dropped")
 	s.putDestination("warned-endpoint", endpointBody(r.URL, `"stream": "warned", "event_types": ["a"]`))
 	s.warns(s.putDestination("warned-endpoint", endpointBody(r.URL, `"stream": "warned"`)).Warnings, "subscribe.event_types was dropped")
+	s.put("streams/warned-too", `{}`)
+	s.warns(s.patchDestination("warned-endpoint", `{"subscribe": {"stream": "warned-too"}}`).Warnings, `"warned" are no longer sent`)
+	s.warns(s.putDestination("warned-endpoint", endpointBody(r.URL, `"stream": "warned"`)).Warnings, `"warned-too" are no longer sent`)
 
 	// Some JSON libraries write every unset field as null.
 	s.warns(s.patchDestination("warned-endpoint", `{"description": "new", "labels": null}`).Warnings)

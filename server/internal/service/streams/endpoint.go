@@ -70,6 +70,8 @@ func (s Endpoints) Plan(ctx context.Context, cmd *catalog.ApplyDestination, forc
 		warnings = droppedFilters(t.last.Options, o, "subscribe.")
 	default:
 		t.named.Live = false
+		warnings = []string{fmt.Sprintf("subscribe.stream has changed: entries of the stream %q are no longer sent, "+
+			"nor those that %q already has", t.last.Options.GetStream(), to.Stream)}
 		cmd.Accepted, err = s.Leave(ctx, cmd.Namespace, name, force)
 	}
 	if err != nil {
