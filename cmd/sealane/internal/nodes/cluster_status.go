@@ -128,7 +128,7 @@ func replicas(s *sealanev1.Shard) string {
 			role = "unknown"
 		}
 		text := r.GetNodeId() + " " + role
-		if p := r.GetPlacement(); p != "" && p != "VOTER" {
+		if p := r.GetPlacement(); p != "" && p != "VOTER" && !strings.EqualFold(p, role) {
 			text += " " + p
 		}
 		if r.GetQuarantined() {

@@ -188,7 +188,8 @@ var Rules = map[Kind]Rule{
 	TooFewCopies: {
 		Shared: true,
 		Next: "start any node that is down, and wait while replicas are being filled; " +
-			"otherwise add a node with `sealane cluster invite NAME --reason TEXT` or `sealane serve --join`",
+			"otherwise add a node with `sealane cluster invite NAME --reason TEXT` or `sealane serve --join`; " +
+			"if five replicas are no longer wanted, run `sealane cluster set-replicas 3 --reason TEXT`",
 	},
 	ReplicasDiffer: {
 		Shared: true,
