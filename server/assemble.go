@@ -102,7 +102,10 @@ func (n *Node) assemble() {
 	n.backups = autobackup.New(n.proc, n.peers, n.groups)
 	n.metrics.Registry.MustRegister(n.backups, n.proc.Descriptors.Metric())
 	n.metrics.Registry.MustRegister(n.relay.Metrics()...)
-	n.metrics.Registry.MustRegister(&streams.Collector{Groups: n.groups, Definitions: n.definitions, Reader: n.reader})
+	n.metrics.Registry.MustRegister(&streams.Collector{
+		Groups: n.groups, Definitions: n.definitions, Reader: n.reader,
+		Go: n.proc.Background.Go, Running: n.proc.Running,
+	})
 	n.meter = usage.NewMeter(n.groups, n.reader)
 	n.intake = quota.New(n.proc.Running, quota.Cluster{
 		Namespace:   n.security.Namespaces.ReadNamespace,

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -31,9 +32,13 @@ func TestMetricsChooseAmongSubscriptions(t *testing.T) {
 		s.operate(`"pause_lane":{"destination":"zzz-push"}`)
 		s.fill("zzz", 3)
 
+		start := func(choose func()) { choose() }
 		scraper := func() func() string {
 			registry := prometheus.NewRegistry()
-			registry.MustRegister(&streams.Collector{Groups: partsOf(b.n).Groups, Definitions: partsOf(b.n).Definitions, Reader: partsOf(b.n).Reader, MaxExported: 2})
+			registry.MustRegister(&streams.Collector{
+				Groups: partsOf(b.n).Groups, Definitions: partsOf(b.n).Definitions, Reader: partsOf(b.n).Reader,
+				MaxExported: 2, Go: func(choose func()) { start(choose) }, Running: t.Context(),
+			})
 			return func() string {
 				families, err := registry.Gather()
 				s.must(err)
@@ -59,6 +64,20 @@ func TestMetricsChooseAmongSubscriptions(t *testing.T) {
 		})
 		s.publish("zzz", "x")
 		s.equal("the next scrape", scrape(), "omitted=12 zzz-group=4 zzz-push=3")
+
+		var unfinished []func()
+		start = func(choose func()) { unfinished = append(unfinished, choose) }
+		t.Pause(3 * time.Minute)
+		s.publish("zzz", "x")
+		for range 2 {
+			s.equal("a scrape during a long choice", scrape(), "omitted=12 zzz-group=5 zzz-push=4")
+		}
+		s.equal("the choices that have begun", len(unfinished), 1)
+
+		scrape = scraper()
+		s.equal("a scrape during the first choice", scrape(), "")
+		unfinished[1]()
+		s.equal("a scrape after it", scrape(), "omitted=12 zzz-group=5 zzz-push=4")
 	})
 }
 

@@ -161,6 +161,10 @@ func TestScrapeOfManyGroups(test *testing.T) {
 	began := time.Now()
 	rest(s, &sealanev1.ListSubscriptionsResponse{}, "GET subscriptions?name_contains=g&order_by=lag", "")
 	t.Logf("the first list by lag, which loads the definitions: %s", time.Since(began))
+	s.until("the first choice of series", func() bool {
+		_, page := s.node().raw(t, "GET", "/metrics", nil)
+		return strings.Contains(string(page), "\nsealane_subscriptions_omitted 19000")
+	})
 	scrape("unread")
 	each(func(_, name string) error {
 		_, err := client.Read(t.Context(), &sealanev1.ReadRequest{Name: name, Consumer: "worker"})

@@ -3,6 +3,7 @@ package streams
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -63,9 +64,13 @@ type Collector struct {
 	Definitions *definitions.Cache
 	Reader      *read.Reader
 	MaxExported int // limit on the streams, and on the subscriptions, that are exported; 0 means maxExported
+	// Go starts background work, which ends with Running.
+	Go      func(func())
+	Running context.Context
 
-	mu     sync.Mutex
-	chosen choice
+	mu       sync.Mutex // lets one scrape at a time make a choice
+	chosen   atomic.Pointer[choice]
+	choosing atomic.Bool // a choice is being made in the background
 }
 
 // Describe implements prometheus.Collector.
@@ -87,20 +92,21 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 		return
 	}
 	c.mu.Lock()
-	survey, logs, readers, err := c.survey(ctx)
-	omitted := c.chosen.omitted
+	survey, err := c.selectExported(ctx)
 	c.mu.Unlock()
 	defer survey.Close()
 	if err != nil {
 		return
 	}
-	for _, d := range logs {
+	for _, d := range survey.logs {
 		collectStream(ch, survey.Stream(d))
 	}
-	for _, d := range readers {
+	for _, d := range survey.readers {
 		collectSubscription(ch, survey.tally(d, false))
 	}
-	ch <- prometheus.MustNewConstMetric(omittedMetric, prometheus.GaugeValue, float64(omitted))
+	if chosen := c.chosen.Load(); chosen != nil {
+		ch <- prometheus.MustNewConstMetric(omittedMetric, prometheus.GaugeValue, float64(chosen.omitted))
+	}
 }
 
 // urgency ranks a subscription for getting metric series. It is the age of the backlog, plus 60 seconds for all but

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"time"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/server/internal/base/wait"
 	"github.com/sealane/sealane/server/internal/replica/definitions"
 	"github.com/sealane/sealane/shard"
 
@@ -25,6 +27,13 @@ const (
 	// minSaving is the ratio of all partitions and cursors to the chosen ones at which caching a choice pays. Below it,
 	// reading the chosen records one by one is no cheaper than scanning all.
 	minSaving = 5
+
+	// inlineFactor bounds the streams or subscriptions among which a scrape chooses by itself, as a multiple of those
+	// that get series. A larger choice could outlast the scrape's timeout, and the node would look down.
+	inlineFactor = 5
+	// A scrape waits for a larger choice for choiceWait, and then uses the last one. choiceLimit bounds the choice.
+	choiceWait  = 3 * time.Second
+	choiceLimit = 5 * time.Minute
 )
 
 type objectKey struct{ namespace, key string }
@@ -36,60 +45,107 @@ type choice struct {
 	until                  time.Time
 }
 
-// survey returns the streams and subscriptions that get metric series, and a Survey that can describe them. The caller
-// must close the Survey.
-func (c *Collector) survey(ctx context.Context) (s *Survey, logs, readers []*definitions.Definition, err error) {
-	began := time.Now()
-	if began.Before(c.chosen.until) {
-		logs, readers, err = c.resolve(ctx, c.chosen)
-		s = NewSurvey(ctx, c.Reader, slices.Concat(logs, readers)...)
-		s.unplanned = true
-		return s, logs, readers, err
+// count returns the number of streams or of subscriptions, whichever is higher.
+func (c *choice) count() int { return max(len(c.streams), len(c.subscriptions)) }
+
+// selection holds the definitions of a choice, and a Survey that can describe them.
+type selection struct {
+	*Survey
+	logs, readers []*definitions.Definition
+}
+
+func (c *Collector) most() int { return cmp.Or(c.MaxExported, maxExported) }
+
+func (c *Collector) lastChoice() *choice { return cmp.Or(c.chosen.Load(), &choice{}) }
+
+// selectExported returns the streams and subscriptions that get metric series. The caller holds mu, and must close the
+// Survey even after an error.
+func (c *Collector) selectExported(ctx context.Context) (s selection, err error) {
+	if began := time.Now(); !began.Before(c.lastChoice().until) {
+		limit := inlineFactor * c.most()
+		names, err := c.names(limit + 1)
+		if err != nil {
+			return selection{Survey: NewSurvey(ctx, c.Reader)}, err
+		}
+		if names.count() <= limit {
+			return c.choose(ctx, names, began)
+		}
+		c.chooseInBackground(ctx)
 	}
-	all, err := c.allNames()
-	s = NewSurvey(ctx, c.Reader)
-	if err != nil {
-		return s, nil, nil, err
+	s.logs, s.readers, err = c.resolve(ctx, *c.lastChoice())
+	s.Survey = NewSurvey(ctx, c.Reader, slices.Concat(s.logs, s.readers)...)
+	s.unplanned = true
+	return s, err
+}
+
+// chooseInBackground begins a new choice unless one is being made, and waits up to choiceWait for it.
+func (c *Collector) chooseInBackground(scrape context.Context) {
+	if c.Running.Err() != nil || !c.choosing.CompareAndSwap(false, true) {
+		return
 	}
-	most := cmp.Or(c.MaxExported, maxExported)
+	done := make(chan struct{})
+	c.Go(func() {
+		defer close(done)
+		defer c.choosing.Store(false)
+		ctx, cancel := context.WithTimeout(c.Running, choiceLimit)
+		defer cancel()
+		began := time.Now()
+		// After an error the last choice stays, and the next scrape tries again.
+		if all, err := c.names(math.MaxInt); err == nil {
+			s, _ := c.choose(ctx, all, began)
+			s.Close()
+		}
+	})
+	wait.Idle(scrape, done, choiceWait)
+}
+
+// choose makes a new choice among all streams and subscriptions, and stores it. The caller must close the Survey.
+func (c *Collector) choose(ctx context.Context, all choice, began time.Time) (s selection, err error) {
+	s.Survey = NewSurvey(ctx, c.Reader)
+	most := c.most()
 	candidates := all
-	many := max(len(all.streams), len(all.subscriptions)) > most
+	many := all.count() > most
 	if many {
 		s.open(ctx, c.Reader, []*definitions.Definition{{Shards: c.Groups.Shards()}})
 		s.preload()
 		candidates = s.candidates(all, most)
 	}
-	logs, readers, err = c.resolve(ctx, candidates)
+	logs, readers, err := c.resolve(ctx, candidates)
+	if err != nil {
+		return s, err
+	}
 	if !many {
 		s.open(ctx, c.Reader, logs)
 		s.preload()
 	}
-	logs = s.mostDropped(logs, most)
-	readers = s.first(readers, most, func(a, b *sealanev1.Subscription) int {
+	s.logs = s.mostDropped(logs, most)
+	s.readers = s.first(readers, most, func(a, b *sealanev1.Subscription) int {
 		return cmp.Compare(urgency(b), urgency(a))
 	})
-	c.chosen = choice{
-		streams:       keysOf(logs),
-		subscriptions: keysOf(readers),
+	chosen := &choice{
+		streams:       keysOf(s.logs),
+		subscriptions: keysOf(s.readers),
 		omitted:       max(len(all.subscriptions)-most, 0),
 	}
-	if many && err == nil && s.preloadedRecords() >= minSaving*(partitionsOf(logs)+partitionsOf(readers)) {
-		c.chosen.until = time.Now().Add(min(choiceTTLFactor*time.Since(began), maxChoiceAge))
+	if many && s.preloadedRecords() >= minSaving*(partitionsOf(s.logs)+partitionsOf(s.readers)) {
+		chosen.until = time.Now().Add(min(choiceTTLFactor*time.Since(began), maxChoiceAge))
 	}
-	return s, logs, readers, err
+	c.chosen.Store(chosen)
+	return s, nil
 }
 
-func (c *Collector) allNames() (all choice, err error) {
+// names lists up to limit streams, and as many subscriptions.
+func (c *Collector) names(limit int) (found choice, err error) {
 	into := func(list *[]objectKey) func(namespace, key string) (bool, error) {
 		return func(namespace, key string) (bool, error) {
 			*list = append(*list, objectKey{namespace, key})
-			return true, nil
+			return len(*list) < limit, nil
 		}
 	}
 	state := c.Groups.ControlState()
-	err = errors.Join(catalog.Streams.Scan(state, "", "", into(&all.streams)),
-		catalog.Subscriptions.Scan(state, "", "", into(&all.subscriptions)))
-	return all, err
+	err = errors.Join(catalog.Streams.Scan(state, "", "", into(&found.streams)),
+		catalog.Subscriptions.Scan(state, "", "", into(&found.subscriptions)))
+	return found, err
 }
 
 // resolve loads the definitions of the chosen streams and subscriptions, skipping any that have been deleted.
@@ -98,6 +154,7 @@ func (c *Collector) resolve(ctx context.Context, of choice) (logs, readers []*de
 	find := func(o catalog.Object, keys []objectKey) (found []*definitions.Definition) {
 		for _, k := range keys {
 			d, failed := lookup.Definition(ctx, o, k.namespace, stream.Name(k.key))
+			failed = cmp.Or(c.Running.Err(), failed) // a node that stops must not wait for a long choice
 			if failed == nil {
 				found = append(found, d)
 			} else if _, deleted := errors.AsType[*shard.Rejection](failed); !deleted {
