@@ -190,6 +190,8 @@ type usedPartition struct {
 // usedPartitions lists the partitions of a shard that may have work. It omits partitions that never had an entry,
 // except deleted partitions, which may still have cursors to remove. Most partitions have nothing to relay, and one
 // scan of all cursors finds that out at a fraction of the cost of their steps.
+//
+// Partitions with something to relay come first, because the first steps of all others can take a minute.
 func usedPartitions(state shard.Reader) (parts []*usedPartition, err error) {
 	byName := map[shard.Part]*usedPartition{}
 	err = shard.ScanPartitions(state, func(p *shard.Partition) (bool, error) {
@@ -202,13 +204,22 @@ func usedPartitions(state shard.Reader) (parts []*usedPartition, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return parts, shard.ScanAllCursors(state, func(c *shard.Cursor) (bool, error) {
+	err = shard.ScanAllCursors(state, func(c *shard.Cursor) (bool, error) {
 		if p := byName[c.Part.Stream()]; p != nil && c.Type == stream.Push {
 			behind := c.Position(&shard.Partition{Relayed: p.relayed}) < p.head
 			p.unrelayed = p.unrelayed || behind || c.Blocked != ""
 		}
 		return true, nil
 	})
+	var urgent, rest []*usedPartition
+	for _, p := range parts {
+		if p.unrelayed {
+			urgent = append(urgent, p)
+		} else {
+			rest = append(rest, p)
+		}
+	}
+	return append(urgent, rest...), err
 }
 
 // add creates the worker of a partition. It returns nil if the partition already has a worker, or the term is over.
