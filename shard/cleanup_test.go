@@ -2,6 +2,7 @@ package shard_test
 
 import (
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -354,5 +355,18 @@ func TestErasureOfManyVersionsIsPaged(t *testing.T) {
 	}
 	if left, err := e.Remains(s.State); err != nil || !left.Gone() {
 		t.Errorf("%+v, %v", left, err)
+	}
+}
+
+func TestEachInstalledVersion(t *testing.T) {
+	second := shardtest.Destination("d")
+	second.Version = 2
+	s := newStreamShard(t, second)
+	var got []string
+	noError(t, shard.EachInstalledVersion(s.State, func(namespace, name string, newest uint64) {
+		got = append(got, fmt.Sprint(namespace, " ", name, " ", newest))
+	}))
+	if want := "[default d 2 default " + orders.Key + " 1]"; fmt.Sprint(got) != want {
+		t.Errorf("got %v, want %s", got, want)
 	}
 }

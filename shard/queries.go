@@ -242,10 +242,9 @@ func LanesOf(r Reader, namespace, destination string) ([]LaneRecord, error) {
 	return query.LanesOf(r, namespace, destination)
 }
 
-// InstalledVersion returns the number of a definition's newest installed version, or 0 if none is installed.
-func InstalledVersion(r Reader, namespace, name string) (uint64, error) {
-	version, _, err := record.NewestVersion(r, nil, namespace, name)
-	return version, err
+// EachInstalledVersion is like EachNewestVersion, but reads only an index and no definition.
+func EachInstalledVersion(r Reader, fn func(namespace, name string, newest uint64)) error {
+	return record.ScanNewestVersions(r, fn)
 }
 
 // UncertainItem is one UNKNOWN attempt that waits for evidence or for an operator's decision.

@@ -140,6 +140,20 @@ func NewestVersion(r Reader, space KeyBuilder, namespace, name string) (uint64, 
 	return v, true, d.Finish()
 }
 
+// ScanNewestVersions calls fn with the result of NewestVersion for each installed definition.
+func ScanNewestVersions(r Reader, fn func(namespace, name string, newest uint64)) error {
+	return r.Scan(NewKey(KeyNewest), NewKey(KeyNewest+1), false, func(k, v []byte) (bool, error) {
+		d := OpenRecord("newest version", v)
+		namespace, rest, _ := cutKeyText(k[1:])
+		name, rest, ok := cutKeyText(rest)
+		if !ok || len(rest) > 0 {
+			d.fail("malformed key")
+		}
+		fn(namespace, name, d.Uint())
+		return true, d.Finish()
+	})
+}
+
 func EncodeDestination(v *Destination) []byte {
 	e := NewRecord(256 + len(v.Target))
 	e.Text(v.Namespace)

@@ -111,6 +111,18 @@ func (k KeyBuilder) Text(s string) KeyBuilder {
 	return append(k, s...)
 }
 
+// cutKeyText reads what KeyBuilder.Text has appended. If the key is too short, rest is nil.
+func cutKeyText(key []byte) (text string, rest []byte, ok bool) {
+	if len(key) < 2 {
+		return "", nil, false
+	}
+	end := 2 + int(binary.BigEndian.Uint16(key))
+	if len(key) < end {
+		return "", nil, false
+	}
+	return string(key[2:end]), key[end:], true
+}
+
 // orderedTime maps a signed time to an unsigned number of the same order.
 func orderedTime(t policy.Time) uint64 { return uint64(t) ^ (1 << 63) }
 

@@ -86,24 +86,36 @@ func (ins *Installer) compare(ctx context.Context, shards []*group.Shard) {
 		return
 	}
 	for _, sh := range shards {
-		err := catalog.ShardDefinitions(ins.groups.Control.State, sh.Number, func(n catalog.Name, newest uint64) error {
-			return cmp.Or(ctx.Err(), ins.bringUpTo(ctx, sh, n, newest))
-		})
-		ins.retryAfter(ctx, sh, err)
+		ins.retryAfter(ctx, sh, ins.compareWithIndex(ctx, sh))
 	}
 }
 
-// bringUpTo installs the versions of a definition in a shard that lacks the newest. A shard that has the newest needs
-// an older one only for an operation, which InstallBefore sees to.
-func (ins *Installer) bringUpTo(ctx context.Context, sh *group.Shard, n catalog.Name, newest uint64) error {
-	r, control := sh.Replica.Load(), ins.groups.Control.State
+// compareWithIndex installs each definition whose newest version a shard lacks. A shard that has the newest needs an
+// older one only for an operation, which InstallBefore sees to.
+func (ins *Installer) compareWithIndex(ctx context.Context, sh *group.Shard) error {
+	r := sh.Replica.Load()
 	if r == nil {
 		return nil
 	}
-	installed, err := shard.InstalledVersion(r.Reader(), n.Namespace, n.Name)
-	if err != nil || installed >= newest {
+	// One scan costs a fraction of a read for each definition.
+	installed := map[catalog.Name]uint64{}
+	err := shard.EachInstalledVersion(r.Reader(), func(namespace, name string, newest uint64) {
+		installed[catalog.Name{Namespace: namespace, Name: name}] = newest
+	})
+	if err != nil {
 		return err
 	}
+	return catalog.ShardDefinitions(ins.groups.Control.State, sh.Number, func(n catalog.Name, newest uint64) error {
+		if err := ctx.Err(); err != nil || installed[n] >= newest {
+			return err
+		}
+		return ins.bringUpTo(ctx, sh, n, newest)
+	})
+}
+
+// bringUpTo installs the versions of a definition that a shard lacks.
+func (ins *Installer) bringUpTo(ctx context.Context, sh *group.Shard, n catalog.Name, newest uint64) error {
+	control := ins.groups.Control.State
 	numbers, err := catalog.VersionsUpTo(control, n, newest)
 	if err != nil {
 		return err
