@@ -368,7 +368,7 @@ bench-release: bench-build ## light and full loads beside the newest release and
 	$(BIN)/bench -from $(BIN)/bench-release/light,$(BIN)/bench-release/latency,$(BIN)/bench-release/full
 
 .PHONY: bench-customers
-bench-customers: ## what 100,000 customers with two endpoints each cost while most do nothing; most of an hour
+bench-customers: ## what 100,000 customers with two endpoints each cost while most do nothing; about an hour
 	$(GO) test ./test/resources -timeout 2h -run '^$$' -bench Customers -benchtime 1x -v $(BENCH)
 
 .PHONY: bench-install

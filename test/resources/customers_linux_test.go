@@ -6,16 +6,18 @@ import (
 	"io"
 	"net/http"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/test/internal/realnode"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
 var (
@@ -140,8 +142,7 @@ func BenchmarkCustomers(b *testing.B) {
 	many.reportIdle(b, "")
 	many.entry.Kill()
 	b.ReportMetric(many.timed(func() {
-		many.entry.Start()
-		many.awaitLeading()
+		many.entry.Start() // it returns when every shard has a leader
 		many.until(func() error { return many.publish(0) })
 		many.awaitAll()
 	}).Seconds(), "restart-s")
@@ -184,7 +185,7 @@ func (p *platform) reportTransfer(b *testing.B) {
 		p.entry = first
 		return sum
 	}
-	const watch = 10 * time.Second
+	const watch = 20 * time.Second
 	during := func(do func()) time.Duration {
 		before, began := used(), time.Now()
 		do()
@@ -193,15 +194,30 @@ func (p *platform) reportTransfer(b *testing.B) {
 	}
 	p.awaitSpread()
 	p.idle(time.Minute) // for compactions, and for what the new leaders read once
-	const transfers = 7
-	var costs []time.Duration
-	for range transfers {
-		idle := during(func() {})
-		costs = append(costs, during(func() { first.CLI("cluster", "transfer", "0", "--reason", "benchmark", "--wait") })-idle)
+	// The cluster answers a transfer with another that restores the balance. So the cost of rest is measured before the
+	// first, and every change of leader is counted.
+	rest := min(during(func() {}), during(func() {}))
+	termsBefore := p.sumOfTerms()
+	var cost time.Duration
+	for range 3 {
+		cost += during(func() { first.CLI("cluster", "transfer", "0", "--reason", "benchmark", "--wait") }) - rest
 	}
-	slices.Sort(costs)
-	b.Logf("processor time of the transfers, above that of rest: %v", costs)
-	b.ReportMetric(costs[transfers/2].Seconds(), "transfer-cpu-s")
+	cost += during(func() {}) - rest
+	changes := p.sumOfTerms() - termsBefore
+	b.Logf("%d changes of leader took %s of processor time above that of rest", changes, cost)
+	b.ReportMetric(cost.Seconds()/float64(changes), "transfer-cpu-s")
+}
+
+// sumOfTerms rises by one with each change of a shard's leader.
+func (p *platform) sumOfTerms() (sum uint64) {
+	text, err := p.ask("GET", "/v1/cluster", "", "")
+	must(p.t, err)
+	var status sealanev1.Cluster
+	must(p.t, protojson.Unmarshal([]byte(text), &status))
+	for _, sh := range status.GetShards() {
+		sum += sh.GetTerm()
+	}
+	return sum
 }
 
 // awaitSpread waits until every node leads its share of the shards, so that no other transfer is measured.
