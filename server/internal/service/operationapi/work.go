@@ -224,7 +224,8 @@ func (r *workReader) message(field, text string) {
 	}
 	text, _ = request.CutGeneration(text)
 	id, err := shard.ParseID(text)
-	if err == nil {
+	// An unknown shard costs a call to the control group's leader, so a request that has failed looks up no more.
+	if err == nil && len(r.Violations) == 0 {
 		_, err = r.groups.ShardFor(id)
 	}
 	if err != nil {
