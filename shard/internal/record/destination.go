@@ -142,7 +142,7 @@ func NewestVersion(r Reader, space KeyBuilder, namespace, name string) (uint64, 
 
 // ScanNewestVersions calls fn with the result of NewestVersion for each installed definition.
 func ScanNewestVersions(r Reader, fn func(namespace, name string, newest uint64)) error {
-	return r.Scan(NewKey(KeyNewest), NewKey(KeyNewest+1), false, func(k, v []byte) (bool, error) {
+	return r.Scan(NewKey(KeyNewest), PrefixEnd(NewKey(KeyNewest)), false, func(k, v []byte) (bool, error) {
 		d := OpenRecord("newest version", v)
 		namespace, rest, _ := cutKeyText(k[1:])
 		name, rest, ok := cutKeyText(rest)
