@@ -58,17 +58,34 @@ func TestIdlePartitions(t *testing.T) {
 	}
 	c.checkIdle("with entries and subscriptions", before, collectEvery)
 
+	used := c.partitionsWithEntries(streams)
 	c.entry.Stop()
 	c.entry.Start()
 	c.until(func() error {
-		// Each partition with entries is looked at once for relaying, and once for trimming.
+		// Each partition with entries takes one step for trimming. It takes one for relaying only if it is behind.
 		m := c.entry.Metrics()
-		if m["sealane_shard_leading"] < server.DefaultShards || m["sealane_partition_steps_total"] < float64(streams*partitions) {
+		if m["sealane_shard_leading"] < server.DefaultShards || m["sealane_partition_steps_total"] < float64(used) {
 			return errors.New("the node never took up its partitions")
 		}
 		return nil
 	})
 	c.checkIdle("after a restart", before, collectEvery)
+}
+
+func (c *cluster) partitionsWithEntries(streams int) (count int) {
+	for i := range streams {
+		found, err := c.client.Streams().GetStream(c.ctx, &sealanev1.GetStreamRequest{Name: fmt.Sprint("s", i)})
+		must(c.t, err)
+		for _, p := range found.GetStream().GetPartitionStatus() {
+			if p.GetPublished() > 0 {
+				count++
+			}
+		}
+	}
+	if count == 0 {
+		c.t.Fatal("no partition has an entry")
+	}
+	return count
 }
 
 // Nothing but a timer can remove the idempotency key of a trimmed entry.

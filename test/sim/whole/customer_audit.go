@@ -8,6 +8,10 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/grpc/metadata"
+
+	"github.com/sealane/sealane/server/access"
+
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
@@ -23,7 +27,8 @@ func (c *customer) use(ctx context.Context) (int, error) {
 	c.useReads++
 	node := c.cluster.door(nodes[c.useReads%len(nodes)])
 	caughtUp := &sealanev1.ListMessagesRequest{PageSize: 1, Consistency: sealanev1.Consistency_linearizable}
-	page, err := node.query().ListMessages(ctx, caughtUp)
+	asCustomer := metadata.AppendToOutgoingContext(ctx, access.NamespaceMetadata, c.name)
+	page, err := node.query().ListMessages(asCustomer, caughtUp)
 	if err != nil {
 		return 0, err
 	}
