@@ -150,7 +150,8 @@ func (s *Stamper) advanceGroup() {
 	s.mono = n.mono
 	s.wall = n.wall
 	s.closed = n.closed
-	g.held = n.held && g.support.Alone
+	// A sole voter can lead before the first Vouch, with a log whose time has already jumped.
+	g.held = n.held && (g.support.Alone || !g.support.Known)
 	g.known = g.support.Known && g.support.Steps == n.steps && !n.closed
 	next := s.stamp.Add(elapsed)
 	if !g.known {

@@ -1,0 +1,23 @@
+package host
+
+import (
+	"testing"
+	"time"
+)
+
+func TestRemovalIsHeldUntilOtherVotersConfirmTheTime(t *testing.T) {
+	node := NewStamper(NewClock(), 0)
+	node.HoldRemoval(time.Hour)
+	group := node.ForGroup(node.Stamp())
+	if group.MayRemove() {
+		t.Error("it may remove before its voters are known")
+	}
+	group.Vouch(Support{Known: true, Alone: true})
+	if group.MayRemove() {
+		t.Error("it may remove as the only voter")
+	}
+	group.Vouch(Support{Known: true})
+	if !group.MayRemove() {
+		t.Error("it may not remove although other voters agree")
+	}
+}
