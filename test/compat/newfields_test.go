@@ -39,6 +39,7 @@ var mayBeIgnored = map[protoreflect.FullName]bool{
 	"sealane.v1.Destination.set_by_platform":           true,
 	"sealane.v1.PartitionStatus.published":             true,
 	"sealane.v1.Subscription.owned_by_destination":     true,
+	"sealane.v1.Subscription.switched_off":             true,
 	"sealane.v1.Subscription.consumers":                true,
 	"sealane.v1.Subscription.oldest_unsettled_seconds": true,
 	"sealane.v1.Subscription.status_reason":            true,

@@ -75,6 +75,9 @@ func checkFilled(t *testing.T, c *robustness.Cluster, m *robustness.Member, mess
 	})
 	compareShards(t, c)
 	for _, s := range messages {
+		if s.Verdict != robustness.WasAccepted {
+			continue // a submit that was not acknowledged has no ID, and need not be in the backup
+		}
 		// A node of 0.9 that joins a restored one first dials a placeholder, and cannot forward until it has reconnected.
 		var r *sealanev1.GetMessageResponse
 		var err error
