@@ -142,7 +142,10 @@ func TestCancelAndSwitchOff(t *testing.T) {
 	u := n.signIn("admin", "destinations/mail")
 	u.click("Cancel messages")
 	u.sees("3 messages would be cancelled")
-	u.fill("Event type, such as invoice.*", "promo.*")
+	// This timer fires before the pause in typing has passed, while the count is still that of all three messages.
+	u.until(`user.fill("Event type, such as invoice.*", "promo.*") &&
+		setTimeout(() => { window.lockedWhileTyping = document.querySelector("dialog [type=submit]").disabled })`)
+	u.until(`window.lockedWhileTyping`)
 	u.sees("2 messages would be cancelled")
 	u.checkLayout("cancel")
 	u.confirm("Cancel them", "wrong list")

@@ -17,6 +17,8 @@ export function CancelButton(props: Props) {
 function CancelDialog({ destination, subscription }: Props) {
   const [opened] = useState(new Date().toJSON());
   const [type, setType] = useState("");
+  // The filter follows the field after a pause. Until then, it would cancel other messages than the field says.
+  const [typed, setTyped] = useState("");
   const [scheduled, setScheduled] = useState(false);
   const { since, fields: period } = usePeriod("all", { label: "Accepted in" });
   const filter = {
@@ -34,7 +36,7 @@ function CancelDialog({ destination, subscription }: Props) {
       label="Cancel them"
       dismiss="Keep them"
       danger
-      disabled={!dryRun.total}
+      disabled={!dryRun.total || typed !== type}
       order={{ cancel_messages: { ...filter, accepted_before: dryRun.before } }}
     >
       {valid && <DryRun result={dryRun} noun="message" verb="cancelled" />}
@@ -44,6 +46,7 @@ function CancelDialog({ destination, subscription }: Props) {
           id="cancelled-type"
           label="Event type, such as invoice.*"
           value={type}
+          onTyped={setTyped}
           onSettled={setType}
           onKeyDown={(event) => event.key === "Enter" && event.preventDefault()}
         />

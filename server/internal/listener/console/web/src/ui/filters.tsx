@@ -12,6 +12,7 @@ type LiveProps = {
   label: string;
   value?: string;
   focused?: boolean;
+  onTyped?: (value: string) => void;
   onSettled: (value: string) => void;
   onKeyDown?: (event: KeyboardEvent) => void;
 };
@@ -19,7 +20,7 @@ type LiveProps = {
 const typingPauseMs = 250;
 
 /** Edits a value of the location, and reports it when the typing pauses. */
-export function LiveInput({ label, value = "", onSettled, focused, ...props }: LiveProps) {
+export function LiveInput({ label, value = "", onTyped, onSettled, focused, ...props }: LiveProps) {
   const [typed, setTyped] = useState<string>();
   const timer = useRef<number>();
   useLayoutEffect(
@@ -32,6 +33,7 @@ export function LiveInput({ label, value = "", onSettled, focused, ...props }: L
   );
   function onInput(text: string) {
     setTyped(text);
+    onTyped?.(text);
     clearTimeout(timer.current);
     timer.current = setTimeout(() => onSettled(text), typingPauseMs);
   }
