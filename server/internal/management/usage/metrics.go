@@ -47,7 +47,7 @@ type Collector struct {
 	space *disk.Monitor
 	meter *Meter
 
-	measuring atomic.Bool
+	measuring wait.Job
 	last      atomic.Pointer[largest]
 }
 
@@ -103,13 +103,7 @@ func (c *Collector) measure() {
 	if last := c.last.Load(); last != nil && began.Before(last.reusedUntil) {
 		return
 	}
-	if c.proc.Running.Err() != nil || !c.measuring.CompareAndSwap(false, true) {
-		return
-	}
-	done := make(chan struct{})
-	c.proc.Background.Go(func() {
-		defer close(done)
-		defer c.measuring.Store(false)
+	c.measuring.Run(c.proc.Running, c.proc.Background.Go, scrapeWait, func() {
 		ctx, cancel := context.WithTimeout(c.proc.Running, measureLimit)
 		defer cancel()
 		namespaces, objects, err := c.meter.Measure(ctx)
@@ -120,5 +114,4 @@ func (c *Collector) measure() {
 		reusedUntil := time.Now().Add(min(reuseFactor*time.Since(began), longestReuse))
 		c.last.Store(&largest{firstOf(namespaces), firstOf(objects), reusedUntil})
 	})
-	wait.Idle(c.proc.Running, done, scrapeWait)
 }

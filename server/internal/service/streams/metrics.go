@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/server/internal/base/wait"
 	"github.com/sealane/sealane/server/internal/replica/definitions"
 	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/server/internal/replica/read"
@@ -70,7 +71,7 @@ type Collector struct {
 
 	mu       sync.Mutex // lets one scrape at a time make a choice
 	chosen   atomic.Pointer[choice]
-	choosing atomic.Bool // a choice is being made in the background
+	choosing wait.Job
 }
 
 // Describe implements prometheus.Collector.

@@ -10,7 +10,6 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/stream"
-	"github.com/sealane/sealane/server/internal/base/wait"
 	"github.com/sealane/sealane/server/internal/replica/definitions"
 	"github.com/sealane/sealane/shard"
 
@@ -70,7 +69,7 @@ func (c *Collector) selectExported(ctx context.Context) (s selection, err error)
 		if names.count() <= limit {
 			return c.choose(ctx, names, began)
 		}
-		c.chooseInBackground(ctx)
+		c.chooseInBackground()
 	}
 	s.logs, s.readers, err = c.resolve(ctx, *c.lastChoice())
 	s.Survey = NewSurvey(ctx, c.Reader, slices.Concat(s.logs, s.readers)...)
@@ -79,14 +78,8 @@ func (c *Collector) selectExported(ctx context.Context) (s selection, err error)
 }
 
 // chooseInBackground begins a new choice unless one is being made, and waits up to choiceWait for it.
-func (c *Collector) chooseInBackground(scrape context.Context) {
-	if c.Running.Err() != nil || !c.choosing.CompareAndSwap(false, true) {
-		return
-	}
-	done := make(chan struct{})
-	c.Go(func() {
-		defer close(done)
-		defer c.choosing.Store(false)
+func (c *Collector) chooseInBackground() {
+	c.choosing.Run(c.Running, c.Go, choiceWait, func() {
 		ctx, cancel := context.WithTimeout(c.Running, choiceLimit)
 		defer cancel()
 		began := time.Now()
@@ -96,7 +89,6 @@ func (c *Collector) chooseInBackground(scrape context.Context) {
 			s.Close()
 		}
 	})
-	wait.Idle(scrape, done, choiceWait)
 }
 
 // choose makes a new choice among all streams and subscriptions, and stores it. The caller must close the Survey.
