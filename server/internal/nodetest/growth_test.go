@@ -98,12 +98,46 @@ func TestShardsAreAdded(t *testing.T) {
 	})
 }
 
+func TestAddingShardsWaitsForDiskSpace(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		c := &trio{t.NewCluster(3, func(cfg *server.Config) { cfg.Shards = 1 }), t}
+		for _, m := range c.Machines {
+			m.UseVolume(smallVolume)
+		}
+		c.StartAll()
+		c.until(t.Context(), "n1", "all voters", replicated(3))
+		s := c.through("n1")
+		s.put("streams/old", `{}`)
+
+		full := c.Machines["n3"]
+		c.Stop("n3")
+		full.Config.MinFreeBytes = smallVolume
+		c.Start("n3")
+		t.Pause(10 * time.Second)
+		rest(s, &sealanev1.Operation{}, "POST operations", `{"operation_id": "grow", "reason": "test", "add_shards": {"to": 4}}`)
+		operation := func() *sealanev1.Operation { return rest(s, &sealanev1.Operation{}, "GET operations/grow", "") }
+		s.until("the operation names the full node", func() bool {
+			return strings.Contains(operation().String(), "1 of 4 shards are open; node n3 is low on disk space")
+		})
+		s.publish("old", "x")
+
+		c.Stop("n3")
+		full.UseVolume(largeVolume)
+		c.Start("n3")
+		s.until("the operation goes on", func() bool { return operation().State == sealanev1.OperationState_COMPLETED })
+		c.until(t.Context(), "n3", "all shards have their voters", func(now *sealanev1.Cluster) bool {
+			return len(now.GetShards()) == 4 && replicated(3)(now)
+		})
+	})
+}
+
 func TestFiveReplicasSurviveAnyTwoNodes(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startCluster(t, 4, func(cfg *server.Config) { cfg.Replicas = 5 })
 		c.until(t.Context(), "n1", "the status misses the fifth node", func(now *sealanev1.Cluster) bool {
 			return now.GetReplicationFactor() == 5 && now.GetToleratedNodeFailures() == 1 &&
-				strings.Contains(fmt.Sprint(now.GetFindings()), "3 of 5")
+				strings.Contains(fmt.Sprint(now.GetFindings()), "3 of 5") &&
+				strings.Contains(fmt.Sprint(now.GetFindings()), "set-replicas 3")
 		})
 		c.Join("n5", "n1")
 		c.Join("n6", "n1")
@@ -150,6 +184,8 @@ func TestPartitionsAtSignUp(t *testing.T) {
 		rest(s, &sealanev1.ApplyPlatformResponse{}, "PUT platform", `{"namespace_defaults": {"partitions": 2}}`)
 		s.equal("by the platform", partitions(s.signUp("b", url, "")), 2)
 		s.equal("by the request", partitions(s.signUp("c", url, `, "partitions": 3`)), 3)
+		s.put("streams/narrow", `{}`)
+		s.refused("PUT streams/narrow", `{"partitions": 2}`, "INVALID_REQUEST", "create another stream")
 
 		const request = `{"name": "d", "reason": "test", "streams": ["events"], `
 		s.refused("POST namespaces", request+`"partitions": 65}`, "INVALID_REQUEST", "want 1 to 64")

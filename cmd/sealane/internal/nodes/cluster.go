@@ -60,7 +60,7 @@ func clusterRemove(a *cli.App) *cobra.Command {
 	c := operations.NewCommand(a, "remove NODE",
 		"Remove a node from the cluster permanently",
 		`Moves the node's leaderships and replicas to other nodes, then removes it permanently. Its data directory
-cannot be used afterwards.
+cannot be used afterwards. If fewer than five nodes remain, five replicas become three.
 
 With --gone the node is treated as lost: its replicas are rebuilt from the others, and its attempts in
 flight become UNKNOWN. Make sure that the node is not running.

@@ -47,7 +47,10 @@ func (s *Streams) streamSpec(
 	partitions := cmp.Or(m.GetPartitions(), 1)
 	if last != nil {
 		partitions = last.Spec.Lane.Spread
-		checkImmutable(&c, "partitions", partitions, cmp.Or(m.GetPartitions(), partitions))
+	}
+	if wanted := cmp.Or(m.GetPartitions(), partitions); wanted != partitions {
+		c.Fail("partitions", "is fixed at creation: it is %d, and cannot become %d; "+
+			"create another stream, and move the publishers and subscriptions to it", partitions, wanted)
 	}
 	request.Between(&c, "partitions", &partitions, 1, stream.MaxPartitions)
 	d = policies(&c, &sealanev1.Destination{IdempotencyWindow: m.GetIdempotencyWindow()}, stream.KindStream)
