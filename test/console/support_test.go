@@ -103,6 +103,12 @@ func TestWeNeverGotIt(t *testing.T) {
 	u.checkPortal("waiting")
 	u.open("events?find=" + erased)
 	u.seesRow("/busy-disabled", "content was erased")
+	u.seesRow("/later", "content was erased")
+
+	n.ok(n.Streams().ApplyStream(t.Context(), parse(&sealanev1.ApplyStreamRequest{},
+		`{"name": "events", "force": true, "stream": {"retention_max_age": "1s"}}`)))
+	u.open("events?find=" + missing)
+	u.until(`user.refresh() && user.sees("added after this event. The event is no longer kept.")`)
 }
 
 func TestDeadLettersByError(t *testing.T) {

@@ -24,6 +24,7 @@ func TestTrace(t *testing.T) {
 	for name, scenario := range map[string]func(*streamer, *receiver){
 		"stays true": reasonsStayTrue, "keys": traceByKey, "not known": traceAfterAPurge, "waits": whatMessagesWaitFor,
 		"off": offMeansOff, "off and waiting": offHoldsWaitingMessages, "groups": traceOfGroups, "restore": skipsSurviveARestore,
+		"content is gone": noSeekForWhatIsGone,
 	} {
 		scenarios[name] = func(s *streamer) { scenario(s, newReceiver(s.t)) }
 	}
@@ -113,6 +114,23 @@ func traceAfterAPurge(s *streamer, r *receiver) {
 	s.operate(fmt.Sprintf(`"purge": {"message_ids": [%q]}`, s.traces(id)[0].Fates[0].Message.Id))
 	s.patchDestination("hook", `{"subscribe": {"event_types": ["other"]}}`)
 	s.fatesAre(id, "hook:NOT_KNOWN")
+}
+
+func noSeekForWhatIsGone(s *streamer, r *receiver) {
+	s.put("streams/events", `{"retention_max_age": "60s"}`)
+	s.putDestination("off", endpointBody(r.URL, `"stream": "events"`, `, "switched_off": true`))
+	erased, aged := s.publish("events", "x").EventId, s.publish("events", "y").EventId
+	s.putDestination("young", endpointBody(r.URL, `"stream": "events"`))
+	s.operate(fmt.Sprintf(`"erase": {"stream": "events", "entry_id": %q}`, erased))
+	s.fatesAre(erased, "off:ERASED young:ERASED")
+
+	for _, advice := range []string{"seek sends", "must be published again"} {
+		s.fatesAre(aged, "off:SWITCHED_OFF young:CREATED_LATER")
+		for _, fate := range s.traces(aged)[0].Fates {
+			s.contains("the advice for "+fate.Destination, fate.Explanation, advice)
+		}
+		pass(2 * time.Minute)
+	}
 }
 
 func traceOfGroups(s *streamer, _ *receiver) {

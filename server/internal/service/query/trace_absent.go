@@ -101,16 +101,25 @@ func (a *absence) explain() error {
 	switch {
 	case a.lost:
 		a.is(sealanev1.Fate_NOT_KNOWN, "The cluster was restored from a backup that does not have this event.")
-	case offset <= a.cursor.Internal.Origin && (a.cursor.Seeks == 0 || startsLater):
-		a.is(sealanev1.Fate_CREATED_LATER, "The subscription begins after this event. A seek sends earlier events.")
 	case a.entry != nil && a.entry.Erased():
 		a.is(sealanev1.Fate_ERASED, erasedText)
+	case offset <= a.cursor.Internal.Origin && (a.cursor.Seeks == 0 || startsLater):
+		a.is(sealanev1.Fate_CREATED_LATER, "The subscription begins after this event. %s",
+			a.remedy("A seek sends earlier events."))
 	case offset > a.cursor.Position(a.partition):
 		a.explainUnread()
 	default:
 		return a.explainPassed()
 	}
 	return nil
+}
+
+// remedy returns the advice to seek only while a seek can still send the event.
+func (a *absence) remedy(seek string) string {
+	if a.entry == nil {
+		return "Retention has removed the event, so it must be published again."
+	}
+	return seek
 }
 
 // refuses reports whether a version certainly makes no message of the event.
@@ -123,8 +132,8 @@ func (a *absence) refusedBy(v pastVersion, tense string) {
 	whenOn := v.Filter
 	whenOn.None = false
 	if v.Filter.None && (a.entry == nil || whenOn.Matches(a.entry.Labels)) {
-		a.is(sealanev1.Fate_SWITCHED_OFF,
-			"The endpoint %s switched off. Once it is on, a seek sends what it missed.", tense)
+		a.is(sealanev1.Fate_SWITCHED_OFF, "The endpoint %s switched off. %s", tense,
+			a.remedy("Once it is on, a seek sends what it missed."))
 		return
 	}
 	byType := stream.Filter{EventTypes: v.Filter.EventTypes}

@@ -61,7 +61,7 @@ const columns: Column<Row>[] = [
       error === otherErrors ? (
         "Other errors"
       ) : (
-        <a class="error-text" href={withParams({ error: `=${error}` })}>
+        <a class="breakable" href={withParams({ error: `=${error}` })}>
           {error || "No attempt was made"}
         </a>
       ),

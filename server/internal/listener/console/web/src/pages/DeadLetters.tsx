@@ -34,7 +34,7 @@ const columns: Column<DeadLetter>[] = [
     cell: (row) => (
       <div class="inline">
         <div>
-          <span class="error-text">{row.error}</span>
+          <span class="breakable">{row.error}</span>
           <small>{words(row.reason)}</small>
         </div>
         {row.replayed_as > 0 && <Badge tone="info">Replayed</Badge>}

@@ -69,7 +69,7 @@ function MessageView({ message }: Props) {
 function WaitingNotice({ waiting: { explanation, until, behind_message_id } }: { waiting: Waiting }) {
   return (
     <Notice tone="info">
-      <span class="error-text">{explanation}</span>{" "}
+      <span class="breakable">{explanation}</span>{" "}
       {behind_message_id && <a href={link(["messages", behind_message_id])}>Open that message</a>}
       {until && (
         <small>

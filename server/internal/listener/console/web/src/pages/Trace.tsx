@@ -26,7 +26,7 @@ const columns: Column<EventFate>[] = [
     title: "Why",
     cell: ({ explanation, waiting, message }) => (
       <>
-        <div class="error-text">{explanation}</div>
+        <div class="breakable">{explanation}</div>
         {waiting?.until && (
           <small>
             Until <Time at={waiting.until} exact />

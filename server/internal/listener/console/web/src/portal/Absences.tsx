@@ -8,13 +8,13 @@ import { Notice } from "../ui/states";
 import { type Column, Table } from "../ui/Table";
 import { Time } from "../ui/values";
 import { useEndpoints } from "./Endpoints";
-import { absenceTexts, waitTexts } from "./words";
+import { absenceText, waitTexts } from "./words";
 
 /** The endpoints that have no delivery of an event, each with the reason. The list of events shows the others. */
 export function Absences({ idOrKey, endpoint }: { idOrKey: string; endpoint?: string }) {
   const { data: traces = [], error } = useQuery(idOrKey, { load: () => loadTraces(idOrKey, endpoint), costly: true });
   const endpoints = useEndpoints();
-  const columns: Column<EventFate>[] = [
+  const columns = (entryRemoved: boolean): Column<EventFate>[] => [
     {
       title: "Endpoint",
       cell: ({ destination }) => (
@@ -24,12 +24,15 @@ export function Absences({ idOrKey, endpoint }: { idOrKey: string; endpoint?: st
       ),
     },
     { title: "State", cell: ({ fate }) => <State of={fate} /> },
-    { title: "Why", cell: ({ fate, waiting }) => (waiting ? waitTexts[waiting.cause] : absenceTexts[fate]) },
+    {
+      title: "Why",
+      cell: ({ fate, waiting }) => (waiting ? waitTexts[waiting.cause] : absenceText(fate, entryRemoved)),
+    },
   ];
   if (error) return <Notice tone="warn">The endpoints without this event could not be loaded. {error.message}</Notice>;
   return (
     <>
-      {traces.map(({ event_id, event_type, published_at, fates }) => {
+      {traces.map(({ event_id, event_type, published_at, entry_removed, fates }) => {
         const absent = fates.filter(({ message }) => !message);
         const published = (
           <small>
@@ -39,7 +42,7 @@ export function Absences({ idOrKey, endpoint }: { idOrKey: string; endpoint?: st
         return (
           absent.length > 0 && (
             <Card key={event_id} title={`Not sent: ${event_type || "this event"}`} aside={published}>
-              <Table rows={absent} id={(row) => row.destination} columns={columns} />
+              <Table rows={absent} id={(row) => row.destination} columns={columns(entry_removed)} />
             </Card>
           )
         );

@@ -29,7 +29,7 @@ const columnsFor = (sentTo: (row: MessageSummary) => string | undefined): Column
       <>
         <a href={link(["events", row.id])}>{row.event_type || "Event"}</a> {row.test && <Badge tone="info">Test</Badge>}
         <small class="mono">{row.event_id || row.id}</small>
-        {sentTo(row) && <small class="clipped">To {sentTo(row)}</small>}
+        {sentTo(row) && <small class="breakable">To {sentTo(row)}</small>}
       </>
     ),
   },

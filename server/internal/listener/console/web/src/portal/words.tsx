@@ -98,12 +98,23 @@ export const waitTexts: Partial<Record<WaitCause, string>> = {
   TURN: "It waits for its turn.",
 };
 
-/** Why an endpoint has no delivery of an event. */
-export const absenceTexts: Partial<Record<Fate, string>> = {
+const absenceTexts: Partial<Record<Fate, string>> = {
   FILTERED_OUT: "The endpoint's filter did not include this event.",
-  SWITCHED_OFF: "The endpoint was switched off. While it is on, “Send earlier events” fetches what it has missed.",
-  CREATED_LATER: "The endpoint was added after this event. “Send earlier events” fetches it.",
-  SKIPPED: "It was skipped on request. “Send earlier events” fetches it.",
+  SWITCHED_OFF: "The endpoint was switched off.",
+  CREATED_LATER: "The endpoint was added after this event.",
+  SKIPPED: "It was skipped on request.",
   ERASED: "Its content was erased, and it is not sent any more.",
   NOT_KNOWN: "There is no record of a delivery, and what is still kept does not tell why.",
 };
+
+const remedies: Partial<Record<Fate, string>> = {
+  SWITCHED_OFF: "While it is on, “Send earlier events” fetches what it has missed.",
+  CREATED_LATER: "“Send earlier events” fetches it.",
+  SKIPPED: "“Send earlier events” fetches it.",
+};
+
+/** Why an endpoint has no delivery of an event, and whether it can still get the event. */
+export function absenceText(fate: Fate, entryRemoved: boolean) {
+  if (!remedies[fate]) return absenceTexts[fate];
+  return `${absenceTexts[fate]} ${entryRemoved ? "The event is no longer kept." : remedies[fate]}`;
+}
