@@ -137,6 +137,35 @@ func TestHeldUpgrade(t *testing.T) {
 	})
 }
 
+// A node without a leader cannot tell a held upgrade from one that it has forgotten in a crash. Workers stop for good
+// at UPGRADE_REQUIRED.
+func TestOnlyAConfirmedVersionRefusesACall(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		c := startCluster(t, 3, func(cfg *server.Config) { cfg.HoldUpgrade = true })
+		s := c.through("n3")
+		calls := map[string]string{
+			"subscriptions/workers:read": `{}`,
+			"entries:batch":              `{"entries": [` + strings.Repeat(`{"stream": "a"},`, 99) + `{"stream": "a"}]}`,
+		}
+		answer := func(path string) string {
+			_, body := s.node().raw(t, "POST", "/v1/"+path, strings.NewReader(calls[path]))
+			return string(body)
+		}
+		for path := range calls {
+			s.contains(path, answer(path), "UPGRADE_REQUIRED")
+		}
+		c.Stop("n1")
+		c.Stop("n2")
+		t.Pause(10 * time.Second)
+		for path := range calls {
+			began := time.Now()
+			if body := answer(path); !strings.Contains(body, `"code":14`) || time.Since(began) > 10*time.Second {
+				t.Errorf("%s without a leader, after %s: %.300s", path, time.Since(began), body)
+			}
+		}
+	})
+}
+
 // A backup reads one group after the other, so an upgrade can fall between any two.
 func TestRestoreResumesAnUpgrade(t *testing.T) {
 	raiseShard := func(to uint32) func(context.Context, *server.Node) error {

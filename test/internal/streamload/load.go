@@ -228,11 +228,18 @@ func (l *Load) AwaitRest(ctx context.Context, stall time.Duration, except string
 				least, since = left, time.Now()
 			}
 			if time.Since(since) > stall || !wait(ctx, 200*time.Millisecond) {
-				return errors.Join(fmt.Errorf("subscription %s does not finish: %v", s.Name, state), err, ctx.Err())
+				return errors.Join(l.unfinished(s.Name, state), err, ctx.Err())
 			}
 		}
 	}
 	return nil
+}
+
+// unfinished describes a subscription that makes no progress. A consumer that has stopped is the likeliest cause.
+func (l *Load) unfinished(name string, state []proto.Message) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return fmt.Errorf("subscription %s does not finish; its consumers' problems: %q; its state: %v", name, l.problems, state)
 }
 
 // backlog counts a subscription's unread entries, unsettled messages and open attempts.

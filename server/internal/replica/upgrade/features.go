@@ -19,13 +19,25 @@ const (
 // Settle returns the cluster's upgrade status, after a short wait for an upgrade that is in progress. The first callers
 // of a new cluster therefore get the newest apply version, although every group begins at the oldest version.
 func (u *Upgrader) Settle(ctx context.Context) (Status, error) {
-	return u.Await(ctx, rules.Rule(rules.Newest))
+	return u.await(ctx, rules.Rule(rules.Newest))
 }
 
 // Await is like Settle, but waits only until the cluster's apply version includes one rule, which is a feature that a
 // release has added. If it already does, Await neither waits nor asks other nodes, so a later upgrade that is pending
 // or held costs the call nothing. The status then has only its Features field set.
+//
+// A status without the rule is confirmed by the control group's leader. After a crash, this node's state may be from
+// before the upgrade, and clients do not retry a call that needs one.
 func (u *Upgrader) Await(ctx context.Context, rule rules.Rule) (Status, error) {
+	if control := u.groups.Control; !u.Available(rule) && !control.Ref.Leads() {
+		if err := control.Confirm(ctx); err != nil {
+			return Status{}, err
+		}
+	}
+	return u.await(ctx, rule)
+}
+
+func (u *Upgrader) await(ctx context.Context, rule rules.Rule) (Status, error) {
 	deadline := time.Time{}
 	for !u.Available(rule) {
 		if deadline.IsZero() {

@@ -153,6 +153,12 @@ func (p Publisher) prepare(
 func (p Publisher) find(
 	ctx context.Context, lookup *definitions.Lookup, namespace, name string,
 ) (*definitions.Definition, error) {
+	// Without a leader of the control group, Require alone would wait for one at each item of a batch.
+	if !p.s.upgrader.Available(rules.Streams) {
+		if err := lookup.Refresh(ctx); err != nil {
+			return nil, err
+		}
+	}
 	if err := p.s.upgrader.Require(ctx, rules.Streams, "a stream"); err != nil {
 		return nil, err
 	}
