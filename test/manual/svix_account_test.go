@@ -29,6 +29,7 @@ type svixAccount struct {
 	applications  int
 	requests      atomic.Int64
 	renamed       atomic.Bool // each application and endpoint has a new uid
+	replaced      atomic.Bool // each endpoint has a successor, whose secret and headers are not found
 
 	// The first request for the endpoints of the application stallAt closes stalled, and waits until its caller is gone.
 	stallAt   int
@@ -58,6 +59,7 @@ func newSvixAccount(t *testing.T, applications int, receiver string) *svixAccoun
 		}
 	})
 	routes.HandleFunc("POST /rename", func(http.ResponseWriter, *http.Request) { a.renamed.Store(true) })
+	routes.HandleFunc("POST /replace", func(http.ResponseWriter, *http.Request) { a.replaced.Store(true) })
 	server := httptest.NewServer(routes)
 	t.Cleanup(server.Close)
 	a.url = server.URL
@@ -143,6 +145,9 @@ func (a *svixAccount) endpoints(r *http.Request, app int) any {
 	})
 	if a.renamed.Load() {
 		e["uid"] = "renamed"
+	}
+	if a.replaced.Load() {
+		e["id"] = "ep_1"
 	}
 	if app == elaborate {
 		e["filterTypes"], e["channels"] = []string{"invoice.paid"}, []string{"eu"}

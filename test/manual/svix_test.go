@@ -35,6 +35,14 @@ as cus_0 "{\"http\": {\"url\": \"${RECEIVER/127.0.0.1/localhost}/ok?0\"}}"
 `
 	importAgain = `curl -sf -X POST "$SVIX_SERVER_URL/rename"
 sealane import svix --app app_0,app_1 -o json | jq -c .counts.endpoints`
+	// The header stays the platform's credential, so it gets no mark.
+	overwrite = `endpoint() { curl -sS --fail-with-body -H "Sealane-Namespace: cus_2" localhost:7451/v1/destinations/ep_0 "$@"; }
+endpoint -o /dev/null -X PATCH -d '{"http": {"secret_headers": {"Authorization": {"value": "Bearer ours"}}}}'
+sealane import svix --app app_2 --overwrite -o json | jq -c '[.problems[].what | select(test("authorization"))]'
+endpoint | jq '.labels["sealane.io/portal-headers"]'`
+	importReplaced = `curl -sf -X POST "$SVIX_SERVER_URL/replace"
+sealane import svix --app app_4 > replaced.log 2>&1 && exit 1
+grep -oE 'ep_0: it was deleted in Svix|NOT MOVED: .*404' replaced.log`
 )
 
 func TestImportFromSvix(t *testing.T) {
@@ -49,7 +57,9 @@ func TestImportFromSvix(t *testing.T) {
 	examples = append(examples, doctest.Examples(read(t, "docs/reference/svix.md"))...)
 	outputs := sh.run(append(examples,
 		doctest.Example{Code: afterTheImport},
-		doctest.Example{Code: importAgain, Output: `{"moved":0,"already_there":2,"not_moved":0}`}))
+		doctest.Example{Code: importAgain, Output: `{"moved":0,"already_there":2,"not_moved":0}`},
+		doctest.Example{Code: overwrite, Output: "[]\nnull"},
+		doctest.Example{Code: importReplaced, Output: "ep_0: it was deleted in Svix\nNOT MOVED: …404"}))
 	for _, loss := range []string{
 		`cus_0/ep_0: its header "Content-Type" is left out`, `cus_2/ep_0: its transformation`, `its header "authorization"`,
 	} {
@@ -71,6 +81,9 @@ func TestImportFromSvix(t *testing.T) {
 			if h.Get("Svix-"+name) != h.Get("Webhook-"+name) {
 				t.Errorf("Svix-%s is %q", name, h.Get("Svix-"+name))
 			}
+		}
+		if app == transformed && h.Get("Authorization") != "Bearer ours" {
+			t.Errorf("the overwrite has removed the header that Svix hides: %v", h)
 		}
 		if app == elaborate && (h.Get("X-Api-Key") != "theirs" || h.Get("X-Tenant") != "7") {
 			t.Errorf("the customer's headers are missing in %v", h)

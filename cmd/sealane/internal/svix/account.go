@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/backoff"
 )
 
@@ -63,6 +64,8 @@ type (
 			Enabled bool `json:"enabled"`
 		}
 		transformationHidden bool // Svix has refused to show it
+
+		supplied map[string]*sealanev1.SecretReference // the sensitive headers that have a value in Sealane
 	}
 )
 

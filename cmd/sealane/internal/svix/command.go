@@ -87,9 +87,9 @@ func runAndReport(cmd *cobra.Command, im *importer) error {
 	notMoved, err := im.report.print(im.dryRun, failure == nil)
 	switch {
 	case failure != nil && ctx.Err() != nil:
-		return errors.New("the import was interrupted; the same command goes on with it")
+		return errors.New("the import was interrupted; run the command again to continue")
 	case failure != nil:
-		return &cli.AboutError{What: "the import has stopped, and the same command goes on with it", Err: failure}
+		return &cli.AboutError{What: "the import has stopped; fix the cause and run the command again", Err: failure}
 	case notMoved > 0:
 		return fmt.Errorf("%d %s cannot be moved; the list says why", notMoved, cli.Plural(notMoved, "object"))
 	}

@@ -155,12 +155,17 @@ func secretOf(value string) *sealanev1.SecretReference {
 
 // addHeaders stores an endpoint's headers as secrets as far as the limit allows, because any of them may be one.
 func addHeaders(to *sealanev1.HttpTarget, parts *endpointParts, lost *losses) {
+	supplied := slices.Collect(maps.Keys(parts.supplied))
 	for _, name := range parts.Headers.Sensitive {
+		if hasHeader(supplied, name) {
+			continue
+		}
 		lost.add("Svix does not return the value of its header %.80q; the receiver may refuse requests until it is set",
 			name)
 	}
 	to.Headers = map[string]string{}
 	to.SecretHeaders = map[string]*sealanev1.SecretReference{}
+	maps.Copy(to.SecretHeaders, parts.supplied)
 	for _, name := range slices.Sorted(maps.Keys(parts.Headers.Headers)) {
 		value := parts.Headers.Headers[name]
 		switch {
@@ -174,6 +179,10 @@ func addHeaders(to *sealanev1.HttpTarget, parts *endpointParts, lost *losses) {
 			to.SecretHeaders[name] = secretOf(value)
 		}
 	}
+}
+
+func hasHeader(names []string, name string) bool {
+	return slices.ContainsFunc(names, func(other string) bool { return strings.EqualFold(other, name) })
 }
 
 // filterOf returns an endpoint's event types within the limit of a filter. If they are too many, each group of which

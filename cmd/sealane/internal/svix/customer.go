@@ -37,12 +37,11 @@ func (c *customer) readDestinations(ctx context.Context) error {
 // moveEndpoint copies an endpoint and reports the result. It returns only an error that ends the import.
 func (c *customer) moveEndpoint(ctx context.Context, e *endpoint) error {
 	var lost losses
-	object := "endpoint " + cmp.Or(c.app.UID, c.app.ID) + "/" + cmp.Or(e.UID, e.ID)
+	object := c.endpointTitle(cmp.Or(e.UID, e.ID))
 	result, err := c.ensureEndpoint(ctx, e, &lost)
 	_, unfit := errors.AsType[unfitError](err)
 	switch {
-	case isGone(err):
-	case unfit || concernsOneObject(err):
+	case unfit || isGone(err) || concernsOneObject(err):
 		c.report.fail(endpoints, object, err)
 	case err != nil:
 		return err
@@ -70,6 +69,7 @@ func (c *customer) ensureEndpoint(ctx context.Context, e *endpoint, lost *losses
 	if err != nil {
 		return 0, err
 	}
+	parts.supplied = suppliedHeaders(have, parts.Headers.Sensitive)
 	d, err := destinationOf(e, parts, c.stream, c.typeNames, lost)
 	if err != nil {
 		return 0, unfitError{err}
@@ -79,7 +79,7 @@ func (c *customer) ensureEndpoint(ctx context.Context, e *endpoint, lost *losses
 			lost.add("it was changed in Svix after its import; --overwrite copies it again")
 		}
 		if have.GetVersion() == 1 && !c.dryRun { // an interruption may have come before its second step
-			err = c.markHeaders(ctx, have)
+			err = c.markHeaders(ctx, have, nil)
 		}
 		return present, err
 	}
@@ -89,10 +89,44 @@ func (c *customer) ensureEndpoint(ctx context.Context, e *endpoint, lost *losses
 	if err := c.apply(ctx, name, d, have.GetVersion(), lost); err != nil || len(d.GetHttp().GetSecretHeaders()) == 0 {
 		return moved, err
 	}
-	if have, err = c.read(ctx, name); err != nil {
+	stored, err := c.read(ctx, name)
+	if err != nil {
 		return 0, err
 	}
-	return moved, c.markHeaders(ctx, have)
+	return moved, c.markHeaders(ctx, stored, platformHeaders(have, parts.supplied))
+}
+
+// suppliedHeaders returns the secret headers of an imported endpoint whose values Svix hides. Somebody has set them
+// after the import, and an overwrite could not bring them back.
+func suppliedHeaders(have *sealanev1.Destination, hidden []string) map[string]*sealanev1.SecretReference {
+	supplied := maps.Clone(have.GetHttp().GetSecretHeaders())
+	maps.DeleteFunc(supplied, func(name string, _ *sealanev1.SecretReference) bool { return !hasHeader(hidden, name) })
+	return supplied
+}
+
+// platformHeaders returns the names of the supplied headers that the customer has not set.
+func platformHeaders(have *sealanev1.Destination, supplied map[string]*sealanev1.SecretReference) (names []string) {
+	marks := strings.Fields(have.GetLabels()[catalog.CustomerHeadersLabel])
+	for name, value := range supplied {
+		if !slices.Contains(marks, catalog.SecretMark(value.GetEncrypted())) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// reportDeleted lists the imported endpoints that Svix no longer has. listed holds the IDs of those that it has.
+func (c *customer) reportDeleted(listed map[string]bool) {
+	for _, d := range c.before {
+		if id := d.GetLabels()[idLabel]; id != "" && !listed[id] {
+			c.report.add(endpoints, present, c.endpointTitle(d.GetName()),
+				losses{"it was deleted in Svix after its import, and stays until you delete it"})
+		}
+	}
+}
+
+func (c *customer) endpointTitle(name string) string {
+	return "endpoint " + cmp.Or(c.app.UID, c.app.ID) + "/" + name
 }
 
 // importedFrom returns the destination that an earlier import has made of an endpoint, or nil.
@@ -145,11 +179,13 @@ func dropRefusedHeaders(target *sealanev1.HttpTarget, violations []client.Violat
 
 // markHeaders records that an endpoint's secret headers are the customer's, who could otherwise neither change them nor
 // move the endpoint to another host. The marks are of the encrypted values, so this is a step of its own.
-func (c *customer) markHeaders(ctx context.Context, d *sealanev1.Destination) error {
+func (c *customer) markHeaders(ctx context.Context, d *sealanev1.Destination, except []string) error {
 	var marks []string
 	headers := d.GetHttp().GetSecretHeaders()
 	for _, name := range slices.Sorted(maps.Keys(headers)) {
-		marks = append(marks, catalog.SecretMark(headers[name].GetEncrypted()))
+		if !hasHeader(except, name) {
+			marks = append(marks, catalog.SecretMark(headers[name].GetEncrypted()))
+		}
 	}
 	if len(marks) == 0 {
 		return nil

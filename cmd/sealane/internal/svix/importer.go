@@ -195,18 +195,21 @@ func (im *importer) moveApplication(
 			return err
 		}
 	}
+	listed := map[string]bool{}
 	for e, err := range im.from.endpoints(ctx, app) {
 		if isGone(err) {
 			im.report.fail(endpoints, "the endpoints of "+object, err)
 			return nil
 		}
 		if err == nil {
+			listed[e.ID] = true
 			err = into.moveEndpoint(ctx, e)
 		}
 		if err != nil {
 			return err
 		}
 	}
+	into.reportDeleted(listed)
 	return nil
 }
 
