@@ -43,3 +43,12 @@ func RefuseEmpty(cmd *cobra.Command, flags ...string) error {
 	}
 	return nil
 }
+
+// WarnOfEmpty is RefuseEmpty for flags whose empty value a release has accepted.
+func (a *App) WarnOfEmpty(cmd *cobra.Command, flags ...string) {
+	for _, name := range flags {
+		if RefuseEmpty(cmd, name) != nil {
+			a.Warnf("--%s is empty, so it does not narrow the selection", name)
+		}
+	}
+}

@@ -69,6 +69,11 @@ func (d *deadLetterChoice) filter(a *cli.App, cmd *cobra.Command) (f *sealanev1.
 	return f, err
 }
 
+// scopeFlags are the filters for which an empty value selects everything.
+var scopeFlags = []string{
+	"destination", "subscription", "stream", "failed-for", "error-class", "since", "failed-after", "failed-before",
+}
+
 // operationFilter builds the filter of an operation from the flags. It returns nil if message IDs are given.
 func (d *deadLetterChoice) operationFilter(
 	a *cli.App, cmd *cobra.Command, ids []string, all bool,
@@ -87,6 +92,12 @@ func (d *deadLetterChoice) operationFilter(
 	case !chosen && !all:
 		return nil, cli.Usagef("which? name messages, select dead letters with --destination, --subscription, " +
 			"--stream, --error, --event-type, --failed-for, --error-class, --state or --failed-after, or say --all")
+	}
+	// Programs for earlier releases may pass an empty value on purpose, but they use neither of the two newer filters.
+	if d.errorText == "" && d.eventType == "" {
+		a.WarnOfEmpty(cmd, scopeFlags...)
+	} else if err := cli.RefuseEmpty(cmd, scopeFlags...); err != nil {
+		return nil, err
 	}
 	return d.filter(a, cmd)
 }

@@ -101,7 +101,11 @@ func printCounts(a *cli.App, op *sealanev1.Operation) {
 			fmt.Fprintf(w, "  namespace %s is deleted\n", deleted.GetNamespace())
 		}
 	} else if p.GetMatched() == 0 && !cancelled {
-		fmt.Fprintf(w, "  there was nothing to do: no %s matched\n", kind.thing)
+		thing := kind.thing
+		if op.GetCancelMessages() != nil {
+			thing = "waiting " + thing
+		}
+		fmt.Fprintf(w, "  there was nothing to do: no %s matched\n", thing)
 		return
 	}
 	total := p.GetMatched()

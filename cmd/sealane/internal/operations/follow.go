@@ -97,6 +97,9 @@ func Start(a *cli.App, cmd *cobra.Command, o Flags, req *sealanev1.CreateOperati
 		if f := req.GetPurge().GetFilter(); f != nil {
 			noteReplayed(ctx, a, c, f)
 		}
+		if name := req.GetCancelMessages().GetDestination(); name != "" {
+			noteUnrelayed(ctx, a, c, name)
+		}
 		if ended(op.GetState()) {
 			return finish(a, op)
 		}

@@ -105,3 +105,13 @@ func noteReplayed(ctx context.Context, a *cli.App, c *client.Client, f *sealanev
 	}
 	fmt.Fprintf(a.Err, "left out: %s that match but were replayed; purge such a message by its ID\n", count)
 }
+
+// noteUnrelayed says how many entries a cancellation leaves out, because they wait in an endpoint's stream and are not
+// messages yet. It says nothing if the destination is no endpoint, or if the read fails.
+func noteUnrelayed(ctx context.Context, a *cli.App, c *client.Client, destination string) {
+	found, _ := c.Subscriptions().GetSubscription(ctx, &sealanev1.GetSubscriptionRequest{Name: destination})
+	if s := found.GetSubscription(); s.GetDestination() == destination && s.GetLag() > 0 {
+		fmt.Fprintf(a.Err, "left out: %d that still wait in the stream; `sealane subscription seek` skips them\n",
+			s.GetLag())
+	}
+}
