@@ -24,7 +24,7 @@ func TestTrace(t *testing.T) {
 	for name, scenario := range map[string]func(*streamer, *receiver){
 		"stays true": reasonsStayTrue, "keys": traceByKey, "not known": traceAfterAPurge, "waits": whatMessagesWaitFor,
 		"off": offMeansOff, "off and waiting": offHoldsWaitingMessages, "groups": traceOfGroups, "restore": skipsSurviveARestore,
-		"content is gone": noSeekForWhatIsGone,
+		"content is gone": noSeekForWhatIsGone, "unknown outcome": traceOfAnUnknownOutcome, "off and behind": offNamesTheBacklog,
 	} {
 		scenarios[name] = func(s *streamer) { scenario(s, newReceiver(s.t)) }
 	}
@@ -131,6 +131,29 @@ func noSeekForWhatIsGone(s *streamer, r *receiver) {
 		}
 		pass(2 * time.Minute)
 	}
+}
+
+func traceOfAnUnknownOutcome(s *streamer, r *receiver) {
+	s.put("streams/events", `{}`)
+	s.putDestination("hook", endpointBody(r.URL+"/drop", `"stream": "events"`, `, "retry": {"max_attempts": 2, "initial_backoff": "60s"}`))
+	id := s.publish("events", "x").EventId
+	pass(time.Second)
+	for _, fate := range []string{"WAITING", "FAILED"} {
+		s.fatesAre(id, "hook:"+fate)
+		s.contains(fate, s.traces(id)[0].Fates[0].Explanation, "The receiver may have it")
+		pass(90 * time.Second)
+	}
+}
+
+func offNamesTheBacklog(s *streamer, r *receiver) {
+	s.put("streams/events", `{}`)
+	s.putDestination("full", endpointBody(r.URL, `"stream": "events"`, `, "lane": {"max_pending": 2}`))
+	s.putDestination("idle", endpointBody(r.URL, `"stream": "events"`))
+	s.operate(`"pause_lane": {"destination": "full"}`)
+	s.fill("events", 8)
+	pass(5 * time.Second)
+	s.warns(s.patchDestination("idle", `{"switched_off": true}`).Warnings)
+	s.warns(s.patchDestination("full", `{"switched_off": true}`).Warnings, "skips up to 6 events")
 }
 
 func traceOfGroups(s *streamer, _ *receiver) {

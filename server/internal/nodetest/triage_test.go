@@ -212,7 +212,7 @@ func manyCancellations(s *streamer) {
 	}
 	s.equal("the last", cancel(`,"event_type":"t16"`), "COMPLETED 1")
 	s.equal("one too many", cancel(`,"event_type":"t17"`), "REJECTED 0")
-	s.equal("its dry run", cancel(`,"event_type":"t17","dry_run":true`), "COMPLETED 1")
+	s.equal("its dry run", cancel(`,"event_type":"t17","dry_run":true`), "REJECTED 0")
 	s.equal("everything", cancel(""), "COMPLETED 4")
 	s.caughtUp("w")
 }
@@ -239,7 +239,9 @@ func rateOfAGroup(s *streamer) {
 	if first, later := readFor(time.Second), readFor(time.Minute); first > 2 || later < 11 || later > 13 {
 		s.t.Errorf("%d deliveries in the first second and %d in the next minute, at 12 a minute", first, later)
 	}
-	s.put("subscriptions/w", `{"stream":"jobs","rate_per_minute":0}`)
+	s.contains("an apply without the rate", s.put("subscriptions/w", `{"stream":"jobs"}`), "rate limit was dropped")
+	s.put("subscriptions/w", `{"stream":"jobs","rate_per_minute":12}`)
+	s.equal("the warnings about a rate of 0", s.put("subscriptions/w", `{"stream":"jobs","rate_per_minute":0}`), "")
 	if n := readFor(time.Second); n < 270 {
 		s.t.Errorf("%d deliveries without a limit", n)
 	}

@@ -43,9 +43,9 @@ func (t *Tx) skipUnread(p *Page, lanes []*record.LaneRecord) (*record.Rejection,
 			continue // an earlier cancellation has skipped the same entries
 		}
 		// A cancellation of everything replaces the others when it moves the cursor, so it is never refused.
-		if len(skips) >= record.MaxSkips && !p.DryRun && (!own.HasAll() || len(skips) > record.MaxSkips) {
-			return record.ErrInvalidArgument.With("subscription", "has %d cancellations whose entries it has not read "+
-				"past; let it read on, or cancel without a filter", record.MaxSkips), nil
+		if len(skips) >= record.MaxSkips && (!own.HasAll() || len(skips) > record.MaxSkips) {
+			return record.ErrInvalidArgument.With("subscription", "the group has %d cancellations whose entries it "+
+				"has not read past; let it read on, or cancel without a filter", record.MaxSkips), nil
 		}
 		ranges = append(ranges, unreadRange{uint64(l.Slot), h.Cursor.Position(partition), partition.Head})
 		cursors = append(cursors, h.Cursor)

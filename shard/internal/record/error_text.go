@@ -32,7 +32,8 @@ func ErrorOf(g *Generation) string {
 	case a.Lease == nil:
 		text = a.Cause() + ": " + text
 	}
-	return cutText(text, MaxErrorBytes)
+	// A space at the end would be lost when a user copies the error into a filter.
+	return strings.TrimSuffix(cutText(text, MaxErrorBytes), " ")
 }
 
 // StatementReceiver is the Evidence.Statement of a refusal that the receiver or consumer has stated itself.

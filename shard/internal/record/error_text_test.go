@@ -20,6 +20,7 @@ func TestErrorOfANack(t *testing.T) {
 		"Traceback (most recent call last):\n  File \"a.py\"\n    f()\nReadTimeout: slow\nhint":                     "ReadTimeout: slow",
 		"Traceback (most recent call last):\n  File \"a.py\"\nInvalid: 1 error\nname\n  required\n    see the docs": "Invalid: 1 error",
 		"{\n  \"code\": 7\n}":          `{ "code": 7 }`,
+		strings.Repeat("abc ", 50):     strings.Repeat("abc ", 39) + "abc",
 		"x" + strings.Repeat("é", 200): "x" + strings.Repeat("é", 79),
 	} {
 		if got := ErrorOf(nacked(text)); got != want {

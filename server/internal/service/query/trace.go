@@ -204,19 +204,24 @@ func fateOfMessage(m *sealanev1.MessageSummary) (sealanev1.Fate_Value, string) {
 	if m.GetLastErrorClass() != "" {
 		failure = " The last attempt failed with " + m.GetLastErrorClass() + "."
 	}
+	doubt := ""
+	if m.GetPossibleDuplicate() {
+		doubt = " The receiver may have it all the same."
+	}
+	failure += doubt
 	switch state := m.GetState(); {
 	case state == sealanev1.GenerationState_DELIVERED:
 		return sealanev1.Fate_DELIVERED, "It was delivered at " + timeText(m.GetEndedAt().AsTime()) + "."
 	case m.GetReason() == sealanev1.TerminalReason_ERASED:
-		return sealanev1.Fate_ERASED, erasedText
+		return sealanev1.Fate_ERASED, erasedText + doubt
 	case m.GetReason() == sealanev1.TerminalReason_DISCARDED:
-		return sealanev1.Fate_FAILED, "It has failed, and the group keeps no dead letters."
+		return sealanev1.Fate_FAILED, "It has failed, and the group keeps no dead letters." + doubt
 	case state == sealanev1.GenerationState_DEAD_LETTERED:
 		return sealanev1.Fate_FAILED, fmt.Sprintf("It is a dead letter (%s).%s", m.GetReason(), failure)
 	case state == sealanev1.GenerationState_EXPIRED:
 		return sealanev1.Fate_EXPIRED, "It expired at " + timeText(m.GetEndedAt().AsTime()) + "." + failure
 	case shard.GenerationState(state).Terminal():
-		return sealanev1.Fate_CANCELLED, "It was cancelled at " + timeText(m.GetEndedAt().AsTime()) + "."
+		return sealanev1.Fate_CANCELLED, "It was cancelled at " + timeText(m.GetEndedAt().AsTime()) + "." + doubt
 	}
 	return sealanev1.Fate_WAITING, "It has not been delivered yet."
 }

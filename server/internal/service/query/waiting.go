@@ -124,6 +124,9 @@ func waitForTime(now policy.Time, l *shard.LaneRecord, g *shard.Generation) *sea
 		return waits(sealanev1.WaitCause_TURN, 0, "A recover sends it when its turn comes.")
 	case g.Attempts == 0:
 		return waits(sealanev1.WaitCause_SCHEDULE, g.NextAt, "It is scheduled for a later time.")
+	case g.OpenUnknown > 0:
+		return waits(sealanev1.WaitCause_RETRY, g.NextAt,
+			"The receiver may have it, because an attempt has an unknown outcome. It waits for the next one.")
 	}
 	return waits(sealanev1.WaitCause_RETRY, g.NextAt, "Its last attempt failed with %s, and it waits for the next one.",
 		g.LastErrorClass)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -68,6 +69,9 @@ func (s Endpoints) Plan(ctx context.Context, cmd *catalog.ApplyDestination, forc
 	case stream.Of(t.named.Key) == of.Spec.Name:
 		o.Start = t.last.Options.Start
 		warnings = droppedFilters(t.last.Options, o, "subscribe.")
+		if o.SwitchedOff && !t.last.Options.SwitchedOff {
+			warnings = append(warnings, s.backlogWarning(ctx, t.last)...)
+		}
 	default:
 		t.named.Live = false
 		warnings = []string{fmt.Sprintf("subscribe.stream has changed: entries of the stream %q are no longer sent, "+
@@ -81,6 +85,20 @@ func (s Endpoints) Plan(ctx context.Context, cmd *catalog.ApplyDestination, forc
 	spec.Name = t.named.NextKey(of.Spec.Name, name)
 	cmd.Subscription = &spec
 	return append(warnings, of.FilterWarnings("subscribe.event_types", to.EventTypes, true)...), err
+}
+
+// backlogWarning names the entries that wait in the stream for an endpoint which is being switched off. A later seek to
+// the time of the switch would miss them.
+func (s Endpoints) backlogWarning(ctx context.Context, subscription *definitions.Definition) []string {
+	ctx, cancel := context.WithTimeout(ctx, relayWait) // a shard without a leader must not hold up the switch
+	defer cancel()
+	status := Describe(ctx, s.reader, (*Survey).Subscription, subscription)[0]
+	if status.GetLag() == 0 {
+		return nil
+	}
+	age := time.Duration(math.Ceil(status.GetLagSeconds())) * time.Second
+	return []string{fmt.Sprintf("switched_off also skips up to %d events that still wait in the stream; "+
+		"to fetch them later, seek to before the oldest, which was published %s ago", status.GetLag(), age)}
 }
 
 // mayOwn checks that an endpoint can own the subscription with its name. An existing subscription that already pushes

@@ -33,7 +33,8 @@ function SwitchDialog({ destination: { name, switched_off, subscribe }, noun }: 
         ) : (
           <p>
             Nothing is sent until it is switched on again.
-            {subscribe && " New events are skipped; to have them wait instead, pause it."}
+            {subscribe &&
+              " New events are skipped, and so are those held back while it was disabled or full; to have them wait instead, pause it."}
             {noun === "destination" && " Submits are refused."} What is already waiting keeps waiting, unless it
             expires.
           </p>

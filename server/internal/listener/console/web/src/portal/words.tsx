@@ -92,7 +92,7 @@ export const waitTexts: Partial<Record<WaitCause, string>> = {
   DISABLED: "The endpoint was disabled because it kept failing. It waits until you recover or enable the endpoint.",
   ORDERING_KEY: "It waits for an earlier event that must arrive first.",
   SCHEDULE: "It is scheduled for a later time.",
-  RETRY: "The last attempt failed, and it waits for the next one.",
+  RETRY: "The last attempt was not confirmed by your server, and it waits for the next one.",
   CIRCUIT: "Many requests to this endpoint have failed, so it waits until a trial request succeeds.",
   BLOCKED: "It waits because the endpoint cannot be reached.",
   TURN: "It waits for its turn.",
