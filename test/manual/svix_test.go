@@ -36,10 +36,9 @@ as cus_0 "{\"http\": {\"url\": \"${RECEIVER/127.0.0.1/localhost}/ok?0\"}}"
 	importAgain = `curl -sf -X POST "$SVIX_SERVER_URL/rename"
 sealane import svix --app app_0,app_1 -o json | jq -c .counts.endpoints`
 	// The header stays the platform's credential, so it gets no mark.
-	overwrite = `endpoint() { curl -sS --fail-with-body -H "Sealane-Namespace: cus_2" localhost:7451/v1/destinations/ep_0 "$@"; }
-endpoint -o /dev/null -X PATCH -d '{"http": {"secret_headers": {"Authorization": {"value": "Bearer ours"}}}}'
+	overwrite = `sealane destination update ep_0 --namespace cus_2 'http.secret_headers.Authorization={value: Bearer ours}' > /dev/null
 sealane import svix --app app_2 --overwrite -o json | jq -c '[.problems[].what | select(test("authorization"))]'
-endpoint | jq '.labels["sealane.io/portal-headers"]'`
+curl -sSf -H "Sealane-Namespace: cus_2" localhost:7451/v1/destinations/ep_0 | jq '.labels["sealane.io/portal-headers"]'`
 	importReplaced = `curl -sf -X POST "$SVIX_SERVER_URL/replace"
 sealane import svix --app app_4 > replaced.log 2>&1 && exit 1
 grep -oE 'ep_0: it was deleted in Svix|NOT MOVED: .*404' replaced.log`

@@ -143,6 +143,12 @@ func traceOfAnUnknownOutcome(s *streamer, r *receiver) {
 		s.contains(fate, s.traces(id)[0].Fates[0].Explanation, "The receiver may have it")
 		pass(90 * time.Second)
 	}
+
+	s.patchDestination("hook", `{"retry": {"max_attempts": 1}}`)
+	held := s.publish("events", "y").EventId
+	s.laneBecomes("hook", "uncertain", func(l *sealanev1.Lane) bool { return l.Uncertain == 1 })
+	s.operate(fmt.Sprintf(`"erase": {"stream": "events", "entry_id": %q}`, held))
+	s.contains("after an erasure", s.traces(held)[0].Fates[0].Explanation, "the receiver may have seen it")
 }
 
 func offNamesTheBacklog(s *streamer, r *receiver) {
@@ -150,10 +156,21 @@ func offNamesTheBacklog(s *streamer, r *receiver) {
 	s.putDestination("full", endpointBody(r.URL, `"stream": "events"`, `, "lane": {"max_pending": 2}`))
 	s.putDestination("idle", endpointBody(r.URL, `"stream": "events"`))
 	s.operate(`"pause_lane": {"destination": "full"}`)
-	s.fill("events", 8)
+	s.fill("events", 2)
+	pass(5 * time.Second)
+	s.fill("events", 6)
 	pass(5 * time.Second)
 	s.warns(s.patchDestination("idle", `{"switched_off": true}`).Warnings)
-	s.warns(s.patchDestination("full", `{"switched_off": true}`).Warnings, "skips up to 6 events")
+	warnings := s.patchDestination("full", `{"switched_off": true}`).Warnings
+	s.warns(warnings, "skips up to 6 events")
+
+	s.caughtUp("full")
+	s.setOff("full", false)
+	s.operate(`"resume_lane": {"destination": "full"}`)
+	_, to, _ := strings.Cut(warnings[0], "subscription to ")
+	s.operate(fmt.Sprintf(`"seek": {"subscription": "full", "to": %q}`, to))
+	pass(time.Minute)
+	s.equal("the messages after the advised seek", s.states("full"), "map[DELIVERED:8]")
 }
 
 func traceOfGroups(s *streamer, _ *receiver) {

@@ -36,3 +36,10 @@ func TestStoryNamesTheNextProbe(t *testing.T) {
 		t.Error(out.String())
 	}
 }
+
+func TestErasedMessageIsNotCalledUnsent(t *testing.T) {
+	m := &sealanev1.Message{State: sealanev1.GenerationState_CANCELLED, Reason: sealanev1.TerminalReason_ERASED}
+	if text := stateText(m); !strings.Contains(text, "may have it") {
+		t.Errorf("the state is explained as %q", text)
+	}
+}

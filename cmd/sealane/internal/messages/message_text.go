@@ -52,6 +52,9 @@ func stateText(m *sealanev1.Message) string {
 	if text := groupStateMeans[m.GetState()]; text != "" && groupOf(m.GetDestination()) != "" {
 		return text
 	}
+	if m.GetReason() == sealanev1.TerminalReason_ERASED {
+		return "it is not sent any more; its attempts show whether the receiver may have it"
+	}
 	return explain(stateMeans, m.GetState())
 }
 

@@ -111,7 +111,6 @@ func noteReplayed(ctx context.Context, a *cli.App, c *client.Client, f *sealanev
 func noteUnrelayed(ctx context.Context, a *cli.App, c *client.Client, destination string) {
 	found, _ := c.Subscriptions().GetSubscription(ctx, &sealanev1.GetSubscriptionRequest{Name: destination})
 	if s := found.GetSubscription(); s.GetDestination() == destination && s.GetLag() > 0 {
-		fmt.Fprintf(a.Err, "left out: %d that still wait in the stream; `sealane subscription seek` skips them\n",
-			s.GetLag())
+		fmt.Fprintf(a.Err, "not examined: %d that still wait in the stream, and are not messages yet\n", s.GetLag())
 	}
 }

@@ -212,6 +212,9 @@ func fateOfMessage(m *sealanev1.MessageSummary) (sealanev1.Fate_Value, string) {
 	switch state := m.GetState(); {
 	case state == sealanev1.GenerationState_DELIVERED:
 		return sealanev1.Fate_DELIVERED, "It was delivered at " + timeText(m.GetEndedAt().AsTime()) + "."
+	case m.GetReason() == sealanev1.TerminalReason_ERASED && m.GetAttempts() > 0:
+		// An erasure also ends an UNCERTAIN message, without marking it as a possible duplicate.
+		return sealanev1.Fate_ERASED, erasedText + " It was attempted before that, so the receiver may have seen it."
 	case m.GetReason() == sealanev1.TerminalReason_ERASED:
 		return sealanev1.Fate_ERASED, erasedText + doubt
 	case m.GetReason() == sealanev1.TerminalReason_DISCARDED:

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -92,13 +91,16 @@ func (s Endpoints) Plan(ctx context.Context, cmd *catalog.ApplyDestination, forc
 func (s Endpoints) backlogWarning(ctx context.Context, subscription *definitions.Definition) []string {
 	ctx, cancel := context.WithTimeout(ctx, relayWait) // a shard without a leader must not hold up the switch
 	defer cancel()
+	began := time.Now()
 	status := Describe(ctx, s.reader, (*Survey).Subscription, subscription)[0]
 	if status.GetLag() == 0 {
 		return nil
 	}
-	age := time.Duration(math.Ceil(status.GetLagSeconds())) * time.Second
+	// The time errs on the early side, because the shard's clock may differ a little from this node's.
+	age := time.Duration(status.GetLagSeconds()*float64(time.Second)) + time.Second
+	oldest := began.Add(-age).UTC().Format(time.RFC3339)
 	return []string{fmt.Sprintf("switched_off also skips up to %d events that still wait in the stream; "+
-		"to fetch them later, seek to before the oldest, which was published %s ago", status.GetLag(), age)}
+		"to fetch them later, seek its subscription to %s", status.GetLag(), oldest)}
 }
 
 // mayOwn checks that an endpoint can own the subscription with its name. An existing subscription that already pushes
