@@ -86,6 +86,7 @@ func singleItemsMatchTheGateway(s *streamer) {
 		var compact bytes.Buffer // protojson varies its spaces on purpose
 		s.must(json.Compact(&compact, raw))
 		resp.Header.Del("Content-Length")
+		resp.Header.Del("Date") // a second may pass between two calls
 		return fmt.Sprint(resp.StatusCode, resp.Header, &compact)
 	}
 	large := base64.StdEncoding.EncodeToString(make([]byte, 2<<20))
