@@ -107,19 +107,24 @@ test-compat: release-binaries
 # timers at once. One thread still finds races, because the detector looks for accesses that nothing orders.
 RACE := $(GO) test -race -cpu 1 -vet=off -timeout 28m
 
-.PHONY: race race-server race-server-2 race-rest
-race: race-server race-server-2 race-rest ## the tests of the concurrent packages under the race detector
+# The tests of whole nodes take about an hour, so they are divided by their first letter.
+RACE_NODES := race-nodes-A-D race-nodes-E-M race-nodes-N-R race-nodes-S-Z
+
+.PHONY: race race-server $(RACE_NODES) race-storage race-rest
+race: race-server $(RACE_NODES) race-storage race-rest ## the tests of the concurrent packages under the race detector
 
 race-server:
-	$(RACE) -parallel 1 -run '^Test[A-M]' ./server/...
-
-race-server-2:
-	$(RACE) -parallel 1 -skip '^Test[A-M]' ./server/...
+	$(RACE) -parallel 1 $$($(GO) list ./server/... | grep -v '/nodetest$$')
 	$(RACE) -tags faults ./server/fault
 
+$(RACE_NODES): race-nodes-%:
+	$(RACE) -parallel 1 -run '^(Test|Fuzz)[$*]' ./server/internal/nodetest
+
+race-storage:
+	$(RACE) ./replication/... ./storage/... ./shard/host ./controlops/coordinator
+
 race-rest: test-programs
-	$(RACE) ./replication/... ./storage/... ./shard/host ./controlops/coordinator \
-	  ./delivery/... ./sink ./client ./test/client ./test/brokers ./test/outbox ./cmd/...
+	$(RACE) ./delivery/... ./sink ./client ./test/client ./test/brokers ./test/outbox ./cmd/...
 
 .PHONY: race-short
 race-short: ## a minute of make race: the store and Raft
