@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -262,32 +263,27 @@ func TestGroupsOverLoopback(t *testing.T) {
 	c.same(0, target, append(commands, "last"))
 }
 
-// Large entries are cut into several appends, and the next goes out as soon as the one before is answered. Remedy: no pipeline (transport.go); with
-// one, what is left waits for Raft's commit timeout. On a busy machine a leader may lose its leadership over this; what was not acknowledged
-// then is not looked for.
+// Large entries are cut into several appends. This test uses fake time and an in-memory network, because on a busy
+// machine copying them can take longer than the leader's lease.
 func TestLargeEntries(t *testing.T) {
-	c := newTrio(t, 1, nil)
-	var mu sync.Mutex
-	var acked []string
-	for round := 0; len(acked) < 6; round++ {
-		if round == 10 {
-			t.Fatalf("only %d of 6 large commands were taken", len(acked))
-		}
+	synctest.Test(t, func(t *testing.T) {
+		c := newTrioOn(t, 1, nil, func() (string, vfs.FS) { return "data", vfs.NewMem() }, time.Millisecond)
 		leader := c.leader(0)
+		var names []string
 		var wg sync.WaitGroup
 		for i := range 6 {
+			name := fmt.Sprintf("large-%026d", i)
+			names = append(names, name)
 			wg.Go(func() {
-				ctx, cancel := context.WithTimeout(context.Background(), deadline)
+				ctx, cancel := context.WithTimeout(t.Context(), deadline)
 				defer cancel()
-				command := append(fmt.Appendf(nil, "large-%026d", 10*round+i), make([]byte, maxAppendBytes/3)...)
-				_, _, err := c.groups[leader][0].Do(ctx, replication.Client, command)
-				if mu.Lock(); err == nil {
-					acked = append(acked, string(command[:32]))
+				command := append([]byte(name), make([]byte, maxAppendBytes/3)...)
+				if _, _, err := c.groups[leader][0].Do(ctx, replication.Client, command); err != nil {
+					t.Errorf("%s: %v", name, err)
 				}
-				mu.Unlock()
 			})
 		}
 		wg.Wait()
-	}
-	c.same(0, c.leader(0), acked)
+		c.same(0, leader, names)
+	})
 }
