@@ -125,6 +125,7 @@ func eventIsAdmittedWithItsPublish(s *streamer, r *receiver) {
 	s.put("streams/idle", `{}`)
 	s.putDestination("hook", endpointBody(r.URL+"/hook", `"stream": "idle"`))
 	s.storedMessage("hook", s.publish("idle", "first")) // the relay has caught up after that
+	time.Sleep(200 * time.Millisecond)                  // a follower applies the log entry of that linearizable read a little later
 	log := shardOf(s.t, partsOf(s.node().n).Groups, "hook").Replica.Load().Group
 	deliver := func(through *bench) (event *sealanev1.PublishResponse, entries uint64) {
 		before := log.Applied()
