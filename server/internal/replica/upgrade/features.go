@@ -29,8 +29,8 @@ func (u *Upgrader) Settle(ctx context.Context) (Status, error) {
 // A status without the rule is confirmed by the control group's leader. After a crash, this node's state may be from
 // before the upgrade, and clients do not retry a call that needs one.
 func (u *Upgrader) Await(ctx context.Context, rule rules.Rule) (Status, error) {
-	if control := u.groups.Control; !u.Available(rule) && !control.Ref.Leads() {
-		if err := control.Confirm(ctx); err != nil {
+	if !u.Available(rule) && !u.groups.Control.Ref.Leads() {
+		if err := u.groups.Control.Confirm(ctx); err != nil {
 			return Status{}, err
 		}
 	}
