@@ -39,7 +39,9 @@ func TestStoryNamesTheNextProbe(t *testing.T) {
 
 func TestErasedMessageIsNotCalledUnsent(t *testing.T) {
 	m := &sealanev1.Message{State: sealanev1.GenerationState_CANCELLED, Reason: sealanev1.TerminalReason_ERASED}
-	if text := stateText(m); !strings.Contains(text, "may have it") {
-		t.Errorf("the state is explained as %q", text)
+	for _, m.Destination = range []string{"hook", "jobs:workers"} {
+		if text := stateText(m); !strings.Contains(text, "may have it") {
+			t.Errorf("%s: the state is explained as %q", m.Destination, text)
+		}
 	}
 }

@@ -49,11 +49,11 @@ var groupStateMeans = map[sealanev1.GenerationState_Value]string{
 }
 
 func stateText(m *sealanev1.Message) string {
-	if text := groupStateMeans[m.GetState()]; text != "" && groupOf(m.GetDestination()) != "" {
-		return text
-	}
 	if m.GetReason() == sealanev1.TerminalReason_ERASED {
 		return "it is not sent any more; its attempts show whether the receiver may have it"
+	}
+	if text := groupStateMeans[m.GetState()]; text != "" && groupOf(m.GetDestination()) != "" {
+		return text
 	}
 	return explain(stateMeans, m.GetState())
 }
