@@ -20,8 +20,8 @@ type Lookup struct {
 // NewLookup begins the lookups of a request that has been received completely.
 func (c *Cache) NewLookup() Lookup { return Lookup{cache: c} }
 
-// Refresh catches up with the control group's leader, or returns the result of the request's earlier try.
-func (l *Lookup) Refresh(ctx context.Context) error {
+// refresh catches up with the control group's leader, or returns the result of the request's earlier try.
+func (l *Lookup) refresh(ctx context.Context) error {
 	if !l.asked {
 		l.asked = true
 		l.err = l.cache.groups.Control.Refresh(ctx)
@@ -50,7 +50,7 @@ func (l *Lookup) readDestination(ctx context.Context, namespace, name string) (*
 	control := l.cache.groups.Control
 	v, ok, err := catalog.Newest(control.State, namespace, name)
 	if err == nil && (!ok || v.Deleted) && !control.Ref.Leads() {
-		if err = l.Refresh(ctx); err == nil {
+		if err = l.refresh(ctx); err == nil {
 			v, ok, err = catalog.Newest(control.State, namespace, name)
 		}
 	}

@@ -25,6 +25,16 @@ type envelope struct {
 	rawHeaders              http.Header       // of a raw submit
 	sequence                *propose.Sequence // keeps the order of each ordering key; nil in a call of Submit
 	overQuota               error             // the refusal of an earlier item of the same request
+	unavailable             error             // the same, for a feature that the cluster may not have yet
+}
+
+// require checks that the cluster has the one feature which the items of a request may need. A refusal can take
+// seconds, so the later items share the first one.
+func (s *Service) require(ctx context.Context, e *envelope, rule rules.Rule, what string) error {
+	if e.unavailable == nil {
+		e.unavailable = s.upgrader.Require(ctx, rule, what)
+	}
+	return e.unavailable
 }
 
 // envelopeOf builds the envelope of a call from its context. An invalid traceparent is ignored, as W3C Trace Context

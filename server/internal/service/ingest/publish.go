@@ -141,7 +141,7 @@ func (p Publisher) prepare(
 	if err := c.Err(); err != nil {
 		return nil, nil, err
 	}
-	d, err := p.find(ctx, lookup, e.namespace, m.GetStream())
+	d, err := p.find(ctx, lookup, e, m.GetStream())
 	if err != nil {
 		return nil, nil, err
 	}
@@ -151,18 +151,12 @@ func (p Publisher) prepare(
 }
 
 func (p Publisher) find(
-	ctx context.Context, lookup *definitions.Lookup, namespace, name string,
+	ctx context.Context, lookup *definitions.Lookup, e *envelope, name string,
 ) (*definitions.Definition, error) {
-	// Without a leader of the control group, Require alone would wait for one at each item of a batch.
-	if !p.s.upgrader.Available(rules.Streams) {
-		if err := lookup.Refresh(ctx); err != nil {
-			return nil, err
-		}
-	}
-	if err := p.s.upgrader.Require(ctx, rules.Streams, "a stream"); err != nil {
+	if err := p.s.require(ctx, e, rules.Streams, "a stream"); err != nil {
 		return nil, err
 	}
-	return lookup.Definition(ctx, catalog.Streams, namespace, name)
+	return lookup.Definition(ctx, catalog.Streams, e.namespace, name)
 }
 
 // route chooses the partition of an entry, sets the command's partition and payload hash, and returns the partition's
@@ -180,7 +174,7 @@ func (p Publisher) route(d *definitions.Definition, cmd *shard.Publish) *group.S
 // error other than replication.ErrMaybeAccepted, nothing was appended.
 func (p Publisher) Append(ctx context.Context, namespace, name string, cmd *shard.Publish) (entryID string, err error) {
 	lookup := p.s.definitions.NewLookup()
-	d, err := p.find(ctx, &lookup, namespace, name)
+	d, err := p.find(ctx, &lookup, &envelope{namespace: namespace}, name)
 	if err != nil {
 		return "", err
 	}

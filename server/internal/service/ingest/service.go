@@ -89,7 +89,7 @@ func (s *Service) prepare(
 	// The destination allows these headers, but the shard may not support them: after a restore from the middle of an
 	// upgrade, a shard can have an older apply version than its destinations.
 	if len(cmd.Headers) > 0 {
-		if err := s.upgrader.Require(ctx, rules.MessageHeaders, "headers"); err != nil {
+		if err := s.require(ctx, e, rules.MessageHeaders, "headers"); err != nil {
 			return nil, nil, err
 		}
 	}

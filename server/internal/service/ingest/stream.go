@@ -129,6 +129,7 @@ func (st *pipeline[In, Out]) proposeItems(ctx context.Context, items []In) error
 		st.answer(r)
 	}
 	st.envelope.overQuota = nil
+	st.envelope.unavailable = nil
 	for _, item := range items {
 		st.start(ctx, &lookup, &st.envelope, item, answer)
 	}
