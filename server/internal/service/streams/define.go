@@ -48,10 +48,8 @@ func (s *Streams) streamSpec(
 	if last != nil {
 		partitions = last.Spec.Lane.Spread
 	}
-	if wanted := cmp.Or(m.GetPartitions(), partitions); wanted != partitions {
-		c.Fail("partitions", "is fixed at creation: it is %d, and cannot become %d; "+
-			"create another stream, and move the publishers and subscriptions to it", partitions, wanted)
-	}
+	checkImmutable(&c, "partitions", partitions, cmp.Or(m.GetPartitions(), partitions),
+		"create another stream, and move the publishers and subscriptions to it")
 	request.Between(&c, "partitions", &partitions, 1, stream.MaxPartitions)
 	d = policies(&c, &sealanev1.Destination{IdempotencyWindow: m.GetIdempotencyWindow()}, stream.KindStream)
 	if c.Err() != nil {
@@ -85,9 +83,10 @@ func (s *Streams) streamSpec(
 	return d, err
 }
 
-func checkImmutable[T comparable](c *request.Checker, field string, was, is T) {
+func checkImmutable[T comparable](c *request.Checker, field string, was, is T, advice string) {
 	if was != is {
-		c.Fail(field, "is fixed at creation: it is %v, and cannot become %v", was, request.Clipped(fmt.Sprint(is)))
+		c.Fail(field, "is fixed at creation: it is %v, and cannot become %v; %s",
+			was, request.Clipped(fmt.Sprint(is)), advice)
 	}
 }
 

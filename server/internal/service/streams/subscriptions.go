@@ -137,10 +137,11 @@ func (s *Subscriptions) spec(
 // checkImmutableOptions refuses a change to a subscription's stream, type or destination, and carries the original
 // start option over to next.
 func checkImmutableOptions(c *request.Checker, was, next *sealanev1.Subscription) (warnings []string) {
-	checkImmutable(c, "stream", was.Stream, next.Stream)
-	checkImmutable(c, "type", was.Type, next.Type)
+	const advice = "create another subscription"
+	checkImmutable(c, "stream", was.Stream, next.Stream, advice)
+	checkImmutable(c, "type", was.Type, next.Type, advice)
 	if was.Type == next.Type {
-		checkImmutable(c, "destination", was.Destination, next.Destination)
+		checkImmutable(c, "destination", was.Destination, next.Destination, advice)
 	}
 	if next.Sources["start"] == sourceExplicit && c.Start("start", next.Start).String() != was.Start {
 		warnings = append(warnings, "start has no effect on a subscription that exists; seek moves it")
