@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/server/backup"
 	"github.com/sealane/sealane/server/secret"
@@ -171,6 +172,33 @@ func offNamesTheBacklog(s *streamer, r *receiver) {
 	s.operate(fmt.Sprintf(`"seek": {"subscription": "full", "to": %q}`, to))
 	pass(time.Minute)
 	s.equal("the messages after the advised seek", s.states("full"), "map[DELIVERED:8]")
+}
+
+func TestOffNamesTheBacklogByTheClockOfItsShard(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		m := t.NewMachine("n1", withNewClusterKey(t))
+		m.Clock.Step(-time.Hour, 0)
+		offNamesTheBacklog(newStreamer(t, m.Start()), newReceiver(t))
+	})
+}
+
+func TestOffWarnsOfABacklogThatItCannotCount(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		c := startCluster(t, 3)
+		s := c.through()
+		s.put("streams/events", `{"partitions": 4}`)
+		s.putDestination("hook", endpointBody(newReceiver(t).URL, `"stream": "events"`, `, "profile": "none"`))
+		t.Pause(time.Minute) // the leaders spread over all nodes
+		silent := c.follower()
+		asked := "n1"
+		if silent == asked {
+			asked = "n2"
+		}
+		t.Network.Hold(silent, asked)
+		time.AfterFunc(1500*time.Millisecond, t.Network.Heal)
+		s = c.through(asked)
+		s.warns(s.patchDestination("hook", `{"switched_off": true}`).Warnings, "they were not counted")
+	})
 }
 
 func traceOfGroups(s *streamer, _ *receiver) {

@@ -91,16 +91,19 @@ func (s Endpoints) Plan(ctx context.Context, cmd *catalog.ApplyDestination, forc
 func (s Endpoints) backlogWarning(ctx context.Context, subscription *definitions.Definition) []string {
 	ctx, cancel := context.WithTimeout(ctx, relayWait) // a shard without a leader must not hold up the switch
 	defer cancel()
-	began := time.Now()
-	status := Describe(ctx, s.reader, (*Survey).Subscription, subscription)[0]
-	if status.GetLag() == 0 {
+	survey := NewSurvey(ctx, s.reader, subscription)
+	defer survey.Close()
+	backlog := survey.tally(subscription, false)
+	if backlog.out.Status == StatusUnknown {
+		return []string{"switched_off also skips any events that still wait in the stream; " +
+			"they were not counted, because a shard did not answer"}
+	}
+	if backlog.lag == 0 {
 		return nil
 	}
-	// The time errs on the early side, because the shard's clock may differ a little from this node's.
-	age := time.Duration(status.GetLagSeconds()*float64(time.Second)) + time.Second
-	oldest := began.Add(-age).UTC().Format(time.RFC3339)
+	oldest := convert.Timestamp(backlog.unreadSince).AsTime().Format(time.RFC3339Nano)
 	return []string{fmt.Sprintf("switched_off also skips up to %d events that still wait in the stream; "+
-		"to fetch them later, seek its subscription to %s", status.GetLag(), oldest)}
+		"to fetch them later, seek its subscription to %s", backlog.lag, oldest)}
 }
 
 // mayOwn checks that an endpoint can own the subscription with its name. An existing subscription that already pushes

@@ -103,7 +103,7 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 		collectStream(ch, survey.Stream(d))
 	}
 	for _, d := range survey.readers {
-		collectSubscription(ch, survey.tally(d, false))
+		collectSubscription(ch, survey.tally(d, false).out)
 	}
 	if chosen := c.chosen.Load(); chosen != nil {
 		ch <- prometheus.MustNewConstMetric(omittedMetric, prometheus.GaugeValue, float64(chosen.omitted))

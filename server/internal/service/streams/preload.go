@@ -65,7 +65,7 @@ func (s *Survey) first(
 	}
 	ranking := make([]ranked, len(all))
 	for i, d := range all {
-		ranking[i] = ranked{d, s.tally(d, true)}
+		ranking[i] = ranked{d, s.tally(d, true).out}
 	}
 	slices.SortFunc(ranking, func(a, b ranked) int {
 		if by := order(a.status, b.status); by != 0 {

@@ -18,7 +18,7 @@ import (
 
 // Subscription returns a subscription with its status.
 func (s *Survey) Subscription(d *definitions.Definition) *sealanev1.Subscription {
-	out := s.tally(d, false)
+	out := s.tally(d, false).out
 	out.Version = uint32(d.Version.Version)
 	out.CreatedAt = convert.Timestamp(d.CreatedAt)
 	proto.Merge(out, d.Options)
@@ -35,6 +35,7 @@ type tally struct {
 	held               bool // a message waits for an operator
 	consumerCount      uint32
 	unread, unsettled  time.Duration // ages of the oldest unread entry and the oldest unsettled one
+	unreadSince        policy.Time   // when the oldest unread entry was published, by the clock of its shard
 	partial            bool          // there may be older entries and more leases than were counted
 	consumers          map[string]*sealanev1.SubscriptionConsumer
 
@@ -42,16 +43,16 @@ type tally struct {
 	key     string
 }
 
-// tally returns a subscription's names and status, without its options. With estimate set, the result is cheaper to
+// tally gathers a subscription's names and status, without its options. With estimate set, the result is cheaper to
 // compute and accurate enough only for ranking.
-func (s *Survey) tally(d *definitions.Definition, estimate bool) *sealanev1.Subscription {
+func (s *Survey) tally(d *definitions.Definition, estimate bool) *tally {
 	out := &sealanev1.Subscription{
 		Namespace: d.Namespace,
 		Name:      d.Options.Name,
 		Stream:    d.Options.Stream,
 		Type:      d.Options.Type,
 	}
-	t := &tally{out: out, of: d, estimate: estimate}
+	t := &tally{out: out, of: d, estimate: estimate, unreadSince: policy.MaxTime}
 	known := true
 	if d.Subscription.Type == stream.Group {
 		out.Lane = d.Spec.Name
@@ -67,7 +68,7 @@ func (s *Survey) tally(d *definitions.Definition, estimate bool) *sealanev1.Subs
 		out.Status = StatusUnknown
 		out.Totals = nil
 	}
-	return out
+	return t
 }
 
 func (t *tally) finish() {
@@ -131,6 +132,7 @@ func (t *tally) addCursor(p *partition, name shard.Part) error {
 		}
 		t.lag += p.Count(at, p.Head)
 		t.unread = max(t.unread, p.age(oldest))
+		t.unreadSince = min(t.unreadSince, oldest)
 	}
 	out.HoldsRetention = out.HoldsRetention || p.plan.Holder() == name.Key
 	out.Blocked = cmp.Or(out.Blocked, c.Blocked)
