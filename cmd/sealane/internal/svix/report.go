@@ -51,6 +51,7 @@ type report struct {
 	counts    map[kind]*counts
 	problems  []problem
 	printedAt time.Time
+	hasWaited bool
 }
 
 func newReport(a *cli.App) *report {
@@ -87,6 +88,10 @@ func (r *report) fail(k kind, object string, why error) {
 func (r *report) waiting(why string, pause time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if !r.hasWaited { // the first failure often means a wrong address, so it is shown at once
+		r.hasWaited = true
+		r.printedAt = time.Time{}
+	}
 	r.progress(fmt.Sprintf("; waiting %s: %s", cli.Duration(pause), cli.Printable(why)))
 }
 

@@ -70,6 +70,16 @@ func TestListing(t *testing.T) {
 	}
 }
 
+func TestFirstFailureIsShownAtOnce(t *testing.T) {
+	var out strings.Builder
+	r := newReport(&cli.App{Err: &out})
+	r.waiting("first", time.Second)
+	r.waiting("second", time.Second)
+	if !strings.HasSuffix(out.String(), ": first\n") {
+		t.Errorf("the progress is %q", out.String())
+	}
+}
+
 func TestLongFilter(t *testing.T) {
 	var known []string
 	for i := range 100 {
