@@ -16,7 +16,7 @@ var serverLibraries = []string{
 	"controlops/coordinator", "delivery/...", "replication", "replication/peer", "shard/host", "shard/logcodec", "storage",
 	"server/access", "server/backup", "server/certificate", "server/fault", "server/files", "server/membership",
 	"server/secret", "server/tracing",
-	"internal/backoff", "internal/bootid", "internal/dialtrace", "internal/durable", "internal/fair",
+	"internal/backoff", "internal/bootid", "internal/credential", "internal/dialtrace", "internal/durable", "internal/fair",
 	"internal/idempotent", "internal/input", "internal/newfields", "internal/outboxrelay", "internal/trust",
 }
 

@@ -39,6 +39,10 @@ sealane import svix --app app_0,app_1 -o json | jq -c .counts.endpoints`
 	overwrite = `sealane destination update ep_0 --namespace cus_2 'http.secret_headers.Authorization={value: Bearer ours}' > /dev/null
 sealane import svix --app app_2 --overwrite -o json | jq -c '[.problems[].what | select(test("authorization"))]'
 curl -sSf -H "Sealane-Namespace: cus_2" localhost:7451/v1/destinations/ep_0 | jq '.labels["sealane.io/portal-headers"]'`
+	overwriteWithAnotherHost = `sealane destination update ep_0 --namespace cus_2 "http.url=${RECEIVER/127.0.0.1/localhost}/ok" \
+  'http.secret_headers.Authorization={value: Bearer for localhost}' > /dev/null
+sealane import svix --app app_2 --overwrite -o json | jq '[.problems[].what | select(test("authorization"))] | length'
+curl -sSf -H "Sealane-Namespace: cus_2" localhost:7451/v1/destinations/ep_0 | jq '.http.secret_headers | length'`
 	importReplaced = `curl -sf -X POST "$SVIX_SERVER_URL/replace"
 sealane import svix --app app_4 > replaced.log 2>&1 && exit 1
 grep -oE 'ep_0: it was deleted in Svix|NOT MOVED: .*404' replaced.log`
@@ -57,6 +61,7 @@ func TestImportFromSvix(t *testing.T) {
 	outputs := sh.run(append(examples,
 		doctest.Example{Code: afterTheImport},
 		doctest.Example{Code: importAgain, Output: `{"moved":0,"already_there":2,"not_moved":0}`},
+		doctest.Example{Code: overwriteWithAnotherHost, Output: "1\n0"},
 		doctest.Example{Code: overwrite, Output: "[]\nnull"},
 		doctest.Example{Code: importReplaced, Output: "ep_0: it was deleted in Svix\nNOT MOVED: …404"}))
 	for _, loss := range []string{

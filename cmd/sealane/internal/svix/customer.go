@@ -11,6 +11,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/credential"
 )
 
 // customer copies the endpoints of one application.
@@ -69,7 +70,10 @@ func (c *customer) ensureEndpoint(ctx context.Context, e *endpoint, lost *losses
 	if err != nil {
 		return 0, err
 	}
-	parts.supplied = suppliedHeaders(have, parts.Headers.Sensitive)
+	// The customer can change the URL in Svix, and a secret that was set for one server must not follow it to another.
+	if !c.overwrite || credential.SameOrigin(have.GetHttp().GetUrl(), e.URL) {
+		parts.supplied = suppliedHeaders(have, parts.Headers.Sensitive)
+	}
 	d, err := destinationOf(e, parts, c.stream, c.typeNames, lost)
 	if err != nil {
 		return 0, unfitError{err}
@@ -106,9 +110,8 @@ func suppliedHeaders(have *sealanev1.Destination, hidden []string) map[string]*s
 
 // platformHeaders returns the names of the supplied headers that the customer has not set.
 func platformHeaders(have *sealanev1.Destination, supplied map[string]*sealanev1.SecretReference) (names []string) {
-	marks := strings.Fields(have.GetLabels()[catalog.CustomerHeadersLabel])
 	for name, value := range supplied {
-		if !slices.Contains(marks, catalog.SecretMark(value.GetEncrypted())) {
+		if !credential.IsCustomers(have, value) {
 			names = append(names, name)
 		}
 	}

@@ -1,9 +1,7 @@
 package portal
 
 import (
-	"cmp"
 	"maps"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -11,6 +9,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/credential"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 	"github.com/sealane/sealane/server/secret"
@@ -21,13 +20,6 @@ import (
 // maxSecretHeaders repeats a destination's limit on secret headers, so that it can be checked before anything is
 // encrypted.
 const maxSecretHeaders = 8
-
-func mark(ref *sealanev1.SecretReference) string { return catalog.SecretMark(ref.GetEncrypted()) }
-
-func isCustomerSecret(d *sealanev1.Destination, ref *sealanev1.SecretReference) bool {
-	marks := strings.Fields(d.GetLabels()[catalog.CustomerHeadersLabel])
-	return ref.GetEncrypted() != "" && slices.Contains(marks, mark(ref))
-}
 
 // secretHeaders returns the secret headers and labels to store for an endpoint. The platform's headers stay unchanged,
 // and the customer's are replaced by the requested ones. A customer's header that is requested without a value keeps
@@ -41,7 +33,7 @@ func (c *call) secretHeaders(
 	headers, stored := map[string]*sealanev1.SecretReference{}, map[string]*sealanev1.SecretReference{}
 	for name, ref := range current.GetHttp().GetSecretHeaders() {
 		stored[strings.ToLower(name)] = ref
-		if !isCustomerSecret(current, ref) {
+		if !credential.IsCustomers(current, ref) {
 			headers[name] = ref
 		}
 	}
@@ -49,7 +41,7 @@ func (c *call) secretHeaders(
 	for _, name := range slices.Sorted(maps.Keys(want.GetSecretHeaders())) {
 		field := "http.secret_headers." + request.Clipped(name)
 		ref := stored[strings.ToLower(name)]
-		if ref != nil && !isCustomerSecret(current, ref) {
+		if ref != nil && !credential.IsCustomers(current, ref) {
 			return nil, nil, apierr.Violated(apierr.ErrNotForPortal, field, "is set by the provider")
 		}
 		if value := want.GetSecretHeaders()[name].GetValue(); value != "" || ref == nil {
@@ -58,7 +50,7 @@ func (c *call) secretHeaders(
 			}
 		}
 		headers[name] = ref
-		marks = append(marks, mark(ref))
+		marks = append(marks, catalog.SecretMark(ref.GetEncrypted()))
 	}
 	labels = map[string]string{}
 	maps.Copy(labels, current.GetLabels())
@@ -94,7 +86,7 @@ func hasPlatformCredentials(d *sealanev1.Destination) bool {
 	var holds func(protoreflect.Message) bool
 	holds = func(m protoreflect.Message) bool {
 		if ref, ok := m.Interface().(*sealanev1.SecretReference); ok {
-			return !isCustomerSecret(d, ref)
+			return !credential.IsCustomers(d, ref)
 		}
 		for field, value := range m.Range {
 			if slices.ContainsFunc(children(field, value), holds) {
@@ -104,24 +96,4 @@ func hasPlatformCredentials(d *sealanev1.Destination) bool {
 		return false
 	}
 	return holds(rest.ProtoReflect())
-}
-
-func sameOrigin(a, b string) bool { return origin(a) != "" && origin(a) == origin(b) }
-
-var defaultPorts = map[string]string{"http": "80", "https": "443"}
-
-// origin returns a URL's scheme, host and port as a comparable string, or "" if the text is not a URL. It lowercases
-// only ASCII letters, because Unicode case folding could make two different hosts compare equal.
-func origin(text string) string {
-	u, err := url.Parse(strings.TrimSpace(text))
-	if err != nil || u.Hostname() == "" {
-		return ""
-	}
-	host := strings.Map(func(r rune) rune {
-		if r >= 'A' && r <= 'Z' {
-			return r + 'a' - 'A'
-		}
-		return r
-	}, u.Hostname())
-	return u.Scheme + " " + host + " " + cmp.Or(u.Port(), defaultPorts[u.Scheme])
 }

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/credential"
 	"github.com/sealane/sealane/internal/input"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/mapping/adapter/kinds"
@@ -140,7 +141,7 @@ func (c *call) settings(current, want *sealanev1.Destination) (*sealanev1.Destin
 	}
 	// An endpoint that carries the platform's credentials must keep its URL's origin. Otherwise a customer could point
 	// the endpoint at its own server and read those credentials.
-	if hasPlatformCredentials(current) && !sameOrigin(current.GetHttp().GetUrl(), want.GetHttp().GetUrl()) {
+	if hasPlatformCredentials(current) && !credential.SameOrigin(current.GetHttp().GetUrl(), want.GetHttp().GetUrl()) {
 		return nil, apierr.Violated(apierr.ErrNotForPortal, "http.url",
 			"must keep its scheme, host and port, because the provider has given this endpoint credentials")
 	}

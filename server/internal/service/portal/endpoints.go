@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/sealane/sealane/internal/credential"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 
@@ -53,7 +54,7 @@ func noEndpoint(name string) error {
 func view(d *sealanev1.Destination) *sealanev1.Destination {
 	out := proto.CloneOf(d)
 	maps.DeleteFunc(out.GetHttp().GetSecretHeaders(), func(_ string, ref *sealanev1.SecretReference) bool {
-		return !isCustomerSecret(d, ref)
+		return !credential.IsCustomers(d, ref)
 	})
 	maps.DeleteFunc(out.GetHttp().GetHeaders(), func(name, _ string) bool {
 		return slices.Contains(d.GetSetByPlatform(), "http.headers."+name)

@@ -106,7 +106,7 @@ func TestAllowedCallsAreUnary(t *testing.T) {
 
 func TestPlatformCredentials(t *testing.T) {
 	const sealed = `{"encrypted": "sealed:1"}`
-	own := mark(&sealanev1.SecretReference{Source: &sealanev1.SecretReference_Encrypted{Encrypted: "sealed:1"}})
+	own := catalog.SecretMark("sealed:1")
 	for settings, want := range map[string]bool{
 		`"headers": {"X-Team": "a"}`: false,
 		`"signing": {"standard_webhooks": {"secret": {"encrypted": "sealed:2"}}}`: false,
@@ -121,18 +121,6 @@ func TestPlatformCredentials(t *testing.T) {
 		must(d, protojson.Unmarshal(fmt.Appendf(nil, `{"labels": {%q: %q}, "http": {%s}}`, catalog.CustomerHeadersLabel, own, settings), d))
 		if got := hasPlatformCredentials(d); got != want {
 			t.Errorf("%s: %t", settings, got)
-		}
-	}
-}
-
-func TestSameOrigin(t *testing.T) {
-	for other, want := range map[string]bool{
-		"https://kiosk.example/b?c": true, " HTTPS://KIOSK.example:443/ ": true,
-		"http://kiosk.example/a": false, "https://kiosk.example:8443/a": false, "https://kiosk.example.other.example/a": false,
-		"https://kiosk.example@other.example/a": false, "https://\u212aiosk.example/a": false, "//kiosk.example/a": false, "": false,
-	} {
-		if got := sameOrigin("https://kiosk.example/a", other); got != want {
-			t.Errorf("%q: %t", other, got)
 		}
 	}
 }
