@@ -119,7 +119,7 @@ func TestStreamDeletionsSayWhatTheyDo(t *testing.T) {
 	s := newScene(t)
 	s.prints(t, "", "stream apply orders", "orders")
 	s.prints(t, "{name: d, http: {url: 'http://SINK/hang'}}", "destination apply -f -", "applied")
-	s.prints(t, "", "lane pause d --reason test", "paused")
+	s.prints(t, "", "lane pause d --reason test --wait", "paused")
 	s.prints(t, "", "subscription apply push --stream orders --destination d", "push")
 	s.prints(t, "x", "stream publish orders", "0-1")
 	testwait.Until(t, "the entry is relayed", func() bool { return strings.Contains(s.run(t, "message list"), "msg_") })

@@ -438,6 +438,7 @@ func gateCommand(
 	}
 	c.Flags().Uint32Var(&slot, "slot", 0, "only this lane of the destination; default: all")
 	RunFlags(c, &operation, &why, &dryRun)
+	c.Flags().Bool("wait", false, "has no effect, because this command always waits")
 	return c
 }
 
