@@ -24,6 +24,14 @@ func (m *Machine) UseVolume(bytes int64) {
 	m.volumeBytes = bytes
 }
 
+// SetFreeSpace resizes the volume of the running node, as when another program takes or returns space.
+func (m *Machine) SetFreeSpace(bytes int64) {
+	v := m.volume.Load()
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.size = v.usage.Used + bytes
+}
+
 // VolumeUsage describes a volume. Peak and Refused cover all processes of the machine.
 type VolumeUsage struct {
 	Used    int64 // bytes

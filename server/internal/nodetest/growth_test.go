@@ -131,6 +131,37 @@ func TestAddingShardsWaitsForDiskSpace(t *testing.T) {
 	})
 }
 
+func TestDiskFillsWhileShardsAreAdded(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		const shards = 20
+		c := &trio{t.NewCluster(3, func(cfg *server.Config) { cfg.Shards = 1 }), t}
+		for _, m := range c.Machines {
+			m.UseVolume(largeVolume)
+		}
+		c.StartAll()
+		c.until(t.Context(), "n1", "all voters", replicated(3))
+		s := c.through("n1")
+		rest(s, &sealanev1.Operation{}, "POST operations",
+			fmt.Sprintf(`{"operation_id": "grow", "reason": "test", "add_shards": {"to": %d}}`, shards))
+		operation := func() *sealanev1.Operation { return rest(s, &sealanev1.Operation{}, "GET operations/grow", "") }
+		s.until("the first new shards begin", func() bool { return len(partsOf(c.Node("n3")).Groups.Shards()) > 1 })
+		if operation().State == sealanev1.OperationState_COMPLETED {
+			t.Fatal("the operation has ended before the disk filled")
+		}
+
+		c.Machines["n3"].SetFreeSpace(16 << 20)
+		t.Pause(time.Minute)
+		s.contains("the findings", fmt.Sprint(c.status(t.Context(), "n1").GetFindings()), "disk")
+
+		c.Machines["n3"].SetFreeSpace(largeVolume)
+		s.until("the operation ends", func() bool { return operation().State == sealanev1.OperationState_COMPLETED })
+		c.until(t.Context(), "n3", "all shards have their voters", func(now *sealanev1.Cluster) bool {
+			return len(now.GetShards()) == shards && replicated(3)(now)
+		})
+		s.operate(`"verify_digests": {}`)
+	})
+}
+
 func TestFiveReplicasSurviveAnyTwoNodes(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startCluster(t, 4, func(cfg *server.Config) { cfg.Replicas = 5 })
