@@ -106,6 +106,30 @@ func TestWildStreamTraffic(t *testing.T) {
 	}
 }
 
+// Lanes and partitions are written at the end of an entry. If a whole history is one entry, the state has none of them
+// yet, so a command fails that reads one from there.
+func TestStreamHistoryInOneEntry(t *testing.T) {
+	for seed := range streamSeeds(300) {
+		t, s := seeded{t, seed}, shardtest.NewShard()
+		traffic := shardtest.NewStreamTraffic(rand.New(rand.NewPCG(seed, 3)))
+		traffic.Wild = true
+		whole := &shard.Entry{Index: 1, Stamp: s.Now, Owner: s.Owner}
+		for range 8 {
+			e, err := traffic.Next(s)
+			noError(t, err)
+			// A trim is planned from this history, so the other must not differ in its IDs, deadlines or leader.
+			e.Stamp, e.Owner = whole.Stamp, whole.Owner
+			s.Now, s.Owner = whole.Stamp, whole.Owner
+			results, _ := apply(t, s.Machine, s.State, e)
+			traffic.Learn(e, results)
+			whole.Commands = append(whole.Commands, e.Commands...)
+		}
+		s = shardtest.NewShard()
+		apply(t, s.Machine, s.State, whole)
+		recount(t, s.State, whole)
+	}
+}
+
 // streamStep applies the next entry, also by a machine with cold caches, and checks what needs no model.
 func streamStep(t fataler, traffic *shardtest.StreamTraffic, s *shardtest.Shard, incarnation uint64) (*shard.Entry, []shard.Result) {
 	e, err := traffic.Next(s)

@@ -130,6 +130,13 @@ func (p *Page) cancels(m *record.Message, g *record.Generation) bool {
 // countUncancellable counts the selected generations that are in flight or UNCERTAIN. If there are too many to examine,
 // it counts all that the lanes have.
 func (t *Tx) countUncancellable(p *Page, lanes []*record.LaneRecord) (n uint64, err error) {
+	// Leases are read from the state, with their lane and partition, which this entry may have created.
+	if err := t.WriteParts(); err != nil {
+		return 0, err
+	}
+	if err := t.WriteLanes(); err != nil {
+		return 0, err
+	}
 	refs, complete, err := t.unsettledOf(lanes)
 	if err != nil {
 		return 0, err
@@ -175,9 +182,6 @@ func (t *Tx) unsettledOf(lanes []*record.LaneRecord) (refs []record.Ref, complet
 	}
 	for _, it := range slices.Concat(uncertain, open) {
 		add(it.ref)
-	}
-	if err := t.WriteLeaseRecords(); err != nil {
-		return nil, false, err
 	}
 	for _, l := range lanes {
 		if !stream.IsSubscription(l.Destination) || len(refs) > cancelScan {

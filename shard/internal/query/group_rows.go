@@ -27,13 +27,19 @@ func LoadRow(r record.Reader, id record.LocalID) (*record.Message, *record.Gener
 		return nil, nil, fmt.Errorf("%w: the lane or version of lease record %s is missing", record.ErrCorrupt,
 			rec.First)
 	}
-	return DeriveRow(rec, r, id, &l, d)
+	p, err := GetPartition(r, record.PartOfLane(&l).Stream())
+	if err != nil {
+		return nil, nil, err
+	}
+	return DeriveRow(rec, r, id, &l, d, p)
 }
 
-// DeriveRow returns the message that a row stands for. d is the version that the record names. Once retention has freed
-// the entry, an acked message has neither its payload nor its labels.
+// DeriveRow returns the message that a row stands for. d is the version that the record names, and p the lane's
+// partition, or nil if it is gone. Once retention has freed the entry, an acked message has neither its payload nor its
+// labels.
 func DeriveRow(
 	rec *record.LeaseRecord, r record.Reader, id record.LocalID, l *record.LaneRecord, d *record.Destination,
+	p *record.Partition,
 ) (*record.Message, *record.Generation, error) {
 	row := rec.Row(id)
 	m := &record.Message{
@@ -51,12 +57,9 @@ func DeriveRow(
 			Subscription: l.Destination, Entry: stream.EntryID{Partition: l.Slot, Offset: row.Offset},
 		},
 	}
-	p, err := GetPartition(r, record.PartOfLane(l).Stream())
-	if err != nil {
-		return nil, nil, err
-	}
 	var e *record.StreamEntry
 	if p != nil {
+		var err error
 		if e, err = StoredEntry(p, r, row.Offset); err != nil {
 			return nil, nil, err
 		}

@@ -140,7 +140,11 @@ func (t *Tx) Expand(id record.MessageID) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	m, g, err := query.DeriveRow(h.LeaseRecord, t.State, id.Local(), l, d)
+	p, err := t.peekPartition(record.PartOfLane(l).Stream())
+	if err != nil {
+		return false, err
+	}
+	m, g, err := query.DeriveRow(h.LeaseRecord, t.State, id.Local(), l, d, p)
 	if err != nil {
 		return false, err
 	}

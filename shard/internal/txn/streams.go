@@ -63,6 +63,18 @@ func (t *Tx) Part(name record.Part) (h *HeldPart, err error) {
 	return h, err
 }
 
+// peekPartition reads a partition without holding it. One that this entry has created may not be in the state yet.
+func (t *Tx) peekPartition(name record.Part) (*record.Partition, error) {
+	p, err := query.GetPartition(t.State, name)
+	if p != nil || err != nil || t.Streams == nil {
+		return p, err
+	}
+	if h := t.Streams.Held[name]; h != nil && h.Dirty {
+		return h.Partition, nil
+	}
+	return nil, nil
+}
+
 // ValidPart reports whether p is a well-formed name of a partition or a cursor.
 func ValidPart(p record.Part) bool {
 	return len(p.Namespace) <= record.MaxDestinationName && len(p.Key) <= stream.MaxKeyBytes && stream.IsKey(p.Key)
