@@ -131,10 +131,7 @@ func (p *Page) cancels(m *record.Message, g *record.Generation) bool {
 // it counts all that the lanes have.
 func (t *Tx) countUncancellable(p *Page, lanes []*record.LaneRecord) (n uint64, err error) {
 	// Leases are read from the state, with their lane and partition, which this entry may have created.
-	if err := t.WriteParts(); err != nil {
-		return 0, err
-	}
-	if err := t.WriteLanes(); err != nil {
+	if err := t.WriteHeld(); err != nil {
 		return 0, err
 	}
 	refs, complete, err := t.unsettledOf(lanes)

@@ -37,10 +37,7 @@ func (t *Tx) EraseDefinitions(c *command.EraseDefinitions) (r command.Result, er
 	}
 	t.Meta.Internal.Epoch = c.Epoch
 	// Remains reads the state, so it must see what earlier commands of this entry have changed.
-	if err := t.WriteParts(); err != nil {
-		return command.Result{}, err
-	}
-	if err := t.WriteLanes(); err != nil {
+	if err := t.WriteHeld(); err != nil {
 		return command.Result{}, err
 	}
 	w := definitionEraser{Tx: t, room: command.MaxRemovedRecords}

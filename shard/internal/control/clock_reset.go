@@ -70,10 +70,7 @@ func (t *Tx) ResetClock(c *command.ResetClock) (command.Result, error) {
 
 // resetPage examines records until the entry's budget of items is used up.
 func (t *Tx) resetPage(r *record.ClockReset) error {
-	if err := t.WriteParts(); err != nil {
-		return err
-	}
-	if err := t.WriteLanes(); err != nil {
+	if err := t.WriteHeld(); err != nil {
 		return err
 	}
 	stage := slices.IndexFunc(resetStages, func(s resetStage) bool { return s.kind == r.Cursor[0] })

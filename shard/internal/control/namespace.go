@@ -59,10 +59,7 @@ func (t *Tx) namespaceStep(p *Page) error {
 		w.from = p.op.Cursor[1:]
 	}
 	// The stages scan the state, so it must hold what earlier commands of this entry have changed.
-	if err := t.WriteParts(); err != nil {
-		return err
-	}
-	if err := t.WriteLanes(); err != nil {
+	if err := t.WriteHeld(); err != nil {
 		return err
 	}
 	for w.stage < clearStages && p.queued == 0 && p.op.Waiting == "" {

@@ -79,10 +79,7 @@ func (t *Tx) whyKept(p *record.Partition) (why string, err error) {
 // too few are settled.
 func (t *Tx) trimSettled(h *txn.HeldPart, s *stream.Stream, size uint64) (why string, err error) {
 	p := h.Partition
-	if err := t.WriteParts(); err != nil {
-		return "", err
-	}
-	if err := t.WriteLanes(); err != nil {
+	if err := t.WriteHeld(); err != nil {
 		return "", err
 	}
 	present, err := query.NeedsOf(p, t.State)
@@ -128,10 +125,7 @@ func (t *Tx) overtakeStopped(h *txn.HeldPart, s *stream.Stream, size uint64) (fi
 		return false, nil
 	}
 	p := h.Partition
-	if err := t.WriteParts(); err != nil {
-		return false, err
-	}
-	if err := t.WriteLanes(); err != nil {
+	if err := t.WriteHeld(); err != nil {
 		return false, err
 	}
 	n, err := query.NeedsOf(p, t.State)

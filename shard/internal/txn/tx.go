@@ -103,6 +103,15 @@ func (t *Tx) WriteLanes() error {
 	return nil
 }
 
+// WriteHeld writes back the lease records, partitions, cursors and lanes that the entry holds. Call it before a query
+// of the state, which would otherwise miss what earlier commands of the entry have changed.
+func (t *Tx) WriteHeld() error {
+	if err := t.WriteParts(); err != nil {
+		return err
+	}
+	return t.WriteLanes()
+}
+
 // Emit appends an effect, stamped with the entry's owner and index.
 func (t *Tx) Emit(e command.Effect) {
 	e.Owner = t.Entry.Owner
