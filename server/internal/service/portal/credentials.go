@@ -17,18 +17,16 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// maxSecretHeaders repeats a destination's limit on secret headers, so that it can be checked before anything is
-// encrypted.
-const maxSecretHeaders = 8
-
 // secretHeaders returns the secret headers and labels to store for an endpoint. The platform's headers stay unchanged,
 // and the customer's are replaced by the requested ones. A customer's header that is requested without a value keeps
 // its stored value.
 func (c *call) secretHeaders(
 	current *sealanev1.Destination, want *sealanev1.HttpTarget,
 ) (headers map[string]*sealanev1.SecretReference, labels map[string]string, err error) {
-	if n := len(want.GetSecretHeaders()); n > maxSecretHeaders {
-		return nil, nil, apierr.Invalid("http.secret_headers", "has %d headers, the limit is %d", n, maxSecretHeaders)
+	// The catalog checks this limit too, but only after the values have been encrypted.
+	if n := len(want.GetSecretHeaders()); n > catalog.MaxSecretHeaders {
+		return nil, nil, apierr.Invalid("http.secret_headers", "has %d headers, the limit is %d",
+			n, catalog.MaxSecretHeaders)
 	}
 	headers, stored := map[string]*sealanev1.SecretReference{}, map[string]*sealanev1.SecretReference{}
 	for name, ref := range current.GetHttp().GetSecretHeaders() {
