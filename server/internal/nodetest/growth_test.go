@@ -98,14 +98,27 @@ func TestShardsAreAdded(t *testing.T) {
 	})
 }
 
+// startOneShard starts three nodes with one shard, each on a volume of the given size.
+func startOneShard(t *testnode.T, volume int64) *trio {
+	c := &trio{t.NewCluster(3, func(cfg *server.Config) { cfg.Shards = 1 }), t}
+	for _, m := range c.Machines {
+		m.UseVolume(volume)
+	}
+	c.StartAll()
+	c.until(t.Context(), "n1", "all voters", replicated(3))
+	return c
+}
+
+// beginGrowth begins to add shards, and returns a function that reads the operation.
+func (s *streamer) beginGrowth(shards int) func() *sealanev1.Operation {
+	rest(s, &sealanev1.Operation{}, "POST operations",
+		fmt.Sprintf(`{"operation_id": "grow", "reason": "test", "add_shards": {"to": %d}}`, shards))
+	return func() *sealanev1.Operation { return rest(s, &sealanev1.Operation{}, "GET operations/grow", "") }
+}
+
 func TestAddingShardsWaitsForDiskSpace(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		c := &trio{t.NewCluster(3, func(cfg *server.Config) { cfg.Shards = 1 }), t}
-		for _, m := range c.Machines {
-			m.UseVolume(smallVolume)
-		}
-		c.StartAll()
-		c.until(t.Context(), "n1", "all voters", replicated(3))
+		c := startOneShard(t, smallVolume)
 		s := c.through("n1")
 		s.put("streams/old", `{}`)
 
@@ -114,8 +127,7 @@ func TestAddingShardsWaitsForDiskSpace(t *testing.T) {
 		full.Config.MinFreeBytes = smallVolume
 		c.Start("n3")
 		t.Pause(10 * time.Second)
-		rest(s, &sealanev1.Operation{}, "POST operations", `{"operation_id": "grow", "reason": "test", "add_shards": {"to": 4}}`)
-		operation := func() *sealanev1.Operation { return rest(s, &sealanev1.Operation{}, "GET operations/grow", "") }
+		operation := s.beginGrowth(4)
 		s.until("the operation names the full node", func() bool {
 			return strings.Contains(operation().String(), "1 of 4 shards are open; node n3 is low on disk space")
 		})
@@ -134,16 +146,9 @@ func TestAddingShardsWaitsForDiskSpace(t *testing.T) {
 func TestDiskFillsWhileShardsAreAdded(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		const shards = 20
-		c := &trio{t.NewCluster(3, func(cfg *server.Config) { cfg.Shards = 1 }), t}
-		for _, m := range c.Machines {
-			m.UseVolume(largeVolume)
-		}
-		c.StartAll()
-		c.until(t.Context(), "n1", "all voters", replicated(3))
+		c := startOneShard(t, largeVolume)
 		s := c.through("n1")
-		rest(s, &sealanev1.Operation{}, "POST operations",
-			fmt.Sprintf(`{"operation_id": "grow", "reason": "test", "add_shards": {"to": %d}}`, shards))
-		operation := func() *sealanev1.Operation { return rest(s, &sealanev1.Operation{}, "GET operations/grow", "") }
+		operation := s.beginGrowth(shards)
 		s.until("the first new shards begin", func() bool { return len(partsOf(c.Node("n3")).Groups.Shards()) > 1 })
 		if operation().State == sealanev1.OperationState_COMPLETED {
 			t.Fatal("the operation has ended before the disk filled")
