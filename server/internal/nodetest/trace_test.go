@@ -3,6 +3,7 @@ package nodetest
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -166,6 +167,7 @@ func offNamesTheBacklog(s *streamer, r *receiver) {
 	s.warns(warnings, "skips up to 6 events")
 
 	s.caughtUp("full")
+	s.warns(s.patchDestination("full", `{"switched_off": true}`).Warnings, "was already set")
 	s.setOff("full", false)
 	s.operate(`"resume_lane": {"destination": "full"}`)
 	_, to, _ := strings.Cut(warnings[0], "subscription to ")
@@ -182,22 +184,35 @@ func TestOffNamesTheBacklogByTheClockOfItsShard(t *testing.T) {
 	})
 }
 
+// switchOffInSilence switches an endpoint off while a node that leads a shard of its stream cannot send on
+// one or both of its links.
+func switchOffInSilence(t *testnode.T, links int, silence time.Duration) (s *streamer, warnings []string) {
+	c := startCluster(t, 3)
+	s = c.through()
+	s.put("streams/events", `{"partitions": 4}`)
+	s.putDestination("hook", endpointBody(newReceiver(t).URL, `"stream": "events"`, `, "profile": "none"`))
+	t.Pause(time.Minute) // the leaders spread over all nodes
+	silent := c.follower()
+	others := slices.DeleteFunc([]string{"n1", "n2", "n3"}, func(id string) bool { return id == silent })
+	for _, id := range others[:links] {
+		t.Network.Hold(silent, id)
+	}
+	defer time.AfterFunc(silence, t.Network.Heal).Stop()
+	s = c.through(others[0])
+	return s, s.patchDestination("hook", `{"switched_off": true}`).Warnings
+}
+
 func TestOffWarnsOfABacklogThatItCannotCount(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		c := startCluster(t, 3)
-		s := c.through()
-		s.put("streams/events", `{"partitions": 4}`)
-		s.putDestination("hook", endpointBody(newReceiver(t).URL, `"stream": "events"`, `, "profile": "none"`))
-		t.Pause(time.Minute) // the leaders spread over all nodes
-		silent := c.follower()
-		asked := "n1"
-		if silent == asked {
-			asked = "n2"
-		}
-		t.Network.Hold(silent, asked)
-		time.AfterFunc(1500*time.Millisecond, t.Network.Heal)
-		s = c.through(asked)
-		s.warns(s.patchDestination("hook", `{"switched_off": true}`).Warnings, "they were not counted")
+		s, warnings := switchOffInSilence(t, 1, 1500*time.Millisecond)
+		s.warns(warnings, "they were not counted")
+	})
+}
+
+func TestOffWarnsAfterALeaderIsLost(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		s, warnings := switchOffInSilence(t, 2, time.Minute)
+		s.warns(warnings, "events that still wait")
 	})
 }
 

@@ -198,6 +198,9 @@ func (s *Service) applyOnce(
 	}
 	out.GeneratedSecret = p.generated
 	out.Warnings = append(out.Warnings, p.warnings...)
+	if c.update && out.Unchanged {
+		out.Warnings = append(out.Warnings, alreadyOffWarning(&p.cmd.Spec)...)
+	}
 	return out, nil
 }
 
