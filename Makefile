@@ -110,8 +110,8 @@ RACE := $(GO) test -race -cpu 1 -vet=off -timeout 28m
 # The tests of whole nodes take about an hour, so they are divided by their first letter.
 RACE_NODES := race-nodes-A-D race-nodes-E-M race-nodes-N-R race-nodes-S-Z
 
-.PHONY: race race-server $(RACE_NODES) race-storage race-rest
-race: race-server $(RACE_NODES) race-storage race-rest ## the tests of the concurrent packages under the race detector
+.PHONY: race race-server $(RACE_NODES) race-storage race-commands race-rest
+race: race-server $(RACE_NODES) race-storage race-commands race-rest ## the tests of the concurrent packages under the race detector
 
 race-server:
 	$(RACE) -parallel 1 $$($(GO) list ./server/... | grep -v '/nodetest$$')
@@ -123,8 +123,11 @@ $(RACE_NODES): race-nodes-%:
 race-storage:
 	$(RACE) ./replication/... ./storage/... ./shard/host ./controlops/coordinator
 
+race-commands: test-programs
+	$(RACE) ./cmd/...
+
 race-rest: test-programs
-	$(RACE) ./delivery/... ./sink ./client ./test/client ./test/brokers ./test/outbox ./cmd/...
+	$(RACE) ./delivery/... ./sink ./client ./test/client ./test/brokers ./test/outbox
 
 .PHONY: race-short
 race-short: ## a minute of make race: the store and Raft
