@@ -168,6 +168,8 @@ func offNamesTheBacklog(s *streamer, r *receiver) {
 
 	s.caughtUp("full")
 	s.warns(s.patchDestination("full", `{"switched_off": true}`).Warnings, "was already set")
+	s.warns(s.patchDestination("full", `{"switchedOff": true}`).Warnings, "was already set")
+	s.warns(s.patchDestination("full", `{"lane": {"max_pending": 2}}`).Warnings)
 	s.setOff("full", false)
 	s.operate(`"resume_lane": {"destination": "full"}`)
 	_, to, _ := strings.Cut(warnings[0], "subscription to ")

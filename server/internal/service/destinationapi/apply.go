@@ -32,6 +32,7 @@ type change struct {
 	ifVersion    *uint32
 	force, repin bool
 	update       bool
+	setsSwitch   bool // the update's mask names switched_off
 	paused       bool // create the destination paused; ignored if it exists
 	// next builds the complete new definition from the newest version, which is nil if the destination does not exist.
 	// The result must be a copy, because the caller modifies it.
@@ -105,11 +106,12 @@ func (s *Service) UpdateDestination(
 		return nil, apierr.Response(err)
 	}
 	out, err := s.applyChange(ctx, change{
-		name:      name,
-		ifVersion: m.IfVersion,
-		force:     m.GetForce(),
-		repin:     m.GetRepin(),
-		update:    true,
+		name:       name,
+		ifVersion:  m.IfVersion,
+		force:      m.GetForce(),
+		repin:      m.GetRepin(),
+		update:     true,
+		setsSwitch: slices.ContainsFunc(paths, isSwitch),
 		next: func(current *sealanev1.Destination) *sealanev1.Destination {
 			d := withoutProfileValues(current)
 			values := proto.CloneOf(given)
@@ -130,6 +132,8 @@ func (s *Service) UpdateDestination(
 		Repin:           out.GetRepin(),
 	}, err)
 }
+
+func isSwitch(p input.Path) bool { return p.String() == "switched_off" }
 
 func maskOf(c *request.Checker, mask []string, given *sealanev1.Destination) (paths []input.Path) {
 	if len(mask) == 0 {
@@ -198,7 +202,7 @@ func (s *Service) applyOnce(
 	}
 	out.GeneratedSecret = p.generated
 	out.Warnings = append(out.Warnings, p.warnings...)
-	if c.update && out.Unchanged {
+	if c.setsSwitch && out.Unchanged {
 		out.Warnings = append(out.Warnings, alreadyOffWarning(&p.cmd.Spec)...)
 	}
 	return out, nil

@@ -49,7 +49,7 @@ func (s *Service) changeWarnings(
 	return list
 }
 
-// alreadyOffWarning is for an update that changed nothing. Such an update may repeat one that switched the endpoint
+// alreadyOffWarning is for an update of switched_off that changed nothing. It may repeat one that switched the endpoint
 // off and then failed or lost its response, and with it the warning about the skipped backlog.
 func alreadyOffWarning(spec *catalog.Destination) []string {
 	if !spec.SwitchedOff || spec.Subscribe == nil {
