@@ -43,6 +43,8 @@ curl -sSf -H "Sealane-Namespace: cus_2" localhost:7451/v1/destinations/ep_0 | jq
   'http.secret_headers.Authorization={value: Bearer for localhost}' > /dev/null
 sealane import svix --app app_2 --overwrite -o json | jq '[.problems[].what | select(test("authorization"))] | length'
 curl -sSf -H "Sealane-Namespace: cus_2" localhost:7451/v1/destinations/ep_0 | jq '.http.secret_headers | length'`
+	overwriteOurChanges = `sealane destination update ep_0 --namespace cus_2 switched_off=true 'http.secret_headers.X-Ours={value: a}' > /dev/null
+sealane import svix --app app_2 --overwrite | grep -oE 'switched_off changes to false|X-Ours was dropped'`
 	importReplaced = `curl -sf -X POST "$SVIX_SERVER_URL/replace"
 sealane import svix --app app_4 > replaced.log 2>&1 && exit 1
 grep -oE 'ep_0: it was deleted in Svix|NOT MOVED: .*404' replaced.log`
@@ -63,6 +65,7 @@ func TestImportFromSvix(t *testing.T) {
 		doctest.Example{Code: importAgain, Output: `{"moved":0,"already_there":2,"not_moved":0}`},
 		doctest.Example{Code: overwriteWithAnotherHost, Output: "1\n0"},
 		doctest.Example{Code: overwrite, Output: "[]\nnull"},
+		doctest.Example{Code: overwriteOurChanges, Output: "switched_off changes to false\nX-Ours was dropped"},
 		doctest.Example{Code: importReplaced, Output: "ep_0: it was deleted in Svix\nNOT MOVED: …404"}))
 	for _, loss := range []string{
 		`cus_0/ep_0: its header "Content-Type" is left out`, `cus_2/ep_0: its transformation`, `its header "authorization"`,

@@ -84,7 +84,7 @@ const (
 type account struct {
 	url, token string
 	http       *http.Client
-	// waiting is told of each pause, for the progress line.
+	// waiting is told of each pause and each slow request, for the progress line.
 	waiting func(why string, pause time.Duration)
 
 	mu        sync.Mutex
@@ -123,6 +123,9 @@ func (a *account) get(ctx context.Context, path string, query url.Values, into a
 			return err
 		}
 		wait := max(pause, asked)
+		if asked > patience {
+			return fmt.Errorf("%w, and asks for a pause of %s", err, asked.Round(time.Second))
+		}
 		if ctx.Err() != nil || time.Now().Add(wait).After(giveUp) {
 			return cmp.Or(ctx.Err(), err)
 		}
@@ -161,6 +164,10 @@ var errNotSvix = errors.New("the response is not one of Svix's API; check --url"
 func (a *account) try(ctx context.Context, path string, query url.Values, into any) (asked time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
+	slow := time.AfterFunc(progressEvery, func() {
+		a.waiting("GET "+path+": Svix has not answered yet", requestTimeout-progressEvery)
+	})
+	defer slow.Stop()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, a.url+path+"?"+query.Encode(), nil)
 	if err != nil {
 		return 0, err
@@ -263,6 +270,10 @@ func (a *account) partsOf(ctx context.Context, app *application, e *endpoint) (*
 	}
 	if err := a.get(ctx, path+"/headers", nil, &parts.Headers); err != nil {
 		return nil, err
+	}
+	// Svix sends both fields even if they are empty. Taking their absence for no headers would remove credentials.
+	if parts.Headers.Headers == nil && parts.Headers.Sensitive == nil {
+		return nil, fmt.Errorf("GET %s/headers: %w", path, errNotSvix)
 	}
 	err := a.get(ctx, path+"/transformation", nil, &parts.Transformation)
 	if r, refused := errors.AsType[*refusal](err); refused { // not every server and plan has transformations

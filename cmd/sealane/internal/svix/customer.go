@@ -87,6 +87,9 @@ func (c *customer) ensureEndpoint(ctx context.Context, e *endpoint, lost *losses
 		}
 		return present, err
 	}
+	if have != nil && have.GetSwitchedOff() != e.Disabled {
+		lost.add("its switched_off changes to %t, as in Svix", e.Disabled)
+	}
 	if c.dryRun {
 		return moved, nil
 	}
@@ -155,7 +158,10 @@ func (c *customer) apply(
 ) error {
 	req := &sealanev1.ApplyDestinationRequest{Name: name, Destination: d, IfVersion: &version}
 	for {
-		_, err := call(ctx, c.importer, c.client.Destinations().ApplyDestination, req)
+		applied, err := call(ctx, c.importer, c.client.Destinations().ApplyDestination, req)
+		if version > 0 { // the warnings tell what an overwrite has dropped or skipped
+			*lost = append(*lost, applied.GetWarnings()...)
+		}
 		e, refused := client.AsError(err)
 		if !refused || !dropRefusedHeaders(d.GetHttp(), e.Violations, lost) {
 			return err

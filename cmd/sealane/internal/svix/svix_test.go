@@ -2,6 +2,7 @@ package svix
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -67,6 +68,39 @@ func TestListing(t *testing.T) {
 				t.Errorf("%s: %q after %s, want %q after %s", name, got, took, c.want, c.takes)
 			}
 		})
+	}
+}
+
+type responder func(*http.Request) (*http.Response, error)
+
+func (r responder) RoundTrip(req *http.Request) (*http.Response, error) { return r(req) }
+
+func TestLongWaitsAreExplained(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		notices := make(chan string)
+		var notice string
+		afterNotice := func(*http.Request) (*http.Response, error) {
+			notice = <-notices
+			header := http.Header{"Retry-After": {"600"}}
+			return &http.Response{StatusCode: http.StatusTooManyRequests, Header: header, Body: http.NoBody}, nil
+		}
+		from := &account{url: "http://svix.invalid", http: &http.Client{Transport: responder(afterNotice)}}
+		from.waiting = func(why string, _ time.Duration) { notices <- why }
+		began := time.Now()
+		err := from.get(t.Context(), "/", nil, nil)
+		if took := time.Since(began); took != progressEvery || !strings.Contains(notice, "has not answered yet") {
+			t.Errorf("the notice after %s is %q", took, notice)
+		}
+		if err == nil || !strings.Contains(err.Error(), "a pause of 10m0s") {
+			t.Errorf("the error is %v", err)
+		}
+	})
+}
+
+func TestResponseWithoutHeadersIsRefused(t *testing.T) {
+	from := &account{url: "http://svix.invalid", http: &http.Client{Transport: &script{"200 {}"}}}
+	if _, err := from.partsOf(t.Context(), &application{}, &endpoint{}); !errors.Is(err, errNotSvix) {
+		t.Errorf("the error is %v", err)
 	}
 }
 
