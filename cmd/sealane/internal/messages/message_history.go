@@ -284,7 +284,11 @@ func (s *historyPrinter) safe() {
 	id, addr := s.m.GetId(), s.addr
 	switch state := s.m.GetState(); state {
 	case sealanev1.GenerationState_SCHEDULED, sealanev1.GenerationState_RETRY_WAIT:
-		s.line("Safe: cancel or reschedule it: no request with it has been accepted by the receiver.")
+		if s.m.GetPossibleDuplicate() {
+			s.line("Safe: cancel it to prevent a further request. The receiver may already have it.")
+		} else {
+			s.line("Safe: cancel or reschedule it: no request with it has been accepted by the receiver.")
+		}
 		s.line("      sealane message cancel %s%s", id, addr)
 	case sealanev1.GenerationState_IN_FLIGHT:
 		s.line("Safe: wait. A cancel comes too late, and submitting it again could deliver it twice.")

@@ -37,6 +37,19 @@ func TestStoryNamesTheNextProbe(t *testing.T) {
 	}
 }
 
+func TestPossibleDuplicateIsNotCalledUnsent(t *testing.T) {
+	var out strings.Builder
+	m := &sealanev1.Message{State: sealanev1.GenerationState_SCHEDULED, PossibleDuplicate: true}
+	(&historyPrinter{w: &out, m: m}).safe()
+	if !strings.Contains(out.String(), "may already have it") {
+		t.Error(out.String())
+	}
+	m.State = sealanev1.GenerationState_CANCELLED
+	if text := stateText(m); !strings.Contains(text, "may already have it") {
+		t.Errorf("the state is explained as %q", text)
+	}
+}
+
 func TestErasedMessageIsNotCalledUnsent(t *testing.T) {
 	m := &sealanev1.Message{State: sealanev1.GenerationState_CANCELLED, Reason: sealanev1.TerminalReason_ERASED}
 	for _, m.Destination = range []string{"hook", "jobs:workers"} {

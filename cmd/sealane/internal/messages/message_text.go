@@ -48,9 +48,19 @@ var groupStateMeans = map[sealanev1.GenerationState_Value]string{
 	sealanev1.GenerationState_CANCELLED:  "it ended without being handled",
 }
 
+// doubtfulStateMeans overrides the texts that deny a delivery, for a possible duplicate such as a restored message.
+var doubtfulStateMeans = map[sealanev1.GenerationState_Value]string{
+	sealanev1.GenerationState_RETRY_WAIT: "it is tried again, though the receiver may already have it",
+	sealanev1.GenerationState_CANCELLED:  "it is not sent any more, but the receiver may already have it",
+	sealanev1.GenerationState_EXPIRED:    "its time ran out, but the receiver may already have it",
+}
+
 func stateText(m *sealanev1.Message) string {
 	if m.GetReason() == sealanev1.TerminalReason_ERASED {
 		return "it is not sent any more; its attempts show whether the receiver may have it"
+	}
+	if text := doubtfulStateMeans[m.GetState()]; text != "" && m.GetPossibleDuplicate() {
+		return text
 	}
 	if text := groupStateMeans[m.GetState()]; text != "" && groupOf(m.GetDestination()) != "" {
 		return text
