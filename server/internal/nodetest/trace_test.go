@@ -27,6 +27,7 @@ func TestTrace(t *testing.T) {
 		"stays true": reasonsStayTrue, "keys": traceByKey, "not known": traceAfterAPurge, "waits": whatMessagesWaitFor,
 		"off": offMeansOff, "off and waiting": offHoldsWaitingMessages, "groups": traceOfGroups, "restore": skipsSurviveARestore,
 		"content is gone": noSeekForWhatIsGone, "unknown outcome": traceOfAnUnknownOutcome, "off and behind": offNamesTheBacklog,
+		"later changes": firstRefusalCounts, "name used again": traceOfARecreatedGroup,
 	} {
 		scenarios[name] = func(s *streamer) { scenario(s, newReceiver(s.t)) }
 	}
@@ -85,6 +86,43 @@ func reasonsStayTrue(s *streamer, r *receiver) {
 
 	s.operate(`"seek": {"subscription": "young", "to": "beginning"}`)
 	s.fatesAre(first, strings.Replace(then, "CREATED_LATER", "DELIVERED", 1))
+}
+
+func firstRefusalCounts(s *streamer, r *receiver) {
+	s.put("streams/events", `{}`)
+	for _, name := range []string{"off", "picky"} {
+		s.putDestination(name, endpointBody(r.URL, `"stream": "events"`, `, "lane": {"max_pending": 1}`))
+		s.operate(fmt.Sprintf(`"pause_lane": {"destination": %q}`, name))
+	}
+	s.publish("events", "fills the lanes")
+	pass(5 * time.Second)
+	id := s.publish("events", "waits in the stream").EventId
+	pass(5 * time.Second)
+	s.setOff("off", true)
+	s.patchDestination("picky", `{"subscribe": {"event_types": ["first"]}}`)
+	s.caughtUp("off")
+	s.caughtUp("picky")
+
+	s.setOff("off", false)
+	s.patchDestination("off", `{"subscribe": {"event_types": ["second"]}}`)
+	s.patchDestination("picky", `{"subscribe": {"event_types": ["second"]}}`)
+	s.fatesAre(id, "off:SWITCHED_OFF picky:FILTERED_OUT")
+	s.contains("the filter", s.traces(id)[0].Fates[1].Explanation, "filter: first")
+}
+
+func traceOfARecreatedGroup(s *streamer, _ *receiver) {
+	const definition = `{"stream": "jobs", "start": "beginning"}`
+	s.put("streams/jobs", `{}`)
+	s.put("subscriptions/workers", definition)
+	id := s.publish("jobs", "x").EventId
+	s.equal("ack", s.settle("workers:ack", "", s.take("workers", 1)...), "ok")
+	s.complete("DELETE subscriptions/workers", "")
+	s.put("subscriptions/workers", definition)
+	s.fatesAre(id, "workers:DELIVERED workers:WAITING")
+	s.contains("the first group", s.traces(id)[0].Fates[0].Explanation, "was deleted since")
+
+	s.equal("ack", s.settle("workers:ack", "", s.take("workers", 1)...), "ok")
+	s.fatesAre(id, "workers:DELIVERED workers:DELIVERED")
 }
 
 func traceByKey(s *streamer, r *receiver) {
@@ -164,7 +202,7 @@ func offNamesTheBacklog(s *streamer, r *receiver) {
 	pass(5 * time.Second)
 	s.warns(s.patchDestination("idle", `{"switched_off": true}`).Warnings)
 	warnings := s.patchDestination("full", `{"switched_off": true}`).Warnings
-	s.warns(warnings, "skips up to 6 events")
+	s.warns(warnings, "wait in the stream (up to 6)")
 
 	s.caughtUp("full")
 	s.warns(s.patchDestination("full", `{"switched_off": true}`).Warnings, "was already set")

@@ -47,13 +47,23 @@ func (t *tracer) addAbsences(out *sealanev1.EventTrace, e *tracedEvent) error {
 	if err != nil {
 		return err
 	}
+	// A group's message has the group's key, which differs from that of a later group with the same name. A push
+	// subscription's message has only the name.
 	served := map[string]bool{}
 	for _, f := range out.Fates {
-		served[f.Subscription] = true
+		key := f.Message.GetDestination()
+		switch {
+		case !stream.IsKey(key):
+			served[f.Subscription] = true
+		case slices.Contains(keys, key):
+			served[key] = true
+		default:
+			f.Explanation += " The group that read it was deleted since."
+		}
 	}
 	for _, key := range keys {
 		a := &absence{tracer: t, tracedEvent: e, cursor: e.cursors[key]}
-		if a.cursor == nil || served[stream.Name(key)] {
+		if a.cursor == nil || served[key] || served[stream.Name(key)] {
 			continue
 		}
 		if err := a.readVersions(); err != nil {
@@ -133,7 +143,7 @@ func (a *absence) refusedBy(v pastVersion, tense string) {
 	whenOn.None = false
 	if v.Filter.None && (a.entry == nil || whenOn.Matches(a.entry.Labels)) {
 		a.is(sealanev1.Fate_SWITCHED_OFF, "The endpoint %s switched off. %s", tense,
-			a.remedy("Once it is on, a seek sends what it missed."))
+			a.remedy("While it is on, a seek sends what it missed."))
 		return
 	}
 	byType := stream.Filter{EventTypes: v.Filter.EventTypes}
@@ -184,7 +194,7 @@ func (a *absence) explainPassed() error {
 		return err
 	}
 	atPublish := slices.IndexFunc(a.versions, func(v pastVersion) bool { return v.since <= a.id.PublishedAt() })
-	refusing := slices.IndexFunc(a.versions, a.refuses)
+	refusing := a.firstRefusing()
 	// After a seek, a later version may have made a message after all.
 	readAgain := a.cursor.Seeks > 0 && atPublish > 0 && removable
 	switch {
@@ -204,6 +214,17 @@ func (a *absence) explainPassed() error {
 		a.is(sealanev1.Fate_NOT_KNOWN, "It has no message. The subscription was changed or moved while it waited.")
 	}
 	return nil
+}
+
+// firstRefusing returns the index of the first version since the publish that refuses the event, because a later one
+// finds the event already passed. If there is none, it returns the newest earlier version that does, or -1.
+func (a *absence) firstRefusing() int {
+	for i, v := range slices.Backward(a.versions) {
+		if v.since > a.id.PublishedAt() && a.refuses(v) {
+			return i
+		}
+	}
+	return slices.IndexFunc(a.versions, a.refuses)
 }
 
 // otherCauses describes the first operation that may have skipped the event, and reports whether a message of the

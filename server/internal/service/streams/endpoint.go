@@ -102,8 +102,8 @@ func (s Endpoints) backlogWarning(ctx context.Context, subscription *definitions
 		return nil
 	}
 	oldest := convert.Timestamp(backlog.unreadSince).AsTime().Format(time.RFC3339Nano)
-	return []string{fmt.Sprintf("switched_off also skips up to %d events that still wait in the stream; "+
-		"to fetch them later, seek its subscription to %s", backlog.lag, oldest)}
+	return []string{fmt.Sprintf("switched_off also skips the events that still wait in the stream (up to %d); "+
+		"to fetch them later, switch it on and seek its subscription to %s", backlog.lag, oldest)}
 }
 
 // mayOwn checks that an endpoint can own the subscription with its name. An existing subscription that already pushes
