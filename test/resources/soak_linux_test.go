@@ -63,8 +63,12 @@ func (s *soak) levels(over time.Duration) (disk, memory int) {
 			memories[i] += kib >> 10
 		}
 	}
-	for i := range s.nodes {
+	for i, n := range s.nodes {
 		disk, memory = max(disk, disks[i]/samples), max(memory, memories[i]/samples)
+		metrics := n.Metrics()
+		ofGo := metrics["go_memstats_sys_bytes"] - metrics["go_memstats_heap_released_bytes"]
+		s.t.Logf("%s: %d MiB resident on average; now %.0f in the block cache and %.0f in the Go runtime",
+			n.ID, memories[i]/samples, metrics["sealane_storage_cache_bytes"]/mib, ofGo/mib)
 	}
 	return disk, memory
 }
