@@ -159,9 +159,7 @@ func (c *customer) apply(
 	req := &sealanev1.ApplyDestinationRequest{Name: name, Destination: d, IfVersion: &version}
 	for {
 		applied, err := call(ctx, c.importer, c.client.Destinations().ApplyDestination, req)
-		if version > 0 { // the warnings tell what an overwrite has dropped or skipped
-			*lost = append(*lost, applied.GetWarnings()...)
-		}
+		*lost = append(*lost, applied.GetWarnings()...)
 		e, refused := client.AsError(err)
 		if !refused || !dropRefusedHeaders(d.GetHttp(), e.Violations, lost) {
 			return err

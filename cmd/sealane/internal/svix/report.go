@@ -92,7 +92,7 @@ func (r *report) waiting(why string, pause time.Duration) {
 		r.hasWaited = true
 		r.printedAt = time.Time{}
 	}
-	r.progress(fmt.Sprintf("; waiting %s: %s", cli.Duration(pause), cli.Printable(why)))
+	r.progress(fmt.Sprintf("; next try in %s: %s", cli.Duration(pause), cli.Printable(why)))
 }
 
 // progress needs r.mu.
