@@ -24,6 +24,19 @@ func TestDryRunOfAKindWithoutWording(t *testing.T) {
 	}
 }
 
+func TestCancellationExplainsRestoredMessages(t *testing.T) {
+	var out strings.Builder
+	printCounts(&cli.App{Out: &out}, &sealanev1.Operation{
+		State:      sealanev1.OperationState_COMPLETED_WITH_OUTSTANDING,
+		Parameters: &sealanev1.Operation_CancelMessages{CancelMessages: &sealanev1.CancelMessages{}},
+		Progress:   &sealanev1.OperationProgress{Matched: 3, Failed: 3},
+		Targets:    []*sealanev1.OperationTarget{{Refusals: []*sealanev1.OperationCount{{Reason: "TOO_LATE", Count: 3}}}},
+	})
+	if !strings.Contains(out.String(), "restored from a backup") {
+		t.Error(out.String())
+	}
+}
+
 func TestCancelledWorkDoesNotLookComplete(t *testing.T) {
 	for _, reached := range []uint64{0, 38} {
 		op := &sealanev1.Operation{
