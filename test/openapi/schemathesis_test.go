@@ -51,8 +51,13 @@ func TestSchemathesis(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 25*time.Minute)
 	defer cancel()
 	succeeded := map[string]bool{}
-	// Deletions come last, so that the other calls find what populate has created.
-	for _, selection := range []string{"--exclude-method=DELETE", "--include-method=DELETE"} {
+	for _, selection := range []string{
+		// This call comes first, because a generated definition of the platform may forbid it.
+		"--include-operation-id=AccessService_RevealSecret",
+		"--exclude-method=DELETE",
+		// Deletions come last, so that the other calls find what populate has created.
+		"--include-method=DELETE",
+	} {
 		requests := filepath.Join(t.TempDir(), "requests.har")
 		cmd := node.command(ctx, python, "-m", "schemathesis.cli", "--config-file", config, "run", docFile, selection,
 			"--url", isolatedURL, "--seed", fmt.Sprint(seed), "--report-har-path", requests)
@@ -105,7 +110,7 @@ func tomorrow(fields string) string {
 // schemathesis.toml.
 func populate(n *isolatedNode) []string {
 	n.call("POST namespaces", `{"name": "known", "reason": "test"}`)
-	n.call("PUT platform", `{"event_types": [{"name": "known"}]}`)
+	n.call("PUT platform", `{"event_types": [{"name": "known"}], "reveal_secrets": true}`)
 	n.call("PUT streams/known", `{}`)
 	n.call("PUT streams/events", `{}`)
 	n.call("PUT subscriptions/known", `{"stream": "known", "blocking_timeout_ms": 1, "lease": "1h"}`)
