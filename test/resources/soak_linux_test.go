@@ -112,6 +112,12 @@ func TestSoak(t *testing.T) {
 	testscale.OnlyFull(t, "it takes twenty minutes")
 	end := time.Now().Add(20 * time.Minute)
 	s := &soak{cluster: startOnVolumes(t, 512, 512, 512)}
+	// A node must also return its memory if the operator paces the garbage collector.
+	tuned := s.nodes[2]
+	tuned.Stop()
+	tuned.Env = []string{"GOGC=100"}
+	tuned.Start()
+
 	var cancel context.CancelFunc
 	s.ctx, cancel = context.WithDeadline(t.Context(), end.Add(deadline))
 	defer cancel()

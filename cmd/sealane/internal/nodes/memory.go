@@ -21,21 +21,9 @@ const bytesPerArena = 256 << 20
 // even an idle node runs every two minutes.
 const trimEvery = 30 * time.Second
 
-// heapTuner paces the garbage collector. The runtime's own rule, to collect when the heap has doubled, suits neither
-// kind of load. With small messages the live heap is small, and the runtime would collect many times a second. With
-// large messages it would let hundreds of megabytes of payloads double, although they cost nothing to scan.
-type heapTuner struct {
-	limit int64
-
-	mu      sync.Mutex
-	stopped bool
-	trimmed time.Time
-}
-
 // limitHeap keeps the Go runtime within limit until restore is called. GOMEMLIMIT overrides the limit, and either
-// GOMEMLIMIT or GOGC turns the heapTuner off.
+// GOMEMLIMIT or GOGC turns tuneHeap off.
 func limitHeap(limit int64) (restore func()) {
-	malloc.LimitRetention(int(min(1+limit/bytesPerArena, int64(8*runtime.NumCPU()))))
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return func() {}
 	}
@@ -43,24 +31,32 @@ func limitHeap(limit int64) (restore func()) {
 	if os.Getenv("GOGC") != "" {
 		return func() { debug.SetMemoryLimit(limitBefore) }
 	}
-	t := &heapTuner{limit: limit}
-	t.tune()
+	stop := afterEachCollection(func() { tuneHeap(limit) })
 	return func() {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		t.stopped = true
+		stop()
 		debug.SetGCPercent(100)
 		debug.SetMemoryLimit(limitBefore)
 	}
 }
 
-// tune sets the heap goal of the next garbage collection, and arranges to be called again after that collection.
-func (t *heapTuner) tune() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.stopped {
-		return
-	}
+// limitMalloc makes the C allocator return its free memory to the system until stop is called. GOMEMLIMIT and GOGC do
+// not turn that off, because they do not cover this memory.
+func limitMalloc(limit int64) (stop func()) {
+	malloc.LimitRetention(int(min(1+limit/bytesPerArena, int64(8*runtime.NumCPU()))))
+	var trimmed time.Time
+	return afterEachCollection(func() {
+		if time.Since(trimmed) >= trimEvery {
+			trimmed = time.Now()
+			malloc.Trim()
+		}
+	})
+}
+
+// tuneHeap sets the heap goal of the next garbage collection. The runtime's own rule, to collect when the heap has
+// doubled, suits neither kind of load. With small messages the live heap is small, and the runtime would collect many
+// times a second. With large messages it would let hundreds of megabytes of payloads double, although they cost nothing
+// to scan.
+func tuneHeap(limit int64) {
 	samples := []metrics.Sample{
 		{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/total:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"},
 	}
@@ -69,13 +65,38 @@ func (t *heapTuner) tune() {
 	live, scanned, stacks := max(value(0), 8<<20), value(1), value(2)
 	headroom := minHeapHeadroom + min(scanned, live)
 	debug.SetGCPercent(int(max(100*headroom/live, 10)))
-	// The GC percentage also applies after the next collection, to a heap that may have grown, until tune runs again.
-	// The memory limit caps that overshoot.
-	debug.SetMemoryLimit(min(t.limit, (live+headroom)*5/4+stacks))
-	if time.Since(t.trimmed) >= trimEvery {
-		t.trimmed = time.Now()
-		malloc.Trim()
+	// The GC percentage also applies after the next collection, to a heap that may have grown, until tuneHeap runs
+	// again. The memory limit caps that overshoot.
+	debug.SetMemoryLimit(min(limit, (live+headroom)*5/4+stacks))
+}
+
+// afterEachCollection calls fn now, and after each garbage collection until stop returns.
+func afterEachCollection(fn func()) (stop func()) {
+	h := &collectionHook{fn: fn}
+	h.run()
+	return h.stop
+}
+
+type collectionHook struct {
+	fn func()
+
+	mu      sync.Mutex
+	stopped bool
+}
+
+func (h *collectionHook) run() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.stopped {
+		return
 	}
+	h.fn()
 	// The new object is unreachable at once, so its cleanup runs after the next collection.
-	runtime.AddCleanup(new(*byte), (*heapTuner).tune, t)
+	runtime.AddCleanup(new(*byte), (*collectionHook).run, h)
+}
+
+func (h *collectionHook) stop() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.stopped = true
 }

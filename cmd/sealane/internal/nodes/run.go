@@ -35,7 +35,9 @@ func ignoreReloads() { signal.Ignore(syscall.SIGHUP) }
 // serve runs a node until a signal or a failure ends it.
 func serve(ctx context.Context, a *cli.App, cfg server.Config, ready func(*server.Node)) (err error) {
 	timerslack.Raise()
-	defer limitHeap(server.GoMemoryLimit(cfg))()
+	memoryLimit := server.GoMemoryLimit(cfg)
+	defer limitHeap(memoryLimit)()
+	defer limitMalloc(memoryLimit)()
 	r := &runner{cfg: cfg, ready: ready, stops: make(chan os.Signal, 2), reloads: make(chan os.Signal, 1)}
 	signal.Notify(r.stops, syscall.SIGTERM, syscall.SIGINT)
 	defer signal.Stop(r.stops)
