@@ -21,7 +21,9 @@ async function group(name, payloads, definition = {}) {
 
 async function bothForms() {
   const required = createRequire(import.meta.url)("sealane");
-  await assert.rejects(new required.Client(url).publish({ stream: "none" }), sealane.NotAcceptedError);
+  // A first try that timed out on a busy machine would make the error a MaybeAcceptedError.
+  const patient = new required.Client(url, { tryTimeout: 30_000 });
+  await assert.rejects(patient.publish({ stream: "none" }), sealane.NotAcceptedError);
   const forBundlers = await import("./node_modules/sealane/dist/module/index.js");
   assert.deepEqual(Object.keys(forBundlers), Object.keys(required).sort());
   assert.equal(forBundlers.version, createRequire(import.meta.url)("sealane/package.json").version);
