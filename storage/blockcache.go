@@ -13,7 +13,7 @@ const cacheStep = 64 << 10
 // blockCache is Pebble's cache, with Options.CacheBytes kept for blocks.
 //
 // Pebble subtracts the size of every memtable from its cache's capacity. That includes flushed memtables which an
-// iterator still pins, as the iterator of an export or a digest does for minutes. A few such memtables would leave no
+// iterator still pins, as the iterator of an export does for minutes. A few such memtables would leave no
 // cache at all, and every read of every group would then fetch and decompress its index blocks again. So blockCache
 // raises the capacity as the memtables grow.
 type blockCache struct {

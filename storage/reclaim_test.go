@@ -108,6 +108,48 @@ func TestDeletedStateIsReclaimedWithoutWrites(t *testing.T) {
 	}
 }
 
+func TestSlowScanOfASnapshotLetsOldFilesGo(t *testing.T) {
+	for _, reverse := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFilledStore(t)
+			f.deleteAllBut(4)
+			snap := f.store.State(1).NewSnapshot()
+			defer func() { must(t, snap.Close()) }()
+			f.change(func(b *storage.Batch) error { return b.Set(numbered('p', filledValues/2+1), []byte("later")) })
+
+			var values int
+			var used uint64
+			must(t, snap.Scan([]byte("p"), nil, reverse, func(_, _ []byte) (bool, error) {
+				values++
+				used = f.after(5 * time.Second).State.DiskBytes
+				return true, nil
+			}))
+			if values != filledValues/4 || used > filledBytes*2/5 {
+				t.Errorf("reverse %v: the scan saw %d values, and kept %d bytes of %d", reverse, values, used, filledBytes)
+			}
+		})
+	}
+}
+
+func TestScanOfASnapshotOutlastsItsState(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFilledStore(t)
+		snap := f.store.State(1).NewSnapshot()
+		defer func() { must(t, snap.Close()) }()
+		var values int
+		must(t, snap.Scan([]byte("p"), nil, false, func(_, _ []byte) (bool, error) {
+			values++
+			if values == 1 {
+				return true, f.store.DestroyGroup(1)
+			}
+			return true, nil
+		}))
+		if values != filledValues {
+			t.Errorf("the scan saw %d values of %d", values, filledValues)
+		}
+	})
+}
+
 // The first deletion frees nothing, so the estimate of garbage skips all that follow.
 func TestGarbageThatTheEstimateMissesIsReclaimed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

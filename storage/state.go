@@ -108,17 +108,20 @@ func (s *State) scan(r pebble.Reader, lower, upper []byte, reverse bool, fn func
 		return nil
 	}
 	from, to := s.keys.Bounds(lower, upper, nil, nil)
-	it, err := r.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
+	bounds := &pebble.IterOptions{LowerBound: from, UpperBound: to}
+	it, err := r.NewIter(bounds)
 	if err != nil {
 		return s.scanFailed(err)
 	}
 	var own arena.Arena // never reused, because fn may keep the slices that it receives
-	start, step := it.First, it.Next
+	start, step := it.First, (*pebble.Iterator).Next
 	if reverse {
-		start, step = it.Last, it.Prev
+		start, step = it.Last, (*pebble.Iterator).Prev
 	}
+	snapshot, renewable := r.(guardedReader)
+	var read int
 	var stop error
-	for ok := start(); ok; ok = step() {
+	for ok := start(); ok; ok = step(it) {
 		if s.store.users.closed() { // stop early, so that Store.Close need not wait for a long scan
 			stop = ErrClosed
 			break
@@ -131,6 +134,13 @@ func (s *State) scan(r pebble.Reader, lower, upper []byte, reverse bool, fn func
 		more, stop = fn(own.Copy(it.Key()[prefixBytes:]), own.Copy(value))
 		if !more || stop != nil {
 			break
+		}
+		read += len(it.Key()) + len(value)
+		if renewable && read >= renewAfterBytes {
+			read = 0
+			if it, err = snapshot.renew(it, bounds); err != nil {
+				return errors.Join(s.scanFailed(err), it.Close())
+			}
 		}
 	}
 	if err := errors.Join(it.Error(), it.Close()); err != nil {
@@ -248,4 +258,24 @@ func (g guardedReader) NewIter(o *pebble.IterOptions) (*pebble.Iterator, error) 
 		return nil, errors.Join(err, it.Close())
 	}
 	return it, nil
+}
+
+// renewAfterBytes is how much a scan of a Snapshot reads through one iterator. An iterator pins the files of all
+// groups, so during a long scan, such as a digest's, compactions would add files and free none until the disk is full.
+const renewAfterBytes = 256 << 10
+
+// renew replaces an iterator by one at the same key of the current files. The iterator that it returns must be closed,
+// even after an error.
+func (g guardedReader) renew(old *pebble.Iterator, o *pebble.IterOptions) (*pebble.Iterator, error) {
+	it, err := g.NewIter(o)
+	if errors.Is(err, ErrStateReplaced) {
+		return old, nil // only the old files still hold the snapshot
+	}
+	if err != nil {
+		return old, err
+	}
+	if !it.SeekGE(old.Key()) {
+		return old, it.Close() // the key exists, so the seek has failed, and Close returns the reason
+	}
+	return it, old.Close()
 }
