@@ -131,23 +131,36 @@ func TestSlowScanOfASnapshotLetsOldFilesGo(t *testing.T) {
 	}
 }
 
-func TestScanOfASnapshotOutlastsItsState(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFilledStore(t)
-		snap := f.store.State(1).NewSnapshot()
-		defer func() { must(t, snap.Close()) }()
-		var values int
-		must(t, snap.Scan([]byte("p"), nil, false, func(_, _ []byte) (bool, error) {
-			values++
-			if values == 1 {
-				return true, f.store.DestroyGroup(1)
+func TestScanOfASnapshotRunsToItsEnd(t *testing.T) {
+	for _, event := range []string{"destroy", "install", "close"} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFilledStore(t)
+			snap := f.store.State(1).NewSnapshot() // the store closes it, if the event does not
+			var values int
+			must(t, snap.Scan([]byte("p"), nil, false, func(_, _ []byte) (more bool, err error) {
+				values++
+				if values != filledValues/2 {
+					return true, nil
+				}
+				switch event {
+				case "destroy":
+					err = f.store.DestroyGroup(1)
+				case "install":
+					other := newFilledStore(t)
+					other.deleteAllBut(4)
+					marker := storage.SnapshotMarker{Index: other.applied, Term: 1}
+					must(t, receive(t, f.store, 1, exported(t, other.store, 1), marker))
+					_, err = f.store.Install(1)
+				case "close":
+					err = snap.Close()
+				}
+				return true, err
+			}))
+			if values != filledValues {
+				t.Errorf("%s: the scan saw %d values of %d", event, values, filledValues)
 			}
-			return true, nil
-		}))
-		if values != filledValues {
-			t.Errorf("the scan saw %d values of %d", values, filledValues)
-		}
-	})
+		})
+	}
 }
 
 // The first deletion frees nothing, so the estimate of garbage skips all that follow.

@@ -178,6 +178,10 @@ type Snapshot struct {
 	snap     *pebble.Snapshot
 	replaced uint64
 	err      error // set if the write cache could not be written out, so that recent commits are missing
+
+	// Pebble panics if a closed snapshot is asked for an iterator, so mu orders Close and the renewals of a running Scan.
+	mu     sync.RWMutex
+	closed bool
 }
 
 // NewSnapshot returns a snapshot of the committed state. Once the store is closed, the snapshot's reads return
@@ -238,8 +242,13 @@ func (s *Snapshot) Applied() (uint64, error) {
 	return decodeApplied(s.state.group, v)
 }
 
-// Close releases the snapshot.
-func (s *Snapshot) Close() error { return s.state.store.users.closeHandle(s.snap) }
+// Close releases the snapshot. A Scan that has already called its function runs to its end.
+func (s *Snapshot) Close() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.closed = true
+	return s.state.store.users.closeHandle(s.snap)
+}
 
 // guardedReader is a pebble.Reader that calls Snapshot.intact after creating each iterator. One check is enough,
 // because an iterator pins the tables that it began with.
@@ -267,6 +276,11 @@ const renewAfterBytes = 256 << 10
 // renew replaces an iterator by one at the same key of the current files. The iterator that it returns must be closed,
 // even after an error.
 func (g guardedReader) renew(old *pebble.Iterator, o *pebble.IterOptions) (*pebble.Iterator, error) {
+	g.of.mu.RLock()
+	defer g.of.mu.RUnlock()
+	if g.of.closed {
+		return old, nil
+	}
 	it, err := g.NewIter(o)
 	if errors.Is(err, ErrStateReplaced) {
 		return old, nil // only the old files still hold the snapshot
