@@ -28,6 +28,7 @@ func TestTrace(t *testing.T) {
 		"off": offMeansOff, "off and waiting": offHoldsWaitingMessages, "groups": traceOfGroups, "restore": skipsSurviveARestore,
 		"content is gone": noSeekForWhatIsGone, "unknown outcome": traceOfAnUnknownOutcome, "off and behind": offNamesTheBacklog,
 		"later changes": firstRefusalCounts, "name used again": traceOfARecreatedGroup,
+		"push name used again": traceOfARecreatedSubscription,
 	} {
 		scenarios[name] = func(s *streamer) { scenario(s, newReceiver(s.t)) }
 	}
@@ -123,6 +124,22 @@ func traceOfARecreatedGroup(s *streamer, _ *receiver) {
 
 	s.equal("ack", s.settle("workers:ack", "", s.take("workers", 1)...), "ok")
 	s.fatesAre(id, "workers:DELIVERED workers:DELIVERED")
+}
+
+func traceOfARecreatedSubscription(s *streamer, r *receiver) {
+	s.put("streams/jobs", `{}`)
+	for _, name := range []string{"old", "new"} {
+		s.putDestination(name, fmt.Sprintf(`{"http": {"url": %q}}`, r.URL))
+	}
+	s.put("subscriptions/feed", `{"stream": "jobs", "destination": "old"}`)
+	id := s.publish("jobs", "x").EventId
+	s.fatesAre(id, "old:DELIVERED")
+	s.equal("called deleted", strings.Contains(s.traces(id)[0].Fates[0].Explanation, "deleted"), false)
+
+	s.complete("DELETE subscriptions/feed", "")
+	s.put("subscriptions/feed", `{"stream": "jobs", "destination": "new", "event_types": ["other"]}`)
+	s.fatesAre(id, "new:FILTERED_OUT old:DELIVERED")
+	s.contains("the first subscription", s.traces(id)[0].Fates[1].Explanation, "was deleted since")
 }
 
 func traceByKey(s *streamer, r *receiver) {

@@ -2,6 +2,7 @@ package query
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -42,28 +43,26 @@ type absence struct {
 }
 
 // addAbsences adds a fate for each subscription of the event's stream that has no message.
-func (t *tracer) addAbsences(out *sealanev1.EventTrace, e *tracedEvent) error {
+func (t *tracer) addAbsences(ctx context.Context, out *sealanev1.EventTrace, e *tracedEvent) error {
 	keys, err := catalog.SubscriptionsOf(t.groups.ControlState(), t.namespace, e.streamKey)
 	if err != nil {
 		return err
 	}
-	// A group's message has the group's key, which differs from that of a later group with the same name. A push
-	// subscription's message has only the name.
+	sources, err := t.readSources(ctx, e, out.Fates)
+	if err != nil {
+		return err
+	}
 	served := map[string]bool{}
 	for _, f := range out.Fates {
-		key := f.Message.GetDestination()
-		switch {
-		case !stream.IsKey(key):
-			served[f.Subscription] = true
-		case slices.Contains(keys, key):
-			served[key] = true
-		default:
-			f.Explanation += " The group that read it was deleted since."
+		key, stored := sources[f.Message.GetId()]
+		served[key] = true
+		if stored && !slices.Contains(keys, key) {
+			f.Explanation += " Its subscription was deleted since."
 		}
 	}
 	for _, key := range keys {
 		a := &absence{tracer: t, tracedEvent: e, cursor: e.cursors[key]}
-		if a.cursor == nil || served[key] || served[stream.Name(key)] {
+		if a.cursor == nil || served[key] {
 			continue
 		}
 		if err := a.readVersions(); err != nil {
