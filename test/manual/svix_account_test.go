@@ -150,7 +150,7 @@ func (a *svixAccount) endpoints(r *http.Request, app int) any {
 		e["id"] = "ep_1"
 	}
 	if app == elaborate {
-		e["filterTypes"], e["channels"] = []string{"invoice.paid"}, []string{"eu"}
+		e["filterTypes"], e["channels"] = []string{"invoice.paid", "invoice.payed"}, []string{"eu"}
 		e["throttleRate"], e["metadata"] = 7, object{"plan": "gold"}
 	}
 	return pageOf(r, 1, func(int) object { return e })

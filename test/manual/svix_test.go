@@ -69,6 +69,7 @@ func TestImportFromSvix(t *testing.T) {
 		doctest.Example{Code: importReplaced, Output: "ep_0: it was deleted in Svix\nNOT MOVED: …404"}))
 	for _, loss := range []string{
 		`cus_0/ep_0: its header "Content-Type" is left out`, `cus_2/ep_0: its transformation`, `its header "authorization"`,
+		`"invoice.payed", which matches no declared event type`,
 	} {
 		// The header is refused only by the run that creates the endpoint, which was interrupted afterwards.
 		if !strings.Contains(outputs[0]+outputs[1], loss) {
