@@ -134,12 +134,16 @@ func traceOfARecreatedSubscription(s *streamer, r *receiver) {
 	s.put("subscriptions/feed", `{"stream": "jobs", "destination": "old"}`)
 	id := s.publish("jobs", "x").EventId
 	s.fatesAre(id, "old:DELIVERED")
-	s.equal("called deleted", strings.Contains(s.traces(id)[0].Fates[0].Explanation, "deleted"), false)
 
 	s.complete("DELETE subscriptions/feed", "")
 	s.put("subscriptions/feed", `{"stream": "jobs", "destination": "new", "event_types": ["other"]}`)
 	s.fatesAre(id, "new:FILTERED_OUT old:DELIVERED")
-	s.contains("the first subscription", s.traces(id)[0].Fates[1].Explanation, "was deleted since")
+
+	// The receiver has the event, so the trace must not advise a seek.
+	s.complete("DELETE subscriptions/feed", "")
+	s.put("subscriptions/feed", `{"stream": "jobs", "destination": "old", "start": "end"}`)
+	s.caughtUp("feed")
+	s.fatesAre(id, "old:DELIVERED")
 }
 
 func traceByKey(s *streamer, r *receiver) {
@@ -287,6 +291,12 @@ func traceOfGroups(s *streamer, _ *receiver) {
 	s.fatesAre(id, "acked:DELIVERED cancelled:SKIPPED idle:WAITING sought:SKIPPED")
 	s.operate(`"seek": {"subscription": "cancelled", "to": "end"}`)
 	s.contains("the first cause", s.traces(id)[0].Fates[1].Explanation, "cancel_messages")
+
+	s.operate(`"purge": {"filter": {"error": "matches nothing"}}`)
+	s.operate(`"seek": {"subscription": "acked", "to": "beginning"}`)
+	s.fatesAre(id, "acked:DELIVERED acked:WAITING cancelled:SKIPPED idle:WAITING sought:SKIPPED")
+	s.equal("ack", s.settle("acked:ack", "", s.take("acked", 1)...), "ok")
+	s.fatesAre(id, "acked:DELIVERED acked:DELIVERED cancelled:SKIPPED idle:WAITING sought:SKIPPED")
 }
 
 // skipsSurviveARestore has one endpoint in its stream's shard, and others with lanes in all shards.

@@ -2,7 +2,6 @@ package query
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -42,27 +41,28 @@ type absence struct {
 	fate     *sealanev1.EventFate
 }
 
-// addAbsences adds a fate for each subscription of the event's stream that has no message.
-func (t *tracer) addAbsences(ctx context.Context, out *sealanev1.EventTrace, e *tracedEvent) error {
+// route identifies the subscription that made a message. The name is not enough, because a later subscription may have
+// taken it over. A group's destination is the group's key.
+type route struct{ subscription, destination string }
+
+// addAbsences adds a fate for each subscription of the event's stream that has no message, or is going to make another.
+func (t *tracer) addAbsences(out *sealanev1.EventTrace, e *tracedEvent) error {
 	keys, err := catalog.SubscriptionsOf(t.groups.ControlState(), t.namespace, e.streamKey)
 	if err != nil {
 		return err
 	}
-	sources, err := t.readSources(ctx, e, out.Fates)
-	if err != nil {
-		return err
-	}
-	served := map[string]bool{}
+	newestMessage := map[route]policy.Time{}
 	for _, f := range out.Fates {
-		key, stored := sources[f.Message.GetId()]
-		served[key] = true
-		if stored && !slices.Contains(keys, key) {
-			f.Explanation += " Its subscription was deleted since."
+		r := route{f.Subscription, f.Message.GetDestination()}
+		accepted := policy.Time(f.Message.GetAcceptedAt().AsTime().UnixNano())
+		newestMessage[r] = max(newestMessage[r], accepted)
+		if stream.IsKey(r.destination) && !slices.Contains(keys, r.destination) {
+			f.Explanation += " The group that read it was deleted since."
 		}
 	}
 	for _, key := range keys {
 		a := &absence{tracer: t, tracedEvent: e, cursor: e.cursors[key]}
-		if a.cursor == nil || served[key] {
+		if a.cursor == nil {
 			continue
 		}
 		if err := a.readVersions(); err != nil {
@@ -71,17 +71,41 @@ func (t *tracer) addAbsences(ctx context.Context, out *sealanev1.EventTrace, e *
 		if len(a.versions) == 0 || t.destination != "" && a.versions[0].Destination != t.destination {
 			continue
 		}
+		a.fate = &sealanev1.EventFate{Destination: a.versions[0].Destination, Subscription: stream.Name(key)}
+		accepted, served := newestMessage[route{a.fate.Subscription, cmp.Or(a.fate.Destination, key)}]
+		if served && !a.readsAgain(accepted) {
+			continue
+		}
 		if len(out.Fates) == maxFates {
 			out.FatesCapped = true
 			return nil
 		}
-		a.fate = &sealanev1.EventFate{Destination: a.versions[0].Destination, Subscription: stream.Name(key)}
 		if err := a.explain(); err != nil {
 			return err
 		}
-		out.Fates = append(out.Fates, a.fate)
+		if !served || a.fate.Waiting != nil {
+			out.Fates = append(out.Fates, a.fate)
+		}
 	}
 	return nil
+}
+
+// readsAgain reports whether the cursor is going to reach an event of which a message was accepted at the given time.
+// The position alone does not tell, because a relay to another shard makes the message before it moves the cursor.
+func (a *absence) readsAgain(accepted policy.Time) bool {
+	offset := a.id.Entry().Offset
+	if offset <= a.cursor.Position(a.partition) {
+		return false
+	}
+	recreated := a.cursor.Internal.Added > accepted
+	movedBack := offset <= a.cursor.Repeats && !a.rereadsAfterRestore()
+	return recreated || movedBack
+}
+
+// rereadsAfterRestore reports whether a restore may have moved the cursor back before the event. The relay then makes
+// only the messages that are missing.
+func (a *absence) rereadsAfterRestore() bool {
+	return a.cursor.Type == stream.Push && len(a.partition.Restored) > 0 && a.id.Entry().Offset <= a.cursor.Repeats
 }
 
 func (a *absence) readVersions() error {
@@ -165,7 +189,7 @@ func (a *absence) explainUnread() {
 		a.refusedBy(newest, "is")
 	case shard.Cancelled(a.cursor, a.entry):
 		a.is(sealanev1.Fate_SKIPPED, "It was cancelled before the group had read it.")
-	case newest.Type == stream.Push && len(a.partition.Restored) > 0 && a.id.Entry().Offset <= a.cursor.Repeats:
+	case a.rereadsAfterRestore():
 		a.waitsFor(sealanev1.Fate_WAITING, waits(sealanev1.WaitCause_TURN, 0,
 			"The cluster was restored. The event is sent unless the destination had a message of it before."))
 	case a.cursor.Stopped:
@@ -243,13 +267,23 @@ func (a *absence) otherCauses() (skippedBy string, removable bool, err error) {
 		}
 		scope := o.Work.OnDestination()
 		covers := scope == "" || scope == lanes.Spec.Name || scope == a.streamKey
-		removable = removable || o.Work.Kind == controlops.Purge && covers
+		removable = removable || covers && a.mayPurge(o)
 		if a.maySkip(o) && o.RegisteredAt < skippedAt {
 			skippedAt = o.RegisteredAt
 			skippedBy = fmt.Sprintf("the operation %s (%s)", convert.PublicOperationID(o.ID), o.Kind)
 		}
 	}
 	return skippedBy, removable, err
+}
+
+func (a *absence) mayPurge(o *catalog.Operation) bool {
+	if o.Work.Kind != controlops.Purge || o.CompletedAt != 0 && o.CompletedAt < a.id.PublishedAt() {
+		return false
+	}
+	// A shard's count is final only when the shard is done.
+	return slices.ContainsFunc(o.Targets, func(t catalog.OperationTarget) bool {
+		return t.Applied > 0 || !t.State.Done()
+	})
 }
 
 func (a *absence) maySkip(o *catalog.Operation) bool {

@@ -11,7 +11,6 @@ import (
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/mapping/request"
-	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/server/internal/replica/read"
 	"github.com/sealane/sealane/shard"
 
@@ -101,33 +100,6 @@ func (e *tracedEvent) readEntry(r shard.Reader) error {
 		e.entry = entry
 	}
 	return nil
-}
-
-// readSources maps the ID of each fate's message to the key of the subscription that made it. A fate has only the
-// subscription's name, which a later subscription may have taken over.
-func (t *tracer) readSources(
-	ctx context.Context, e *tracedEvent, fates []*sealanev1.EventFate,
-) (map[string]string, error) {
-	at := e.id.Entry()
-	partition := shard.Part{Namespace: t.namespace, Key: e.streamKey, Partition: at.Partition}
-	sources := map[string]string{}
-	readShard := func(v *read.View, _ shard.MessageID) error {
-		return shard.ScanEntryMessages(v.State, partition, at.Offset, at.Offset, func(m *shard.Message) (bool, error) {
-			sources[m.ID.String()] = m.Source.Subscription
-			return true, nil
-		})
-	}
-	fresh := func(*group.Shard) (read.Freshness, error) { return read.Linearizable, nil }
-	for _, f := range fates {
-		id := f.Message.GetId()
-		if sources[id] != "" {
-			continue // an earlier message was in the same shard
-		}
-		if _, err := t.reader.ReadOne(ctx, "id", id, fresh, readShard); err != nil {
-			return nil, err
-		}
-	}
-	return sources, nil
 }
 
 // keyPlace is where the search for a key goes on.
