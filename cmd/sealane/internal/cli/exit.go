@@ -73,6 +73,7 @@ func (e SignalError) Error() string { return string(e) }
 type AboutError struct {
 	What string
 	Err  error
+	Try  string // replaces the general advice for Err; may be empty
 }
 
 func (e *AboutError) Error() string { return e.What + ": " + e.Err.Error() }
@@ -151,6 +152,7 @@ func (a *App) Explain(err error) Failure {
 	if errors.As(err, &about) {
 		f := a.Explain(about.Err)
 		f.Message = about.What + ": " + f.Message
+		f.Try = cmp.Or(a.Advice(about.Try), f.Try)
 		return f
 	}
 	switch {

@@ -102,7 +102,7 @@ func printTrace(w io.Writer, e *sealanev1.EventTrace, destination string) {
 	}
 	for _, f := range e.GetFates() {
 		line("")
-		line("%s: %s", cmp.Or(f.GetDestination(), f.GetSubscription()), f.GetFate())
+		line("%s: %s", receiverOf(f), f.GetFate())
 		line("  %s%s", f.GetExplanation(), untilText(f.GetWaiting()))
 		if m := f.GetMessage(); m != nil {
 			line("  %s, %d %s", m.GetId(), m.GetAttempts(), cli.Plural(int(m.GetAttempts()), "attempt"))
@@ -112,6 +112,15 @@ func printTrace(w io.Writer, e *sealanev1.EventTrace, destination string) {
 		line("")
 		line("There are more: name one with --destination.")
 	}
+}
+
+// receiverOf also names a push subscription, because a destination may have several, and a seek needs that name.
+func receiverOf(f *sealanev1.EventFate) string {
+	name := cmp.Or(f.GetDestination(), f.GetSubscription())
+	if f.GetSubscription() == "" || f.GetSubscription() == name {
+		return name
+	}
+	return fmt.Sprintf("%s (subscription %s)", name, f.GetSubscription())
 }
 
 func untilText(w *sealanev1.Waiting) string {

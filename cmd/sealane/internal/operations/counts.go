@@ -139,14 +139,11 @@ func printDetails(a *cli.App, op *sealanev1.Operation) {
 	reasons(tense, (*sealanev1.OperationTarget).GetMatchedReasons)
 	reasons("left", (*sealanev1.OperationTarget).GetRefusals)
 	left := counts(op, (*sealanev1.OperationTarget).GetRefusals)
-	switch {
-	case len(left) == 0:
-	// A cancellation by filter counts open attempts as outstanding, so it refuses only restored messages.
-	case op.GetCancelMessages() != nil && left[0].GetReason() == "TOO_LATE":
-		fmt.Fprintf(w, "  %-8s %s\n", "try", a.Advice("they were restored from a backup, and the old cluster may "+
-			"have sent them; `sealane message cancel ID` cancels one anyway"))
-	case op.GetError() == nil && cli.ReasonAdvice(left[0].GetReason()) != "":
-		fmt.Fprintf(w, "  %-8s %s\n", "try", a.Advice(cli.ReasonAdvice(left[0].GetReason())))
+	if len(left) > 0 && op.GetError() == nil {
+		reason := left[0].GetReason()
+		if try := cmp.Or(adviceForKind(op, reason), cli.ReasonAdvice(reason)); try != "" {
+			fmt.Fprintf(w, "  %-8s %s\n", "try", a.Advice(try))
+		}
 	}
 	if p.GetSkipped() > 0 && op.GetErase() != nil {
 		fmt.Fprintf(w, "  %-8s %d erased before\n", "left", p.GetSkipped())

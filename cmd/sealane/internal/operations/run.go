@@ -84,7 +84,7 @@ func rejection(op *sealanev1.Operation) error {
 		return nil
 	}
 	if op.GetError() != nil {
-		return status.ErrorProto(op.GetError())
+		return withAdvice(op, status.ErrorProto(op.GetError()))
 	}
 	for _, t := range op.GetTargets() {
 		if t.GetError() != nil {

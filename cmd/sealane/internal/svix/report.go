@@ -97,8 +97,11 @@ func (r *report) waiting(why string, pause time.Duration) {
 
 // progress needs r.mu.
 func (r *report) progress(note string) {
-	total := func(k kind) int { return r.counts[k].Moved + r.counts[k].Present + r.counts[k].NotMoved }
-	text := fmt.Sprintf("%d applications and %d endpoints so far%s", total(applications), total(endpoints), note)
+	total := func(k kind, noun string) string {
+		n := r.counts[k].Moved + r.counts[k].Present + r.counts[k].NotMoved
+		return fmt.Sprint(n, " ", cli.Plural(n, noun))
+	}
+	text := fmt.Sprintf("%s and %s so far%s", total(applications, "application"), total(endpoints, "endpoint"), note)
 	if cli.IsTerminal(r.app.Err) {
 		r.app.StatusLine(text)
 	} else if time.Since(r.printedAt) >= progressEvery {
