@@ -191,3 +191,6 @@ func (r *Restore) markDuplicates(st State) (done bool, err error) {
 	})
 	return seen < restoreGenerations, err
 }
+
+// RestoredSinceSeek reports whether the partition was restored, and no seek has moved the cursor since.
+func RestoredSinceSeek(c *Cursor, p *Partition) bool { return control.RestoredSinceSeek(c, p) }

@@ -28,7 +28,7 @@ func TestTrace(t *testing.T) {
 		"off": offMeansOff, "off and waiting": offHoldsWaitingMessages, "groups": traceOfGroups, "restore": skipsSurviveARestore,
 		"content is gone": noSeekForWhatIsGone, "unknown outcome": traceOfAnUnknownOutcome, "off and behind": offNamesTheBacklog,
 		"later changes": firstRefusalCounts, "name used again": traceOfARecreatedGroup,
-		"push name used again": traceOfARecreatedSubscription,
+		"push name used again": traceOfARecreatedSubscription, "seek after a restore": traceOfASeekAfterARestore,
 	} {
 		scenarios[name] = func(s *streamer) { scenario(s, newReceiver(s.t)) }
 	}
@@ -324,6 +324,24 @@ func skipsSurviveARestore(s *streamer, r *receiver) {
 	s.fatesAre(s.publish("events", "after").EventId, "far:DELIVERED near:DELIVERED picky:DELIVERED")
 	s.fatesAre(skipped, "far:SWITCHED_OFF near:SWITCHED_OFF picky:FILTERED_OUT")
 	s.equal("requests", len(r.requests()), 6)
+}
+
+func traceOfASeekAfterARestore(s *streamer, r *receiver) {
+	s.put("streams/events", `{}`)
+	for _, name := range []string{"left", "sought"} {
+		s.putDestination(name, endpointBody(r.URL, `"stream": "events"`, `, "profile": "none"`))
+	}
+	id := s.publish("events", "x").EventId
+	s.fatesAre(id, "left:DELIVERED sought:DELIVERED")
+	dir := s.t.TempDir()
+	_, err := backup.Take(s.t.Context(), s.node().cluster, dir, backup.TakeOptions{})
+	s.must(err)
+
+	s, _ = restoreAlone(s.t, dir)
+	s.operate(`"seek": {"subscription": "sought", "to": "beginning"}`)
+	s.fatesAre(id, "left:DELIVERED sought:DELIVERED sought:WAITING")
+	s.operate(`"resume_cluster": {}`)
+	s.fatesAre(id, "left:DELIVERED sought:DELIVERED sought:DELIVERED")
 }
 
 func (s *streamer) waitsFor(id, cause string) *sealanev1.Waiting {

@@ -15,6 +15,11 @@ import (
 // cursor may know of seeks that the cursor does not, and must not mistake a new one for those.
 const restoredSeeks = 1 << 20
 
+// RestoredSinceSeek reports whether the partition was restored, and no seek has moved the cursor since.
+func RestoredSinceSeek(c *record.Cursor, p *record.Partition) bool {
+	return int(c.Seeks/restoredSeeks) < len(p.Restored)
+}
+
 // seekStep moves the cursors of a subscription in this shard, all in the first page. Then it drops the messages that a
 // group took from the stream but never leased because they waited behind an ordering key. That may need more pages.
 func (t *Tx) seekStep(p *Page) (*record.Rejection, error) {

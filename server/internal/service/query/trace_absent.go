@@ -105,7 +105,8 @@ func (a *absence) readsAgain(accepted policy.Time) bool {
 // rereadsAfterRestore reports whether a restore may have moved the cursor back before the event. The relay then makes
 // only the messages that are missing.
 func (a *absence) rereadsAfterRestore() bool {
-	return a.cursor.Type == stream.Push && len(a.partition.Restored) > 0 && a.id.Entry().Offset <= a.cursor.Repeats
+	restored := shard.RestoredSinceSeek(a.cursor, a.partition)
+	return restored && a.cursor.Type == stream.Push && a.id.Entry().Offset <= a.cursor.Repeats
 }
 
 func (a *absence) readVersions() error {
