@@ -139,7 +139,8 @@ func printDetails(a *cli.App, op *sealanev1.Operation) {
 	reasons(tense, (*sealanev1.OperationTarget).GetMatchedReasons)
 	reasons("left", (*sealanev1.OperationTarget).GetRefusals)
 	left := counts(op, (*sealanev1.OperationTarget).GetRefusals)
-	if len(left) > 0 && op.GetError() == nil {
+	// The advice for a rejected operation is printed with its error.
+	if len(left) > 0 && op.GetState() != sealanev1.OperationState_REJECTED {
 		reason := left[0].GetReason()
 		if try := cmp.Or(adviceForKind(op, reason), cli.ReasonAdvice(reason)); try != "" {
 			fmt.Fprintf(w, "  %-8s %s\n", "try", a.Advice(try))

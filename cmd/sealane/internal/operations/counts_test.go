@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/genproto/googleapis/rpc/status"
+
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
@@ -29,7 +31,8 @@ func TestCancellationExplainsRestoredMessages(t *testing.T) {
 	printCounts(&cli.App{Out: &out}, &sealanev1.Operation{
 		State:      sealanev1.OperationState_COMPLETED_WITH_OUTSTANDING,
 		Parameters: &sealanev1.Operation_CancelMessages{CancelMessages: &sealanev1.CancelMessages{}},
-		Progress:   &sealanev1.OperationProgress{Matched: 3, Failed: 3},
+		Progress:   &sealanev1.OperationProgress{Matched: 4, Applied: 1, Failed: 3},
+		Error:      &status.Status{Message: "3 were refused"},
 		Targets:    []*sealanev1.OperationTarget{{Refusals: []*sealanev1.OperationCount{{Reason: "TOO_LATE", Count: 3}}}},
 	})
 	if !strings.Contains(out.String(), "restored from a backup") {
