@@ -179,7 +179,7 @@ type Snapshot struct {
 	replaced uint64
 	err      error // set if the write cache could not be written out, so that recent commits are missing
 
-	// Pebble panics if a closed snapshot is asked for an iterator, so mu orders Close and the renewals of a running Scan.
+	// Pebble panics if a closed snapshot is asked for an iterator, so mu orders Close and the renewals of a Scan.
 	mu     sync.RWMutex
 	closed bool
 }
