@@ -135,7 +135,7 @@ func TestScanOfASnapshotRunsToItsEnd(t *testing.T) {
 	for _, event := range []string{"destroy", "install", "close"} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFilledStore(t)
-			snap := f.store.State(1).NewSnapshot() // the store closes it, if the event does not
+			snap := f.store.State(1).NewSnapshot()
 			var values int
 			must(t, snap.Scan([]byte("p"), nil, false, func(_, _ []byte) (more bool, err error) {
 				values++
@@ -158,6 +158,9 @@ func TestScanOfASnapshotRunsToItsEnd(t *testing.T) {
 			}))
 			if values != filledValues {
 				t.Errorf("%s: the scan saw %d values of %d", event, values, filledValues)
+			}
+			if event != "close" {
+				must(t, snap.Close())
 			}
 		})
 	}
