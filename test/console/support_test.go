@@ -111,6 +111,18 @@ func TestWeNeverGotIt(t *testing.T) {
 	u.until(`user.refresh() && user.sees("added after this event. The event is no longer kept.")`)
 }
 
+func TestTraceNamesAPushSubscription(t *testing.T) {
+	n := startNode(t, inMemory)
+	n.declareEvents()
+	n.endpoint("crm", `, "event_types": ["user.*"]`, "")
+	n.ok(n.Subscriptions().ApplySubscription(t.Context(), parse(&sealanev1.ApplySubscriptionRequest{},
+		`{"subscription": {"name": "feed", "stream": "events", "destination": "crm"}}`)))
+	u := n.signIn("reader", "trace?event="+n.publishWithKey("invoice-1"))
+	u.seesRow("crm", "Filtered out")
+	u.seesRow("crm", "Subscription feed", "Delivered")
+	u.checkLayout("trace-subscription")
+}
+
 func TestDeadLettersByError(t *testing.T) {
 	n := startNode(t, inMemory)
 	n.declareEvents()

@@ -11,16 +11,22 @@ import { Copyable, LaneLink, MessageLink, Time } from "../ui/values";
 
 export const traceLink = (idOrKey: string) => link(["trace"], { event: idOrKey });
 
+/** A push subscription is named too, because a destination may have several, and a seek needs that name. */
+function receiverOf({ destination, subscription }: EventFate) {
+  const subscriptionLink = <a href={link(["subscriptions", subscription])}>{subscription}</a>;
+  if (!destination) {
+    return subscriptionLink;
+  }
+  return (
+    <>
+      <LaneLink name={destination} />
+      {subscription && subscription !== destination && <small>Subscription {subscriptionLink}</small>}
+    </>
+  );
+}
+
 const columns: Column<EventFate>[] = [
-  {
-    title: "Receiver",
-    cell: ({ destination, subscription }) =>
-      destination ? (
-        <LaneLink name={destination} />
-      ) : (
-        <a href={link(["subscriptions", subscription])}>{subscription}</a>
-      ),
-  },
+  { title: "Receiver", cell: receiverOf },
   { title: "Fate", cell: ({ fate }) => <State of={fate} /> },
   {
     title: "Why",
