@@ -111,6 +111,8 @@ func (c *Cache) ScopeOf(ctx context.Context, namespace string, f DeadLetterScope
 	const view = ":" + stream.DeadLetterView
 	destination, subscription, of := f.GetDestination(), f.GetSubscription(), f.GetStream()
 	switch one := cmp.Or(destination, subscription, of); {
+	case destination == "" && subscription != "" && of != "":
+		return "", apierr.Invalid("subscription", "excludes stream: give only one of them")
 	case one != destination+subscription+of:
 		return "", apierr.Invalid("destination", "excludes subscription and stream, which also exclude each other")
 	case subscription != "":
