@@ -12,6 +12,7 @@ import (
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/server/backup"
 	"github.com/sealane/sealane/server/secret"
+	"github.com/sealane/sealane/shard/host"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -89,6 +90,22 @@ func reasonsStayTrue(s *streamer, r *receiver) {
 	s.fatesAre(first, strings.Replace(then, "CREATED_LATER", "DELIVERED", 1))
 }
 
+// Versions are dated by the control group's leader, and events by their shard's leader.
+func TestTraceBesideAWrongClock(t *testing.T) {
+	for _, step := range []time.Duration{-time.Hour, time.Hour} {
+		t.Run(step.String(), func(t *testing.T) {
+			testnode.Simulate(t, func(t *testnode.T) {
+				c := startCluster(t, 3, withNewClusterKey(t))
+				s := c.through()
+				s.operate(`"transfer_leadership": {"shard": 0, "to_node_id": "n1"}`)
+				c.Machines["n1"].Clock.Step(step, 0)
+				t.Pause(2 * host.WallStable)
+				reasonsStayTrue(s, newReceiver(t))
+			})
+		})
+	}
+}
+
 func firstRefusalCounts(s *streamer, r *receiver) {
 	s.put("streams/events", `{}`)
 	for _, name := range []string{"off", "picky"} {
@@ -120,6 +137,7 @@ func traceOfARecreatedGroup(s *streamer, _ *receiver) {
 	s.complete("DELETE subscriptions/workers", "")
 	s.put("subscriptions/workers", definition)
 	s.fatesAre(id, "workers:DELIVERED workers:WAITING")
+	s.refused("GET deadLetters?subscription=workers&stream=jobs", "", "INVALID_REQUEST", "excludes stream")
 	s.contains("the first group", s.traces(id)[0].Fates[0].Explanation, "was deleted since")
 
 	s.equal("ack", s.settle("workers:ack", "", s.take("workers", 1)...), "ok")
@@ -144,6 +162,16 @@ func traceOfARecreatedSubscription(s *streamer, r *receiver) {
 	s.put("subscriptions/feed", `{"stream": "jobs", "destination": "old", "start": "end"}`)
 	s.caughtUp("feed")
 	s.fatesAre(id, "old:DELIVERED")
+
+	// A full lane keeps the next subscription from reaching the event.
+	s.complete("DELETE subscriptions/feed", "")
+	s.patchDestination("old", `{"lane": {"max_pending": 1}}`)
+	s.operate(`"pause_lane": {"destination": "old"}`)
+	s.submitTo("old", "fills the lane")
+	s.put("subscriptions/feed", `{"stream": "jobs", "destination": "old", "start": "beginning"}`)
+	pass(5 * time.Second)
+	s.fatesAre(id, "old:DELIVERED old:WAITING")
+	s.equal("the second row has no message yet", s.traces(id)[0].Fates[1].Message == nil, true)
 }
 
 func traceByKey(s *streamer, r *receiver) {
@@ -175,6 +203,13 @@ func traceAfterAPurge(s *streamer, r *receiver) {
 	s.operate(fmt.Sprintf(`"purge": {"message_ids": [%q]}`, s.traces(id)[0].Fates[0].Message.Id))
 	s.patchDestination("hook", `{"subscribe": {"event_types": ["other"]}}`)
 	s.fatesAre(id, "hook:NOT_KNOWN")
+
+	// A purge that ended before the publish cannot have removed a message of the event.
+	s.put("subscriptions/workers", `{"stream": "events", "start": "end"}`)
+	pass(time.Second)
+	later := s.publish("events", "y").EventId
+	s.operate(`"seek": {"subscription": "workers", "to": "end"}`)
+	s.fatesAre(later, "hook:FILTERED_OUT workers:SKIPPED")
 }
 
 func noSeekForWhatIsGone(s *streamer, r *receiver) {

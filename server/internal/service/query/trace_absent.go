@@ -263,12 +263,12 @@ func (a *absence) otherCauses() (skippedBy string, removable bool, err error) {
 	skippedAt := policy.MaxTime
 	for i := range a.operations {
 		o := &a.operations[i]
-		if o.Work == nil || o.Work.DryRun || o.RegisteredAt < a.id.PublishedAt().Add(-installLag) {
+		if o.Work == nil || o.Work.DryRun || a.precedesEvent(o) {
 			continue
 		}
 		scope := o.Work.OnDestination()
 		covers := scope == "" || scope == lanes.Spec.Name || scope == a.streamKey
-		removable = removable || covers && a.mayPurge(o)
+		removable = removable || covers && mayPurge(o)
 		if a.maySkip(o) && o.RegisteredAt < skippedAt {
 			skippedAt = o.RegisteredAt
 			skippedBy = fmt.Sprintf("the operation %s (%s)", convert.PublicOperationID(o.ID), o.Kind)
@@ -277,8 +277,14 @@ func (a *absence) otherCauses() (skippedBy string, removable bool, err error) {
 	return skippedBy, removable, err
 }
 
-func (a *absence) mayPurge(o *catalog.Operation) bool {
-	if o.Work.Kind != controlops.Purge || o.CompletedAt != 0 && o.CompletedAt < a.id.PublishedAt() {
+func (a *absence) precedesEvent(o *catalog.Operation) bool {
+	published := a.id.PublishedAt()
+	endedBefore := o.CompletedAt != 0 && o.CompletedAt < published
+	return endedBefore || o.RegisteredAt < published.Add(-installLag)
+}
+
+func mayPurge(o *catalog.Operation) bool {
+	if o.Work.Kind != controlops.Purge {
 		return false
 	}
 	// A shard's count is final only when the shard is done.
@@ -289,9 +295,6 @@ func (a *absence) mayPurge(o *catalog.Operation) bool {
 
 func (a *absence) maySkip(o *catalog.Operation) bool {
 	at, w, published := a.id.Entry(), o.Work, a.id.PublishedAt()
-	if o.CompletedAt != 0 && o.CompletedAt < published {
-		return false
-	}
 	switch w.Kind {
 	case controlops.Seek:
 		return w.Destination == a.cursor.Key && at.Offset <= a.cursor.Internal.Origin
