@@ -30,6 +30,7 @@ func TestTrace(t *testing.T) {
 		"content is gone": noSeekForWhatIsGone, "unknown outcome": traceOfAnUnknownOutcome, "off and behind": offNamesTheBacklog,
 		"later changes": firstRefusalCounts, "name used again": traceOfARecreatedGroup,
 		"push name used again": traceOfARecreatedSubscription, "seek after a restore": traceOfASeekAfterARestore,
+		"pauses": traceNamesAPause,
 	} {
 		scenarios[name] = func(s *streamer) { scenario(s, newReceiver(s.t)) }
 	}
@@ -377,6 +378,32 @@ func traceOfASeekAfterARestore(s *streamer, r *receiver) {
 	s.fatesAre(id, "left:DELIVERED sought:DELIVERED sought:WAITING")
 	s.operate(`"resume_cluster": {}`)
 	s.fatesAre(id, "left:DELIVERED sought:DELIVERED sought:DELIVERED")
+}
+
+func traceNamesAPause(s *streamer, r *receiver) {
+	causes := func(id string) (all []string) {
+		for _, f := range s.traces(id)[0].Fates {
+			all = append(all, fmt.Sprint(f.Subscription, ":", f.Waiting.GetCause()))
+		}
+		slices.Sort(all)
+		return all
+	}
+	s.put("streams/events", `{}`)
+	s.put("subscriptions/workers", `{"stream": "events"}`)
+	s.put("subscriptions/reader", `{"stream": "events", "type": "event_store"}`)
+	id := s.publish("events", "x").EventId
+	s.operate(`"pause_lane": {"destination": "events:workers"}`)
+	s.equal("with a paused group", causes(id), "[reader:CONSUMER workers:PAUSED]")
+	s.operate(`"resume_lane": {"destination": "events:workers"}`)
+	s.equal("with a resumed group", causes(id), "[reader:CONSUMER workers:CONSUMER]")
+
+	s.putDestination("hook", endpointBody(r.URL, `"stream": "events"`, `, "profile": "none"`))
+	dir := s.t.TempDir()
+	_, err := backup.Take(s.t.Context(), s.node().cluster, dir, backup.TakeOptions{})
+	s.must(err)
+	s, _ = restoreAlone(s.t, dir)
+	id = s.publish("events", "y").EventId
+	s.equal("after a restore", causes(id), "[hook:PAUSED reader:PAUSED workers:PAUSED]")
 }
 
 func (s *streamer) waitsFor(id, cause string) *sealanev1.Waiting {

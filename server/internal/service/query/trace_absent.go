@@ -185,16 +185,20 @@ func (a *absence) refusedBy(v pastVersion, tense string) {
 
 // explainUnread explains an event that the cursor has not reached, on which the newest version is going to act.
 func (a *absence) explainUnread() {
+	pause := a.pauses[a.cursor.Key]
 	switch newest := a.versions[0]; {
 	case a.refuses(newest):
 		a.refusedBy(newest, "is")
 	case shard.Cancelled(a.cursor, a.entry):
 		a.is(sealanev1.Fate_SKIPPED, "It was cancelled before the group had read it.")
 	case a.rereadsAfterRestore():
-		a.waitsFor(sealanev1.Fate_WAITING, waits(sealanev1.WaitCause_TURN, 0,
-			"The cluster was restored. The event is sent unless the destination had a message of it before."))
+		w := cmp.Or(pause, waits(sealanev1.WaitCause_TURN, 0, "The cluster was restored."))
+		w.Explanation += " The event will be sent unless the destination had a message of it before."
+		a.waitsFor(sealanev1.Fate_WAITING, w)
 	case a.cursor.Stopped:
 		a.waitsFor(sealanev1.Fate_DISABLED, waitWhileDisabled())
+	case pause != nil:
+		a.waitsFor(sealanev1.Fate_WAITING, pause)
 	case newest.Type != stream.Push:
 		a.waitsFor(sealanev1.Fate_WAITING, waitForConsumer())
 	case a.cursor.Blocked != "":

@@ -33,6 +33,8 @@ type tracedEvent struct {
 	entry     *shard.StreamEntry       // nil if the stream no longer has it
 	lost      bool                     // it was published after the backup that the cluster was restored from
 	cursors   map[string]*shard.Cursor // by the key of the subscription
+
+	pauses map[string]*sealanev1.Waiting // of the subscriptions that have not reached the event, by their keys
 }
 
 // streams returns the newest version of each stream of the namespace that is wanted, deleted streams included.
@@ -66,7 +68,10 @@ func (t *tracer) readEvent(ctx context.Context, id stream.EventID) (*tracedEvent
 		return nil, err
 	}
 	name := shard.Part{Namespace: t.namespace, Key: streams[0].Spec.Name, Partition: id.Entry().Partition}
-	e := &tracedEvent{id: id, streamKey: name.Key, cursors: map[string]*shard.Cursor{}}
+	e := &tracedEvent{
+		id: id, streamKey: name.Key,
+		cursors: map[string]*shard.Cursor{}, pauses: map[string]*sealanev1.Waiting{},
+	}
 	sh := t.groups.ShardOfSlot(&streams[0], name.Partition)
 	return e, t.reader.Confirmed(ctx, sh, true, func(v *read.View) error {
 		p, err := shard.GetPartition(v.State, name)
@@ -78,9 +83,12 @@ func (t *tracer) readEvent(ctx context.Context, id stream.EventID) (*tracedEvent
 		if err := e.readEntry(v.State); err != nil {
 			return err
 		}
-		return p.ScanCursors(v.State, func(c *shard.Cursor) (bool, error) {
+		return p.ScanCursors(v.State, func(c *shard.Cursor) (more bool, err error) {
 			e.cursors[c.Key] = c
-			return true, nil
+			if c.Position(p) < id.Entry().Offset {
+				e.pauses[c.Key], err = pauseOf(v, c)
+			}
+			return true, err
 		})
 	})
 }

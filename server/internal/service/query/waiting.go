@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
@@ -85,8 +86,7 @@ func waitForPerson(v *read.View, l *shard.LaneRecord) (*sealanev1.Waiting, error
 	case err != nil:
 		return nil, err
 	case v.Paused():
-		return waits(sealanev1.WaitCause_PAUSED, 0,
-			"The cluster was restored from a backup, and sends nothing until it is resumed."), nil
+		return waitAfterRestore(), nil
 	case l.PausedByOperator():
 		return waits(sealanev1.WaitCause_PAUSED, 0, "Its lane was paused by %s, and sends nothing until it is resumed.",
 			l.GateActor), nil
@@ -97,6 +97,27 @@ func waitForPerson(v *read.View, l *shard.LaneRecord) (*sealanev1.Waiting, error
 		return waitWhileDisabled(), nil
 	}
 	return nil, nil
+}
+
+func waitAfterRestore() *sealanev1.Waiting {
+	return waits(sealanev1.WaitCause_PAUSED, 0,
+		"The cluster was restored from a backup, and sends nothing until it is resumed.")
+}
+
+// pauseOf returns the pause that keeps a subscription from reading its stream, or nil. A push subscription goes on
+// relaying to a paused lane, so only a group's lane counts.
+func pauseOf(v *read.View, c *shard.Cursor) (*sealanev1.Waiting, error) {
+	if v.Paused() {
+		return waitAfterRestore(), nil
+	}
+	if c.Type == stream.Push || c.Type == stream.EventStore {
+		return nil, nil
+	}
+	l, found, err := shard.GetLane(v.State, c.Lane)
+	if err != nil || !found {
+		return nil, err
+	}
+	return waitForPerson(v, &l)
 }
 
 func waitWhileDisabled() *sealanev1.Waiting {
