@@ -21,6 +21,7 @@ func TestRejectedOperationHasAdviceForItsKind(t *testing.T) {
 		reason, want string
 	}{
 		{cancel, "TOO_LATE", "restored from a backup"},
+		{cancel, "TOO_LATE", "in flight or uncertain"},
 		{cancel, "SUBSCRIPTION_NOT_FOUND", "sealane subscription list"},
 		{replay, "SUBSCRIPTION_NOT_FOUND", "a deleted group"},
 	} {
