@@ -34,7 +34,7 @@ func traceCommand(a *cli.App) *cobra.Command {
 					return err
 				case len(resp.GetEvents()) == 0:
 					return status.Errorf(codes.NotFound, "no event has the ID or key %q here: it was never published, "+
-						"is of another namespace, or retention has removed it; "+
+						"is of another namespace, or retention or a restore has removed it; "+
 						"an erased event is found by its ID", args[0])
 				case a.JSON():
 					return a.PrintJSON(resp)

@@ -51,7 +51,8 @@ export function TracePage() {
   const nothing = (
     <Card>
       <Empty icon="search" title={event ? "No such event" : "Enter an event ID or key"}>
-        {event && "It was not published in this namespace, or retention has removed it. IDs and keys must be complete."}
+        {event &&
+          "It was not published in this namespace, or retention or a restore has removed it. IDs and keys must be complete."}
       </Empty>
     </Card>
   );
