@@ -97,6 +97,16 @@ func backUpUnderLoad(t *testnode.T, seed uint64) {
 	auditCut(s, before, old)
 }
 
+// backUpAndRestore takes a backup, and returns a client of a single node that was restored from it.
+func (s *streamer) backUpAndRestore() *streamer {
+	s.t.Helper()
+	dir := s.t.TempDir()
+	_, err := backup.Take(s.t.Context(), s.node().cluster, dir, backup.TakeOptions{})
+	s.must(err)
+	restored, _ := restoreAlone(s.t, dir)
+	return restored
+}
+
 // restoreAlone restores a backup, checks the directory, and starts a node on it.
 func restoreAlone(t *testnode.T, dir string) (*streamer, *backup.Restored) {
 	m := machineOnDisk(t, "new")

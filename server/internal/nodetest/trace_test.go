@@ -10,7 +10,6 @@ import (
 
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/server/backup"
 	"github.com/sealane/sealane/server/secret"
 	"github.com/sealane/sealane/shard/host"
 
@@ -91,20 +90,35 @@ func reasonsStayTrue(s *streamer, r *receiver) {
 	s.fatesAre(first, strings.Replace(then, "CREATED_LATER", "DELIVERED", 1))
 }
 
-// Versions are dated by the control group's leader, and events by their shard's leader.
+// Versions are dated by the control group's leader, and events by their shard's leader. The dates stay comparable
+// because a leader with a wrong clock is replaced.
 func TestTraceBesideAWrongClock(t *testing.T) {
 	for _, step := range []time.Duration{-time.Hour, time.Hour} {
-		t.Run(step.String(), func(t *testing.T) {
-			testnode.Simulate(t, func(t *testnode.T) {
-				c := startCluster(t, 3, withNewClusterKey(t))
-				s := c.through()
-				s.operate(`"transfer_leadership": {"shard": 0, "to_node_id": "n1"}`)
-				c.Machines["n1"].Clock.Step(step, 0)
-				t.Pause(2 * host.WallStable)
-				reasonsStayTrue(s, newReceiver(t))
+		for _, group := range []string{"control", "shard"} {
+			t.Run(fmt.Sprint(group, " ", step), func(t *testing.T) {
+				testnode.Simulate(t, func(t *testnode.T) { traceBesideAWrongClock(t, group, step) })
 			})
-		})
+		}
 	}
+}
+
+// traceBesideAWrongClock steps the clock of one group's leader, while another node leads the other group.
+func traceBesideAWrongClock(t *testnode.T, group string, step time.Duration) {
+	c := startCluster(t, 3, withNewClusterKey(t), func(cfg *server.Config) { cfg.Shards = 1 })
+	s := c.through()
+	leaders := func() map[string]string {
+		status := c.status(t.Context(), "n1")
+		return map[string]string{"control": status.ControlGroup.Leader, "shard": status.Shards[0].Leader}
+	}
+	s.operate(fmt.Sprintf(`"transfer_leadership": {"shard": 0, "to_node_id": %q}`, c.follower()))
+	t.Pause(5 * time.Second)
+	before := leaders()
+	s.equal("one node leads both groups", before["control"] == before["shard"], false)
+
+	c.Machines[before[group]].Clock.Step(step, 0)
+	t.Pause(2 * host.WallStable)
+	s.equal("the node with the wrong clock still leads", leaders()[group] == before[group], false)
+	reasonsStayTrue(s, newReceiver(t))
 }
 
 func firstRefusalCounts(s *streamer, r *receiver) {
@@ -351,11 +365,8 @@ func skipsSurviveARestore(s *streamer, r *receiver) {
 	skipped := s.publish("events", "skipped").EventId
 	s.caughtUp("picky")
 	change(false, "")
-	dir := s.t.TempDir()
-	_, err := backup.Take(s.t.Context(), s.node().cluster, dir, backup.TakeOptions{})
-	s.must(err)
 
-	s, _ = restoreAlone(s.t, dir)
+	s = s.backUpAndRestore()
 	s.operate(`"resume_cluster": {}`)
 	s.fatesAre(s.publish("events", "after").EventId, "far:DELIVERED near:DELIVERED picky:DELIVERED")
 	s.fatesAre(skipped, "far:SWITCHED_OFF near:SWITCHED_OFF picky:FILTERED_OUT")
@@ -369,11 +380,8 @@ func traceOfASeekAfterARestore(s *streamer, r *receiver) {
 	}
 	id := s.publish("events", "x").EventId
 	s.fatesAre(id, "left:DELIVERED sought:DELIVERED")
-	dir := s.t.TempDir()
-	_, err := backup.Take(s.t.Context(), s.node().cluster, dir, backup.TakeOptions{})
-	s.must(err)
 
-	s, _ = restoreAlone(s.t, dir)
+	s = s.backUpAndRestore()
 	s.operate(`"seek": {"subscription": "sought", "to": "beginning"}`)
 	s.fatesAre(id, "left:DELIVERED sought:DELIVERED sought:WAITING")
 	s.operate(`"resume_cluster": {}`)
@@ -398,10 +406,7 @@ func traceNamesAPause(s *streamer, r *receiver) {
 	s.equal("with a resumed group", causes(id), "[reader:CONSUMER workers:CONSUMER]")
 
 	s.putDestination("hook", endpointBody(r.URL, `"stream": "events"`, `, "profile": "none"`))
-	dir := s.t.TempDir()
-	_, err := backup.Take(s.t.Context(), s.node().cluster, dir, backup.TakeOptions{})
-	s.must(err)
-	s, _ = restoreAlone(s.t, dir)
+	s = s.backUpAndRestore()
 	id = s.publish("events", "y").EventId
 	s.equal("after a restore", causes(id), "[hook:PAUSED reader:PAUSED workers:PAUSED]")
 }
