@@ -85,7 +85,8 @@ func (t *tracer) readEvent(ctx context.Context, id stream.EventID) (*tracedEvent
 		}
 		return p.ScanCursors(v.State, func(c *shard.Cursor) (more bool, err error) {
 			e.cursors[c.Key] = c
-			if c.Position(p) < id.Entry().Offset {
+			shown := t.destination == "" || c.Type == stream.Push // the trace of one destination has no groups
+			if shown && c.Position(p) < id.Entry().Offset {
 				e.pauses[c.Key], err = pauseOf(v, c)
 			}
 			return true, err
