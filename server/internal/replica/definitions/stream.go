@@ -110,11 +110,11 @@ type DeadLetterScope interface {
 func (c *Cache) ScopeOf(ctx context.Context, namespace string, f DeadLetterScope) (string, error) {
 	const view = ":" + stream.DeadLetterView
 	destination, subscription, of := f.GetDestination(), f.GetSubscription(), f.GetStream()
-	switch one := cmp.Or(destination, subscription, of); {
-	case destination == "" && subscription != "" && of != "":
-		return "", apierr.Invalid("subscription", "excludes stream: give only one of them")
-	case one != destination+subscription+of:
+	switch {
+	case destination != "" && (subscription != "" || of != ""):
 		return "", apierr.Invalid("destination", "excludes subscription and stream, which also exclude each other")
+	case subscription != "" && of != "":
+		return "", apierr.Invalid("subscription", "excludes stream: give only one of them")
 	case subscription != "":
 		d, err := c.Definition(ctx, catalog.Subscriptions, namespace, subscription)
 		if err == nil && d.Subscription.Type == stream.Push {
@@ -123,7 +123,7 @@ func (c *Cache) ScopeOf(ctx context.Context, namespace string, f DeadLetterScope
 		}
 		return c.LastKey(ctx, catalog.Subscriptions, namespace, subscription)
 	case of != "" || strings.HasSuffix(destination, view):
-		return c.LastKey(ctx, catalog.Streams, namespace, strings.TrimSuffix(one, view))
+		return c.LastKey(ctx, catalog.Streams, namespace, strings.TrimSuffix(cmp.Or(of, destination), view))
 	}
 	return destination, nil
 }
