@@ -119,6 +119,8 @@ func (c *Coordinator) finished(ctx context.Context, e runResult, cancel context.
 		}
 	} else if e.err == nil && x.order.Work.Kind == controlops.DeleteNamespace {
 		c.Poke() // only a limited number of deletions run at a time, so another may be waiting
+	} else if e.err == nil && keepsOrder(x.order.Work) {
+		c.Poke() // a later operation on the same destination may be waiting
 	}
 	delete(c.running, e.id)
 	switch {
@@ -143,7 +145,7 @@ func (c *Coordinator) poll(ctx context.Context) error {
 		open = append(open, deletions...)
 		for i := range open {
 			if o := &open[i]; o.Work != nil {
-				if err := c.ensure(ctx, r, o); err != nil {
+				if err := c.ensure(ctx, r, o, open[:i]); err != nil {
 					return err
 				}
 			}
@@ -153,7 +155,10 @@ func (c *Coordinator) poll(ctx context.Context) error {
 }
 
 // ensure starts a run for an operation unless one is under way, and tells the run if the operation was cancelled.
-func (c *Coordinator) ensure(ctx context.Context, r catalog.Reader, o *catalog.Operation) (err error) {
+// earlier holds the open operations that were registered before it; a queued operation waits for none of them.
+func (c *Coordinator) ensure(
+	ctx context.Context, r catalog.Reader, o *catalog.Operation, earlier []catalog.Operation,
+) (err error) {
 	x, running := c.running[o.ID]
 	if !running {
 		x, err = newRun(c, r, o)
@@ -163,6 +168,9 @@ func (c *Coordinator) ensure(ctx context.Context, r catalog.Reader, o *catalog.O
 	}
 	if o.Stopping {
 		x.stop() // before a new run starts, so that an operation cancelled in the queue executes no page
+	}
+	for _, t := range x.targets {
+		t.releaseAfter(earlier)
 	}
 	if !running {
 		if o.Queued {

@@ -13,5 +13,5 @@
 // Start with ports.go (what the coordinator needs), then coordinator.go (all operations), run.go (one operation) and
 // target.go (one operation in one shard). pacer.go enforces an operation's rate. queue.go shares the shards fairly
 // among the namespaces' queued operations, which are the recover operations, and the replays that name a single
-// message.
+// message. order.go keeps an earlier operation from undoing a later one.
 package coordinator

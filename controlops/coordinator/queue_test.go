@@ -19,6 +19,7 @@ import (
 type crowd struct {
 	*fake
 	endless map[string]bool
+	late    string   // the operation whose steps time out in lateShard
 	pages   []string // the operation of each page, in order
 }
 
@@ -28,7 +29,10 @@ func newCrowd(t *testing.T) *crowd {
 	return c
 }
 
-func (c *crowd) Step(ctx context.Context, _ uint16, s *shard.ControlStep) (shard.Result, error) {
+func (c *crowd) Step(ctx context.Context, number uint16, s *shard.ControlStep) (shard.Result, error) {
+	if s.OperationID == c.late && number == lateShard {
+		<-ctx.Done()
+	}
 	select {
 	case <-ctx.Done():
 		return shard.Result{}, ctx.Err()

@@ -52,6 +52,7 @@ func newRun(c *Coordinator, r catalog.Reader, o *catalog.Operation) (*run, error
 			number:   uint16(have.Group - 1),
 			current:  have,
 			recorded: have,
+			released: make(chan struct{}),
 			begun:    make(chan struct{}),
 		}
 		t.slots, err = catalog.SlotsIn(r, work, t.number)
@@ -79,7 +80,7 @@ func (x *run) drive(ctx context.Context) error {
 		working.Wait()
 	}()
 	for _, t := range x.targets {
-		if !t.current.State.Done() {
+		if !t.read().State.Done() {
 			working.Go(func() { t.work(ctx) })
 		}
 	}

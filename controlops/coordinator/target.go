@@ -23,6 +23,7 @@ type target struct {
 	number     uint16
 	slots      []uint32
 	recorded   catalog.OperationTarget // the progress that the control group has; only run.drive uses it
+	released   chan struct{}           // closed when no earlier operation holds the target back
 	begun      chan struct{}           // closed when the shard has answered a first step
 	semaphores []semaphore             // limit concurrent steps in the shard; nil unless the operation is queued
 	lastStep   time.Duration           // how long the last step took, without the wait for the semaphores
@@ -55,7 +56,10 @@ func (t *target) work(ctx context.Context) {
 	executed, matched := uint32(0), uint64(0)
 	pause := firstPause
 	begin := sync.OnceFunc(func() { close(t.begun) })
-	t.awaitFirst(ctx)
+	t.run.await(ctx, t.released)
+	if first := t.run.first; first != nil && first != t {
+		t.run.await(ctx, first.begun)
+	}
 	for ctx.Err() == nil {
 		most, end := t.run.awaitPage(ctx, t.lastStep)
 		if ctx.Err() != nil {
@@ -101,15 +105,12 @@ func (t *target) work(ctx context.Context) {
 	}
 }
 
-// awaitFirst waits until the shard that must go first (run.first) has answered its first step, if the operation has
-// such a shard and is not cancelled.
-func (t *target) awaitFirst(ctx context.Context) {
-	if first := t.run.first; first != nil && first != t {
-		select {
-		case <-first.begun:
-		case <-t.run.stopping.Done():
-		case <-ctx.Done():
-		}
+// await waits until ready is closed, the operation is cancelled, or ctx ends.
+func (x *run) await(ctx context.Context, ready <-chan struct{}) {
+	select {
+	case <-ready:
+	case <-x.stopping.Done():
+	case <-ctx.Done():
 	}
 }
 
