@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -37,6 +38,10 @@ type load struct {
 	run    *Run
 	client *client.Client
 	stop   chan struct{}
+
+	pausing sync.WaitGroup // the operator who pauses lanes
+	// unanswered holds the destinations with a pause or resume that got no response. Read it after pausing has ended.
+	unanswered []string
 }
 
 // dialClient makes a client of the present members.

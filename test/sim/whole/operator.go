@@ -23,7 +23,9 @@ func (l *load) operate() {
 			l.resolveSome(random, 3, false)
 		}
 	})
+	l.pausing.Add(1)
 	l.run.background.Go(func() {
+		defer l.pausing.Done()
 		random := rand.New(rand.NewPCG(l.run.seed, 0x9a05e))
 		for n := 0; !isClosed(l.stop); n++ {
 			l.pause(time.Duration(2000+random.IntN(5000)) * time.Millisecond)
@@ -66,6 +68,7 @@ func (l *load) pauseLane(dest string, n int) {
 	resume, err2 := l.operation(resumeOf(dest, n), 2*time.Minute)
 	l.run.t.Note("operator", "resume %s: %v", dest, err2)
 	if err != nil || err2 != nil {
+		l.unanswered = append(l.unanswered, dest)
 		return
 	}
 	l.run.journal.mu.Lock()

@@ -57,9 +57,12 @@ func (r *Run) awaitLife() bool {
 // awaitRest waits until nothing is in flight and nothing is due: every message has ended, or is held, or lies in the future.
 func (r *Run) awaitRest() bool {
 	random := rand.New(rand.NewPCG(r.seed, 0x7e57))
+	r.load.pausing.Wait()
 	began := time.Now()
 	for n := 0; ; n++ {
-		for i, dest := range destinations { // the response to an operator's resume may have been lost
+		// A resume without a response may be lost, and such a pause may have been registered late. All other
+		// destinations must be open without help.
+		for i, dest := range r.load.unanswered {
 			if n%5 == 0 {
 				if _, err := r.load.operation(resumeOf(dest, 1_000_000+n*100+i), 20*time.Second); err != nil {
 					r.problem("resume %s: %v", dest, err)
@@ -71,6 +74,7 @@ func (r *Run) awaitRest() bool {
 		if owed, failed := r.owed(); failed != nil || owed > 0 {
 			busy = append(busy, fmt.Sprintf("%d dead letters are to be exported (%v)", owed, failed))
 		}
+		busy = append(r.stillPaused(), busy...) // a pause explains the other rows, and the report shows only the first few
 		if err == nil && len(busy) == 0 && held == 0 {
 			r.report.rest = time.Since(began)
 			return true
@@ -85,6 +89,21 @@ func (r *Run) awaitRest() bool {
 		}
 		time.Sleep(time.Second) // each round reads every message
 	}
+}
+
+// stillPaused lists the lanes that the operator has resumed and that are not open.
+func (r *Run) stillPaused() (out []string) {
+	ctx, cancel := context.WithTimeout(context.Background(), callWait)
+	defer cancel()
+	for l, err := range r.load.client.Lanes(ctx, &sealanev1.ListLanesRequest{PageSize: 100}) {
+		if err != nil {
+			return append(out, fmt.Sprintf("the lanes cannot be listed: %v", err))
+		}
+		if slices.Contains(destinations, l.GetDestination()) && l.GetGate() != sealanev1.Gate_OPEN {
+			out = append(out, fmt.Sprintf("%s is still %s in shard %d", l.GetDestination(), l.GetGate(), l.GetShard()))
+		}
+	}
+	return out
 }
 
 // busy lists the messages that still have to move.
