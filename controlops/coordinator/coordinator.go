@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/sealane/sealane/catalog"
@@ -43,6 +44,7 @@ type Coordinator struct {
 	opts    Options
 	poke    chan struct{}
 	running map[string]*run // by operation id
+	held    []*target       // the targets that have not been released yet
 	ended   chan runResult
 	queue   queue
 }
@@ -112,17 +114,18 @@ func (c *Coordinator) Run(ctx context.Context) error {
 // finished handles the end of a run. An operation that is not done is started again by a later poll.
 func (c *Coordinator) finished(ctx context.Context, e runResult, cancel context.CancelCauseFunc) {
 	x := c.running[e.id]
-	if x.queued != 0 {
-		c.queue.ended(x.order.Work.Namespace, x.queued, e.err == nil)
+	if x.queued {
+		c.queue.ended(x.order.Work.Namespace, x.sequence, e.err == nil)
 		if e.err == nil {
 			c.Poke() // another queued operation may have waited for this one
 		}
 	} else if e.err == nil && x.order.Work.Kind == controlops.DeleteNamespace {
 		c.Poke() // only a limited number of deletions run at a time, so another may be waiting
-	} else if e.err == nil && keepsOrder(x.order.Work) {
+	} else if e.err == nil && len(c.held) > 0 {
 		c.Poke() // a later operation on the same destination may be waiting
 	}
 	delete(c.running, e.id)
+	c.held = slices.DeleteFunc(c.held, func(t *target) bool { return t.run == x })
 	switch {
 	case errors.Is(e.err, ErrNotLeading):
 		cancel(e.err)
@@ -138,6 +141,7 @@ func (c *Coordinator) poll(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		defer c.releaseTargets(open) // also after an error, so that the runs which were started do not wait
 		deletions, err := catalog.Deletions(r, catalog.RunningDeletions)
 		if err != nil {
 			return err
@@ -145,7 +149,7 @@ func (c *Coordinator) poll(ctx context.Context) error {
 		open = append(open, deletions...)
 		for i := range open {
 			if o := &open[i]; o.Work != nil {
-				if err := c.ensure(ctx, r, o, open[:i]); err != nil {
+				if err := c.ensure(ctx, r, o); err != nil {
 					return err
 				}
 			}
@@ -155,10 +159,7 @@ func (c *Coordinator) poll(ctx context.Context) error {
 }
 
 // ensure starts a run for an operation unless one is under way, and tells the run if the operation was cancelled.
-// earlier holds the open operations that were registered before it; a queued operation waits for none of them.
-func (c *Coordinator) ensure(
-	ctx context.Context, r catalog.Reader, o *catalog.Operation, earlier []catalog.Operation,
-) (err error) {
+func (c *Coordinator) ensure(ctx context.Context, r catalog.Reader, o *catalog.Operation) (err error) {
 	x, running := c.running[o.ID]
 	if !running {
 		x, err = newRun(c, r, o)
@@ -169,15 +170,12 @@ func (c *Coordinator) ensure(
 	if o.Stopping {
 		x.stop() // before a new run starts, so that an operation cancelled in the queue executes no page
 	}
-	for _, t := range x.targets {
-		t.releaseAfter(earlier)
-	}
 	if !running {
 		if o.Queued {
-			x.queued = o.Sequence
 			c.queue.attachSemaphores(x)
 		}
 		c.running[o.ID] = x
+		c.held = append(c.held, x.targets...)
 		go func() { c.ended <- runResult{id: x.order.ID, err: x.drive(ctx)} }()
 	}
 	return nil

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/controlops"
@@ -19,52 +20,57 @@ var undoneBy = map[controlops.Kind][]controlops.Kind{
 	controlops.PauseLane:      {controlops.PauseLane, controlops.ResumeLane},
 	controlops.ResumeLane:     {controlops.PauseLane, controlops.ResumeLane},
 	controlops.RepinMessages:  {controlops.RepinMessages},
+	controlops.Recover:        {controlops.RepinMessages},
 	controlops.Seek:           {controlops.Seek, controlops.CancelMessages},
 	controlops.CancelMessages: {controlops.Seek},
 }
 
-// keepsOrder reports whether an operation can wait for another, or make another wait.
-func keepsOrder(w *controlops.Work) bool {
-	return w != nil && !w.DryRun && undoneBy[w.Kind] != nil
-}
-
-// mustFollow reports whether the earlier operation could undo the later one.
-func mustFollow(later, earlier *controlops.Work) bool {
-	if !keepsOrder(later) || !keepsOrder(earlier) {
+// mustFollow reports whether o is an earlier operation that could undo the run's operation.
+func (x *run) mustFollow(o *catalog.Operation) bool {
+	own, other := x.order.Work, o.Work
+	if other == nil || o.Sequence >= x.sequence || own.DryRun || other.DryRun {
 		return false
 	}
-	sameDestination := later.Namespace == earlier.Namespace && later.Destination == earlier.Destination
-	return sameDestination && slices.Contains(undoneBy[later.Kind], earlier.Kind)
+	sameDestination := own.Namespace == other.Namespace && own.Destination == other.Destination
+	return sameDestination && slices.Contains(undoneBy[own.Kind], other.Kind)
 }
 
-// releaseAfter lets the target start, unless it must follow one of the earlier operations that is still open in its
-// shard.
-func (t *target) releaseAfter(earlier []catalog.Operation) {
-	select {
-	case <-t.released:
-		return
-	default:
+// releaseTargets starts the held targets that wait for none of the open operations.
+func (c *Coordinator) releaseTargets(open []catalog.Operation) {
+	var held []*target
+	for _, t := range c.held {
+		if earlier := t.waitsFor(open); earlier != nil {
+			t.noteEarlier(earlier)
+			held = append(held, t)
+		} else {
+			close(t.released)
+		}
 	}
+	c.held = held
+}
+
+// waitsFor returns the oldest operation that the target must follow and that has not ended in its shard, or nil.
+func (t *target) waitsFor(open []catalog.Operation) *catalog.Operation {
 	group := t.read().Group
-	for i := range earlier {
-		o := &earlier[i]
-		if !mustFollow(t.run.order.Work, o.Work) {
+	for i := range open {
+		o := &open[i]
+		if !t.run.mustFollow(o) {
 			continue
 		}
 		if other := o.Target(group); other != nil && !other.State.Done() {
-			t.noteEarlier(o.Work.Kind)
-			return
+			return o
 		}
 	}
-	close(t.released)
+	return nil
 }
 
-// noteEarlier sets the target's detail to say which kind of operation it waits for.
-func (t *target) noteEarlier(kind controlops.Kind) {
+// noteEarlier sets the target's detail to name the operation that it waits for.
+func (t *target) noteEarlier(earlier *catalog.Operation) {
+	id := strings.TrimPrefix(earlier.ID, earlier.Work.Namespace+"/") // users know the ID without its namespace
 	t.set(func(o *catalog.OperationTarget) {
 		// A cancelled operation does not wait. The detail of a target that is done would count as outstanding work.
 		if t.run.stopping.Err() == nil && !o.State.Done() {
-			o.Detail = fmt.Sprintf("waits: an earlier %s operation has not ended in this shard", kind)
+			o.Detail = fmt.Sprintf("waits for the earlier operation %s (%s)", id, earlier.Work.Kind)
 		}
 	})
 }

@@ -3,7 +3,6 @@ package coordinator_test
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -23,12 +22,12 @@ func onDestination(kind controlops.Kind) controlops.Work {
 	return w
 }
 
-// crowdBehind returns a crowd with the operation "first", whose steps do not reach one shard.
+// crowdBehind returns a crowd with the operation "ns/first", whose steps do not reach one shard.
 func crowdBehind(t *testing.T, first controlops.Work) *crowd {
 	c := newCrowd(t)
 	c.must(&catalog.RaiseVersion{To: 11, Confirmed: []string{"n1@0000000000000001"}})
-	c.register("first", first)
-	c.late = "first"
+	c.register("ns/first", first)
+	c.late = "ns/first"
 	return c
 }
 
@@ -42,9 +41,9 @@ func (c *crowd) wantWaiting(id string, kind controlops.Kind) {
 	for number, target := range o.Targets {
 		state, detail := catalog.TargetCompleted, ""
 		if number == lateShard {
-			state, detail = catalog.TargetPending, "an earlier "+kind.String()
+			state, detail = catalog.TargetPending, fmt.Sprintf("waits for the earlier operation first (%s)", kind)
 		}
-		if target.State != state || !strings.Contains(target.Detail, detail) {
+		if target.State != state || target.Detail != detail {
 			c.t.Errorf("%s in shard %d: %s %q, want %s %q", id, number, target.State, target.Detail, state, detail)
 		}
 	}
@@ -55,6 +54,7 @@ func TestLateOperationDoesNotUndoTheNext(t *testing.T) {
 		{controlops.PauseLane, controlops.ResumeLane},
 		{controlops.ResumeLane, controlops.PauseLane},
 		{controlops.RepinMessages, controlops.RepinMessages},
+		{controlops.RepinMessages, controlops.Recover},
 		{controlops.Seek, controlops.Seek},
 		{controlops.Seek, controlops.CancelMessages},
 		{controlops.CancelMessages, controlops.Seek},
@@ -71,7 +71,7 @@ func TestLateOperationDoesNotUndoTheNext(t *testing.T) {
 				c.pages = nil
 				c.lead(900 * time.Millisecond)
 				c.want("second", controlops.Completed)
-				if !slices.Equal(c.pages, []string{"first", "second"}) {
+				if !slices.Equal(c.pages, []string{"ns/first", "second"}) {
 					t.Errorf("the late shard executed %v", c.pages)
 				}
 			})
@@ -85,7 +85,7 @@ func TestCancellationsKeepTheOrder(t *testing.T) {
 		c.register("second", onDestination(controlops.ResumeLane))
 		c.register("third", onDestination(controlops.ResumeLane))
 		time.AfterFunc(3*time.Second, func() {
-			c.must(&catalog.FinishOperation{ID: "first", State: catalog.OperationCancelled})
+			c.must(&catalog.FinishOperation{ID: "ns/first", State: catalog.OperationCancelled})
 			c.must(&catalog.FinishOperation{ID: "second", State: catalog.OperationCancelled})
 		})
 		c.lead(10 * time.Second)
@@ -94,7 +94,7 @@ func TestCancellationsKeepTheOrder(t *testing.T) {
 
 		c.late = ""
 		c.lead(time.Second)
-		c.want("first", controlops.Cancelled)
+		c.want("ns/first", controlops.Cancelled)
 		c.want("third", controlops.Completed)
 	})
 }
@@ -116,7 +116,7 @@ func TestUnrelatedOperationsDoNotWait(t *testing.T) {
 				c.must(&catalog.ApplyDestination{Namespace: second.Namespace, Spec: spec})
 				c.register("second", second)
 				c.lead(5 * time.Second)
-				c.want("first", controlops.Applying)
+				c.want("ns/first", controlops.Applying)
 				c.want("second", controlops.Completed)
 			})
 		})

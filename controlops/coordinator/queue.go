@@ -155,7 +155,7 @@ func (c *Coordinator) pollQueue(ctx context.Context, r catalog.Reader) error {
 		return err
 	}
 	for i := range stopping {
-		if err := c.ensure(ctx, r, &stopping[i], nil); err != nil {
+		if err := c.ensure(ctx, r, &stopping[i]); err != nil {
 			return err
 		}
 	}
@@ -186,7 +186,7 @@ func (c *Coordinator) startRunnable(ctx context.Context, r catalog.Reader, t *te
 			c.queue.ended(t.namespace, next.sequence, true)
 			continue
 		}
-		if err := c.ensure(ctx, r, &o, nil); err != nil {
+		if err := c.ensure(ctx, r, &o); err != nil {
 			return err
 		}
 	}

@@ -21,7 +21,8 @@ type run struct {
 	version    uint64 // the version of the operation's record; only the goroutine of drive uses it
 	targets    []*target
 	first      *target     // if set, the other targets wait until this one has begun
-	queued     uint64      // the operation's sequence number if it is a queued operation; otherwise 0
+	sequence   uint64      // the operation's place in the order of registration
+	queued     bool        // the operation is in its namespace's queue
 	semaphores []semaphore // limit concurrent writes of progress; nil unless the operation is queued
 
 	stopping      context.Context // ends when the operation is cancelled, through stop
@@ -42,6 +43,8 @@ func newRun(c *Coordinator, r catalog.Reader, o *catalog.Operation) (*run, error
 		c:             c,
 		order:         controlops.Order{ID: o.ID, Hash: [32]byte(hash), Actor: o.Actor, Reason: o.Reason, Work: work},
 		version:       o.Version,
+		sequence:      o.Sequence,
+		queued:        o.Queued,
 		targetChanged: make(chan struct{}, 1),
 	}
 	x.stopping, x.stop = context.WithCancel(context.Background())
