@@ -29,7 +29,7 @@ func TestTrace(t *testing.T) {
 		"content is gone": noSeekForWhatIsGone, "unknown outcome": traceOfAnUnknownOutcome, "off and behind": offNamesTheBacklog,
 		"later changes": firstRefusalCounts, "name used again": traceOfARecreatedGroup,
 		"push name used again": traceOfARecreatedSubscription, "seek after a restore": traceOfASeekAfterARestore,
-		"pauses": traceNamesAPause,
+		"pauses": traceNamesAPause, "seeks": traceNamesTheSeekThatSkipped,
 	} {
 		scenarios[name] = func(s *streamer) { scenario(s, newReceiver(s.t)) }
 	}
@@ -347,6 +347,33 @@ func traceOfGroups(s *streamer, _ *receiver) {
 	s.fatesAre(id, "acked:DELIVERED acked:WAITING cancelled:SKIPPED idle:WAITING sought:SKIPPED")
 	s.equal("ack", s.settle("acked:ack", "", s.take("acked", 1)...), "ok")
 	s.fatesAre(id, "acked:DELIVERED acked:DELIVERED cancelled:SKIPPED idle:WAITING sought:SKIPPED")
+}
+
+func traceNamesTheSeekThatSkipped(s *streamer, _ *receiver) {
+	s.put("streams/jobs", `{"partitions": 2}`)
+	s.put("subscriptions/workers", `{"stream": "jobs"}`)
+	earlier := time.Now().Add(-time.Second).Format(time.RFC3339)
+	event := s.publish("jobs", "x", "Sealane-Ordering-Key", "k")
+	next := s.publish("jobs", "y", "Sealane-Ordering-Key", "k")
+	pass(2 * time.Second)
+	later := time.Now().Format(time.RFC3339)
+	otherPartition := map[string]string{"0-1": "1-1", "1-1": "0-1"}[event.EntryId]
+
+	for round, c := range []struct {
+		seeks   []string
+		skipped int // the index of the seek that the trace must name
+	}{
+		{[]string{"beginning", "end"}, 1},
+		{[]string{"end", "beginning", "end", "end"}, 2},
+		{[]string{earlier, later}, 1},
+		{[]string{event.EntryId, otherPartition, next.EntryId, otherPartition, "end"}, 2},
+	} {
+		for i, to := range c.seeks {
+			const body = `{"operation_id": "seek-%d-%d", "reason": "test", "seek": {"subscription": "workers", "to": %q}}`
+			s.complete("POST operations", fmt.Sprintf(body, round, i, to))
+		}
+		s.contains(fmt.Sprint(c.seeks), s.traces(event.EventId)[0].Fates[0].Explanation, fmt.Sprintf("seek-%d-%d", round, c.skipped))
+	}
 }
 
 // skipsSurviveARestore has one endpoint in its stream's shard, and others with lanes in all shards.

@@ -255,16 +255,17 @@ func (a *absence) firstRefusing() int {
 	return slices.IndexFunc(a.versions, a.refuses)
 }
 
-// otherCauses describes the first operation that may have skipped the event, and reports whether a message of the
-// event could have been removed by now.
+// otherCauses describes the first operation that may have skipped the event since a seek last went back to it. It also
+// reports whether a message of the event could have been removed by now.
 func (a *absence) otherCauses() (skippedBy string, removable bool, err error) {
 	control := a.groups.ControlState()
 	lanes, _, err := catalog.Newest(control, a.namespace, cmp.Or(a.versions[0].Destination, a.cursor.Key))
 	if err == nil && a.operations == nil {
 		a.operations, err = catalog.OperationsOf(control, a.namespace)
+		slices.SortFunc(a.operations, func(x, y catalog.Operation) int { return cmp.Compare(x.Sequence, y.Sequence) })
 	}
 	removable = a.now.Sub(a.id.PublishedAt()) >= min(lanes.Spec.Retention, lanes.Spec.DeadLetter.Retention)
-	skippedAt := policy.MaxTime
+	unread := true
 	for i := range a.operations {
 		o := &a.operations[i]
 		if o.Work == nil || o.Work.DryRun || a.precedesEvent(o) {
@@ -272,9 +273,11 @@ func (a *absence) otherCauses() (skippedBy string, removable bool, err error) {
 		}
 		scope := o.Work.OnDestination()
 		covers := scope == "" || scope == lanes.Spec.Name || scope == a.streamKey
-		removable = removable || covers && mayPurge(o)
-		if a.maySkip(o) && o.RegisteredAt < skippedAt {
-			skippedAt = o.RegisteredAt
+		removable = removable || covers && o.Work.Kind == controlops.Purge && mayHaveApplied(o)
+		if _, before := a.seekOf(o); before {
+			unread = true
+		} else if unread && a.maySkip(o) {
+			unread = false
 			skippedBy = fmt.Sprintf("the operation %s (%s)", convert.PublicOperationID(o.ID), o.Kind)
 		}
 	}
@@ -287,21 +290,37 @@ func (a *absence) precedesEvent(o *catalog.Operation) bool {
 	return endedBefore || o.RegisteredAt < published.Add(-installLag)
 }
 
-func mayPurge(o *catalog.Operation) bool {
-	if o.Work.Kind != controlops.Purge {
-		return false
-	}
+func mayHaveApplied(o *catalog.Operation) bool {
 	// A shard's count is final only when the shard is done.
 	return slices.ContainsFunc(o.Targets, func(t catalog.OperationTarget) bool {
 		return t.Applied > 0 || !t.State.Done()
 	})
 }
 
+// seekOf reports whether an operation has put the cursor past the event, or before it. Both are false unless the
+// operation is a seek that has moved the cursor.
+func (a *absence) seekOf(o *catalog.Operation) (past, before bool) {
+	if o.Work.Kind != controlops.Seek || o.Work.Destination != a.cursor.Key || !mayHaveApplied(o) {
+		return false, false
+	}
+	to, _ := stream.ParseStart(o.Work.SeekTo) // the text was validated when the seek was registered
+	switch at := a.id.Entry(); {
+	case to.Entry.Offset == 0:
+		past = to.At > a.id.PublishedAt()
+	case to.Entry.Partition == at.Partition:
+		past = to.Entry.Offset > at.Offset
+	default:
+		return false, false
+	}
+	return past, !past
+}
+
 func (a *absence) maySkip(o *catalog.Operation) bool {
 	at, w, published := a.id.Entry(), o.Work, a.id.PublishedAt()
 	switch w.Kind {
 	case controlops.Seek:
-		return w.Destination == a.cursor.Key && at.Offset <= a.cursor.Internal.Origin
+		past, _ := a.seekOf(o)
+		return past && at.Offset <= a.cursor.Internal.Origin
 	case controlops.CancelMessages:
 		f := &w.Filter
 		inTime := published >= f.FailedAfter && (f.FailedBefore == 0 || published < f.FailedBefore)
