@@ -12,7 +12,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-const repinned = 30
+const repinned = 40
 
 // startTwoRepins starts a slow repin to a wrong URL (version 2), and then a fast one to the right URL (version 3).
 func startTwoRepins(s *streamer) (ids []string) {
@@ -37,7 +37,12 @@ func wantRightURL(s *streamer, ids []string, state string) {
 	s.t.Helper()
 	pass(time.Minute)
 	for _, id := range ids {
-		s.equal("the state of "+id, rest(s, &sealanev1.Operation{}, "GET operations/"+id, "").State, state)
+		op := rest(s, &sealanev1.Operation{}, "GET operations/"+id, "")
+		s.equal("the state of "+id, op.State, state)
+		for _, target := range op.Targets {
+			s.equal("the state of a target", target.State, state)
+			s.equal("the note of a target", target.Note, "")
+		}
 	}
 	versions := map[uint32]int{}
 	for _, m := range s.listed("destination=hook") {

@@ -286,7 +286,11 @@ func OperationOf(o *catalog.Operation) *sealanev1.Operation {
 		setClusterParameters(out, o)
 	}
 	for i := range o.Targets {
-		out.Targets = append(out.Targets, operationTargetOf(&o.Targets[i]))
+		t := operationTargetOf(&o.Targets[i])
+		if o.Work != nil && t.State == sealanev1.TargetState_CANCELLED {
+			t.Note = "" // a target that a restore has cancelled still stores what it waited for
+		}
+		out.Targets = append(out.Targets, t)
 	}
 	sum(out)
 	out.Progress.MissedSkipped = missedSkipped(o.Work)
@@ -294,7 +298,7 @@ func OperationOf(o *catalog.Operation) *sealanev1.Operation {
 		out.Error = out.Targets[0].Error
 	} else if o.State == catalog.OperationRejected || o.State == catalog.OperationOutstanding ||
 		o.State == catalog.OperationCancelled {
-		out.Error = &spb.Status{Code: int32(codes.FailedPrecondition), Message: o.Detail}
+		out.Error = &spb.Status{Code: int32(codes.FailedPrecondition), Message: publicDetail(o.Detail)}
 	}
 	return out
 }

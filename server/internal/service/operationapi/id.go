@@ -36,6 +36,18 @@ func registeredFor(registered string) string {
 	return catalog.DefaultNamespace
 }
 
+// publicDetail returns an operation's detail as callers see it. The detail of a cancelled operation holds the
+// registered ID of the cancellation, which no call accepts.
+func publicDetail(detail string) string {
+	const cancelledBy = "cancelled by operation "
+	rest, cancelled := strings.CutPrefix(detail, cancelledBy)
+	id, reason, complete := strings.Cut(rest, ": ")
+	if !cancelled || !complete {
+		return detail
+	}
+	return cancelledBy + convert.PublicOperationID(id) + ": " + reason
+}
+
 // findOperation looks an operation ID up in the caller's namespace, and then among the cluster operations. It returns
 // only operations that the caller may see.
 func (s *Service) findOperation(ctx context.Context, id string) (catalog.Operation, bool, error) {

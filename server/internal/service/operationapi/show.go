@@ -111,6 +111,11 @@ func (s *Service) readShardRecord(
 // showRecord copies the state, counts and sample from a shard's own record of an operation into the operation's target.
 func showRecord(t *sealanev1.OperationTarget, r *shard.OperationRecord, number uint16) {
 	state, note, refused := controlops.Stage(r)
+	if t.State == sealanev1.TargetState_CANCELLED && !r.Done {
+		// A restore cancels an operation only in the control group.
+		state = controlops.TargetCancelled
+		note = ""
+	}
 	t.State = sealanev1.TargetState_Value(state)
 	t.Note = cmp.Or(note, leftInStreams(r))
 	t.Error = nil
