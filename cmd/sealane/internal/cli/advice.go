@@ -59,8 +59,8 @@ var adviceByReason = map[string]string{
 	"OPERATION_NOT_FOUND":      "check the id; `sealane operation list` shows the operations",
 	"OPERATION_DONE":           "nothing to cancel: `sealane operation get ID` shows how it ended",
 	"ALLOW_DUPLICATE_REQUIRED": "look at the receiver; --allow-duplicate sends it all the same",
-	"TOO_MANY_OPERATIONS": "wait until some of those under way are done; " +
-		"`sealane operation list --state APPLYING` shows them",
+	"TOO_MANY_OPERATIONS": "wait until some of those under way are done, or cancel some; " +
+		"`sealane operation list` shows them as REGISTERED or APPLYING",
 	"NODE_NOT_FOUND": "`sealane cluster status` shows the nodes",
 	"NODE_CONFLICT": "the name belongs to a node with another data directory: " +
 		"remove that one first, or choose another name",

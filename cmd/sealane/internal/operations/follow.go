@@ -103,6 +103,7 @@ func Start(a *cli.App, cmd *cobra.Command, o Flags, req *sealanev1.CreateOperati
 		if ended(op.GetState()) {
 			return finish(a, op)
 		}
+		notePending(a, op)
 		// Outside a terminal the default is not to wait. A dry run is the exception, since its result is all that it
 		// gives.
 		if !o.Wait && (o.NoWait || !cli.IsTerminal(a.Out) && !isDryRun(req)) {
@@ -118,9 +119,7 @@ func Start(a *cli.App, cmd *cobra.Command, o Flags, req *sealanev1.CreateOperati
 // explainCreateError returns err, the error of CreateOperation. If the operation may have been registered anyway, it
 // first prints the flags that make a repetition safe.
 func explainCreateError(a *cli.App, req *sealanev1.CreateOperationRequest, err error) error {
-	e, ok := client.AsError(err)
-	inDoubt := ok && (e.Reason == "" && e.Code != codes.InvalidArgument || e.Reason == "MAYBE_ACCEPTED")
-	if inDoubt && !client.NeverSent(err) {
+	if mayBeRegistered(err) {
 		id := req.GetOperationId()
 		next := "repeating it with --operation-id " + id + a.AbsoluteTimeFlags() + " is safe"
 		// --min-age counts back from now and has no absolute form, so repeating the command would send a different
@@ -131,6 +130,34 @@ func explainCreateError(a *cli.App, req *sealanev1.CreateOperationRequest, err e
 		fmt.Fprintf(a.Err, "operation %s had no answer; %s\n", id, next)
 	}
 	return err
+}
+
+// mayBeRegistered reports whether an error of CreateOperation leaves the outcome open.
+func mayBeRegistered(err error) bool {
+	e, ok := client.AsError(err)
+	if !ok || client.NeverSent(err) {
+		return false
+	}
+	switch e.Reason {
+	case "":
+		return e.Code != codes.InvalidArgument
+	case client.ReasonMaybeAccepted, client.ReasonPeerFailed:
+		return true
+	}
+	return e.Code == codes.DeadlineExceeded
+}
+
+// notePending says why an operation on lanes or messages has not begun in a shard, if the operation tells.
+func notePending(a *cli.App, op *sealanev1.Operation) {
+	if op.GetNamespace() == "" {
+		return
+	}
+	for _, t := range op.GetTargets() {
+		if t.GetState() == sealanev1.TargetState_PENDING && t.GetNote() != "" {
+			fmt.Fprintf(a.Err, "%s: %s\n", targetName(t), cli.Printable(t.GetNote()))
+			return
+		}
+	}
 }
 
 // printRegistered prints an operation that the command does not wait for, and how to watch it.
@@ -199,6 +226,11 @@ func awaitEnd(
 	ctx context.Context, a *cli.App, c *client.Client, op *sealanev1.Operation, show func(progress string),
 ) (*sealanev1.Operation, error) {
 	last := ""
+	defer func() {
+		if last != "" && cli.IsTerminal(a.Err) {
+			fmt.Fprintln(a.Err) // end the status line
+		}
+	}()
 	for now, err := range c.WatchOperation(ctx, op.GetOperationId()) {
 		switch {
 		case err != nil && ctx.Err() != nil:
@@ -212,9 +244,6 @@ func awaitEnd(
 			last = text
 			show(text)
 		}
-	}
-	if last != "" && cli.IsTerminal(a.Err) {
-		fmt.Fprintln(a.Err)
 	}
 	if !ended(op.GetState()) {
 		return nil, &cli.NotAwaitedError{ID: op.GetOperationId(), State: op.GetState()}
