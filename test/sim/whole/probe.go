@@ -17,8 +17,15 @@ var probed = policy.Probe{AbsentIsAuthoritative: true, InFlightBound: time.Secon
 // Probes implements host.Prober.
 func (t *target) Probes() (policy.Probe, bool) { return probed, strings.HasPrefix(t.dest, "drop-ask") }
 
-// Probe answers truthfully or not at all.
+// Probe implements host.Prober.
 func (t *target) Probe(ctx context.Context, message string, generation uint32) host.ProbeResult {
+	result := t.answerProbe(ctx, message, generation)
+	t.c.r.run.t.Note("receiver", "%s was asked for %s-%d, status %d", t.dest, message, generation, result.Status)
+	return result
+}
+
+// answerProbe answers truthfully or not at all.
+func (t *target) answerProbe(ctx context.Context, message string, generation uint32) host.ProbeResult {
 	r := t.c.r
 	r.mu.Lock()
 	think, luck := time.Duration(r.random.IntN(100))*time.Millisecond, r.random.IntN(10)
@@ -26,7 +33,7 @@ func (t *target) Probe(ctx context.Context, message string, generation uint32) h
 	if rest(ctx, think) != nil || t.c.dead() || luck == 0 {
 		return host.ProbeResult{ErrorClass: "TIMEOUT"}
 	}
-	if luck == 1 {
+	if luck == 1 || r.undecided.Load() {
 		return host.ProbeResult{Answer: policy.ProbeOther, Status: 202}
 	}
 	if r.has(message, generation) {

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sealane/sealane/policy"
@@ -78,6 +79,8 @@ type receivers struct {
 	flying int           // requests that were sent and have not arrived
 	stalls time.Duration // how long a send may stall before its gate
 	run    *Run
+
+	undecided atomic.Bool // no answer to a probe is conclusive
 }
 
 func newReceivers(run *Run, seed uint64) *receivers {

@@ -76,10 +76,14 @@ func (r *Run) awaitRest() bool {
 		}
 		busy = append(r.stillPaused(), busy...) // a pause explains the other rows, and the report shows only the first few
 		if err == nil && len(busy) == 0 && held == 0 {
-			r.report.rest = time.Since(began)
-			return true
-		}
-		if time.Since(began) > restWithin {
+			if r.receivers.undecided.Load() {
+				r.report.rest = time.Since(began)
+				return true
+			}
+			// A held message is still probed, at growing intervals, and a conclusive answer would move it during the
+			// audit. The next round sees the effects of the answers that were already given.
+			r.receivers.undecided.Store(true)
+		} else if time.Since(began) > restWithin {
 			if len(busy) > 8 {
 				busy = busy[:8]
 			}
