@@ -273,7 +273,7 @@ func (c *Cluster) AwaitLeader(ctx context.Context, shard uint32) (leader *Member
 	return leader, err
 }
 
-// View asks every running member for the cluster, each within half a second. Those that do not answer are left out.
+// View asks every running member for the cluster. Those that do not answer in time are left out.
 func (c *Cluster) View(ctx context.Context) []*sealanev1.Cluster {
 	members := c.Members()
 	out := make([]*sealanev1.Cluster, len(members))
@@ -283,10 +283,8 @@ func (c *Cluster) View(ctx context.Context) []*sealanev1.Cluster {
 			continue
 		}
 		wg.Go(func() {
-			call, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
-			defer cancel()
-			if r, err := m.Cluster().GetCluster(call, &sealanev1.GetClusterRequest{}); err == nil {
-				out[i] = r.GetCluster()
+			if view, err := m.view(ctx); err == nil {
+				out[i] = view
 			}
 		})
 	}

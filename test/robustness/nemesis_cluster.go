@@ -60,9 +60,12 @@ func flap(ctx context.Context, r *Run, random *rand.Rand) (string, func(context.
 // cutTransfer begins a transfer and cuts its target off in the middle.
 func cutTransfer(ctx context.Context, r *Run, random *rand.Rand) (string, func(context.Context) error, error) {
 	shard := uint32(random.IntN(int(r.o.Shards)))
-	leader := r.Leader(ctx, shard)
-	if leader == nil {
-		return "", nil, errNobody
+	// The wait is short, because the round's other fault may have removed the majority, and lasts until this returns.
+	waiting, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	leader, err := r.AwaitLeader(waiting, shard)
+	if err != nil {
+		return "", nil, fmt.Errorf("%w: %w", errNobody, err)
 	}
 	target := leader
 	for _, m := range r.several(random, len(r.Members())) {
@@ -79,7 +82,7 @@ func cutTransfer(ctx context.Context, r *Run, random *rand.Rand) (string, func(c
 	}()
 	pause(ctx, time.Duration(random.IntN(60))*time.Millisecond)
 	list := both([]string{leader.ID}, []string{target.ID})
-	err := r.cut(ctx, list)
+	err = r.cut(ctx, list)
 	undo := func(ctx context.Context) error {
 		err := r.heal(ctx, list)
 		<-done

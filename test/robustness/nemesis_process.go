@@ -144,22 +144,32 @@ func (c *Cluster) Restart(ctx context.Context, m *Member) error {
 	return c.AwaitCaughtUp(ctx, m)
 }
 
-// AwaitCaughtUp waits until a member reports that it has applied what the leaders had at the first check.
+// AwaitCaughtUp waits until a member reports that it has applied what a majority of the members had at first.
 func (c *Cluster) AwaitCaughtUp(ctx context.Context, m *Member) error {
+	// Without the views of other members, there would be no position to catch up with.
+	var views []*sealanev1.Cluster
+	err := testwait.Poll(ctx, func() error {
+		views = c.View(ctx)
+		if members := len(c.Members()); len(views) <= members/2 {
+			return fmt.Errorf("only %d of %d members answer", len(views), members)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
 	want := map[uint32]uint64{}
-	for _, v := range c.View(ctx) {
+	for _, v := range views {
 		for _, s := range v.GetShards() {
 			want[s.GetNumber()] = max(want[s.GetNumber()], positionIndex(s.GetAppliedPosition()))
 		}
 	}
 	return testwait.Poll(ctx, func() error {
-		call, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
-		defer cancel()
-		answer, err := m.Cluster().GetCluster(call, &sealanev1.GetClusterRequest{})
+		view, err := m.view(ctx)
 		if err != nil {
 			return fmt.Errorf("%s does not answer: %w", m.ID, err)
 		}
-		for _, s := range answer.GetCluster().GetShards() {
+		for _, s := range view.GetShards() {
 			if at := positionIndex(s.GetAppliedPosition()); s.GetAppliedPosition() != "" && at < want[s.GetNumber()] {
 				return fmt.Errorf("%s is behind: shard %d is at %d, want %d", m.ID, s.GetNumber(), at, want[s.GetNumber()])
 			}

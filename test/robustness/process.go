@@ -119,12 +119,22 @@ func (p *Process) Ready(ctx context.Context) error {
 			return nil
 		}
 		p.conn.ResetConnectBackoff()
-		call, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
-		defer cancel()
-		_, err := p.Cluster().GetCluster(call, &sealanev1.GetClusterRequest{})
+		_, err := p.view(ctx)
 		return err
 	})
 	return errors.Join(ended, err)
+}
+
+// viewWithin is how long a node may take to describe the cluster. A node waits a second for a slow peer before it
+// answers, so a shorter limit would make a healthy node look silent. Clients that look for leaders have the same limit.
+const viewWithin = 1500 * time.Millisecond
+
+// view asks the node to describe the cluster.
+func (p *Process) view(ctx context.Context) (*sealanev1.Cluster, error) {
+	ctx, cancel := context.WithTimeout(ctx, viewWithin)
+	defer cancel()
+	response, err := p.Cluster().GetCluster(ctx, &sealanev1.GetClusterRequest{})
+	return response.GetCluster(), err
 }
 
 // lastWords returns the end of the node's output, for a report.
