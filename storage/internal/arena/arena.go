@@ -6,11 +6,17 @@ const (
 	firstChunk = 512 // most scans copy only a few records
 	maxChunk   = 64 << 10
 	keepBytes  = 1 << 20 // memory that Reset keeps for reuse
+
+	// trackedChunks is enough for keepBytes, after the seven chunks that are smaller than maxChunk.
+	trackedChunks = 7 + keepBytes/maxChunk
 )
 
 // Arena hands out slices that stay valid until Reset, or for ever if Reset is never called. The zero value is ready.
+//
+// It refers to little more memory than Reset would keep. Any other full chunk lives only as long as a slice of it
+// does, so a scan of a whole shard does not hold the shard in memory.
 type Arena struct {
-	chunks [][]byte // the blocks of memory in use; slices are cut from the last one
+	chunks [][]byte // the first chunks in use, and last the one that slices are cut from
 	spare  [][]byte // empty chunks kept by Reset
 }
 
@@ -41,6 +47,7 @@ func (a *Arena) grow(n int) {
 	if len(a.chunks) > 0 {
 		size = min(2*cap(a.last()), maxChunk)
 	}
+	a.chunks = a.chunks[:min(len(a.chunks), trackedChunks)]
 	a.chunks = append(a.chunks, make([]byte, 0, max(size, n)))
 }
 

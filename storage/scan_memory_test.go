@@ -1,0 +1,69 @@
+package storage_test
+
+import (
+	"bytes"
+	"runtime"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/sealane/sealane/storage"
+	"github.com/sealane/sealane/storage/storagetest"
+)
+
+func liveHeap() int {
+	runtime.GC()
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	return int(stats.HeapAlloc)
+}
+
+// A comparison of digests, a verification and a restore each scan a whole shard, which may be larger than the memory.
+func TestScanHoldsOnlyWhatItsCallerKeeps(t *testing.T) {
+	const (
+		values     = 3000
+		valueBytes = 15 << 10 // small enough to share a chunk with other values
+		keepEvery  = 100
+		limit      = values * valueBytes / 4
+	)
+	valueOf := func(n int) []byte { return bytes.Repeat([]byte{byte(n)}, valueBytes) }
+	fs := vfs.NewMem()
+	store := storagetest.Open(t, storagetest.Options(t, fs))
+	state := store.State(1)
+	for n := range values {
+		b := state.NewBatch()
+		must(t, b.Set(numbered('p', n), valueOf(n)))
+		b.SetApplied(uint64(n + 1))
+		must(t, b.Commit())
+		b.Close()
+	}
+	must(t, store.Flush(t.Context()))
+	archive(t, store, fs, "/backup", 1)
+	archived, err := storage.OpenArchive(t.Context(), fs, "/backup", 1)
+	must(t, err)
+	snapshot := state.NewSnapshot()
+
+	for name, r := range map[string]reader{"state": state, "snapshot": snapshot, "archive": archived} {
+		var kept [][]byte
+		var seen, growth int
+		before := liveHeap()
+		must(t, r.Scan(nil, nil, false, func(_, v []byte) (bool, error) {
+			if seen%keepEvery == 0 {
+				kept = append(kept, v)
+				growth = max(growth, liveHeap()-before)
+			}
+			seen++
+			return true, nil
+		}))
+		if seen != values || growth > limit {
+			t.Errorf("%s: %d values grew the heap by %d bytes, want %d and at most %d", name, seen, growth, values, limit)
+		}
+		for i, v := range kept {
+			if !bytes.Equal(v, valueOf(i*keepEvery)) {
+				t.Errorf("%s: value %d has changed since the scan returned it", name, i*keepEvery)
+			}
+		}
+	}
+	must(t, snapshot.Close())
+	must(t, archived.Close())
+}
