@@ -67,7 +67,7 @@ func (s *Store) noteRun() error {
 	if err != nil {
 		return err
 	}
-	b := s.logDB.NewBatch()
+	b := engineOf(s).log.NewBatch()
 	err = putNote(b, runNote, run)
 	for group, st := range s.states {
 		err = errors.Join(err, putNote(b, installedNote(group), st.DurableApplied()))
@@ -75,7 +75,7 @@ func (s *Store) noteRun() error {
 	if err != nil {
 		return errors.Join(err, b.Close())
 	}
-	return s.commitLog(0, b, true)
+	return commitLog(s, 0, b, true)
 }
 
 // checkAhead returns ErrLogGap if a group's state is ahead of its log and no install explains the difference. It skips

@@ -25,6 +25,11 @@ type Archive struct {
 	file   vfs.File
 	header streamHeader
 	sum    [32]byte
+	tables opaque // see tablesOf
+}
+
+// archivedTables holds the open tables of an Archive, and their iterators.
+type archivedTables struct {
 	tables []archivedTable
 	lent   map[*tableCursor]bool
 	idle   map[cursorKey]*tableCursor
@@ -55,7 +60,8 @@ func OpenArchive(ctx context.Context, fs vfs.FS, path string, group uint32) (*Ar
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", path, err)
 	}
-	a := &Archive{group: group, file: file, lent: map[*tableCursor]bool{}, idle: map[cursorKey]*tableCursor{}}
+	tables := &archivedTables{lent: map[*tableCursor]bool{}, idle: map[cursorKey]*tableCursor{}}
+	a := &Archive{group: group, file: file, tables: tables}
 	if err = a.readSums(ctx); err == nil {
 		err = a.openTables(ctx, fs)
 	}
@@ -125,6 +131,7 @@ func cutShort(err error, where string) error {
 
 // openTables opens each sstable at its offset in the file, and validates all its keys.
 func (a *Archive) openTables(ctx context.Context, fs vfs.FS) error {
+	open := tablesOf(a)
 	r := tableRange{group: a.group, applied: a.header.applied}
 	at := int64(headerBytes(len(a.header.tables)))
 	for i, t := range a.header.tables {
@@ -135,11 +142,11 @@ func (a *Archive) openTables(ctx context.Context, fs vfs.FS) error {
 		if err != nil {
 			return fmt.Errorf("table %d: %w", i, err)
 		}
-		a.tables = append(a.tables, archivedTable{reader: reader})
-		if err := r.read(reader); err != nil {
+		open.tables = append(open.tables, archivedTable{reader: reader})
+		if err := checkTable(&r, reader); err != nil {
 			return fmt.Errorf("table %d: %w", i, err)
 		}
-		if a.tables[i].first, err = firstKey(reader); err != nil {
+		if open.tables[i].first, err = firstKey(reader); err != nil {
 			return fmt.Errorf("table %d: %w", i, err)
 		}
 		at += int64(t.bytes)
@@ -205,7 +212,7 @@ func (a *Archive) Digest(ctx context.Context) (sum [32]byte, err error) {
 
 // cursor returns an iterator over one table for reads of one kind of key. The caller passes it to releaseCursor
 // afterwards.
-func (a *Archive) cursor(table int, kind byte) (*tableCursor, error) {
+func (a *archivedTables) cursor(table int, kind byte) (*tableCursor, error) {
 	key := cursorKey{table, kind}
 	if c := a.idle[key]; c != nil {
 		delete(a.idle, key)
@@ -223,7 +230,7 @@ func (a *Archive) cursor(table int, kind byte) (*tableCursor, error) {
 
 // releaseCursor caches an iterator for the next read of the same kind of key. It closes the iterator instead if the
 // iterator has failed or another is cached already.
-func (a *Archive) releaseCursor(c *tableCursor) error {
+func (a *archivedTables) releaseCursor(c *tableCursor) error {
 	delete(a.lent, c)
 	err := c.it.Error()
 	if a.idle[c.cursorKey] != nil || err != nil {
@@ -234,7 +241,7 @@ func (a *Archive) releaseCursor(c *tableCursor) error {
 }
 
 // tableOf returns the index of the only table that can hold the given key, which includes its group prefix.
-func (a *Archive) tableOf(full []byte) int {
+func (a *archivedTables) tableOf(full []byte) int {
 	i, found := slices.BinarySearchFunc(a.tables, full, func(t archivedTable, k []byte) int {
 		return bytes.Compare(t.first, k)
 	})
@@ -246,8 +253,9 @@ func (a *Archive) tableOf(full []byte) int {
 
 // Get reads one key, as State.Get.
 func (a *Archive) Get(key []byte) (value []byte, ok bool, err error) {
+	open := tablesOf(a)
 	full := append(groupKey(kindGroup, a.group), key...)
-	c, err := a.cursor(a.tableOf(full), writecache.Kind(key))
+	c, err := open.cursor(open.tableOf(full), writecache.Kind(key))
 	if err != nil {
 		return nil, false, damaged(err)
 	}
@@ -257,26 +265,27 @@ func (a *Archive) Get(key []byte) (value []byte, ok bool, err error) {
 		ok = true
 		err = verr
 	}
-	return value, ok, damaged(errors.Join(err, a.releaseCursor(c)))
+	return value, ok, damaged(errors.Join(err, open.releaseCursor(c)))
 }
 
 // Scan walks a range, as State.Scan.
 func (a *Archive) Scan(lower, upper []byte, reverse bool, fn func(k, v []byte) (more bool, err error)) error {
+	open := tablesOf(a)
 	if emptyRange(lower, upper) {
 		return nil
 	}
 	from, to := stateKeys(a.group).Bounds(lower, upper, nil, nil)
-	table, step := a.tableOf(from), 1
+	table, step := open.tableOf(from), 1
 	if reverse {
-		table, step = a.tableOf(to), -1
+		table, step = open.tableOf(to), -1
 	}
-	for ; table >= 0 && table < len(a.tables); table += step {
-		c, err := a.cursor(table, writecache.Kind(lower))
+	for ; table >= 0 && table < len(open.tables); table += step {
+		c, err := open.cursor(table, writecache.Kind(lower))
 		if err != nil {
 			return damaged(err)
 		}
 		more, stop := scanTable(c.it, from, to, reverse, fn)
-		if err := a.releaseCursor(c); err != nil {
+		if err := open.releaseCursor(c); err != nil {
 			return damaged(err)
 		}
 		if stop != nil || !more {
@@ -314,14 +323,15 @@ func scanTable(
 
 // Close closes the file.
 func (a *Archive) Close() error {
+	open := tablesOf(a)
 	var errs []error
-	for _, c := range a.idle {
+	for _, c := range open.idle {
 		errs = append(errs, c.it.Close())
 	}
-	for c := range a.lent {
+	for c := range open.lent {
 		errs = append(errs, c.it.Close())
 	}
-	for _, t := range a.tables {
+	for _, t := range open.tables {
 		errs = append(errs, t.reader.Close())
 	}
 	return errors.Join(append(errs, a.file.Close())...)

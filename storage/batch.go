@@ -3,8 +3,6 @@ package storage
 import (
 	"errors"
 	"fmt"
-
-	"github.com/sealane/sealane/storage/internal/writecache"
 )
 
 var (
@@ -29,7 +27,7 @@ var (
 // Reads are remembered, so that repeated ones cost a hash lookup; a batch's memory is bounded by what it touches.
 type Batch struct {
 	state  *State
-	cached writecache.Batch
+	writes opaque // see writesOf
 
 	begun      bool
 	generation uint64
@@ -44,7 +42,7 @@ type Batch struct {
 func (s *State) NewBatch() *Batch {
 	b, ok := s.batches.Get().(*Batch)
 	if !ok {
-		b = &Batch{state: s, cached: s.cache.NewBatch()}
+		b = &Batch{state: s, writes: new(cacheOf(s).NewBatch())}
 	}
 	b.done = false
 	b.closed = false
@@ -75,7 +73,7 @@ func (b *Batch) Get(key []byte) (value []byte, ok bool, err error) {
 	if err := b.state.checkKey(key); err != nil {
 		return nil, false, err
 	}
-	value, ok, err = b.cached.Get(key)
+	value, ok, err = writesOf(b).Get(key)
 	if err != nil && !errors.Is(err, ErrClosed) {
 		err = b.state.readFailed(err)
 	}
@@ -99,7 +97,7 @@ func (b *Batch) Fetch(keys [][]byte) error {
 			return err
 		}
 	}
-	if err := b.cached.Fetch(keys); err != nil {
+	if err := writesOf(b).Fetch(keys); err != nil {
 		return b.state.readFailed(err)
 	}
 	return nil
@@ -110,7 +108,7 @@ func (b *Batch) Set(key, value []byte) error {
 	if err := b.checkWrite(key, value); err != nil {
 		return err
 	}
-	b.cached.Set(key, value)
+	writesOf(b).Set(key, value)
 	return nil
 }
 
@@ -120,7 +118,7 @@ func (b *Batch) NoteAbsent(key []byte) error {
 	if err := b.begin(); err != nil {
 		return err
 	}
-	b.cached.NoteAbsent(key)
+	writesOf(b).NoteAbsent(key)
 	return nil
 }
 
@@ -130,7 +128,7 @@ func (b *Batch) Delete(key []byte) error {
 		return err
 	}
 	b.state.noteDelete(key)
-	b.cached.Delete(key)
+	writesOf(b).Delete(key)
 	return nil
 }
 
@@ -161,7 +159,7 @@ func (b *Batch) Scan(lower, upper []byte, reverse bool, fn func(k, v []byte) (mo
 		return ErrClosed
 	}
 	defer b.state.store.users.leave()
-	fnErr, err := b.cached.Scan(lower, upper, reverse, fn)
+	fnErr, err := writesOf(b).Scan(lower, upper, reverse, fn)
 	if err != nil {
 		return b.state.scanFailed(err)
 	}
@@ -175,10 +173,10 @@ func (b *Batch) SetApplied(index uint64) { b.applied, b.hasApplied = index, true
 func (b *Batch) AllowLarge() { b.large = true }
 
 // Len gives the number of keys written.
-func (b *Batch) Len() int { return b.cached.Len() }
+func (b *Batch) Len() int { return writesOf(b).Len() }
 
 // Bytes gives the bytes of keys and values to be written.
-func (b *Batch) Bytes() int { return b.cached.Bytes() }
+func (b *Batch) Bytes() int { return writesOf(b).Bytes() }
 
 // Commit makes the writes and the applied index visible, atomically. They become durable with a later flush, in the
 // order of commits. An empty batch without an applied index does nothing. Errors: ErrAppliedIndex, ErrBatchStale,
@@ -193,7 +191,7 @@ func (b *Batch) Commit() error {
 	}
 	if !b.hasApplied {
 		b.done = true
-		return b.cached.ReleaseIterator()
+		return writesOf(b).ReleaseIterator()
 	}
 	st := b.state
 	if err := st.store.enter(); err != nil {
@@ -201,13 +199,13 @@ func (b *Batch) Commit() error {
 	}
 	defer st.store.users.leave()
 	b.done = true
-	if err := b.cached.Commit(b.applied); err != nil {
+	if err := writesOf(b).Commit(b.applied); err != nil {
 		return err
 	}
 	st.generation.Add(1)
 	st.visible.Store(b.applied)
 	st.store.flush.dirty.Store(true)
-	return b.cached.ReleaseIterator()
+	return writesOf(b).ReleaseIterator()
 }
 
 // check validates the batch's applied index, generation and size before a commit.
@@ -231,7 +229,7 @@ func (b *Batch) check() error {
 
 // Reset empties the batch for new use.
 func (b *Batch) Reset() {
-	if err := b.cached.Reset(); err != nil {
+	if err := writesOf(b).Reset(); err != nil {
 		b.state.store.opts.Logger.Error("close iterator of a batch", "group", b.state.group, "error", err)
 	}
 	b.begun = false

@@ -20,7 +20,7 @@ const allRecentBytes = 8 << 20
 // KeepRecent turns on the group's write cache: several commits then share one write to Pebble, and recently written
 // keys stay in memory. Keys whose first byte is among kinds stay longer, and are also cached when a batch reads them.
 // Call KeepRecent before the first batch. It affects only speed.
-func (s *State) KeepRecent(kinds ...byte) { s.cache.KeepRecent(kinds...) }
+func (s *State) KeepRecent(kinds ...byte) { cacheOf(s).KeepRecent(kinds...) }
 
 // ExpectAbsent declares that keys whose first byte is among kinds are mostly read before they are first written, so
 // that batches can answer such reads without asking Pebble. Call it before the first batch. It affects only speed.
@@ -29,7 +29,7 @@ func (s *State) ExpectAbsent(kinds ...byte) error {
 		return ErrClosed
 	}
 	defer s.store.users.leave()
-	if err := s.cache.ExpectAbsent(s.visible.Load(), kinds...); err != nil {
+	if err := cacheOf(s).ExpectAbsent(s.visible.Load(), kinds...); err != nil {
 		return s.scanFailed(err)
 	}
 	return nil
@@ -50,7 +50,7 @@ func (s *Store) dropViews() error {
 	defer s.groupsMu.Unlock()
 	var errs []error
 	for _, st := range s.states {
-		errs = append(errs, st.cache.DropViews())
+		errs = append(errs, cacheOf(st).DropViews())
 	}
 	return errors.Join(errs...)
 }

@@ -26,7 +26,7 @@ func Clone(ctx context.Context, from, to string, progress func(bytes int64)) (er
 	if identity.refill.aside != 0 {
 		return fmt.Errorf("%w: %s: %w", ErrCorrupt, from, identity.refill.unfinished())
 	}
-	source := &Store{opts: Options{Dir: from}}
+	source := newStore(Options{Dir: from})
 	if err := source.takeLock(); err != nil {
 		return err
 	}

@@ -114,7 +114,7 @@ func signal(wake chan struct{}) {
 
 // putCommits adds the commit index and the history to a batch, as far as they have changed since they were last
 // written. The caller holds writeMu, and commits the batch.
-func (l *RaftLog) putCommits(b *pebble.Batch) error {
+func putCommits(l *RaftLog, b *pebble.Batch) error {
 	c := &l.commits
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -195,11 +195,11 @@ func (s *Store) recordCommits(due func(*RaftLog) bool) error {
 		return nil
 	}
 	// The writes above were not synced. One empty synced batch makes them all durable.
-	b := s.logDB.NewBatch()
+	b := engineOf(s).log.NewBatch()
 	if err := b.LogData(nil, nil); err != nil {
 		return err
 	}
-	return s.commitLog(0, b, true)
+	return commitLog(s, 0, b, true)
 }
 
 func (l *RaftLog) hasUnrecordedCommits() bool {
@@ -209,11 +209,11 @@ func (l *RaftLog) hasUnrecordedCommits() bool {
 }
 
 func (l *RaftLog) writeCommits() error {
-	b := l.store.logDB.NewBatch()
-	if err := l.putCommits(b); err != nil || b.Empty() {
+	b := engineOf(l.store).log.NewBatch()
+	if err := putCommits(l, b); err != nil || b.Empty() {
 		return errors.Join(err, b.Close())
 	}
-	return l.store.commitLog(l.group, b, false)
+	return commitLog(l.store, l.group, b, false)
 }
 
 // forgetCommits clears the commit record of a group that is being destroyed, so that a late write of the record cannot

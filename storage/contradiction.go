@@ -57,7 +57,7 @@ func (s *Store) Contradicted(group uint32) bool {
 		return false
 	}
 	defer s.users.leave()
-	_, marked, _ := getCopy(s.logDB, stableKey(group, []byte(contradictedName)))
+	_, marked, _ := getCopy(engineOf(s).log, stableKey(group, []byte(contradictedName)))
 	return marked
 }
 

@@ -15,7 +15,7 @@ func (s *Store) Groups() ([]uint32, error) {
 		return nil, err
 	}
 	defer s.users.leave()
-	return listGroups(s.logDB, s.state)
+	return listGroups(engineOf(s).log, engineOf(s).state)
 }
 
 func listGroups(log, state pebble.Reader) ([]uint32, error) {
@@ -72,11 +72,11 @@ func (s *Store) DestroyGroup(group uint32) error {
 	if err := s.forgetGroup(group); err != nil {
 		return err
 	}
-	b := s.logDB.NewBatch()
+	b := engineOf(s).log.NewBatch()
 	if err := b.Set(groupKey(kindDestroyed, group), nil, nil); err != nil {
 		return err
 	}
-	return s.removeGroup(group, b)
+	return removeGroup(s, group, b)
 }
 
 // keepsStable is the value of a kindDestroyed key when the group's stable values are to survive the removal (see
@@ -86,8 +86,8 @@ const keepsStable = "stable"
 // removeGroup commits b, which must set the group's kindDestroyed key, and then removes the group's data. The key is
 // written first because state and log cannot be removed in one write, and after a crash one without the other would
 // look like data loss.
-func (s *Store) removeGroup(group uint32, b *pebble.Batch) error {
-	if err := s.commitLog(group, b, true); err != nil {
+func removeGroup(s *Store, group uint32, b *pebble.Batch) error {
+	if err := commitLog(s, group, b, true); err != nil {
 		return err
 	}
 	if err := s.destroy(group); err != nil {
@@ -103,7 +103,7 @@ func (s *Store) removeGroup(group uint32, b *pebble.Batch) error {
 	st := s.states[group]
 	delete(s.states, group)
 	if st != nil {
-		return st.cache.DropViews()
+		return cacheOf(st).DropViews()
 	}
 	return nil
 }
@@ -121,20 +121,20 @@ func (s *Store) forgetGroup(group uint32) error {
 	}
 	// A Snapshot that is still open must fail with ErrStateReplaced, and not see the removed state as empty.
 	st.replaced.Add(1)
-	return st.cache.Forget()
+	return cacheOf(st).Forget()
 }
 
 // destroy durably removes a group's state, and then removes its log and its kindDestroyed key in one write.
 func (s *Store) destroy(group uint32) error {
-	s.reclaim.state.bytes.Add(rangeBytes(s.state, groupKey(kindGroup, group), groupEnd(kindGroup, group)))
-	s.reclaim.log.bytes.Add(rangeBytes(s.logDB, groupKey(kindEntry, group), groupEnd(kindEntry, group)))
-	if err := s.state.DeleteRange(groupKey(kindGroup, group), groupEnd(kindGroup, group), pebble.NoSync); err != nil {
+	s.reclaim.state.bytes.Add(rangeBytes(engineOf(s).state, groupKey(kindGroup, group), groupEnd(kindGroup, group)))
+	s.reclaim.log.bytes.Add(rangeBytes(engineOf(s).log, groupKey(kindEntry, group), groupEnd(kindEntry, group)))
+	if err := engineOf(s).state.DeleteRange(groupKey(kindGroup, group), groupEnd(kindGroup, group), pebble.NoSync); err != nil {
 		return s.fail(fmt.Errorf("destroy state of group %d: %w", group, err))
 	}
-	if err := s.flushInstance(context.Background(), s.state); err != nil {
+	if err := flushInstance(context.Background(), s, engineOf(s).state); err != nil {
 		return err
 	}
-	mark, _, err := getCopy(s.logDB, groupKey(kindDestroyed, group))
+	mark, _, err := getCopy(engineOf(s).log, groupKey(kindDestroyed, group))
 	if err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func (s *Store) destroy(group uint32) error {
 	if string(mark) != keepsStable {
 		ranges = append(ranges, kindStable)
 	}
-	b := s.logDB.NewBatch()
+	b := engineOf(s).log.NewBatch()
 	for _, kind := range ranges {
 		if err := b.DeleteRange(groupKey(kind, group), groupEnd(kind, group), nil); err != nil {
 			return err
@@ -153,13 +153,13 @@ func (s *Store) destroy(group uint32) error {
 			return err
 		}
 	}
-	return s.commitLog(group, b, true)
+	return commitLog(s, group, b, true)
 }
 
 // finishDestroys completes the removals of groups that a crash interrupted.
 func (s *Store) finishDestroys() error {
 	var marked []uint32
-	if err := eachGroup(s.logDB, kindDestroyed, func(g uint32) { marked = append(marked, g) }); err != nil {
+	if err := eachGroup(engineOf(s).log, kindDestroyed, func(g uint32) { marked = append(marked, g) }); err != nil {
 		return err
 	}
 	for _, g := range marked {

@@ -40,5 +40,6 @@
 //     export pins. archive.go reads an exported state in place.
 //   - verify.go checks the directory of a stopped node. damage.go runs those checks at startup and reports damage
 //     that is found later, refill.go sets damaged instances aside, and rescue.go copies what can still be read.
+//   - opaque.go keeps Pebble's types out of the exported ones, which shortens the build of every importer.
 //   - keys.go, entry.go, marker.go, pending.go, stream.go and identity.go define the bytes on disk.
 package storage

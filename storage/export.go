@@ -30,14 +30,14 @@ type Export struct {
 	pins   uint64 // bytes of the state's files at the export's start, which cannot be freed while it runs
 	closed bool
 
-	mu          sync.Mutex       // guards the two fields below, which an interruption changes
-	it          *pebble.Iterator // nil once nothing is pinned
+	mu          sync.Mutex // guards the two fields below, which an interruption changes
+	it          opaque     // see iteratorOf; nil once nothing is pinned
 	interrupted error
 
-	table   *tableWriter // the table being encoded; nil between two tables
-	sent    int          // number of tables that the second pass has encoded completely
-	pending []byte       // what Read returns next
-	sum     hash.Hash    // checksum of the stream so far; nil once the trailer is produced
+	table   opaque    // the *tableWriter of the table being encoded; nil between two tables
+	sent    int       // number of tables that the second pass has encoded completely
+	pending []byte    // what Read returns next
+	sum     hash.Hash // checksum of the stream so far; nil once the trailer is produced
 }
 
 // ExportProgress reports how far Export is.
@@ -133,7 +133,7 @@ func (e *Export) pin() (err error) {
 		return ErrClosed
 	}
 	defer s.users.leave()
-	if err := s.State(group).cache.WriteOut(); err != nil {
+	if err := cacheOf(s.State(group)).WriteOut(); err != nil {
 		return err
 	}
 	e.mu.Lock()
@@ -142,22 +142,23 @@ func (e *Export) pin() (err error) {
 	s.spool.addExport(e)
 	// An iterator sees the state of one moment. Unlike a Pebble snapshot, it also stays valid while an install replaces
 	// the group's key range.
-	e.it, err = s.state.NewIter(&pebble.IterOptions{
+	it, err := engineOf(s).state.NewIter(&pebble.IterOptions{
 		LowerBound: groupKey(kindGroup, group),
 		UpperBound: groupEnd(kindGroup, group),
 	})
 	if err != nil {
 		return err
 	}
-	s.users.track(e.it)
-	if !e.it.First() {
-		return errors.Join(e.it.Error(), ErrNoState)
+	e.it = it
+	s.users.track(it)
+	if !it.First() {
+		return errors.Join(it.Error(), ErrNoState)
 	}
-	value, err := e.it.ValueAndErr()
+	value, err := it.ValueAndErr()
 	if err != nil {
 		return err
 	}
-	if len(e.it.Key()) != prefixBytes {
+	if len(it.Key()) != prefixBytes {
 		return fmt.Errorf("%w: state has no applied index", ErrCorrupt)
 	}
 	e.header.applied, err = decodeApplied(group, value)
@@ -206,34 +207,35 @@ func (e *Export) step(visit func(key, value []byte)) (data []byte, finished *str
 	if e.interrupted != nil {
 		return nil, nil, false, e.interrupted
 	}
-	if !e.it.Valid() {
-		e.it.First()
+	it := iteratorOf(e)
+	if !it.Valid() {
+		it.First()
 	}
 	if e.table == nil {
 		e.table = newTableWriter()
 	}
-	t := e.table
-	full := func() bool { return !e.it.Valid() || t.raw >= e.store.spool.tableBytes }
+	t := e.table.(*tableWriter)
+	full := func() bool { return !it.Valid() || t.raw >= e.store.spool.tableBytes }
 	until := t.raw + progressBytes
 	for keys := 0; keys < progressKeys && t.raw < until && !full(); keys++ {
-		value, err := e.it.ValueAndErr()
+		value, err := it.ValueAndErr()
 		if err != nil {
 			return nil, nil, false, err
 		}
-		if err := t.add(e.it.Key(), value); err != nil {
+		if err := t.add(it.Key(), value); err != nil {
 			return nil, nil, false, err
 		}
-		visit(e.it.Key(), value)
-		e.it.Next()
+		visit(it.Key(), value)
+		it.Next()
 	}
-	if err := e.it.Error(); err != nil || !full() {
+	if err := it.Error(); err != nil || !full() {
 		return t.take(), nil, false, err
 	}
 	e.table = nil
 	if err := t.writer.Close(); err != nil {
 		return nil, nil, false, err
 	}
-	return t.take(), &t.written, !e.it.Valid(), nil
+	return t.take(), &t.written, !it.Valid(), nil
 }
 
 // Size gives the exact length of the stream in bytes.
@@ -297,7 +299,7 @@ func (e *Export) interrupt(why error) (first bool) {
 	}
 	e.interrupted = why
 	if e.it != nil {
-		_ = e.store.users.closeHandle(e.it) // step has already reported any iterator error that matters
+		_ = e.store.users.closeHandle(iteratorOf(e)) // step has already reported any iterator error that matters
 	}
 	e.it = nil
 	e.store.spool.removeExport(e)
@@ -311,8 +313,8 @@ func (e *Export) Close() error {
 	}
 	e.closed = true
 	e.interrupt(ErrClosed)
-	if e.table != nil {
-		_ = e.table.writer.Close() // stops the writer's goroutine; the table itself is not needed
+	if t, ok := e.table.(*tableWriter); ok {
+		_ = t.writer.Close() // stops the writer's goroutine; the table itself is not needed
 	}
 	<-e.store.spool.exports
 	return nil

@@ -89,15 +89,15 @@ func SomePending(group uint32) []byte {
 }
 
 // ProvesAbsent reports whether the write cache finds a key absent without an ordinary read.
-func (b *Batch) ProvesAbsent(key []byte) bool { return b.state.cache.ProvesAbsent(key) }
+func (b *Batch) ProvesAbsent(key []byte) bool { return cacheOf(b.state).ProvesAbsent(key) }
 
 // StateListener returns a listener like the one that Pebble reports the state's background work to.
-func (s *Store) StateListener() pebble.EventListener { return s.listener(stateName) }
+func (s *Store) StateListener() pebble.EventListener { return listener(s, stateName) }
 
 // CompactState merges all of the state into the last level.
 func (s *Store) CompactState(t testing.TB) {
 	t.Helper()
-	if err := s.state.Compact(t.Context(), []byte{0}, []byte{0xff}, false); err != nil {
+	if err := engineOf(s).state.Compact(t.Context(), []byte{0}, []byte{0xff}, false); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -42,11 +42,11 @@ func (s *Store) Flush(ctx context.Context) error {
 	states := slices.Collect(maps.Values(s.states))
 	s.groupsMu.Unlock()
 	for _, st := range states {
-		if err := st.cache.WriteOut(); err != nil {
+		if err := cacheOf(st).WriteOut(); err != nil {
 			return err
 		}
 	}
-	if err := s.flushInstance(ctx, s.state); err != nil {
+	if err := flushInstance(ctx, s, engineOf(s).state); err != nil {
 		s.flush.dirty.Store(true)
 		return err
 	}
@@ -55,7 +55,7 @@ func (s *Store) Flush(ctx context.Context) error {
 
 // flushInstance flushes a Pebble instance and waits until the flush ends, the store fails or closes, or ctx ends. It
 // avoids Pebble's blocking Flush, which never returns while the disk rejects writes.
-func (s *Store) flushInstance(ctx context.Context, db *pebble.DB) error {
+func flushInstance(ctx context.Context, s *Store, db *pebble.DB) error {
 	done, err := db.AsyncFlush()
 	if err != nil {
 		return s.annotate(fmt.Errorf("flush: %w", err))
@@ -93,7 +93,7 @@ func (s *Store) runFlushes(ctx context.Context) {
 			err = s.refreshDurable()
 		}
 		err = errors.Join(err, s.dropViews())
-		s.cache.fitMemTables(s.logDB, s.state)
+		engineOf(s).cache.fitMemTables(engineOf(s).log, engineOf(s).state)
 		if err != nil && ctx.Err() == nil && !errors.Is(err, ErrFailed) {
 			s.opts.Logger.Error("flush of the state failed", "error", err)
 		}
@@ -116,7 +116,7 @@ func (s *Store) refreshDurable() error {
 	if len(behind) == 0 {
 		return nil
 	}
-	it, err := s.state.NewIter(&pebble.IterOptions{
+	it, err := engineOf(s).state.NewIter(&pebble.IterOptions{
 		LowerBound: []byte{kindGroup}, UpperBound: []byte{kindGroup + 1}, OnlyReadGuaranteedDurable: true,
 	})
 	if err != nil {
@@ -151,7 +151,7 @@ func raise(counter *atomic.Uint64, to uint64) {
 // loadStates finds every group that has state. At open everything in the state instance is durable, because it has no
 // write-ahead log.
 func (s *Store) loadStates() error {
-	it, err := s.state.NewIter(&pebble.IterOptions{LowerBound: []byte{kindGroup}, UpperBound: []byte{kindGroup + 1}})
+	it, err := engineOf(s).state.NewIter(&pebble.IterOptions{LowerBound: []byte{kindGroup}, UpperBound: []byte{kindGroup + 1}})
 	if err != nil {
 		return fmt.Errorf("find groups: %w", damaged(err))
 	}

@@ -21,11 +21,11 @@ func (s *Store) GiveUp(group uint32) error {
 		return err
 	}
 	defer s.users.leave()
-	how, marked, err := getCopy(s.logDB, stableKey(group, []byte(contradictedName)))
+	how, marked, err := getCopy(engineOf(s).log, stableKey(group, []byte(contradictedName)))
 	if err != nil || !marked {
 		return err
 	}
-	end, err := logEnd(s.logDB, group)
+	end, err := logEnd(engineOf(s).log, group)
 	if err != nil {
 		return err
 	}
@@ -44,7 +44,7 @@ func (s *Store) GiveUp(group uint32) error {
 	if err := s.forgetGroup(group); err != nil {
 		return err
 	}
-	b := s.logDB.NewBatch()
+	b := engineOf(s).log.NewBatch()
 	lostEnd := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, end.index), end.term)
 	err = errors.Join(
 		b.Set(groupKey(kindDestroyed, group), []byte(keepsStable), nil),
@@ -57,7 +57,7 @@ func (s *Store) GiveUp(group uint32) error {
 	if err != nil {
 		return errors.Join(err, b.Close())
 	}
-	return s.removeGroup(group, b)
+	return removeGroup(s, group, b)
 }
 
 // Refilling reports whether a group is to be filled by its leader: during a Refill of the store, or after GiveUp.
@@ -69,6 +69,6 @@ func (s *Store) Refilling(group uint32) bool {
 		return false
 	}
 	defer s.users.leave()
-	stable, _ := readStable(s.logDB, group) // a read error is reported when the group's log is opened
+	stable, _ := readStable(engineOf(s).log, group) // a read error is reported when the group's log is opened
 	return stable[givenUpName] != nil && stable[refilledName] == nil
 }

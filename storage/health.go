@@ -92,7 +92,7 @@ func instanceSlot(name string) int {
 
 // listener returns the event listener for one Pebble instance. Pebble calls some of the callbacks with its lock held,
 // so they must not call the database.
-func (s *Store) listener(name string) pebble.EventListener {
+func listener(s *Store, name string) pebble.EventListener {
 	slot := instanceSlot(name)
 	succeeded := func(err error) {
 		if err == nil {

@@ -83,21 +83,21 @@ func (s *Store) replaceState(st *State, p pendingInstall, checked bool) error {
 	if err != nil {
 		return err
 	}
-	if err := st.cache.Forget(); err != nil {
+	if err := cacheOf(st).Forget(); err != nil {
 		return err
 	}
 	// Without a write-ahead log, Pebble keeps an ingest that overlaps unflushed keys only in memory. Flush first, so
 	// that no such keys exist; nothing writes to the group during an install.
-	if err := s.flushInstance(context.Background(), s.state); err != nil {
+	if err := flushInstance(context.Background(), s, engineOf(s).state); err != nil {
 		return err
 	}
-	if err := st.cache.Restart(p.applied); err != nil {
+	if err := cacheOf(st).Restart(p.applied); err != nil {
 		return err
 	}
 	// Increment before the range changes, so that a Snapshot that reads during the change notices it.
 	st.replaced.Add(1)
 	span := pebble.KeyRange{Start: groupKey(kindGroup, st.group), End: groupEnd(kindGroup, st.group)}
-	if _, err := s.state.IngestAndExcise(context.Background(), paths, nil, nil, span); err != nil {
+	if _, err := engineOf(s).state.IngestAndExcise(context.Background(), paths, nil, nil, span); err != nil {
 		return err
 	}
 	if err := s.Failed(); err != nil {
@@ -195,7 +195,7 @@ func sumFile(fs vfs.FS, path string) (t streamTable, err error) {
 func (l *RaftLog) followSnapshot(m SnapshotMarker) error {
 	l.writeMu.Lock()
 	defer l.writeMu.Unlock()
-	b := l.store.logDB.NewBatch()
+	b := engineOf(l.store).log.NewBatch()
 	if err := b.Delete(groupKey(kindPending, l.group), nil); err != nil {
 		return err
 	}
@@ -204,16 +204,16 @@ func (l *RaftLog) followSnapshot(m SnapshotMarker) error {
 	l.mu.RUnlock()
 	to := entryID{index: m.Index, term: m.Term}
 	if m.Index == 0 || to.before(have) {
-		return l.store.commitLog(l.group, b, true)
+		return commitLog(l.store, l.group, b, true)
 	}
 	if err := b.Set(groupKey(kindMarker, l.group), encodeMarker(l.group, m), nil); err != nil {
 		return err
 	}
 	l.inheritHistory(to)
-	if err := l.putCommits(b); err != nil {
+	if err := putCommits(l, b); err != nil {
 		return err
 	}
-	if err := l.adopt(b, to); err != nil {
+	if err := adopt(l, b, to); err != nil {
 		return err
 	}
 	l.mu.Lock()

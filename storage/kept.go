@@ -157,13 +157,13 @@ func (s *Store) nextKeptDir() string {
 
 // copyTo copies the store to r.dir, and records in r the last entry of each group's log.
 func (s *Store) copyTo(r *keptRecord) error {
-	groups, err := listGroups(s.logDB, s.state)
+	groups, err := listGroups(engineOf(s).log, engineOf(s).state)
 	if err != nil {
 		return err
 	}
 	r.LogEnds = map[uint32][2]uint64{}
 	for _, group := range groups {
-		end, err := logEnd(s.logDB, group)
+		end, err := logEnd(engineOf(s).log, group)
 		if err != nil {
 			// A running group has changed during the read. Without a recorded end of its log, the group gets a copy of
 			// its own if it ever gives up entries.
@@ -190,10 +190,10 @@ func (s *Store) checkpoint(dir string) error {
 	fs := s.opts.fs()
 	s.logWrites.Lock()
 	defer s.logWrites.Unlock()
-	if err := s.state.Checkpoint(fs.PathJoin(dir, stateName)); err != nil {
+	if err := engineOf(s).state.Checkpoint(fs.PathJoin(dir, stateName)); err != nil {
 		return err
 	}
-	return s.logDB.Checkpoint(fs.PathJoin(dir, logName), pebble.WithFlushedWAL())
+	return engineOf(s).log.Checkpoint(fs.PathJoin(dir, logName), pebble.WithFlushedWAL())
 }
 
 // runKept polls the kept copies, ages them and removes expired ones, until ctx ends. While no copy exists, it sleeps

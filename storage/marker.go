@@ -113,11 +113,11 @@ func (s *Store) SaveSnapshotMarker(group uint32, m SnapshotMarker) error {
 	if err := l.refuseOlder(m); err != nil {
 		return err
 	}
-	b := s.logDB.NewBatch()
+	b := engineOf(s).log.NewBatch()
 	if err := b.Set(groupKey(kindMarker, group), encodeMarker(group, m), nil); err != nil {
 		return err
 	}
-	if err := s.commitLog(group, b, true); err != nil {
+	if err := commitLog(s, group, b, true); err != nil {
 		return err
 	}
 	l.mu.Lock()
@@ -133,5 +133,5 @@ func (s *Store) LoadSnapshotMarker(group uint32) (m SnapshotMarker, ok bool, err
 		return SnapshotMarker{}, false, err
 	}
 	defer s.users.leave()
-	return readMarker(s.logDB, group)
+	return readMarker(engineOf(s).log, group)
 }

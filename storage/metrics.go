@@ -65,7 +65,7 @@ func (s *Store) Metrics() Metrics {
 		return m
 	}
 	defer s.users.leave()
-	log, state := s.logDB.Metrics(), s.state.Metrics()
+	log, state := engineOf(s).log.Metrics(), engineOf(s).state.Metrics()
 	m.Log = instanceMetrics(log)
 	m.State = instanceMetrics(state)
 	fs := s.opts.fs()

@@ -12,7 +12,7 @@ func (s *Store) Note(name string) (value uint64, ok bool, err error) {
 		return 0, false, err
 	}
 	defer s.users.leave()
-	b, ok, err := getCopy(s.logDB, noteKey(name))
+	b, ok, err := getCopy(engineOf(s).log, noteKey(name))
 	if err == nil && ok && len(b) != 8 {
 		err = fmt.Errorf("%w: note %.80q has %d bytes, want 8", ErrCorrupt, name, len(b))
 	}
@@ -31,9 +31,9 @@ func (s *Store) SetNote(name string, value uint64) error {
 	if err := s.usable(); err != nil {
 		return err
 	}
-	b := s.logDB.NewBatch()
+	b := engineOf(s).log.NewBatch()
 	if err := b.Set(noteKey(name), binary.BigEndian.AppendUint64(nil, value), nil); err != nil {
 		return err
 	}
-	return s.commitLog(0, b, true)
+	return commitLog(s, 0, b, true)
 }

@@ -80,14 +80,14 @@ func (s *Store) pendingOf(group uint32) (pendingInstall, bool) {
 // setPending durably records a pending install. It discards an earlier pending install of the group that was never
 // carried out.
 func (s *Store) setPending(group uint32, p pendingInstall) error {
-	b := s.logDB.NewBatch()
+	b := engineOf(s).log.NewBatch()
 	if err := b.Set(groupKey(kindPending, group), encodePending(group, p), nil); err != nil {
 		return err
 	}
 	if err := putNote(b, installedNote(group), max(p.applied, s.State(group).visible.Load())); err != nil {
 		return err
 	}
-	if err := s.commitLog(group, b, true); err != nil {
+	if err := commitLog(s, group, b, true); err != nil {
 		return err
 	}
 	s.spool.mu.Lock()
@@ -107,11 +107,11 @@ func (s *Store) DropInstall(group uint32) error {
 	if !ok {
 		return nil
 	}
-	b := s.logDB.NewBatch()
+	b := engineOf(s).log.NewBatch()
 	if err := b.Delete(groupKey(kindPending, group), nil); err != nil {
 		return err
 	}
-	if err := s.commitLog(group, b, true); err != nil {
+	if err := commitLog(s, group, b, true); err != nil {
 		return err
 	}
 	s.forgetPending(group, p)

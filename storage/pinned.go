@@ -36,7 +36,7 @@ func (p *spool) pinningExports() []*Export {
 // liveBytes returns the size of the state instance's live tables and blob files. The caller must have called
 // users.enter.
 func (s *Store) liveBytes() uint64 {
-	m := s.state.Metrics()
+	m := engineOf(s).state.Metrics()
 	return m.Table.Local.LiveSize + m.BlobFiles.LiveSize
 }
 

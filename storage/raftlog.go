@@ -92,7 +92,7 @@ func (s *Store) RaftLog(group uint32) (*RaftLog, error) {
 
 // load reads the bounds of the log, the sentinel, the marker and the stable values. Entries are counted, not read.
 func (l *RaftLog) load() error {
-	first, last, count, err := logBounds(l.store.logDB, l.group)
+	first, last, count, err := logBounds(engineOf(l.store).log, l.group)
 	if err != nil {
 		return err
 	}
@@ -101,17 +101,17 @@ func (l *RaftLog) load() error {
 	}
 	l.first = first
 	l.last = last
-	if l.sentinel, err = readSentinel(l.store.logDB, l.group); err != nil {
+	if l.sentinel, err = readSentinel(engineOf(l.store).log, l.group); err != nil {
 		return err
 	}
-	marker, found, err := readMarker(l.store.logDB, l.group)
+	marker, found, err := readMarker(engineOf(l.store).log, l.group)
 	if err != nil {
 		return err
 	}
 	if found {
 		l.marker = entryID{index: marker.Index, term: marker.Term}
 	}
-	if l.stable, err = readStable(l.store.logDB, l.group); err != nil {
+	if l.stable, err = readStable(engineOf(l.store).log, l.group); err != nil {
 		return err
 	}
 	return l.loadCommits()
@@ -191,7 +191,7 @@ func (l *RaftLog) GetLog(index uint64, log *raft.Log) error {
 		return ErrClosed
 	}
 	defer l.store.users.leave()
-	value, closer, err := l.store.logDB.Get(entryKey(l.group, index))
+	value, closer, err := engineOf(l.store).log.Get(entryKey(l.group, index))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return l.missingEntryError(index)
 	}
@@ -300,7 +300,7 @@ func splitBatch(logs []*raft.Log) (n, size int) {
 }
 
 func (l *RaftLog) writeEntries(logs []*raft.Log, size int, sync bool) error {
-	b := l.store.logDB.NewBatchWithSize(size + 64)
+	b := engineOf(l.store).log.NewBatchWithSize(size + 64)
 	for _, e := range logs {
 		op := b.SetDeferred(entryKeyBytes, entrySize(e))
 		appendPrefix(op.Key[:0], kindEntry, l.group)
@@ -311,16 +311,16 @@ func (l *RaftLog) writeEntries(logs []*raft.Log, size int, sync bool) error {
 		}
 	}
 	if sync {
-		if err := l.putCommits(b); err != nil {
+		if err := putCommits(l, b); err != nil {
 			return errors.Join(err, b.Close())
 		}
 	}
-	return l.store.commitLog(l.group, b, sync)
+	return commitLog(l.store, l.group, b, sync)
 }
 
 // commitLog writes one batch to the log instance and closes the batch. If sync is set, it returns when the batch is
 // durable. A write that fails or exceeds LogWriteDeadline fails the store.
-func (s *Store) commitLog(group uint32, b *pebble.Batch, sync bool) error {
+func commitLog(s *Store, group uint32, b *pebble.Batch, sync bool) error {
 	if err := s.enter(); err != nil {
 		return errors.Join(err, b.Close())
 	}
@@ -331,7 +331,7 @@ func (s *Store) commitLog(group uint32, b *pebble.Batch, sync bool) error {
 	defer deadline.end()
 	s.writing.begin()
 	defer s.writing.end()
-	if err := s.applyLog(b, sync && !s.opts.NoSync); err != nil {
+	if err := applyLog(s, b, sync && !s.opts.NoSync); err != nil {
 		return s.fail(fmt.Errorf("write log of group %d: %w", group, err))
 	}
 	if sync && s.opts.AfterLogSync != nil {
@@ -344,7 +344,7 @@ func (s *Store) commitLog(group uint32, b *pebble.Batch, sync bool) error {
 
 // applyLog applies a batch to the log instance, and waits for the sync in a separate call. Only in that way does Pebble
 // return the error of a failed sync instead of ending the process.
-func (s *Store) applyLog(b *pebble.Batch, sync bool) (err error) {
+func applyLog(s *Store, b *pebble.Batch, sync bool) (err error) {
 	defer func() {
 		// Pebble panics on a write that follows a failed write. The store has failed already, or fails with this error.
 		if p := recover(); p != nil {
@@ -354,9 +354,9 @@ func (s *Store) applyLog(b *pebble.Batch, sync bool) (err error) {
 	s.logWrites.RLock()
 	defer s.logWrites.RUnlock()
 	if !sync {
-		return errors.Join(s.logDB.Apply(b, pebble.NoSync), b.Close())
+		return errors.Join(engineOf(s).log.Apply(b, pebble.NoSync), b.Close())
 	}
-	if err := s.logDB.ApplyNoSyncWait(b, pebble.Sync); err != nil {
+	if err := engineOf(s).log.ApplyNoSyncWait(b, pebble.Sync); err != nil {
 		return err
 	}
 	return errors.Join(b.SyncWait(), b.Close())

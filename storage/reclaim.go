@@ -102,7 +102,7 @@ func (s *State) flushedSize(key []byte) uint64 {
 		return 0
 	}
 	defer s.store.users.leave()
-	it, err := s.store.state.NewIter(&pebble.IterOptions{OnlyReadGuaranteedDurable: true})
+	it, err := engineOf(s.store).state.NewIter(&pebble.IterOptions{OnlyReadGuaranteedDurable: true})
 	if err != nil {
 		return 0
 	}
@@ -128,7 +128,7 @@ func (l *RaftLog) Bytes(through uint64) uint64 {
 		return 0
 	}
 	defer l.store.users.leave()
-	return rangeBytes(l.store.logDB, entryKey(l.group, first), entryEnd(l.group, through))
+	return rangeBytes(engineOf(l.store).log, entryKey(l.group, first), entryEnd(l.group, through))
 }
 
 // runReclaims frees the disk space of deleted data until ctx ends.
@@ -141,8 +141,8 @@ func (s *Store) runReclaims(ctx context.Context) {
 		if !s.pauseReclaim(ctx, pause) {
 			return
 		}
-		logErr := s.reclaimFrom(ctx, s.logDB, &s.reclaim.log)
-		stateErr := s.reclaimFrom(ctx, s.state, &s.reclaim.state)
+		logErr := reclaimFrom(ctx, s, engineOf(s).log, &s.reclaim.log)
+		stateErr := reclaimFrom(ctx, s, engineOf(s).state, &s.reclaim.state)
 		err := errors.Join(logErr, stateErr)
 		if err != nil && ctx.Err() == nil && s.Failed() == nil {
 			s.opts.Logger.Error("the space of deleted data could not be reclaimed", "error", err)
@@ -165,13 +165,13 @@ func (s *Store) pauseReclaim(ctx context.Context, d time.Duration) bool {
 }
 
 // reclaimFrom makes a pass over one instance if it is due.
-func (s *Store) reclaimFrom(ctx context.Context, db *pebble.DB, g *garbage) error {
+func reclaimFrom(ctx context.Context, s *Store, db *pebble.DB, g *garbage) error {
 	// Pebble may rewrite a partly unused blob file once the file is old enough, but it looks for such work only after
 	// an event. Closing a snapshot is the cheapest such event.
 	if err := db.NewSnapshot().Close(); err != nil {
 		return err
 	}
-	if !s.passIsDue(db, g) {
+	if !passIsDue(s, db, g) {
 		return nil
 	}
 	g.bytes.Store(0)
@@ -179,18 +179,18 @@ func (s *Store) reclaimFrom(ctx context.Context, db *pebble.DB, g *garbage) erro
 	g.passed = time.Now()
 	defer func() { g.took = time.Since(g.passed) }()
 	var err error
-	if db == s.state {
+	if db == engineOf(s).state {
 		err = s.Flush(ctx)
 	} else {
-		err = s.flushInstance(ctx, db)
+		err = flushInstance(ctx, s, db)
 	}
 	if err != nil {
 		return err
 	}
-	return s.pushTombstones(ctx, db)
+	return pushTombstones(ctx, s, db)
 }
 
-func (s *Store) passIsDue(db *pebble.DB, g *garbage) bool {
+func passIsDue(s *Store, db *pebble.DB, g *garbage) bool {
 	deleted := g.bytes.Load()
 	deleting := g.deleting.Swap(false)
 	g.unswept = g.unswept || deleting
@@ -217,7 +217,7 @@ func (s *Store) passIsDue(db *pebble.DB, g *garbage) bool {
 }
 
 // pushTombstones compacts the tables that hold tombstones, from the top level down.
-func (s *Store) pushTombstones(ctx context.Context, db *pebble.DB) error {
+func pushTombstones(ctx context.Context, s *Store, db *pebble.DB) error {
 	var pass tombstones.Pass
 	for {
 		levels, err := db.SSTables()
@@ -261,7 +261,7 @@ func (s *Store) pushTombstones(ctx context.Context, db *pebble.DB) error {
 // A scrub overrides both rules, and checks the free space itself. While garbage.none is set, blob files are rewritten
 // for any amount of garbage. While garbage.copying is set, compactions copy the values of their tables to new blob
 // files.
-func (s *Store) blobPolicy(g *garbage, age time.Duration, unused float64) func() pebble.ValueSeparationPolicy {
+func blobPolicy(s *Store, g *garbage, age time.Duration, unused float64) func() pebble.ValueSeparationPolicy {
 	return func() pebble.ValueSeparationPolicy {
 		p := pebble.ValueSeparationPolicy{
 			Enabled:               true,

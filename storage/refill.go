@@ -185,7 +185,7 @@ func (s *Store) keepVotes() (err error) {
 	if err != nil {
 		return err
 	}
-	b := s.logDB.NewBatch()
+	b := engineOf(s).log.NewBatch()
 	for _, group := range groups {
 		if err := copyVote(b, old, group, s.identity.refill.aside > 1); err != nil {
 			return errors.Join(err, b.Close())
@@ -194,7 +194,7 @@ func (s *Store) keepVotes() (err error) {
 	if err := copyNotes(b, old); err != nil {
 		return errors.Join(err, b.Close())
 	}
-	return s.commitLog(0, b, true)
+	return commitLog(s, 0, b, true)
 }
 
 // copyVote copies a group's term and vote from the old log, and records where that log ended. refilling means that the

@@ -31,7 +31,7 @@ func Rescue(ctx context.Context, from, to string, progress func(bytes int64)) (f
 	if report.Node == "" {
 		return nil, fmt.Errorf("%s has no readable %s file of a node", from, identityName)
 	}
-	source := &Store{opts: Options{Dir: from}}
+	source := newStore(Options{Dir: from})
 	if err := source.takeLock(); err != nil {
 		return nil, err
 	}
@@ -171,7 +171,7 @@ func (r *rescue) copyState(group uint32) (applied uint64, err error) {
 				return errors.Join(err, it.Close())
 			}
 			r.progress(int64(len(value)))
-			failed = errors.Join(r.ctx.Err(), r.to.state.Set(it.Key(), value, pebble.NoSync))
+			failed = errors.Join(r.ctx.Err(), engineOf(r.to).state.Set(it.Key(), value, pebble.NoSync))
 		}
 		return errors.Join(it.Error(), it.Close())
 	})
@@ -180,9 +180,9 @@ func (r *rescue) copyState(group uint32) (applied uint64, err error) {
 	}
 	// A partial state is useless, so remove the keys that were copied before the read failed.
 	if unread != nil {
-		return 0, r.to.state.DeleteRange(from, to, pebble.NoSync)
+		return 0, engineOf(r.to).state.DeleteRange(from, to, pebble.NoSync)
 	}
-	return readApplied(r.to.state, group)
+	return readApplied(engineOf(r.to).state, group)
 }
 
 // entry reads one entry, and reports whether it is there and intact.
@@ -211,7 +211,7 @@ func (r *rescue) copyLog(group uint32, applied uint64) error {
 	if e, _, ok := r.entry(group, applied); ok {
 		start.term = e.Term
 	}
-	b := r.to.logDB.NewBatch()
+	b := engineOf(r.to).log.NewBatch()
 	var err error
 	if applied != 0 {
 		marker := encodeMarker(group, SnapshotMarker{Index: start.index, Term: start.term})
@@ -222,7 +222,7 @@ func (r *rescue) copyLog(group uint32, applied uint64) error {
 		err = b.Set(stableKey(group, []byte(digestCheckName)), check, nil)
 	}
 	for index := applied + 1; err == nil; index++ {
-		if err = r.to.commitLog(group, b, false); err != nil {
+		if err = commitLog(r.to, group, b, false); err != nil {
 			return err
 		}
 		_, value, ok := r.entry(group, index)
@@ -230,7 +230,7 @@ func (r *rescue) copyLog(group uint32, applied uint64) error {
 			return r.ctx.Err()
 		}
 		r.progress(int64(len(value)))
-		b = r.to.logDB.NewBatch()
+		b = engineOf(r.to).log.NewBatch()
 		err = b.Set(entryKey(group, index), value, nil)
 	}
 	return errors.Join(err, b.Close())

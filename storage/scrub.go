@@ -51,8 +51,8 @@ func (s *Store) Scrub(ctx context.Context, hurry func() bool) error {
 	}
 	defer s.users.leave()
 	for _, c := range []*scrubber{
-		{store: s, name: logName, db: s.logDB, garbage: &s.reclaim.log, blobAge: logBlobAge, hurry: hurry},
-		{store: s, name: stateName, db: s.state, garbage: &s.reclaim.state, blobAge: stateBlobAge, hurry: hurry},
+		{store: s, name: logName, db: engineOf(s).log, garbage: &s.reclaim.log, blobAge: logBlobAge, hurry: hurry},
+		{store: s, name: stateName, db: engineOf(s).state, garbage: &s.reclaim.state, blobAge: stateBlobAge, hurry: hurry},
 	} {
 		for _, stage := range []func(context.Context) error{c.tables, c.blobs, c.writeAheadLogs, c.leftovers} {
 			if err := stage(ctx); err != nil {
@@ -97,10 +97,10 @@ func (c *scrubber) flush(ctx context.Context) error {
 	if err := c.touch(storeIDKey, append(bytes.Clone(storeIDKey), 0)); err != nil {
 		return err
 	}
-	if c.db == c.store.state {
+	if c.db == engineOf(c.store).state {
 		return c.store.Flush(ctx)
 	}
-	return c.store.flushInstance(ctx, c.db)
+	return flushInstance(ctx, c.store, c.db)
 }
 
 // files returns the names and numbers of the instance's files that have one of the suffixes.

@@ -138,7 +138,7 @@ func (s *Store) checkRoomToReceive(group uint32, bytes uint64) error {
 	}
 	defer s.users.leave()
 	reserve := s.spoolReserve()
-	if bytes < rangeBytes(s.state, groupKey(kindGroup, group), groupEnd(kindGroup, group))/2 {
+	if bytes < rangeBytes(engineOf(s).state, groupKey(kindGroup, group), groupEnd(kindGroup, group))/2 {
 		reserve /= 2
 	}
 	s.spool.mu.Lock()
@@ -175,11 +175,11 @@ func (s *Store) checkRoomAbove(reserve, bytes uint64) error {
 func (s *Store) openSpool() error {
 	keep := map[string]bool{}
 	var groups []uint32
-	if err := eachGroup(s.logDB, kindPending, func(g uint32) { groups = append(groups, g) }); err != nil {
+	if err := eachGroup(engineOf(s).log, kindPending, func(g uint32) { groups = append(groups, g) }); err != nil {
 		return err
 	}
 	for _, g := range groups {
-		p, found, err := readPending(s.logDB, g)
+		p, found, err := readPending(engineOf(s).log, g)
 		if err != nil {
 			return err
 		}

@@ -49,7 +49,7 @@ func (l *RaftLog) Set(key, val []byte) error {
 	}
 	l.stableMu.Lock()
 	defer l.stableMu.Unlock()
-	b := l.store.logDB.NewBatch()
+	b := engineOf(l.store).log.NewBatch()
 	var vote []byte
 	if string(key) == voteCandidateName {
 		vote = l.heldVote
@@ -63,7 +63,7 @@ func (l *RaftLog) Set(key, val []byte) error {
 	if err := b.Set(stableKey(l.group, key), val, nil); err != nil {
 		return err
 	}
-	if err := l.store.commitLog(l.group, b, true); err != nil {
+	if err := commitLog(l.store, l.group, b, true); err != nil {
 		return err
 	}
 	if vote != nil {

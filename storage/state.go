@@ -22,7 +22,7 @@ type State struct {
 	store *Store
 	group uint32
 	keys  writecache.Keyspace
-	cache *writecache.Cache
+	cache opaque // see cacheOf
 
 	visible    atomic.Uint64 // applied index, committed
 	durable    atomic.Uint64 // applied index, flushed
@@ -40,7 +40,7 @@ func (s *Store) State(group uint32) *State {
 	st := s.states[group]
 	if st == nil {
 		st = &State{store: s, group: group, keys: stateKeys(group)}
-		st.cache = writecache.New(s.state, st.keys, &cacheStore{store: s, group: group})
+		st.cache = writecache.New(engineOf(s).state, st.keys, &cacheStore{store: s, group: group})
 		s.states[group] = st
 		s.groups.Store(int64(len(s.states)))
 	}
@@ -64,10 +64,10 @@ func (s *State) Get(key []byte) (value []byte, ok bool, err error) {
 	if s.store.users.closed() {
 		return nil, false, ErrClosed
 	}
-	if value, ok, known := s.cache.Get(key); known {
+	if value, ok, known := cacheOf(s).Get(key); known {
 		return value, ok, nil
 	}
-	return s.get(s.store.state, key)
+	return getFrom(s, engineOf(s.store).state, key)
 }
 
 // Scan calls fn for each key in [lower, upper), in order or in reverse, until fn returns false or an error, which Scan
@@ -77,13 +77,13 @@ func (s *State) Scan(lower, upper []byte, reverse bool, fn func(k, v []byte) (mo
 		return ErrClosed
 	}
 	defer s.store.users.leave()
-	if err := s.cache.WriteOutRange(lower, upper); err != nil {
+	if err := cacheOf(s).WriteOutRange(lower, upper); err != nil {
 		return err
 	}
-	return s.scan(s.store.state, lower, upper, reverse, fn)
+	return scanFrom(s, engineOf(s.store).state, lower, upper, reverse, fn)
 }
 
-func (s *State) get(r pebble.Reader, key []byte) ([]byte, bool, error) {
+func getFrom(s *State, r pebble.Reader, key []byte) ([]byte, bool, error) {
 	if !s.store.users.enter() {
 		return nil, false, ErrClosed
 	}
@@ -99,7 +99,7 @@ func (s *State) get(r pebble.Reader, key []byte) ([]byte, bool, error) {
 	return value, found, nil
 }
 
-func (s *State) scan(r pebble.Reader, lower, upper []byte, reverse bool, fn func(k, v []byte) (bool, error)) error {
+func scanFrom(s *State, r pebble.Reader, lower, upper []byte, reverse bool, fn func(k, v []byte) (bool, error)) error {
 	if !s.store.users.enter() {
 		return ErrClosed
 	}
@@ -175,7 +175,7 @@ func (s *State) checkKey(key []byte) error {
 // read returns ErrStateReplaced, but a Scan that has already begun runs to its end.
 type Snapshot struct {
 	state    *State
-	snap     *pebble.Snapshot
+	snap     opaque // see snapshotOf
 	replaced uint64
 	err      error // set if the write cache could not be written out, so that recent commits are missing
 
@@ -193,8 +193,8 @@ func (s *State) NewSnapshot() *Snapshot {
 	defer s.store.users.leave()
 	// Load the counter before taking the snapshot, so that the first read detects an install in between.
 	replaced := s.replaced.Load()
-	err := s.cache.WriteOut()
-	snap := s.store.state.NewSnapshot()
+	err := cacheOf(s).WriteOut()
+	snap := engineOf(s.store).state.NewSnapshot()
 	s.store.users.track(snap)
 	return &Snapshot{state: s, snap: snap, replaced: replaced, err: err}
 }
@@ -211,7 +211,7 @@ func (s *Snapshot) intact() error {
 
 // Get reads one key, as State.Get. Error: ErrStateReplaced.
 func (s *Snapshot) Get(key []byte) (value []byte, ok bool, err error) {
-	value, ok, err = s.state.get(s.snap, key)
+	value, ok, err = getFrom(s.state, snapshotOf(s), key)
 	if err == nil {
 		err = s.intact()
 	}
@@ -223,7 +223,7 @@ func (s *Snapshot) Get(key []byte) (value []byte, ok bool, err error) {
 
 // Scan walks a range, as State.Scan. Error: ErrStateReplaced, before the first call of fn.
 func (s *Snapshot) Scan(lower, upper []byte, reverse bool, fn func(k, v []byte) (more bool, err error)) error {
-	return s.state.scan(guardedReader{Reader: s.snap, of: s}, lower, upper, reverse, fn)
+	return scanFrom(s.state, guardedReader{Reader: snapshotOf(s), of: s}, lower, upper, reverse, fn)
 }
 
 // Applied gives the applied index of exactly this state. Error: ErrStateReplaced.
@@ -232,7 +232,7 @@ func (s *Snapshot) Applied() (uint64, error) {
 		return 0, ErrClosed
 	}
 	defer s.state.store.users.leave()
-	v, found, err := getCopy(s.snap, s.state.keys.Prefix)
+	v, found, err := getCopy(snapshotOf(s), s.state.keys.Prefix)
 	if err == nil {
 		err = s.intact()
 	}
@@ -247,7 +247,7 @@ func (s *Snapshot) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed = true
-	return s.state.store.users.closeHandle(s.snap)
+	return s.state.store.users.closeHandle(snapshotOf(s))
 }
 
 // guardedReader is a pebble.Reader that calls Snapshot.intact after creating each iterator. One check is enough,

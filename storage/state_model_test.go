@@ -118,7 +118,7 @@ func (r *sharedRun) batch() {
 
 // crash loses power after Pebble has flushed by itself, as it does when a memtable is full.
 func (r *sharedRun) crash() {
-	r.check(cmp.Or(r.store.state.Flush(), r.store.refreshDurable()))
+	r.check(cmp.Or(engineOf(r.store).state.Flush(), r.store.refreshDurable()))
 	durable := r.state.DurableApplied()
 	r.disk = r.disk.CrashClone(vfs.CrashCloneCfg{})
 	r.check(r.store.Close())

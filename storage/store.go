@@ -43,10 +43,7 @@ const (
 type Store struct {
 	opts    Options
 	lock    io.Closer
-	cache   *blockCache
-	files   *pebble.FileCache
-	logDB   *pebble.DB
-	state   *pebble.DB
+	engine  opaque // see engineOf
 	engines []*enginefs.FS
 	health  health
 	users   users
@@ -71,6 +68,19 @@ type Store struct {
 	loops     sync.WaitGroup
 }
 
+// engine is what a Store has opened of Pebble.
+type engine struct {
+	cache *blockCache
+	files *pebble.FileCache
+	log   *pebble.DB
+	state *pebble.DB
+}
+
+// newStore returns a Store that has opened nothing yet.
+func newStore(opts Options) *Store {
+	return &Store{opts: opts, engine: &engine{}, logs: map[uint32]*RaftLog{}, states: map[uint32]*State{}}
+}
+
 // Open opens the directory, creating it if it is missing or empty, and makes both instances ready. Errors: ErrOptions,
 // ErrLocked, ErrFormatVersion, ErrCorrupt (identity missing beside data, damaged files), ErrIdentity (log and state of
 // different stores), ErrRestoring, ErrNoStore, ErrNotEmpty. Damaged files give a *DamageError, and nothing in the
@@ -80,7 +90,7 @@ func Open(opts Options) (*Store, error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err
 	}
-	s := &Store{opts: opts.withDefaults(), logs: map[uint32]*RaftLog{}, states: map[uint32]*State{}}
+	s := newStore(opts.withDefaults())
 	s.health.failedCh = make(chan struct{})
 	s.flush.wake = make(chan struct{}, 1)
 	s.reclaim.wake = make(chan struct{}, 1)
@@ -125,13 +135,13 @@ func (s *Store) open() error {
 	if err := s.clearSuspicion(); err != nil {
 		return err
 	}
-	s.cache = newBlockCache(s.opts)
-	s.files = pebble.NewFileCache(fileCacheShards, s.opts.OpenTables)
+	engineOf(s).cache = newBlockCache(s.opts)
+	engineOf(s).files = pebble.NewFileCache(fileCacheShards, s.opts.OpenTables)
 	var err error
-	if s.logDB, err = openInstance(fs.PathJoin(dir, logName), s.logOptions()); err != nil {
+	if engineOf(s).log, err = openInstance(fs.PathJoin(dir, logName), logOptions(s)); err != nil {
 		return err
 	}
-	if s.state, err = openInstance(fs.PathJoin(dir, stateName), s.stateOptions()); err != nil {
+	if engineOf(s).state, err = openInstance(fs.PathJoin(dir, stateName), stateOptions(s)); err != nil {
 		return err
 	}
 	if err := s.checkStoreIDs(); err != nil {
@@ -292,7 +302,7 @@ func (s *Store) checkStoreIDs() error {
 	for _, instance := range []struct {
 		name string
 		db   *pebble.DB
-	}{{logName, s.logDB}, {stateName, s.state}} {
+	}{{logName, engineOf(s).log}, {stateName, engineOf(s).state}} {
 		id, found, err := getCopy(instance.db, storeIDKey)
 		if err != nil {
 			return fmt.Errorf("read store id of %s: %w", instance.name, err)
@@ -305,7 +315,7 @@ func (s *Store) checkStoreIDs() error {
 			return fmt.Errorf("%w: %s/%s has no store id", ErrCorrupt, s.opts.Dir, instance.name)
 		}
 		if !found {
-			if err := s.markInstance(instance.db); err != nil {
+			if err := markInstance(s, instance.db); err != nil {
 				return fmt.Errorf("mark %s: %w", instance.name, err)
 			}
 		}
@@ -327,11 +337,11 @@ func (s *Store) checkStoreIDs() error {
 
 // markInstance durably writes the store ID to a Pebble instance. It flushes, because the state instance has no
 // write-ahead log to sync.
-func (s *Store) markInstance(db *pebble.DB) error {
+func markInstance(s *Store, db *pebble.DB) error {
 	if err := db.Set(storeIDKey, s.identity.StoreID[:], pebble.NoSync); err != nil {
 		return err
 	}
-	if err := s.flushInstance(context.Background(), db); err != nil {
+	if err := flushInstance(context.Background(), s, db); err != nil {
 		return err
 	}
 	return s.Failed()
@@ -405,7 +415,7 @@ func (s *Store) abandon() error {
 // release closes whatever is open, in reverse order.
 func (s *Store) release() error {
 	errs := []error{s.users.drain(), s.dropViews()}
-	for _, db := range []*pebble.DB{s.state, s.logDB} {
+	for _, db := range []*pebble.DB{engineOf(s).state, engineOf(s).log} {
 		if db != nil {
 			errs = append(errs, closeRecovering(db.Close))
 		}
@@ -413,10 +423,10 @@ func (s *Store) release() error {
 	for _, fs := range s.engines {
 		errs = append(errs, fs.CloseMark())
 	}
-	if s.files != nil {
+	if engineOf(s).files != nil {
 		errs = append(errs, closeRecovering(func() error {
-			s.files.Unref()
-			s.cache.Unref()
+			engineOf(s).files.Unref()
+			engineOf(s).cache.Unref()
 			return nil
 		}))
 	}

@@ -90,7 +90,7 @@ func (r *tableRange) check(fs vfs.FS, path string) (err error) {
 	if err != nil {
 		return err
 	}
-	return errors.Join(r.read(reader), reader.Close())
+	return errors.Join(checkTable(r, reader), reader.Close())
 }
 
 // openTable opens an sstable. The returned reader owns the file; on error the file is closed.
@@ -108,14 +108,14 @@ func openTable(fs vfs.FS, file sstable.ReadableFile) (*sstable.Reader, error) {
 	return reader, nil
 }
 
-func (r *tableRange) read(reader *sstable.Reader) error {
+func checkTable(r *tableRange, reader *sstable.Reader) error {
 	if err := reader.ValidateBlockChecksums(); err != nil {
 		return fmt.Errorf("%w: %w", ErrStream, err)
 	}
 	if err := plainTable(reader); err != nil {
 		return fmt.Errorf("%w: %w", ErrStream, err)
 	}
-	return r.walk(reader)
+	return checkTableKeys(r, reader)
 }
 
 // plainTable refuses a table that has deletions, range keys, merges or references to blob files. An export never writes
@@ -141,8 +141,8 @@ func plainTable(reader *sstable.Reader) error {
 	return nil
 }
 
-// walk checks that every key of a table is a plain set, belongs to the group, and is in order.
-func (r *tableRange) walk(reader *sstable.Reader) error {
+// checkTableKeys checks that every key of a table is a plain set, belongs to the group, and is in order.
+func checkTableKeys(r *tableRange, reader *sstable.Reader) error {
 	it, err := reader.NewIter(sstable.NoTransforms, nil, nil, sstable.AssertNoBlobHandles)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrStream, err)

@@ -69,14 +69,14 @@ func (l *RaftLog) truncate(first, to uint64, marker entryID) error {
 	}
 	cut := entryID{index: entry.Index, term: entry.Term}
 	l.store.reclaim.log.bytes.Add(l.Bytes(to))
-	b := l.store.logDB.NewBatch()
+	b := engineOf(l.store).log.NewBatch()
 	if err := deleteEntries(b, l.group, first, to); err != nil {
 		return err
 	}
 	if err := setSentinel(b, l.group, cut); err != nil {
 		return err
 	}
-	if err := l.store.commitLog(l.group, b, false); err != nil {
+	if err := commitLog(l.store, l.group, b, false); err != nil {
 		return err
 	}
 	l.mu.Lock()
@@ -98,11 +98,11 @@ func (l *RaftLog) removeConflict(from, first uint64) error {
 	if from <= l.CommitIndex() {
 		return l.contradicted(fmt.Sprintf("the leader has another entry at index %d", from))
 	}
-	b := l.store.logDB.NewBatch()
+	b := engineOf(l.store).log.NewBatch()
 	if err := deleteEntries(b, l.group, from, ^uint64(0)); err != nil {
 		return err
 	}
-	if err := l.store.commitLog(l.group, b, false); err != nil {
+	if err := commitLog(l.store, l.group, b, false); err != nil {
 		return err
 	}
 	l.mu.Lock()
@@ -127,12 +127,12 @@ func (l *RaftLog) removeConflict(from, first uint64) error {
 func (l *RaftLog) InstalledSnapshot(index, term uint64) error {
 	l.writeMu.Lock()
 	defer l.writeMu.Unlock()
-	return l.adopt(l.store.logDB.NewBatch(), entryID{index: index, term: term})
+	return adopt(l, engineOf(l.store).log.NewBatch(), entryID{index: index, term: term})
 }
 
 // adopt implements InstalledSnapshot, and commits the writes that are already in b with the change. The caller holds
 // writeMu.
-func (l *RaftLog) adopt(b *pebble.Batch, e entryID) error {
+func adopt(l *RaftLog, b *pebble.Batch, e entryID) error {
 	if durable := l.state.DurableApplied(); e.index > durable {
 		err := fmt.Errorf("%w: group %d: snapshot at index %d, state durable up to %d", ErrLogGap, l.group,
 			e.index, durable)
@@ -143,11 +143,11 @@ func (l *RaftLog) adopt(b *pebble.Batch, e entryID) error {
 	case err != nil:
 		return errors.Join(err, b.Close())
 	case !agrees:
-		return l.resetTo(b, e, e.index)
+		return resetTo(l, b, e, e.index)
 	case b.Empty():
 		return b.Close()
 	}
-	return l.store.commitLog(l.group, b, true)
+	return commitLog(l.store, l.group, b, true)
 }
 
 // agrees reports whether the log, or its sentinel, has this entry with this term.
@@ -162,14 +162,14 @@ func (l *RaftLog) agrees(e entryID) (bool, error) {
 
 // resetTo removes all entries up to index and makes e the sentinel. It commits those changes and the writes that are
 // already in b in one durable write.
-func (l *RaftLog) resetTo(b *pebble.Batch, e entryID, index uint64) error {
+func resetTo(l *RaftLog, b *pebble.Batch, e entryID, index uint64) error {
 	if err := deleteEntries(b, l.group, 0, index); err != nil {
 		return err
 	}
 	if err := setSentinel(b, l.group, e); err != nil {
 		return err
 	}
-	if err := l.store.commitLog(l.group, b, true); err != nil {
+	if err := commitLog(l.store, l.group, b, true); err != nil {
 		return err
 	}
 	l.mu.Lock()
@@ -210,7 +210,7 @@ func (l *RaftLog) reconcile() error {
 	}
 	l.store.opts.Logger.Warn("log contradicts the newest snapshot and is wiped",
 		"group", l.group, "first", l.first, "last", l.last, "snapshot_index", m.index, "snapshot_term", m.term)
-	return l.resetTo(l.store.logDB.NewBatch(), m, ^uint64(0))
+	return resetTo(l, engineOf(l.store).log.NewBatch(), m, ^uint64(0))
 }
 
 // checkStart checks that there is no gap between sentinel, log and state.

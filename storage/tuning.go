@@ -40,19 +40,19 @@ const (
 )
 
 // commonOptions holds what log and state share. Chosen for two cores and many small writes.
-func (s *Store) commonOptions(name string) *pebble.Options {
+func commonOptions(s *Store, name string) *pebble.Options {
 	o := &pebble.Options{
 		FS:                          s.opts.FS,
 		FormatMajorVersion:          formatMajor,
-		Cache:                       s.cache.Cache,
-		FileCache:                   s.files,
+		Cache:                       engineOf(s).cache.Cache,
+		FileCache:                   engineOf(s).files,
 		MemTableSize:                s.opts.MemTableBytes,
 		MemTableStopWritesThreshold: 4,
 		L0StopWritesThreshold:       stopWritesTables,
 		LBaseMaxBytes:               int64(s.volumeShare(baseLevelBytes, baseLevelVolumeShare)),
 		ErrorIfNotExists:            s.identity.ready,
 	}
-	listener := s.listener(name)
+	listener := listener(s, name)
 	o.EventListener = &listener
 	if o.FS == nil {
 		o.WithFSDefaults()
@@ -66,8 +66,8 @@ func (s *Store) commonOptions(name string) *pebble.Options {
 // logOptions returns the Pebble options of the log instance. Entries are short-lived, are mostly read from memory (see
 // ring), and arrive compressed if they are large. So the instance uses no compression or filters, and delays the
 // compaction of L0.
-func (s *Store) logOptions() *pebble.Options {
-	o := s.commonOptions(logName)
+func logOptions(s *Store) *pebble.Options {
+	o := commonOptions(s, logName)
 	o.MemTableSize = min(o.MemTableSize, maxLogMemTable)
 	o.L0CompactionThreshold = 8
 	o.CompactionConcurrencyRange = func() (int, int) { return 1, 1 }
@@ -75,7 +75,7 @@ func (s *Store) logOptions() *pebble.Options {
 	if s.opts.FS == nil { // syncs are spaced out only on a real disk; in memory they cost nothing
 		o.WALMinSyncInterval = syncPause
 	}
-	o.Experimental.ValueSeparationPolicy = s.blobPolicy(&s.reclaim.log, logBlobAge, logBlobGarbage)
+	o.Experimental.ValueSeparationPolicy = blobPolicy(s, &s.reclaim.log, logBlobAge, logBlobGarbage)
 	for i := range o.Levels {
 		o.Levels[i].Compression = func() *sstable.CompressionProfile { return sstable.NoCompression }
 	}
@@ -84,8 +84,8 @@ func (s *Store) logOptions() *pebble.Options {
 
 // stateOptions returns the Pebble options of the state instance. It has no write-ahead log, and uses Bloom filters
 // because many reads are for keys that do not exist.
-func (s *Store) stateOptions() *pebble.Options {
-	o := s.commonOptions(stateName)
+func stateOptions(s *Store) *pebble.Options {
+	o := commonOptions(s, stateName)
 	o.DisableWAL = true
 	// A flush overlaps every group's newest tables, so each compaction of L0 rewrites those tables, and should be rare.
 	// Pebble counts each sublevel of L0 twice, so with a threshold of 16 a compaction waits for eight flushes.
@@ -94,7 +94,7 @@ func (s *Store) stateOptions() *pebble.Options {
 	// flush would be compacted down to the last level at once. With the higher threshold that happens only to the
 	// tables with the many tombstones that retention writes.
 	o.Experimental.TombstoneDenseCompactionThreshold = 0.5
-	o.Experimental.ValueSeparationPolicy = s.blobPolicy(&s.reclaim.state, stateBlobAge, stateBlobGarbage)
+	o.Experimental.ValueSeparationPolicy = blobPolicy(s, &s.reclaim.state, stateBlobAge, stateBlobGarbage)
 	o.CompactionConcurrencyRange = func() (int, int) { return 1, 2 }
 	o.Experimental.IngestSplit = func() bool { return true }
 	tuneStateTables(o)

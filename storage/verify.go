@@ -102,7 +102,7 @@ func VerifyFS(
 	if _, err := fs.Stat(dir); err != nil {
 		return v.report, fmt.Errorf("verify %s: %w", dir, err)
 	}
-	lock := &Store{opts: Options{Dir: dir, FS: fs}}
+	lock := newStore(Options{Dir: dir, FS: fs})
 	if err := lock.takeLock(); err != nil {
 		return v.report, err
 	}
