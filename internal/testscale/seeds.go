@@ -1,0 +1,89 @@
+package testscale
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strconv"
+	"testing"
+)
+
+const seedVariable = "SEALANE_TEST_SEED"
+
+// failedSeeds holds each seed that has ever failed, by the name of the test that calls Seeds. Add a seed with its fix.
+var failedSeeds = map[string][]uint64{
+	"TestGrowth":    {43},     // a restarted node took itself to be at the oldest apply version
+	"TestLosses":    {31},     // a pause reached its shard after a later resume
+	"TestPowerCuts": {59},     // an invited node gave up on a member that was behind
+	"TestRestarts":  {34},     // a probe released a retry during the final audit
+	"TestSpace":     {3, 100}, // space returned late; the audit read a replica that had just restarted
+}
+
+// Chosen returns the seed in SEALANE_TEST_SEED, if that is set.
+func Chosen(t testing.TB) (seed uint64, ok bool) {
+	t.Helper()
+	text := os.Getenv(seedVariable)
+	if text == "" {
+		return 0, false
+	}
+	seed, err := strconv.ParseUint(text, 10, 64)
+	if err != nil {
+		t.Fatalf("%s is %q; it must be a whole number", seedVariable, text)
+	}
+	return seed, true
+}
+
+// Seed returns the seed that the environment names, or else a random one. It logs how to repeat the test. The line is
+// logged at once, so that it survives a panic or a timeout under -v.
+func Seed(t testing.TB) uint64 {
+	t.Helper()
+	seed, ok := Chosen(t)
+	if !ok {
+		seed = rand.Uint64N(1e9)
+	}
+	t.Log(Repeat(t, seed))
+	return seed
+}
+
+// nightlyShare is the part of a test's full count of seeds that make nightly has time for.
+const nightlyShare = 25
+
+// Seeds returns the seeds of a test that runs several, or only the seed that the environment names.
+//
+// make test and make check get the seeds from 1 to normal, so that their result depends only on the source. From make
+// nightly on, a test also gets each seed that it has ever failed with, and new ones: full of them at the full scale.
+// The new seeds are consecutive, so a test that takes turns by the seed reaches all its cases. A failing test must
+// name its seed.
+func Seeds(t testing.TB, normal, full int) []uint64 {
+	t.Helper()
+	if seed, ok := Chosen(t); ok {
+		return []uint64{seed}
+	}
+	seeds := consecutive(1, normal)
+	if !reaches(t, "nightly") {
+		return seeds
+	}
+	seeds = append(seeds, failedSeeds[t.Name()]...)
+	first := 1 + rand.Uint64N(1e9)
+	count := Pick(max(normal, full/nightlyShare), full)
+	t.Logf("%d new seeds from %d", count, first)
+	seeds = append(seeds, consecutive(first, count)...)
+	slices.Sort(seeds)
+	return slices.Compact(seeds)
+}
+
+func consecutive(first uint64, count int) []uint64 {
+	seeds := make([]uint64, count)
+	for i := range seeds {
+		seeds[i] = first + uint64(i)
+	}
+	return seeds
+}
+
+// Repeat returns a line with the command that runs a test again with a seed.
+func Repeat(t testing.TB, seed uint64) string {
+	dir, _ := os.Getwd() // on failure, the command still works in the package's directory
+	return fmt.Sprintf("to repeat: %s=%s %s=%d go test -count=1 -timeout 30m -run '^%s$' %s",
+		scaleVariable, Pick("normal", "full"), seedVariable, seed, t.Name(), dir)
+}
