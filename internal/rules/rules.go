@@ -12,7 +12,7 @@ const (
 	// Oldest is the version of the first release, and of every group that was never raised.
 	Oldest Version = 7
 	// Newest is the highest version that this build can apply.
-	Newest Version = 11
+	Newest Version = 12
 )
 
 // Rule is one difference in what apply computes. Its value is the first version that has it.
@@ -188,7 +188,7 @@ const (
 	DeletionEndsOperations Rule = 10
 )
 
-// Rules of version 11, which is under development.
+// Rules of version 11, which is release 0.11.
 const (
 	// MovedPayloads keeps the payload of a freed stream entry once, with a count of the messages that need it, where
 	// earlier versions give each of those messages a copy.

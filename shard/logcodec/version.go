@@ -12,7 +12,8 @@ package logcodec
 //	5  reads apply version 9
 //	6  reads apply version 10
 //	7  reads apply version 11
-const Version = 7
+//	8  reads apply version 12
+const Version = 8
 
 // VersionSecrets is the first Version that reads destinations with encrypted secrets, secret headers and their actor.
 //

@@ -162,7 +162,7 @@ func version10Codecs() (codecs []recordCodec) {
 	return codecs
 }
 
-// version11Codecs add the optional fields of version 11, whose samples may change until it is released.
+// version11Codecs add the optional fields of version 11.
 func version11Codecs() (codecs []recordCodec) {
 	for _, c := range version10Codecs() {
 		if v, ok := c.full.(*Destination); ok {
