@@ -153,10 +153,11 @@ func TestIdentityDamage(t *testing.T) {
 func TestOtherFormatVersion(t *testing.T) {
 	fs, opts := closedStoreFS(t)
 	good := string(readFile(t, fs, identityPath))
-	writeFile(t, fs, identityPath, []byte(strings.Replace(good, fmt.Sprintf("sealane-store %d\n", storage.FormatVersion), "sealane-store 12\n", 1)+"something new\n"))
+	newer := fmt.Sprint(storage.NewestFormatVersion + 1)
+	writeFile(t, fs, identityPath, []byte(strings.Replace(good, fmt.Sprintf("sealane-store %d\n", storage.FormatVersion), "sealane-store "+newer+"\n", 1)+"something new\n"))
 	_, err := storage.Open(opts)
 	wantErr(t, err, storage.ErrFormatVersion)
-	if !strings.Contains(err.Error(), "version 12") || !strings.Contains(err.Error(), fmt.Sprintf("version %d", storage.FormatVersion)) {
+	if !strings.Contains(err.Error(), "version "+newer) || !strings.Contains(err.Error(), fmt.Sprintf("version %d", storage.FormatVersion)) {
 		t.Fatalf("the error does not name both versions: %v", err)
 	}
 	_, err = storage.VerifyFS(t.Context(), fs, storagetest.Dir, nil)
