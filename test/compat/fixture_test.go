@@ -94,6 +94,9 @@ func (s session) write() {
 	if s.version.Has(rules.LocalEndpoints) {
 		s.defineVersion10()
 	}
+	if s.version.Has(rules.Growth) {
+		s.defineVersion11()
+	}
 	s.operate("cluster", "snapshot", "--wait") // what follows is only in the log when the node is killed
 
 	if s.version.Has(rules.Streams) {
@@ -104,6 +107,9 @@ func (s session) write() {
 	}
 	if s.version.Has(rules.LocalEndpoints) {
 		s.useVersion10()
+	}
+	if s.version.Has(rules.Growth) {
+		s.useVersion11()
 	}
 	s.submit("paused", "expired", "EXPIRED", "--expire-at", "3s")
 	s.cli("message", "cancel", s.submit("paused", "cancelled", "SCHEDULED"))

@@ -140,11 +140,16 @@ func (s session) createKey(name string) string {
 	return created.APIKey.ID
 }
 
-// publish sets no submit_by, which the client would take from today's date.
 func (s session) publish(payload string) *sealanev1.PublishResponse {
 	s.t.Helper()
+	return s.publishAs("order.paid", payload)
+}
+
+// publishAs sets no submit_by, which the client would take from today's date.
+func (s session) publishAs(eventType, payload string) *sealanev1.PublishResponse {
+	s.t.Helper()
 	p, err := s.client.Streams().Publish(step(s.t), &sealanev1.PublishRequest{
-		Stream: "events", EventType: "order.paid", IdempotencyKey: payload, Payload: []byte(payload),
+		Stream: "events", EventType: eventType, IdempotencyKey: payload, Payload: []byte(payload),
 	})
 	must(s.t, err)
 	return p

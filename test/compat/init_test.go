@@ -123,12 +123,12 @@ func (c *initCluster) awaitHealthy(version rules.Version) {
 		if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(out, &status); err != nil {
 			return err
 		}
-		return checkHealthy(&status, len(c.ids), version)
+		return checkHealthy(&status, len(c.ids), 3, version)
 	})
 }
 
 // checkHealthy requires a healthy cluster in which every group has its voters.
-func checkHealthy(c *sealanev1.Cluster, nodes int, version rules.Version) error {
+func checkHealthy(c *sealanev1.Cluster, nodes, replicas int, version rules.Version) error {
 	ok := c.GetHealth() == sealanev1.ClusterHealth_HEALTHY && len(c.GetNodes()) == nodes
 	for _, g := range append(c.GetShards(), c.GetControlGroup()) {
 		voters := 0
@@ -137,7 +137,7 @@ func checkHealthy(c *sealanev1.Cluster, nodes int, version rules.Version) error 
 				voters++
 			}
 		}
-		ok = ok && g.GetApplyVersion() == uint32(version) && voters >= 3
+		ok = ok && g.GetApplyVersion() == uint32(version) && voters >= replicas
 	}
 	if !ok || c.GetApplyVersion() != uint32(version) {
 		return fmt.Errorf("want %d healthy nodes at version %d: %v", nodes, version, c)

@@ -23,13 +23,14 @@ import (
 	"github.com/sealane/sealane/server"
 )
 
-// clusterFixture describes all files of three nodes that a release has set up with `init` and `invite`.
+// clusterFixture describes all files of the nodes that a release has set up with `init` and `invite`.
 type clusterFixture struct {
 	Written time.Time
 	Dir     string // where the nodes' directories were, which their settings name
 	Nodes   []string
 	APIKey  string // of the administrator
 	Token   string // an invitation that was not used
+	Grown   bool   // the cluster has got five replicas and more shards
 }
 
 // TestStoredCluster starts the committed clusters of every release that has `init`.
@@ -69,7 +70,16 @@ func testClusters(t *testing.T, source func(t *testing.T, r release, form string
 func writeCluster(t *testing.T, r release, form string) (clusterFixture, string) {
 	c := startInitCluster(t, r.binary(t), 3)
 	c.awaitHealthy(r.version)
-	f := clusterFixture{Dir: c.dir, Nodes: c.ids, APIKey: c.apiKey, Token: c.call("cluster", "invite", "n4")}
+	f := clusterFixture{Dir: c.dir, APIKey: c.apiKey, Grown: r.version.Has(rules.Growth)}
+	if f.Grown {
+		c.add(c.cli)
+		c.add(c.cli)
+		c.call("cluster", "set-replicas", "5", "--reason", "test", "--wait")
+		c.call("cluster", "add-shards", "--to", fmt.Sprint(fixtureShards), "--reason", "test", "--wait")
+		c.awaitHealthy(r.version)
+	}
+	f.Nodes = c.ids
+	f.Token = c.call("cluster", "invite", fmt.Sprint("n", len(c.ids)+1))
 	c.call("stream", "apply", "events")
 	c.call("stream", "publish", "events", "--payload", "before")
 	for _, id := range c.ids {
@@ -112,7 +122,10 @@ func checkClusterReturns(t *testnode.T, f clusterFixture, original string, versi
 		if err != nil {
 			return err
 		}
-		return checkHealthy(r.GetCluster(), len(f.Nodes), version)
+		if got := len(r.GetCluster().GetShards()); f.Grown && got != fixtureShards {
+			return fmt.Errorf("%d shards, want %d", got, fixtureShards)
+		}
+		return checkHealthy(r.GetCluster(), len(f.Nodes), len(f.Nodes), version)
 	})
 
 	_, err = c.Publish(t.Context(), client.Entry{Stream: "events", Payload: []byte("after")})

@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"cmp"
 	"encoding/json"
 	"reflect"
 	"slices"
@@ -30,10 +31,7 @@ func testData(t *testing.T, source func(t *testing.T, r release, form string) *f
 			t.Run(form, func(t *testing.T) {
 				t.Parallel()
 				current := currentBinary(t)
-				cli := current
-				if *record || slices.Contains(builtReleases(), r) {
-					cli = r.binary(t)
-				}
+				cli := cmp.Or(preparedReleases[r].binary, current)
 				f := source(t, r, form)
 				if f.backup {
 					checkRestoreCommand(t, f, current)
@@ -65,7 +63,7 @@ func checkOpens(t *testing.T, f *fixture, version rules.Version, cli, current pr
 	node := machine.Start()
 	s = s.at(node.GRPCAddr())
 	s.awaitState("unanswered", "UNCERTAIN")
-	testwait.NoError(t, "the apply version", func() error { return checkVersionAt(node.HTTPAddr(), version) })
+	testwait.NoError(t, "the apply version", func() error { return checkVersionAt(node.HTTPAddr(), f.shards(), version) })
 
 	contents := s.contents()
 	for name, want := range f.Contents {
@@ -82,7 +80,7 @@ func checkOpens(t *testing.T, f *fixture, version rules.Version, cli, current pr
 	}
 
 	s.finishWork()
-	must(t, checkVersionAt(node.HTTPAddr(), version))
+	must(t, checkVersionAt(node.HTTPAddr(), f.shards(), version))
 	machine.Stop()
 	if cfg.HoldUpgrade {
 		cli.verify(t, cfg.DataDir)
@@ -138,6 +136,9 @@ func (s session) contents() map[string]any {
 	}
 	if s.version.Has(rules.LocalEndpoints) {
 		s.addContentsOfVersion10(all)
+	}
+	if s.version.Has(rules.Growth) {
+		s.addContentsOfVersion11(all)
 	}
 	return all
 }
@@ -195,6 +196,9 @@ func (s session) finishWork() {
 	}
 	if s.version.Has(rules.LocalEndpoints) {
 		want = append(want, s.finishVersion10()...)
+	}
+	if s.version.Has(rules.Growth) {
+		want = append(want, s.finishVersion11()...)
 	}
 	for payload := range s.IDs {
 		forReceiver := !strings.HasPrefix(payload, "broker ") && !strings.HasPrefix(payload, "group ")

@@ -15,7 +15,7 @@ import (
 // checkVersion requires every node to report the version for the cluster and for each group.
 func checkVersion(c *robustness.Cluster, want rules.Version) error {
 	for _, m := range c.Members() {
-		if err := checkVersionAt(m.Site.HTTP, want); err != nil {
+		if err := checkVersionAt(m.Site.HTTP, shards, want); err != nil {
 			return err
 		}
 	}
@@ -23,7 +23,7 @@ func checkVersion(c *robustness.Cluster, want rules.Version) error {
 }
 
 // checkVersionAt asks one node. A node of the first release reports no version, which stands for the oldest.
-func checkVersionAt(address string, want rules.Version) error {
+func checkVersionAt(address string, shards int, want rules.Version) error {
 	body, err := httpGet(address, "/v1/cluster")
 	if err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
@@ -38,7 +39,7 @@ func newSharingShard(seed uint64) *sharingShard {
 		newest: map[string]shard.Destination{},
 		capped: seed%3 == 1,
 	}
-	s.apply(&shard.RaiseVersion{To: 10})
+	s.apply(&shard.RaiseVersion{To: uint32(rules.Newest)})
 	s.install(shardtest.Destination("archive"))
 	s.createStream()
 	return s
