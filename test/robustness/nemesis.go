@@ -19,6 +19,8 @@ type Fault struct {
 	Hold [2]time.Duration
 	// Planned marks an ordinary operator action, which must not make any attempt UNKNOWN.
 	Planned bool
+	// NeedsLeader means that Do waits for a leader, as that of every planned fault does.
+	NeedsLeader bool
 	// Alone means that no other fault may be active at the same time.
 	Alone bool
 	// Do injects the fault, and returns a description and the function that undoes it. undo may be nil.
@@ -93,9 +95,10 @@ func (r *Run) round(ctx context.Context, faults []Fault, random *rand.Rand) []Ev
 	var active []undone
 	for _, f := range faults {
 		e := &Event{Fault: f.Name, Began: time.Now(), Planned: f.Planned}
-		patience, beside := 3*time.Minute, f.Planned && len(faults) > 1
+		patience := 3 * time.Minute
+		beside := (f.Planned || f.NeedsLeader) && len(faults) > 1
 		if beside {
-			patience = 10 * time.Second // the other fault may have removed the majority, and is undone only after both
+			patience = patienceBeside(active)
 		}
 		limit, cancel := context.WithTimeout(ctx, patience)
 		what, undo, err := f.Do(limit, r, random)
@@ -137,6 +140,18 @@ func (r *Run) round(ctx context.Context, faults []Fault, random *rand.Rand) []Ev
 		r.Problem("after %s: not whole %s after healing: %v\n%s", names(faults), time.Since(healed).Round(time.Second), err, r.Describe(ctx))
 	}
 	return events
+}
+
+// patienceBeside returns how long a fault may wait for a leader in a round of two. The other fault may have removed the
+// majority, and is undone only after this wait, which must not turn a short fault into a long one.
+func patienceBeside(active []undone) time.Duration {
+	patience := 10 * time.Second
+	for _, other := range active {
+		if other.undo != nil {
+			patience = min(patience, max(time.Until(other.until), 2*viewWithin))
+		}
+	}
+	return patience
 }
 
 func names(faults []Fault) string {

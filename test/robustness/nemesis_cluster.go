@@ -23,7 +23,7 @@ func clusterFaults() []Fault {
 			return fmt.Sprint("shard ", s), nil, r.Transfer(ctx, s, "")
 		}},
 		{Name: "flapping", Weight: 3, Planned: true, Do: flap},
-		{Name: "cut transfer", Weight: 3, Hold: span2(2*time.Second, 6*time.Second), Do: cutTransfer},
+		{Name: "cut transfer", Weight: 3, Hold: span2(2*time.Second, 6*time.Second), NeedsLeader: true, Do: cutTransfer},
 		{Name: "drain and activate", Weight: 2, Planned: true, Alone: true, Do: func(ctx context.Context, r *Run, random *rand.Rand) (string, func(context.Context) error, error) {
 			m := r.Pick(random)
 			if m == nil {
@@ -60,12 +60,9 @@ func flap(ctx context.Context, r *Run, random *rand.Rand) (string, func(context.
 // cutTransfer begins a transfer and cuts its target off in the middle.
 func cutTransfer(ctx context.Context, r *Run, random *rand.Rand) (string, func(context.Context) error, error) {
 	shard := uint32(random.IntN(int(r.o.Shards)))
-	// The wait is short, because the round's other fault may have removed the majority, and lasts until this returns.
-	waiting, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	leader, err := r.AwaitLeader(waiting, shard)
+	leader, err := r.AwaitLeader(ctx, shard)
 	if err != nil {
-		return "", nil, fmt.Errorf("%w: %w", errNobody, err)
+		return fmt.Sprint("shard ", shard), nil, err
 	}
 	target := leader
 	for _, m := range r.several(random, len(r.Members())) {

@@ -144,25 +144,41 @@ func (c *Cluster) Restart(ctx context.Context, m *Member) error {
 	return c.AwaitCaughtUp(ctx, m)
 }
 
-// AwaitCaughtUp waits until a member reports that it has applied what a majority of the members had at first.
-func (c *Cluster) AwaitCaughtUp(ctx context.Context, m *Member) error {
-	// Without the views of other members, there would be no position to catch up with.
-	var views []*sealanev1.Cluster
-	err := testwait.Poll(ctx, func() error {
-		views = c.View(ctx)
-		if members := len(c.Members()); len(views) <= members/2 {
-			return fmt.Errorf("only %d of %d members answer", len(views), members)
+// leadersPositions returns the highest applied index of each shard, and fails unless the views include its leader's.
+// On five nodes, a majority of the members may have no replica of a shard but the one that is behind.
+func leadersPositions(views []*sealanev1.Cluster, members int) (map[uint32]uint64, error) {
+	// A leader that is left alone takes a moment to notice.
+	if len(views) <= members/2 {
+		return nil, fmt.Errorf("only %d of %d members answer", len(views), members)
+	}
+	positions := map[uint32]uint64{}
+	led := map[uint32]bool{}
+	for _, v := range views {
+		for _, s := range v.GetShards() {
+			shard := s.GetNumber()
+			positions[shard] = max(positions[shard], positionIndex(s.GetAppliedPosition()))
+			if s.GetLeader() == v.GetAnsweredBy() {
+				led[shard] = true
+			}
 		}
-		return nil
+	}
+	for shard := range positions {
+		if !led[shard] {
+			return nil, fmt.Errorf("no leader of shard %d answers", shard)
+		}
+	}
+	return positions, nil
+}
+
+// AwaitCaughtUp waits until a member reports that it has applied what the leaders of its shards had at first.
+func (c *Cluster) AwaitCaughtUp(ctx context.Context, m *Member) error {
+	var want map[uint32]uint64
+	err := testwait.Poll(ctx, func() (err error) {
+		want, err = leadersPositions(c.View(ctx), len(c.Members()))
+		return err
 	})
 	if err != nil {
 		return err
-	}
-	want := map[uint32]uint64{}
-	for _, v := range views {
-		for _, s := range v.GetShards() {
-			want[s.GetNumber()] = max(want[s.GetNumber()], positionIndex(s.GetAppliedPosition()))
-		}
 	}
 	return testwait.Poll(ctx, func() error {
 		view, err := m.view(ctx)

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/test/internal/programs"
 )
 
@@ -55,7 +56,8 @@ func TestCutTransferWaitsForALeader(t *testing.T) {
 		}
 	}
 	signalAll(syscall.SIGSTOP)
-	resume := time.AfterFunc(2*time.Second, func() { signalAll(syscall.SIGCONT) }) // after the first view has timed out
+	const afterTheFirstView = viewWithin * 4 / 3
+	resume := time.AfterFunc(afterTheFirstView, func() { signalAll(syscall.SIGCONT) })
 	defer resume.Stop()
 
 	ctx := limited(t, time.Minute)
@@ -71,5 +73,22 @@ func TestAMemberDoesNotCatchUpWithItself(t *testing.T) {
 	must(t, c.Kill(c.Member("n3")))
 	if err := c.AwaitCaughtUp(limited(t, 3*time.Second), c.Member("n1")); err == nil {
 		t.Error("n1 counts as caught up, although no other member has answered")
+	}
+}
+
+// Of five members, n1 is behind, n2 and n3 have no replica of the shard, and n4 leads it.
+func TestCatchingUpNeedsTheLeadersView(t *testing.T) {
+	view := func(node, position string) *sealanev1.Cluster {
+		shard := &sealanev1.Shard{Leader: "n4", AppliedPosition: position}
+		return &sealanev1.Cluster{AnsweredBy: node, Shards: []*sealanev1.Shard{shard}}
+	}
+	views := []*sealanev1.Cluster{view("n1", "0:7"), view("n2", ""), view("n3", "")}
+	if positions, err := leadersPositions(views, 5); err == nil {
+		t.Errorf("n1 is to catch up with %v, which is its own position", positions)
+	}
+	positions, err := leadersPositions(append(views, view("n4", "0:90")), 5)
+	must(t, err)
+	if positions[0] != 90 {
+		t.Errorf("n1 is to catch up with %v, want the leader's 90", positions)
 	}
 }
