@@ -61,6 +61,7 @@ func ruleOf(path string) (rule, bool) {
 func TestImportsAndPurity(t *testing.T) {
 	pkgs := load(t)
 	checkHandOvers(t, pkgs)
+	checkEngineIsHidden(t, pkgs)
 	seen := map[string]bool{}
 	for _, p := range pkgs {
 		path := short(p)
