@@ -23,9 +23,7 @@ func TestCleanupModel(t *testing.T) {
 	}
 	removed := map[string]uint32{}
 	seeds := []uint64{530} // reopens a lane that still has a dead letter from its closing
-	for seed := range streamSeeds(60) {
-		seeds = append(seeds, seed)
-	}
+	seeds = append(seeds, streamSeeds(t, 60)...)
 	for _, seed := range seeds {
 		t, s, cold := seeded{t, seed}, shardtest.NewShard(), shardtest.NewShard()
 		traffic, model := shardtest.NewTraffic(rand.New(rand.NewPCG(seed, 3))), shardtest.NewModel()
@@ -55,7 +53,7 @@ func TestErasureAmidStreamTraffic(t *testing.T) {
 		t.Skip("runs many histories")
 	}
 	var erased uint32
-	for seed := range streamSeeds(6) {
+	for _, seed := range streamSeeds(t, 6) {
 		t, s := seeded{t, seed}, shardtest.NewShard()
 		traffic := shardtest.NewStreamTraffic(rand.New(rand.NewPCG(seed, 4)))
 		for range streamSteps {

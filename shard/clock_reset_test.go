@@ -278,7 +278,7 @@ func TestResetClockUnderTraffic(t *testing.T) {
 		t.Skip("runs many histories")
 	}
 	const ahead, jumpAt, resetAt, steps = 3650 * 24 * time.Hour, 40, 140, 170
-	for seed := range streamSeeds(40) {
+	for _, seed := range streamSeeds(t, 40) {
 		t, random := seeded{t, seed}, rand.New(rand.NewPCG(seed, 3))
 		s := aheadShard{&streamShard{Shard: shardtest.NewShard(), t: t}}
 		next := trafficOfSeed(t, seed, s.Shard)

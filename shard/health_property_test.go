@@ -31,9 +31,9 @@ type notifyRun struct {
 var listenerStreams = [2]shard.Part{shardtest.Part("own:", 0), shardtest.Part("all:", 0)}
 
 func TestNotificationsAreExactlyOnce(t *testing.T) {
-	seeds := streamSeeds(6)
+	seeds := streamSeeds(t, 6)
 	var told, merged uint64
-	for seed := range seeds {
+	for _, seed := range seeds {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			r := newNotifyRun(t, seed)
 			for range 1500 {
@@ -52,7 +52,7 @@ func TestNotificationsAreExactlyOnce(t *testing.T) {
 		})
 	}
 	t.Logf("%d changes were published and %d merged", told, merged)
-	if seeds >= 6 && told > 0 && merged == 0 {
+	if len(seeds) >= 6 && told > 0 && merged == 0 {
 		t.Error("no queue was ever full")
 	}
 }

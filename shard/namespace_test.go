@@ -81,7 +81,7 @@ func wantOnlyOwnRecords(t fataler, s *shardtest.Shard) {
 // in flight, leases, exports, ordering keys, tombstones and unfinished operations.
 func TestDeletingANamespaceLeavesNothing(t *testing.T) {
 	var removed uint64
-	for seed := range streamSeeds(12) {
+	for _, seed := range streamSeeds(t, 12) {
 		t, s := seeded{t, seed}, shardtest.NewShard()
 		if source := rand.New(rand.NewPCG(seed, 9)); seed%2 == 0 {
 			traffic := shardtest.NewTraffic(source)

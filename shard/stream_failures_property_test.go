@@ -195,7 +195,7 @@ func (w *failureWorld) judge() {
 
 func TestFailuresNeedNobody(t *testing.T) {
 	seen := map[string]int{}
-	for seed := range streamSeeds(10) {
+	for _, seed := range streamSeeds(t, 10) {
 		t, rng := seeded{t, seed}, rand.New(rand.NewPCG(seed, 3))
 		count := 1 + rng.IntN(3)
 		w := &failureWorld{

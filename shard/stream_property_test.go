@@ -16,8 +16,8 @@ import (
 
 const streamSteps = 60
 
-// streamSeeds returns the number of histories that a property test runs.
-func streamSeeds(normal uint64) uint64 { return testscale.Pick(normal, 2000) }
+// streamSeeds returns the seeds of the histories that a property test runs.
+func streamSeeds(t *testing.T, normal int) []uint64 { return testscale.Seeds(t, normal, 2000) }
 
 func noError(t fataler, errs ...error) {
 	if err := errors.Join(errs...); err != nil {
@@ -31,7 +31,7 @@ func TestStreamModel(t *testing.T) {
 		t.Skip("runs many histories")
 	}
 	seen := map[string]int{}
-	for seed := range streamSeeds(80) {
+	for _, seed := range streamSeeds(t, 80) {
 		t, s := seeded{t, seed}, shardtest.NewShard()
 		traffic, model := shardtest.NewStreamTraffic(rand.New(rand.NewPCG(seed, 1))), shardtest.NewStreamModel()
 		model.Seen = seen
@@ -91,7 +91,7 @@ func TestWildStreamTraffic(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs many histories")
 	}
-	for seed := range streamSeeds(25) {
+	for _, seed := range streamSeeds(t, 25) {
 		t, s, incarnation := seeded{t, seed}, shardtest.NewShard(), uint64(shardtest.Incarnation)
 		traffic := shardtest.NewStreamTraffic(rand.New(rand.NewPCG(seed, 2)))
 		traffic.Wild = true
@@ -109,7 +109,7 @@ func TestWildStreamTraffic(t *testing.T) {
 // Lanes and partitions are written at the end of an entry. If a whole history is one entry, the state has none of them
 // yet, so a command fails that reads one from there.
 func TestStreamHistoryInOneEntry(t *testing.T) {
-	for seed := range streamSeeds(300) {
+	for _, seed := range streamSeeds(t, 300) {
 		t, s := seeded{t, seed}, shardtest.NewShard()
 		traffic := shardtest.NewStreamTraffic(rand.New(rand.NewPCG(seed, 3)))
 		traffic.Wild = true

@@ -103,7 +103,7 @@ func (p *relayPair) work() {
 // TestRelayAcrossRestores backs up the partition and the lane at different moments, in either order, up to three times.
 // No entry may be lost, and without seeks the lane has each exactly once.
 func TestRelayAcrossRestores(t *testing.T) {
-	for seed := range streamSeeds(300) {
+	for _, seed := range streamSeeds(t, 300) {
 		t := seeded{t, seed}
 		p := &relayPair{
 			source: newStreamShard(t, pushToD()), sink: newStreamShard(t), random: rand.New(rand.NewPCG(seed, 3)), seeks: seed%2 == 0,

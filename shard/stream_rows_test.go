@@ -95,7 +95,7 @@ func TestAReadAndItsAcksLeaveOneRecord(t *testing.T) {
 
 // Version 8 stores a message for every delivery. The same history must read the same from rows.
 func TestRowsReadLikeMessages(t *testing.T) {
-	for seed := range streamSeeds(10) {
+	for _, seed := range streamSeeds(t, 10) {
 		t := seeded{t, seed}
 		old, rows := newStreamShard(t, workerGroup()), newRowShard(t, workerGroup())
 		old.Index = rows.Index

@@ -201,7 +201,7 @@ func TestEntryIsFreedWhileItsMessageIsRead(t *testing.T) {
 
 // TestStreamSharingIsInvisible gives the same history to a shard that copies payloads and to one that shares them.
 func TestStreamSharingIsInvisible(t *testing.T) {
-	for seed := range streamSeeds(30) {
+	for _, seed := range streamSeeds(t, 30) {
 		t := seeded{t, seed}
 		copied, shared := sharingHistory(t, seed, false), sharingHistory(t, seed, true)
 		for i := range copied {

@@ -13,7 +13,7 @@ import (
 // Healthy messages keep flowing, bad ones end, and an outage alone makes no dead letter.
 func TestOutageProperties(t *testing.T) {
 	skipIfShort(t)
-	for seed := range testscale.Pick[uint64](12, 100) {
+	for _, seed := range testscale.Seeds(t, 12, 100) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			withHook(t, atLeastOnce(), func(h *hook) { h.mixFailures(rand.New(rand.NewPCG(seed, 0))) })
 		})
