@@ -12,15 +12,20 @@ export RAPID_SEED ?= 9944218954477259810
 
 # The compiler and the linters spend much of their time collecting garbage. Tests must not inherit these settings.
 ROOMY := GOGC=400 GOMEMLIMIT=3GiB
-# make check compiles the tests with them too. No result is cached, because the cache does not see the sources of the
-# binaries that tests start.
-GO_TEST = $(if $(IN_CHECK),$(ROOMY) $(GO) test -exec 'env -u GOGC -u GOMEMLIMIT',$(GO) test -count=1)
+# No result is cached, because the cache does not see the sources of the binaries that tests start.
+GO_TEST := $(ROOMY) $(GO) test -exec 'env -u GOGC -u GOMEMLIMIT' -count=1 -vet=off
 # Without debug information, and with one thread for each package, compiling takes a fifth less. -trimpath lets all
 # checkouts, those of the releases too, share what is compiled.
 QUICK_FLAGS := -trimpath '-gcflags=all=-dwarf=false -c=1'
-# These spare make build its two dearest packages. The tag replaces Pebble's zstd in C by that in Go, which the released
-# binaries have too. With inlining, go-redis compiles each of its commands again for every kind of client.
-BUILD_FLAGS := -tags pebblegozstd '-gcflags=github.com/redis/go-redis/v9=-dwarf=false -c=1 -l'
+# These spare the build its dearest packages. The tag replaces Pebble's zstd in C by that in Go, which the released
+# binaries have too. The libraries are large, and little of their code runs often enough to repay its inlining.
+NOT_INLINED := redis twmb jackc aws minio/minio-go tinylib gogo getsentry nats-io chromedp
+BUILD_FLAGS := -tags=pebblegozstd $(foreach owner,$(NOT_INLINED),'-gcflags=github.com/$(owner)/...=-dwarf=false -c=1 -l')
+# These targets compile each package once between them. GOFLAGS also reaches the builds that tests and scripts start.
+SHARED_BUILD := build test test-fast check nightly compat test-compat compat-logs compat-data docs sdk verify-vet \
+  verify-lint verify-go-compat verify-bench
+GIVEN_FLAGS := $(GOFLAGS)
+$(SHARED_BUILD): export GOFLAGS = $(GIVEN_FLAGS) $(QUICK_FLAGS) $(BUILD_FLAGS)
 
 BUF_VERSION := v1.75.0
 STATICCHECK_VERSION := v0.8.2
@@ -39,7 +44,7 @@ help: ## what can be done here
 
 .PHONY: build
 build: ## build bin/sealane, without the information for a debugger
-	$(ROOMY) $(GO) build $(QUICK_FLAGS) $(BUILD_FLAGS) -ldflags '-w $(LDFLAGS)' -o $(BIN)/sealane ./cmd/sealane
+	$(ROOMY) $(GO) build -ldflags '-w $(LDFLAGS)' -o $(BIN)/sealane ./cmd/sealane
 
 .PHONY: demo
 demo: build ## see one node deliver, retry, hold, recover and account for everything
@@ -81,31 +86,64 @@ PROGRAMS := chromium curl ip jq promtool nginx node tinyproxy postgres pgbouncer
 # they overlap with the others: go test starts packages in the order in which they are named.
 # Those from nodetest on come last because fake time keeps every core busy, which would starve the real nodes.
 SLOW := test/robustness test/resources test/brokers test/console test/integration test/outbox test/offsite test/client test/sdk \
-  test/manual test/cli server/internal/nodetest test/health test/sim/whole cmd/sealane/internal/powercut
-OTHERS = $$($(GO) list ./... | grep -vE "/sealane/($$(tr ' ' '|' <<< '$(SLOW) $(1)'))$$")
+  test/manual test/cli test/compat server/internal/nodetest test/health test/sim/whole cmd/sealane/internal/powercut
+OTHERS = $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | \
+  grep -vE "/sealane/($$(tr ' ' '|' <<< '$(SLOW) $(1)'))$$")
 
 .PHONY: test-fast
 test-fast: ## the quick tests, for use while editing; installs nothing
 	$(GO) test -short -vet=off $(call OTHERS,test/.*)
 
-.PHONY: test-programs
-test-programs: sdk-tools
-	@test/internal/programs/install $(PROGRAMS)
-	@test/outbox/install quick
+# All is compiled before the first test starts, so that no test competes with the compiler. test/internal/programs finds
+# the nodes in bin/test current, because it has the same flags.
+BUILD_NODE := $(ROOMY) $(GO) build -buildvcs=false -ldflags=-w
+
+.PHONY: test-build check-build
+test-build:
+	@echo "Compiling the tests. The first time, this takes several minutes."
+	@$(ROOMY) $(GO) list -export -test ./... >/dev/null
+	@$(BUILD_NODE) -o $(BIN)/test/sealane ./cmd/sealane
+
+check-build: test-build
+	$(BUILD_NODE) -tags=faults,pebblegozstd -o $(BIN)/test/sealane-faults ./cmd/sealane
+	@$(call for-releases,the tests that need the binary,$(ROOMY) test/compat/release binary $$release)
+
+ALL_TESTS = $(GO_TEST) -timeout 20m $(SLOW:%=./%) $(call OTHERS)
 
 .PHONY: test
-test: test-programs ## every test, the crash audit included
-	$(GO_TEST) -vet=off -timeout 20m $(SLOW:%=./%) $(call OTHERS,test/compat)
-	@$(MAKE) --no-print-directory test-compat
+test: test-build ## every package, simulated clusters, the releases' data and a kill audit; needs Go alone
+	@SEALANE_TEST_LEVEL=test $(ALL_TESTS)
+	@echo
+	@echo "All tests of this level pass. test/README.md describes the other levels:"
+	@echo "  make check          adds the linters, real servers, a browser and the clients, which it installs"
+	@echo "  make nightly        adds the long tests, the race detector, fuzzing, chaos and new seeds"
+	@echo "  make release-check  adds all versions, the packages, the image, systemd, Kubernetes and soaks"
 
-# These run after the others, so that their clusters do not compete with those of test/robustness.
+WEB := server/internal/listener/console/web
+NPM_PROJECTS := $(WEB) sdk/typescript test/integration/testdata/verifiers
+
+%/node_modules/.package-lock.json: %/package-lock.json
+	cd $* && npm ci --ignore-scripts --no-audit --no-fund --loglevel error
+
+.PHONY: announce-installs test-programs
+announce-installs:
+	@echo "This installs what is missing of the following. make test installs nothing."
+	@echo "  into the checkout: linters, generators, and packages of npm and Python"
+	@echo "  into $(BIN)/programs, or as root from Debian's packages into the system:"
+	@echo "    $(PROGRAMS) npm shellcheck"
+
+test-programs: announce-installs sdk-tools
+	@test/internal/programs/install $(PROGRAMS)
+	@test/outbox/install quick
+	@if command -v npm >/dev/null; then $(MAKE) -s $(NPM_PROJECTS:%=%/node_modules/.package-lock.json); fi
+
 .PHONY: test-compat
-test-compat: release-binaries
-	$(GO_TEST) -vet=off -timeout 25m -parallel 4 $(if $(RELEASE),-run '/^$(RELEASE)$$') ./test/compat/...
+test-compat: check-build
+	SEALANE_TEST_LEVEL=nightly $(GO_TEST) -timeout 25m -parallel 4 $(if $(RELEASE),-run '/^$(RELEASE)$$') ./test/compat/...
 
 # Go 1.26 gives all timers of a synctest bubble one context of the race detector, which crashes when two threads fire
 # timers at once. One thread still finds races, because the detector looks for accesses that nothing orders.
-RACE := $(GO) test -race -cpu 1 -vet=off -timeout 28m
+RACE := SEALANE_TEST_LEVEL=$(or $(SEALANE_TEST_LEVEL),check) $(GO) test -race -cpu 1 -vet=off -timeout 28m
 
 # The tests of whole nodes take about an hour, so they are divided by their first letter.
 RACE_NODES := race-nodes-A-D race-nodes-E-M race-nodes-N-R race-nodes-S-Z
@@ -115,7 +153,7 @@ race: race-server $(RACE_NODES) race-storage race-commands race-rest ## the test
 
 race-server:
 	$(RACE) -parallel 1 $$($(GO) list ./server/... | grep -v '/nodetest$$')
-	$(RACE) -tags faults ./server/fault
+	$(RACE) -tags faults,pebblegozstd ./server/fault
 
 $(RACE_NODES): race-nodes-%:
 	$(RACE) -parallel 1 -run '^(Test|Fuzz)[$*]' ./server/internal/nodetest
@@ -134,12 +172,11 @@ race-short: ## a minute of make race: the store and Raft
 	$(RACE) -timeout 10m -short ./storage/... ./replication
 
 .PHONY: check
-check: export GOFLAGS += $(QUICK_FLAGS)
-check: ## all that CI runs
+check: announce-installs ## what CI runs: make test, the linters, and the main path of each suite with its real servers
 	@$(MAKE) --no-print-directory -j2 dependencies before-tests
-	$(ROOMY) $(GO) build ./...
+	@$(MAKE) --no-print-directory -j2 -o announce-installs check-build test-programs
 	@nice -n 19 $(MAKE) --no-print-directory --keep-going beside-tests & beside=$$!; \
-	  status=0; $(MAKE) --no-print-directory IN_CHECK=1 test || status=$$?; wait $$beside; exit $$status
+	  status=0; SEALANE_TEST_LEVEL=check $(ALL_TESTS) || status=$$?; wait $$beside; exit $$status
 
 # The quick checks mostly wait for downloads, so other modules' packages are compiled meanwhile. Ours cannot be, because
 # verify-generated writes some of them.
@@ -152,13 +189,8 @@ before-tests:
 	  verify-console sdk-tools
 
 # The tests with clusters leave a quarter of the processor idle. This work has no timeouts, so it can take that share.
-# What later tests need comes first.
 .PHONY: beside-tests
-beside-tests: release-binaries verify-vet verify-lint verify-go-compat verify-bench verify-sdk
-
-.PHONY: release-binaries
-release-binaries:
-	@$(call for-releases,the tests that need the binary,$(ROOMY) test/compat/release binary $$release)
+beside-tests: verify-vet verify-lint verify-go-compat verify-bench verify-sdk
 
 .PHONY: verify-format
 verify-format: ## is the code formatted? (fix: make fix-format)
@@ -241,11 +273,6 @@ $(TOOLS)/buf:
 $(TOOLS)/staticcheck:
 	$(ROOMY) GOBIN=$(TOOLS) $(GO) install honnef.co/go/tools/cmd/staticcheck@$(STATICCHECK_VERSION)
 
-WEB := server/internal/listener/console/web
-
-$(WEB)/node_modules/.package-lock.json: $(WEB)/package-lock.json
-	cd $(WEB) && npm ci --ignore-scripts --no-audit --no-fund
-
 .PHONY: console
 console: $(WEB)/node_modules/.package-lock.json ## regenerate the console's API types, format its source and bundle it
 	cd $(WEB) && npm run -s schema && npm run -s format && npm run -s build
@@ -262,9 +289,6 @@ PYTHON := $(CURDIR)/$(BIN)/programs/sdk-python
 WEBHOOKS_PYTHON := $(BIN)/programs/standardwebhooks-1.1.0
 RUFF = $(PYTHON) -m ruff --config sdk/python/pyproject.toml
 PYTHON_FILES := sdk/python examples test/sdk test/outbox
-
-sdk/typescript/node_modules/.package-lock.json: sdk/typescript/package-lock.json
-	cd sdk/typescript && npm ci --ignore-scripts --no-audit --no-fund --loglevel error
 
 .PHONY: sdk sdk-tools verify-sdk fix-sdk-format bench-sdk
 sdk: ## generate api/openapi.v3.json, and the types and plain calls of the Python and TypeScript clients; a test checks that they are current
@@ -327,9 +351,12 @@ $(REDIS_SERVERS:%=test-%): test-%:
 	@test/internal/programs/install redis-server $*
 	SEALANE_TEST_REDIS=$* $(GO) test -count=1 -vet=off -timeout 20m -run '$(REDIS_TESTS)' -v ./test/brokers
 
-.PHONY: nightly
-nightly: test-programs ## the long runs that have not passed on this source yet; PARTS='chaos soak' runs those, PARTS=--list names all
+.PHONY: nightly release-check
+nightly: test-programs check-build ## the long tests, races, fuzzing, chaos and new seeds; PARTS='chaos fuzz' runs only those
 	@test/nightly $(PARTS)
+
+release-check: test-programs ## versions, packages, soaks and all else at full scale, in parts; PARTS=--list names them
+	@test/release-check $(PARTS)
 
 # test/bench is a module of its own. -mod=mod lets its go.mod follow ours. The published figures are of a binary without
 # BUILD_FLAGS.

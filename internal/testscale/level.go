@@ -2,6 +2,7 @@ package testscale
 
 import (
 	"flag"
+	"fmt"
 	"os"
 	"slices"
 	"testing"
@@ -13,11 +14,10 @@ const levelVariable = "SEALANE_TEST_LEVEL"
 var levels = []string{"test", "check", "nightly"}
 
 // reaches reports whether the environment asks for a level or a higher one. The full scale includes every level.
-func reaches(t testing.TB, level string) bool {
-	t.Helper()
+func reaches(level string) bool {
 	given := os.Getenv(levelVariable)
 	if given != "" && !slices.Contains(levels, given) {
-		t.Fatalf("%s is %q; it must be test, check or nightly", levelVariable, given)
+		panic(fmt.Sprintf("%s is %q; it must be test, check or nightly", levelVariable, given))
 	}
 	return Full() || slices.Index(levels, given) >= slices.Index(levels, level)
 }
@@ -29,23 +29,22 @@ func askedByName() bool {
 	return os.Getenv(levelVariable) == "" && (named("test.run") || named("test.bench"))
 }
 
-func includes(t testing.TB, level string) bool {
-	t.Helper()
-	return reaches(t, level) || askedByName()
+func includes(level string) bool {
+	if !flag.Parsed() { // in TestMain
+		flag.Parse()
+	}
+	return reaches(level) || askedByName()
 }
 
 func skipBelow(t testing.TB, level string) {
 	t.Helper()
-	if !includes(t, level) {
+	if !includes(level) {
 		t.Skipf("it belongs to make %s; name it with -run, or set %s=%[1]s", level, levelVariable)
 	}
 }
 
-// InCheck reports whether the tests of make check run, for a test that leaves only some of its steps to that level.
-func InCheck(t testing.TB) bool {
-	t.Helper()
-	return includes(t, "check")
-}
+// InCheck reports whether the tests of make check run.
+func InCheck() bool { return includes("check") }
 
 // Check leaves a test to make check, because it needs more than Go or is too long for make test.
 func Check(t testing.TB) {

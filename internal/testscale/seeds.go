@@ -61,7 +61,7 @@ func Seeds(t testing.TB, normal, full int) []uint64 {
 		return []uint64{seed}
 	}
 	seeds := consecutive(1, normal)
-	if !reaches(t, "nightly") {
+	if !reaches("nightly") {
 		return seeds
 	}
 	seeds = append(seeds, failedSeeds[t.Name()]...)

@@ -14,6 +14,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/testwait"
+	"github.com/sealane/sealane/test/internal/programs"
 	"github.com/sealane/sealane/test/internal/realnode"
 )
 
@@ -22,6 +23,7 @@ const wrongPassword = "not-the-right-password"
 func TestMain(m *testing.M) {
 	check(flag.Set("test.parallel", "8")) // the tests mostly wait for retries
 	defer stopSharedKafka()
+	programs.PrepareForCheck(programs.Node)
 	m.Run()
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 func TestWorkerExample(t *testing.T) {
-	worker := programs.Build(t, "examples/worker")
+	worker := programs.Built(t, "examples/worker")
 	node := realnode.Start(t)
 	node.CLI("stream", "apply", "orders")
 	node.CLI("subscription", "apply", "workers", "--stream", "orders")
@@ -36,7 +36,7 @@ func TestWorkerExample(t *testing.T) {
 }
 
 func TestProjectionExample(t *testing.T) {
-	projection := programs.Build(t, "examples/projection")
+	projection := programs.Built(t, "examples/projection")
 	state := filepath.Join(t.TempDir(), "totals.json")
 	node := realnode.Start(t)
 	node.CLI("stream", "apply", "orders")

@@ -3,12 +3,15 @@ package compat
 import (
 	"context"
 	"fmt"
+	"log"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/test/internal/programs"
 	"github.com/sealane/sealane/test/robustness"
 )
@@ -40,29 +43,69 @@ func (p program) run(t *testing.T, args ...string) string {
 	return out
 }
 
-// releasePaths holds one func() (string, error) for each source tree and binary, so that each is made only once.
-var releasePaths sync.Map
+// prepared is what TestMain has made of a release.
+type prepared struct{ binary, metricsLister program }
 
-// path runs the script release. It skips the test under -short, and where git history lacks the commit.
-func (r release) path(t *testing.T, what string) string {
+var (
+	preparedReleases = map[release]prepared{}
+	currentLister    program
+)
+
+// TestMain builds everything first, so that no deadline of a test includes a build.
+func TestMain(m *testing.M) {
+	programs.Prepare(programs.Node)
+	programs.PrepareForCheck(programs.NodeWithFaults)
+	if testscale.InCheck() && !testing.Short() {
+		currentLister = buildLister(root)
+		for _, r := range releasesToBuild() {
+			if source := programs.MustRun("./release", "source", r.name); source != "" {
+				binary := programs.MustRun("./release", "binary", r.name)
+				preparedReleases[r] = prepared{binary: program(binary), metricsLister: buildLister(source)}
+			}
+		}
+	}
+	m.Run()
+}
+
+// releasesToBuild is builtReleases, or only the one that make was given.
+func releasesToBuild() []release {
+	for _, r := range releases {
+		if r.name == os.Getenv("RELEASE") {
+			return []release{r}
+		}
+	}
+	if *record {
+		return releases
+	}
+	return builtReleases()
+}
+
+// buildLister builds the program that lists the metrics of a source tree.
+func buildLister(tree string) program {
+	const binary = "bin/test/listmetrics"
+	source, err := filepath.Abs("internal/listmetrics/main.go")
+	if err != nil {
+		log.Fatal(err)
+	}
+	// With the tags of the binaries, everything but the lister is already compiled.
+	programs.MustRun("go", "build", "-C", tree, programs.FaultTags, "-ldflags=-w", "-o", binary, source)
+	return program(filepath.Join(tree, binary))
+}
+
+// prepared skips the test unless the release has been built.
+func (r release) prepared(t *testing.T) prepared {
 	t.Helper()
-	if testing.Short() {
-		t.Skipf("it needs the %s of release %s", what, r.name)
+	testscale.Check(t)
+	p, ok := preparedReleases[r]
+	if !ok {
+		t.Skipf("release %s is not built: -short or RELEASE leaves it out, or git history lacks its commit", r.name)
 	}
-	once, _ := releasePaths.LoadOrStore(what+r.name, sync.OnceValues(func() (string, error) {
-		return program("./release").output(context.Background(), "", what, r.name)
-	}))
-	path, err := once.(func() (string, error))()
-	must(t, err)
-	if path == "" {
-		t.Skipf("release %s is not in this checkout's git history", r.name)
-	}
-	return path
+	return p
 }
 
 func (r release) binary(t *testing.T) program {
 	t.Helper()
-	return program(r.path(t, "binary"))
+	return r.prepared(t).binary
 }
 
 // currentBinary is the binary of the working tree.

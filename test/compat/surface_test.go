@@ -2,7 +2,6 @@ package compat
 
 import (
 	"fmt"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -60,15 +59,10 @@ func TestCommandsAndFlagsRemain(t *testing.T) {
 // TestMetricNamesRemain compares what is registered, since a scrape omits a metric that has no series yet.
 func TestMetricNamesRemain(t *testing.T) {
 	forEach(t, builtReleases(), func(t *testing.T, r release) {
-		source := r.path(t, "source")
+		list := func(p program) []string { return strings.Split(p.run(t), "\n") }
+		released := list(r.prepared(t).metricsLister)
 		programs.DependOnSources(t)
-		lister, err := filepath.Abs("internal/listmetrics/main.go")
-		must(t, err)
-		list := func(tree string) []string {
-			// With the tag of the binaries, everything but the lister is already compiled.
-			return strings.Split(program("go").run(t, "run", "-C", tree, "-tags", "faults", lister), "\n")
-		}
-		must(t, missing(list(source), list(root), "sealane_claims_dropped_total{check}"))
+		must(t, missing(released, list(currentLister), "sealane_claims_dropped_total{check}"))
 	})
 }
 

@@ -19,7 +19,7 @@ func TestChartInKubernetes(t *testing.T) {
 	if len(versions) == 0 {
 		t.Skip("starts Kubernetes control planes; run make test-kubernetes")
 	}
-	programs.Sealane(t) // built here, since jobs start it outside the test's goroutine
+	programs.Sealane(t) // it may skip the test, which a job's goroutine cannot
 	for _, version := range versions {
 		t.Run(version, func(t *testing.T) {
 			k := startControlPlane(t, version)

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
-	"os"
 	"os/exec"
 	"strings"
 	"testing"
@@ -61,13 +60,7 @@ func (r signedRequest) with(secret string) signedRequest {
 func acceptedBy(t *testing.T, requests []signedRequest) (names []string) {
 	t.Helper()
 	const dir = "testdata/verifiers"
-	if _, err := os.Stat(dir + "/node_modules/.package-lock.json"); err != nil {
-		install := exec.CommandContext(t.Context(), programs.Find(t, "npm"), "ci", "--ignore-scripts", "--no-audit", "--no-fund")
-		install.Dir = dir
-		if out, err := install.CombinedOutput(); err != nil {
-			t.Fatalf("npm ci: %v\n%s", err, out)
-		}
-	}
+	programs.NeedModules(t, dir)
 	in, err := json.Marshal(requests)
 	if err != nil {
 		t.Fatal(err)

@@ -59,9 +59,9 @@ func TestReadmeOpensWithDemoAndCheck(t *testing.T) {
 	const firstScreen = 24 // lines
 	lines := strings.SplitAfter(read(t, "README.md"), "\n")
 	examples := doctest.Examples(strings.Join(lines[:firstScreen], ""))
-	want := regexp.MustCompile(`^make demo +#.*\nmake check +#.*\n$`)
+	want := regexp.MustCompile(`^make demo +#.*\nmake test +#.*\n$`)
 	if len(examples) == 0 || !want.MatchString(examples[0].Code) {
-		t.Errorf("the first %d lines have the examples %q, want make demo and make check first", firstScreen, examples)
+		t.Errorf("the first %d lines have the examples %q, want make demo and make test first", firstScreen, examples)
 	}
 }
 

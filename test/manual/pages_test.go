@@ -53,7 +53,7 @@ func inFolder(page string, folders ...string) bool {
 // tracked returns the files in git that match the patterns.
 func tracked(t *testing.T, patterns ...string) []string {
 	t.Helper()
-	return strings.Fields(outputOf(t, "git", append([]string{"ls-files"}, patterns...)...))
+	return strings.Fields(outputOf(t, programs.Find(t, "git"), append([]string{"ls-files"}, patterns...)...))
 }
 
 // outputOf runs a program in the repository's root, and returns its standard output. The program must succeed.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
@@ -217,9 +216,7 @@ for (const { id } of [...first.data, ...second.data]) {
 func TestSvixAccountMatchesTheSvixPackage(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(programs.Root(t), "server/internal/listener/console/web")
-	if _, err := os.Stat(dir + "/node_modules/svix"); err != nil && os.Getenv("CI") != "true" {
-		t.Skip("the npm package svix is missing; run make console")
-	}
+	programs.NeedModules(t, dir)
 	account := newSvixAccount(t, plain+1, "https://example.com")
 	node := exec.Command(programs.Find(t, "node"), "--input-type=module", "--eval", readWithSvix, account.url, svixToken)
 	node.Dir = dir

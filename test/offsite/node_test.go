@@ -15,6 +15,7 @@ import (
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/server/backup"
+	"github.com/sealane/sealane/test/internal/programs"
 	"github.com/sealane/sealane/test/internal/realnode"
 )
 
@@ -26,6 +27,7 @@ func TestMain(m *testing.M) {
 	}
 	os.Setenv("AWS_CONFIG_FILE", os.DevNull)
 	os.Setenv("AWS_SHARED_CREDENTIALS_FILE", os.DevNull)
+	programs.PrepareForCheck(programs.Node)
 	m.Run()
 }
 

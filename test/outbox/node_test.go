@@ -24,7 +24,7 @@ func TestNodeRelaysTheExampleOnceItsDatabaseIsUp(t *testing.T) {
 	f.db.Reset()
 	t.Parallel()
 
-	realnode.Run(t, f.withDatabase(exec.CommandContext(t.Context(), programs.Build(t, "examples/outbox"), "teapot")))
+	realnode.Run(t, f.withDatabase(exec.CommandContext(t.Context(), programs.Built(t, "examples/outbox"), "teapot")))
 	received := f.destination(`"retention": "3600s"`)
 	f.commit(outbox.Message{Destination: "hook", Payload: []byte("hello")})
 	received.Await(t, "hello")

@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/sealane/sealane/test/internal/postgres"
+	"github.com/sealane/sealane/test/internal/programs"
 )
 
 const password = "hunter2-secret"
@@ -43,6 +44,7 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	defer os.RemoveAll(shared.dir)
+	programs.PrepareForCheck(programs.Node, "examples/outbox")
 	m.Run()
 	if shared.postgres != nil {
 		shared.postgres.Crash()

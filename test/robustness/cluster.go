@@ -26,7 +26,7 @@ import (
 
 // ClusterOptions configures a Cluster.
 type ClusterOptions struct {
-	Binary string // of the fault build
+	Binary string // of the fault build, unless signals are the only faults
 	Dir    string // of data, certificates and logs
 	Nodes  int    // founders
 	Shards uint32

@@ -15,6 +15,12 @@ import (
 
 var loopback = flag.Bool("loopback", false, "run the nodes on loopback, also where network namespaces are available")
 
+func TestMain(m *testing.M) {
+	programs.Prepare(programs.Node)
+	programs.PrepareForCheck(programs.NodeWithFaults)
+	m.Run()
+}
+
 func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
@@ -57,8 +63,7 @@ func startRun(ctx context.Context, t testing.TB, change func(*RunOptions)) *Run 
 	var r *Run
 	o := RunOptions{
 		ClusterOptions: ClusterOptions{
-			Binary: programs.SealaneWithFaults(t), Dir: t.ArtifactDir(), Nodes: 3, Shards: 4,
-			Net: network(t, func(id string) *Faults { return r.Member(id).Faults }),
+			Dir: t.ArtifactDir(), Nodes: 3, Shards: 4,
 			Log: func(format string, args ...any) {
 				t.Helper()
 				t.Logf("%s "+format, append([]any{time.Now().Format("15:04:05.000")}, args...)...)
@@ -68,6 +73,12 @@ func startRun(ctx context.Context, t testing.TB, change func(*RunOptions)) *Run 
 		Registers: testscale.Pick(2, 4), Readers: testscale.Pick(1, 4),
 	}
 	change(&o)
+	if o.Binary == "" {
+		o.Binary = programs.SealaneWithFaults(t)
+	}
+	if o.Net == nil {
+		o.Net = network(t, func(id string) *Faults { return r.Member(id).Faults })
+	}
 	r, err := StartRun(ctx, o)
 	must(t, err)
 	t.Cleanup(func() { must(t, r.Close()) })

@@ -13,6 +13,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/testscale"
+	"github.com/sealane/sealane/test/internal/programs"
 	"github.com/sealane/sealane/test/internal/realnode"
 )
 
@@ -53,6 +54,30 @@ func TestKillAudit(t *testing.T) {
 	if report.Messages == 0 || report.Requests == 0 {
 		t.Error("nothing was sent: the run proves nothing")
 	}
+}
+
+// TestKillAuditOfThreeNodes kills each shard's leader under load, and then all nodes at once. It needs neither root nor
+// the build with fault injection.
+func TestKillAuditOfThreeNodes(t *testing.T) {
+	ctx, r := startScenario(t, func(o *RunOptions) {
+		o.Binary = programs.Sealane(t)
+		o.Net = NewLoopback(nil)
+	})
+	killAll := func(_ context.Context, r *Run, random *rand.Rand) (string, func(context.Context) error, error) {
+		return r.killSeveral(random, len(r.Members()))
+	}
+	var faults []Fault
+	for shard := range r.o.Shards {
+		faults = append(faults, killLeaderOf(shard))
+	}
+	faults = append(faults, Fault{Name: "kill all", Do: killAll})
+
+	random := rand.New(rand.NewPCG(r.o.Seed, 1))
+	var events []Event
+	for _, f := range faults {
+		events = append(events, r.round(ctx, []Fault{f}, random)...)
+	}
+	finish(ctx, t, r, events)
 }
 
 func startReceiver(t *testing.T, seed uint64) *Receiver {

@@ -118,7 +118,7 @@ func (c *cluster) runCustomers(t *testing.T, program string) {
 	path, name := "../../examples/customers/"+program, "acme"+filepath.Ext(program)
 	var cmd *exec.Cmd
 	if program == "main.go" {
-		built := programs.Build(t, "examples/customers")
+		built := programs.Built(t, "examples/customers")
 		cmd = exec.CommandContext(t.Context(), built, strings.Join(c.direct.Addrs, ","), name, receiver.URL)
 	} else {
 		cmd = c.site.Command(t, c.site.Add(t, path), strings.Join(c.direct.URLs, ","), name, receiver.URL)

@@ -15,6 +15,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/testwait"
+	"github.com/sealane/sealane/test/internal/programs"
 	"github.com/sealane/sealane/test/internal/realnode"
 	"github.com/sealane/sealane/test/internal/sdks"
 )
@@ -28,6 +29,7 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", "8"); err != nil {
 		panic(err)
 	}
+	programs.PrepareForCheck(programs.Node, "examples/customers")
 	m.Run()
 }
 

@@ -7,22 +7,41 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/sealane/sealane/internal/testscale"
 )
 
-// Find returns the path of a program. Without it the test is skipped, or fails if CI is true.
+// Find returns the path of a program. Without it the test is skipped, or fails if CI is true. make test needs
+// Go alone, so there the test is skipped whatever is installed.
 func Find(t testing.TB, name string) string {
 	t.Helper()
+	testscale.Check(t)
 	for _, candidate := range []string{filepath.Join(Root(t), "bin/programs", name), name} {
 		if path, err := exec.LookPath(candidate); err == nil {
 			return path
 		}
 	}
+	missing(t, name, "test/internal/programs/install "+name)
+	return ""
+}
+
+// NeedModules acts like Find for the npm packages that the package.json of a directory names.
+func NeedModules(t testing.TB, dir string) {
+	t.Helper()
+	testscale.Check(t)
+	modules := filepath.Join(dir, "node_modules")
+	if _, err := os.Stat(filepath.Join(modules, ".package-lock.json")); err != nil {
+		missing(t, modules, "make test-programs")
+	}
+}
+
+func missing(t testing.TB, what, command string) {
+	t.Helper()
 	report := t.Skipf
 	if os.Getenv("CI") == "true" {
 		report = t.Fatalf
 	}
-	report("%s is not installed; run test/internal/programs/install %[1]s", name)
-	return ""
+	report("%s is not installed; run %s", what, command)
 }
 
 // Files returns the directory that the script install has filled for a program, such as the jars of a Java program.
