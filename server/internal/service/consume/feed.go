@@ -27,6 +27,9 @@ const (
 // feed is the state that all reads of one subscription share on this node. Only one read at a time, the holder of the
 // turn, waits for changes, and the others queue behind it. A new entry therefore wakes one reader instead of a
 // thousand.
+//
+// Each version of a subscription has its own feed, so a read never gets the state of an earlier subscription with the
+// same name. After a change two feeds work side by side, like those of two nodes, until the older one is idle.
 type feed struct {
 	s       *Service
 	first   *group.Shard // the shard of partition 0
@@ -73,10 +76,10 @@ func (s *Service) leave(r *reading) {
 }
 
 func (s *Service) feedLocked(d *definitions.Definition) *feed {
-	f := s.feeds[d.Part(0)]
+	f := s.feeds[versionOf(d)]
 	if f == nil {
 		f = s.newFeed(d)
-		s.feeds[d.Part(0)] = f
+		s.feeds[versionOf(d)] = f
 	}
 	return f
 }

@@ -197,8 +197,8 @@ func (r *reading) currentLimits(ctx context.Context) (*shard.Destination, error)
 	if err != nil {
 		return nil, err
 	}
-	if d.Spec.Name != r.d.Spec.Name { // the subscription was deleted, and a new one has its name
-		return nil, r.d.Part(0).NotFound()
+	if err := r.s.checkSame(r.d, d); err != nil {
+		return nil, err
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

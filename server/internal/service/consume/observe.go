@@ -37,8 +37,14 @@ func (r *reading) observe(ctx context.Context, partition uint32, limits *shard.D
 		}
 		seen = &observation{view: view, applied: v.Applied, clock: v.Clock}
 		now = v.Now
-		r.observed[partition].Store(seen)
 		return nil
 	})
-	return seen, now, err
+	if err != nil {
+		return nil, 0, err
+	}
+	if err := r.checkCursor(ctx, last, seen.view.Cursor); err != nil {
+		return nil, 0, err
+	}
+	r.observed[partition].Store(seen)
+	return seen, now, nil
 }

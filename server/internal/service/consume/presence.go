@@ -64,7 +64,7 @@ func (s *Service) recordConsumers() {
 		if all {
 			due = time.Now().Add(noteEvery)
 		}
-		for sh, notes := range s.notes(all) {
+		for sh, notes := range s.notesByShard(all) {
 			proposeNotes(sh, notes, s.upgrader.Available(rules.GroupStatus))
 		}
 	}
@@ -91,15 +91,33 @@ func proposeNotes(sh *group.Shard, notes []*shard.NoteConsumers, withNames bool)
 	}
 }
 
-// notes returns the NoteConsumers commands to propose, by shard. They name new consumers and, if all is set, every
+// feedNote is the NoteConsumers command of one feed.
+type feedNote struct {
+	version versionID
+	shard   *group.Shard
+	command *shard.NoteConsumers
+}
+
+// notesByShard returns the commands to propose. It leaves out those of erased subscriptions, whose consumers would be
+// listed by a later subscription with the same name.
+func (s *Service) notesByShard(all bool) map[*group.Shard][]*shard.NoteConsumers {
+	byShard := map[*group.Shard][]*shard.NoteConsumers{}
+	for _, note := range s.notes(all) {
+		if s.checkNotErased(note.version) == nil {
+			byShard[note.shard] = append(byShard[note.shard], note.command)
+		}
+	}
+	return byShard
+}
+
+// notes returns the NoteConsumers commands of the feeds. They name new consumers and, if all is set, every
 // consumer that has called since it was last recorded. notes also drops idle consumers and feeds.
-func (s *Service) notes(all bool) map[*group.Shard][]*shard.NoteConsumers {
+func (s *Service) notes(all bool) (notes []feedNote) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
-	notes := map[*group.Shard][]*shard.NoteConsumers{}
-	for part, f := range s.feeds {
-		note := &shard.NoteConsumers{Part: part}
+	for version, f := range s.feeds {
+		note := &shard.NoteConsumers{Part: version.part}
 		for name, p := range f.consumers {
 			if p.reads > 0 {
 				p.lastCall = now
@@ -114,9 +132,9 @@ func (s *Service) notes(all bool) map[*group.Shard][]*shard.NoteConsumers {
 		}
 		if len(f.consumers) == 0 && f.reads == 0 {
 			f.stop()
-			delete(s.feeds, part)
+			delete(s.feeds, version)
 		} else if f.isGroup && len(note.Calls) > 0 {
-			notes[f.first] = append(notes[f.first], note)
+			notes = append(notes, feedNote{version: version, shard: f.first, command: note})
 		}
 	}
 	return notes

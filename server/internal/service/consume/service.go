@@ -52,7 +52,7 @@ type Service struct {
 	newConsumer chan struct{} // wakes recordConsumers when a consumer is not recorded yet; capacity 1
 
 	mu    sync.Mutex
-	feeds map[shard.Part]*feed
+	feeds map[versionID]*feed
 	reads int
 }
 
@@ -70,7 +70,7 @@ func New(
 		draining:    draining,
 		settling:    semaphore.NewWeighted(maxSettling),
 		newConsumer: make(chan struct{}, 1),
-		feeds:       map[shard.Part]*feed{},
+		feeds:       map[versionID]*feed{},
 	}
 	proc.Background.Go(s.recordConsumers)
 	return s

@@ -100,6 +100,7 @@ func (c *session) receive(ctx context.Context, m *sealanev1.ConsumeRequest) (err
 
 func (c *session) deliver(ctx context.Context, first *sealanev1.ConsumeRequest) error {
 	m := &sealanev1.ReadRequest{Name: first.GetName(), Consumer: first.GetConsumer(), TimeoutMs: proto.Uint32(5000)}
+	last := c.d
 	for {
 		for c.credit.Load() == 0 {
 			select {
@@ -115,7 +116,12 @@ func (c *session) deliver(ctx context.Context, first *sealanev1.ConsumeRequest) 
 		if err != nil {
 			return err
 		}
-		r.d = c.d // do not switch to a new subscription that has reused the name
+		// The call follows new versions of its subscription, but not a new subscription that has reused the name.
+		if err := c.s.checkSame(last, r.d); err != nil {
+			c.s.leave(r)
+			return err
+		}
+		last = r.d
 		out, err := r.lease(ctx)
 		c.s.leave(r)
 		c.credit.Add(-int64(len(out)))
