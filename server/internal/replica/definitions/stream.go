@@ -22,8 +22,9 @@ func (l *Lookup) readDefinition(ctx context.Context, key objectName) (*Definitio
 	if err != nil || !n.Live {
 		return nil, cmp.Or(err, key.notFound())
 	}
-	v, _, err := catalog.Newest(l.cache.groups.Control.State, key.namespace, n.Key)
-	if err != nil || v.Deleted {
+	// The state is no snapshot, so the deletion of the namespace may have removed the versions since the name was read.
+	v, ok, err := catalog.Newest(l.cache.groups.Control.State, key.namespace, n.Key)
+	if err != nil || !ok || v.Deleted {
 		return nil, cmp.Or(err, key.notFound())
 	}
 	return l.cache.decodeDefinition(v)
