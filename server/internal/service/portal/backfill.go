@@ -46,7 +46,7 @@ func (c *call) prepareBackfill(id string, p *sealanev1.Seek) error {
 		return fmt.Errorf("%w: %d earlier events at once, and there are %d since then; choose a later time",
 			apierr.ErrPortalLimit, most, events)
 	}
-	return c.limits.charge(c.link.Namespace, time.Now(),
+	return c.limits.charge(c.tenantID(), time.Now(),
 		max(time.Duration(events)*time.Second/time.Duration(rate), 2*time.Second))
 }
 

@@ -33,7 +33,7 @@ var (
 
 type allowanceKey struct {
 	allowance
-	namespace string
+	namespace string // see tenantID
 }
 
 // limits holds this node's in-memory state for enforcing the limits on portal links.
@@ -43,7 +43,7 @@ type limits struct {
 	mu        sync.Mutex
 	minute    time.Time
 	taken     map[allowanceKey]int // how often each action was performed in the current minute
-	busyUntil map[string]time.Time // by namespace: when its next backfill may start
+	busyUntil map[string]time.Time // by tenantID: when the namespace's next backfill may start
 }
 
 // lock serializes the creation of a namespace's endpoints on this node, so that no endpoint is added between counting
@@ -54,8 +54,12 @@ func (l *limits) lock(namespace string) (unlock func()) {
 	return mu.Unlock
 }
 
+// tenantID stands for the link's namespace in the limits. A later namespace with the same name has another ID, and so
+// is not charged for what this one has used.
+func (c *call) tenantID() string { return c.link.Namespace + "/" + c.tenant.CreationID() }
+
 func (c *call) take(a allowance) error {
-	return c.limits.take(allowanceKey{a, c.link.Namespace}, time.Now())
+	return c.limits.take(allowanceKey{a, c.tenantID()}, time.Now())
 }
 
 func (l *limits) take(key allowanceKey, now time.Time) error {
