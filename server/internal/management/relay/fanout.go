@@ -100,8 +100,8 @@ func (f *fanOut) step(ctx context.Context) (idle time.Duration, err error) {
 	return idle, err
 }
 
-// errConcurrentChange means that an entry was trimmed or erased while it was read without a snapshot. If the state is
-// really corrupt, the next step reports that, since it reads a snapshot.
+// errConcurrentChange means that an entry was trimmed or erased while it was read without a snapshot, or that the
+// whole partition was replaced. If the state is really corrupt, the next step reports that, since it reads a snapshot.
 var errConcurrentChange = errors.New("the entries changed while they were read")
 
 func (f *fanOut) stepOn(ctx context.Context, state shard.Reader, keys []string) (idle time.Duration, err error) {
@@ -143,6 +143,11 @@ func (f *fanOut) load(state shard.Reader, keys []string) (err error) {
 	before := f.p
 	if f.p, err = shard.OpenPartition(state, f.part); err != nil {
 		return err
+	}
+	// If no step ran between a stream's deletion and the reuse of its name, the offsets in memory are those of the
+	// deleted stream. Going on from there would skip the new stream's first entries.
+	if before != nil && before.Internal.ID != f.p.Internal.ID {
+		return errConcurrentChange
 	}
 	if len(f.subscribers) == 0 {
 		f.front = f.p.Head
