@@ -77,8 +77,7 @@ func (c *customer) newID() string {
 	return fmt.Sprint(c.name, "-", c.serial)
 }
 
-// signUp makes the namespace, its stream and its endpoints. The first word of an endpoint's name selects its receiver.
-func (c *customer) signUp() {
+func (c *customer) createNamespace() {
 	c.call("create the namespace", func(ctx context.Context) error {
 		_, err := c.load.client.Access().CreateNamespace(ctx, &sealanev1.CreateNamespaceRequest{
 			Name:          c.name,
@@ -88,6 +87,11 @@ func (c *customer) signUp() {
 		})
 		return err
 	})
+}
+
+// signUp makes the namespace, its stream and its endpoints. The first word of an endpoint's name selects its receiver.
+func (c *customer) signUp() {
+	c.createNamespace()
 	c.applyStream(oneOf(c.dice, 10*time.Second, 20*time.Second, longRetention))
 	for i := range 6 + c.dice.int(7) {
 		name := fmt.Sprint(oneOf(c.dice, "good", "good", "flaky", "sour"), "-", i)
@@ -256,15 +260,19 @@ func (c *customer) replaceStream() {
 	}
 }
 
+func (c *customer) deleteNamespace() {
+	c.count("delete the namespace")
+	request := &sealanev1.DeleteNamespaceRequest{Name: c.name, OperationId: c.newID(), Reason: "simulation"}
+	c.call("delete the namespace", func(ctx context.Context) error {
+		r, err := c.load.client.Access().DeleteNamespace(ctx, request)
+		return completed(r.GetOperation(), err)
+	})
+}
+
 // leave removes all payloads: with the namespace, or as the manual says to free space.
 func (c *customer) leave() {
 	if c.dice.int(3) == 0 {
-		c.count("delete the namespace")
-		request := &sealanev1.DeleteNamespaceRequest{Name: c.name, OperationId: c.newID(), Reason: "simulation"}
-		c.call("delete the namespace", func(ctx context.Context) error {
-			_, err := c.load.client.Access().DeleteNamespace(ctx, request)
-			return err
-		})
+		c.deleteNamespace()
 		return
 	}
 	c.applyStream(time.Second)

@@ -84,6 +84,7 @@ func (r *Run) performCustomers() {
 	sideBySide((*customer).leave)
 	r.awaitSpace()
 	r.space.returned = time.Since(began)
+	customers[0].reuseName()
 	r.compareDigests()
 	for _, c := range customers {
 		r.space.publishedBytes += c.publishedBytes
