@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/datadriven"
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -31,6 +32,8 @@ type fakeNode struct {
 	story   []*sealanev1.Operation            // the stages of the next operation, in order
 	known   map[string][]*sealanev1.Operation // by id
 	watched chan struct{}                     // closed by the first watch, which then blocks until it is cancelled; if nil, watches send the stages
+
+	refusals []string // the reasons with which the next calls of CreateOperation fail
 }
 
 // startFake serves a fake node for a test.
@@ -64,6 +67,15 @@ func (f *fakeNode) GetCluster(context.Context, *sealanev1.GetClusterRequest) (*s
 func (f *fakeNode) CreateOperation(_ context.Context, r *sealanev1.CreateOperationRequest) (*sealanev1.CreateOperationResponse, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if len(f.refusals) > 0 {
+		info := &errdetails.ErrorInfo{Reason: f.refusals[0]}
+		f.refusals = f.refusals[1:]
+		refusal, err := status.New(codes.Unavailable, "refused").WithDetails(info)
+		if err != nil {
+			return nil, err
+		}
+		return nil, refusal.Err()
+	}
 	if story := f.known[r.GetOperationId()]; story != nil {
 		return &sealanev1.CreateOperationResponse{Operation: story[len(story)-1]}, nil
 	}

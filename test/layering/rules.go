@@ -71,7 +71,7 @@ var rules = []rule{
 	{path: "api/...", may: []string{"api/..."}},
 	{path: "cmd/sealane/internal/powercut", may: []string{"..."}},
 	{path: "cmd/sealane/internal/svix", may: []string{"catalog", "internal/backoff", "internal/credential", "internal/stream", "client", "api/...", "cmd/sealane/internal/cli"}},
-	{path: "cmd/sealane/...", may: []string{"internal/durable", "internal/input", "internal/trust", "outbox", "internal/outboxrelay", "internal/stream", "server/...", "client", "sink", "api/...", "cmd/sealane/..."}},
+	{path: "cmd/sealane/...", may: []string{"internal/backoff", "internal/durable", "internal/input", "internal/trust", "outbox", "internal/outboxrelay", "internal/stream", "server/...", "client", "sink", "api/...", "cmd/sealane/..."}},
 	{path: "examples/...", may: []string{"outbox", "client", "api/gen/sealane/v1"}},
 	{path: "test/...", may: []string{"..."}},
 }

@@ -84,13 +84,11 @@ func Start(a *cli.App, cmd *cobra.Command, o Flags, req *sealanev1.CreateOperati
 	if req.OperationId == "" {
 		req.OperationId = client.NewKey()
 	}
-	var op *sealanev1.Operation
 	return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
-		resp, err := c.Control().CreateOperation(ctx, req)
+		op, err := create(ctx, c, req)
 		if err != nil {
 			return explainCreateError(a, req, err)
 		}
-		op = resp.GetOperation()
 		if p := req.GetReplay(); p != nil && p.GetVersion() == Pinned {
 			hintNewest(ctx, a, c, op.GetOperationId(), p)
 		}
@@ -210,12 +208,11 @@ func findOrCreate(
 	prefix := req.GetOperationId()
 	for try := 1; ; try++ {
 		req.OperationId = fmt.Sprint(prefix, "-", try)
-		found, err := c.Control().GetOperation(ctx, &sealanev1.GetOperationRequest{Id: req.GetOperationId()})
+		op, err := get(ctx, c, req.GetOperationId())
 		if status.Code(err) == codes.NotFound {
-			created, err := c.Control().CreateOperation(ctx, req)
-			return created.GetOperation(), err
+			return create(ctx, c, req)
 		}
-		if op := found.GetOperation(); err != nil || !ended(op.GetState()) || failureOf(op) == nil {
+		if err != nil || !ended(op.GetState()) || failureOf(op) == nil {
 			return op, err
 		}
 	}

@@ -31,22 +31,20 @@ func Run(
 	}
 	req.OperationId = id
 	req.Reason = why
-	resp, err := c.Control().CreateOperation(ctx, req)
+	op, err := create(ctx, c, req)
 	if err != nil {
 		return explainCreateError(a, req, err)
 	}
-	op := resp.GetOperation()
 	for pause := 20 * time.Millisecond; !ended(op.GetState()); pause = min(2*pause, time.Second) {
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
 			return fmt.Errorf("operation %s is %s and was not done within the timeout; it goes on", id, op.GetState())
 		}
-		got, err := c.Control().GetOperation(ctx, &sealanev1.GetOperationRequest{Id: id})
+		op, err = get(ctx, c, id)
 		if err != nil {
 			return err
 		}
-		op = got.GetOperation()
 	}
 	if err := rejection(op); err != nil {
 		return err

@@ -1,0 +1,32 @@
+package main
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+)
+
+func TestOperationOutlastsAnElection(t *testing.T) {
+	for _, line := range []string{"lane pause hook --reason r", "cluster transfer 1 --reason r"} {
+		addr := startFake(t, &fakeNode{
+			known:    map[string][]*sealanev1.Operation{},
+			story:    []*sealanev1.Operation{{State: sealanev1.OperationState_COMPLETED}},
+			refusals: []string{client.ReasonPeerFailed, client.ReasonNoLeader},
+		})
+		mustRun(t, addr, "", line)
+	}
+}
+
+func TestLaterRefusalDoesNotHideAnOpenOutcome(t *testing.T) {
+	refusals := slices.Repeat([]string{client.ReasonNoLeader}, 10)
+	refusals[0] = client.ReasonPeerFailed
+	addr := startFake(t, &fakeNode{refusals: refusals})
+	_, errOut, code := command(t, addr, "", "lane", "pause", "hook", "--reason", "r", "--timeout", "1s")
+	if code == cli.ExitDone || !strings.Contains(errOut, "repeating it with --operation-id") {
+		t.Errorf("exit %d, %s", code, errOut)
+	}
+}
