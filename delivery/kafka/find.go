@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -65,6 +66,11 @@ func (s *topic) findAttempt(ctx context.Context, id string, a delivery.UnknownAt
 	}
 	log := logID{topic: s.Identity(), partition: partition, epoch: s.partitions[partition].epoch}
 	search := s.searches.resume(searchID{log: log, delivery: id, attempt: a.Number, start: start})
+	if s.id == [16]byte{} && isFinished(a.ErrorClass) && search.pagesSince.IsZero() {
+		// Without a topic ID, a page from before the attempt may be of a deleted topic that had the same name. Such a
+		// page would hide the record, so a search that can prove absence uses only pages that are read from now on.
+		search.pagesSince = time.Now()
+	}
 	if err := s.advance(ctx, search); err != nil {
 		return delivery.Finding{}, err
 	}
@@ -100,7 +106,7 @@ func (s *topic) advance(ctx context.Context, search *search) error {
 	end := int64(-1) // the high watermark; -1 until the broker has been asked
 	bytes, memory := 0, 0
 	for search.found == nil && bytes < probeBytes && memory < probeMemory {
-		p := s.searches.pageAt(search.log, search.next)
+		p := s.searches.nextPage(search)
 		if p == nil {
 			var err error
 			if end < 0 {

@@ -79,7 +79,9 @@ func (s *topic) releaseProbeResources() {
 }
 
 // offsetAt asks one broker for an offset of a partition.
-func (s *topic) offsetAt(ctx context.Context, address string, partition int32, q offsetQuery) (offset int64, err error) {
+func (s *topic) offsetAt(
+	ctx context.Context, address string, partition int32, q offsetQuery,
+) (offset int64, err error) {
 	err = s.withReader(ctx, address, func(c *conn) error {
 		answers, err := s.listOffsets(ctx, c, q, partition)
 		if err == nil {

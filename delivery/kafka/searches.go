@@ -67,6 +67,8 @@ type search struct {
 	leaderEnd int64
 	cut       bool // the leader's log was then shorter than the part that had been searched
 	probedAt  time.Time
+	// pagesSince is the earliest reading time of a page that the search may use. It is zero if any page will do.
+	pagesSince time.Time
 }
 
 // pass moves the search to the end of a page, if the page has the search's next offset.
@@ -110,10 +112,10 @@ func (all *searches) resume(id searchID) *search {
 
 func (all *searches) end(s *search) { delete(all.open, s.searchID) }
 
-// pageAt returns a remembered page that has an offset, or nil.
-func (all *searches) pageAt(log logID, offset int64) *page {
+// nextPage returns a remembered page with which a search can go on, or nil.
+func (all *searches) nextPage(s *search) *page {
 	for _, p := range all.pages {
-		if p.has(log, offset) {
+		if p.has(s.log, s.next) && !p.readAt.Before(s.pagesSince) {
 			return p
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -123,6 +124,23 @@ func TestKafkaLogThatShrankProvesNothing(t *testing.T) {
 	}
 	shrunk.Store(true)
 	unknown.wantDoubt("has lost records")
+}
+
+// Before Kafka 2.8 a topic has no ID, so the pages that were read from a deleted topic seem to be of its successor.
+func TestKafkaPagesOfADeletedTopicProveNothing(t *testing.T) {
+	t.Parallel()
+	k := startKafkaStandIn(t, kafkaProtocols()["2.2"].versions, kfake.NumBrokers(1))
+	k.delete()
+	k.shape.replicas = [][]int32{{0}}
+	k.create()
+	s := newSender(t, k.open(loopback()))
+	stored := s.admit("stored", 1)
+	s.admit("old", 1).want("KA1").wantFinding(policy.ProbeFound, "")
+
+	k.delete()
+	k.create()
+	stored.want("KA1").outcome.Evidence.ErrorClass = deposed
+	stored.wantFinding(policy.ProbeFound, "")
 }
 
 // reportLogEnd makes the stand-in give an offset as the end of its log while a condition holds.

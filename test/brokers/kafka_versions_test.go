@@ -136,6 +136,12 @@ func TestKafkaSecondImplementation(t *testing.T) {
 	}
 }
 
+func TestKafkaPortOfAControllerIsNamed(t *testing.T) {
+	t.Parallel()
+	k := startKafkaStandIn(t, limitedTo(kversion.V3_6_0(), map[kmsg.Key]int16{kmsg.Produce: -1}))
+	newSender(t, k.open(loopback())).wantRefusal("is this the port of a controller?")
+}
+
 func TestKafkaUpgradeKeepsTheIdentity(t *testing.T) {
 	t.Parallel()
 	connect := func(options ...kfake.Opt) (string, delivery.ObservedConn) {
