@@ -34,7 +34,7 @@ import (
 
 const (
 	// untriedScan is how many due messages a trial searches, from each end, for one that has never been attempted. It
-	// also bounds the search for a test message.
+	// also bounds the search for a test message among the messages with the same due time.
 	untriedScan = 1024
 	// trialScan is how many entries of the due index chooseLatest reads at a time, and how many chooseTrial reads from
 	// the earliest end if it does not prefer untried messages.
@@ -64,6 +64,7 @@ type trialState struct {
 	// testMessage is the message with the attribute shard.AttributeTest that is to be the next trial. It is zero if
 	// there is none.
 	testMessage shard.Ref
+	testDue     policy.Time // when testMessage is due, which is its place in the due index
 }
 
 // choose returns the item that a target should claim next. The target's window must have an item that is due. A nil
@@ -210,14 +211,13 @@ func (h *Host) leastTriedExport(t *target, entries []shard.DueItem) (*item, erro
 	return t.win.heap[0], nil
 }
 
-// testItem returns the item of the test message that waits for a trial, or nil. A test message has just been submitted,
-// so only the latest untriedScan entries of the due work are searched. If more work than that has become due after it,
-// the test message is not found, and loses its priority when another message is claimed as the trial.
+// testItem returns the item of the test message that waits for a trial, or nil. The search goes back from the test
+// message's due time, so that work which has become due since then cannot hide the test message.
 func (h *Host) testItem(t *target) (*item, error) {
 	if t.trials.testMessage == (shard.Ref{}) {
 		return nil, nil
 	}
-	latest, err := shard.ScanLatestDue(h.opt.Store.Reader(), t.lane.id, t.id, h.stamp, untriedScan)
+	latest, err := shard.ScanLatestDue(h.opt.Store.Reader(), t.lane.id, t.id, t.trials.testDue, untriedScan)
 	if err != nil {
 		return nil, err
 	}
@@ -340,6 +340,7 @@ func (t *target) noteArrival(e *shard.Effect, now policy.Time) {
 	}
 	if slices.Contains(e.Submit.Attributes, shard.Attribute{Name: shard.AttributeTest, Value: "true"}) {
 		t.trials.testMessage = e.Ref
+		t.trials.testDue = e.Due
 		t.endDialBackoff()
 	}
 }
