@@ -145,9 +145,9 @@ func (h *Host) examinePoked() {
 			t.why = WhySending
 			h.fair.Activate(t.lane.name.Namespace, t.fairID, 1)
 		}
-		if len(h.poked) == len(poked) {
+		if len(h.poked) >= len(poked) {
 			// Checking a target can mark targets as changed again, which adds them to h.poked. This round has marked
-			// exactly as many targets as it checked, so further rounds might repeat for ever. The marked targets wait
+			// at least as many targets as it checked, so further rounds might repeat for ever. The marked targets wait
 			// for the next turn of the Host's loop instead.
 			h.turnAgain = true
 			return
