@@ -116,13 +116,12 @@ func (c *Coordinator) finished(ctx context.Context, e runResult, cancel context.
 	x := c.running[e.id]
 	if x.queued {
 		c.queue.ended(x.order.Work.Namespace, x.sequence, e.err == nil)
-		if e.err == nil {
-			c.Poke() // another queued operation may have waited for this one
-		}
-	} else if e.err == nil && x.order.Work.Kind == controlops.DeleteNamespace {
-		c.Poke() // only a limited number of deletions run at a time, so another may be waiting
-	} else if e.err == nil && len(c.held) > 0 {
-		c.Poke() // a later operation on the same destination may be waiting
+	}
+	// Only a limited number of queued operations and of deletions run at a time, and a held target waits for an earlier
+	// operation on its destination.
+	othersMayWait := x.queued || x.order.Work.Kind == controlops.DeleteNamespace || len(c.held) > 0
+	if e.err == nil && othersMayWait {
+		c.Poke()
 	}
 	delete(c.running, e.id)
 	c.held = slices.DeleteFunc(c.held, func(t *target) bool { return t.run == x })
