@@ -30,6 +30,7 @@ func TestTrace(t *testing.T) {
 		"later changes": firstRefusalCounts, "name used again": traceOfARecreatedGroup,
 		"push name used again": traceOfARecreatedSubscription, "seek after a restore": traceOfASeekAfterARestore,
 		"pauses": traceNamesAPause, "seeks": traceNamesTheSeekThatSkipped,
+		"cancellation and seeks": traceNamesACancellationBeforeSeeks,
 	} {
 		scenarios[name] = func(s *streamer) { scenario(s, newReceiver(s.t)) }
 	}
@@ -374,6 +375,21 @@ func traceNamesTheSeekThatSkipped(s *streamer, _ *receiver) {
 		}
 		s.contains(fmt.Sprint(c.seeks), s.traces(event.EventId)[0].Fates[0].Explanation, fmt.Sprintf("seek-%d-%d", round, c.skipped))
 	}
+}
+
+func traceNamesACancellationBeforeSeeks(s *streamer, _ *receiver) {
+	s.put("streams/jobs", `{}`)
+	s.put("subscriptions/workers", `{"stream": "jobs"}`)
+	s.publish("jobs", "earlier")
+	event := s.publish("jobs", "x")
+	s.operate(`"cancel_messages": {"subscription": "workers"}`)
+	afterTwoSeeks := func() string {
+		s.operate(fmt.Sprintf(`"seek": {"subscription": "workers", "to": %q}`, event.EntryId))
+		s.operate(`"seek": {"subscription": "workers", "to": "end"}`)
+		return s.traces(event.EventId)[0].Fates[0].Explanation
+	}
+	s.contains("after forward seeks", afterTwoSeeks(), "(cancel_messages) or by the operation")
+	s.equal("the cancellation counts after a seek back", strings.Contains(afterTwoSeeks(), "cancel_messages"), false)
 }
 
 // skipsSurviveARestore has one endpoint in its stream's shard, and others with lanes in all shards.

@@ -265,7 +265,7 @@ func (a *absence) otherCauses() (skippedBy string, removable bool, err error) {
 		slices.SortFunc(a.operations, func(x, y catalog.Operation) int { return cmp.Compare(x.Sequence, y.Sequence) })
 	}
 	removable = a.now.Sub(a.id.PublishedAt()) >= min(lanes.Spec.Retention, lanes.Spec.DeadLetter.Retention)
-	unread := true
+	var skips skipHistory
 	for i := range a.operations {
 		o := &a.operations[i]
 		if o.Work == nil || o.Work.DryRun || a.precedesEvent(o) {
@@ -274,14 +274,43 @@ func (a *absence) otherCauses() (skippedBy string, removable bool, err error) {
 		scope := o.Work.OnDestination()
 		covers := scope == "" || scope == lanes.Spec.Name || scope == a.streamKey
 		removable = removable || covers && o.Work.Kind == controlops.Purge && mayHaveApplied(o)
-		if _, before := a.seekOf(o); before {
-			unread = true
-		} else if unread && a.maySkip(o) {
-			unread = false
-			skippedBy = fmt.Sprintf("the operation %s (%s)", convert.PublicOperationID(o.ID), o.Kind)
+		switch past, before := a.seekOf(o); {
+		case before:
+			skips.settled = false
+		case past:
+			if a.id.Entry().Offset <= a.cursor.Internal.Origin {
+				skips.note(o)
+			}
+			skips.cancellation = "" // from here, a seek to before the event certainly goes back
+		case a.maySkip(o):
+			skips.note(o)
 		}
 	}
-	return skippedBy, removable, err
+	return skips.cause, removable, err
+}
+
+// skipHistory follows a subscription's operations in their order, to find the one that has skipped an event.
+//
+// A seek ends a cancellation only if it moves the cursor back, and nothing records where the cursor was. So after a
+// seek to before the event, a cancellation remains a possible cause beside the next operation that skips the event.
+type skipHistory struct {
+	cause        string
+	settled      bool   // no seek has put the cursor before the event since cause was set
+	cancellation string // the first cancellation that may still hold, or ""
+}
+
+// note records an operation that skips the event, unless an earlier operation has done that.
+func (h *skipHistory) note(o *catalog.Operation) {
+	if h.settled {
+		return
+	}
+	h.settled = true
+	h.cause = fmt.Sprintf("the operation %s (%s)", convert.PublicOperationID(o.ID), o.Kind)
+	if h.cancellation != "" {
+		h.cause = h.cancellation + " or by " + h.cause
+	} else if o.Work.Kind == controlops.CancelMessages {
+		h.cancellation = h.cause
+	}
 }
 
 func (a *absence) precedesEvent(o *catalog.Operation) bool {
@@ -315,13 +344,10 @@ func (a *absence) seekOf(o *catalog.Operation) (past, before bool) {
 	return past, !past
 }
 
+// maySkip reports whether an operation is a cancellation, or a resume with skip_missed, that covers the event.
 func (a *absence) maySkip(o *catalog.Operation) bool {
 	at, w, published := a.id.Entry(), o.Work, a.id.PublishedAt()
-	switch w.Kind {
-	case controlops.Seek:
-		past, _ := a.seekOf(o)
-		return past && at.Offset <= a.cursor.Internal.Origin
-	case controlops.CancelMessages:
+	if w.Kind == controlops.CancelMessages {
 		f := &w.Filter
 		inTime := published >= f.FailedAfter && (f.FailedBefore == 0 || published < f.FailedBefore)
 		ofType := f.EventType == "" || a.entry == nil || stream.TypeMatches(f.EventType, a.entry.EventType)
