@@ -101,7 +101,8 @@ func (d directory) publish(_ context.Context, _ string, manifest []byte) error {
 	}
 	// The directory's own name must be durable before an older backup is removed in its favour. A parent directory that
 	// this process may not read is tolerated.
-	if err := durable.SyncDir(filepath.Dir(filepath.Clean(string(d)))); err != nil && !errors.Is(err, fs.ErrPermission) {
+	parent := filepath.Dir(filepath.Clean(string(d)))
+	if err := durable.SyncDir(parent); err != nil && !errors.Is(err, fs.ErrPermission) {
 		return err
 	}
 	if err := os.Rename(temp, final); err != nil {

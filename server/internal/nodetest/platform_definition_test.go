@@ -19,7 +19,6 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/server/backup"
 )
 
 const catalogBody = `"event_types": [
@@ -475,16 +474,14 @@ func platformOrigins(c *platformCase) {
 func TestPlatformSurvivesARestore(t *testing.T) {
 	t.Parallel()
 	testnode.Simulate(t, func(t *testnode.T) {
-		s, dir := newStreamer(t, t.StartNode()), t.TempDir()
+		s := newStreamer(t, t.StartNode())
 		get := func(query string) *sealanev1.Platform {
 			return rest(s, &sealanev1.Platform{}, "GET platform"+query, "")
 		}
 		s.put("platform", "{"+catalogBody+"}")
 		s.put("platform", `{"endpoint_defaults": {"http": {"timeout": "7s"}}}`)
 		first, second := get("?version=1"), get("")
-		_, err := backup.Take(t.Context(), s.node().cluster, dir, backup.TakeOptions{})
-		t.Must(err)
-		s, _ = restoreAlone(t, dir)
+		s = s.backUpAndRestore()
 		s.equal("both versions", []bool{proto.Equal(first, get("?version=1")), proto.Equal(second, get(""))}, "[true true]")
 		s.equal("the next version", rest(s, &sealanev1.ApplyPlatformResponse{}, "PUT platform", "{}").Version, 3)
 	})

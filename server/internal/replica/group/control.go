@@ -217,8 +217,14 @@ func (c *Control) Refresh(ctx context.Context) error {
 // client tries another node.
 func (c *Control) Confirm(ctx context.Context) error {
 	err := c.Refresh(ctx)
+	return BarrierError(ctx, err, "this node has not caught up with the control group")
+}
+
+// BarrierError converts the timeout of a linearizable read into replication.ErrBarrier with the given detail, unless
+// the caller's own context has ended.
+func BarrierError(ctx context.Context, err error, detail string) error {
 	if ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("%w: this node has not caught up with the control group", replication.ErrBarrier)
+		return fmt.Errorf("%w: %s", replication.ErrBarrier, detail)
 	}
 	return err
 }

@@ -14,7 +14,6 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/policy"
-	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/config"
 	"github.com/sealane/sealane/server/internal/base/process"
@@ -182,13 +181,9 @@ func (rd *Reader) LocalView(ctx context.Context, r *group.Replica, w Need) (v *V
 	return v, pending, nil
 }
 
-// readError converts the timeout of a linearizable read into replication.ErrBarrier, unless the caller's own context
-// has ended.
+// readError is group.BarrierError for the read of a shard.
 func readError(ctx context.Context, err error) error {
-	if ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("%w: no leader confirmed itself in time", replication.ErrBarrier)
-	}
-	return err
+	return group.BarrierError(ctx, err, "no leader confirmed itself in time")
 }
 
 // RemoteView reads a replica on another node: the leader if it is known, else any that answers.

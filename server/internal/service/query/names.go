@@ -44,7 +44,8 @@ func (s *Service) SearchNames(
 func (s *Service) destinationsByPrefix(
 	ctx context.Context, prefix, after string, limit int,
 ) ([]catalog.Version, error) {
-	page, err := catalog.List(s.groups.Control.State, auth.NamespaceOf(ctx), max(after, request.BeforePrefix(prefix)), limit)
+	after = max(after, request.BeforePrefix(prefix))
+	page, err := catalog.List(s.groups.Control.State, auth.NamespaceOf(ctx), after, limit)
 	return slices.DeleteFunc(page, func(v catalog.Version) bool { return !strings.HasPrefix(v.Spec.Name, prefix) }), err
 }
 
