@@ -93,6 +93,15 @@ func (c *customer) ensureEndpoint(ctx context.Context, e *endpoint, lost *losses
 	if c.dryRun {
 		return moved, nil
 	}
+	ofPlatform := platformHeaders(have, parts.supplied)
+	marks := have.GetLabels()[catalog.CustomerHeadersLabel]
+	if marks != "" && len(d.GetHttp().GetSecretHeaders()) > len(ofPlatform) {
+		// An unchanged header keeps its ciphertext, and so its mark. Dropping the marks and setting them again would
+		// add two versions to an unchanged endpoint.
+		d.Labels[catalog.CustomerHeadersLabel] = marks
+	}
+	// A cancelled write may still take effect, so an aborted import finishes this endpoint, and counts it.
+	ctx = context.WithoutCancel(ctx)
 	if err := c.apply(ctx, name, d, have.GetVersion(), lost); err != nil || len(d.GetHttp().GetSecretHeaders()) == 0 {
 		return moved, err
 	}
@@ -100,7 +109,7 @@ func (c *customer) ensureEndpoint(ctx context.Context, e *endpoint, lost *losses
 	if err != nil {
 		return 0, err
 	}
-	return moved, c.markHeaders(ctx, stored, platformHeaders(have, parts.supplied))
+	return moved, c.markHeaders(ctx, stored, ofPlatform)
 }
 
 // suppliedHeaders returns the secret headers of an imported endpoint whose values Svix hides. Somebody has set them

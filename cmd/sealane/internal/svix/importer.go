@@ -236,6 +236,7 @@ func (im *importer) ensureNamespace(
 	if im.dryRun {
 		return result, nil
 	}
-	_, err = call(ctx, im, im.to.Access().CreateNamespace, create)
+	// A cancelled write may still take effect, so an aborted import waits for the answer, and counts the application.
+	_, err = call(context.WithoutCancel(ctx), im, im.to.Access().CreateNamespace, create)
 	return result, err
 }

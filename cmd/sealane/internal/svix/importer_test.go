@@ -1,0 +1,73 @@
+package svix
+
+import (
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+)
+
+// abortingNode aborts the import while it creates a namespace.
+type abortingNode struct {
+	sealanev1.UnimplementedAccessServiceServer
+	abort func()
+}
+
+func (abortingNode) GetNamespace(
+	context.Context, *sealanev1.GetNamespaceRequest,
+) (*sealanev1.GetNamespaceResponse, error) {
+	return nil, status.Error(codes.NotFound, "no such namespace")
+}
+
+func (n abortingNode) CreateNamespace(
+	_ context.Context, r *sealanev1.CreateNamespaceRequest,
+) (*sealanev1.CreateNamespaceResponse, error) {
+	n.abort()
+	return &sealanev1.CreateNamespaceResponse{Namespace: &sealanev1.Namespace{Name: r.GetName()}}, nil
+}
+
+func TestAbortedImportCountsWhatItHasMoved(t *testing.T) {
+	ctx, abort := context.WithCancel(t.Context())
+	defer abort()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	node := grpc.NewServer()
+	sealanev1.RegisterAccessServiceServer(node, abortingNode{abort: abort})
+	go node.Serve(listener)
+	defer node.Stop()
+	c, err := client.Dial(listener.Addr().String(), client.Options{FailFast: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+
+	from := &account{http: &http.Client{Transport: &script{`200 {"data": [], "done": true}`}}}
+	im := &importer{from: from, to: c, timeout: time.Minute, report: newReport(&cli.App{Err: io.Discard})}
+	err = im.moveApplication(ctx, &application{ID: "acme"}, &sealanev1.CreateNamespaceRequest{Name: "acme"}, nil)
+	if got := im.report.counts[applications].Moved; got != 1 {
+		t.Errorf("%d applications count as moved, want 1; the error is %v", got, err)
+	}
+}
+
+func TestProgressCountsInWords(t *testing.T) {
+	var shown strings.Builder
+	r := newReport(&cli.App{Err: &shown})
+	r.add(applications, moved, "application acme", nil)
+	r.waiting("503", time.Second)
+	if want := "1 application and 0 endpoints so far"; !strings.Contains(shown.String(), want) {
+		t.Errorf("got %q, want %q", &shown, want)
+	}
+}
