@@ -30,3 +30,15 @@ func TestLaterRefusalDoesNotHideAnOpenOutcome(t *testing.T) {
 		t.Errorf("exit %d, %s", code, errOut)
 	}
 }
+
+func TestWatchShowsProgressOutsideATerminal(t *testing.T) {
+	story := []*sealanev1.Operation{
+		{OperationId: "op", State: sealanev1.OperationState_APPLYING},
+		{OperationId: "op", State: sealanev1.OperationState_COMPLETED},
+	}
+	addr := startFake(t, &fakeNode{known: map[string][]*sealanev1.Operation{"op": story}})
+	out, errOut, code := command(t, addr, "", "operation", "watch", "op")
+	if code != cli.ExitDone || errOut != "  APPLYING\n" || strings.Contains(out, "APPLYING") {
+		t.Errorf("exit %d, output %q, standard error %q", code, out, errOut)
+	}
+}

@@ -110,7 +110,7 @@ func Start(a *cli.App, cmd *cobra.Command, o Flags, req *sealanev1.CreateOperati
 		fmt.Fprintf(a.Err, "operation %s registered; it goes on if you leave\n", op.GetOperationId())
 		waiting, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
 		defer stop()
-		return follow(waiting, a, c, op)
+		return follow(waiting, a, c, op, a.StatusLine)
 	})
 }
 
@@ -170,8 +170,10 @@ func printRegistered(a *cli.App, op *sealanev1.Operation) error {
 
 // follow shows an operation's progress on standard error until it is done, and then its result. Cancelling ctx ends
 // only the wait.
-func follow(ctx context.Context, a *cli.App, c *client.Client, op *sealanev1.Operation) error {
-	op, err := awaitEnd(ctx, a, c, op, a.StatusLine)
+func follow(
+	ctx context.Context, a *cli.App, c *client.Client, op *sealanev1.Operation, show func(progress string),
+) error {
+	op, err := awaitEnd(ctx, a, c, op, show)
 	if err != nil {
 		return err
 	}
@@ -188,16 +190,21 @@ func Complete(
 	if err != nil {
 		return nil, err
 	}
-	show := a.StatusLine
-	if !cli.IsTerminal(a.Err) { // without a status line, print each change so that a log shows the wait
-		show = func(text string) { fmt.Fprintln(a.Err, "  "+text) }
-	}
 	if !ended(op.GetState()) {
-		if op, err = awaitEnd(ctx, a, c, op, show); err != nil {
+		if op, err = awaitEnd(ctx, a, c, op, progressPrinter(a)); err != nil {
 			return nil, err
 		}
 	}
 	return op, failureOf(op)
+}
+
+// progressPrinter shows progress in the status line. Outside a terminal it prints a line for each change, so that a log
+// shows the wait.
+func progressPrinter(a *cli.App) func(progress string) {
+	if cli.IsTerminal(a.Err) {
+		return a.StatusLine
+	}
+	return func(progress string) { fmt.Fprintln(a.Err, "  "+progress) }
 }
 
 func findOrCreate(

@@ -140,16 +140,15 @@ func fileErasureText(e *sealanev1.FileErasure) string {
 func operationWatch(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "watch ID", Short: "Follow an operation until it is done", Args: cli.Args("ID"),
-		Long: "Shows progress on a terminal, then the result. The exit code is that of the command that started the\n" +
-			"operation. With --output json it " +
-			"prints a line for each change.",
+		Long: "Shows progress on standard error, then the result. The exit code is that of the command that started\n" +
+			"the operation. With --output json it prints a line for each change.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
 			defer stop()
 			return a.Dial(cmd, func(c *client.Client) error {
 				op := &sealanev1.Operation{OperationId: args[0]}
 				if !a.JSON() {
-					return follow(ctx, a, c, op)
+					return follow(ctx, a, c, op, progressPrinter(a))
 				}
 				for now, err := range c.WatchOperation(ctx, args[0]) {
 					if err != nil && ctx.Err() != nil {
