@@ -24,6 +24,7 @@ func TestRejectedOperationHasAdviceForItsKind(t *testing.T) {
 		{cancel, "TOO_LATE", "in flight or uncertain"},
 		{cancel, "SUBSCRIPTION_NOT_FOUND", "sealane subscription list"},
 		{replay, "SUBSCRIPTION_NOT_FOUND", "a deleted group"},
+		{replay, "TOO_MANY_OPERATIONS", "sealane operation list"},
 	} {
 		refusal, err := status.New(codes.FailedPrecondition, "refused").WithDetails(&errdetails.ErrorInfo{Reason: c.reason})
 		if err != nil {

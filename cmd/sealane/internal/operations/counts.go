@@ -138,12 +138,10 @@ func printDetails(a *cli.App, op *sealanev1.Operation) {
 	}
 	reasons(tense, (*sealanev1.OperationTarget).GetMatchedReasons)
 	reasons("left", (*sealanev1.OperationTarget).GetRefusals)
-	left := counts(op, (*sealanev1.OperationTarget).GetRefusals)
 	// The advice for a rejected operation is printed with its error.
-	if len(left) > 0 && op.GetState() != sealanev1.OperationState_REJECTED {
-		reason := left[0].GetReason()
-		if try := cmp.Or(adviceForKind(op, reason), cli.ReasonAdvice(reason)); try != "" {
-			fmt.Fprintf(w, "  %-8s %s\n", "try", a.Advice(try))
+	if op.GetState() != sealanev1.OperationState_REJECTED {
+		for i, try := range adviceForRefusals(op) {
+			fmt.Fprintf(w, "  %-8s %s\n", cli.FirstLabel(i, "try"), a.Advice(try))
 		}
 	}
 	if p.GetSkipped() > 0 && op.GetErase() != nil {
@@ -169,6 +167,24 @@ func printDetails(a *cli.App, op *sealanev1.Operation) {
 			missing++
 		}
 	}
+}
+
+// adviceForRefusals returns the advice for each kind of an operation's refusals, the commonest first. If there are
+// several kinds, each advice begins with its reason.
+func adviceForRefusals(op *sealanev1.Operation) (list []string) {
+	refusals := counts(op, (*sealanev1.OperationTarget).GetRefusals)
+	for _, refusal := range refusals {
+		reason := refusal.GetReason()
+		try := cmp.Or(adviceForKind(op, reason), cli.ReasonAdvice(reason))
+		if try == "" {
+			continue
+		}
+		if len(refusals) > 1 {
+			try = reason + ": " + try
+		}
+		list = append(list, try)
+	}
+	return list
 }
 
 func printSample(w io.Writer, op *sealanev1.Operation) {

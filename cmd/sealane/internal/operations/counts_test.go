@@ -62,3 +62,20 @@ func TestCancelledWorkDoesNotLookComplete(t *testing.T) {
 		}
 	}
 }
+
+func TestEachKindOfRefusalGetsAdvice(t *testing.T) {
+	refusals := []*sealanev1.OperationCount{
+		{Reason: "ALLOW_DUPLICATE_REQUIRED", Count: 2}, {Reason: "SUBSCRIPTION_NOT_FOUND", Count: 1},
+	}
+	var out strings.Builder
+	printDetails(&cli.App{Out: &out}, &sealanev1.Operation{
+		State:      sealanev1.OperationState_COMPLETED_WITH_OUTSTANDING,
+		Parameters: &sealanev1.Operation_Replay{Replay: &sealanev1.Replay{}},
+		Targets:    []*sealanev1.OperationTarget{{Refusals: refusals}},
+	})
+	for _, want := range []string{"--allow-duplicate", "a deleted group"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("%q is missing in\n%s", want, &out)
+		}
+	}
+}
