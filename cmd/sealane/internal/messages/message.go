@@ -57,6 +57,7 @@ func messageGet(a *cli.App) *cobra.Command {
 				now := readAt(resp.GetRead(), a.Now())
 				history := historyPrinter{w: a.Out, now: now, m: resp.GetMessage(), addr: a.AddrFlag()}
 				history.probe = nextProbe(ctx, c, history.m)
+				history.destinationDeleted = lostItsDestination(ctx, c, history.m)
 				history.printHistory()
 				return nil
 			})
@@ -66,6 +67,14 @@ func messageGet(a *cli.App) *cobra.Command {
 	c.Flags().StringVar(&payload, "payload-to", "",
 		"write only the payload, unchanged, to this file; - is standard output")
 	return c
+}
+
+// lostItsDestination reports whether a message has ended undelivered, and its destination is known to be deleted.
+func lostItsDestination(ctx context.Context, c *client.Client, m *sealanev1.Message) bool {
+	if !terminal(m.GetState()) || m.GetState() == sealanev1.GenerationState_DELIVERED {
+		return false
+	}
+	return cli.UnknownDestination(ctx, c, m.GetDestination()) != nil
 }
 
 // readAt returns the time of a read: the shard's clock, or this machine's if that is later or the node sent none.

@@ -21,6 +21,8 @@ type historyPrinter struct {
 	m     *sealanev1.Message
 	addr  string // the connection flags for suggested commands
 	probe string // when the receiver is next probed, or ""
+
+	destinationDeleted bool
 }
 
 func (s *historyPrinter) line(format string, args ...any) { fmt.Fprintf(s.w, format+"\n", args...) }
@@ -307,6 +309,10 @@ func (s *historyPrinter) safe() {
 		replay := (state != sealanev1.GenerationState_CANCELLED || s.endedBefore()) &&
 			s.m.GetReason() != sealanev1.TerminalReason_LANE_CLOSED &&
 			s.m.GetPayloadRemovedAt() == nil
+		if s.destinationDeleted && s.m.GetErasedAt() == nil {
+			s.line("Its destination was deleted. Nothing can be sent until you apply %s again.",
+				cli.Printable(s.m.GetDestination()))
+		}
 		switch risk := s.m.GetPossibleDuplicate() || s.mayHaveArrived(); {
 		case s.m.GetErasedAt() != nil:
 			s.line("Nothing can be done: its entry was erased.")

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
@@ -20,7 +22,7 @@ const maxHinted = 20
 // hintNewest warns if a replay uses the destination version that failed although a newer one exists. The operation is
 // already registered, so a failed read gives no hint and no error.
 func hintNewest(ctx context.Context, a *cli.App, c *client.Client, operation string, p *sealanev1.Replay) {
-	newest := map[string]uint32{}
+	newest := map[string]*sealanev1.Destination{}
 	for _, m := range replayedMessages(ctx, c, p) {
 		name := m.GetDestination()
 		if stream.IsSubscription(name) {
@@ -31,18 +33,36 @@ func hintNewest(ctx context.Context, a *cli.App, c *client.Client, operation str
 			if err != nil {
 				return
 			}
-			newest[name] = resp.GetDestination().GetVersion()
-			if resp.GetDestination().GetFollowNewest() {
-				newest[name] = 0 // with follow_newest, a replay uses the newest version anyway
-			}
+			newest[name] = resp.GetDestination()
 		}
-		if v := m.GetDestinationVersion(); v < newest[name] && !replayedByAnother(ctx, c, m, operation) {
+		v := m.GetDestinationVersion()
+		if isOutdated(ctx, c, v, newest[name]) && !replayedByAnother(ctx, c, m, operation) {
 			fmt.Fprintf(a.Err,
 				"%s keeps version %d of %s, and its URL; the newest is %d: replay with --version latest to use that\n",
-				m.GetMessageId(), v, cli.Printable(name), newest[name])
+				m.GetMessageId(), v, cli.Printable(name), newest[name].GetVersion())
 			return
 		}
 	}
+}
+
+// isOutdated reports whether a replay under a version would miss a change that the newest version has.
+func isOutdated(ctx context.Context, c *client.Client, version uint32, newest *sealanev1.Destination) bool {
+	// With follow_newest, a replay uses the newest version anyway.
+	if version >= newest.GetVersion() || newest.GetFollowNewest() {
+		return false
+	}
+	req := &sealanev1.GetDestinationRequest{Name: newest.GetName(), Version: version}
+	found, _ := c.Destinations().GetDestination(ctx, req)
+	pinned := found.GetDestination()
+	if pinned == nil {
+		return true
+	}
+	// Switching a destination off or on makes a version, but changes nothing in the requests.
+	pinned.SwitchedOff = newest.SwitchedOff
+	pinned.Version = newest.Version
+	pinned.CreatedAt = newest.CreatedAt
+	pinned.CreatedBy = newest.CreatedBy
+	return !proto.Equal(pinned, newest)
 }
 
 // replayedByAnother reports whether a different operation has already replayed a dead letter, so that this operation
@@ -113,4 +133,18 @@ func noteUnrelayed(ctx context.Context, a *cli.App, c *client.Client, destinatio
 	if s := found.GetSubscription(); s.GetDestination() == destination && s.GetLag() > 0 {
 		fmt.Fprintf(a.Err, "not examined: %d that still wait in the stream, and are not messages yet\n", s.GetLag())
 	}
+}
+
+// noteSwitchedOff says that a destination is switched off, which a resume does not change. It says nothing if the read
+// fails.
+func noteSwitchedOff(ctx context.Context, a *cli.App, c *client.Client, destination string) {
+	found, _ := c.Destinations().GetDestination(ctx, &sealanev1.GetDestinationRequest{Name: destination})
+	if found.GetDestination().GetSwitchedOff() {
+		fmt.Fprintln(a.Err, switchedOffText(a, destination))
+	}
+}
+
+func switchedOffText(a *cli.App, destination string) string {
+	return fmt.Sprintf("%s is switched off; nothing is sent until `sealane destination on %[1]s%s`",
+		destination, a.AddrFlag())
 }

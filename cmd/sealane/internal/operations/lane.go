@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -432,7 +433,13 @@ func gateCommand(
 				if dryRun {
 					return PlanGate(ctx, a, c, verb, args[0], one)
 				}
-				return Run(ctx, a, c, operation, why, build(args[0], one), "lane "+args[0]+": "+done)
+				req := build(args[0], one)
+				err := Run(ctx, a, c, operation, why, req, "lane "+args[0]+": "+done)
+				// The resume of a lane that is off but not paused is refused, and needs the note most.
+				if req.GetResumeLane() != nil && (err == nil || status.Code(err) == codes.FailedPrecondition) {
+					noteSwitchedOff(ctx, a, c, args[0])
+				}
+				return err
 			})
 		},
 	}

@@ -93,8 +93,7 @@ func printRecovered(a *cli.App, w io.Writer, op *sealanev1.Operation) {
 		fmt.Fprintf(w, "  %s was disabled, and is enabled again\n", name)
 	}
 	if r.GetSwitchedOff() {
-		fmt.Fprintf(w, "  %s is switched off; nothing is sent until `sealane destination on %[1]s%s`\n",
-			name, a.AddrFlag())
+		fmt.Fprintln(w, "  "+switchedOffText(a, name))
 	}
 	if r.GetPaused() {
 		fmt.Fprintf(w,
