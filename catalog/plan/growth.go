@@ -25,6 +25,8 @@ func (c *cluster) addShards(o *catalog.Operation) {
 	var obstacle string
 	if have.Unopened == 0 {
 		voters, obstacle = c.nextShards(min(o.Params.Count-have.Shards, foundAtOnce))
+	} else if c.unopenedLackVoters() {
+		obstacle = cmp.Or(c.tooFewNodes(), c.awaitedNode(), "; waiting for the new shards to get all their voters")
 	}
 	progress := fmt.Sprintf("%d of %d shards are open%s", have.OpenShards(), o.Params.Count, obstacle)
 	if !c.advance(o, working(t, progress), "shards are being added") && len(voters) > 0 {
@@ -37,6 +39,9 @@ func (c *cluster) nextShards(count uint32) (voters [][]string, obstacle string) 
 	if i := slices.IndexFunc(c.v.Operations, catalog.Operation.HoldsUpGrowth); i >= 0 {
 		return nil, fmt.Sprintf("; waiting for an operation %s to end", c.v.Operations[i].Kind)
 	}
+	if shortage := c.tooFewNodes(); shortage != "" {
+		return nil, shortage
+	}
 	for i := range count {
 		chosen := c.firstVoters(&group{Placement: catalog.Placement{Group: c.v.Cluster.Shards + 1 + i}})
 		if chosen == nil {
@@ -48,6 +53,51 @@ func (c *cluster) nextShards(count uint32) (voters [][]string, obstacle string) 
 		return nil, cmp.Or(c.awaitedNode(), "; waiting for nodes that are filling replicas")
 	}
 	return voters, ""
+}
+
+// votersToOpen returns how many voters a new shard needs: the most that any open shard should have.
+//
+// The number of ACTIVE nodes does not tell. An open shard keeps its voter on a drained node, where a new shard cannot
+// get one. It also keeps two voters when three nodes become two, where a new shard would get one.
+func (c *cluster) votersToOpen() (most int) {
+	for _, g := range c.groups {
+		if g.Group != catalog.ControlGroup && g.Group <= c.v.Cluster.OpenShards() {
+			_, votes := c.wanted(g)
+			most = max(most, votes)
+		}
+	}
+	return most
+}
+
+// tooFewNodes returns the end of a progress text if the ACTIVE nodes cannot give a new shard its voters, or else "".
+func (c *cluster) tooFewNodes() string {
+	needed := c.votersToOpen()
+	next := &group{Placement: catalog.Placement{Group: c.v.Cluster.Shards + 1}}
+	if _, votes := c.wanted(next); votes >= needed {
+		return ""
+	}
+	if needed%2 == 0 {
+		needed++ // a shard is founded with an odd number of voters
+	}
+	remedy := "add a node"
+	for _, n := range c.nodes {
+		if n.State == catalog.NodeDraining && !n.leaving {
+			remedy = "activate node " + n.ID + ", or add a node"
+			break
+		}
+	}
+	return fmt.Sprintf("; waiting for %d ACTIVE nodes, so that new shards have as many voters as the others: %s",
+		needed, remedy)
+}
+
+// unopenedLackVoters reports whether a shard that is founded but not open has too few voters. The nodes or the number
+// of replicas may have changed since its founding, and release 0.11 founded such shards.
+func (c *cluster) unopenedLackVoters() bool {
+	needed := c.votersToOpen()
+	return slices.ContainsFunc(c.groups, func(g *group) bool {
+		_, voters, _ := c.tally(g)
+		return g.Group > c.v.Cluster.OpenShards() && voters < needed
+	})
 }
 
 // awaitedNode returns the end of a progress text that names a node which takes no replica now, or "".
@@ -85,11 +135,11 @@ func (c *cluster) firstVoters(g *group) (voters []string) {
 	return voters
 }
 
-// openShards opens the newest shards to definitions once they all have leaders. It needs no operation, so a cancelled
-// operation or a restore leaves no shard unused.
+// openShards opens the newest shards to definitions once they all have leaders and enough voters. It needs no
+// operation, so a cancelled operation or a restore leaves no shard unused.
 func (c *cluster) openShards() {
 	have := &c.v.Cluster
-	if have.Unopened == 0 {
+	if have.Unopened == 0 || c.unopenedLackVoters() {
 		return
 	}
 	for number := have.OpenShards() + 1; number <= have.Shards; number++ {

@@ -34,10 +34,7 @@ func TestGrowthSimulation(t *testing.T) {
 			}
 			c.reviveAll()
 			c.settle()
-			for _, n := range c.nodes { // new shards wait for nodes that take replicas
-				c.operate(catalog.ActivateNode, catalog.OperationParams{Node: n.id})
-			}
-			c.settle()
+			c.provideNodes()
 			c.good()
 			if cluster := c.view().Cluster; cluster.Unopened > 0 {
 				c.fatalf("%d shards stay closed", cluster.Unopened)

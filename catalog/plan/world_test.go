@@ -408,6 +408,7 @@ func (w *world) check(v *plan.View, steps []plan.Step) {
 			w.fatalf("%s has no reason", s)
 		}
 		w.checkKeepsLiving(v, s)
+		w.checkOpensWithEnoughVoters(v, s)
 		if s.Kind == plan.TransferTo {
 			moving[s.Leader]++
 			moving[s.Node]++

@@ -31,8 +31,11 @@ var (
 	cut      = []fault{{"transfer cut off", (*nemesis).transferCut}}
 	restarts = []fault{{"rolling restart", (*nemesis).rolling}, {"restart of all", (*nemesis).restartAll}, {"restart", (*nemesis).restartOne}}
 	members  = []fault{{"move", (*nemesis).move}, {"drain", (*nemesis).drain}, {"join", (*nemesis).join}}
-	growth   = []fault{{"more shards", (*nemesis).addShards}, {"other replicas", (*nemesis).setReplicas}}
-	leavers  = []fault{{"remove", (*nemesis).remove}}
+	growth   = []fault{
+		{"more shards", (*nemesis).addShards}, {"more shards while drained", (*nemesis).addShardsWhileDrained},
+		{"other replicas", (*nemesis).setReplicas},
+	}
+	leavers = []fault{{"remove", (*nemesis).remove}}
 	// mild faults leave a majority most of the time, and rest in between, because each restart costs processor time.
 	mild = []fault{
 		{"crash", (*nemesis).crashOne}, {"long absence", (*nemesis).absence}, {"transfer", (*nemesis).transfer},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -12,8 +13,15 @@ import (
 // maxShards bounds how far a run grows.
 const maxShards = 8
 
-// addShards adds two shards, and a destination that has a lane in every shard. Its clients then submit to it.
-func (n *nemesis) addShards() {
+func (n *nemesis) addShards() { n.addShardsWithin(operationWait) }
+
+// addShardsWhileDrained waits only briefly, because the operation may need the drained node.
+func (n *nemesis) addShardsWhileDrained() {
+	n.whileDrained(func() { n.addShardsWithin(4 * time.Second) })
+}
+
+// addShardsWithin adds two shards, and a destination that has a lane in every shard. Its clients then submit to it.
+func (n *nemesis) addShardsWithin(wait time.Duration) {
 	n.mu.Lock()
 	to := min(n.shards+2, maxShards)
 	n.shards = to
@@ -22,11 +30,70 @@ func (n *nemesis) addShards() {
 		OperationId: n.name("shards"),
 		Parameters:  &sealanev1.CreateOperationRequest_AddShards{AddShards: &sealanev1.AddShards{To: to}},
 	}
-	if n.operateWithin(req, operationWait) {
+	before, err := n.status()
+	removals := n.removalsBegun()
+	if n.operateWithin(req, wait) {
+		if err == nil {
+			n.checkVotersOfAdded(before, removals)
+		}
 		ctx, cancel := context.WithTimeout(context.Background(), callWait)
 		defer cancel()
 		n.t.Note("nemesis", "a destination for %d shards: %v", to, n.applyWidest(ctx, to))
 	}
+}
+
+func (r *Run) removalsBegun() (count int) {
+	for _, f := range together(leavers, losers) {
+		count += r.timesDone(f.name)
+	}
+	return count
+}
+
+// checkVotersOfAdded requires that the shards which were added since the status before have as many voters as the older
+// shards. The other nemesis may be changing the number of voters, so the lowest number then or now counts.
+func (r *Run) checkVotersOfAdded(before *sealanev1.Cluster, removalsBefore int) {
+	older := len(before.GetShards())
+	now, err := r.status()
+	if err != nil || len(now.GetShards()) <= older {
+		return
+	}
+	if r.removalsBegun() != removalsBefore {
+		return // the removal may have taken a voter from a new shard after it was opened
+	}
+	want := int(min(before.GetReplicationFactor(), now.GetReplicationFactor()))
+	for _, g := range slices.Concat(before.GetShards(), now.GetShards()[:older]) {
+		want = min(want, votersOf(g))
+	}
+	if want == 4 {
+		want = 3 // a shard has four voters only on its way to three or five
+	}
+	for _, g := range now.GetShards()[older:] {
+		if votersOf(g) < want {
+			r.problem("shard %d was added with %d voters, and the others have %d", g.GetNumber(), votersOf(g), want)
+		}
+	}
+}
+
+// activateDrained activates the nodes whose activation was lost in a fault, because new shards may wait for them.
+func (r *Run) activateDrained(ctx context.Context) error {
+	status, err := r.status()
+	if err != nil {
+		return err
+	}
+	for _, node := range status.GetNodes() {
+		if node.GetState() != sealanev1.NodeState_DRAINING {
+			continue
+		}
+		activate := &sealanev1.ActivateNode{NodeId: node.GetId()}
+		_, err := r.load.client.Control().CreateOperation(ctx, &sealanev1.CreateOperationRequest{
+			OperationId: "last-activation-" + node.GetId(), Reason: "simulation",
+			Parameters: &sealanev1.CreateOperationRequest_ActivateNode{ActivateNode: activate},
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (r *Run) applyWidest(ctx context.Context, shards uint32) error {
@@ -62,6 +129,9 @@ func (r *Run) awaitShards() bool {
 		Parameters: &sealanev1.CreateOperationRequest_AddShards{AddShards: &sealanev1.AddShards{To: r.shards}},
 	}
 	r.awaitWithin("the shards are added", operationWait, 250*time.Millisecond, func(ctx context.Context) error {
+		if err := r.activateDrained(ctx); err != nil {
+			return err
+		}
 		out, err := r.load.client.Control().CreateOperation(ctx, req)
 		if err == nil && out.GetOperation().GetState() != sealanev1.OperationState_COMPLETED {
 			err = fmt.Errorf("%v", out.GetOperation())

@@ -103,11 +103,16 @@ func (n *nemesis) move() {
 }
 
 func (n *nemesis) drain() {
+	n.whileDrained(func() { n.dice.rest(0, 3000) })
+}
+
+// whileDrained drains a node, calls do, and activates the node again.
+func (n *nemesis) whileDrained(do func()) {
 	id := n.dice.pick(n.cluster.up())
 	n.operate(&sealanev1.CreateOperationRequest{
 		OperationId: n.name("drain"), Parameters: &sealanev1.CreateOperationRequest_DrainNode{DrainNode: &sealanev1.DrainNode{NodeId: id}},
 	})
-	n.dice.rest(0, 3000)
+	do()
 	n.operate(&sealanev1.CreateOperationRequest{
 		OperationId: n.name("activate"), Parameters: &sealanev1.CreateOperationRequest_ActivateNode{ActivateNode: &sealanev1.ActivateNode{NodeId: id}},
 	})

@@ -187,7 +187,8 @@ var Rules = map[Kind]Rule{
 	VotersMissing: {Shared: true, Next: "stop no other node while `sealane cluster status` shows this"},
 	TooFewCopies: {
 		Shared: true,
-		Next: "start any node that is down, and wait while replicas are being filled; " +
+		Next: "start any node that is down, activate any that is drained, " +
+			"and wait while replicas are being filled; " +
 			"otherwise add a node with `sealane cluster invite NAME --reason TEXT` or `sealane serve --join`; " +
 			"if five replicas are no longer wanted, run `sealane cluster set-replicas 3 --reason TEXT`",
 	},
