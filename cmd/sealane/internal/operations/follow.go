@@ -98,6 +98,9 @@ func Start(a *cli.App, cmd *cobra.Command, o Flags, req *sealanev1.CreateOperati
 		if name := req.GetCancelMessages().GetDestination(); name != "" {
 			noteUnrelayed(ctx, a, c, name)
 		}
+		if node := req.GetRemoveNode().GetNodeId(); node != "" {
+			warnOfFewerReplicas(ctx, a, c, node)
+		}
 		if ended(op.GetState()) {
 			return finish(a, op)
 		}

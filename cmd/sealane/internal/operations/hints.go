@@ -148,3 +148,21 @@ func switchedOffText(a *cli.App, destination string) string {
 	return fmt.Sprintf("%s is switched off; nothing is sent until `sealane destination on %[1]s%s`",
 		destination, a.AddrFlag())
 }
+
+// warnOfFewerReplicas warns if a removal leaves too few nodes for five replicas. It says nothing if the read fails.
+func warnOfFewerReplicas(ctx context.Context, a *cli.App, c *client.Client, leaving string) {
+	resp, err := c.Cluster().GetCluster(ctx, &sealanev1.GetClusterRequest{})
+	if err != nil || resp.GetCluster().GetReplicationFactor() != 5 {
+		return
+	}
+	remaining := 0
+	for _, n := range resp.GetCluster().GetNodes() {
+		if n.GetId() != leaving && n.GetState() != sealanev1.NodeState_REMOVED {
+			remaining++
+		}
+	}
+	if remaining == 4 {
+		a.Warnf("four nodes remain without %s, so five replicas become three: until a fifth node joins, "+
+			"the cluster survives the loss of one node, not two", leaving)
+	}
+}
