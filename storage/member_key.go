@@ -20,8 +20,10 @@ func (s *Store) MemberKey() (ed25519.PrivateKey, error) {
 	fs := s.opts.fs()
 	var key ed25519.PrivateKey
 	var unsound []string
+	existed := false
 	for _, name := range memberKeyNames {
 		content, err := readFile(fs, fs.PathJoin(s.opts.Dir, name), ed25519.PrivateKeySize)
+		existed = existed || !isNotExist(err)
 		switch {
 		case err != nil && !provesDamage(err):
 			return nil, s.annotate(err)
@@ -30,6 +32,15 @@ func (s *Store) MemberKey() (ed25519.PrivateKey, error) {
 		default:
 			unsound = append(unsound, name)
 		}
+	}
+	switch {
+	case key == nil && existed:
+		s.opts.Logger.Error("the member key is lost, because neither of its files is intact; a new key is generated",
+			"files", unsound, "hint", "if the other nodes refuse this node, replace it as a lost node")
+	case key == nil:
+		s.opts.Logger.Info("the data directory has no member key; a new key is generated")
+	case len(unsound) > 0:
+		s.opts.Logger.Warn("a damaged file is restored from its copy", "file", unsound[0])
 	}
 	if key == nil {
 		seed := make([]byte, ed25519.SeedSize)
