@@ -31,14 +31,18 @@ As root it writes to /etc/sealane and /var/lib/sealane, and otherwise to ~/.conf
 ~/.local/state/sealane. It overwrites no earlier set-up. It can be repeated: after an interruption it
 starts again, and after a success it changes nothing. A node that has not joined yet takes a newer token.
 
-With --adopt it secures a stopped node that has run without TLS, and keeps its data and settings.`
+With --adopt it secures a stopped node that has run without TLS, and keeps its data, settings and cluster
+key. Repeat with --set what the node got from flags or variables, such as data-dir and cluster-key.`
 
 // initOptions are the flags of init.
 type initOptions struct {
 	host, node, tokenFile, dir, keys, context string
 	port                                      uint16
-	set, names                                []string
+	set, names, lostKeys                      []string
 	adopt                                     bool
+
+	// oldKeyFile is the value of --set cluster-key for an adopted node.
+	oldKeyFile string
 }
 
 // initResult describes the node that init has set up. --output json prints it.
@@ -72,6 +76,8 @@ func initCommand(a *cli.App) *cobra.Command {
 	f.StringVar(&o.keys, "keys", "", "to restore a backup, or to adopt a further node: a directory with the cluster's "+
 		"cluster.keys, authority.pem, auth.yaml and sealane.yaml")
 	f.BoolVar(&o.adopt, "adopt", false, "secure the node that has run here without TLS")
+	f.StringSliceVar(&o.lostKeys, "lost-key", nil,
+		"with --adopt: ID of a cluster key of which no copy is left; its secrets stay unreadable")
 	f.StringSliceVar(&o.names, "certificate-names", nil,
 		"further names under which clients reach the nodes, such as a load balancer's")
 	f.StringVar(&o.context, "context", "", "name of the context to save; default: HOST")
@@ -114,7 +120,7 @@ func (o *initOptions) run(ctx context.Context, a *cli.App) error {
 	}
 	var e trust.Enrollment
 	if token == nil {
-		e, result.APIKey, err = o.bootstrap(a, p, settings)
+		e, result.APIKey, err = o.bootstrap(ctx, a, p, settings)
 	} else {
 		e, err = enroll(ctx, a, p, token, settings)
 	}
@@ -168,6 +174,8 @@ func (o *initOptions) check(a *cli.App) (*trust.Token, error) {
 		return nil, cli.Usagef("advertise is %.64q, want one host name or IP address; --port sets the ports", o.host)
 	case o.port == 0 || o.port > 65533:
 		return nil, cli.Usagef("port is %d, want 1 to 65533", o.port)
+	case len(o.lostKeys) > 0 && !o.adopt:
+		return nil, cli.Usagef("lost-key is only for --adopt")
 	case o.tokenFile == "":
 		return nil, nil
 	case o.adopt:

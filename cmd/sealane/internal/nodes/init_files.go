@@ -134,6 +134,10 @@ func (o *initOptions) settings(a *cli.App, p nodePaths, token *trust.Token) (map
 		if slices.Contains([]string{"node-id", "credentials-dir", "auth-config", "join"}, key) {
 			return nil, cli.Usagef("set has %s, which init sets itself", key)
 		}
+		if key == "cluster-key" && o.adopt {
+			o.oldKeyFile = value // its keys move into credentials-dir, which replaces this setting
+			continue
+		}
 		settings[key] = value
 	}
 	if _, port, err := net.SplitHostPort(settings["peer-addr"]); err == nil {

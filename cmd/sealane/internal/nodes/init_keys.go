@@ -2,6 +2,7 @@ package nodes
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -42,7 +43,7 @@ func (o *initOptions) sharesPrincipals() bool {
 // bootstrap generates the credentials of a node that has no token. It also returns the administrator's API key, if it
 // has generated one.
 func (o *initOptions) bootstrap(
-	a *cli.App, p nodePaths, settings map[string]string,
+	ctx context.Context, a *cli.App, p nodePaths, settings map[string]string,
 ) (e trust.Enrollment, apiKey string, err error) {
 	clusterKeys, badKeys := o.keptFile(trust.ClusterKeysFile)
 	authority, badAuthority := o.keptFile(trust.AuthorityFile)
@@ -56,12 +57,13 @@ func (o *initOptions) bootstrap(
 		}
 	}
 	if o.adopt {
-		if clusterKeys, err = o.adoptKeys(p, settings, clusterKeys); err != nil {
+		if e.Shared, err = o.adoptKeys(ctx, a, p, settings["data-dir"], clusterKeys, authority); err != nil {
 			return e, "", err
 		}
-	}
-	if e.Shared, err = trust.NewShared(clusterKeys, authority, a.Now()); err != nil {
-		return e, "", cli.Usagef("keys: %w", err)
+	} else {
+		if e.Shared, err = trust.NewShared(clusterKeys, authority, a.Now()); err != nil {
+			return e, "", cli.Usagef("keys: %w", err)
+		}
 	}
 	if o.sharesPrincipals() {
 		e.Principals = principals

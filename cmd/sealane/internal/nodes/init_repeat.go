@@ -85,6 +85,7 @@ func (o *initOptions) repeat(ctx context.Context, a *cli.App, p nodePaths, token
 		}
 		return o.print(a, r, p, "")
 	}
+	o.warnOfKeyLeftOut(a, p)
 	if a.JSON() {
 		return a.PrintRaw(r)
 	}
