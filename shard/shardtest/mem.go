@@ -67,19 +67,23 @@ func (m *Mem) order() []string {
 	if len(m.added) == 0 && len(m.gone) == 0 {
 		return m.sorted
 	}
-	slices.Sort(m.added)
-	out := make([]string, 0, len(m.values))
-	for a, b := m.sorted, m.added; len(a) > 0 || len(b) > 0; {
-		var k string
-		if len(b) == 0 || len(a) > 0 && a[0] < b[0] {
-			k, a = a[0], a[1:]
-		} else {
-			k, b = b[0], b[1:]
-		}
+	changed := slices.AppendSeq(m.added, maps.Keys(m.gone))
+	slices.Sort(changed)
+	out := make([]string, 0, len(m.sorted)+len(m.added))
+	// Few keys change between two scans, so the runs of keys between them are copied whole.
+	rest := m.sorted
+	for _, k := range slices.Compact(changed) {
+		at, listed := slices.BinarySearch(rest, k)
+		out = append(out, rest[:at]...)
 		if !m.gone[k] {
 			out = append(out, k)
 		}
+		if listed {
+			at++
+		}
+		rest = rest[at:]
 	}
+	out = append(out, rest...)
 	m.sorted = out
 	m.added = nil
 	clear(m.gone)
