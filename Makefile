@@ -12,8 +12,6 @@ export RAPID_SEED ?= 9944218954477259810
 
 # The compiler and the linters spend much of their time collecting garbage. Tests must not inherit these settings.
 ROOMY := GOGC=400 GOMEMLIMIT=3GiB
-# No result is cached, because the cache does not see the sources of the binaries that tests start.
-GO_TEST := $(ROOMY) $(GO) test -exec 'env -u GOGC -u GOMEMLIMIT' -count=1 -vet=off
 # Without debug information, and with one thread for each package, compiling takes a fifth less. -trimpath lets all
 # checkouts, those of the releases too, share what is compiled.
 QUICK_FLAGS := -trimpath '-gcflags=all=-dwarf=false -c=1'
@@ -22,9 +20,9 @@ QUICK_FLAGS := -trimpath '-gcflags=all=-dwarf=false -c=1'
 NOT_INLINED := redis twmb jackc aws minio/minio-go tinylib gogo getsentry nats-io chromedp
 BUILD_FLAGS := -tags=pebblegozstd $(foreach owner,$(NOT_INLINED),'-gcflags=github.com/$(owner)/...=-dwarf=false -c=1 -l')
 # These targets compile each package once between them. GOFLAGS also reaches the builds that tests and scripts start.
-SHARED_BUILD := build test test-fast check nightly compat test-compat compat-logs compat-data docs sdk verify-vet \
-  verify-lint verify-go-compat verify-bench
-GIVEN_FLAGS := $(GOFLAGS)
+SHARED_BUILD := build test test-build test-fast check check-build nightly compat test-compat compat-logs compat-data \
+  docs sdk verify-vet verify-lint verify-go-compat verify-bench
+GIVEN_FLAGS := $(shell $(GO) env GOFLAGS)
 $(SHARED_BUILD): export GOFLAGS = $(GIVEN_FLAGS) $(QUICK_FLAGS) $(BUILD_FLAGS)
 
 BUF_VERSION := v1.75.0
@@ -82,33 +80,28 @@ $(TOOLS)/nfpm:
 PROGRAMS := chromium curl ip jq promtool nginx node tinyproxy postgres pgbouncer redis-server kcat helm rclone openssl \
   java-libraries kafka-4.4.0
 
-# These packages start clusters, servers or a browser, and much of their time is waiting. They are listed first so that
-# they overlap with the others: go test starts packages in the order in which they are named.
-# Those from nodetest on come last because fake time keeps every core busy, which would starve the real nodes.
-SLOW := test/robustness test/resources test/brokers test/console test/integration test/outbox test/offsite test/client test/sdk \
-  test/manual test/cli test/compat server/internal/nodetest test/health test/sim/whole cmd/sealane/internal/powercut
-OTHERS = $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | \
-  grep -vE "/sealane/($$(tr ' ' '|' <<< '$(SLOW) $(1)'))$$")
-
 .PHONY: test-fast
-test-fast: ## the quick tests, for use while editing; installs nothing
-	$(GO) test -short -vet=off $(call OTHERS,test/.*)
+test-fast: ## a part of make test for use while editing: the packages' own short tests, with Go's cache of results
+	$(GO) test -short -vet=off $$($(GO) list ./... | grep -vE '/(test/|nodetest|powercut)')
 
 # All is compiled before the first test starts, so that no test competes with the compiler. test/internal/programs finds
 # the nodes in bin/test current, because it has the same flags.
 BUILD_NODE := $(ROOMY) $(GO) build -buildvcs=false -ldflags=-w
 
-.PHONY: test-build check-build
+.PHONY: test-build check-build release-binaries
 test-build:
 	@echo "Compiling the tests. The first time, this takes several minutes."
-	@$(ROOMY) $(GO) list -export -test ./... >/dev/null
+	@$(ROOMY) test/run -c -vet=off
 	@$(BUILD_NODE) -o $(BIN)/test/sealane ./cmd/sealane
 
-check-build: test-build
+check-build: test-build release-binaries
 	$(BUILD_NODE) -tags=faults,pebblegozstd -o $(BIN)/test/sealane-faults ./cmd/sealane
+
+release-binaries:
 	@$(call for-releases,the tests that need the binary,$(ROOMY) test/compat/release binary $$release)
 
-ALL_TESTS = $(GO_TEST) -timeout 20m $(SLOW:%=./%) $(call OTHERS)
+# No result is cached, because the cache does not see the sources of the binaries that tests start.
+ALL_TESTS := test/run -count=1 -vet=off -timeout 20m
 
 .PHONY: test
 test: test-build ## every package, simulated clusters, the releases' data and a kill audit; needs Go alone
@@ -138,8 +131,8 @@ test-programs: announce-installs sdk-tools
 	@if command -v npm >/dev/null; then $(MAKE) -s $(NPM_PROJECTS:%=%/node_modules/.package-lock.json); fi
 
 .PHONY: test-compat
-test-compat: check-build
-	SEALANE_TEST_LEVEL=nightly $(GO_TEST) -timeout 25m -parallel 4 $(if $(RELEASE),-run '/^$(RELEASE)$$') ./test/compat/...
+test-compat: release-binaries
+	SEALANE_TEST_LEVEL=nightly $(GO) test -count=1 -vet=off -timeout 25m $(if $(RELEASE),-run '/^$(RELEASE)$$') ./test/compat/...
 
 # Go 1.26 gives all timers of a synctest bubble one context of the race detector, which crashes when two threads fire
 # timers at once. One thread still finds races, because the detector looks for accesses that nothing orders.
@@ -148,20 +141,20 @@ RACE := SEALANE_TEST_LEVEL=$(or $(SEALANE_TEST_LEVEL),check) $(GO) test -race -c
 # The tests of whole nodes take about an hour, so they are divided by their first letter.
 RACE_NODES := race-nodes-A-D race-nodes-E-M race-nodes-N-R race-nodes-S-Z
 
-.PHONY: race race-server $(RACE_NODES) race-storage race-commands race-rest
+.PHONY: race race-server $(RACE_NODES) race-nodes-A-Z race-storage race-commands race-rest
 race: race-server $(RACE_NODES) race-storage race-commands race-rest ## the tests of the concurrent packages under the race detector
 
 race-server:
 	$(RACE) -parallel 1 $$($(GO) list ./server/... | grep -v '/nodetest$$')
 	$(RACE) -tags faults,pebblegozstd ./server/fault
 
-$(RACE_NODES): race-nodes-%:
+$(RACE_NODES) race-nodes-A-Z: race-nodes-%:
 	$(RACE) -parallel 1 -run '^(Test|Fuzz)[$*]' ./server/internal/nodetest
 
 race-storage:
 	$(RACE) ./replication/... ./storage/... ./shard/host ./controlops/coordinator
 
-race-commands: test-programs
+race-commands:
 	$(RACE) ./cmd/...
 
 race-rest: test-programs
@@ -213,7 +206,7 @@ verify-shell: ## shellcheck
 	@test/internal/programs/install shellcheck
 	@PATH=$(BIN)/programs:$$PATH; if command -v shellcheck >/dev/null; then set -x; \
 	  shellcheck -S warning deploy/{dist,dist-sdk,version} deploy/debian/{postinst,prerm} test/compat/{record,release} \
-	  test/deploy/hosts test/internal/programs/install test/outbox/install test/{fuzz,nightly}; fi
+	  test/deploy/hosts test/internal/programs/install test/outbox/install test/{fuzz,nightly,run}; fi
 
 .PHONY: verify-proto
 verify-proto: $(TOOLS)/buf ## lint the protos
@@ -241,7 +234,7 @@ compat: verify-proto-compat verify-go-compat test-compat ## only the checks agai
 compat-logs: ## record the logs of test/compat again, with the released source; RELEASE=0.8 records only that one
 	for release in $(or $(RELEASE),$$(test/compat/release names)); do test/compat/record $$release; done
 
-compat-data: ## record the directories and backups of test/compat again, with the released binaries; RELEASE=0.8 as above
+compat-data: release-binaries ## record the directories and backups of test/compat again, with the released binaries; RELEASE=0.8 as above
 	$(GO) test -count=1 -timeout 25m -run 'TestFresh(Data|Cluster)/^$(or $(RELEASE),.*)$$' ./test/compat -record
 
 .PHONY: proto

@@ -8,6 +8,7 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/bootid"
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/testscale"
 )
 
 // TestRegister checks that a restart updates what a node reports about itself and keeps what the cluster has recorded
@@ -156,6 +157,7 @@ func TestRegisterRefused(t *testing.T) {
 // TestNodesAreBounded checks that live nodes are bounded by refusing new ones, and removed nodes by deleting the oldest
 // unreferenced record.
 func TestNodesAreBounded(t *testing.T) {
+	testscale.Check(t)
 	g := foundedGroup(t, catalog.MaxNodes, 1)
 	g.refused(&catalog.RegisterNode{Node: testNode("more", 1)}, catalog.ErrTooManyNodes)
 	for i := range 300 {

@@ -13,6 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/testscale"
 )
 
 // register makes the command for an operation with its canonical hash.
@@ -276,6 +277,7 @@ func TestFinish(t *testing.T) {
 // TestRegisterIsBounded checks that open operations are refused beyond their limit, and that finished ones are evicted
 // oldest first.
 func TestRegisterIsBounded(t *testing.T) {
+	testscale.Check(t)
 	g := foundedGroup(t, 3, 1)
 	add := func(id string) catalog.Result {
 		return g.one(register(id, catalog.Snapshot, catalog.OperationParams{Group: 1}))

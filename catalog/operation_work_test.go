@@ -9,6 +9,7 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/controlops"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/shard"
 )
 
@@ -295,6 +296,7 @@ func TestKeptPerNamespace(t *testing.T) {
 // TestKeptTogether checks that a full register evicts from the namespaces with the most operations, dry runs first, and
 // not from those with few.
 func TestKeptTogether(t *testing.T) {
+	testscale.Check(t)
 	g := workGroup(t)
 	registered := 0
 	done := func(namespace string, many int, dry bool) {

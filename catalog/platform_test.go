@@ -7,6 +7,7 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/internal/testscale"
 )
 
 func platformGroup(t *testing.T) *group {
@@ -39,6 +40,7 @@ func TestPlatformVersions(t *testing.T) {
 }
 
 func TestChangesThatWaitAreBounded(t *testing.T) {
+	testscale.Check(t)
 	g := platformGroup(t)
 	g.must(definition("told:", stream.KindStream, stream.Stream{Name: "told", Notifications: stream.OfCluster}))
 	waiting := func() string {

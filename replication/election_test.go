@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
 )
 
@@ -19,7 +20,7 @@ import (
 // Under load one follower is behind the other, so the first to time out may be the one whose log is too short. The goal of accepting again within 5 s must leave
 // time for the layers above.
 func TestElectionTimes(t *testing.T) {
-	skipIfShort(t)
+	testscale.Check(t)
 	for _, c := range []struct {
 		name    string
 		rounds  int

@@ -29,7 +29,7 @@ import (
 // Checked without the remedies: if an install omits InstalledSnapshot, replicas get stuck in repeated installs; if
 // Installed is not called or the applied index is not adopted, states differ.
 func TestPartitions(t *testing.T) {
-	skipIfShort(t)
+	testscale.Check(t)
 	rounds := testscale.Pick[uint64](6, 300)
 	trailing := testscale.Pick[uint64](4, 1) // the entries kept after a snapshot
 	seed := testscale.Seed(t)                // of the first round

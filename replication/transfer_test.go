@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
 )
 
@@ -16,6 +17,7 @@ import (
 // that was under way is left unknown. The library waits until its target has every entry, which makes it committed in a group of three; among
 // five, where the target may be ahead of the majority, commands are left unknown without the drain.
 func TestTransfersUnderLoad(t *testing.T) {
+	testscale.Check(t)
 	around := func(old, round int) int { return (old + 1 + round%2) % 3 }
 	for name, test := range map[string]struct {
 		open func(*testing.T) *cluster

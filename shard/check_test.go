@@ -3,6 +3,7 @@ package shard_test
 import (
 	"testing"
 
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/shardtest"
 )
@@ -10,9 +11,7 @@ import (
 // TestCheckFinds checks that the recount notices damage. Every key whose loss it can detect is deleted once, and every
 // index entry is duplicated under another generation.
 func TestCheckFinds(t *testing.T) {
-	if testing.Short() {
-		t.Skip("recounts the state once for each key")
-	}
+	testscale.Check(t)
 	// Records whose absence cannot be detected, because nothing else in the state refers to them.
 	alone := map[byte]string{1: "meta", 4: "destination", 5: "newest", 10: "dedup", 20: "operation", 21: "tombstone", 23: "incarnation"}
 	index := map[byte]bool{11: true, 12: true, 13: true, 14: true, 15: true, 17: true, 18: true}

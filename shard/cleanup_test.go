@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/shardtest"
@@ -18,9 +19,7 @@ import (
 
 // TestCleanupModel runs random histories with clean-up against the model, and against a machine without caches.
 func TestCleanupModel(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs many histories")
-	}
+	testscale.Check(t)
 	removed := map[string]uint32{}
 	seeds := []uint64{530} // reopens a lane that still has a dead letter from its closing
 	seeds = append(seeds, streamSeeds(t, 60)...)

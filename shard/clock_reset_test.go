@@ -10,6 +10,7 @@ import (
 
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/shardtest"
@@ -274,9 +275,7 @@ func TestResetClockRewindsCircuitsAndNotifications(t *testing.T) {
 // Random traffic runs before the jump, at the false time, between the pages and afterwards. The recount follows each
 // entry, and nothing may wait for the false time in the end.
 func TestResetClockUnderTraffic(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs many histories")
-	}
+	testscale.Nightly(t)
 	const ahead, jumpAt, resetAt, steps = 3650 * 24 * time.Hour, 40, 140, 170
 	for _, seed := range streamSeeds(t, 40) {
 		t, random := seeded{t, seed}, rand.New(rand.NewPCG(seed, 3))

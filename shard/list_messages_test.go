@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/shardtest"
@@ -92,9 +93,7 @@ func (s *lookupShard) readAll(f shard.MessageFilter) (ids []string) {
 }
 
 func TestLookupsAgreeWithReadingEverything(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs 40 histories")
-	}
+	testscale.Check(t)
 	found := 0
 	for seed := range uint64(40) {
 		r, s := rand.New(rand.NewPCG(seed, 0)), newLookupShard(t)
@@ -132,9 +131,7 @@ func TestLookupsAgreeWithReadingEverything(t *testing.T) {
 }
 
 func TestLookupsReadWhatTheyReturn(t *testing.T) {
-	if testing.Short() {
-		t.Skip("recounts after each of 600 submits")
-	}
+	testscale.Check(t)
 	s := newLookupShard(t)
 	s.do(&shard.RaiseVersion{To: uint32(rules.Newest)})
 	for i := range 600 {

@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/shardtest"
@@ -238,9 +239,7 @@ func TestGarbage(t *testing.T) {
 // TestTrafficReaches checks that the properties above are not vacuous: traffic from fixed seeds reaches every state,
 // reason, kind of work, verdict and effect that they cover.
 func TestTrafficReaches(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs many histories")
-	}
+	testscale.Check(t)
 	seen := map[string]int{}
 	for seed := range uint64(150) {
 		traffic, s := shardtest.NewTraffic(rand.New(rand.NewPCG(seed, 2))), shardtest.NewShard()

@@ -6,12 +6,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/shardtest"
 )
 
 // TestModelWithRecovers is TestModel on histories that have many pages of recovers.
 func TestModelWithRecovers(t *testing.T) {
+	testscale.Check(t)
 	histories(t, 150, func(t fataler, src shardtest.Source) {
 		traffic, model, s := shardtest.NewTraffic(src), shardtest.NewModel(), shardtest.NewShard()
 		traffic.RaiseAt, traffic.Recovers = 1, true

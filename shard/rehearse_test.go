@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/shardtest"
 )
@@ -11,6 +12,7 @@ import (
 // TestRehearsal: on random histories, rehearsing an entry gives the same results and state as applying it, and changes
 // nothing. So a preflight cannot disagree with the log.
 func TestRehearsal(t *testing.T) {
+	testscale.Check(t)
 	histories(t, 300, func(t fataler, src shardtest.Source) {
 		traffic, s := anyVersion(src), shardtest.NewShard()
 		for range 1 + src.IntN(60) {
@@ -41,9 +43,7 @@ func TestRehearsal(t *testing.T) {
 // TestJudge: on random histories, the judge's answer for each verdict on each uncertain attempt matches the operation's
 // result.
 func TestJudge(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the short run has too few histories to reach every verdict")
-	}
+	testscale.Check(t)
 	judged := map[string]bool{}
 	histories(t, 200, func(t fataler, src shardtest.Source) {
 		traffic, s := anyVersion(src), shardtest.NewShard()

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/shardtest"
 )
@@ -143,6 +144,7 @@ func TestRepinAndResolveKeepKeyOrder(t *testing.T) {
 
 // TestLargeReplay names the most messages that an operation may, with and without keys, in a random order.
 func TestLargeReplay(t *testing.T) {
+	testscale.Check(t)
 	s, rng := story(t, "raise; install d"), rand.New(rand.NewPCG(1, 2))
 	step := &shard.ControlStep{OperationID: "op", Namespace: "default", Action: shard.ActionReplay, Max: 50}
 	var submits, expires []shard.Command

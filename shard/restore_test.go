@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/shardtest"
@@ -30,6 +31,7 @@ func restored(t fataler, s *shardtest.Shard, from, incarnation, last uint64) (*s
 // TestRestore checks that, for any history, a restored state passes the recount, is deterministic, has nothing in
 // flight, and marks everything pending as a possible duplicate. Old IDs still name the same messages.
 func TestRestore(t *testing.T) {
+	testscale.Check(t)
 	histories(t, 200, func(t fataler, src shardtest.Source) {
 		traffic, s := anyVersion(src), shardtest.NewShard()
 		ids := map[shard.MessageID]bool{}

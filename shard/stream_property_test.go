@@ -88,9 +88,7 @@ func TestStreamTrafficReachesCopies(t *testing.T) {
 
 // TestWildStreamTraffic also restores the shard twice in each history.
 func TestWildStreamTraffic(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs many histories")
-	}
+	testscale.Check(t)
 	for _, seed := range streamSeeds(t, 25) {
 		t, s, incarnation := seeded{t, seed}, shardtest.NewShard(), uint64(shardtest.Incarnation)
 		traffic := shardtest.NewStreamTraffic(rand.New(rand.NewPCG(seed, 2)))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/shardtest"
@@ -201,6 +202,7 @@ func TestEntryIsFreedWhileItsMessageIsRead(t *testing.T) {
 
 // TestStreamSharingIsInvisible gives the same history to a shard that copies payloads and to one that shares them.
 func TestStreamSharingIsInvisible(t *testing.T) {
+	testscale.Check(t)
 	for _, seed := range streamSeeds(t, 30) {
 		t := seeded{t, seed}
 		copied, shared := sharingHistory(t, seed, false), sharingHistory(t, seed, true)

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/shardtest"
@@ -107,6 +108,7 @@ func TestStatusFollowsTheOldestEntry(t *testing.T) {
 }
 
 func TestStatusReadsFewKeys(t *testing.T) {
+	testscale.Check(t)
 	const n = 5000
 	for version, want := range map[uint32]string{8: "oldest unknown, behind k", 9: "oldest 2, behind k"} {
 		s := newStreamShard(t, workerGroup())

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/storage"
 	"github.com/sealane/sealane/storage/storagetest"
 )
@@ -91,6 +92,7 @@ func TestArchiveReadsLikeTheState(t *testing.T) {
 
 // An archive with any byte changed, or cut at any length, is refused.
 func TestArchiveDamage(t *testing.T) {
+	testscale.Check(t)
 	fs := vfs.NewMem()
 	s := storagetest.Open(t, storagetest.Options(t, fs))
 	s.SetTableBytes(1 << 10)

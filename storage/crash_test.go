@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/storage"
 	"github.com/sealane/sealane/storage/storagetest"
 )
@@ -27,7 +28,7 @@ type crashPoint struct {
 // lost), with the vote written in two steps (candidate of another term), with the applied index in a batch of its own (state ahead of its
 // index), with truncation not cut at the durable index (ErrLogGap), each fails here.
 func TestCrashAtEveryWrite(t *testing.T) {
-	skipIfShort(t)
+	testscale.Check(t)
 	for _, unsynced := range []int{0, 40, 100} {
 		t.Run(fmt.Sprint(unsynced), func(t *testing.T) { crashAtEveryWrite(t, unsynced) })
 	}
@@ -246,6 +247,7 @@ func TestCrashWhileDestroying(t *testing.T) {
 // TestCrashWhileCreating: a first start that was interrupted anywhere can be started again. Checked without the remedy: without
 // clearing what an unfinished creation left, Pebble misses its manifest at some of these points.
 func TestCrashWhileCreating(t *testing.T) {
+	testscale.Check(t)
 	disk := vfs.NewCrashableMem()
 	var mu sync.Mutex
 	var clones []*vfs.MemFS

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/storage"
 	"github.com/sealane/sealane/storage/storagetest"
 )
@@ -201,7 +202,7 @@ func (e *installExpectation) check(t *testing.T, what string, opts storage.Optio
 // TestCrashWhileFinishing cuts the power again and again while an Open finishes what a crash has left. It begins with the install: the crash
 // model loses more of an opening Pebble than any disk would (a marker without the file that it names).
 func TestCrashWhileFinishing(t *testing.T) {
-	skipIfShort(t)
+	testscale.Check(t)
 	s, opts := target(t, vfs.NewCrashableMem())
 	e := newInstallExpectation(t, s)
 	from := source(t)

@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/sealane/sealane/internal/testscale"
 )
 
 type rangeReader interface {
@@ -132,6 +134,7 @@ func (r *sharedRun) crash() {
 }
 
 func TestSharedCommitsAgainstAModel(t *testing.T) {
+	testscale.Check(t)
 	seeds, batches := uint64(4), 3000
 	if testing.Short() {
 		seeds, batches = 1, 250

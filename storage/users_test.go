@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/storage"
 	"github.com/sealane/sealane/storage/storagetest"
 )
@@ -94,6 +95,7 @@ func everyUse(t *testing.T, s *storage.Store) []func() error {
 }
 
 func TestCloseDuringEveryUse(t *testing.T) {
+	testscale.Check(t)
 	for range unlessShort(5, 1) {
 		opts := storagetest.Options(t, vfs.NewMem())
 		opts.RingEntries = 1

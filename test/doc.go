@@ -1,2 +1,2 @@
-// Package test holds the suites that cross packages, which README.md describes, and the script of make nightly.
+// Package test holds the suites that cross packages, which README.md describes, and the scripts that run them.
 package test

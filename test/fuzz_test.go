@@ -6,9 +6,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/sealane/sealane/internal/testscale"
 )
 
 func TestFuzzRepeatsOnlyAFalseFailure(t *testing.T) {
+	testscale.Check(t)
 	const deadline = "    context deadline exceeded"
 	// This stands in for the go command. It fails once, with the given output.
 	const failsOnce = "#!/bin/sh\necho ran\nif mkdir \"$0.ran\"; then echo \"$OUTPUT\"; exit 1; fi\n"

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/sealane/sealane/internal/testscale"
 )
 
 // nightlyWith copies the script into a new repository with another table, and returns a function that runs it there.
@@ -33,9 +35,10 @@ func nightlyWith(t *testing.T, table string) (root string, run func(args ...stri
 }
 
 func TestNightlyResumes(t *testing.T) {
+	testscale.Check(t)
 	root, run := nightlyWith(t, `first   echo -n "first " >> bin/ran
 flaky   echo -n "flaky " >> bin/ran; test -e bin/mended
-last    echo -n "last " >> bin/ran; test $SEALANE_TEST_SCALE = full
+last    echo -n "last " >> bin/ran; test $SEALANE_TEST_LEVEL/$SEALANE_TEST_SCALE = nightly/normal
 `)
 	for _, step := range []struct {
 		name, touch, part, ran, summary string
@@ -45,6 +48,8 @@ last    echo -n "last " >> bin/ran; test $SEALANE_TEST_SCALE = full
 		{name: "what has passed is skipped", touch: "bin/mended", ran: "flaky ", summary: `first +passed .*\nflaky +passed`},
 		{name: "a named part runs again", part: "last", ran: "last ", summary: `last +passed`},
 		{name: "an unknown part is refused", part: "lost", summary: "no part lost", fails: true},
+		{name: "a whole run is repeated", ran: "first flaky last ", summary: `last +passed`},
+		{name: "a new file is noticed", touch: "other.go", part: "--list", summary: `last +not-run`},
 		{name: "a new file outdates all", touch: "new.go", ran: "first flaky last ", summary: `last +passed`},
 	} {
 		if step.touch != "" {
@@ -62,7 +67,21 @@ last    echo -n "last " >> bin/ran; test $SEALANE_TEST_SCALE = full
 	}
 }
 
+func TestReleaseCheckHasItsOwnPartsAtFullScale(t *testing.T) {
+	testscale.Check(t)
+	root, _ := nightlyWith(t, "other false\n")
+	cmd := exec.Command("bash", "-ec", `ln -s nightly test/release-check
+		echo 'own test $SEALANE_TEST_SCALE = full' > test/release-check.txt
+		bash test/release-check
+		test -f bin/release-check/own.result`)
+	cmd.Dir = root
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("ended with %v, and printed:\n%s", err, out)
+	}
+}
+
 func TestNightlyPartWithoutTestsFails(t *testing.T) {
+	testscale.Check(t)
 	// true and echo stand in for the go command.
 	_, run := nightlyWith(t, `renamed   GO=true suite -run TestGone
 no-seed   GO=echo suite $'\n--- PASS: TestThere\nok  sim 0.1s [no tests to run]'
@@ -75,6 +94,7 @@ found     GO=echo suite $'\n--- PASS: TestThere\nok  sim 0.1s'
 }
 
 func TestNightlyEndsWhatAPartLeaves(t *testing.T) {
+	testscale.Check(t)
 	// The lock is held for as long as the process lives that inherited it.
 	_, run := nightlyWith(t, `leaves    exec 9>bin/lock; flock 9; sleep 60 &
 next      flock --wait 30 bin/lock true
@@ -85,6 +105,7 @@ next      flock --wait 30 bin/lock true
 }
 
 func TestNightlyKeepsTheFilesOfAFailure(t *testing.T) {
+	testscale.Check(t)
 	root, run := nightlyWith(t, `passes   touch "$ARTIFACTS/n1.log"
 fails    touch "$ARTIFACTS/n1.log"; false
 `)

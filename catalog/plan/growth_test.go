@@ -10,7 +10,7 @@ import (
 
 // TestGrowthSimulation adds shards and changes the number of replicas among the events of TestSimulation.
 func TestGrowthSimulation(t *testing.T) {
-	for seed := range *seeds {
+	for _, seed := range simulationSeeds(t) {
 		t.Run(fmt.Sprintf("seed-%d", seed), func(t *testing.T) {
 			t.Parallel()
 			c := zonedWorld(t, uint64(seed), 1+seed%7, uint32(1+seed%3), 3)

@@ -11,7 +11,19 @@ import (
 	"github.com/sealane/sealane/internal/testscale"
 )
 
-var seeds = flag.Int("seeds", testscale.Pick(20, 200), "number of seeds of TestSimulation")
+var seedCount = flag.Int("seeds", 20, "number of fixed seeds of each simulation")
+
+// simulationSeeds leaves all but the first few seeds to make check.
+func simulationSeeds(t *testing.T) (seeds []int) {
+	count := *seedCount
+	if !testscale.InCheck() {
+		count = min(count, 4)
+	}
+	for _, seed := range testscale.Seeds(t, count, 200) {
+		seeds = append(seeds, int(seed))
+	}
+	return seeds
+}
 
 // chaos is a world with random events.
 type chaos struct {
@@ -24,7 +36,7 @@ type chaos struct {
 // TestSimulation runs random joins, kills, drains, removals, moves and lost steps. The world checks that no step takes
 // away a live majority or a needed replica. When the events stop, the plan must converge and every operation must end.
 func TestSimulation(t *testing.T) {
-	for seed := range *seeds {
+	for _, seed := range simulationSeeds(t) {
 		t.Run(fmt.Sprintf("seed-%d", seed), func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t, uint64(seed), 1+seed%5, uint32(1+seed%7))
@@ -50,6 +62,7 @@ func TestSimulation(t *testing.T) {
 
 // TestDeathDuringJoin kills each founder at each moment of a join. The world checks which replicas are dropped.
 func TestDeathDuringJoin(t *testing.T) {
+	testscale.Check(t)
 	for dead := range 3 {
 		for rounds := range 16 {
 			w := newWorld(t, 1, 3, 4)

@@ -9,6 +9,7 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/catalog/plan"
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/testscale"
 )
 
 // zonedWorld founds a cluster at the newest apply version. Its nodes have no zones yet.
@@ -122,6 +123,7 @@ func (w *world) wantNoFatalZone() {
 }
 
 func TestLabelsAppear(t *testing.T) {
+	testscale.Check(t)
 	for _, c := range []struct {
 		zones  string
 		factor uint32
@@ -171,6 +173,7 @@ func spreadWorld(t *testing.T) *chaos {
 }
 
 func TestZonesSurviveOperations(t *testing.T) {
+	testscale.Check(t)
 	for name, do := range map[string]func(w *chaos){
 		"join":   func(w *chaos) { w.join() },
 		"drain":  func(w *chaos) { w.operate(catalog.DrainNode, catalog.OperationParams{Node: "n1"}) },
@@ -239,7 +242,7 @@ func TestMoveBetweenZones(t *testing.T) {
 
 // TestSimulationWithZones is TestSimulation with labels that appear, change and vanish, at every replication factor.
 func TestSimulationWithZones(t *testing.T) {
-	for seed := range *seeds {
+	for _, seed := range simulationSeeds(t) {
 		t.Run(fmt.Sprintf("seed-%d", seed), func(t *testing.T) {
 			t.Parallel()
 			c := zonedWorld(t, uint64(seed), 1+seed%7, uint32(1+seed%9), []uint32{3, 5, 3, 1, 3}[seed%5])

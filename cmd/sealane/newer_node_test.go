@@ -13,6 +13,7 @@ import (
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/newernode"
+	"github.com/sealane/sealane/internal/testscale"
 )
 
 // askNewer runs a command against a node of a later release, and returns all that it printed.
@@ -73,6 +74,7 @@ func clientCommands(c *cobra.Command) (lines [][]string) {
 
 // TestUnknownEnumValues runs every command in both output forms, once for each enum in the responses that it gets.
 func TestUnknownEnumValues(t *testing.T) {
+	testscale.Check(t)
 	n := newernode.Start(t)
 	// garbled matches a failed format, and the gap that an explanation leaves when it is missing.
 	garbled := regexp.MustCompile(`(?m)%!|<nil>|\(\)|of \.|Next:  |9999: *$|[A-Z], *$`)

@@ -34,7 +34,7 @@ var epoch = time.Date(2026, time.January, 1, 0, 0, 0, 0, time.UTC)
 const clientLatency = time.Millisecond
 
 // realLimit bounds a simulation by the real clock. A loop that never pauses keeps fake time from passing, so no timeout
-// inside the simulation would end it. At full scale, one simulation may be a whole part of make nightly.
+// inside the simulation would end it. At full scale, one simulation may be a part of make release-check.
 var realLimit = time.Duration(testscale.Pick(10, 27)) * time.Minute
 
 // Simulate runs a test on fake time. The test fails if a goroutine outlives it.

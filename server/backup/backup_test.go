@@ -18,6 +18,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/server/backup"
 	"github.com/sealane/sealane/storage"
@@ -66,6 +67,7 @@ func restore(ctx context.Context, dir, data string) (*backup.Restored, error) {
 
 // Whatever changes in a backup, Verify names the file, and Restore leaves nothing that could be started.
 func TestDamageIsNamed(t *testing.T) {
+	testscale.Check(t)
 	dir := taken(t)
 	if _, problems, err := backup.Verify(t.Context(), dir, nil); err != nil {
 		t.Fatal(problems, err)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
@@ -230,9 +231,7 @@ func TestExportFailover(t *testing.T) {
 // TestExportDownForLong: ten thousand are held while the target is down for a month. After the first round nothing grows: not the state, not its
 // keys, not the memory of the leader; and the log gets a few entries a round, whatever is held.
 func TestExportDownForLong(t *testing.T) {
-	if testing.Short() {
-		t.Skip("ten thousand dead letters")
-	}
+	testscale.Nightly(t)
 	const many = 10_000
 	inBubble(t, nil, func(r *rig) {
 		archive := r.exporting(0)

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
@@ -212,7 +213,7 @@ func TestGateIsCheckedLast(t *testing.T) {
 
 // After a start, no lane is served twice before each lane with due work was served once.
 func TestFirstRoundServesEachLane(t *testing.T) {
-	skipIfShort(t)
+	testscale.Check(t)
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		defer r.close()

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/shard"
 )
 
@@ -23,7 +24,7 @@ func TestScenario01ServerErrorsForFiveMinutes(t *testing.T) {
 }
 
 func TestScenario02ServerErrorsForTwelveHours(t *testing.T) {
-	skipIfShort(t)
+	testscale.Nightly(t)
 	for _, every := range []time.Duration{time.Second, 12 * time.Hour} {
 		withHook(t, onlyURL(), func(h *hook) {
 			end := h.down(503, 12*time.Hour)

@@ -12,7 +12,7 @@ import (
 
 // Healthy messages keep flowing, bad ones end, and an outage alone makes no dead letter.
 func TestOutageProperties(t *testing.T) {
-	skipIfShort(t)
+	testscale.Check(t)
 	for _, seed := range testscale.Seeds(t, 12, 100) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			withHook(t, atLeastOnce(), func(h *hook) { h.mixFailures(rand.New(rand.NewPCG(seed, 0))) })
@@ -81,7 +81,7 @@ func TestRefusedConnectionsRecoverWithTheOutage(t *testing.T) {
 }
 
 func TestNewMessageIsTriedAmongBadOnes(t *testing.T) {
-	skipIfShort(t)
+	testscale.Check(t)
 	for _, bad := range []int{10, 40, 2000} {
 		for _, status := range []int{404, 500} {
 			for _, newTerm := range []bool{false, true} {

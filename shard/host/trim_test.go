@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/shardtest"
@@ -74,7 +75,7 @@ func (r *rig) steadily(d, pause time.Duration) {
 // TestHeldIsLookedAtOnce: messages that must be kept beyond their retention are not rescanned by every sweep, and are
 // removed once they may be.
 func TestHeldIsLookedAtOnce(t *testing.T) {
-	skipIfShort(t)
+	testscale.Check(t)
 	const span = 10 * time.Minute
 	check := func(t *testing.T, c *trimCount, removed int) {
 		t.Helper()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/sealane/sealane/delivery"
 	tokafka "github.com/sealane/sealane/delivery/kafka"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/policy"
 )
@@ -43,6 +44,7 @@ func TestKafkaShowsNoLimitation(t *testing.T) {
 }
 
 func TestKafkaProbesShareOneReading(t *testing.T) {
+	testscale.Check(t)
 	t.Parallel()
 	k := oneKafkaBroker(t).newTopic(t, clientListener, topicShape{replicas: [][]int32{{0}}})
 	p := newProxy(t, k.broker)

@@ -2,6 +2,7 @@ package compat
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"log"
 	"os"
@@ -53,6 +54,10 @@ var (
 
 // TestMain builds everything first, so that no deadline of a test includes a build.
 func TestMain(m *testing.M) {
+	// The tests mostly wait for retention, so more of them than there are cores can run at once.
+	if err := flag.Set("test.parallel", "4"); err != nil {
+		log.Fatal(err)
+	}
 	programs.Prepare(programs.Node)
 	programs.PrepareForCheck(programs.NodeWithFaults)
 	if testscale.InCheck() && !testing.Short() {

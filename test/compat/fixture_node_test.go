@@ -33,15 +33,18 @@ func (s *session) prepareNode() *testnode.Machine {
 	cfg.DrainTimeout = 100 * time.Millisecond
 	cfg.MinFreeBytes = 192 << 20
 	cfg.CacheBytes = 32 << 20
-	cfg.Seams.Clock = resumedClock{from: s.Written, began: time.Now()}
+	now := s.Written
 	if s.backup {
+		// A backup suspends retention for 100 seconds, and its data keeps that hold. The test need not wait for it.
+		now = now.Add(2 * time.Minute)
 		_, err := backup.Restore(step(t), s.path("data"), backup.RestoreOptions{
-			DataDir: cfg.DataDir, NodeID: nodeID, Now: s.Written, Logger: machine.Log,
+			DataDir: cfg.DataDir, NodeID: nodeID, Now: now, Logger: machine.Log,
 		})
 		must(t, err)
 	} else {
 		must(t, os.CopyFS(cfg.DataDir, os.DirFS(s.path("data"))))
 	}
+	cfg.Seams.Clock = resumedClock{from: now, began: time.Now()}
 
 	routes := map[string]string{s.Receiver: s.receiver.Listener.Addr().String()}
 	if s.version.Has(rules.Streams) {

@@ -11,12 +11,14 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/test/robustness"
 )
 
 // TestHeldUpgradeAndRollback goes to the current binary, back and forward again, and only then raises the version.
 func TestHeldUpgradeAndRollback(t *testing.T) {
+	testscale.Nightly(t)
 	forEach(t, builtReleases(), testHeldUpgradeAndRollback)
 }
 

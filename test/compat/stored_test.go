@@ -29,6 +29,10 @@ func testData(t *testing.T, source func(t *testing.T, r release, form string) *f
 	forEach(t, releases, func(t *testing.T, r release) {
 		for _, form := range []string{stopped, killed, backedUp} {
 			t.Run(form, func(t *testing.T) {
+				// make test upgrades the killed directory of each release, and the backup of the last.
+				if form == stopped || form == backedUp && r != lastRelease[0] {
+					testscale.Check(t)
+				}
 				t.Parallel()
 				current := currentBinary(t)
 				cli := cmp.Or(preparedReleases[r].binary, current)
@@ -36,7 +40,10 @@ func testData(t *testing.T, source func(t *testing.T, r release, form string) *f
 				if f.backup {
 					checkRestoreCommand(t, f, current)
 				}
-				t.Run("held", func(t *testing.T) { checkOpens(t, f, r.version, cli, current) })
+				t.Run("held", func(t *testing.T) {
+					testscale.Check(t)
+					checkOpens(t, f, r.version, cli, current)
+				})
 				t.Run("upgraded", func(t *testing.T) { checkOpens(t, f, rules.Newest, cli, current) })
 			})
 		}

@@ -9,6 +9,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/server/fault"
 	"github.com/sealane/sealane/test/internal/programs"
@@ -70,7 +71,10 @@ func (c loadedCluster) checkDirectoryRefused(m *robustness.Member, released prog
 }
 
 // TestKillDuringUpgrade kills the node that drives the upgrade twice: before any group is raised, and between two shards.
-func TestKillDuringUpgrade(t *testing.T) { forEach(t, builtReleases(), testKillDuringUpgrade) }
+func TestKillDuringUpgrade(t *testing.T) {
+	testscale.Nightly(t)
+	forEach(t, builtReleases(), testKillDuringUpgrade)
+}
 
 func testKillDuringUpgrade(t *testing.T, r release) {
 	current := program(programs.SealaneWithFaults(t))

@@ -10,9 +10,11 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testscale"
 )
 
 func TestFindingsOfAStoppedNode(t *testing.T) {
+	testscale.Nightly(t)
 	browser(t)
 	cluster := testnode.OnSockets(t).StartCluster(3)
 	u := (&node{t: t}).browse("http://" + cluster.Node("n1").HTTPAddr() + "/#/cluster")

@@ -7,6 +7,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
 )
 
@@ -187,6 +188,7 @@ func manyTypes() (types []*sealanev1.CatalogEventType) {
 }
 
 func TestPortalOfALargeCatalog(t *testing.T) {
+	testscale.Nightly(t)
 	n := startNode(t, inMemory)
 	n.declareEvents()
 	platform := &sealanev1.Platform{EventTypes: manyTypes(), RevealSecrets: true}

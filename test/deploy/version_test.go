@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/mod/semver"
 
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/version"
 	"github.com/sealane/sealane/test/internal/programs"
 )
@@ -41,6 +42,7 @@ func TestManifestsHaveTheVersion(t *testing.T) {
 
 // TestVersionsRise orders the versions of a history as each kind of package manager does.
 func TestVersionsRise(t *testing.T) {
+	testscale.Check(t)
 	checkout := t.TempDir()
 	shell := func(script string, args ...string) {
 		output(t, commandIn(checkout, "bash", append([]string{"-ec", script, "bash"}, args...)...))

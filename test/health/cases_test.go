@@ -22,6 +22,7 @@ import (
 const day = 24 * time.Hour
 
 func TestHiccupsCauseNoElection(t *testing.T) {
+	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := newCluster(t, 3, false)
 		l := c.startBalanced()
@@ -90,6 +91,7 @@ func TestLeaderIsReplaced(t *testing.T) {
 }
 
 func TestSlowNetwork(t *testing.T) {
+	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := newCluster(t, 3, false, func(cfg *server.Config) { cfg.ElectionTimeout = 8 * time.Second })
 		l := c.startBalanced()
@@ -116,6 +118,7 @@ func TestSlowNetwork(t *testing.T) {
 }
 
 func TestRestartWithOneWrongClock(t *testing.T) {
+	testscale.Nightly(t)
 	for _, by := range []time.Duration{40 * day, 2 * time.Hour, -55 * 365 * day} {
 		t.Run(by.String(), func(t *testing.T) {
 			testnode.Simulate(t, func(t *testnode.T) {
@@ -144,6 +147,7 @@ func TestRestartWithOneWrongClock(t *testing.T) {
 }
 
 func TestSingleNodeAfterAGap(t *testing.T) {
+	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := newCluster(t, 1, false)
 		c.StartAll()
@@ -184,6 +188,7 @@ func TestSingleNodeAfterAGap(t *testing.T) {
 
 // A clock that is corrected during the hold must cost nothing, however long the repair takes.
 func TestSingleNodeBootsAhead(t *testing.T) {
+	testscale.Nightly(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := newCluster(t, 1, false)
 		c.StartAll()
@@ -233,6 +238,7 @@ func TestFrozenDisk(t *testing.T) {
 
 // What is equally wrong everywhere, or wrong outside the cluster, moves no leadership and blames no node.
 func TestNoNodeIsAtFault(t *testing.T) {
+	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := newCluster(t, 3, false)
 		l := c.startBalanced()
@@ -267,6 +273,7 @@ func TestNoNodeIsAtFault(t *testing.T) {
 
 // Each of two customers admits one node. The others reach a third receiver, so they are sound.
 func TestReceiversCannotSteer(t *testing.T) {
+	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := newCluster(t, 3, false)
 		l := c.startBalanced()
@@ -322,6 +329,7 @@ func TestFounderWithAnotherKey(t *testing.T) {
 }
 
 func TestRollingRestartBlamesNoNode(t *testing.T) {
+	testscale.Nightly(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := newCluster(t, 3, false)
 		c.startBalanced().start("n1")
@@ -358,6 +366,7 @@ func TestRollingRestartBlamesNoNode(t *testing.T) {
 
 // One list is behind the status, the metric and the notifications, and a warning leaves the cluster healthy.
 func TestFailingBackupsAreAWarning(t *testing.T) {
+	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		blocked := filepath.Join(t.TempDir(), "backups")
 		t.Must(os.WriteFile(blocked, nil, 0o600))
@@ -394,6 +403,7 @@ func TestFailingBackupsAreAWarning(t *testing.T) {
 }
 
 func TestLosingAZone(t *testing.T) {
+	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := newCluster(t, 6, false)
 		for i := range 6 {
@@ -435,6 +445,7 @@ func TestIgnoredSettingIsAWarning(t *testing.T) {
 
 // All receivers have one host here, so only the proxy's own silence can tell that the node is at fault.
 func TestProxyThatHangs(t *testing.T) {
+	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := newCluster(t, 3, true)
 		l := c.startBalanced()
@@ -458,6 +469,7 @@ func TestProxyThatHangs(t *testing.T) {
 }
 
 func TestNodeThatKeepsDroppingOutRests(t *testing.T) {
+	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := newCluster(t, 3, false)
 		c.startBalanced()

@@ -13,6 +13,7 @@ import (
 // When only one link is broken, nobody is to blame, and the third node serves both ends. The advice tells a link that
 // passes nothing from one that loses only large packets.
 func TestBrokenLink(t *testing.T) {
+	testscale.Check(t)
 	for _, f := range []linkFault{
 		{name: "all packets", advice: "firewall", begin: func(t *testnode.T) {
 			t.Network.Hold("n1", "n2")
@@ -22,11 +23,11 @@ func TestBrokenLink(t *testing.T) {
 			t.Network.LoseAbove("n1", "n2", 1200)
 			t.Network.LoseAbove("n2", "n1", 1200)
 		}},
-		{name: "large packets one way", advice: "MTU", nightly: true, begin: func(t *testnode.T) {
+		{name: "large packets one way", advice: "MTU", onlyFull: true, begin: func(t *testnode.T) {
 			t.Network.LoseAbove("n2", "n1", 1200)
 		}},
 	} {
-		if testscale.Full() || !f.nightly {
+		if testscale.Full() || !f.onlyFull {
 			t.Run(f.name, func(t *testing.T) { testnode.Simulate(t, f.test) })
 		}
 	}
@@ -35,7 +36,7 @@ func TestBrokenLink(t *testing.T) {
 // linkFault is a fault between n1 and n2, and a word that the advice for it must contain.
 type linkFault struct {
 	name, advice string
-	nightly      bool
+	onlyFull     bool
 	begin        func(*testnode.T)
 }
 

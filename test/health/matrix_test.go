@@ -124,6 +124,7 @@ func (c *cluster) startBalanced() *load {
 
 // At the normal scale each fault runs in one role.
 func TestOneFault(t *testing.T) {
+	testscale.Check(t)
 	for i, f := range faults {
 		for j, role := range roles {
 			if !testscale.Full() && j != i%2 {
@@ -184,6 +185,7 @@ func oneFault(t *testnode.T, f fault, role string) {
 
 // Two faults at once may stop the service, but they lose nothing and end with their repair.
 func TestPairsOfFaults(t *testing.T) {
+	testscale.Nightly(t)
 	for _, seed := range testscale.Seeds(t, 2, 60) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			testnode.SimulateSeeded(t, seed, func(t *testnode.T) { twoFaults(t, rand.New(rand.NewPCG(seed, 40))) })

@@ -7,12 +7,14 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testscale"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
 // A rolling restart goes on when the status is healthy, so that word must wait for the node that has come back.
 func TestNotHealthyWhileAVoterCatchesUp(t *testing.T) {
+	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := newCluster(t, 3, false)
 		l := c.startBalanced()
@@ -46,6 +48,7 @@ func TestNotHealthyWhileAVoterCatchesUp(t *testing.T) {
 
 // Leaderships move after a node has stopped, and again after it has started.
 func TestMovingLeadersAreNoOutage(t *testing.T) {
+	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := newCluster(t, 3, false)
 		c.startBalanced()

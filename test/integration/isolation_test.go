@@ -58,6 +58,7 @@ func (n *node) fill(t *testing.T, destination string, count int, at time.Time) {
 // and one has everything overdue at once. The healthy lane must deliver every message, no waiting message may be
 // dead-lettered, and goroutines must stay bounded.
 func TestIsolation(t *testing.T) {
+	testscale.Check(t)
 	n := open(t, t.TempDir())
 	hung, release := context.WithCancel(t.Context())
 	defer release()

@@ -105,6 +105,7 @@ func TestNginxRequiresAClientCertificate(t *testing.T) {
 
 // nginx responds 502 for 20 s while its upstream is down. With at-least-once, nobody has to do anything.
 func TestOutageBehindNginx(t *testing.T) {
+	testscale.Nightly(t)
 	t.Parallel()
 	const messages, every = 200, 100 * time.Millisecond
 	var up atomic.Bool
@@ -177,6 +178,7 @@ func distant(t *testing.T, to string, delay time.Duration) string {
 // Node's default server closes a connection that was idle for 5 or 6 s, depending on its version. The lanes' intervals
 // cover that range in steps smaller than the round trip, so some would send just as it closes.
 func TestIdleClosesOfNode(t *testing.T) {
+	testscale.Nightly(t)
 	t.Parallel()
 	const lanes = 100
 	each := uint64(testscale.Pick(2, 5)) // each further message waits five seconds for Node to close the connection

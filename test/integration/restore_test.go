@@ -19,6 +19,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/server/backup"
@@ -227,6 +228,7 @@ func (l *load) stop() []accepted {
 // TestRestoreOfBackupUnderLoad is the drill of docs/operating/backup.md: a backup of three nodes under load becomes three fresh nodes, while the old cluster
 // goes on and keeps the same node ids.
 func TestRestoreOfBackupUnderLoad(t *testing.T) {
+	testscale.Check(t)
 	r := newReceiver(t)
 	old := newFleet(t)
 	old.start("n1", "n2", "n3")

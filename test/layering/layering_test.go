@@ -6,20 +6,28 @@ import (
 	"go/types"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"golang.org/x/tools/go/packages"
+
+	"github.com/sealane/sealane/internal/testscale"
 )
 
-// load type-checks the repository once for all tests.
-func load(t *testing.T) []*packages.Package {
-	t.Helper()
+var loadOnce = sync.OnceValues(func() ([]*packages.Package, error) {
 	cfg := &packages.Config{
 		Mode:  packages.NeedName | packages.NeedFiles | packages.NeedSyntax | packages.NeedTypes | packages.NeedTypesInfo | packages.NeedImports,
 		Dir:   "../..",
 		Tests: true,
 	}
-	pkgs, err := packages.Load(cfg, "./...")
+	return packages.Load(cfg, "./...")
+})
+
+// load returns every package with its types and tests. That costs as much as a linter, so it is left to make check.
+func load(t *testing.T) []*packages.Package {
+	t.Helper()
+	testscale.Check(t)
+	pkgs, err := loadOnce()
 	if err != nil {
 		t.Fatal(err)
 	}

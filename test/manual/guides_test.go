@@ -55,7 +55,7 @@ func checkAllOutputIsShown(t *testing.T, examples []doctest.Example, outputs []s
 }
 
 // TestGuides leaves out the README's first block, so that block must hold nothing else.
-func TestReadmeOpensWithDemoAndCheck(t *testing.T) {
+func TestReadmeOpensWithDemoAndTest(t *testing.T) {
 	const firstScreen = 24 // lines
 	lines := strings.SplitAfter(read(t, "README.md"), "\n")
 	examples := doctest.Examples(strings.Join(lines[:firstScreen], ""))

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/internal/doctest"
+	"github.com/sealane/sealane/internal/testscale"
 )
 
 func TestLinksInTheRepository(t *testing.T) {
@@ -20,6 +21,7 @@ func TestLinksInTheRepository(t *testing.T) {
 
 // The packages hold only the paths of deploy/manual.txt, so a link that works in a checkout can be dead there.
 func TestLinksInThePackagedManual(t *testing.T) {
+	testscale.Check(t)
 	dir := t.TempDir()
 	outputOf(t, "bash", "-ec", `set -o pipefail; tar -cf - -T deploy/manual.txt | tar -C "$0" -xf -`, dir)
 	check(t, doctest.CheckManual(os.DirFS(dir)))

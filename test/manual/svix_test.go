@@ -9,6 +9,7 @@ import (
 
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/doctest"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/test/internal/programs"
 )
 
@@ -51,6 +52,7 @@ grep -oE 'ep_0: it was deleted in Svix|NOT MOVED: .*404' replaced.log`
 )
 
 func TestImportFromSvix(t *testing.T) {
+	testscale.Nightly(t)
 	t.Parallel()
 	const applications = 1000
 	programs.Find(t, "jq")

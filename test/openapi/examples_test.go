@@ -16,7 +16,7 @@ import (
 
 // The guide runs its examples on one node without TLS. Here they need a key, and their node is killed during a read.
 func TestJavaExamplesSurviveAKill(t *testing.T) {
-	testscale.OnlyFull(t, "it starts a cluster and several JVMs")
+	testscale.Check(t)
 	classes := t.TempDir()
 	classPath := programs.Files(t, "java-libraries") + "/*:" + classes
 	sources, err := filepath.Glob(filepath.Join(programs.Root(t), "examples/java/*.java"))

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/outboxrelay"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
 )
 
@@ -29,6 +30,7 @@ func (f *fixture) indexScans() (n int) {
 }
 
 func TestParkedKeysAreLeftAloneUntilTheTableChanges(t *testing.T) {
+	testscale.Nightly(t)
 	t.Parallel()
 	f := newFixture(t).startNode()
 	f.exec("ALTER TABLE sealane_outbox DISABLE TRIGGER sealane_outbox_notify")

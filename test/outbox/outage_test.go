@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/sealane/sealane/internal/outboxrelay"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/test/internal/postgres"
 	"github.com/sealane/sealane/test/internal/realnode"
@@ -36,6 +37,7 @@ func (f *fixture) awaitUp(want float64) {
 
 // Each case has a relay with a role of its own, for which {role} stands. The cases mostly wait, so they all run at once.
 func TestRelayOutlastsItsDatabaseRefusing(t *testing.T) {
+	testscale.Nightly(t)
 	t.Parallel()
 	const kill = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '{role}'"
 	cases := []struct {

@@ -24,6 +24,7 @@ import (
 // mountVolume makes a directory with a file system of its own, whose size is in MiB.
 func mountVolume(t testing.TB, dir string, size int) {
 	must(t, os.MkdirAll(dir, 0o750))
+	testscale.Check(t) // make test mounts nothing
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprintf("size=%dm", size)); err != nil {
 		t.Skipf("a small volume needs the right to mount one: %v", err)
 	}
@@ -163,6 +164,7 @@ const destinationWith = `{"http":{"url":%q},"lane":{"spread":4},"idempotency_win
 
 // The groups keep no acked payloads, so what they have handled makes room again.
 func TestBacklogDrainsFromAFullVolume(t *testing.T) {
+	testscale.Nightly(t)
 	c := startOnVolumes(t, 512)
 	c.put("streams/"+name, `{"retention_maxlen":10}`)
 	groups := map[string]*consumer{"first": {}, "second": {}}
@@ -184,6 +186,7 @@ func TestBacklogDrainsFromAFullVolume(t *testing.T) {
 
 // Five push subscriptions would copy more than the volume holds. They have to wait, and the nodes must still be able to restart.
 func TestRelaysLeaveRoomForARestart(t *testing.T) {
+	testscale.Nightly(t)
 	c := startOnVolumes(t, []int{256, 256, 288}[:testscale.Pick(1, 3)]...)
 	c.put("streams/"+name, `{}`)
 	c.put("destinations/"+name, destinationWith, c.receiver.URL, `"retention":"1h"`)

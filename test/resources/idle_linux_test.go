@@ -21,6 +21,7 @@ import (
 // Many idle partitions, each with an entry, a group's lane and a push subscription, cost no goroutine, no wake-up and no
 // log entry. At full scale there are 20,032, and the processor time and the time of a scrape are measured too.
 func TestIdlePartitions(t *testing.T) {
+	testscale.Nightly(t)
 	const partitions = 64
 	streams := testscale.Pick(3, 313)
 	c := startCluster(t, t.TempDir(), 1, 0)

@@ -16,6 +16,7 @@ import (
 // smallVolume mounts a file system of 512 MiB. Without the right to do so it returns an ordinary directory.
 func smallVolume(t *testing.T) (dir string, mounted bool) {
 	dir = t.TempDir()
+	testscale.Check(t) // make test mounts nothing
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=512m"); err != nil {
 		t.Logf("the size of the volume is not tested: mount: %v", err)
 		return dir, false

@@ -19,8 +19,9 @@ var onlyFaults = flag.String("faults", "", "inject only the faults whose name ma
 // no request is unexplained, all replicas are equal, reads were linearizable, and everything due makes progress once
 // the faults have stopped. The audit reads every message, which takes about half as long as the load did.
 func TestChaos(t *testing.T) {
+	testscale.Nightly(t)
 	t.Parallel()
-	chaos(t, 3, testscale.Pick(10*time.Second, 10*time.Minute))
+	chaos(t, 3, testscale.Pick(3*time.Minute, 10*time.Minute))
 }
 
 func TestChaosOnFiveNodes(t *testing.T) {

@@ -17,7 +17,7 @@ type firewall struct{ name, input, output, kind string }
 // deliver for every shard, and be healthy after the repair.
 func TestHealthBehindFirewall(t *testing.T) {
 	if !testscale.Full() {
-		t.Skip("it takes minutes; make nightly PARTS=health-real runs it")
+		t.Skip("it takes minutes; make release-check PARTS=health-real runs it")
 	}
 	for _, f := range []firewall{
 		{name: "incoming dropped", input: "tcp dport 7452 drop", kind: "peer_port_closed"},

@@ -11,6 +11,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/test/internal/realnode"
 )
@@ -18,6 +19,7 @@ import (
 // TestNodeFromASnapshotLosesNothingSilently does what the manual forbids. n1 and n2 acknowledge messages and a
 // definition without n3. n2 returns from an older copy of its directory, and goes on with n3. Then n1 returns.
 func TestNodeFromASnapshotLosesNothingSilently(t *testing.T) {
+	testscale.Nightly(t)
 	t.Parallel()
 	const lost = 20
 	c := realnode.StartCluster(t, 3)

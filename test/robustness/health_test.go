@@ -128,7 +128,7 @@ func awaitService(
 // TestHealthThroughShortPauses stops each pair of nodes for a second, which must cause no election.
 func TestHealthThroughShortPauses(t *testing.T) {
 	if !testscale.Full() {
-		t.Skip("a busy machine lengthens the pauses; make nightly PARTS=health-real runs it")
+		t.Skip("a busy machine lengthens the pauses; make release-check PARTS=health-real runs it")
 	}
 	ctx, r := startHealthy(t)
 	elections := func() (sum float64) {

@@ -20,6 +20,7 @@ import (
 // TestKillAudit repeatedly kills a node under load, then audits: every acknowledged submit is in exactly one state,
 // every request at the receiver has an admission, nothing is lost, and no duplicate is unexplained.
 func TestKillAudit(t *testing.T) {
+	testscale.Check(t)
 	t.Parallel()
 	n, s := testscale.Pick(8, 200), testscale.Seed(t)
 	ctx := limited(t, time.Duration(n)*10*time.Second+2*time.Minute)

@@ -44,6 +44,7 @@ func mustPlan(t *testing.T, r *Run, e *Ending) {
 
 // TestTransfers moves leaderships under load. Goal: no more than 300 ms without a send, no RECOVERY, no failed call.
 func TestTransfers(t *testing.T) {
+	testscale.Nightly(t)
 	ctx, r := startScenario(t, nil)
 	var sends, writes []time.Duration
 	for i := range 2 * rounds {
@@ -67,6 +68,7 @@ func show(t *testing.T, what string, d []time.Duration) {
 
 // TestRollingRestart gracefully restarts the nodes one by one under load. Goal: no failed call, no RECOVERY.
 func TestRollingRestart(t *testing.T) {
+	testscale.Nightly(t)
 	ctx, r := startScenario(t, nil)
 	began := time.Now()
 	for range max(1, rounds/3) {
@@ -80,6 +82,7 @@ func TestRollingRestart(t *testing.T) {
 
 // TestGrowAndShrink grows from three nodes to five, drains and removes two of the founders, all under load: no failed call, no RECOVERY.
 func TestGrowAndShrink(t *testing.T) {
+	testscale.Nightly(t)
 	ctx, r := startScenario(t, nil)
 	began := time.Now()
 	for _, id := range []string{"n4", "n5"} {

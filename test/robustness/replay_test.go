@@ -37,6 +37,7 @@ type bulk struct {
 // TestReplayAudit replays dead letters at a set rate and kills the node twice meanwhile. The replay must resume by
 // itself, and both the ledger and the receiver must show exactly one replay of each.
 func TestReplayAudit(t *testing.T) {
+	testscale.Check(t)
 	t.Parallel()
 	n, s := testscale.Pick(2000, 100_000), testscale.Seed(t)
 	ctx := limited(t, 2*time.Minute+time.Duration(n)*10*time.Millisecond)

@@ -17,6 +17,7 @@ import (
 
 // TestLeaderKilled kills the leader of one shard after the other. Goal: sending again within two seconds in the median.
 func TestLeaderKilled(t *testing.T) {
+	testscale.Nightly(t)
 	ctx, r := startScenario(t, nil)
 	var sends, writes []time.Duration
 	for i := range rounds {
@@ -53,6 +54,7 @@ func mustLead(t testing.TB, r *Run, shard uint32) *Member {
 // TestMinority cuts a leader off from its peers, not from the receiver: it takes no write, its linearizable reads are refused, and its
 // local reads say how old they are. The audit shows that it sent nothing that was not admitted before.
 func TestMinority(t *testing.T) {
+	testscale.Nightly(t)
 	ctx, r := startScenario(t, nil)
 	p := r.Probes[0]
 	m := mustLead(t, r, p.Shard)
@@ -128,6 +130,7 @@ func TestPausedLeader(t *testing.T) {
 
 // TestReplaceDead kills a node permanently under load, and replaces it with a new one.
 func TestReplaceDead(t *testing.T) {
+	testscale.Nightly(t)
 	ctx, r := startScenario(t, nil)
 	limit, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()

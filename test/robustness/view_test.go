@@ -7,6 +7,7 @@ import (
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/test/internal/programs"
 )
 
@@ -29,6 +30,7 @@ func startIdleCluster(t *testing.T) *Cluster {
 
 // A node asks all others before it describes the cluster, so one slow peer delays the answer of every node.
 func TestViewBesideASlowPeer(t *testing.T) {
+	testscale.Nightly(t)
 	t.Parallel()
 	c := startIdleCluster(t)
 	ctx := limited(t, time.Minute)
@@ -45,6 +47,7 @@ func TestViewBesideASlowPeer(t *testing.T) {
 }
 
 func TestCutTransferWaitsForALeader(t *testing.T) {
+	testscale.Nightly(t)
 	t.Parallel()
 	c := startIdleCluster(t)
 	r := &Run{Cluster: c, o: RunOptions{ClusterOptions: c.o}}
@@ -67,6 +70,7 @@ func TestCutTransferWaitsForALeader(t *testing.T) {
 }
 
 func TestAMemberDoesNotCatchUpWithItself(t *testing.T) {
+	testscale.Nightly(t)
 	t.Parallel()
 	c := startIdleCluster(t)
 	must(t, c.Kill(c.Member("n2")))

@@ -22,6 +22,7 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/trust"
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/secret"
@@ -47,6 +48,7 @@ func TestOrdinaryJoinsAreNotAuditedAsRefusals(t *testing.T) {
 
 // The member knows neither the nodes that it meets, nor those that have admitted them.
 func TestMemberReturnsAfterTwoGenerations(t *testing.T) {
+	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := initCluster(t, 3, 0)
 		t.Pause(3 * time.Second) // every member's key is recorded, so n3 relies on vouchers alone

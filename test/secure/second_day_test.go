@@ -17,6 +17,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/internal/trust"
 	"github.com/sealane/sealane/server/secret"
@@ -61,6 +62,7 @@ func (c *cluster) load(through ...string) (end func()) {
 }
 
 func TestSecondDay(t *testing.T) {
+	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		const life = 40 * time.Second
 		c := initCluster(t, 3, life)
@@ -110,6 +112,7 @@ func TestSecondDay(t *testing.T) {
 
 // A member that was away knows neither the leaders nor the node with which it makes a majority.
 func TestMemberReturnsToNodesThatItDoesNotKnow(t *testing.T) {
+	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := initCluster(t, 3, 0)
 		c.Stop("n3")

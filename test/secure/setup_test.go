@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/internal/trust"
 	"github.com/sealane/sealane/server/secret"
@@ -84,6 +85,7 @@ func TestUpgradeKeepsMembersWithOtherKeys(t *testing.T) {
 
 // Each mistake is made on n3. Its own log and that of n1 name the cause, and the corrected file needs no restart.
 func TestMistakesAreNamedAndCorrected(t *testing.T) {
+	testscale.Check(t)
 	mistakes := map[string]struct {
 		make        func(c *cluster)
 		own, others string
@@ -136,6 +138,7 @@ func TestMistakesAreNamedAndCorrected(t *testing.T) {
 }
 
 func TestAuthorityIsChangedInOrder(t *testing.T) {
+	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		c, next, all := newCompany(t, 3), newAuthority(t, "next"), []string{"n1", "n2", "n3"}
 		c.roots.AppendCertsFromPEM(next.PEM)

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/shard"
@@ -38,6 +39,7 @@ func storedVersions(s *streamer, names ...string) (control, shards int) {
 
 // The cluster has four nodes, so the leader of the control group reads some shards on other nodes.
 func TestClusterCleansUp(t *testing.T) {
+	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startCluster(t, 4, func(cfg *server.Config) { cfg.Seams.CleanupEvery = 50 * time.Millisecond })
 		c.until(t.Context(), "n1", "three voters", replicated(3))

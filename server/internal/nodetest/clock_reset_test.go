@@ -14,6 +14,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/server/backup"
@@ -127,6 +128,7 @@ func (s *misdated) wantRepaired(backlog int) {
 }
 
 func TestResetClockOfOneNode(t *testing.T) {
+	testscale.Check(t)
 	for _, ahead := range []time.Duration{2 * time.Hour, 40 * 24 * time.Hour} {
 		t.Run(ahead.String(), func(t *testing.T) {
 			testnode.Simulate(t, func(t *testnode.T) {
@@ -149,6 +151,7 @@ func TestResetClockOfOneNode(t *testing.T) {
 // The leader of the shard with the backlog is killed right after the reset has begun there, so another finishes it.
 // One node's clock is wrong until then.
 func TestResetClockOfThreeNodes(t *testing.T) {
+	testscale.Nightly(t)
 	const backlog = 2 * shard.MaxControlPage
 	testnode.Simulate(t, func(t *testnode.T) {
 		s := startMisdated(t, 3, 40*24*time.Hour, backlog)
@@ -196,6 +199,7 @@ func (s *misdated) awaitBegin(n *server.Node, number uint16) shard.ClockReset {
 
 // The reset works while a restored cluster is paused, so that its timers do not fire when it is resumed.
 func TestResetClockAfterARestore(t *testing.T) {
+	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		s := startMisdated(t, 1, 2*time.Hour, 3)
 		old, dir, data := s.cluster.Node("n1"), t.TempDir(), t.TempDir()

@@ -249,6 +249,7 @@ func TestDamageOfOneReplica(t *testing.T) {
 }
 
 func TestDamageOfSingleNode(t *testing.T) {
+	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		cases, rng := injuries(t, 16)
 		d := startDamageRun(t, 1)

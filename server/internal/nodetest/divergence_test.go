@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/wait"
 	"github.com/sealane/sealane/shard"
@@ -279,6 +280,7 @@ func TestAlteredLeaderInAHeldCluster(t *testing.T) {
 }
 
 func TestDivergenceWithoutMajority(t *testing.T) {
+	testscale.Nightly(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		d := startDivergence(t, func(cfg *server.Config) { cfg.HoldUpgrade = true })
 		time.Sleep(11 * time.Minute) // a cluster is not compared in its first ten minutes

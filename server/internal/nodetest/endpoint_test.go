@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protojson"
 
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/server/internal/mapping/sealing"
 	"github.com/sealane/sealane/server/secret"
 
@@ -19,6 +20,7 @@ import (
 )
 
 func TestEndpoints(t *testing.T) {
+	testscale.Check(t)
 	t.Parallel()
 	key, err := secret.EnsureKeyFile(t.TempDir())
 	if err != nil {

@@ -82,6 +82,7 @@ func (s *streamer) eraseEntry(operation, fields string) *sealanev1.Operation {
 }
 
 func TestErasedBytesLeaveTheFiles(t *testing.T) {
+	testscale.Check(t)
 	t.Parallel()
 	testnode.Simulate(t, func(t *testnode.T) {
 		const small, large, kept = "ada-lovelace-1815", "grace-hopper-1906", "alan-turing-1912"
@@ -130,6 +131,7 @@ func TestErasedBytesLeaveTheFiles(t *testing.T) {
 
 // A node cannot cut its logs without a majority. It says so at the deadline, and goes on when it can.
 func TestOverdueErasureIsAFinding(t *testing.T) {
+	testscale.Check(t)
 	t.Parallel()
 	testnode.Simulate(t, func(t *testnode.T) {
 		const name = "ada-lovelace-1815"
@@ -177,6 +179,7 @@ func TestErasuresAreGatheredForHalfADay(t *testing.T) {
 
 // The node must not judge by its own clock, by which the erasure is too old to be urgent.
 func TestUrgentErasureOnANodeWhoseClockIsAhead(t *testing.T) {
+	testscale.Check(t)
 	t.Parallel()
 	testnode.Simulate(t, func(t *testnode.T) {
 		const name = "grace-hopper-1906"

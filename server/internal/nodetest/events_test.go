@@ -9,10 +9,12 @@ import (
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testscale"
 )
 
 // The cluster has four nodes, so each shard has one without a replica.
 func TestEvents(t *testing.T) {
+	testscale.Check(t)
 	t.Parallel()
 	runScenarios(t, 4, map[string]func(*streamer){
 		"one ID": oneEventID, "probe": probeByEventID, "ticket": supportTicket, "reused name": eventsOfAReusedName,

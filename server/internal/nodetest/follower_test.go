@@ -12,6 +12,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/server"
 )
@@ -141,6 +142,7 @@ func BenchmarkFollower(b *testing.B) {
 
 // The followers of a busy shard apply its entries late. Whoever waits on one of them must not notice that.
 func TestReadersOnTheFollowersOfABusyShard(t *testing.T) {
+	testscale.Check(t)
 	const pace, slowest = 10 * time.Millisecond, 25 * time.Millisecond // of fake time
 	runScenarios(t, 3, map[string]func(*streamer){"group": func(s *streamer) {
 		s.put("streams/busy", `{}`)

@@ -109,6 +109,7 @@ func (c *forgetful) deliveredBodies(s *streamer, prefix string, count int) {
 }
 
 func TestCommittedEntriesAreNotGivenUpSilently(t *testing.T) {
+	testscale.Check(t)
 	t.Parallel()
 	shortLogs := func(cfg *server.Config) { cfg.Seams.SnapshotEntries, cfg.Seams.TrailingEntries = 20, 32 }
 	for name, tc := range map[string]struct {
@@ -152,6 +153,7 @@ func TestCommittedEntriesAreNotGivenUpSilently(t *testing.T) {
 
 // The kept copy holds the bytes, so the node is not done. Its deadline comes although it is restarted meanwhile.
 func TestErasureWaitsForAKeptCopy(t *testing.T) {
+	testscale.Nightly(t)
 	t.Parallel()
 	testnode.Simulate(t, func(t *testnode.T) {
 		const name = "ada-lovelace-1815"

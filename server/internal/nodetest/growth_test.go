@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/server/backup"
 	"github.com/sealane/sealane/shard"
@@ -47,6 +48,7 @@ func (s *streamer) shardAt(position string) uint16 {
 }
 
 func TestShardsAreAdded(t *testing.T) {
+	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		recv := newReceiver(t)
 		c := startCluster(t, 3, func(cfg *server.Config) { cfg.Shards = 1 })
@@ -144,6 +146,7 @@ func TestAddingShardsWaitsForDiskSpace(t *testing.T) {
 }
 
 func TestDiskFillsWhileShardsAreAdded(t *testing.T) {
+	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		const shards = 20
 		c := startOneShard(t, largeVolume)
@@ -168,6 +171,7 @@ func TestDiskFillsWhileShardsAreAdded(t *testing.T) {
 }
 
 func TestFiveReplicasSurviveAnyTwoNodes(t *testing.T) {
+	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startCluster(t, 4, func(cfg *server.Config) { cfg.Replicas = 5 })
 		c.until(t.Context(), "n1", "the status misses the fifth node", func(now *sealanev1.Cluster) bool {
@@ -317,6 +321,7 @@ func TestShardsThatAreAddedAfterARestore(t *testing.T) {
 }
 
 func TestOutrunReplicaIsAFinding(t *testing.T) {
+	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startCluster(t, 3, func(cfg *server.Config) {
 			cfg.Shards = 1

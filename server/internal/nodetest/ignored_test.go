@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/testscale"
 
 	"github.com/sealane/sealane/internal/testnode"
 )
@@ -55,6 +56,7 @@ func TestJoinOfAnotherCluster(t *testing.T) {
 }
 
 func TestOriginalSettingsAreNotReported(t *testing.T) {
+	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startCluster(t, 3)
 		c.Join("n4", "n3")

@@ -19,6 +19,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/server/backup"
@@ -248,6 +249,7 @@ var everyKind = map[string]string{
 }
 
 func TestRotateKeysUnderLoad(t *testing.T) {
+	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		k := startKeyed(t, 3)
 		fill := strings.NewReplacer("$V", `{"value": "v"}`, "$HOST", k.receiver.Listener.Addr().String()).Replace
@@ -354,6 +356,7 @@ func TestRotateKeysAcrossLeaders(t *testing.T) {
 
 // There are several pages of versions, the leader lacks a replica of some shard, and edits and deletions go on.
 func TestRotateKeysAmidEdits(t *testing.T) {
+	testscale.Nightly(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		const definitions = 300
 		k := startKeyed(t, 4)

@@ -79,6 +79,7 @@ func (c *customerSite) listMessages() {
 }
 
 func TestCostOfACustomersCalls(t *testing.T) {
+	testscale.Nightly(t)
 	measure := func(nodes int, shards uint32) (costs map[string]simnet.Traffic) {
 		testnode.Simulate(t, func(t *testnode.T) {
 			c := startCustomerSite(t, nodes, shards)
@@ -132,6 +133,7 @@ func TestFrozenNodeDelaysOnlyItsCustomers(t *testing.T) {
 
 // Each read barrier of the control group is a log entry that every node must store.
 func TestRehearsalAddsNoReadBarrier(t *testing.T) {
+	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startCustomerSite(t, 5, 4)
 		control := partsOf(c.Node(c.others[0])).Groups.Control.Group

@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testscale"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -52,6 +53,7 @@ func wantRightURL(s *streamer, ids []string, state string) {
 }
 
 func TestRepinsKeepTheirOrderInAPowerCut(t *testing.T) {
+	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := &trio{t.NewCluster(7), t}
 		for _, m := range c.Machines {
@@ -74,6 +76,7 @@ func TestRepinsKeepTheirOrderInAPowerCut(t *testing.T) {
 
 // A restore cancels the open operations, so they neither delay nor undo a new one.
 func TestRepinsEndWithARestore(t *testing.T) {
+	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		s := startCluster(t, 3).through()
 		ids := startTwoRepins(s)

@@ -18,6 +18,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/server"
 )
 
@@ -50,6 +51,7 @@ func (c *platformCase) rollOut(fields string) *sealanev1.OperationTarget {
 }
 
 func TestPlatformDefinition(t *testing.T) {
+	testscale.Check(t)
 	t.Parallel()
 	for name, run := range map[string]func(*platformCase){
 		"versions": platformVersions, "mistakes": platformMistakes, "defaults": platformDefaults, "overrides": platformOverrides,
@@ -504,6 +506,7 @@ func TestPlatformNeedsVersion10(t *testing.T) {
 
 // The leader keeps a rollout's place only in memory, so the next leader must find the remaining endpoints itself.
 func TestPlatformRolloutIsInterrupted(t *testing.T) {
+	testscale.Nightly(t)
 	t.Parallel()
 	testnode.Simulate(t, func(t *testnode.T) {
 		const endpoints = 200

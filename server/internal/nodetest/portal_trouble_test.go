@@ -10,6 +10,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testscale"
 )
 
 // troubled is an endpoint whose receiver answers every request with one status, until the test changes that.
@@ -58,6 +59,7 @@ func TestStatusOfAllEventsIsTheEndpointsFault(t *testing.T) {
 }
 
 func TestTestEventIsTheNextTrial(t *testing.T) {
+	testscale.Check(t)
 	t.Parallel()
 	for _, status := range []int32{404, 502} {
 		t.Run(fmt.Sprint(status), func(t *testing.T) {

@@ -25,6 +25,7 @@ import (
 // TestBackupsAreConsistent takes a backup at a random moment and pace, under a load that makes every kind of hand-over
 // between groups. Then it restores the backup, and audits what callers of the new cluster see.
 func TestBackupsAreConsistent(t *testing.T) {
+	testscale.Check(t)
 	t.Parallel()
 	for _, seed := range testscale.Seeds(t, 3, 200) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

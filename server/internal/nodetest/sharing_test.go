@@ -15,6 +15,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
 )
 
@@ -47,6 +48,7 @@ func newFitfulReceiver(t *testnode.T, fault func(*http.Request, net.Conn)) *fitf
 
 // Each fault of a receiver holds one message where unknown attempts are held, and none where they are retried.
 func TestSharingHoldsNoMoreMessages(t *testing.T) {
+	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		const messages = 300
 		hang := func(r *http.Request, _ net.Conn) { <-r.Context().Done() }

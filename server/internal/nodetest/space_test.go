@@ -188,6 +188,7 @@ func atBothVersions(t *testing.T, test func(*testnode.T, rules.Version)) {
 }
 
 func TestShorterRetentionTakesNoSpace(t *testing.T) {
+	testscale.Check(t)
 	atBothVersions(t, func(t *testnode.T, version rules.Version) {
 		b := startSpaceBench(t, 3, smallVolume, version)
 		b.publishRandom(largeEvents(), largeEventBytes)
@@ -202,6 +203,7 @@ func TestShorterRetentionTakesNoSpace(t *testing.T) {
 }
 
 func TestBacklogThatAgesOutTakesNoSpace(t *testing.T) {
+	testscale.Nightly(t)
 	atBothVersions(t, func(t *testnode.T, version rules.Version) {
 		b := startSpaceBench(t, 1, smallVolume, version)
 		b.down.Store(true)
@@ -304,9 +306,7 @@ func (b *spaceBench) freeUnpaced() {
 }
 
 func TestStartSaysHowMuchRoomItsLogNeeds(t *testing.T) {
-	if testing.Short() {
-		t.Skip("stores many megabytes")
-	}
+	testscale.Check(t)
 	t.Parallel()
 	testnode.Simulate(t, func(t *testnode.T) {
 		b := startSpaceBench(t, 1, largeVolume, copyingVersion)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/server/secret"
 	"github.com/sealane/sealane/shard/host"
@@ -17,6 +18,7 @@ import (
 )
 
 func TestTrace(t *testing.T) {
+	testscale.Check(t)
 	t.Parallel()
 	key, err := secret.EnsureKeyFile(t.TempDir())
 	if err != nil {
@@ -94,6 +96,7 @@ func reasonsStayTrue(s *streamer, r *receiver) {
 // Versions are dated by the control group's leader, and events by their shard's leader. The dates stay comparable
 // because a leader with a wrong clock is replaced.
 func TestTraceBesideAWrongClock(t *testing.T) {
+	testscale.Nightly(t)
 	for _, step := range []time.Duration{-time.Hour, time.Hour} {
 		for _, group := range []string{"control", "shard"} {
 			t.Run(fmt.Sprint(group, " ", step), func(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/server/internal/base/process"
 	"github.com/sealane/sealane/shard"
 
@@ -16,6 +17,7 @@ import (
 
 // The cluster has four nodes, so each shard has one without a replica.
 func TestTriage(t *testing.T) {
+	testscale.Check(t)
 	t.Parallel()
 	runScenarios(t, 4, map[string]func(*streamer){
 		"errors": deadLettersByError, "stack trace": longNackError, "many long errors": batchOfLongErrors,

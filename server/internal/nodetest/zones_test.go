@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/testscale"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testnode"
@@ -57,6 +58,7 @@ func TestLosingAZoneStopsNoShard(t *testing.T) {
 }
 
 func TestZoneIsRecordedAfterTheUpgrade(t *testing.T) {
+	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startCluster(t, 3, func(cfg *server.Config) { cfg.Zone, cfg.HoldUpgrade = "z-"+cfg.NodeID, true })
 		time.Sleep(2 * time.Minute)

@@ -68,15 +68,19 @@ func TestAll(t *testing.T)       { simulate(t, "all") }
 func TestNotifications(t *testing.T) { simulate(t, "notifications") }
 
 // TestSpace runs more seeds than the other kinds, because its customers differ more than their loads do.
-func TestSpace(t *testing.T) { runSeeds(t, "space", testscale.Seeds(t, 2, 200)) }
-
-// byDefault are the kinds that run at the normal scale: the audits of planned changes and of notifications, and every fault together.
-var byDefault = map[string]bool{"calm": true, "restarts": true, "all": true, "notifications": true}
+func TestSpace(t *testing.T) {
+	testscale.Check(t)
+	runSeeds(t, "space", testscale.Seeds(t, 2, 200))
+}
 
 // simulate runs seeds of one kind.
 func simulate(t *testing.T, kind string) {
-	if _, chosen := testscale.Chosen(t); !chosen && !byDefault[kind] {
-		testscale.OnlyFull(t, "TestAll has its faults too")
+	switch kind {
+	case "calm", "notifications":
+	case "all":
+		testscale.Check(t)
+	default:
+		testscale.Nightly(t) // TestAll has its faults too
 	}
 	runSeeds(t, kind, testscale.Seeds(t, 1, 50))
 }

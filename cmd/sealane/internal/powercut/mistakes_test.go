@@ -8,11 +8,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/server/access"
 )
 
 // Each of these mistakes would end a key that is needed, or leave the host a way in.
 func TestLockOutRefusesMistakes(t *testing.T) {
+	testscale.Check(t)
 	atSite(t, func(s *site) {
 		s.grow(s.initFirst(" --set shards=1"))
 		s.stopTraffic()

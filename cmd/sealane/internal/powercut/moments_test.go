@@ -15,6 +15,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/storage"
 )
@@ -63,6 +64,7 @@ func TestCutRightAfterFounding(t *testing.T) {
 
 // The first node has lost the invitations from its state, and gets them back only once the others are up.
 func TestCutRightAfterInviting(t *testing.T) {
+	testscale.Check(t)
 	atSite(t, func(s *site) {
 		s.found()
 		founders := s.members()
@@ -130,6 +132,7 @@ func TestInitIsCutBeforeEachFile(t *testing.T) {
 }
 
 func TestVolumeIsNotMounted(t *testing.T) {
+	testscale.Check(t)
 	atSite(t, func(s *site) {
 		s.found()
 		for _, h := range s.members()[:2] {
@@ -153,6 +156,7 @@ func TestVolumeIsNotMounted(t *testing.T) {
 // A node acts on its flushed placements before it hears from a leader. Those must not make it found a shard that it
 // has given away, or destroy one that it has got back.
 func TestCutAfterAMove(t *testing.T) {
+	testscale.Check(t)
 	for name, moves := range map[string][]string{
 		"away":          {"--from n1 --to n4"},
 		"away-and-back": {"--from n1 --to n4", "--from n4 --to n1"},

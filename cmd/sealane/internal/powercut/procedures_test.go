@@ -56,9 +56,7 @@ func TestMain(m *testing.M) {
 
 // TestPowerCuts gives the procedures the seeds in turn.
 func TestPowerCuts(t *testing.T) {
-	if testing.Short() {
-		t.Skip("each procedure runs a cluster of the default size")
-	}
+	testscale.Check(t)
 	for _, seed := range testscale.Seeds(t, len(procedures), 200) {
 		p := procedures[(seed-1)%uint64(len(procedures))]
 		t.Run(fmt.Sprintf("%s-seed=%d", p.name, seed), func(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/trust"
 	"github.com/sealane/sealane/server/secret"
 	"github.com/sealane/sealane/test/secure"
@@ -32,6 +33,7 @@ type loot struct {
 }
 
 func TestCopyOfAHostGetsNothing(t *testing.T) {
+	testscale.Check(t)
 	for name, victim := range map[string]int{"first": 0, "joined": 2} {
 		t.Run(name, func(t *testing.T) {
 			atSite(t, func(s *site) {

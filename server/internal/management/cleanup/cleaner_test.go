@@ -20,11 +20,9 @@ var consumerGroup = stream.Subscription{Type: stream.Group}
 
 // TestChurnLeavesTheSizeLevel creates and deletes a subscription many times.
 func TestChurnLeavesTheSizeLevel(t *testing.T) {
+	testscale.Check(t)
 	const perRound = 250
 	n := testscale.Pick(2000, 300_000)
-	if testing.Short() {
-		t.Skip("fills the register of operations")
-	}
 	for title, name := range map[string]func(int) string{
 		"one name":  func(int) string { return "workers" },
 		"new names": func(i int) string { return fmt.Sprintf("workers-%06d", i) },
