@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -36,6 +37,15 @@ func (s *shell) provideExamples() {
 
 	python := filepath.Join(programs.Files(t, "standardwebhooks-1.1.0"), "bin")
 	s.path = append([]string{python}, s.path...)
+}
+
+// compileJava runs the lines of a script that compile Java, so that the script's deadline includes no build. It returns
+// the script without the compiler's line.
+func (s *shell) compileJava(script string) string {
+	steps := regexp.MustCompile(`(?m)^(export CLASSPATH=|mkdir -p classes|javac ).*`).FindAllString(script, -1)
+	enter := `cd "$0"; export JAVA_TOOL_OPTIONS=$1` + "\n"
+	outputOf(s.t, "bash", "-euc", enter+strings.Join(steps, "\n"), s.dir, programs.QuickJava)
+	return regexp.MustCompile(`(?m)^javac .*`).ReplaceAllString(script, "")
 }
 
 // isJavaExcerpt reports whether a block of a page stands in one of the Java examples, apart from its indentation.

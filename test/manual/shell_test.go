@@ -70,6 +70,7 @@ func (s *shell) run(examples []doctest.Example) []string {
 	}
 	if strings.Contains(script, javaExamples) {
 		s.provideExamples()
+		script = s.compileJava(script)
 	}
 	succeeded := s.execute(script)
 
