@@ -128,7 +128,8 @@ func (s *Store) forgetGroup(group uint32) error {
 func (s *Store) destroy(group uint32) error {
 	s.reclaim.state.bytes.Add(rangeBytes(engineOf(s).state, groupKey(kindGroup, group), groupEnd(kindGroup, group)))
 	s.reclaim.log.bytes.Add(rangeBytes(engineOf(s).log, groupKey(kindEntry, group), groupEnd(kindEntry, group)))
-	if err := engineOf(s).state.DeleteRange(groupKey(kindGroup, group), groupEnd(kindGroup, group), pebble.NoSync); err != nil {
+	from, to := groupKey(kindGroup, group), groupEnd(kindGroup, group)
+	if err := engineOf(s).state.DeleteRange(from, to, pebble.NoSync); err != nil {
 		return s.fail(fmt.Errorf("destroy state of group %d: %w", group, err))
 	}
 	if err := flushInstance(context.Background(), s, engineOf(s).state); err != nil {

@@ -151,7 +151,10 @@ func raise(counter *atomic.Uint64, to uint64) {
 // loadStates finds every group that has state. At open everything in the state instance is durable, because it has no
 // write-ahead log.
 func (s *Store) loadStates() error {
-	it, err := engineOf(s).state.NewIter(&pebble.IterOptions{LowerBound: []byte{kindGroup}, UpperBound: []byte{kindGroup + 1}})
+	it, err := engineOf(s).state.NewIter(&pebble.IterOptions{
+		LowerBound: []byte{kindGroup},
+		UpperBound: []byte{kindGroup + 1},
+	})
 	if err != nil {
 		return fmt.Errorf("find groups: %w", damaged(err))
 	}

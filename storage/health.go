@@ -90,9 +90,9 @@ func instanceSlot(name string) int {
 	return 1
 }
 
-// listener returns the event listener for one Pebble instance. Pebble calls some of the callbacks with its lock held,
+// newListener returns the event listener for one Pebble instance. Pebble calls some of the callbacks with its lock held,
 // so they must not call the database.
-func listener(s *Store, name string) pebble.EventListener {
+func newListener(s *Store, name string) pebble.EventListener {
 	slot := instanceSlot(name)
 	succeeded := func(err error) {
 		if err == nil {

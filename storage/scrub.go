@@ -50,9 +50,10 @@ func (s *Store) Scrub(ctx context.Context, hurry func() bool) error {
 		return err
 	}
 	defer s.users.leave()
+	e := engineOf(s)
 	for _, c := range []*scrubber{
-		{store: s, name: logName, db: engineOf(s).log, garbage: &s.reclaim.log, blobAge: logBlobAge, hurry: hurry},
-		{store: s, name: stateName, db: engineOf(s).state, garbage: &s.reclaim.state, blobAge: stateBlobAge, hurry: hurry},
+		{store: s, name: logName, db: e.log, garbage: &s.reclaim.log, blobAge: logBlobAge, hurry: hurry},
+		{store: s, name: stateName, db: e.state, garbage: &s.reclaim.state, blobAge: stateBlobAge, hurry: hurry},
 	} {
 		for _, stage := range []func(context.Context) error{c.tables, c.blobs, c.writeAheadLogs, c.leftovers} {
 			if err := stage(ctx); err != nil {

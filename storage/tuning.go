@@ -52,7 +52,7 @@ func commonOptions(s *Store, name string) *pebble.Options {
 		LBaseMaxBytes:               int64(s.volumeShare(baseLevelBytes, baseLevelVolumeShare)),
 		ErrorIfNotExists:            s.identity.ready,
 	}
-	listener := listener(s, name)
+	listener := newListener(s, name)
 	o.EventListener = &listener
 	if o.FS == nil {
 		o.WithFSDefaults()
