@@ -84,7 +84,7 @@ PROGRAMS := chromium curl ip jq promtool nginx node tinyproxy postgres pgbouncer
 test-fast: ## a part of make test for use while editing: the packages' own short tests, with Go's cache of results
 	$(GO) test -short -vet=off $$($(GO) list ./... | grep -vE '/(test/|nodetest|powercut)')
 
-# All is compiled before the first test starts, so that no test competes with the compiler. test/internal/programs finds
+# Everything is compiled before the first test starts, so that no test competes with the compiler. test/internal/programs finds
 # the nodes in bin/test current, because it has the same flags.
 BUILD_NODE := $(ROOMY) $(GO) build -buildvcs=false -ldflags=-w
 

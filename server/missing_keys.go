@@ -25,7 +25,10 @@ const keyCheckDir = "key-check.tmp"
 // because waiting messages and dead letters keep their versions.
 //
 // The node's files are not changed, but dir must be writable, for a temporary copy.
-func MissingClusterKeys(ctx context.Context, dir string, ring *secret.Ring) (missing map[string]string, err error) {
+// It is an error if dir belongs to another node than nodeID.
+func MissingClusterKeys(
+	ctx context.Context, dir, nodeID string, ring *secret.Ring,
+) (missing map[string]string, err error) {
 	scratch := filepath.Join(dir, keyCheckDir)
 	if err := os.RemoveAll(scratch); err != nil {
 		return nil, err
@@ -43,12 +46,15 @@ func MissingClusterKeys(ctx context.Context, dir string, ring *secret.Ring) (mis
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
+	owner, incarnation, bound := store.Node()
+	if bound && owner != nodeID {
+		return nil, fmt.Errorf("node-id is %q, and the directory belongs to node %q", nodeID, owner)
+	}
 	control, err := replication.OpenStopped(store, catalog.ControlGroup)
 	if err != nil {
 		return nil, err
 	}
 	// A node that was killed has its newest definitions only in the log.
-	_, incarnation, _ := store.Node()
 	if err := control.ApplyLog(ctx, group.OfflineApply(catalog.ControlGroup, incarnation)); err != nil {
 		return nil, err
 	}

@@ -158,3 +158,18 @@ func TestAdoptionNeedsTheKeyOfAnOlderVersionUnlessItIsLost(t *testing.T) {
 	h.refused("--lost-key 00000000", h.keyID())
 	h.adopt("--lost-key "+h.keyID(), cli.ExitDone, "is set up")
 }
+
+func TestAdoptionCanBeCorrectedAfterAWrongNodeID(t *testing.T) {
+	h := newPlainHost(t, false, withSecret)
+	h.adopt("--set cluster-key=~/old.keys --node-id other", 1, `belongs to node "n1"`)
+	h.adopt("--set cluster-key=~/old.keys", cli.ExitDone, "is set up")
+}
+
+func TestAdoptionReadsAKeyFileFromWindows(t *testing.T) {
+	h := newPlainHost(t, false, withSecret)
+	h.write("old.keys", "\ufeff"+h.key+"\r\n")
+	h.adopt("--set cluster-key=~/old.keys", cli.ExitDone, "is set up")
+	if strings.TrimSpace(h.files()["credentials/cluster.keys"]) != h.key {
+		t.Error("the node has another cluster key")
+	}
+}

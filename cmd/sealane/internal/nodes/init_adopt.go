@@ -1,6 +1,7 @@
 package nodes
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/ed25519"
@@ -24,7 +25,7 @@ import (
 // adoptKeys returns the shared credentials of an adopted node, with the cluster keys given by --keys followed by the
 // node's own. It saves the node's member key for reuse, but only after every check has passed.
 func (o *initOptions) adoptKeys(
-	ctx context.Context, a *cli.App, p nodePaths, data string, given, authority []byte,
+	ctx context.Context, a *cli.App, p nodePaths, data, node string, given, authority []byte,
 ) (shared trust.Shared, err error) {
 	if err := checkStopped(data); err != nil {
 		return shared, err
@@ -44,7 +45,7 @@ func (o *initOptions) adoptKeys(
 	if err != nil {
 		return shared, cli.Usagef("keys: %w", err)
 	}
-	if err := o.checkKeysInUse(ctx, data, shared.ClusterKeys); err != nil {
+	if err := o.checkKeysInUse(ctx, data, node, shared.ClusterKeys); err != nil {
 		return shared, err
 	}
 	// The check sees only this node's secrets, and the node may be behind the others.
@@ -98,6 +99,7 @@ func (o *initOptions) ownClusterKeys(p nodePaths, data string) ([]byte, error) {
 	if err != nil {
 		return nil, cli.Usagef("adopt: %w", err)
 	}
+	own = bytes.TrimPrefix(own, []byte("\ufeff")) // an editor may have added a byte order mark
 	if _, err := secret.Parse(own); err != nil {
 		return nil, cli.Usagef("adopt: %s: %w", path, err)
 	}
@@ -106,14 +108,14 @@ func (o *initOptions) ownClusterKeys(p nodePaths, data string) ([]byte, error) {
 
 // checkKeysInUse refuses cluster keys that do not decrypt the node's secrets. The operator deletes the old key file
 // after the adoption, and those secrets would be lost with it.
-func (o *initOptions) checkKeysInUse(ctx context.Context, data string, clusterKeys []byte) error {
+func (o *initOptions) checkKeysInUse(ctx context.Context, data, node string, clusterKeys []byte) error {
 	ring, err := secret.Parse(clusterKeys)
 	if err != nil {
 		return err
 	}
-	missing, err := server.MissingClusterKeys(ctx, data, ring)
+	missing, err := server.MissingClusterKeys(ctx, data, node, ring)
 	if err != nil {
-		return fmt.Errorf("adopt: cannot tell which cluster keys the secrets in %s need: %w", data, err)
+		return fmt.Errorf("adopt: check the data in %s: %w", data, err)
 	}
 	var needed []string
 	for _, id := range slices.Sorted(maps.Keys(missing)) {

@@ -57,7 +57,8 @@ func (o *initOptions) bootstrap(
 		}
 	}
 	if o.adopt {
-		if e.Shared, err = o.adoptKeys(ctx, a, p, settings["data-dir"], clusterKeys, authority); err != nil {
+		e.Shared, err = o.adoptKeys(ctx, a, p, settings["data-dir"], settings["node-id"], clusterKeys, authority)
+		if err != nil {
 			return e, "", err
 		}
 	} else {
