@@ -92,7 +92,7 @@ func SomePending(group uint32) []byte {
 func (b *Batch) ProvesAbsent(key []byte) bool { return cacheOf(b.state).ProvesAbsent(key) }
 
 // StateListener returns a listener like the one that Pebble reports the state's background work to.
-func (s *Store) StateListener() pebble.EventListener { return listener(s, stateName) }
+func (s *Store) StateListener() pebble.EventListener { return newListener(s, stateName) }
 
 // CompactState merges all of the state into the last level.
 func (s *Store) CompactState(t testing.TB) {
