@@ -90,8 +90,8 @@ func instanceSlot(name string) int {
 	return 1
 }
 
-// newListener returns the event listener for one Pebble instance. Pebble calls some of the callbacks with its lock held,
-// so they must not call the database.
+// newListener returns the event listener for one Pebble instance. Pebble calls some of the callbacks with its lock
+// held, so they must not call the database.
 func newListener(s *Store, name string) pebble.EventListener {
 	slot := instanceSlot(name)
 	succeeded := func(err error) {
