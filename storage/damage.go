@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"regexp"
@@ -45,36 +44,6 @@ func (e *DamageError) summary() string {
 		parts = append(parts, fmt.Sprintf("and %d more", more))
 	}
 	return strings.ReplaceAll(strings.Join(parts, "; "), "\n", " ")
-}
-
-// inspect checks both instances read-only, before either is opened for writing: Pebble deletes the files that a damaged
-// MANIFEST no longer names. Damaged instances are set aside if the options allow it.
-func (s *Store) inspect() error {
-	if !s.identity.ready {
-		return s.moveAside()
-	}
-	v := verifier{ctx: context.Background(), fs: s.opts.fs(), dir: s.opts.Dir, progress: func(Progress) {}}
-	v.report.Node = s.identity.node
-	v.depth = depthFiles
-	if s.opts.Refillable != nil {
-		v.depth = depthStart
-	}
-	if err := v.checkInstances(&s.identity.StoreID); err != nil {
-		return err
-	}
-	for _, p := range v.report.Problems {
-		if !provesDamage(p.Err) {
-			return fmt.Errorf("%s in %s: %w", p.Where, s.opts.Dir, p.Err)
-		}
-	}
-	if !v.report.OK() {
-		return s.setAside(&DamageError{Dir: s.opts.Dir, Problems: v.report.Problems})
-	}
-	for _, p := range v.report.Dropped {
-		s.opts.Logger.Warn("a file ends in a write that was not completed, as after a loss of power",
-			"file", p.Where, "detail", p.Err)
-	}
-	return nil
 }
 
 // readableError wraps a Pebble error, and removes from its text the placeholder for details that Pebble appends.

@@ -131,6 +131,7 @@ type verifier struct {
 	checks   []GroupCheck
 	depth    depth
 	report   Report
+	inLog    Progress // reported again and again while a long log is read
 }
 
 func (v *verifier) run() error {

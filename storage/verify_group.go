@@ -39,7 +39,8 @@ func (v *verifier) checkGroups(log, state *pebble.DB) error {
 			stateKnown = r.DurableApplied != 0 || len(v.report.Problems) == before
 		}
 		if log != nil {
-			v.progress(Progress{Stage: logName, Done: i, Total: len(groups)})
+			v.inLog = Progress{Stage: logName, Done: i, Total: len(groups)}
+			v.progress(v.inLog)
 			v.try(logName, func() error { return v.checkLog(log, stateKnown, &r) })
 		}
 		if err := v.ctx.Err(); err != nil {
@@ -209,8 +210,11 @@ func (v *verifier) checkEntries(db *pebble.DB, r *GroupReport, term, note uint64
 	}
 	var entry raft.Log
 	for ok := it.First(); ok; ok = it.Next() {
-		if r.LogEntries%1024 == 0 && v.ctx.Err() != nil {
-			return errors.Join(v.ctx.Err(), it.Close())
+		if (r.LogEntries+1)%1024 == 0 {
+			v.progress(v.inLog)
+			if err := v.ctx.Err(); err != nil {
+				return errors.Join(err, it.Close())
+			}
 		}
 		if len(it.Key()) != entryKeyBytes {
 			problem(fmt.Errorf("%w: key %x has %d bytes, want %d", ErrCorrupt, it.Key(), len(it.Key()), entryKeyBytes))

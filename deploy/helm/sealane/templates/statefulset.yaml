@@ -146,7 +146,7 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             # No deadline: the port opens after the node has checked its log, and after damage all its data. A restart
-            # would only begin that check again.
+            # would only begin that check again. The node ends by itself if the check stops making progress.
             failureThreshold: 2147483647
           livenessProbe:
             httpGet: {path: /healthz, port: 7451, scheme: {{ $scheme }}}
