@@ -53,3 +53,26 @@ func TestCheckReadsInOrder(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckLooksUpPayloadsOnlyAfterDamage(t *testing.T) {
+	s := everyStreamKey(t)
+	r := &seekCounter{Reader: s.State}
+	if problems, err := shard.Check(r); err != nil || len(problems) > 0 || r.last[record.KeyEntryPayload] != nil {
+		t.Errorf("looked up %x; %q, %v", r.last[record.KeyEntryPayload], problems, err)
+	}
+
+	var key []byte
+	noError(t, s.State.Scan(record.NewKey(record.KeyEntryPayload), nil, false, func(k, _ []byte) (bool, error) {
+		key = k
+		return false, nil
+	}))
+	changed, missing := s.State.Clone(), s.State.Clone()
+	noError(t, changed.Set(key, bytes.Repeat([]byte("y"), 513)))
+	noError(t, missing.Delete(key))
+	for name, damaged := range map[string]shard.Reader{"changed": changed, "missing": missing} {
+		problems, err := shard.Check(damaged)
+		if err != nil || !bytes.Contains(fmt.Append(nil, problems), []byte("the payload of entry 3 is missing or not")) {
+			t.Errorf("%s: %q, %v", name, problems, err)
+		}
+	}
+}

@@ -74,6 +74,8 @@ type checker struct {
 	pinned   txn.DestinationName                  // the last pinned version that was looked up
 	freed    map[uint32]uint64                    // by partition ID, the offset through which entries are freed
 	expected *expectations
+
+	separatePayloads uint64 // entries whose payload has a record of its own
 }
 
 type laneTarget struct {

@@ -45,13 +45,24 @@ type expectations struct {
 	secondRun bool
 }
 
+// doubt remembers a fact for the second run.
+func (x *expectations) doubt(fingerprint uint64) {
+	if len(x.doubted) < maxDoubted {
+		x.doubted[fingerprint] = true
+	}
+}
+
+func (x *expectations) mustLookUp(f fact) bool {
+	return x.secondRun && (x.doubted[f.fingerprint] || len(x.doubted) == maxDoubted)
+}
+
 // expect stands for a call of lookUp, which must report nothing if the fact holds.
 func (c *checker) expect(f fact, lookUp func() error) error {
 	x := c.expected
+	if x.mustLookUp(f) {
+		return lookUp()
+	}
 	if x.secondRun {
-		if x.doubted[f.fingerprint] || len(x.doubted) == maxDoubted {
-			return lookUp()
-		}
 		return nil
 	}
 	x.kinds[f.kind] = true
@@ -81,8 +92,8 @@ func (c *checker) tickOff() error {
 		}
 	}
 	for _, fingerprint := range x.waiting {
-		if fingerprint&ticked == 0 && len(x.doubted) < maxDoubted {
-			x.doubted[fingerprint] = true
+		if fingerprint&ticked == 0 {
+			x.doubt(fingerprint)
 		}
 	}
 	x.waiting = x.waiting[:0]

@@ -36,7 +36,7 @@ func entryHasKey(key []byte, first *record.Published) fact {
 	return newFact(record.KeyEntry, key, fields)
 }
 
-// entryHasPayload is the fact that a stored entry describes a payload. checker.entry compares the bytes.
+// entryHasPayload is the fact that a stored entry describes a payload. countPayloads compares the bytes.
 func entryHasPayload(partition uint32, offset, size uint64, hash [32]byte) fact {
 	return newFact(record.KeyEntry, record.NewKey(0).U32(partition).U64(offset).U64(size), hash[:])
 }

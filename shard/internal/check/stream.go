@@ -2,7 +2,6 @@ package check
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"errors"
 	"slices"
 
@@ -204,12 +203,8 @@ func (c *checker) keyOwner(p *record.Partition, k, keptKey []byte, first *record
 
 // entry checks an entry's payload against its hash, and that its idempotency key is remembered until it expires.
 func (c *checker) entry(p *record.Partition, e *record.StreamEntry) error {
-	err := p.LoadPayload(c.r, e)
-	if err != nil && !errors.Is(err, record.ErrCorrupt) {
+	if err := c.entryPayload(p, e); err != nil {
 		return err
-	}
-	if err != nil || sha256.Sum256(e.Payload) != e.PayloadHash {
-		c.report("%v: the payload of entry %d is missing or not what was published", p.Part, e.Offset)
 	}
 	if e.IdempotencyKey == "" || e.Internal.KeyUntil < c.now || p.Deleted {
 		return nil
@@ -255,7 +250,6 @@ func (c *checker) compareTotals(totals *streamTotals) error {
 		{"lists of retained entries", record.KeyRetainedRun, totals.runs},
 		{"moved payloads", record.KeyMovedPayload, totals.moved},
 		{"entries", record.KeyEntry, totals.entries},
-		{"payloads of entries", record.KeyEntryPayload, totals.payloads},
 		{"cursors", record.KeyCursor, totals.cursors},
 	} {
 		have, err := c.countKeys(total.kind)
@@ -266,5 +260,9 @@ func (c *checker) compareTotals(totals *streamTotals) error {
 			c.report("%d %s are stored, and the partitions have %d", have, total.what, total.want)
 		}
 	}
-	return nil
+	have, err := c.countPayloads()
+	if err == nil && have != totals.payloads {
+		c.report("%d payloads of entries are stored, and the partitions have %d", have, totals.payloads)
+	}
+	return err
 }
