@@ -18,6 +18,8 @@ type Batch struct {
 
 	iter *pebble.Iterator // reused by Scan and Fetch; sees Pebble as it was when first opened
 	lent bool             // iter is in use
+	// iterVersion is the version of the committed state when iter was opened; see gaps.version.
+	iterVersion uint64
 
 	key, from, to []byte // buffers for building Pebble keys; reusable because Pebble copies keys
 }
@@ -127,15 +129,30 @@ func (b *Batch) Scan(lower, upper []byte, reverse bool, fn func(k, v []byte) (bo
 	if err != nil {
 		return nil, err
 	}
-	it, err := b.borrowIterator(lower, upper)
-	if err != nil {
-		return nil, err
+	usesGaps := !reverse && len(upper) > 0
+	storedFrom := lower
+	if usesGaps {
+		storedFrom = b.cache.gaps.skip(lower)
+	}
+	var it *pebble.Iterator
+	if allSkipped := usesGaps && bytes.Compare(storedFrom, upper) >= 0; !allSkipped {
+		it, err = b.borrowIterator(storedFrom, upper)
+		if err != nil {
+			return nil, err
+		}
 	}
 	m := merge{
 		reverse: reverse,
 		own:     overlayCursor{over: &b.over, lower: lower, upper: upper, reverse: reverse},
 		recent:  cellCursor{table: &b.cache.recent.young, cells: cells, reverse: reverse},
 		stored:  pebbleCursor{it: it, prefixBytes: len(b.cache.keys.Prefix), reverse: reverse},
+	}
+	steps, err := m.stored.first()
+	if err != nil {
+		return nil, errors.Join(err, b.returnIterator(it))
+	}
+	if usesGaps && steps >= leastGapSteps {
+		b.cache.gaps.learn(b.iterVersion, lower, m.emptyUntil(upper))
 	}
 	fnErr, err = m.walk(fn)
 	return fnErr, errors.Join(err, b.returnIterator(it))
@@ -174,6 +191,7 @@ func (b *Batch) borrowIterator(lower, upper []byte) (*pebble.Iterator, error) {
 	}
 	if b.iter == nil {
 		b.iter = it
+		b.iterVersion = b.cache.gaps.version()
 		b.lent = true
 		b.cache.store.Track(it)
 	}
@@ -181,6 +199,9 @@ func (b *Batch) borrowIterator(lower, upper []byte) (*pebble.Iterator, error) {
 }
 
 func (b *Batch) returnIterator(it *pebble.Iterator) error {
+	if it == nil {
+		return nil
+	}
 	if it != b.iter {
 		return it.Close()
 	}

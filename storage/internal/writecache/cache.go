@@ -36,6 +36,7 @@ type Cache struct {
 	writeLock chan struct{}
 	recent    recent
 	absence   absence
+	gaps      gaps
 }
 
 // New returns an empty cache for the group that has the given keys in db. Until KeepRecent is called, each commit is
@@ -102,6 +103,7 @@ func (c *Cache) Forget() error {
 		return err
 	}
 	c.recent.forget()
+	c.gaps.forget()
 	return nil
 }
 
@@ -117,6 +119,7 @@ func (c *Cache) DropViews() error { return c.absence.dropViews() }
 func (c *Cache) commit(b *Batch, applied uint64) error {
 	o, r := &b.over, &c.recent
 	c.absence.noteWritten(o.dirty, applied)
+	c.gaps.noteWritten(o.dirty)
 	c.lockWrites()
 	defer c.unlockWrites()
 	size := o.bytes + len(o.dirty)*cellBytes

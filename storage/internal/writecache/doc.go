@@ -4,7 +4,8 @@
 //
 //  1. The overlay holds what one Batch has read and written (overlay.go).
 //  2. The recent tables hold the group's last commits, so that many commits share one write to Pebble (recent.go).
-//  3. Pebble holds the rest. For keys that are expected not to exist, absence.go avoids most of the search.
+//  3. Pebble holds the rest. For keys that are expected not to exist, absence.go avoids most of the search. Scans skip
+//     the long runs of deleted keys that gaps.go knows.
 //
 // Batch.Get and Batch.Scan read through all three (merge.go walks them together). Batch.Commit moves the overlay into
 // the recent tables, and Cache.WriteOut moves those into Pebble. All layers find keys with the hash index of index.go.

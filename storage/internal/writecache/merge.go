@@ -18,12 +18,10 @@ type merge struct {
 	stored  pebbleCursor
 }
 
-// walk calls fn for each key that exists, until fn returns false or an error. err is an error of Pebble.
+// walk calls fn for each key that exists, until fn returns false or an error. err is an error of Pebble. The caller
+// has moved the stored cursor to its first key.
 func (m *merge) walk(fn func(k, v []byte) (bool, error)) (fnErr, err error) {
 	m.own.seek(nil)
-	if err := m.stored.first(); err != nil {
-		return nil, err
-	}
 	for {
 		own, recent, stored := m.own.key(), m.recent.key(), m.stored.key()
 		next := m.earlier(own, m.earlier(recent, stored))
@@ -56,6 +54,15 @@ func (m *merge) walk(fn func(k, v []byte) (bool, error)) (fnErr, err error) {
 			}
 		}
 	}
+}
+
+// emptyUntil returns a place, at most upper, before which a forward walk will meet no committed key.
+func (m *merge) emptyUntil(upper []byte) []byte {
+	recent := m.recent
+	for recent.key() != nil && recent.cell().deleted {
+		recent.step()
+	}
+	return m.earlier(upper, m.earlier(recent.key(), m.stored.key()))
 }
 
 // earlier returns the key that the walk reaches first. nil comes after every key.
@@ -197,25 +204,30 @@ func (c *cellCursor) step() {
 
 // pebbleCursor walks an iterator that is bounded to the range.
 type pebbleCursor struct {
-	it          *pebble.Iterator
+	it          *pebble.Iterator // nil if the range is known to be empty
 	prefixBytes int
 	reverse     bool
 }
 
 func (c *pebbleCursor) key() []byte {
-	if !c.it.Valid() {
+	if c.it == nil || !c.it.Valid() {
 		return nil
 	}
 	return c.it.Key()[c.prefixBytes:]
 }
 
-func (c *pebbleCursor) first() error {
+// first moves to the first key. It returns how many deleted or overwritten keys a forward cursor has stepped over.
+func (c *pebbleCursor) first() (steps int, err error) {
+	if c.it == nil {
+		return 0, nil
+	}
 	if c.reverse {
 		c.it.Last()
-	} else {
-		c.it.First()
+		return 0, c.it.Error()
 	}
-	return c.it.Error()
+	c.it.ResetStats()
+	c.it.First()
+	return c.it.Stats().ForwardStepCount[pebble.InternalIterCall], c.it.Error()
 }
 
 func (c *pebbleCursor) step() error {
