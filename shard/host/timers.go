@@ -20,6 +20,7 @@ type timers struct {
 	deadline policy.Time   // no generation expires before this time on the shard clock
 	expiring bool          // a batch of expiry commands has been proposed, and is not yet answered
 	expireAt time.Duration // mono time before which no expiry is proposed
+	scan     deadlineScan
 
 	passed policy.Time   // the latest due time of work that cannot be sent; a Tick moves the shard clock past it
 	tickAt time.Duration // mono time before which no Tick is proposed
@@ -58,7 +59,10 @@ func (tm *timers) next() time.Duration {
 }
 
 // noteDeadline records that a generation expires at the given time.
-func (tm *timers) noteDeadline(at policy.Time) { tm.deadline = min(tm.deadline, at) }
+func (tm *timers) noteDeadline(at policy.Time) {
+	tm.deadline = min(tm.deadline, at)
+	tm.scan.note(at)
+}
 
 // notePassed records that work which is due at the given time is held up, so that tick moves the shard clock past it.
 func (tm *timers) notePassed(due policy.Time) { tm.passed = max(tm.passed, min(due, tm.loop.stamp)) }
@@ -70,19 +74,16 @@ func (tm *timers) expire() {
 		return
 	}
 	reader := tm.store.Reader()
-	items, err := shard.ScanDeadlines(reader, loop.stamp, expiryPage)
+	items, err := tm.scan.due(reader, loop.stamp)
 	if err != nil {
 		tm.fail(err)
 		return
 	}
 	if len(items) == 0 {
-		at, found, err := shard.NextDeadline(reader)
+		at, err := tm.scan.earliest(reader)
 		if err != nil {
 			tm.fail(err)
 			return
-		}
-		if !found {
-			at = policy.MaxTime
 		}
 		tm.deadline = at
 		return
