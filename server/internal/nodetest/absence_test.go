@@ -180,6 +180,29 @@ func TestKeptLogsYieldToAnUrgentErasure(t *testing.T) {
 	})
 }
 
+func TestUrgentErasureWaitsForARestart(t *testing.T) {
+	testscale.Check(t)
+	testnode.Simulate(t, func(t *testnode.T) {
+		const secret = "ada-lovelace-1815"
+		c := startAbsence(t, 1)
+		c.write(50, 16<<10)
+		c.Stop("n3")
+		s := c.through()
+		s.eraseEntry("e1", fmt.Sprintf(`"entry_id":%q,"urgent":true`, s.publish("people", secret).EntryId))
+		t.Pause(time.Minute)
+		c.Start("n3")
+		c.wantStates(0)
+		for _, id := range []string{"n1", "n2"} {
+			c.Stop(id)
+			t.Pause(25 * time.Second)
+			c.Start(id)
+			c.wantStates(0)
+		}
+		c.through().awaitFiles("e1", catalog.EraseFilesUrgentlyWithin-2*time.Minute)
+		s.equal("files with the entry", c.filesWith(secret), "[]")
+	})
+}
+
 func TestVoterThatIsBehindServesButDoesNotCount(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startAbsence(t, 1)

@@ -17,6 +17,14 @@ import (
 // stepWithin bounds the wait for a shard's leader, and for the replica here to catch up with it.
 const stepWithin = time.Minute
 
+// waitForMembers is how long even an urgent scrub waits for members that lack the entries that it must remove. Without
+// that wait, a node that only restarts would need the state of every shard. It would then scrub again, and do the same
+// to the next node of a rolling restart.
+const waitForMembers = catalog.EraseFilesUrgentlyWithin / 3
+
+// firstMemberPause is short, because a healthy follower is often a moment behind.
+const firstMemberPause = 100 * time.Millisecond
+
 // cutLogs makes every shard replica on this node apply the finished erasures, and truncate its Raft log up to them.
 func (s *Scrubber) cutLogs(ctx context.Context) error {
 	if _, refilling := s.store.Refill(); refilling {
@@ -34,6 +42,7 @@ func (s *Scrubber) cutLogs(ctx context.Context) error {
 			return fmt.Errorf("%s: %w", catalog.GroupName(number), err)
 		}
 	}
+	s.waitedForMembers = 0
 	return nil
 }
 
@@ -50,13 +59,8 @@ func (s *Scrubber) cutLog(ctx context.Context, number uint32) error {
 	if err != nil {
 		return err
 	}
-	// Wait until all members have the entries. Otherwise a member that is briefly offline would need a full snapshot
-	// after the truncation.
-	for !s.mustHurry() && !s.allHave(ctx, number, g, through) {
-		s.report("it waits for another replica of %s to catch up", catalog.GroupName(number))
-		if err := wait.Pause(ctx, checkEvery); err != nil {
-			return err
-		}
+	if err := s.awaitMembers(ctx, number, g, through); err != nil {
+		return err
 	}
 	// The truncation below keeps the log's last replication.KeptTail entries. Append empty entries until the erased
 	// data is outside that tail.
@@ -83,6 +87,24 @@ func (s *Scrubber) cutLog(ctx context.Context, number uint32) error {
 			return err
 		}
 	}
+}
+
+// awaitMembers waits until all members of a group have an entry, or the erasure's deadline allows no more waiting.
+func (s *Scrubber) awaitMembers(ctx context.Context, number uint32, g *replication.Group, index uint64) error {
+	pause := firstMemberPause
+	for !s.mustHurry() || s.waitedForMembers < waitForMembers {
+		began := time.Now()
+		if s.allHave(ctx, number, g, index) {
+			return nil
+		}
+		s.report("it waits for another replica of %s to catch up", catalog.GroupName(number))
+		if err := wait.Pause(ctx, pause); err != nil {
+			return err
+		}
+		pause = min(2*pause, checkEvery)
+		s.waitedForMembers += time.Since(began)
+	}
+	return nil
 }
 
 // catchUp appends an empty entry to a group's log, and returns its index once the local replica has applied it.

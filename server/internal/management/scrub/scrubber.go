@@ -56,6 +56,10 @@ type Scrubber struct {
 	owed, urgent waitTimer
 	doing        atomic.Pointer[string] // what the scrub waits for, or why it has failed
 
+	// waitedForMembers is summed over all groups and failed attempts, until the logs are cut. It belongs to the running
+	// scrub.
+	waitedForMembers time.Duration
+
 	// These belong to the goroutine of Run.
 	done      goal       // the erasures that this node reports as scrubbed
 	last      goal       // what the running or last successful scrub covers; zero after a failure
