@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"hash"
 	"hash/crc32"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -26,6 +27,8 @@ type Receiver struct {
 
 	promised uint64 // bytes that this receiver has still to write, which are included in spool.promised
 	expected uint64 // see Expect
+
+	arrived, size atomic.Uint64 // see Store.Receiving
 
 	raw     []byte // the bytes received so far of the stream's header, of a frame's header, or of the trailer
 	header  *streamHeader
@@ -58,7 +61,20 @@ func (s *Store) Receive(ctx context.Context, group uint32) (*Receiver, error) {
 		<-s.spool.receives
 		return nil, s.annotate(err)
 	}
+	s.spool.receivers.Store(r, nil)
 	return r, nil
+}
+
+// Receiving returns the bytes that have arrived of a state for the group, and an estimate of its size. Both are 0 while
+// no state arrives.
+func (s *Store) Receiving(group uint32) (received, size uint64) {
+	for key := range s.spool.receivers.Range {
+		if r := key.(*Receiver); r.group == group {
+			received = r.arrived.Load()
+			return received, max(received, r.size.Load())
+		}
+	}
+	return 0, 0
 }
 
 // Expect prepares for a stream that was stored, before the first Write. The stream's length replaces the estimate of a
@@ -87,6 +103,7 @@ func (r *Receiver) Write(p []byte) (int, error) {
 		return 0, r.failed
 	}
 	r.store.spool.receivedBytes.Add(int64(total))
+	r.arrived.Add(uint64(total))
 	return total, nil
 }
 
@@ -139,6 +156,7 @@ func (r *Receiver) takeHeader(p []byte) (int, error) {
 		return n, err
 	}
 	r.promised = size
+	r.size.Store(size)
 	r.sum.Write(r.raw)
 	r.raw = r.raw[:0]
 	r.header = &h
@@ -284,7 +302,7 @@ func (r *Receiver) commit(m SnapshotMarker, fits func() error) error {
 	}
 	r.ended = true
 	r.store.spool.received.Add(1)
-	<-r.store.spool.receives
+	r.freeSlot()
 	return nil
 }
 
@@ -342,5 +360,10 @@ func (r *Receiver) drop() {
 		r.file = nil
 	}
 	r.store.removeSpool(r.dir)
+	r.freeSlot()
+}
+
+func (r *Receiver) freeSlot() {
+	r.store.spool.receivers.Delete(r)
 	<-r.store.spool.receives
 }

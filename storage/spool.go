@@ -47,6 +47,8 @@ type spool struct {
 
 	promised uint64 // bytes that running receives have still to write
 
+	receivers sync.Map // the running *Receiver values, as keys
+
 	counting sync.Mutex // serializes updates of the stored count of received states; see noteArrival
 
 	tableBytes uint64 // target size of one table in an export

@@ -303,10 +303,11 @@ func (c *survey) describeReplica(out *sealanev1.Replica, own, leader *peerv1.Gro
 			const why = "while it was being filled, more was written than its leader has room to keep"
 			c.add(finding.ReplicaOutrun, node, fmt.Sprintf("node %s cannot catch up: %s", node, why), own.GetGroup())
 		case lag >= muchBehind:
-			c.add(finding.ReplicaBehind, node, fmt.Sprintf("node %s is %d entries behind", node, lag), own.GetGroup())
+			cause := fmt.Sprintf("node %s is %d entries behind", node, lag)
+			c.add(finding.ReplicaBehind, node, cause+c.transferProgress(node), own.GetGroup())
 		case out.GetRole() == sealanev1.ReplicaRole_FOLLOWER && needsState(own, leader):
-			c.add(finding.ReplicaBehind, node,
-				fmt.Sprintf("node %s is behind its leader's log, and waits for the state", node), own.GetGroup())
+			cause := fmt.Sprintf("node %s is behind its leader's log, and waits for the state", node)
+			c.add(finding.ReplicaBehind, node, cause+c.transferProgress(node), own.GetGroup())
 		}
 	}
 	if own.GetFailure() != "" && !isDamaged(own) {

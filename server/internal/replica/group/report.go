@@ -64,6 +64,7 @@ func (gs *Set) Report() *peerv1.ReportResponse {
 			FirstIndex:          st.FirstIndex,
 			Outrun:              group.Outrun(),
 		}
+		r.ReceivedBytes, r.ExpectedBytes = gs.store.Receiving(number)
 		version, err := stateversion.Read(gs.store, number)
 		r.ApplyVersion = uint32(version)
 		var checkErr error

@@ -606,7 +606,11 @@ type GroupReport struct {
 	// Bytes of state that this process has hashed for digest marks. Releases up to 0.11 do not report them.
 	DigestBytes *uint64 `protobuf:"varint,24,opt,name=digest_bytes,json=digestBytes,proto3,oneof" json:"digest_bytes,omitempty"`
 	// The replica IDs that could not catch up, because this leader had no room to keep the log for them.
-	Outrun        []string `protobuf:"bytes,17,rep,name=outrun,proto3" json:"outrun,omitempty"`
+	Outrun []string `protobuf:"bytes,17,rep,name=outrun,proto3" json:"outrun,omitempty"`
+	// Bytes that have arrived of a state that this replica is receiving.
+	ReceivedBytes uint64 `protobuf:"varint,18,opt,name=received_bytes,json=receivedBytes,proto3" json:"received_bytes,omitempty"`
+	// An estimate of that state's size.
+	ExpectedBytes uint64 `protobuf:"varint,19,opt,name=expected_bytes,json=expectedBytes,proto3" json:"expected_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -765,6 +769,20 @@ func (x *GroupReport) GetOutrun() []string {
 		return x.Outrun
 	}
 	return nil
+}
+
+func (x *GroupReport) GetReceivedBytes() uint64 {
+	if x != nil {
+		return x.ReceivedBytes
+	}
+	return 0
+}
+
+func (x *GroupReport) GetExpectedBytes() uint64 {
+	if x != nil {
+		return x.ExpectedBytes
+	}
+	return 0
 }
 
 // The messages of a shard that have not ended.
@@ -1328,7 +1346,7 @@ const file_sealane_peer_v1_group_proto_rawDesc = "" +
 	"\aContact\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\tR\areplica\x12\x1a\n" +
 	"\banswered\x18\x02 \x01(\bR\banswered\x12#\n" +
-	"\rsilent_millis\x18\x03 \x01(\x04R\fsilentMillis\"\xab\x05\n" +
+	"\rsilent_millis\x18\x03 \x01(\x04R\fsilentMillis\"\xf9\x05\n" +
 	"\vGroupReport\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x16\n" +
@@ -1350,7 +1368,9 @@ const file_sealane_peer_v1_group_proto_rawDesc = "" +
 	"firstIndex\x126\n" +
 	"\x06counts\x18\x10 \x01(\v2\x1e.sealane.peer.v1.MessageCountsR\x06counts\x12&\n" +
 	"\fdigest_bytes\x18\x18 \x01(\x04H\x00R\vdigestBytes\x88\x01\x01\x12\x16\n" +
-	"\x06outrun\x18\x11 \x03(\tR\x06outrunB\x0f\n" +
+	"\x06outrun\x18\x11 \x03(\tR\x06outrun\x12%\n" +
+	"\x0ereceived_bytes\x18\x12 \x01(\x04R\rreceivedBytes\x12%\n" +
+	"\x0eexpected_bytes\x18\x13 \x01(\x04R\rexpectedBytesB\x0f\n" +
 	"\r_digest_bytes\"X\n" +
 	"\rMessageCounts\x12\x18\n" +
 	"\apending\x18\x01 \x01(\x04R\apending\x12-\n" +
