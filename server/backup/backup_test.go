@@ -96,7 +96,9 @@ func TestDamageIsNamed(t *testing.T) {
 		}
 		data := filepath.Join(t.TempDir(), "data")
 		change(t, path, whole[:len(whole)-1])
-		if _, err := restore(t.Context(), dir, data); !errors.Is(err, backup.ErrDamaged) {
+		began := func(backup.Progress) { t.Errorf("the restore began with a short %s", name.Name()) }
+		_, err = backup.Restore(t.Context(), dir, backup.RestoreOptions{DataDir: data, NodeID: "n1", Progress: began})
+		if !errors.Is(err, backup.ErrDamaged) {
 			t.Errorf("restore with a short %s: %v", name.Name(), err)
 		}
 		if _, err := machine(t, data).Open(t.Context()); name.Name() != backup.ManifestName && !errors.Is(err, storage.ErrRestoring) {

@@ -97,6 +97,19 @@ func checkFiles(f folder, entries []entry, m *Manifest) error {
 	return nil
 }
 
+// checkLocalFiles is checkFiles for a directory that can be listed. A bucket's listing may be out of date, which must
+// not prevent a restore.
+func checkLocalFiles(ctx context.Context, f folder, m *Manifest) error {
+	if _, local := f.(directory); !local {
+		return nil
+	}
+	entries, err := f.list(ctx)
+	if err != nil {
+		return nil
+	}
+	return checkFiles(f, entries, m)
+}
+
 // watchedReader is a reader that reports its progress, and fails once its context has ended.
 type watchedReader struct {
 	ctx      context.Context

@@ -149,6 +149,10 @@ type restoring struct {
 }
 
 func (r *restoring) run(ctx context.Context) error {
+	// A missing or short file would otherwise show only after all before it are restored.
+	if err := checkLocalFiles(ctx, r.folder, r.m); err != nil {
+		return err
+	}
 	done, total := int64(0), r.m.bytes()
 	for i := range r.m.States {
 		s := &r.m.States[i]

@@ -183,26 +183,6 @@ only against its checksum, which covers every byte.` + newestHelp + s3Help,
 	}
 }
 
-// backupProgress returns a callback that shows progress on a terminal, at most every 200 ms.
-func backupProgress(a *cli.App) func(backup.Progress) {
-	var told time.Time
-	return func(p backup.Progress) {
-		if time.Since(told) < 200*time.Millisecond {
-			return
-		}
-		told = time.Now()
-		if p.Total == 0 && p.Done == 0 {
-			a.StatusLine(p.File)
-			return
-		}
-		if p.Total == 0 {
-			a.StatusLine(fmt.Sprintf("%s: %s read", p.File, approximateSize(p.Done)))
-			return
-		}
-		a.StatusLine(fmt.Sprintf("%s: %s of %s", p.File, approximateSize(p.Done), approximateSize(p.Total)))
-	}
-}
-
 const restoreHelp = `Verifies the backup in DIR and restores it into DATA-DIR, which must be empty or missing. Start a node on
 it with ` + "`sealane serve`" + `, then invite the other nodes, or start them with --join. They copy its data.
 
@@ -239,6 +219,9 @@ func backupRestore(a *cli.App) *cobra.Command {
 				Logger: slog.New(slog.DiscardHandler), FS: a.DataFS,
 			})
 			a.StatusLine("")
+			if err != nil && ctx.Err() != nil {
+				return fmt.Errorf("the restore was interrupted; repeat the command, or remove %s: %w", dir, ctx.Err())
+			}
 			if err != nil {
 				return err
 			}
