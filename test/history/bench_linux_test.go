@@ -43,6 +43,8 @@ func BenchmarkHistory(b *testing.B) {
 	if *keepIn == "" {
 		*keepIn = filepath.Join(programs.Root(b), "bin/history")
 	}
+	removeBackup(b)
+	defer removeBackup(b)
 	for _, s := range steps {
 		b.Run(s.name, s.run)
 	}

@@ -35,6 +35,7 @@ const (
 // cluster is the nodes of one step, with their receiver.
 type cluster struct {
 	b        *testing.B
+	report   *testing.B // takes the figures: b, or the running part of it
 	ctx      context.Context
 	dir      string
 	binary   string
@@ -49,6 +50,7 @@ type cluster struct {
 // newCluster prepares the nodes of a stage in an empty directory.
 func newCluster(b *testing.B, s stage) *cluster {
 	c := &cluster{b: b, ctx: b.Context(), dir: filepath.Join(dataRoot(), "scratch"), binary: programs.Sealane(b)}
+	c.report = b
 	if s.released {
 		c.binary = *release
 	}

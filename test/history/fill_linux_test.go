@@ -101,7 +101,8 @@ func (c *cluster) signUp(customer string) {
 	c.defineDestination(customer, "hook", `"subscribe": {"stream": "events"}`)
 }
 
-func (c *cluster) fill() {
+// define creates the destinations and the customers of the items.
+func (c *cluster) define() {
 	const atLeastOnce = `"uncertainty": {"on_uncertain": "retry", "accept_duplicates": true}`
 	c.defineDestination("default", "direct", `"lane": {"spread": 4}, `+atLeastOnce)
 	c.defineDestination("default", "ordered", atLeastOnce)
@@ -110,6 +111,10 @@ func (c *cluster) fill() {
 	for i := range smallCustomers {
 		c.signUp(fmt.Sprint("small-", i))
 	}
+}
+
+func (c *cluster) fill() {
+	c.define()
 	repeatDuring(func() { c.saturate(itemAt, func(i int) bool { return i < *messages }) }, reportEvery, func() {
 		progress("filling: %d of %d messages", c.receiver.requests.Load(), *messages)
 	})

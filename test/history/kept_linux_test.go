@@ -12,6 +12,10 @@ import (
 // keptFor is a day less than the default retention, after which the nodes would remove the messages.
 const keptFor = 6 * 24 * time.Hour
 
+// ampleMemory is for the release while it prepares data, which is not measured. With less, compactions take a third of
+// the fill, and a comparison by 0.11 does little but collect garbage.
+const ampleMemory = "--memory-limit=4GiB"
+
 // stage names the kept data directories of a stopped cluster.
 type stage struct {
 	nodes    int
@@ -30,13 +34,18 @@ func (s stage) path() string {
 	return filepath.Join(dataRoot(), fmt.Sprint("upgraded-", s.nodes))
 }
 
+func (s stage) exists() bool {
+	_, err := os.Stat(s.path())
+	return err == nil
+}
+
 // copyOf returns a stopped cluster with a copy of a stage's data. It first makes the stage, if no run has.
 func copyOf(b *testing.B, s stage) *cluster {
 	filled, err := os.Stat(stage{nodes: 1, released: true}.path())
 	if err == nil && time.Since(filled.ModTime()) > keptFor {
 		b.Fatalf("the messages in %s are near the end of their retention; remove that directory", dataRoot())
 	}
-	if _, err := os.Stat(s.path()); err != nil {
+	if !s.exists() {
 		s.make(b)
 	}
 	c := newCluster(b, s)
@@ -54,21 +63,26 @@ func (s stage) make(b *testing.B) {
 		c.upgrade()
 	case s.nodes > 1:
 		c = copyOf(b, stage{nodes: 1, released: true})
-		c.start()
+		c.start(ampleMemory)
 		c.join("n2", "n3")
 		// A cluster that was never compared would begin a comparison during some other step.
 		c.stop()
 		began := time.Now()
-		c.start(compareAlways)
+		c.start(compareAlways, ampleMemory)
 		c.awaitCompared(began)
 	default:
 		c = newCluster(b, s)
-		c.start()
+		c.start(ampleMemory)
 		c.fill()
 	}
+	c.keepAs(s)
+}
+
+// keepAs stops the cluster, and makes its data that of a stage.
+func (c *cluster) keepAs(s stage) {
 	c.stop()
 	c.receiver.close()
-	must(b, os.Rename(c.dir, s.path()))
+	must(c.b, os.Rename(c.dir, s.path()))
 	progress("kept %s", s.path())
 }
 

@@ -112,14 +112,14 @@ func (c *cluster) measure(work func()) {
 	for _, n := range c.nodes {
 		states += n.Metrics()["sealane_snapshot_installs_total"]
 	}
-	c.b.ReportMetric(0, "ns/op")
-	c.b.ReportMetric(took.Seconds(), "s")
-	c.b.ReportMetric(used.cpu.Seconds(), "cpu-s")
-	c.b.ReportMetric(float64(data)/mib, "data-MiB")
-	c.b.ReportMetric(float64(used.read)/mib, "read-MiB")
-	c.b.ReportMetric(float64(used.peak)/mib, "peak-MiB")
-	c.b.ReportMetric(times[len(times)*99/100].Seconds()*1000, "p99-ms")
-	c.b.ReportMetric(states, "states")
+	c.report.ReportMetric(0, "ns/op")
+	c.report.ReportMetric(took.Seconds(), "s")
+	c.report.ReportMetric(used.cpu.Seconds(), "cpu-s")
+	c.report.ReportMetric(float64(data)/mib, "data-MiB")
+	c.report.ReportMetric(float64(used.read)/mib, "read-MiB")
+	c.report.ReportMetric(float64(used.peak)/mib, "peak-MiB")
+	c.report.ReportMetric(times[len(times)*99/100].Seconds()*1000, "p99-ms")
+	c.report.ReportMetric(states, "states")
 	if used.peak > memoryLimit && !*ofRelease {
 		c.b.Errorf("a process reached %d MiB, and the limit is %d", used.peak/mib, memoryLimit/mib)
 	}

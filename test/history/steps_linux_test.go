@@ -2,6 +2,7 @@ package history
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -15,16 +16,17 @@ var steps = []struct {
 	name string
 	run  func(*testing.B)
 }{
+	{"upgrade", upgrade}, // first, because its result is the data of most other steps
 	{"quiet", on(3, func(c *cluster) { c.idle(20 * time.Second) })},
-	{"join", on(1, func(c *cluster) { c.join("n2", "n3") })},
+	{"join", on(1, joinTwo)},
 	{"kill", on(3, kill)},
 	{"restart", on(3, (*cluster).restartEach)},
 	{"absence", on(3, absence)},
 	{"replace", on(3, replace)},
-	{"upgrade", upgrade},
 	{"compare", compare},
 	{"backup", on(3, backup)},
-	{"backup-verify", withBackup(func(c *cluster) { c.run("backup", "verify", c.backupDir()) })},
+	{"backup-alone", backupAlone},
+	{"backup-verify", withBackup(func(c *cluster) { c.run("backup", "verify", backupDir()) })},
 	{"drill", withBackup(drill)},
 	{"restore", withBackup(restore)},
 	{"verify", verify},
@@ -33,6 +35,7 @@ var steps = []struct {
 	{"delete", withoutLargest(deleteLargest)},
 	{"pages", pages},
 	{"saturated", saturated},
+	{"series", series},
 }
 
 // settleFor lets the leaders spread and read what they need after a start, before a step is measured.
@@ -56,7 +59,9 @@ func on(nodes int, work func(*cluster)) func(*testing.B) {
 func withBackup(work func(*cluster)) func(*testing.B) {
 	return func(b *testing.B) {
 		c := started(b, measured(1))
-		c.run("backup", "create", c.backupDir(), "--rate=0")
+		if _, err := os.Stat(backupDir()); err != nil {
+			c.run("backup", "create", backupDir(), "--rate=0")
+		}
 		c.measure(func() { work(c) })
 	}
 }
@@ -75,6 +80,8 @@ func (c *cluster) partition() *sealanev1.PartitionStatus {
 	must(c.b, err)
 	return resp.Stream.PartitionStatus[0]
 }
+
+func joinTwo(c *cluster) { c.join("n2", "n3") }
 
 // kill ends the leader of the largest shard, and starts it again.
 func kill(c *cluster) {
@@ -112,29 +119,45 @@ func replace(c *cluster) {
 func upgrade(b *testing.B) {
 	c := started(b, stage{nodes: 3, released: true})
 	c.measure(c.upgrade)
+	if upgraded := (stage{nodes: 3}); !upgraded.exists() {
+		c.keepAs(upgraded)
+	}
 }
 
 func compare(b *testing.B) {
 	c := copyOf(b, measured(3))
+	began := time.Now()
 	c.start(compareAlways)
-	c.measure(func() { c.awaitCompared(time.Now()) })
+	c.measure(func() { c.awaitCompared(began) })
 }
 
-func (c *cluster) backupDir() string { return filepath.Join(c.dir, "backup") }
+// backupDir has the run's newest backup, which later steps read.
+func backupDir() string { return filepath.Join(dataRoot(), "backup") }
+
+func removeBackup(b *testing.B) { must(b, os.RemoveAll(backupDir())) }
 
 func backup(c *cluster) {
-	c.run("backup", "create", c.backupDir())
-	c.b.ReportMetric(float64(sizeOf(c.backupDir()))/mib, "output-MiB")
+	removeBackup(c.b)
+	c.run("backup", "create", backupDir())
+	c.report.ReportMetric(float64(sizeOf(backupDir()))/mib, "output-MiB")
+}
+
+// backupAlone has no load, whose CPU time would blur a comparison with the release.
+func backupAlone(b *testing.B) {
+	c := started(b, measured(1))
+	used := c.meter.measure(func() { backup(c) })
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(used.cpu.Seconds(), "cpu-s")
 }
 
 func drill(c *cluster) {
-	c.run("backup", "drill", c.backupDir(), "--cluster-key", c.keyFile(), "--scratch-dir", c.dir)
+	c.run("backup", "drill", backupDir(), "--cluster-key", c.keyFile(), "--scratch-dir", c.dir)
 }
 
 func restore(c *cluster) {
 	dir := filepath.Join(c.dir, "restored")
-	c.run("backup", "restore", c.backupDir(), "--data-dir", dir)
-	c.b.ReportMetric(float64(sizeOf(dir))/mib, "output-MiB")
+	c.run("backup", "restore", backupDir(), "--data-dir", dir)
+	c.report.ReportMetric(float64(sizeOf(dir))/mib, "output-MiB")
 }
 
 func verify(b *testing.B) {
@@ -142,6 +165,28 @@ func verify(b *testing.B) {
 	stopped := filepath.Join(c.dir, "stopped")
 	must(b, copyData(filepath.Join(measured(1).path(), "n1"), stopped))
 	c.measure(func() { c.run("verify", "--data-dir", stopped) })
+}
+
+// series measures a join, the comparison, a backup and a restore on one cluster. It needs no kept data of three nodes,
+// which saves most of the time and space with a very large history.
+func series(b *testing.B) {
+	c := started(b, measured(1))
+	part := func(name string, work func(*cluster)) {
+		b.Run(name, func(b *testing.B) {
+			c.report = b
+			c.measure(func() { work(c) })
+		})
+	}
+	part("join", joinTwo)
+	c.stop()
+	began := time.Now()
+	c.start(compareAlways)
+	part("compare", func(c *cluster) { c.awaitCompared(began) })
+	c.stop()
+	c.start()
+	c.idle(settleFor)
+	part("backup", backup)
+	part("restore", restore)
 }
 
 // erase lasts until the entry has left the files of every node.
@@ -185,7 +230,7 @@ func shortenRetention(c *cluster) {
 func deleteLargest(c *cluster) { c.run("namespace", "delete", largest, "--yes", "--reason=benchmark") }
 
 // saturated compares the highest rate of an empty node with that of the full one, while retention removes as much as
-// arrives there. The messages that remain show whether retention keeps up.
+// arrives there. Both nodes also have the steady load. The messages that remain show whether retention keeps up.
 func saturated(b *testing.B) {
 	const customer = "busy"
 	rate := func(c *cluster, duration time.Duration) float64 {
@@ -197,8 +242,9 @@ func saturated(b *testing.B) {
 	}
 	empty := newCluster(b, measured(1))
 	empty.start()
+	empty.define()
 	empty.signUp(customer)
-	b.ReportMetric(rate(empty, 30*time.Second), "empty/s")
+	empty.loadDuring(func() { b.ReportMetric(rate(empty, time.Minute), "empty/s") })
 	empty.stop()
 	empty.receiver.close()
 
