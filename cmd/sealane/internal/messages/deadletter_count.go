@@ -69,6 +69,7 @@ func countByError(a *cli.App, cmd *cobra.Command, c *client.Client, filter *seal
 		}
 	}
 	defer a.StatusLine("")
+	show := a.Progress()
 	var sum errorCounts
 	for _, filter.State = range states {
 		req := &sealanev1.CountDeadLettersRequest{Filter: filter}
@@ -81,7 +82,7 @@ func countByError(a *cli.App, cmd *cobra.Command, c *client.Client, filter *seal
 			}
 			sum.add(page)
 			req.PageToken = page.GetNextPageToken()
-			a.StatusLine(fmt.Sprintf("%d dead letters examined", sum.examined))
+			show(fmt.Sprintf("%d dead letters examined", sum.examined))
 		}
 	}
 	a.StatusLine("")

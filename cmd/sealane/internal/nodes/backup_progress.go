@@ -8,29 +8,20 @@ import (
 	"github.com/sealane/sealane/server/backup"
 )
 
-// How often progress is shown on a terminal, and elsewhere, such as in the log of a job.
-const (
-	redrawProgressEvery = 200 * time.Millisecond
-	logProgressEvery    = 30 * time.Second
-)
+const redrawProgressEvery = 200 * time.Millisecond
 
 // backupProgress returns a callback that shows progress on standard error.
 func backupProgress(a *cli.App) func(backup.Progress) {
-	terminal := cli.IsTerminal(a.Err)
+	show := a.Progress()
 	var sized backup.Progress // the newest report with a total
 	var drawn time.Time
-	logged := time.Now()
 	return func(p backup.Progress) {
 		if p.Total > 0 {
 			sized = p
 		}
-		switch {
-		case terminal && time.Since(drawn) >= redrawProgressEvery:
+		if time.Since(drawn) >= redrawProgressEvery {
 			drawn = time.Now()
-			a.StatusLine(progressText(p, sized))
-		case !terminal && time.Since(logged) >= logProgressEvery:
-			logged = time.Now()
-			fmt.Fprintln(a.Err, progressText(p, sized))
+			show(progressText(p, sized))
 		}
 	}
 }

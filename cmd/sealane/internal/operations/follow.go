@@ -117,7 +117,7 @@ func Start(a *cli.App, cmd *cobra.Command, o Flags, req *sealanev1.CreateOperati
 		fmt.Fprintf(a.Err, "operation %s registered; it goes on if you leave\n", op.GetOperationId())
 		waiting, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
 		defer stop()
-		return follow(waiting, a, c, op, a.StatusLine)
+		return follow(waiting, a, c, op, a.Progress())
 	})
 }
 
