@@ -137,6 +137,9 @@ func waitForTime(now policy.Time, l *shard.LaneRecord, g *shard.Generation) *sea
 		if until <= now {
 			until = 0
 		}
+		if circuit.Reason == lane.ReasonThrottled {
+			return waits(sealanev1.WaitCause_CIRCUIT, until, "The receiver has asked for a pause.")
+		}
 		return waits(sealanev1.WaitCause_CIRCUIT, until,
 			"Too many attempts have failed, so the circuit breaker holds the lane's messages until a trial succeeds.")
 	case g.NextAt <= now:

@@ -92,3 +92,11 @@ func TestWaitForTime(t *testing.T) {
 		}
 	}
 }
+
+func TestThrottleIsNotCalledAFailure(t *testing.T) {
+	circuit := lane.CircuitState{Phase: lane.CircuitOpen, OpenUntil: 2, Reason: lane.ReasonThrottled}
+	l := &shard.LaneRecord{Targets: []shard.TargetRecord{{ID: 1, Circuit: circuit}}}
+	if w := waitForTime(1, l, &shard.Generation{Target: 1}); w.GetExplanation() != "The receiver has asked for a pause." {
+		t.Error(w)
+	}
+}
