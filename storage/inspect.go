@@ -27,7 +27,7 @@ func (s *Store) inspect() error {
 	if s.opts.Refillable != nil {
 		v.depth = depthStart
 	}
-	if err := s.checkWhileProgressing(&v); err != nil {
+	if err := checkWhileProgressing(s, &v); err != nil {
 		return err
 	}
 	for _, p := range v.report.Problems {
@@ -47,7 +47,7 @@ func (s *Store) inspect() error {
 
 // checkWhileProgressing runs the check of both instances. A read from a hanging disk cannot be interrupted, so a
 // stalled check is left behind. That is safe because it writes nothing.
-func (s *Store) checkWhileProgressing(v *verifier) error {
+func checkWhileProgressing(s *Store, v *verifier) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	v.ctx = ctx
