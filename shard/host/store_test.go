@@ -2,6 +2,7 @@ package host
 
 import (
 	"bytes"
+	"runtime"
 	"sort"
 	"sync"
 
@@ -10,9 +11,19 @@ import (
 
 // memStore is an ordered state in memory that stays fast with a million keys: sorted pages of bounded size. Readers see whole entries only.
 type memStore struct {
-	mu    sync.RWMutex
+	mu    nestingLock
 	pages [][]pair
 	fault error // returned by reads when set
+}
+
+// nestingLock lets the callback of a scan read again. A writer that waits for a plain RWMutex blocks new readers, so it
+// would deadlock with such a scan.
+type nestingLock struct{ sync.RWMutex }
+
+func (l *nestingLock) Lock() {
+	for !l.TryLock() {
+		runtime.Gosched()
+	}
 }
 
 type pair struct{ k, v []byte }
