@@ -320,15 +320,18 @@ func TestShardsThatAreAddedAfterARestore(t *testing.T) {
 	})
 }
 
+// oneShardWithoutKeptLogs makes a node need the state after a short absence.
+func oneShardWithoutKeptLogs(cfg *server.Config) {
+	cfg.Shards = 1
+	cfg.Seams.SnapshotEntries = 20
+	cfg.Seams.TrailingEntries = 32
+	cfg.Seams.HoldBytes = 1
+}
+
 func TestOutrunReplicaIsAFinding(t *testing.T) {
 	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
-		c := startCluster(t, 3, func(cfg *server.Config) {
-			cfg.Shards = 1
-			cfg.Seams.SnapshotEntries = 20
-			cfg.Seams.TrailingEntries = 32
-			cfg.Seams.HoldBytes = 1
-		})
+		c := startCluster(t, 3, oneShardWithoutKeptLogs)
 		c.Stop("n3")
 		s := c.through()
 		s.put("streams/busy", `{}`)

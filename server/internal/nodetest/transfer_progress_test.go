@@ -9,18 +9,12 @@ import (
 
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testscale"
-	"github.com/sealane/sealane/server"
 )
 
 func TestStatusShowsAStateArriving(t *testing.T) {
 	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
-		c := startCluster(t, 3, func(cfg *server.Config) {
-			cfg.Shards = 1
-			cfg.Seams.SnapshotEntries = 20
-			cfg.Seams.TrailingEntries = 32
-			cfg.Seams.HoldBytes = 1
-		})
+		c := startCluster(t, 3, oneShardWithoutKeptLogs)
 		c.Stop("n3")
 		s := c.through()
 		s.put("streams/large", `{}`)
