@@ -3,11 +3,20 @@ package replication
 import (
 	"github.com/hashicorp/raft"
 
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/storage"
 )
 
 // applyFunc has the signature of StateMachine.Apply.
 type applyFunc func(*storage.Batch, Entry) ([]any, error)
+
+// decodeCommitted decodes the data of an entry that is to be applied.
+func decodeCommitted(index uint64, data []byte, e *Entry) error {
+	if err := decodeEntry(data, e); err != nil {
+		return &bug.Entry{Index: index, Err: err}
+	}
+	return nil
+}
 
 // applyEntry adds the effects of one log entry to a batch, and returns the results of its commands. e is the decoded
 // data of l if that is a command entry. Other entries and digest marks only move the applied index.

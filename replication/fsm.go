@@ -163,7 +163,7 @@ func (m *fsm) applyOne(r *run, position int, l *raft.Log) ([]any, error) {
 		defer func() { clear(m.entry.Commands) }()
 		whole, err := m.log.load(l)
 		if err == nil {
-			err = decodeEntry(whole.Data, &m.entry)
+			err = decodeCommitted(l.Index, whole.Data, &m.entry)
 		}
 		if err != nil {
 			// The earlier entries of the batch are sound. Commit them, so that the state stops exactly below the

@@ -110,7 +110,7 @@ func (s *Stopped) applyIndex(ctx context.Context, b *storage.Batch, index uint64
 	}
 	var e Entry
 	if l.Type == raft.LogCommand {
-		if err := decodeEntry(l.Data, &e); err != nil {
+		if err := decodeCommitted(index, l.Data, &e); err != nil {
 			return err
 		}
 	}

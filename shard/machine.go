@@ -8,7 +8,10 @@ import (
 
 // Machine applies log entries for one shard. Everything that affects the result of a command is in the State; the
 // Machine itself only caches facts that never change once they are written. A Machine is not safe for concurrent use.
-type Machine struct{ workspace txn.Workspace }
+type Machine struct {
+	workspace txn.Workspace
+	running   int // 1 + the position in its entry of the command that is being applied; 0: none
+}
 
 // NewMachine returns the machine of one shard of one cluster incarnation.
 func NewMachine(shard uint16, incarnation uint64) *Machine {
@@ -29,6 +32,7 @@ func (m *Machine) ApplyEntry(st State, e *Entry) (results []Result, effects []Ef
 	w.Created = w.Created[:0]
 	w.Changed = w.Changed[:0]
 	w.UncertainChange = 0
+	m.running = 0
 	defer func() {
 		w.Scratch.Reset()
 		if err != nil {
@@ -46,6 +50,7 @@ func (m *Machine) ApplyEntry(st State, e *Entry) (results []Result, effects []Ef
 	}
 	results = w.NewResults(len(e.Commands))
 	for i, c := range e.Commands {
+		m.running = i + 1
 		r, err := t.command(i, c)
 		if err != nil {
 			return nil, nil, fmt.Errorf("index %d, command %d: %w", e.Index, i, err)
@@ -56,11 +61,16 @@ func (m *Machine) ApplyEntry(st State, e *Entry) (results []Result, effects []Ef
 		r.At = t.Now
 		results[i] = r
 	}
+	m.running = 0
 	if err := t.finish(); err != nil {
 		return nil, nil, fmt.Errorf("index %d: %w", e.Index, err)
 	}
 	return results, t.Effects, nil
 }
+
+// FailedCommand returns the position in the last log entry of the command that has failed or panicked, or -1 if none
+// has.
+func (m *Machine) FailedCommand() int { return m.running - 1 }
 
 // Created returns the lane of each generation that the last log entry created. The slice is valid until the next entry
 // is applied.

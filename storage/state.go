@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/storage/internal/arena"
 	"github.com/sealane/sealane/storage/internal/writecache"
 )
@@ -102,7 +103,9 @@ func getFrom(s *State, r pebble.Reader, key []byte) ([]byte, bool, error) {
 	return value, found, nil
 }
 
-func scanFrom(s *State, r pebble.Reader, lower, upper []byte, reverse bool, fn func(k, v []byte) (bool, error)) error {
+func scanFrom(
+	s *State, r pebble.Reader, lower, upper []byte, reverse bool, fn func(k, v []byte) (bool, error),
+) (err error) {
 	if !s.store.users.enter() {
 		return ErrClosed
 	}
@@ -116,6 +119,12 @@ func scanFrom(s *State, r pebble.Reader, lower, upper []byte, reverse bool, fn f
 	if err != nil {
 		return s.scanFailed(err)
 	}
+	// The node outlives a panic of fn, and an open iterator would keep Pebble from deleting files.
+	defer func() {
+		if failed := errors.Join(it.Error(), it.Close()); failed != nil {
+			err = s.scanFailed(failed)
+		}
+	}()
 	var own arena.Arena // never reused, because fn may keep the slices that it receives
 	start, step := it.First, (*pebble.Iterator).Next
 	if reverse {
@@ -132,7 +141,7 @@ func scanFrom(s *State, r pebble.Reader, lower, upper []byte, reverse bool, fn f
 		s.reads.Add(1)
 		value, err := it.ValueAndErr()
 		if err != nil {
-			return errors.Join(s.scanFailed(err), it.Close())
+			return s.scanFailed(err)
 		}
 		var more bool
 		more, stop = fn(own.Copy(it.Key()[prefixBytes:]), own.Copy(value))
@@ -143,22 +152,19 @@ func scanFrom(s *State, r pebble.Reader, lower, upper []byte, reverse bool, fn f
 		if renewable && read >= renewAfterBytes {
 			read = 0
 			if it, err = snapshot.renew(it, bounds); err != nil {
-				return errors.Join(s.scanFailed(err), it.Close())
+				return s.scanFailed(err)
 			}
 		}
-	}
-	if err := errors.Join(it.Error(), it.Close()); err != nil {
-		return s.scanFailed(err)
 	}
 	return stop
 }
 
 func (s *State) readFailed(err error) error {
-	return fmt.Errorf("read state of group %d: %w", s.group, s.store.checkRead(stateName, err))
+	return fmt.Errorf("read state of group %d: %w", s.group, bug.StorageError{Err: s.store.checkRead(stateName, err)})
 }
 
 func (s *State) scanFailed(err error) error {
-	return fmt.Errorf("scan state of group %d: %w", s.group, s.store.checkRead(stateName, err))
+	return fmt.Errorf("scan state of group %d: %w", s.group, bug.StorageError{Err: s.store.checkRead(stateName, err)})
 }
 
 // emptyRange reports whether the bounds enclose no key. Such bounds must not be passed to Pebble: a reused iterator

@@ -124,6 +124,9 @@ func SnapshotEntries() uint64 { return number(SnapshotVariable) }
 // the node's default.
 func TrailingEntries() uint64 { return number(TrailingVariable) }
 
+// Bug returns the name of the bug that SEALANE_TEST_BUG plants, or "".
+func Bug() string { return os.Getenv(BugVariable) }
+
 func number(variable string) uint64 {
 	n, err := strconv.ParseUint(os.Getenv(variable), 10, 32)
 	if err != nil {

@@ -39,3 +39,6 @@ func SnapshotEntries() uint64 { return 0 }
 // TrailingEntries overrides the number of log entries kept after a snapshot. Without the build tag it returns 0, for
 // the node's default.
 func TrailingEntries() uint64 { return 0 }
+
+// Bug returns the name of a planted bug. Without the build tag it returns "".
+func Bug() string { return "" }

@@ -13,6 +13,10 @@ const SnapshotVariable = "SEALANE_TEST_SNAPSHOT_ENTRIES"
 // least value is 1.
 const TrailingVariable = "SEALANE_TEST_TRAILING_ENTRIES"
 
+// BugVariable names the environment variable that plants a bug in a node or an offline command. internal/bug has the
+// names.
+const BugVariable = "SEALANE_TEST_BUG"
+
 // The points at which a node can be stalled. Other names are accepted, but a node passes only these.
 const (
 	PointPropose = "propose" // a command is about to be handed to its group

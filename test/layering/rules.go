@@ -37,7 +37,8 @@ var rules = []rule{
 	{path: "catalog/plan", may: []string{"internal/rules", "catalog", "policy"}, pure: true},
 	{path: "catalog", may: []string{"internal/bootid", "internal/rules", "internal/stream", "controlops", "policy"}, pure: true},
 	{path: "storage/internal/...", may: []string{"storage/internal/..."}},
-	{path: "storage/...", may: []string{"internal/rules", "storage", "storage/internal/..."}},
+	{path: "internal/bug"},
+	{path: "storage/...", may: []string{"internal/bug", "internal/rules", "storage", "storage/internal/..."}},
 	{path: "internal/dialtrace"},
 	{path: "delivery/...", may: []string{"internal/dialtrace", "policy", "delivery/..."}},
 	{path: "replication/peer/peertest"},
@@ -46,7 +47,7 @@ var rules = []rule{
 	{path: "internal/trust", may: []string{"internal/durable", "server/files", "server/secret"}},
 	{path: "replication/internal/appends"},
 	{path: "replication/peer", may: []string{"internal/cause", "replication", "replication/internal/appends"}},
-	{path: "replication/...", may: []string{"replication/internal/appends", "storage", "api/gen/sealane/log/v1"}},
+	{path: "replication/...", may: []string{"internal/bug", "replication/internal/appends", "storage", "api/gen/sealane/log/v1"}},
 	{path: "sink"},
 	{path: "internal/version"},
 	{path: "internal/doctest"},
@@ -91,7 +92,7 @@ func shardParts(names ...string) []string {
 var otherModules = []string{"test/bench"}
 
 // testsMayImport is what test files may import in addition to their package's rule.
-var testsMayImport = []string{"internal/doctest", "internal/testnode/...", "internal/testscale", "internal/testwait",
+var testsMayImport = []string{"internal/bug", "internal/doctest", "internal/testnode/...", "internal/testscale", "internal/testwait",
 	"shard/shardtest", "storage/storagetest", "delivery/deliverytest", "replication/peer/peertest", "replication",
 	"server/internal/base/metrics/metricstest", "shard/host", "shard/logcodec", "delivery/http", "server", "internal/outboxrelay",
 	"server/internal/management/autobackup", "server/internal/service/streams", "server/internal/management/usage",

@@ -7,7 +7,7 @@ var serverLayers = []string{"base", "mapping", "replica", "management", "service
 
 // serverCore is what every package of the server may import: the pure core, the generated API and the causes of errors.
 var serverCore = []string{
-	"internal/cause", "internal/rules", "internal/stream", "policy", "lane", "shard", "catalog", "catalog/plan",
+	"internal/bug", "internal/cause", "internal/rules", "internal/stream", "policy", "lane", "shard", "catalog", "catalog/plan",
 	"controlops", "api/...",
 }
 

@@ -141,6 +141,8 @@ func (b *Batch) Scan(lower, upper []byte, reverse bool, fn func(k, v []byte) (bo
 			return nil, err
 		}
 	}
+	// The node outlives a panic of fn, and an open iterator would keep Pebble from deleting files.
+	defer func() { err = errors.Join(err, b.returnIterator(it)) }()
 	m := merge{
 		reverse: reverse,
 		own:     overlayCursor{over: &b.over, lower: lower, upper: upper, reverse: reverse},
@@ -149,13 +151,12 @@ func (b *Batch) Scan(lower, upper []byte, reverse bool, fn func(k, v []byte) (bo
 	}
 	steps, err := m.stored.first()
 	if err != nil {
-		return nil, errors.Join(err, b.returnIterator(it))
+		return nil, err
 	}
 	if usesGaps && steps >= leastGapSteps {
 		b.cache.gaps.learn(b.iterVersion, lower, m.emptyUntil(upper))
 	}
-	fnErr, err = m.walk(fn)
-	return fnErr, errors.Join(err, b.returnIterator(it))
+	return m.walk(fn)
 }
 
 // recentCells returns the sorted cells of the young table in a range, which Pebble may not have yet. For a range that

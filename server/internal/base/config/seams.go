@@ -29,6 +29,8 @@ type Seams struct {
 	CleanupEvery time.Duration
 	// AfterLogSync runs in each synced write of the log, and may pause to simulate a slow disk.
 	AfterLogSync func()
+	// Bug plants a bug in the node; internal/bug has the names.
+	Bug string
 }
 
 // Clock is the clock that a node runs on.

@@ -1,6 +1,7 @@
 package process
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/binary"
@@ -9,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/fault"
 	"github.com/sealane/sealane/server/internal/base/config"
@@ -30,6 +32,7 @@ type Process struct {
 	Memory  *memory.Node
 	// Descriptors is the division of the limit of open files.
 	Descriptors *descriptors.Budget
+	Planted     bug.Planted // set only by tests
 
 	// Set when the store is opened, before any component exists.
 	Boot     uint64
@@ -58,6 +61,7 @@ func New(cfg *config.Config, log *slog.Logger, version string) *Process {
 	p := &Process{Config: cfg, Log: log, Version: version, Started: time.Now(), Failed: make(chan error, 1)}
 	p.Memory = memory.NewNode(memory.NewPlan(cfg))
 	p.Descriptors = descriptors.Divide(descriptors.Limit(), log)
+	p.Planted = bug.Planted(cmp.Or(cfg.Seams.Bug, fault.Bug()))
 	p.Running, p.Stop = context.WithCancel(context.Background())
 	return p
 }
@@ -92,8 +96,8 @@ func (p *Process) Await(ctx context.Context, signal <-chan struct{}, most time.D
 	}
 }
 
-// Fail is called when the process must stop, for example because a write to the log failed or a shard cannot apply an
-// entry. Only the first reason is kept.
+// Fail is called when the process must stop, for example because a write to the log failed or the control group
+// cannot apply an entry. Only the first reason is kept.
 func (p *Process) Fail(err error) {
 	p.failOnce.Do(func() {
 		p.Log.Error("the node must stop", "error", err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/base/wait"
@@ -45,14 +46,27 @@ type Control struct {
 	platformSet  bool              // a command sets the platform's definition
 	resetApplied bool              // a command sets the control group's clock back
 
+	planted    bug.Planted
 	wakeResets func()
 	// seen is the log index that reads must include when they go to another node because this replica is quarantined.
 	// Local reads resume only once this replica has applied that index.
 	seen atomic.Uint64
 }
 
-// Apply runs one entry of the control group's log.
-func (c *Control) Apply(b *storage.Batch, e replication.Entry) ([]any, error) {
+// Apply runs one entry of the control group's log. An error or a panic stops the node, with a *bug.Entry unless the
+// store is at fault.
+func (c *Control) Apply(b *storage.Batch, e replication.Entry) (results []any, err error) {
+	err = bug.Catch(func() (err error) {
+		results, err = c.apply(b, &e)
+		return err
+	})
+	if err != nil {
+		return nil, entryError(e.Index, err, func(f *bug.Entry) { describeControl(f, &e) })
+	}
+	return results, nil
+}
+
+func (c *Control) apply(b *storage.Batch, e *replication.Entry) ([]any, error) {
 	entry := catalog.Entry{
 		Index:    e.Index,
 		Stamp:    policy.Time(e.Stamp),
@@ -74,7 +88,11 @@ func (c *Control) Apply(b *storage.Batch, e replication.Entry) ([]any, error) {
 			c.resetApplied = true
 		}
 	}
-	results, err := catalog.Apply(b, &entry)
+	var state catalog.State = b
+	if c.planted == bug.ControlError {
+		state = plantedBatch{Batch: b}
+	}
+	results, err := catalog.Apply(state, &entry)
 	if err != nil {
 		return nil, err
 	}

@@ -154,6 +154,7 @@ func (gs *Set) openReplica(sh *Shard, voters []string) error {
 		boot:          gs.proc.Boot,
 		state:         state,
 		machine:       shard.NewMachine(sh.Number, gs.Cluster.Incarnation),
+		planted:       gs.proc.Planted,
 		Watch:         watch.New(),
 		notices:       gs.notices,
 		streamChanged: gs.events.StreamChanged,

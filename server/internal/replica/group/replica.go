@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/fault"
@@ -30,6 +31,7 @@ type Replica struct {
 	boot          uint64 // this process's boot ID, which marks the log entries that it proposed
 	state         *storage.State
 	machine       *shard.Machine
+	planted       bug.Planted
 	Host          *host.Host
 	Stamper       *host.Stamper
 	Group         *replication.Group
@@ -60,9 +62,20 @@ type Replica struct {
 // Of returns the Raft group number of a shard. Group 0 is the control group, so shard n is group n+1.
 func Of(shardNumber uint16) uint32 { return uint32(shardNumber) + 1 }
 
-// Apply runs one entry. A command that does not decode stops the shard, because this build does not know its encoding.
-func (r *Replica) Apply(b *storage.Batch, e replication.Entry) ([]any, error) {
+// Apply runs one entry. An error or a panic stops the replica, with a *bug.Entry unless the store is at fault.
+func (r *Replica) Apply(b *storage.Batch, e replication.Entry) (results []any, err error) {
 	fault.Stall(fault.PointApply)
+	err = bug.Catch(func() (err error) {
+		results, err = r.apply(b, &e)
+		return err
+	})
+	if err != nil {
+		return nil, entryError(e.Index, err, func(f *bug.Entry) { describe(f, b, &e, r.machine.FailedCommand()) })
+	}
+	return results, nil
+}
+
+func (r *Replica) apply(b *storage.Batch, e *replication.Entry) ([]any, error) {
 	// Only the process that proposed an entry waits for its results and sends its messages. Other replicas skip that
 	// work.
 	own := e.BootID == r.boot
@@ -76,7 +89,11 @@ func (r *Replica) Apply(b *storage.Batch, e replication.Entry) ([]any, error) {
 		Commands: decoded.Commands,
 	}
 	r.machine.DiscardLeases(!own)
-	results, effects, err := r.machine.ApplyEntry(b, &entry)
+	var state shard.State = b
+	if r.planted == bug.ApplyError || r.planted == bug.ApplyPanic {
+		state = plantedBatch{Batch: b, panics: r.planted == bug.ApplyPanic}
+	}
+	results, effects, err := r.machine.ApplyEntry(state, &entry)
 	if err == nil {
 		err = r.Activity.Record(b, entry.Stamp, r.machine.Created(), effects)
 		r.Activity.ForgetDeleted(entry.Commands)

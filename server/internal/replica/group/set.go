@@ -105,6 +105,7 @@ func NewSet(
 		onNamespaceCleared: events.NamespaceCleared,
 		Stamper:            proc.Stamper.ForGroup(0),
 		wakeResets:         gs.wakeResets,
+		planted:            proc.Planted,
 	}
 	return gs
 }

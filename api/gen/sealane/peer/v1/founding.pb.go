@@ -225,7 +225,9 @@ type HelloResponse struct {
 	// The control group's index up to which erasures have left its files.
 	Scrubbed uint64 `protobuf:"varint,18,opt,name=scrubbed,proto3" json:"scrubbed,omitempty"`
 	// The authorities in its certificate files; absent without TLS.
-	Authorities   *Authorities `protobuf:"bytes,19,opt,name=authorities,proto3" json:"authorities,omitempty"`
+	Authorities *Authorities `protobuf:"bytes,19,opt,name=authorities,proto3" json:"authorities,omitempty"`
+	// The entries at which its replicas have stopped; only in the answer to a member.
+	FailedEntries []*FailedEntry `protobuf:"bytes,20,rep,name=failed_entries,json=failedEntries,proto3" json:"failed_entries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -389,6 +391,13 @@ func (x *HelloResponse) GetScrubbed() uint64 {
 func (x *HelloResponse) GetAuthorities() *Authorities {
 	if x != nil {
 		return x.Authorities
+	}
+	return nil
+}
+
+func (x *HelloResponse) GetFailedEntries() []*FailedEntry {
+	if x != nil {
+		return x.FailedEntries
 	}
 	return nil
 }
@@ -927,7 +936,7 @@ var File_sealane_peer_v1_founding_proto protoreflect.FileDescriptor
 
 const file_sealane_peer_v1_founding_proto_rawDesc = "" +
 	"\n" +
-	"\x1esealane/peer/v1/founding.proto\x12\x0fsealane.peer.v1\x1a\x1csealane/peer/v1/vitals.proto\"\xaf\x02\n" +
+	"\x1esealane/peer/v1/founding.proto\x12\x0fsealane.peer.v1\x1a\x1bsealane/peer/v1/group.proto\x1a\x1csealane/peer/v1/vitals.proto\"\xaf\x02\n" +
 	"\fHelloRequest\x12!\n" +
 	"\fpeer_address\x18\x01 \x01(\tR\vpeerAddress\x12\x18\n" +
 	"\aconfirm\x18\x02 \x01(\bR\aconfirm\x125\n" +
@@ -940,7 +949,7 @@ const file_sealane_peer_v1_founding_proto_rawDesc = "" +
 	"\apadding\x18\b \x01(\fR\apadding\"K\n" +
 	"\bFounding\x12'\n" +
 	"\x0finitial_cluster\x18\x01 \x03(\tR\x0einitialCluster\x12\x16\n" +
-	"\x06shards\x18\x02 \x01(\rR\x06shards\"\xdf\x05\n" +
+	"\x06shards\x18\x02 \x01(\rR\x06shards\"\xa4\x06\n" +
 	"\rHelloResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\areplica\x18\x02 \x01(\tR\areplica\x12\x12\n" +
@@ -965,7 +974,8 @@ const file_sealane_peer_v1_founding_proto_rawDesc = "" +
 	"\n" +
 	"refused_by\x18\x11 \x03(\tR\trefusedBy\x12\x1a\n" +
 	"\bscrubbed\x18\x12 \x01(\x04R\bscrubbed\x12>\n" +
-	"\vauthorities\x18\x13 \x01(\v2\x1c.sealane.peer.v1.AuthoritiesR\vauthorities\"A\n" +
+	"\vauthorities\x18\x13 \x01(\v2\x1c.sealane.peer.v1.AuthoritiesR\vauthorities\x12C\n" +
+	"\x0efailed_entries\x18\x14 \x03(\v2\x1c.sealane.peer.v1.FailedEntryR\rfailedEntries\"A\n" +
 	"\vAuthorities\x12\x18\n" +
 	"\aissuers\x18\x01 \x03(\x06R\aissuers\x12\x18\n" +
 	"\atrusted\x18\x02 \x03(\x06R\atrusted\"\x8a\x01\n" +
@@ -1029,6 +1039,7 @@ var file_sealane_peer_v1_founding_proto_goTypes = []any{
 	(*RegisterResponse)(nil),         // 9: sealane.peer.v1.RegisterResponse
 	(*NodeInfo)(nil),                 // 10: sealane.peer.v1.NodeInfo
 	(*Vitals)(nil),                   // 11: sealane.peer.v1.Vitals
+	(*FailedEntry)(nil),              // 12: sealane.peer.v1.FailedEntry
 }
 var file_sealane_peer_v1_founding_proto_depIdxs = []int32{
 	1,  // 0: sealane.peer.v1.HelloRequest.founding:type_name -> sealane.peer.v1.Founding
@@ -1038,13 +1049,14 @@ var file_sealane_peer_v1_founding_proto_depIdxs = []int32{
 	6,  // 4: sealane.peer.v1.HelloResponse.backup_schedule:type_name -> sealane.peer.v1.BackupSchedule
 	11, // 5: sealane.peer.v1.HelloResponse.vitals:type_name -> sealane.peer.v1.Vitals
 	3,  // 6: sealane.peer.v1.HelloResponse.authorities:type_name -> sealane.peer.v1.Authorities
-	10, // 7: sealane.peer.v1.RegisterRequest.node:type_name -> sealane.peer.v1.NodeInfo
-	10, // 8: sealane.peer.v1.RegisterResponse.nodes:type_name -> sealane.peer.v1.NodeInfo
-	9,  // [9:9] is the sub-list for method output_type
-	9,  // [9:9] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	12, // 7: sealane.peer.v1.HelloResponse.failed_entries:type_name -> sealane.peer.v1.FailedEntry
+	10, // 8: sealane.peer.v1.RegisterRequest.node:type_name -> sealane.peer.v1.NodeInfo
+	10, // 9: sealane.peer.v1.RegisterResponse.nodes:type_name -> sealane.peer.v1.NodeInfo
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_sealane_peer_v1_founding_proto_init() }
@@ -1052,6 +1064,7 @@ func file_sealane_peer_v1_founding_proto_init() {
 	if File_sealane_peer_v1_founding_proto != nil {
 		return
 	}
+	file_sealane_peer_v1_group_proto_init()
 	file_sealane_peer_v1_vitals_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -611,6 +611,8 @@ type GroupReport struct {
 	ReceivedBytes uint64 `protobuf:"varint,18,opt,name=received_bytes,json=receivedBytes,proto3" json:"received_bytes,omitempty"`
 	// An estimate of that state's size.
 	ExpectedBytes uint64 `protobuf:"varint,19,opt,name=expected_bytes,json=expectedBytes,proto3" json:"expected_bytes,omitempty"`
+	// Set if the failure is that of an entry.
+	FailedEntry   *FailedEntry `protobuf:"bytes,20,opt,name=failed_entry,json=failedEntry,proto3" json:"failed_entry,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -783,6 +785,13 @@ func (x *GroupReport) GetExpectedBytes() uint64 {
 		return x.ExpectedBytes
 	}
 	return 0
+}
+
+func (x *GroupReport) GetFailedEntry() *FailedEntry {
+	if x != nil {
+		return x.FailedEntry
+	}
+	return nil
 }
 
 // The messages of a shard that have not ended.
@@ -1315,6 +1324,88 @@ func (x *DiskReport) GetFullInSeconds() uint64 {
 	return 0
 }
 
+// A committed log entry at which a shard's replica has stopped, because it cannot apply the entry.
+type FailedEntry struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Number of the group.
+	Group uint32 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
+	// Index of the entry.
+	Index uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	// The kind of the command that has failed; empty if unknown.
+	Command string `protobuf:"bytes,3,opt,name=command,proto3" json:"command,omitempty"`
+	// The namespace of that command; empty if it has none, or is unknown.
+	Namespace string `protobuf:"bytes,4,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	// Replica IDs of the voters, in the newest configuration that the replica knows.
+	Voters        []string `protobuf:"bytes,5,rep,name=voters,proto3" json:"voters,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FailedEntry) Reset() {
+	*x = FailedEntry{}
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FailedEntry) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FailedEntry) ProtoMessage() {}
+
+func (x *FailedEntry) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FailedEntry.ProtoReflect.Descriptor instead.
+func (*FailedEntry) Descriptor() ([]byte, []int) {
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *FailedEntry) GetGroup() uint32 {
+	if x != nil {
+		return x.Group
+	}
+	return 0
+}
+
+func (x *FailedEntry) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *FailedEntry) GetCommand() string {
+	if x != nil {
+		return x.Command
+	}
+	return ""
+}
+
+func (x *FailedEntry) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *FailedEntry) GetVoters() []string {
+	if x != nil {
+		return x.Voters
+	}
+	return nil
+}
+
 var File_sealane_peer_v1_group_proto protoreflect.FileDescriptor
 
 const file_sealane_peer_v1_group_proto_rawDesc = "" +
@@ -1346,7 +1437,7 @@ const file_sealane_peer_v1_group_proto_rawDesc = "" +
 	"\aContact\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\tR\areplica\x12\x1a\n" +
 	"\banswered\x18\x02 \x01(\bR\banswered\x12#\n" +
-	"\rsilent_millis\x18\x03 \x01(\x04R\fsilentMillis\"\xf9\x05\n" +
+	"\rsilent_millis\x18\x03 \x01(\x04R\fsilentMillis\"\xba\x06\n" +
 	"\vGroupReport\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x16\n" +
@@ -1370,7 +1461,8 @@ const file_sealane_peer_v1_group_proto_rawDesc = "" +
 	"\fdigest_bytes\x18\x18 \x01(\x04H\x00R\vdigestBytes\x88\x01\x01\x12\x16\n" +
 	"\x06outrun\x18\x11 \x03(\tR\x06outrun\x12%\n" +
 	"\x0ereceived_bytes\x18\x12 \x01(\x04R\rreceivedBytes\x12%\n" +
-	"\x0eexpected_bytes\x18\x13 \x01(\x04R\rexpectedBytesB\x0f\n" +
+	"\x0eexpected_bytes\x18\x13 \x01(\x04R\rexpectedBytes\x12?\n" +
+	"\ffailed_entry\x18\x14 \x01(\v2\x1c.sealane.peer.v1.FailedEntryR\vfailedEntryB\x0f\n" +
 	"\r_digest_bytes\"X\n" +
 	"\rMessageCounts\x12\x18\n" +
 	"\apending\x18\x01 \x01(\x04R\apending\x12-\n" +
@@ -1433,7 +1525,13 @@ const file_sealane_peer_v1_group_proto_rawDesc = "" +
 	"totalBytes\x12#\n" +
 	"\rreserve_bytes\x18\x03 \x01(\x04R\freserveBytes\x12+\n" +
 	"\x0ffull_in_seconds\x18\x04 \x01(\x04H\x00R\rfullInSeconds\x88\x01\x01B\x12\n" +
-	"\x10_full_in_secondsB;Z9github.com/sealane/sealane/api/gen/sealane/peer/v1;peerv1b\x06proto3"
+	"\x10_full_in_seconds\"\x89\x01\n" +
+	"\vFailedEntry\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\rR\x05group\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x18\n" +
+	"\acommand\x18\x03 \x01(\tR\acommand\x12\x1c\n" +
+	"\tnamespace\x18\x04 \x01(\tR\tnamespace\x12\x16\n" +
+	"\x06voters\x18\x05 \x03(\tR\x06votersB;Z9github.com/sealane/sealane/api/gen/sealane/peer/v1;peerv1b\x06proto3"
 
 var (
 	file_sealane_peer_v1_group_proto_rawDescOnce sync.Once
@@ -1448,7 +1546,7 @@ func file_sealane_peer_v1_group_proto_rawDescGZIP() []byte {
 }
 
 var file_sealane_peer_v1_group_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_sealane_peer_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_sealane_peer_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_sealane_peer_v1_group_proto_goTypes = []any{
 	(ChangeGroupRequest_Kind)(0), // 0: sealane.peer.v1.ChangeGroupRequest.Kind
 	(*ReadIndexRequest)(nil),     // 1: sealane.peer.v1.ReadIndexRequest
@@ -1467,6 +1565,7 @@ var file_sealane_peer_v1_group_proto_goTypes = []any{
 	(*ClockReset)(nil),           // 14: sealane.peer.v1.ClockReset
 	(*DigestCheck)(nil),          // 15: sealane.peer.v1.DigestCheck
 	(*DiskReport)(nil),           // 16: sealane.peer.v1.DiskReport
+	(*FailedEntry)(nil),          // 17: sealane.peer.v1.FailedEntry
 }
 var file_sealane_peer_v1_group_proto_depIdxs = []int32{
 	9,  // 0: sealane.peer.v1.ReportResponse.groups:type_name -> sealane.peer.v1.GroupReport
@@ -1476,14 +1575,15 @@ var file_sealane_peer_v1_group_proto_depIdxs = []int32{
 	11, // 4: sealane.peer.v1.GroupReport.members:type_name -> sealane.peer.v1.GroupMember
 	15, // 5: sealane.peer.v1.GroupReport.check:type_name -> sealane.peer.v1.DigestCheck
 	10, // 6: sealane.peer.v1.GroupReport.counts:type_name -> sealane.peer.v1.MessageCounts
-	0,  // 7: sealane.peer.v1.ChangeGroupRequest.kind:type_name -> sealane.peer.v1.ChangeGroupRequest.Kind
-	15, // 8: sealane.peer.v1.ChangeGroupRequest.check:type_name -> sealane.peer.v1.DigestCheck
-	14, // 9: sealane.peer.v1.ChangeGroupResponse.clock_reset:type_name -> sealane.peer.v1.ClockReset
-	10, // [10:10] is the sub-list for method output_type
-	10, // [10:10] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	17, // 7: sealane.peer.v1.GroupReport.failed_entry:type_name -> sealane.peer.v1.FailedEntry
+	0,  // 8: sealane.peer.v1.ChangeGroupRequest.kind:type_name -> sealane.peer.v1.ChangeGroupRequest.Kind
+	15, // 9: sealane.peer.v1.ChangeGroupRequest.check:type_name -> sealane.peer.v1.DigestCheck
+	14, // 10: sealane.peer.v1.ChangeGroupResponse.clock_reset:type_name -> sealane.peer.v1.ClockReset
+	11, // [11:11] is the sub-list for method output_type
+	11, // [11:11] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_sealane_peer_v1_group_proto_init() }
@@ -1499,7 +1599,7 @@ func file_sealane_peer_v1_group_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_peer_v1_group_proto_rawDesc), len(file_sealane_peer_v1_group_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   16,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,80 @@
+// Package bug keeps a programming error to the work that has met it: one send, one call or one shard.
+//
+// Every error that is confined in that way must go to [Log]. The test suites look for that line, and so fail for a bug
+// that a node survives.
+package bug
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"runtime"
+	"runtime/debug"
+	"strings"
+)
+
+// Panic is a recovered panic.
+type Panic struct {
+	Value any
+	Stack string
+	// Origin is the innermost function of this module that was running, such as "storage.(*Batch).Get".
+	Origin string
+}
+
+func (p *Panic) Error() string { return fmt.Sprintf("panic in %s: %v", p.Origin, p.Value) }
+
+// Catch returns the error of work, or a *Panic if work panics.
+func Catch(work func() error) (err error) {
+	defer func() {
+		if value := recover(); value != nil {
+			err = &Panic{Value: value, Stack: string(debug.Stack()), Origin: origin()}
+		}
+	}()
+	return work()
+}
+
+const module = "github.com/sealane/sealane/"
+
+// origin must be called while the goroutine is panicking, when the frames of the panic are still on its stack.
+func origin() string {
+	var callers [128]uintptr
+	frames := runtime.CallersFrames(callers[:runtime.Callers(0, callers[:])])
+	for {
+		frame, more := frames.Next()
+		name, ours := strings.CutPrefix(frame.Function, module)
+		if ours && !strings.HasPrefix(name, "internal/bug.") {
+			return name
+		}
+		if !more {
+			return "an unknown function"
+		}
+	}
+}
+
+// StorageError is an error of the disk or of the storage engine, as opposed to one of the code that uses them.
+type StorageError struct{ Err error }
+
+func (e StorageError) Error() string { return e.Err.Error() }
+func (e StorageError) Unwrap() error { return e.Err }
+
+// InStorage reports whether an error or a panic has come from the store. Such a failure cannot be confined, because
+// all groups share the store's files, locks and caches.
+func InStorage(err error) bool {
+	if p, ok := errors.AsType[*Panic](err); ok {
+		return strings.HasPrefix(p.Origin, "storage.") || strings.HasPrefix(p.Origin, "storage/")
+	}
+	_, ok := errors.AsType[StorageError](err)
+	return ok
+}
+
+// Message is the message of the line that Log writes.
+const Message = "an internal error was confined"
+
+// Log writes an error to the log, with its stack if it is a panic. work says what has failed, such as "send".
+func Log(log *slog.Logger, work string, err error, attrs ...any) {
+	attrs = append([]any{"work", work, "error", err}, attrs...)
+	if p, ok := errors.AsType[*Panic](err); ok {
+		attrs = append(attrs, "stack", p.Stack)
+	}
+	log.Error(Message, attrs...)
+}
