@@ -140,8 +140,8 @@ type Version struct {
 	// destination is placed by its own name; see Version.ShardOf. All versions of a destination have the same Home,
 	// because messages cannot move between shards.
 	Home string `json:"home,omitempty"`
-	// Shards has the shard of each slot, for a definition that was created after shards were added to the cluster. It
-	// too is the same in all versions.
+	// Shards has the shard of each slot, for a definition that was created after shards were added to the cluster, or
+	// that avoids a failed shard. It too is the same in all versions.
 	Shards []uint16 `json:"shards,omitempty"`
 }
 

@@ -289,3 +289,22 @@ func signUp(name string) []catalog.Command {
 	}
 	return commands
 }
+
+func TestFailedShardIsAvoidedFromItsVersion(t *testing.T) {
+	for _, rule := range []rules.Rule{rules.AvoidedShards - 1, rules.AvoidedShards} {
+		g := foundedGroup(t, 3, 4)
+		g.must(raiseTo(rule))
+		hashed := catalog.ShardOf("ns", "new", 0, 4)
+		first := hook("new", 1)
+		first.Avoid = []uint16{hashed}
+		g.must(first)
+		g.must(hook("new", 2))
+		if avoided := g.shardsOf("new")[0] != hashed; avoided != (rule == rules.AvoidedShards) {
+			t.Errorf("at version %d the shards are %v, and the hash gives %d", rule, g.shardsOf("new"), hashed)
+		}
+		cornered := hook("cornered", 1)
+		cornered.Avoid = []uint16{0, 1, 2, 3}
+		g.must(cornered)
+		g.wantIndexes()
+	}
+}

@@ -88,6 +88,8 @@ type ApplyDestination struct {
 	AdoptedKey string
 	// Home becomes Version.Home of a new destination, from apply version 10. WithoutSubscription sets it.
 	Home string
+	// Avoid lists the shards that have failed, in which a new destination is not placed, from apply version 12.
+	Avoid []uint16
 }
 
 // DeleteDestination adds a version that marks the destination as deleted. The destination then takes no new messages
@@ -393,7 +395,7 @@ func applyDestination(st State, m *meta, c *ApplyDestination) (Result, error) {
 	if !ok && m.version.Has(rules.LocalEndpoints) {
 		next.Home = c.home()
 	}
-	if verdict, err := next.place(st, &last); verdict != nil || err != nil {
+	if verdict, err := next.place(st, m.version, &last, c.Avoid); verdict != nil || err != nil {
 		return Result{Err: verdict}, err
 	}
 	// countLive changes the counters of definitions, and a later refusal would not undo that. So it must be the last

@@ -7,13 +7,14 @@ import (
 	"hash/fnv"
 	"slices"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 )
 
 // ShardOf returns the shard that holds a slot of a destination. It ranks the shards by rendezvous hashing of the
 // namespace and the destination's name, and slot i gets the shard of rank i. The result depends only on the arguments,
 // so every node and client computes the same shard. An endpoint may be placed by the name of its stream instead, which
-// Version.ShardOf takes into account, as it does the shards that a definition of a grown cluster records.
+// Version.ShardOf takes into account, as it does the shards that a definition records.
 func ShardOf(namespace, destination string, slot, shards uint32) uint16 {
 	if slot > 0 {
 		return rankShards(namespace, destination, shards)[slot%shards]
@@ -58,6 +59,11 @@ func (v *Version) ShardOf(slot, shards uint32) uint16 {
 // ChooseShards returns a shard for each slot of a new destination or stream. Until shards are added, the hash of the
 // name spreads the definitions evenly. Afterwards the shards with the fewest definitions are chosen.
 func ChooseShards(r Reader, n Name, slots uint32) ([]uint16, error) {
+	return ChooseShardsAvoiding(r, n, slots, nil)
+}
+
+// ChooseShardsAvoiding is ChooseShards without some shards, unless there are no others.
+func ChooseShardsAvoiding(r Reader, n Name, slots uint32, avoid []uint16) ([]uint16, error) {
 	cluster, _, err := GetCluster(r)
 	if err != nil {
 		return nil, err
@@ -70,6 +76,10 @@ func ChooseShards(r Reader, n Name, slots uint32) ([]uint16, error) {
 		}
 		slices.SortStableFunc(ranked, func(a, b uint16) int { return cmp.Compare(counts[a], counts[b]) })
 	}
+	avoided := func(shard uint16) bool { return slices.Contains(avoid, shard) }
+	if others := slices.DeleteFunc(slices.Clone(ranked), avoided); len(others) > 0 {
+		ranked = others
+	}
 	chosen := make([]uint16, slots)
 	for slot := range chosen {
 		chosen[slot] = ranked[slot%len(ranked)]
@@ -77,24 +87,35 @@ func ChooseShards(r Reader, n Name, slots uint32) ([]uint16, error) {
 	return chosen, nil
 }
 
-// place sets the shards of the next version of a definition. last is the zero value for a new definition.
-func (v *Version) place(r Reader, last *Version) (verdict, err error) {
+// place sets the shards of the next version of a definition. last is the zero value for a new definition. Until shards
+// are added, they are recorded only if a failed shard keeps them from following the hash of the name.
+func (v *Version) place(r Reader, version rules.Version, last *Version, avoid []uint16) (verdict, err error) {
 	v.Shards = last.Shards
 	cluster, _, err := GetCluster(r)
-	if err != nil || cluster.GrownFrom == 0 {
+	if err != nil {
 		return nil, err
+	}
+	grown := cluster.GrownFrom > 0
+	if !version.Has(rules.AvoidedShards) {
+		if !grown {
+			return nil, nil
+		}
+		avoid = nil
 	}
 	follows := cmp.Or(v.Home, stream.Of(v.Spec.Name))
 	switch {
 	case stream.IsStream(v.Spec.Name):
 		return v.placeStream(&cluster, last), nil
-	case last.Version > 0:
+	case last.Version > 0, follows == "" && !grown && len(avoid) == 0:
 		return nil, nil
 	case follows == "":
-		v.Shards, err = ChooseShards(r, Name{v.Namespace, v.Spec.Name}, v.Spec.Lane.Spread)
+		v.Shards, err = ChooseShardsAvoiding(r, Name{v.Namespace, v.Spec.Name}, v.Spec.Lane.Spread, avoid)
 		return nil, err
 	}
 	of, _, err := Newest(r, v.Namespace, follows)
+	if !grown && len(of.Shards) == 0 {
+		return nil, err
+	}
 	of.Namespace = v.Namespace
 	of.Spec.Name = follows
 	v.Shards = of.slotShards(v.Spec.Lane.Spread, &cluster)
@@ -107,6 +128,9 @@ func (v *Version) placeStream(cluster *Cluster, last *Version) (verdict error) {
 	if v.Spec.kind() == stream.KindStream {
 		s, _ := stream.Decode[stream.Stream](v.Spec.Target.Spec) // one that does not decode lists no shards
 		listed = s.Shards
+	}
+	if cluster.GrownFrom == 0 && (len(listed) == 0 || slices.Equal(listed, v.slotShards(v.Spec.Lane.Spread, cluster))) {
+		return nil
 	}
 	if last.Version > 0 {
 		if !slices.Equal(listed, last.slotShards(last.Spec.Lane.Spread, cluster)) {

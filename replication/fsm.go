@@ -233,7 +233,7 @@ func (m *fsm) commit(r *run) error {
 // halt stops the group after an entry has failed. It discards the open batch, so the earlier entries of that batch get
 // the error as well.
 func (m *fsm) halt(r *run, answers []applied, cause error) {
-	m.stopped = fmt.Errorf("%w at applied index %d: %w", ErrFailed, m.applied, cause)
+	m.stopped = failureOf(m.applied, cause)
 	if r.batch != nil {
 		r.batch.Close()
 		r.batch = nil

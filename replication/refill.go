@@ -7,10 +7,12 @@ import (
 	"io"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/sealane/sealane/internal/bug"
 )
 
 var (
-	errNotQuarantined = errors.New("replication: only a quarantined replica is refilled")
+	errNotQuarantined = errors.New("replication: only a quarantined or stopped replica is refilled")
 	errReplacing      = errors.New("replication: the state is being replaced already")
 )
 
@@ -21,8 +23,11 @@ var (
 // The log and the vote are kept, and the replica goes on storing entries, so the group's durability never drops. Only
 // applying pauses. After an error or a crash the replica has either the whole old state or the whole new state. The
 // quarantine lasts until RecordCheck ends it.
+//
+// A replica that has stopped at an entry can be refilled too. It stays stopped until it is closed and opened again.
 func (g *Group) Refill(ctx context.Context, fetch func(context.Context, io.Writer) error) error {
-	if !g.Quarantined() {
+	_, stopped := errors.AsType[*bug.Entry](g.Failure())
+	if !g.Quarantined() && !stopped {
 		return errNotQuarantined
 	}
 	if g.Lost() {
@@ -48,6 +53,9 @@ func (g *Group) Refill(ctx context.Context, fetch func(context.Context, io.Write
 	defer g.snaps.receiving.Unlock()
 	if _, _, pending := g.opts.Store.PendingInstall(g.opts.Group); pending {
 		return errReplacing
+	}
+	if stopped {
+		return g.replaceState(ctx, fetch)
 	}
 	g.fsm.pause()
 	err := g.replaceState(ctx, fetch)

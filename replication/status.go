@@ -107,8 +107,8 @@ func (g *Group) Status() Status {
 	if g.fsm.progress.hangs.Load() {
 		s.Failure = errApplyHangs
 	}
-	if f := g.failure.Load(); f != nil {
-		s.Failure = *f
+	if err := g.Failure(); err != nil {
+		s.Failure = err
 	}
 	return s
 }

@@ -154,6 +154,9 @@ func (g *Group) measureKept(through uint64) {
 
 // reviewKept removes the kept entries that are no longer needed, or no longer fit.
 func (g *Group) reviewKept() {
+	if g.Failure() != nil {
+		return // the other replicas may need this log when the group runs again
+	}
 	if err := g.truncateLog(); err != nil && !errors.Is(err, ErrStopped) {
 		g.logger.Warn("the log could not be truncated, and keeps its space for now", "error", err)
 	}

@@ -71,9 +71,10 @@ func (n *Node) authoritiesOfOthers() map[string]certificate.Authorities {
 	return others
 }
 
-// afterGreetings runs after each round of Hello calls to the other nodes. It compares the nodes' clocks, and announces
-// the members that have newly joined.
+// afterGreetings runs after each round of Hello calls to the other nodes. It compares the nodes' clocks, learns which
+// shards have failed, and announces the members that have newly joined.
 func (n *Node) afterGreetings(others []string) {
 	n.member.CompareClocks(others)
+	n.groups.FollowFailures()
 	n.gate.Announce(n.relay.AnnounceMember)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/sealane/sealane/server/internal/base/finding"
 	"github.com/sealane/sealane/server/internal/base/wait"
 	"github.com/sealane/sealane/server/internal/management/vitals"
+	"github.com/sealane/sealane/server/internal/replica/group"
 )
 
 // failures returns the reasons why the process should be restarted, or nil if it is healthy.
@@ -17,7 +18,9 @@ func (n *Node) failures() []string {
 		out = append(out, "storage has failed: "+err.Error())
 	}
 	for number, g := range n.namedGroups() {
-		if err := g.Status().Failure; err != nil {
+		// A restart would only meet the same entry again, and interrupt the other shards.
+		confined := g != n.groups.Control.Group && group.StoppedAt(g) != nil
+		if err := g.Status().Failure; err != nil && !confined {
 			out = append(out, fmt.Sprintf("%s has stopped: %v", number, err))
 		}
 	}

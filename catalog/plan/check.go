@@ -42,14 +42,26 @@ func (v *View) LastCheck(group uint32) (last Check) {
 
 // Comparisons returns a CompareDigests step for each group that has a leader, and either several members or a mismatch
 // to clear. The steps belong to no operation, and the caller decides when to run them.
+//
+// While new replicas are being filled, only a mismatch is compared. A comparison would slow the nodes that fill them,
+// and would have to be repeated for the new members.
 func Comparisons(v *View) (steps []Step) {
 	c := newCluster(v)
+	filling := slices.ContainsFunc(c.groups, c.fillsReplica)
 	for _, g := range c.groups {
-		if g.leader != nil && (len(g.leader.Members) > 1 || g.check.Mismatch()) {
+		if g.leader != nil && (len(g.leader.Members) > 1 && !filling || g.check.Mismatch()) {
 			steps = append(steps, c.longStep(g, CompareDigests))
 		}
 	}
 	return steps
+}
+
+// fillsReplica reports whether a group's leader is giving a running replica its first state.
+func (c *cluster) fillsReplica(g *group) bool {
+	return g.leader != nil && slices.ContainsFunc(g.Replicas, func(r catalog.PlacedReplica) bool {
+		n := c.holder(r.ID)
+		return r.State.Live() && c.alive(g, r.ID) && !n.view.DiskLow && n.viewOf(g.Group).Applied == 0
+	})
 }
 
 func (g *group) quarantined(replica string) bool {
@@ -76,11 +88,29 @@ func (c *cluster) longStep(g *group, kind StepKind) Step {
 	return s
 }
 
-// mayRepair reports whether the repair operation o may work on the group now. Groups with a known mismatch are repaired
+// mayRepair reports whether the repair operation o may work on the group now. Groups with a known fault are repaired
 // first, and the other groups wait for them.
 func (c *cluster) mayRepair(o *catalog.Operation, g *group) bool {
-	return g.check.Mismatch() || !slices.ContainsFunc(o.Targets, func(t catalog.OperationTarget) bool {
+	return c.needsRepair(g) || !slices.ContainsFunc(o.Targets, func(t catalog.OperationTarget) bool {
 		other := c.group(t.Group)
-		return !t.State.Done() && other != nil && other.leader != nil && other.check.Mismatch()
+		return !t.State.Done() && other != nil && other.leader != nil && c.needsRepair(other)
 	})
+}
+
+func (c *cluster) needsRepair(g *group) bool { return g.check.Mismatch() || len(c.stopped(g)) > 0 }
+
+// stopped returns the replicas that have stopped at an entry that they cannot apply.
+func (c *cluster) stopped(g *group) (replicas []string) {
+	for _, n := range c.nodes {
+		if v := n.viewOf(g.Group); v != nil && v.FailedAt > 0 {
+			replicas = append(replicas, n.Replica)
+		}
+	}
+	return replicas
+}
+
+// hasFailed reports whether so many voters have stopped at an entry that the others are no majority.
+func (c *cluster) hasFailed(g *group) bool {
+	voters := slices.DeleteFunc(c.stopped(g), func(id string) bool { return g.State(id) != catalog.ReplicaVoter })
+	return g.leader == nil && len(voters) > 0 && 2*len(voters) >= g.Count(catalog.ReplicaVoter)
 }

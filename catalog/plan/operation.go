@@ -160,7 +160,11 @@ func (c *cluster) upgradeCluster(o *catalog.Operation) {
 	case c.v.Cluster.FeatureVersion == to:
 		c.advance(o, done(t), "every group is upgraded")
 	default:
-		c.advance(o, working(t, fmt.Sprintf("raising the shards to apply version %d", to)), "the upgrade goes on")
+		detail := fmt.Sprintf("raising the shards to apply version %d", to)
+		if i := slices.IndexFunc(c.groups, c.hasFailed); i >= 0 {
+			detail += "; waiting for " + catalog.GroupName(c.groups[i].Group) + ", which has failed"
+		}
+		c.advance(o, working(t, detail), "the upgrade goes on")
 	}
 }
 
@@ -274,9 +278,16 @@ func (c *cluster) planLongSteps(o *catalog.Operation, kind StepKind) {
 		case (kind == CompareDigests || kind == Repair) && slices.Contains(c.comparing, t.Group):
 		case g == nil || c.stuck(o, g, kind):
 			c.advance(o, failed(t, "no leader could do it in time"), "it takes too long")
+		case kind != ResetClock && c.hasFailed(g):
+			const why = "most of its voters cannot apply a log entry; `sealane cluster status` has the next step"
+			c.advance(o, failed(t, why), "the shard has failed")
 		case kind == Repair && !c.mayRepair(o, g):
 		case g.leader != nil && running < maxLong && !c.hasStep[t.Group]:
 			s := c.longStep(g, kind)
+			if kind == CompareDigests || kind == Repair {
+				// A stopped replica says so when it is asked, and a repair may have refilled it since its report.
+				s.Alive = append(s.Alive, c.stopped(g)...)
+			}
 			s.Operation = o.ID
 			s.Why = "operation " + o.ID
 			c.emit(s)

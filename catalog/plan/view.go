@@ -71,6 +71,7 @@ type GroupView struct {
 	Last      uint64
 	Failure   string        // why the group stopped by itself; empty where it did not
 	Damaged   bool          // a damaged file is the cause of Failure
+	FailedAt  uint64        // the index of the entry that cannot be applied, if that is the cause of Failure
 	Contact   time.Duration // time since this replica heard from the leader; 0 at the leader
 	// CommitAsked is the commit index that a leader gave in its previous report, or 0 if that is not known. A follower
 	// counts as caught up once it has applied this index.

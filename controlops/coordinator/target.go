@@ -2,11 +2,14 @@ package coordinator
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"sync"
 	"time"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/controlops"
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/shard"
 )
 
@@ -68,7 +71,7 @@ func (t *target) work(ctx context.Context) {
 		res, err := t.step(ctx, executed, most, end)
 		if err != nil {
 			t.run.pace.refund(most)
-			t.noteNoLeader(ctx)
+			t.noteNoLeader(ctx, err)
 			// A page that was withdrawn by a cancellation needs no backoff: the cancellation is sent at once.
 			if end || t.run.stopping.Err() == nil {
 				t.run.backOff(ctx, &pause)
@@ -134,10 +137,13 @@ func (t *target) step(ctx context.Context, executed, most uint32, end bool) (res
 }
 
 // noteNoLeader sets the target's detail to say that its shard cannot be reached.
-func (t *target) noteNoLeader(ctx context.Context) {
+func (t *target) noteNoLeader(ctx context.Context, err error) {
 	why := noLeader
 	if t.run.stopping.Err() != nil {
 		why = noLeaderToCancel
+	}
+	if errors.Is(err, bug.ErrShardFailed) {
+		why = fmt.Sprintf("waits for shard %d, which %v", t.number, bug.ErrShardFailed)
 	}
 	if ctx.Err() == nil {
 		t.set(func(o *catalog.OperationTarget) { o.Detail = why })

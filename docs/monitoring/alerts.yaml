@@ -48,6 +48,15 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.cluster_id }}: a shard or the control group has no leader."
           description: "A shard without one accepts and sends nothing. A majority of its voters must run and reach each other. `sealane cluster status` names them."
+      - alert: SealaneShardFailed
+        expr: |
+          max by (job, cluster_id, shard, index, command, command_namespace) (
+            sealane_shard_failed * on (job, instance) group_left (cluster_id) sealane:cluster
+          )
+        labels: {severity: page}
+        annotations:
+          summary: "Cluster {{ $labels.cluster_id }}: shard {{ $labels.shard }} cannot apply entry {{ $labels.index }}."
+          description: "The command is {{ $labels.command }}{{ with $labels.command_namespace }}, of namespace {{ . }}{{ end }}. The other shards work. `sealane cluster status` gives the next step."
       - alert: SealaneNodeOutOfReach
         expr: |
           max by (job, cluster_id, node) (
@@ -151,7 +160,7 @@ groups:
         expr: |
           max by (job, cluster_id, kind, node) (sealane:finding{
             severity="problem",
-            kind!~"no_leader|no_majority|node_unreachable|peer_port_closed|cannot_dial_peers|large_packets_lost",
+            kind!~"no_leader|shard_failed|no_majority|node_unreachable|peer_port_closed|cannot_dial_peers|large_packets_lost",
             kind!~"too_few_copies|voters_missing|replica_quarantined|replicas_differ|replica_behind|storage_damaged|entries_given_up",
             kind!~"clock_wrong|disk_low|disk_frozen|replica_stopped|certificate_invalid|cluster_key_missing|log_time_ahead"
           })

@@ -21,6 +21,21 @@ tests:
         expr: count without (alertname, alertstate, severity) (ALERTS{alertname="SealaneDestinationDown", alertstate="firing"})
         exp_samples: []
 
+  - name: a failed shard fires once, with its entry
+    interval: 1m
+    input_series:
+      - {series: 'sealane_cluster_info{cluster_id="c1",instance="n1"}', values: '1x10'}
+      - {series: 'sealane_cluster_info{cluster_id="c1",instance="n2"}', values: '1x10'}
+      - {series: 'sealane_finding{instance="n1",kind="shard_failed",severity="problem"}', values: '1x10'}
+      - {series: 'sealane_shard_failed{instance="n1",shard="2",index="71",command="submit",command_namespace="acme"}', values: '1x10'}
+      - {series: 'sealane_shard_failed{instance="n2",shard="2",index="71",command="submit",command_namespace="acme"}', values: '1x10'}
+    promql_expr_test:
+      - eval_time: 9m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - labels: '{alertname="SealaneShardFailed",cluster_id="c1",shard="2",index="71",command="submit",command_namespace="acme"}'
+            value: 1
+
   - name: an idle half-open circuit does not fire
     interval: 1m
     input_series:

@@ -1,6 +1,12 @@
 package bug
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+)
+
+// ErrShardFailed refuses a call because its shard has stopped at an [Entry]. Nothing was proposed.
+var ErrShardFailed = errors.New("has stopped at a log entry that cannot be applied")
 
 // Entry is the error of a log entry that cannot be applied although the store works.
 type Entry struct {

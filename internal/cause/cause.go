@@ -25,6 +25,7 @@ const (
 	NoRoom       Code = "NO_ROOM"       // a replica refuses Raft log entries for now
 	Damaged      Code = "DAMAGED"       // a replica has found a damaged file
 	Refilling    Code = "REFILLING"     // a replica has set damaged files aside, and the others are refilling it
+	EntryFailed  Code = "ENTRY_FAILED"  // a replica has stopped at a log entry that it cannot apply
 	NotMember    Code = "NOT_MEMBER"    // the other end has a cluster key, and has not proved a membership
 	Undecided    Code = "UNDECIDED"     // a member knows no invitation for the caller, but its own state may be behind
 	NoCommonKey  Code = "NO_COMMON_KEY" // the peer has proved neither a membership nor a cluster key

@@ -238,6 +238,8 @@ const (
 	// BoundedStreamSelections finds the dead letters of a stream with many groups in the index of its namespace, so
 	// that one page of an operation does not read a page for every group.
 	BoundedStreamSelections Rule = 12
+	// AvoidedShards places a new definition outside the shards that its proposer knows to have failed.
+	AvoidedShards Rule = 12
 )
 
 // Has reports whether a Raft group at this version follows the rule.

@@ -13,6 +13,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/bug"
+	"github.com/sealane/sealane/server/internal/base/apierr"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -160,6 +162,9 @@ func (t *taking) state(ctx context.Context, shard *uint32) error {
 		began, err := t.read(ctx, group, shard, startTimeout-time.Since(waitingSince))
 		if err == nil {
 			return nil
+		}
+		if apierr.ReasonOf(status.Convert(err)) == apierr.RowOf(bug.ErrShardFailed).Reason {
+			return err // it names the shard, which stays failed until an operator acts
 		}
 		code := status.Code(err)
 		transient := code == codes.Unavailable || code == codes.ResourceExhausted || code == codes.Aborted ||

@@ -26,6 +26,8 @@ type comparison struct {
 	source string
 	// damage has one message for each member that gave no digest because of a damaged file.
 	damage []string
+	// stopped has the nodes whose replicas gave no digest because they cannot apply an earlier entry.
+	stopped []string
 }
 
 // digestReader is Groups.DigestAt or Checks.BackgroundDigestAt.
@@ -57,6 +59,7 @@ func (d *Driver) compare(ctx context.Context, s *plan.Step, read digestReader, t
 	c.results, failures = d.digests(ctx, s, read, index)
 	stopShowing()
 	d.noteDamage(c, s.Group, failures)
+	c.noteStopped(failures)
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -132,6 +135,16 @@ func (d *Driver) noteDamage(c *comparison, group uint32, failures []error) {
 		if r.Digest == "" && damaged {
 			r.Result = resultDamaged
 			c.damage = append(c.damage, fmt.Sprintf("node %s: %s", catalog.NodeOf(r.Replica), failure))
+		}
+	}
+}
+
+// noteStopped records the members that will never reach the digest's index, because they cannot apply an earlier entry.
+func (c *comparison) noteStopped(failures []error) {
+	for i, err := range failures {
+		if cause.Of(err).Code == cause.EntryFailed {
+			c.results[i].Result = catalog.ResultPending
+			c.stopped = append(c.stopped, catalog.NodeOf(c.results[i].Replica))
 		}
 	}
 }
@@ -252,6 +265,9 @@ func (c *comparison) summarize(t *catalog.OperationTarget, s *plan.Step) {
 		t.Detail = fmt.Sprintf("%d of %d replicas could not be compared at index %d", t.Skipped, t.Matched, index)
 	}
 	t.Detail = strings.Join(append([]string{t.Detail}, c.damage...), "; ")
+	if len(c.stopped) > 0 {
+		t.Detail += "; stopped at a log entry: " + strings.Join(c.stopped, ", ")
+	}
 }
 
 // publish sends the result of a comparison to replicas. If a replica misses a result with a mismatch, republish sends

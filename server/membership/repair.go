@@ -14,9 +14,9 @@ import (
 var errNoChecks = errors.New("membership: a repair needs Options.Checks")
 
 // repair runs one of the two passes of a group's repair. The first pass compares digests and refills the replicas that
-// differ. The second compares again, which ends the quarantine. The passes are separate steps because the first may
-// move the leadership. The first pass records the source of the refill in the target's Node, by which this driver or a
-// later one recognizes the second pass.
+// differ, or have stopped at an entry that the others applied. The second compares again, which ends the quarantine.
+// The passes are separate steps because the first may move the leadership. The first pass records the source of the
+// refill in the target's Node, by which this driver or a later one recognizes the second pass.
 func (d *Driver) repair(ctx context.Context, s *plan.Step) error {
 	if d.opts.Checks == nil {
 		return errNoChecks
@@ -31,7 +31,7 @@ func (d *Driver) repair(ctx context.Context, s *plan.Step) error {
 		return err
 	}
 	note := ""
-	switch different := c.different(); {
+	switch different := append(c.different(), c.stopped...); {
 	case before.Node != "":
 		note = withoutProgress(before.Detail) // second pass: keep the first pass's description of the refill
 	case len(different) == 0 || c.source == "":

@@ -27,6 +27,7 @@ func AppendCatalog(dst []byte, c catalog.Command) ([]byte, error) {
 			Subscription: subscriptionToLog(c.Subscription),
 			AdoptedKey:   c.AdoptedKey,
 			Home:         c.Home,
+			Avoid:        convertNumbers[uint32](c.Avoid),
 		}}
 	case *catalog.DeleteDestination:
 		m.Kind = &logv1.CatalogCommand_DeleteDestination{DeleteDestination: &logv1.DeleteDestination{

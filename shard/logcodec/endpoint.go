@@ -20,12 +20,20 @@ func applyFromLog(m *logv1.ApplyDestination) (catalog.Command, error) {
 		Edit:       catalog.Edit{Version: m.Version, Reason: m.Reason, Request: m.Request},
 		AdoptedKey: m.AdoptedKey,
 		Home:       m.Home,
+		Avoid:      convertNumbers[uint16](m.Avoid),
 	}
 	if m.Subscription != nil && err == nil {
 		c.Subscription = &catalog.Destination{}
 		*c.Subscription, err = specFromLog(m.Subscription)
 	}
 	return c, err
+}
+
+func convertNumbers[To, From uint16 | uint32](numbers []From) (converted []To) {
+	for _, n := range numbers {
+		converted = append(converted, To(n))
+	}
+	return converted
 }
 
 func subscriptionToLog(s *catalog.Destination) *logv1.DestinationSpec {

@@ -32,7 +32,7 @@ var rules = []rule{
 	{path: "shard/internal/control", may: shardParts("record", "command", "query", "txn", "message", "streams"), pure: true},
 	{path: "shard/internal/check", may: shardParts("record", "command", "query", "txn", "message", "streams", "control"), pure: true},
 	{path: "shard", may: shardParts("..."), pure: true},
-	{path: "controlops/coordinator", may: []string{"internal/fair", "internal/rules", "catalog", "controlops", "shard", "policy"}},
+	{path: "controlops/coordinator", may: []string{"internal/bug", "internal/fair", "internal/rules", "catalog", "controlops", "shard", "policy"}},
 	{path: "controlops", may: []string{"internal/rules", "shard", "policy"}, pure: true},
 	{path: "catalog/plan", may: []string{"internal/rules", "catalog", "policy"}, pure: true},
 	{path: "catalog", may: []string{"internal/bootid", "internal/rules", "internal/stream", "controlops", "policy"}, pure: true},

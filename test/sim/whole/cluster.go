@@ -25,6 +25,7 @@ type cluster struct {
 	members map[string]*member
 	order   []string
 	doors   map[string]door
+	planted string    // the bug with which nodes start
 	short   bool      // fewer than a majority serve
 	lost    time.Time // when that last began
 	enough  time.Time // when it last ended
@@ -111,6 +112,7 @@ func (c *cluster) start(id string) *process {
 	m.boots++
 	p := &process{m: m, carrier: c.run.receivers.carrier(id, m.boots), opened: make(chan struct{}), closed: make(chan struct{})}
 	m.Config.Seams.Carrier = p.carrier
+	m.Config.Seams.Bug = c.planted
 	p.Process = m.Boot()
 	var ctx context.Context
 	ctx, p.cancel = context.WithCancel(context.Background())

@@ -35,6 +35,7 @@ var (
 		{"more shards", (*nemesis).addShards}, {"more shards while drained", (*nemesis).addShardsWhileDrained},
 		{"other replicas", (*nemesis).setReplicas},
 	}
+	bugs    = []fault{{"faulty build", (*nemesis).faultyBuild}}
 	leavers = []fault{{"remove", (*nemesis).remove}}
 	// mild faults leave a majority most of the time, and rest in between, because each restart costs processor time.
 	mild = []fault{

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"slices"
 	"testing"
 	"time"
 
@@ -36,13 +37,17 @@ var kinds = map[string]func(seed uint64) plan{
 	"clocks": func(uint64) plan {
 		return plan{nodes: 3, lasts: 40 * time.Second, faults: together(clocks, crashes), clocks: true}
 	},
+	"bugs": func(s uint64) plan {
+		faults := together(slices.Repeat(bugs, 10), crashes, handing, members)
+		return plan{nodes: 3 + 2*int(s%2), lasts: 30 * time.Second, faults: faults}
+	},
 	"notifications": func(uint64) plan {
 		return plan{nodes: 3, outages: testscale.Pick(2, 8)}
 	},
 	"space": spacePlan,
 	"all": func(s uint64) plan {
 		return plan{nodes: 3 + int(s%3), lasts: 60 * time.Second, clocks: true,
-			faults: together(crashes, networks, clocks, stalls, handing, cut, restarts, members, growth, leavers, losers)}
+			faults: together(crashes, networks, clocks, stalls, handing, cut, restarts, members, growth, leavers, losers, bugs)}
 	},
 }
 
@@ -63,6 +68,7 @@ func TestMembers(t *testing.T)   { simulate(t, "members") }
 func TestLosses(t *testing.T)    { simulate(t, "losses") }
 func TestGrowth(t *testing.T)    { simulate(t, "growth") }
 func TestClocks(t *testing.T)    { simulate(t, "clocks") }
+func TestBugs(t *testing.T)      { simulate(t, "bugs") }
 func TestAll(t *testing.T)       { simulate(t, "all") }
 
 func TestNotifications(t *testing.T) { simulate(t, "notifications") }

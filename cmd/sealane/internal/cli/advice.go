@@ -75,6 +75,7 @@ var adviceByReason = map[string]string{
 		"`sealane cluster status` shows who leads",
 	"NO_LEADER":           "try again in a moment; `sealane cluster status` shows which shards have a leader",
 	"CLUSTER_NOT_FOUNDED": "the cluster begins when every node that --initial-cluster names is running",
+	"SHARD_FAILED":        "`sealane cluster status` names the entry and the next step; the other shards work",
 	"UNKNOWN_SHARD":       "`sealane cluster status` shows the shards",
 	"OPERATION_CONFLICT": "`sealane operation get ID` shows the first request; " +
 		"choose a new ID only if you want a second operation",

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/protoadapt"
 
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/shard"
 
@@ -288,7 +289,7 @@ func NotAccepted(err error) bool {
 	}
 	var rej *shard.Rejection
 	return errors.As(err, &rej) || errors.Is(err, ErrNoSpace) || errors.Is(err, ErrLeaderUnreachable) ||
-		errors.Is(err, ErrDraining) ||
+		errors.Is(err, ErrDraining) || errors.Is(err, bug.ErrShardFailed) ||
 		replication.NotAccepted(err)
 }
 

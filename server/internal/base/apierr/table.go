@@ -8,6 +8,7 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/access"
@@ -201,6 +202,7 @@ var errorTable = []Row{
 
 	// Replication. ErrMaybeAccepted comes first, because it wraps causes that alone would mean "not accepted".
 	{err: replication.ErrMaybeAccepted, code: codes.Unavailable, Reason: reasonMaybe},
+	{err: bug.ErrShardFailed, code: codes.Unavailable, Reason: reasonFailed},
 	{err: replication.ErrBarrier, code: codes.Unavailable, Reason: "READ_NOT_CONFIRMED"},
 	{err: replication.ErrContext, code: codes.DeadlineExceeded, Reason: reasonDeadline},
 	{err: replication.ErrNotLeader, code: codes.Unavailable, Reason: "NO_LEADER"},

@@ -50,6 +50,7 @@ const (
 	ClusterKeyMissing Kind = "cluster_key_missing"
 	ClocksDiffer      Kind = "clocks_differ"
 	LogTimeAhead      Kind = "log_time_ahead"
+	ShardFailed       Kind = "shard_failed"
 	NoLeader          Kind = "no_leader"
 	VotersMissing     Kind = "voters_missing"
 	TooFewCopies      Kind = "too_few_copies"
@@ -112,6 +113,9 @@ const (
 
 // CheckLinkMTU replaces the remedy of LinkBroken if the link loses only large packets.
 const CheckLinkMTU = "check the MTU of the path between them with `ping -M do -s 1472` from each to the other"
+
+// RefillStopped replaces the remedy of ReplicaStopped if the other replicas have applied the entry.
+const RefillStopped = "give it the binary of the others; if it has that, run `sealane cluster repair --reason TEXT`"
 
 // Rules maps every kind of finding to its Rule.
 var Rules = map[Kind]Rule{
@@ -181,6 +185,11 @@ var Rules = map[Kind]Rule{
 		Shared: true,
 		Needs:  rules.ClockReset,
 		Next:   "once the clocks are right, run `sealane cluster reset-clock --reason TEXT`",
+	},
+	ShardFailed: {
+		Shared: true,
+		Next: "start any node that is down; replace the nodes' binary with a corrected one, one at a time, " +
+			"and nothing is lost; without one, see \"An entry cannot be applied\" in docs/operating/troubleshooting.md",
 	},
 	NoLeader: {
 		Shared: true,

@@ -83,6 +83,12 @@ func (sh *scrapeState) findings() {
 	for labels, count := range counts {
 		sh.gauge("finding", count, labels[:]...)
 	}
+	for _, s := range sh.s.groups.Shards() {
+		if at := s.Ref.FailedAt.Load(); at != nil {
+			index := fmt.Sprint(at.GetIndex())
+			sh.gauge("shard_failed", 1, fmt.Sprint(s.Number), index, at.GetCommand(), at.GetNamespace())
+		}
+	}
 }
 
 // checks collects the last digest comparison of each Raft group that has a replica on this node.

@@ -150,6 +150,12 @@ var families = []family{
 	{"storage_free_bytes", "Room left on the data directory's disk; absent where it cannot be told.", nil},
 	{"cluster_info", "Always 1; the label is the incarnation of the cluster.", []string{"cluster_id"}},
 	{
+		"shard_failed",
+		"1 for a shard that has stopped at a log entry, with the entry's index and its failing command. " +
+			"Absent otherwise.",
+		[]string{"shard", "index", "command", "command_namespace"},
+	},
+	{
 		"finding",
 		"Findings that this node knows, by kind, the node at fault if one is, and severity. Absent without one.",
 		[]string{"kind", "node", "severity"},

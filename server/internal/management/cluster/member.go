@@ -133,11 +133,15 @@ func (mb *Member) LeadControl(term uint64) {
 }
 
 // AwaitLeaders waits until this node knows a leader of every group, and accepts proposals in the groups that it leads.
+// It does not wait for a shard that has failed.
 func (mb *Member) AwaitLeaders(ctx context.Context) error {
 	nextLog := time.Now().Add(logWaitEvery)
 	for {
 		var missing []uint32
 		for number, ref := range mb.groups.Refs() {
+			if ref.Failure() != nil {
+				continue
+			}
 			if leader := ref.Leader(); leader == "" || leader == mb.cfg.NodeID && !ref.Leads() {
 				missing = append(missing, number)
 			}

@@ -216,6 +216,7 @@ func groupView(g *peerv1.GroupReport) plan.GroupView {
 		Applied:   g.GetAppliedIndex(),
 		Last:      g.GetLastIndex(),
 		Failure:   g.GetFailure(),
+		FailedAt:  g.GetFailedEntry().GetIndex(),
 		Contact:   group.ContactOf(g),
 		Check:     checkOf(g.GetCheck()),
 		Damaged:   group.CauseOf(g).IsDamage(),

@@ -90,6 +90,7 @@ func (ins *Installer) ApplyCommand(ctx context.Context, c *catalog.ApplyDestinat
 		return catalog.Version{}, false, err
 	}
 	c.Actor = auth.ActorOf(ctx)
+	c.Avoid = ins.upgrader.ShardsToAvoid()
 	r, err := ins.record(ctx, c)
 	if err != nil {
 		ins.Refused(c.Namespace, err)
@@ -248,6 +249,9 @@ const maxInstallTries = 16
 
 // propose installs a version, unless the control group has removed it or is erasing its definition.
 func (ins *Installer) propose(ctx context.Context, sh *group.Shard, v catalog.Version, fresh read.Freshness) error {
+	if sh.Ref.Failure() != nil && !ins.hasLaneIn(&v, sh) {
+		return nil // the shard needs it only for exports, and its next leader installs what is missing
+	}
 	for try := 1; ; try++ {
 		if err := ins.pauseExports(ctx, sh, &v, fresh); err != nil {
 			return err
@@ -268,6 +272,15 @@ func (ins *Installer) propose(ctx context.Context, sh *group.Shard, v catalog.Ve
 			return err
 		}
 	}
+}
+
+func (ins *Installer) hasLaneIn(v *catalog.Version, sh *group.Shard) bool {
+	for slot := range v.Spec.Lane.Spread {
+		if ins.groups.ShardOfSlot(v, slot) == sh {
+			return true
+		}
+	}
+	return false
 }
 
 // InstallBefore runs before a step of an operation that moves messages to a version of their destination, and makes

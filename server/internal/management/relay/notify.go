@@ -11,7 +11,6 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/replication"
-	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/server/internal/replica/propose"
 	"github.com/sealane/sealane/shard"
@@ -140,8 +139,8 @@ func (n notifier) offer(
 // proposeIfLed proposes a command and returns a rejection as an error. It fails at once if the shard has no leader,
 // because waiting for an election would hold up the notifications of the other lanes.
 func proposeIfLed(ctx context.Context, sh *group.Shard, class replication.Class, c shard.Command) error {
-	if !sh.HasLeader() {
-		return apierr.ErrLeaderUnreachable
+	if err := sh.RequireLeader(); err != nil {
+		return err
 	}
 	_, err := propose.Accepted(sh.Do(ctx, class, c))
 	return err

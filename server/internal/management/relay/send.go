@@ -137,11 +137,12 @@ func (f *fanOut) send(ctx context.Context, state shard.Reader) error {
 			done := func(results []shard.Result, err error) { f.answered(r, b, results, err) }
 			// Fail at once if the lane's shard has no leader. A proposal would wait for the election, and meanwhile use
 			// up the partition's limits, which subscriptions in healthy shards need.
-			if sh := s.shards[b.Slot]; sh.HasLeader() {
-				sh.Propose(replication.Client, []shard.Command{&b.Relay}, done)
-			} else {
-				done(nil, apierr.ErrLeaderUnreachable)
+			sh := s.shards[b.Slot]
+			if err := sh.RequireLeader(); err != nil {
+				done(nil, err)
+				continue
 			}
+			sh.Propose(replication.Client, []shard.Command{&b.Relay}, done)
 		}
 	}
 	return nil

@@ -39,8 +39,8 @@ func (k *keeper) cutLogs(ctx context.Context) {
 		var cuts sync.WaitGroup // the cuts run concurrently, so that their snapshots share one flush
 		for number, ref := range k.groups.Refs() {
 			g := ref.Local.Load()
-			if g == nil {
-				continue
+			if g == nil || g.Failure() != nil || ref.Failure() != nil {
+				continue // a stopped replica needs its log, and a failed shard those of all replicas
 			}
 			settled, through := before[number], before[number]
 			before[number] = g.Applied()

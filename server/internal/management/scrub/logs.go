@@ -1,6 +1,7 @@
 package scrub
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -117,7 +118,7 @@ func (s *Scrubber) catchUp(ctx context.Context, number uint32, g *replication.Gr
 	}
 	index, err := ref.ReadIndex(ctx)
 	if err != nil {
-		return 0, fmt.Errorf("no leader answers: %w", err)
+		return 0, cmp.Or(ref.Failure(), fmt.Errorf("no leader answers: %w", err))
 	}
 	if err := g.WaitApplied(ctx, index); err != nil {
 		return 0, fmt.Errorf("the replica here is behind: %w", err)

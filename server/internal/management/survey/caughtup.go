@@ -54,8 +54,12 @@ func (c *survey) whyCatchingUp(node string, out *sealanev1.Cluster) string {
 	}
 	why := map[string]string{}
 	votes := map[string]int{}
-	var filling []string
+	var filling, stopped []string
 	for _, q := range c.quorums {
+		if q.failedAt != nil || len(q.stopped) > 0 && len(q.caughtUp)+len(q.behind) < q.needed {
+			continue // the shard needs the roll to go on, and waiting protects nothing
+		}
+		stopped = append(stopped, q.stopped...)
 		for _, id := range q.behind {
 			why[id] = "its voter of " + catalog.GroupName(q.group) + " has not caught up"
 		}
@@ -72,6 +76,10 @@ func (c *survey) whyCatchingUp(node string, out *sealanev1.Cluster) string {
 			return cmp.Or(cmp.Compare(votes[a], votes[b]), cmp.Compare(a, b))
 		})
 		why[id] = cmp.Or(why[id], "it is filling a replica of a group that is short of voters")
+	}
+	if len(stopped) > 0 {
+		// A roll replaces a pod that is not ready only if it is the only such pod, so name one node at a time.
+		why[slices.Min(stopped)] = "it cannot apply a log entry, and its shard depends on the other replicas"
 	}
 	if len(why) == len(c.reports) {
 		delete(why, slices.Min(slices.Collect(maps.Keys(why))))

@@ -50,8 +50,9 @@ func (c *survey) add(kind finding.Kind, node, cause string, groups ...uint32) *s
 // Identity returns a key that stays the same for as long as a finding lasts, even if its figures and groups change.
 func Identity(f *sealanev1.Finding) string {
 	switch finding.Kind(f.GetKind()) {
-	case finding.LinkBroken, finding.VotersMissing, finding.ZoneHoldsMajority, finding.ZonesNotSpread:
-		// The node ID does not identify these findings. Only the cause names the link, voter or zone.
+	case finding.LinkBroken, finding.VotersMissing, finding.ZoneHoldsMajority, finding.ZonesNotSpread,
+		finding.ShardFailed:
+		// The node ID does not identify these findings. Only the cause names the link, voter, zone or entry.
 		return f.GetKind() + " " + f.GetCause()
 	}
 	return f.GetKind() + " " + f.GetNodeId()

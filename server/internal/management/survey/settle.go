@@ -89,7 +89,7 @@ func (c *survey) unsettled(p catalog.Placement) bool {
 	}
 	running := 0
 	for _, report := range c.reports {
-		if reportOf(report, p.Group) != nil {
+		if r := reportOf(report, p.Group); r != nil && r.GetFailedEntry() == nil {
 			running++
 		}
 	}

@@ -63,6 +63,7 @@ func (sv *Surveyor) describe(ctx context.Context, withState bool) (*sealanev1.Cl
 		ReplicationFactor: c.record.ReplicationFactor,
 	}
 	progress := upgrade.Assess(&c.record, c.nodes, c.reports)
+	progress.FailedShards = sv.groups.FailedShards()
 	out.ApplyVersion = uint32(progress.Features)
 	out.UpgradeStatus = progress.String()
 	if r := sv.groups.Cluster.Restores; len(r) > 0 {
@@ -227,6 +228,9 @@ func (c *survey) group(p *catalog.Placement) *sealanev1.Shard {
 	}
 	voters, alive, awaitState := 0, 0, 0
 	q := quorum{group: p.Group}
+	if leader == "" {
+		q.failedAt = c.failedAt(p.Group)
+	}
 	for _, placed := range p.Replicas {
 		node := catalog.NodeOf(placed.ID)
 		r := reportOf(c.reports[node], p.Group)
@@ -242,6 +246,8 @@ func (c *survey) group(p *catalog.Placement) *sealanev1.Shard {
 		}
 		switch {
 		case c.reports[node] == nil:
+		case r.GetFailedEntry() != nil:
+			q.stopped = append(q.stopped, node)
 		case voter && c.caughtUp(r, at):
 			q.caughtUp = append(q.caughtUp, node)
 		case voter:
@@ -266,6 +272,7 @@ func (c *survey) group(p *catalog.Placement) *sealanev1.Shard {
 	}
 	q.needed = voters/2 + 1
 	c.quorums = append(c.quorums, q)
+	stopped := c.addStoppedFindings(&q)
 	out.Available = leader != "" && alive-awaitState >= q.needed
 	shortage := c.shortage(p.Group, voters)
 	if shortage != "" && leader != "" {
@@ -275,6 +282,8 @@ func (c *survey) group(p *catalog.Placement) *sealanev1.Shard {
 		c.add(finding.NoLeader, "", "no leader with a majority is known", p.Group)
 	}
 	switch {
+	case stopped != "":
+		out.Trouble = stopped
 	case leader == "":
 		out.Trouble = "no leader is known"
 	case alive < voters && out.Trouble == "":
@@ -299,6 +308,7 @@ func (c *survey) describeReplica(out *sealanev1.Replica, own, leader *peerv1.Gro
 		out.Lag = &lag
 		outrun := func(replica string) bool { return catalog.NodeOf(replica) == node }
 		switch {
+		case own.GetFailedEntry() != nil: // addStoppedFindings gives the cause of its lag
 		case slices.ContainsFunc(leader.GetOutrun(), outrun):
 			const why = "while it was being filled, more was written than its leader has room to keep"
 			c.add(finding.ReplicaOutrun, node, fmt.Sprintf("node %s cannot catch up: %s", node, why), own.GetGroup())
@@ -310,7 +320,7 @@ func (c *survey) describeReplica(out *sealanev1.Replica, own, leader *peerv1.Gro
 			c.add(finding.ReplicaBehind, node, cause+c.transferProgress(node), own.GetGroup())
 		}
 	}
-	if own.GetFailure() != "" && !isDamaged(own) {
+	if own.GetFailure() != "" && !isDamaged(own) && own.GetFailedEntry() == nil {
 		trouble = fmt.Sprintf("the replica on node %s has stopped: %s", node, own.GetFailure())
 		c.add(finding.ReplicaStopped, node, trouble, own.GetGroup())
 	}

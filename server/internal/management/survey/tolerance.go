@@ -1,6 +1,10 @@
 package survey
 
-import "slices"
+import (
+	"slices"
+
+	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
+)
 
 // quorum says how close one Raft group is to losing its majority.
 type quorum struct {
@@ -10,6 +14,9 @@ type quorum struct {
 	caughtUp []string // voters that count
 	behind   []string // other voters
 	adding   []string // replicas that will vote once they are filled
+	stopped  []string // replicas that cannot apply an entry
+
+	failedAt *peerv1.FailedEntry // set if the whole shard has failed
 }
 
 // tolerance returns how many more nodes can fail, whichever they are, and the zones of which any one can fail, without

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/cause"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/base/wait"
@@ -25,8 +26,11 @@ const (
 var errNoSoundLeader = errors.New(
 	"no other node leads the group; the other replicas are down, damaged too, or behind this one")
 
-// markDamage tags the store's error about a corrupt file with cause.Damaged, so that other nodes can recognize it.
-func markDamage(err error) error {
+// markCause tags an error about a failed entry or a corrupt file, so that other nodes can recognize it.
+func markCause(err error) error {
+	if _, ok := errors.AsType[*bug.Entry](err); ok {
+		return cause.Mark(err, cause.EntryFailed)
+	}
 	if errors.Is(err, storage.ErrCorrupt) {
 		return cause.Mark(err, cause.Damaged)
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"sync"
 	"time"
@@ -71,8 +70,9 @@ func (gs *Set) Report() *peerv1.ReportResponse {
 		r.Check, checkErr = LastCheck(group)
 		if err := cmp.Or(st.Failure, gs.damage(group), err, checkErr); err != nil {
 			r.Failure = err.Error()
-			r.FailureCause = string(cause.Of(markDamage(err)).Code)
+			r.FailureCause = string(cause.Of(markCause(err)).Code)
 		}
+		r.FailedEntry = failedEntryOf(number, group)
 		members, index := group.Members()
 		r.ConfigurationIndex = index
 		for _, m := range members {
@@ -179,13 +179,11 @@ func (gs *Set) ChangeGroup(ctx context.Context, m *peerv1.ChangeGroupRequest) (*
 	case peerv1.ChangeGroupRequest_KIND_RESET_CLOCK:
 		out.ClockReset, err = gs.resetClock(ctx, m.GetGroup(), m.GetIndex())
 	case peerv1.ChangeGroupRequest_KIND_REFILL:
-		err = group.Refill(ctx, func(ctx context.Context, w io.Writer) error {
-			return gs.remote.FetchState(ctx, m.GetSourceNode(), m.GetGroup(), w)
-		})
+		err = gs.refill(ctx, m.GetGroup(), group, m.GetSourceNode())
 	default:
 		err = fmt.Errorf("server: unknown change %s", m.GetKind())
 	}
-	return out, markDamage(err)
+	return out, markCause(err)
 }
 
 // ContactOf returns how long ago a replica heard from its leader, according to its report.

@@ -55,6 +55,7 @@ type Set struct {
 	Paused      atomic.Bool   // the cluster was restored and not resumed yet
 	reconcileMu sync.Mutex    // serializes opening and removing replicas
 	checking    sync.Mutex    // one digest check is recorded at a time
+	judging     sync.Mutex    // serializes FollowFailures
 	resetsDue   chan struct{} // wakes FinishClockResets to continue a clock reset; capacity 1
 }
 

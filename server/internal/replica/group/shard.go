@@ -1,8 +1,10 @@
 package group
 
 import (
+	"fmt"
 	"sync/atomic"
 
+	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/replica/propose"
 	"github.com/sealane/sealane/shard"
 )
@@ -36,11 +38,27 @@ func (s *Shard) Here() *Replica {
 	if r == nil || s.leaving.Load() || r.Group.Quarantined() || (r.behind.Load() || !r.filled.Load()) && !r.Leading() {
 		return nil
 	}
+	// A stopped replica falls behind if its shard goes on. Otherwise it still serves, so that one failed shard does not
+	// fail every list.
+	if r.Group.Failure() != nil && s.Ref.Failure() == nil {
+		return nil
+	}
 	return r
+}
+
+// RequireLeader returns an error unless HasLeader, for a caller that must not wait for an election.
+func (s *Shard) RequireLeader() error {
+	if err := s.Ref.Failure(); err != nil || s.HasLeader() {
+		return err
+	}
+	return fmt.Errorf("%w: shard %d has none", apierr.ErrLeaderUnreachable, s.Number)
 }
 
 // HasLeader reports whether this node knows of a leader. A local replica is trusted over what other nodes reported.
 func (s *Shard) HasLeader() bool {
+	if s.Ref.Failure() != nil {
+		return false
+	}
 	if r := s.Here(); r != nil {
 		return r.Leading() || r.Group.LeaderNode() != ""
 	}

@@ -83,6 +83,9 @@ func (gs *Set) Drain(ctx context.Context) {
 	defer cancel()
 	var wg sync.WaitGroup
 	for r := range gs.Replicas() {
+		if r.Ref.Failure() != nil {
+			continue // no outcome can be recorded
+		}
 		wg.Go(func() {
 			if left, err := r.Host.Drain(ctx); err != nil {
 				gs.log.Warn("requests were still in flight at the end; they are recovered as UNKNOWN", "shard", r.Shard,

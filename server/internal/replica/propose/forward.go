@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 
@@ -95,7 +96,7 @@ func ErrorOfProposal(err error, leader string) *peerv1.ProposalError {
 	case errors.Is(err, apierr.ErrNoSpace):
 		e.Acceptance = peerv1.ProposalError_ACCEPTANCE_NO_SPACE
 	case errors.Is(err, replication.ErrStopped), errors.Is(err, replication.ErrFailed),
-		errors.Is(err, apierr.ErrDraining):
+		errors.Is(err, apierr.ErrDraining), errors.Is(err, bug.ErrShardFailed):
 		e.Acceptance = peerv1.ProposalError_ACCEPTANCE_STOPPED
 	case replication.NotAccepted(err):
 		e.Acceptance = peerv1.ProposalError_ACCEPTANCE_REFUSED

@@ -35,10 +35,15 @@ func (g *Ref) refused(node string) {
 // Leader returns the ID of the group's leader as far as this node knows, or "". It uses the local replica's view, or
 // else the latest hint from another node.
 func (g *Ref) Leader() string {
-	if group := g.Local.Load(); group != nil {
+	group := g.Local.Load()
+	if group != nil && group.Failure() == nil {
 		return g.chooseLeader(group.LeaderNode())
 	}
-	return g.chooseLeader("")
+	hint := g.chooseLeader("")
+	if hint == g.self {
+		return "" // the hint is from before the local replica stopped or was removed
+	}
+	return hint
 }
 
 // chooseLeader chooses between the local replica's leader, if any, and the latest hint.

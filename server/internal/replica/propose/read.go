@@ -31,6 +31,9 @@ func (g *Ref) ReadIndex(ctx context.Context) (uint64, error) {
 
 // TryReadIndex is ReadIndex without waiting for a leader.
 func (g *Ref) TryReadIndex(ctx context.Context) (uint64, error) {
+	if err := g.Failure(); err != nil {
+		return 0, err
+	}
 	node := g.Leader()
 	if group := g.Local.Load(); group != nil && (g.Leads() || node == g.self) {
 		return group.ReadIndex(ctx)

@@ -8,11 +8,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/fault"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/disk"
 	"github.com/sealane/sealane/server/internal/replica/peers"
+
+	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 )
 
 // Limits of proposals that wait for a leader. A leadership change takes about two seconds; a client whose submit is
@@ -38,10 +41,11 @@ type Ref struct {
 	// nothing for lack of space.
 	diskLevel func(*Ref) disk.Level
 
-	Local         atomic.Pointer[replication.Group] // this node's replica, nil without one
-	Term          atomic.Uint64                     // the term in which it leads, 0 when it does not
-	hint          atomic.Pointer[leaderHint]        // the node last reported as the leader
-	refusedLeader atomic.Pointer[refusedLeader]     // the node that last refused as not leading
+	Local         atomic.Pointer[replication.Group]  // this node's replica, nil without one
+	Term          atomic.Uint64                      // the term in which it leads, 0 when it does not
+	FailedAt      atomic.Pointer[peerv1.FailedEntry] // the entry at which the whole shard has stopped, or nil
+	hint          atomic.Pointer[leaderHint]         // the node last reported as the leader
+	refusedLeader atomic.Pointer[refusedLeader]      // the node that last refused as not leading
 
 	reported atomic.Uint64 // the newest index whose effects this node has reported to a caller
 
@@ -61,6 +65,15 @@ func NewRef(number uint32, self string, links func(node string) (*peers.Link, er
 func (g *Ref) Quarantined() bool {
 	local := g.Local.Load()
 	return local != nil && local.Quarantined()
+}
+
+// Failure returns an error that wraps bug.ErrShardFailed if the shard has failed, and otherwise nil. Any tenant may see
+// the error, so it does not say whose command is at fault.
+func (g *Ref) Failure() error {
+	if g.FailedAt.Load() == nil || g.Leads() {
+		return nil
+	}
+	return fmt.Errorf("shard %d %w", g.Number-1, bug.ErrShardFailed)
 }
 
 // proposal is a vector of encoded commands on its way to the log. done is called exactly once.
@@ -143,6 +156,10 @@ func (g *Ref) propose(p *proposal) {
 		p.done(nil, 0, replication.ErrContext)
 		return
 	default:
+	}
+	if err := g.Failure(); err != nil {
+		p.done(nil, 0, err)
+		return
 	}
 	node := g.Leader()
 	if group := g.Local.Load(); group != nil && (g.Leads() || node == g.self) {

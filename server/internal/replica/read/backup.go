@@ -58,6 +58,9 @@ func (rd *Reader) StreamBackup(ctx context.Context, m *peerv1.BackupRequest, out
 	if grp.Quarantined() {
 		return group.ErrQuarantined
 	}
+	if err := grp.Failure(); err != nil {
+		return fmt.Errorf("%w that runs: %w", group.ErrNoSuchGroup, err)
+	}
 	select {
 	case rd.backups <- struct{}{}:
 		defer func() { <-rd.backups }()

@@ -73,6 +73,8 @@ type View struct {
 func (rd *Reader) View(ctx context.Context, sh *group.Shard, f Freshness) (v *View, pending bool, err error) {
 	if r := rehearsalOf(ctx); r != nil {
 		v = r.viewOf(sh)
+	} else if failure := sh.Ref.Failure(); failure != nil {
+		v, err = rd.lastView(ctx, sh, f.Need(sh.Number), failure)
 	} else if f.Confirm {
 		v, err = rd.defaultView(ctx, sh)
 	} else {
@@ -104,6 +106,22 @@ func (rd *Reader) nearestView(ctx context.Context, sh *group.Shard, w Need) (*Vi
 		}
 	}
 	return rd.RemoteView(ctx, sh, w)
+}
+
+// lastView opens the state at which a shard has stopped. It returns failure for a read that would have to wait.
+func (rd *Reader) lastView(ctx context.Context, sh *group.Shard, w Need, failure error) (*View, error) {
+	if w.Linearizable {
+		return nil, failure
+	}
+	v, _, err := rd.nearestView(ctx, sh, Need{})
+	if err != nil {
+		return nil, failure
+	}
+	if v.Applied < w.Index {
+		v.Close()
+		return nil, failure
+	}
+	return v, nil
 }
 
 // CatchUpWait is how long a replica may take to reach a committed index before another one is asked.

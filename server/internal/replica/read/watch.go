@@ -55,6 +55,9 @@ func (rd *Reader) followRemote(ctx context.Context, sh *group.Shard, id shard.Me
 
 // Subscribe registers a watcher for changes of a message, on the local replica or else on another node's.
 func (rd *Reader) Subscribe(ctx context.Context, sh *group.Shard, id shard.MessageID) (*watch.Watcher, func(), error) {
+	if err := sh.Ref.Failure(); err != nil {
+		return nil, nil, err
+	}
 	if r := sh.Here(); r != nil {
 		return r.Subscribe(id)
 	}

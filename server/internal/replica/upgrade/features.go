@@ -50,7 +50,8 @@ func (u *Upgrader) await(ctx context.Context, rule rules.Rule) (Status, error) {
 		if u.Available(rule) {
 			break // the upgrade finished while the nodes were being asked
 		}
-		if !s.inProgress() || time.Now().After(deadline) {
+		s.FailedShards = u.groups.FailedShards()
+		if !s.inProgress() || len(s.FailedShards) > 0 || time.Now().After(deadline) {
 			return s, nil
 		}
 		if err := wait.Pause(ctx, settlePoll); err != nil {
@@ -76,6 +77,15 @@ func (u *Upgrader) Available(rule rules.Rule) bool {
 		known = u.features.Load()
 	}
 	return rules.Version(c.FeatureVersion).Has(rule)
+}
+
+// ShardsToAvoid returns the shards in which no new definition should be placed.
+func (u *Upgrader) ShardsToAvoid() []uint16 {
+	failed := u.groups.FailedShards()
+	if len(failed) == 0 || !u.Available(rules.AvoidedShards) {
+		return nil
+	}
+	return failed
 }
 
 // Require returns catalog.ErrUpgradeRequired, naming the nodes that are behind, unless every Raft group has reached the

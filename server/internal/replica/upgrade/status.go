@@ -14,6 +14,8 @@ import (
 type Status struct {
 	// Features is the apply version that all groups have reached, and whose features API calls may therefore use.
 	Features rules.Version
+	// FailedShards cannot be raised. Assess leaves them to its caller.
+	FailedShards []uint16
 
 	control rules.Version // the control group's apply version, which the shards must reach whatever the members say
 	target  rules.Version // the highest version that the members allow now; never below control
@@ -78,6 +80,9 @@ func (s Status) String() string {
 	switch {
 	case s.done():
 		return ""
+	case s.inProgress() && len(s.FailedShards) > 0:
+		return fmt.Sprintf("the upgrade to version %d waits for shard %d, which has failed",
+			s.target, s.FailedShards[0])
 	case s.inProgress():
 		return fmt.Sprintf("the upgrade to version %d is in progress", s.target)
 	}

@@ -40,6 +40,12 @@ func (s *Service) Backup(m *sealanev1.BackupRequest, stream sealanev1.ClusterSer
 		return apierr.Response(apierr.Invalid("bytes_per_second", "is %d, want at least %d, or 0 for no bound", r,
 			read.MinBackupRate))
 	}
+	// A backup that cannot be finished must not suspend the retention of the other shards.
+	for _, sh := range s.groups.Shards() {
+		if err := sh.Ref.Failure(); err != nil {
+			return apierr.Response(fmt.Errorf("a backup needs every shard, and %w", err))
+		}
+	}
 	s.warnAboutClusterKey(stream.Context())
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)

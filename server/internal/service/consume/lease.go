@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -76,6 +76,10 @@ func (r *reading) lease(ctx context.Context) ([]*sealanev1.Delivery, error) {
 				claims, pause, unreadable = r.choose(ctx, true)
 			}
 			if _, deleted := errors.AsType[*shard.Rejection](unreadable); deleted && pause > 0 {
+				return 0, unreadable
+			}
+			works := func(sh *group.Shard) bool { return sh.Ref.Failure() == nil }
+			if unreadable != nil && pause > 0 && !slices.ContainsFunc(r.d.Shards, works) {
 				return 0, unreadable
 			}
 			// Only one read at a time listens for changes. Leave await, so that a consumer that may take the messages
@@ -215,8 +219,8 @@ func (r *reading) currentLimits(ctx context.Context) (*shard.Destination, error)
 // peek reads a shard's state like Reader.Confirmed, but avoids the cost of a snapshot when the replica is local. The
 // result is only an estimate, which the Lease command checks when it is applied.
 func (s *Service) peek(ctx context.Context, sh *group.Shard, fresh bool, look func(*read.View) error) error {
-	if !sh.HasLeader() {
-		return fmt.Errorf("%w: shard %d has none", apierr.ErrLeaderUnreachable, sh.Number)
+	if err := sh.RequireLeader(); err != nil {
+		return err
 	}
 	if r := sh.Here(); r != nil && (!fresh || r.Leading()) {
 		v := &read.View{State: r.Reader(), Applied: r.Applied()}

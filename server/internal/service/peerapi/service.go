@@ -104,6 +104,7 @@ func (s *Service) Hello(ctx context.Context, m *peerv1.HelloRequest) (*peerv1.He
 	if from, ok := peer.From(ctx); ok {
 		if from.Incarnation != 0 {
 			out.Vitals = s.peers.Vitals()
+			out.FailedEntries = s.groups.FailedEntries()
 			out.RefusedBy = s.peers.RefusedBy()
 		}
 		s.addCallerRecord(out, from)

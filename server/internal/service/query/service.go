@@ -273,6 +273,9 @@ func (s *Service) Watch(
 		if now.done {
 			return nil
 		}
+		if err := r.Ref.Failure(); err != nil {
+			return err
+		}
 		if now.msg == nil && !wait.IsClosed(s.draining) {
 			continue // the position is not applied yet; the next read waits for it
 		}

@@ -66,7 +66,8 @@ func (s *Streams) streamSpec(
 		def.Shards = last.Stream.Shards
 	} else {
 		name := catalog.Name{Namespace: namespace, Name: key}
-		def.Shards, err = catalog.ChooseShards(s.groups.ControlState(), name, partitions)
+		avoid := s.upgrader.ShardsToAvoid()
+		def.Shards, err = catalog.ChooseShardsAvoiding(s.groups.ControlState(), name, partitions, avoid)
 	}
 	if err != nil {
 		return d, err

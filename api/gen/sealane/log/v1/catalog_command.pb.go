@@ -812,7 +812,9 @@ type ApplyDestination struct {
 	// From apply version 10: the ID of the last cluster key that a rotation adopted, as the proposer knew it.
 	AdoptedKey string `protobuf:"bytes,9,opt,name=adopted_key,json=adoptedKey,proto3" json:"adopted_key,omitempty"`
 	// From apply version 10: the key of the stream that a new endpoint lives with, if its subscription follows later.
-	Home          string `protobuf:"bytes,10,opt,name=home,proto3" json:"home,omitempty"`
+	Home string `protobuf:"bytes,10,opt,name=home,proto3" json:"home,omitempty"`
+	// From apply version 12: the shards that have failed, in which a new destination is not placed.
+	Avoid         []uint32 `protobuf:"varint,11,rep,packed,name=avoid,proto3" json:"avoid,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -915,6 +917,13 @@ func (x *ApplyDestination) GetHome() string {
 		return x.Home
 	}
 	return ""
+}
+
+func (x *ApplyDestination) GetAvoid() []uint32 {
+	if x != nil {
+		return x.Avoid
+	}
+	return nil
 }
 
 // Deletes a destination, so that it accepts no new messages.
@@ -1042,7 +1051,7 @@ const file_sealane_log_v1_catalog_command_proto_rawDesc = "" +
 	"\x05actor\x18\x02 \x01(\tR\x05actor\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x16\n" +
 	"\x06reopen\x18\x04 \x01(\bR\x06reopen\x12=\n" +
-	"\bsettings\x18\x05 \x01(\v2!.sealane.log.v1.NamespaceSettingsR\bsettings\"\xf7\x02\n" +
+	"\bsettings\x18\x05 \x01(\v2!.sealane.log.v1.NamespaceSettingsR\bsettings\"\x8d\x03\n" +
 	"\x10ApplyDestination\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x123\n" +
 	"\x04spec\x18\x02 \x01(\v2\x1f.sealane.log.v1.DestinationSpecR\x04spec\x12\x14\n" +
@@ -1055,7 +1064,8 @@ const file_sealane_log_v1_catalog_command_proto_rawDesc = "" +
 	"\vadopted_key\x18\t \x01(\tR\n" +
 	"adoptedKey\x12\x12\n" +
 	"\x04home\x18\n" +
-	" \x01(\tR\x04home\"\x91\x01\n" +
+	" \x01(\tR\x04home\x12\x14\n" +
+	"\x05avoid\x18\v \x03(\rR\x05avoid\"\x91\x01\n" +
 	"\x11DeleteDestination\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
