@@ -55,8 +55,13 @@ func MissingClusterKeys(
 		return nil, err
 	}
 	// A node that was killed has its newest definitions only in the log.
-	if err := control.ApplyLog(ctx, group.OfflineApply(catalog.ControlGroup, incarnation)); err != nil {
+	failed, err := group.ApplyStopped(ctx, control, catalog.ControlGroup, incarnation, func(int64) {})
+	if err != nil {
 		return nil, err
+	}
+	if failed != nil {
+		// The rest of the log may need more keys, and the caller would take a partial answer as leave to delete them.
+		return nil, fmt.Errorf("control group: %w; %s", failed, group.EntryAdvice)
 	}
 	return missingKeysOf(store.State(catalog.ControlGroup), ring)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/sealane/sealane/catalog"
-	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/storage"
 
@@ -21,11 +20,7 @@ import (
 // Call it before the control group starts. An entry that was never committed does no harm, because the address in the
 // state is tried too.
 func (mb *Member) learnLoggedAddresses(ctx context.Context) error {
-	replica, err := replication.OpenStopped(mb.store, catalog.ControlGroup)
-	if err != nil {
-		return err
-	}
-	return replica.Preview(ctx, group.OfflineApply(catalog.ControlGroup, 0), func(state *storage.Batch) error {
+	return group.PreviewControl(ctx, mb.store, func(state *storage.Batch) error {
 		nodes, err := catalog.Nodes(state)
 		if err != nil {
 			return err

@@ -2,10 +2,12 @@ package group
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/shard"
@@ -16,7 +18,7 @@ import (
 // TailBytes returns how many bytes a store's shards will write when they apply the unapplied tails of their logs, if a
 // tail includes a trim that may copy payloads. Otherwise it returns 0. Such a trim is a small command that writes
 // megabytes, and a node that has run out of space while applying it must apply it again after a restart. The count for
-// a shard stops once it exceeds limit.
+// a shard stops once it exceeds limit, or at an entry that cannot be applied.
 func TailBytes(ctx context.Context, store *storage.Store, limit uint64) (uint64, error) {
 	numbers, err := store.Groups()
 	if err != nil {
@@ -62,11 +64,16 @@ func previewTail(
 		if uint64(b.Bytes()) > limit { // stop applying, because the batch is held in memory
 			return nil, nil
 		}
-		return apply(b, e)
+		results, err := apply(b, e)
+		if err == nil {
+			bytes = uint64(b.Bytes())
+		}
+		return results, err
 	}
-	err = replica.Preview(ctx, applyWithinLimit, func(b *storage.Batch) error {
-		bytes = uint64(b.Bytes())
-		return nil
-	})
+	err = replica.Preview(ctx, applyWithinLimit, func(*storage.Batch) error { return nil })
+	if _, ok := errors.AsType[*bug.Entry](err); ok {
+		// The replica will stop at that entry and report it. The other shards still need their space.
+		return bytes, trims, nil
+	}
 	return bytes, trims, err
 }
