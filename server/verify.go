@@ -13,9 +13,9 @@ import (
 
 // VerifyProgress reports the progress of Verify.
 type VerifyProgress struct {
-	Stage       string // what is being verified: "tables", "log" or "state"
+	Stage       string // what is being verified: "tables", "log", "state" or "unapplied log"
 	Done, Total int
-	Bytes       int64 // read so far of the current state
+	Bytes       int64 // read so far of the current state or unapplied log
 }
 
 // String names the file or the group that is being verified, such as "state 3 of 17".
@@ -36,6 +36,8 @@ type VerifyReport struct {
 	// count as problems.
 	Dropped   []string `json:"dropped,omitempty"`
 	Truncated bool     `json:"truncated"` // there are more problems than listed
+	// Unchecked says which unapplied log entries could not be tried, and why. They do not count as problems.
+	Unchecked []string `json:"unchecked,omitempty"`
 }
 
 // VerifyGroup is one group of the node: its log, its durable state, and the state's digest.
@@ -51,8 +53,9 @@ type VerifyGroup struct {
 }
 
 // Verify checks the data directory of a stopped node: its format and identity, the checksum of every table and log
-// entry, that each log is continuous with its state, and every shard's counters. It changes nothing. The error is
-// ErrVerify if there are problems.
+// entry, that each log is continuous with its state, and every shard's counters. It also tries the log entries that
+// the state lacks, in the system's temporary directory, and reports each group's first entry that cannot be applied. It
+// changes nothing in dir. The error is ErrVerify if there are problems.
 func Verify(ctx context.Context, dir string, progress func(VerifyProgress)) (VerifyReport, error) {
 	return verify(ctx, dir, progress)
 }
@@ -103,6 +106,9 @@ func verify(
 	}
 	for _, p := range r.Dropped {
 		out.Dropped = append(out.Dropped, p.Where+": "+p.Err.Error())
+	}
+	if err := rehearse(ctx, dir, &r, report, &out); err != nil {
+		return VerifyReport{}, err
 	}
 	if len(out.Problems) > 0 {
 		return out, fmt.Errorf("%w: %d", ErrVerify, len(out.Problems))

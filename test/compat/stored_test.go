@@ -66,7 +66,9 @@ func checkOpens(t *testing.T, f *fixture, version rules.Version, cli, current pr
 	machine := s.prepareNode()
 	cfg := &machine.Config
 	cfg.HoldUpgrade = version < rules.Newest
-	current.verify(t, cfg.DataDir)
+	if unchecked := current.verify(t, cfg.DataDir).Unchecked; len(unchecked) > 0 {
+		t.Errorf("verify has not checked %q", unchecked)
+	}
 	node := machine.Start()
 	s = s.at(node.GRPCAddr())
 	s.awaitState("unanswered", "UNCERTAIN")

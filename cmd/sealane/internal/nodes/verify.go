@@ -18,7 +18,8 @@ func verifyCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use: "verify --data-dir DIR", Short: "Check the data directory of a stopped node", Args: cli.Args(),
 		Long: "Checks the format, the node's identity, every checksum, that the logs have no gaps, " +
-			"and every shard's\ncounters and indexes. It changes nothing. " +
+			"and every shard's\ncounters and indexes. It tries the log entries that are not applied yet, " +
+			"in $TMPDIR, and names one that cannot be\napplied. It changes nothing. " +
 			"Exits with 1 if it finds a problem.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if dir == "" {
@@ -57,10 +58,17 @@ func printVerify(a *cli.App, r server.VerifyReport) error {
 	for _, d := range r.Dropped {
 		fmt.Fprintf(a.Out, "note: %s\n", d)
 	}
-	for _, p := range r.Problems {
-		fmt.Fprintf(a.Out, "problem: %s\n", p)
+	for _, u := range r.Unchecked {
+		fmt.Fprintf(a.Out, "not checked: %s\n", u)
 	}
-	if len(r.Problems) == 0 {
+	for _, p := range r.Problems {
+		fmt.Fprintf(a.Out, "problem: %s\n", cli.Printable(p))
+	}
+	switch {
+	case len(r.Problems) > 0:
+	case len(r.Unchecked) > 0:
+		fmt.Fprintln(a.Out, "\nno problems found in what was checked")
+	default:
 		fmt.Fprintln(a.Out, "\nno problems found")
 	}
 	return nil
