@@ -20,6 +20,9 @@ type Stopped struct {
 
 	log   *storage.RaftLog
 	state *storage.State
+	// The entries after the index joint are read from followed, which is log until Follow is called.
+	followed *storage.RaftLog
+	joint    uint64
 }
 
 // OpenStopped opens a group's replica without starting Raft, and reads the term and index of its newest entry.
@@ -28,7 +31,7 @@ func OpenStopped(store *storage.Store, group uint32) (*Stopped, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Stopped{log: log, state: store.State(group)}
+	s := &Stopped{log: log, followed: log, state: store.State(group)}
 	marker, _, errMarker := store.LoadSnapshotMarker(group)
 	applied, errApplied := s.state.Applied()
 	last, err := log.LastIndex()
@@ -52,9 +55,49 @@ func (s *Stopped) Compare(o *Stopped) int {
 	return cmp.Or(cmp.Compare(s.Term, o.Term), cmp.Compare(s.Index, o.Index))
 }
 
+// Follow replaces the end of the replica's log with the log of a replica that is at least as new, as that replica would
+// do as a leader. Nothing is written. Follow returns false if the two logs do not meet.
+func (s *Stopped) Follow(newest *Stopped) (bool, error) {
+	applied, err := s.state.Applied()
+	if err != nil {
+		return false, err
+	}
+	first, err := newest.log.FirstIndex()
+	if err != nil || first == 0 {
+		return false, err
+	}
+	joint := max(applied, first-1)
+	own, errOwn := s.termAt(joint)
+	theirs, errTheirs := newest.termAt(joint)
+	if err := errors.Join(errOwn, errTheirs); err != nil {
+		return false, err
+	}
+	meets := own == theirs
+	if own == 0 || theirs == 0 {
+		// Applied entries are committed, and need no comparison. Any other entry may be from a deposed leader.
+		meets = joint == applied
+	}
+	if meets {
+		s.followed = newest.log
+		s.joint = joint
+		s.Term = newest.Term
+		s.Index = max(applied, newest.Index)
+	}
+	return meets, nil
+}
+
+// termAt returns the term of an entry, or 0 if the log does not know it.
+func (s *Stopped) termAt(index uint64) (uint64, error) {
+	info, err := s.log.Describe(index)
+	if errors.Is(err, raft.ErrLogNotFound) {
+		return 0, nil
+	}
+	return info.Term, err
+}
+
 // ApplyLog applies the whole log to the state, because a stopped replica cannot tell which entries were committed. The
 // replica must never return to its group afterwards, so call ApplyLog on a copy. apply must behave like
-// StateMachine.Apply.
+// StateMachine.Apply. If an entry fails, the state holds exactly the entries before it.
 func (s *Stopped) ApplyLog(ctx context.Context, apply func(*storage.Batch, Entry) ([]any, error)) error {
 	applied, err := s.state.Applied()
 	if err != nil {
@@ -101,19 +144,33 @@ func (s *Stopped) applyIndex(ctx context.Context, b *storage.Batch, index uint64
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	var l raft.Log
-	if err := s.log.GetLog(index, &l); err != nil {
+	l, e, err := s.read(index)
+	if err != nil {
 		return err
 	}
-	if storage.Removed(&l) {
-		return raft.ErrLogNotFound
-	}
-	var e Entry
-	if l.Type == raft.LogCommand {
-		if err := decodeCommitted(index, l.Data, &e); err != nil {
-			return err
-		}
-	}
-	_, err := applyEntry(b, &l, &e, apply)
+	_, err = applyEntry(b, &l, &e, apply)
 	return err
+}
+
+// Entry returns an entry of the log without applying it. Raft's own entries have no commands.
+func (s *Stopped) Entry(index uint64) (Entry, error) {
+	_, e, err := s.read(index)
+	return e, err
+}
+
+func (s *Stopped) read(index uint64) (l raft.Log, e Entry, err error) {
+	log := s.log
+	if index > s.joint {
+		log = s.followed
+	}
+	if err := log.GetLog(index, &l); err != nil {
+		return l, e, err
+	}
+	if storage.Removed(&l) {
+		return l, e, raft.ErrLogNotFound
+	}
+	if l.Type == raft.LogCommand {
+		err = decodeCommitted(index, l.Data, &e)
+	}
+	return l, e, err
 }

@@ -41,3 +41,57 @@ func TestStoppedReplicaAppliesItsLog(t *testing.T) {
 		t.Errorf("applied up to %d, and the machine saw %v; want 3 and [2]", applied, seen)
 	}
 }
+
+func TestStoppedReplicaFollowsTheNewestLog(t *testing.T) {
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	open := func(terms []uint64, applied uint64) (*Stopped, *storage.Store) {
+		store := newStore(t)
+		log, err := store.RaftLog(1)
+		check(err)
+		data := AppendEntry(nil, &Entry{NodeID: "n1", Commands: [][]byte{[]byte("c")}})
+		for i, term := range terms {
+			check(log.StoreLog(&raft.Log{Index: uint64(i + 1), Term: term, Type: raft.LogCommand, Data: data}))
+		}
+		b := store.State(1).NewBatch()
+		defer b.Close()
+		b.SetApplied(applied)
+		check(b.Commit())
+		stopped, err := OpenStopped(store, 1)
+		check(err)
+		return stopped, store
+	}
+	newest, store := open([]uint64{1, 1, 2, 4, 4}, 3)
+	check(store.Flush(t.Context()))
+	check(newest.log.DeleteRange(1, 3))
+	for _, c := range []struct {
+		name    string
+		terms   []uint64
+		applied uint64
+		want    []uint64 // the terms of the entries that are then applied; nil if the logs do not meet
+	}{
+		{"a state that is ahead", []uint64{1, 1, 2, 4}, 4, []uint64{4}},
+		{"a deposed leader's entries", []uint64{1, 1, 2, 3, 3, 3}, 1, []uint64{1, 2, 4, 4}},
+		{"such entries before the newest log", []uint64{1, 1, 1, 1}, 1, nil},
+		{"a gap", []uint64{1, 1}, 1, nil},
+		{"another history", []uint64{1, 1, 2, 3}, 4, nil},
+	} {
+		other, _ := open(c.terms, c.applied)
+		meets, err := other.Follow(newest)
+		check(err)
+		var seen []uint64
+		if meets {
+			check(other.ApplyLog(t.Context(), func(_ *storage.Batch, e Entry) ([]any, error) {
+				seen = append(seen, e.Term)
+				return []any{nil}, nil
+			}))
+		}
+		if !slices.Equal(seen, c.want) {
+			t.Errorf("%s: applied the terms %v, want %v", c.name, seen, c.want)
+		}
+	}
+}

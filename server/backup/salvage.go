@@ -37,7 +37,8 @@ type SalvageOptions struct {
 	DataDirs []string
 	// AllowLostShards writes an empty state for a shard of which no directory has a usable replica.
 	AllowLostShards bool
-	// AcceptLoss uses the readable parts of a damaged directory, instead of refusing the directory.
+	// AcceptLoss uses the readable parts of a damaged directory, instead of refusing the directory. It also gives up a
+	// log entry that no replica can apply, and the entries of its group that follow it.
 	AcceptLoss bool
 	// CreatedBy names the program.
 	CreatedBy string
@@ -51,7 +52,8 @@ const workName = "work"
 
 // Salvage writes an ordinary backup from the data directories of stopped nodes, for a cluster that has lost its
 // majority. Each group is taken from its most advanced replica. After an error, the partial backup is removed. Errors:
-// ErrNotEmpty, ErrShardsLost, storage.ErrLocked, and errors of the disk and the context.
+// ErrNotEmpty, ErrShardsLost, storage.ErrLocked, one that names the entries that cannot be applied, and errors of the
+// disk and the context.
 func Salvage(ctx context.Context, dir string, o SalvageOptions) (*Salvaged, error) {
 	for _, data := range o.DataDirs {
 		if !s3.IsURL(dir) && within(dir, data) {
@@ -115,9 +117,21 @@ type salvaging struct {
 // survivor is the replica, in one of the stopped nodes' data directories, whose state goes into the backup for a Raft
 // group.
 type survivor struct {
+	replica
+	usable []replica
+	nodes  []string     // all nodes that have a usable replica of the group
+	lost   *LostEntries // nil if the whole log is applied
+}
+
+// replica is a group's replica in one of the copies.
+type replica struct {
 	*replication.Stopped
 	store *storage.Store
-	nodes []string // all nodes that have a usable replica of the group
+}
+
+func (r replica) node() string {
+	node, _, _ := r.store.Node()
+	return node
 }
 
 func (s *salvaging) run(ctx context.Context) error {
@@ -130,12 +144,16 @@ func (s *salvaging) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := s.applyShards(ctx, chosen); err != nil {
+		return err
+	}
+	if err := s.warnOfUnknownShards(); err != nil {
+		return err
+	}
 	for i, from := range chosen {
 		number := uint32(i)
 		if from.Stopped == nil {
 			from.store, err = s.emptyShard(number)
-		} else {
-			err = s.applyLog(ctx, number, from)
 		}
 		if err == nil {
 			err = errors.Join(s.describe(number, from), s.write(ctx, number, from.store))
@@ -195,12 +213,15 @@ func (s *salvaging) chooseAll(ctx context.Context) ([]survivor, error) {
 	if control.Stopped == nil {
 		return nil, errNoControlGroup
 	}
-	if err := s.applyLog(ctx, catalog.ControlGroup, control); err != nil {
+	if err := s.applyLog(ctx, catalog.ControlGroup, &control); err != nil {
 		return nil, fmt.Errorf("control group: %w", err)
 	}
 	s.control = control.store.State(catalog.ControlGroup)
 	var founded bool
 	s.cluster, founded, err = catalog.GetCluster(s.control)
+	if !founded && control.lost != nil {
+		return nil, fmt.Errorf("the cluster was never founded: %s", control.lost.Cause)
+	}
 	if !founded {
 		return nil, cmp.Or(err, errors.New("the cluster was never founded"))
 	}
@@ -238,24 +259,13 @@ func (s *salvaging) choose(number uint32) (best survivor, err error) {
 			continue
 		}
 		best.nodes = append(best.nodes, node)
+		best.usable = append(best.usable, replica{Stopped: r, store: store})
 		if best.Stopped == nil || r.Compare(best.Stopped) > 0 {
 			best.Stopped = r
 			best.store = store
 		}
 	}
 	return best, nil
-}
-
-func (s *salvaging) applyLog(ctx context.Context, number uint32, from survivor) error {
-	apply := group.OfflineApply(number, s.cluster.Incarnation)
-	p := Progress{File: "log of " + catalog.GroupName(number)}
-	return from.ApplyLog(ctx, func(b *storage.Batch, e replication.Entry) ([]any, error) {
-		for _, c := range e.Commands {
-			p.Done += int64(len(c))
-		}
-		s.Progress(p)
-		return apply(b, e)
-	})
 }
 
 // emptyShard makes the state of a shard that has applied one entry without commands.

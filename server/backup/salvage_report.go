@@ -22,7 +22,7 @@ type Salvaged struct {
 // Source says where the state of a group came from.
 type Source struct {
 	Group uint32 `json:"group"`
-	// Node had the newest replica. It is empty for a shard that was lost.
+	// Node had the newest replica, or the one that could apply most of the log. It is empty for a shard that was lost.
 	Node string `json:"node"`
 	// Unread lists the nodes whose replica was not read, or is in a damaged directory. Those nodes may have
 	// acknowledged entries that the backup lacks.
@@ -31,6 +31,8 @@ type Source struct {
 	LastEntry time.Time `json:"last_entry,omitzero"`
 	// Pending counts a shard's messages that have not ended.
 	Pending uint64 `json:"pending"`
+	// Lost is set if the state ends before a log entry that cannot be applied.
+	Lost *LostEntries `json:"lost,omitempty"`
 }
 
 func (s *Salvaged) warn(format string, args ...any) {
@@ -51,11 +53,17 @@ func (s *Salvaged) completeUntil(founded time.Time) time.Time {
 	if until.IsZero() {
 		return founded
 	}
+	for _, src := range s.Sources {
+		// The shards may have gone on after the control group's first lost entry.
+		if src.Lost != nil && !src.Lost.Since.IsZero() && src.Lost.Since.Before(until) {
+			until = src.Lost.Since
+		}
+	}
 	return until
 }
 
 func (s *salvaging) describe(number uint32, from survivor) error {
-	src := Source{Group: number}
+	src := Source{Group: number, Lost: from.lost}
 	placement, _, err := catalog.GetPlacement(s.control, number)
 	if err != nil {
 		return err
@@ -68,7 +76,7 @@ func (s *salvaging) describe(number uint32, from survivor) error {
 	if from.Stopped == nil {
 		s.out.warn("%s is empty: all its messages and stream entries are lost", catalog.GroupName(number))
 	} else {
-		src.Node, _, _ = from.store.Node()
+		src.Node = from.node()
 		if number != catalog.ControlGroup {
 			err = s.describeShard(&src, from.store.State(number))
 		}
@@ -89,6 +97,23 @@ func (s *salvaging) describeShard(src *Source, state shard.Reader) error {
 		return err
 	}
 	return shard.EachNewestVersion(state, s.compareDefinition)
+}
+
+// warnOfUnknownShards names the shards that were added by entries which the surviving control group lacks.
+func (s *salvaging) warnOfUnknownShards() error {
+	for _, store := range s.stores {
+		numbers, err := store.Groups()
+		if err != nil {
+			return err
+		}
+		for _, number := range numbers {
+			if number > s.cluster.Shards {
+				s.out.warn("%s is left out, because the control group does not have it yet: "+
+					"any messages and stream entries in it are lost", catalog.GroupName(number))
+			}
+		}
+	}
+	return nil
 }
 
 // compareDefinition warns of a version of a definition that reached a surviving shard but not the surviving control

@@ -84,7 +84,7 @@ same DIR is refused. An interrupted command removes only the files that it wrote
 	c.Flags().BoolVar(&stopped.AllowLostShards, "allow-lost-shards", false,
 		"leave a shard empty if no survivor has a replica of it")
 	c.Flags().BoolVar(&stopped.AcceptLoss, "accept-loss", false,
-		"take what can still be read from a damaged data directory")
+		"take what can still be read from a damaged data directory, and end a log before an entry that fails")
 	return c
 }
 

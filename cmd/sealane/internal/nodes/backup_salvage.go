@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -19,6 +20,11 @@ const salvageHelp = `
 If the cluster has lost its majority for good, stop the surviving nodes and name each one's directory with
 --from-data-dir. They are not changed. DIR, or $TMPDIR if DIR is in a bucket, needs room for a temporary
 copy of them. The result is an ordinary backup, and the command says what may be missing from it.`
+
+const lostEntriesNotice = `
+Lost: the log entries that the warnings name. Have senders repeat those calls with the same idempotency keys, except
+the call that failed. With this binary, the same command can stop the restored cluster's group again.
+`
 
 // salvage creates a backup from the data directories of stopped nodes.
 func salvage(ctx context.Context, a *cli.App, dir string, o backup.SalvageOptions) error {
@@ -53,9 +59,14 @@ func salvage(ctx context.Context, a *cli.App, dir string, o backup.SalvageOption
 		complete = complete && len(src.Unread) == 0
 	}
 	t.Print(a.Out)
-	if complete {
+	cut := slices.ContainsFunc(s.Sources, func(src backup.Source) bool { return src.Lost != nil })
+	if cut {
+		fmt.Fprint(a.Out, lostEntriesNotice)
+	}
+	if complete && !cut {
 		fmt.Fprintln(a.Out, "\nEvery replica was read: nothing that was acknowledged is missing.")
-	} else {
+	}
+	if !complete {
 		fmt.Fprint(a.Out, `
 May be missing: messages, outcomes and changes that the replicas not read acknowledged after a group's last entry.
 Have senders repeat what they submitted since then, with the same idempotency keys.
