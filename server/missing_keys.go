@@ -10,6 +10,7 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/server/internal/base/finding"
 	"github.com/sealane/sealane/server/internal/mapping/adapter/kinds"
 	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/server/secret"
@@ -61,7 +62,7 @@ func MissingClusterKeys(
 	}
 	if failed != nil {
 		// The rest of the log may need more keys, and the caller would take a partial answer as leave to delete them.
-		return nil, fmt.Errorf("control group: %w; %s", failed, group.EntryAdvice)
+		return nil, fmt.Errorf("control group: %w; %s", failed, finding.EntryAdvice)
 	}
 	return missingKeysOf(store.State(catalog.ControlGroup), ring)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/server/internal/base/finding"
 	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/storage"
 )
@@ -126,7 +127,7 @@ func (r *rehearsal) applyTail(ctx context.Context, store *storage.Store, i int) 
 	}
 	r.out.Problems = append(r.out.Problems, fmt.Sprintf(
 		"%s log: %v; %s. Start the node with a corrected binary, or salvage the entries before it: %s",
-		groupName(number), failed, status, group.EntryAdvice))
+		groupName(number), failed, status, finding.EntryAdvice))
 	return nil
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/bug"
+	"github.com/sealane/sealane/server/internal/base/finding"
 	"github.com/sealane/sealane/server/internal/replica/group"
 )
 
@@ -27,7 +28,7 @@ func (s *salvaging) applyShards(ctx context.Context, chosen []survivor) error {
 	}
 	if len(losses) > 0 && !s.AcceptLoss {
 		return fmt.Errorf("%s. Use a corrected binary, or keep the earlier entries with --accept-loss: %s",
-			strings.Join(losses, ". In "), group.EntryAdvice)
+			strings.Join(losses, ". In "), finding.EntryAdvice)
 	}
 	s.out.Warnings = append(s.out.Warnings, losses...)
 	return nil

@@ -114,6 +114,9 @@ const (
 // CheckLinkMTU replaces the remedy of LinkBroken if the link loses only large packets.
 const CheckLinkMTU = "check the MTU of the path between them with `ping -M do -s 1472` from each to the other"
 
+// EntryAdvice ends a text that names a log entry which cannot be applied.
+const EntryAdvice = `see "An entry cannot be applied" in docs/operating/troubleshooting.md`
+
 // RefillStopped replaces the remedy of ReplicaStopped if the other replicas have applied the entry.
 const RefillStopped = "give it the binary of the others; if it has that, run `sealane cluster repair --reason TEXT`"
 
@@ -189,7 +192,7 @@ var Rules = map[Kind]Rule{
 	ShardFailed: {
 		Shared: true,
 		Next: "start any node that is down; replace the nodes' binary with a corrected one, one at a time, " +
-			"and nothing is lost; without one, see \"An entry cannot be applied\" in docs/operating/troubleshooting.md",
+			"and nothing is lost; without one, " + EntryAdvice,
 	},
 	NoLeader: {
 		Shared: true,

@@ -11,6 +11,7 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/server/internal/base/finding"
 	"github.com/sealane/sealane/server/internal/base/wait"
 	"github.com/sealane/sealane/server/internal/replica/peers"
 	"github.com/sealane/sealane/storage"
@@ -34,8 +35,8 @@ func (gs *Set) replicaFailed(number uint32, err error) {
 		if p, panicked := errors.AsType[*bug.Panic](entry); panicked {
 			gs.log.Error("the control group has panicked", "stack", p.Stack)
 		}
-		const advice = "start a corrected binary, or see \"An entry cannot be applied\" in the troubleshooting guide"
-		gs.proc.Fail(fmt.Errorf("%w: control group: %w; %s", replication.ErrFailed, entry, advice))
+		const text = "%w: control group: %w; start a corrected binary, or %s"
+		gs.proc.Fail(fmt.Errorf(text, replication.ErrFailed, entry, finding.EntryAdvice))
 	case atEntry:
 		bug.Log(gs.log, "apply", entry, "shard", number-1)
 		gs.afterOpening(gs.Shards()[number-1], gs.isolate)

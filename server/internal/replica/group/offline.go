@@ -35,9 +35,6 @@ func offlineApply(
 	}
 }
 
-// EntryAdvice ends the text with which an offline command names an entry that cannot be applied.
-const EntryAdvice = `see "An entry cannot be applied" in docs/operating/troubleshooting.md`
-
 // ApplyStopped applies the log of a replica in a copy of a data directory. It stops before the first entry that cannot
 // be applied, and returns that entry. progress is told how many bytes of commands have been read.
 func ApplyStopped(
