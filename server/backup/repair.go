@@ -196,7 +196,7 @@ func (m *repairer) publishOf(l *missingEntry) (shard.Command, error) {
 	c := streamkind.Publish(request)
 	c.Part = l.to.part(l.Entry.Partition)
 	c.Entry.Offset = l.Entry.Offset
-	c.Entry.PayloadHash = sha256.Sum256(sent.Payload)
+	c.Entry.PayloadHash = sha256.Sum256(c.Entry.Payload)
 	m.last = l.to
 	m.out.Mended++
 	return c, nil

@@ -1,10 +1,12 @@
 package streamkind
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -34,8 +36,24 @@ func (t *target) RequestHash(r *delivery.Request) [32]byte {
 	h := sha256.New()
 	fmt.Fprintf(h, "%q %q %q %q %q", t.name, idempotencyKey(r.MessageID, r.Generation), r.OrderingKey,
 		r.ContentType, r.Attributes)
-	h.Write(r.Payload)
+	h.Write(payloadOf(r))
 	return [32]byte(h.Sum(nil))
+}
+
+// oversizedExport reports whether a request is an export that no stream can hold, whatever its settings. Base64 makes
+// an export a third larger than the dead letter's payload.
+func oversizedExport(r *delivery.Request) bool {
+	return len(r.Payload) > shard.MaxPayloadBytes && strings.HasPrefix(r.MessageID, shard.ExportPrefix)
+}
+
+// payloadOf returns the payload of a request's entry. An oversized export loses its last field, the dead letter's
+// payload. The result depends on the request alone, so every attempt and a restore append the same bytes.
+func payloadOf(r *delivery.Request) []byte {
+	if !oversizedExport(r) {
+		return r.Payload
+	}
+	lastField := bytes.LastIndexByte(r.Payload, ',') + 1 // base64 has no comma
+	return slices.Concat(r.Payload[:lastField], []byte(`"payload_omitted":true}`))
 }
 
 // Publish returns the command for a request, without its partition and the payload's hash. It takes the entry's event
@@ -47,7 +65,7 @@ func Publish(r *delivery.Request) *shard.Publish {
 		ContentType:    r.ContentType,
 		TraceParent:    r.TraceParent,
 		TraceState:     r.TraceState,
-		Payload:        r.Payload,
+		Payload:        payloadOf(r),
 	}
 	for _, a := range r.Attributes {
 		switch label := request.ValidLabel(a.Value); {
@@ -85,6 +103,10 @@ func (t *target) Send(ctx context.Context, r *delivery.Request, gate delivery.Ga
 		At:          time.Now(),
 	}
 	if err == nil {
+		if oversizedExport(r) {
+			e.Detail = fmt.Sprintf("exported without its payload: the export has %d bytes, and an entry at most %d",
+				len(r.Payload), shard.MaxPayloadBytes)
+		}
 		e.Headers = []delivery.Attribute{{Name: shard.DetailEntryID, Value: entryID}}
 		return delivery.Outcome{SideEffect: policy.Published, Disposition: policy.OK, Evidence: e}
 	}
