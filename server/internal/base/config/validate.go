@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/outboxrelay"
 	"github.com/sealane/sealane/replication"
@@ -31,7 +33,7 @@ func (c Config) Validate() error {
 	v.check(c.DataDir == "" || !c.InMemory, "data-dir", "must not be set when everything is kept in memory")
 	c.validateClientPorts(&v)
 	c.validatePeers(&v)
-	v.check(c.Shards <= MaxShards, "shards", fmt.Sprintf("must be from 1 to %d", MaxShards))
+	c.validateShards(&v)
 	v.check(c.Replicas == 0 || c.Replicas == 3 || c.Replicas == 5, "replicas", "must be 3 or 5")
 	v.check(c.MaxPayloadBytes >= 1 && c.MaxPayloadBytes <= HardPayloadBytes, "max-payload-bytes",
 		fmt.Sprintf("must be from 1 to %d", HardPayloadBytes))
@@ -220,4 +222,17 @@ func validProxy(text string) bool {
 	}
 	port, err := strconv.ParseUint(cmp.Or(u.Port(), "80"), 10, 16)
 	return err == nil && port > 0 && (u.Path == "" || u.Path == "/") && u.RawQuery == "" && u.Fragment == ""
+}
+
+// validateShards allows more shards than a new cluster can have if a node has run on the data directory, because its
+// cluster may have grown.
+func (c Config) validateShards(v *configProblems) {
+	most := uint32(MaxShards)
+	if c.Shards > most && c.DataDir != "" {
+		fs := cmp.Or(c.Seams.FS, vfs.Default)
+		if _, err := fs.Stat(fs.PathJoin(c.DataDir, "IDENTITY")); err == nil {
+			most = catalog.ShardLimit
+		}
+	}
+	v.check(c.Shards <= most, "shards", fmt.Sprintf("must be from 1 to %d", most))
 }

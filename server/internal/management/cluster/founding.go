@@ -40,6 +40,9 @@ func (mb *Member) founders(ctx context.Context) ([]string, error) {
 	case (mb.cfg.Join == "" || config.JoinsItself(mb.cfg) != "") && mb.proc.Incarnation.Load() != 0:
 		// This node joined a cluster and stopped before it received any state. It must not found a second cluster.
 		return nil, nil
+	case mb.cfg.Shards > config.MaxShards:
+		// Config.Validate has seen a used data directory, but that belongs to no cluster yet.
+		return nil, fmt.Errorf("%w: shards must be from 1 to %d", apierr.ErrConfig, config.MaxShards)
 	case mb.cfg.Join == "" && len(mb.cfg.InitialCluster) == 0:
 		return []string{mb.proc.Replica}, nil
 	}
@@ -269,10 +272,8 @@ func (mb *Member) clusterKnown() (bool, error) {
 	if err != nil || !ok {
 		return false, err
 	}
-	// The setting may name the shards at founding, or any number that the cluster has had since.
-	if given := mb.cfg.Shards; given != 0 && (given < cluster.FoundingShards() || given > cluster.Shards) {
-		return false, fmt.Errorf("%w: it has %d, the configuration says shards %d", apierr.ErrShardCount,
-			cluster.Shards, mb.cfg.Shards)
+	if given := mb.cfg.Shards; given != 0 && given < cluster.FoundingShards() { // checkMoreShards has the other case
+		return false, mb.shardCountError(&cluster)
 	}
 	if known := mb.proc.Incarnation.Load(); known != 0 && known != cluster.Incarnation {
 		return false, fmt.Errorf("%w: the data directory is of cluster %016x, its control group of %016x",

@@ -40,7 +40,9 @@ func (mb *Member) watchSettings(ctx context.Context) {
 		if !joinKnown {
 			join, joinKnown = mb.ignoredJoin(ctx)
 		}
-		sentences := []string{mb.ignoredFounders(ctx), join, mb.ignoredZone(), mb.ignoredReplicas()}
+		sentences := []string{
+			mb.ignoredFounders(ctx), join, mb.ignoredZone(), mb.ignoredReplicas(), mb.ignoredShards(ctx),
+		}
 		text := strings.Join(slices.DeleteFunc(sentences, func(s string) bool { return s == "" }), "; ")
 		if text != "" && text != mb.IgnoredSettings() {
 			mb.log.Warn(text)

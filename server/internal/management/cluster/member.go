@@ -50,6 +50,8 @@ type Member struct {
 	clockFault atomic.Pointer[peerv1.Fault]
 	gaps       gaps
 	ignored    atomic.Value // a string that says which of this node's settings have no effect; empty if none
+
+	shardsConfirmed bool // ignoredShards has caught up with the control group; only watchSettings uses it
 }
 
 // NewMember returns a Member that has not founded or joined a cluster yet. OpenControl does that.
@@ -102,6 +104,9 @@ func (mb *Member) OpenControl(ctx context.Context) error {
 			return err
 		}
 		if known {
+			if err := mb.checkMoreShards(ctx); err != nil {
+				return err
+			}
 			return mb.checkNamedPeers(ctx)
 		}
 		if time.Now().After(nextLog) {
