@@ -95,14 +95,22 @@ func exporterKey(namespace, target, name string) []byte {
 
 // Exporter returns the name of the first destination that exports its dead letters to target, or "" if there is none.
 func Exporter(r Reader, namespace, target string) (string, error) {
+	names, err := exporters(r, namespace, target, 1)
+	if err != nil || len(names) == 0 {
+		return "", err
+	}
+	return names[0], nil
+}
+
+// exporters returns the names of the first destinations that export their dead letters to target, up to limit.
+func exporters(r Reader, namespace, target string, limit int) (names []string, err error) {
 	prefix := exporterKey(namespace, target, "")
 	upper := append(append([]byte(nil), prefix[:len(prefix)-1]...), 1)
-	first := ""
-	err := r.Scan(prefix, upper, false, func(k, _ []byte) (bool, error) {
-		first = string(k[len(prefix):])
-		return false, nil
+	err = r.Scan(prefix, upper, false, func(k, _ []byte) (bool, error) {
+		names = append(names, string(k[len(prefix):]))
+		return len(names) < limit, nil
 	})
-	return first, err
+	return names, err
 }
 
 // Holders returns, in ascending order, the shards in which a version must be installed. These are the shards that hold
@@ -130,4 +138,37 @@ func Holders(r Reader, v *Version, shards uint32) ([]uint16, error) {
 	numbers = v.slotShards(v.Spec.Lane.Spread, &cluster)
 	slices.Sort(numbers)
 	return slices.Compact(numbers), nil
+}
+
+// maxExportersRead bounds the definitions that ExportingShards reads.
+const maxExportersRead = 32
+
+// ExportingShards returns, in ascending order, the shards in which dead letters may wait for export to target. These
+// are the shards of the definitions that export to it. If those are many, or one has stopped exporting and may have
+// left exports behind, the result is that of NamespaceShards. If known is false, any shard may have such exports.
+func ExportingShards(r Reader, namespace, target string) (shards []uint16, known bool, err error) {
+	_, former, err := r.Get(nameKey(keyExportedTo, namespace, target))
+	if err != nil {
+		return nil, false, err
+	}
+	names, err := exporters(r, namespace, target, maxExportersRead+1)
+	if err != nil {
+		return nil, false, err
+	}
+	if former || len(names) > maxExportersRead {
+		return NamespaceShards(r, namespace)
+	}
+	cluster, _, err := GetCluster(r)
+	if err != nil {
+		return nil, false, err
+	}
+	for _, name := range names {
+		v, _, err := Newest(r, namespace, name)
+		if err != nil {
+			return nil, false, err
+		}
+		shards = append(shards, v.slotShards(v.Spec.Lane.Spread, &cluster)...)
+	}
+	slices.Sort(shards)
+	return slices.Compact(shards), true, nil
 }

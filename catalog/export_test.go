@@ -112,3 +112,23 @@ func TestPauseCoversExports(t *testing.T) {
 		}
 	}
 }
+
+func TestExportingShards(t *testing.T) {
+	g := newGroup(t)
+	g.run(&catalog.FoundCluster{Incarnation: 7, Shards: 16}, named("few", 1), named("many", 1), exporting("a", "few"))
+	// This cluster has no index of shards, so the shards of a whole namespace are unknown.
+	check := func(target string, want ...uint16) {
+		t.Helper()
+		got, known, err := catalog.ExportingShards(g.st, "default", target)
+		if err != nil || known != (want != nil) || !slices.Equal(got, want) {
+			t.Errorf("%s: got %v, known %t, error %v; want %v", target, got, known, err, want)
+		}
+	}
+	check("few", catalog.ShardOf("default", "a", 0, 16))
+	g.run(exporting("a", ""), exporting("b", "few"))
+	check("few") // the former exporter may have left exports in its shard
+	for i := range 33 {
+		g.one(exporting(fmt.Sprint("x", i), "many"))
+	}
+	check("many")
+}

@@ -1,6 +1,10 @@
 package host
 
-import "github.com/sealane/sealane/shard"
+import (
+	"time"
+
+	"github.com/sealane/sealane/shard"
+)
 
 // Exports of dead letters take the same path as messages: windows, fair schedule, claims, send gate and settlements.
 // This file has the differences: where their work is read, that they use the newest version of their target, and the
@@ -11,6 +15,31 @@ import "github.com/sealane/sealane/shard"
 func (l *laneState) exports() bool {
 	_, ok := shard.ExportShard(l.name.Slot)
 	return ok
+}
+
+// exportShare says which part of its target's limits an export lane has; see Options.ExportLanes.
+type exportShare struct {
+	lanes   uint32
+	rank    uint16
+	expires time.Duration // in mono time
+}
+
+// exportShareLife is how long an exportShare is used. Nothing in this shard's log says that another shard has begun to
+// export, so a lane that sends must ask again.
+const exportShareLife = time.Second
+
+// updateExportShare renews an export lane's share if it has expired, and reports whether the share has changed.
+func (h *Host) updateExportShare(l *laneState) (changed bool) {
+	s, was := &l.exportShare, l.exportShare
+	switch {
+	case h.opt.ExportLanes == nil:
+		s.lanes = h.opt.Shards
+		s.rank, _ = shard.ExportShard(l.name.Slot)
+	case s.lanes == 0 || h.mono >= s.expires:
+		s.lanes, s.rank = h.opt.ExportLanes(l.name.Namespace, l.name.Destination)
+		s.expires = h.mono + exportShareLife
+	}
+	return s.lanes != was.lanes || s.rank != was.rank
 }
 
 // admission returns the command that admits a claim: an Admit, or an ExportAdmit for an export.
@@ -61,6 +90,9 @@ func (it *item) sentUnder() uint64 {
 // fails.
 func (h *Host) loadExport(c *claim) bool {
 	it := c.item
+	if l := it.target.lane; h.updateExportShare(l) {
+		h.reloadLane(l.id)
+	}
 	d, ok, err := shard.LoadExport(h.opt.Store.Reader(), it.ref)
 	if err != nil {
 		h.fail(err)

@@ -138,7 +138,7 @@ func New(o Options) (*Host, error) {
 	h.log = proposer{log: o.Log, inbox: &h.inbox}
 	deps := timerDeps{loop: &h.loopState, store: o.Store, log: h.log, fail: h.fail}
 	h.timers = newTimers(deps)
-	h.trimmer = trimmer{timerDeps: deps, shards: o.Shards}
+	h.trimmer = trimmer{timerDeps: deps, scale: h.sweepScale}
 	h.windows = windowSet{
 		loop:      &h.loopState,
 		store:     o.Store,
@@ -358,11 +358,18 @@ func (h *Host) fail(err error) {
 func (h *Host) SetShards(shards uint32) {
 	h.inbox.put(message{call: func() {
 		h.opt.Shards = shards
-		h.trimmer.shards = shards
 		for id, l := range h.lanes {
 			if l.exports() {
 				h.reloadLane(id)
 			}
 		}
 	}})
+}
+
+// sweepScale estimates how many lanes the cluster has for each lane of this shard.
+func (h *Host) sweepScale() uint32 {
+	if h.opt.SweepScale == nil {
+		return h.opt.Shards
+	}
+	return h.opt.SweepScale()
 }

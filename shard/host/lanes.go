@@ -27,6 +27,7 @@ type laneState struct {
 	maxBytes     uint64         // this lane's share of the limit on payload bytes in flight; 0: no limit
 	rate         rateLimit      // the configured rate limit
 	pace         pace           // the rate limit that was learned from the receiver's throttles
+	exportShare  exportShare    // only for an export lane
 	circuit      policy.Circuit
 	dedups       bool // the receiver promises a dedup window
 
@@ -172,11 +173,13 @@ func (h *Host) updateLane(l *laneState, rec *shard.LaneRecord) {
 	if d.SwitchedOff && l.gate == lane.GateOpen {
 		l.gate = lane.GatePaused
 	}
-	limits := LimitsOf(&d, l.name.Slot, h.opt.Shards)
-	lanes := d.Spread
+	lanes, slot := d.Spread, l.name.Slot
 	if l.exports() {
-		lanes = h.opt.Shards
+		h.updateExportShare(l)
+		lanes = l.exportShare.lanes
+		slot = shard.ExportSlot(l.exportShare.rank)
 	}
+	limits := LimitsOf(&d, slot, lanes)
 	l.newest = d.Version
 	l.newestTarget = rec.TargetOf(d.TargetKey)
 	l.maxInFlight = int(limits.MaxInFlight)

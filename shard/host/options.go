@@ -86,7 +86,7 @@ const (
 	probePagePause = 50 * time.Millisecond
 
 	// minTrimPause and maxTrimPause bound the time between two retention sweeps. A sweep reads every lane, and one node
-	// may lead every shard, so the shortest pause grows by trimPausePerLane for each lane, times the number of shards.
+	// may lead every shard, so the shortest pause grows by trimPausePerLane for each lane of the cluster.
 	minTrimPause     = 15 * time.Second
 	trimPausePerLane = 4 * time.Millisecond
 	maxTrimPause     = time.Hour
@@ -158,6 +158,12 @@ type Options struct {
 	// Shards is the number of shards in the cluster. Each shard has its own lane to a destination that dead letters are
 	// exported to, and that destination's limits are split evenly over those lanes. Default 1.
 	Shards uint32
+	// ExportLanes, unless nil, replaces Shards for that split. It returns how many shards export to a destination, and
+	// this shard's rank among them, from 0. It must not wait.
+	ExportLanes func(namespace, destination string) (lanes uint32, rank uint16)
+	// SweepScale, unless nil, replaces Shards in the pause between retention sweeps. It estimates how many lanes the
+	// cluster has for each lane of this shard. It must not wait.
+	SweepScale func() uint32
 
 	// MaxInFlight bounds the shard's requests in flight, and so its sender goroutines. One lane can have half of them,
 	// and lanes whose receivers hang leave some for other lanes (policy.HasRoom). Default 8192, 1 to 65536.

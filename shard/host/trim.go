@@ -24,7 +24,7 @@ import (
 // goroutine owns the trimmer, and resets it when a term ends.
 type trimmer struct {
 	timerDeps
-	shards uint32 // the number of shards in the cluster, which scales the pause between sweeps
+	scale func() uint32 // see Options.SweepScale
 
 	at           time.Duration // mono time at which the next step is due
 	busy         bool          // a batch of Trim commands has been proposed, and is not yet answered
@@ -82,7 +82,7 @@ type trimWork struct {
 const firstTrimState, lastTrimState = shard.StateDelivered, shard.StateSuperseded
 
 // reset drops everything that the trimmer has learned in a term.
-func (tr *trimmer) reset() { *tr = trimmer{timerDeps: tr.timerDeps, shards: tr.shards} }
+func (tr *trimmer) reset() { *tr = trimmer{timerDeps: tr.timerDeps, scale: tr.scale} }
 
 // forgetTimes handles a reset of the shard clock. It drops the pending removals and the progress of earlier sweeps,
 // because both were computed from the false time.
@@ -443,7 +443,7 @@ func (tr *trimmer) noteTrimmed(w *trimWork) error {
 
 // endSweep ends a sweep, and schedules the next for when more history will be due, within the bounds on the pause.
 func (tr *trimmer) endSweep() {
-	perLane := trimPausePerLane * time.Duration(max(tr.shards, 1))
+	perLane := trimPausePerLane * time.Duration(max(tr.scale(), 1))
 	least := min(minTrimPause+time.Duration(tr.lanesScanned)*perLane, maxTrimPause)
 	wait := min(max(tr.earliest.Sub(tr.loop.stamp), least), maxTrimPause)
 	wait = min(wait, max(tr.endedDue-tr.loop.mono, least))

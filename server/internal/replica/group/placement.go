@@ -178,7 +178,6 @@ func (gs *Set) openReplica(sh *Shard, voters []string) error {
 		StillLeads:   r.stillLeads,
 		ProcessGone:  gs.processGone,
 		Failed:       gs.proc.Fail,
-		Shards:       gs.Count(),
 		Probed:       gs.metrics.Probed,
 		MaxInFlight:  config.ShardRequests,
 		Blocked:      gs.notices.Blocked,
@@ -186,6 +185,10 @@ func (gs *Set) openReplica(sh *Shard, voters []string) error {
 		Payloads:     gs.proc.Memory.Deliveries,
 		MaxHeldBytes: int(min(gs.perShard(gs.proc.Memory.Plan.HeldPayloads), 32<<20)),
 
+		SweepScale: func() uint32 { return gs.sweepScale(sh.Number) },
+		ExportLanes: func(namespace, target string) (uint32, uint16) {
+			return gs.ExportLanes(sh.Number, namespace, target)
+		},
 		DeferOutcomes: true,
 		NewMessageID: func(now policy.Time) shard.MessageID {
 			var random [10]byte
@@ -208,7 +211,6 @@ func (gs *Set) openReplica(sh *Shard, voters []string) error {
 	gs.vouch(r.Group, r.Stamper)
 	sh.Ref.Local.Store(r.Group)
 	sh.Replica.Store(r)
-	r.Host.SetShards(gs.Count()) // shards may have been added since the Host was made
 	gs.guardDisk(r)
 	gs.rejoinIfLost(sh.Ref.Number, r.Group)
 	if !r.filled.Load() {

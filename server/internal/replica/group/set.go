@@ -237,9 +237,6 @@ func (gs *Set) grow(count uint32) []*Shard {
 		refs = append(refs, gs.newShard(uint16(len(refs))))
 	}
 	gs.shardRefs.Store(&refs)
-	for r := range gs.Replicas() {
-		r.Host.SetShards(uint32(len(refs)))
-	}
 	return refs
 }
 
