@@ -7,6 +7,7 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/base/apierr"
+	"github.com/sealane/sealane/server/internal/base/wait"
 	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/server/internal/replica/read"
 	"github.com/sealane/sealane/shard"
@@ -81,7 +82,7 @@ func (ins *Installer) nothingExported(ctx context.Context, v catalog.Version, fr
 	if err != nil {
 		return err
 	}
-	for _, sh := range shards {
+	return wait.Each(shards, func(_ int, sh *group.Shard) error {
 		l, ok, err := ins.reader.LaneIn(ctx, sh, v.Namespace, v.Spec.Name, shard.ExportSlot(sh.Number), fresh)
 		if err != nil {
 			return err
@@ -90,6 +91,6 @@ func (ins *Installer) nothingExported(ctx context.Context, v catalog.Version, fr
 			return heldByExports("%d dead letters are held until they are exported to %q",
 				l.Counts.Pending(), v.Spec.Name)
 		}
-	}
-	return nil
+		return nil
+	})
 }

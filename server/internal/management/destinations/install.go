@@ -17,6 +17,7 @@ import (
 	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/base/config"
 	"github.com/sealane/sealane/server/internal/base/process"
+	"github.com/sealane/sealane/server/internal/base/wait"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/replica/definitions"
 	"github.com/sealane/sealane/server/internal/replica/group"
@@ -225,12 +226,12 @@ func (ins *Installer) installAmong(ctx context.Context, shards []*group.Shard, v
 	if err != nil {
 		return err
 	}
-	for _, sh := range holders {
+	return wait.Each(holders, func(_ int, sh *group.Shard) error {
 		if err := ins.propose(ctx, sh, v, read.Linearizable); err != nil {
 			return fmt.Errorf("install %q version %d in shard %d: %w", v.Spec.Name, v.Version, sh.Number, err)
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 // holders returns the shards in which a version of a definition must be installed. among limits them, unless it is nil.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sealane/sealane/server/internal/base/wait"
 	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/server/internal/replica/read"
 
@@ -23,8 +24,8 @@ type Meter struct {
 	reader *read.Reader
 
 	turn   chan struct{} // capacity 1: held during a measurement; waiters share its result
-	shards map[uint16]measured
-	after  time.Time // earliest time of the next measurement
+	shards []measured    // by number
+	after  time.Time     // earliest time of the next measurement
 }
 
 // measured holds the sizes in one shard as of an applied index.
@@ -35,7 +36,7 @@ type measured struct {
 
 // NewMeter returns the meter of a node.
 func NewMeter(groups *group.Set, reader *read.Reader) *Meter {
-	m := &Meter{groups: groups, reader: reader, turn: make(chan struct{}, 1), shards: map[uint16]measured{}}
+	m := &Meter{groups: groups, reader: reader, turn: make(chan struct{}, 1)}
 	read.Serve(reader, func(ctx context.Context, of *sealanev1.GetNamespaceRequest) (uint64, error) {
 		return m.StoredBytes(ctx, of.GetName())
 	})
@@ -57,10 +58,8 @@ func (m *Meter) Measure(ctx context.Context) (namespaces, objects []Item, err er
 		return nil, nil, ctx.Err()
 	}
 	if began := time.Now(); !began.Before(m.after) {
-		for _, sh := range m.groups.Shards() {
-			if err := m.refresh(ctx, sh); err != nil {
-				return nil, nil, fmt.Errorf("shard %d: %w", sh.Number, err)
-			}
+		if err := m.refreshAll(ctx); err != nil {
+			return nil, nil, err
 		}
 		m.after = time.Now().Add(reuseFactor * time.Since(began))
 	}
@@ -73,6 +72,27 @@ func (m *Meter) Measure(ctx context.Context) (namespaces, objects []Item, err er
 		}
 	}
 	return largestFirst(byNamespace), largestFirst(byObject), nil
+}
+
+// refreshAll measures the shards that have changed. Local replicas are measured in turn, to use only one core.
+func (m *Meter) refreshAll(ctx context.Context) error {
+	shards := m.groups.Shards()
+	m.shards = append(m.shards, make([]measured, len(shards)-len(m.shards))...)
+	refresh := func(_ int, sh *group.Shard) error {
+		if err := m.refresh(ctx, sh); err != nil {
+			return fmt.Errorf("shard %d: %w", sh.Number, err)
+		}
+		return nil
+	}
+	var remote []*group.Shard
+	for i, sh := range shards {
+		if sh.Here() == nil {
+			remote = append(remote, sh)
+		} else if err := refresh(i, sh); err != nil {
+			return err
+		}
+	}
+	return wait.Each(remote, refresh)
 }
 
 func (m *Meter) refresh(ctx context.Context, sh *group.Shard) error {

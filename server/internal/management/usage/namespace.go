@@ -3,7 +3,10 @@ package usage
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 
+	"github.com/sealane/sealane/server/internal/base/wait"
+	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/server/internal/replica/read"
 	"github.com/sealane/sealane/shard"
 
@@ -13,16 +16,17 @@ import (
 // StoredBytes returns how many bytes one namespace stores in its shards. Unlike Measure, it excludes bytes that are
 // only estimated from samples, because quotas refuse messages based on the result. It reads no data of other
 // namespaces.
-func (m *Meter) StoredBytes(ctx context.Context, namespace string) (total uint64, err error) {
+func (m *Meter) StoredBytes(ctx context.Context, namespace string) (uint64, error) {
 	shards, err := m.groups.ShardsOf(namespace, "")
 	if err != nil {
 		return 0, err
 	}
 	ctx = read.Whole(ctx, namespace, &sealanev1.GetNamespaceRequest{Name: namespace})
-	for _, sh := range shards {
+	var total atomic.Uint64
+	err = wait.Each(shards, func(_ int, sh *group.Shard) error {
 		v, _, err := m.reader.View(ctx, sh, read.Freshness{Confirm: true})
 		if err != nil {
-			return 0, fmt.Errorf("shard %d: %w", sh.Number, err)
+			return fmt.Errorf("shard %d: %w", sh.Number, err)
 		}
 		sizes, err := measureOf(v.State,
 			func(fn func(*shard.LaneRecord)) error { return shard.EachLane(v.State, namespace, fn) },
@@ -31,13 +35,17 @@ func (m *Meter) StoredBytes(ctx context.Context, namespace string) (total uint64
 			})
 		v.Close()
 		if err != nil {
-			return 0, fmt.Errorf("shard %d: %w", sh.Number, err)
+			return fmt.Errorf("shard %d: %w", sh.Number, err)
 		}
 		for _, size := range sizes {
-			total += size.Bytes - size.guessed
+			total.Add(size.Bytes - size.guessed)
 		}
+		return nil
+	})
+	if err != nil {
+		return 0, err
 	}
-	return total, nil
+	return total.Load(), nil
 }
 
 // Added returns a lower estimate of the bytes that accepting a payload adds to a namespace's storage.

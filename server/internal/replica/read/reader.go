@@ -1,7 +1,6 @@
 package read
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -263,45 +262,6 @@ func waitApplied(ctx context.Context, r *group.Replica, index uint64, wait time.
 	return false, err
 }
 
-// Views opens one view per shard. If any of them is pending, it closes all views and returns only their metadata.
-func (rd *Reader) Views(
-	ctx context.Context, shards []*group.Shard, f Freshness,
-) (vs []*View, reads []*sealanev1.ReadMetadata, pending bool, err error) {
-	vs = make([]*View, len(shards))
-	errs := make([]error, len(shards))
-	var opening sync.WaitGroup
-	turns := make(chan struct{}, remoteViewsAtOnce)
-	for i, sh := range shards {
-		if sh.Here() != nil {
-			vs[i], _, errs[i] = rd.View(ctx, sh, f)
-			continue
-		}
-		turns <- struct{}{}
-		opening.Go(func() {
-			vs[i], _, errs[i] = rd.View(ctx, sh, f)
-			<-turns
-		})
-	}
-	opening.Wait()
-	vs = slices.DeleteFunc(vs, func(v *View) bool { return v == nil })
-	for _, v := range vs {
-		pending = pending || v.Read.GetStatus() == sealanev1.ReadStatus_PENDING
-		reads = append(reads, v.Read)
-	}
-	if err := cmp.Or(errs...); err != nil {
-		CloseViews(vs)
-		return nil, nil, false, err
-	}
-	if pending {
-		CloseViews(vs)
-		vs = nil
-	}
-	return vs, reads, pending, nil
-}
-
-// remoteViewsAtOnce bounds the views on other nodes that one call opens at the same time.
-const remoteViewsAtOnce = 16
-
 // ShardsFor returns the shards that a read of a whole namespace, or of one destination, must visit; see
 // group.Set.ShardsOf. The control group's state says which those are, and this node's copy may lack any number of
 // definitions. A read that left out their shards would report acknowledged messages as absent.
@@ -337,15 +297,14 @@ func (rd *Reader) withPositions(shards []*group.Shard, f Freshness) []*group.Sha
 	return rd.groups.Recorded(slices.Compact(numbers))
 }
 
-// CloseViews closes every view in vs.
-func CloseViews(vs []*View) {
-	for _, v := range vs {
-		v.Close()
+// LimitsOf returns the share of a destination's limits that one of its lanes in the view's shard has.
+func (v *View) LimitsOf(d *shard.Destination, slot uint32) shard.LaneLimits {
+	if _, exports := shard.ExportShard(slot); !exports {
+		return host.LimitsOf(d, slot, d.Spread)
 	}
+	lanes, rank := v.reader.groups.ExportLanes(v.Shard.Number, d.Namespace, d.Name)
+	return host.LimitsOf(d, shard.ExportSlot(rank), lanes)
 }
-
-// Shards returns the cluster's number of shards.
-func (v *View) Shards() uint32 { return v.reader.groups.Count() }
 
 // Cluster describes the cluster that the view's shard belongs to; see group.Set.Cluster.
 func (v *View) Cluster() *catalog.Cluster { return &v.reader.groups.Cluster }

@@ -9,6 +9,7 @@ import (
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/base/wait"
+	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/server/internal/replica/propose"
 	"github.com/sealane/sealane/shard"
 )
@@ -58,10 +59,14 @@ func (s *Service) renewHold(ctx context.Context) error {
 	if last := s.held.Load(); last != nil && now.Sub(last.at) < entryHold/8 && last.shards == len(shards) {
 		return nil
 	}
-	for _, sh := range shards {
+	err = wait.Each(shards, func(_ int, sh *group.Shard) error {
 		if _, err := propose.Accepted(sh.Do(ctx, replication.Engine, &shard.HoldEntries{For: entryHold})); err != nil {
 			return fmt.Errorf("suspend trimming in shard %d: %w", sh.Number, err)
 		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	s.held.Store(&holdRenewal{at: now, shards: len(shards)})
 	return nil

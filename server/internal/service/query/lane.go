@@ -67,7 +67,7 @@ func LaneOf(ctx context.Context, v *read.View, l *shard.LaneRecord) (*sealanev1.
 	}
 	if known {
 		out.DestinationDeleted = d.Deleted
-		out.Limits = convert.ShareOf(host.LimitsOf(&d, l.Slot, v.Shards()))
+		out.Limits = convert.ShareOf(v.LimitsOf(&d, l.Slot))
 	}
 	oldest := policy.MaxTime
 	for i := range l.Targets {

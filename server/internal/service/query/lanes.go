@@ -10,6 +10,7 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
+	"github.com/sealane/sealane/server/internal/base/wait"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/server/internal/replica/read"
@@ -136,16 +137,17 @@ func (l *laneLister) page(ctx context.Context, vs []*read.View) ([]*sealanev1.La
 			}
 		}
 	}
-	for _, v := range vs {
+	err := wait.Each(vs, func(_ int, v *read.View) error {
 		var ids []shard.LaneID
 		for _, n := range all {
 			if n.v == v {
 				ids = append(ids, n.rec.ID)
 			}
 		}
-		if err := v.AskRuntime(ctx, ids); err != nil {
-			return nil, err
-		}
+		return v.AskRuntime(ctx, ids)
+	})
+	if err != nil {
+		return nil, err
 	}
 	slices.SortFunc(all, func(a, b named) int { return a.at.compare(b.at) })
 	var out []*sealanev1.Lane

@@ -13,7 +13,6 @@ import (
 	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/mapping/request"
-	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/server/internal/replica/read"
 	"github.com/sealane/sealane/shard"
 
@@ -104,30 +103,26 @@ func (s *Service) listByLane(
 		return nil, err
 	}
 	out := &sealanev1.ListMessagesResponse{}
-	for _, r := range replicas {
-		if r.Number < place.shard {
-			continue
+	for len(replicas) > 0 && replicas[0].Number < place.shard {
+		replicas = replicas[1:]
+	}
+	err = s.reader.InOrder(ctx, replicas, page.fresh, func(v *read.View) (more bool, err error) {
+		out.Reads = append(out.Reads, v.Read)
+		if v.Pending() {
+			l.rows = nil
+			return false, nil
 		}
-		if r.Number > place.shard {
-			place = messagesCursor{shard: r.Number}
+		if v.Shard.Number > place.shard {
+			place = messagesCursor{shard: v.Shard.Number}
 		}
-		vs, reads, pending, err := s.reader.Views(ctx, []*group.Shard{r}, page.fresh)
-		if err != nil {
-			return nil, err
-		}
-		out.Reads = append(out.Reads, reads...)
-		if pending {
-			return &sealanev1.ListMessagesResponse{Reads: out.Reads}, nil
-		}
-		err = l.fill(vs[0], place)
-		read.CloseViews(vs)
-		if err != nil {
-			return nil, err
-		}
-		if l.next != nil {
-			out.NextPageToken = request.PageToken(page.of, page.filters, l.next.bytes())
-			break
-		}
+		err = l.fill(v, place)
+		return l.next == nil, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	if l.next != nil {
+		out.NextPageToken = request.PageToken(page.of, page.filters, l.next.bytes())
 	}
 	out.Messages = l.rows
 	return out, nil

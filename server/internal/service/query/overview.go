@@ -11,6 +11,7 @@ import (
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
+	"github.com/sealane/sealane/server/internal/base/wait"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/replica/activity"
 	"github.com/sealane/sealane/server/internal/replica/group"
@@ -50,17 +51,25 @@ func (s *Service) GetOverview(
 	if err != nil {
 		return nil, apierr.Response(err)
 	}
+	opened := make([]*read.View, len(shards))
+	defer read.CloseViews(opened)
+	err = wait.Each(shards, func(i int, sh *group.Shard) (err error) {
+		opened[i], _, err = s.reader.View(ctx, sh, defaultFreshness)
+		if errors.Is(err, apierr.ErrNoReplica) { // the overview is needed most during an outage
+			return nil
+		}
+		return err
+	})
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
 	out := &sealanev1.GetOverviewResponse{}
 	var views []*read.View
-	defer func() { read.CloseViews(views) }()
-	for _, sh := range shards {
-		switch v, _, err := s.reader.View(ctx, sh, defaultFreshness); {
-		case err == nil:
+	for i, v := range opened {
+		if v == nil {
+			out.UnreadableShards = append(out.UnreadableShards, uint32(shards[i].Number))
+		} else {
 			views = append(views, v)
-		case errors.Is(err, apierr.ErrNoReplica): // the overview is needed most during an outage
-			out.UnreadableShards = append(out.UnreadableShards, uint32(sh.Number))
-		default:
-			return nil, apierr.Response(err)
 		}
 	}
 	if err := fill(ctx, out, views, limit); err != nil {
@@ -73,19 +82,22 @@ func fillOverview(ctx context.Context, out *sealanev1.GetOverviewResponse, views
 	namespace := auth.NamespaceOf(ctx)
 	out.Totals = &sealanev1.MessageTotals{}
 	out.Step = durationpb.New(activity.Step)
-	var histories []activity.History
-	var now policy.Time
+	histories := make([]activity.History, len(views))
+	answered := make([]bool, len(views))
 	// Read each shard's activity counts before the slow scan of the lanes, so that the counts end close to the time of
 	// the snapshots from which the backlog is read.
-	for _, v := range views {
-		if h, ok := v.Activity(ctx, namespace); ok {
-			histories = append(histories, h)
-			now = max(now, v.Now)
-		}
+	err = wait.Each(views, func(i int, v *read.View) error {
+		histories[i], answered[i] = v.Activity(ctx, namespace)
+		return ctx.Err()
+	})
+	if err != nil {
+		return err
 	}
+	var now policy.Time
 	var likely suspects
 	deadLetters := map[string]uint64{}
 	for _, v := range views {
+		now = max(now, v.Now)
 		err := shard.EachLane(v.State, namespace, func(l *shard.LaneRecord) {
 			likely.consider(v, l)
 			addTotals(out.Totals, l)
@@ -97,7 +109,7 @@ func fillOverview(ctx context.Context, out *sealanev1.GetOverviewResponse, views
 			return err
 		}
 	}
-	if len(views) > 0 && len(histories) == len(views) {
+	if len(views) > 0 && !slices.Contains(answered, false) {
 		out.Activity = activitySteps(histories, activity.StepAt(now), out.Totals.Pending)
 	}
 	out.MostDeadLetters = largest(deadLetters, mostDeadLetters)

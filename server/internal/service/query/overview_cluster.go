@@ -7,6 +7,7 @@ import (
 
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/server/access"
+	"github.com/sealane/sealane/server/internal/base/wait"
 	"github.com/sealane/sealane/server/internal/replica/read"
 	"github.com/sealane/sealane/shard"
 
@@ -26,15 +27,23 @@ func (s *Service) mayViewAllNamespaces(ctx context.Context) error {
 // summary (group.Census) marks as possibly troubled.
 func fillClusterOverview(ctx context.Context, out *sealanev1.GetOverviewResponse, views []*read.View, limit int) error {
 	most := min(2*limit+32, maxSuspects+1) // ask for extra, since some suspects turn out to be healthy
+	ids := make([][]shard.LaneID, len(views))
+	answered := make([]bool, len(views))
+	err := wait.Each(views, func(i int, v *read.View) error {
+		ids[i], answered[i] = v.Suspects(ctx, most)
+		return ctx.Err()
+	})
+	if err != nil {
+		return err
+	}
 	var likely suspects
 	cut := false
-	for _, v := range views {
-		ids, ok := v.Suspects(ctx, most)
-		if !ok {
+	for i, v := range views {
+		if !answered[i] {
 			out.UnreadableShards = append(out.UnreadableShards, uint32(v.Shard.Number))
 		}
-		cut = cut || len(ids) == most
-		for _, id := range ids {
+		cut = cut || len(ids[i]) == most
+		for _, id := range ids[i] {
 			l, known, err := shard.GetLane(v.State, id)
 			if err != nil {
 				return err

@@ -3,9 +3,11 @@ package query
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/sealane/sealane/lane"
+	"github.com/sealane/sealane/server/internal/base/wait"
 	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/server/internal/replica/read"
 	"github.com/sealane/sealane/shard"
@@ -92,10 +94,10 @@ func describeLanes(ctx context.Context, lanes []viewedLane) (out []*sealanev1.La
 	for _, l := range lanes {
 		ids[l.view] = append(ids[l.view], l.record.ID)
 	}
-	for v := range ids {
-		if err := v.AskRuntime(ctx, ids[v]); err != nil {
-			return nil, err
-		}
+	views := slices.Collect(maps.Keys(ids))
+	err = wait.Each(views, func(_ int, v *read.View) error { return v.AskRuntime(ctx, ids[v]) })
+	if err != nil {
+		return nil, err
 	}
 	out = make([]*sealanev1.Lane, len(lanes))
 	for i, l := range lanes {

@@ -8,6 +8,7 @@ import (
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
+	"github.com/sealane/sealane/server/internal/base/wait"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 	"github.com/sealane/sealane/server/internal/replica/definitions"
@@ -63,11 +64,17 @@ func (s *Streams) GetEntry(ctx context.Context, m *sealanev1.GetEntryRequest) (*
 	if err != nil {
 		return nil, apierr.Response(err)
 	}
+	parts := make([]sealanev1.GetEntryResponse, len(shards))
+	err = wait.Each(shards, func(i int, sh *group.Shard) error {
+		return s.listMessages(ctx, sh, d.Part(id.Partition), want, &parts[i])
+	})
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
 	out := &sealanev1.GetEntryResponse{}
-	for _, sh := range shards {
-		if err := s.listMessages(ctx, sh, d.Part(id.Partition), want, out); err != nil {
-			return nil, apierr.Response(err)
-		}
+	for i := range parts {
+		out.Messages = append(out.Messages, parts[i].Messages...)
+		out.MessagesCapped = out.MessagesCapped || parts[i].MessagesCapped
 	}
 	err = s.browse(ctx, d, "entry_id", id, func(r shard.Reader, p *shard.Partition) error {
 		gone := noSuchEntry("was trimmed; the oldest offset that is kept is %d", p.Forward(p.Trimmed, 1))
@@ -113,14 +120,13 @@ func noSuchEntry(format string, args ...any) *shard.Rejection {
 func (s *Streams) listMessages(
 	ctx context.Context, sh *group.Shard, p shard.Part, want request.Entry, out *sealanev1.GetEntryResponse,
 ) error {
-	before := len(out.Messages)
 	return s.reader.Confirmed(ctx, sh, false, func(v *read.View) error {
-		out.Messages = out.Messages[:before]
+		out.Messages = nil // the read may be repeated
 		return shard.ScanEntryMessages(v.State, p, want.Offset, want.Offset, func(m *shard.Message) (bool, error) {
 			if !want.Is(m.Source.PublishedAt) {
 				return true, nil
 			}
-			if len(out.Messages)-before == maxEntryMessages {
+			if len(out.Messages) == maxEntryMessages {
 				out.MessagesCapped = true
 				return false, nil
 			}
