@@ -22,17 +22,25 @@ Add any new nodes first, so that the new shards are placed on them. After an int
 func clusterAddShards(a *cli.App) *cobra.Command {
 	add := &sealanev1.AddShards{}
 	c := operations.NewCommand(a, "add-shards --to N", "Give the cluster more shards", addShardsHelp, nil,
-		func(cmd *cobra.Command, _ []string, req *sealanev1.CreateOperationRequest) error {
-			if !cmd.Flags().Changed("to") {
-				return &cli.UsageError{
-					Err: errors.New("--to is required: the number of shards that the cluster is to have"),
-					Try: "`sealane cluster status` shows how many it has",
-				}
-			}
+		func(_ *cobra.Command, _ []string, req *sealanev1.CreateOperationRequest) error {
 			req.Parameters = &sealanev1.CreateOperationRequest_AddShards{AddShards: add}
 			return nil
 		})
 	c.Flags().Uint32Var(&add.To, "to", 0, "the number of shards that the cluster is to have, up to 256")
+	dryRun := c.Flags().Bool("dry-run", false, "show what the added shards would cost while idle, and change nothing")
+	addNow := c.RunE
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		if !cmd.Flags().Changed("to") {
+			return &cli.UsageError{
+				Err: errors.New("--to is required: the number of shards that the cluster is to have"),
+				Try: "`sealane cluster status` shows how many it has",
+			}
+		}
+		if *dryRun {
+			return previewGrowth(a, cmd, add.To)
+		}
+		return addNow(cmd, args)
+	}
 	return c
 }
 
