@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/testwait"
 )
@@ -101,4 +103,31 @@ func TestEmptyLookupsNameTheNamespaceFlag(t *testing.T) {
 	says("stream list", hint, false)
 	says("stream read events", hint, false)
 	says("overview --all-namespaces", hint, false)
+}
+
+func TestHintsAddOnlyFlagsThatExist(t *testing.T) {
+	a := &cli.App{}
+	list, _, err := rootCommand(a).Find([]string{"destination", "list"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const given = "--addr x:1 --context x --namespace x --plaintext --tls-ca x --tls-cert x --tls-key x --api-key x"
+	if err := list.ParseFlags(strings.Fields(given)); err != nil {
+		t.Fatal(err)
+	}
+	if hint := a.Advice("`sealane lane list`"); !strings.Contains(hint, "--context x") {
+		t.Fatalf("the hint %s lacks the flags of the command", hint)
+	}
+	var check func(c *cobra.Command)
+	check = func(c *cobra.Command) {
+		for _, sub := range c.Commands() {
+			check(sub)
+		}
+		for word := range strings.FieldsSeq(a.Advice("`" + c.CommandPath() + " x")) {
+			if name, isFlag := strings.CutPrefix(word, "--"); isFlag && !c.HasSubCommands() && c.Flag(name) == nil {
+				t.Errorf("a hint adds %s to %s, which has no such flag", word, c.CommandPath())
+			}
+		}
+	}
+	check(rootCommand(&cli.App{}))
 }

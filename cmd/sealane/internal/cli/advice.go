@@ -123,13 +123,22 @@ var advisedCommand = regexp.MustCompile("`sealane " +
 	"(api-key|cluster|deadletter|dlq|destination|lane|message|operation|recover|stream|subscription|trace|uncertain)" +
 	" [^`\n]*")
 
+// localCommand matches those of advisedCommand that work on the files of a host, and take no connection flags.
+var localCommand = regexp.MustCompile("^`sealane (api-key new|cluster recover-access)")
+
 // Advice appends connection flags to the sealane commands that a text suggests, so that they reach the same node and
 // namespace as the current command.
 func (a *App) Advice(text string) string {
 	return advisedCommand.ReplaceAllStringFunc(text, func(command string) string {
+		if localCommand.MatchString(command) {
+			return command
+		}
 		flags := a.AddrFlag()
 		if strings.HasPrefix(command, "`sealane cluster ") { // cluster commands have no --namespace
 			flags = a.ownAddrFlag() + Prefixed(" --context ", a.context)
+		}
+		if strings.HasPrefix(command, "`sealane api-key revoke") || strings.Contains(command, " --all-namespaces") {
+			flags = strings.TrimSuffix(flags, " --namespace "+ShellWord(a.namespace))
 		}
 		return strings.TrimSuffix(command, flags) + flags
 	})

@@ -1,11 +1,13 @@
 package lockout
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -73,7 +75,7 @@ type newKey struct {
 	// name is the key's name in the cluster. It shows whether a key found in the file comes from an earlier run of this
 	// same lock-out or recovery, or from a different one.
 	name string
-	file string
+	file string // empty for a key from standard input
 	// saved means that the API key has already been written to file.
 	saved bool
 }
@@ -101,12 +103,36 @@ func readOrMakeKey(file, occasion string) (*newKey, error) {
 		if !access.IsKey(text) {
 			return nil, cli.Usagef("new-key: %s exists, and holds no API key; name a new file", file)
 		}
-		sum := sha256.Sum256([]byte(text))
-		k.Key = access.Key{ID: idOf(text), Text: text, SHA256: hex.EncodeToString(sum[:])}
+		k.Key = keyOf(text)
 		k.saved = true
 	}
-	k.name = fmt.Sprintf("%s%.40s-%s", adminPrefix, strings.ToLower(occasion), k.ID)
+	k.setName(occasion)
 	return k, nil
+}
+
+// readKey returns the API key on standard input. That is for a container, from which no file can be fetched.
+func readKey(in io.Reader, occasion string) (*newKey, error) {
+	content, err := io.ReadAll(io.LimitReader(in, 1<<10))
+	if err != nil {
+		return nil, cli.Usagef("new-key: standard input: %w", err)
+	}
+	text := strings.TrimSpace(string(content))
+	if !access.IsKey(text) {
+		return nil, &cli.UsageError{Err: errors.New("new-key: standard input holds no API key"),
+			Try: "`sealane api-key new FILE` generates one; `kubectl exec` passes it on only with -i"}
+	}
+	k := &newKey{Key: keyOf(text), saved: true}
+	k.setName(occasion)
+	return k, nil
+}
+
+func keyOf(text string) access.Key {
+	sum := sha256.Sum256([]byte(text))
+	return access.Key{ID: idOf(text), Text: text, SHA256: hex.EncodeToString(sum[:])}
+}
+
+func (k *newKey) setName(occasion string) {
+	k.name = fmt.Sprintf("%s%.40s-%s", adminPrefix, strings.ToLower(occasion), k.ID)
 }
 
 // in returns target with its API key replaced by this key.
@@ -146,7 +172,7 @@ func (k *newKey) checkUnused(all []*sealanev1.ApiKey) error {
 
 func (k *newKey) usedElsewhere() error {
 	return cli.Usagef("new-key: %s holds a key that was made for something else, or is revoked; name a new file",
-		k.file)
+		cmp.Or(k.file, "standard input"))
 }
 
 // create saves the API key to its file, and then registers it with the caller's roles. A key cannot outlive the key
@@ -162,8 +188,10 @@ func (k *newKey) create(
 		return &cli.UsageError{Err: errors.New("this node has no auth-config, so it has no keys to end"),
 			Try: "run `sealane cluster remove NODE --gone --reason TEXT`, and then rotate the cluster key"}
 	}
-	if err := trust.WriteFile(k.file, []byte(k.Text+"\n"), 0o600); err != nil {
-		return cli.Usagef("new-key: %s: %w", k.file, cli.Cause(err))
+	if k.file != "" {
+		if err := trust.WriteFile(k.file, []byte(k.Text+"\n"), 0o600); err != nil {
+			return cli.Usagef("new-key: %s: %w", k.file, cli.Cause(err))
+		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
 	defer cancel()

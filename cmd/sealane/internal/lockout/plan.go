@@ -198,6 +198,8 @@ type result struct {
 	NewKeyID string   `json:"new_key_id,omitempty"`
 	Revoked  []string `json:"revoked_keys"`
 	Review   []string `json:"keys_to_review"`
+	// Remaining has the keys that a recovery has left, of the principals file or with the role cluster.
+	Remaining []string `json:"remaining_keys,omitempty"`
 	// Rotation is the ID of the operation that has replaced the cluster key.
 	Rotation string `json:"rotation,omitempty"`
 }

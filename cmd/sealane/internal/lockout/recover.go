@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"strings"
 
 	"google.golang.org/grpc/codes"
@@ -30,16 +31,18 @@ func Recover(ctx context.Context, a *cli.App, o Options, target cli.Context, res
 	if err := o.check(a); err != nil {
 		return err
 	}
-	key, err := readOrMakeKey(o.keyFile, "recovery")
+	key, err := o.recoveryKey(a)
 	if err != nil {
 		return err
 	}
 	if target.APIKey, err = rescue.NewKey(); err != nil {
-		return &cli.UsageError{
-			Err: fmt.Errorf("%s: %w", rescue, cli.Cause(err)),
-			Try: "run this with sudo, or as the node's user",
+		try := "run this with sudo, or as the node's user"
+		if errors.Is(err, fs.ErrNotExist) {
+			try = "name the directory that the node on this host uses"
 		}
+		return &cli.UsageError{Err: fmt.Errorf("%s: %w", rescue, cli.Cause(err)), Try: try}
 	}
+	var remaining []*sealanev1.ApiKey
 	var done plan
 	err = a.DialTarget(target, func(c *client.Client) error {
 		all, err := listKeys(ctx, a, c)
@@ -54,32 +57,66 @@ func Recover(ctx context.Context, a *cli.App, o Options, target cli.Context, res
 		}
 		s := revocationScope{exposed: isAdminKey, spared: append(o.keep, key.ID)}
 		done, err = s.revokeAll(ctx, a, c, key, o.reason)
+		remaining = remainingKeys(all, key, done)
 		return err
 	})
 	if status.Code(err) == codes.Unauthenticated {
 		err = &cli.UsageError{Err: fmt.Errorf("the node at %s does not read %s", target.Addr, rescue),
-			Try: "name this host's node with --addr, and its settings with --config; " +
+			Try: "name this host's node with --addr, and its settings with --config or --data-dir; " +
 				"a node of release 0.10 needs an upgrade"}
 	}
 	if client.NeverSent(err) {
-		err = fmt.Errorf("the node at %s does not answer: start it, or run this on the host of another node (%v)",
-			target.Addr, err)
+		err = fmt.Errorf("the node at %s does not answer: start it, or run this on the host of another node; "+
+			"if it runs, check --addr and --tls-ca (%v)", target.Addr, err)
 	}
 	if err = errors.Join(err, rescue.Remove()); err != nil {
 		return err
 	}
-	return printRecovery(a, key, done)
+	return printRecovery(a, key, done, remaining)
 }
 
-func printRecovery(a *cli.App, key *newKey, done plan) error {
+// recoveryKey returns the API key that --new-key names.
+func (o *Options) recoveryKey(a *cli.App) (*newKey, error) {
+	const occasion = "recovery"
+	if o.keyFile == "-" {
+		return readKey(a.In, occasion)
+	}
+	return readOrMakeKey(o.keyFile, occasion)
+}
+
+// remainingKeys returns the API keys that still work and may be the lost one: those of the principals file, and those
+// with the role cluster. Only init names the administrator "admin", so with other files isAdminKey selects nothing.
+func remainingKeys(all []*sealanev1.ApiKey, key *newKey, done plan) (remaining []*sealanev1.ApiKey) {
+	for _, k := range all {
+		stays := k.GetActive() && k.GetId() != key.ID && !done.revokes(k.GetId())
+		if stays && (k.GetInFile() || hasClusterRole(k)) {
+			remaining = append(remaining, k)
+		}
+	}
+	return remaining
+}
+
+func printRecovery(a *cli.App, key *newKey, done plan, remaining []*sealanev1.ApiKey) error {
 	if a.JSON() {
 		r := done.result()
 		r.NewKeyID = key.ID
+		for _, k := range remaining {
+			r.Remaining = append(r.Remaining, k.GetId())
+		}
 		return a.PrintRaw(r)
 	}
-	fmt.Fprintf(a.Out, "Your new key is in %s. Keep it in a safe place off this host.\n", key.file)
+	if key.file == "" {
+		fmt.Fprintf(a.Out, "Your new key %s now has every role.\n", key.ID)
+	} else {
+		fmt.Fprintf(a.Out, "Your new key is in %s. Keep it in a safe place off this host.\n", key.file)
+	}
+	if len(done.revoke) == 0 {
+		fmt.Fprintln(a.Out, "\nNo key was revoked. Client certificates in the file of principals stay valid too.")
+	}
 	printKeys(a.Out, "Revoked:", done.revoke)
 	printKeys(a.Out, "These stay, although a revoked key has made them. `sealane api-key revoke ID` ends one:",
 		done.review)
+	printKeys(a.Out, "These keys of the file of principals, or with the role cluster, still work.\n"+
+		"If one of them is lost, end it with `sealane api-key revoke ID --reason TEXT`:", remaining)
 	return nil
 }

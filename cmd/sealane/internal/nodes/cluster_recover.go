@@ -18,26 +18,20 @@ user who may write that node's files. It needs no API key, and the cluster must 
 
 The old key is each key of the principal "admin" in the file of principals, and each that this command or
 ` + "`sealane cluster lock-out`" + ` has made. Other keys stay. Saved contexts with an old key get the new one.
-If the command is interrupted, run it again with the same file.`
+The command lists the remaining keys of that file, and those with the role cluster. If it is interrupted, run it
+again with the same file.
+
+If the node has its settings as flags, repeat its --data-dir and --tls-ca, or its --credentials-dir. In a container,
+generate the key outside with ` + "`sealane api-key new FILE`" + `, and pass it on standard input with --new-key -.`
 
 func clusterRecoverAccess(a *cli.App) *cobra.Command {
-	var config string
+	var node nodeLocation
 	var given cli.Context
 	var o lockout.Options
 	run := func(cmd *cobra.Command, _ []string) error {
-		_, hasDataDir := a.LookupEnv(envPrefix + "DATA_DIR")
-		config = cmp.Or(config, defaultSettings(a))
-		if config == "" && !hasDataDir {
-			return &cli.UsageError{Err: errors.New("config is missing: the file of settings of a node on this host"),
-				Try: "for a node from `init --dir DIR`, add --config DIR/sealane.yaml"}
-		}
-		cfg, err := readSettings(config, a.Env)
+		cfg, err := node.settings(a)
 		if err != nil {
 			return err
-		}
-		if cfg.AuthConfig == "" {
-			return &cli.UsageError{Err: errors.New("this node has no auth-config, so it needs no key"),
-				Try: "name the settings of the node with --config"}
 		}
 		target := ownClientPort(&cfg)
 		target.Addr = cmp.Or(given.Addr, target.Addr)
@@ -53,11 +47,46 @@ func clusterRecoverAccess(a *cli.App) *cobra.Command {
 	}
 	o.Register(c)
 	f := c.Flags()
-	f.StringVar(&config, "config", "", "the node's file of settings; default: the one that 'sealane serve' reads")
+	f.StringVar(&node.config, "config", "", "the node's file of settings; default: the one that 'sealane serve' reads")
+	f.StringVar(&node.dataDir, "data-dir", "", "the node's data directory; default: from its settings")
+	f.StringVar(&node.credentialsDir, "credentials-dir", "", "the node's credentials-dir; default: from its settings")
+	f.BoolVar(&node.plaintext, "api-plaintext", false, "the node runs with --api-plaintext; default: from its settings")
 	f.StringVar(&given.Addr, "addr", "", "gRPC address of this host's node; default: from its settings")
 	f.StringVar(&given.CA, "tls-ca", "", "PEM file of the CA that signed its certificate; default: from its settings")
 	f.DurationVar(&a.Timeout, "timeout", cli.DefaultTimeout, "how long to wait for a response, 1ms to 10m")
 	return c
+}
+
+// nodeLocation holds the flags that lead recover-access to the node on its host. They have the names of serve's flags.
+type nodeLocation struct {
+	config, dataDir, credentialsDir string
+	plaintext                       bool
+}
+
+// settings returns as much of the node's settings as the flags, the environment and the settings file tell.
+func (n nodeLocation) settings(a *cli.App) (server.Config, error) {
+	byFlags := n.dataDir != "" || n.credentialsDir != ""
+	if !byFlags {
+		n.config = cmp.Or(n.config, defaultSettings(a))
+	}
+	cfg, err := readSettings(n.config, a.Env)
+	if err != nil {
+		return cfg, err
+	}
+	cfg.DataDir = cmp.Or(n.dataDir, cfg.DataDir)
+	cfg.CredentialsDir = cmp.Or(n.credentialsDir, cfg.CredentialsDir)
+	cfg.APIPlaintext = cfg.APIPlaintext || n.plaintext
+	const try = "for a node from `init --dir DIR`, add --config DIR/sealane.yaml; " +
+		"for a node with its settings as flags, repeat its --data-dir and --tls-ca"
+	switch {
+	case cfg.CredentialsDir == "" && cfg.DataDir == "":
+		err = errors.New("config is missing: the settings of a node on this host")
+	case cfg.AuthConfig == "" && !byFlags:
+		err = errors.New("this node has no auth-config, so it needs no key")
+	default:
+		return cfg, nil
+	}
+	return cfg, &cli.UsageError{Err: err, Try: try}
 }
 
 // ownClientPort returns the address and TLS settings with which a command reaches the node on its own host. It uses a
