@@ -125,7 +125,7 @@ func TestHelmChart(t *testing.T) {
 	s.killAll()
 
 	// With four pods, no single one has every shard.
-	job, _ := render(t, "recover.yaml", "dataDir: restored\nrecover: {pod: sealane-1, allowLostShards: true}")
+	job, _ := render(t, "recover.yaml", "dataDir: restored\nrecover: {pod: sealane-1, allowLostShards: true, acceptLoss: true}")
 	for _, c := range job {
 		output(t, realnode.Command(t, s.localize(pod(1), c.Args)...))
 	}

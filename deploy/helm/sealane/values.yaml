@@ -107,6 +107,7 @@ recover:
   # The job restores from this directory of the same volume,
   fromDataDir: data
   allowLostShards: false
+  acceptLoss: false # of damaged files, or of a log from an entry that cannot be applied
   # or from a backup at a path in another volume claim,
   backupClaim: ""
   backupPath: ""

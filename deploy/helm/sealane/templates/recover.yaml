@@ -31,6 +31,9 @@ spec:
             - {{ $backup }}
             - --from-data-dir=/var/lib/sealane/{{ .Values.recover.fromDataDir }}
             - --allow-lost-shards={{ .Values.recover.allowLostShards }}
+            {{- if .Values.recover.acceptLoss }}
+            - --accept-loss
+            {{- end }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/sealane}
       {{- end }}
