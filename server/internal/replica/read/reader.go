@@ -114,7 +114,7 @@ func (rd *Reader) lastView(ctx context.Context, sh *group.Shard, w Need, failure
 	}
 	v, _, err := rd.nearestView(ctx, sh, Need{})
 	if err != nil {
-		return nil, failure
+		return nil, err
 	}
 	if v.Applied < w.Index {
 		v.Close()
