@@ -11,6 +11,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strings"
+	"sync/atomic"
 )
 
 // Panic is a recovered panic.
@@ -19,18 +20,47 @@ type Panic struct {
 	Stack string
 	// Origin is the innermost function of this module that was running, such as "storage.(*Batch).Get".
 	Origin string
+
+	reported atomic.Bool
 }
 
 func (p *Panic) Error() string { return fmt.Sprintf("panic in %s: %v", p.Origin, p.Value) }
 
+// Raise continues the panic on the calling goroutine, with its first stack and origin. It does nothing if p is nil.
+func (p *Panic) Raise() {
+	if p != nil {
+		panic(raised{p})
+	}
+}
+
+// raised is the value of a continued panic. If nothing recovers it, the runtime prints its text.
+type raised struct{ first *Panic }
+
+func (r raised) Error() string { return r.first.Error() + "\n" + r.first.Stack }
+
+// ErrConfined stands for a panic in what clients can read. The panic's own text may hold secrets.
+var ErrConfined = errors.New("an internal error; the node's log has the details")
+
 // Catch returns the error of work, or a *Panic if work panics.
 func Catch(work func() error) (err error) {
+	if p := catch(func() { err = work() }); p != nil {
+		return p
+	}
+	return err
+}
+
+func catch(work func()) (p *Panic) {
 	defer func() {
-		if value := recover(); value != nil {
-			err = &Panic{Value: value, Stack: string(debug.Stack()), Origin: origin()}
+		switch value := recover().(type) {
+		case nil:
+		case raised:
+			p = value.first
+		default:
+			p = &Panic{Value: value, Stack: string(debug.Stack()), Origin: origin()}
 		}
 	}()
-	return work()
+	work()
+	return nil
 }
 
 const module = "github.com/sealane/sealane/"
@@ -69,6 +99,9 @@ func InStorage(err error) bool {
 
 // Message is the message of the line that Log writes.
 const Message = "an internal error was confined"
+
+// FatalMessage is the message of the line about a recovered panic that is not [Confinable].
+const FatalMessage = "an internal error cannot be confined"
 
 // Log writes an error to the log, with its stack if it is a panic. work says what has failed, such as "send".
 func Log(log *slog.Logger, work string, err error, attrs ...any) {
