@@ -106,6 +106,7 @@ func (rc *reservedConn) overHTTP1(ctx context.Context, b *scratch, payload []byt
 	if rest != nil {
 		rc.awaitUpload(rest, s)
 	}
+	s.helpers.Wait()
 	// The connection cannot be reused if ctx has ended, because hangUp has closed it or soon will. Nor can it be reused
 	// after an incomplete request, part of which may still be in transit.
 	ctxEnded := !stop()
@@ -211,21 +212,27 @@ func (w *wire) send(b *scratch, payload []byte, s *sendState) (<-chan struct{}, 
 		return nil, nil
 	}
 	rest := make(chan struct{})
-	go w.sendRest(payload[n:], s, rest)
+	s.helpers.Go(func() { w.sendRest(payload[n:], s, rest) })
 	return rest, nil
 }
 
 func (w *wire) sendRest(payload []byte, s *sendState, ended chan<- struct{}) {
 	defer close(ended)
+	complete := false
+	defer func() {
+		if !complete { // a write has failed or panicked
+			w.shortenReadWait()
+		}
+	}()
 	for len(payload) > 0 {
 		piece := payload[:min(len(payload), pieceBytes)]
 		payload = payload[len(piece):]
 		s.body.Reset(payload)
 		if _, err := w.Write(piece); err != nil {
-			w.shortenReadWait()
 			return
 		}
 	}
+	complete = true
 }
 
 // shortenReadWait limits further reading to lateResponseWait. It is for data that should have arrived already: a
@@ -255,10 +262,11 @@ func (b *scratch) readResponse(s *sendState, unsent error) (*http.Response, erro
 // read. The result says whether the body ended within the byte limit and soon after the upload.
 func (w *wire) drainDuringUpload(answer io.Reader, most int, written <-chan struct{}) bool {
 	ended := make(chan bool, 1)
-	go func() {
+	w.current.Load().helpers.Go(func() {
+		defer close(ended)
 		n, err := io.Copy(io.Discard, io.LimitReader(answer, int64(most)+1))
 		ended <- err == nil && n <= int64(most)
-	}()
+	})
 	<-written
 	w.shortenReadWait()
 	return <-ended && w.raw.SetReadDeadline(time.Time{}) == nil

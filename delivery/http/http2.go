@@ -11,6 +11,7 @@ import (
 
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/delivery/http/internal/h2"
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/policy"
 )
 
@@ -104,6 +105,9 @@ func (rc *reservedConn) classifyStreamResponse(
 // streamFailed returns the outcome of an HTTP/2 request that was begun and has no usable response: NOT_PUBLISHED if the
 // server said that it did not process the request, and otherwise UNKNOWN.
 func (rc *reservedConn) streamFailed(ctx context.Context, err error) delivery.Outcome {
+	if p, ok := errors.AsType[*bug.Panic](err); ok {
+		p.Raise() // a goroutine of the connection has panicked
+	}
 	reset, wasReset := errors.AsType[*h2.ResetError](err)
 	away, unprocessed := errors.AsType[*h2.GoAwayError](err)
 	switch {

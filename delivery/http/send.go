@@ -12,6 +12,25 @@ import (
 
 // Send implements delivery.Conn. It makes at most one request.
 func (rc *reservedConn) Send(ctx context.Context, r *delivery.Request, gate delivery.Gate) delivery.Outcome {
+	returned := false
+	defer func() {
+		if !returned {
+			rc.abort()
+		}
+	}()
+	out := rc.send(ctx, r, gate)
+	returned = true
+	return out
+}
+
+// abort closes the connection after a panic, also for the other requests on it, because half a frame may be written.
+func (rc *reservedConn) abort() {
+	rc.wire.discardUnsent()
+	rc.wire.hangUp()
+	rc.discard()
+}
+
+func (rc *reservedConn) send(ctx context.Context, r *delivery.Request, gate delivery.Gate) delivery.Outcome {
 	if rc.spent || rc.released {
 		return rc.result(classifyMisuse(), nil)
 	}

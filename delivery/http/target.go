@@ -235,15 +235,21 @@ func (t *Target) Connect(ctx context.Context) (delivery.Conn, error) {
 	if err := t.takeSlot(); err != nil {
 		return nil, err
 	}
+	dialled := false
+	defer func() {
+		if !dialled { // the dial has failed or panicked
+			t.answering.Store(false)
+			t.mu.Lock()
+			t.open--
+			t.mu.Unlock()
+			t.a.open.Add(-1)
+		}
+	}()
 	c, err := t.dial(ctx, s)
 	if err != nil {
-		t.answering.Store(false)
-		t.mu.Lock()
-		t.open--
-		t.mu.Unlock()
-		t.a.open.Add(-1)
 		return nil, err
 	}
+	dialled = true
 	t.offer(c)
 	return &reservedConn{conn: c, token: bearer}, nil
 }

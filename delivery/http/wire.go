@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/internal/bug"
 )
 
 // wire is the connection that HTTP/1 requests are written to. It sits above TLS, so it sees each request as plaintext.
@@ -123,6 +124,8 @@ var errIdleClosed = errors.New("the peer closed the connection while it was idle
 // UNKNOWN. The writer can race with a caller that gives up, so transitions use compare-and-swap: phase moves from
 // waiting to exactly one of begun and aborted, and end moves from endOpen to exactly one of endSent and endCut.
 type sendState struct {
+	helpers bug.Group // the goroutines that write a long HTTP/1 request and read its early response
+
 	gate     delivery.Gate
 	now      func() time.Time
 	body     *bytes.Reader // the payload not yet passed to Write; used only by the writing goroutine

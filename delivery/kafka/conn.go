@@ -66,7 +66,9 @@ func (t *target) dial(ctx context.Context, l *session.Link, address string) (*co
 	ended, end := context.WithCancelCause(context.Background())
 	c := &conn{Conn: socket, remote: socket.RemoteAddr().String(), frames: make(chan []byte, 1), ended: ended}
 	go func() {
-		end(c.read())
+		if err := l.Confine(func() { end(c.read()) }); err != nil {
+			end(err)
+		}
 		c.Close()
 		close(c.frames)
 	}()

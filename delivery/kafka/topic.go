@@ -130,7 +130,10 @@ func (s *topic) eachLeader(fn func(address string, b *leader) error) error {
 	var all errgroup.Group
 	all.SetLimit(16)
 	for address, b := range s.leaders {
-		all.Go(func() error { return fn(address, b) })
+		all.Go(func() (err error) {
+			panicked := s.link.Confine(func() { err = fn(address, b) })
+			return cmp.Or(panicked, err)
+		})
 	}
 	return all.Wait()
 }

@@ -91,8 +91,10 @@ func (s *stream) connect(ctx context.Context) error {
 		nats.SkipHostLookup(),
 		nats.IgnoreDiscoveredServers(),
 		nats.NoReconnect(),
-		nats.ClosedHandler(s.closed),
-		nats.ErrorHandler(s.failed),
+		nats.ClosedHandler(func(c *nats.Conn) { _ = s.link.Confine(func() { s.closed(c) }) }),
+		nats.ErrorHandler(func(c *nats.Conn, to *nats.Subscription, err error) {
+			_ = s.link.Confine(func() { s.failed(c, to, err) })
+		}),
 		nats.LameDuckModeHandler(func(*nats.Conn) { s.link.Invalidate() }),
 	)
 	switch {

@@ -69,7 +69,8 @@ func (t *target) open(ctx context.Context, l *session.Link) (session.Session, er
 	if err := s.connect(ctx); err != nil {
 		return nil, err
 	}
-	if _, err := s.conn.Subscribe(s.inbox+"*", s.acknowledged); err != nil {
+	onReply := func(m *nats.Msg) { _ = s.link.Confine(func() { s.acknowledged(m) }) }
+	if _, err := s.conn.Subscribe(s.inbox+"*", onReply); err != nil {
 		return nil, err
 	}
 	if err := s.describe(ctx); errors.Is(err, errForbidden) {

@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -57,11 +58,12 @@ func connect(ctx context.Context, l *session.Link, address string, as login) (*s
 	// connection is noticed before an entry is written to it.
 	replies, out := io.Pipe()
 	go func() {
-		_, err := io.Copy(out, session.CheckLines(socket, replyLimits()))
+		var err error
+		panicked := l.Confine(func() { _, err = io.Copy(out, session.CheckLines(socket, replyLimits())) })
 		if s.endsSession.Load() {
 			l.Invalidate()
 		}
-		out.CloseWithError(err)
+		out.CloseWithError(cmp.Or(panicked, err))
 	}()
 	dial := session.Once(pipedConn{socket, replies})
 	const noDeadline = -2

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/delivery/internal/session"
+	"github.com/sealane/sealane/internal/bug"
 )
 
 // noHistory is the history of a server whose INFO is unavailable or has no replication ID.
@@ -102,7 +103,7 @@ func (s *stream) askReplicas(ctx context.Context, addresses []string) []info {
 	ctx, cancel := context.WithTimeout(ctx, replicaQueryTime)
 	defer cancel()
 	answers := make([]info, len(addresses))
-	var wg sync.WaitGroup
+	var wg bug.Group
 	for i, address := range addresses {
 		wg.Go(func() {
 			if c, err := connect(ctx, s.link, address, s.login()); err == nil {

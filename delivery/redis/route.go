@@ -150,12 +150,12 @@ func (s *stream) watch() {
 	if s.Sentinel == nil || s.watching.Swap(true) {
 		return
 	}
-	go func() {
+	go s.link.Confine(func() {
 		defer s.watching.Store(false)
-		ctx, cancel := context.WithTimeout(context.Background(), watchTimeout)
+		ctx, cancel := context.WithTimeout(s.link.Background(), watchTimeout)
 		defer cancel()
 		if address, err := s.askSentinels(ctx); err == nil && address != s.primary.address {
 			s.link.Invalidate()
 		}
-	}()
+	})
 }

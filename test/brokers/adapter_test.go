@@ -16,6 +16,7 @@ import (
 	tokafka "github.com/sealane/sealane/delivery/kafka"
 	tonats "github.com/sealane/sealane/delivery/nats"
 	toredis "github.com/sealane/sealane/delivery/redis"
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/policy"
 )
@@ -177,5 +178,30 @@ func TestServerAnnouncesAHugeResponse(t *testing.T) {
 		tonats.Open(loopback(), tonats.Spec{Stream: "S", Servers: []string{serve(greeting, "PONG\r\n", "MSG a 1 999999999999999\r\nx")}}),
 	} {
 		newSender(t, target).wantRefusal("HANDSHAKE")
+	}
+}
+
+// All drivers but gRPC's ask the gate on the goroutine of their queue.
+func TestPanicReachesTheSenderAndEndsTheSession(t *testing.T) {
+	t.Parallel()
+	for kind, start := range starters {
+		t.Run(kind, func(t *testing.T) {
+			b := start(t, false)
+			s := newSender(t, b.open(newProxy(t, b).network()))
+			bugs := bug.Handler(func(string, error, ...any) {})
+			conn, err := s.Target.Connect(bug.WithHandler(t.Context(), bugs))
+			if err != nil {
+				t.Fatal(err)
+			}
+			gate := func() error { panic(bug.ErrPlanted) }
+			if bugs.Run(bug.Send, func() { conn.Send(t.Context(), deliverytest.Message(), gate) }) == nil {
+				t.Error("Send has returned")
+			}
+			conn.Release()
+			if open := s.Target.Stats().Open; open != 0 {
+				t.Errorf("the target keeps %d sessions", open)
+			}
+			s.admit("next", 1).want("PUBLISHED OK")
+		})
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/dialtrace"
 )
 
@@ -152,8 +153,11 @@ func firstLink(
 		go func() {
 			ctx, cancel := context.WithTimeout(ctx, limit)
 			defer cancel()
-			l, f := try(ctx, addr)
-			results <- result{l, f}
+			var r result
+			if bug.HandlerOf(ctx).Run(bug.Send, func() { r.link, r.failed = try(ctx, addr) }) != nil {
+				r.failed = DialError(bug.ErrConfined)
+			}
+			results <- r
 		}()
 	}
 	second := time.After(headStart)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/internal/bug"
 )
 
 // proxiedLookupTimeout limits the DNS lookup in GuardProxied. It is short because a node behind a proxy may have no
@@ -66,7 +67,9 @@ func (d *Dialer) tunnel(ctx context.Context, hostPort string, config *tls.Config
 	defer giveUp(nil)
 	stop := context.AfterFunc(waiting, func() { raw.Close() })
 	proxyCheck := time.AfterFunc(proxyCheckTime, func() {
-		if d.proxyHangs(waiting) {
+		hangs := false
+		bug.HandlerOf(ctx).Run(bug.Send, func() { hangs = d.proxyHangs(waiting) })
+		if hangs {
 			giveUp(fmt.Errorf("it takes connections and answers nothing: %w", errProxyDown))
 		}
 	})

@@ -116,6 +116,17 @@ func (a *Attempt) abandon(class string, err error) {
 	})
 }
 
+// failWithPanic makes Send raise the session's panic, unless the attempt has an outcome.
+func (a *Attempt) failWithPanic() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !a.settled {
+		a.settled = true
+		a.outcome.SideEffect = policy.Unknown
+		close(a.done)
+	}
+}
+
 func (a *Attempt) begun() bool { return !a.outcome.Evidence.FirstByteAt.IsZero() }
 
 func (a *Attempt) unsent(class, detail string) {
@@ -126,7 +137,6 @@ func (a *Attempt) settle(v Verdict) {
 	if a.settled {
 		return
 	}
-	a.settled = true
 	if v.Shared || v.SideEffect == policy.NotPublished && v.Disposition == policy.LaneUnavailable {
 		// End the session, so that the lane must connect again. That rereads the secrets and checks the topic or
 		// stream, and a failure there uses up no attempt of any message.
@@ -162,5 +172,6 @@ func (a *Attempt) settle(v Verdict) {
 	default:
 		e.Statement = delivery.StatementNone
 	}
+	a.settled = true // last, so that a panic above leaves the attempt to be settled again
 	close(a.done)
 }

@@ -46,13 +46,19 @@ func (c *conn) Send(ctx context.Context, r *delivery.Request, gate delivery.Gate
 	case ctx.Err() != nil:
 		a.unsent(ClassTimeout, ctx.Err().Error())
 	default:
-		c.link.session.Start(ctx, a)
+		if c.link.Confine(func() { c.link.session.Start(ctx, a) }) != nil {
+			a.failWithPanic()
+		}
 	}
 	c.spent = true
 	select {
 	case <-a.done:
 	case <-ctx.Done():
 		a.abandon(ClassTimeout, ctx.Err())
+	}
+	if p := c.link.panicked.Load(); p != nil && a.outcome.SideEffect == policy.Unknown {
+		c.link.close() // the goroutine that has panicked may not have closed every socket yet
+		p.Raise()
 	}
 	return a.outcome
 }

@@ -2,6 +2,7 @@ package session
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	"github.com/sealane/sealane/delivery/endpoint"
 	"github.com/sealane/sealane/delivery/internal/egress"
 	"github.com/sealane/sealane/delivery/internal/redact"
+	"github.com/sealane/sealane/internal/bug"
 )
 
 // Link owns the sockets and secrets of one session.
@@ -37,6 +39,8 @@ type Link struct {
 	claims         atomic.Int64 // number of connections that attempts have reserved on this session
 	invalid        atomic.Bool
 	failureCounted atomic.Bool // a shared failure has been counted against the circuit
+	bugs           bug.Handler
+	panicked       atomic.Pointer[bug.Panic] // the panic that has ended the session
 
 	mu      sync.Mutex
 	hidden  redact.Patterns
@@ -50,6 +54,21 @@ type Link struct {
 
 // Invalidate stops the session from sending further requests. Requests in flight may still get their responses.
 func (l *Link) Invalidate() { l.invalid.Store(true) }
+
+// Confine runs the work of a goroutine that the driver or its library has started. If work panics, the session is
+// closed, the attempts that are left without a response fail with that panic, and Confine returns bug.ErrConfined.
+func (l *Link) Confine(work func()) error {
+	p := l.bugs.Run(bug.Send, work)
+	if p == nil {
+		return nil
+	}
+	l.panicked.Store(p)
+	l.close()
+	return bug.ErrConfined
+}
+
+// Background returns the context for the session's work that no caller waits for.
+func (l *Link) Background() context.Context { return bug.WithHandler(context.Background(), l.bugs) }
 
 // Valid reports whether requests may still be sent.
 func (l *Link) Valid() bool { return !l.invalid.Load() }

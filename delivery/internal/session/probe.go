@@ -12,6 +12,7 @@ import (
 
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/delivery/endpoint"
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/policy"
 )
 
@@ -54,7 +55,7 @@ func (t *Target) ProbeAttempts(
 	switch {
 	case err != nil:
 		// Find may still be blocked on the session's sockets, which are closed only when the session ends.
-		if ctx.Err() != nil {
+		if ctx.Err() != nil || errors.Is(err, bug.ErrConfined) {
 			l.Invalidate()
 		}
 		if f, ok := errors.AsType[*delivery.ConnectError](err); ok {

@@ -37,7 +37,21 @@ func (q *Queue) Add(a *Attempt) {
 func (q *Queue) run() {
 	runtime.Gosched() // attempts are admitted in groups, so let the other senders join this batch
 	for batch := q.next(); len(batch) > 0; batch = q.next() {
-		q.Flush(batch)
+		q.flush(batch)
+	}
+}
+
+// flush sends a batch. A panic fails all its attempts, since any of them may be the cause. If those that were not
+// written counted as unsent, they would be repeated at once and without end.
+func (q *Queue) flush(batch []*Attempt) {
+	link := batch[0].link
+	if link.Confine(func() { q.Flush(batch) }) == nil {
+		return
+	}
+	for _, a := range batch {
+		if a != nil { // BeginAll clears the places of the attempts that it removes
+			a.failWithPanic()
+		}
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/delivery/endpoint"
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/policy"
 )
 
@@ -71,13 +72,13 @@ type Successor interface {
 	Continues(identity, mark string) bool
 }
 
-// await runs fn, and stops waiting for it when ctx ends.
+// await runs fn, and stops waiting for it when ctx ends. If fn panics, the error is bug.ErrConfined.
 func await[T any](ctx context.Context, fn func() (T, error)) (zero T, _ error) {
 	var result T
 	done := make(chan error, 1)
 	go func() {
-		var err error
-		result, err = fn()
+		err := bug.ErrConfined
+		bug.HandlerOf(ctx).Run(bug.Send, func() { result, err = fn() })
 		done <- err
 	}()
 	select {

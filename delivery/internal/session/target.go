@@ -10,6 +10,7 @@ import (
 
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/delivery/internal/egress"
+	"github.com/sealane/sealane/internal/bug"
 )
 
 const (
@@ -96,9 +97,9 @@ func (t *Target) verifySoon() {
 	}
 	go func() {
 		defer func() { <-t.openLock }()
-		ctx, cancel := context.WithTimeout(context.Background(), verifyTimeout)
-		defer cancel()
 		if l, _ := t.acquire(); l != nil {
+			ctx, cancel := context.WithTimeout(l.Background(), verifyTimeout)
+			defer cancel()
 			t.verify(ctx, l)
 			t.release(l)
 		}
@@ -140,6 +141,7 @@ func (t *Target) newLink(ctx context.Context, inspecting bool) (*Link, error) {
 		Inspecting: inspecting,
 		target:     t,
 		users:      1,
+		bugs:       bug.HandlerOf(ctx),
 		dialer: egress.Dialer{
 			AllowPrivate:  n.AllowPrivate,
 			AllowLoopback: n.AllowLoopback,

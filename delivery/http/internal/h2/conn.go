@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/net/http2"
+
+	"github.com/sealane/sealane/internal/bug"
 )
 
 const (
@@ -60,6 +62,7 @@ type Options struct {
 // for concurrent use.
 type Conn struct {
 	opt    Options
+	bugs   bug.Handler
 	socket net.Conn
 	writer chan struct{} // a context-aware mutex, held while writing to the socket
 
@@ -102,6 +105,7 @@ type settings struct {
 func New(ctx context.Context, socket net.Conn, o Options) (*Conn, error) {
 	c := &Conn{
 		opt:     o,
+		bugs:    bug.HandlerOf(ctx),
 		socket:  socket,
 		writer:  make(chan struct{}, 1),
 		streams: map[uint32]*Stream{},
@@ -118,8 +122,17 @@ func New(ctx context.Context, socket net.Conn, o Options) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	go r.run()
+	go c.confine(r.run)
 	return c, nil
+}
+
+// confine runs a goroutine of the connection. A panic ends the connection, and becomes the error of its requests.
+func (c *Conn) confine(work func()) {
+	if p := c.bugs.Run(bug.Send, work); p != nil {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.end(p)
+	}
 }
 
 // Reserve reserves a stream for one request, which Open uses or Release returns. It returns false if the connection is

@@ -64,35 +64,40 @@ func (r *reader) handshake() error {
 
 // run reads and handles frames until the connection ends.
 func (r *reader) run() {
-	c := r.c
 	for closed := false; !closed; {
-		f, err := r.framer.ReadFrame()
-		c.mu.Lock()
-		if broken, ok := errors.AsType[http2.StreamError](err); ok {
-			err = nil
-			if s := c.streams[broken.StreamID]; s != nil {
-				s.fail(broken)
-			}
-		} else if err == nil {
-			c.quietSince = time.Time{}
-			c.pingedAt = time.Time{}
-			err = c.onFrame(f)
-		}
-		switch {
-		case err == nil:
-		// Report the GOAWAY's error code: nginx gives no other sign that a request header was too long.
-		case c.goAway != nil && c.goAway.Code != http2.ErrCodeNo:
-			c.end(fmt.Errorf("%w after %s", ErrLost, c.goAway.Error()))
-		case c.writeErr != nil:
-			c.end(c.writeErr)
-		case r.lost:
-			c.end(fmt.Errorf("%w: %w", ErrLost, err))
-		default:
-			c.end(err)
-		}
-		closed = c.closed
-		c.mu.Unlock()
+		closed = r.readFrame()
 	}
+}
+
+// readFrame handles the next frame, and reports whether the connection has ended.
+func (r *reader) readFrame() (closed bool) {
+	c := r.c
+	f, err := r.framer.ReadFrame()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if broken, ok := errors.AsType[http2.StreamError](err); ok {
+		err = nil
+		if s := c.streams[broken.StreamID]; s != nil {
+			s.fail(broken)
+		}
+	} else if err == nil {
+		c.quietSince = time.Time{}
+		c.pingedAt = time.Time{}
+		err = c.onFrame(f)
+	}
+	switch {
+	case err == nil:
+	// Report the GOAWAY's error code: nginx gives no other sign that a request header was too long.
+	case c.goAway != nil && c.goAway.Code != http2.ErrCodeNo:
+		c.end(fmt.Errorf("%w after %s", ErrLost, c.goAway.Error()))
+	case c.writeErr != nil:
+		c.end(c.writeErr)
+	case r.lost:
+		c.end(fmt.Errorf("%w: %w", ErrLost, err))
+	default:
+		c.end(err)
+	}
+	return c.closed
 }
 
 // The methods below require the connection's mu to be held. An error that they return ends the connection.

@@ -52,22 +52,8 @@ func (c *Conn) releaseWriter() { <-c.writer }
 func (s *Stream) send(ctx context.Context, head *Head) {
 	c := s.c
 	buffer := buffers.Get().(*[]byte)
-	b := append((*buffer)[:0], c.control...)
-	controlBytes := len(b)
-	c.control = nil
-	if head != nil {
-		b = appendHead(b, s.id, head.block, c.peer.shrinkTable, len(s.rest) == 0)
-		c.peer.shrinkTable = false
-	}
-	n := max(min(int64(len(s.rest)), s.window, c.window, writeBytes), 0)
-	s.window -= n
-	c.window -= n
-	s.setUploading(s.large && int64(len(s.rest))-n > c.window)
-	if n > 0 && c.window == 0 {
-		c.fullSince = c.opt.Now()
-	}
-	c.mu.Unlock()
-
+	controlBytes := len(c.control)
+	b, n := s.prepareWrite((*buffer)[:0], head)
 	b = appendData(b, s.id, s.rest[:n], int(n) == len(s.rest))
 	s.rest = s.rest[n:]
 	s.LastBegun = len(s.rest) == 0
@@ -80,6 +66,26 @@ func (s *Stream) send(ctx context.Context, head *Head) {
 	if cap(b) <= 4*writeBytes {
 		buffers.Put(buffer)
 	}
+}
+
+// prepareWrite appends the control frames and the headers to b, and takes n bytes from the windows. It unlocks mu.
+func (s *Stream) prepareWrite(b []byte, head *Head) (_ []byte, n int64) {
+	c := s.c
+	defer c.mu.Unlock()
+	b = append(b, c.control...)
+	c.control = nil
+	if head != nil {
+		b = appendHead(b, s.id, head.block, c.peer.shrinkTable, len(s.rest) == 0)
+		c.peer.shrinkTable = false
+	}
+	n = max(min(int64(len(s.rest)), s.window, c.window, writeBytes), 0)
+	s.window -= n
+	c.window -= n
+	s.setUploading(s.large && int64(len(s.rest))-n > c.window)
+	if n > 0 && c.window == 0 {
+		c.fullSince = c.opt.Now()
+	}
+	return b, n
 }
 
 // write writes p to the socket, and returns soon after ctx ends. The caller must have called takeWriter.
@@ -123,7 +129,7 @@ func (c *Conn) queueControl(kind http2.FrameType, flags http2.Flags, stream uint
 	c.control = append(appendFrame(c.control, kind, flags, stream, len(payload)), payload...)
 	if !c.flushing {
 		c.flushing = true
-		go c.flush()
+		go c.confine(c.flush)
 	}
 }
 
