@@ -70,10 +70,7 @@ func (h *Host) releaseClaim(c *claim) {
 // releaseResources releases a claim's connection, permits and payload budget, and pokes the lane so that they are used
 // again.
 func (h *Host) releaseResources(c *claim) {
-	if c.conn != nil {
-		c.conn.Release()
-		c.conn = nil
-	}
+	c.releaseConn()
 	c.opened.users--
 	c.opened.usedAt = h.mono
 	t := c.target
@@ -87,6 +84,14 @@ func (h *Host) releaseResources(c *claim) {
 	h.sending--
 	if h.lanes[t.lane.id] == t.lane {
 		h.pokeLane(t.lane)
+	}
+}
+
+// releaseConn releases the claim's connection, if it still has one.
+func (c *claim) releaseConn() {
+	if conn := c.conn; conn != nil {
+		c.conn = nil
+		conn.Release()
 	}
 }
 

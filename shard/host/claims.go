@@ -37,6 +37,7 @@ type claim struct {
 	sample        bool
 	quietLane     bool   // the attempt is a trial, and no new message had become due since the previous trial
 	refusedBefore bool   // the receiver has refused an earlier attempt of the generation
+	inherited     bool   // the claim was made before the loop failed; see restart
 	term          uint64 // the term in which the claim was made
 
 	admit     shard.Admit
@@ -63,7 +64,7 @@ func (c *claim) key() attemptKey {
 // outcomeClass returns the class in which an outcome of the claim is proposed.
 func (c *claim) outcomeClass(o *shard.Outcome) Class {
 	switch {
-	case c.awaited(o):
+	case c.inherited || c.awaited(o):
 		return ClassEngine
 	case c.host.opt.DeferOutcomes && c.retriedIfLost():
 		return ClassDeferred
@@ -246,24 +247,24 @@ func (h *Host) claimItem(it *item) (*claim, Why, time.Duration) {
 		due:    it.due,
 	}
 	if !h.renderDelivery(c) {
-		conn.Release()
+		h.dialer.releaseInHand()
 		opened.users--
 		return nil, WhySending, never // the item was gone, or is pinned to another version
 	}
 	if t.lane.tooLarge(c.size) {
-		conn.Release()
+		h.dialer.releaseInHand()
 		opened.users--
 		return nil, WhyMaxInFlight, never
 	}
 	if !h.opt.Payloads.allows(t.lane, c.size) {
-		conn.Release()
+		h.dialer.releaseInHand()
 		opened.users--
 		t.lane.waitingSize = c.size
 		return nil, WhyMaxInFlight, h.mono + payloadRetry
 	}
 	c.addAdapterFields()
 	if h.failed != nil {
-		conn.Release()
+		h.dialer.releaseInHand()
 		opened.users--
 		return nil, WhyFailed, never // the earlier attempts could not be read
 	}
@@ -276,6 +277,7 @@ func (h *Host) claimItem(it *item) (*claim, Why, time.Duration) {
 // takePermits marks the item as claimed, and charges the claim to the limits of its target, lane, namespace and shard.
 func (h *Host) takePermits(c *claim) {
 	c.item.claim = c
+	h.dialer.inHand = nil
 	t := c.target
 	t.inFlight++
 	t.claimed++

@@ -1,8 +1,10 @@
 package host
 
 import (
+	"context"
 	"time"
 
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/shard"
 )
@@ -17,6 +19,19 @@ type openedTarget struct {
 	usedAt  time.Duration // mono time of the last use
 
 	credentials uint64 // the newer version that supplies the credentials; 0 if this version uses its own
+}
+
+// errAdapterPanic is the result of a dial, a health check or a probe that has panicked.
+var errAdapterPanic = &ConnectFailure{Class: ruleSendPanic, Detail: bug.ErrConfined.Error()}
+
+// panics makes a call of the adapter outside the loop, and reports whether a panic was confined to that call.
+func (c *openedTarget) panics(ctx context.Context, call func()) bool {
+	bugs := bug.HandlerOf(ctx)
+	p := bugs.Catch(call)
+	if p != nil {
+		bugs.Report(bug.Send, p, "namespace", c.dest.Namespace, "destination", c.dest.Name)
+	}
+	return p != nil
 }
 
 // dialState is the dialer's state for one target. The dialer makes one connection at a time, with backoff, until one

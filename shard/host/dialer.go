@@ -32,6 +32,9 @@ type dialer struct {
 	waiting      [2][]*target        // the queues for a slot, the longest wait first
 	offered      [2]map[*target]bool // targets with a reserved slot, by the queue that they came from
 	busy         busyLog
+	// inHand is the connection that the loop has taken and not yet given to a claim or a target. A panic would
+	// otherwise leak it.
+	inHand Conn
 }
 
 // dialOwner is what the dialer needs from the Host. The dialer calls it only on the loop.
@@ -64,6 +67,7 @@ func (d *dialer) reserve(t *target, c *openedTarget) Conn {
 	for i, r := range t.ready {
 		if r.opened == c {
 			t.ready = slices.Delete(t.ready, i, i+1)
+			d.inHand = r.conn
 			return r.conn
 		}
 	}
@@ -85,14 +89,23 @@ func (d *dialer) idleConn(t *target, c *openedTarget) (Conn, bool) {
 	if !ok {
 		return nil, false
 	}
+	d.inHand = conn
 	if err := d.owner.checkIdentity(t, c, conn); err != nil {
-		conn.Release()
+		d.releaseInHand()
 		return nil, false // the next dial reports the error
 	}
 	c.users++
 	t.readiness = lane.Ready
 	t.blockedBy = nil
 	return conn, true
+}
+
+// releaseInHand releases the connection that the loop has just taken, if there is one.
+func (d *dialer) releaseInHand() {
+	if conn := d.inHand; conn != nil {
+		d.inHand = nil
+		conn.Release()
+	}
 }
 
 // dial makes connections in the background: one while the target is not READY, its last dial failed or its circuit is
@@ -125,7 +138,11 @@ func (d *dialer) dialOne(t *target, c *openedTarget) {
 	c.users++
 	d.running.Go(func() {
 		ctx, cancel := context.WithTimeout(d.base, connectTimeout)
-		conn, err := c.adapter.Connect(ctx)
+		var conn Conn
+		var err error
+		if c.panics(ctx, func() { conn, err = c.adapter.Connect(ctx) }) {
+			err = errAdapterPanic
+		}
 		cancel()
 		queued := d.inbox.put(message{call: func() { d.dialled(t, c, fresh, conn, err) }})
 		if !queued && err == nil {
@@ -149,8 +166,9 @@ func (d *dialer) dialled(t *target, c *openedTarget, fresh bool, conn Conn, err 
 		d.failed(t, err)
 		return
 	}
+	d.inHand = conn
 	if err := d.owner.checkIdentity(t, c, conn); err != nil {
-		conn.Release()
+		d.releaseInHand()
 		c.users--
 		d.failed(t, err)
 		return
@@ -161,6 +179,7 @@ func (d *dialer) dialled(t *target, c *openedTarget, fresh bool, conn Conn, err 
 	t.notBefore = 0
 	t.detail = ""
 	t.ready = append(t.ready, readyConn{opened: c, conn: conn})
+	d.inHand = nil
 	d.owner.poke(t)
 }
 
@@ -251,7 +270,10 @@ func (d *dialer) checkHealth(t *target, c *openedTarget, checker HealthChecker, 
 	c.users++
 	d.running.Go(func() {
 		ctx, cancel := context.WithTimeout(d.base, connectTimeout)
-		err := checker.CheckHealth(ctx)
+		var err error
+		if c.panics(ctx, func() { err = checker.CheckHealth(ctx) }) {
+			err = errAdapterPanic
+		}
 		cancel()
 		d.inbox.put(message{call: func() {
 			d.count(t, fresh, -1)

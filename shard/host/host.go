@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/shard"
@@ -29,7 +30,10 @@ var ErrStillSending = errors.New("host: requests are still running")
 type Host struct {
 	// The first group of fields is shared between goroutines.
 	opt             Options
+	bugs            bug.Handler // Options.Confined
 	inbox           inbox
+	halted          atomic.Bool   // the loop has failed, so the send gate is closed; see restart
+	requests        atomic.Int64  // requests that have not returned, counted apart from the loop's memory
 	term            atomic.Uint64 // the term in which requests may be sent; 0 when not leading
 	firstTerm       atomic.Uint64 // the first term that this Host has led; 0 if none
 	wantsWork       atomic.Bool   // the Host leads, so it takes all effects and accepts calls of Submit
@@ -51,7 +55,8 @@ type Host struct {
 	loopState
 	log       proposer
 	draining  bool          // Drain has been called
-	failed    error         // the error that has stopped the Host; see fail
+	failed    error         // the error that has ended the term; see fail
+	stopped   bool          // the Host does not start again after that error
 	version   rules.Version // the apply version as last read
 	watchAt   time.Duration // mono time of the next check for overdue requests
 	sweepAt   time.Duration // mono time of the next sweep for idle lanes and targets
@@ -87,6 +92,11 @@ type Host struct {
 	sharedLimit  *timeLimit            // the time limit of the requests that the loop is now starting
 	events       []*laneEvent          // lane events to be proposed in this turn
 
+	// The work in hand, which is kept here so that a panic loses none of it.
+	pending   []message                   // taken from the inbox and not yet handled
+	proposing func([]shard.Result, error) // answers the arrivals that are being passed to the log
+
+	restart  restart
 	recovery recovery
 	drains   []*drain
 }
@@ -129,13 +139,30 @@ func New(o Options) (*Host, error) {
 		opt:     o,
 		done:    make(chan struct{}),
 		senders: make(chan sendJob),
-		flight:  map[attemptKey]*claim{},
-		opened:  map[versionName]*openedTarget{},
+		bugs:    o.Confined,
 	}
 	h.inbox.wake = make(chan struct{}, 1)
-	h.base, h.stop = context.WithCancel(context.Background())
+	h.base, h.stop = context.WithCancel(bug.WithHandler(context.Background(), h.bugs))
 	h.stamper = o.Stamper
 	h.log = proposer{log: o.Log, inbox: &h.inbox}
+	h.dialer = dialer{
+		loop:    &h.loopState,
+		owner:   h,
+		inbox:   &h.inbox,
+		base:    h.base,
+		running: &h.background,
+		slots:   o.MaxConnecting,
+	}
+	h.initState()
+	go h.run()
+	return h, nil
+}
+
+// initState gives the loop an empty state, at its first start and after a failure.
+func (h *Host) initState() {
+	o := &h.opt
+	h.flight = map[attemptKey]*claim{}
+	h.opened = map[versionName]*openedTarget{}
 	deps := timerDeps{loop: &h.loopState, store: o.Store, log: h.log, fail: h.fail}
 	h.timers = newTimers(deps)
 	h.trimmer = trimmer{timerDeps: deps, scale: h.sweepScale}
@@ -148,17 +175,7 @@ func New(o Options) (*Host, error) {
 		maxHeld:   o.MaxHeldBytes,
 	}
 	h.settler = settler{loop: &h.loopState, log: h.log, follows: h.follows, settled: h.settled}
-	h.dialer = dialer{
-		loop:    &h.loopState,
-		owner:   h,
-		inbox:   &h.inbox,
-		base:    h.base,
-		running: &h.background,
-		slots:   o.MaxConnecting,
-	}
 	h.resetTermState()
-	go h.run()
-	return h, nil
 }
 
 // Lead tells the Host that this process leads the shard in term, and that the log is applied up to the start of that
@@ -276,16 +293,18 @@ func (h *Host) checkDrains() {
 // runOnLoop runs fn on the loop goroutine, and waits until fn has returned, the Host is closed or ctx ends.
 func (h *Host) runOnLoop(ctx context.Context, fn func()) error {
 	done := make(chan struct{})
+	err := errInterrupted
 	call := func() {
+		defer close(done)
 		fn()
-		close(done)
+		err = nil
 	}
 	if !h.inbox.put(message{call: call}) {
 		return ErrClosed
 	}
 	select {
 	case <-done:
-		return nil
+		return err
 	case <-h.done:
 		return ErrClosed
 	case <-ctx.Done():
@@ -339,19 +358,19 @@ func (h *Host) follows(r rules.Rule) bool {
 	return h.version.Has(r)
 }
 
-// fail stops the Host for good after the shard's state could not be read, because nothing can be decided without it.
-// fail ends the term at once, so a caller must expect the lanes, targets and windows to be gone. A nil error is
-// ignored.
+// fail ends the term after the shard's state could not be read, because nothing can be decided without it. A caller
+// must expect the lanes, targets and windows to be gone. If the error is a bug that can be confined, the Host halts at
+// the end of the turn, and otherwise it stops for good. A nil error is ignored.
 func (h *Host) fail(err error) {
 	if err == nil || h.failed != nil {
 		return
 	}
 	h.failed = err
-	h.term.Store(0)
-	h.endTerm()
-	if h.opt.Failed != nil {
-		h.opt.Failed(err)
+	h.halted.Store(true)
+	if h.bugs == nil || !bug.Confinable(err) {
+		h.stopForGood(err)
 	}
+	h.endTerm()
 }
 
 // SetShards replaces Options.Shards after shards were added to the cluster.

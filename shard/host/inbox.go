@@ -30,6 +30,9 @@ type droppedWork map[laneTarget]policy.Time
 // inbox carries messages to the loop. Appending never blocks.
 type inbox struct {
 	wake chan struct{} // wakes the loop; has capacity 1
+	// restarts counts the failures of the loop, which ignores the verdicts on its earlier proposals. Only the loop uses
+	// the count.
+	restarts uint64
 
 	mu       sync.Mutex
 	messages []message

@@ -37,13 +37,37 @@ func (s *loopState) monoTimeOf(t policy.Time) time.Duration {
 // observeClock records the shard clock that the result of a command has reported.
 func (s *loopState) observeClock(at policy.Time) { s.shardClock = max(s.shardClock, at) }
 
-// run is the loop goroutine. It takes a turn whenever the inbox has a message or a timer is due, until Close.
+// run is the loop goroutine.
 func (h *Host) run() {
 	defer close(h.done)
+	defer close(h.senders)
+	defer h.inbox.close()
+	for {
+		closing := h.base.Err() != nil
+		p := h.bugs.Catch(h.takeTurns)
+		if p == nil && !h.mustHalt() {
+			return
+		}
+		if !h.halt(p) || closing {
+			return
+		}
+		// A bug may strike a halted Host too, so even its next turn waits.
+		select {
+		case <-time.After(minProposePause):
+		case <-h.base.Done():
+		}
+	}
+}
+
+// mustHalt reports whether fail has recorded an error after which the Host starts again.
+func (h *Host) mustHalt() bool { return h.failed != nil && !h.stopped }
+
+// takeTurns takes a turn whenever the inbox has a message or a timer is due, until Close or until the Host must halt.
+func (h *Host) takeTurns() {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	var spare []message
-	for {
+	for !h.mustHalt() {
 		select {
 		case <-h.base.Done():
 			h.shutDown()
@@ -70,8 +94,8 @@ func (h *Host) run() {
 // shutDown ends the loop after the inbox has been closed. It releases every connection that no sender goroutine holds,
 // and proposes the remaining new messages so that their callers get an answer.
 func (h *Host) shutDown() {
-	defer close(h.senders)
 	h.endTerm()
+	h.handlePending()
 	messages, _, _ := h.inbox.take(nil)
 	for i := range messages {
 		if m := &messages[i]; m.call != nil || m.returned != nil || m.submit != nil || m.publish != nil {
@@ -88,16 +112,16 @@ func (h *Host) shutDown() {
 func (h *Host) turn(spare []message) []message {
 	h.turnAgain = false
 	h.readClock()
+	h.handlePending() // left by a panic
 	messages, missed, deadline := h.inbox.take(spare)
-	for i := range messages {
-		h.handle(&messages[i])
-		messages[i] = message{}
-	}
+	h.pending = messages
+	h.handlePending()
 	h.inbox.handled()
 	h.noteDroppedEffects(missed, deadline)
 	h.proposeArrivals()
 	h.proposeSuccessors()
 	h.settler.flush()
+	h.resume()
 	if h.leading != 0 {
 		h.reloadLanes()
 		h.recover()
@@ -136,21 +160,33 @@ func (h *Host) readClock() {
 	}
 }
 
-// handle dispatches one message from the inbox.
-func (h *Host) handle(m *message) {
-	switch {
-	case m.effects != nil:
-		for i := range m.effects {
-			h.handleEffect(&m.effects[i], m.at)
+// handlePending handles the messages that were taken from the inbox. It removes each message and effect before it acts
+// on it, so that none is handled twice after a panic.
+func (h *Host) handlePending() {
+	for len(h.pending) > 0 {
+		m := &h.pending[0]
+		for len(m.effects) > 0 {
+			e := &m.effects[0]
+			m.effects = m.effects[1:]
+			h.handleEffect(e, m.at)
 		}
 		h.closeTimeLimit()
+		h.pending = h.pending[1:]
+		h.handle(m)
+		*m = message{}
+	}
+}
+
+// handle dispatches one message from the inbox, other than effects.
+func (h *Host) handle(m *message) {
+	switch {
 	case m.submit != nil:
 		h.arrivals = append(h.arrivals, m.submit.arrival())
 	case m.publish != nil:
 		h.arrivals = append(h.arrivals, m.publish.arrival())
 	case m.returned != nil:
 		h.requestReturned(m.returned)
-	case m.verdict != nil:
+	case m.verdict != nil && m.verdict.restarts == h.inbox.restarts:
 		m.verdict.done(m.results, m.err)
 	case m.call != nil:
 		m.call()
@@ -254,7 +290,7 @@ func (h *Host) noteDroppedEffects(work droppedWork, deadline policy.Time) {
 
 // beginTerm starts to lead in a term. All of the leader's memory is rebuilt from the replicated state.
 func (h *Host) beginTerm(term uint64) {
-	if h.failed != nil || h.term.Load() != term {
+	if h.halted.Load() || h.term.Load() != term {
 		return
 	}
 	h.endTerm() // in case Lead was called again without a Depose
@@ -316,7 +352,7 @@ func (h *Host) resetTermState() {
 
 // sleepTime returns how long the loop may sleep if no message arrives, or never.
 func (h *Host) sleepTime() time.Duration {
-	at := h.settler.next()
+	at := min(h.settler.next(), h.resumeTime())
 	if h.leading != 0 {
 		at = min(at, h.wakes.next(), h.shares.next(), h.recovery.next(h), h.timers.next(), h.trimmer.next())
 		at = min(at, h.mono+clockSample)

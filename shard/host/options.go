@@ -145,9 +145,14 @@ type Options struct {
 	Probed func(policy.ProbeAnswer)
 	// Blocked is told when a target becomes blocked. Called from the loop; it must not block. It may be nil.
 	Blocked func(BlockedTarget)
-	// Failed is called once, from the loop, when the state could not be read. The Host then stops claiming, and the
-	// shard should be stopped. Failed may be nil; Close returns the error in any case.
+	// Failed is called once, from the loop, when the state could not be read or the loop cannot start again. The Host
+	// then stops claiming, and the shard should be stopped. Failed may be nil; Close returns the error in any case.
 	Failed func(error)
+	// Confined makes the Host survive bugs, and is told of each, from any goroutine, with attributes for a log line.
+	// After a panic in an adapter (work "send") the attempt is UNKNOWN, or the dial, probe or health check has failed.
+	// After a panic of the loop, or an error in the state that is not the store's (work "host"), the Host sends nothing
+	// for a while and starts again. If Confined is nil, no panic is recovered and every such error goes to Failed.
+	Confined func(work string, err error, attrs ...any)
 
 	// DeferOutcomes says that Log takes proposals of ClassDeferred.
 	DeferOutcomes bool

@@ -261,7 +261,12 @@ func (p *probeScheduler) sendProbe(s *probeState) {
 	ask := probeFunc(prober, id, s.ref.Generation, view.Attempts)
 	p.running.Go(func() {
 		ctx, cancel := context.WithTimeout(p.base, probeTimeout)
-		result := ask(ctx)
+		var result ProbeResult
+		if opened.panics(ctx, func() { result = ask(ctx) }) {
+			result.Answer = policy.ProbeUnanswered
+			result.ErrorClass = errAdapterPanic.Class
+			result.Detail = errAdapterPanic.Detail
+		}
 		cancel()
 		p.inbox.put(message{call: func() { p.handleAnswer(call, result) }})
 	})

@@ -2,6 +2,7 @@ package host
 
 import (
 	"fmt"
+	"sync/atomic"
 
 	"github.com/sealane/sealane/shard"
 )
@@ -15,14 +16,16 @@ type proposer struct {
 
 // proposal is a vector of commands in the log, represented by the callback that handles its answer on the loop.
 type proposal struct {
-	done func(results []shard.Result, err error)
+	done     func(results []shard.Result, err error)
+	restarts uint64      // inbox.restarts when the proposal was made
+	answered atomic.Bool // the callers of the arrivals in the vector have their answers
 }
 
 // propose hands a vector of commands to the log. If it returns an error, done is never called.
 func (p proposer) propose(cmds []shard.Command, class Class, done func([]shard.Result, error)) error {
 	inbox := p.inbox
 	want := len(cmds)
-	verdict := &proposal{done: done}
+	verdict := &proposal{done: done, restarts: inbox.restarts}
 	return p.log.Propose(cmds, class, func(results []shard.Result, err error) {
 		inbox.put(message{verdict: verdict, results: results, err: checkAnswer(want, results, err)})
 	})

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
@@ -24,6 +25,8 @@ const (
 	RuleRecovery = "RECOVERY"
 	// RuleSendOverdue marks a request that did not return in time. Its adapter may still report an outcome.
 	RuleSendOverdue = "SEND_OVERDUE"
+	// ruleSendPanic marks a request whose adapter has panicked. The adapter has closed the connection by then.
+	ruleSendPanic = "SEND_PANIC"
 
 	StatementBeforeOwnership = "BEFORE_OWNERSHIP"
 	StatementNone            = "NONE"
@@ -45,9 +48,9 @@ func (h *Host) handleAdmission(e *shard.Effect, at time.Duration) {
 	c := it.claim
 	c.item = nil
 	it.claim = nil
+	h.flight[key] = c
 	h.windows.forget(it)
 	c.target.claimed--
-	h.flight[key] = c
 	c.applied = at
 	h.dialer.busy.note(h.mono-c.claimedAt, h.mono)
 	c.target.sentAt = h.mono
@@ -63,7 +66,6 @@ func (h *Host) handleAdmission(e *shard.Effect, at time.Duration) {
 		h.notSent(c, err)
 		return
 	}
-	c.state = claimSending
 	c.expires = h.mono + timeout + sendGrace
 	h.opt.Observer.Sent(c.target.lane.name, h.stamp.Sub(c.due))
 	h.dispatch(sendJob{claim: c, limit: h.timeLimit(timeout)})
@@ -77,6 +79,8 @@ type sendJob struct {
 
 // dispatch gives a request to an idle sender goroutine, or starts a new one.
 func (h *Host) dispatch(j sendJob) {
+	j.claim.state = claimSending
+	h.requests.Add(1)
 	select {
 	case h.senders <- j:
 	default:
@@ -127,7 +131,7 @@ func (h *Host) settleUnclaimed(key attemptKey, e *shard.Effect) {
 // that would write that byte.
 func (c *claim) gate() error {
 	h := c.host
-	if h.term.Load() != c.term || h.opt.StillLeads != nil && !h.opt.StillLeads(c.term) {
+	if h.halted.Load() || h.term.Load() != c.term || h.opt.StillLeads != nil && !h.opt.StillLeads(c.term) {
 		return ErrDeposed
 	}
 	if mono, _ := h.opt.Stamper.clock.Read(); mono-c.applied > SendWindow {
@@ -140,18 +144,38 @@ func (c *claim) gate() error {
 func (c *claim) send(limit *timeLimit) {
 	h := c.host
 	began, _ := h.opt.Stamper.clock.Read()
-	c.outcome = c.conn.Send(limit.ctx, &c.delivery, c.gate)
+	if p := h.bugs.Catch(func() { c.outcome = c.conn.Send(limit.ctx, &c.delivery, c.gate) }); p != nil {
+		c.panicked(p)
+	}
 	limit.release()
 	ended, _ := h.opt.Stamper.clock.Read()
 	c.took = ended - began
-	c.conn.Release()
-	c.conn = nil
+	h.bugs.Run(bug.Send, c.releaseConn)
+	h.requests.Add(-1)
 	h.inbox.put(message{returned: c})
+}
+
+// panicked gives the claim the outcome of a request whose adapter has panicked. Like any UNKNOWN, it is retried only as
+// the destination's policy permits, after a backoff, and it counts against the circuit.
+func (c *claim) panicked(p *bug.Panic) {
+	h, d := c.host, &c.opened.dest
+	h.bugs.Report(bug.Send, p, "namespace", d.Namespace, "destination", d.Name, "message", c.delivery.MessageID)
+	_, now := h.opt.Stamper.clock.Read()
+	evidence := shard.Evidence{
+		Rule: ruleSendPanic, Statement: StatementNone, ErrorClass: ruleSendPanic, At: now,
+		Detail: bug.ErrConfined.Error(),
+	}
+	c.outcome = shard.Outcome{SideEffect: policy.Unknown, Disposition: policy.AdapterBug, Evidence: evidence}
 }
 
 // requestReturned handles a request that has ended: it frees the claim's permits and queues the outcome for the log.
 func (h *Host) requestReturned(c *claim) {
 	c.state = claimReturned
+	if c.inherited {
+		h.sending--
+		h.settleInherited(c)
+		return
+	}
 	c.delivery = Delivery{}
 	c.target.took = c.took
 	h.releaseResources(c)

@@ -59,21 +59,20 @@ func (p *Published) arrival() arrival {
 // proposeArrivals proposes the new messages and entries of this turn, in their order. Each vector holds those of only
 // one namespace, because the log lets namespaces take turns.
 func (h *Host) proposeArrivals() {
-	all := h.arrivals
-	h.arrivals = nil
-	for len(all) > 0 {
+	for len(h.arrivals) > 0 {
+		all := h.arrivals
 		n, size, namespace := 1, all[0].bytes, all[0].namespace
 		for n < min(len(all), submitVector) && size+all[n].bytes <= submitBytes && all[n].namespace == namespace {
 			size += all[n].bytes
 			n++
 		}
 		h.proposeWithAdmissions(all[:n:n])
-		all = all[n:]
 	}
+	h.arrivals = nil
 }
 
-// proposeWithAdmissions proposes arrivals as one vector. Each is followed by the admissions of those of its messages
-// that can be claimed.
+// proposeWithAdmissions proposes the first arrivals as one vector. Each is followed by the admissions of those of its
+// messages that can be claimed. If a claim panics, the arrivals stay queued, and are proposed without admissions.
 func (h *Host) proposeWithAdmissions(batch []arrival) {
 	cmds := make([]shard.Command, 0, 2*len(batch))
 	var claimed []*claim
@@ -101,26 +100,33 @@ func (h *Host) proposeWithAdmissions(batch []arrival) {
 	if len(claimed) > 0 {
 		h.opt.Observer.Claimed(len(claimed))
 	}
+	h.arrivals = h.arrivals[len(batch):]
+	defer h.queuedPublishes.Add(-publishes)
+	defer h.queuedSubmits.Add(publishes - int64(len(batch)))
 	h.proposeVector(batch, cmds, claimed)
-	h.queuedPublishes.Add(-publishes)
-	h.queuedSubmits.Add(publishes - int64(len(batch)))
 }
 
 func (h *Host) proposeVector(batch []arrival, cmds []shard.Command, claimed []*claim) {
 	want := len(cmds)
 	verdict := &proposal{done: func(results []shard.Result, err error) { h.admissionsDone(claimed, results, err) }}
+	verdict.restarts = h.inbox.restarts
 	// The callers get their results on the log's goroutine, without waiting for the loop. Only the results of the
 	// admissions go through the inbox.
 	answer := func(results []shard.Result, err error) {
+		if verdict.answered.Swap(true) {
+			return // Propose has panicked, and both the log and dropMemory answer
+		}
 		err = checkAnswer(want, results, err)
 		admissions := answerArrivals(batch, results, err)
 		if len(claimed) > 0 {
 			h.inbox.put(message{verdict: verdict, results: admissions, err: err})
 		}
 	}
+	h.proposing = answer
 	if err := h.opt.Log.Propose(cmds, ClassAdmission, answer); err != nil {
 		answer(nil, err)
 	}
+	h.proposing = nil
 }
 
 // answerArrivals passes each arrival's result to its callback, and returns the remaining results, which are those of
